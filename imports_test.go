@@ -29,7 +29,7 @@ var mayImport = map[string][]string{
 	"slotmap": {"hashtag"},
 
 	// The packages that a command passes through.
-	"routing": {"hashtag", "slotmap", "internal/cache", "internal/command", "internal/conn", "internal/decode", "internal/glob", "internal/node", "internal/pubsub", "internal/resp", "internal/slotscan", "internal/topology"},
+	"routing": {"hashtag", "slotmap", "internal/cache", "internal/combine", "internal/command", "internal/conn", "internal/counters", "internal/decode", "internal/glob", "internal/node", "internal/placement", "internal/pubsub", "internal/resp", "internal/scripts", "internal/slotscan", "internal/topology"},
 	"batch":   {"hashtag", "slotmap", "routing", "internal/resp"},
 	".":       {"hashtag", "slotmap", "routing", "batch", "internal/cache", "internal/cacheaside", "internal/sleep"},
 
@@ -38,11 +38,17 @@ var mayImport = map[string][]string{
 	"admin/internal/...":     {".", "hashtag", "slotmap", "admin/internal/...", "internal/rdb", "internal/resp", "internal/sleep"},
 	"admin/internal/testbed": {"public", "admin/internal/...", "internal/realcluster", "internal/testseed", "internal/sleep"},
 
-	"internal/command":  {"internal/resp"},
+	"internal/command":  {"hashtag", "internal/resp"},
 	"internal/decode":   {"internal/resp"},
 	"internal/sleep":    {},
 	"internal/glob":     {},
-	"internal/slotscan": {"hashtag", "slotmap", "internal/glob", "internal/sleep"},
+	"internal/slotscan": {"hashtag", "slotmap", "internal/command", "internal/glob", "internal/sleep"},
+
+	// Parts of the router that send nothing.
+	"internal/combine":   {"internal/command"},
+	"internal/counters":  {"hashtag"},
+	"internal/placement": {"slotmap", "internal/node"},
+	"internal/scripts":   {"internal/command", "internal/resp"},
 
 	// The client-side cache, and the lock of Client.GetOrLoad.
 	"internal/cache":      {"hashtag", "slotmap", "internal/command", "internal/conn", "internal/resp"},

@@ -3,7 +3,6 @@ package routing
 import (
 	"context"
 	"errors"
-	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -112,17 +111,17 @@ func (r *Router) cacheStats() CacheStats {
 		return CacheStats{}
 	}
 	s := CacheStats(r.cache.Stats())
-	s.Hits = r.perCPU.sum(func(c *cpuCounters) *atomic.Int64 { return &c.hits })
-	s.Misses = r.perCPU.sum(func(c *cpuCounters) *atomic.Int64 { return &c.misses })
+	s.Hits = r.perCPU.Hits()
+	s.Misses = r.perCPU.Misses()
 	return s
 }
 
 // noteCacheRead counts a hit or a miss, and calls Trace.CacheRead.
 func (r *Router) noteCacheRead(read CacheRead) {
-	if here := r.perCPU.ofGoroutine(); read.Hit {
-		here.hits.Add(int64(read.Keys))
+	if here := r.perCPU.OfGoroutine(); read.Hit {
+		here.Hits.Add(int64(read.Keys))
 	} else {
-		here.misses.Add(int64(read.Keys))
+		here.Misses.Add(int64(read.Keys))
 	}
 	if r.trace != nil && r.trace.CacheRead != nil {
 		r.trace.CacheRead(read)

@@ -92,9 +92,9 @@ func (r *Router) follow(ctx context.Context, cmd redis.Cmder, info *command.Info
 // that MGET by slot, and each part uses the cache separately.
 func (r *Router) fetch(ctx context.Context, cmd redis.Cmder, info *command.Info, view *cache.View) (err error, done bool) {
 	args := cmd.Args()
-	slot, err := keySlot(args[1])
+	slot, err := command.KeySlot(args[1])
 	elsewhere := func(key any) bool {
-		other, err := keySlot(key)
+		other, err := command.KeySlot(key)
 		return err != nil || other != slot
 	}
 	if err != nil || info.Name == "mget" && slices.ContainsFunc(args[2:], elsewhere) {

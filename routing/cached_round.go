@@ -7,6 +7,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/cache"
 	"github.com/slotmesh/slotmesh/internal/conn"
 	"github.com/slotmesh/slotmesh/internal/node"
+	"github.com/slotmesh/slotmesh/internal/placement"
 )
 
 // Only the first attempt of a request uses the cache. Retries and redirections, including ASK, use connections
@@ -94,7 +95,7 @@ func (r *Router) sendCached(ctx context.Context, c *call, all cachedRound) (fail
 func (r *Router) lookUp(c *call, all cachedRound, i int, mayWait bool) {
 	reads := c.cached
 	q := &reads.Reads[i]
-	reply, verdict := reads.Lookup(q, c.snap.tracks(all.route(i).slot))
+	reply, verdict := reads.Lookup(q, tracks(c.snap, all.route(i).slot))
 	event := CacheRead{Op: reads.op, Keys: q.Keys()}
 	switch {
 	case verdict == cache.Hit && all.takeCached(reply, i):
@@ -112,11 +113,11 @@ func (r *Router) lookUp(c *call, all cachedRound, i int, mayWait bool) {
 	}
 }
 
-// The method `tracks` reports whether reads of the slot can be cached. They cannot be cached if no shard serves the
+// The function `tracks` reports whether reads of the slot can be cached. They cannot be cached if no shard serves the
 // slot, or if a node of the shard is known to reject CLIENT TRACKING.
-func (s *snapshot) tracks(slot int) bool {
-	at := s.slots.Index(uint16(slot))
-	return at >= 0 && !slices.ContainsFunc(s.shards[at], func(n *node.Node) bool { return n.Pool.RefusesTracking() })
+func tracks(s *placement.Snapshot, slot int) bool {
+	at := s.Slots.Index(uint16(slot))
+	return at >= 0 && !slices.ContainsFunc(s.Shards[at], func(n *node.Node) bool { return n.Pool.RefusesTracking() })
 }
 
 // sendMisses sends the requests that the cache could not answer. It sends two lists at the same time: `tracked`,

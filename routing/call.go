@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/slotmesh/slotmesh/internal/conn"
+	"github.com/slotmesh/slotmesh/internal/placement"
 )
 
 // A call holds the state of one call to Process, ProcessPipeline, Run or RunMany.
@@ -18,10 +19,10 @@ type call struct {
 	wire     conn.Exchange
 	item     [1]int // backing array for exchange.items
 
-	snap  *snapshot // slot map and nodes used for the first attempt
-	reads ReadFrom  // nodes that get the reads of the call
-	turn  uint      // number that selects the replica; it changes with each call
-	begun time.Time // start time; only set if Trace.Slow is set
+	snap  *placement.Snapshot // slot map and nodes used for the first attempt
+	reads ReadFrom            // nodes that get the reads of the call
+	turn  uint                // number that selects the replica; it changes with each call
+	begun time.Time           // start time; only set if Trace.Slow is set
 
 	waits    bool // the call is waiting for an unavailable node and counts towards Options.MaxWaiting
 	rejected bool // the call was rejected because too many calls were waiting for unavailable nodes

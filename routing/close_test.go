@@ -112,7 +112,7 @@ func TestChangeOfTheSlotMapDuringCloseIsIgnored(t *testing.T) {
 	r.nodes.Close()
 	r.topology.Moved(cluster.slot(0), cluster.nodes[1].addr, r.SlotMap())
 	snap := r.snapshot.Load()
-	require.Len(t, snap.masters, len(snap.slots.Shards()))
+	require.Len(t, snap.Masters, len(snap.Slots.Shards()))
 	require.Error(t, r.Process(t.Context(), get(cluster.key(2))))
 }
 

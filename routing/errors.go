@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/slotmesh/slotmesh/internal/command"
 	"github.com/slotmesh/slotmesh/internal/node"
 )
 
@@ -56,7 +56,7 @@ var (
 	ErrCircuitOpen = errors.New("circuit open")
 	// ErrUnsupported means that this version cannot route the command, or that the command would change a
 	// connection that other callers share.
-	ErrUnsupported = errors.New("command not supported by the cluster client")
+	ErrUnsupported = command.ErrUnsupported
 	// ErrClosed means that the client was closed. It is redis.ErrClosed.
 	ErrClosed = redis.ErrClosed
 )
@@ -189,25 +189,6 @@ func OutcomeOf(err error) Outcome {
 	}
 }
 
-// executedError is an error reply that looks like a refusal, although the node executed the command. This can
-// happen with an error inside the reply to EXEC, or with an error that a script returns.
-type executedError struct{ reply redis.Error }
-
-func (e executedError) Error() string { return e.reply.Error() }
-func (e executedError) Unwrap() error { return e.reply }
-
-// RedisError makes executedError implement redis.Error.
-func (executedError) RedisError() {}
-
-// asExecuted marks err as the reply to a command that did run. Some errors, such as TRYAGAIN, look like a refusal
-// and would seem safe to retry. To prevent a retry, asExecuted wraps them in an executedError.
-func asExecuted(err error) error {
-	if reply, ok := err.(redis.Error); ok && parseReply(reply.Error()).fault != FaultReply {
-		return executedError{reply}
-	}
-	return err
-}
-
 // countError means that a command was not sent because it has the wrong number of arguments. Callers compare the
 // error text, so countError is a redis.Error with the text that the server would send. It wraps an *Error with the
 // details.
@@ -265,25 +246,4 @@ func deadlineError(ctxErr, cause error) error {
 		return ctxErr
 	}
 	return fmt.Errorf("%w while waiting after: %w", ctxErr, cause)
-}
-
-// contextEnded is like ctx.Err, but also compares the deadline with the clock, because ctx.Err can still be nil
-// shortly after the deadline.
-func contextEnded(ctx context.Context) error {
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	if timeLeft(ctx) <= 0 {
-		return context.DeadlineExceeded
-	}
-	return nil
-}
-
-// timeLeft returns the time until the deadline of ctx, or NoDeadline.
-func timeLeft(ctx context.Context) time.Duration {
-	deadline, ok := ctx.Deadline()
-	if !ok {
-		return NoDeadline
-	}
-	return time.Until(deadline)
 }

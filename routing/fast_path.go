@@ -10,6 +10,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/command"
 	"github.com/slotmesh/slotmesh/internal/conn"
 	"github.com/slotmesh/slotmesh/internal/node"
+	"github.com/slotmesh/slotmesh/internal/placement"
 	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
@@ -22,7 +23,7 @@ type fastCall struct {
 	wire      conn.Exchange
 	conn      *conn.Conn
 	node      *node.Node
-	snap      *snapshot
+	snap      *placement.Snapshot
 	info      *command.Info
 	slot      uint16
 	expected  node.Size // size of the previous reply to the same request
@@ -67,12 +68,12 @@ func (r *Router) submitFast(ctx context.Context, cmd redis.Cmder) *fastCall {
 		r.fastCalls.put(f)
 		return nil
 	}
-	counters := r.perCPU.current()
-	if counters.fast.Add(1)%sampled == 0 {
+	here := r.perCPU.Current()
+	if here.Fast.Add(1)%sampled == 0 {
 		f.begun = time.Now()
 	}
 	if !r.admits(ctx) || r.ended(ctx) != nil || f.conn.Submit(&f.wire) != nil {
-		counters.fast.Add(-1)
+		here.Fast.Add(-1)
 		r.fastCalls.put(f)
 		return nil
 	}
@@ -91,16 +92,16 @@ func (r *Router) prepareFast(ctx context.Context, cmd redis.Cmder, f *fastCall) 
 	if isRead && r.readFrom(ctx) != ReadMaster {
 		return false
 	}
-	slot, err := keySlot(args[info.Key])
+	slot, err := command.KeySlot(args[info.Key])
 	snap := r.snapshot.Load()
 	if snap == nil {
 		return false
 	}
-	at := snap.slots.Index(slot)
+	at := snap.Slots.Index(slot)
 	if err != nil || at < 0 {
 		return false
 	}
-	n := snap.masters[at]
+	n := snap.Masters[at]
 	if f.recovered = n.Recoveries.Load(); n.Pool.Unavailable() != nil {
 		return false
 	}

@@ -3,8 +3,10 @@ package routing
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/slotmesh/slotmesh/internal/node"
+	"github.com/slotmesh/slotmesh/internal/placement"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
@@ -50,14 +52,13 @@ func (r *Router) RenewCredentials() {
 }
 
 // newSnapshotOf returns the snapshot of a new slot map, or nil if the router is closed.
-func (r *Router) newSnapshotOf(slots *slotmap.Map) (snap *snapshot) {
+func (r *Router) newSnapshotOf(slots *slotmap.Map) (snap *placement.Snapshot) {
 	addrs := make(map[string]bool)
 	for _, n := range slots.Nodes() {
 		addrs[n.Addr] = true
 	}
 	r.nodes.Update(addrs, func(serving func(node.Endpoint) *node.Node) {
-		snap = newSnapshot(slots, r.opts.Zone, serving)
-		snap.near = r.opts.NearestTolerance
+		snap = placement.NewSnapshot(slots, r.opts.Zone, r.opts.NearestTolerance, serving)
 	})
 	return snap
 }
@@ -88,8 +89,49 @@ func (r *Router) recovered(n *node.Node) {
 
 // abortReplaced checks whether n is unresponsive and another node has taken over its role. If so, it interrupts the
 // calls that wait for replies from n, so that they can go to the new node.
-func abortReplaced(n *node.Node, snap *snapshot) {
-	if !n.IsUp() && n.Served() && !snap.has(n) {
+func abortReplaced(n *node.Node, snap *placement.Snapshot) {
+	if !n.IsUp() && n.Served() && !snap.Has(n) {
 		n.Pool.Abort(errReplaced)
 	}
+}
+
+// If a node did not report its availability zone, it is queried again after zoneRetry. Each further pause is twice as
+// long, up to maxZoneRetry.
+const (
+	zoneRetry    = 5 * time.Second
+	maxZoneRetry = 5 * time.Minute
+)
+
+// learnZones queries the availability zones of all nodes whose zone is unknown. It does nothing if the caller has not
+// set Options.Zone. It returns at once, and a background goroutine continues until all zones are known.
+func (r *Router) learnZones() {
+	if r.opts.Zone == "" || r.snapshot.Load() == nil || r.zoning.Swap(true) {
+		return
+	}
+	r.spawn(func() {
+		for pause := zoneRetry; !r.queryZones(r.snapshot.Load()); pause = min(2*pause, maxZoneRetry) {
+			if r.wait(r.ctx, time.Now().Add(pause), nil) != nil {
+				return
+			}
+		}
+		r.zoning.Store(false)
+		if len(r.snapshot.Load().WithoutZone()) > 0 { // a new slot map may have added nodes since the last query
+			r.learnZones()
+		}
+	})
+}
+
+// queryZones queries the unknown zones, and reports whether all zones are known afterwards.
+func (r *Router) queryZones(snap *placement.Snapshot) (all bool) {
+	unknown := snap.WithoutZone()
+	if len(unknown) == 0 {
+		return true
+	}
+	addrs := make([]string, len(unknown))
+	nodes := make(map[string]*node.Node, len(unknown))
+	for i, n := range unknown {
+		addrs[i], nodes[n.Addr] = n.Addr, n
+	}
+	r.topology.QueryZones(r.ctx, addrs, func(addr, zone string) { nodes[addr].SetZone(zone) })
+	return len(snap.WithoutZone()) == 0
 }

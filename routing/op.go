@@ -6,12 +6,13 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/slotmesh/slotmesh/internal/command"
 	"github.com/slotmesh/slotmesh/internal/node"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
 // AnySlot is the slot of an op without keys. Any master may run such an op.
-const AnySlot = -1
+const AnySlot = command.AnySlot
 
 // OpFlags says how an op may be sent.
 type OpFlags uint8

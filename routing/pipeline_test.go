@@ -8,6 +8,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/internal/command"
 )
 
 func TestBrokenPipelineRepeatsOnlyReadsWithoutReply(t *testing.T) {
@@ -73,7 +75,7 @@ func hashTagOfNode0(t *testing.T, cluster *scriptedCluster) string {
 	tag := cluster.key(0)
 	for i := 0; ; i++ {
 		k := fmt.Sprintf("%s%d", tag, i)
-		slot, err := keySlot(k)
+		slot, err := command.KeySlot(k)
 		require.NoError(t, err)
 		if slot > cluster.slot(0) && slot < cluster.slot(1) {
 			return k

@@ -104,13 +104,13 @@ func (r *Router) resolve(ctx context.Context, cmd redis.Cmder, buf []int) (info 
 	if why := info.Refusal(); why != "" {
 		return nil, nil, 0, fmt.Errorf("%w: %s", ErrUnsupported, why)
 	}
-	if err = encodable(args); err != nil {
+	if err = command.CheckArgs(args); err != nil {
 		return nil, nil, 0, err
 	}
 	if keys, err = info.AppendKeys(buf, args); err != nil {
 		return nil, nil, 0, err
 	}
-	slot, err = slotOf(info, args, keys)
+	slot, err = command.SlotOf(info, args, keys)
 	if err == nil && slot == AnySlot && info.Flags&(command.Keyless|command.AnyNode) == command.Keyless {
 		err = errKeyless(info)
 	}

@@ -3,11 +3,9 @@ package routing
 import (
 	"context"
 	"errors"
-	"math/bits"
-	"math/rand/v2"
 	"time"
 
-	"github.com/slotmesh/slotmesh/internal/node"
+	"github.com/slotmesh/slotmesh/internal/placement"
 )
 
 // ReadFrom says which nodes of a shard get the reads. Reads are the commands that the server flags as readonly.
@@ -67,87 +65,23 @@ func (r *Router) readFrom(ctx context.Context) ReadFrom {
 	return r.opts.ReadFrom
 }
 
-// reader chooses the node that gets a read. It returns the position of this node in s.nodes, or -1 if there is none.
-// The parameter `op` is nil at the first attempt. The parameter `turn` distributes the reads over replicas that are equally
-// good.
-func (s *snapshot) reader(shard int, from ReadFrom, op *Op, turn uint) int {
-	replicas := s.replicas[shard]
-	failed := op.failedAt()
-	switch {
-	case from == ReadNearest:
-		return s.nearest(shard, failed, turn)
-	case from == ReadRandom:
-		return s.position(shard, max(0, best(s.shards[shard], "", failed, uint(rand.Uint32()))))
-	case serves(s.masters[shard], failed) &&
-		(from == PreferMaster || from == PreferReplica && op.retried() >= len(replicas)):
-		return shard
-	}
-	if i := best(replicas, s.zone, failed, turn); i >= 0 {
-		return s.first[shard] + i
-	}
-	switch {
-	case from != ReadReplica:
-		return shard
-	case len(replicas) == 0:
-		return -1
-	default:
-		return s.first[shard] + int(turn%uint(len(replicas))) // if this replica is unavailable, the read waits for it
-	}
-}
-
-// failedAt returns the node at which the last attempt failed, or nil. It may be called on a nil op.
-//
-// If the node replied with an error such as LOADING, failedAt also makes other reads avoid the node for a while.
-func (op *Op) failedAt() *node.Node {
-	if op == nil || op.retry == nil || op.retry.node == nil {
-		return nil
-	}
-	n := op.retry.node
-	if r := &rules[op.res.fault]; op.res.answered && r.retry && !r.ofKeys {
-		n.AvoidReads(avoidFor)
-	}
-	return n
-}
-
-// The method `retried` returns the number of retries of op. It returns 0 if op is nil.
-func (op *Op) retried() int {
-	if op == nil || op.retry == nil {
-		return 0
-	}
-	return op.retry.retries
-}
-
 // avoidFor is how long the router avoids reading from a node that has refused a read.
 const avoidFor = 200 * time.Millisecond
 
-// The function `serves` reports whether a read may go to n. The node must be available, and must not have refused a
-// read recently. It must also differ from the parameter `failed`, which is the node of the previous attempt.
+// The method `reader` chooses the node that gets a read. It returns the position of this node in snap.Nodes, or -1 if
+// there is none. The parameter `op` is nil at the first attempt.
 //
-// Calling n.TakesReads has a side effect: it marks n as wanted. The client probes a wanted node while it is
-// unavailable.
-func serves(n, failed *node.Node) bool { return n.TakesReads() && n != failed }
-
-// The function `best` returns the position of a node that can serve the read, or -1. It prefers nodes in the given zone.
-// If several nodes are equally good, the parameter `turn` decides. Only the first 64 nodes are considered.
-func best(of []*node.Node, zone string, failed *node.Node, turn uint) int {
-	var good, near uint64 // bit i represents the node at position i
-	for i, n := range of[:min(len(of), 64)] {
-		if !serves(n, failed) {
-			continue
-		}
-		good |= 1 << i
-		if zone != "" && n.InZone(zone) {
-			near |= 1 << i
+// If the last node replied with an error such as LOADING, other reads also avoid that node for a while.
+func (c *call) reader(snap *placement.Snapshot, shard int, op *Op) int {
+	var tried placement.Tried
+	if op != nil && op.retry != nil {
+		tried = placement.Tried{Failed: op.retry.node, Retries: op.retry.retries}
+		if r := &rules[op.res.fault]; tried.Failed != nil && op.res.answered && r.retry && !r.ofKeys {
+			tried.Failed.AvoidReads(avoidFor)
 		}
 	}
-	if near != 0 {
-		good = near
-	}
-	if good == 0 {
-		return -1
-	}
-	for range turn % uint(bits.OnesCount64(good)) {
-		good &= good - 1 // clears the lowest bit
-	}
-	return bits.TrailingZeros64(good)
+	return snap.Reader(shard, placement.ReadFrom(c.reads), tried, c.turn)
 }
+
+// explores reports whether the call should read from an arbitrary node to measure that node's latency.
+func (c *call) explores() bool { return c.reads == ReadNearest && placement.Explores(c.turn) }

@@ -2,10 +2,16 @@ package routing
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/command"
+	"github.com/slotmesh/slotmesh/internal/node"
+	"github.com/slotmesh/slotmesh/slotmap"
 )
 
 // Ready sends PING to every master at the same time, over the connections that commands use. It returns nil if all
@@ -44,3 +50,108 @@ func (r *Router) RefreshSoon() { r.topology.RefreshSoon() }
 
 // Available returns false if the Router knows that the node at addr does not reply. It sends nothing to the node.
 func (r *Router) Available(addr string) bool { return r.nodes.IsUp(addr) }
+
+// awaitSlotMap waits until there is a slot map. If Options.Lazy is set, the first calls load the slot map here.
+//
+// If no node replies, a call retries until it reaches a limit of the Policy, or until ctx ends. This lets a service
+// start before its cluster. If all nodes refuse for a permanent reason, such as a wrong password, the call fails at
+// once.
+//
+// More callers do not cause more work for the seeds, because all waiting calls share each attempt. The attempts are
+// at least slotmap.CacheOptions.MinInterval apart.
+func (r *Router) awaitSlotMap(ctx context.Context) error {
+	var retries queryRetries
+	var end time.Time // end of MaxWait; zero during the first attempt
+	for r.snapshot.Load() == nil {
+		if last := r.refusal.Load(); last != nil && time.Since(last.at) < refusalLasts {
+			return last.err
+		}
+		ended := r.loads.next()
+		r.topology.RefreshSoon()
+		if err := r.await(ctx, ended, end); err != nil {
+			return r.withLoadError(err)
+		}
+		changed, failure := r.changes.next(), r.loadError.Load()
+		switch {
+		case failure == nil || r.snapshot.Load() != nil:
+			continue
+		case isPermanent(*failure):
+			r.refusal.Store(&loadRefusal{*failure, time.Now()})
+			return *failure
+		case errors.Is(*failure, slotmap.ErrClosed):
+			return ErrClosed
+		}
+		var step Step
+		switch step, end = retries.next(ctx, r.policy); {
+		case step.TooLong:
+			return waitError{*failure}
+		case step.Action == Stop:
+			return *failure
+		}
+		if err := r.wait(ctx, time.Now().Add(step.Pause), changed); err != nil {
+			return r.withLoadError(err)
+		}
+	}
+	return nil
+}
+
+// withLoadError adds an explanation to a context error: the reason why the slot map could not be loaded last time.
+// It returns other errors unchanged.
+func (r *Router) withLoadError(err error) error {
+	if last := r.loadError.Load(); last != nil && (errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)) {
+		return fmt.Errorf("%w: %w", err, *last)
+	}
+	return err
+}
+
+// A loadRefusal is a permanent error from loading the first slot map.
+type loadRefusal struct {
+	err error
+	at  time.Time
+}
+
+// refusalLasts is how long the router remembers that the first load of the slot map failed permanently, for example
+// because of a wrong password. During this time, calls get the same error without connecting to the seeds again.
+const refusalLasts = 200 * time.Millisecond
+
+// isPermanent reports whether another attempt to load the slot map would fail too. If err has a method Permanent, this
+// method decides. Otherwise the error is permanent if all nodes refused the connection or the query, for example
+// because the password is wrong.
+func isPermanent(err error) bool {
+	if e, ok := errors.AsType[interface {
+		error
+		Permanent() bool
+	}](err); ok {
+		return e.Permanent()
+	}
+	nodes, ok := errors.AsType[interface {
+		error
+		Unwrap() []error
+	}](err)
+	if !ok {
+		return false
+	}
+	for _, err := range nodes.Unwrap() {
+		if !refusesForGood(err) {
+			return false
+		}
+	}
+	return true
+}
+
+// refusesForGood reports whether retrying cannot help: err is a TLS error, or an error reply that the node would send
+// again.
+func refusesForGood(err error) bool {
+	if node.IsTLSError(err) {
+		return true
+	}
+	var answer string
+	if reply, ok := errors.AsType[redis.Error](err); ok {
+		answer = reply.Error()
+	} else if refusal, ok := errors.AsType[*node.HandshakeError](err); ok {
+		answer = refusal.Answer
+	} else {
+		return false
+	}
+	return !rules[parseReply(answer).fault].retry || strings.HasPrefix(answer, "NOAUTH ")
+}

@@ -23,9 +23,12 @@ import (
 	"github.com/slotmesh/slotmesh/internal/cache"
 	"github.com/slotmesh/slotmesh/internal/command"
 	"github.com/slotmesh/slotmesh/internal/conn"
+	"github.com/slotmesh/slotmesh/internal/counters"
 	"github.com/slotmesh/slotmesh/internal/decode"
 	"github.com/slotmesh/slotmesh/internal/node"
+	"github.com/slotmesh/slotmesh/internal/placement"
 	"github.com/slotmesh/slotmesh/internal/pubsub"
+	"github.com/slotmesh/slotmesh/internal/scripts"
 	"github.com/slotmesh/slotmesh/internal/slotscan"
 	"github.com/slotmesh/slotmesh/internal/topology"
 	"github.com/slotmesh/slotmesh/slotmap"
@@ -37,7 +40,7 @@ type Router struct {
 	policy    Policy
 	trace     *Trace
 	cache     *cache.Store // nil without Options.Cache
-	stats     counters
+	stats     statistics
 	topology  *topology.Tracker
 	nodes     *node.Set
 	decoder   decode.Decoder
@@ -45,14 +48,14 @@ type Router struct {
 	exchanges exchanges
 	calls     calls
 	fastCalls fastCalls
-	snapshot  atomic.Pointer[snapshot]
+	snapshot  atomic.Pointer[placement.Snapshot]
 	// This counter provides call.turn. It is allocated separately from the Router, because every read from a replica
 	// changes it.
 	turns *atomic.Uint32
 	next  atomic.Uint64 // counter that distributes commands without keys over the masters
 
 	learned command.Learned // properties of commands that are not in the command table
-	loaded  loadedScripts   // scripts and functions to load on masters that do not have them
+	loaded  scripts.Loaded  // scripts and functions to load on masters that do not have them
 	scanner *slotscan.Scanner
 	sizes   masterSizes // each master's key count, for RANDOMKEY
 
@@ -63,14 +66,14 @@ type Router struct {
 	spawning sync.Mutex     // guards `spawned.Add` and `stopped`, so that no goroutine is added after Close
 	spawned  sync.WaitGroup // background goroutines
 	stopped  bool           // no background goroutine may start; guarded by the mutex `spawning`
-	perCPU   *perCPU
+	perCPU   *counters.PerCPU
 	closing  atomic.Bool
 	drained  chan struct{} // receives a value when the last call ends during Shutdown
 
 	busyCPU   conn.BusyCPU
 	changes   notifier
 	waitLimit *node.WaitLimit
-	hedge     hedge
+	hedge     placement.HedgeBudget
 	zoning    atomic.Bool                 // a goroutine is querying availability zones
 	refusal   atomic.Pointer[loadRefusal] // last permanent error from loading the first slot map, or nil
 	loadError atomic.Pointer[error]       // why the last load of the slot map failed; nil after a successful load
@@ -91,10 +94,10 @@ func New(ctx context.Context, opts Options) (*Router, error) {
 	if err := contextEnded(ctx); err != nil {
 		return nil, err
 	}
-	r := &Router{opts: opts, cache: newCache(&opts), policy: opts.Policy, trace: opts.Trace, perCPU: new(perCPU), drained: make(chan struct{}, 1)}
+	r := &Router{opts: opts, cache: newCache(&opts), policy: opts.Policy, trace: opts.Trace, perCPU: new(counters.PerCPU), drained: make(chan struct{}, 1)}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.waitLimit = node.NewWaitLimit(opts.MaxWaiting)
-	r.hedge.share = opts.Hedge
+	r.hedge.Share = opts.Hedge
 	r.scanner = r.newScanner()
 	r.turns = new(atomic.Uint32)
 	r.turns.Store(rand.Uint32()) // so that short-lived clients do not all begin with the same replica
@@ -137,7 +140,7 @@ func New(ctx context.Context, opts Options) (*Router, error) {
 // SlotMap returns the current slot map. It returns nil if Options.Lazy is set and no slot map was loaded yet.
 func (r *Router) SlotMap() *slotmap.Map {
 	if snap := r.snapshot.Load(); snap != nil {
-		return snap.slots
+		return snap.Slots
 	}
 	return nil
 }
@@ -181,7 +184,7 @@ func (r *Router) enter(ctx context.Context) error {
 	if ctx == nil {
 		return errors.New("nil context")
 	}
-	r.perCPU.current().calls.Add(1)
+	r.perCPU.Current().Calls.Add(1)
 	if !r.admits(ctx) {
 		r.leave()
 		return ErrClosed
@@ -211,7 +214,7 @@ type heldKey struct{}
 
 // leave records that a call has ended.
 func (r *Router) leave() {
-	if r.perCPU.current().ended.Add(1); r.closing.Load() && r.perCPU.running() == 0 {
+	if r.perCPU.Current().Ended.Add(1); r.closing.Load() && r.perCPU.Running() == 0 {
 		select {
 		case r.drained <- struct{}{}:
 		default:
@@ -228,7 +231,7 @@ func (r *Router) Shutdown(ctx context.Context) error {
 	}
 	r.closing.Store(true)
 	var err error
-	for r.perCPU.running() > 0 && err == nil {
+	for r.perCPU.Running() > 0 && err == nil {
 		select {
 		case <-r.drained:
 		case <-r.ctx.Done():

@@ -8,12 +8,13 @@ import (
 
 	"github.com/slotmesh/slotmesh/internal/conn"
 	"github.com/slotmesh/slotmesh/internal/node"
+	"github.com/slotmesh/slotmesh/internal/placement"
 )
 
 // send sends the requests of a round to their nodes, waits for the replies, and returns the ops of the failed
 // requests. There is one exchange for each node. The exchanges run concurrently but need no goroutines: see
 // package conn.
-func (r *Router) send(ctx context.Context, snap *snapshot, all round, c *call) (failed []*Op) {
+func (r *Router) send(ctx context.Context, snap *placement.Snapshot, all round, c *call) (failed []*Op) {
 	if all.Len() == 1 {
 		r.startOne(ctx, snap, all, c)
 		return r.finishOne(ctx, &c.exchange, c)
@@ -37,7 +38,7 @@ func (r *Router) sendAll(ctx context.Context, exchanges []*exchange) (failed []*
 }
 
 // startOne sends the only request of a round.
-func (r *Router) startOne(ctx context.Context, snap *snapshot, all round, c *call) {
+func (r *Router) startOne(ctx context.Context, snap *placement.Snapshot, all round, c *call) {
 	e, to := &c.exchange, all.route(0)
 	if e.wire == nil { // allocate a new conn.Exchange; the previous one was dropped because its connection may still use it
 		e.wire = &conn.Exchange{}
@@ -53,7 +54,7 @@ func (r *Router) startOne(ctx context.Context, snap *snapshot, all round, c *cal
 // finishOne waits for the reply to the only request of a round. If that request is a slow read, finishOne may also send
 // it to a second node.
 func (r *Router) finishOne(ctx context.Context, e *exchange, c *call) (failed []*Op) {
-	if r.hedge.share > 0 && !e.over {
+	if r.hedge.Share > 0 && !e.over {
 		e = r.hedged(ctx, c, e)
 	}
 	return r.finish(ctx, e, nil)
@@ -83,9 +84,9 @@ func (r *Router) start(e *exchange) {
 	if e.err != nil {
 		return
 	}
-	here := r.perCPU.current()
-	n := here.exchanges.Add(1)
-	here.commands.Add(int64(len(e.items)))
+	here := r.perCPU.Current()
+	n := here.Exchanges.Add(1)
+	here.Commands.Add(int64(len(e.items)))
 	if e.explores || n%sampled == 0 {
 		e.begun = time.Now()
 	}
@@ -120,7 +121,7 @@ func (r *Router) finish(ctx context.Context, e *exchange, failed []*Op) []*Op {
 // An exchange is ignored if it blocked on the server or waited for a connection. Its duration does not show how
 // fast the node is.
 func (r *Router) measured(e *exchange) {
-	if r.stats.slots.add(e); e.err == nil && !e.borrow && e.openings == 0 {
+	if r.stats.countSlots(e); e.err == nil && !e.borrow && e.openings == 0 {
 		took, one := time.Since(e.begun), len(e.items) == 1
 		switch {
 		case e.wire == nil && one:
@@ -137,13 +138,13 @@ func (r *Router) measured(e *exchange) {
 
 // The method `group` assigns the requests of a round to nodes and keeps their order. It appends one exchange for each
 // node to the slice `groups`. Requests for which there is no node get an exchange that has already failed.
-func (r *Router) group(snap *snapshot, all round, c *call, groups []*exchange) []*exchange {
-	known := len(snap.masters)
+func (r *Router) group(snap *placement.Snapshot, all round, c *call, groups []*exchange) []*exchange {
+	known := len(snap.Masters)
 	if c.reads != ReadMaster {
-		known = len(snap.nodes)
+		known = len(snap.Nodes)
 	}
 	var few [16]int
-	// The exchange for snap.nodes[i] is groups[indexes[i]-1]. If indexes[i] is 0, the node has no exchange yet.
+	// The exchange for snap.Nodes[i] is groups[indexes[i]-1]. If indexes[i] is 0, the node has no exchange yet.
 	indexes := append(few[:0], make([]int, known)...)
 	if b, isBatch := all.(*batchRound); isBatch {
 		return r.groupBatch(snap, b, c, groups, indexes)
@@ -156,7 +157,7 @@ func (r *Router) group(snap *snapshot, all round, c *call, groups []*exchange) [
 			continue
 		}
 		if indexes[at] == 0 {
-			groups = append(groups, r.newExchange(all, c, snap.nodes[at], nil))
+			groups = append(groups, r.newExchange(all, c, snap.Nodes[at], nil))
 			indexes[at] = len(groups)
 		}
 		groups[indexes[at]-1].add(i, &to)
@@ -166,12 +167,12 @@ func (r *Router) group(snap *snapshot, all round, c *call, groups []*exchange) [
 
 // groupBatch groups the requests of a batch by node. It is faster than r.group, because it can assume that all
 // requests have the same flags. Speed matters here: a batch may have a million requests.
-func (r *Router) groupBatch(snap *snapshot, b *batchRound, c *call, groups []*exchange, indexes []int) []*exchange {
+func (r *Router) groupBatch(snap *placement.Snapshot, b *batchRound, c *call, groups []*exchange, indexes []int) []*exchange {
 	toReplicas := c.reads != ReadMaster && b.flags&FromReplica != 0
 	for i := range b.Len() {
-		at := snap.slots.Index(b.Slot(i))
+		at := snap.Slots.Index(b.Slot(i))
 		if toReplicas && at >= 0 {
-			at = snap.reader(at, c.reads, nil, c.turn)
+			at = c.reader(snap, at, nil)
 		}
 		if at < 0 {
 			to := b.route(i)
@@ -179,7 +180,7 @@ func (r *Router) groupBatch(snap *snapshot, b *batchRound, c *call, groups []*ex
 			continue
 		}
 		if indexes[at] == 0 {
-			e := r.newExchange(b, c, snap.nodes[at], nil)
+			e := r.newExchange(b, c, snap.Nodes[at], nil)
 			e.require(&route{flags: b.flags})
 			groups = append(groups, e)
 			indexes[at] = len(groups)
@@ -192,7 +193,7 @@ func (r *Router) groupBatch(snap *snapshot, b *batchRound, c *call, groups []*ex
 
 // groupElsewhere handles a request that has no node, or whose node is not in the snapshot. It adds request i to the
 // matching exchange in the slice `groups`.
-func (r *Router) groupElsewhere(snap *snapshot, all round, c *call, groups []*exchange, i int, to *route) []*exchange {
+func (r *Router) groupElsewhere(snap *placement.Snapshot, all round, c *call, groups []*exchange, i int, to *route) []*exchange {
 	n, err := r.node(snap, -1, to)
 	at := slices.IndexFunc(groups, func(e *exchange) bool { return e.node == n && e.err == err })
 	if at < 0 {
@@ -214,15 +215,15 @@ func (r *Router) newExchange(all round, c *call, n *node.Node, err error) *excha
 // The method `place` chooses the node for a request. After a redirection, this is the redirection's target.
 // Otherwise it is the node that serves the slot. A request without keys can go to any master.
 //
-// The result is the position of the node in snap.nodes. It is -1 if the node is not in the snapshot, or if the
+// The result is the position of the node in snap.Nodes. It is -1 if the node is not in the snapshot, or if the
 // caller has already chosen a node for the request.
-func (r *Router) place(snap *snapshot, to *route, c *call) int {
+func (r *Router) place(snap *placement.Snapshot, to *route, c *call) int {
 	if to.op != nil {
 		if to.op.only() != nil {
 			return -1
 		}
 		if target, _ := to.op.target(); target != "" {
-			if i, ok := snap.index[target]; ok {
+			if i, ok := snap.Index[target]; ok {
 				return i
 			}
 			return -1
@@ -230,12 +231,12 @@ func (r *Router) place(snap *snapshot, to *route, c *call) int {
 	}
 	switch {
 	case to.slot != AnySlot:
-		shard := snap.slots.Index(uint16(to.slot))
+		shard := snap.Slots.Index(uint16(to.slot))
 		if c.reads == ReadMaster || shard < 0 || to.flags&FromReplica == 0 {
 			return shard
 		}
-		return snap.reader(shard, c.reads, to.op, c.turn)
-	case len(snap.masters) == 0:
+		return c.reader(snap, shard, to.op)
+	case len(snap.Masters) == 0:
 		return -1
 	default:
 		return r.any(snap)
@@ -243,21 +244,21 @@ func (r *Router) place(snap *snapshot, to *route, c *call) int {
 }
 
 // The method `any` returns the position of a master. It prefers available masters and selects them round robin.
-func (r *Router) any(snap *snapshot) int {
+func (r *Router) any(snap *placement.Snapshot) int {
 	first := r.next.Add(1)
-	for i := range snap.masters {
-		if at := (first + uint64(i)) % uint64(len(snap.masters)); snap.masters[at].IsUp() {
+	for i := range snap.Masters {
+		if at := (first + uint64(i)) % uint64(len(snap.Masters)); snap.Masters[at].IsUp() {
 			return int(at)
 		}
 	}
-	return int(first % uint64(len(snap.masters)))
+	return int(first % uint64(len(snap.Masters)))
 }
 
 // The method `node` returns the node at a position that r.place has returned. For position -1, it looks outside the
 // snapshot. For example, the target of a redirection may not be in the snapshot.
-func (r *Router) node(snap *snapshot, at int, to *route) (*node.Node, error) {
+func (r *Router) node(snap *placement.Snapshot, at int, to *route) (*node.Node, error) {
 	if at >= 0 {
-		return snap.nodes[at], nil
+		return snap.Nodes[at], nil
 	}
 	target := ""
 	if to.op != nil {
@@ -267,7 +268,7 @@ func (r *Router) node(snap *snapshot, at int, to *route) (*node.Node, error) {
 		target, _ = to.op.target()
 	}
 	if target == "" {
-		if to.slot != AnySlot && snap.slots.Index(uint16(to.slot)) >= 0 {
+		if to.slot != AnySlot && snap.Slots.Index(uint16(to.slot)) >= 0 {
 			return nil, ErrNoReplica
 		}
 		return nil, ErrUncovered

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/slotmesh/slotmesh/internal/counters"
 	"github.com/slotmesh/slotmesh/internal/node"
 )
 
@@ -102,29 +104,28 @@ func (s BreakerState) String() string {
 	}
 }
 
-// The type `counters` contains the counters of Stats, except those that change with every command: see perCPU.
-type counters struct {
+// The type `statistics` contains the counters of Stats, except those that change with every command: see counters.PerCPU.
+type statistics struct {
 	moved, asked, retries, splits, refreshes, refreshErrors atomic.Int64
 
 	// waited is the number of exchanges that found no open connection. This is rare, so it needs no per-CPU counters.
 	waited atomic.Int64
 	hits   atomic.Int64 // last reported PoolStats.Hits, kept so that the value never decreases
 
-	slots slotLoad
+	slots counters.Slots
 }
 
-func (c *counters) read(s *perCPU) Stats {
+func (c *statistics) read(s *counters.PerCPU) Stats {
 	return Stats{
-		Commands:      s.fast() + s.sum(func(s *cpuCounters) *atomic.Int64 { return &s.commands }),
-		Exchanges:     s.fast() + s.sum(func(s *cpuCounters) *atomic.Int64 { return &s.exchanges }),
+		Commands:      s.Commands(),
+		Exchanges:     s.Exchanges(),
 		Moved:         c.moved.Load(),
 		Asked:         c.asked.Load(),
 		Retries:       c.retries.Load(),
 		Splits:        c.splits.Load(),
 		Refreshes:     c.refreshes.Load(),
 		RefreshErrors: c.refreshErrors.Load(),
-		Running:       s.running(),
-		HotSlots:      c.slots.hottest(),
+		Running:       s.Running(),
 	}
 }
 
@@ -133,7 +134,10 @@ func (r *Router) Stats() Stats {
 	s := r.stats.read(r.perCPU)
 	s.Waiting = r.waitLimit.Waiting()
 	s.PubSub, s.Cache = r.pubSubStats(), r.cacheStats()
-	s.Hedged, s.HedgesWon = r.hedge.sent.Load(), r.hedge.won.Load()
+	s.Hedged, s.HedgesWon = r.hedge.Sent.Load(), r.hedge.Won.Load()
+	for _, hot := range r.stats.slots.Hottest() {
+		s.HotSlots = append(s.HotSlots, SlotLoad(hot))
+	}
 	for _, n := range r.nodes.All() {
 		s.Nodes = append(s.Nodes, statsOf(n))
 	}
@@ -175,8 +179,8 @@ func statsOf(n *node.Node) NodeStats {
 }
 
 // connHits returns the number of exchanges that found an open connection.
-func (c *counters) connHits(s *perCPU) int64 {
-	now := s.fast() + s.sum(func(s *cpuCounters) *atomic.Int64 { return &s.exchanges }) - c.waited.Load()
+func (c *statistics) connHits(s *counters.PerCPU) int64 {
+	now := s.Exchanges() - c.waited.Load()
 	for {
 		// The computed value can decrease: an exchange first counts as a hit, and is subtracted later if it must wait for a
 		// connection. Monitoring would mistake a decrease for a process restart, so never return less than the last result.
@@ -201,4 +205,60 @@ func poolStats(nodes []*node.Node) *redis.PoolStats {
 		sum.IdleConns += uint32(c.Idle)
 	}
 	return &sum
+}
+
+// sampled is the sampling interval: one in 16 exchanges is measured.
+const sampled = 16
+
+// countSlots counts the commands of a measured exchange, for Stats.HotSlots.
+func (c *statistics) countSlots(e *exchange) {
+	for _, i := range e.items {
+		if slot := e.round.route(i).slot; slot != AnySlot {
+			c.slots[slot].Add(1)
+		}
+	}
+}
+
+// Histogram holds the latency distribution of the measured exchanges with a node. The bucket Counts[i] is the
+// number of exchanges that took longer than Bound(i-1) and at most Bound(i). The last bucket has no upper bound.
+type Histogram struct {
+	Counts [latencies]int64
+}
+
+// latencies is the number of buckets. Their bounds start at one microsecond and double every four buckets.
+const latencies = node.LatencyClasses
+
+// Bound returns the inclusive upper bound of bucket i.
+func (Histogram) Bound(i int) time.Duration { return node.LatencyBound(i) }
+
+// Count returns the number of measured exchanges.
+func (h Histogram) Count() (n int64) {
+	for _, c := range h.Counts {
+		n += c
+	}
+	return n
+}
+
+// Since returns the measurements that were added to h since an earlier Histogram of the same node.
+func (h Histogram) Since(earlier Histogram) Histogram {
+	for i, n := range earlier.Counts {
+		h.Counts[i] = max(0, h.Counts[i]-n)
+	}
+	return h
+}
+
+// Quantile returns the q-quantile of the durations, for q between 0 and 1. For example, Quantile(0.95) is the
+// 95th percentile. The result may be up to 25 % too high. It is 0 if nothing was measured.
+func (h Histogram) Quantile(q float64) time.Duration {
+	n := h.Count()
+	if n == 0 {
+		return 0
+	}
+	rank, seen := int64(q*float64(n-1))+1, int64(0)
+	for i, c := range h.Counts {
+		if seen += c; seen >= rank {
+			return h.Bound(min(i, latencies-2))
+		}
+	}
+	return h.Bound(latencies - 2)
 }

@@ -68,8 +68,8 @@ func (r *Router) needsTakeover(master string) bool {
 	if snap == nil {
 		return false
 	}
-	i, ok := snap.index[master]
-	return ok && !snap.masters[i].IsUp() && snap.masters[i].Pool.InDemand()
+	i, ok := snap.Index[master]
+	return ok && !snap.Masters[i].IsUp() && snap.Masters[i].Pool.InDemand()
 }
 
 // watchTakeover makes the router find out which replica takes over the slots of n. It does nothing if n is a replica.

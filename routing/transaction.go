@@ -44,7 +44,7 @@ func (r *Router) prepareTransaction(ctx context.Context, cmds []redis.Cmder) (*O
 			op.Slot, first, firstKey = slot, cmd, append(firstKey, keys[:min(1, len(keys))]...)
 		default:
 			return nil, refuse(cmd, fmt.Errorf("%w: in one transaction, %s of key %s is for slot %d and %s of key %s for slot %d",
-				ErrCrossSlot, first.Name(), keyName(first.Args(), firstKey), op.Slot, cmd.Name(), keyName(cmd.Args(), keys), slot))
+				ErrCrossSlot, first.Name(), command.KeyName(first.Args(), firstKey), op.Slot, cmd.Name(), command.KeyName(cmd.Args(), keys), slot))
 		}
 	}
 	return op, nil

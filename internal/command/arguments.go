@@ -2,6 +2,7 @@ package command
 
 import (
 	"encoding"
+	"fmt"
 	"strconv"
 
 	"github.com/slotmesh/slotmesh/internal/resp"
@@ -55,4 +56,21 @@ func isWord(arg any, word string) bool {
 	default:
 		return false
 	}
+}
+
+// CheckArgs checks that all arguments can be encoded. Its error names the first bad argument.
+//
+// The check must happen early. Later, several commands are written together, and one bad argument would make the
+// other commands fail too.
+func CheckArgs(args []any) error {
+	for i, arg := range args {
+		switch arg.(type) {
+		case string, []byte, *string, int, int64, float64, bool:
+			continue
+		}
+		if _, err := resp.AppendText(nil, arg); err != nil {
+			return fmt.Errorf("argument %d: %w", i, err)
+		}
+	}
+	return nil
 }

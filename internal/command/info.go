@@ -17,6 +17,7 @@ import (
 var (
 	ErrUnknownCommand = errors.New("unknown command")
 	ErrArguments      = errors.New("malformed arguments")
+	ErrUnsupported    = errors.New("command not supported by the cluster client")
 )
 
 // A CountError means that a command has a wrong number of arguments: too few, or an incomplete group, such as a key

@@ -1,4 +1,4 @@
-package routing
+package counters
 
 import (
 	"sync/atomic"
@@ -6,22 +6,18 @@ import (
 	"github.com/slotmesh/slotmesh/hashtag"
 )
 
-// sampled is the sampling interval: one in 16 exchanges is measured.
-const sampled = 16
+// Slots counts the commands for each slot. Only commands in measured exchanges are counted.
+type Slots [hashtag.Slots]atomic.Uint32
 
-// A slotLoad counts the commands for each slot. Only commands in measured exchanges are counted.
-type slotLoad [hashtag.Slots]atomic.Uint32
-
-func (l *slotLoad) add(e *exchange) {
-	for _, i := range e.items {
-		if slot := e.round.route(i).slot; slot != AnySlot {
-			l[slot].Add(1)
-		}
-	}
+// SlotLoad is the number of commands for one slot.
+type SlotLoad struct {
+	Slot    uint16
+	Samples int64
+	Share   float64 // fraction of the commands for all slots
 }
 
-// hottest returns the slots with the most commands, in descending order.
-func (l *slotLoad) hottest() []SlotLoad {
+// Hottest returns the ten slots with the most commands, in descending order.
+func (l *Slots) Hottest() []SlotLoad {
 	const most = 10
 	var hot []SlotLoad
 	total := int64(0)

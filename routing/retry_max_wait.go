@@ -87,7 +87,7 @@ func (r *Router) nextStep(ctx context.Context, op *Op, a Attempt, now time.Time)
 func (r *Router) shortWait(op *Op) (d time.Duration, ok bool) {
 	snap := r.snapshot.Load()
 	switch {
-	case op.res.err == ErrNoReplica && len(snap.nodes) == len(snap.masters):
+	case op.res.err == ErrNoReplica && len(snap.Nodes) == len(snap.Masters):
 		return noWait, true
 	case op.res.err == ErrNoReplica:
 		return replicaPatience, true

@@ -99,7 +99,7 @@ func (s *Session) op(ctx context.Context, cmd redis.Cmder) (*Op, error) {
 	}
 	if info.Flags&command.Keyless != 0 && info.Flags&command.Connection == 0 {
 		op := &Op{Cmd: cmd, Slot: AnySlot, Flags: opFlags(info.Flags), Block: blockTime(info, cmd.Args())}
-		return op, encodable(cmd.Args())
+		return op, command.CheckArgs(cmd.Args())
 	}
 	op, err := s.r.Op(ctx, cmd)
 	return &op, err
@@ -149,9 +149,9 @@ func (s *Session) exchange(ctx context.Context, ops opRound) {
 		to := ops.route(i)
 		e.add(i, &to)
 	}
-	here := s.r.perCPU.current()
-	here.exchanges.Add(1)
-	here.commands.Add(int64(len(ops)))
+	here := s.r.perCPU.Current()
+	here.Exchanges.Add(1)
+	here.Commands.Add(int64(len(ops)))
 	if e.encode(); e.err == nil {
 		e.wire.WaitsAtOnce = true
 		e.conn = s.conn

@@ -1,4 +1,4 @@
-package routing
+package combine
 
 import (
 	"fmt"
@@ -7,28 +7,30 @@ import (
 	"strings"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/slotmesh/slotmesh/internal/command"
 )
 
-// combineEqual stores the nodes' common reply in cmd. It returns an error if their replies differ.
-func combineEqual(cmd redis.Cmder, ops []*Op) error {
+// useCommon stores the nodes' common reply in cmd. It returns an error if their replies differ.
+func useCommon(cmd redis.Cmder, parts []redis.Cmder) error {
 	var replies []any
 	switch cmd := cmd.(type) {
 	case *redis.MapStringStringCmd:
-		each(ops, func(part *redis.MapStringStringCmd) { cmd.SetVal(part.Val()); replies = append(replies, part.Val()) })
+		each(parts, func(part *redis.MapStringStringCmd) { cmd.SetVal(part.Val()); replies = append(replies, part.Val()) })
 	case *redis.FunctionListCmd:
-		each(ops, func(part *redis.FunctionListCmd) {
+		each(parts, func(part *redis.FunctionListCmd) {
 			sortLibraries(part.Val())
 			cmd.SetVal(part.Val())
 			replies = append(replies, part.Val())
 		})
 	case *redis.Cmd:
-		each(ops, func(part *redis.Cmd) { cmd.SetVal(part.Val()); replies = append(replies, unordered(part.Val())) })
+		each(parts, func(part *redis.Cmd) { cmd.SetVal(part.Val()); replies = append(replies, unordered(part.Val())) })
 	default:
 		return errCannotCombine
 	}
 	for _, reply := range replies {
 		if !reflect.DeepEqual(reply, replies[0]) {
-			return fmt.Errorf("%w: the replies of the nodes differ: use ForEachMaster, or the client that MasterForKey returns", ErrUnsupported)
+			return fmt.Errorf("%w: the replies of the nodes differ: use ForEachMaster, or the client that MasterForKey returns", command.ErrUnsupported)
 		}
 	}
 	return nil

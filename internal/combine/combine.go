@@ -1,4 +1,6 @@
-package routing
+// Package combine makes one reply from the replies of several nodes to the same command. For example, it adds the
+// replies to DBSIZE, and joins the replies to KEYS. The response policy of the command selects the rule.
+package combine
 
 import (
 	"errors"
@@ -14,66 +16,57 @@ import (
 // errCannotCombine means that the type of a command cannot hold the combined reply.
 var errCannotCombine = errors.New("the replies of several masters cannot be combined")
 
-// combine applies the response policy to the replies of all ops and stores the result in cmd. If there are no ops, it
-// only checks that the type of cmd can hold the result.
-func combine(cmd redis.Cmder, ops []*Op, policy command.ResponsePolicy) error {
+// Possible reports whether the type of cmd can hold the combined reply. It may overwrite the value of cmd.
+func Possible(cmd redis.Cmder, policy command.ResponsePolicy) bool {
+	return Replies(cmd, nil, policy) == nil
+}
+
+// Replies combines the replies in parts and stores the result in cmd. Each part is a clone of cmd that has succeeded
+// on one node.
+func Replies(cmd redis.Cmder, parts []redis.Cmder, policy command.ResponsePolicy) error {
 	switch policy {
 	case command.AllSucceeded, command.OneSucceeded:
-		return combineFirst(cmd, ops)
+		return useFirst(cmd, parts)
 	case command.AggSum:
-		return combineSum(cmd, ops)
+		return addNumbers(cmd, parts)
 	case command.AggLogicalAnd:
-		return combineAnd(cmd, ops)
+		return logicalAnd(cmd, parts)
 	case command.AggMin, command.AggMax:
-		return combineExtreme(cmd, ops, policy)
+		return useExtreme(cmd, parts, policy)
 	case command.AggLogicalOr:
-		return combineNames(cmd, ops)
+		return mergeNames(cmd, parts)
 	case command.AllEqual:
-		return combineEqual(cmd, ops)
+		return useCommon(cmd, parts)
 	case command.ResponseNone:
-		return combineLists(cmd, ops)
+		return joinLists(cmd, parts)
 	default:
 		return errCannotCombine
 	}
 }
 
-// asError wraps err in an *Error. It is used when the replies to a command cannot be combined. A nil err is
-// allowed.
-func asError(info *command.Info, err error) error {
-	if err == nil {
-		return nil
-	}
-	return &Error{Op: spaced(info.Name), Slot: AnySlot, Outcome: Done, Err: err}
-}
-
-// combineFirst uses the first reply that is not an error.
-func combineFirst(cmd redis.Cmder, ops []*Op) error {
-	for _, op := range ops {
-		if op.Err == nil {
-			ops = []*Op{op}
-			break
-		}
-	}
+// useFirst uses the first reply.
+func useFirst(cmd redis.Cmder, parts []redis.Cmder) error {
+	parts = parts[:min(1, len(parts))]
 	switch cmd := cmd.(type) {
 	case *redis.StatusCmd:
-		each(ops, func(part *redis.StatusCmd) { cmd.SetVal(part.Val()) })
+		each(parts, func(part *redis.StatusCmd) { cmd.SetVal(part.Val()) })
 	case *redis.StringCmd:
-		each(ops, func(part *redis.StringCmd) { cmd.SetVal(part.Val()) })
+		each(parts, func(part *redis.StringCmd) { cmd.SetVal(part.Val()) })
 	case *redis.BoolCmd:
-		each(ops, func(part *redis.BoolCmd) { cmd.SetVal(part.Val()) })
+		each(parts, func(part *redis.BoolCmd) { cmd.SetVal(part.Val()) })
 	case *redis.Cmd:
-		each(ops, func(part *redis.Cmd) { cmd.SetVal(part.Val()) })
+		each(parts, func(part *redis.Cmd) { cmd.SetVal(part.Val()) })
 	default:
 		return errCannotCombine
 	}
 	return nil
 }
 
-func combineSum(cmd redis.Cmder, ops []*Op) error {
+func addNumbers(cmd redis.Cmder, parts []redis.Cmder) error {
 	var sum int64
 	switch cmd := cmd.(type) {
 	case *redis.IntCmd:
-		each(ops, func(part *redis.IntCmd) { sum += part.Val() })
+		each(parts, func(part *redis.IntCmd) { sum += part.Val() })
 		cmd.SetVal(sum)
 	case *redis.StatusCmd:
 		// LATENCY RESET returns an integer, but go-redis stores it in a StatusCmd. No other StatusCmd can be combined as a
@@ -81,30 +74,30 @@ func combineSum(cmd redis.Cmder, ops []*Op) error {
 		if cmd.Name() != "latency" {
 			return errCannotCombine
 		}
-		each(ops, func(part *redis.StatusCmd) { n, _ := strconv.ParseInt(part.Val(), 10, 64); sum += n })
+		each(parts, func(part *redis.StatusCmd) { n, _ := strconv.ParseInt(part.Val(), 10, 64); sum += n })
 		cmd.SetVal(strconv.FormatInt(sum, 10))
 	case *redis.MapStringIntCmd:
 		sums := map[string]int64{}
-		each(ops, func(part *redis.MapStringIntCmd) {
+		each(parts, func(part *redis.MapStringIntCmd) {
 			for name, n := range part.Val() {
 				sums[name] += n
 			}
 		})
 		cmd.SetVal(sums)
 	case *redis.Cmd:
-		return combineSums(cmd, ops)
+		return addUntyped(cmd, parts)
 	default:
 		return errCannotCombine
 	}
 	return nil
 }
 
-// combineSums adds the replies of several nodes. A reply is a number, or a list of names with numbers, as for PUBSUB
+// addUntyped adds the replies of several nodes. A reply is a number, or a list of names with numbers, as for PUBSUB
 // NUMSUB. Each node lists the names in the order of the arguments.
-func combineSums(cmd *redis.Cmd, ops []*Op) error {
+func addUntyped(cmd *redis.Cmd, parts []redis.Cmder) error {
 	var sum int64
 	var sums []any
-	each(ops, func(part *redis.Cmd) {
+	each(parts, func(part *redis.Cmd) {
 		switch reply := part.Val().(type) {
 		case int64:
 			sum += reply
@@ -126,16 +119,16 @@ func combineSums(cmd *redis.Cmd, ops []*Op) error {
 	return nil
 }
 
-func combineExtreme(cmd redis.Cmder, ops []*Op, policy command.ResponsePolicy) error {
+func useExtreme(cmd redis.Cmder, parts []redis.Cmder, policy command.ResponsePolicy) error {
 	var values []int64
 	add := func(n int64) { values = append(values, n) }
 	var set func(n int64)
 	switch cmd := cmd.(type) {
 	case *redis.IntCmd:
-		each(ops, func(part *redis.IntCmd) { add(part.Val()) })
+		each(parts, func(part *redis.IntCmd) { add(part.Val()) })
 		set = cmd.SetVal
 	case *redis.Cmd:
-		each(ops, func(part *redis.Cmd) { n, _ := part.Val().(int64); add(n) })
+		each(parts, func(part *redis.Cmd) { n, _ := part.Val().(int64); add(n) })
 		set = func(n int64) { cmd.SetVal(n) }
 	default:
 		return errCannotCombine
@@ -150,9 +143,9 @@ func combineExtreme(cmd redis.Cmder, ops []*Op, policy command.ResponsePolicy) e
 	return nil
 }
 
-// combineNames merges lists of names, without duplicates.
-func combineNames(cmd redis.Cmder, ops []*Op) error {
-	if err := combineLists(cmd, ops); err != nil {
+// mergeNames merges lists of names, without duplicates.
+func mergeNames(cmd redis.Cmder, parts []redis.Cmder) error {
+	if err := joinLists(cmd, parts); err != nil {
 		return err
 	}
 	switch cmd := cmd.(type) {
@@ -176,11 +169,11 @@ func distinct[T any](list []T) []T {
 	})
 }
 
-func combineAnd(cmd redis.Cmder, ops []*Op) error {
+func logicalAnd(cmd redis.Cmder, parts []redis.Cmder) error {
 	switch cmd := cmd.(type) {
 	case *redis.BoolSliceCmd:
 		var all []bool
-		each(ops, func(part *redis.BoolSliceCmd) {
+		each(parts, func(part *redis.BoolSliceCmd) {
 			if all == nil {
 				all = append(all, part.Val()...)
 			}
@@ -191,7 +184,7 @@ func combineAnd(cmd redis.Cmder, ops []*Op) error {
 		cmd.SetVal(all)
 	case *redis.Cmd:
 		var all []any
-		each(ops, func(part *redis.Cmd) {
+		each(parts, func(part *redis.Cmd) {
 			list, _ := part.Val().([]any)
 			if all == nil {
 				all = append(all, list...)
@@ -209,44 +202,44 @@ func combineAnd(cmd redis.Cmder, ops []*Op) error {
 	return nil
 }
 
-func combineLists(cmd redis.Cmder, ops []*Op) error {
+func joinLists(cmd redis.Cmder, parts []redis.Cmder) error {
 	switch cmd := cmd.(type) {
 	case *redis.StringSliceCmd:
 		all := []string{}
-		each(ops, func(part *redis.StringSliceCmd) { all = append(all, part.Val()...) })
+		each(parts, func(part *redis.StringSliceCmd) { all = append(all, part.Val()...) })
 		cmd.SetVal(all)
 	case *redis.StringCmd:
 		var all strings.Builder
-		each(ops, func(part *redis.StringCmd) { all.WriteString(part.Val()) })
+		each(parts, func(part *redis.StringCmd) { all.WriteString(part.Val()) })
 		cmd.SetVal(all.String())
 	case *redis.StatusCmd:
-		return combineFirst(cmd, ops)
+		return useFirst(cmd, parts)
 	case *redis.SlowLogCmd:
 		all := []redis.SlowLog{}
-		each(ops, func(part *redis.SlowLogCmd) { all = append(all, part.Val()...) })
+		each(parts, func(part *redis.SlowLogCmd) { all = append(all, part.Val()...) })
 		slices.SortStableFunc(all, func(a, b redis.SlowLog) int { return b.Time.Compare(a.Time) })
 		cmd.SetVal(all)
 	case *redis.LatencyCmd:
 		all := []redis.Latency{}
-		each(ops, func(part *redis.LatencyCmd) { all = append(all, part.Val()...) })
+		each(parts, func(part *redis.LatencyCmd) { all = append(all, part.Val()...) })
 		cmd.SetVal(all)
 	case *redis.ACLLogCmd:
 		all := []*redis.ACLLogEntry{}
-		each(ops, func(part *redis.ACLLogCmd) { all = append(all, part.Val()...) })
+		each(parts, func(part *redis.ACLLogCmd) { all = append(all, part.Val()...) })
 		cmd.SetVal(all)
 	case *redis.Cmd:
-		return combineAny(cmd, ops)
+		return joinUntyped(cmd, parts)
 	default:
 		return errCannotCombine
 	}
 	return nil
 }
 
-// combineAny joins the replies of several nodes if they are lists or texts. If all nodes reply OK, the result is one
+// joinUntyped joins the replies of several nodes if they are lists or texts. If all nodes reply OK, the result is one
 // OK.
-func combineAny(cmd *redis.Cmd, ops []*Op) error {
+func joinUntyped(cmd *redis.Cmd, parts []redis.Cmder) error {
 	all, text, isText := []any{}, "", false
-	each(ops, func(part *redis.Cmd) {
+	each(parts, func(part *redis.Cmd) {
 		switch reply := part.Val().(type) {
 		case []any:
 			all = append(all, reply...)
@@ -265,10 +258,9 @@ func combineAny(cmd *redis.Cmd, ops []*Op) error {
 	return nil
 }
 
-// The function `each` calls f with the command of each op. These commands are clones of the caller's command, so they
-// have the same type.
-func each[C redis.Cmder](ops []*Op, f func(part C)) {
-	for _, op := range ops {
-		f(op.Cmd.(C))
+// The function `each` calls f with each part. The parts are clones of one command, so they all have the type C.
+func each[C redis.Cmder](parts []redis.Cmder, f func(part C)) {
+	for _, part := range parts {
+		f(part.(C))
 	}
 }

@@ -68,3 +68,19 @@ func (h *hops) tooMany(addr string, reply error, late bool) error {
 	}
 	return err
 }
+
+// noteRedirect counts a redirection of op and calls Trace.Redirect. The parameter `to` is the address that the
+// redirection names.
+func (r *Router) noteRedirect(op *Op, to string) {
+	s := op.retry
+	ask := op.res.fault == FaultAsk
+	if ask {
+		r.stats.asked.Add(1)
+		s.node.Asked.Add(1)
+	} else {
+		r.stats.moved.Add(1)
+		s.node.Moved.Add(1)
+	}
+	s.hops.add(hop{from: s.addr, to: to, fault: op.res.fault})
+	r.trace.redirect(Redirect{Op: op.Name(), Slot: s.reply.slot, Ask: ask, From: s.addr, To: to, Hop: s.hops.count})
+}

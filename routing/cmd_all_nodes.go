@@ -9,6 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/slotmesh/slotmesh/internal/combine"
 	"github.com/slotmesh/slotmesh/internal/command"
 	"github.com/slotmesh/slotmesh/internal/resp"
 )
@@ -74,7 +75,7 @@ func (r *Router) splitByNode(ctx context.Context, cmd redis.Cmder, info *command
 	case runsOnMasters(info):
 		r.refreshOldMap(ctx)
 		return r.splitByMaster(cmd, info)
-	case info.Request == command.AllNodes && combine(cmd, nil, info.Response) == nil:
+	case info.Request == command.AllNodes && combine.Possible(cmd, info.Response):
 		return split{run: func(ctx context.Context, cmd redis.Cmder) error { return r.runOnAllNodes(ctx, cmd, info) }}, true
 	default:
 		return split{}, false
@@ -84,7 +85,7 @@ func (r *Router) splitByNode(ctx context.Context, cmd redis.Cmder, info *command
 // splitByMaster returns the requests that send cmd to each master. The result `ok` is false if the replies cannot be
 // combined.
 func (r *Router) splitByMaster(cmd redis.Cmder, info *command.Info) (s split, ok bool) {
-	if combine(cmd, nil, info.Response) != nil {
+	if !combine.Possible(cmd, info.Response) {
 		return split{}, false
 	}
 	if info.Name == "script|kill" || info.Name == "function|kill" {
@@ -101,7 +102,7 @@ func (r *Router) splitByMaster(cmd redis.Cmder, info *command.Info) (s split, ok
 	finish := func() error {
 		err := m.finish()
 		if err == nil {
-			r.loaded.note(info.Name, cmd)
+			r.loaded.Note(info.Name, cmd)
 		}
 		return err
 	}
@@ -121,7 +122,7 @@ func runsOnMasters(info *command.Info) bool {
 func (m *masterRequests) finish() error {
 	err := m.err()
 	if err == nil {
-		err = asError(m.info, combine(m.cmd, m.ops, m.info.Response))
+		err = combineReplies(m.cmd, m.info, m.ops)
 	}
 	m.cmd.SetErr(err)
 	return err
@@ -172,4 +173,34 @@ func errOfNodes(info *command.Info, kind string, addrs []string, ops []*Op, miss
 func (m *masterRequests) missed(i int) bool {
 	s := m.ops[i].retry
 	return s != nil && s.addr != m.addrs[i] && slices.Contains(m.addrs, s.addr)
+}
+
+// runOnAllNodes runs a command on all masters and replicas of the slot map, and stores the combined reply in cmd.
+func (r *Router) runOnAllNodes(ctx context.Context, cmd redis.Cmder, info *command.Info) error {
+	r.refreshOldMap(ctx)
+	nodes := r.snapshot.Load().Nodes
+	addrs, ops := make([]string, len(nodes)), make([]*Op, len(nodes))
+	for i, n := range nodes {
+		addrs[i] = n.Addr
+		ops[i] = &Op{Cmd: cmd.Clone(), Slot: AnySlot, Flags: opFlags(info.Flags) &^ FromReplica, progress: progress{rare: &rareState{only: n}}}
+	}
+	_ = r.Run(ctx, ops)
+	if err := errOfNodes(info, "nodes", addrs, ops, func(int) bool { return false }); err != nil {
+		return err
+	}
+	return combineReplies(cmd, info, ops)
+}
+
+// combineReplies stores the combined reply of the successful ops in cmd.
+func combineReplies(cmd redis.Cmder, info *command.Info, ops []*Op) error {
+	parts := make([]redis.Cmder, 0, len(ops))
+	for _, op := range ops {
+		if op.Err == nil {
+			parts = append(parts, op.Cmd)
+		}
+	}
+	if err := combine.Replies(cmd, parts, info.Response); err != nil {
+		return &Error{Op: spaced(info.Name), Slot: AnySlot, Outcome: Done, Err: err}
+	}
+	return nil
 }

@@ -1,4 +1,4 @@
-package routing
+package counters
 
 import (
 	"cmp"
@@ -15,16 +15,14 @@ import (
 func TestHottestSlotsAreThoseOfACompleteSort(t *testing.T) {
 	seed := testseed.First(t)
 	random := rand.New(rand.NewPCG(seed, 0))
-	require.Empty(t, new(slotLoad).hottest())
+	require.Empty(t, new(Slots).Hottest())
 	for range 30 {
-		var l slotLoad
+		var l Slots
 		total := 0
 		var all []SlotLoad
 		for range random.IntN(40) {
 			slot, n := random.IntN(hashtag.Slots), 1+random.IntN(20)
-			for range n {
-				l.add(&exchange{round: &opRound{{Cmd: get("k"), Slot: slot}, {Cmd: get("k"), Slot: AnySlot}}, items: []int{0, 1}})
-			}
+			l[slot].Add(uint32(n))
 		}
 		for slot := range l {
 			if n := int(l[slot].Load()); n > 0 {
@@ -34,7 +32,7 @@ func TestHottestSlotsAreThoseOfACompleteSort(t *testing.T) {
 		}
 		slices.SortStableFunc(all, func(a, b SlotLoad) int { return cmp.Compare(b.Samples, a.Samples) })
 		all = all[:min(10, len(all))]
-		got := l.hottest()
+		got := l.Hottest()
 		require.Len(t, got, len(all), "seed %d", seed)
 		for i := range got {
 			require.Equal(t, all[i].Samples, got[i].Samples, "seed %d", seed)

@@ -8,6 +8,26 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
+// executedError is an error reply that looks like a refusal, although the node executed the command. This can
+// happen with an error inside the reply to EXEC, or with an error that a script returns.
+type executedError struct{ reply redis.Error }
+
+func (e executedError) Error() string { return e.reply.Error() }
+
+func (e executedError) Unwrap() error { return e.reply }
+
+// RedisError makes executedError implement redis.Error.
+func (executedError) RedisError() {}
+
+// asExecuted marks err as the reply to a command that did run. Some errors, such as TRYAGAIN, look like a refusal
+// and would seem safe to retry. To prevent a retry, asExecuted wraps them in an executedError.
+func asExecuted(err error) error {
+	if reply, ok := err.(redis.Error); ok && parseReply(reply.Error()).fault != FaultReply {
+		return executedError{reply}
+	}
+	return err
+}
+
 // permissionError is an ACL permission error. It adds the user, the command and the node to the server's text. This
 // helps because servers never mention the node, and some also leave out the user and the command.
 type permissionError struct {
@@ -72,4 +92,44 @@ func lacksPermission(text string) bool {
 	}
 	who, what, ok := strings.Cut(text, " has no permissions to ")
 	return ok && (who == "NOPERM this user" || strings.HasPrefix(who, "NOPERM User ")) && !strings.Contains(what, " script: ")
+}
+
+const (
+	// maxWholeText is the size in bytes above which an error text is truncated. It is large, because scripts may
+	// return data in their errors.
+	maxWholeText = 64 << 10
+	// keptText is the number of bytes that are kept when a text is truncated.
+	keptText = 512
+)
+
+// cutText truncates a text that would flood a log.
+func cutText(text string) string {
+	if len(text) <= maxWholeText {
+		return text
+	}
+	return fmt.Sprintf("%s... (%d bytes)", strings.ToValidUTF8(text[:keptText], ""), len(text))
+}
+
+// A longReply is an error reply with a truncated text. Unwrap returns the complete reply.
+type longReply struct{ reply redis.Error }
+
+func (e longReply) Error() string { return cutText(e.reply.Error()) }
+func (e longReply) Unwrap() error { return e.reply }
+
+// RedisError makes longReply implement redis.Error.
+func (longReply) RedisError() {}
+
+// cutReply wraps a very long error reply in a longReply. It returns any other error unchanged.
+func cutReply(err error) error {
+	if reply, ok := err.(redis.Error); ok && len(reply.Error()) > maxWholeText {
+		return longReply{reply}
+	}
+	return err
+}
+
+// storeCutReply replaces a very long error reply in op.Cmd with the truncated error of the executed op.
+func (op *Op) storeCutReply() {
+	if _, cut := op.Err.(longReply); cut && len(op.Tx) == 0 {
+		op.Cmd.SetErr(op.Err)
+	}
 }

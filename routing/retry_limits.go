@@ -1,6 +1,7 @@
 package routing
 
 import (
+	"context"
 	"time"
 
 	"github.com/slotmesh/slotmesh/internal/node"
@@ -37,6 +38,33 @@ func (v *verdict) giveBack() {
 	for _, res := range v.reserved {
 		if res.node != nil && !res.used && res.wait != NoBudget {
 			res.node.Retries.GiveBack()
+		}
+	}
+}
+
+// mayWait reports whether call c may wait for the unavailable node n. Options.MaxWaiting limits the number of
+// waiting calls. Once c is allowed to wait, it counts as waiting until it ends. However, the limit can shrink, so a
+// later check may still reject c.
+func (r *Router) mayWait(c *call, n *node.Node) bool {
+	enter := r.waitLimit.Enter
+	if c.waits {
+		enter = r.waitLimit.Stay
+	}
+	c.waits = enter(n.Pool.LongUnavailable(), r.perCPU.Running)
+	c.rejected = !c.waits
+	return c.waits
+}
+
+// leaveWaitLimit stops counting c as a call that waits for an unavailable node.
+//
+// It also slows down calls that were rejected because too many calls were waiting. When these rejections are
+// frequent, a rejected call returns only after a delay.
+func (r *Router) leaveWaitLimit(ctx context.Context, c *call) {
+	if c.waits {
+		r.waitLimit.Leave()
+	} else if c.rejected {
+		if pause := r.waitLimit.RejectionPause(); pause > 0 {
+			_ = r.wait(ctx, time.Now().Add(pause), nil)
 		}
 	}
 }

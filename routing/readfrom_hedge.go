@@ -3,72 +3,32 @@ package routing
 import (
 	"context"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/slotmesh/slotmesh/internal/node"
+	"github.com/slotmesh/slotmesh/internal/placement"
 )
 
-// A hedge counts and limits hedged reads. A hedged read is a slow read that is also sent to a second node. The
-// reply that arrives first is used.
-type hedge struct {
-	share float64      // maximum fraction of reads that are hedged; 0 disables hedging
-	reads atomic.Int64 // number of reads that were eligible for hedging
-	sent  atomic.Int64 // number of hedged reads
-	won   atomic.Int64 // number of reads to which the second node replied first
-}
-
-const (
-	// hedgeBurst is the number of hedged reads that are allowed in addition to hedge.share.
-	hedgeBurst = 10
-
-	// minHedge is the minimum time to wait before sending a read to a second node. With a shorter delay, the extra
-	// request would cost more than it saves.
-	minHedge = time.Millisecond
-)
-
-// allows reports whether one more hedged read would be within the limit.
-func (h *hedge) allows() bool { return h.allowsAfter(h.sent.Load()) }
-
-func (h *hedge) allowsAfter(sent int64) bool {
-	return float64(sent) < hedgeBurst+h.share*float64(h.reads.Load())
-}
-
-// take reserves one hedged read. It returns false if the limit is reached.
-func (h *hedge) take() bool {
-	for {
-		sent := h.sent.Load()
-		if !h.allowsAfter(sent) {
-			return false
-		}
-		if h.sent.CompareAndSwap(sent, sent+1) {
-			return true
-		}
-	}
-}
+// minHedge is the minimum time to wait before sending a read to a second node. With a shorter delay, the extra
+// request would cost more than it saves.
+const minHedge = time.Millisecond
 
 // The method `hedges` chooses a second node for a read, in case the first node is slow. The result `after` is how
 // long to wait before the read is sent to the second node.
 //
 // The second node is nil if no other node may run the request, or if the limit on hedged reads is reached.
-func (r *Router) hedges(snap *snapshot, to *route, c *call, first *node.Node) (second *node.Node, after time.Duration) {
+func (r *Router) hedges(snap *placement.Snapshot, to *route, c *call, first *node.Node) (second *node.Node, after time.Duration) {
 	if c.reads == ReadMaster || to.slot == AnySlot ||
 		to.flags&(FromReplica|Exclusive) != FromReplica || to.op != nil && to.op.retry != nil {
 		return nil, 0
 	}
-	r.hedge.reads.Add(1)
+	r.hedge.Reads.Add(1)
 	after = first.Latency.Usual()
-	if after == 0 || !r.hedge.allows() {
+	if after == 0 || !r.hedge.Allows() {
 		return nil, 0
 	}
-	of := snap.shards[snap.slots.Index(uint16(to.slot))]
-	if c.reads == ReadReplica {
-		of = of[1:]
-	}
-	if i := best(of, snap.zone, first, c.turn); i >= 0 {
-		return of[i], max(after, minHedge)
-	}
-	return nil, 0
+	shard := snap.Slots.Index(uint16(to.slot))
+	return snap.Second(shard, placement.ReadFrom(c.reads), first, c.turn), max(after, minHedge)
 }
 
 // The method `hedged` waits for the reply to the only request of e. If the reply is slow, hedged sends the request to a
@@ -79,7 +39,7 @@ func (r *Router) hedged(ctx context.Context, c *call, e *exchange) *exchange {
 	}
 	to := e.round.route(0)
 	second, after := r.hedges(c.snap, &to, c, e.node)
-	if second == nil || e.waitFor(ctx, after) || !r.hedge.take() {
+	if second == nil || e.waitFor(ctx, after) || !r.hedge.Take() {
 		return e
 	}
 	other := r.newExchange(e.round, c, second, nil)
@@ -87,14 +47,14 @@ func (r *Router) hedged(ctx context.Context, c *call, e *exchange) *exchange {
 	other.wire.AnyNode = true
 	if r.start(other); other.conn == nil {
 		r.drop(other) // there is no open connection to the second node
-		r.hedge.sent.Add(-1)
+		r.hedge.Sent.Add(-1)
 		return e
 	}
 	race(ctx, e, other)
 	winner, loser := e, other
 	if e.broken != nil && other.broken == nil {
 		winner, loser = other, e
-		r.hedge.won.Add(1)
+		r.hedge.Won.Add(1)
 		if !e.begun.IsZero() {
 			e.node.Latency.AddGivenUp(time.Since(e.begun))
 		}

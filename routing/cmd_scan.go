@@ -9,7 +9,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/slotmesh/slotmesh/internal/command"
 	"github.com/slotmesh/slotmesh/internal/glob"
 	"github.com/slotmesh/slotmesh/internal/slotscan"
 )
@@ -146,78 +145,59 @@ const (
 
 // scan runs the command SCAN over the whole cluster. The cursor is a position for ScanKeys.
 func (r *Router) scan(ctx context.Context, cmd redis.Cmder) error {
-	s, err := parseScan(cmd.Args())
+	s, err := slotscan.ParseArgs(cmd.Args())
 	if err != nil {
 		return err
 	}
 	keys := []string{}
-	for round, left := 0, max(s.count, minScanCount); left > 0 && round < maxScanRounds; round++ {
-		page, err := r.ScanKeys(ctx, s.cursor, left, s.filter)
+	for round, left := 0, max(s.Count, minScanCount); left > 0 && round < maxScanRounds; round++ {
+		page, err := r.ScanKeys(ctx, s.Cursor, left, KeyFilter{Match: s.Match, Type: s.Type})
 		if err != nil {
 			return err
 		}
 		keys = append(keys, page.Keys...)
 		left -= page.Read
-		if s.cursor = page.Next; s.cursor == 0 {
+		if s.Cursor = page.Next; s.Cursor == 0 {
 			break
 		}
 	}
-	return setScanReply(cmd, keys, s.cursor)
+	return slotscan.SetReply(cmd, keys, s.Cursor)
 }
 
-type scanArgs struct {
-	cursor uint64
-	count  int
-	filter KeyFilter
+// noClusterMode is the error reply of a standalone server to all CLUSTER commands.
+const noClusterMode = "ERR This instance has cluster support disabled"
+
+// isStandalone reports whether the only node is a server without cluster mode. The first call asks the server
+// and caches the result. It returns an error if the server is still unavailable after MaxWait.
+func (r *Router) isStandalone(ctx context.Context) (bool, error) {
+	if !r.opts.AllowStandalone {
+		return false, nil
+	}
+	if known := r.standalone.Load(); known != nil {
+		return *known, nil
+	}
+	err := r.runTransactions(ctx, []slotscan.Transaction{{Cmds: []redis.Cmder{redis.NewStringCmd(ctx, "cluster", "myid")}}})
+	if endedByMaxWait(err) {
+		return false, err
+	}
+	standalone := err != nil && strings.Contains(err.Error(), noClusterMode)
+	if err == nil || standalone {
+		r.standalone.Store(&standalone)
+	}
+	return standalone, nil
 }
 
-// parseScan parses the arguments of SCAN. The texts of its errors are similar to those of the server.
-func parseScan(args []any) (s scanArgs, err error) {
-	texts := make([]string, len(args))
-	for i, arg := range args {
-		if texts[i], err = command.ArgText(arg); err != nil {
-			return s, err
-		}
+// scanStandalone does the same as scanKeys, but on a standalone server. It uses the cursors of the server as positions.
+func (r *Router) scanStandalone(ctx context.Context, position uint64, n int, filter KeyFilter) (KeyPage, error) {
+	args := []any{"scan", strconv.FormatUint(position, 10), "count", n}
+	if filter.Match != "" {
+		args = append(args, "match", filter.Match)
 	}
-	if len(texts) < 2 {
-		return s, fmt.Errorf("%w: wrong number of arguments for 'scan' command", ErrArguments)
+	if filter.Type != "" {
+		args = append(args, "type", filter.Type)
 	}
-	if s.cursor, err = strconv.ParseUint(texts[1], 10, 64); err != nil {
-		return s, fmt.Errorf("%w: invalid cursor", ErrArguments)
-	}
-	for options := texts[2:]; len(options) > 0; options = options[2:] {
-		if len(options) == 1 {
-			return s, fmt.Errorf("%w: syntax error: scan option %.32q has no value", ErrArguments, options[0])
-		}
-		switch value := options[1]; strings.ToLower(options[0]) {
-		case "match":
-			s.filter.Match = value
-		case "type":
-			s.filter.Type = value
-		case "count":
-			if s.count, err = strconv.Atoi(value); err != nil || s.count < 1 {
-				return s, fmt.Errorf("%w: scan count %.32q must be a positive number", ErrArguments, value)
-			}
-		default:
-			return s, fmt.Errorf("%w: syntax error: unknown scan option %.32q", ErrArguments, options[0])
-		}
-	}
-	return s, nil
-}
-
-// setScanReply stores the keys and the cursor in cmd, as the reply to SCAN.
-func setScanReply(cmd redis.Cmder, keys []string, cursor uint64) error {
-	switch cmd := cmd.(type) {
-	case *redis.ScanCmd:
-		cmd.SetVal(keys, cursor)
-	case *redis.Cmd:
-		list := make([]any, len(keys))
-		for i, key := range keys {
-			list[i] = key
-		}
-		cmd.SetVal([]any{strconv.FormatUint(cursor, 10), list})
-	default:
-		return fmt.Errorf("%w: %T cannot hold the reply of SCAN", ErrUnsupported, cmd)
-	}
-	return nil
+	cmd := redis.NewScanCmd(ctx, nil, args...)
+	err := r.Run(ctx, []*Op{{Cmd: cmd, Slot: 0, Flags: Repeatable | Exclusive}})
+	keys, next := cmd.Val()
+	return KeyPage{Keys: keys, Read: n, Next: next}, err
 }

@@ -1,10 +1,12 @@
-package routing
+package combine
 
 import (
 	"testing"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/internal/command"
 )
 
 func TestRepliesOfNodesMayDifferOnlyInOrder(t *testing.T) {
@@ -15,13 +17,13 @@ func TestRepliesOfNodesMayDifferOnlyInOrder(t *testing.T) {
 	}{
 		"order of settings":  {[]any{"a", "1", "b", "2"}, []any{"b", "2", "a", "1"}, nil},
 		"order of functions": {map[any]any{"functions": []any{f, g}}, map[any]any{"functions": []any{g, f}}, nil},
-		"swapped values":     {[]any{"a", "1", "b", "2"}, []any{"a", "2", "b", "1"}, ErrUnsupported},
-		"missing function":   {[]any{"functions", []any{f, g}}, []any{"functions", []any{f}}, ErrUnsupported},
-		"another last flag":  {[]any{"a", "b", "c"}, []any{"a", "b", "d"}, ErrUnsupported},
+		"swapped values":     {[]any{"a", "1", "b", "2"}, []any{"a", "2", "b", "1"}, command.ErrUnsupported},
+		"missing function":   {[]any{"functions", []any{f, g}}, []any{"functions", []any{f}}, command.ErrUnsupported},
+		"another last flag":  {[]any{"a", "b", "c"}, []any{"a", "b", "d"}, command.ErrUnsupported},
 	} {
-		ops := []*Op{{Cmd: redis.NewCmdResult(test.first, nil)}, {Cmd: redis.NewCmdResult(test.second, nil)}}
+		parts := []redis.Cmder{redis.NewCmdResult(test.first, nil), redis.NewCmdResult(test.second, nil)}
 		cmd := redis.NewCmd(t.Context())
-		require.ErrorIs(t, combineEqual(cmd, ops), test.want, name)
+		require.ErrorIs(t, useCommon(cmd, parts), test.want, name)
 		if test.want == nil {
 			require.Equal(t, test.second, cmd.Val(), name)
 		}

@@ -7,7 +7,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/slotmesh/slotmesh/internal/node"
+	"github.com/slotmesh/slotmesh/internal/placement"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
@@ -29,12 +29,12 @@ type verdict struct {
 // those that were sent in this round.
 //
 // The result lists the ops that are still unfinished, in order. If an op was split, its parts take its place.
-func (r *Router) settle(ctx context.Context, snap *snapshot, open, sent []*Op, c *call) []*Op {
+func (r *Router) settle(ctx context.Context, snap *placement.Snapshot, open, sent []*Op, c *call) []*Op {
 	for _, op := range sent {
 		op.settling = true
 	}
 	var next []*Op
-	v := verdict{call: c, slots: snap.slots}
+	v := verdict{call: c, slots: snap.Slots}
 	for _, op := range open {
 		if !op.settling {
 			next = append(next, op)
@@ -42,7 +42,7 @@ func (r *Router) settle(ctx context.Context, snap *snapshot, open, sent []*Op, c
 		}
 		op.settling = false
 		if op.res.executed {
-			if load := r.loaded.missing(op); len(load) > 0 {
+			if load := r.missingScripts(op); len(load) > 0 {
 				op.state().load = load
 				next = append(next, op)
 				continue
@@ -57,13 +57,22 @@ func (r *Router) settle(ctx context.Context, snap *snapshot, open, sent []*Op, c
 		next = r.decide(ctx, &v, op, next)
 	}
 	if len(v.moved) > 0 {
-		r.topology.MovedAll(v.moved, snap.slots)
+		r.topology.MovedAll(v.moved, snap.Slots)
 	}
 	if v.refresh {
 		r.topology.RefreshSoon()
 	}
 	v.giveBack()
 	return next
+}
+
+// missingScripts returns the requests that load the script or the function that op did not find on its node. The
+// router sends these requests at most once for each op.
+func (r *Router) missingScripts(op *Op) (requests [][]byte) {
+	if op.res.err == nil || op.Flags&Distrusted == 0 || len(op.Tx) > 0 || op.retry != nil && op.retry.load != nil {
+		return nil
+	}
+	return r.loaded.Missing(op.Cmd.Args(), op.res.err.Error())
 }
 
 // decide asks the policy what to do with a failed op, and does it. If the op must be sent again, decide appends it to
@@ -100,19 +109,6 @@ func (r *Router) decide(ctx context.Context, v *verdict, op *Op, next []*Op) []*
 	default:
 		return r.reopen(op, step, to, v.now, next)
 	}
-}
-
-// mayWait reports whether call c may wait for the unavailable node n. Options.MaxWaiting limits the number of
-// waiting calls. Once c is allowed to wait, it counts as waiting until it ends. However, the limit can shrink, so a
-// later check may still reject c.
-func (r *Router) mayWait(c *call, n *node.Node) bool {
-	enter := r.waitLimit.Enter
-	if c.waits {
-		enter = r.waitLimit.Stay
-	}
-	c.waits = enter(n.Pool.LongUnavailable(), r.perCPU.running)
-	c.rejected = !c.waits
-	return c.waits
 }
 
 // noteExecuted is called when a node has executed op. If the node was refusing commands before, this success shows
@@ -221,22 +217,6 @@ func (r *Router) noteWait(op *Op) {
 	case op.res.answered && !rules[op.res.fault].ofKeys && !n.Refusing.Load():
 		n.Refusing.Store(true)
 	}
-}
-
-// noteRedirect counts a redirection of op and calls Trace.Redirect. The parameter `to` is the address that the
-// redirection names.
-func (r *Router) noteRedirect(op *Op, to string) {
-	s := op.retry
-	ask := op.res.fault == FaultAsk
-	if ask {
-		r.stats.asked.Add(1)
-		s.node.Asked.Add(1)
-	} else {
-		r.stats.moved.Add(1)
-		s.node.Moved.Add(1)
-	}
-	s.hops.add(hop{from: s.addr, to: to, fault: op.res.fault})
-	r.trace.redirect(Redirect{Op: op.Name(), Slot: s.reply.slot, Ask: ask, From: s.addr, To: to, Hop: s.hops.count})
 }
 
 // noteRetry counts a retry of op and calls Trace.Retry.

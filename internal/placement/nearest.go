@@ -1,4 +1,4 @@
-package routing
+package placement
 
 import (
 	"slices"
@@ -16,13 +16,10 @@ const (
 	decideEvery = time.Second
 )
 
-// explores reports whether the call should read from an arbitrary node to measure that node's latency.
-func (c *call) explores() bool { return c.reads == ReadNearest && c.turn%explore == 0 }
-
-// nearest finds the node with the lowest latency in a shard and returns the position of this node in s.nodes.
+// nearest finds the node with the lowest latency in a shard and returns the position of this node in s.Nodes.
 // The choice changes only if another node is faster by a quarter, so that reads do not switch back and forth.
-func (s *snapshot) nearest(shard int, failed *node.Node, turn uint) int {
-	of := s.shards[shard]
+func (s *Snapshot) nearest(shard int, failed *node.Node, turn uint) int {
+	of := s.Shards[shard]
 	if turn%explore == 0 {
 		if i := toMeasure(of, failed, turn/explore); i >= 0 {
 			return s.position(shard, i)
@@ -47,11 +44,11 @@ func (s *snapshot) nearest(shard int, failed *node.Node, turn uint) int {
 // The method `nearby` selects a node that is at most s.near slower than the fastest node. The parameter `fastest`
 // and the result are both positions in the shard. If several nodes are fast enough, the parameter `turn` spreads
 // the reads over them.
-func (s *snapshot) nearby(shard, fastest int, failed *node.Node, turn uint) int {
+func (s *Snapshot) nearby(shard, fastest int, failed *node.Node, turn uint) int {
 	cost := s.costs(shard, failed)
 	limit := cost(fastest) + float64(s.near)
 	near := make([]int, 0, 8)
-	for i := range s.shards[shard] {
+	for i := range s.Shards[shard] {
 		if cost(i) <= limit {
 			near = append(near, i)
 		}
@@ -72,10 +69,10 @@ func toMeasure(of []*node.Node, failed *node.Node, turn uint) int {
 
 // The method `fastest` returns the index of the fastest node in a shard. The parameter `at` is the current choice.
 // Another node replaces it only if that node's latency is more than 25 % lower. The latencies come from s.costs.
-func (s *snapshot) fastest(shard, at int, failed *node.Node) int {
+func (s *Snapshot) fastest(shard, at int, failed *node.Node) int {
 	cost := s.costs(shard, failed)
 	best, least := at, cost(at)
-	for i := range s.shards[shard] {
+	for i := range s.Shards[shard] {
 		if c := cost(i); c < least && c < cost(at)*0.75 {
 			best, least = i, c
 		}
@@ -89,8 +86,8 @@ func (s *snapshot) fastest(shard, at int, failed *node.Node) int {
 // Normally this is the latency of single commands. But a node may have been measured only with pipelines. In that
 // case the pipeline latency is used for all nodes, because it cannot be compared with the latency of single
 // commands.
-func (s *snapshot) costs(shard int, failed *node.Node) (cost func(i int) float64) {
-	of := s.shards[shard]
+func (s *Snapshot) costs(shard int, failed *node.Node) (cost func(i int) float64) {
+	of := s.Shards[shard]
 	took := (*node.Latency).Single
 	if slices.ContainsFunc(of, func(n *node.Node) bool { return n.Latency.Single() == 0 && n.Latency.Batch() > 0 }) {
 		took = (*node.Latency).Batch
@@ -115,3 +112,6 @@ const (
 	unmeasured  = 1e18
 	unavailable = 1e20
 )
+
+// Explores reports whether a read with this turn measures the latency of an arbitrary node.
+func Explores(turn uint) bool { return turn%explore == 0 }

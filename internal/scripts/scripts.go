@@ -1,4 +1,8 @@
-package routing
+// Package scripts remembers the scripts and function libraries that callers have loaded on all masters.
+//
+// A master that joins the cluster later does not have them. If a command fails there because a script or a function is
+// missing, the router loads it on this master and sends the command again.
+package scripts
 
 import (
 	"strings"
@@ -17,10 +21,8 @@ const (
 	maxScriptSize = 64 << 10 // larger scripts are not remembered
 )
 
-// loadedScripts remembers the scripts and function libraries that callers have loaded on all masters. A master that
-// joins the cluster later does not have them. If a command fails there because a script or a function is missing, the
-// router loads it on this master and sends the command again.
-type loadedScripts struct {
+// Loaded is a set of scripts and libraries. The zero value is empty. It is safe for concurrent use.
+type Loaded struct {
 	mu        sync.Mutex
 	scripts   []loadedScript // guarded by mu; oldest first
 	libraries []loadedScript // guarded by mu; oldest first
@@ -32,8 +34,8 @@ type loadedScript struct {
 	request []byte
 }
 
-// note updates the remembered scripts and libraries. It is called when all masters have run cmd, such as SCRIPT LOAD.
-func (l *loadedScripts) note(name string, cmd redis.Cmder) {
+// Note updates the remembered scripts and libraries. It is called when all masters have run cmd, such as SCRIPT LOAD.
+func (l *Loaded) Note(name string, cmd redis.Cmder) {
 	switch name {
 	case "script|load":
 		l.add(&l.scripts, maxScripts, textReply(cmd), cmd.Args())
@@ -60,7 +62,7 @@ func textReply(cmd redis.Cmder) string {
 	return ""
 }
 
-func (l *loadedScripts) add(list *[]loadedScript, limit int, name string, args []any) {
+func (l *Loaded) add(list *[]loadedScript, limit int, name string, args []any) {
 	request, err := resp.AppendRequest(nil, args)
 	if err != nil || name == "" || len(request) > maxScriptSize {
 		return
@@ -79,7 +81,7 @@ func (l *loadedScripts) add(list *[]loadedScript, limit int, name string, args [
 	*list = append(kept, loadedScript{name, request})
 }
 
-func (l *loadedScripts) clear(list *[]loadedScript) {
+func (l *Loaded) clear(list *[]loadedScript) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	*list = nil
@@ -91,16 +93,9 @@ const (
 	noFunction = "ERR Function not found"
 )
 
-// The method `missing` handles an op that failed because the node does not have its script or function. It returns
-// the requests that load the missing code. It returns nil if:
-//   - op failed for another reason;
-//   - the script was not loaded through this router;
-//   - the router has already sent these requests for op.
-func (l *loadedScripts) missing(op *Op) (requests [][]byte) {
-	if op.res.err == nil || op.Flags&Distrusted == 0 || len(op.Tx) > 0 || op.retry != nil && op.retry.load != nil {
-		return nil
-	}
-	text := op.res.err.Error()
+// Missing returns the requests that load the script or the function of a failed command. The parameter `text` is the
+// error reply to the command. The result is nil if the command failed for another reason, or if l lacks the code.
+func (l *Loaded) Missing(args []any, text string) (requests [][]byte) {
 	wantsScript := strings.HasPrefix(text, noScript)
 	if !wantsScript && text != noFunction {
 		return nil
@@ -113,7 +108,6 @@ func (l *loadedScripts) missing(op *Op) (requests [][]byte) {
 		}
 		return requests
 	}
-	args := op.Cmd.Args()
 	for _, s := range l.scripts {
 		if len(args) > 1 && strings.EqualFold(s.name, command.Text(args[1])) {
 			return [][]byte{s.request}

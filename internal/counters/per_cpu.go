@@ -1,0 +1,82 @@
+// Package counters contains the statistics that change with every command. Counting needs no lock and no allocation.
+// All types are safe for concurrent use, and their zero values are ready to use.
+package counters
+
+import (
+	"sync"
+	"sync/atomic"
+	"unsafe"
+)
+
+// PerCPU contains the counters that change with every command. Each CPU usually has its own set of counters, so that
+// CPUs do not wait for each other's cache lines.
+type PerCPU struct {
+	all  [32]Set
+	next atomic.Uint32
+	own  sync.Pool // a sync.Pool stores its contents per CPU, so each CPU finds the counters that it used last
+}
+
+// A Set contains the counters of one CPU.
+type Set struct {
+	Fast      atomic.Int64 // calls on the fast path; each call is one exchange with one command
+	Calls     atomic.Int64 // all other calls that have begun
+	Ended     atomic.Int64 // calls that have ended, on either path
+	Exchanges atomic.Int64
+	Commands  atomic.Int64
+	Hits      atomic.Int64 // hits of the client-side cache
+	Misses    atomic.Int64
+	_         [8]byte // padding, so that each Set has its own cache line
+}
+
+// Current returns the counters of the current CPU. The caller must use them immediately.
+func (p *PerCPU) Current() *Set {
+	c, ok := p.own.Get().(*Set)
+	if !ok {
+		c = &p.all[p.next.Add(1)%uint32(len(p.all))]
+	}
+	p.own.Put(c)
+	return c
+}
+
+// OfGoroutine picks a set of counters by the goroutine's stack address. This is cheaper than p.Current, but two
+// CPUs are more likely to get the same set. Cache hits use OfGoroutine, because p.Current would take 5 % of their
+// time.
+func (p *PerCPU) OfGoroutine() *Set {
+	var onStack byte
+	const minStack = 2 << 10
+	return &p.all[uintptr(unsafe.Pointer(&onStack))/minStack%uintptr(len(p.all)-1)]
+}
+
+// sum returns the sum of one counter over all CPUs.
+func (p *PerCPU) sum(counter func(*Set) int64) (n int64) {
+	for i := range p.all {
+		n += counter(&p.all[i])
+	}
+	return n
+}
+
+// Running returns the number of running calls. The number can be too high, because calls may end while
+// it counts. It is never too low. Once no new calls can begin, a result of 0 therefore proves that all calls have
+// ended.
+func (p *PerCPU) Running() int64 {
+	// Sum the ended calls before the started calls. In the opposite order, a call that ran between the two sums would
+	// be counted only as ended, and the result would be too low.
+	ended := p.sum(func(c *Set) int64 { return c.Ended.Load() })
+	return p.sum(func(c *Set) int64 { return c.Fast.Load() + c.Calls.Load() }) - ended
+}
+
+// Commands returns the number of commands on both paths.
+func (p *PerCPU) Commands() int64 {
+	return p.sum(func(c *Set) int64 { return c.Fast.Load() + c.Commands.Load() })
+}
+
+// Exchanges returns the number of exchanges on both paths.
+func (p *PerCPU) Exchanges() int64 {
+	return p.sum(func(c *Set) int64 { return c.Fast.Load() + c.Exchanges.Load() })
+}
+
+// Hits returns the number of cache hits.
+func (p *PerCPU) Hits() int64 { return p.sum(func(c *Set) int64 { return c.Hits.Load() }) }
+
+// Misses returns the number of cache misses.
+func (p *PerCPU) Misses() int64 { return p.sum(func(c *Set) int64 { return c.Misses.Load() }) }

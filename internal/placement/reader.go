@@ -1,0 +1,86 @@
+package placement
+
+import (
+	"math/bits"
+	"math/rand/v2"
+
+	"github.com/slotmesh/slotmesh/internal/node"
+)
+
+// ReadFrom says which nodes of a shard get the reads.
+type ReadFrom uint8
+
+// These constants have the same values and meanings as those of routing.ReadFrom.
+const (
+	ReadMaster ReadFrom = iota
+	ReadReplica
+	PreferReplica
+	PreferMaster
+	ReadNearest
+	ReadRandom
+)
+
+// Tried describes the earlier attempts of a read. It is the zero value at the first attempt.
+type Tried struct {
+	Failed  *node.Node // node of the last attempt, or nil
+	Retries int
+}
+
+// Reader chooses the node that gets a read. It returns the position of this node in s.Nodes, or -1 if there is none.
+// The parameter `turn` distributes the reads over replicas that are equally good.
+func (s *Snapshot) Reader(shard int, from ReadFrom, tried Tried, turn uint) int {
+	replicas := s.replicas[shard]
+	failed := tried.Failed
+	switch {
+	case from == ReadNearest:
+		return s.nearest(shard, failed, turn)
+	case from == ReadRandom:
+		return s.position(shard, max(0, best(s.Shards[shard], "", failed, uint(rand.Uint32()))))
+	case serves(s.Masters[shard], failed) &&
+		(from == PreferMaster || from == PreferReplica && tried.Retries >= len(replicas)):
+		return shard
+	}
+	if i := best(replicas, s.zone, failed, turn); i >= 0 {
+		return s.first[shard] + i
+	}
+	switch {
+	case from != ReadReplica:
+		return shard
+	case len(replicas) == 0:
+		return -1
+	default:
+		return s.first[shard] + int(turn%uint(len(replicas))) // if this replica is unavailable, the read waits for it
+	}
+}
+
+// The function `serves` reports whether a read may go to n. The node must be available, and must not have refused a
+// read recently. It must also differ from the parameter `failed`, which is the node of the previous attempt.
+//
+// Calling n.TakesReads has a side effect: it marks n as wanted. The client probes a wanted node while it is
+// unavailable.
+func serves(n, failed *node.Node) bool { return n.TakesReads() && n != failed }
+
+// The function `best` returns the position of a node that can serve the read, or -1. It prefers nodes in the given zone.
+// If several nodes are equally good, the parameter `turn` decides. Only the first 64 nodes are considered.
+func best(of []*node.Node, zone string, failed *node.Node, turn uint) int {
+	var good, near uint64 // bit i represents the node at position i
+	for i, n := range of[:min(len(of), 64)] {
+		if !serves(n, failed) {
+			continue
+		}
+		good |= 1 << i
+		if zone != "" && n.InZone(zone) {
+			near |= 1 << i
+		}
+	}
+	if near != 0 {
+		good = near
+	}
+	if good == 0 {
+		return -1
+	}
+	for range turn % uint(bits.OnesCount64(good)) {
+		good &= good - 1 // clears the lowest bit
+	}
+	return bits.TrailingZeros64(good)
+}

@@ -1,0 +1,91 @@
+// Package placement chooses the node that gets a request.
+//
+// A Snapshot links the shards of a slot map to their nodes. A write goes to the master of its shard. For a read,
+// Snapshot.Reader chooses among the nodes of the shard, by their role, health, zone and latency. The package sends
+// nothing.
+package placement
+
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/slotmesh/slotmesh/internal/node"
+	"github.com/slotmesh/slotmesh/slotmap"
+)
+
+// A Snapshot contains a slot map and the nodes of each shard, in the order of Map.Shards. Each round uses one snapshot.
+// Only the field `choices` changes after the snapshot was created.
+type Snapshot struct {
+	Slots    *slotmap.Map
+	Masters  []*node.Node
+	replicas [][]*node.Node
+	Shards   [][]*node.Node // the master, then its replicas
+	Nodes    []*node.Node   // all nodes: first the masters, then the replicas, shard by shard
+	first    []int          // for each shard, the position of its first replica in Nodes
+	Index    map[string]int // maps the address of a master to its position in Masters
+	zone     string         // availability zone of the callers
+	choices  []choice       // for each shard, the node that ReadNearest uses
+	near     time.Duration  // Options.NearestTolerance: a node gets reads if it is at most this much slower than the fastest node
+}
+
+// A choice says which node of a shard ReadNearest uses.
+type choice struct {
+	node atomic.Int32 // 0 is the master, i is the i-th replica
+	due  atomic.Int64 // when to choose the node again, in Unix nanoseconds
+}
+
+// NewSnapshot returns the snapshot of a slot map. The function `at` returns the node for an address and a role.
+func NewSnapshot(slots *slotmap.Map, zone string, near time.Duration, at func(node.Endpoint) *node.Node) *Snapshot {
+	shards := slots.Shards()
+	s := &Snapshot{
+		Slots:    slots,
+		Masters:  make([]*node.Node, 0, len(shards)),
+		replicas: make([][]*node.Node, 0, len(shards)),
+		first:    make([]int, 0, len(shards)),
+		Index:    make(map[string]int, len(shards)),
+		zone:     zone,
+		near:     near,
+		choices:  make([]choice, len(shards)),
+	}
+	for i := range shards {
+		n := at(node.Endpoint{Addr: shards[i].Master.Addr})
+		s.Index[n.Addr] = i
+		s.Masters = append(s.Masters, n)
+	}
+	s.Nodes = slices.Clone(s.Masters)
+	for i := range shards {
+		s.first = append(s.first, len(s.Nodes))
+		for _, r := range shards[i].Replicas {
+			s.Nodes = append(s.Nodes, at(node.Endpoint{Addr: r.Addr, Replica: true}))
+		}
+	}
+	for i := range shards { // a separate loop, because append may reallocate s.Nodes in the loop above
+		replicas := s.Nodes[s.first[i] : s.first[i]+len(shards[i].Replicas)]
+		s.replicas = append(s.replicas, replicas)
+		s.Shards = append(s.Shards, append([]*node.Node{s.Masters[i]}, replicas...))
+	}
+	return s
+}
+
+// Has returns true if the slot map still contains the node n with the same role.
+func (s *Snapshot) Has(n *node.Node) bool { return slices.Contains(s.Nodes, n) }
+
+// The method `position` returns the index in s.Nodes of node i of a shard. Node 0 is the master, and the replicas
+// follow.
+func (s *Snapshot) position(shard, i int) int {
+	if i == 0 {
+		return shard
+	}
+	return s.first[shard] + i - 1
+}
+
+// WithoutZone returns the nodes whose zone is unknown.
+func (s *Snapshot) WithoutZone() (unknown []*node.Node) {
+	for _, n := range s.Nodes {
+		if !n.KnowsZone() {
+			unknown = append(unknown, n)
+		}
+	}
+	return unknown
+}
