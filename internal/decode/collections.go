@@ -1,6 +1,12 @@
 package decode
 
-import "github.com/slotmesh/slotmesh/internal/resp"
+import (
+	"bytes"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/slotmesh/slotmesh/internal/resp"
+)
 
 // decodeStrings decodes an array or a set of bulk strings. For all other replies, ok is false.
 func decodeStrings(raw []byte) (texts []string, ok bool) {
@@ -37,6 +43,35 @@ func decodeStringMap(raw []byte) (fields map[string]string, ok bool) {
 		}
 	}
 	return fields, true
+}
+
+// decodeScored decodes members of a sorted set with their scores. RESP3 sends an array of pairs, and RESP2 sends a
+// flat array. For all other replies, ok is false.
+func decodeScored(raw []byte) (members []redis.Z, ok bool) {
+	n, header, ok := resp.ReadArray(raw)
+	if !ok {
+		return nil, false
+	}
+	raw = raw[header:]
+	pairHeader := []byte("*2\r\n")
+	if !bytes.HasPrefix(raw, pairHeader) {
+		if n%2 != 0 {
+			return nil, false
+		}
+		pairHeader, n = nil, n/2
+	}
+	members = make([]redis.Z, n)
+	for i := range members {
+		if raw, ok = bytes.CutPrefix(raw, pairHeader); ok {
+			members[i].Member, raw, ok = cutBulk(raw)
+		}
+		score, size := resp.ReadFloat(raw)
+		if !ok || size == 0 {
+			return nil, false
+		}
+		members[i].Score, raw = score, raw[size:]
+	}
+	return members, true
 }
 
 // cutBulk returns a copy of the bulk string at the start of raw, and the remaining bytes.

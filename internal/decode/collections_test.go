@@ -24,3 +24,22 @@ func TestCollectionsAreDecodedAsByGoRedis(t *testing.T) {
 		}
 	}
 }
+
+func TestScoresAreDecodedAsByGoRedis(t *testing.T) {
+	const a, pair = "$1\r\na\r\n", "*2\r\n$1\r\nb\r\n,2\r\n"
+	replies := []string{"*0\r\n", "*-1\r\n", "*1\r\n" + a, "*2\r\n" + pair + a, "*2\r\n" + a + pair, "*1\r\n*1\r\n" + a}
+	for _, score := range []string{
+		",1.5\r\n", ",-0\r\n", ",1e-300\r\n", ",1e999\r\n", ",inf\r\n", ",-inf\r\n", ",\r\n", ",x\r\n",
+		"$3\r\n1.5\r\n", "$4\r\n-inf\r\n", "$0\r\n\r\n", a, "+3\r\n", ":1\r\n", "_\r\n", "$-1\r\n", "-ERR no\r\n",
+	} {
+		replies = append(replies, score, "*2\r\n"+a+score, "*2\r\n"+score+score, "*2\r\n"+pair+"*2\r\n"+a+score)
+	}
+	for _, raw := range replies {
+		for _, ours := range []redis.Cmder{redis.NewZSliceCmd(t.Context(), "x"), redis.NewFloatCmd(t.Context(), "x"), redis.NewCmd(t.Context(), "x")} {
+			theirs, memory := ours.Clone(), []byte(raw)
+			require.Equal(t, decoder.GoRedis(theirs, memory), decoder.Reply(ours, memory, false), "%q", raw)
+			clear(memory)
+			require.Equal(t, value(theirs), value(ours), "%T %q", ours, raw)
+		}
+	}
+}

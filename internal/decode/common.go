@@ -72,9 +72,22 @@ func decodeCommon(cmd redis.Cmder, raw []byte, keep bool) (err error, ok bool) {
 		if fields, ok = decodeStringMap(raw); ok {
 			cmd.SetVal(fields)
 		}
+	case *redis.ZSliceCmd:
+		var members []redis.Z
+		if members, ok = decodeScored(raw); ok {
+			cmd.SetVal(members)
+		}
+	case *redis.FloatCmd:
+		f, size := resp.ReadFloat(raw)
+		if ok = size > 0; ok {
+			cmd.SetVal(f)
+		}
 	case *redis.Cmd:
 		var val any
-		if val, ok = valueOf(&v, keep); ok {
+		if val, ok = valueOf(&v, keep); !ok {
+			val, ok = decodeSlice(raw)
+		}
+		if ok {
 			cmd.SetVal(val)
 		}
 	}

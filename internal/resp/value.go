@@ -64,6 +64,24 @@ func ReadBulk(raw []byte, keep bool) (text string, size int) {
 	return string(bytes), size
 }
 
+// ReadFloat reads the number at the beginning of raw, which is a double in RESP3 and a bulk string in RESP2. It
+// returns the number and its encoded size. The size is 0 for all other values.
+func ReadFloat(raw []byte) (f float64, size int) {
+	text, size := ReadBulk(raw, true)
+	if size == 0 {
+		end, ok := lineEnd(raw)
+		if !ok || Kind(raw[0]) != Double {
+			return 0, 0
+		}
+		text, size = unsafe.String(&raw[1], end-1), end+2
+	}
+	f, err := strconv.ParseFloat(text, 64)
+	if err != nil {
+		return 0, 0
+	}
+	return f, size
+}
+
 // ReadArray reads the header of the array at the beginning of raw. It returns the number of
 // elements and the size of the header. The first element begins after the header. The result `ok` is
 // false if raw does not begin with an array.
