@@ -14,8 +14,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
-// fastCall holds the state of a call on the fast path. The fast path handles the most common case: one command with
-// one key goes to the master of its slot and succeeds at once. All other commands use the general path. A command
+// fastCall holds the state of a call on the fast path. The fast path handles the most common case: one small command
+// goes to the master of its slot and succeeds at once. All other commands use the general path. A command
 // also switches to the general path if its first attempt gets an error reply or no reply.
 //
 // The fast path uses little memory. With many callers, the general path needs up to 19 % more CPU time per command.
@@ -32,10 +32,15 @@ type fastCall struct {
 	broken    error     // why there is no reply
 
 	unknownRead uint64 // requestHash of a read whose reply size is not known yet, otherwise 0; see node.SmallReads
+	keys        []int  // reusable memory for the positions of the keys
 }
 
 // maxFastRequest is the maximum size of a request on the fast path, in bytes.
 const maxFastRequest = 16 << 10
+
+// maxFastArgs limits commands that may have several keys. A longer command is usually an MGET or a DEL across slots,
+// and looking for its slot would waste time.
+const maxFastArgs = 16
 
 // fastCalls is a pool of reusable fastCall values.
 type fastCalls struct{ idle sync.Pool }
@@ -92,13 +97,13 @@ func (r *Router) prepareFast(ctx context.Context, cmd redis.Cmder, f *fastCall) 
 	if isRead && r.readFrom(ctx) != ReadMaster {
 		return false
 	}
-	slot, err := command.KeySlot(args[info.Key])
+	slot, ok := f.slotOf(info, args)
 	snap := r.snapshot.Load()
-	if snap == nil {
+	if !ok || snap == nil {
 		return false
 	}
 	at := snap.Slots.Index(slot)
-	if err != nil || at < 0 {
+	if at < 0 {
 		return false
 	}
 	n := snap.Masters[at]
@@ -111,16 +116,40 @@ func (r *Router) prepareFast(ctx context.Context, cmd redis.Cmder, f *fastCall) 
 	}
 	x := &f.wire
 	x.WaitsAtOnce, x.Repeatable = true, isRead && f.conn.Accepts(true)
+	var err error
 	x.Request, err = resp.AppendRequest(x.Request, args)
 	return err == nil
 }
 
-// fitsFastPath reports whether a command has exactly one key, is small, and may use a shared connection.
+// slotOf returns the slot of a command's keys. It returns false if there is no key, or more than one slot.
+func (f *fastCall) slotOf(info *command.Info, args []any) (slot uint16, ok bool) {
+	var err error
+	if info.Key > 0 {
+		slot, err = command.KeySlot(args[info.Key])
+		return slot, err == nil
+	}
+	if f.keys, err = info.AppendKeys(f.keys[:0], args); err != nil {
+		return 0, false
+	}
+	for i, at := range f.keys {
+		next, err := command.KeySlot(args[at])
+		if err != nil || i > 0 && next != slot {
+			return 0, false
+		}
+		slot = next
+	}
+	return slot, len(f.keys) > 0
+}
+
+// fitsFastPath reports whether a command is small and may use a shared connection.
 func fitsFastPath(info *command.Info, args []any) bool {
-	if info.Key == 0 || info.Flags&command.Shared == 0 || len(args) < max(info.Arity, -info.Arity) {
+	if info.Flags&command.Shared == 0 || len(args) < max(info.Arity, -info.Arity) {
 		return false
 	}
-	const overhead = 32 // enough bytes for an encoded number or for the RESP header of a string
+	if info.Key == 0 && len(args) > maxFastArgs {
+		return false
+	}
+	const overhead = 32 // bytes for a typical number or for the RESP header of a string
 	size := overhead
 	for _, arg := range args {
 		size += overhead
@@ -129,7 +158,7 @@ func fitsFastPath(info *command.Info, args []any) bool {
 			size += len(arg)
 		case []byte:
 			size += len(arg)
-		case int, int64, bool:
+		case int, int64, uint64, float64, bool:
 		default:
 			return false // the size of such an argument is not known before it is encoded
 		}
