@@ -26,6 +26,9 @@ const (
 	slowYield        = 5 * time.Millisecond
 	slowYieldsInARow = 4
 
+	// Fewer slow yields are required soon after a busy period, because many programs compute in bursts.
+	slowYieldsAgain = 2
+
 	// A yield can also be slow because the connection's own callers are working. That is no sign of a busy CPU, so the
 	// yield is ignored if the callers' work can explain its duration.
 	//
@@ -80,9 +83,10 @@ func (b *BusyCPU) learn(took time.Duration, gained activity) {
 		}
 		return
 	}
-	if n := b.slow.Add(1); n >= slowYieldsInARow {
-		busyTime := min(minBusyTime<<min(n-slowYieldsInARow, 8), maxBusyTime)
-		b.until.Store(time.Now().Add(busyTime).UnixNano())
+	now := time.Now()
+	if n := b.slow.Add(1); n >= slowYieldsInARow || n >= slowYieldsAgain && b.recentlyBusyAt(now) {
+		busyTime := min(minBusyTime<<min(max(n-slowYieldsInARow, 0), 8), maxBusyTime)
+		b.until.Store(now.Add(busyTime).UnixNano())
 	}
 }
 

@@ -45,8 +45,15 @@ func TestSlowYieldsMakeCPUBusy(t *testing.T) {
 		require.False(t, c.busyAt(time.Now()), "never longer than that")
 
 		c.learn(time.Microsecond, activity{})
-		almost()
+		turn()
 		require.False(t, c.busyAt(time.Now()), "a fast yield starts the count again")
+		turn()
+		require.True(t, c.busyAt(time.Now()), "soon after a busy period, two slow yields are enough")
+
+		time.Sleep(minBusyTime + maxBusyTime)
+		c.learn(time.Microsecond, activity{})
+		almost()
+		require.False(t, c.busyAt(time.Now()), "the last busy period was long ago")
 	})
 }
 

@@ -44,8 +44,8 @@ func (c *Conn) writeQueued(x *Exchange) {
 			break // the connection was closed
 		}
 		done := c.written >= c.requestEnd(x) && (!x.WaitsAtOnce || x.complete() || x.isReader)
-		if done || c.opts.BlockingWrites || c.mayBlock() {
-			c.goroutines.Go(func() { c.writeInBackground(nil) })
+		if done || c.opts.BlockingWrites || c.mayBlock() || c.shouldPause() {
+			c.goroutines.Go(c.writeInBackground)
 			return
 		}
 		c.write(c.takeQueued())
@@ -118,17 +118,16 @@ func (c *Conn) countWritten(batch []segment) {
 	}
 }
 
-// writeInBackground first writes the given batch, which may be nil. Then it writes queued requests until the queue
-// is empty, and no other goroutine writes in this time. It runs on its own goroutine, so a Write is allowed to
-// block.
-func (c *Conn) writeInBackground(batch []segment) {
+// writeInBackground writes queued requests until the queue is empty. No other goroutine writes during this time. It
+// runs on its own goroutine, so a Write is allowed to block.
+func (c *Conn) writeInBackground() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if batch != nil {
-		c.write(batch)
-	}
 	for len(c.queued) > 0 {
-		if c.queued[0].loan == nil { // a loan is never combined with other requests
+		if c.shouldPause() {
+			c.pause()
+		}
+		if len(c.queued) > 0 && c.queued[0].loan == nil { // a loan is never combined with other requests
 			c.letOthersSubmit(&c.writeYield)
 		}
 		if len(c.queued) == 0 {
@@ -141,6 +140,9 @@ func (c *Conn) writeInBackground(batch []segment) {
 
 // write writes batch and handles the result. c.mu must be locked. It is unlocked during the Write.
 func (c *Conn) write(batch []segment) {
+	if c.pacing != nil {
+		c.pacing.noteWrite(c.flushed)
+	}
 	c.mu.Unlock()
 	unsent, err := c.writeBatch(batch)
 	c.mu.Lock()

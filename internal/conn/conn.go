@@ -60,6 +60,7 @@ type Conn struct {
 	riskierEnd [HighRisk + 1]int64
 
 	writeYield, readYield yield
+	pacing                *pacing // nil without TLS
 
 	// These fields are for reading.
 	pending      queue // exchanges that wait for replies, in the order of their requests
@@ -128,10 +129,10 @@ func New(nc net.Conn, opts Options) *Conn {
 		_ = peeker.raw.Control(setNonblock)
 	}
 	c := &Conn{
-		nc: nc, stream: newStream(nc), peeker: peeker, poller: newPoller(peeker), opts: opts, lastRead: time.Now(), buf: make([]byte, opts.ReadBuffer),
+		nc: nc, stream: newStream(nc), peeker: peeker, poller: newPoller(peeker), opts: opts, lastRead: time.Now(), buf: make([]byte, min(minBuffer, opts.ReadBuffer)),
 		unparkIdle: make(chan struct{}, 1), closed: make(chan struct{}),
 	}
-	c.opened, c.scan.Limits = c.lastRead, opts.ReplyLimits
+	c.opened, c.scan.Limits, c.pacing = c.lastRead, opts.ReplyLimits, newPacing(peeker)
 	c.ticker = time.AfterFunc(time.Hour, c.tick)
 	c.ticker.Stop()
 	c.goroutines.Go(c.watchIdle)

@@ -4,16 +4,16 @@ import (
 	"bytes"
 	"cmp"
 	"io"
+	"slices"
 	"sync"
 )
 
 // MinLent is the size from which a value should be passed to Exchange.Lend instead of being copied into the request.
 const MinLent = 32 << 10
 
-// maxLentByCaller is a size limit for requests with lent values. Up to this size, the caller begins to write the
-// request itself. A longer write would delay cancellation, because a caller does not watch its context while it
-// writes.
-const maxLentByCaller = 2 << 20
+// maxLargeByCaller is the size of the largest request that a caller begins to write itself. A longer write would delay
+// cancellation, because a caller does not watch its context while it writes.
+const maxLargeByCaller = 2 << 20
 
 // A loan is a request that is written directly from the memory of the application.
 //
@@ -134,29 +134,31 @@ func (l *loan) copyTo(w io.Writer, later int) (int, error) {
 	return w.Write(buf[:n])
 }
 
-// writeOwnLoan writes as much of x as the socket accepts without blocking. This usually avoids a switch to a
-// background goroutine. Nothing is written if other requests are queued before x. The result is false if a
-// background goroutine has taken over as the writer.
+// writeLarge writes as much of x as the socket accepts without blocking. This usually avoids a switch to a background
+// goroutine. The request must have a segment of its own. Nothing is written if other requests are queued before x.
 //
-// The goroutine that submitted x must be the current writer. It must hold c.mu, which is released during a write.
-func (c *Conn) writeOwnLoan(x *Exchange) (stillWriter bool) {
+// It offers the whole request to the socket at once. For 1 MB, that takes a fifth less CPU time than slices of maxSlice.
+//
+// The goroutine that submitted x must be the current writer. It must hold c.mu, which is released during the write.
+func (c *Conn) writeLarge(x *Exchange) (socketFull bool) {
 	w, ok := c.stream.(loanWriter)
-	for ok && x.Size() <= maxLentByCaller && len(c.queued) > 0 && c.queued[0].loan == x.loan {
-		batch := c.takeFromFirst()
-		c.mu.Unlock()
-		c.setWriteDeadline()
-		err := w.writeLoan(x.loan, batch[0].later, false)
-		c.mu.Lock()
-		left := x.loan.unwritten - batch[0].later
-		if err = cmp.Or(err, c.closeErr); err == nil && left > 0 {
-			c.goroutines.Go(func() { c.writeInBackground(batch) })
-			return false
-		}
-		var unsent []segment
-		if left == batch[0].size {
-			unsent = batch
-		}
-		c.afterWrite(batch, unsent, err)
+	if !ok || x.Size() > maxLargeByCaller || len(c.queued) > 1 {
+		return false
 	}
-	return true
+	l := x.loan
+	if l == nil {
+		l = &loan{parts: [][]byte{x.Request}, unwritten: len(x.Request)}
+	}
+	batch := c.takeQueued()
+	c.mu.Unlock()
+	c.setWriteDeadline()
+	err := w.writeLoan(l, 0, false)
+	c.mu.Lock()
+	err = cmp.Or(err, c.closeErr)
+	c.written -= int64(l.unwritten)
+	if socketFull = err == nil && l.unwritten > 0; socketFull {
+		c.queued = slices.Insert(c.queued, 0, segment{loan: l, size: l.unwritten})
+	}
+	c.afterWrite(batch, nil, err)
+	return socketFull
 }

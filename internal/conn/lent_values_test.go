@@ -42,7 +42,7 @@ func TestLentValuesArriveUnchanged(t *testing.T) {
 		go s.p.Echo()
 		const framing = len("*2\r\n$4\r\nECHO\r\n$262144\r\n\r\n")
 		for _, sizes := range [][]int{
-			{MinLent}, {maxSlice - framing}, {maxSlice - framing + 1}, {maxLentByCaller + 1},
+			{MinLent}, {maxSlice - framing}, {maxSlice - framing + 1}, {maxLargeByCaller + 1},
 			{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, MinLent, 3 * maxSlice, MinLent + 1},
 		} {
 			var values [][]byte
@@ -62,7 +62,7 @@ func TestLentValuesArriveUnchanged(t *testing.T) {
 func TestValueMayChangeAfterReclaimWhileItsRequestIsWritten(t *testing.T) {
 	overTCPAndTLS(t, func(t *testing.T, s *socketPair) {
 		require.NoError(t, s.ownSocket.SetWriteBuffer(128<<10))
-		value := randomBytes(maxLentByCaller - 100)
+		value := randomBytes(maxLargeByCaller - 100)
 		want, x := string(value), lending(value)
 		require.NoError(t, s.c.Submit(x))
 		_, err := s.p.Read(make([]byte, 1))
@@ -111,4 +111,19 @@ func TestClosedConnectionDropsTheRestOfALoan(t *testing.T) {
 		require.Empty(t, x.loan.parts)
 		require.True(t, s.c.Unsent(x, 0))
 	})
+}
+
+func TestLargePipelineKeepsItsPlaceIfTheSocketIsFull(t *testing.T) {
+	s := connectTCP(t, false)
+	require.NoError(t, s.ownSocket.SetWriteBuffer(128<<10))
+	value := string(randomBytes(maxLargeByCaller - 100))
+	large, next := exchange("a", value, "b"), exchange("next")
+	require.NoError(t, s.c.Submit(large))
+	require.NoError(t, s.c.Submit(next))
+	go s.p.Echo()
+	require.NoError(t, s.c.Wait(t.Context(), large))
+	require.NoError(t, s.c.Wait(t.Context(), next))
+	require.True(t, bulk(value) == string(large.Reply(1)))
+	require.Equal(t, bulk("b"), string(large.Reply(2)))
+	require.Equal(t, bulk("next"), string(next.Reply(0)))
 }

@@ -45,7 +45,7 @@ type Options struct {
 	// connection.
 	BusyCPU *BusyCPU
 
-	// ReadBuffer is the size of the buffer for reads, in bytes. Default: 64 KiB.
+	// ReadBuffer is the maximum size of the buffer for reads, in bytes. Default: 64 KiB.
 	ReadBuffer int
 
 	// BlockingWrites is for connections such as net.Pipe, on which even a small Write blocks
@@ -54,7 +54,10 @@ type Options struct {
 	BlockingWrites bool
 }
 
-const defaultBuffer = 64 << 10
+const (
+	minBuffer     = 4 << 10 // initial size of the buffer for reads; see growBuffer
+	defaultBuffer = 64 << 10
+)
 
 // maxTimeout caps timeouts at about 50 years, so that a sum of timeouts cannot overflow.
 const maxTimeout = 50 * 365 * 24 * time.Hour

@@ -49,12 +49,15 @@ func (c *Conn) readAsCaller(ctx context.Context, x *Exchange) error {
 
 // readOnce reads once, and delivers the bytes to the exchanges that they answer.
 func (c *Conn) readOnce() {
-	buf := c.buf
-	if c.direct != nil {
+	buf, buffered := c.buf, c.direct == nil
+	if !buffered {
 		buf, c.direct = c.direct, nil
 	}
 	n, err := c.stream.Read(buf)
 	notify := c.handleRead(buf[:n], err)
+	if buffered && n == len(buf) {
+		c.growBuffer()
+	}
 	// Wake the callers after releasing c.mu, because they would otherwise block on it.
 	for i, wake := range c.completed {
 		wake <- finished
@@ -63,6 +66,14 @@ func (c *Conn) readOnce() {
 	c.completed = c.completed[:0]
 	if notify != nil {
 		notify()
+	}
+}
+
+// growBuffer is called after a read has filled c.buf. A larger buffer saves system calls, unless the next bytes are
+// read directly into a large reply. So idle connections and connections for large values keep a small buffer.
+func (c *Conn) growBuffer() {
+	if len(c.buf) < c.opts.ReadBuffer && len(c.direct) < c.opts.ReadBuffer/2 {
+		c.buf = make([]byte, min(2*len(c.buf), c.opts.ReadBuffer))
 	}
 }
 
@@ -79,6 +90,9 @@ func (c *Conn) handleRead(p []byte, err error) (notify func()) {
 			c.abortLocked(invalid)
 		} else if c.inReply {
 			c.direct = c.directMemory()
+		}
+		if c.pacing != nil {
+			c.updatePacing(now)
 		}
 	}
 	switch {

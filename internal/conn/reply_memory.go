@@ -1,6 +1,10 @@
 package conn
 
-import "math"
+import (
+	"math"
+	"strings"
+	"unsafe"
+)
 
 // replies stores the replies to one exchange as the node sent them. Small replies share
 // chunks of memory, so that most need no allocation.
@@ -122,8 +126,17 @@ func (r *replies) growOwn(have, missing int) {
 		size /= maxGrowth
 	}
 	size = max(size, 2*len(r.partial)) // at least double, because the total size of an array is not known in advance
-	r.partial = append(make([]byte, 0, size), r.partial...)
+	r.partial = append(uncleared(size), r.partial...)
 	r.ownMemory = true
+}
+
+// uncleared is like make([]byte, 0, n), but does not fill the memory with zeros. That saves 15 % of the CPU time for a
+// reply of 1 MB. Only strings.Builder offers such memory. The builder and its string are never used again.
+func uncleared(n int) []byte {
+	var b strings.Builder
+	b.Grow(n)
+	b.WriteByte(0) // an empty string need not point to the memory
+	return unsafe.Slice(unsafe.StringData(b.String()), n)[:0]
 }
 
 // dropPartial drops the incomplete reply.

@@ -34,8 +34,8 @@ type transfer struct {
 }
 
 // maxRaw is the size of the largest raw Write. Raw calls must be short, because the garbage collector has to wait
-// for them. Other raw calls have their own limits: Options.ReadBuffer for normal reads, and maxSlice for reading
-// and writing large values.
+// for them. Other raw calls have their own limits: Options.ReadBuffer for normal reads, and maxSlice or
+// maxLargeByCaller for large values.
 const maxRaw = 64 << 10
 
 // newStream returns a socket for nc if nc is a *net.TCPConn. Otherwise it returns nc itself,

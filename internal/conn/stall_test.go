@@ -53,7 +53,7 @@ func TestReplyToUnwrittenRequestIsNotLate(t *testing.T) {
 		require.NoError(t, c.Err())
 
 		written := time.Now()
-		c.goroutines.Go(func() { c.writeInBackground(nil) })
+		c.goroutines.Go(c.writeInBackground)
 		require.GreaterOrEqual(t, (<-reports).at.Sub(written), LateAfter)
 		p.ReadRequest()
 		p.Reply(bulk("a"))

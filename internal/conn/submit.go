@@ -90,7 +90,9 @@ func (c *Conn) Submit(x *Exchange) error {
 		return nil
 	}
 	c.writing = true
-	if x.loan == nil || c.writeOwnLoan(x) {
+	if (x.loan != nil || x.Size() > MaxCopied) && c.writeLarge(x) {
+		c.goroutines.Go(c.writeInBackground)
+	} else {
 		c.writeQueued(x)
 	}
 	c.mu.Unlock()

@@ -14,6 +14,9 @@ import (
 //   - Nothing was submitted during many yields in a row.
 //
 // Each pause skips twice as many yields as the previous pause.
+//
+// Without yields, a GET takes 2.3 times the CPU time with 64 callers. Without the pauses, it takes 1.3 times the CPU
+// time with one caller.
 type yield struct {
 	skip      int // number of yields that will be skipped
 	penalty   int

@@ -1,0 +1,84 @@
+package conn
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/internal/conn/conntest"
+)
+
+// connectPaced returns a paced connection that has seen the given round trips. One more request is unanswered.
+func connectPaced(t *testing.T, roundTrips ...time.Duration) (*Conn, *conntest.Peer) {
+	c, p := connect(t, Options{})
+	c.pacing = newPacing(&peeker{tls: true})
+	for _, d := range roundTrips {
+		caller := submitAndWait(t, c, exchange("earlier"))
+		p.ReadRequest()
+		time.Sleep(d)
+		p.Reply(bulk("earlier"))
+		caller.requireReply(t, bulk("earlier"))
+	}
+	start := time.Now()
+	submitAndWait(t, c, exchange("first"))
+	p.ReadRequest()
+	require.Zero(t, time.Since(start), "a request on an idle connection never waits")
+	return c, p
+}
+
+func TestOnlyTLSIsPaced(t *testing.T) {
+	require.Nil(t, connectTCP(t, false).c.pacing)
+	require.NotNil(t, connectTCP(t, true).c.pacing)
+}
+
+func TestOnlySmallWritesToABusyNodeWait(t *testing.T) {
+	const ms = time.Millisecond
+	for name, test := range map[string]struct {
+		roundTrips []time.Duration
+		size       int
+		delay      time.Duration
+	}{
+		"new connection":   {},
+		"distant node":     {roundTrips: []time.Duration{10 * ms, 12 * ms}},
+		"busy node":        {roundTrips: []time.Duration{ms, 4 * ms}, delay: maxPause},
+		"no longer busy":   {roundTrips: []time.Duration{ms, 4 * ms, ms}},
+		"a record is full": {roundTrips: []time.Duration{ms, 4 * ms}, size: maxRecord},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c, p := connectPaced(t, test.roundTrips...)
+				start := time.Now()
+				submitAndWait(t, c, exchange(strings.Repeat("x", test.size)))
+				require.Len(t, p.ReadRequest()[1], test.size)
+				require.Equal(t, test.delay, time.Since(start))
+			})
+		})
+	}
+}
+
+func TestReplyEndsThePause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, p := connectPaced(t, time.Millisecond, 4*time.Millisecond)
+		start := time.Now()
+		a, b := submitAndWait(t, c, exchange("a")), submitAndWait(t, c, exchange("b"))
+		require.False(t, c.HasWritten(a.x))
+		p.Reply(bulk("first"))
+		go p.Echo()
+		a.requireReply(t, bulk("a"))
+		b.requireReply(t, bulk("b"))
+		require.Zero(t, time.Since(start))
+	})
+}
+
+func TestPausedRequestIsUnsentAfterClose(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := connectPaced(t, time.Millisecond, 4*time.Millisecond)
+		paused := submitAndWait(t, c, exchange("a"))
+		c.Close()
+		require.ErrorIs(t, <-paused.err, ErrClosed)
+		require.True(t, c.Unsent(paused.x, 0))
+	})
+}
