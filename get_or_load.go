@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/slotmesh/slotmesh/routing"
 )
 
 // GetOrLoad returns the value of a string key. If the key does not exist, GetOrLoad calls the function `load` and
@@ -40,6 +42,8 @@ type lockClient struct{ client *Client }
 func (l lockClient) Get(ctx context.Context, key string) (string, error) {
 	return l.client.Get(ctx, key).Result()
 }
+
+func (lockClient) NotExecuted(err error) bool { return routing.OutcomeOf(err) == NotExecuted }
 
 func (l lockClient) Eval(ctx context.Context, repeatable bool, script, key string, args ...any) (any, error) {
 	if repeatable {

@@ -22,6 +22,9 @@ type Client interface {
 
 	// Eval runs a script. If `repeatable` is true, the script may run twice.
 	Eval(ctx context.Context, repeatable bool, script, key string, args ...any) (any, error)
+
+	// NotExecuted reports whether the script that returned err has certainly not run.
+	NotExecuted(err error) bool
 }
 
 // A Loader reads a value from its source.

@@ -59,7 +59,9 @@ func (l *lock) acquire(ctx context.Context) (value string, locked bool, err erro
 		// The script must not be retried. A delayed duplicate could recreate the lock after a DEL has revoked it.
 		reply, err := l.client.Eval(ctx, false, acquireScript, l.key, l.token, lockLife.Milliseconds())
 		if err != nil {
-			l.release(ctx) // the script may have taken the lock despite the error
+			if !l.client.NotExecuted(err) {
+				l.release(ctx) // the script may have taken the lock despite the error
+			}
 			return "", false, err
 		}
 		if value, isValue := reply.(string); isValue || reply == int64(1) {

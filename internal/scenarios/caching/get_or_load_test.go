@@ -100,6 +100,20 @@ func TestCallerThatGivesUpLeavesNoLock(t *testing.T) {
 	})
 }
 
+func TestLockIsReleasedOnlyIfItsScriptMayHaveRun(t *testing.T) {
+	for reply, want := range map[string]int{
+		"NOPERM this user has no permissions to run the 'eval' command":                               1,
+		"ERR failed in the middle of the script":                                                      2,
+		"NOPERM this user has no permissions to run the 'del' command script: 1a, on @user_script:9.": 2,
+	} {
+		embedded(t, func(f *fixture) {
+			f.AnswerAll(clustertest.Selector{Command: "eval"}, reply)
+			f.warm("k")
+			require.Equal(f.T, want, f.sent(func() { require.NotEqual(f.T, "v", load(f.ctx, f.cached, new(database).query(1, "v", nil))) }), reply)
+		})
+	}
+}
+
 func TestCallersShareAnErrorButNotADeadline(t *testing.T) {
 	embedded(t, func(f *fixture) {
 		var db database
