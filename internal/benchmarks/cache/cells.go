@@ -26,6 +26,7 @@ var cells = []cell{
 	{"hit-1", 1, roomy, true, hits}, {"hit-64", 64, roomy, true, hits},
 	{"fill-1", 1, roomy, false, misses}, {"fill-64", 64, roomy, false, misses},
 	{"full-1", 1, tight, false, misses}, {"full-64", 64, tight, false, misses},
+	{"twice-1", 1, tight, false, missesTwice}, {"twice-64", 64, tight, false, missesTwice},
 	{"memory", 64, roomy, true, memory},
 	{"zipf-1", 1, roomy, false, zipf(10)}, {"zipf-64", 64, roomy, false, zipf(10)},
 	{"calm-64", 64, roomy, false, zipf(1)},
@@ -46,7 +47,12 @@ func warmUp(b *bench, c client, callers int) ([]string, error) {
 	return b.keys[n:], spread(callers, n, func(i int) error { return b.get(c, b.keys[i]) })
 }
 
-func misses(b *bench, c client, callers int) (result, error) {
+func misses(b *bench, c client, callers int) (result, error) { return readNew(b, c, callers, 1) }
+
+func missesTwice(b *bench, c client, callers int) (result, error) { return readNew(b, c, callers, 2) }
+
+// readNew reads keys that were never read, each of them the given number of times.
+func readNew(b *bench, c client, callers, times int) (result, error) {
 	keys, err := warmUp(b, c, callers)
 	if err != nil {
 		return result{}, err
@@ -54,7 +60,7 @@ func misses(b *bench, c client, callers int) (result, error) {
 	if callers == 1 {
 		keys = keys[:len(keys)/5]
 	}
-	return b.measure(callers, len(keys), func(i int) error { return b.get(c, keys[i]) })
+	return b.measure(callers, len(keys), func(i int) error { return b.get(c, keys[i/times]) })
 }
 
 func memory(b *bench, c client, callers int) (result, error) {

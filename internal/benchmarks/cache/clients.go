@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -16,30 +17,35 @@ type client struct {
 	close func()
 }
 
-// A kind opens the clients of one library. The cache size is the total for all masters.
+// A kind opens the clients of one library. The cache size is the total for all masters, or 0 for no cache.
 type kind struct {
 	name string
 	open func(ctx context.Context, masters []string, bytes int) (client, error)
 }
 
-const uncached = "slotmesh without cache"
+const uncached = " without cache"
+
+func (k kind) hasCache() bool { return !strings.HasSuffix(k.name, uncached) }
 
 var clients = []kind{
-	{uncached, func(ctx context.Context, masters []string, _ int) (client, error) {
-		return openSlotmesh(ctx, masters, nil)
-	}},
-	{"slotmesh", func(ctx context.Context, masters []string, bytes int) (client, error) {
-		return openSlotmesh(ctx, masters, &slotmesh.CacheOptions{MaxBytes: int64(bytes)})
-	}},
-	{"rueidis", openRueidis},
-	{"go-redis", func(_ context.Context, masters []string, bytes int) (client, error) {
-		return typed(redis.NewClusterClient(&redis.ClusterOptions{
-			Addrs: masters, Protocol: 3, ClientSideCacheConfig: &redis.ClientSideCacheConfig{MaxMemoryBytes: int64(bytes / len(masters))},
-		})), nil
-	}},
+	{"slotmesh" + uncached, openSlotmesh}, {"slotmesh", openSlotmesh},
+	{"rueidis" + uncached, openRueidis}, {"rueidis", openRueidis},
+	{"go-redis" + uncached, openGoRedis}, {"go-redis", openGoRedis},
 }
 
-func openSlotmesh(ctx context.Context, masters []string, cache *slotmesh.CacheOptions) (client, error) {
+func openGoRedis(_ context.Context, masters []string, bytes int) (client, error) {
+	opts := &redis.ClusterOptions{Addrs: masters, Protocol: 3}
+	if bytes > 0 {
+		opts.ClientSideCacheConfig = &redis.ClientSideCacheConfig{MaxMemoryBytes: int64(bytes / len(masters))}
+	}
+	return typed(redis.NewClusterClient(opts)), nil
+}
+
+func openSlotmesh(ctx context.Context, masters []string, bytes int) (client, error) {
+	var cache *slotmesh.CacheOptions
+	if bytes > 0 {
+		cache = &slotmesh.CacheOptions{MaxBytes: int64(bytes)}
+	}
 	c, err := slotmesh.New(ctx, slotmesh.Options{Addrs: masters, Cache: cache})
 	return typed(c), err
 }
@@ -53,9 +59,12 @@ func typed(c redis.UniversalClient) client {
 }
 
 func openRueidis(_ context.Context, masters []string, bytes int) (client, error) {
-	c, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: masters, CacheSizeEachConn: bytes / len(masters)})
+	c, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: masters, CacheSizeEachConn: bytes / len(masters), DisableCache: bytes == 0})
 	return client{
 		get: func(ctx context.Context, key string) (string, error) {
+			if bytes == 0 {
+				return c.Do(ctx, c.B().Get().Key(key).Build()).ToString()
+			}
 			return c.DoCache(ctx, c.B().Get().Key(key).Cache(), time.Minute).ToString()
 		},
 		set: func(ctx context.Context, key, value string) error {

@@ -3,6 +3,7 @@
 //	hit     GET of 1,000 cached keys
 //	fill    GET of keys that were never read; the cache has room for them
 //	full    the same, but the cache is full
+//	twice   like full, but each key is read twice in a row, so every cache must evict for it
 //	memory  heap for each cached key
 //	zipf    90 % GET and 10 % SET of keys with a Zipf distribution (s = 1.1)
 //	calm    the same with 1 % SET
@@ -56,10 +57,10 @@ func run(ctx context.Context, out io.Writer, rounds, keys int, only *regexp.Rege
 	}
 	defer cluster.Close()
 	b := newBench(ctx, cluster, keys)
-	fmt.Fprintln(out, "| cell | client | client ns/call | calls/s | server ns/call | server commands/call | bytes/entry |\n|---|---|--:|--:|--:|--:|--:|")
+	fmt.Fprintln(out, "| cell | client | client ns/call | calls/s | server ns/call | server commands/call | bytes/entry | client time against no cache |\n|---|---|--:|--:|--:|--:|--:|--:|")
 	for _, c := range cells {
 		rivals := slices.DeleteFunc(slices.Clone(clients), func(k kind) bool {
-			return !only.MatchString(c.name+"/"+k.name) || c.needsCache && k.name == uncached
+			return !only.MatchString(c.name+"/"+k.name) || c.needsCache && !k.hasCache()
 		})
 		results := make(map[string][]result)
 		for turn := range rounds * len(rivals) {
@@ -72,11 +73,27 @@ func run(ctx context.Context, out io.Writer, rounds, keys int, only *regexp.Rege
 		}
 		for _, k := range rivals {
 			m := medians(results[k.name])
-			fmt.Fprintf(out, "| %s | %s | %.0f | %.0f | %.0f | %.2f | %.0f |\n", c.name, k.name,
-				m[clientTime], m[throughput], m[serverTime], m[serverCommands], m[entryBytes])
+			fmt.Fprintf(out, "| %s | %s | %.0f | %.0f | %.0f | %.2f | %.0f | %s |\n", c.name, k.name,
+				m[clientTime], m[throughput], m[serverTime], m[serverCommands], m[entryBytes],
+				overhead(results[k.name], results[k.name+uncached]))
 		}
 	}
 	return nil
+}
+
+// overhead compares the processor time with and without the cache in each round. It returns the median and the
+// quartiles of the differences.
+func overhead(with, without []result) string {
+	if len(without) == 0 {
+		return ""
+	}
+	var percent []float64
+	for round := range with {
+		percent = append(percent, 100*(with[round][clientTime]/without[round][clientTime]-1))
+	}
+	slices.Sort(percent)
+	n := len(percent)
+	return fmt.Sprintf("%+.0f %% (%+.0f to %+.0f)", percent[n/2], percent[n/4], percent[n-1-n/4])
 }
 
 func medians(all []result) (m result) {

@@ -50,6 +50,9 @@ func (b *bench) run(c cell, k kind) (result, error) {
 	if err := b.reset(); err != nil {
 		return result{}, err
 	}
+	if !k.hasCache() {
+		c.size = 0
+	}
 	opened, err := k.open(b.whole, b.cluster.Masters(), c.size*len(b.keys))
 	if err != nil {
 		return result{}, err
