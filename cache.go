@@ -27,26 +27,6 @@ func WithMaxAge(ctx context.Context, d time.Duration) context.Context {
 	return routing.WithMaxAge(ctx, d)
 }
 
-// Get sends GET, like the method of go-redis. The error is redis.Nil if the key does not exist.
-func (c *Client) Get(ctx context.Context, key string) *redis.StringCmd {
-	if c.opts.Cache == nil {
-		return c.Cmdable.Get(ctx, key)
-	}
-	return c.getCached(ctx, key)
-}
-
-// getCached implements Get for a client with a cache. It creates the command and its arguments in a single allocation,
-// because allocations dominate the cost of a cache hit.
-func (c *Client) getCached(ctx context.Context, key string) *redis.StringCmd {
-	get := &struct {
-		args [2]any
-		cmd  redis.StringCmd
-	}{args: [2]any{"get", key}}
-	get.cmd = *redis.NewStringCmd(ctx, get.args[:]...)
-	get.cmd.SetErr(c.hooks.chain.Load().process(ctx, &get.cmd))
-	return &get.cmd
-}
-
 // minCacheBytes is the smallest plausible size of a cache. A smaller value means that the user forgot the unit.
 const minCacheBytes = 4 << 10
 

@@ -3,13 +3,11 @@ package routing
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/cache"
 	"github.com/slotmesh/slotmesh/internal/command"
-	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
 // openCache initializes the view v, which gives one call access to the cache. It returns false if the call must not
@@ -25,11 +23,33 @@ func (r *Router) openCache(ctx context.Context, v *cache.View) bool {
 // processCached answers cmd from the cache, or fetches the reply and caches it. If done is false, cmd was not
 // handled, and the caller must send it as usual.
 func (r *Router) processCached(ctx context.Context, cmd redis.Cmder) (err error, done bool) {
-	if get, ok := cmd.(*redis.StringCmd); ok && len(get.Args()) == 2 && get.Args()[0] == "get" && !get.NoRetry() {
-		if key, ok := get.Args()[1].(string); ok {
-			return r.getCached(ctx, get, key)
+	get, ok := cmd.(*redis.StringCmd)
+	if !ok || len(get.Args()) != 2 || get.NoRetry() {
+		return r.readCached(ctx, cmd)
+	}
+	name, _ := get.Args()[0].(string)
+	key, ok := get.Args()[1].(string)
+	if !ok || name != "get" {
+		return r.readCached(ctx, cmd)
+	}
+	var view cache.View
+	if !r.openCache(ctx, &view) {
+		return nil, false
+	}
+	verdict := view.PeekGet(key)
+	if verdict == cache.Hit {
+		if text, ok := view.Text(); ok {
+			get.SetVal(string(text))
+			get.SetErr(nil)
+			r.noteCacheRead(CacheRead{Op: "get", Keys: 1, Hit: true, Age: view.Age()})
+			return nil, true
 		}
 	}
+	return r.follow(ctx, cmd, getInfo, &view, verdict)
+}
+
+// readCached does the work of processCached for all commands but a typed GET.
+func (r *Router) readCached(ctx context.Context, cmd redis.Cmder) (err error, done bool) {
 	var view cache.View
 	args := cmd.Args()
 	info, known := command.LookupArgs(args)
@@ -39,48 +59,26 @@ func (r *Router) processCached(ctx context.Context, cmd redis.Cmder) (err error,
 	if info.Name == "mget" {
 		return r.fetch(ctx, cmd, info, &view)
 	}
-	reply, age, verdict := view.Peek(info, args)
-	return r.follow(ctx, cmd, info, &view, peeked{reply, age, verdict})
+	return r.follow(ctx, cmd, info, &view, view.Peek(info, args))
 }
 
-var getInfo, _ = command.Lookup("get")
-
-// getCached is the fast path of processCached for GET, the most common command.
-func (r *Router) getCached(ctx context.Context, cmd *redis.StringCmd, key string) (err error, done bool) {
-	var view cache.View
-	if !r.openCache(ctx, &view) {
-		return nil, false
-	}
-	reply, age, verdict := view.PeekGet(key)
-	text, size := resp.ReadBulk(reply, false) // a copy, or the caller could modify the cache through StringCmd.Bytes
-	if size == 0 {
-		return r.follow(ctx, cmd, getInfo, &view, peeked{reply, age, verdict})
-	}
-	cmd.SetVal(text)
-	cmd.SetErr(nil)
-	r.noteCacheRead(CacheRead{Op: "get", Keys: 1, Hit: true, Age: age})
-	return nil, true
-}
-
-// The type `peeked` holds the results of cache.View.Peek.
-type peeked struct {
-	reply   []byte
-	age     time.Duration
-	verdict cache.Verdict
-}
-
-// follow handles p, the result of a cache lookup. After a hit, it decodes the cached reply into cmd. After a miss,
+// follow handles the verdict of cache.View.Peek. After a hit, it decodes the cached reply into cmd. After a miss,
 // it fetches the reply. If the result `done` is false, the caller must send cmd without the cache.
-func (r *Router) follow(ctx context.Context, cmd redis.Cmder, info *command.Info, view *cache.View, p peeked) (err error, done bool) {
-	switch p.verdict {
+func (r *Router) follow(ctx context.Context, cmd redis.Cmder, info *command.Info, view *cache.View, verdict cache.Verdict) (err error, done bool) {
+	switch verdict {
 	case cache.Hit:
-		if err = r.decoder.Reply(cmd, p.reply, false); err == nil || err == redis.Nil {
-			r.noteCacheRead(CacheRead{Op: info.Name, Keys: 1, Hit: true, Age: p.age})
+		if err = r.decoder.Reply(cmd, view.Reply(), false); err == nil || err == redis.Nil {
+			r.noteCacheRead(CacheRead{Op: info.Name, Keys: 1, Hit: true, Age: view.Age()})
 			return err, true
 		}
 	case cache.Pass:
 		r.noteCacheRead(CacheRead{Op: info.Name, Keys: 1})
-	case cache.Fetch, cache.Wait:
+	case cache.Fetch:
+		if err, done = r.fetchFast(ctx, cmd, info, view); done {
+			return err, true
+		}
+		fallthrough
+	case cache.Wait:
 		return r.fetch(ctx, cmd, info, view)
 	}
 	return nil, false

@@ -200,6 +200,9 @@ func (r *Router) continueSlow(ctx context.Context, cmd redis.Cmder, f *fastCall)
 	e.round, e.items = &c.commands, append(e.items, 0)
 	e.conn, e.wire, e.over, e.broken = f.conn, &f.wire, true, f.broken
 	e.recovered, e.begun = f.recovered, f.begun
+	if f.wire.Tag != nil {
+		e.last = []int{missReply}
+	}
 	// The pointer e.wire keeps f in memory. Clear the references in f, so that the connection and the slot map can
 	// be freed.
 	f.release()

@@ -15,12 +15,17 @@ var errNilContext = errors.New("nil context")
 
 // Process sends one command to the node that serves its keys, and waits for the reply. It stores the reply in
 // cmd and returns cmd's error.
+func (r *Router) Process(ctx context.Context, cmd redis.Cmder) error {
+	return r.process(ctx, cmd, r.cache != nil)
+}
+
+// process implements Process, which the compiler inlines.
 //
 // Most goroutines of a busy service wait in Process. When one of them resumes, the CPU must reload its stack
 // into the cache. To keep that stack small, Process waits for the connection directly, not in a helper function,
 // and holds few variables while it waits. With 1,024 callers, this increased the throughput by up to 10 %.
-func (r *Router) Process(ctx context.Context, cmd redis.Cmder) error {
-	if r.cache != nil {
+func (r *Router) process(ctx context.Context, cmd redis.Cmder, useCache bool) error {
+	if useCache {
 		if err, done := r.processCached(ctx, cmd); done {
 			return err
 		}

@@ -170,12 +170,9 @@ func (c *Call) reserve(q *Read, all bool) bool {
 	for i, old := range q.entries {
 		if q.entries[i] = nil; all || !c.keeps(old) {
 			n := c.store.nameOf(q.keys[i], q.variant)
-			q.entries[i] = c.store.reserve(&n, old, c.now)
+			q.entries[i] = c.store.reserve(&n, old, c.now, len(c.Reads) > 1)
 		}
-		if e := q.entries[i]; e != nil {
-			q.fetches = true
-			e.inBatch.Store(len(c.Reads) > 1)
-		}
+		q.fetches = q.fetches || q.entries[i] != nil
 	}
 	return q.fetches
 }
@@ -211,7 +208,7 @@ func (c *Call) Close() (small bool) {
 	for _, t := range c.tickets[:c.issued] {
 		t.reset()
 	}
-	c.fetchBytes, c.patienceEnd = 0, 0
+	c.fetchBytes, c.patienceEnd, c.peeked = 0, 0, nil
 	clear(c.Reads)
 	clear(c.keys)
 	clear(c.entries)

@@ -2,20 +2,26 @@ package cache
 
 import (
 	"hash/maphash"
+	"math"
 	"sync/atomic"
 	"time"
 	"unsafe"
 
 	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
 // An entry is the cached reply to one read of one key. A stored reply is never modified, only replaced by a new entry,
 // so readers need no lock.
 type entry struct {
-	next    atomic.Pointer[entry] // next entry in the bucket of shard.byRead
-	id      string                // the key, followed by the rest of the command (see appendVariant)
-	hash    uint32
-	keyHash uint32
+	// shard.mu guards these fields.
+	keyNext, keyPrev *entry        // neighbours in the list of the key: see shard.byKey
+	settled          chan struct{} // closed when the fetch has finished or failed; nil if no caller is waiting
+
+	hash, keyHash uint32
+
+	// A hit reads only the following fields. They are adjacent, so that it loads few CPU cache lines.
+	id      string        // the key, followed by the rest of the command (see appendVariant)
 	state   atomic.Uint32 // written under shard.mu
 	uses    atomic.Uint32 // recent hits, up to maxUses
 	source  atomic.Pointer[source]
@@ -23,15 +29,33 @@ type entry struct {
 	epoch   uint64        // value of marks.epoch when the entry was reserved
 	keyLen  uint16
 	slot    uint16
-	inBatch atomic.Bool // reserved by a batch, which may wait for other nodes before it fills the entry
+	inBatch bool // reserved by a batch, which may wait for other nodes before it fills the entry
 
 	// These fields are set before the state changes from `reserved` to `ready` or `tooLarge`.
+	textAt  uint8 // size of the header if the reply is a bulk string, otherwise 0
 	reply   []byte
 	expires time.Duration
+}
 
-	// shard.mu guards these fields.
-	keyNext, keyPrev *entry        // neighbours in the bucket of shard.byKey
-	settled          chan struct{} // closed when the fetch has finished or failed; nil if no caller is waiting
+// shortID is the size of the longest id that shares the allocation of its entry.
+const shortID = 24
+
+// newEntry returns an entry that has only its name.
+func newEntry(n *name) (e *entry) {
+	var id []byte
+	if size := len(n.key) + len(n.variant); size > shortID {
+		e, id = new(entry), make([]byte, 0, size)
+	} else {
+		both := new(struct {
+			entry
+			text [shortID]byte
+		})
+		e, id = &both.entry, both.text[:0]
+	}
+	id = append(append(id, n.key...), n.variant...)
+	e.id, e.keyLen = unsafe.String(unsafe.SliceData(id), len(id)), uint16(len(n.key))
+	e.hash, e.keyHash, e.slot = n.hash, n.keyHash, hashtag.Slot(n.key)
+	return e
 }
 
 // The states of an entry.
@@ -44,19 +68,23 @@ const (
 
 func (e *entry) key() string { return e.id[:e.keyLen] }
 
+// isGet reports whether e is the entry of GET and MGET.
+func (e *entry) isGet() bool { return len(e.id) == int(e.keyLen) }
+
 // isStored reports whether e has been filled and not removed. Only such entries count towards the size limits.
 func (e *entry) isStored() bool {
 	state := e.state.Load()
 	return state == ready || state == tooLarge
 }
 
-// tableBytes is the memory overhead per entry in a shard's two hash tables and in recentMisses. It assumes the worst
-// case, in which the hash tables are only a quarter full.
-const tableBytes = 2*4*8 + 8
-
-// size estimates the memory used by e, including the padding that the allocator adds to e.id.
+// size estimates the memory used by e, including the padding that the allocator adds to e and e.id.
 func (e *entry) size() int64 {
-	return int64(unsafe.Sizeof(*e)) + tableBytes + int64(len(e.id)+len(e.id)/8+16+cap(e.reply))
+	const padding, inRecentMisses = 24, 8
+	size := int(unsafe.Sizeof(*e)) + len(e.id) + len(e.id)/8 + padding + cap(e.reply) + tableBytes + inRecentMisses
+	if !e.isGet() {
+		size += tableBytes
+	}
+	return int64(size)
 }
 
 // settle wakes the callers that wait for e. shard.mu must be locked.
@@ -74,28 +102,28 @@ type name struct {
 	hash, keyHash uint32
 }
 
+// hashOf returns the hash of a key. It is never 0: see table.
+func (s *Store) hashOf(key string) uint32 { return max(1, uint32(maphash.Comparable(s.seed, key))) }
+
 func (s *Store) nameOf(key string, variant []byte) name {
-	hash := uint32(maphash.String(s.seed, key))
+	hash := s.hashOf(key)
 	n := name{key: key, variant: variant, hash: hash, keyHash: hash}
 	if len(variant) > 0 {
-		n.hash ^= uint32(maphash.Bytes(s.seed, variant))
+		n.hash = max(1, hash^uint32(maphash.Bytes(s.seed, variant)))
 	}
 	return n
 }
 
 func (n *name) matches(e *entry) bool {
-	return e.hash == n.hash && e.key() == n.key && e.id[e.keyLen:] == string(n.variant)
+	return e.key() == n.key && e.id[e.keyLen:] == string(n.variant)
 }
 
 // reserve inserts and returns an empty entry with the name n. The caller will fill it with the reply. If the entry
 // `old` is not nil, the new entry replaces it. If another caller has inserted an entry with this name in the
 // meantime, the result is nil.
-func (s *Store) reserve(n *name, old *entry, now time.Duration) *entry {
-	id := append(append(make([]byte, 0, len(n.key)+len(n.variant)), n.key...), n.variant...)
-	e := &entry{
-		id: unsafe.String(unsafe.SliceData(id), len(id)), keyLen: uint16(len(n.key)), slot: hashtag.Slot(n.key),
-		hash: n.hash, keyHash: n.keyHash, readAt: now, epoch: s.marks.epoch.Load(),
-	}
+func (s *Store) reserve(n *name, old *entry, now time.Duration, inBatch bool) *entry {
+	e := newEntry(n)
+	e.readAt, e.epoch, e.inBatch = now, s.marks.epoch.Load(), inBatch
 	sh := s.shardOf(n.keyHash)
 	sh.mu.Lock()
 	defer sh.unlock()
@@ -116,6 +144,9 @@ func (s *Store) fill(e *entry, reply []byte, expires time.Duration) {
 	state := tooLarge
 	if int64(len(reply)) <= s.bytes.limit.Load()/largestShare {
 		state, e.reply = ready, append([]byte(nil), reply...)
+		if text, size := resp.ReadBulk(reply, true); size > 0 && size-len(text) <= math.MaxUint8 {
+			e.textAt = uint8(size - len(text) - len("\r\n"))
+		}
 	}
 	if e.expires = expires; e.state.Load() != reserved || !s.charge(e.size()) {
 		return
@@ -161,24 +192,33 @@ func (s *Store) remove(sh *shard, e *entry) {
 // invalidate removes the key's entries that were read through the connection `from`. If `from` is nil, it removes
 // all entries of the key. It reports whether at least one removed entry had been filled with a reply.
 func (s *Store) invalidate(key string, from *source) (found bool) {
-	hash := s.nameOf(key, nil).keyHash
-	sh := s.shardOf(hash)
+	n := s.nameOf(key, nil)
+	sh := s.shardOf(n.keyHash)
 	sh.mu.Lock()
 	defer sh.unlock()
-	for e, next := *sh.keyBucket(hash), (*entry)(nil); e != nil; e = next {
-		if next = e.keyNext; e.keyHash != hash || e.key() != key || from != nil && e.source.Load() != from {
-			continue
-		}
-		if e.isStored() {
-			found = true
-			s.invalidated.Add(1)
-		}
-		if e.uses.Load() > 0 {
-			// The entry was popular, so the next read should cache it again. A full cache accepts only reads that have missed
-			// recently, so record a miss now.
-			s.recent.add(e.hash)
-		}
-		s.remove(sh, e)
+	if e := sh.find(&n); e != nil {
+		found = s.invalidateEntry(sh, e, from)
 	}
+	for e, next := sh.listOf(key, n.keyHash), (*entry)(nil); e != nil; e = next {
+		next = e.keyNext
+		found = s.invalidateEntry(sh, e, from) || found
+	}
+	return found
+}
+
+// invalidateEntry does the work of invalidate for one entry. sh.mu must be locked.
+func (s *Store) invalidateEntry(sh *shard, e *entry, from *source) (found bool) {
+	if from != nil && e.source.Load() != from {
+		return false
+	}
+	if found = e.isStored(); found {
+		s.invalidated.Add(1)
+	}
+	if e.uses.Load() > 0 {
+		// The entry was popular, so the next read should cache it again. A full cache accepts only reads that have missed
+		// recently, so record a miss now.
+		s.recent.add(e.hash)
+	}
+	s.remove(sh, e)
 	return found
 }

@@ -73,8 +73,8 @@ func (s *Store) trim() {
 	}
 }
 
-// A position identifies one bucket of shard.byRead in one shard.
-type position struct{ shard, bucket int }
+// A position identifies one cell of shard.byRead in one shard: see table.scattered.
+type position struct{ shard, cell int }
 
 // evict removes one entry, or returns false if it finds none to remove. It uses the CLOCK algorithm. A cursor
 // (s.hand) cycles through all entries and decrements their hit counters. An entry is removed if its counter is
@@ -96,18 +96,16 @@ func (s *Store) evict() bool {
 func (s *Store) evictFrom(sh *shard) (found bool) {
 	sh.mu.Lock()
 	defer sh.unlock()
-	for buckets := *sh.byRead.Load(); !found && s.hand.bucket < len(buckets); s.hand.bucket++ {
-		var victim *entry
-		for e := buckets[s.hand.bucket].Load(); e != nil; e = e.next.Load() {
-			if uses := e.uses.Load(); uses > 0 {
-				e.uses.Store(uses - 1)
-			} else if e.isStored() {
-				victim = e // the last match wins, because it is the oldest in the bucket
-			}
+	for t := sh.byRead.Load(); !found && s.hand.cell < len(t.entries); s.hand.cell++ {
+		e := t.scattered(s.hand.cell)
+		if e == nil {
+			continue
 		}
-		if found = victim != nil; found {
+		if uses := e.uses.Load(); uses > 0 {
+			e.uses.Store(uses - 1)
+		} else if found = e.isStored(); found {
 			s.evicted.Add(1)
-			s.remove(sh, victim)
+			s.remove(sh, e)
 		}
 	}
 	return found

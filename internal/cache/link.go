@@ -25,6 +25,12 @@ type source struct {
 	entries atomic.Int64 // number of stored entries
 }
 
+// confirm records the reply to a request that was sent at the given time and epoch, or later.
+func (s *source) confirm(at time.Duration, epoch uint64) {
+	raise(&s.confirmedAt, uint64(at))
+	raise(&s.confirmedEpoch, epoch)
+}
+
 // A Link connects a Store to one connection with CLIENT TRACKING. It is a conn.Listener.
 type Link struct {
 	store  *Store
@@ -39,16 +45,21 @@ func (s *Store) NewLink(addr string, replica bool) *Link {
 	return l
 }
 
-// Answered is called when the node starts to answer an exchange. The parameter `tag` is the exchange's *Ticket.
-// Answered records this connection as the source of the ticket's entries. From now on, an invalidation that arrives
-// on this connection removes these entries.
+// Answered is called when the node starts to answer an exchange. The parameter `tag` is a *Ticket, or the entry of
+// View.Reserve. Answered records this connection as the source of the entries. From now on, an invalidation that
+// arrives on this connection removes these entries.
 func (l *Link) Answered(tag any) {
-	t, from := tag.(*Ticket), l.source.Load()
-	raise(&from.confirmedAt, uint64(t.sentAt))
-	raise(&from.confirmedEpoch, t.epoch)
-	t.source = from
-	for _, e := range t.entries {
-		e.source.CompareAndSwap(nil, from) // a hedged read goes to two nodes; keep the source that answered first
+	from := l.source.Load()
+	switch tag := tag.(type) {
+	case *entry:
+		from.confirm(tag.readAt, tag.epoch)
+		tag.source.Store(from)
+	case *Ticket:
+		from.confirm(tag.sentAt, tag.epoch)
+		tag.source = from
+		for _, e := range tag.entries {
+			e.source.CompareAndSwap(nil, from) // a hedged read goes to two nodes; keep the source that answered first
+		}
 	}
 }
 

@@ -90,7 +90,7 @@ func New(opts Options, onChange func(Change)) *Store {
 	opts.Prefixes = append([]string(nil), opts.Prefixes...)
 	s := &Store{opts: opts, onChange: onChange, seed: maphash.MakeSeed(), start: time.Now()}
 	for i := range s.shards {
-		s.shards[i].resize(minBuckets)
+		s.shards[i].init()
 	}
 	s.setLimits(1)
 	return s
@@ -130,7 +130,7 @@ func (s *Store) sweep(now time.Duration) {
 	for i := range s.shards {
 		sh := &s.shards[i]
 		sh.mu.Lock()
-		for e := range sh.all {
+		for e := range sh.byRead.Load().all {
 			if e.isStored() && (now >= e.expires || s.isOrphan(e)) {
 				s.remove(sh, e)
 			}

@@ -22,7 +22,7 @@ import (
 func put(l *Link, key, variant string, reply []byte) {
 	s := l.store
 	n := s.nameOf(key, []byte(variant))
-	if e := s.reserve(&n, s.shardOf(n.keyHash).find(&n), s.now()); e != nil {
+	if e := s.reserve(&n, s.shardOf(n.keyHash).find(&n), s.now(), false); e != nil {
 		l.Answered(&Ticket{entries: []*entry{e}, sentAt: e.readAt})
 		s.fill(e, reply, e.readAt+time.Hour)
 		s.release(e)
@@ -122,6 +122,7 @@ func TestConcurrentChangesKeepTheCountsRight(t *testing.T) {
 	require.Equal(t, []int64{0, 0}, []int64{s.Stats().Entries, s.Stats().Bytes})
 	for i := range s.shards {
 		require.Zero(t, s.shards[i].linked)
+		require.Zero(t, s.shards[i].lists)
 		require.Zero(t, s.shards[i].readTimes)
 	}
 }
@@ -136,7 +137,7 @@ func TestHitAllocatesNothing(t *testing.T) {
 		require.Zero(t, testing.AllocsPerRun(100, func() {
 			var v View
 			v.Open(t.Context(), l.store, false)
-			_, _, verdict = v.Peek(info, args)
+			verdict = v.Peek(info, args)
 		}))
 		require.Equal(t, Hit, verdict)
 	})

@@ -39,13 +39,18 @@ func (t *Ticket) Add(q *Read) {
 // which they were passed to Add.
 func (t *Ticket) Begin(s *Store, x *conn.Exchange) {
 	for _, e := range t.entries {
-		x.Request = resp.AppendBulk(append(x.Request, "*2\r\n$4\r\npttl\r\n"...), e.key())
-		x.Ends = append(x.Ends, len(x.Request))
+		askExpiry(x, e)
 	}
 	for i := range t.reads {
 		t.Replies = append(t.Replies, len(t.entries)+i)
 	}
 	t.attach(s, x)
+}
+
+// askExpiry appends the PTTL for e to x.
+func askExpiry(x *conn.Exchange, e *entry) {
+	x.Request = resp.AppendBulk(append(x.Request, "*2\r\n$4\r\npttl\r\n"...), e.key())
+	x.Ends = append(x.Ends, len(x.Request))
 }
 
 func (t *Ticket) attach(s *Store, x *conn.Exchange) {
@@ -73,10 +78,13 @@ func (t *Ticket) fillAll(s *Store, x *conn.Exchange) {
 				size := resp.ReadValue(rest).Size
 				value, rest = rest[:size], rest[size:]
 			}
-			if e != nil {
-				t.fill(s, e, value, resp.ReadValue(x.Reply(next)))
-				next++
+			if e == nil {
+				continue
 			}
+			if e.source.Load() == t.source {
+				s.fillUntilExpiry(e, value, resp.ReadValue(x.Reply(next)))
+			}
+			next++
 		}
 	}
 }
@@ -84,9 +92,7 @@ func (t *Ticket) fillAll(s *Store, x *conn.Exchange) {
 // values returns the part of a reply that has the values of the keys, or nil if the reply must not be stored.
 func (q *Read) values(reply []byte) []byte {
 	switch {
-	// Do not cache errors, which start with '-' or '!'. Do not cache a reply that starts with RESP3 attributes ('|')
-	// either, because an error may follow the attributes.
-	case reply[0] == '-' || reply[0] == '!' || reply[0] == '|':
+	case !isStorable(reply):
 		return nil
 	case !q.isList:
 		return reply
@@ -97,18 +103,23 @@ func (q *Read) values(reply []byte) []byte {
 	return nil
 }
 
+// isStorable returns false for an error, which starts with '-' or '!'. It also returns false for a reply that starts
+// with RESP3 attributes ('|'), because an error may follow them.
+func isStorable(reply []byte) bool { return reply[0] != '-' && reply[0] != '!' && reply[0] != '|' }
+
 // noSuchKey is the reply to PTTL for a key that does not exist.
 const noSuchKey = -2
 
-func (t *Ticket) fill(s *Store, e *entry, value []byte, ttl resp.Value) {
-	if len(value) == 0 || ttl.Kind != resp.Int || e.source.Load() != t.source {
+// fillUntilExpiry fills e with a value. The parameter `ttl` is the reply to the PTTL for e.
+func (s *Store) fillUntilExpiry(e *entry, value []byte, ttl resp.Value) {
+	if len(value) == 0 || ttl.Kind != resp.Int {
 		return
 	}
 	life := s.opts.MaxAge
-	switch isGet := len(e.id) == int(e.keyLen); {
+	switch {
 	case ttl.Int == noSuchKey:
 		life = min(life, MaxMissingAge)
-	case isGet && resp.Kind(value[0]) == resp.Null:
+	case e.isGet() && resp.Kind(value[0]) == resp.Null:
 		// MGET returned null although the key exists. This means that the key is not a string. Do not cache the null: GET
 		// shares its cache entries with MGET, and GET must return WRONGTYPE for this key.
 		return

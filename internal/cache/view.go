@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/slotmesh/slotmesh/internal/command"
 )
 
 // A Verdict is the result of a cache lookup. It tells the caller how to get the reply.
@@ -25,8 +23,9 @@ type View struct {
 	store    *Store
 	now      time.Duration
 	maxAge   time.Duration
-	replicas bool // the call may use entries that were read from replicas
-	anyKey   bool // cache every key, ignoring Options.Prefixes and Options.Cacheable
+	peeked   *entry // the entry that Peek has found, or nil
+	replicas bool   // the call may use entries that were read from replicas
+	anyKey   bool   // cache every key, ignoring Options.Prefixes and Options.Cacheable
 }
 
 // Open prepares v for a call. It returns false if the call must not use the cache.
@@ -69,11 +68,16 @@ func (v *View) accepts(e *entry) bool {
 // reserve an entry on a miss.
 func (v *View) judge(n *name) (*entry, Verdict) {
 	e := v.store.shardOf(n.keyHash).find(n)
+	return e, v.verdictOn(e, n.hash)
+}
+
+// verdictOn returns the verdict for the read with this hash, whose entry is e. The entry may be nil.
+func (v *View) verdictOn(e *entry, hash uint32) Verdict {
 	if e == nil {
-		if v.store.admits(n.hash) {
-			return nil, Fetch
+		if v.store.admits(hash) {
+			return Fetch
 		}
-		return nil, Pass
+		return Pass
 	}
 	switch e.state.Load() {
 	case ready:
@@ -81,46 +85,16 @@ func (v *View) judge(n *name) (*entry, Verdict) {
 		// invalidation for e, followed by a reply. That reply can make v.accepts return true, although e is now invalid.
 		if v.accepts(e) && e.state.Load() == ready {
 			e.noteUse()
-			return e, Hit
+			return Hit
 		}
 	case tooLarge:
 		if v.accepts(e) {
-			return e, Pass
+			return Pass
 		}
 	case reserved:
 		if !v.store.hasMoved(e) {
-			return e, Wait
+			return Wait
 		}
 	}
-	return e, Fetch
-}
-
-// Peek is the fast path for looking up a cacheable command (see Answers) with one key. The caller must not modify the
-// reply. If the verdict is Fetch or Wait, the caller must continue with a Call.
-func (v *View) Peek(info *command.Info, args []any) (reply []byte, age time.Duration, verdict Verdict) {
-	var buf [96]byte
-	key, err := command.ArgText(args[1])
-	variant, ok := appendVariant(buf[:0], info.Name, args)
-	if err != nil || !ok {
-		return nil, 0, Skip
-	}
-	return v.peek(info.Name, key, variant)
-}
-
-// PeekGet is like Peek, but faster for GET.
-func (v *View) PeekGet(key string) (reply []byte, age time.Duration, verdict Verdict) {
-	return v.peek("get", key, nil)
-}
-
-func (v *View) peek(command, key string, variant []byte) (reply []byte, age time.Duration, verdict Verdict) {
-	if !v.wants(command, key) {
-		return nil, 0, Skip
-	}
-	v.anyKey = true // the key is accepted, so a following Call must not run Options.Cacheable again
-	n := v.store.nameOf(key, variant)
-	e, verdict := v.judge(&n)
-	if verdict != Hit {
-		return nil, 0, verdict
-	}
-	return e.reply, max(0, v.now-e.readAt), Hit
+	return Fetch
 }

@@ -45,7 +45,7 @@ func (c *Call) awaitEntry(ctx context.Context, e *entry, settled <-chan struct{}
 	for ctx.Err() == nil {
 		now := c.store.now()
 		left := end - now
-		if e.inBatch.Load() {
+		if e.inBatch {
 			if e.source.Load() != nil {
 				c.patienceEnd = cmp.Or(c.patienceEnd, now+batchPatience)
 				left = min(left, c.patienceEnd-now)

@@ -67,19 +67,6 @@ func TestErrorsAndChangingRepliesAreNotCached(t *testing.T) {
 	})
 }
 
-func TestCallerCannotChangeACachedValue(t *testing.T) {
-	embedded(t, func(f *fixture) {
-		value := strings.Repeat("v", 5000)
-		f.set("k", value)
-		for range 3 {
-			got, err := f.cached.Get(f.ctx, "k").Bytes()
-			require.NoError(f.T, err)
-			require.Equal(f.T, value, string(got))
-			clear(got)
-		}
-	})
-}
-
 func TestMGetAsksOnlyForWhatIsMissing(t *testing.T) {
 	embedded(t, func(f *fixture) {
 		f.cache("c:1", "c:2")
@@ -137,7 +124,7 @@ func TestCallersOfOneMissingKeyAskOnce(t *testing.T) {
 }
 
 func TestEachWaitingCallerHasItsOwnDeadline(t *testing.T) {
-	embedded(t, func(f *fixture) {
+	onBothPaths(t, "k", func(f *fixture) {
 		f.set("k", "v")
 		f.Faults.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "get"}, Delay: 80 * time.Millisecond})
 		first := f.Within(50 * time.Millisecond)

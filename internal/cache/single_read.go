@@ -1,0 +1,75 @@
+package cache
+
+import (
+	"time"
+
+	"github.com/slotmesh/slotmesh/internal/command"
+	"github.com/slotmesh/slotmesh/internal/conn"
+	"github.com/slotmesh/slotmesh/internal/resp"
+)
+
+// The methods in this file serve the most common call, a command with one key, without the cost of a Call.
+
+// Peek looks up a cacheable command (see Answers) with one key. After a Hit, Reply and Age describe the entry. After
+// Fetch, the caller continues with Reserve or with a Call. After Wait, it continues with a Call.
+func (v *View) Peek(info *command.Info, args []any) (verdict Verdict) {
+	var buf [96]byte
+	key, err := command.ArgText(args[1])
+	variant, ok := appendVariant(buf[:0], info.Name, args)
+	if err != nil || !ok || !v.wants(info.Name, key) {
+		return Skip
+	}
+	v.anyKey = true // the key is accepted, so a following Call must not run Options.Cacheable again
+	n := v.store.nameOf(key, variant)
+	v.peeked, verdict = v.judge(&n)
+	return verdict
+}
+
+// PeekGet is like Peek, but faster for GET.
+func (v *View) PeekGet(key string) Verdict {
+	if !v.wants("get", key) {
+		return Skip
+	}
+	v.anyKey = true
+	hash := v.store.hashOf(key)
+	v.peeked = v.store.shardOf(hash).byRead.Load().find(hash, func(e *entry) bool { return e.id == key && e.isGet() })
+	return v.verdictOn(v.peeked, hash)
+}
+
+// Reply returns the reply of a hit. The caller must not modify it.
+func (v *View) Reply() []byte { return v.peeked.reply }
+
+// Text returns the value of a hit, if its reply is a bulk string. The caller must not modify it.
+func (v *View) Text() (text []byte, ok bool) {
+	e := v.peeked
+	return e.reply[e.textAt : len(e.reply)-len("\r\n")], e.textAt > 0
+}
+
+// Age returns the age of a hit.
+func (v *View) Age() time.Duration { return max(0, v.now-v.peeked.readAt) }
+
+// Reserve reserves the entry for which Peek has returned Fetch, and writes its PTTL (see Ticket) to the empty exchange
+// x. The caller must then append the read, and must call Finish even if it does not send x.
+//
+// Reserve returns false if another caller has reserved the entry first.
+func (v *View) Reserve(info *command.Info, args []any, x *conn.Exchange) bool {
+	var buf [96]byte
+	variant, _ := appendVariant(buf[:0], info.Name, args)
+	n := v.store.nameOf(command.Text(args[1]), variant)
+	e := v.store.reserve(&n, v.peeked, v.now, false)
+	if e == nil {
+		return false
+	}
+	x.Tag = e
+	askExpiry(x, e)
+	return true
+}
+
+// Finish fills the entry of Reserve, or releases it if x has no usable reply. The wait for x must have ended.
+func (v *View) Finish(x *conn.Exchange) {
+	e := x.Tag.(*entry)
+	if x.Answered() == 2 && e.source.Load() != nil && isStorable(x.Reply(1)) {
+		v.store.fillUntilExpiry(e, x.Reply(1), resp.ReadValue(x.Reply(0)))
+	}
+	v.store.release(e)
+}

@@ -1,0 +1,113 @@
+package cache
+
+import (
+	"math/bits"
+	"sync/atomic"
+)
+
+const (
+	minCells = 8
+
+	// tableBytes is the memory that a table needs for each entry. It assumes the worst case, in which the table is only
+	// a quarter full.
+	tableBytes = 4 * (4 + 8)
+)
+
+// A table is a hash table of entries, with linear probing. Writers need a lock, but readers do not. A Go map would
+// need a lock for each hit, and would not shrink when entries are removed.
+//
+// The table stores the hashes too. So a search or a resize does not load unrelated entries into the CPU cache.
+type table struct {
+	hashes  []atomic.Uint32 // 0 marks a free cell; the length is a power of two
+	entries []atomic.Pointer[entry]
+}
+
+func newTable(cells int) *table {
+	return &table{hashes: make([]atomic.Uint32, cells), entries: make([]atomic.Pointer[entry], cells)}
+}
+
+func (t *table) mask() uint32 { return uint32(len(t.hashes) - 1) }
+
+// find returns the first entry with this hash that matches, or nil. Without the lock, it may return an entry that was
+// removed, or miss an entry that a writer is moving.
+func (t *table) find(hash uint32, matches func(*entry) bool) *entry {
+	for i := hash; ; i++ {
+		i &= t.mask()
+		switch t.hashes[i].Load() {
+		case 0:
+			return nil
+		case hash:
+			if e := t.entries[i].Load(); e != nil && matches(e) {
+				return e
+			}
+		}
+	}
+}
+
+// add inserts e. The hash must not be 0.
+func (t *table) add(hash uint32, e *entry) {
+	i := hash & t.mask()
+	for t.hashes[i].Load() != 0 {
+		i = (i + 1) & t.mask()
+	}
+	t.set(i, hash, e)
+}
+
+func (t *table) set(cell, hash uint32, e *entry) {
+	t.entries[cell].Store(e)
+	t.hashes[cell].Store(hash)
+}
+
+// remove removes e, which must be in the table. A search stops at a free cell, so later entries move up into the gap.
+func (t *table) remove(hash uint32, e *entry) {
+	mask := t.mask()
+	gap := hash & mask
+	for t.entries[gap].Load() != e {
+		gap = (gap + 1) & mask
+	}
+	for i := (gap + 1) & mask; t.hashes[i].Load() != 0; i = (i + 1) & mask {
+		if h := t.hashes[i].Load(); (i-h)&mask >= (i-gap)&mask { // a search for h passes the gap
+			t.set(gap, h, t.entries[i].Load())
+			gap = i
+		}
+	}
+	t.set(gap, 0, nil)
+}
+
+// all yields each entry. The loop may remove the current entry, and may then see other entries twice.
+func (t *table) all(yield func(*entry) bool) {
+	for i := 0; i < len(t.entries); {
+		e := t.entries[i].Load()
+		if e != nil && !yield(e) {
+			return
+		}
+		if t.entries[i].Load() == e {
+			i++
+		}
+	}
+}
+
+// scattered returns the entry of the nth cell, or nil. It counts the cells in an order that jumps all over the table.
+// If eviction took them in their natural order, one part of the table would stay full and make searches slow.
+func (t *table) scattered(n int) *entry {
+	const goldenRatio = 0x9e3779b9                               // as a fraction of 1<<32
+	stride := uint32(uint64(len(t.entries))*goldenRatio>>32) | 1 // an odd stride reaches every cell
+	return t.entries[uint32(n)*stride&t.mask()].Load()
+}
+
+// suits reports whether the table has the right size for n entries.
+func (t *table) suits(n int) bool {
+	quarter := len(t.hashes) / 4
+	return n <= 3*quarter && (n >= quarter || len(t.hashes) == minCells)
+}
+
+// resized returns a copy of t that has the right size for its n entries.
+func (t *table) resized(n int) *table {
+	to := newTable(max(minCells, 1<<bits.Len(uint(n+n/2))))
+	for i := range t.hashes {
+		if hash := t.hashes[i].Load(); hash != 0 {
+			to.add(hash, t.entries[i].Load())
+		}
+	}
+	return to
+}

@@ -1,0 +1,88 @@
+package caching_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/scenarios/harness"
+)
+
+// onBothPaths runs a test twice. In the second run, the tracked connection for the key is already open. Only then does
+// a miss take the fast path.
+func onBothPaths(t *testing.T, key string, test func(f *fixture)) {
+	embedded(t, test)
+	embedded(t, func(f *fixture) {
+		f.warm("{" + key + "}opener")
+		test(f)
+	})
+}
+
+func TestFailedMissLeavesNoReservation(t *testing.T) {
+	for _, reply := range []string{"-TRYAGAIN later\r\n", "not a reply\r\n"} {
+		onBothPaths(t, "k", func(f *fixture) {
+			f.set("k", "v")
+			f.Faults.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "get"}, Kind: clustertest.Answer, Reply: reply})
+			require.Equal(f.T, "v", f.get("k"))
+			pass(2 * time.Second)
+			require.False(f.T, f.hits("k"))
+			require.True(f.T, f.hits("k"))
+		})
+	}
+}
+
+func TestCancelledMissLeavesNoReservation(t *testing.T) {
+	onBothPaths(t, "k", func(f *fixture) {
+		f.SetLatency(5 * time.Millisecond)
+		require.ErrorIs(f.T, f.cached.Get(f.Within(time.Millisecond), "k").Err(), context.DeadlineExceeded)
+		pass(time.Second)
+		require.False(f.T, f.hits("k"))
+		require.True(f.T, f.hits("k"))
+		require.NoError(f.T, f.cached.Shutdown(f.Within(time.Second)).Err(), "no call counts as running")
+	})
+}
+
+func TestCallerCannotChangeACachedValue(t *testing.T) {
+	onBothPaths(t, "k", func(f *fixture) {
+		for _, size := range []int{0, 1, 64, 5000, 200_000, 64} {
+			value := strings.Repeat("v", size)
+			require.NoError(f.T, f.cached.Set(f.ctx, "k", value, 0).Err())
+			pass(usualDelay)
+			require.Equal(f.T, 1, f.sent(func() {
+				for range 3 {
+					cmd := f.cached.Get(f.ctx, "k")
+					got, err := cmd.Bytes()
+					require.NoError(f.T, err)
+					require.Equal(f.T, value, string(got))
+					require.Equal(f.T, []any{"get", "k"}, cmd.Args())
+					clear(got)
+					clear(cmd.Args())
+				}
+			}))
+		}
+	})
+}
+
+// While callers read from a connection, its idle reader sleeps. It must take over in time when they stop.
+func TestInvalidationAfterManyMissesIsSeenInTime(t *testing.T) {
+	embedded(t, func(f *fixture) {
+		key, other := harness.KeyIn(1, "k"), harness.KeyIn(1, "other")
+		for misses := range 30 {
+			f.set(key, "old")
+			pass(usualDelay)
+			f.warm(key)
+			for range misses {
+				pass(300 * time.Microsecond)
+				other += "+"
+				require.Equal(f.T, missing, f.get(other))
+			}
+			f.set(key, "new")
+			pass(usualDelay)
+			require.Equal(f.T, "new", f.get(key), misses)
+		}
+	})
+}

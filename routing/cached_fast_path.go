@@ -1,0 +1,93 @@
+package routing
+
+import (
+	"context"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/slotmesh/slotmesh/internal/cache"
+	"github.com/slotmesh/slotmesh/internal/command"
+	"github.com/slotmesh/slotmesh/internal/conn"
+	"github.com/slotmesh/slotmesh/internal/node"
+	"github.com/slotmesh/slotmesh/internal/resp"
+)
+
+// missReply is the position of the read in the exchange of a miss on the fast path. Its PTTL comes first.
+const missReply = 1
+
+// fetchFast is the fast path for a miss that fills an entry: see fastCall. If done is false, nothing was sent.
+func (r *Router) fetchFast(ctx context.Context, cmd redis.Cmder, info *command.Info, view *cache.View) (err error, done bool) {
+	f := r.fastCalls.get()
+	if !r.routeMiss(ctx, cmd, info, f) || !r.submitMiss(ctx, cmd, view, f) {
+		r.fastCalls.put(f)
+		return nil, false
+	}
+	f.broken = f.conn.Wait(ctx, &f.wire)
+	view.Finish(&f.wire)
+	err = r.completeMiss(ctx, cmd, f)
+	r.noteCacheRead(CacheRead{Op: info.Name, Keys: 1})
+	return err, true
+}
+
+// routeMiss selects the master and its tracked connection. It returns false if cmd is not suitable for the fast path,
+// or if that connection is not open.
+func (r *Router) routeMiss(ctx context.Context, cmd redis.Cmder, info *command.Info, f *fastCall) bool {
+	args, snap := cmd.Args(), r.snapshot.Load()
+	if snap == nil || !fitsFastPath(info, args) || r.trace.times() || r.readFrom(ctx) != ReadMaster {
+		return false
+	}
+	slot, err := command.KeySlot(args[1])
+	if err != nil || !tracks(snap, int(slot)) {
+		return false
+	}
+	n := snap.Masters[snap.Slots.Index(slot)]
+	if sizes := &n.Pool.Sizes; sizes.InSlot(slot) && sizes.Last(requestHash(slot, cmd)) != node.Small {
+		return false
+	}
+	f.info, f.slot, f.snap, f.node, f.recovered = info, slot, snap, n, n.Recoveries.Load()
+	f.conn = n.Pool.IfOpen(node.TrackedLane, true)
+	return f.conn != nil && n.Pool.Unavailable() == nil
+}
+
+// submitMiss reserves the entry and submits the read. If it returns false, the entry is not reserved.
+func (r *Router) submitMiss(ctx context.Context, cmd redis.Cmder, view *cache.View, f *fastCall) bool {
+	x, args := &f.wire, cmd.Args()
+	if !view.Reserve(f.info, args, x) {
+		return false
+	}
+	var err error
+	x.Request, err = resp.AppendRequest(x.Request, args)
+	x.Ends = append(x.Ends, len(x.Request))
+	x.WaitsAtOnce, x.Repeatable, x.Risk = true, true, conn.HighRisk
+	here := r.perCPU.Current()
+	if here.Fast.Add(1)%sampled == 0 {
+		f.begun = time.Now()
+	}
+	// The slot map must not be older than the reservation: see sendMisses.
+	if err != nil || f.snap != r.snapshot.Load() || !r.admits(ctx) || r.ended(ctx) != nil || f.conn.Submit(x) != nil {
+		here.Fast.Add(-1)
+		view.Finish(x)
+		return false
+	}
+	return true
+}
+
+// completeMiss decodes the reply into cmd and ends the call. It leaves failures and large replies to the general path.
+func (r *Router) completeMiss(ctx context.Context, cmd redis.Cmder, f *fastCall) error {
+	x := &f.wire
+	if f.broken != nil || x.Largest() >= node.LargeBytes {
+		return r.continueSlow(ctx, cmd, f)
+	}
+	err := r.decoder.Reply(cmd, x.Reply(missReply), x.CanKeep(missReply))
+	if err != nil && err != redis.Nil {
+		return r.continueSlow(ctx, cmd, f)
+	}
+	if !f.begun.IsZero() {
+		f.node.Latency.AddSingle(time.Since(f.begun))
+		r.stats.slots[f.slot].Add(1)
+	}
+	r.fastCalls.put(f)
+	r.leave()
+	return err
+}
