@@ -74,6 +74,15 @@ func TestAllocationsOfGet(t *testing.T) {
 	}
 }
 
+// A hit allocates the command and the value.
+func TestAllocationsOfCacheHit(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		client, ctx := c.Connect(func(o *slotmesh.Options) { o.Cache = new(slotmesh.CacheOptions) }), c.T.Context()
+		require.NoError(c.T, client.Set(ctx, "key", "value", 0).Err())
+		require.Equal(c.T, 2.0, testing.AllocsPerRun(10_000, func() { client.Get(ctx, "key") }))
+	})
+}
+
 // MGet must not allocate memory for each key: it stores the values in a few large chunks.
 func TestAllocationsOfMGet(t *testing.T) {
 	servers, ctx := realcluster.Start(t, realcluster.Config{}), t.Context()

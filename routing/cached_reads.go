@@ -8,6 +8,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/internal/cache"
 	"github.com/slotmesh/slotmesh/internal/command"
+	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
 // openCache initializes the view v, which gives one call access to the cache. It returns false if the call must not
@@ -39,7 +40,7 @@ func (r *Router) processCached(ctx context.Context, cmd redis.Cmder) (err error,
 	verdict := view.PeekGet(key)
 	if verdict == cache.Hit {
 		if text, ok := view.Text(); ok {
-			get.SetVal(string(text))
+			get.SetVal(resp.CopyText(text))
 			get.SetErr(nil)
 			r.noteCacheRead(CacheRead{Op: "get", Keys: 1, Hit: true, Age: view.Age()})
 			return nil, true

@@ -8,6 +8,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/cache"
 	"github.com/slotmesh/slotmesh/internal/command"
 	"github.com/slotmesh/slotmesh/internal/getcmd"
+	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
 var getInfo, _ = command.Lookup("get")
@@ -23,7 +24,7 @@ func (r *Router) Get(ctx context.Context, key string) *redis.StringCmd {
 		if text, ok := view.Text(); ok {
 			r.noteCacheRead(CacheRead{Op: "get", Keys: 1, Hit: true, Age: view.Age()})
 			cmd := getcmd.New(ctx, key)
-			cmd.SetVal(string(text)) // a copy, because StringCmd.Bytes lets the user modify the value
+			cmd.SetVal(resp.CopyText(text)) // a copy, because StringCmd.Bytes lets the user modify the value
 			return cmd
 		}
 	}

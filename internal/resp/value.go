@@ -61,7 +61,15 @@ func ReadBulk(raw []byte, keep bool) (text string, size int) {
 	if keep {
 		return unsafe.String(&bytes[0], n), size
 	}
-	return string(bytes), size
+	return CopyText(bytes), size
+}
+
+// CopyText returns a copy of b that the user may modify through StringCmd.Bytes. The conversion string(b) would return
+// read-only memory for a single byte.
+func CopyText(b []byte) string {
+	text := make([]byte, len(b))
+	copy(text, b)
+	return unsafe.String(unsafe.SliceData(text), len(text))
 }
 
 // ReadFloat reads the number at the beginning of raw, which is a double in RESP3 and a bulk string in RESP2. It

@@ -23,10 +23,10 @@ func onBothPaths(t *testing.T, key string, test func(f *fixture)) {
 }
 
 func TestFailedMissLeavesNoReservation(t *testing.T) {
-	for _, reply := range []string{"-TRYAGAIN later\r\n", "not a reply\r\n"} {
+	for _, kind := range []clustertest.FaultKind{clustertest.Answer, clustertest.Reset} {
 		onBothPaths(t, "k", func(f *fixture) {
 			f.set("k", "v")
-			f.Faults.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "get"}, Kind: clustertest.Answer, Reply: reply})
+			f.Faults.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "get"}, Kind: kind, Reply: "-TRYAGAIN later\r\n"})
 			require.Equal(f.T, "v", f.get("k"))
 			pass(2 * time.Second)
 			require.False(f.T, f.hits("k"))
