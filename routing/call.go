@@ -21,7 +21,7 @@ type call struct {
 
 	snap  *placement.Snapshot // slot map and nodes used for the first attempt
 	reads ReadFrom            // nodes that get the reads of the call
-	turn  uint                // number that selects the replica; it changes with each call
+	turns placement.Turns     // selects the replicas; only valid if the call may read from them
 	begun time.Time           // start time; only set if Trace.Slow is set
 
 	waits    bool // the call is waiting for an unavailable node and counts towards Options.MaxWaiting

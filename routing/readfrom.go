@@ -80,8 +80,8 @@ func (c *call) reader(snap *placement.Snapshot, shard int, op *Op) int {
 			tried.Failed.AvoidReads(avoidFor)
 		}
 	}
-	return snap.Reader(shard, placement.ReadFrom(c.reads), tried, c.turn)
+	return snap.Reader(shard, placement.ReadFrom(c.reads), tried, c.turns.Of(snap, shard))
 }
 
-// explores reports whether the call should read from an arbitrary node to measure that node's latency.
-func (c *call) explores() bool { return c.reads == ReadNearest && placement.Explores(c.turn) }
+// explores reports whether the last read of the call goes to an arbitrary node to measure that node's latency.
+func (c *call) explores() bool { return c.reads == ReadNearest && c.turns.Explores() }

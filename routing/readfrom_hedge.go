@@ -28,7 +28,7 @@ func (r *Router) hedges(snap *placement.Snapshot, to *route, c *call, first *nod
 		return nil, 0
 	}
 	shard := snap.Slots.Index(uint16(to.slot))
-	return snap.Second(shard, placement.ReadFrom(c.reads), first, c.turn), max(after, minHedge)
+	return snap.Second(shard, placement.ReadFrom(c.reads), first, c.turns.Of(snap, shard)), max(after, minHedge)
 }
 
 // The method `hedged` waits for the reply to the only request of e. If the reply is slow, hedged sends the request to a

@@ -13,7 +13,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -49,10 +48,7 @@ type Router struct {
 	calls     calls
 	fastCalls fastCalls
 	snapshot  atomic.Pointer[placement.Snapshot]
-	// This counter provides call.turn. It is allocated separately from the Router, because every read from a replica
-	// changes it.
-	turns *atomic.Uint32
-	next  atomic.Uint64 // counter that distributes commands without keys over the masters
+	next      atomic.Uint64 // counter that distributes commands without keys over the masters
 
 	learned command.Learned // properties of commands that are not in the command table
 	loaded  scripts.Loaded  // scripts and functions to load on masters that do not have them
@@ -99,8 +95,6 @@ func New(ctx context.Context, opts Options) (*Router, error) {
 	r.waitLimit = node.NewWaitLimit(opts.MaxWaiting)
 	r.hedge.Share = opts.Hedge
 	r.scanner = r.newScanner()
-	r.turns = new(atomic.Uint32)
-	r.turns.Store(rand.Uint32()) // so that short-lived clients do not all begin with the same replica
 	r.nodes = node.NewSet(r.newNode)
 	built := make(chan struct{})
 	r.topology = r.newTopology(built)

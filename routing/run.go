@@ -54,7 +54,7 @@ func (r *Router) begin(ctx context.Context, c *call, all round) error {
 	}
 	if c.reads = ReadMaster; all.Len() != 1 || all.route(0).flags&FromReplica != 0 {
 		if c.reads = r.readFrom(ctx); c.reads != ReadMaster {
-			c.turn = uint(r.turns.Add(1))
+			c.turns.Reset()
 		}
 	}
 	c.noteBlockEnd(all)

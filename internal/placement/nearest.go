@@ -112,6 +112,3 @@ const (
 	unmeasured  = 1e18
 	unavailable = 1e20
 )
-
-// Explores reports whether a read with this turn measures the latency of an arbitrary node.
-func Explores(turn uint) bool { return turn%explore == 0 }

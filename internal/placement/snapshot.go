@@ -15,7 +15,7 @@ import (
 )
 
 // A Snapshot contains a slot map and the nodes of each shard, in the order of Map.Shards. Each round uses one snapshot.
-// Only the field `choices` changes after the snapshot was created.
+// Only the fields `choices` and `turns` change after the snapshot was created.
 type Snapshot struct {
 	Slots    *slotmap.Map
 	Masters  []*node.Node
@@ -26,6 +26,7 @@ type Snapshot struct {
 	Index    map[string]int // maps the address of a master to its position in Masters
 	zone     string         // availability zone of the callers
 	choices  []choice       // for each shard, the node that ReadNearest uses
+	turns    []turnCounter  // one for each shard
 	near     time.Duration  // Options.NearestTolerance: a node gets reads if it is at most this much slower than the fastest node
 }
 
@@ -46,6 +47,7 @@ func NewSnapshot(slots *slotmap.Map, zone string, near time.Duration, at func(no
 		Index:    make(map[string]int, len(shards)),
 		zone:     zone,
 		near:     near,
+		turns:    newTurnCounters(len(shards)),
 		choices:  make([]choice, len(shards)),
 	}
 	for i := range shards {
