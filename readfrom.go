@@ -20,6 +20,8 @@ const (
 	PreferMaster = routing.PreferMaster
 	// ReadNearest reads from the node that has the lowest latency in the shard.
 	ReadNearest = routing.ReadNearest
+	// ReadRandom reads from a random node of the shard.
+	ReadRandom = routing.ReadRandom
 )
 
 // WithReadFrom returns a context that overrides Options.ReadFrom. Write commands always go to masters.

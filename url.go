@@ -16,7 +16,7 @@ import (
 //	redis://user:password@host:port,host2:port2?read_timeout=2s
 //
 // The scheme is redis, or rediss for TLS. Each host is the address of a seed node. Each parameter "addr" adds another
-// seed node. The default host is localhost, and the default port is 6379. A path such as /1 sets Options.DB. The other
+// seed node. The default host is localhost, and the default port is 6379. A path such as /1 sets Options.DB. These
 // parameters are those of go-redis's ParseClusterURL:
 //
 //	protocol, client_name, identity_suffix, disable_identity, auth_empty_password
@@ -25,6 +25,17 @@ import (
 //	max_redirects, max_retries, min_retry_backoff, max_retry_backoff
 //	skip_verify, tls_verify_node_host  only for rediss. If tls_verify_node_host is false, the certificate of each node
 //	                                   must be valid for the first host of the URL
+//
+// These parameters set options that go-redis does not have:
+//
+//	max_wait, retry_budget           Retry.MaxWait, Retry.Budget
+//	breaker_failures, suspect_after  the fields of Breaker
+//	read_from                        master, replica, prefer_replica, prefer_master, nearest or random. It overrides
+//	                                 read_only, route_by_latency and route_randomly
+//	zone, hedge, refresh_interval, allow_standalone, new_cluster_after, skip_cluster_check
+//	                                 the fields of Options with these names
+//	max_waiting_calls, max_in_flight, max_in_flight_bytes, max_blocked, max_bulk_bytes, max_reply_bytes
+//	                                 the fields of Limits
 //
 // Parameters such as pool_size have no effect: see NewClusterClient. A duration is a number of seconds, or has the form
 // of time.ParseDuration. As in Options, 0 means the default, and a negative value means no limit. The error describes

@@ -1,6 +1,7 @@
 package slotmesh
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -13,8 +14,8 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// setParameters parses the query parameters of a URL and sets the fields of o. The parameters have the same names and
-// meanings as in go-redis.
+// setParameters parses the query parameters of a URL and sets the fields of o. Parameters that go-redis also has keep
+// their names and meanings.
 func (o *Options) setParameters(text string) error {
 	params, err := url.ParseQuery(text)
 	if err != nil {
@@ -45,6 +46,8 @@ func (o *Options) setParameters(text string) error {
 	o.Retry.MinBackoff = q.duration("min_retry_backoff")
 	o.Retry.MaxBackoff = q.duration("max_retry_backoff")
 	o.setReadFrom(&q)
+	o.setDiscovery(&q)
+	o.setLimits(&q)
 	if o.TLSConfig != nil {
 		o.setVerification(&q)
 	}
@@ -63,6 +66,31 @@ func (o *Options) setReadFrom(q *query) {
 		o.ReadFrom = routing.PreferReplica
 	}
 	o.RouteByLatencyTolerance = max(0, q.duration("route_by_latency_tolerance"))
+	o.ReadFrom = q.readFrom("read_from", o.ReadFrom)
+	o.Zone = q.string("zone")
+	o.Hedge = q.float("hedge")
+}
+
+func (o *Options) setDiscovery(q *query) {
+	o.AllowStandalone = q.bool("allow_standalone")
+	o.SkipClusterCheck = q.bool("skip_cluster_check")
+	o.NewClusterAfter = q.duration("new_cluster_after")
+	o.RefreshInterval = q.duration("refresh_interval")
+}
+
+func (o *Options) setLimits(q *query) {
+	o.Retry.MaxWait = q.duration("max_wait")
+	o.Retry.Budget = q.int("retry_budget")
+	o.Breaker.Failures = q.int("breaker_failures")
+	o.Breaker.SuspectAfter = q.duration("suspect_after")
+	o.Limits = Limits{
+		Waiting:       q.int("max_waiting_calls"),
+		InFlight:      q.int("max_in_flight"),
+		InFlightBytes: q.int("max_in_flight_bytes"),
+		Blocked:       q.int("max_blocked"),
+		BulkBytes:     q.int("max_bulk_bytes"),
+		ReplyBytes:    q.int("max_reply_bytes"),
+	}
 }
 
 func (o *Options) setVerification(q *query) {
@@ -98,6 +126,31 @@ func (q *query) int(name string) int {
 		q.errs = append(q.errs, fmt.Errorf("parameter %s: %q is no number", name, text))
 	}
 	return n
+}
+
+func (q *query) float(name string) float64 {
+	text := cmp.Or(q.string(name), "0")
+	f, err := strconv.ParseFloat(text, 64)
+	if err != nil {
+		q.errs = append(q.errs, fmt.Errorf("parameter %s: %q is no number", name, text))
+	}
+	return f
+}
+
+var readFromNames = []string{
+	ReadMaster: "master", ReadReplica: "replica", PreferReplica: "prefer_replica", PreferMaster: "prefer_master",
+	ReadNearest: "nearest", ReadRandom: "random",
+}
+
+func (q *query) readFrom(name string, byDefault ReadFrom) ReadFrom {
+	text := q.string(name)
+	if i := slices.Index(readFromNames, text); i >= 0 {
+		return ReadFrom(i)
+	}
+	if text != "" {
+		q.errs = append(q.errs, fmt.Errorf("parameter %s: %q: want one of %s", name, text, strings.Join(readFromNames, ", ")))
+	}
+	return byDefault
 }
 
 func (q *query) bool(name string) bool {

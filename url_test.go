@@ -32,6 +32,18 @@ func TestParseURL(t *testing.T) {
 			Addrs: []string{"h:6379"},
 			Retry: Retry{MaxRedirects: -1, MaxRetries: 3, MinBackoff: time.Millisecond, MaxBackoff: time.Minute},
 		},
+		"redis://h?max_wait=20s&retry_budget=50&breaker_failures=5&suspect_after=-1": {
+			Addrs: []string{"h:6379"}, Retry: Retry{MaxWait: 20 * time.Second, Budget: 50}, Breaker: Breaker{Failures: 5, SuspectAfter: -1},
+		},
+		"redis://h?read_from=prefer_master&read_only=true&zone=eu-1a&hedge=0.05": {
+			Addrs: []string{"h:6379"}, ReadFrom: PreferMaster, Zone: "eu-1a", Hedge: 0.05,
+		},
+		"redis://h?allow_standalone=true&skip_cluster_check=1&new_cluster_after=-1&refresh_interval=5": {
+			Addrs: []string{"h:6379"}, AllowStandalone: true, SkipClusterCheck: true, NewClusterAfter: -1, RefreshInterval: 5 * time.Second,
+		},
+		"redis://h?max_waiting_calls=1&max_in_flight=2&max_in_flight_bytes=3&max_blocked=4&max_bulk_bytes=5&max_reply_bytes=-1": {
+			Addrs: []string{"h:6379"}, Limits: Limits{Waiting: 1, InFlight: 2, InFlightBytes: 3, Blocked: 4, BulkBytes: 5, ReplyBytes: -1},
+		},
 		"redis://h?read_timeout=1s&read_timeout=2s": {Addrs: []string{"h:6379"}, ReadTimeout: 2 * time.Second},
 		"redis://h?read_timeout=":                   {Addrs: []string{"h:6379"}},
 
@@ -118,6 +130,11 @@ func TestParseBadURL(t *testing.T) {
 		"redis://h?protocol=x":            {"protocol", `"x"`},
 		"redis://h?protocol=4":            {"Protocol", "4"},
 		"redis://h?read_timeout=5x":       {"read_timeout", `"5x"`},
+		"redis://h?max_wait=long":         {"max_wait", `"long"`},
+		"redis://h?read_from=slave":       {"read_from", `"slave"`, "prefer_replica"},
+		"redis://h?hedge=some":            {"hedge", `"some"`},
+		"redis://h?hedge=NaN":             {"Hedge", "NaN"},
+		"redis://h?max_blocked=-2":        {"Blocked", "-2"},
 		"redis://h?max_retries=many":      {"max_retries", `"many"`},
 		"redis://h?max_redirects=-2":      {"Retry", "-2"},
 		"redis://h?dial_timeout=x&nope=1": {"dial_timeout", `"x"`, `"nope"`},
