@@ -1,7 +1,6 @@
 package refnode
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -15,10 +14,13 @@ import (
 // The tracking type records which clients may have cached which keys. Invalidations are collected while the node's
 // lock is held, and sent just before the lock is released. So an invalidation never arrives in the middle of a
 // reply, or before the reply that it invalidates.
+//
+// As in Redis, the table of readers holds client IDs. So it does not keep a closed client in memory. Clients are
+// notified in the order of their IDs, which is visible if several clients redirect to one connection.
 type tracking struct {
-	clients map[*session]struct{}            // clients with CLIENT TRACKING ON
-	readers map[string]map[*session]struct{} // for each key, the clients that have read it since it last changed
-	writer  *session                         // the client whose command is running, or nil
+	clients map[int64]*session            // clients with CLIENT TRACKING ON, by ID
+	readers map[string]map[int64]struct{} // for each key, the clients that have read it since it last changed
+	writer  *session                      // the client whose command is running, or nil
 
 	due     []invalidation
 	changed map[string]*session // for BCAST: the changed keys, each with its last writer
@@ -33,12 +35,12 @@ type invalidation struct {
 }
 
 func newTracking() *tracking {
-	return &tracking{clients: map[*session]struct{}{}, readers: map[string]map[*session]struct{}{}, changed: map[string]*session{}}
+	return &tracking{clients: map[int64]*session{}, readers: map[string]map[int64]struct{}{}, changed: map[string]*session{}}
 }
 
 func (t *tracking) stop(s *session) {
 	s.tracker = nil
-	delete(t.clients, s) // as in Redis, its keys stay in the table until they change
+	delete(t.clients, s.id) // as in Redis, its ID stays in t.readers until the keys change
 }
 
 // noteRead records which keys a client has read, if the client has tracking on. Call it after a command has run,
@@ -53,9 +55,9 @@ func (t *tracking) noteRead(r *request, ran *command.Spec) {
 	}
 	for _, key := range r.keyNames() {
 		if t.readers[key] == nil {
-			t.readers[key] = map[*session]struct{}{}
+			t.readers[key] = map[int64]struct{}{}
 		}
-		t.readers[key][s] = struct{}{}
+		t.readers[key][s.id] = struct{}{}
 	}
 }
 
@@ -68,14 +70,9 @@ func (t *tracking) noteChange(key string) {
 
 func (t *tracking) noteFlush() {
 	clear(t.readers)
-	for _, s := range inOrderOfID(t.clients) {
-		t.due = append(t.due, invalidation{to: s})
+	for _, id := range slices.Sorted(maps.Keys(t.clients)) {
+		t.due = append(t.due, invalidation{to: t.clients[id]})
 	}
-}
-
-// inOrderOfID sorts clients as Redis does. The order is visible if several clients redirect to one connection.
-func inOrderOfID(clients map[*session]struct{}) []*session {
-	return slices.SortedFunc(maps.Keys(clients), func(a, b *session) int { return cmp.Compare(a.id, b.id) })
 }
 
 func (s *session) ignoresWritesOf(writer *session) bool { return s.tracker.noLoop && s == writer }
@@ -86,7 +83,7 @@ func (t *tracking) collectBroadcasts() {
 		return
 	}
 	changed := slices.Sorted(maps.Keys(t.changed))
-	for s := range t.clients {
+	for _, s := range t.clients {
 		for _, prefix := range s.tracker.prefixes {
 			keys := slices.DeleteFunc(slices.Clone(changed), func(key string) bool {
 				return !strings.HasPrefix(key, prefix) || s.ignoresWritesOf(t.changed[key])
@@ -193,8 +190,8 @@ func (t *tracking) limitReaders(most int) {
 }
 
 func (t *tracking) invalidate(key string) {
-	for _, s := range inOrderOfID(t.readers[key]) {
-		if s.tracker != nil && !s.tracker.broadcast && !s.ignoresWritesOf(t.writer) {
+	for _, id := range slices.Sorted(maps.Keys(t.readers[key])) {
+		if s := t.clients[id]; s != nil && !s.tracker.broadcast && !s.ignoresWritesOf(t.writer) {
 			t.due = append(t.due, invalidation{s, []string{key}})
 		}
 	}
@@ -206,7 +203,7 @@ func (t *tracking) addInfo(i *info) {
 	for _, readers := range t.readers {
 		items += len(readers)
 	}
-	for s := range t.clients {
+	for _, s := range t.clients {
 		for _, prefix := range s.tracker.prefixes {
 			prefixes[prefix] = true
 		}

@@ -113,7 +113,7 @@ func (r *request) startTracking(t *tracker) (refusal string) {
 	t.prefixes = append(t.prefixes, old.prefixes...)
 	slices.Sort(t.prefixes)
 	t.prefixes, t.caching = slices.Compact(t.prefixes), old.caching
-	r.session.tracker, r.node.tracking.clients[r.session] = t, struct{}{}
+	r.session.tracker, r.node.tracking.clients[r.session.id] = t, r.session
 	return ""
 }
 

@@ -1,9 +1,12 @@
 package refnode
 
 import (
+	"runtime"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
+	"weak"
 
 	"github.com/stretchr/testify/require"
 
@@ -23,6 +26,28 @@ func TestExpiryInvalidatesWithoutACommand(t *testing.T) {
 		require.Equal(t, time.Second, time.Since(start))
 		require.Equal(t, invalidated("late"), p.receive())
 		require.Equal(t, time.Minute, time.Since(start))
+	})
+}
+
+func TestTrackedKeysDoNotKeepAClosedClientInMemory(t *testing.T) {
+	inBubble(t, func(t *testing.T, s server, n *Node) {
+		reader, other := s.dial(t), s.dial(t)
+		reader.do("HELLO", "3")
+		reader.do("CLIENT", "TRACKING", "ON")
+		reader.do("GET", "k")
+		id, err := strconv.ParseInt(strings.Trim(reader.do("CLIENT", "ID"), ":\r\n"), 10, 64)
+		require.NoError(t, err)
+		closed := weak.Make(n.sessions.find(id))
+		require.NotNil(t, closed.Value())
+		reader.do("QUIT")
+		time.Sleep(time.Minute)
+		require.Contains(t, other.do("INFO", "stats"), "tracking_total_items:1\r\n", "Redis keeps the ID too")
+		for i := 0; closed.Value() != nil; i++ {
+			require.Less(t, i, 20, "the session is still in memory")
+			runtime.GC()
+		}
+		other.do("SET", "k", "v")
+		require.Contains(t, other.do("INFO", "stats"), "tracking_total_items:0\r\n")
 	})
 }
 
