@@ -31,7 +31,7 @@ func Events(o MetricsOptions) (*routing.Trace, error) {
 	}
 	return &routing.Trace{
 		Suspect:  func(n routing.NodeChange) { changedTo(routing.NodeSuspect, n) },
-		NodeDown: func(n routing.NodeChange) { changedTo(nodeDown, n) },
+		NodeDown: func(n routing.NodeChange) { changedTo(routing.NodeDown, n) },
 		NodeUp: func(n routing.NodeChange) {
 			changedTo(routing.NodeUp, n)
 			unavailable(n.Down.Seconds(), c.with(c.node(n.Addr, n.Replica)))
@@ -52,10 +52,6 @@ func Events(o MetricsOptions) (*routing.Trace, error) {
 		},
 	}, nil
 }
-
-// nodeDown equals routing.NodeDown. This package must compile with the slotmesh version in go.mod, and in that
-// version the constant has another name.
-const nodeDown = routing.NodeSuspect + 1
 
 // eventInstruments creates the instruments of Events.
 type eventInstruments struct {

@@ -54,7 +54,7 @@ var nodeSeries = append([]series[routing.NodeStats]{
 }, append(
 	stateSeries("slotmesh.node.health", "Health of the node: 1 for the current state, 0 for the others.", "slotmesh.health",
 		func(n *routing.NodeStats) routing.Health { return n.Health },
-		routing.NodeUp, routing.NodeSuspect, nodeDown),
+		routing.NodeUp, routing.NodeSuspect, routing.NodeDown),
 	stateSeries("slotmesh.node.breaker", "State of the node's breaker: 1 for the current state, 0 for the others.", "slotmesh.breaker",
 		func(n *routing.NodeStats) routing.BreakerState { return n.Breaker },
 		routing.BreakerClosed, routing.BreakerOpen, routing.BreakerHalfOpen)...)...)

@@ -12,6 +12,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/routing"
 )
 
 // scope is the name of the instrumentation scope.
@@ -48,10 +49,8 @@ func InstrumentTracing(client *slotmesh.Client, o TracingOptions) {
 	if o.Provider == nil {
 		o.Provider = otel.GetTracerProvider()
 	}
-	background, _ := any(client).(backgroundDialer)
 	client.AddHook(&tracing{
 		TracingOptions: o,
-		background:     background,
 		tracer:         o.Provider.Tracer(scope, trace.WithSchemaURL(semconv.SchemaURL)),
 	})
 }
@@ -59,16 +58,7 @@ func InstrumentTracing(client *slotmesh.Client, o TracingOptions) {
 // tracing is the hook that creates the spans.
 type tracing struct {
 	TracingOptions
-	tracer     trace.Tracer
-	background backgroundDialer // nil if the client has no method IsBackgroundDial
-}
-
-// backgroundDialer is a client that can recognize background dials. A background dial is a dial that no call waits
-// for. It gets no span, because an unreachable node would otherwise cause an endless series of failed spans.
-//
-// The method is called through an interface, because the client version in go.mod does not have it yet.
-type backgroundDialer interface {
-	IsBackgroundDial(ctx context.Context) bool
+	tracer trace.Tracer
 }
 
 var _ redis.Hook = (*tracing)(nil)
@@ -105,7 +95,8 @@ func (t *tracing) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Proc
 
 func (t *tracing) DialHook(next redis.DialHook) redis.DialHook {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		if t.SkipDials || t.background != nil && t.background.IsBackgroundDial(ctx) {
+		// A background dial gets no span. An unreachable node would otherwise cause an endless series of failed spans.
+		if t.SkipDials || routing.IsBackgroundDial(ctx) {
 			return next(ctx, network, addr)
 		}
 		ctx, span := t.tracer.Start(ctx, "dial", t.options(serverAttrs(addr)...)...)

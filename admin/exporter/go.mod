@@ -6,7 +6,7 @@ replace github.com/slotmesh/slotmesh => ../..
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/slotmesh/slotmesh v0.0.0-00010101000000-000000000000
+	github.com/slotmesh/slotmesh v0.0.0-20261225105424-2fe05b095cca
 	github.com/stretchr/testify v1.12.1
 )
 
