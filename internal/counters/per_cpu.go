@@ -40,7 +40,7 @@ func (p *PerCPU) Current() *Set {
 
 // OfGoroutine picks a set of counters by the goroutine's stack address. This is cheaper than p.Current, but two
 // CPUs are more likely to get the same set. Cache hits use OfGoroutine, because p.Current would take 5 % of their
-// time.
+// time. Commands would gain nothing measurable (see BenchmarkChoiceOfCounters), and many CPUs would share cache lines.
 func (p *PerCPU) OfGoroutine() *Set {
 	var onStack byte
 	const minStack = 2 << 10

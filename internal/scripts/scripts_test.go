@@ -1,0 +1,48 @@
+package scripts
+
+import (
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+)
+
+func loadScript(t *testing.T, l *Loaded, sha, code string) {
+	cmd := redis.NewStringCmd(t.Context(), "script", "load", code)
+	cmd.SetVal(sha)
+	l.Note("script|load", cmd)
+}
+
+func TestScriptIsRememberedUntilAFlush(t *testing.T) {
+	var l Loaded
+	loadScript(t, &l, "abc", "return 1")
+	call := []any{"evalsha", "ABC", 0}
+	require.Equal(t, [][]byte{[]byte("*3\r\n$6\r\nscript\r\n$4\r\nload\r\n$8\r\nreturn 1\r\n")}, l.Missing(call, noScript))
+	require.Empty(t, l.Missing(call, "ERR another error"))
+	l.Note("script|flush", redis.NewStatusCmd(t.Context(), "script", "flush"))
+	require.Empty(t, l.Missing(call, noScript))
+}
+
+func TestOldAndLargeScriptsAreForgotten(t *testing.T) {
+	var l Loaded
+	for i := range maxScripts + 1 {
+		loadScript(t, &l, strconv.Itoa(i), "return 1")
+	}
+	loadScript(t, &l, "large", strings.Repeat(" ", maxScriptSize))
+	for sha, want := range map[string]int{"0": 0, "1": 1, "large": 0} {
+		require.Len(t, l.Missing([]any{"evalsha", sha, 0}, noScript), want, sha)
+	}
+}
+
+func TestLatestLibraryIsLoadedWithoutReplace(t *testing.T) {
+	var l Loaded
+	for _, code := range []string{"old", "new"} {
+		l.Note("function|load", redis.NewStringCmd(t.Context(), "function", "load", "replace", "#!lua name=a\n"+code))
+	}
+	requests := l.Missing([]any{"fcall", "f", 0}, noFunction)
+	require.Len(t, requests, 1)
+	require.Contains(t, string(requests[0]), "new")
+	require.NotContains(t, string(requests[0]), "replace")
+}
