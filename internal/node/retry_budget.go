@@ -11,6 +11,9 @@ import (
 // The budget is a token bucket with enough tokens for one second. Each retry takes a token. If the bucket is empty,
 // the retry reserves a future token and waits for it.
 //
+// The Limiter of golang.org/x/time/rate does not fit, because it loses a returned token if another caller has reserved
+// a later one. TestUnusedTokensAreNotLost shows this case, in which that Limiter loses 100 of 200 tokens.
+//
 // A nil RetryBudget has no limit. A RetryBudget is safe for concurrent use.
 type RetryBudget struct {
 	mu      sync.Mutex

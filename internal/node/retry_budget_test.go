@@ -32,6 +32,22 @@ func TestRetryBudget(t *testing.T) {
 	require.NotZero(t, wait(b, later), "the bucket holds the tokens of one second")
 }
 
+// The router reserves a token before it knows whether it will retry. Several callers do this at the same time.
+func TestUnusedTokensAreNotLost(t *testing.T) {
+	b := NewRetryBudget(100)
+	now := b.updated
+	for range 100 {
+		b.Reserve(now)
+	}
+	for range 100 {
+		b.Reserve(now)
+		b.Reserve(now)
+		b.GiveBack()
+		b.GiveBack()
+	}
+	require.Equal(t, 10*time.Millisecond, wait(b, now).Round(time.Microsecond))
+}
+
 func TestZeroRetryBudgetHasNoLimit(t *testing.T) {
 	for _, b := range []*RetryBudget{NewRetryBudget(0), nil} {
 		for range 10_000 {

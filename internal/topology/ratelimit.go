@@ -14,6 +14,12 @@ const (
 
 // rateLimit limits the number of queries for the slot map. Without a limit, all clients would increase the load of the
 // cluster just when the cluster has problems. Queries without a reply are not counted. The zero value is ready for use.
+//
+// There is a second limit, slotmap.CacheOptions.MinInterval. Neither can replace the other:
+//   - MinInterval counts loads, but one load queries several nodes if they disagree. Without rateLimit,
+//     TestDisagreementCausesFewSlotMapQueries counts 9 queries in the first second, where 5 are allowed.
+//   - rateLimit does not count the first load, unanswered queries and Options.Load. Without MinInterval, each request
+//     for a refresh causes such a load: see TestMinIntervalLimitsLoadsThatAreNotCountedAsQueries.
 type rateLimit struct {
 	unlimited bool
 

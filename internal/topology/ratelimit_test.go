@@ -1,11 +1,16 @@
 package topology
 
 import (
+	"context"
+	"errors"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/slotmap"
 )
 
 func TestRateLimitAllowsFiveQueriesPerSecond(t *testing.T) {
@@ -24,5 +29,28 @@ func TestRateLimitAllowsFiveQueriesPerSecond(t *testing.T) {
 		require.Zero(t, l.delay())
 		l.add()
 		require.Equal(t, 100*time.Millisecond, l.delay())
+	})
+}
+
+func TestMinIntervalLimitsLoadsThatAreNotCountedAsQueries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		loadsPerSecond := func(minInterval time.Duration) int {
+			var loads atomic.Int64
+			tracker := New(Options{
+				Refresh: slotmap.CacheOptions{MinInterval: minInterval},
+				Load: func(context.Context) (*slotmap.Map, error) {
+					loads.Add(1)
+					return nil, errors.New("unavailable")
+				},
+			})
+			defer tracker.Close()
+			for range 100 {
+				tracker.RefreshSoon()
+				time.Sleep(10*time.Millisecond - 1)
+			}
+			return int(loads.Load())
+		}
+		require.LessOrEqual(t, loadsPerSecond(0), maxQueries)
+		require.GreaterOrEqual(t, loadsPerSecond(time.Millisecond), 100)
 	})
 }
