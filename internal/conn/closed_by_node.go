@@ -75,8 +75,9 @@ func (c *Conn) readAvailable(x *Exchange) {
 		if c.peeker.state() != bytesToRead && !mayBeBuffered {
 			break
 		}
-		mayBeBuffered = false
+		before := c.lastRead
 		c.readBriefly()
+		mayBeBuffered = c.peeker.tls && c.lastRead.After(before)
 	}
 	if c.reading {
 		c.passReaderRole()

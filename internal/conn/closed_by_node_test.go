@@ -36,7 +36,7 @@ func connectTCP(t *testing.T, over bool) *socketPair {
 	client, server := net.Conn(nc), net.Conn(accepted)
 	if over {
 		cert := certificate(t)
-		server = tls.Server(accepted, &tls.Config{Certificates: []tls.Certificate{cert}})
+		server = tls.Server(accepted, &tls.Config{Certificates: []tls.Certificate{cert}, DynamicRecordSizingDisabled: true})
 		pool := x509.NewCertPool()
 		pool.AddCert(cert.Leaf)
 		secure := tls.Client(nc, &tls.Config{RootCAs: pool, ServerName: "127.0.0.1"})
@@ -226,7 +226,7 @@ func TestCallerWithEndedContextGetsRepliesThatArrived(t *testing.T) {
 			require.NoError(t, s.c.Submit(x))
 			s.p.ReadRequest()
 			s.p.ReadRequest()
-			s.p.Reply(bulk("a") + bulk("b"))
+			s.p.Reply(bulk(string(make([]byte, 2*minBuffer))) + bulk("b")) // more than the first read can take
 			look := newPeeker(s.ownSocket)
 			require.Eventually(t, func() bool { return look.state() == bytesToRead || s.c.Unanswered() == 0 }, 10*time.Second, 50*time.Microsecond)
 			if delays.excuse(t, s.c.Wait(ctx, x), start) {

@@ -141,7 +141,7 @@ func (c *Conn) writeInBackground() {
 // write writes batch and handles the result. c.mu must be locked. It is unlocked during the Write.
 func (c *Conn) write(batch []segment) {
 	if c.pacing != nil {
-		c.pacing.noteWrite(c.flushed)
+		c.pacing.noteWrite(&batch[0], c.flushed)
 	}
 	c.mu.Unlock()
 	unsent, err := c.writeBatch(batch)

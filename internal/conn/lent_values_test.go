@@ -127,3 +127,16 @@ func TestLargePipelineKeepsItsPlaceIfTheSocketIsFull(t *testing.T) {
 	require.Equal(t, bulk("b"), string(large.Reply(2)))
 	require.Equal(t, bulk("next"), string(next.Reply(0)))
 }
+
+func TestOnlyTheEndOfAPartlyWrittenPipelineIsUnsent(t *testing.T) {
+	s := connectTCP(t, false)
+	require.NoError(t, s.ownSocket.SetWriteBuffer(64<<10))
+	require.NoError(t, s.peerSocket.SetReadBuffer(64<<10))
+	x := exchange("a", string(make([]byte, maxLargeByCaller-100)), "b")
+	require.NoError(t, s.c.Submit(x))
+	require.Equal(t, []string{"ECHO", "a"}, s.p.ReadRequest())
+	s.c.Close()
+	require.ErrorIs(t, s.c.Wait(t.Context(), x), ErrClosed)
+	require.False(t, s.c.Unsent(x, 0))
+	require.True(t, s.c.Unsent(x, 2))
+}

@@ -7,11 +7,12 @@ import "time"
 // Without TLS, a busy node reads all waiting requests at once. With TLS, it reads and answers each record separately.
 // So small writes cause small replies, which wake few callers, whose next write is small again.
 //
-// The node counts as busy if the last round trip took much longer than the fastest one. A write then waits for the
-// replies to the previous write. Its requests would otherwise spend most of that time in the node's queue. A distant
-// node that answers promptly causes no delay. All fields are guarded by Conn.mu.
+// The node counts as busy if several round trips in a row took much longer than the fastest one. A write then waits
+// for the replies to the previous write. Its requests would otherwise spend most of that time in the node's queue.
+// With 64 callers, this almost doubles the calls per second. All fields are guarded by Conn.mu.
 type pacing struct {
-	fastest, last time.Duration // time from a write to its first reply
+	fastest time.Duration // shortest time from a write until its first exchange was answered
+	slow    int           // number of slow round trips in a row
 
 	// One write at a time is measured.
 	sampleStart int64     // offset at which that write begins
@@ -23,8 +24,8 @@ type pacing struct {
 }
 
 const (
-	// The node is busy if a round trip takes more than queueFactor times as long as the fastest one.
-	queueFactor = 3
+	slowFactor = 3 // a round trip is slow if it takes more than this multiple of the fastest one
+	slowInARow = 3 // one slow round trip may just have had a large value
 
 	// maxPause limits the delay of a write.
 	maxPause = time.Millisecond
@@ -38,20 +39,30 @@ func newPacing(p *peeker) *pacing {
 	return &pacing{fastest: maxTimeout, resume: make(chan struct{}, 1), timer: time.NewTimer(maxTimeout)}
 }
 
-// noteWrite is called before a write that begins at the given offset.
-func (p *pacing) noteWrite(start int64) {
-	if p.sampleTime.IsZero() {
-		p.sampleStart, p.sampleTime = start, time.Now()
+// noteWrite is called before the segment s is written at the given offset. A segment with withdrawn requests is not
+// measured, because they get no reply.
+func (p *pacing) noteWrite(s *segment, offset int64) {
+	if p.sampleTime.IsZero() && s.removedBytes == 0 {
+		p.sampleStart, p.sampleTime = offset, time.Now()
 	}
 }
 
-// updatePacing is called after replies have arrived. It ends the running measurement, and wakes the writer if it need
+// noteRoundTrip ends the running measurement.
+func (p *pacing) noteRoundTrip(took time.Duration) {
+	p.sampleTime, p.fastest = time.Time{}, min(p.fastest, took)
+	if took/slowFactor > p.fastest {
+		p.slow = min(p.slow+1, slowInARow)
+	} else {
+		p.slow = 0
+	}
+}
+
+// updatePacing is called after replies have arrived or requests were queued. It wakes the writer if the writer need
 // not wait any longer. c.mu must be locked.
-func (c *Conn) updatePacing(now time.Time) {
+func (c *Conn) updatePacing() {
 	p := c.pacing
 	if front := c.pending.front(); !p.sampleTime.IsZero() && (front == nil || front.start > p.sampleStart) {
-		p.last, p.sampleTime = now.Sub(p.sampleTime), time.Time{}
-		p.fastest = min(p.fastest, p.last)
+		p.noteRoundTrip(c.lastRead.Sub(p.sampleTime))
 	}
 	if p.waiting && !c.shouldPause() {
 		p.waiting = false
@@ -62,7 +73,7 @@ func (c *Conn) updatePacing(now time.Time) {
 // shouldPause reports whether the next write should wait for replies. c.mu must be locked.
 func (c *Conn) shouldPause() bool {
 	p := c.pacing
-	if p == nil || p.last/queueFactor <= p.fastest || !c.reading || c.appended-c.written >= maxRecord {
+	if p == nil || p.slow < slowInARow || !c.reading || c.appended-c.written >= maxRecord {
 		return false
 	}
 	front := c.pending.front()
@@ -82,7 +93,9 @@ func (c *Conn) pause() {
 	select {
 	case <-p.resume:
 	case <-p.timer.C:
+	case <-c.closed:
 	}
+	p.timer.Stop()
 	c.mu.Lock()
 	p.waiting = false
 	if len(p.resume) > 0 {

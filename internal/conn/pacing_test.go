@@ -11,6 +11,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/conn/conntest"
 )
 
+var busyNode = []time.Duration{time.Millisecond, 4 * time.Millisecond, 4 * time.Millisecond, 4 * time.Millisecond}
+
 // connectPaced returns a paced connection that has seen the given round trips. One more request is unanswered.
 func connectPaced(t *testing.T, roundTrips ...time.Duration) (*Conn, *conntest.Peer) {
 	c, p := connect(t, Options{})
@@ -42,10 +44,11 @@ func TestOnlySmallWritesToABusyNodeWait(t *testing.T) {
 		delay      time.Duration
 	}{
 		"new connection":   {},
-		"distant node":     {roundTrips: []time.Duration{10 * ms, 12 * ms}},
-		"busy node":        {roundTrips: []time.Duration{ms, 4 * ms}, delay: maxPause},
-		"no longer busy":   {roundTrips: []time.Duration{ms, 4 * ms, ms}},
-		"a record is full": {roundTrips: []time.Duration{ms, 4 * ms}, size: maxRecord},
+		"distant node":     {roundTrips: []time.Duration{10 * ms, 12 * ms, 20 * ms, 15 * ms}},
+		"busy node":        {roundTrips: busyNode, delay: maxPause},
+		"no longer busy":   {roundTrips: append(busyNode, ms)},
+		"one slow reply":   {roundTrips: busyNode[:2]},
+		"a record is full": {roundTrips: busyNode, size: maxRecord},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -61,7 +64,8 @@ func TestOnlySmallWritesToABusyNodeWait(t *testing.T) {
 
 func TestReplyEndsThePause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, p := connectPaced(t, time.Millisecond, 4*time.Millisecond)
+		c, p := connectPaced(t, busyNode...)
+		time.Sleep(busyNode[1]) // the node stays busy
 		start := time.Now()
 		a, b := submitAndWait(t, c, exchange("a")), submitAndWait(t, c, exchange("b"))
 		require.False(t, c.HasWritten(a.x))
@@ -75,10 +79,26 @@ func TestReplyEndsThePause(t *testing.T) {
 
 func TestPausedRequestIsUnsentAfterClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _ := connectPaced(t, time.Millisecond, 4*time.Millisecond)
+		c, _ := connectPaced(t, busyNode...)
 		paused := submitAndWait(t, c, exchange("a"))
 		c.Close()
 		require.ErrorIs(t, <-paused.err, ErrClosed)
 		require.True(t, c.Unsent(paused.x, 0))
 	})
+}
+
+func TestFullRecordEndsThePause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := connectPaced(t, busyNode...)
+		small := submitAndWait(t, c, exchange("a"))
+		require.False(t, c.HasWritten(small.x))
+		submitAndWait(t, c, exchange(strings.Repeat("x", maxRecord)))
+		require.True(t, c.HasWritten(small.x))
+	})
+}
+
+func TestWithdrawnRequestIsNoRoundTrip(t *testing.T) {
+	p := newPacing(&peeker{tls: true})
+	p.noteWrite(&segment{size: 20, removedBytes: 10}, 0)
+	require.Zero(t, p.sampleTime)
 }

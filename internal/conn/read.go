@@ -92,7 +92,7 @@ func (c *Conn) handleRead(p []byte, err error) (notify func()) {
 			c.direct = c.directMemory()
 		}
 		if c.pacing != nil {
-			c.updatePacing(now)
+			c.updatePacing()
 		}
 	}
 	switch {

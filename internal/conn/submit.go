@@ -86,6 +86,9 @@ func (c *Conn) Submit(x *Exchange) error {
 		c.startTicker()
 	}
 	if c.writing {
+		if c.pacing != nil {
+			c.updatePacing()
+		}
 		c.mu.Unlock()
 		return nil
 	}
