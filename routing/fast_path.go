@@ -118,7 +118,7 @@ func (r *Router) prepareFast(ctx context.Context, cmd redis.Cmder, f *fastCall) 
 	x.WaitsAtOnce, x.Repeatable = true, isRead && f.conn.Accepts(true)
 	var err error
 	x.Request, err = resp.AppendRequest(x.Request, args)
-	return err == nil
+	return err == nil && len(x.Request) <= maxFastRequest // a float can have hundreds of digits
 }
 
 // slotOf returns the slot of a command's keys. It returns false if there is no key, or more than one slot.

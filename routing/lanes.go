@@ -149,7 +149,7 @@ func (f *fastCall) chooseConn(ctx context.Context, cmd redis.Cmder, isRead bool)
 			return c
 		}
 		x.Deadline, _ = ctx.Deadline()
-	} else if c := pool.IfOpen(node.ShortWriteLane, true); c != nil && len(cmd.Args()) <= hashedArgs {
+	} else if c := pool.IfOpen(node.ShortWriteLane, true); c != nil && f.info.Key > 0 && len(cmd.Args()) <= hashedArgs {
 		hash := requestHash(f.slot, cmd)
 		if pool.SmallReads.Has(hash) {
 			return c

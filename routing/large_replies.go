@@ -42,6 +42,10 @@ func requestHash(slot uint16, cmd redis.Cmder) uint64 {
 			hash += maphash.Bytes(requestSeed, arg[max(0, len(arg)-hashedBytes):])
 		case int:
 			hash += maphash.Comparable(requestSeed, arg)
+		case uint64:
+			hash += maphash.Comparable(requestSeed, arg)
+		case float64:
+			hash += maphash.Comparable(requestSeed, arg)
 		case int64:
 			hash += maphash.Comparable(requestSeed, arg)
 		}
