@@ -304,7 +304,7 @@ func (e *exchange) result(last int, op *Op, decoder *decode.Decoder) result {
 	if last > e.wire.Answered() && errors.Is(why, ErrReplyTooLarge) {
 		why = e.conn.Err() // the oversized reply belongs to an earlier request, so report only that the connection closed
 	}
-	if e.conn.Unsent(e.wire, last) {
+	if e.conn.Unsent(e.wire, last-len(op.waits())) { // a transaction runs even if the WAIT after its EXEC is unsent
 		return unanswered(FaultUnsent, why)
 	}
 	return unanswered(lost(why), why)

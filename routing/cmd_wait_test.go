@@ -1,0 +1,35 @@
+package routing
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/internal/conn"
+	"github.com/slotmesh/slotmesh/internal/conn/conntest"
+)
+
+func TestTransactionMayHaveRunIfOnlyItsWaitIsUnsent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx := t.Context()
+		longWait := redis.NewIntCmd(ctx, "wait", 1, strings.Repeat("0", 2<<20)) // too long to be written at once
+		op := &Op{Cmd: redis.NewSliceCmd(ctx, "exec")}
+		op.Tx = op.moveWaits([]redis.Cmder{redis.NewIntCmd(ctx, "incr", "a"), longWait})
+		nc, peer := conntest.Pipe()
+		e := &exchange{conn: conn.New(nc, conn.Options{}), wire: new(conn.Exchange)}
+		require.NoError(t, (&opRound{op}).write(e.wire, 0))
+		require.NoError(t, e.conn.Submit(e.wire))
+		for _, name := range []string{"multi", "incr", "exec"} {
+			require.Equal(t, name, peer.ReadRequest()[0])
+		}
+		e.conn.Close()
+		e.broken = e.conn.Wait(ctx, e.wire)
+
+		const wait = 3
+		require.True(t, e.conn.Unsent(e.wire, wait))
+		require.Equal(t, FaultBroken, e.result(wait, op, nil).fault)
+	})
+}
