@@ -58,7 +58,7 @@ func buildIn(ctx context.Context, dir string) (string, error) {
 	}
 	program := filepath.Join(dir, "benchmarks")
 	_, err = output(ctx, filepath.Join(source, "internal/benchmarks"), nil,
-		"go", "build", "-trimpath", "-buildvcs=false", "-mod=mod", "-o", program, ".")
+		"go", "build", "-buildvcs=false", "-mod=mod", "-o", program, ".")
 	return program, err
 }
 
