@@ -52,7 +52,7 @@ var mayImport = map[string][]string{
 
 	// The client-side cache, and the lock of Client.GetOrLoad.
 	"internal/cache":      {"hashtag", "slotmap", "internal/command", "internal/conn", "internal/resp"},
-	"internal/getcmd":     {},
+	"internal/getcmd":     {"internal/resp"},
 	"internal/cacheaside": {"internal/sleep"},
 
 	// Loads the slot map. It needs no network imports, because package routing gives it a function to query nodes.

@@ -14,11 +14,18 @@ import (
 // openCache initializes the view v, which gives one call access to the cache. It returns false if the call must not
 // use the cache.
 func (r *Router) openCache(ctx context.Context, v *cache.View) bool {
-	if ctx == nil || r.closing.Load() || ctx.Err() != nil {
-		return false
-	}
+	return r.mayHit(ctx) && v.Open(ctx, r.cache, r.acceptsReplicas(ctx))
+}
+
+// mayHit returns false if a call must fail, even if its reply is cached.
+func (r *Router) mayHit(ctx context.Context) bool {
+	return ctx != nil && !r.closing.Load() && ctx.Err() == nil
+}
+
+// acceptsReplicas reports whether a call may use cached replies of replicas.
+func (r *Router) acceptsReplicas(ctx context.Context) bool {
 	from := r.readFrom(ctx)
-	return v.Open(ctx, r.cache, from != ReadMaster && from != PreferMaster)
+	return from != ReadMaster && from != PreferMaster
 }
 
 // processCached answers cmd from the cache, or fetches the reply and caches it. If done is false, cmd was not

@@ -8,7 +8,6 @@ import (
 	"github.com/slotmesh/slotmesh/internal/cache"
 	"github.com/slotmesh/slotmesh/internal/command"
 	"github.com/slotmesh/slotmesh/internal/getcmd"
-	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
 var getInfo, _ = command.Lookup("get")
@@ -17,15 +16,16 @@ var getInfo, _ = command.Lookup("get")
 func (r *Router) Get(ctx context.Context, key string) *redis.StringCmd {
 	var view cache.View
 	verdict := cache.Skip
-	if r.cache != nil && r.openCache(ctx, &view) {
-		verdict = view.PeekGet(key)
+	if r.cache != nil && r.mayHit(ctx) && view.Open(ctx, r.cache, false) {
+		// Every call accepts the reply of a master. So such a hit need not search ctx for a ReadFrom.
+		if verdict = view.PeekGet(key); verdict != cache.Hit && r.acceptsReplicas(ctx) {
+			verdict = view.AllowReplicas(verdict)
+		}
 	}
 	if verdict == cache.Hit {
 		if text, ok := view.Text(); ok {
 			r.noteCacheRead(CacheRead{Op: "get", Keys: 1, Hit: true, Age: view.Age()})
-			cmd := getcmd.New(ctx, key)
-			cmd.SetVal(resp.CopyText(text)) // a copy, because StringCmd.Bytes lets the user modify the value
-			return cmd
+			return getcmd.Answered(ctx, key, text)
 		}
 	}
 	cmd := getcmd.New(ctx, key)

@@ -3,6 +3,7 @@ package cache
 import (
 	"context"
 	"reflect"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -10,8 +11,14 @@ import (
 
 type maxAgeKey struct{}
 
+// maxAgeUsed is set by the first WithMaxAge of the process. Until then, a read need not search its context for the key.
+var maxAgeUsed atomic.Bool
+
 // WithMaxAge returns a context whose reads use only entries that are younger than d.
 func WithMaxAge(ctx context.Context, d time.Duration) context.Context {
+	if !maxAgeUsed.Load() {
+		maxAgeUsed.Store(true)
+	}
 	return context.WithValue(ctx, maxAgeKey{}, d)
 }
 

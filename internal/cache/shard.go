@@ -9,28 +9,31 @@ const shardBits = 6
 
 // A shard is one partition of the cache. The hash of a key selects its shard.
 type shard struct {
-	byRead atomic.Pointer[table] // all entries, by key and command; written under mu
-	_      [56]byte              // padding, to avoid false sharing between byRead and mu
+	byRead *atomic.Pointer[table] // all entries, by key and command; an element of Store.tables, written under mu
 
 	mu sync.Mutex
 	// A key may have many entries, such as one per HGET field. They form a list, and byKey has the first entry of each
 	// list. The entry of GET is not in the list, because the key alone finds it in byRead.
 	byKey     *table
-	lists     int   // number of entries in byKey
-	linked    int   // number of entries in byRead, including reserved ones
-	stored    int64 // number of entries that are stored
-	readTimes int64 // sum of readAt over the stored entries, in milliseconds
-	_         [16]byte
+	lists     int     // number of entries in byKey
+	linked    int     // number of entries in byRead, including reserved ones
+	stored    int64   // number of entries that are stored
+	readTimes int64   // sum of readAt over the stored entries, in milliseconds
+	_         [8]byte // padding to the size of a CPU cache line
 }
 
-func (sh *shard) init() {
+func (sh *shard) init(byRead *atomic.Pointer[table]) {
+	sh.byRead = byRead
 	sh.byRead.Store(newTable(minCells))
 	sh.byKey = newTable(minCells)
 }
 
 func (s *Store) shardOf(keyHash uint32) *shard { return &s.shards[keyHash>>(32-shardBits)] }
 
-// find returns the entry with the name n, or nil. Unlike the other methods, it does not require sh.mu: see table.find.
+// tableOf returns shard.byRead for a reader that takes no lock.
+func (s *Store) tableOf(keyHash uint32) *table { return s.tables[keyHash>>(32-shardBits)].Load() }
+
+// find returns the entry with the name n, or nil. Like the following methods, it requires sh.mu.
 func (sh *shard) find(n *name) *entry {
 	return sh.byRead.Load().find(n.hash, func(e *entry) bool { return n.matches(e) })
 }

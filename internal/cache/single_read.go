@@ -32,8 +32,16 @@ func (v *View) PeekGet(key string) Verdict {
 	}
 	v.anyKey = true
 	hash := v.store.hashOf(key)
-	v.peeked = v.store.shardOf(hash).byRead.Load().find(hash, func(e *entry) bool { return e.id == key && e.isGet() })
+	v.peeked = v.store.tableOf(hash).find(hash, func(e *entry) bool { return e.id == key && e.isGet() })
 	return v.verdictOn(v.peeked, hash)
+}
+
+// AllowReplicas lets the call use entries that were read from replicas. It revises the verdict of Peek.
+func (v *View) AllowReplicas(verdict Verdict) Verdict {
+	if v.replicas = true; v.peeked == nil {
+		return verdict
+	}
+	return v.verdictOn(v.peeked, v.peeked.hash)
 }
 
 // Reply returns the reply of a hit. The caller must not modify it.

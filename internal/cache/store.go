@@ -70,7 +70,8 @@ type Store struct {
 	opts     Options
 	onChange func(Change) // may be nil
 	seed     maphash.Seed
-	start    time.Time // all timestamps in this package are durations since start
+	start    time.Time                             // all timestamps in this package are durations since start
+	tables   [1 << shardBits]atomic.Pointer[table] // apart from the shards, whose locks change often
 	shards   [1 << shardBits]shard
 	marks    marks
 
@@ -90,7 +91,7 @@ func New(opts Options, onChange func(Change)) *Store {
 	opts.Prefixes = append([]string(nil), opts.Prefixes...)
 	s := &Store{opts: opts, onChange: onChange, seed: maphash.MakeSeed(), start: time.Now()}
 	for i := range s.shards {
-		s.shards[i].init()
+		s.shards[i].init(&s.tables[i])
 	}
 	s.setLimits(1)
 	return s

@@ -37,6 +37,9 @@ func (v *View) Open(ctx context.Context, s *Store, replicas bool) bool {
 		v.anyKey = mark == withCache
 	}
 	v.store, v.now, v.maxAge, v.replicas = s, s.now(), unlimited, replicas
+	if !maxAgeUsed.Load() {
+		return true
+	}
 	if d, ok := ctx.Value(maxAgeKey{}).(time.Duration); ok {
 		v.maxAge = d
 	}
@@ -67,7 +70,7 @@ func (v *View) accepts(e *entry) bool {
 // judge looks up n and returns its entry (nil if there is none) and the verdict. Unlike Call.Lookup, it does not
 // reserve an entry on a miss.
 func (v *View) judge(n *name) (*entry, Verdict) {
-	e := v.store.shardOf(n.keyHash).find(n)
+	e := v.store.tableOf(n.keyHash).find(n.hash, func(e *entry) bool { return n.matches(e) })
 	return e, v.verdictOn(e, n.hash)
 }
 

@@ -7,6 +7,8 @@ import (
 	"unsafe"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
 // A command holds a GET and its arguments.
@@ -17,11 +19,20 @@ type command struct {
 }
 
 // New returns a GET that has not run yet.
-func New(ctx context.Context, key string) *redis.StringCmd {
+func New(ctx context.Context, key string) *redis.StringCmd { return Answered(ctx, key, nil) }
+
+// Answered returns a GET whose result is a copy of value. The copy is necessary, because StringCmd.Bytes lets the user
+// modify the result. It has its own allocation, so that a user who keeps it does not keep the command and ctx too.
+func Answered(ctx context.Context, key string, value []byte) *redis.StringCmd {
 	c := new(command)
 	cmd := redis.NewStringCmd(ctx, c.args[:]...)
 	c.key, c.args[0], c.args[1] = key, "get", stringAt(&c.key)
-	c.cmd = *cmd
+	var text string
+	if len(value) > 0 {
+		text = resp.CopyText(value)
+	}
+	c.cmd = *cmd // directly after NewStringCmd, the CPU would have to wait for the writes to cmd
+	c.cmd.SetVal(text)
 	return &c.cmd
 }
 
