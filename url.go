@@ -38,7 +38,7 @@ import (
 //	                                 the fields of Limits
 //
 // Parameters such as pool_size have no effect: see NewClusterClient. A duration is a number of seconds, or has the form
-// of time.ParseDuration. As in Options, 0 means the default, and a negative value means no limit. The error describes
+// of time.ParseDuration. As in Options, 0 means the default, and -1 means no limit. The error describes
 // the problem but never contains the password.
 func ParseURL(text string) (Options, error) {
 	o, err := parseURL(text)

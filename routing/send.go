@@ -160,7 +160,9 @@ func (r *Router) group(snap *placement.Snapshot, all round, c *call, groups []*e
 			groups = append(groups, r.newExchange(all, c, snap.Nodes[at], nil))
 			indexes[at] = len(groups)
 		}
-		groups[indexes[at]-1].add(i, &to)
+		e := groups[indexes[at]-1]
+		e.explores = e.explores || c.explores() // the exchange may have begun with a write
+		e.add(i, &to)
 	}
 	return groups
 }
