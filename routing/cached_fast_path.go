@@ -25,9 +25,8 @@ func (r *Router) fetchFast(ctx context.Context, cmd redis.Cmder, info *command.I
 	}
 	f.broken = f.conn.Wait(ctx, &f.wire)
 	view.Finish(&f.wire)
-	err = r.completeMiss(ctx, cmd, f)
 	r.noteCacheRead(CacheRead{Op: info.Name, Keys: 1})
-	return err, true
+	return r.completeMiss(ctx, cmd, f), true
 }
 
 // routeMiss selects the master and its tracked connection. It returns false if cmd is not suitable for the fast path,

@@ -24,6 +24,11 @@ func (d *Decoder) Reply(cmd redis.Cmder, raw []byte, keep bool) error {
 			cmd.SetErr(nil)
 			return nil
 		}
+		if text, size := resp.ReadBulk(raw, keep); size > 0 { // the old value of SET with GET: see resp.CopyText
+			cmd.SetVal(text)
+			cmd.SetErr(nil)
+			return nil
+		}
 	}
 	err, ok := decodeCommon(cmd, raw, keep)
 	if !ok {

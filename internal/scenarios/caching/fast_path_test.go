@@ -6,8 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
+	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/internal/scenarios/harness"
 )
@@ -64,6 +66,28 @@ func TestCallerCannotChangeACachedValue(t *testing.T) {
 				}
 			}))
 		}
+	})
+}
+
+func TestValueOfOneByteMayBeModified(t *testing.T) {
+	embedded(t, func(f *fixture) {
+		f.set("k", "v")
+		for _, bytes := range []func() ([]byte, error){
+			f.Client.Get(f.ctx, "k").Bytes, f.Client.SetArgs(f.ctx, "k", "w", redis.SetArgs{Get: true}).Bytes,
+		} {
+			got, _ := bytes()
+			require.Equal(f.T, "v", string(got))
+			clear(got)
+		}
+	})
+}
+
+func TestGetUsesAReplacedCmdable(t *testing.T) {
+	embedded(t, func(f *fixture) {
+		f.set("k", "v")
+		require.Equal(f.T, "v", text((&slotmesh.Client{Cmdable: f.Client}).Get(f.ctx, "k")))
+		f.cached.Cmdable = f.Client
+		require.Zero(f.T, f.sent(func() { require.Equal(f.T, "v", f.get("k")) }))
 	})
 }
 
