@@ -18,20 +18,25 @@ type command struct {
 	key  string // args[1] points here, so it must not change
 }
 
+func newCommand(key string) *command {
+	c := &command{key: key}
+	c.args[0], c.args[1] = "get", stringAt(&c.key)
+	return c
+}
+
 // New returns a GET that has not run yet.
-func New(ctx context.Context, key string) *redis.StringCmd { return Answered(ctx, key, nil) }
+func New(ctx context.Context, key string) *redis.StringCmd {
+	c := newCommand(key)
+	c.cmd = *redis.NewStringCmd(ctx, c.args[:]...)
+	return &c.cmd
+}
 
 // Answered returns a GET whose result is a copy of value. The copy is necessary, because StringCmd.Bytes lets the user
 // modify the result. It has its own allocation, so that a user who keeps it does not keep the command and ctx too.
 func Answered(ctx context.Context, key string, value []byte) *redis.StringCmd {
-	c := new(command)
-	cmd := redis.NewStringCmd(ctx, c.args[:]...)
-	c.key, c.args[0], c.args[1] = key, "get", stringAt(&c.key)
-	var text string
-	if len(value) > 0 {
-		text = resp.CopyText(value)
-	}
-	c.cmd = *cmd // directly after NewStringCmd, the CPU would have to wait for the writes to cmd
+	c, text := newCommand(key), ""
+	// One statement lets the CPU copy the value while it completes the writes of NewStringCmd.
+	c.cmd, text = *redis.NewStringCmd(ctx, c.args[:]...), resp.CopyText(value)
 	c.cmd.SetVal(text)
 	return &c.cmd
 }
