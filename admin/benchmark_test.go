@@ -2,10 +2,13 @@ package admin_test
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"net/http"
 	"os"
+	"os/exec"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -26,13 +29,16 @@ func requireMeasuring(t *testing.T) {
 
 func TestMeasureReshardBesideRedisCLI(t *testing.T) {
 	requireMeasuring(t)
+	if arguments := os.Getenv(operatorVariable); arguments != "" {
+		operate(t, arguments)
+		return
+	}
 	b, keys := shape{Masters: 3}.Real(t), testbed.KeysIn(1000, 1000)
 	check, from, to := b.Fill(keys), b.Masters[0], b.Masters[1]
 	watch(b, "no move", keys, func() { time.Sleep(3 * time.Second) })
 	for _, name := range []string{"small keys", "with large keys"} {
 		if name == "with large keys" {
-			value := make([]byte, 50e6)
-			_, _ = rand.NewChaCha8([32]byte{}).Read(value)
+			value := noise(50e6)
 			for i := range 10 {
 				b.Do(from, "SET", testbed.Key(100*i, -1), value)
 			}
@@ -42,12 +48,38 @@ func TestMeasureReshardBesideRedisCLI(t *testing.T) {
 			require.NoError(t, err, out)
 		})
 		watch(b, name+", admin", keys, func() {
-			for _, event := range b.Apply(b.Admin.Reshard(t.Context(), from, firstSlots(1000), admin.MoveOptions{})) {
-				t.Log(event.Note)
-			}
+			t.Log(reshardInOwnProcess(b, from, 1000))
 		})
 	}
 	check()
+}
+
+// operatorVariable holds the arguments of the process that reshardInOwnProcess starts.
+const operatorVariable = "SLOTMESH_TEST_RESHARD"
+
+// reshardInOwnProcess moves the first slots and returns the notes. Like redis-cli, the operator then shares neither
+// a scheduler nor a garbage collector with the measured client.
+func reshardInOwnProcess(b *bed, to string, slots int) string {
+	program, err := os.Executable()
+	require.NoError(b, err)
+	cmd := exec.CommandContext(b.Context(), program, "-test.run=^TestMeasureReshardBesideRedisCLI$")
+	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%s %d", operatorVariable, to, slots))
+	out, err := cmd.CombinedOutput()
+	require.NoError(b, err, string(out))
+	return strings.TrimSuffix(string(out), "PASS\n")
+}
+
+// operate is the work of the process that reshardInOwnProcess starts.
+func operate(t *testing.T, arguments string) {
+	var to string
+	var slots uint16
+	_, err := fmt.Sscan(arguments, &to, &slots)
+	require.NoError(t, err)
+	b := &bed{T: t}
+	a := b.NewAdmin(admin.Options{Addrs: []string{to}, Password: testbed.Password})
+	for _, event := range b.Apply(a.Reshard(t.Context(), to, firstSlots(slots), admin.MoveOptions{})) {
+		fmt.Println(event.Note)
+	}
 }
 
 // watch runs f while a client reads the keys. It logs the duration of f and the latency of the reads.
@@ -86,7 +118,10 @@ func watch(b *bed, name string, keys []string, f func()) {
 		b.Logf("%s: %d calls failed, first: %v", name, len(failures), failures[0])
 	}
 	slices.Sort(times)
-	b.Logf("%-28s %6v, GET p50 %v, p99 %v, max %v", name, took, times[len(times)/2], times[len(times)*99/100], slices.Max(times))
+	fast, _ := slices.BinarySearch(times, time.Millisecond+1)
+	at := func(perMille int) time.Duration { return times[len(times)*perMille/1000] }
+	b.Logf("%-28s %6v, GET p50 %v, p90 %v, p99 %v, p99.9 %v, max %v, %d above 1 ms",
+		name, took, at(500), at(900), at(990), at(999), slices.Max(times), len(times)-fast)
 }
 
 func TestMeasureCostOfThePage(t *testing.T) {

@@ -29,7 +29,11 @@ type Conn struct {
 
 	socket    net.Conn
 	idleSince time.Time
+	request   []byte // memory for the next request
 }
+
+// maxKeptRequest limits the memory that a connection keeps between requests, in bytes.
+const maxKeptRequest = 64 << 10
 
 func newConn(socket net.Conn, timeout time.Duration) *Conn {
 	c := &Conn{socket: socket, Timeout: timeout}
@@ -49,11 +53,14 @@ func (c *Conn) Close() { _ = c.socket.Close() }
 
 // Send writes commands without reading their replies.
 func (c *Conn) Send(cmds ...Cmd) (err error) {
-	request := make([]byte, 0, 64*len(cmds))
+	request := c.request[:0]
 	for _, cmd := range cmds {
 		if request, err = resp.AppendRequest(request, cmd); err != nil {
 			return err
 		}
+	}
+	if cap(request) <= maxKeptRequest {
+		c.request = request
 	}
 	_ = c.socket.SetWriteDeadline(time.Now().Add(c.Timeout))
 	_, err = c.socket.Write(request)

@@ -3,6 +3,7 @@ package link
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -17,6 +18,13 @@ type Peer struct {
 // Within returns a copy of p that uses the given timeout.
 func (p Peer) Within(timeout time.Duration) Peer {
 	p.Timeout = timeout
+	return p
+}
+
+// Beside returns a copy of p that keeps its own idle connection. Both can work at the same time without dialling
+// again and again.
+func (p Peer) Beside() Peer {
+	p.beside = true
 	return p
 }
 
@@ -70,6 +78,30 @@ func (p Peer) Try(ctx context.Context, cmds ...Cmd) ([]Reply, error) {
 		replies[i].Err = p.describe(cmds[i], replies[i].Err)
 	}
 	return replies, p.describe(cmds[0], err)
+}
+
+// Transact runs commands between MULTI and EXEC, on a new connection. Error replies stay in the list of replies. If
+// the node refuses the transaction, no command has run, and Transact returns neither replies nor an error.
+func (p Peer) Transact(ctx context.Context, cmds ...Cmd) ([]Reply, error) {
+	c, err := p.Connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	// Wait for each reply. If the node refused MULTI, it would run the commands of a pipeline one by one.
+	var replies []Reply
+	for _, cmd := range slices.Concat([]Cmd{{"MULTI"}}, cmds, []Cmd{{"EXEC"}}) {
+		if replies, err = c.Exchange(ctx, cmd); err != nil || replies[0].Err != nil {
+			return nil, p.describe(cmd, err)
+		}
+	}
+	if replies = replies[0].List; len(replies) != len(cmds) {
+		return nil, fmt.Errorf("EXEC at %s: %d replies for %d commands", p.addr, len(replies), len(cmds))
+	}
+	for i := range replies {
+		replies[i].Err = p.describe(cmds[i], replies[i].Err)
+	}
+	return replies, nil
 }
 
 func (p Peer) describe(cmd Cmd, err error) error {

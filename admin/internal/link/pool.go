@@ -28,11 +28,14 @@ type Pool struct {
 	closed bool
 }
 
-type endpoint struct{ addr, id string }
+type endpoint struct {
+	addr, id string
+	beside   bool // see Peer.Beside
+}
 
 // Peer returns a Peer for the node at addr. The node must have the given ID. If id is empty, the ID is not checked.
 func (p *Pool) Peer(addr, id string) Peer {
-	return Peer{pool: p, endpoint: endpoint{addr, id}, Timeout: p.Timeout}
+	return Peer{pool: p, endpoint: endpoint{addr: addr, id: id}, Timeout: p.Timeout}
 }
 
 // Close closes the idle connections. Connections that are in use close when their commands end.

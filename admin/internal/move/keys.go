@@ -3,7 +3,6 @@ package move
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -12,14 +11,13 @@ import (
 )
 
 const (
-	// Limits for the number of keys in one MIGRATE.
-	minBatch = 10
-	maxBatch = 1000
-
 	// CLUSTER GETKEYSINSLOT has no cursor, and a long reply blocks the node. So only the first keys of a very full
 	// slot are measured before its migration starts.
 	firstListing = 20000
 	nextListing  = 2000
+
+	// If a round trip takes longer than this, the source has enough time for its clients between two batches.
+	nearby = 100 * time.Microsecond
 )
 
 // nextKeys lists keys that the source still has in the slots, with their sizes.
@@ -30,7 +28,7 @@ func (p *pair) nextKeys(ctx context.Context, slots []uint16, limit int64) ([]sam
 		return nil, err
 	}
 	p.roundTrip = min(p.roundTrip, time.Since(start))
-	if err := sample.Measure(ctx, p.from, keys, p.returning); err != nil {
+	if err := sample.MeasureInParts(ctx, p.from, keys, p.returning, 4*p.batch.measured()); err != nil {
 		return nil, err
 	}
 	return keys, p.checkSizes(keys)
@@ -40,8 +38,11 @@ func (p *pair) nextKeys(ctx context.Context, slots []uint16, limit int64) ([]sam
 func (p *pair) drain(ctx context.Context, slots []uint16, keys []sample.Key) (err error) {
 	for {
 		for len(keys) > 0 {
-			n := batchLength(keys, p.batchSize)
+			n := p.batch.cut(keys)
 			if err := p.send(ctx, keys[:n]); err != nil {
+				return err
+			}
+			if err := p.yield(ctx); err != nil {
 				return err
 			}
 			keys = keys[n:]
@@ -58,18 +59,6 @@ func (p *pair) drain(ctx context.Context, slots []uint16, keys []sample.Key) (er
 	}
 }
 
-// batchLength returns how many of the keys go into the next MIGRATE. All keys of a batch are in the same slot, and
-// a large key gets a batch of its own.
-func batchLength(keys []sample.Key, limit int) int {
-	size := keys[0].Bytes
-	for n := 1; n < len(keys); n++ {
-		if size += keys[n].Bytes; n == limit || keys[n].Slot != keys[0].Slot || size > sample.LargeKey {
-			return n
-		}
-	}
-	return len(keys)
-}
-
 // send moves one batch.
 func (p *pair) send(ctx context.Context, keys []sample.Key) error {
 	if p.returning && p.SetAsideStrays {
@@ -77,21 +66,16 @@ func (p *pair) send(ctx context.Context, keys []sample.Key) error {
 			return err
 		}
 	}
-	start := time.Now()
-	err := p.migrate(ctx, keys)
-	took := time.Since(start)
-	switch key := keys[0]; {
-	case link.Refused(err, "BUSYKEY"):
+	var err error
+	if keys[0].Bytes >= sample.LargeKey {
+		err = p.migrateLarge(ctx, keys[0])
+	} else {
+		err = p.migrateSmall(ctx, keys)
+	}
+	if link.Refused(err, "BUSYKEY") {
 		err = p.sendDuplicates(ctx, keys)
-	case err != nil:
+	} else if err != nil {
 		p.history.sent(keys, false)
-	case key.Bytes >= sample.LargeKey:
-		note := fmt.Sprintf("key %.200q of %d bytes blocked %v for %v", key.Name, key.Bytes, p.from, took.Round(time.Millisecond))
-		p.Report(Event{Note: note, Key: key.Name, Stall: took})
-	default:
-		// Subtract the two round trips that every batch needs regardless of its size: from here to the source, and
-		// from the source to the target.
-		p.batchSize = nextBatchSize(p.batchSize, len(keys), took-2*p.roundTrip, p.MaxStall)
 	}
 	if err == nil {
 		p.history.sent(keys, true)
@@ -100,23 +84,42 @@ func (p *pair) send(ctx context.Context, keys []sample.Key) error {
 	return err
 }
 
-// nextBatchSize returns the size of the next batch, given how long the last batch of `sent` keys took. It changes
-// the size gradually, because individual timings are noisy.
-func nextBatchSize(size, sent int, took, limit time.Duration) int {
-	switch {
-	case took > limit:
-		return max(minBatch, size*3/4)
-	case sent == size:
-		return min(maxBatch, size+size/8+1)
+// migrateSmall moves a batch of small keys, and adapts the size of the next batch.
+func (p *pair) migrateSmall(ctx context.Context, keys []sample.Key) error {
+	start := time.Now()
+	err := p.migrate(ctx, keys)
+	if err == nil {
+		// Subtract the two round trips that every batch needs regardless of its size: from here to the source, and
+		// from the source to the target.
+		p.batch.adapt(len(keys), time.Since(start)-2*p.roundTrip, p.MaxStall)
 	}
-	return size
+	return err
+}
+
+// yield lets the source answer the clients that have waited for the last MIGRATE. A server writes its replies after
+// it has run all commands that have arrived. If the next MIGRATE is among them, the clients wait for two batches.
+func (p *pair) yield(ctx context.Context) error {
+	if p.roundTrip > nearby {
+		return nil
+	}
+	_, err := p.from.Try(ctx, link.Cmd{"PING"})
+	return err
 }
 
 // migrate sends one MIGRATE. The source deletes a key only after the target has confirmed it.
 func (p *pair) migrate(ctx context.Context, keys []sample.Key, options ...any) error {
-	login, err := p.to.Login(ctx)
+	cmd, source, err := p.migration(ctx, keys, options...)
 	if err != nil {
 		return err
+	}
+	return source.Run(ctx, cmd...)
+}
+
+// migration returns a MIGRATE command, and the source with a timeout that is long enough for this command.
+func (p *pair) migration(ctx context.Context, keys []sample.Key, options ...any) (link.Cmd, link.Peer, error) {
+	login, err := p.to.Login(ctx)
+	if err != nil {
+		return nil, link.Peer{}, err
 	}
 	// MIGRATE blocks the source while it waits for the target. If the target hangs, MIGRATE must time out before
 	// the cluster marks the blocked source as failed.
@@ -130,8 +133,8 @@ func (p *pair) migrate(ctx context.Context, keys []sample.Key, options ...any) e
 		cmd = append(cmd, "AUTH2")
 	}
 	cmd = append(append(slices.Grow(cmd, len(keys)+3), login...), "KEYS")
-	for _, key := range keys {
-		cmd = append(cmd, key.Name)
+	for i := range keys {
+		cmd = append(cmd, &keys[i].Name) // a pointer needs no allocation
 	}
-	return p.from.Within(p.from.Timeout+2*timeout).Run(ctx, cmd...)
+	return cmd, p.from.Within(p.from.Timeout + 2*timeout), nil
 }

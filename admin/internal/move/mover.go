@@ -199,7 +199,7 @@ func (m *Mover) transfer(ctx context.Context, c *survey.Cluster, t Transfer) err
 		}
 		t.Slots = []uint16{t.Slots[slices.Index(counts, slices.Min(counts))]}
 	}
-	return p.inGroups(ctx, t.Slots, openSlots, openKeys, p.moveKeyByKey)
+	return p.moveInGroups(ctx, t.Slots)
 }
 
 // Atomic reports whether the servers will move the slots themselves.

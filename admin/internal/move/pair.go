@@ -30,7 +30,7 @@ type pair struct {
 
 	nodeTimeout time.Duration
 	roundTrip   time.Duration // shortest time that the source took to answer
-	batchSize   int           // keys in the next MIGRATE
+	batch       batchSize     // keys in the next MIGRATE
 	probed      bool          // probe has confirmed that the source can connect to the target
 	fresh       bool          // the target had no keys in the slots when their migration started
 	returning   bool          // the target already owns the slots; only keys left on the source are being moved
@@ -40,7 +40,7 @@ func (m *Mover) newPair(ctx context.Context, c *survey.Cluster, t Transfer) (*pa
 	if t.From.View[t.To.ID] == nil || t.To.View[t.From.ID] == nil {
 		return nil, fmt.Errorf("%v and %v do not know each other", t.From, t.To)
 	}
-	p := &pair{Mover: m, cluster: c, from: t.From, to: t.To, batchSize: minBatch, nodeTimeout: 15 * time.Second}
+	p := &pair{Mover: m, cluster: c, from: t.From, to: t.To, batch: firstBatch, nodeTimeout: 15 * time.Second}
 	start := time.Now()
 	replies, err := p.from.Try(ctx, link.Cmd{"CONFIG", "GET", "cluster-node-timeout"})
 	if err != nil {
@@ -58,18 +58,23 @@ func (m *Mover) newPair(ctx context.Context, c *survey.Cluster, t Transfer) (*pa
 type group struct {
 	slots []uint16
 	keys  int64
+	next  []uint16 // the slots of the following group
 }
 
 // inGroups splits slots into groups of at most maxSlots slots and maxKeys keys, and calls f for each group. A slot
 // with more than maxKeys keys is a group of its own.
 func (p *pair) inGroups(ctx context.Context, slots []uint16, maxSlots int, maxKeys int64, f func(context.Context, group) error) error {
 	counts, err := sample.Count(ctx, p.from, slots)
-	for len(slots) > 0 && err == nil {
-		n, keys := 1, counts[0]
-		for ; n < min(len(slots), maxSlots) && keys+counts[n] <= maxKeys; n++ {
+	cut := func(counts []int64) (n int, keys int64) {
+		for ; n < min(len(counts), maxSlots) && (n == 0 || keys+counts[n] <= maxKeys); n++ {
 			keys += counts[n]
 		}
-		if err = f(ctx, group{slots[:n], keys}); err == nil {
+		return n, keys
+	}
+	for len(slots) > 0 && err == nil {
+		n, keys := cut(counts)
+		following, _ := cut(counts[n:])
+		if err = f(ctx, group{slots[:n], keys, slots[n : n+following]}); err == nil {
 			p.advanced.Store(true)
 			p.Report(Event{Slots: n})
 		}
@@ -80,12 +85,8 @@ func (p *pair) inGroups(ctx context.Context, slots []uint16, maxSlots int, maxKe
 
 // moveKeyByKey moves a group of stable slots with MIGRATE. All checks run before the slots are marked as importing
 // and migrating, so a failed check leaves the cluster unchanged.
-func (p *pair) moveKeyByKey(ctx context.Context, g group) error {
+func (p *pair) moveKeyByKey(ctx context.Context, g group, keys []sample.Key) error {
 	p.fresh = true
-	keys, err := p.nextKeys(ctx, g.slots, firstListing)
-	if err != nil {
-		return err
-	}
 	if err := p.lookAgain(ctx, g.slots); err != nil {
 		return err
 	}

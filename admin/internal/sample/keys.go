@@ -55,31 +55,56 @@ func List(ctx context.Context, n *survey.Node, slots []uint16, limit int64) (key
 
 // Measure sets the sizes of keys. A key that has gone has the size 0. If n imports the slots, `asking` must be true.
 func Measure(ctx context.Context, n *survey.Node, keys []Key, asking bool) error {
-	cmds := make([]link.Cmd, 0, len(keys)+2)
-	if !n.IsMaster() {
-		cmds = append(cmds, link.Cmd{"READONLY"})
+	return MeasureInParts(ctx, n, keys, asking, 250)
+}
+
+// MeasureInParts is like Measure, but the caller chooses the number of keys in one pipeline.
+func MeasureInParts(ctx context.Context, n *survey.Node, keys []Key, asking bool, atOnce int) error {
+	// All pipelines use the same commands. New ones for each key would keep the garbage collector busy.
+	questions := make([]link.Cmd, min(len(keys), atOnce))
+	for i := range questions {
+		questions[i] = link.Cmd{"MEMORY", "USAGE", nil, "SAMPLES", elements}
 	}
-	positions := make([]int, len(keys))
-	for i, key := range keys {
-		if asking {
-			cmds = append(cmds, link.Cmd{"ASKING"})
+	for part := range slices.Chunk(keys, atOnce) {
+		for i := range part {
+			questions[i][2] = &part[i].Name
 		}
-		positions[i], cmds = len(cmds), append(cmds, link.Cmd{"MEMORY", "USAGE", key.Name, "SAMPLES", elements})
-	}
-	if !n.IsMaster() {
-		cmds = append(cmds, link.Cmd{"READWRITE"})
-	}
-	replies, err := n.Try(ctx, cmds...)
-	if err != nil {
-		return err
-	}
-	for i, at := range positions {
-		if err := replies[at].Err; err != nil && !link.Refused(err, "ASK ", "MOVED ") {
+		replies, err := read(ctx, n, questions[:len(part)], asking)
+		if err != nil {
 			return err
 		}
-		keys[i].Bytes = replies[at].Int
+		for i, reply := range replies {
+			if reply.Err != nil && !link.Refused(reply.Err, "ASK ", "MOVED ") {
+				return reply.Err
+			}
+			part[i].Bytes = reply.Int
+		}
 	}
 	return nil
+}
+
+// read sends commands that read keys. It adds the commands that a replica or an importing master needs, and leaves
+// out their replies.
+func read(ctx context.Context, n *survey.Node, questions []link.Cmd, asking bool) ([]link.Reply, error) {
+	if !n.IsMaster() {
+		replies, err := n.Try(ctx, slices.Concat([]link.Cmd{{"READONLY"}}, questions, []link.Cmd{{"READWRITE"}})...)
+		if err != nil {
+			return nil, err
+		}
+		return replies[1 : len(replies)-1], nil
+	}
+	if !asking {
+		return n.Try(ctx, questions...)
+	}
+	var cmds []link.Cmd
+	for _, question := range questions {
+		cmds = append(cmds, link.Cmd{"ASKING"}, question)
+	}
+	replies, err := n.Try(ctx, cmds...)
+	for i := range len(replies) / 2 {
+		replies[i] = replies[2*i+1]
+	}
+	return replies[:len(replies)/2], err
 }
 
 // Estimate extrapolates the total size of `count` keys from the sample `keys`. A few large keys among small ones

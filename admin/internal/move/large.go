@@ -1,0 +1,86 @@
+package move
+
+import (
+	"bytes"
+	"cmp"
+	"compress/flate"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/slotmesh/slotmesh/admin/internal/link"
+	"github.com/slotmesh/slotmesh/admin/internal/sample"
+)
+
+const (
+	compression = "rdbcompression"
+
+	// The parts of a large string that show whether compression makes it smaller.
+	pieces    = 8
+	pieceSize = 8 << 10
+)
+
+// migrateLarge moves one large key, and reports how long it blocked the source.
+func (p *pair) migrateLarge(ctx context.Context, key sample.Key) (err error) {
+	inVain := p.compressesInVain(ctx, key)
+	start, ran := time.Now(), false
+	if inVain {
+		ran, err = p.migrateUncompressed(ctx, key)
+	}
+	if !ran && err == nil {
+		err = p.migrate(ctx, []sample.Key{key})
+	}
+	if took := time.Since(start); err == nil {
+		note := fmt.Sprintf("key %.200q of %d bytes blocked %v for %v", key.Name, key.Bytes, p.from, took.Round(time.Millisecond))
+		p.Report(Event{Note: note, Key: key.Name, Stall: took})
+	}
+	return err
+}
+
+// compressesInVain reports whether MIGRATE would try to compress a string that cannot get smaller, such as an image
+// or encrypted data. This attempt takes about half of the stall. After any error the result is false.
+func (p *pair) compressesInVain(ctx context.Context, key sample.Key) bool {
+	replies, err := p.from.All(ctx, link.Cmd{"CONFIG", "GET", compression}, link.Cmd{"TYPE", key.Name})
+	if err != nil || replies[0].Field(compression).Text != "yes" || replies[1].Text != "string" {
+		return false
+	}
+	length, err := p.from.Do(ctx, "STRLEN", key.Name)
+	if err != nil {
+		return false
+	}
+	var cmds []link.Cmd
+	for i := range int64(pieces) {
+		first := i * length.Int / pieces
+		cmds = append(cmds, link.Cmd{"GETRANGE", key.Name, first, first + pieceSize - 1})
+	}
+	replies, err = p.from.All(ctx, cmds...)
+	return err == nil && incompressible(replies)
+}
+
+// incompressible reports whether compression saves less than 5 % of the texts.
+func incompressible(texts []link.Reply) bool {
+	var packed bytes.Buffer
+	w, _ := flate.NewWriter(&packed, flate.BestSpeed) // the level is valid, and a Buffer returns no errors
+	size := 0
+	for _, text := range texts {
+		n, _ := w.Write([]byte(text.Text))
+		size += n
+	}
+	_ = w.Close()
+	return packed.Len() > size*95/100
+}
+
+// migrateUncompressed switches compression off for one MIGRATE. It uses a transaction, so no other command and no
+// snapshot sees the changed setting, even if this process dies. If the source refuses the transaction, nothing has
+// run and the error is nil.
+func (p *pair) migrateUncompressed(ctx context.Context, key sample.Key) (ran bool, err error) {
+	migrate, source, err := p.migration(ctx, []sample.Key{key})
+	if err != nil {
+		return false, err
+	}
+	replies, err := source.Transact(ctx, link.Cmd{"CONFIG", "SET", compression, "no"}, migrate, link.Cmd{"CONFIG", "SET", compression, "yes"})
+	if len(replies) == 0 {
+		return false, err
+	}
+	return true, cmp.Or(replies[1].Err, replies[2].Err)
+}

@@ -1,0 +1,70 @@
+package move
+
+import (
+	"context"
+	"time"
+
+	"github.com/slotmesh/slotmesh/admin/internal/sample"
+)
+
+// maxPreviewAge is how long the sizes of a preview stay valid. Keys can grow in the meantime.
+const maxPreviewAge = time.Second
+
+// A preview lists and measures the keys of the next group while the current group moves. The source does this work
+// between two MIGRATE commands, when it would otherwise be idle. A preview only reads.
+type preview struct {
+	started time.Time
+	cancel  context.CancelFunc
+	done    chan struct{}
+
+	// These fields are valid when done is closed.
+	keys []sample.Key
+	err  error
+}
+
+// moveInGroups moves stable slots with MIGRATE.
+func (p *pair) moveInGroups(ctx context.Context, slots []uint16) error {
+	var ahead *preview
+	defer func() { ahead.stop() }()
+	return p.inGroups(ctx, slots, openSlots, openKeys, func(ctx context.Context, g group) error {
+		keys, err := p.firstKeys(ctx, g.slots, ahead)
+		if err != nil {
+			return err
+		}
+		ahead = p.startPreview(ctx, g.next)
+		return p.moveKeyByKey(ctx, g, keys)
+	})
+}
+
+// firstKeys returns the keys of the preview v. If v is nil, has failed or is too old, it asks the source.
+func (p *pair) firstKeys(ctx context.Context, slots []uint16, v *preview) ([]sample.Key, error) {
+	if v != nil {
+		if <-v.done; v.err == nil && time.Since(v.started) < maxPreviewAge {
+			return v.keys, p.checkSizes(v.keys)
+		}
+	}
+	return p.nextKeys(ctx, slots, firstListing)
+}
+
+func (p *pair) startPreview(ctx context.Context, slots []uint16) *preview {
+	ctx, cancel := context.WithTimeout(ctx, maxPreviewAge)
+	v := &preview{started: time.Now(), cancel: cancel, done: make(chan struct{})}
+	from, atOnce := *p.from, p.batch.measured()
+	from.Peer = from.Beside()
+	go func() {
+		defer close(v.done)
+		defer cancel()
+		if v.keys, v.err = sample.List(ctx, &from, slots, firstListing); v.err == nil {
+			v.err = sample.MeasureInParts(ctx, &from, v.keys, false, atOnce)
+		}
+	}()
+	return v
+}
+
+// stop ends the preview and waits for its goroutine. The receiver may be nil.
+func (v *preview) stop() {
+	if v != nil {
+		v.cancel()
+		<-v.done
+	}
+}

@@ -1,0 +1,99 @@
+package admin_test
+
+import (
+	"context"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/admin"
+	"github.com/slotmesh/slotmesh/admin/internal/testbed"
+)
+
+// noise returns a value that no compression makes smaller.
+func noise(size int) string {
+	value := make([]byte, size)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(value)
+	return string(value)
+}
+
+func requireCompression(b *bed, want string) {
+	for _, addr := range b.Masters {
+		require.Equal(b, []any{"rdbcompression", want}, b.Do(addr, "CONFIG", "GET", "rdbcompression"))
+	}
+}
+
+func TestCompressionIsSkippedOnlyWhereItIsInVainAndAllowed(t *testing.T) {
+	t.Parallel()
+	b, key, random := shape{Masters: 2}.Real(t), testbed.Key(0, 0), noise(1<<20)
+	for i, c := range []struct {
+		value, setting, rule string
+		skipped              bool
+	}{
+		{random, "yes", "+@all", true},
+		{strings.Repeat("x", 1<<20), "yes", "+@all", false},
+		{random, "no", "+@all", false},
+		{random, "yes", "-multi", false},
+		{random, "yes", "-exec", false},
+		{random, "yes", "-config|set", false},
+		{random, "yes", "-getrange", false},
+	} {
+		from, to := b.Masters[i%2], b.Masters[1-i%2]
+		for _, addr := range b.Masters {
+			b.Do(addr, "CONFIG", "SET", "rdbcompression", c.setting)
+		}
+		b.Do(from, "SET", key, c.value)
+		b.Do(from, "CONFIG", "RESETSTAT")
+		b.Do(from, "ACL", "SETUSER", "default", c.rule)
+		require.Len(t, b.Apply(b.Admin.Reshard(t.Context(), to, firstSlots(1), keyByKey)), 1, "case %d", i)
+		b.Do(from, "ACL", "SETUSER", "default", "+@all")
+		require.Equal(t, c.skipped, strings.Contains(b.Do(from, "INFO", "commandstats").(string), "config|set:calls=2"), "case %d", i)
+		require.True(t, c.value == b.Do(to, "GET", key), "case %d", i)
+		requireCompression(b, c.setting)
+	}
+}
+
+func TestKilledMoveOfLargeKeysLeavesCompressionOn(t *testing.T) {
+	testbed.Slow(t)
+	t.Parallel()
+	b, value := shape{Masters: 2, Replicas: 1}.Real(t), noise(1<<20)
+	check, stop := b.Fill(testbed.KeysIn(1, 2)), b.Load(1000)
+	large := testbed.KeysIn(1, 5)[2:]
+	for _, key := range large {
+		b.Do(b.Masters[0], "SET", key, value)
+	}
+	for round := 1; b.Kills < kills(8); round++ {
+		to := b.Masters[round%2]
+		b.Interrupt(4, func(ctx context.Context, a *admin.Admin) (*admin.Plan, error) {
+			return a.Reshard(ctx, to, firstSlots(1), keyByKey)
+		}, func() { requireCompression(b, "yes") })
+		b.RequireSettled()
+		for _, key := range large {
+			require.True(t, value == b.Do(to, "GET", key))
+		}
+		b.AwaitReplicas()
+		require.EqualValues(t, 0, b.Do(b.Replicas[1-round%2], "CLUSTER", "COUNTKEYSINSLOT", 0))
+	}
+	stop()
+	check()
+}
+
+// The keys of slot 128 are measured in advance, while the first 128 slots move.
+func TestLargeKeyOfALaterGroupIsRefusedBeforeItsSlotOpens(t *testing.T) {
+	shape{Masters: 2}.Embedded(t, func(b *bed) {
+		opts := admin.MoveOptions{KeyByKey: true, MaxKeyBytes: 1000}
+		b.Fill([]string{testbed.Key(128, 0), testbed.Key(256, 0)})
+		grow := func(slot int) { b.Do(b.Masters[0], "SET", testbed.Key(slot, 0), noise(2000)) }
+		grow(128)
+		require.ErrorIs(b, b.Try(b.Admin.Reshard(b.Context(), b.Masters[1], firstSlots(129), opts)), admin.ErrKeyTooLarge)
+		require.Equal(b, 8192+128, b.SlotCounts()[b.Masters[1]])
+
+		b.Do(b.Masters[0], "DEL", testbed.Key(128, 0))
+		slow := b.Before(1, "IMPORTING", func() { time.Sleep(2 * time.Second); grow(256) })
+		require.ErrorIs(b, b.Try(slow.Reshard(b.Context(), b.Masters[1], firstSlots(257), opts)), admin.ErrKeyTooLarge)
+		b.RequireSettled()
+	})
+}
