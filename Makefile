@@ -60,7 +60,10 @@ soak: ## the tests at full length and size: hours of outages, all slots resharde
 	SLOTMESH_SOAK=1 go test -count=1 -p 1 -timeout 60m -v ./internal/scenarios/...
 	SLOTMESH_SOAK=1 go test -count=1 -timeout 30m -run '/MigrationUnderLoad$$' -v ./internal/conformance
 	SLOTMESH_SOAK=1 go test -count=1 -timeout 30m -run Cycles -v ./clustertest
-	SLOTMESH_SOAK=1 go test -count=1 -timeout 60m -v ./admin/... ./examples/ops
+	SLOTMESH_SOAK=1 go test -count=1 -parallel 16 -timeout 60m -v ./admin/... ./examples/ops
+	servers=$$(.ci/servers) && echo "$$servers" | while read -r server; do \
+		SLOTMESH_SOAK=1 SLOTMESH_SERVER="$$server" SLOTMESH_EMBEDDED=skip go test -count=1 -parallel 16 -timeout 60m -run Killed -v ./admin || exit; \
+	done
 	SLOTMESH_SOAK=1 go test -count=1 -p 1 -timeout 30m ./internal/refnode/bussim ./internal/mixedcluster
 	SLOTMESH_SOAK=1 go test -count=1 -timeout 30m -run 'TestReportedOutcomesAreTrue$$' -v ./routing
 	go test -count=1 -timeout 30m -run TestEmbedded ./internal/difftest -args -steps 20000 -seeds 20

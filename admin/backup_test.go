@@ -48,6 +48,7 @@ func fillTypes(b *bed) {
 
 func requireTypes(b *bed) {
 	ctx, c := b.Context(), b.Client()
+	defer c.Close()
 	require.InDelta(b, expiry, c.Do(ctx, "PEXPIRETIME", "expiring").Val(), 60000)
 	require.Equal(b, []any{"\x00", "", nil}, c.MGet(ctx, "binary\x00\xff\r\n", "", "slotmesh:restore").Val())
 	require.Equal(b, []string{"a", "b"}, c.LRange(ctx, "list", 0, -1).Val())
@@ -77,6 +78,9 @@ func TestKilledBackupUnderLoadRestoresToAnotherSize(t *testing.T) {
 				_, err := admin.Verify(b.Context(), dir)
 				require.ErrorIs(b, err, admin.ErrInvalidBackup)
 			})
+			info, err := admin.Verify(b.Context(), dir)
+			require.NoError(b, err)
+			require.Greater(b, info.Keys, int64(len(keys)))
 		}
 		stop()
 		require.ErrorIs(b, b.Try(b.Admin.Backup(b.Context(), dir, admin.BackupOptions{})), fs.ErrExist)
@@ -84,6 +88,7 @@ func TestKilledBackupUnderLoadRestoresToAnotherSize(t *testing.T) {
 		info, err := admin.Verify(b.Context(), dir)
 		require.NoError(b, err)
 
+		stop = other.Rewrite(keys)
 		for client := other.Client(); other.Kills < kills(1); {
 			require.NoError(b, client.FlushAll(b.Context()).Err())
 			other.Interrupt(4, func(ctx context.Context, a *admin.Admin) (*admin.Plan, error) {
@@ -93,6 +98,7 @@ func TestKilledBackupUnderLoadRestoresToAnotherSize(t *testing.T) {
 			requireTypes(other)
 			require.Equal(b, info.Keys, client.DBSize(b.Context()).Val())
 		}
+		stop()
 		if b.IsReal {
 			requireServersStartFrom(b, dir, info)
 		}
@@ -205,4 +211,23 @@ func TestPruneCountsOnlyIntactBackups(t *testing.T) {
 		left, _ := fs.Glob(os.DirFS(parent), "[io]*/*")
 		require.Equal(b, []string{"intact/manifest.json", "intact/shard-000.rdb", "old/notes.txt"}, left)
 	})
+}
+
+// Prune only deletes files, one after the other. The test stages a crash before each file.
+func TestKilledPruneIsFinished(t *testing.T) {
+	for deleted := range 4 {
+		parent := t.TempDir()
+		for _, name := range []string{"1", "2"} {
+			require.NoError(t, os.CopyFS(filepath.Join(parent, name), os.DirFS(golden)))
+		}
+		for i := range deleted {
+			require.NoError(t, os.Remove(filepath.Join(parent, "1", archive.FileName(i))))
+		}
+		plan, err := admin.Prune(t.Context(), parent, admin.Retention{Last: 1})
+		require.NoError(t, err)
+		require.NoError(t, plan.Run(t.Context(), nil))
+		require.NoDirExists(t, filepath.Join(parent, "1"))
+		_, err = admin.Verify(t.Context(), filepath.Join(parent, "2"))
+		require.NoError(t, err)
+	}
 }

@@ -27,7 +27,8 @@ func stable(b *bed, slot int, addrs ...string) {
 func TestKilledFixFindsTheKeysOfEveryBrokenMove(t *testing.T) {
 	shape{Masters: 3}.Run(t, func(b *bed) {
 		owner, target, third := b.Masters[0], b.Masters[1], b.Masters[2]
-		check := b.Fill(testbed.KeysIn(7, 5))
+		// The load uses slot 0, which is only left open. In most other slots, the staged damage hides keys from clients.
+		check, stop := b.Fill(testbed.KeysIn(7, 5)), b.Load(1)
 		for b.Kills < kills(1) {
 			b.Apply(b.Admin.Reshard(b.Context(), owner, firstSlots(7), keyByKey))
 			for slot := range 7 {
@@ -45,8 +46,19 @@ func TestKilledFixFindsTheKeysOfEveryBrokenMove(t *testing.T) {
 			b.Interrupt(2, fix(admin.FixOptions{}), requireCovered(b))
 			b.RequireSettled()
 			check()
-			require.EqualValues(b, 35, b.Client().DBSize(b.Context()).Val())
+			var copies int
+			for _, addr := range b.Masters {
+				for slot := range 7 {
+					for _, key := range b.Do(addr, "CLUSTER", "GETKEYSINSLOT", slot, 1000).([]any) {
+						if !strings.Contains(key.(string), "}-") { // not a counter of the load
+							copies++
+						}
+					}
+				}
+			}
+			require.Equal(b, 35, copies)
 		}
+		stop()
 	})
 }
 

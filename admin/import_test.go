@@ -9,6 +9,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/admin"
 	"github.com/slotmesh/slotmesh/admin/internal/testbed"
+	"github.com/slotmesh/slotmesh/hashtag"
 )
 
 func TestKilledImportCopiesAllAndTellsDifferences(t *testing.T) {
@@ -16,14 +17,20 @@ func TestKilledImportCopiesAllAndTellsDifferences(t *testing.T) {
 		ctx, client, source, keys := b.Context(), b.Client(), b.Another(shape{Masters: 2}), testbed.Keys(400)
 		source.Fill(keys)
 		fillTypes(source)
+		imported, err := source.Client().Keys(ctx, "*").Result()
+		require.NoError(b, err)
+		stopSource, stop := source.Rewrite(keys), b.Load(hashtag.Slots)
 		for b.Kills < kills(1) {
-			require.NoError(b, client.FlushAll(ctx).Err())
+			require.NoError(b, client.Del(ctx, imported...).Err())
 			b.Interrupt(2, func(ctx context.Context, a *admin.Admin) (*admin.Plan, error) {
 				return a.Import(ctx, source.ClientOptions(), admin.ImportOptions{})
 			}, nil)
 			b.RequireKeys(keys)
 			requireTypes(b)
 		}
+		stopSource()
+		stop()
+		require.NoError(b, client.Del(ctx, client.Keys(ctx, "{*").Val()...).Err()) // the counters of the load
 		for _, cmd := range [][]any{{"DEL", "set"}, {"HSET", "large", "a", 1}, {"EXPIRE", "list", 999}, {"XACK", "stream", "group", "1-1"}, {"SET", "own", 1}} {
 			require.NoError(b, client.Do(ctx, cmd...).Err())
 		}

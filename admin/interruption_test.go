@@ -96,29 +96,53 @@ func TestKilledChangesOfNodesLoseNothing(t *testing.T) {
 	shape{Masters: 3, Spares: 2}.Run(t, func(b *bed) {
 		check, stop := b.Fill(testbed.KeysIn(6, 15)), b.Load(6)
 		master, replica := b.Spares[0], b.Spares[1]
-		for b.Kills < kills(1) {
-			for _, operation := range []testbed.Operation{
-				func(ctx context.Context, a *admin.Admin) (*admin.Plan, error) { return a.AddNode(ctx, master, "") },
-				func(ctx context.Context, a *admin.Admin) (*admin.Plan, error) { return a.AddNode(ctx, replica, master) },
-				func(ctx context.Context, a *admin.Admin) (*admin.Plan, error) {
-					return a.Reshard(ctx, master, firstSlots(6), admin.MoveOptions{})
-				},
-				func(ctx context.Context, a *admin.Admin) (*admin.Plan, error) { return a.Failover(ctx, replica) },
-				func(ctx context.Context, a *admin.Admin) (*admin.Plan, error) {
-					plan, err := a.RemoveNode(ctx, b.Spares, admin.MoveOptions{})
-					if errors.Is(err, admin.ErrUnknownNode) {
-						return new(admin.Plan), nil
-					}
-					return plan, err
-				},
-			} {
-				b.Interrupt(1, operation, requireCovered(b))
+		add := func(addr, replicaOf string) testbed.Operation {
+			return func(ctx context.Context, a *admin.Admin) (*admin.Plan, error) { return a.AddNode(ctx, addr, replicaOf) }
+		}
+		remove := func(ctx context.Context, a *admin.Admin) (*admin.Plan, error) {
+			plan, err := a.RemoveNode(ctx, b.Spares, admin.MoveOptions{})
+			if errors.Is(err, admin.ErrUnknownNode) {
+				return new(admin.Plan), nil
 			}
+			return plan, err
+		}
+		for adding, removing := 0, 0; min(adding, removing) < kills(1); {
+			adding += b.Interrupt(1, add(master, ""), requireCovered(b))
+			adding += b.Interrupt(1, add(replica, master), requireCovered(b))
+			b.Interrupt(1, func(ctx context.Context, a *admin.Admin) (*admin.Plan, error) {
+				return a.Reshard(ctx, master, firstSlots(6), admin.MoveOptions{})
+			}, requireCovered(b))
+			b.Interrupt(1, failover(replica), requireCovered(b))
+			removing += b.Interrupt(1, remove, requireCovered(b))
 			b.RequireSettled()
 			require.Len(b, b.Health().Nodes, 3)
 			for _, addr := range b.Spares {
 				require.Contains(b, b.Do(addr, "CLUSTER", "INFO"), "cluster_known_nodes:1\r")
 			}
+		}
+		stop()
+		check()
+	})
+}
+
+func failover(replica string) testbed.Operation {
+	return func(ctx context.Context, a *admin.Admin) (*admin.Plan, error) { return a.Failover(ctx, replica) }
+}
+
+func TestKilledFailoverLosesNothing(t *testing.T) {
+	testbed.Slow(t)
+	shape{Masters: 3, Replicas: 1, NodeTimeout: 5 * time.Second}.Run(t, func(b *bed) {
+		check, stop := b.Fill(testbed.Keys(100)), b.Load(hashtag.Slots)
+		turns := slices.Concat(b.Replicas, b.Masters)
+		replaced := make([]time.Time, len(turns))
+		for round := 0; b.Kills < kills(1); round++ {
+			i := round % len(turns)
+			// Redis votes for the replicas of one master only once in two node timeouts.
+			time.Sleep(time.Until(replaced[i].Add(10 * time.Second)))
+			b.Interrupt(1, failover(turns[i]), requireCovered(b))
+			replaced[i] = time.Now()
+			b.RequireSettled()
+			require.Contains(b, b.SlotCounts(), turns[i])
 		}
 		stop()
 		check()

@@ -1,20 +1,16 @@
 package testbed
 
 import (
-	"context"
 	"fmt"
 	"net"
 	"slices"
-	"sync"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/admin"
 	"github.com/slotmesh/slotmesh/hashtag"
-	"github.com/slotmesh/slotmesh/internal/sleep"
 )
 
 // ClientOptions returns the options for a client of the cluster.
@@ -53,6 +49,7 @@ func Keys(n int) (keys []string) {
 // Fill stores the keys, each with its own name as the value. The returned function checks that all keys still exist.
 func (b *Bed) Fill(keys []string) (check func()) {
 	client := b.Client()
+	defer client.Close()
 	for part := range slices.Chunk(keys, 10000) {
 		pipe := client.Pipeline()
 		for _, key := range part {
@@ -67,7 +64,9 @@ func (b *Bed) Fill(keys []string) (check func()) {
 // RequireKeys checks that the keys exist and have the values that Fill stored.
 func (b *Bed) RequireKeys(keys []string) {
 	b.Helper()
-	values, err := b.Client().MGet(b.Context(), keys...).Result()
+	client := b.Client()
+	defer client.Close()
+	values, err := client.MGet(b.Context(), keys...).Result()
 	require.NoError(b, err)
 	for i, key := range keys {
 		require.Equal(b, key, values[i])
@@ -79,41 +78,6 @@ func (b *Bed) AwaitReplicas() {
 	b.AwaitHealth(func(h *admin.Health) bool {
 		return !Finds(h, "replica-link") && !slices.ContainsFunc(h.Nodes, func(n admin.Node) bool { return n.Lag > 0 })
 	})
-}
-
-// Load keeps incrementing and deleting counters until the returned function is called. The counters are in the
-// given number of slots, starting at slot 0. The test fails if a call fails, or if an increment is lost or applied
-// twice.
-func (b *Bed) Load(slots int) (stop func()) {
-	client, counts := b.Client(), map[string]int64{}
-	increment := func(key string) bool {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-		defer cancel()
-		counts[key]++
-		if counts[key] == 2 && len(key)%2 == 0 { // delete some counters: if a deleted key reappears, its next increment gives a wrong value
-			counts[key] = 0
-			return assert.NoError(b, client.Del(ctx, key).Err())
-		}
-		n, err := client.Incr(ctx, key).Result()
-		return assert.NoError(b, err) && assert.Equal(b, counts[key], n, key)
-	}
-	ctx, cancel := context.WithCancel(b.Context())
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		for i := 0; increment(Key(i%211*79%slots, -1-i%211)); i++ {
-			if sleep.For(ctx, 6*time.Millisecond) != nil {
-				return
-			}
-		}
-	})
-	b.Cleanup(wg.Wait)
-	return func() {
-		cancel()
-		wg.Wait()
-		for key := range counts {
-			require.True(b, increment(key))
-		}
-	}
 }
 
 // Open begins to move a slot as redis-cli does, and moves the given keys.

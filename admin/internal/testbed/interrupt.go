@@ -19,7 +19,10 @@ type Operation func(context.Context, *admin.Admin) (*admin.Plan, error)
 
 // changes lists words to look for in a request. A request with one of these words modifies a node or fetches its
 // data.
-var changes = []string{"SETSLOT", "MIGRATE", "IMPORT", "MEET", "FORGET", "RESET", "REPLICATE", "FAILOVER", "ADDSLOTS", "EPOCH", "RESTORE", "PSYNC"}
+var changes = []string{
+	"SETSLOT", "MIGRATE", "IMPORT", "MEET", "FORGET", "RESET", "REPLICATE", "FAILOVER", "ADDSLOTS", "EPOCH", "RESTORE", "PSYNC",
+	"EXEC", "FLUSHALL", "\nLOAD", "\nSET\r",
+}
 
 type tappedConn struct {
 	net.Conn
@@ -62,25 +65,27 @@ func (b *Bed) Before(nth int64, argument string, f func()) *admin.Admin {
 }
 
 // Interrupt runs an operation and simulates a crash of its Admin. It then starts again with a new Admin, until one
-// run finishes. After each crash it calls afterKill, which may be nil.
+// run finishes. After each crash it calls afterKill, which may be nil. It returns the number of crashes.
 //
 // The crash happens at a random request that modifies a node: before the request, in the middle of its pipeline, or
-// before the reply. A crashed Admin can send nothing more, so it cannot clean up.
+// while it gets the reply. A crashed Admin can send nothing more, so it cannot clean up.
 //
 // The first Admin sends at most `span` modifying requests. This limit grows with each run. Only [Thorough] tests
 // interrupt more than two runs.
-func (b *Bed) Interrupt(span int, operation Operation, afterKill func()) {
+func (b *Bed) Interrupt(span int, operation Operation, afterKill func()) (kills int) {
 	b.Helper()
-	for before := b.Kills; ; span += 1 + span/4 {
-		if b.Kills-before >= 2 && !Thorough() {
+	defer func() { b.Logf("%d crashes, %d in all", kills, b.Kills) }()
+	for ; ; span += 1 + span/4 {
+		if kills >= 2 && !Thorough() {
 			b.Apply(operation(b.Context(), b.NewAdmin(b.Options)))
-			return
+			return kills
 		}
 		killed, err := b.runUntil(1+b.random.Int64N(int64(span)), min(1, 2*b.random.Float64()), operation)
 		if !killed {
 			require.NoError(b, err)
-			return
+			return kills
 		}
+		kills++
 		if b.Kills++; afterKill != nil {
 			afterKill()
 		}
@@ -93,6 +98,7 @@ func (b *Bed) runUntil(last int64, fraction float64, operation Operation) (kille
 	ctx, cancel := context.WithCancel(b.Context())
 	defer cancel()
 	var sent atomic.Int64
+	delay := 100 * time.Microsecond << b.random.IntN(8) // the Admin can still receive for this time
 	a := b.tapped(func(request []byte) int {
 		if sent.Load() >= last {
 			return 0
@@ -100,11 +106,12 @@ func (b *Bed) runUntil(last int64, fraction float64, operation Operation) (kille
 		if !slices.ContainsFunc(changes, func(word string) bool { return bytes.Contains(request, []byte(word)) }) {
 			return len(request)
 		}
+		b.hurryLoad()
 		time.Sleep(time.Millisecond) // let virtual time advance, so that clients run between the Admin's requests
 		if sent.Add(1) < last {
 			return len(request)
 		}
-		time.AfterFunc(100*time.Microsecond, cancel)
+		time.AfterFunc(delay, cancel)
 		return int(fraction * float64(len(request)))
 	})
 	defer a.Close()

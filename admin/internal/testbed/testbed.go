@@ -56,8 +56,9 @@ type Bed struct {
 	// The addresses at the start. Replicas[i] belongs to Masters[i%len(Masters)].
 	Masters, Replicas, Spares []string
 
-	servers map[string]Servers
-	random  *rand.Rand
+	servers    map[string]Servers
+	random     *rand.Rand
+	extraCalls chan struct{} // each element skips one pause of the load
 }
 
 // Soak reports whether the tests run in their long form.
@@ -98,10 +99,13 @@ func (s Shape) Embedded(t *testing.T, test func(*Bed)) {
 
 // Another starts a second cluster of the same kind.
 func (b *Bed) Another(s Shape) *Bed {
+	start := s.InMemory
 	if b.IsReal {
-		return s.Real(b.T)
+		start = s.Real
 	}
-	return s.InMemory(b.T)
+	other := start(b.T)
+	other.random = b.random // with a fixed seed, a new generator would repeat the same crashes
+	return other
 }
 
 // InMemory starts embedded nodes.
@@ -143,6 +147,7 @@ func (b *Bed) open(s Shape, addrs []string) {
 	b.Masters, b.Replicas, b.Spares = addrs[:s.Masters], addrs[s.Masters:members], addrs[members:]
 	b.Options.Addrs, b.Options.Password = addrs[:cmp.Or(members, len(addrs))], Password
 	b.Options.Locate = func(addr string) (host, zone string) { return addr, "" }
+	b.extraCalls = make(chan struct{}, callsPerChange)
 	b.Admin, b.random = b.NewAdmin(b.Options), rand.New(rand.NewPCG(testseed.First(b.T), 0))
 }
 

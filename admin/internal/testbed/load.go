@@ -1,0 +1,84 @@
+package testbed
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// A load is light while the cluster waits, and dense while an interrupted Admin changes it. So many long tests can
+// run at the same time.
+const (
+	loadPause      = 25 * time.Millisecond
+	callsPerChange = 3
+)
+
+// Load keeps incrementing and deleting counters until the returned function is called. The counters are in the
+// given number of slots, starting at slot 0. The test fails if a call fails, or if an increment is lost or applied
+// twice.
+func (b *Bed) Load(slots int) (stop func()) {
+	client, counts := b.Client(), map[string]int64{}
+	increment := func(ctx context.Context, key string) bool {
+		counts[key]++
+		if counts[key] == 2 && len(key)%2 == 0 { // delete some counters: if a deleted key reappears, its next increment gives a wrong value
+			counts[key] = 0
+			return assert.NoError(b, client.Del(ctx, key).Err())
+		}
+		n, err := client.Incr(ctx, key).Result()
+		return assert.NoError(b, err) && assert.Equal(b, counts[key], n, key)
+	}
+	end := b.repeat(func(ctx context.Context, i int) bool { return increment(ctx, Key(i%211*79%slots, -1-i%211)) })
+	return func() {
+		end()
+		ctx, cancel := context.WithTimeout(b.Context(), time.Minute)
+		defer cancel()
+		for key := range counts {
+			require.True(b, increment(ctx, key))
+		}
+	}
+}
+
+// Rewrite is a load that leaves the data as it is. It overwrites keys of Fill with the same values, if they exist.
+// The test fails if a call fails or finds another value.
+func (b *Bed) Rewrite(keys []string) (stop func()) {
+	client := b.Client()
+	return b.repeat(func(ctx context.Context, i int) bool {
+		key := keys[i%len(keys)]
+		old, err := client.SetArgs(ctx, key, key, redis.SetArgs{Mode: "XX", Get: true}).Result()
+		return err == redis.Nil || assert.NoError(b, err) && assert.Equal(b, key, old)
+	})
+}
+
+// repeat makes calls in the background until one returns false, or until stop is called.
+func (b *Bed) repeat(call func(ctx context.Context, i int) bool) (stop func()) {
+	running, end := context.WithCancel(b.Context())
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for i, ok := 0, true; ok && running.Err() == nil; i++ {
+			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+			ok = call(ctx, i)
+			cancel()
+			select {
+			case <-running.Done():
+			case <-b.extraCalls:
+			case <-time.After(loadPause):
+			}
+		}
+	})
+	b.Cleanup(wg.Wait)
+	return func() { end(); wg.Wait() }
+}
+
+// hurryLoad lets the load make its next calls without a pause.
+func (b *Bed) hurryLoad() {
+	for range callsPerChange {
+		select {
+		case b.extraCalls <- struct{}{}:
+		default:
+		}
+	}
+}
