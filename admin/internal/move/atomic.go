@@ -26,6 +26,18 @@ const (
 	jobAttempts = 3
 )
 
+// keysPerJob returns the limit for the keys of one atomic migration from a source.
+//
+// Valkey blocks its clients for a time that grows with the keys of the migration, so it gets smaller ones. Their
+// size grows with the data of the source, because a fork of a large process is slow too.
+func keysPerJob(source survey.Info) int64 {
+	const fewestKeys, parts = 25_000, 40
+	if !source.IsValkey() {
+		return jobKeys
+	}
+	return min(jobKeys, max(fewestKeys, source.Keys()/parts))
+}
+
 // moveAtomically moves the slots with server-side atomic slot migration, which continues even if this process
 // exits.
 func (p *pair) moveAtomically(ctx context.Context, g group) error {

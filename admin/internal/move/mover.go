@@ -185,7 +185,7 @@ func (m *Mover) transfer(ctx context.Context, c *survey.Cluster, t Transfer) err
 		return err
 	}
 	if m.Atomic(c) {
-		return p.inGroups(ctx, t.Slots, jobSlots, jobKeys, p.moveAtomically)
+		return p.inGroups(ctx, t.Slots, jobSlots, keysPerJob(t.From.Info), p.moveAtomically)
 	}
 	if err := p.checkFormats(ctx); err != nil {
 		return err
