@@ -31,6 +31,9 @@ func (a *Admin) AddNode(ctx context.Context, addr, replicaOf string) (*Plan, err
 		if err := cmp.Or(c.Covered(), checkJoining(c, n)); err != nil {
 			return err
 		}
+		if member.WasRemoved(c, n) {
+			p.step("give %v a new ID, because the cluster may still ban this one", n)
+		}
 		p.step("introduce %v to all nodes", n)
 		p.do("introduce the node", func(ctx context.Context) error { return a.introduce(ctx, n) })
 		if replicaOf == "" {
@@ -50,6 +53,7 @@ func checkJoining(c *survey.Cluster, n *survey.Node) error {
 	return member.CheckNew(n, c.Nodes, nil)
 }
 
+// introduce makes n a member. If n needs a new ID first, introduce updates n.
 func (a *Admin) introduce(ctx context.Context, n *survey.Node) error {
 	return a.surveyor.Until(ctx, func(c *survey.Cluster) error {
 		now, err := n.Again(ctx)
@@ -58,6 +62,12 @@ func (a *Admin) introduce(ctx context.Context, n *survey.Node) error {
 		}
 		if err := checkJoining(c, now); err != nil {
 			return err
+		}
+		if member.WasRemoved(c, now) {
+			if now, err = member.Renew(ctx, a.surveyor, now); err != nil {
+				return err
+			}
+			*n = *now
 		}
 		return member.Introduce(ctx, append(c.Up(), now), a.opts.Patience)
 	})
@@ -89,9 +99,11 @@ func (p *Plan) addReplica(c *survey.Cluster, n *survey.Node, replicaOf string) e
 	case n.MasterID != master.ID && (!n.IsMaster() || len(n.Slots) > 0 || n.Info.Keys() > 0):
 		return fmt.Errorf("%v is %w: it belongs to another shard: remove it first", n, ErrNotEmpty)
 	}
-	shards := map[string]survey.Shard{n.ID: c.ShardOf(master)}
+	shard := c.ShardOf(master)
 	p.describeReplica(n, master)
-	p.do("attach the replica", func(ctx context.Context) error { return member.Replicate(ctx, p.admin.surveyor, shards) })
+	p.do("attach the replica", func(ctx context.Context) error {
+		return member.Replicate(ctx, p.admin.surveyor, map[string]survey.Shard{n.ID: shard})
+	})
 	return nil
 }
 

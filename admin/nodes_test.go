@@ -112,3 +112,15 @@ func TestTranslateAppliesOnlyToTheOperator(t *testing.T) {
 		check()
 	})
 }
+
+func TestNodeOfAnInterruptedRemovalJoinsWithANewID(t *testing.T) {
+	shape{Masters: 1, Replicas: 1}.Run(t, func(b *bed) {
+		master, node := b.Masters[0], b.Replicas[0]
+		banned := b.ID(node)
+		b.Do(node, "CLUSTER", "RESET", "SOFT")
+		b.Do(master, "CLUSTER", "FORGET", banned)
+		b.Apply(b.Admin.AddNode(b.Context(), node, master))
+		require.NotEqual(b, banned, b.ID(node))
+		require.Len(b, b.Health().Nodes, 2)
+	})
+}

@@ -57,6 +57,21 @@ func CheckNew(n *survey.Node, allowed []*survey.Node, slots []slotmap.Range) err
 	return nil
 }
 
+// WasRemoved reports whether n has left a cluster and has kept its ID, as after an interrupted Remove. A node with a
+// new ID has the epoch 0.
+func WasRemoved(c *survey.Cluster, n *survey.Node) bool {
+	return c.ByID[n.ID] == nil && n.Alone() && n.Info.Int("cluster_current_epoch") > 0
+}
+
+// Renew gives an empty node a new ID. Newer servers tell each other for a minute which IDs they have forgotten. A
+// node that joins with such an ID is dropped again.
+func Renew(ctx context.Context, s *survey.Surveyor, n *survey.Node) (*survey.Node, error) {
+	if err := n.Run(ctx, "CLUSTER", "RESET", "HARD"); err != nil { // a master with keys refuses this
+		return nil, err
+	}
+	return Contact(ctx, s, n.Dialed())
+}
+
 // AskAgain returns the current state of nodes.
 func AskAgain(ctx context.Context, nodes []*survey.Node) ([]*survey.Node, error) {
 	now := make([]*survey.Node, len(nodes))
