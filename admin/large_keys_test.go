@@ -60,7 +60,7 @@ func TestKilledMoveOfLargeKeysLeavesCompressionOn(t *testing.T) {
 	testbed.Slow(t)
 	t.Parallel()
 	b, value := shape{Masters: 2, Replicas: 1}.Real(t), noise(1<<20)
-	check, stop := b.Fill(testbed.KeysIn(1, 2)), b.Load(1000)
+	check, stop := b.Fill(testbed.KeysIn(1, 2)), b.Load(1)
 	large := testbed.KeysIn(1, 5)[2:]
 	for _, key := range large {
 		b.Do(b.Masters[0], "SET", key, value)

@@ -1,6 +1,7 @@
 package admin_test
 
 import (
+	"os"
 	"os/exec"
 	"slices"
 	"strconv"
@@ -82,7 +83,15 @@ func fullTargetIsRefused(b *bed) {
 
 func cli(b *bed, args ...string) (string, error) {
 	args = slices.Concat([]string{"-a", testbed.Password, "--cluster"}, args, []string{"--cluster-yes"})
-	out, err := exec.CommandContext(b.Context(), realcluster.Tool(b, "redis-cli"), args...).CombinedOutput()
+	// Use a file. With a pipe, each progress mark of redis-cli would wake the process of a measured client.
+	file, err := os.CreateTemp(b.TempDir(), "")
+	require.NoError(b, err)
+	defer file.Close()
+	cmd := exec.CommandContext(b.Context(), realcluster.Tool(b, "redis-cli"), args...)
+	cmd.Stdout, cmd.Stderr = file, file
+	err = cmd.Run()
+	out, readErr := os.ReadFile(file.Name())
+	require.NoError(b, readErr)
 	return string(out[max(0, len(out)-2000):]), err
 }
 

@@ -8,9 +8,8 @@ import (
 
 // The number of keys in one MIGRATE.
 const (
-	minBatch   = 4
-	firstBatch = 10
-	maxBatch   = 1000
+	minBatch = 10
+	maxBatch = 1000
 )
 
 // A batchSize is the limit for the number of keys in the next MIGRATE.

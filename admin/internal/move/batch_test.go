@@ -11,7 +11,7 @@ import (
 )
 
 func TestBatchSizeStaysCloseToTheLimit(t *testing.T) {
-	size := batchSize(firstBatch)
+	size := batchSize(minBatch)
 	for _, c := range []struct {
 		perKey time.Duration
 		want   int

@@ -169,7 +169,12 @@ func rdbVersion(ctx context.Context, n *survey.Node) (int, error) {
 // probe checks that the source can connect to the target and log in. It asks the source to copy a key with MIGRATE.
 // The target is not importing the slot yet, so it stores nothing. A MOVED reply shows that the login has worked.
 func (p *pair) probe(ctx context.Context, keys []sample.Key) error {
-	if p.probed || len(keys) == 0 {
+	if p.probed {
+		return nil
+	}
+	// For a key that has gone, MIGRATE does not connect.
+	keys = slices.DeleteFunc(slices.Clone(keys), func(key sample.Key) bool { return key.Bytes == 0 })
+	if len(keys) == 0 {
 		return nil
 	}
 	smallest := slices.MinFunc(keys, func(a, b sample.Key) int { return cmp.Compare(a.Bytes, b.Bytes) })

@@ -2,9 +2,9 @@ package move
 
 import (
 	"bytes"
-	"cmp"
 	"compress/flate"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -78,9 +78,13 @@ func (p *pair) migrateUncompressed(ctx context.Context, key sample.Key) (ran boo
 	if err != nil {
 		return false, err
 	}
-	replies, err := source.Transact(ctx, link.Cmd{"CONFIG", "SET", compression, "no"}, migrate, link.Cmd{"CONFIG", "SET", compression, "yes"})
+	off, on := link.Cmd{"CONFIG", "SET", compression, "no"}, link.Cmd{"CONFIG", "SET", compression, "yes"}
+	replies, err := source.Transact(ctx, link.Cmd{"CONFIG", "GET", compression}, off, migrate, on)
 	if len(replies) == 0 {
 		return false, err
 	}
-	return true, cmp.Or(replies[1].Err, replies[2].Err)
+	if replies[0].Field(compression).Text == "no" { // somebody has just switched it off
+		err = source.Run(ctx, off...)
+	}
+	return true, errors.Join(replies[2].Err, replies[3].Err, err)
 }

@@ -40,7 +40,7 @@ func (m *Mover) newPair(ctx context.Context, c *survey.Cluster, t Transfer) (*pa
 	if t.From.View[t.To.ID] == nil || t.To.View[t.From.ID] == nil {
 		return nil, fmt.Errorf("%v and %v do not know each other", t.From, t.To)
 	}
-	p := &pair{Mover: m, cluster: c, from: t.From, to: t.To, batch: firstBatch, nodeTimeout: 15 * time.Second}
+	p := &pair{Mover: m, cluster: c, from: t.From, to: t.To, batch: minBatch, nodeTimeout: 15 * time.Second}
 	start := time.Now()
 	replies, err := p.from.Try(ctx, link.Cmd{"CONFIG", "GET", "cluster-node-timeout"})
 	if err != nil {

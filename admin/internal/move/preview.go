@@ -8,7 +8,7 @@ import (
 )
 
 // maxPreviewAge is how long the sizes of a preview stay valid. Keys can grow in the meantime.
-const maxPreviewAge = time.Second
+const maxPreviewAge = 250 * time.Millisecond
 
 // A preview lists and measures the keys of the next group while the current group moves. The source does this work
 // between two MIGRATE commands, when it would otherwise be idle. A preview only reads.
@@ -25,14 +25,20 @@ type preview struct {
 // moveInGroups moves stable slots with MIGRATE.
 func (p *pair) moveInGroups(ctx context.Context, slots []uint16) error {
 	var ahead *preview
+	quick := true // a preview would expire during a slow group
 	defer func() { ahead.stop() }()
 	return p.inGroups(ctx, slots, openSlots, openKeys, func(ctx context.Context, g group) error {
 		keys, err := p.firstKeys(ctx, g.slots, ahead)
 		if err != nil {
 			return err
 		}
-		ahead = p.startPreview(ctx, g.next)
-		return p.moveKeyByKey(ctx, g, keys)
+		if ahead = nil; quick {
+			ahead = p.startPreview(ctx, g.next)
+		}
+		start := time.Now()
+		err = p.moveKeyByKey(ctx, g, keys)
+		quick = time.Since(start) < maxPreviewAge
+		return err
 	})
 }
 

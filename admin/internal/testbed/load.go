@@ -26,12 +26,14 @@ func (b *Bed) Load(slots int) (stop func()) {
 		counts[key]++
 		if counts[key] == 2 && len(key)%2 == 0 { // delete some counters: if a deleted key reappears, its next increment gives a wrong value
 			counts[key] = 0
-			return assert.NoError(b, client.Del(ctx, key).Err())
+			n, err := client.Del(ctx, key).Result()
+			return assert.NoError(b, err) && assert.EqualValues(b, 1, n, key)
 		}
 		n, err := client.Incr(ctx, key).Result()
 		return assert.NoError(b, err) && assert.Equal(b, counts[key], n, key)
 	}
-	end := b.repeat(func(ctx context.Context, i int) bool { return increment(ctx, Key(i%211*79%slots, -1-i%211)) })
+	counters := min(211, 3*slots+5) // few enough that even a short test uses each of them several times
+	end := b.repeat(func(ctx context.Context, i int) bool { return increment(ctx, Key(i%counters*79%slots, -1-i%counters)) })
 	return func() {
 		end()
 		ctx, cancel := context.WithTimeout(b.Context(), time.Minute)
