@@ -119,6 +119,9 @@ func TestKilledChangesOfNodesLoseNothing(t *testing.T) {
 			for _, addr := range b.Spares {
 				require.Contains(b, b.Do(addr, "CLUSTER", "INFO"), "cluster_known_nodes:1\r")
 			}
+			if b.IsReal { // a Redis process starts only one election in four node timeouts, even after a reset
+				require.NoError(b, b.Server(replica).Restart(b.Context(), replica))
+			}
 		}
 		stop()
 		check()

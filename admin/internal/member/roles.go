@@ -116,6 +116,6 @@ func Promote(ctx context.Context, s *survey.Surveyor, id string) error {
 		if time.Since(ordered) > failoverTime {
 			ordered, err = time.Now(), n.Run(ctx, "CLUSTER", "FAILOVER")
 		}
-		return cmp.Or(err, fmt.Errorf("%v has not won the election", n))
+		return cmp.Or(err, fmt.Errorf("%v has not won the election: after an earlier one, wait four times cluster-node-timeout", n))
 	})
 }
