@@ -131,8 +131,8 @@ func TestBatchWithHooksHasSameResults(t *testing.T) {
 	}
 }
 
-// A hook sees each round trip of a batch as one pipeline. The command in that pipeline is not yet split by slot, just
-// as when the user calls a method such as Client.MGet.
+// A hook sees each round trip of a batch as one pipeline. As with Client.MGet, the hook sees the command before it is
+// split by slot.
 func TestHooksSeeBatches(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		t, ctx := c.T, c.Context()

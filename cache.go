@@ -74,8 +74,8 @@ func convertCache(from *redis.ClusterOptions) *CacheOptions {
 	return c
 }
 
-// goRedisCache converts CacheOptions to the cache settings of go-redis. In go-redis, cache limits always apply per
-// master. A cache with other limits cannot be converted, so the result is nil.
+// goRedisCache converts CacheOptions to the cache settings of go-redis. It returns nil unless PerMaster is set,
+// because go-redis supports only per-master limits.
 func goRedisCache(c *CacheOptions) (config *redis.ClientSideCacheConfig, cacheable redis.CacheablePredicate) {
 	if c == nil || !c.PerMaster {
 		return nil, nil
@@ -91,8 +91,8 @@ func goRedisCache(c *CacheOptions) (config *redis.ClientSideCacheConfig, cacheab
 	return &redis.ClientSideCacheConfig{MaxEntries: c.MaxEntries, MaxMemoryBytes: max(0, c.MaxBytes), MaxStaleness: max(0, c.MaxAge)}, cacheable
 }
 
-// An invalidator is a hook that removes cached replies when their keys are written through a single-node client.
-// MasterForKey and similar methods add this hook to the clients that they return.
+// An invalidator is a hook for single-node clients, such as the result of MasterForKey. When such a client writes a
+// key, the hook removes the key from the cache.
 type invalidator struct{ router *routing.Router }
 
 func (i invalidator) ProcessHook(next redis.ProcessHook) redis.ProcessHook {

@@ -121,8 +121,8 @@ func newFacade(h *hooks, dialPubSub func() (net.Conn, error)) *redis.Client {
 	return facade
 }
 
-// facadeOptions returns the options for a go-redis client that only builds commands and leaves sending them to the
-// router. If that client does need a connection, as for pub/sub, it calls dial.
+// facadeOptions returns the options for a go-redis client that builds commands but does not send them. The router
+// does the sending. `dial` is for features that still need a connection, such as pub/sub.
 func facadeOptions(dial func() (net.Conn, error)) *redis.Options {
 	return &redis.Options{
 		Addr:                     "cluster",
@@ -200,18 +200,17 @@ func (c *Client) AddHook(hook redis.Hook) { c.hooks.add(hook) }
 // Subscribe subscribes to channels, using any one node of the cluster. If that node fails or leaves, the client
 // subscribes at another node. PSubscribe and SSubscribe recover in the same way.
 //
-// Messages may be lost if the connection breaks, or if the caller reads too slowly. PubSub.Receive and
-// PubSub.ChannelWithSubscriptions mark the gap by delivering a new *redis.Subscription. PubSub.Channel delivers
-// only messages, so it does not show gaps. Stats counts the interruptions and the dropped messages.
+// Messages may be lost if the connection breaks, or if you read too slowly. To notice such a gap, use PubSub.Receive or
+// PubSub.ChannelWithSubscriptions: they deliver a new *redis.Subscription at the gap. PubSub.Channel does not show
+// gaps. Stats counts the interruptions and the dropped messages.
 //
-// Subscribe does not wait for the node to confirm. The node may take longer than 5 s, or refuse the subscription,
-// for example because the user has no permission. In both cases PubSub.Receive returns an error once, and the
-// client keeps trying.
+// Subscribe does not wait for confirmation. If the node refuses (for example, for lack of permission) or does not
+// confirm within 5 s, PubSub.Receive returns one error. The client keeps trying.
 //
-// All subscriptions of the client share one connection for each node. Channels such as "__keyevent@0__:expired" are
-// subscribed at every master, because each node reports only its own keys.
+// All subscriptions share one connection per node. For channels such as "__keyevent@0__:expired", the client
+// subscribes at every master, because each node reports only its own keys.
 //
-// The caller must close the result. Client.Close closes it too.
+// You must close the returned PubSub. Client.Close also closes it.
 func (c *Client) Subscribe(ctx context.Context, channels ...string) *redis.PubSub {
 	return c.subscribers.add(c.facade.Subscribe(ctx, channels...))
 }
@@ -239,8 +238,8 @@ func (c *Client) AutoPipelineWithOptions(o *redis.AutoPipelineOptions) (*redis.A
 	return c.facade.AutoPipelineWithOptions(o)
 }
 
-// AsyncAutoPipeline does the same as AutoPipeline, but its commands return at once. Reading the result of a command
-// waits for the reply.
+// AsyncAutoPipeline returns an auto-pipeliner whose commands return at once. A command blocks only when you read its
+// result. See also [Client.AutoPipeline].
 func (c *Client) AsyncAutoPipeline() (*redis.AutoPipeliner, error) {
 	return c.facade.AsyncAutoPipelineWithOptions(c.opts.AutoPipelineOptions)
 }
@@ -257,8 +256,8 @@ func (c *Client) AsyncAutoPipelineWithOptions(o *redis.AutoPipelineOptions) (*re
 // unreachable, these dials fail up to twice per second. A tracing hook may want to leave them out of its traces.
 func (c *Client) IsBackgroundDial(ctx context.Context) bool { return routing.IsBackgroundDial(ctx) }
 
-// PipelineHooks returns a function that sends a pipeline through the hooks added with AddHook. The result of that
-// function is the first error in the pipeline. Package batch uses the function so that hooks see batch requests.
+// PipelineHooks exists so that batches pass through the hooks added with AddHook. The returned function
+// sends one pipeline and reports its first error.
 //
 // If the client has no hooks, PipelineHooks returns nil.
 func (c *Client) PipelineHooks() redis.ProcessPipelineHook {

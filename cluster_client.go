@@ -8,16 +8,16 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// NewClusterClient returns a client with the options of go-redis's ClusterClient. It does not use the network
-// before the first command, so a service may start before its cluster. Until the cluster replies, commands
-// wait for as long as their context and Retry.MaxWait allow. If an option is invalid, every command returns an
-// error that names it. As with go-redis, nil options cause a panic.
+// NewClusterClient creates a client from the options of go-redis's ClusterClient. If an option is invalid, every
+// command returns an error that names the option. As with go-redis, nil options cause a panic.
 //
-// The options may also come from an existing client: NewClusterClient(old.Options()). Defaults that go-redis
-// has filled in are treated as unset, so the defaults of Options apply. For example, MaxRedirects is then 5,
-// not 3.
+// The client does not connect before the first command, so a service may start before its cluster. Commands wait
+// for the cluster as long as their context and Retry.MaxWait allow.
 //
-// Most fields have their usual meaning, and their names in Options are the same:
+// You can reuse the options of a go-redis client: NewClusterClient(old.Options()). The defaults of go-redis are
+// then replaced by those of slotmesh. For example, MaxRedirects becomes 5 instead of 3.
+//
+// Most fields have their usual meaning. Where Options uses a different name, it is shown on the right:
 //
 //	Addrs, ClusterSlots, Dialer, OnConnect, TLSConfig, Protocol, ClientName
 //	Username, Password, AuthEmptyPassword

@@ -28,8 +28,8 @@ func TestNewClusterClientDocumentsAllFields(t *testing.T) {
 	}
 }
 
-// onlyUniversal lists the fields of redis.UniversalOptions that redis.ClusterOptions does not have, and the effect of
-// each field on this client.
+// onlyUniversal lists the fields that are in redis.UniversalOptions but not in redis.ClusterOptions. Each value
+// describes the field's effect on this client.
 var onlyUniversal = map[string]string{
 	"DB":                        "Options.DB",
 	"IsClusterMode":             "DB has no effect",
@@ -47,8 +47,8 @@ func TestUniversalOptionsHaveNoOtherFields(t *testing.T) {
 	}
 }
 
-// Options that go-redis has already used contain its defaults. This is true both for the caller's struct and for
-// the result of ClusterClient.Options. The added defaults must not change the behaviour of this client.
+// go-redis writes its defaults into the caller's options, and ClusterClient.Options returns them too. Passing such
+// options to slotmesh must have the same effect as passing the original ones.
 func TestOptionsOfAnExistingClientMeanTheSame(t *testing.T) {
 	for name, opts := range map[string]redis.ClusterOptions{
 		"defaults": {},

@@ -121,10 +121,10 @@ func convert(with *redis.ClusterOptions) Options {
 	return o
 }
 
-// withoutDefaults recovers the options as the user has set them. It undoes two changes that go-redis makes:
+// withoutDefaults recovers the user's original options. It undoes two changes by go-redis:
 //
-//   - redis.NewClusterClient replaces unset fields with defaults.
-//   - In the result of ClusterClient.Options, each -1 (disabled) has become 0.
+//   - redis.NewClusterClient fills unset fields with defaults.
+//   - ClusterClient.Options returns 0 where the user wrote -1 (disabled).
 func withoutDefaults(o redis.ClusterOptions) redis.ClusterOptions {
 	if o.NewClient == nil || o.ShardPicker == nil || o.FailingTimeoutSeconds == 0 || o.ReadBufferSize == 0 {
 		return o // go-redis has not written its defaults into these options

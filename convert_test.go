@@ -159,8 +159,8 @@ func TestFromClusterOptionsReads(t *testing.T) {
 	}
 }
 
-// If FromClusterOptions succeeds, New must accept the result. So FromClusterOptions must either convert or reject a
-// value that is valid only in go-redis.
+// Some values are valid in go-redis but not in slotmesh. FromClusterOptions must convert or reject them, so that New
+// accepts every successful conversion.
 func TestFromClusterOptionsValuesOfGoRedis(t *testing.T) {
 	for name, from := range map[string]redis.ClusterOptions{
 		"MinRetryBackoff -1: no pause":    {MinRetryBackoff: -1},

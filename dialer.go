@@ -51,8 +51,8 @@ func checkedDialer(dial redis.DialHook) redis.DialHook {
 	}
 }
 
-// A loopbackDialer reaches nodes that run on another host but announce a loopback address, such as 127.0.0.1. It
-// dials the host of the seed instead. Nodes often announce loopback addresses when they all run in one container.
+// A loopbackDialer reaches remote nodes that announce a loopback address, as nodes in a shared container often do.
+// For example, if the seed is 10.0.0.5:7000 and a node announces 127.0.0.1:7001, it dials 10.0.0.5:7001.
 type loopbackDialer struct {
 	direct     redis.DialHook
 	seeds      []string
@@ -60,9 +60,8 @@ type loopbackDialer struct {
 	localUntil atomic.Pointer[time.Time] // until this time, loopback addresses are not replaced with seedHost
 }
 
-// preferLocalFor is how long the dialer leaves loopback addresses unchanged. This period starts when a node cannot
-// be reached on the seed's host, but its loopback address works. The period is short, because the local server that
-// answered may not be the intended node.
+// preferLocalFor is how long the dialer remembers that the seed's host failed and the loopback address worked. During
+// this time it dials loopback addresses directly. The time is short, because the local server may be the wrong one.
 const preferLocalFor = 5 * time.Second
 
 func (d *loopbackDialer) dial(ctx context.Context, network, addr string) (net.Conn, error) {

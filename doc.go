@@ -27,18 +27,17 @@
 // reply with ASK. The client follows this redirection only for the one command and does not change its slot
 // map. After more than five redirections to different nodes, a command ends with ErrTooManyRedirects.
 //
-// The client retries a command if a node replies with an error
-// such as TRYAGAIN, CLUSTERDOWN or LOADING, or if a node cannot be reached. Options.Retry and the deadline of the
-// context limit these retries.
+// The client retries a command if a node is unreachable, or replies with an error such as TRYAGAIN, CLUSTERDOWN or
+// LOADING. Options.Retry and the deadline of the context limit these retries.
 //
-// The client sends a command again only if the command certainly did not run, or if it is safe to run twice.
-// This is true for reads, and for commands whose context was returned by Idempotent. All other commands end
-// with an *Error, whose Outcome says whether the command was executed. For example, if the connection breaks
-// after an INCR was written, the Outcome is Unknown: the INCR may have run, or may still run.
+// If a command may already have run, it is retried only if running it twice is safe. Reads are safe, and
+// [Idempotent] marks other commands as safe. An unsafe command ends with an *Error, whose Outcome says whether the
+// command was executed. For example, if the connection breaks after an INCR was sent, the Outcome is Unknown: the
+// INCR may have run, or may still run.
 //
-// The commands of a pipeline for one slot run in the given order, with one exception: if a node redirects or
-// refuses some of them, only these commands are sent again. Later commands for the same slot may then have run
-// before them. The commands of a transaction (TxPipeline) always stay together.
+// In a pipeline, commands for the same slot run in order. The exception is a command that a node redirects or
+// refuses: it is sent again, and so may run after later commands. The commands of a transaction (TxPipeline) always
+// stay together.
 //
 // # Errors
 //

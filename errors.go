@@ -6,8 +6,7 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// Error is the error of a command to which no node replied. Its Outcome says whether the command was executed. See
-// routing.Error.
+// Error describes a command that got no reply. Its Outcome says whether the command was executed. See routing.Error.
 type Error = routing.Error
 
 // Outcome says whether a failed command was executed: Unknown, NotExecuted or Done. See routing.Outcome.

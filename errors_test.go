@@ -116,8 +116,7 @@ func TestSafeToRetryOfHalfDoneMSet(t *testing.T) {
 	})
 }
 
-// If the context of a command ends while the command waits for its reply, it is unknown whether the command was
-// executed.
+// If the context ends while a command waits for its reply, the outcome is Unknown.
 func TestOutcomeOfACancelledCommandIsUnknown(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		held := c.Faults.Hold(clustertest.Selector{Command: "incr"})

@@ -11,17 +11,16 @@ import (
 
 // GetOrLoad returns the value of a string key. If the key does not exist, GetOrLoad calls the function `load` and
 // stores the result. The stored value expires after ttl, or never if ttl is 0. Only one caller across all processes
-// loads the value; the others wait for its result. With Options.Cache, most calls are answered from memory.
+// loads the value; the others wait for it. With Options.Cache, most calls are answered from memory.
 //
-// While the value is being loaded, the key holds a lock. The lock is a Redis hash, so GET returns WRONGTYPE and
-// MGET returns nil for the key. If the loading process dies, the lock expires within 3 s and another caller loads
-// the value. After ctx has ended, GetOrLoad may need another 100 ms to release the lock.
+// During a load, a lock is stored under the key. The lock is a Redis hash, so GET returns WRONGTYPE and MGET returns
+// nil for the key. If the loading process dies, the lock expires within 3 s and another caller takes over. If ctx ends,
+// releasing the lock may delay the return by up to 100 ms.
 //
-// When the source data changes, delete the key. This also prevents a load in progress from storing an outdated
-// result.
+// When the source data changes, delete the key. A running load will then not store its outdated result.
 //
 // Failures are handled as follows:
-//   - If `load` fails, its error is not stored. The waiting callers of this client share one more attempt.
+//   - If `load` fails, nothing is stored. If other callers on this client are waiting, one of them tries again for all.
 //   - If the loaded value cannot be stored, GetOrLoad returns the value without an error.
 //   - If the cluster is unavailable, GetOrLoad returns an error and does not call `load`.
 func (c *Client) GetOrLoad(ctx context.Context, key string, ttl time.Duration, load func(context.Context) (string, error)) (string, error) {

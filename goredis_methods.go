@@ -27,9 +27,9 @@ func (c *Client) DoRawWriteTo(ctx context.Context, w io.Writer, args ...any) *re
 	return c.facade.DoRawWriteTo(ctx, w, args...)
 }
 
-// Wait sends WAIT, which blocks until replicas have received the earlier writes. WAIT covers only writes on its own
-// connection. So Wait must follow the writes within the same pipeline, transaction or Watch callback. Anywhere
-// else, Wait returns an error.
+// Wait sends WAIT, which blocks until replicas have received the earlier writes of the same connection.
+//
+// Call it after the writes, in the same pipeline, transaction or Watch callback. Anywhere else it returns an error.
 func (c *Client) Wait(ctx context.Context, numSlaves int, timeout time.Duration) *redis.IntCmd {
 	return c.facade.Wait(ctx, numSlaves, timeout)
 }

@@ -11,11 +11,11 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// hooks is a go-redis hook that intercepts the commands of Client.facade, a go-redis client without connections.
-// It passes each command through the user's hooks and then to the router.
+// hooks intercepts the commands of Client.facade, a go-redis client without connections. It passes each command
+// through the user's hooks and then to the router.
 //
-// The user's hooks are kept in a list here. If they were added directly to the facade, they would never run,
-// because this type does not pass commands to the next go-redis hook.
+// Commands leave go-redis at this point, so a hook added to the facade later would never run. That is why this type
+// keeps its own list of the user's hooks.
 type hooks struct {
 	base  chain
 	mu    sync.Mutex
@@ -76,11 +76,11 @@ func (h *hooks) dial(ctx context.Context, network, addr string) (net.Conn, error
 	return h.chain.Load().dial(ctx, network, addr)
 }
 
-// ProcessHook passes commands to the user's hooks and the router. It does not call the hook `next`, which would
-// make go-redis open a connection. Only HELLO goes to `next`; go-redis sends HELLO on each new pub/sub connection.
+// ProcessHook passes commands to the user's hooks and then to the router. It bypasses `next`, which would make go-redis
+// open a connection. The only exception is the HELLO on a new pub/sub connection.
 func (h *hooks) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
-	// go-redis calls ProcessHook once in AddHook, and again for each new connection. This branch is for a new
-	// connection, which is the only case that must handle HELLO.
+	// This branch is for a new connection, so it must handle HELLO. go-redis calls ProcessHook once in AddHook, and
+	// again for each new connection.
 	if h.added {
 		return func(ctx context.Context, cmd redis.Cmder) error {
 			if cmd.Name() == "hello" {

@@ -95,7 +95,7 @@ var mayImport = map[string][]string{
 	"internal/refnode/collection": {},
 	"internal/refnode/geohash":    {},
 
-	// Orders the requests that the embedded server receives on different connections.
+	// The order in which the embedded server handles requests from different connections.
 	"internal/refnode/arrival": {},
 
 	// What differs between the versions of Redis and Valkey.

@@ -51,9 +51,10 @@ func (c *Client) newMonitor(ctx context.Context) (*monitor, error) {
 	return m, c.nodes.closeAfter(ctx, m)
 }
 
-// A monitor holds the go-redis client and the connection for one MONITOR command. The go-redis pool does not
-// expect MONITOR output, and calls Close on the connection when the first lines arrive. The monitor ignores
-// that call and closes the connection later.
+// A monitor holds the go-redis client and the connection for one MONITOR command.
+//
+// The go-redis pool does not expect MONITOR output, and tries to close the connection when the first lines arrive.
+// The monitor prevents this and closes the connection itself later.
 type monitor struct {
 	client *redis.Client
 
@@ -80,8 +81,8 @@ func (m *monitor) dialer(dial redis.DialHook) redis.DialHook {
 	}
 }
 
-// Close closes the monitor's client. It stops the MonitorCmd before it closes the connection.
-// A MonitorCmd that is still running would try forever to read from the closed connection.
+// Close closes the monitor's client and connection. The MonitorCmd must be stopped before the connection is closed, or
+// it would keep trying to read forever.
 func (m *monitor) Close() error {
 	err := m.client.Close()
 	m.mu.Lock()

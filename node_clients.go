@@ -58,8 +58,8 @@ type nodeClients struct {
 	closing sync.WaitGroup // counts the clients that are being closed because their nodes have left
 }
 
-// A nodeClient holds the go-redis client for one node. The client is created on first use.
-// If nodeClients is closed before that, the client is never created and stays nil.
+// A nodeClient holds the go-redis client for one node. The client is created on first use, unless the nodeClients
+// set has been closed by then. In that case it stays nil.
 type nodeClient struct {
 	create sync.Once
 	redis  *redis.Client
@@ -104,8 +104,8 @@ func (s *nodeClients) get(role nodeRole) (*redis.Client, error) {
 	return n.redis, nil
 }
 
-// changed is called with each new slot map. If a node is missing from the map, its client is closed after
-// keepNodeClient, unless the node comes back first.
+// changed is called with each new slot map. If a node has left the map, its client is closed after a delay
+// (keepNodeClient). If the node comes back in time, the client stays open.
 func (s *nodeClients) changed(slots *slotmap.Map) {
 	current := make(map[nodeRole]bool)
 	for _, role := range rolesOf(slots) {
@@ -214,8 +214,8 @@ func (c *Client) setUpNodeConn(ctx context.Context, conn *redis.Conn, role nodeR
 	err := c.router.CheckNode(ctx, role.addr, conn)
 	if c.opts.OnConnect != nil && (err == nil || redis.IsAuthError(err)) {
 		if err = c.opts.OnConnect(ctx, conn); err == nil {
-			// Check again that the node belongs to the cluster. Some applications send AUTH in OnConnect. For them, the first
-			// check ran before authentication, so the server refused to answer it.
+			// Check again that the node belongs to the cluster. If the application sends AUTH in OnConnect, the first check came
+			// before authentication, and the server refused to answer.
 			err = c.router.CheckNode(ctx, role.addr, conn)
 		}
 	}

@@ -21,10 +21,11 @@ import (
 // The result is called a node client. It uses the same dialer, credentials, TLS, name and timeouts as the slotmesh
 // Client, but it does not follow redirections or retry commands.
 //
-// Do not close a node client: MasterForKey, ForEachMaster and similar methods all share one client per node. It is
-// closed together with the slotmesh Client, or one minute after the node leaves the cluster or changes its role.
+// Do not close a node client, because it is shared with other callers. It is closed together with the slotmesh Client,
+// or one minute after the node leaves the cluster or changes its role.
 //
-// To see the commands of a node client, add a hook in OnNewNode. Hooks from Client.AddHook see only its dials.
+// Hooks added with Client.AddHook see a node client's dials, but not its commands. To see the commands, add a hook in
+// OnNewNode.
 func (c *Client) MasterForKey(ctx context.Context, key string) (*redis.Client, error) {
 	shard, err := c.shardForKey(ctx, key)
 	if err != nil {
@@ -33,9 +34,11 @@ func (c *Client) MasterForKey(ctx context.Context, key string) (*redis.Client, e
 	return c.nodes.get(asMaster(shard.Master))
 }
 
-// SlaveForKey returns a go-redis client for a random available replica in the key's shard. If the shard has
-// no replicas, it returns the master's client. A replica's client sends READONLY on each new connection, so
-// that the replica serves reads. In all other respects SlaveForKey is like MasterForKey.
+// SlaveForKey returns a go-redis client for a random replica in the key's shard. It prefers available replicas.
+// If the shard has no replicas, it returns a client for the master.
+//
+// A replica's client sends READONLY on each new connection, so that the replica serves reads. Do not close the client.
+// See MasterForKey for details.
 func (c *Client) SlaveForKey(ctx context.Context, key string) (*redis.Client, error) {
 	shard, err := c.shardForKey(ctx, key)
 	if err != nil {
@@ -75,8 +78,8 @@ func (c *Client) ForEachMaster(ctx context.Context, fn func(ctx context.Context,
 	return c.forEach(ctx, fn, func(role nodeRole) bool { return !role.replica })
 }
 
-// ForEachSlave does the same as ForEachMaster, but for the replicas. The
-// clients send READONLY, so that the replicas execute reads.
+// ForEachSlave calls fn concurrently for each replica, and waits for all calls. The clients passed to fn send READONLY,
+// so that the replicas serve reads. See ForEachMaster for details.
 func (c *Client) ForEachSlave(ctx context.Context, fn func(ctx context.Context, client *redis.Client) error) error {
 	return c.forEach(ctx, fn, func(role nodeRole) bool { return role.replica })
 }
@@ -117,8 +120,8 @@ func (c *Client) forEach(ctx context.Context, fn func(context.Context, *redis.Cl
 	return errors.Join(errs...)
 }
 
-// OnNewNode registers a callback for new node clients (see MasterForKey). The callback receives each new client
-// before its first use. It is not called for clients that already exist.
+// OnNewNode registers a callback for new node clients. These are the single-node go-redis clients that MasterForKey and
+// similar methods provide. The callback receives each new client before its first use, but not the existing clients.
 //
 // The callback may add hooks to the node client. These hooks see only the commands of that node client. To see the
 // commands of the slotmesh Client, use Client.AddHook.

@@ -18,9 +18,8 @@ import (
 // Options configure a Client. Only Addrs is required. Fields that also exist in go-redis's ClusterOptions have the same
 // meaning, but their defaults may differ. When Options are printed, the password is left out.
 type Options struct {
-	// Addrs are the seeds: the addresses (host:port) of nodes from which New loads the slot map. One node of the
-	// cluster is enough. With several seeds, New also succeeds if one of them is down. An address without a host, such
-	// as ":7000", is a port of this machine.
+	// Addrs are the addresses (host:port) of the seed nodes, which New asks for the slot map. One seed is enough, but with
+	// several, New succeeds even if one is down. An address without a host, such as ":7000", refers to this machine.
 	Addrs []string
 	// ClusterSlots supplies the slot map. If it is set, the client does not ask the nodes for the map, and Addrs may be
 	// empty. This lets you use several standalone servers as a cluster. Default: none.
@@ -32,22 +31,24 @@ type Options struct {
 	//   - before a command that goes to all nodes
 	ClusterSlots func(context.Context) ([]redis.ClusterSlot, error)
 
-	// AllowStandalone makes the client accept a Redis server without cluster
-	// mode. The client treats this server as a cluster with one node that
-	// serves all slots. So the same program can use a cluster in production,
-	// and a single server on a laptop. The rules of a cluster still apply: a
-	// command with keys in several slots is split or rejected. AllowStandalone
-	// has no effect if Addrs contains several addresses. Default: the server is
-	// rejected.
+	// AllowStandalone lets the client use a Redis server without cluster mode. The same program can then use a cluster in
+	// production and a single server on a laptop. Default: such a server is rejected.
+	//
+	// The server is treated as a one-node cluster, so commands with keys in several slots are still split or rejected.
+	// The option has no effect if Addrs contains several addresses.
 	AllowStandalone bool
-	// DB is the number of the database. A value other than 0 works only with a standalone server, or with Valkey 9 or
-	// later and its setting cluster-databases. With any other cluster, it makes all connections fail. Default: 0.
+	// DB is the database number. Default: 0.
+	//
+	// Other numbers need a standalone server, or Valkey 9 or later with cluster-databases configured. If the server does
+	// not support the number, all connections fail.
 	DB int
 
-	// NewClusterAfter is how long the client waits before it switches to a cluster that was recreated at the same
-	// addresses. Two conditions must hold for the whole time: more than half of Addrs belong to the new cluster, and
-	// no node of the old cluster returns a slot map. The new cluster gets no commands before the switch. Defaults to
-	// 10 s. -1: never.
+	// NewClusterAfter matters when the cluster is recreated at the same addresses. It is how long the client waits before
+	// it sends commands to the new cluster. Defaults to 10 s. -1: never switch.
+	//
+	// The client switches only if two conditions hold for the whole wait:
+	//   - More than half of Addrs belong to the new cluster.
+	//   - No node of the old cluster returns a slot map.
 	NewClusterAfter time.Duration
 	// SkipClusterCheck makes the client accept any server at a node's address, even a server of another cluster. Use it
 	// if a proxy does not always report the same node IDs. Default: each new connection checks the ID of its node.
@@ -60,14 +61,16 @@ type Options struct {
 	// after each refresh of the slot map. If the credentials have changed, the client authenticates its open
 	// connections again. The function must be safe for concurrent use.
 	CredentialsProvider func() (username, password string)
-	// CredentialsProviderContext replaces CredentialsProvider. Its context ends after DialTimeout. If it returns an
-	// error, the connection fails with this error. Default: none.
+	// CredentialsProviderContext returns the username and password for a connection. If it returns an error, the connection
+	// fails with that error. Its context ends after DialTimeout.
+	//
+	// It takes precedence over CredentialsProvider. Default: none.
 	CredentialsProviderContext func(context.Context) (username, password string, err error)
-	// StreamingCredentialsProvider replaces CredentialsProviderContext. The
-	// client subscribes once, before its first connection, and unsubscribes
-	// when it is closed. When the credentials change, the client authenticates
-	// its open connections again. Connections for pub/sub are an exception:
-	// they use the new credentials only after they reconnect. Default: none.
+	// StreamingCredentialsProvider pushes new credentials to the client, which then reauthenticates its open connections.
+	// Pub/sub connections keep the old credentials until they reconnect. The client subscribes to the provider once,
+	// before the first connection, and unsubscribes on Close.
+	//
+	// This option takes precedence over CredentialsProviderContext. Default: none.
 	StreamingCredentialsProvider auth.StreamingCredentialsProvider
 	// AuthEmptyPassword makes the client authenticate with Username even if the
 	// password is empty. This is necessary for users with the ACL rule nopass.
@@ -78,8 +81,8 @@ type Options struct {
 	// IdentitySuffix is added to the library name, which CLIENT LIST shows as
 	// "lib-name=slotmesh(suffix,go1.26.0)". It must not contain spaces. Default: none.
 	IdentitySuffix string
-	// DisableIdentity means that connections do not report the name and the version of the client library. Default: they
-	// report both, without an additional round trip.
+	// DisableIdentity stops the client from sending its library name and version to the server. By default, each
+	// connection sends them. This needs no extra round trip.
 	DisableIdentity bool
 	// OnConnect is called for each new connection, after authentication and before any command. If it returns an
 	// error, the connection fails, and commands get that error. Its context ends after DialTimeout.
@@ -101,12 +104,11 @@ type Options struct {
 	// A connection's Write method must return the true number of bytes sent. If it returns 0 and an error, the
 	// client may resend the commands of that Write.
 	Dialer func(ctx context.Context, network, addr string) (net.Conn, error)
-	// Translate receives a node's address from the slot map, and returns the address that this process must dial.
-	// Use it for a cluster behind NAT or forwarded ports. Translate is not called for seeds. It must be safe for
-	// concurrent use.
+	// Translate maps a node's address in the slot map to the address to dial. Use it for a cluster behind NAT or forwarded
+	// ports. Translate is not called for seeds. It must be safe for concurrent use.
 	//
-	// Default: addresses are used as they are, with one exception. If a node has a loopback address such as 127.0.0.1,
-	// but the seeds do not, the client first tries to reach the node on the host of the seeds.
+	// By default, only loopback addresses are translated, and only if the seeds are not on loopback. For example, if the
+	// seed is db:7000 and a node reports 127.0.0.1:7001, the client tries db:7001 first.
 	Translate func(addr string) string
 
 	// DialTimeout limits the time to open a connection. Defaults to 2 s. -1: no limit.
@@ -122,9 +124,9 @@ type Options struct {
 	// ReadFrom selects the nodes of a shard that execute reads. WithReadFrom
 	// overrides it for one call. Default: ReadMaster.
 	ReadFrom ReadFrom
-	// RouteByLatencyTolerance is how much slower than the fastest node of its shard a node may be and still receive
-	// reads. The client spreads reads evenly over all nodes that are fast enough. The option applies only to
-	// ReadNearest. Default: 0, only the fastest node receives reads.
+	// RouteByLatencyTolerance lets ReadNearest use several nodes of a shard. For example, if the tolerance is 1 ms and the
+	// fastest node takes 2 ms, reads are spread evenly over all nodes that take up to 3 ms.
+	// Default: 0, only the fastest node receives reads. Other ReadFrom modes ignore this option.
 	RouteByLatencyTolerance time.Duration
 	// Hedge enables hedged reads. When the reply to a read is late, the client sends the same read to a second node of
 	// the shard and uses the first reply. A reply is late if it takes longer than 95% of the node's replies.

@@ -13,15 +13,16 @@ type Limits struct {
 	// Waiting is the maximum number of calls that may wait for unavailable nodes. Further calls fail at once with
 	// ErrCircuitOpen. Defaults to 10,000. -1: no limit at all.
 	//
-	// A lower limit applies if a node is down, or has been suspect for more than a second. This keeps the node from
-	// holding up all callers. At first, the lower limit is half of the calls in progress, but at least 16. Once a call
-	// has been rejected, it drops to an eighth of the calls in progress, but at least 4.
+	// To keep one failed node from blocking all callers, the limit is stricter when a node is down or has been suspect for
+	// over a second:
+	//   - At first, the limit is half of the calls in progress, but at least 16.
+	//   - After a call has been rejected, the limit is an eighth of the calls in progress, but at least 4.
 	Waiting int
 	// InFlight is the maximum number of calls that may wait for replies on one connection. Cancelled calls are
 	// included. Further calls are sent later. Defaults to 1,000,000. -1: no limit.
 	InFlight int
-	// InFlightBytes is the maximum total size in bytes of the requests that wait for replies on one connection. A
-	// single call may exceed this limit. Defaults to 512 MiB. -1: no limit.
+	// InFlightBytes limits the total size of the unanswered requests on one connection. A single call may exceed this
+	// limit. Defaults to 512 MiB. -1: no limit.
 	InFlightBytes int
 	// Blocked is the maximum number of calls such as BLPOP that may block on one node. Each of them needs a connection.
 	// Further calls fail at once with ErrTooManyBlocked. Defaults to 1,000. -1: no limit.

@@ -13,11 +13,10 @@ import (
 // Retry limits how long and how often one command is sent again. By default, a call waits for an unavailable node until
 // the deadline of its context. Without a deadline, it waits for MaxWait.
 type Retry struct {
-	// MaxRedirects limits how many MOVED and ASK redirections a command follows to nodes that it has not tried yet.
-	// Defaults to 5. -1: none.
+	// MaxRedirects limits how many MOVED and ASK redirections one command follows. Defaults to 5. -1: none.
 	//
-	// A command can also be redirected back to a node that it has already tried. Once the command has followed
-	// MaxRedirects redirections in total, each redirection back counts as a retry.
+	// Only redirections to new nodes count. A loop, such as A -> B -> A -> B, is ended by the retry limits instead: after
+	// MaxRedirects redirections in total, each further step in the loop counts as a retry.
 	MaxRedirects int
 	// MaxRetries is the maximum number of retries of one command. By default, only the deadline or MaxWait limits the
 	// retries. -1: no retries.
@@ -28,8 +27,9 @@ type Retry struct {
 	// MinBackoff sets the pause before the first retry. The pause is random, between MinBackoff/2 and MinBackoff.
 	// This range doubles with each retry: for example 4 to 8 ms, then 8 to 16 ms. Defaults to 8 ms. -1: no pauses.
 	MinBackoff time.Duration
-	// MaxBackoff is the maximum pause before any retry. Defaults to 512 ms. -1: no pauses. If MaxRetries is not set,
-	// the pauses after the 16th retry last at least 10 ms.
+	// MaxBackoff is the maximum pause before a retry. Defaults to 512 ms. -1: no pauses.
+	//
+	// There is one exception if MaxRetries is not set: after 16 retries, the client always pauses for at least 10 ms.
 	MaxBackoff time.Duration
 	// Budget limits how many retries per second the whole client sends to each node. This keeps retries from
 	// overloading a node that already has problems. Defaults to 2,000. -1: no limit.
@@ -48,27 +48,27 @@ type Retry struct {
 // WithMaxWait returns a context that limits the retry time of each call to d. If d is 0, there are no retries.
 // If d is -1, there is no limit. The limit overrides Retry.MaxWait, and applies even if ctx has a later deadline.
 //
-// A deadline can interrupt a write, which leaves its outcome unknown. This limit never interrupts an attempt.
+// Unlike a deadline, this limit never interrupts a running attempt. That matters for writes, because the outcome of an
+// interrupted write is unknown.
 func WithMaxWait(ctx context.Context, d time.Duration) context.Context {
 	return routing.WithMaxWait(ctx, d)
 }
 
 // Breaker configures when the client treats a node as unavailable.
 //
-// Commands for an unavailable node wait until the node replies again, or until another node takes over their
-// slots. If a waiting command reaches its deadline or a limit in Retry, it fails without being sent.
+// Commands for an unavailable node are held back until the node recovers or another node takes over their slots.
+// If a command reaches its deadline or a limit in Retry first, it fails without being sent.
 //
-// The client sends an unavailable node only probes, which test whether the node replies again. It sends one probe
-// at a time, and only while commands are waiting for the node.
+// To detect a recovery, the client sends test requests, called probes. It sends one probe at a time, and only while
+// commands are waiting for the node.
 type Breaker struct {
 	// Failures sets how many connections and probes must fail in a row before the node is marked as down. Error
 	// replies, such as LOADING or BUSY, do not count as failures. A cancelled or expired context does not count either.
 	// Defaults to 3. -1: the node is never marked as down, so each command tries to connect.
 	Failures int
-	// SuspectAfter sets when a silent node is marked as suspect. Defaults to 300 ms. -1: never.
+	// SuspectAfter is how long a node has to answer a probe before it is marked as suspect. Defaults to 300 ms. -1: never.
 	//
-	// If a node takes more than 100 ms to reply or to accept a connection, the client sends it a probe over a separate
-	// connection. If the probe gets no reply within SuspectAfter, the node becomes suspect.
+	// A probe is a test request on a separate connection. The client sends one when a reply or a dial takes over 100 ms.
 	//
 	// A suspect node may just be slow, so commands that were already sent keep waiting for their replies. They stop
 	// waiting if the slot map shows that another node has taken over.

@@ -19,12 +19,12 @@ type scanOptions struct {
 	rate   int
 }
 
-// WithKeyType makes ScanAll return only keys of one type, such as "hash" or "string". The name is the same as in the
-// reply to the command TYPE. The client sends one TYPE command for each key that matches the pattern.
+// WithKeyType makes ScanAll return only keys of one type. Use a name that TYPE returns, such as "hash" or "string".
+// The filter costs one TYPE command for each key that matches the pattern.
 func WithKeyType(name string) ScanOption { return func(o *scanOptions) { o.filter.Type = name } }
 
-// WithScanCount sets the number of keys that ScanAll reads at once and holds in memory. The number is approximate:
-// ScanAll always reads all keys of a slot together, even if there are more. The default is 10,000.
+// WithScanCount sets roughly how many keys ScanAll reads at once and holds in memory. The default is 10,000.
+// ScanAll may exceed this number, because it always reads whole slots.
 func WithScanCount(keys int) ScanOption { return func(o *scanOptions) { o.count = keys } }
 
 // WithScanRate limits how many keys ScanAll reads per second in the whole cluster, including keys that do not
@@ -86,8 +86,8 @@ func (c *Client) ScanAll(ctx context.Context, match string, opts ...ScanOption) 
 	}
 }
 
-// pageSize returns the number of keys to read at once. To spread the load on the nodes evenly, a page has no
-// more keys than WithScanRate allows in 100 ms.
+// pageSize returns the number of keys to read at once. A page has no more keys than WithScanRate allows in 100 ms.
+// This keeps the load on the nodes steady.
 func (o *scanOptions) pageSize() int {
 	if o.rate == 0 {
 		return o.count

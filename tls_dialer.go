@@ -12,11 +12,11 @@ import (
 	"time"
 )
 
-// A tlsDialer opens TLS connections. If the configuration has no ServerName, a certificate may be valid either for
-// the node's host or for the host name of a seed.
+// A tlsDialer opens TLS connections. If ServerName is not set, it accepts a certificate for the node's host or for the
+// host name of any seed.
 //
-// Seed names are accepted because of managed services. These services list their nodes by IP address, but their
-// certificates contain only the name of the service.
+// Managed services need this: they list their nodes by IP address, but their certificates contain only the name of the
+// service.
 type tlsDialer struct {
 	net.Dialer
 	config    *tls.Config
@@ -40,9 +40,8 @@ func isIP(host string) bool {
 	return err == nil
 }
 
-// dial connects to addr. The dialer accepts several names, but package tls can verify only one name per connection.
-// So dial tries one name first. If the certificate is for another accepted name, dial reconnects with that name.
-// In this way, package tls does all the verification.
+// dial opens a TLS connection to addr. It leaves all verification to package tls, which checks only one name per
+// connection. If the certificate turns out to be for another acceptable name, dial reconnects with that name.
 func (d *tlsDialer) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	if d.config.ServerName != "" {
 		return d.dialAs(ctx, network, addr, d.config.ServerName)
@@ -72,8 +71,8 @@ func (d *tlsDialer) dial(ctx context.Context, network, addr string) (net.Conn, e
 
 // dialAs connects to addr and verifies that the certificate is valid for the given name.
 //
-// Most servers do not answer a TLS handshake on a port without TLS. So if the handshake times out, the error says
-// that the port may not use TLS.
+// If the handshake times out, the error suggests that the port is not a TLS port. On a plain port, most servers simply
+// never answer the handshake.
 func (d *tlsDialer) dialAs(ctx context.Context, network, addr, name string) (net.Conn, error) {
 	begun := time.Now()
 	raw, err := d.DialContext(ctx, network, addr)
@@ -95,8 +94,8 @@ func (d *tlsDialer) dialAs(ctx context.Context, network, addr, name string) (net
 	return nc, nil
 }
 
-// beforeEnd returns a context for the TLS handshake that expires shortly before the dial times out. The caller then
-// receives the more specific handshake error instead of a plain timeout.
+// beforeEnd returns a context that expires shortly before the dial times out. The TLS handshake uses it, so that the
+// caller gets a specific handshake error instead of a plain timeout.
 func (d *tlsDialer) beforeEnd(ctx context.Context, begun time.Time) (context.Context, context.CancelFunc) {
 	end, limited := ctx.Deadline()
 	if d.Timeout > 0 && (!limited || begun.Add(d.Timeout).Before(end)) {

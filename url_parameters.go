@@ -165,8 +165,8 @@ func (q *query) bool(name string) bool {
 	}
 }
 
-// The method `duration` parses a parameter such as "500ms", or "3" for 3 seconds. As in Options, 0 means the default,
-// and a negative value means no limit. This differs from go-redis, where 0 in a URL also means no limit.
+// duration parses a parameter such as "500ms", or "3" for 3 seconds. A negative value means no limit.
+// As in Options, 0 means the default. Note that go-redis reads 0 in a URL as no limit.
 func (q *query) duration(name string) time.Duration {
 	text := q.string(name)
 	if text == "" {
@@ -187,8 +187,7 @@ func (q *query) duration(name string) time.Duration {
 	}
 }
 
-// The variable `unused` contains the names of go-redis's URL parameters that have no effect on this client, grouped by
-// type.
+// unused lists the go-redis URL parameters that this client ignores, grouped by type.
 var unused = struct{ ints, bools, durations string }{
 	ints: `dialer_retries read_buffer_size write_buffer_size pool_size max_concurrent_dials min_idle_conns max_idle_conns
 		max_active_conns pipeline_pool_size pipeline_min_idle_conns pipeline_read_buffer_size pipeline_write_buffer_size
@@ -211,8 +210,7 @@ func (q *query) skipUnused() {
 	}
 }
 
-// The method `done` returns the errors collected so far. If a parameter was never read, it is reported as
-// unknown.
+// done returns the errors collected so far. If a parameter was never read, it is reported as unknown.
 func (q *query) done() error {
 	var unknown []string
 	for name := range q.left {

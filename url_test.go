@@ -166,8 +166,7 @@ func TestParseURLLeavesNothingOut(t *testing.T) {
 	}
 }
 
-// passwordIn checks the error for a URL that contains a password. The error must not contain the password, neither in
-// its encoded nor in its decoded form.
+// passwordIn puts a password into a URL and checks that ParseURL's error does not reveal it, encoded or decoded.
 func passwordIn(t *testing.T, before, after string) {
 	const written, decoded = "hunter%402-s3cr3t", "hunter@2-s3cr3t"
 	_, err := ParseURL(before + ":" + written + "@" + after)

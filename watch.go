@@ -11,27 +11,25 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// Watch runs an optimistic transaction, like the Watch of go-redis's ClusterClient. It sends the command WATCH for
-// the keys, calls fn, and returns the error of fn.
+// Watch runs an optimistic transaction, like ClusterClient.Watch in go-redis. It sends WATCH for the keys, calls
+// fn(tx), and returns the error of fn.
 //
-// The function fn receives a *redis.Tx, called tx here. It reads the keys with tx, and then writes with
-// tx.TxPipelined. If another client has changed one of the keys in the meantime, nothing is written and TxPipelined
-// returns redis.TxFailedErr. In that case, you decide whether to call Watch again. Do not use tx after fn has
-// returned.
+// In fn, read the keys with tx, and then write with tx.TxPipelined. If another client has changed a watched key in the
+// meantime, nothing is written and TxPipelined returns redis.TxFailedErr. You then decide whether to call Watch again.
+// Do not use tx after fn has returned.
 //
-// The watched keys and all keys that tx uses must be in one slot. Otherwise the error is ErrCrossSlot, and nothing
-// was sent. Hash tags put keys into one slot: {user:1}:balance and {user:1}:log. The commands of tx go to the
-// master of this slot, over a connection that no other caller uses. The client's hooks are called for these
-// commands.
+// All keys, watched or not, must be in one slot. Use hash tags for this, as in {user:1}:balance and {user:1}:log.
+// A command that breaks this rule is not sent, and fails with ErrCrossSlot. The commands of tx pass through the
+// client's hooks, and go to the slot's master over a dedicated connection.
 //
 // Watch may call fn more than once, so fn must have no side effects other than its transaction. Watch retries when
 // the slot moves, its master fails, or the connection breaks. After a short pause, it connects to the node that now
-// serves the slot. Options.Retry and ctx limit the attempts. There is no retry if:
-//   - fn returned nil;
-//   - the transaction may have been executed;
+// serves the slot. Options.Retry and ctx limit the attempts. There is no retry in any of these cases:
+//   - fn returned nil.
+//   - The transaction may have been executed.
 //   - tx has written data outside of TxPipelined.
 //
-// If the reply to EXEC is lost, the error is an *Error with the Outcome Unknown.
+// If the reply to EXEC is lost, the error is an *Error whose Outcome is Unknown.
 func (c *Client) Watch(ctx context.Context, fn func(*redis.Tx) error, keys ...string) error {
 	if fn == nil {
 		return errors.New("slotmesh: Watch needs a function")
@@ -50,16 +48,16 @@ func (c *Client) Watch(ctx context.Context, fn func(*redis.Tx) error, keys ...st
 	})
 }
 
-// newWatcher returns a go-redis client that creates the redis.Tx for the method Watch. It never opens a connection,
-// because the hook of each Tx sends the commands.
+// newWatcher returns a go-redis client that Watch uses only to create redis.Tx values. This client never opens a
+// connection, because a hook on each Tx intercepts the commands.
 func newWatcher() *redis.Client {
 	opts := facadeOptions(func() (net.Conn, error) { return nil, fmt.Errorf("%w: this command in Watch", ErrUnsupported) })
 	opts.PoolSize = 1
 	return redis.NewClient(opts)
 }
 
-// A transaction is the only go-redis hook of a redis.Tx. It calls the hooks of the client, and then sends the commands
-// through a routing.Session. It never calls the next go-redis hook, because that would open a connection.
+// A transaction is the only hook on a redis.Tx. It runs the slotmesh client's hooks, and then sends the commands
+// through a routing.Session. It never passes commands on to go-redis, which would open its own connection.
 type transaction struct {
 	chain
 	over bool // the callback of Watch has returned
@@ -69,8 +67,8 @@ func (t *transaction) ProcessHook(redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
 		err := t.process(ctx, cmd)
 		if unwatch, ok := cmd.(*redis.StatusCmd); ok && t.over && cmd.Name() == "unwatch" {
-			// After the callback of Watch has returned, go-redis sends UNWATCH. Always report success, because the Session
-			// manages its own connection. If UNWATCH failed, go-redis would open a new connection only to close it.
+			// go-redis sends UNWATCH when the Watch callback returns. Pretend that it succeeded, because the Session cleans up its
+			// own connection. If we reported a failure, go-redis would open a new connection only to close it.
 			unwatch.SetVal("OK")
 			return nil
 		}

@@ -138,7 +138,7 @@ type Retention struct {
 // Prune plans to delete old backups. Each backup is a subdirectory of `parent`, and all backups must come from the
 // same cluster. Files that are not part of a backup are left alone.
 //
-// Prune first verifies the newest backups, so it never keeps a damaged backup in place of an intact one.
+// Prune first verifies the newest backups. It never deletes an intact backup in order to keep a damaged one.
 func Prune(ctx context.Context, parent string, keep Retention) (*Plan, error) {
 	if keep.Last < 1 || keep.Within < 0 {
 		return nil, failed("prune", errors.New("Retention.Last must be at least 1, and Retention.Within must not be negative"))
@@ -167,8 +167,8 @@ func Prune(ctx context.Context, parent string, keep Retention) (*Plan, error) {
 	return p, nil
 }
 
-// removeBackup deletes the backup `old`, unless that backup or any backup in `kept` has changed since the plan was
-// made.
+// removeBackup deletes the backup `old`. As a precaution, it first checks that `old` and the backups in `kept` have
+// not changed since the plan was made.
 func removeBackup(ctx context.Context, old archive.Stored, kept []archive.Stored) error {
 	if _, err := archive.Read(old.Dir); errors.Is(err, fs.ErrNotExist) || ctx.Err() != nil {
 		return ctx.Err()

@@ -14,14 +14,14 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// Create returns a plan that joins empty nodes into a cluster,
-// with the given number of replicas for each master. Nodes that are left over
-// become further replicas. The nodes of a shard are on different hosts and in different zones where this is possible:
-// see Options.Locate.
+// Create plans to join empty nodes into a cluster. Each master gets the given number of replicas, and any remaining
+// nodes become extra replicas. Where possible, each shard is spread over different hosts and zones: see Options.Locate.
 //
-// Create returns [ErrNotEmpty] for nodes that have keys or belong to another cluster. To continue an interrupted
-// Create, pass the same addresses in the same order. If Options.Addrs was empty, later calls on this Admin operate
-// on the new cluster.
+// Create returns [ErrNotEmpty] if a node has keys or belongs to another cluster.
+//
+// To resume after an interruption, call Create again with the same addresses in the same order.
+//
+// If Options.Addrs was empty, later calls on this Admin operate on the new cluster.
 func (a *Admin) Create(ctx context.Context, addrs []string, replicas int) (*Plan, error) {
 	d, err := a.design(ctx, addrs, replicas)
 	if err != nil {
@@ -84,8 +84,8 @@ func (a *Admin) design(ctx context.Context, addrs []string, replicas int) (*desi
 	return d, d.check(d.nodes)
 }
 
-// check verifies that every node fits the design. A node fits if it is new, or if it is already partly set up as
-// the design says. An interrupted Create leaves nodes partly set up.
+// check verifies that every node fits the design. A node need not be new, because an interrupted Create may have
+// partly configured it. That configuration must match the design.
 func (d *design) check(nodes []*survey.Node) error {
 	return retry.Each(nodes, func(_ int, n *survey.Node) error {
 		if !n.IsMaster() && !slices.Contains(d.replicaOf[n.ID], n.MasterID) {

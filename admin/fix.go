@@ -14,22 +14,25 @@ import (
 type FixOptions struct {
 	MoveOptions
 
-	// GiveUp lists slots of failed nodes. By listing a slot, you accept the loss of its keys on those nodes. Other
-	// masters then serve the slot without these keys. If a failed node comes back later, it deletes them.
+	// GiveUp lists slots in which you accept data loss. If such a slot has keys on a failed node, another master
+	// serves the slot without those keys. The keys are deleted if the failed node comes back.
 	GiveUp []slotmap.Range
 
-	// SetAsideStrays renames stray keys (keys on a master that does not own their slot) in the same way as
-	// SetAsideConflicts. Use it if the stray keys may be outdated.
+	// SetAsideStrays gives stray keys new names that begin with "slotmesh:conflict:". Use it if these keys may be
+	// outdated. A stray key is a key on a master that does not own the key's slot.
 	SetAsideStrays bool
 }
 
 const strayWarning = "stray keys become visible, even if clients have deleted them since; SetAsideStrays prevents this"
 
-// Fix plans the repair of the slot map. It gives an owner to each slot that has none, makes the nodes agree, and
-// finishes or undoes interrupted moves. It also moves stray keys (keys on a master that does not own their slot)
-// back to the owner, so clients see them again.
+// Fix plans the repair of the slot map. The plan:
 //
-// Fix deletes no value. If the keys of a slot may be on a node that does not answer, it returns [ErrDataAtRisk].
+//   - assigns slots that have no owner
+//   - makes all nodes agree on the owners
+//   - finishes or undoes interrupted moves
+//   - moves stray keys (keys on the wrong master) to the owner of their slot, so that clients see them again
+//
+// Fix deletes no value. It returns [ErrDataAtRisk] if an unreachable node may hold the keys of a slot.
 func (a *Admin) Fix(ctx context.Context, opts FixOptions) (*Plan, error) {
 	giveUp := slices.Clone(opts.GiveUp)
 	return a.plan(ctx, "fix", func(p *Plan, c *survey.Cluster) error {

@@ -98,8 +98,8 @@ func TestFixGivesOwnersToSlots(t *testing.T) {
 		first, last := b.Masters[0], b.Masters[2]
 		keys := []string{testbed.Key(16000, 0), testbed.Key(16001, 0), testbed.Key(0, 0)}
 		check := b.Fill(keys)
-		// Leave two slots without an owner by sending SETSLOT NODE only to the old owner, which has the higher
-		// config epoch. One of the slots, 16000, contains a key.
+		// Leave two slots without an owner. Slot 16000 contains a key.
+		// SETSLOT NODE goes only to the old owner, which has the higher config epoch.
 		b.Open(16000, last, first, keys[0])
 		b.Do(last, "CLUSTER", "SETSLOT", 16000, "NODE", b.ID(first))
 		b.Do(last, "CLUSTER", "SETSLOT", 15000, "NODE", b.ID(first))

@@ -115,8 +115,8 @@ func viewOf(client *slotmesh.Client, c *survey.Cluster) *clientView {
 		v.StaleSlots = hashtag.Slots
 		return v
 	}
-	// Map each address that the client uses to the address that the cluster announces. The two can differ, because
-	// the client may know a node by its host name.
+	// Map the client's node addresses to the announced addresses. They can differ, because the client may know a node
+	// by its host name.
 	announced := map[string]string{}
 	for _, n := range slots.Nodes() {
 		if announced[n.Addr] = n.Addr; c.ByID[n.ID] != nil {

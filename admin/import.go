@@ -22,8 +22,8 @@ type ImportOptions struct {
 	// the key in this cluster is overwritten. By default it is left unchanged.
 	Replace bool
 
-	// DeleteExtra deletes keys in this cluster that are selected by Match but do not exist at the source. Without
-	// DeleteExtra, an imported key remains even if it is later deleted at the source.
+	// DeleteExtra deletes keys from this cluster if they do not exist at the source. Only keys that fit the pattern
+	// Match are deleted. By default, an imported key remains even if the original is deleted later.
 	DeleteExtra bool
 
 	// CompareOnly makes Import report the differences without writing or deleting anything.
@@ -47,11 +47,11 @@ func (e *DifferenceError) Error() string {
 
 var errEmptySource = fmt.Errorf("%w: the source is empty, so DeleteExtra would delete all keys that match", ErrDataAtRisk)
 
-// Import plans to copy keys and functions from a single server or another cluster, with types and times to live. Both
-// sides may be in use. Import changes nothing at the source, and reads only from its masters.
+// Import plans to copy keys and functions from a single server or another cluster. Keys keep their types and TTLs.
+// Both sides may be in use. Import changes nothing at the source, and reads only from masters.
 //
-// Import is not replication: it misses writes to keys that it has already copied. So it compares both sides at the
-// end, and Run returns a [*DifferenceError] if they differ. A second run writes only the differences.
+// Import is not replication: once a key is copied, later writes to it are missed. The plan therefore ends by comparing
+// both sides. If they differ, Run returns a [*DifferenceError]. A second run writes only the differences.
 func (a *Admin) Import(ctx context.Context, source slotmesh.Options, opts ImportOptions) (*Plan, error) {
 	// Read only from the masters of the source. A replica may lack a key, and DeleteExtra would then wrongly delete
 	// that key at the target.

@@ -99,11 +99,10 @@ const (
 	maxRateInterval = 5 * time.Minute
 )
 
-// Metrics asks all nodes for their figures.
+// Metrics collects the metrics of all nodes.
 //
-// The rates cover the time since the previous call. If less than half a second has passed, Metrics waits for the
-// rest of that half second. If there was no call in the last five minutes, Metrics queries the nodes twice and
-// computes the rates from the difference.
+// Rates cover the time since the previous call. This interval is at least half a second, so Metrics may have to wait.
+// If there was no call in the last five minutes, Metrics queries the nodes twice to compute the rates.
 func (a *Admin) Metrics(ctx context.Context) (*Metrics, error) {
 	before := a.lastReading.Load()
 	if before == nil || time.Since(before.at) > maxRateInterval {

@@ -60,8 +60,8 @@ func TestNoSlotMovesWhileTheReplicaOfTheTargetLacksItsData(t *testing.T) {
 	})
 }
 
-// A node that restarts from an old data file has stale keys in slots that it no longer owns, and marks those slots
-// as importing.
+// A node restarts from an old data file. It then has stale keys in its former slots, and marks those slots as
+// importing.
 func TestDeletedKeysReturnOnlyWithConsent(t *testing.T) {
 	shape{Masters: 2}.Run(t, func(b *bed) {
 		key := testbed.Key(0, 0)

@@ -32,8 +32,8 @@ type RebalanceOptions struct {
 	// By is the load to even out. Defaults to BySlots.
 	By Measure
 
-	// Weights has the relative shares of masters. The default for each master is 1. With the weight 0 a master gives all
-	// its slots away. The servers then make it a replica, unless cluster-allow-replica-migration is off.
+	// Weights sets the relative share of each master. The default weight is 1. A master with weight 0 gives away all
+	// its slots. It then becomes a replica, unless cluster-allow-replica-migration is off.
 	Weights map[string]float64
 
 	// Tolerance is how uneven the load may be before any slot moves. For example, with 0.02 nothing moves if every

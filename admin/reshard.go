@@ -18,8 +18,11 @@ import (
 
 // MoveOptions says how slots move. The zero value is safe for a cluster in use.
 type MoveOptions struct {
-	// MaxStall is how long one batch of keys should block a master. The round trip to the other master is not counted.
-	// The batch size adapts to meet this goal. A key of 1 MiB or more moves alone and takes longer. Defaults to 1 ms.
+	// MaxStall limits how long one batch of keys blocks a master, not counting the round trip to the other master.
+	// Defaults to 1 ms.
+	//
+	// This is a soft limit, which is met by adjusting the batch size. A key of 1 MiB or more moves alone and takes
+	// longer.
 	MaxStall time.Duration
 
 	// Parallel is the number of pairs of masters that work at the same time. Defaults to 4.
@@ -44,8 +47,10 @@ type MoveOptions struct {
 // ParseSlots reads a list of slots and ranges, such as "0-99,200".
 func ParseSlots(text string) ([]slotmap.Range, error) { return slotset.Parse(text) }
 
-// Reshard plans to move slots to the master `to`, from whichever masters own them. Like all plans that move slots,
-// it first finishes or undoes any slot migrations that an earlier run or another tool left incomplete.
+// Reshard plans to move slots from their current owners to the master `to`.
+//
+// An earlier run or another tool may have left incomplete migrations. Every plan that moves slots finishes or undoes
+// those first.
 func (a *Admin) Reshard(ctx context.Context, to string, slots []slotmap.Range, opts MoveOptions) (*Plan, error) {
 	return a.plan(ctx, "reshard", func(p *Plan, c *survey.Cluster) error {
 		target, err := c.FindMaster(to)

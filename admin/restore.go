@@ -25,12 +25,12 @@ type CopyOptions struct {
 	AllowEviction bool
 }
 
-// Restore plans to load the backup in dir into the cluster, which may have any number of shards. It verifies the backup
-// first, and checks at the end that all keys exist. Keys keep their expiry times, so keys that have expired since the
-// backup do not return.
+// Restore plans to load the backup in dir into the cluster. The cluster may have any number of shards. Restore verifies
+// the backup first, and checks at the end that all keys exist. Expiry times are preserved, so expired keys are not
+// restored.
 //
-// The cluster must be empty, or have an interrupted restore of the same backup. Otherwise Restore returns
-// [ErrNotEmpty]. The key "slotmesh:restore" exists until the restore is complete.
+// If the cluster has keys, Restore returns [ErrNotEmpty], unless it is resuming an interrupted restore of the same
+// backup. The key "slotmesh:restore" exists until the restore is complete.
 func (a *Admin) Restore(ctx context.Context, dir string, opts CopyOptions) (*Plan, error) {
 	return a.plan(ctx, "restore", func(p *Plan, c *survey.Cluster) error {
 		m, err := archive.Read(dir)

@@ -21,9 +21,8 @@ type Provisioner interface {
 	// Supply starts an empty node in cluster mode, and returns its address when it answers.
 	Supply(ctx context.Context) (addr string, err error)
 
-	// Supplied lists the nodes that were supplied and not yet released, including those supplied to earlier
-	// processes. Scale uses the list to find the nodes of an interrupted run, and never removes a node that is not
-	// listed.
+	// Supplied lists all nodes that were supplied and not yet released. It must include nodes from earlier processes,
+	// so that Scale can resume an interrupted run. Scale removes only nodes on this list.
 	Supplied(ctx context.Context) (addrs []string, err error)
 
 	// Release stops a node. Scale calls it only for a node that is empty and belongs to no cluster.
@@ -37,10 +36,10 @@ type ScaleOptions struct {
 	Replicas    int         // number of replicas for each new master
 }
 
-// Scale plans to give the cluster the given number of shards, all with the same number of slots. The number can come
-// from [Policy.Decide]. The plan is the dry run: no node is supplied or released until it runs.
+// Scale plans to grow or shrink the cluster to the given number of shards, with the slots divided evenly.
+// [Policy.Decide] can recommend a number. No node is supplied or released until the plan runs.
 //
-// Scale removes only shards whose nodes all come from the Provisioner, the smallest first.
+// Scale removes the smallest shards first. It removes a shard only if all its nodes come from the Provisioner.
 func (a *Admin) Scale(ctx context.Context, shards int, opts ScaleOptions) (*Plan, error) {
 	return a.plan(ctx, "scale", func(p *Plan, c *survey.Cluster) error {
 		if shards < 1 || shards > hashtag.Slots || opts.Replicas < 0 || opts.Provisioner == nil {
@@ -115,8 +114,8 @@ func (s scaler) nextNode(ctx context.Context) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Masters without slots become the new shards. After an interrupted run there may be more of them than needed. The
-	// extra nodes have joined the cluster, but have not yet been made replicas.
+	// Masters without slots become the new shards. An interrupted run may have left too many such masters, because
+	// future replicas also join the cluster as masters.
 	empty := slices.DeleteFunc(c.Masters(), func(n *survey.Node) bool { return len(n.Slots) > 0 })
 	slices.SortStableFunc(empty, func(a, b *survey.Node) int { return len(c.ShardOf(b)) - len(c.ShardOf(a)) })
 	missing, replicaOf := max(0, s.shards-len(c.Serving())), ""
@@ -135,8 +134,8 @@ func (s scaler) nextNode(ctx context.Context) (*Plan, error) {
 	return s.admin.AddNode(ctx, addr, replicaOf)
 }
 
-// freeNode returns the address of a supplied master that has no slots and is not in `taken`. If there is none, it
-// asks the Provisioner for a new node.
+// freeNode returns the address of a master without slots. It reuses an already supplied node if possible, skipping
+// those in `taken`. If none is free, it asks the Provisioner for a new node.
 func (s scaler) freeNode(ctx context.Context, taken []*survey.Node) (string, error) {
 	supplied, err := s.supplied(ctx)
 	if err != nil {
@@ -175,8 +174,8 @@ func (s scaler) even(ctx context.Context, p *Plan, c *survey.Cluster) error {
 	return p.moveSlots(ctx, c, moves{opts: s.MoveOptions, goals: goals})
 }
 
-// shrink removes shards until the wanted number is left. It also removes nodes that an interrupted run has reset
-// but not yet removed.
+// shrink reduces the cluster to the wanted number of shards. It also finishes interrupted removals, in which a node
+// was reset but is still in the cluster.
 func (s scaler) shrink(ctx context.Context, p *Plan, c *survey.Cluster, supplied []*survey.Node) error {
 	foreign := func(id string) bool { return !hasNode(supplied, id) }
 	removable := slices.DeleteFunc(c.Masters(), func(n *survey.Node) bool { return slices.ContainsFunc(c.ShardOf(n), foreign) })

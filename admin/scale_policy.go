@@ -45,16 +45,14 @@ func (p Policy) criteria(u Usage) []criterion {
 	}, func(c criterion) bool { return c.Band == Band{} })
 }
 
-// Decide recommends a number of shards from samples of Metrics, given oldest first. It judges each sample
-// separately:
+// Decide recommends a number of shards. The samples come from Metrics, oldest first. Each sample casts a vote:
 //
-//   - If any load is above High, the sample calls for one more shard.
-//   - If all loads are below Low, the sample calls for one shard less. The loads must stay below High without
-//     that shard.
-//   - If a node did not answer, the sample calls for no change.
+//   - Add a shard, if any load is above High.
+//   - Remove a shard, if all loads are below Low and would stay below High after the removal.
+//   - Change nothing, if a node did not answer.
 //
-// Decide recommends a change only if every sample calls for it. For example, suppose the samples cover ten minutes.
-// A load must then last ten minutes to cause a change, and the next change comes at least ten minutes later.
+// Decide recommends a change only if all samples vote for it. For example, with ten minutes of samples, a shorter peak
+// is ignored, and changes are at least ten minutes apart.
 func (p Policy) Decide(samples ...*Metrics) (Decision, error) {
 	p.MinShards = cmp.Or(p.MinShards, 3)
 	if err := p.check(samples); err != nil {

@@ -14,16 +14,15 @@ import (
 
 // Executor sends the requests of a batch. *slotmesh.Client and *routing.Router implement it.
 //
-// A batch also uses two more methods of routing.Router, if the Executor has them:
+// An Executor may also have these methods of routing.Router:
 //
-//   - Hold makes Shutdown wait for a call that needs several round trips.
+//   - Hold keeps Shutdown waiting until a batch has finished all its round trips.
 //   - RunMany is called instead of Run. It sends most requests without allocating a routing.Op.
 //
-// A type that embeds a Client or a Router inherits RunMany. If your type overrides Run, it must also override
-// RunMany, or the batch bypasses your Run. The simplest RunMany passes the result of routing.Ops to Run.
+// If you embed a Client or a Router and override Run, override RunMany too. The inherited RunMany would bypass your
+// Run. Your RunMany can simply convert the requests with routing.Ops and call Run.
 //
-// If the Executor is a Client with hooks, the batch calls neither Run nor RunMany. It sends its pipelines through
-// Client.PipelineHooks.
+// For a Client with hooks, a batch uses Client.PipelineHooks instead of Run or RunMany.
 type Executor interface {
 	// SlotMap returns the current slot map.
 	SlotMap() *slotmap.Map
@@ -41,10 +40,11 @@ var ErrNoKeys = errors.New("no keys")
 // Pair is a key and its value.
 type Pair struct{ Key, Value string }
 
-// MGet reads the values of keys. The result has one entry per key, in the order of keys, duplicates included.
-// As with Redis's MGET, a key that does not exist or does not hold a string is reported as missing, which is
-// not an error. If some keys could not be read, the error is a *PartialError, and the result has the values of
-// all others. Bad arguments, such as no keys, give a nil result.
+// MGet reads the values of keys. The result has one entry per key, in the given order, including duplicates.
+// As in Redis, a key counts as missing if it does not exist or does not hold a string. A missing key is not an error.
+//
+// If some keys could not be read, the error is a *PartialError, and the result still has the other values. Bad
+// arguments, such as no keys, give a nil result.
 //
 // The result refers to the slice `keys`: do not change that slice while you use the result.
 func MGet(ctx context.Context, x Executor, keys []string, opts ...Option) (*Values, error) {
@@ -107,9 +107,10 @@ func Exists(ctx context.Context, x Executor, keys []string, opts ...Option) (*Re
 	return countKeys(ctx, x, "exists", keys, opts)
 }
 
-// Touch updates the last access time of keys, which servers use to choose keys for eviction.
-// Results.Count is the number of keys that exist; a key that is given twice counts twice. Otherwise
-// Touch is like Exists.
+// Touch updates the last access time of keys. Servers use this time to choose keys for eviction. Results.Count is the
+// number of keys that exist; a key that is given twice counts twice.
+//
+// If some keys failed, the error is a *PartialError. Bad arguments give a nil result.
 //
 // The result refers to the slice `keys`: do not change that slice while you use the result.
 func Touch(ctx context.Context, x Executor, keys []string, opts ...Option) (*Results, error) {

@@ -21,8 +21,7 @@ type command interface {
 	// repeatable reports whether the command for the key at position i may safely run twice.
 	repeatable(i int) bool
 
-	// dropOverwritten removes a key from the given parts if a later entry for the same key
-	// overwrites its value.
+	// dropOverwritten removes an entry from the parts if a later entry overwrites the same key.
 	dropOverwritten(parts []Part)
 
 	// flags returns the routing flags of the requests.

@@ -11,14 +11,12 @@ import (
 )
 
 // Do runs commands of any kind, such as INCR, HGETALL or EXPIRE. Afterwards each command holds its own reply and
-// error, with the same types as in go-redis.
+// error, as in go-redis.
 //
-// The result has one entry for each command. The key of an entry is the command's first key.
-// The result does not treat redis.Nil as
-// a failure. Results.Count is the number of commands that were answered without an error.
+// The result has one entry per command, labelled with the command's first key. Results.Count is the number of commands
+// that were answered without an error. redis.Nil is not a failure.
 //
-// Commands for one slot run in the given order. But if a command has to be retried,
-// later commands may run before it.
+// Commands for one slot run in the given order, except that a retried command may run after later ones.
 //
 // Each command must have a key, and all its keys must be in one slot. No command may change the state of a shared
 // connection. If any command breaks these rules, Do sends nothing and returns a nil result.

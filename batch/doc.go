@@ -38,10 +38,11 @@
 // node busy, and Parallel for the lowest latency.
 //
 // Native is the fastest strategy, and the only atomic one: other clients see all of its writes or
-// none. All keys must share a slot. Keys with the same hash tag do: for {user:1}:name and
-// {user:1}:mail, only user:1 is hashed. The disadvantage is an uneven load. All keys with one tag
-// are on one node, no matter how large the cluster is, and more nodes do not help later. So give the
-// same tag to the keys of one user or one order, never to a whole table. [Plan.Skew] measures how
+// none. All keys must share a slot. A common hash tag ensures this: for {user:1}:name and
+// {user:1}:mail, only user:1 is hashed.
+//
+// Hash tags can make the load uneven. All keys with one tag stay on one node, even if you add nodes.
+// So use one tag per user or per order, never one for a whole table. [Plan.Skew] measures how
 // uneven the load of a call is.
 //
 // [Auto], the default, uses Native if all keys share a slot, Pipelined if they are on one node, and
@@ -83,8 +84,8 @@
 // # While the cluster changes
 //
 // While a slot moves, some of its keys are on one node and some on another. A call over several
-// slots still succeeds: it then requests the keys of that slot one by one. A call whose keys all
-// share that slot stays one atomic command, and waits until the keys are on one node again.
+// slots still succeeds: it then requests the keys of that slot one by one. If all keys of a call
+// are in the moving slot, the call stays atomic: it waits until the keys are on one node again.
 //
 // Requests to a failed master are retried until the deadline. Without a deadline, they are retried for 4 s by
 // default: see slotmesh.Options.Retry. A failover with Redis's default cluster-node-timeout of 15 s takes
@@ -98,8 +99,8 @@
 //
 // # Also good to know
 //
-//   - The context limits the whole call. slotmesh.Options.ReadTimeout is the time limit
-//     for a node that sends no data.
+//   - The context limits the whole call. slotmesh.Options.ReadTimeout limits how long a node may
+//     stay silent.
 //   - Reads go to replicas if the client's option ReadFrom allows it. slotmesh.WithReadFrom sets this
 //     option for one call.
 //   - Values below 1 KiB share memory: keeping one of them may keep up to 64 KiB allocated. Use

@@ -11,8 +11,8 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// RunMany is like Run, but takes the requests of a batch. It can answer a request directly in RESP, as a node does.
-// It tries this when m.withoutOp returns true. Any request that is not answered directly runs as a routing.Op.
+// RunMany runs the requests of a batch. If m.withoutOp returns true, it tries to answer a request directly in RESP,
+// like a node. All other requests run as a routing.Op.
 func (m *fakeExecutor) RunMany(ctx context.Context, many routing.Requests) {
 	var run, ops []*routing.Op
 	for i := range many.Len() {
@@ -32,8 +32,8 @@ func (m *fakeExecutor) RunMany(ctx context.Context, many routing.Requests) {
 	m.runs = append(m.runs, run)
 }
 
-// runEncoded runs the i-th of the given requests and returns an equivalent op, which the caller
-// adds to m.runs. It returns nil if the request must fail or if its reply was not accepted.
+// runEncoded runs request i in encoded form. It returns the request as an op, for the log m.runs. It
+// returns nil if the test wants the request to fail, or if many.Take returns false.
 func (m *fakeExecutor) runEncoded(ctx context.Context, many routing.Requests, i int) *routing.Op {
 	bytes, err := many.Append(nil, i)
 	if err != nil {

@@ -21,8 +21,8 @@ type hookedExecutor interface {
 // Sending the command replaces the error, so only intercepted commands still have it afterwards.
 var errNotSent = errors.New("not sent")
 
-// runHooked is like run, but sends the requests as a pipeline through the hooks. A hook may change the
-// context, reject the pipeline, or answer some commands without sending them.
+// runHooked sends the requests as a pipeline through the hooks. A hook may change the context, reject the pipeline,
+// or answer some commands without sending them.
 func (w *requests) runHooked(ctx context.Context, process redis.ProcessPipelineHook) {
 	w.fillHooked()
 	var cmds []redis.Cmder
@@ -43,8 +43,8 @@ func (w *requests) runHooked(ctx context.Context, process redis.ProcessPipelineH
 	}
 }
 
-// sent returns the commands to inspect in order to find out whether the op was sent. For a transaction, it returns
-// the commands between MULTI and EXEC. EXEC is left out, because it gets a result only if the transaction fails.
+// sent returns the commands whose results show whether the op was sent. For a transaction, these are the commands
+// between MULTI and EXEC. EXEC itself gets a result only if the transaction fails.
 func (m *sentOp) sent() []redis.Cmder {
 	if len(m.op.Tx) > 0 {
 		return m.op.Tx
@@ -52,8 +52,8 @@ func (m *sentOp) sent() []redis.Cmder {
 	return []redis.Cmder{m.op.Cmd}
 }
 
-// fillHooked creates the ops of the pipeline. For most calls this is a single op with all keys of
-// the round, which the client divides among the nodes.
+// fillHooked creates the ops of the pipeline. Usually a single op holds all keys of the round. The client later
+// divides that op among the nodes.
 func (w *requests) fillHooked() {
 	switch {
 	case w.cmd.onePerKey():
@@ -61,8 +61,8 @@ func (w *requests) fillHooked() {
 			w.op(part)
 		}
 	case len(w.parts) == 1 && w.divisible:
-		// Send one command per key. A combined command would fail during a migration, when the keys are spread over
-		// two nodes. The client would not split it then, because all keys are in one slot.
+		// Send one command per key. The client never splits a command whose keys share a slot. A combined command would
+		// therefore fail during a migration, when the keys are on two nodes.
 		for k := range w.parts[0].Keys {
 			w.op(w.parts[0].cut(k, k+1))
 		}
@@ -75,10 +75,9 @@ func (w *requests) fillHooked() {
 	}
 }
 
-// settleHooked stores the error that the hooks have returned in the ops.
+// settleHooked gives err, the error from the hooks, to every op that was not sent.
 //
-// An op that was never sent always gets the error. An op that was sent gets it only if no command has failed. In
-// that case the error cannot come from a command, so a hook must have produced it.
+// If no command has failed, a hook itself must have produced err. In that case the sent ops get it too.
 func (w *requests) settleHooked(err error) {
 	failed := false
 	for _, m := range w.ops {

@@ -12,13 +12,15 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// Document is a JSON value that JSONMSet stores at a path of the JSON document Key. The path "$"
-// means the whole document.
+// Document is one write of JSONMSet: the text in JSON is stored under Key, at Path. The path "$" means the whole
+// document.
 type Document struct{ Key, Path, JSON string }
 
-// JSONMGet reads the value at the given path from each JSON document, as JSON text. If the path begins with
-// "$", this value is an array of all matches. A key is reported as missing if it does not exist, holds no
-// document, or has nothing at the path. Otherwise JSONMGet is like MGet. The servers need a JSON module.
+// JSONMGet reads the value at the given path from each JSON document, as JSON text. If the path begins with "$", the
+// value is an array of all matches. The servers need a JSON module.
+//
+// A key counts as missing if it does not exist, holds no document, or has nothing at the path. See [MGet] for the
+// result and the errors.
 func JSONMGet(ctx context.Context, x Executor, keys []string, path string, opts ...Option) (*Values, error) {
 	v := newValues("json.mget", keys)
 	o, err := v.checkCall(ctx, x, opts)
@@ -31,8 +33,8 @@ func JSONMGet(ctx context.Context, x Executor, keys []string, path string, opts 
 	return v, v.run(ctx, x, o, &jsonReads{reads{values: v}, path})
 }
 
-// JSONMSet stores JSON in documents. The same key may be given several times: its entries are then
-// applied in order. Otherwise JSONMSet is like MSet. The servers need a JSON module.
+// JSONMSet stores values in JSON documents. Entries for the same key are applied in order. The servers need a JSON
+// module. See [MSet] for atomicity, the result and the errors.
 func JSONMSet(ctx context.Context, x Executor, docs []Document, opts ...Option) (*Results, error) {
 	r := newResults("json.mset", len(docs), func(i int) *string { return &docs[i].Key })
 	o, err := r.checkCall(ctx, x, opts)

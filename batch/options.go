@@ -42,11 +42,11 @@ func WithStrategy(s Strategy) Option {
 	return func(o *options) { o.strategy = s }
 }
 
-// Limits restricts how many keys and bytes a call sends at once, and to how many nodes. The client sends the
-// rest after the replies have arrived.
+// Limits restricts how many keys and bytes a call sends at once, and to how many nodes. A larger call takes several
+// round trips.
 //
-// A call whose keys all share a slot is one atomic command, and ignores the limits. Do is an exception: it never
-// combines its commands, so it always follows the limits.
+// If all keys share a slot, the call is one atomic command and ignores the limits. The function [Do] always follows
+// the limits, because it never combines commands.
 type Limits struct {
 	// Keys is the largest number of keys that one node receives at once. Defaults to 10,000. -1
 	// means no limit.

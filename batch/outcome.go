@@ -19,8 +19,8 @@ type Outcomes struct {
 	key    func(i int) *string // returns the key at position i
 	failed map[int]failure     // failures by position of the key; all other keys succeeded
 
-	// overwritten records keys that are given more than once. Only the last pair for a key is sent, and the earlier
-	// pairs share its outcome. The map leads from the position of the last pair to the positions of the earlier pairs.
+	// overwritten records duplicate keys. For example, if pairs 0, 2 and 5 have the same key, overwritten[5] holds
+	// 0 and 2. Only pair 5 is sent, and the other two share its outcome.
 	overwritten map[int][]int
 
 	cmd        command // Retry sends this command again
@@ -169,8 +169,7 @@ type Cause struct {
 	Keys    []KeyError      // the failed keys, at least one
 }
 
-// Causes groups the failed keys by reason: the same error from the same node is one cause. The
-// causes are in the order of their first keys.
+// Causes groups the failed keys by error and node. The groups are ordered by the position of their first key.
 func (e *PartialError) Causes() []Cause {
 	type kind struct {
 		text, addr string

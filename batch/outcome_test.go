@@ -19,8 +19,8 @@ func routingError(addr string, o routing.Outcome, cause error) error {
 	return &routing.Error{Op: "mget", Addr: addr, Slot: routing.AnySlot, Attempts: 1, Outcome: o, Err: cause}
 }
 
-// The error text has the number of keys, up to three causes with one key each, and stays short even
-// if a key is long.
+// The error text shows the number of keys and up to three causes, each with one example key. The text stays short
+// even if a key is long.
 func TestPartialErrorText(t *testing.T) {
 	key := func(i int, name string, err error) batch.KeyError {
 		return batch.KeyError{Index: i, Key: name, Err: err}
@@ -106,8 +106,7 @@ func TestPartialErrorCauses(t *testing.T) {
 	}
 }
 
-// The map `safety` contains failures of calls with two keys. Each entry says whether such a call can
-// safely be repeated.
+// `safety` lists ways in which a call with two keys can fail. Each entry says whether the call is safe to repeat.
 var safety = map[string]struct {
 	failed []error
 	safe   bool

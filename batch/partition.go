@@ -50,9 +50,8 @@ func newPlan(m *slotmap.Map, n int, keys slotSource, mem *planMemory) Plan {
 	return Plan{keys: n, masters: len(m.Shards()), groups: groups, parts: parts}
 }
 
-// slotTables is a pool of lookup tables for planMemory.partition. For each slot, a table holds the index of the
-// slot's Part plus one. Zero means that the slot has no Part yet. A table must be zeroed before it returns to the
-// pool.
+// slotTables is a pool of lookup tables for planMemory.partition. A table maps each slot to its Part, counting from 1.
+// Zero means that the slot has no Part yet. A table must be zeroed before it returns to the pool.
 var slotTables = sync.Pool{New: func() any { return new([hashtag.Slots]uint16) }}
 
 // A planMemory holds reusable buffers for a Plan and its requests. Building a new plan in these buffers invalidates

@@ -170,8 +170,7 @@ func (p *Plan) Skew() float64 {
 	return float64(most*p.masters) / float64(all)
 }
 
-// String lists the keys of each node, the requests and round trips of each strategy, and the
-// strategy that Auto uses.
+// String describes the plan: how many keys each node gets, what each strategy costs, and which strategy Auto uses.
 func (p *Plan) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s in %s on %d of %s", count(p.keys, "key"), count(len(p.parts), "slot"), len(p.served()), count(p.masters, "master"))

@@ -81,9 +81,8 @@ func randomKeys(rnd *rand.Rand, most int) []string {
 	return keys
 }
 
-// simplePlan returns the same groups as NewPlan, but computes them in the simplest way. There is
-// one group for each master, in the order of the slot map, and a last group for slots without a
-// master. The slots of a group are in the order in which they first appear.
+// simplePlan is a naive implementation of NewPlan. It returns one group per master, in slot map order. Slots without
+// a master form the last group. Within a group, slots are ordered by their first key.
 func simplePlan(m *slotmap.Map, keys []string) []batch.Group {
 	var slots []uint16
 	for _, key := range keys {
@@ -117,8 +116,8 @@ func simplePlan(m *slotmap.Map, keys []string) []batch.Group {
 	return groups
 }
 
-// A plan must have the groups that simplePlan returns, contain each position once and leave its
-// input unchanged. The numbers of requests and round trips must follow from the groups.
+// NewPlan must produce the same groups as simplePlan, list each key position once, and not change its input. The
+// request and round-trip counts must match the groups.
 func TestPlanMatchesSimpleImplementation(t *testing.T) {
 	seed := testseed.First(t)
 	rnd := rand.New(rand.NewPCG(seed, 0))

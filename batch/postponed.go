@@ -13,11 +13,10 @@ import (
 // approaches. Once they are shorter than minPass, keys are not postponed again.
 const minPass = 100 * time.Millisecond
 
-// sendPostponed runs at the end of a call. It retries the keys that were postponed because their master was
-// unavailable.
+// sendPostponed runs at the end of a call. It retries the keys whose master was unavailable.
 //
-// One unavailable master must not use up all the remaining time. As long as the keys belong to several masters,
-// sendPostponed therefore makes passes that each have a time limit. Only the last pass waits until the deadline.
+// While keys remain for several masters, it retries in passes with a time limit, so that one master cannot use up all
+// the time. Only the last pass waits until the deadline.
 func (o *Outcomes) sendPostponed(ctx context.Context, x Executor) {
 	doubts := make(map[int]failure)
 	for mayPostpone := true; ; {
@@ -50,8 +49,8 @@ func (o *Outcomes) sendPostponed(ctx context.Context, x Executor) {
 	}
 }
 
-// sendPass makes one pass of sendPostponed for the keys at the given positions. It reports whether this was the last
-// pass, which waits until the deadline instead of postponing keys again.
+// sendPass retries the postponed keys at the given positions, and reports whether this was the last pass. The last
+// pass waits until the deadline instead of postponing keys again.
 func (o *Outcomes) sendPass(ctx context.Context, x Executor, positions []int, mayPostpone bool) (last bool) {
 	mem := planMemories.Get().(*planMemory)
 	defer mem.recycle()
@@ -91,8 +90,7 @@ func (l *postponedSlots) add(o *Outcomes, parts []Part) {
 	}
 }
 
-// holdBack returns the parts whose slots are not postponed. It marks the keys in the other parts as not
-// executed.
+// holdBack marks all keys in postponed slots as not executed. It returns the remaining parts.
 func (l postponedSlots) holdBack(o *Outcomes, parts []Part) (rest []Part) {
 	if len(l) == 0 {
 		return parts

@@ -88,8 +88,8 @@ func (g *randomCall) keys() []string {
 	return keys
 }
 
-// strategy returns a random strategy and the options that select it. One time in four, the options leave the choice
-// to Auto. The returned strategy is then the one that Auto will choose.
+// strategy returns a random strategy and the options that select it. In a quarter of the calls the options select
+// Auto, and the returned strategy is Auto's choice.
 func (g *randomCall) strategy(keys []string) (batch.Strategy, []batch.Option) {
 	opts := []batch.Option{batch.WithLimits(g.limits)}
 	if n := g.rnd.IntN(4); n < 3 {

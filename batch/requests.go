@@ -6,8 +6,8 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// requests holds the requests that a call sends in one round trip, one for each Part. It implements routing.Requests,
-// so most of them are sent without allocating a routing.Op.
+// A requests value describes one round trip of a call, with one request per Part. It implements routing.Requests, so
+// the router can send most requests without allocating a routing.Op.
 type requests struct {
 	name     string
 	cmd      command

@@ -8,15 +8,15 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// Retry resends the failed keys that are safe to repeat, and updates the result. A read is safe to repeat, and so
-// is a write that certainly did not run. If some keys still fail, Retry returns a *PartialError that lists them.
+// Retry resends the failed keys that are safe to repeat, and updates the result. Reads are always safe to repeat.
+// Writes are safe if they certainly did not run. If some keys still fail, the error is a *PartialError.
 //
 // The following are not retried and keep their errors:
 //
 //   - Writes that may have run. To retry them anyway, mark ctx with slotmesh.Idempotent. They may then run twice.
 //   - Requests that ran and were answered with an error, such as WRONGTYPE.
-//   - Entries of Do and JSONMSet, if a later entry for the same key ran or may have run. A retry could undo the
-//     later entry.
+//   - Entries of [Do] and [JSONMSet] that could undo a later write. For example, a failed "SET k 1" is not retried
+//     if a later "SET k 2" may have run.
 //
 // The result must not be used by other goroutines while Retry runs.
 func (o *Outcomes) Retry(ctx context.Context, x Executor) error {
@@ -48,8 +48,8 @@ func (o *Outcomes) safeToRepeat(ctx context.Context) (again []int) {
 	return again
 }
 
-// lastWrites returns, for each failed key, the last position of a write that ran or may have run.
-// The result is nil if the order of writes to one key does not matter.
+// lastWrites maps each failed key to the position of its last write. It ignores writes that certainly did not run.
+// The result is nil if the order of writes does not matter.
 func (o *Outcomes) lastWrites() map[string]int {
 	if len(o.failed) == 0 || !o.cmd.ordered() {
 		return nil

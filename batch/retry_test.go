@@ -14,8 +14,7 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// Retry sends exactly the failed reads again. Afterwards the result is the same as without
-// failures, except for keys that a node answered with an error.
+// Retry resends only the failed reads, and completes the result. A key that got an error reply keeps its error.
 func TestRetrySendsOnlyFailedReads(t *testing.T) {
 	seed := testseed.First(t)
 	rnd := rand.New(rand.NewPCG(seed, 0))

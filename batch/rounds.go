@@ -8,8 +8,7 @@ type rounds struct {
 	parts []Part // parts that are not sent yet
 	size  int    // number of parts in each round
 
-	// cutter builds the rounds when the field `size` is 0. Each round then has one pipeline for each group that is
-	// currently being sent.
+	// cutter builds the rounds if `size` is 0. A round then has one pipeline per group in `current`.
 	cutter  cutter
 	current []Group
 	pending []Group // groups that start when all keys of the current groups have been sent

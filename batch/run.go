@@ -60,8 +60,10 @@ func (o *Outcomes) send(ctx context.Context, x Executor, positions []int) {
 	}
 }
 
-// sendRounds sends the rounds in order. If WithProgress is set, it reports each round except the last to the
-// callback `finished`. The callback gets the number of keys and failures in the round. It may be nil.
+// sendRounds sends the rounds in order.
+//
+// If WithProgress is set, it calls `finished` after each round except the last. The arguments count the keys and the
+// failures of that round. `finished` may be nil.
 func (o *Outcomes) sendRounds(ctx context.Context, x Executor, r *rounds, mem *planMemory, finished func(keys, failures int)) {
 	var unreachable unreachableMasters
 	var postponed postponedSlots
@@ -88,8 +90,8 @@ func (o *Outcomes) sendRounds(ctx context.Context, x Executor, r *rounds, mem *p
 
 // plan returns the plan for the keys at the given positions, or for all keys if `positions` is nil.
 //
-// The strategy is chosen only for the first attempt, and Retry keeps it. Otherwise Retry would treat the call as
-// atomic whenever the remaining keys happen to share a slot.
+// Retry keeps the strategy of the first attempt. The remaining keys may happen to share a slot, and that must not make
+// the call atomic.
 func (o *Outcomes) plan(x Executor, positions []int, mem *planMemory) Plan {
 	if positions != nil {
 		p := newPlan(x.SlotMap(), len(positions), subset{o.cmd, positions}, mem)
@@ -123,13 +125,12 @@ func (o *Outcomes) setCommandErr(i int) {
 	}
 }
 
-// unreachableMasters has the masters that an earlier round could not reach: the key is the address
-// of the master, and the value is the error. Later rounds skip these masters. Otherwise each round
-// would wait for them again, which would delay the keys of all nodes.
+// unreachableMasters maps the address of each unreachable master to its error. Later rounds skip these masters,
+// because waiting for them in every round would delay all other keys.
 type unreachableMasters map[string]*routing.Error
 
-// add records the masters that this round could not reach. A master is recorded only if all its keys in the round
-// failed for that reason.
+// add records the masters that this round could not reach. A master counts only if it was unreachable for every one
+// of its keys in the round.
 func (l *unreachableMasters) add(o *Outcomes, x Executor, parts []Part) {
 	slots, answers, silent := x.SlotMap(), make(map[string]bool), make(unreachableMasters)
 	for _, part := range parts {
@@ -171,9 +172,8 @@ func (l unreachableMasters) avoid(o *Outcomes, x Executor, parts []Part) []Part 
 	return rest
 }
 
-// unreachableError checks whether err means that a node could not be reached, even after retries. If so, it returns
-// err as a *routing.Error, and otherwise nil. A broken connection does not count, because a new connection may
-// work.
+// unreachableError returns err as a *routing.Error if a node stayed unreachable despite retries. For other errors it
+// returns nil. A broken connection does not count as unreachable, because a new connection may work.
 func unreachableError(err error) *routing.Error {
 	e, ok := errors.AsType[*routing.Error](err)
 	if !ok || e.Outcome != routing.NotExecuted || errors.As(e.Err, new(redis.Error)) {

@@ -6,15 +6,13 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// Split divides a command whose keys are in several slots into one request per slot. It supports MGET, MSET, DEL,
-// UNLINK, EXISTS, TOUCH, JSON.MGET and JSON.MSET. The argument `keys` lists the positions of the keys in
-// cmd.Args().
+// Split divides a multi-slot command into one request per slot. It supports MGET, MSET, DEL, UNLINK, EXISTS, TOUCH,
+// JSON.MGET and JSON.MSET. `keys` lists the positions of the keys in cmd.Args().
 //
-// After the requests have run, call the returned function `finish`. It stores the combined reply in cmd and returns
-// the command's error. The reply looks as if a single node had all the keys. If some keys failed, the error is a
-// *PartialError, and cmd still holds the results for the other keys.
+// Run the requests, and then call `finish`. It merges their replies into cmd, as if one node had answered, and returns
+// the command's error. If some keys failed, the error is a *PartialError, and cmd still holds the other results.
 //
-// The result `ok` is false if the command is not supported, or if the type of cmd cannot hold the reply.
+// `ok` is false if the command is not supported, or if the type of cmd cannot hold the reply.
 //
 // Split is a routing.Splitter. A client uses it for its own methods, for pipelines and for Do.
 func Split(cmd redis.Cmder, keys []int) (many routing.Requests, finish func() error, ok bool) {

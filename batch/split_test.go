@@ -130,8 +130,8 @@ type binary string
 
 func (b binary) MarshalBinary() ([]byte, error) { return []byte("binary " + b), nil }
 
-// Split accepts keys and values of all types that go-redis accepts, and encodes them in the same
-// way. The slot is that of the encoded key.
+// Split accepts the same key and value types as go-redis, and encodes them in the same way. A key's slot is computed
+// from its encoded form.
 func TestSplitArgumentTypes(t *testing.T) {
 	day := time.Date(2024, 2, 29, 1, 2, 3, 0, time.UTC)
 	text := "pointed at"

@@ -11,8 +11,8 @@ const (
 	// has chosen.
 	Auto Strategy = iota
 	// Serial sends one request per key, and waits for the reply before it sends the next. It takes
-	// longest, but puts the least load on the cluster. Keys that all share a slot are sent as one
-	// command, as with Native.
+	// longest, but puts the least load on the cluster. There is one exception: if all keys of the call
+	// are in one slot, they are sent as one command.
 	Serial
 	// Pipelined sends all requests for one node in a single write and waits for the replies, then
 	// continues with the next node.
@@ -20,10 +20,10 @@ const (
 	// Parallel sends a pipeline to all nodes at the same time. The call takes as long as the
 	// slowest node.
 	Parallel
-	// Native sends one command, which is atomic. All keys must share a slot, as keys with the same
-	// hash tag do. Otherwise the call fails with ErrCrossSlot, and nothing is sent. The other
-	// strategies also send one command if all keys share a slot, but accept keys in different slots
-	// too.
+	// Native sends one atomic command. All keys must share a slot, for example through a common hash tag. If they do
+	// not, the call fails with ErrCrossSlot, and nothing is sent.
+	//
+	// The other strategies also send one command if all keys share a slot, but they accept keys in different slots too.
 	Native
 )
 

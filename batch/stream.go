@@ -9,23 +9,22 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// MGetSeq is like MGet, but for more keys than fit into memory. It returns an iterator over the keys and their
-// values, in the order of the input.
+// MGetSeq reads a stream of keys, which need not fit into memory. It returns an iterator over the keys and their
+// values, in the order of the input. See [MGet] for missing keys.
 //
 // The keys are processed in chunks, called windows. While your loop handles one window, MGetSeq reads the next, so
 // two windows are in memory. The input iterator runs on your goroutine, up to two windows ahead of your loop.
 //
-// WithWindow sets the number of keys per window. MGetSeq uses smaller windows at the start, and when the values
-// turn out to be large. If single values are very large, choose a small window yourself.
+// WithWindow sets the number of keys per window. Windows are smaller at the start, and shrink if the values are large.
+// If you expect some very large values, set a small window yourself.
 //
-// If a key fails, its Value has the error, and the loop continues with the next key. If the cluster is down, every
-// window waits as long as a separate call would. To avoid these waits, leave the loop after an error or use
-// slotmesh.WithMaxWait.
+// If a key fails, its Value has the error, and the loop continues. If the cluster is down, every window waits as
+// long as a separate call would. To avoid this, leave the loop after an error or use slotmesh.WithMaxWait.
 //
 // The loop can end early in three ways:
 //
-//   - The context ends or the client is closed. MGetSeq takes no more keys from the input, and yields an error for
-//     each key that it has already taken.
+//   - The context ends or the client is closed. MGetSeq stops reading the input, and yields an error for each key
+//     that it has already taken.
 //   - You break out of the loop. MGetSeq cancels the requests in flight and waits for them to end.
 //   - An argument is bad. MGetSeq yields only an empty key with the error.
 func MGetSeq(ctx context.Context, x Executor, keys iter.Seq[string], opts ...Option) iter.Seq2[string, Value] {
@@ -192,8 +191,8 @@ type loader[T any, R result] struct {
 	stopped  bool // the context has ended or the client is closed
 }
 
-// next waits for the previous window, if one is still loading. It then starts to load the given window in the
-// background, and returns the result of the previous window. An empty window is not loaded.
+// next returns the result of the previous window, waiting for it if necessary. Before returning, it starts to load
+// the given window in the background, unless that window is empty.
 func (l *loader[T, R]) next(window []T) (r R, ok bool) {
 	if ok = l.loading != nil; ok {
 		r = <-l.loading
@@ -215,8 +214,8 @@ func (l *loader[T, R]) next(window []T) (r R, ok bool) {
 func (l *loader[T, R]) record(r R) {
 	o := r.outcomes()
 	l.stopped = l.ctx.Err() != nil || o.closed()
-	// Double the window size, but stay near the number of keys that the last window really had. A window ends early
-	// when it reaches windowBytes, so it may have had far fewer keys than l.keys allows.
+	// Double the window size, but allow only about four times the keys of the last window. That window may have
+	// reached windowBytes with far fewer keys than l.keys.
 	l.keys = min(2*l.keys, l.opts.window.keys, max(firstWindow, 4*o.n))
 	if n := r.valueBytes(); n > 0 { // fit the next window into windowBytes, assuming the same average value size
 		l.keys = min(l.keys, max(1, int(int64(o.n)*windowBytes/int64(n))))

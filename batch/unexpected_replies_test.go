@@ -55,8 +55,8 @@ func TestReplyOfUnexpectedTypeIsNotAccepted(t *testing.T) {
 	}
 }
 
-// If the reply to MGET has more or fewer values than keys, all keys of that command fail. Otherwise
-// a failed key could look like a missing one.
+// If an MGET reply has the wrong number of values, all keys of the command must fail. None of them may be reported as
+// merely missing.
 func TestWrongNumberOfValuesFailsEveryKey(t *testing.T) {
 	for _, n := range []int{0, 1, 3} {
 		for name, keys := range map[string][]string{"native": {"{a}1", "{a}2"}, "cut": {"{a}1", "{a}2", "b"}} {

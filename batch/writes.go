@@ -37,8 +37,8 @@ func (w *writes) size(i int) int {
 	return n
 }
 
-// dropOverwritten removes a pair from its part if a later pair has the same key. If both were sent, the earlier
-// pair might arrive last and overwrite the newer value.
+// dropOverwritten keeps only the last value of a key that occurs more than once. If all values were sent, an older
+// one might arrive last and win.
 func (w *writes) dropOverwritten(parts []Part) {
 	for p := range parts {
 		keys := parts[p].Keys

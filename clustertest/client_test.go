@@ -48,8 +48,8 @@ func eachClient(t *testing.T, test func(t *testing.T, connect newClient)) {
 	t.Run("go-redis", func(t *testing.T) { test(t, goRedisClient) })
 }
 
-// bubble is synctest.Test for tests that use go-redis. At the end it waits for a goroutine that go-redis may leave
-// behind after Close. That goroutine sleeps for a while and then reloads the slots.
+// bubble wraps synctest.Test for tests that use go-redis. After Close, go-redis may still have a sleeping goroutine
+// that will reload the slots. bubble waits for that goroutine to end.
 func bubble(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {

@@ -39,9 +39,8 @@ type Config struct {
 	// default clients need no password.
 	Password string
 
-	// Users are the ACL users that every node has from its start, also after Restart. The map assigns each user
-	// name its rules, in the syntax of ACL SETUSER, such as "on >secret ~orders:* +@read". For the user "default",
-	// see Password.
+	// Users maps ACL user names to rules in the syntax of ACL SETUSER, such as "on >secret ~orders:* +@read". Every
+	// node starts with these users, also after Restart. For the user "default", see Password.
 	Users map[string]string
 
 	// TLS makes the nodes accept only TLS from clients, with a new certificate of the given kind. Dial, Dialer
@@ -63,26 +62,27 @@ type Config struct {
 	// SPOP. It does not control the order in which goroutines run. By default each cluster has a new seed.
 	Seed uint64
 
-	// Zones are the availability zones of the nodes. The node Addrs()[i] is in the zone
-	// Zones[i % len(Zones)]. It reports the zone in HELLO, CLUSTER SHARDS, CLUSTER SLOTS and
-	// INFO, as Valkey does. A node in the zone "" reports no zone. By default no node has a
-	// zone.
+	// Zones lists availability zones, which are assigned in turn: node Addrs()[i] gets Zones[i % len(Zones)]. An empty
+	// string means no zone. By default no node has a zone.
+	//
+	// As in Valkey, nodes report their zone in HELLO, CLUSTER SHARDS, CLUSTER SLOTS and INFO.
 	Zones []string
 
 	// InMemory keeps all connections in memory, so the nodes can only be reached through Dial or Dialer. Set InMemory
 	// in tests that run in virtual time with testing/synctest. By default the nodes listen on 127.0.0.1.
 	InMemory bool
 
-	// Elect gives the nodes a cluster bus. They then detect failures and elect new masters by themselves, and accept
-	// all CLUSTER commands. Replication is asynchronous, as in Redis. By default roles change only by Promote, and a
-	// replica has each write before the client gets the reply.
+	// Elect gives the nodes a cluster bus, so that they detect failures and elect new masters by themselves. It also
+	// enables all CLUSTER commands, and makes replication asynchronous, as in Redis.
+	//
+	// Without Elect, only Promote changes roles, and each write reaches the replicas before the client gets the reply.
 	Elect bool
 
 	// NodeTimeout is how long a node may be silent before the others suspect it. It needs Elect. Defaults to 15 s.
 	NodeTimeout time.Duration
 
-	// Spares is the number of additional nodes that start empty and know no other node. CLUSTER MEET adds them to a
-	// cluster. It needs Elect. Defaults to 0.
+	// Spares is the number of extra nodes, which start empty and outside the cluster. Use CLUSTER MEET to add them.
+	// Spares requires Elect. Defaults to 0.
 	Spares int
 
 	// OnEvent, if not nil, is called with each event when it happens. The calls do not
@@ -274,10 +274,11 @@ func (c *Cluster) isClosed() bool {
 	return c.closed
 }
 
-// Addrs returns the addresses of all nodes, including nodes that are down, in the form
-// "127.0.0.1:port". First come the nodes that started as masters, in the order of their slots.
-// Then comes the first replica of each master, then the second replica of each master, and so
-// on. The list does not contain [Cluster.Spares].
+// Addrs returns the addresses of the nodes, as "127.0.0.1:port". It includes nodes that are down, but not
+// [Cluster.Spares].
+//
+// The original masters come first, in slot order, followed by their replicas. For masters A and B with two replicas
+// each, the order is A, B, A1, B1, A2, B2.
 func (c *Cluster) Addrs() []string { return addrsOf(c.founders()) }
 
 // Masters returns the addresses of the nodes that started as masters, in the order of their

@@ -21,13 +21,11 @@ const (
 	keptBytes    = 256
 )
 
-// Commands returns the last 1000 requests that the node at addr received, the oldest first. The commands of a
-// transaction are listed when the node receives them, not when EXEC runs them.
+// Commands returns the last 1000 commands that the node at addr received, oldest first, whether or not they were
+// executed. The commands of a transaction are listed on arrival, not at EXEC.
 //
-// The list includes requests that were not executed. It also includes the RESTORE-ASKING requests that other nodes
-// send during MIGRATE.
-//
-// Commands that come from a script or from a method of the Cluster are left out.
+// The list includes RESTORE-ASKING, which other nodes send during MIGRATE. It omits commands from scripts and from
+// methods of Cluster.
 func (c *Cluster) Commands(addr string) ([]Command, error) {
 	m, err := c.member(addr)
 	if err != nil {

@@ -56,8 +56,8 @@ func (c *Cluster) Keys(ctx context.Context, addr string, slots ...uint16) ([]str
 	return keys, err
 }
 
-// Flush removes all keys from the masters at addrs, or from all masters that are up if none is given. The flush is
-// replicated to their replicas. If a node is paused, Flush waits for it until ctx ends.
+// Flush removes all keys from the masters at addrs and, through replication, from their replicas. Without addrs, it
+// flushes all masters that are up. If a node is paused, Flush waits for it until ctx ends.
 func (c *Cluster) Flush(ctx context.Context, addrs ...string) error {
 	var errs []error
 	for _, addr := range addrs {

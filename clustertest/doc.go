@@ -34,18 +34,18 @@
 //	requests     Fault, Hold
 //	data         Set, Keys, Flush
 //
-// Each method returns when clients can see its effect. Commands returns the requests that a
-// node received. Events returns a list of what happened to the cluster. If a test fails, a
-// cluster that was started with Start logs its events.
+// Each method returns once clients can see its effect. [Cluster.Commands] lists the requests that a node received,
+// and [Cluster.Events] lists what happened to the cluster. With [Start], the events are logged if the test fails.
 //
 // # Limits
 //
+// By default the nodes detect no failures and hold no elections: a test calls Promote instead. Replication is
+// synchronous, so a replica has each write before the client gets the reply. CLUSTER MEET, FORGET, REPLICATE,
+// FAILOVER and RESET are not supported. Changes of slots or roles reach the other nodes in two cases: when a method
+// of Cluster makes them, and when CLUSTER SETSLOT NODE ends an import.
+//
 // With Config.Elect the nodes have a cluster bus, elect masters, and replicate asynchronously: see
-// docs/cluster-bus.md. By default they do not detect that another node has failed, and they hold
-// no elections: a test calls Promote instead. CLUSTER MEET, FORGET, REPLICATE, FAILOVER and RESET
-// are not supported. When the methods above change slots or roles, they also inform the other
-// nodes. CLUSTER SETSLOT NODE also informs them if it ends an import. Replication is synchronous: a
-// replica has each write before the client receives the reply.
+// docs/cluster-bus.md.
 //
 // Pub/sub messages from one node to another are lost if the link between the nodes is cut, or if
 // the receiving node is paused or down. Keyspace events stay on their node, as in Redis.
@@ -58,5 +58,5 @@
 // A script may hold 256 MiB of memory. Syntax errors are worded differently than in Redis. The page
 // docs/testing-with-clustertest.md lists all limits of scripts.
 //
-// A node answers every command that it does not support with an error that says so.
+// An unsupported command gets an error reply that says so.
 package clustertest

@@ -27,8 +27,8 @@ func (cfg Config) checkElect() error {
 	return nil
 }
 
-// Spares returns the addresses of the nodes that [Config.Spares] has started. All methods that take the address of a
-// node accept them. The list does not change when a spare joins a cluster.
+// Spares returns the addresses of the spare nodes: see [Config.Spares]. You can pass them to any method that takes a
+// node address. A spare stays in the list after it joins a cluster.
 func (c *Cluster) Spares() []string { return addrsOf(c.members[len(c.founders()):]) }
 
 // founders returns the nodes that form the cluster at its start.
@@ -90,7 +90,7 @@ func (m *member) dialMaster(ctx context.Context, addr string) (net.Conn, error) 
 	return to.connect(ctx, replicaAddr, (*refnode.Node).ServeConn, m.cluster.link(m, to))
 }
 
-// busNetwork is the network for the bus of one node. Cut and Lag interrupt its connections to other members.
+// busNetwork is the network for the bus of one node. Cluster.Cut and Cluster.Lag affect its connections.
 type busNetwork struct{ from *member }
 
 func (n busNetwork) Listen(ctx context.Context, addr string) (net.Listener, error) {

@@ -6,14 +6,13 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode"
 )
 
-// gossip sends the role, the slots and the config epoch of each node to all other nodes. Then it attaches each
-// replica to its current master. With Config.Elect the cluster bus does this work, so gossip does nothing.
+// gossip replaces the cluster bus. It sends each node's role, slots and config epoch to the other nodes. Then it
+// attaches replicas to their masters. With Config.Elect there is a real bus, so gossip does nothing.
 //
-// Nodes that are down, paused, cut off or lagging are skipped. Once they are available again, the next call brings
-// them up to date.
+// It skips nodes that are down, paused, cut off or lagging. A later call brings them up to date.
 //
-// Each method that changes the cluster ends by calling gossip. A node can also change its slots or role by itself,
-// for example after CLUSTER SETSLOT. The node then triggers the call through gossipLater.
+// gossip runs after each change to the cluster. Methods of Cluster call it directly. Nodes use gossipLater, for
+// example after CLUSTER SETSLOT.
 func (c *Cluster) gossip() {
 	if c.cfg.Elect {
 		return
@@ -32,9 +31,8 @@ func (c *Cluster) gossip() {
 	}
 }
 
-// updateSavedView tells the stopped node m what the other nodes announce, by updating its saved cluster state.
-// Without this update, a master that was replaced while it was down would briefly serve its old slots after a
-// restart.
+// updateSavedView brings the saved cluster state of the stopped node m up to date. The node may have been replaced as
+// master while it was down. With the old state, it would briefly serve its former slots after a restart.
 func (c *Cluster) updateSavedView(m *member) {
 	for _, from := range c.members {
 		if a, err := from.announcement(); err == nil && c.canHear(m, from) {
@@ -78,8 +76,8 @@ func (c *Cluster) canHear(to, from *member) bool {
 	return to != from && !to.busLink.IsShut() && !from.busLink.IsShut() && !c.link(to, from).IsShut()
 }
 
-// followMaster attaches the replica m to the node that m regards as its master. It returns true if m was not
-// already attached to that node.
+// followMaster attaches the replica m to its master, according to m's own view. It reports whether this changed
+// anything.
 func (c *Cluster) followMaster(m *member, running map[string]*member) (attached bool) {
 	node, err := m.running()
 	if err != nil {

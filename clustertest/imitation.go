@@ -22,8 +22,8 @@ const (
 	// methods of Cluster are not affected.
 	NoAdmin Managed = 1 << iota
 
-	// OneEndpoint shows one master for all slots, as a service behind a proxy does. Commands with keys
-	// in several slots still fail. Config.Masters must be 0 or 1.
+	// OneEndpoint imitates a service behind a proxy: a single master serves all slots. Commands with keys in several
+	// slots still fail. Config.Masters must be 0 or 1.
 	OneEndpoint
 
 	// PortZero is like OneEndpoint, but CLUSTER SLOTS reports the port 0. A client must keep the port that it has dialled.

@@ -73,11 +73,10 @@ func (c *Cluster) openSlot(ctx context.Context, slot uint16, m migration) error 
 	return nil
 }
 
-// reopenSlot starts the migration again after a failover of the source. This is needed because the new source knows
-// nothing of the migration.
+// reopenSlot restarts a migration after a failover of the source, because the new source knows nothing of it.
 //
-// The target still regards the old source as the owner, because a node ignores announcements about a slot that it
-// is importing. To let the target learn the new owner, reopenSlot first ends the import with SETSLOT STABLE.
+// It first ends the target's import with SETSLOT STABLE, so that the target can learn the new owner. While a node
+// imports a slot, it ignores announcements about that slot.
 func (c *Cluster) reopenSlot(ctx context.Context, slot uint16, m migration) error {
 	if _, err := m.to.do(ctx, "cluster", "setslot", slot, "stable"); err != nil {
 		return err

@@ -159,8 +159,8 @@ func (m *member) do(ctx context.Context, args ...any) (reply []byte, err error) 
 	return reply, nil
 }
 
-// memberNetwork is the network that one node uses. Connections to other nodes go over the
-// links between nodes. Cut can interrupt these links separately from the links to clients.
+// memberNetwork is the network as one node sees it. It routes connections over node-to-node links, so Cut can
+// interrupt them without affecting clients.
 type memberNetwork struct{ from *member }
 
 func (n memberNetwork) Listen(ctx context.Context, addr string) (net.Listener, error) {

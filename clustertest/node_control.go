@@ -25,9 +25,8 @@ func (c *Cluster) Kill(addr string) error {
 // Restart starts the node at addr again, with the same address and node ID, but without data. If the node is up,
 // Restart kills it first. A restarted replica copies the data from its master again.
 //
-// Another node may have taken over a master's slots while the master was down. The old master then becomes a
-// replica of that node. With [Config.Elect], the role changes only after Restart has returned. Use
-// [Cluster.WaitReady] to wait for the change.
+// If a master was replaced while it was down, it becomes a replica of the new master. With [Config.Elect] this happens
+// in the background: use [Cluster.WaitReady] to wait for it.
 func (c *Cluster) Restart(ctx context.Context, addr string) error {
 	m, done, err := c.lockTopologyFor(ctx, addr)
 	if err != nil {
@@ -97,11 +96,11 @@ func (c *Cluster) Latency(addr string, d time.Duration) error {
 	return nil
 }
 
-// Lag makes the node at addr keep its current slot map until CatchUp is called. The node does not learn of changes
-// at other nodes, and they do not learn of its changes. The node's data and client connections are not affected.
+// Lag freezes the slot map of the node at addr until CatchUp is called. The node neither receives nor announces
+// changes. Its data and client connections are not affected.
 //
-// With [Config.Elect], Lag disconnects the node from the cluster bus. After the node timeout, the other nodes
-// therefore regard it as failed.
+// With [Config.Elect], Lag disconnects the node from the cluster bus. The other nodes therefore regard it as failed
+// after the node timeout.
 func (c *Cluster) Lag(addr string) error { return c.setLag(addr, true) }
 
 // CatchUp ends the effect of Lag. The node receives all changes that it has missed.

@@ -196,8 +196,8 @@ func (l *load) stop() {
 	l.group.Wait()
 }
 
-// check compares counter i with the number of INCRs that were sent. Set `exact` if no connection broke during the
-// test. Only the last INCR is then allowed to have an unknown result.
+// check verifies that counter i includes all acknowledged INCRs. With `exact`, at most one INCR may have an unknown
+// result. Set `exact` if no connection broke during the test.
 func (l *load) check(t *testing.T, w *rawConn, i int, exact bool) (n int) {
 	t.Helper()
 	n = integerReply(w, "INCRBY "+keyOf(0, fmt.Sprint(i))+" 0")

@@ -119,11 +119,10 @@ func (c *Cluster) checkView(v *view.View, linked bool, reports map[string]selfRe
 
 func addrOf(n *view.Node) string { return fmt.Sprintf("%s:%d", n.IP, n.Port) }
 
-// spread waits until the other nodes have learned of a change on the node `from`. It skips nodes that cannot
-// receive announcements from that node.
+// spread waits until the other nodes have learned of a change on the node `from`. Nodes that cannot hear from it are
+// skipped.
 //
-// The callback `knows` decides whether a node has learned of the change. It gets the node's view of the cluster,
-// and the entry for the changed node in that view.
+// The callback `knows` reports whether one node's view v shows the change. Its argument n is the entry for `from` in v.
 func (c *Cluster) spread(ctx context.Context, from *member, knows func(v *view.View, n *view.Node) bool) error {
 	if !c.cfg.Elect {
 		c.gossip()

@@ -42,9 +42,8 @@ func (s shard) requireSameData() {
 	}
 }
 
-// The map `writes` contains test cases for every kind of write command. Each test case has the
-// write commands, a query for the replica, and the expected reply of the replica. The tests
-// replace {} with the hash tag.
+// `writes` has a test case for every kind of write command. After the writes, the test sends `read` to the replica
+// and expects the reply `want`. {} stands for the hash tag.
 var writes = map[string]struct {
 	writes     []string
 	read, want string

@@ -102,8 +102,7 @@ func TestFaultEndsPipeline(t *testing.T) {
 	}
 }
 
-// If an earlier request of the same pipeline was already answered, the fault does not change
-// that reply.
+// In a pipeline of PING and BLPOP, a fault for BLPOP affects only the delayed reply. The reply to PING arrives intact.
 func TestFaultAppliesToReplyOfBlockedCommand(t *testing.T) {
 	for name, test := range map[string]struct {
 		kind clustertest.FaultKind
@@ -213,8 +212,7 @@ func TestFaultSurvivesRestart(t *testing.T) {
 	dial(t, c, c.Masters()[0]).expect("+hit", "PING")
 }
 
-// If a reply is valid RESP, the client returns it without a retry, even if the reply is an
-// error.
+// A read is retried after a connection reset. It is not retried if the node answers with a value or with WRONGTYPE.
 func TestClientsRetryReadsAfterReset(t *testing.T) {
 	eachClient(t, func(t *testing.T, connect newClient) {
 		bubble(t, func(t *testing.T) {

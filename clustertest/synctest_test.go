@@ -119,8 +119,8 @@ func TestVirtualTimeWithDelayedFaults(t *testing.T) {
 	})
 }
 
-// A client that waits for a paused node gets its reply at the moment of Resume, or an error
-// at its own deadline.
+// A client waits for a paused node. It gets the reply as soon as the node resumes, or an error if its deadline comes
+// first.
 func TestVirtualTimeWithPausedNode(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *clustertest.Cluster, client redis.UniversalClient) {
 		key, addr := keyOf(0, "k"), c.Masters()[0]

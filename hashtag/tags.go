@@ -6,15 +6,14 @@ import (
 	"sync"
 )
 
-// ForSlot returns a hash tag for the given slot: Slot(ForSlot(s)) == s. The tag has no braces, so "{" + ForSlot(s) +
-// "}" + name is a key in slot s for any name.
+// ForSlot returns a hash tag for the given slot, without braces. For any name, the key "{" + ForSlot(s) + "}" + name
+// is in slot s.
 //
-// The tag has one to four characters: digits and lower-case letters. It is the shortest tag for the slot. If there are
-// several tags of this length, it is the first one in ASCII order. This rule will never change, so keys that contain
-// the tag can be stored.
+// The tag consists of one to four digits or lower-case letters. It is the shortest such tag; ties are decided by ASCII
+// order. The result will never change, so it is safe to use in stored keys.
 //
-// ForSlot panics if slot is not less than [Slots]. The first call computes the tags of all slots. This takes less than
-// a millisecond and uses 64 KiB of memory permanently.
+// ForSlot panics if slot >= [Slots]. The first call computes the tags of all slots. This takes less than a millisecond
+// and uses 64 KiB of memory permanently.
 func ForSlot(slot uint16) string {
 	if slot >= Slots {
 		panic(fmt.Sprintf("hashtag: slot %d is not below %d", slot, Slots))

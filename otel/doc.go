@@ -15,17 +15,16 @@
 // # Spans
 //
 // Each command, pipeline and dial has one client span, which includes all redirects and retries.
-// The spans follow version 1.43.0 of the semantic conventions for Redis. The status of these
-// conventions is Development:
+// The spans follow version 1.43.0 of the semantic conventions for Redis, which are still in development:
 //
-//   - The name of the span is db.operation.name. It is the command, such as "get". A pipeline has
-//     "PIPELINE get" if all its commands are the same, otherwise "PIPELINE". A transaction has
-//     "MULTI get" or "MULTI".
+//   - The span name equals db.operation.name. For a command, it is the command name, such as "get".
+//     A pipeline of only GETs is named "PIPELINE get", and a mixed one "PIPELINE". Likewise, a
+//     transaction is named "MULTI get" or "MULTI".
 //   - db.system.name is redis. db.operation.batch.size is the number of commands in a pipeline or
 //     transaction, if there are several.
-//   - A dial has the address of the node in server.address and server.port. Background dials have no
-//     span: dials that probe an unavailable node, or that load the slot map. While a node is
-//     unreachable, these dials fail up to twice per second.
+//   - A dial has the address of the node in server.address and server.port.
+//   - Background dials, which probe an unavailable node or load the slot map, have no span. While a
+//     node is unreachable, these dials fail up to twice per second.
 //   - A failed call has an error.type. If the server answered with an error, this is its code, such as
 //     WRONGTYPE, and db.response.status_code is the same. Otherwise it is one of canceled, timeout,
 //     closed, circuit_open, too_many_redirects, uncovered, no_replica, unsupported,
@@ -88,10 +87,10 @@
 //	slotmesh.node.breaker         the same for slotmesh.breaker: closed, open, half-open
 //	slotmesh.node.latency         in seconds, by slotmesh.quantile: 0.5, 0.95, 0.99
 //
-// The client measures the latency of one in 16 round trips. The quantiles cover the time since the
-// last collection by any metric reader, because quantiles over the whole life of the client would
-// soon stop changing. If a node has no measurement in this time, its latency is not reported. The
-// metric is not a histogram, because OpenTelemetry has no observable histograms.
+// The client measures the latency of one in 16 round trips. The quantiles are reset whenever any
+// metric reader collects them. Without the reset, they would soon stop changing. A node's latency is
+// reported only if there is a new measurement. The metric is not a histogram, because OpenTelemetry
+// has no observable histograms.
 //
 // # Events
 //

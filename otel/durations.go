@@ -90,8 +90,7 @@ func (d *durations) record(ctx context.Context, took time.Duration, c call, err 
 	d.histogram.Record(ctx, took.Seconds(), d.options(c)...)
 }
 
-// The method `options` returns the attributes of a measurement. The attributes are cached for each
-// kind of call.
+// options returns the attributes to record with the duration of c. They are cached for each kind of call.
 func (d *durations) options(c call) []metric.RecordOption {
 	if known, ok := (*d.cached.Load())[c]; ok {
 		return known

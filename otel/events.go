@@ -12,9 +12,10 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// Events returns hooks that count events, for use as slotmesh.Options.Trace. Use Trace.With to combine them with
-// other hooks. You can set Trace.SlowAfter, which defaults to 100 ms. Events uses only o.Provider and
-// o.Attributes.
+// Events returns hooks that count events. Assign the result to slotmesh.Options.Trace, or combine it with other hooks
+// by calling Trace.With. Only the options Provider and Attributes are used.
+//
+// A call counts as slow after 100 ms. To change this threshold, set SlowAfter on the result.
 func Events(o MetricsOptions) (*routing.Trace, error) {
 	c := eventInstruments{meter: o.meter(), attrs: o.Attributes}
 	changes := c.counter("slotmesh.node.changes", "{change}", "Changes of a node's health.")

@@ -16,8 +16,8 @@ import (
 	slotmeshotel "github.com/slotmesh/slotmesh/otel"
 )
 
-// This example starts a cluster in this process, and prints the spans and some metrics of a few
-// calls. A service uses its own providers instead, or the global providers, which are the default.
+// This example runs a few calls on an in-process cluster, and prints their spans and some metrics.
+// A real service would pass its own OpenTelemetry providers, or use the global ones, which are the default.
 func Example() {
 	ctx := context.Background()
 	cluster, err := clustertest.New(clustertest.Config{})

@@ -18,8 +18,7 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// The function `failed` reports whether err is a failure. redis.Nil, which means a missing key, is
-// not a failure.
+// failed reports whether err is a real failure. It returns false for redis.Nil, which only means a missing key.
 func failed(err error) bool { return err != nil && err != redis.Nil }
 
 // namedErrors maps errors to values of error.type. The first matching error decides.

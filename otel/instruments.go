@@ -39,8 +39,7 @@ var clientSeries = []series[routing.Stats]{
 	{"slotmesh.calls.waiting", "{call}", "Calls that wait for an unavailable node.", true, nil, func(s *routing.Stats) int64 { return s.Waiting }},
 }
 
-// nodeFaults is the name of the series that count the faults of a node. There is one series for
-// each kind of fault.
+// nodeFaults is the name of the metric that counts a node's faults. The metric has one series per kind of fault.
 const nodeFaults = "slotmesh.node.faults"
 
 // nodeSeries lists the per-node metrics, except for faults and latency.

@@ -24,8 +24,8 @@ type MetricsOptions struct {
 	// HotSlots adds the metric slotmesh.slot.share for the busiest slots. Over time, every slot may
 	// be among the busiest, so there can be up to 16,384 series. Off by default.
 	HotSlots bool
-	// NoDurations disables the metric db.client.operation.duration, which adds about half a
-	// microsecond to each call. By default this metric is enabled.
+	// NoDurations disables the metric db.client.operation.duration. This saves about half a microsecond per call.
+	// By default the metric is enabled.
 	NoDurations bool
 }
 
@@ -107,8 +107,7 @@ type nodeKey struct {
 	replica bool
 }
 
-// observeNode records the measurements of one node. `recent` holds the node's latencies since the last
-// collection.
+// observeNode records the metrics of one node. The histogram holds the node's latencies since the last collection.
 func (m *Metrics) observeNode(o observer, n *routing.NodeStats, recent routing.Histogram) {
 	for _, of := range nodeSeries {
 		o.observe(m.instrument.ints[of.name], of.read(n), of.attrs...)

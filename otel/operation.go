@@ -50,8 +50,7 @@ func (o operation) name() string {
 // isBatch reports whether the operation has a db.operation.batch.size.
 func (o operation) isBatch() bool { return o.kind != "" && len(o.cmds) != 1 }
 
-// text returns the value of db.query.text. The function commandText returns the text of a single
-// command.
+// text returns the value of db.query.text. It formats each command with commandText.
 func (o operation) text(commandText func(redis.Cmder) string) string {
 	texts := make([]string, len(o.cmds))
 	for i, cmd := range o.cmds {

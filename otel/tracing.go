@@ -25,8 +25,8 @@ type TracingOptions struct {
 	// Attributes are added to every span, for example semconv.ServerAddress with the name of the
 	// cluster. Defaults to none.
 	Attributes []attribute.KeyValue
-	// Roots enables spans for calls whose context has no parent span. Each of these spans begins a new trace, if the
-	// sampler accepts it. By default, a call without a parent span gets no span and causes no extra allocations.
+	// Roots enables tracing for calls that have no parent span. Each such call begins a new trace, subject to sampling.
+	// By default, these calls are not traced and cause no extra allocations.
 	//
 	// Roots does not affect dials. A dial always begins a new trace, because it does not belong to a single call.
 	Roots bool
@@ -130,8 +130,7 @@ func (t *tracing) start(ctx context.Context, o operation) (context.Context, trac
 	return t.tracer.Start(ctx, name, t.options(attrs...)...)
 }
 
-// The method `options` returns the options for a span with these attributes. The attributes are set
-// at the start of the span, so that a sampler sees them.
+// options returns the options for starting a span. They include the given attributes, so that a sampler can see them.
 func (t *tracing) options(attrs ...attribute.KeyValue) []trace.SpanStartOption {
 	return []trace.SpanStartOption{
 		trace.WithSpanKind(trace.SpanKindClient),

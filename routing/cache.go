@@ -45,8 +45,8 @@ type CacheStats struct {
 	Evictions     int64 // entries removed because the cache was full
 	Drops         int64 // entries removed because a connection closed, a slot moved or a node was flushed
 	Refusals      int64 // times a node rejected CLIENT TRACKING; reads from such a node are not cached
-	// Entries is the current number of entries. A dropped entry may still be counted for up to 1 s, and an expired
-	// entry for up to 10 s.
+	// Entries is the current number of entries. The count can lag: by up to 1 s after an entry is dropped, and by up to
+	// 10 s after an entry expires.
 	Entries int64
 	Bytes   int64         // memory used by the current entries
 	MeanAge time.Duration // average age of the current entries
@@ -128,9 +128,10 @@ func (r *Router) noteCacheRead(read CacheRead) {
 	}
 }
 
-// Invalidate removes the cache entries that cmds may have changed. Call it after you have sent commands without
-// this Router. Otherwise reads can return old values until the node's invalidation message arrives. If the
-// client-side cache is off, Invalidate does nothing.
+// Invalidate removes the cache entries that cmds may have changed. It does nothing if the client-side cache is off.
+//
+// Call it after sending commands that bypass this Router. Without this call, reads can return old values until the
+// node's invalidation message arrives.
 func (r *Router) Invalidate(cmds ...redis.Cmder) {
 	if r.cache != nil {
 		r.invalidate(AnySlot, cmds...)
@@ -143,8 +144,8 @@ func (r *Router) invalidate(slot int, cmds ...redis.Cmder) {
 	}
 }
 
-// updateCache is called after an exchange has finished or failed. It stores the replies to cache misses, and removes
-// the entries that the exchange's requests may have changed.
+// updateCache updates the cache after an exchange has finished or failed. It stores the replies that were fetched
+// after cache misses, and removes entries that the exchange may have made stale.
 func (r *Router) updateCache(e *exchange) {
 	switch all := e.round.(type) {
 	case *missRound:

@@ -29,8 +29,8 @@ func (r *Router) fetchFast(ctx context.Context, cmd redis.Cmder, info *command.I
 	return r.completeMiss(ctx, cmd, f), true
 }
 
-// routeMiss selects the master and its tracked connection. It returns false if cmd is not suitable for the fast path,
-// or if that connection is not open.
+// routeMiss routes a cache miss on the fast path. It selects the slot's master and a connection with CLIENT TRACKING.
+// It returns false if no such connection is open, or if cmd cannot use the fast path.
 func (r *Router) routeMiss(ctx context.Context, cmd redis.Cmder, info *command.Info, f *fastCall) bool {
 	args, snap := cmd.Args(), r.snapshot.Load()
 	if snap == nil || !fitsFastPath(info, args) || r.trace.times() || r.readFrom(ctx) != ReadMaster {

@@ -43,8 +43,8 @@ func (c *call) leaveCache() {
 type cachedRound interface {
 	round
 
-	// takeCached decodes a cached reply to request i, and reports whether the request is complete. The cache owns the
-	// reply, so takeCached must copy any bytes that it retains.
+	// takeCached answers request i with a cached reply, and reports whether the request is complete. The cache owns the
+	// reply, so takeCached must copy any bytes that it keeps.
 	takeCached(reply []byte, i int) bool
 }
 
@@ -113,20 +113,19 @@ func (r *Router) lookUp(c *call, all cachedRound, i int, mayWait bool) {
 	}
 }
 
-// The function `tracks` reports whether reads of the slot can be cached. They cannot be cached if no shard serves the
-// slot, or if a node of the shard is known to reject CLIENT TRACKING.
+// tracks reports whether reads of the slot can be cached. It returns false if no shard serves the slot, or if a node
+// of the shard is known to reject CLIENT TRACKING.
 func tracks(s *placement.Snapshot, slot int) bool {
 	at := s.Slots.Index(uint16(slot))
 	return at >= 0 && !slices.ContainsFunc(s.Shards[at], func(n *node.Node) bool { return n.Pool.RefusesTracking() })
 }
 
-// sendMisses sends the requests that the cache could not answer. It sends two lists at the same time: `tracked`,
-// whose replies will be cached, and `plain`, whose replies will not. The ops of failed requests are appended to
-// the slice `failed`.
+// sendMisses sends the requests that the cache could not answer. Cacheable and uncacheable requests are sent at the
+// same time. It appends the failed ops to the given slice and returns the result.
 func (r *Router) sendMisses(ctx context.Context, c *call, failed []*Op) []*Op {
-	// The cache entries are now reserved, so take a new snapshot of the slot map. A slot may have moved just before the
-	// reservation. With the old map, the read would go to the former master. Its reply would stay in the cache, because
-	// a move drops only the entries that existed before the move.
+	// Take a new snapshot of the slot map, in case a slot moved just before the cache entries were reserved.
+	// With the old map, we could cache a reply from the former master. That reply would stay in the cache, because the
+	// cleanup for the move has already run.
 	snap := r.snapshot.Load()
 	if len(failed) == 0 {
 		c.snap = snap

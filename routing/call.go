@@ -51,9 +51,8 @@ func (cs *calls) get() *call {
 // keptCommands is the length of the longest pipeline whose memory is reused.
 const keptCommands = 16 << 10
 
-// put stores a finished call for reuse. It does not store the call if a connection still uses the call's exchange.
-// A stored call must not refer to the caller's commands, a connection or an old slot map, or they could not be
-// freed.
+// put returns a finished call to the pool, unless a connection is still using the call's exchange.
+// It clears the call's references, so that the pool does not keep commands, connections or old slot maps alive.
 func (cs *calls) put(c *call) {
 	if all := c.commands.all; cap(all) > len(c.one) && cap(all) <= keptCommands {
 		clear(all)

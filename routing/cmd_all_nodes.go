@@ -14,8 +14,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
-// wholeClusterError means that several nodes must run a command, such as FLUSHALL, so a request to one node is not
-// enough.
+// wholeClusterError means that a command, such as FLUSHALL, must run on several nodes and cannot be sent to just one.
 type wholeClusterError struct{ info *command.Info }
 
 func (e *wholeClusterError) Error() string {
@@ -54,18 +53,17 @@ func (m *masterRequests) Append(dst []byte, _ int) ([]byte, error) {
 	return resp.AppendRequest(dst, m.cmd.Args())
 }
 
-// Take always returns false. This makes the router store each reply in an Op. Each Op has its own copy of the
-// command.
+// Take always returns false, so that the router delivers each master's reply through an Op. The replies stay separate
+// because each Op has its own copy of the command.
 func (m *masterRequests) Take(int, []byte, bool) bool { return false }
 
 func (m *masterRequests) Op(i int) *Op {
 	m.ops[i] = &Op{Cmd: m.cmd.Clone(), Slot: int(m.slots[i]), Flags: m.Flags()}
-	m.ops[i].state() // The method m.missed needs to know which node ran the op. The retry state records the node, so create it now.
+	m.ops[i].state() // only an op with a retry state remembers its node, which m.missed needs
 	return m.ops[i]
 }
 
-// splitByNode returns the requests that send cmd to several nodes. The result `ok` is false if the replies cannot be
-// combined.
+// splitByNode plans how to run cmd on several nodes. It returns false if their replies cannot be combined.
 func (r *Router) splitByNode(ctx context.Context, cmd redis.Cmder, info *command.Info) (s split, ok bool) {
 	switch {
 	case info.Name == "scan":
@@ -82,8 +80,7 @@ func (r *Router) splitByNode(ctx context.Context, cmd redis.Cmder, info *command
 	}
 }
 
-// splitByMaster returns the requests that send cmd to each master. The result `ok` is false if the replies cannot be
-// combined.
+// splitByMaster splits cmd into one request per master. It returns false if the replies cannot be combined.
 func (r *Router) splitByMaster(cmd redis.Cmder, info *command.Info) (s split, ok bool) {
 	if !combine.Possible(cmd, info.Response) {
 		return split{}, false
@@ -111,9 +108,8 @@ func (r *Router) splitByMaster(cmd redis.Cmder, info *command.Info) (s split, ok
 
 // runsOnMasters reports whether a command is sent to all masters but not to replicas.
 //
-// SCRIPT LOAD and SCRIPT FLUSH also go only to masters. Redis recommends sending them to all nodes, but then they
-// would fail whenever a replica is down. A replica can run a script that was not loaded before, because EVAL
-// contains the source of the script.
+// This includes SCRIPT LOAD and SCRIPT FLUSH. Redis recommends sending them to replicas too, but then they would fail
+// whenever a replica is down. Replicas can still run any script with EVAL, which carries the source.
 func runsOnMasters(info *command.Info) bool {
 	return info.Request == command.AllShards || info.Name == "script|load" || info.Name == "script|flush"
 }
@@ -133,12 +129,12 @@ func (m *masterRequests) err() error {
 	return errOfNodes(m.info, "masters", m.addrs, m.ops, m.missed)
 }
 
-// errOfNodes combines the errors of a command that was sent to several nodes. The result is:
-//   - nil, if enough nodes ran the command;
-//   - the error of the nodes, if all of them replied with the same error;
-//   - otherwise an error that names the failed nodes.
+// errOfNodes combines the errors of a command that was sent to several nodes.
+//   - If enough nodes ran the command, it returns nil.
+//   - If all nodes replied with the same error, it returns that error.
+//   - In all other cases, it returns an error that names the failed nodes.
 //
-// An op also counts as failed if it succeeded on the wrong node. The callback missed(i) reports this for ops[i].
+// The callback missed(i) reports whether ops[i] ran on the wrong node, which also counts as a failure.
 func errOfNodes(info *command.Info, kind string, addrs []string, ops []*Op, missed func(i int) bool) error {
 	var failed []error
 	texts := make(map[string]bool)
@@ -167,9 +163,9 @@ func errOfNodes(info *command.Info, kind string, addrs []string, ops []*Op, miss
 	}
 }
 
-// missed reports whether the request for master i ran on another master. This can happen because the request is
-// routed by the first slot of master i. If that slot migrates, the new owner runs the command twice, and master i
-// never runs it. A failover does not count, because the request still reaches the right shard.
+// missed reports whether the request for master i ran on another shard instead. The request is routed by one of the
+// master's slots, so it goes to the wrong shard if that slot migrates. A failover is not a miss, because the request
+// still reaches the right shard.
 func (m *masterRequests) missed(i int) bool {
 	s := m.ops[i].retry
 	return s != nil && s.addr != m.addrs[i] && slices.Contains(m.addrs, s.addr)

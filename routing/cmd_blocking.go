@@ -9,9 +9,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/command"
 )
 
-// noteBlockEnd sets c.blockEnd to the time when the last blocking command of the call times out. A node runs the
-// commands of a pipeline one after the other, so their timeouts add up. If no command blocks, the clock is not
-// read.
+// noteBlockEnd sets c.blockEnd to the time when the call's last blocking command will time out. Timeouts in a
+// pipeline add up: two BLPOPs of 5 s each end after 10 s. If no command blocks, noteBlockEnd does not read the clock.
 func (c *call) noteBlockEnd(all round) {
 	var total time.Duration
 	switch all := all.(type) {
@@ -32,9 +31,9 @@ func (c *call) noteBlockEnd(all round) {
 	}
 }
 
-// blockTolerance is how much too late a blocking command may time out after it is resent. If the command would time
-// out even later, the router shortens its timeout argument. A smaller tolerance would not help, because a server
-// checks these timeouts only ten times per second.
+// blockTolerance is the extra blocking time that a retry may add to a command such as BLPOP. If the retry would add
+// more, the router shortens the command's timeout. More precision would not help, because the server checks these
+// timeouts only ten times per second.
 const blockTolerance = 50 * time.Millisecond
 
 // shortenBlocks prepares blocking commands for a retry. It reduces their timeouts to the time that is left.
@@ -50,8 +49,7 @@ func (c *call) shortenBlocks(ctx context.Context, ops []*Op, now time.Time) {
 	}
 }
 
-// The method `request` returns the command to send: op.Cmd, or a copy with a shortened timeout. The reply always
-// goes to op.Cmd.
+// request returns the command to send: op.Cmd, or a copy with a shorter timeout. The reply always goes to op.Cmd.
 func (op *Op) request() redis.Cmder {
 	if op.retry != nil && op.retry.shortened != nil {
 		return op.retry.shortened
@@ -62,11 +60,11 @@ func (op *Op) request() redis.Cmder {
 // acceptedAfter is how long a command must block before the router assumes that the node has accepted it.
 const acceptedAfter = time.Second
 
-// restartWaits resets the waiting time and the redirection count of each command that failed while it was blocking.
-// The parameter `sent` is the time when the failed attempts were sent.
+// restartWaits resets the MaxWait timer and the redirection count of ops that failed while blocking on a node.
+// Pass the time when the ops were last sent.
 //
-// A command can block for days and see several outages. MaxWait and MaxRedirects should apply to each outage
-// separately. If the command was blocking, a node had accepted it, so the previous outage was over.
+// A BLPOP can block for days and see several outages, and the limits should apply to each outage separately.
+// Once a node has accepted the command, the previous outage is over.
 func (c *call) restartWaits(ops []*Op, sent time.Time) {
 	if time.Since(sent) < acceptedAfter {
 		return

@@ -24,9 +24,8 @@ type sizes struct {
 	total  int64
 }
 
-// choose selects a random master and returns one of its slots. A master with more keys is selected more often,
-// so that RANDOMKEY returns each key of the cluster with the same probability. The result `ok` is false if there
-// are no keys.
+// choose picks a random master and returns one of its slots, or false if the cluster has no keys.
+// Masters are weighted by their number of keys, so that RANDOMKEY gives every key the same chance.
 func (s *sizes) choose() (slot int, ok bool) {
 	if s.total == 0 {
 		return 0, false
@@ -40,8 +39,8 @@ func (s *sizes) choose() (slot int, ok bool) {
 	return 0, false
 }
 
-// loadSizes returns the number of keys on each master. It reuses cached numbers that are younger than sizesAge. Set
-// the parameter `fresh` to ignore the cached numbers.
+// loadSizes returns the number of keys on each master. The counts are cached for sizesAge.
+// Pass fresh = true to bypass the cache.
 func (r *Router) loadSizes(ctx context.Context, fresh bool) (*sizes, error) {
 	slots := r.SlotMap()
 	if s := r.sizes.current.Load(); !fresh && s != nil && s.slots == slots && time.Since(s.loaded) < sizesAge {

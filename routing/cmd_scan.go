@@ -41,8 +41,7 @@ type KeyFilter struct {
 	Type  string // type as in the reply to TYPE, such as "hash"; "" selects all types
 }
 
-// The method `slot` reports whether all keys that match the pattern must be in one slot. If so, it returns that
-// slot.
+// slot returns the only slot that can hold keys matching the pattern. It returns false if several slots are possible.
 func (f *KeyFilter) slot() (slot uint16, ok bool) {
 	if f.Match == "" {
 		return 0, false

@@ -26,8 +26,8 @@ func (r *Router) lookup(ctx context.Context, args []any) (*command.Info, error) 
 	if err := r.awaitSlotMap(ctx); err != nil {
 		return nil, err
 	}
-	// Concurrent calls share one COMMAND INFO query but may have different deadlines. So the shared query runs
-	// without retries, and each call retries in this loop according to its own limits.
+	// Retry here, not inside the COMMAND INFO query. Concurrent calls share that query, but each call has its own deadline
+	// and retry limits.
 	var retries queryRetries
 	for once := WithMaxWait(ctx, 0); ; {
 		info, err := r.learned.Lookup(once, args, r.queryCommand)
@@ -66,8 +66,8 @@ func (r *Router) queryCommand(ctx context.Context, name string) (reply []any, re
 	return info.Val(), err != nil, nil
 }
 
-// isFinal reports whether the error of COMMAND INFO is permanent. This is the case if the user may not run COMMAND
-// INFO, or if the server does not know it.
+// isFinal reports whether a COMMAND INFO error is permanent: the user lacks permission, or the server does not support
+// COMMAND INFO.
 func isFinal(err error) bool {
 	if !isReply(err) {
 		return false

@@ -18,9 +18,9 @@ func isWait(name string) bool { return name == "wait" || name == "waitaof" }
 
 func isWaitCommand(cmd redis.Cmder) bool { return isWait(cmd.Name()) }
 
-// moveWaits removes WAIT and WAITAOF from the end of a transaction, and returns the remaining commands. The removed
-// commands are sent after EXEC. They would be useless inside the transaction: there, the server does not wait, and
-// does not count the transaction's writes.
+// moveWaits takes WAIT and WAITAOF off the end of a transaction, so that they are sent after EXEC. It returns the
+// remaining commands. Inside a transaction, WAIT would be useless: it would return at once and ignore the
+// transaction's writes.
 func (op *Op) moveWaits(cmds []redis.Cmder) []redis.Cmder {
 	n := len(cmds)
 	for n > 1 && isWaitCommand(cmds[n-1]) {
@@ -66,8 +66,8 @@ func (r *Router) runBeforeWaits(ctx context.Context, cmds []redis.Cmder) error {
 	return first
 }
 
-// runAndWait runs cmds as one transaction, followed by the WAIT and WAITAOF commands in `waits`. If cmds cannot
-// form one transaction, they run without a transaction, and the commands in `waits` get an error.
+// runAndWait runs cmds as one transaction, and then the given WAIT or WAITAOF commands. If a transaction is not
+// possible, cmds still run, but the wait commands fail.
 func (r *Router) runAndWait(ctx context.Context, cmds, waits []redis.Cmder) error {
 	if len(waits) == 0 {
 		return r.ProcessPipeline(ctx, cmds)

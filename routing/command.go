@@ -2,9 +2,8 @@ package routing
 
 import "github.com/slotmesh/slotmesh/internal/command"
 
-// ErrUnknownCommand means that the command is not in the command table, so its keys are not known. Only the
-// function Keys returns this error. When a Router gets an unknown command, it asks the cluster about the command
-// instead.
+// ErrUnknownCommand is returned by [Keys] for a command that is not in the command table.
+// A Router never returns this error, because it asks the cluster about unknown commands.
 var ErrUnknownCommand = command.ErrUnknownCommand
 
 // ErrArguments means that the arguments of a command are malformed, so its keys cannot be found.
@@ -66,15 +65,14 @@ func opFlags(flags command.Flags) OpFlags {
 	return f
 }
 
-// Keys returns the positions of the keys in args, in ascending order. args[0] is the name of the command, and
-// the name of a subcommand is a separate argument. If the command has no keys, Keys returns no positions and no
-// error.
+// Keys returns the positions of the keys in args, in ascending order. For example, for "mset", "a", 1, "b", 2 it
+// returns 1 and 3. Pass a subcommand as a separate argument. A command without keys has an empty result and no error.
 //
-// The result includes the channels of sharded pub/sub, because they have a slot, and the destinations of SORT
-// and GEORADIUS. It does not include patterns or scripts.
+// Shard channels count as keys, because they have a slot. The destinations of SORT and GEORADIUS also count.
+// Patterns and scripts do not.
 //
 // The error is ErrUnknownCommand if the command is not in the command table, and ErrArguments if the arguments
-// are malformed. Too many arguments are not an error, because later server versions may accept them.
+// are malformed. Extra arguments are not an error, because later server versions may accept them.
 func Keys(args []any) ([]int, error) { return command.Keys(args) }
 
 // ArgText returns the text that is sent for an argument of a command. If the argument cannot be sent, the error names
@@ -99,9 +97,8 @@ const (
 	Keyless Flags = Flags(command.Keyless)
 	// AnyNode commands have no keys and can be answered by any one node.
 	AnyNode Flags = Flags(command.AnyNode)
-	// NodeLocal commands have no keys and concern only the node that runs them, for example its configuration, its
-	// clients or its role. The reply of one node says nothing about the other nodes. These commands have no
-	// RequestPolicy for sending them to several nodes.
+	// NodeLocal commands concern only the node that runs them, for example its configuration, clients or role.
+	// They have no keys, and no RequestPolicy that would send them to several nodes.
 	NodeLocal Flags = Flags(command.NodeLocal)
 	// Opaque commands run code that is not part of the server: scripts, functions and modules. Such code can write data
 	// and then return any error text, so an error does not prove that nothing was executed.
@@ -149,6 +146,6 @@ const (
 	AllEqual        ResponsePolicy = ResponsePolicy(command.AllEqual)        // the common reply of all nodes, or an error if their replies differ
 )
 
-// String returns the name of the policy as in Redis's command tips, such as "agg_sum", or "none". AllEqual exists only
-// in this client. Its name is "all_equal".
+// String returns the policy's name in Redis's command tips, such as "agg_sum", or "none" if there is no policy.
+// For AllEqual, which Redis does not have, it returns "all_equal".
 func (p ResponsePolicy) String() string { return command.ResponsePolicy(p).String() }

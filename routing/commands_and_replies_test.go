@@ -81,8 +81,8 @@ func clusterSlotsReply(masters []*scriptedNode) string {
 	return b.String()
 }
 
-// parseRequest parses the first command in p. The result `n` is the length of this command in bytes, or 0 if the command
-// is incomplete.
+// parseRequest parses the first command in p, and returns its arguments and its length in bytes.
+// The length is 0 if the command is incomplete.
 func parseRequest(p []byte) (args []string, n int) {
 	number := func() (int, bool) {
 		end := strings.Index(string(p[n:]), "\r\n")
@@ -108,8 +108,8 @@ func parseRequest(p []byte) (args []string, n int) {
 	return args, n
 }
 
-// isInternal reports whether the client sends the command for its own use: for the handshake, for the slot map, before
-// a redirected command, or as a probe.
+// isInternal reports whether the client sends the named command on its own, such as HELLO in a handshake or PING as a
+// probe.
 func isInternal(name string) bool {
 	switch name {
 	case "hello", "auth", "client", "cluster", "asking", "ping":

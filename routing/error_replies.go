@@ -74,8 +74,8 @@ func (e *exchange) explain(name string, err error) error {
 	return &permissionError{reply: reply, command: name, addr: e.node.Addr, user: e.node.Pool.User(e.conn)}
 }
 
-// replyText returns the text of err without the user and the node that a permissionError adds, so that errors
-// from different nodes can be compared.
+// replyText returns the text of err in a form that can be compared across nodes. For a permissionError, this is the
+// server's original text, without the added user and node.
 func replyText(err error) string {
 	if denied, ok := errors.AsType[*permissionError](err); ok && isReply(err) {
 		return denied.reply.Error()
@@ -83,8 +83,8 @@ func replyText(err error) string {
 	return err.Error()
 }
 
-// lacksPermission reports whether text is the server's refusal of a command for missing ACL permissions. Newer
-// servers name the user. If the command was called by a script, the text begins or ends differently.
+// lacksPermission reports whether text is an ACL permission error. It accepts the wording of both old and new servers.
+// It returns false if the denied command was called from inside a script.
 func lacksPermission(text string) bool {
 	text = strings.TrimPrefix(text, "EXECABORT Transaction discarded because of: ") // this prefix appears if the denied command is EXEC itself
 	if strings.HasPrefix(text, "NOPERM No permissions to access a ") {              // the message continues with "key" or "channel"

@@ -23,8 +23,8 @@ const (
 	NotExecuted
 	// Done means that a node executed the command and replied. The reply may be an error, such as WRONGTYPE.
 	//
-	// An error from a script, a function or a module normally has the outcome Done too. The exception is an error with
-	// exactly the same text as one of the server's own refusals, such as LOADING.
+	// Errors from scripts, functions and modules also count as Done. But if such code returns the exact text of a server
+	// refusal, such as the LOADING message, the client treats it as that refusal.
 	Done
 )
 
@@ -42,8 +42,8 @@ func (o Outcome) String() string {
 
 // Conditions to check with errors.Is.
 var (
-	// ErrTooManyRedirects means that a command was redirected to more nodes than Policy.MaxRedirects allows, or that
-	// it ran out of time or retries in a redirection loop. The wrapping error lists the redirections.
+	// ErrTooManyRedirects means that the client gave up following redirections. Either the command exceeded
+	// Policy.MaxRedirects, or it ran out of time or retries in a redirection loop. The full error lists the redirections.
 	ErrTooManyRedirects = errors.New("too many cluster redirections")
 	// ErrCrossSlot means that a command has keys in several slots but can only run on one node. Nothing was
 	// sent. It is redis.ErrCrossSlot.
@@ -54,20 +54,19 @@ var (
 	// connections, or it does not reply. The client sends it only test requests (probes) until it replies to one.
 	// The full error text says when the node became unavailable, and why the last attempt failed.
 	ErrCircuitOpen = errors.New("circuit open")
-	// ErrUnsupported means that this version cannot route the command, or that the command would change a
-	// connection that other callers share.
+	// ErrUnsupported means that the client refuses to send a command. Either this version of the client cannot route it,
+	// or it would change the state of a shared connection.
 	ErrUnsupported = command.ErrUnsupported
 	// ErrClosed means that the client was closed. It is redis.ErrClosed.
 	ErrClosed = redis.ErrClosed
 )
 
-// Error describes a command that failed without a reply from any node. If a node replied, the caller gets the
-// reply unchanged, even if it is an error reply. There is one exception: if an earlier attempt may have been
-// executed, the caller gets an Error that wraps the reply.
+// Error describes why the client could not complete a command, and says whether the command ran.
 //
-// An ACL permission error also reaches the caller as a redis.Error, but the client adds the command, the node
-// and the user to its text. An error reply longer than 64 KiB is truncated; errors.Unwrap returns the complete
-// reply.
+// Error replies from a node normally reach the caller unchanged, as a redis.Error. There are three exceptions:
+//   - If an earlier attempt may have been executed, the reply is wrapped in an Error.
+//   - An ACL permission error stays a redis.Error, but its text also names the command, the node and the user.
+//   - An error reply longer than 64 KiB is truncated. Use errors.Unwrap to get the complete reply.
 type Error struct {
 	Op       string  // lower-case name of the command
 	Addr     string  // node of the last attempt; "" if there was none
@@ -100,8 +99,8 @@ func (e *Error) Error() string {
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
-// Timeout reports whether the command exceeded its context's deadline or a client timeout, such as the read
-// timeout. With Timeout and Temporary, *Error implements net.Error, as go-redis's connection errors do.
+// Timeout reports whether the command hit its context's deadline or a client timeout, such as the read timeout.
+// The method is part of net.Error, which *Error implements to match the connection errors of go-redis.
 func (e *Error) Timeout() bool { return timedOut(e.Err) }
 
 // Temporary reports whether the command can be sent again. It returns the same as SafeToRetry. The interface net.Error
@@ -189,9 +188,8 @@ func OutcomeOf(err error) Outcome {
 	}
 }
 
-// countError means that a command was not sent because it has the wrong number of arguments. Callers compare the
-// error text, so countError is a redis.Error with the text that the server would send. It wraps an *Error with the
-// details.
+// countError means that a command was not sent because it has the wrong number of arguments. It is a redis.Error with
+// the server's usual text, because callers compare that text. It wraps an *Error with the details.
 type countError struct {
 	command string
 	err     *Error
@@ -238,8 +236,8 @@ type severalError interface {
 	SafeToRetry() bool
 }
 
-// deadlineError returns the error for a call that was waiting to retry when its context ended. The parameter
-// `cause` is the error of the last attempt.
+// deadlineError returns the error for a call whose context ended while it was waiting to retry.
+// Pass the context's error and the error of the last attempt.
 func deadlineError(ctxErr, cause error) error {
 	_, dialing := errors.AsType[*node.ConnectError](cause) // a dial timeout matches context.DeadlineExceeded too
 	if cause == nil || errors.Is(cause, ctxErr) && !dialing {

@@ -16,14 +16,13 @@ import (
 	"github.com/slotmesh/slotmesh/internal/node"
 )
 
-// An exchange contains the requests that one node gets in one round, and their replies. The requests are sent in
-// one write. The router starts all exchanges of a round before it waits for any reply. This lets the nodes work in
-// parallel.
+// An exchange is one round trip to one node: a group of requests, sent in one write, and their replies.
+// The router starts all exchanges of a round before it waits for any reply, so the nodes work in parallel.
 type exchange struct {
 	node  *node.Node
 	round round
 	items []int // positions of the requests in the field `round`
-	// A request with several commands gets several replies. The index of the last reply to request i is last[i].
+	// last[i] is the index of the last reply to request i. A request can have several replies, as a transaction does.
 	// The slice is nil if each request has exactly one reply.
 	last []int
 
@@ -131,8 +130,8 @@ func consecutive(n int) []int {
 	return s
 }
 
-// maxOpenings limits how many new connections one exchange tries. The exchange needs another connection whenever
-// the previous one closes before the requests are written.
+// maxOpenings limits how many new connections one exchange tries. More than one may be needed, because a connection
+// can close before the requests are written.
 const maxOpenings = 3
 
 // start submits the requests if a connection is open. Otherwise it only begins to open a connection, and e.connect
@@ -171,8 +170,8 @@ func (e *exchange) choose() {
 // submit submits the requests to the connection. If the connection has just closed, submit selects another connection.
 func (e *exchange) submit() {
 	for e.conn != nil {
-		// If Repeatable is set, a stalled connection may reject the exchange. The exchange is then resent on another
-		// connection. Do not allow this in two cases:
+		// Repeatable lets a stalled connection reject the exchange, so that it can be resent on another connection.
+		// Leave the flag off in these cases:
 		//   - e.conn is already stalled. The pool had no better connection, so the exchange must wait on this one.
 		//   - The reply is huge. Resending would transfer it twice.
 		e.wire.Repeatable = e.movable && !e.borrow && !e.lane.IsHuge() && e.conn.Accepts(true)
@@ -223,8 +222,10 @@ func (e *exchange) wait(ctx context.Context) error {
 	return e.broken
 }
 
-// finish reads the replies after e.wait has returned. For each request that failed or got an error reply, it
-// appends the op to `failed`. It returns the extended slice.
+// finish decodes the replies. Call e.wait first.
+//
+// It appends an op for each failed request to the given slice, and returns the result. An error reply counts as a
+// failure.
 func (e *exchange) finish(decoder *decode.Decoder, failed []*Op) []*Op {
 	answered := 0
 	if e.err == nil {
@@ -265,8 +266,8 @@ func (e *exchange) release() {
 		e.recycle()
 	}
 	c := e.conn
-	// If the request is unfinished, giveBack closes the borrowed connection. Reclaim then does not need to copy the
-	// rest of the request.
+	// Call giveBack before Reclaim. If the request is unfinished, giveBack closes the borrowed connection, which saves
+	// Reclaim from copying the rest of the request.
 	e.giveBack()
 	c.Reclaim(e.wire)
 	if e.broken != nil {
@@ -340,8 +341,8 @@ func (e *exchange) replied(last int, op *Op, decoder *decode.Decoder) result {
 	}
 }
 
-// checkAuth replaces the connection in two cases: the result shows that the connection is no longer authenticated,
-// or the reply is UNBLOCKED. After UNBLOCKED, the node closes the connection.
+// checkAuth retires the connection if res shows that it has lost its authentication. It also retires the connection
+// after an UNBLOCKED reply, because the node is about to close it.
 func (e *exchange) checkAuth(res result) result {
 	if (res.fault == FaultNoAuth || res.fault == FaultUnblocked) && !res.executed {
 		e.conn.Retire()
@@ -394,8 +395,8 @@ func (es *exchanges) put(e *exchange) {
 	if cap(e.items) > keptEnds {
 		e.items = nil
 	}
-	// Reset the fields one by one. Assigning a new struct is slower, because the CPU would wait for the memory writes
-	// above before it copies the struct.
+	// Reset the fields one by one. Assigning a whole struct would be slower, because the copy would have to wait for the
+	// memory writes above.
 	e.node, e.round, e.items, e.last, e.conn, e.opening, e.openings = nil, nil, e.items[:0], nil, nil, nil, 0
 	e.err, e.broken, e.borrow, e.query, e.over = nil, nil, false, false, false
 	e.lane, e.expected = node.MainLane, node.Small

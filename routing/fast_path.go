@@ -14,9 +14,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
-// fastCall holds the state of a call on the fast path. The fast path handles the most common case: one small command
-// goes to the master of its slot and succeeds at once. All other commands use the general path. A command
-// also switches to the general path if its first attempt gets an error reply or no reply.
+// fastCall holds the state of a call on the fast path. This path handles the most common case: one small command goes
+// to the master of its slot and succeeds at once. If the command fails, it continues on the general path.
 //
 // The fast path uses little memory. With many callers, the general path needs up to 19 % more CPU time per command.
 type fastCall struct {
@@ -38,8 +37,8 @@ type fastCall struct {
 // maxFastRequest is the maximum size of a request on the fast path, in bytes.
 const maxFastRequest = 16 << 10
 
-// maxFastArgs limits commands that may have several keys. A longer command is usually an MGET or a DEL across slots,
-// and looking for its slot would waste time.
+// maxFastArgs is the maximum number of arguments for a multi-key command on the fast path. Longer commands, such as a
+// large MGET or DEL, usually span several slots, so trying the fast path would waste time.
 const maxFastArgs = 16
 
 // fastCalls is a pool of reusable fastCall values.

@@ -18,8 +18,8 @@ type reply struct {
 	port string // "" means the port of the node that replied
 }
 
-// The table `prefixes` lists the error codes to which the router reacts. The field `words` holds the messages that
-// real servers send after the code. If a reply has one of these messages, its field `exact` is set.
+// prefixes lists the error codes that the router acts on. For each code, it also lists the messages that real servers
+// send. A reply with one of these messages is marked as exact.
 var prefixes = []struct {
 	code  string
 	fault Fault
@@ -61,8 +61,8 @@ var prefixes = []struct {
 	{"UNBLOCKED ", FaultRefused, nil}, // an operator has sent CLIENT UNBLOCK, or the stream was deleted
 }
 
-// parseReply parses the text of an error reply. An error that needs no action from the router is the command's
-// own result, and is classified as FaultReply.
+// parseReply classifies an error reply. Ordinary command errors, such as WRONGTYPE, need no action from the router and
+// are classified as FaultReply.
 func parseReply(text string) reply {
 	if rest, ok := strings.CutPrefix(text, "MOVED "); ok {
 		return parseRedirect(FaultMoved, rest)
@@ -99,8 +99,8 @@ func parseRefusal(text string) reply {
 // maxHostLength is the length of the longest host name that a server can announce.
 const maxHostLength = 256
 
-// parseRedirect parses "<slot> <host>:<port>". An IPv6 host has no brackets here. If the text has another form, it
-// comes from a script and is not a real redirection. In that case the fault is FaultReply.
+// parseRedirect parses "<slot> <host>:<port>". An IPv6 host has no brackets here.
+// Any other text must come from a script, so it is classified as an ordinary error (FaultReply).
 func parseRedirect(f Fault, rest string) reply {
 	slotText, addr, ok := strings.Cut(rest, " ")
 	if !ok {
@@ -121,16 +121,16 @@ func parseRedirect(f Fault, rest string) reply {
 	return reply{fault: f, exact: true, slot: uint16(slot), host: host, port: port}
 }
 
-// The method `matches` returns true if r has exactly the text that a server sends. A redirection must also name the
-// given slot.
+// matches reports whether r has exactly the text that a server would send. If r is a redirection, it must also name
+// the given slot.
 func (r reply) matches(slot int) bool {
 	return r.exact && (!rules[r.fault].follow || int(r.slot) == slot)
 }
 
-// The method `target` returns the address that a redirection names, or "" if the replying node does not know it.
+// target returns the address that r redirects to, or "" if the replying node does not know the address.
 //
-// A redirection can have an empty host or port 0. The missing part is taken from the parameter `origin`, which is
-// the address of the replying node.
+// Pass the address of the replying node as origin. It fills in an empty host or a port of 0. For example, a
+// redirection to ":7001" from "10.0.0.1:7000" leads to "10.0.0.1:7001".
 func (r reply) target(origin string) string {
 	host, port, err := net.SplitHostPort(origin)
 	if r.host == "?" || err != nil && (r.host == "" || r.port == "") {
@@ -138,8 +138,7 @@ func (r reply) target(origin string) string {
 	}
 	to := net.JoinHostPort(cmp.Or(r.host, host), cmp.Or(r.port, port))
 	if r.port == "" && to == origin {
-		// The target is unknown. An address such as ":0" stands for a master that has no address. It does not stand for the
-		// replying node.
+		// A target such as ":0" means that the master has no known address. Do not mistake it for the replying node.
 		return ""
 	}
 	return to

@@ -31,8 +31,8 @@ func TestErrorRepliesInTheServersWordsAreExact(t *testing.T) {
 	}
 }
 
-// The error code alone determines the fault. The reply is not marked as exact, because a script may have
-// returned this text.
+// These replies have a known error code, but not the server's usual wording. The code still determines the fault.
+// The replies are not marked as exact, because they may come from a script.
 func TestErrorRepliesInOtherWordsAreNotExact(t *testing.T) {
 	for text, want := range map[string]Fault{
 		tryAgain + " ":   FaultTryAgain,

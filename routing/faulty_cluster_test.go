@@ -122,8 +122,8 @@ func (c *faultyCluster) chooseBehavior(r *faultyRequest) *behavior {
 	return b
 }
 
-// randomBehavior returns a random behavior. If r is a script or an EXEC, there is a 50 % chance that it picks from
-// the behaviors specific to scripts or to EXEC.
+// randomBehavior returns a random behavior for r. Scripts and EXEC have special behaviors of their own, and get one of
+// those half of the time.
 func (c *faultyCluster) randomBehavior(r *faultyRequest) *behavior {
 	from := generalBehaviors
 	switch special := c.choices.intN(2) == 1; {

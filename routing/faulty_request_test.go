@@ -77,8 +77,7 @@ func (r *faultyRequest) execute() string {
 	}
 }
 
-// executeTransaction handles EXEC. It calls the function `command` for each queued command, with the ID of the
-// transaction.
+// executeTransaction handles EXEC. It passes each queued command to the callback, along with the transaction's ID.
 func (r *faultyRequest) executeTransaction(command func(*faultyRequest, int) string) string {
 	queue := r.queue
 	switch {
@@ -111,7 +110,7 @@ func (c *faultyConn) endTransaction() {
 	c.multi, c.aborted, c.multiRefused, c.queue = false, false, false, nil
 }
 
-// executeCommand records the execution of one command and returns its reply. The parameter `transaction` is the ID of the
+// executeCommand records the execution of one command and returns its reply. Pass the ID of the enclosing
 // transaction, or 0 if there is none.
 func (r *faultyRequest) executeCommand(transaction int) string {
 	c := r.cluster
@@ -166,8 +165,8 @@ func (r *faultyRequest) refuse(text string) {
 	r.write(errorReply(text))
 }
 
-// executeWithError executes the command and replies with an error. Inside a transaction, it sends the error without
-// executing the command. A real server never runs a command for which it sent an error instead of QUEUED.
+// executeWithError executes the command and replies with an error. Inside a transaction, it only sends the error.
+// A real server behaves the same way: if it does not reply QUEUED, the command never runs.
 func (r *faultyRequest) executeWithError(text string) {
 	if r.multi || r.name == "multi" || r.name == "exec" {
 		r.refuse(text)
@@ -177,8 +176,8 @@ func (r *faultyRequest) executeWithError(text string) {
 	r.write(errorReply(text))
 }
 
-// executeWithForgedError executes a script, but replies with an error which suggests that the script did not run.
-// The parameter `exact` is true if the text looks exactly like a real server error.
+// executeWithForgedError executes a script, but replies with an error that suggests the script did not run.
+// Pass exact = true if the text is identical to a real server error.
 func (r *faultyRequest) executeWithForgedError(text string, exact bool) {
 	r.executeCommand(0)
 	r.cluster.mu.Lock()

@@ -10,14 +10,13 @@ import (
 	"github.com/slotmesh/slotmesh/internal/node"
 )
 
-// Requests to a node are divided into lanes, and each lane has its own connections. Lanes keep calls from waiting
-// behind large values. There are two rules:
+// Requests to a node are divided into lanes, each with its own connections. This keeps small requests from waiting
+// behind large values. Two kinds of requests get separate lanes:
 //
-//   - A write whose deadline is near must not wait behind a read of unknown size. If the write got stuck there, it
-//     could not be resent on another connection. The first write in this situation opens a lane for writes. Reads
-//     that are known to be small use this lane too.
-//   - If a request got a large reply last time, it is kept apart from small requests. Large writes are also kept
-//     apart, if there are many of them.
+//   - Urgent writes. A write close to its deadline must not queue behind a read of unknown size, because a stuck
+//     write cannot be resent. The write lane opens when it is first needed. Reads known to be small use it too.
+//   - Large transfers. These are requests that got a large reply last time. Large writes are also separated, but only
+//     if there are many of them.
 //
 // All requests of an exchange use the same connection, so a pipeline keeps its order.
 
@@ -64,8 +63,8 @@ func (e *exchange) risk() conn.Risk {
 	return conn.LowRisk // the writes of a batch, such as MSET and DEL, return no values
 }
 
-// setDeadline copies the deadline of ctx to the exchange, but only if the exchange is not safe to resend. The
-// connection uses the deadline to avoid queueing the exchange behind a large reply.
+// setDeadline copies the deadline of ctx to the exchange, so that the connection can avoid queueing the exchange
+// behind a large reply. It skips exchanges that are safe to resend.
 func (e *exchange) setDeadline(ctx context.Context) {
 	if !e.movable {
 		e.wire.Deadline, _ = ctx.Deadline()
@@ -101,8 +100,8 @@ func (e *exchange) requestSize() node.Size {
 // chooseShared selects a shared connection, or begins to open one.
 func (e *exchange) chooseShared() {
 	if e.lane != node.MainLane {
-		// Clear the deadline, so that Submit does not return conn.ErrRisky. That error asks for a better lane, and there
-		// is none.
+		// The exchange is already in the best lane. Clear the deadline, so that Submit does not ask for another lane by
+		// returning conn.ErrRisky.
 		e.wire.Deadline = time.Time{}
 		if e.conn, e.opening = e.node.Pool.InLane(e.lane, e.movable); e.conn != nil || e.opening != nil {
 			return
@@ -114,8 +113,8 @@ func (e *exchange) chooseShared() {
 
 // awaitOpening waits for the connection that is being opened.
 //
-// Some exchanges can use node.MainLane instead. They wait for only a quarter of the time left until the deadline.
-// If the connection is still not open, the result is nil, nil, and the caller must switch to node.MainLane.
+// If the exchange can fall back to node.MainLane, the wait is limited to a quarter of the time until the deadline.
+// After that, awaitOpening returns nil, nil, and the caller must switch to node.MainLane.
 func (e *exchange) awaitOpening(ctx context.Context) (*conn.Conn, error) {
 	deadline, limited := ctx.Deadline()
 	if !limited || e.borrow || e.lane == node.MainLane {
@@ -131,8 +130,7 @@ func (e *exchange) awaitOpening(ctx context.Context) (*conn.Conn, error) {
 }
 
 // chooseConn selects the shared connection for a call on the fast path. It returns nil if no connection is open, or
-// if the fast path cannot handle a reply of the expected size. The general path selects its connection with
-// chooseLane and chooseShared instead.
+// if the expected reply is too large for the fast path. For the general path, see chooseLane and chooseShared.
 func (f *fastCall) chooseConn(ctx context.Context, cmd redis.Cmder, isRead bool) *conn.Conn {
 	pool, x := f.node.Pool, &f.wire
 	x.Risk, f.unknownRead, f.expected = conn.HighRisk, 0, node.Small

@@ -20,13 +20,13 @@ const (
 	// hashedBytes is the number of trailing bytes that requestHash uses from each argument.
 	hashedBytes = 256
 
-	// smallReadBytes is the reply size below which a read may share a connection with writes. It is low, because one
-	// write may have to wait behind a thousand reads.
+	// smallReadBytes is the reply size limit for small reads, which may share a connection with writes.
+	// The limit is low because one write may have to wait behind a thousand reads.
 	smallReadBytes = 2 << 10
 )
 
-// requestHash returns the key under which node.ReplySizes remembers the reply size of a request. For a request of a
-// batch, cmd is nil and only the slot is hashed.
+// requestHash returns a hash that identifies a request in node.ReplySizes. If the request is part of a batch, cmd is
+// nil and only the slot is hashed.
 func requestHash(slot uint16, cmd redis.Cmder) uint64 {
 	hash := maphash.Comparable(requestSeed, slot)
 	if cmd == nil {
@@ -53,8 +53,8 @@ func requestHash(slot uint16, cmd redis.Cmder) uint64 {
 	return hash
 }
 
-// identify returns the values to pass to requestHash for request i of the round. A transaction is identified by
-// its first command. Requests without keys are assigned to the last slot.
+// identify returns the slot and the command of request i, as input for requestHash. For a transaction, it returns the
+// first command. For a request without keys, it returns the last slot.
 func identify(of round, i int) (slot uint16, cmd redis.Cmder) {
 	switch all := of.(type) {
 	case *missRound:
@@ -88,8 +88,8 @@ func (e *exchange) expectedSize() (size node.Size) {
 
 // noteSizes records the reply sizes, so that future requests for large values can use a separate connection.
 //
-// It also records replies that arrived only in part. A value can be so large that reading it always times out. If
-// its size were never recorded, every request for this value would delay other callers.
+// Incomplete replies count too, because a value can be so large that reading it always times out. If such a value
+// went unrecorded, every request for it would delay other callers.
 func (e *exchange) noteSizes() {
 	if e.expected == node.Small && e.wire.Largest() < node.LargeBytes {
 		return
@@ -108,8 +108,8 @@ func (e *exchange) noteSizes() {
 		}
 		slot, cmd := identify(e.round, i)
 		if cmd == nil {
-			// For a batch, the size is recorded per slot, but the next batch may read other keys of the slot. Do not record
-			// Huge, because that would keep the next batch from switching to another connection.
+			// Record at most Large for a batch. The size applies to the whole slot, but the next batch may read different keys.
+			// If we recorded Huge, that batch could not switch to another connection.
 			size = min(size, node.Large)
 		}
 		e.node.Pool.NoteReply(slot, requestHash(slot, cmd), size)

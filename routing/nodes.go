@@ -87,8 +87,8 @@ func (r *Router) recovered(n *node.Node) {
 	r.changes.notify()
 }
 
-// abortReplaced checks whether n is unresponsive and another node has taken over its role. If so, it interrupts the
-// calls that wait for replies from n, so that they can go to the new node.
+// abortReplaced interrupts the calls waiting for n, so that they can go to its replacement. It acts only if n is
+// unresponsive and another node has taken over its role.
 func abortReplaced(n *node.Node, snap *placement.Snapshot) {
 	if !n.IsUp() && n.Served() && !snap.Has(n) {
 		n.Pool.Abort(errReplaced)
@@ -102,8 +102,8 @@ const (
 	maxZoneRetry = 5 * time.Minute
 )
 
-// learnZones queries the availability zones of all nodes whose zone is unknown. It does nothing if the caller has not
-// set Options.Zone. It returns at once, and a background goroutine continues until all zones are known.
+// learnZones starts a goroutine that asks nodes for their availability zones until all zones are known.
+// It does nothing unless Options.Zone is set.
 func (r *Router) learnZones() {
 	if r.opts.Zone == "" || r.snapshot.Load() == nil || r.zoning.Swap(true) {
 		return

@@ -10,8 +10,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/topology"
 )
 
-// ErrForeignNode means that a command was not sent, because the server at the address of its node does not belong to the
-// cluster.
+// ErrForeignNode means that a node's address leads to a server outside the cluster. The command was not sent.
 var ErrForeignNode = topology.ErrForeignNode
 
 // errOldCluster is the reason for closing the old connections when the Router switches to a new cluster.
@@ -38,9 +37,8 @@ func (r *Router) CheckNode(ctx context.Context, addr string, conn *redis.Conn) e
 // cluster.
 func (r *Router) checkedPoolOptions(addr string) node.PoolOptions {
 	pool := r.opts.poolOptions(addr)
-	// Refresh the slot map after any rejected handshake, to learn which node now serves the slots. The address may now
-	// belong to another cluster with another password. The membership check would not detect this, because the
-	// handshake fails before it reaches the check.
+	// Refresh the slot map after any rejected handshake. The address may now belong to another cluster with a different
+	// password. In that case authentication fails before the membership check can notice the change.
 	pool.Handshake.OnRefusal = r.topology.RefreshSoon
 	if !r.topology.ChecksNodes() {
 		return pool
@@ -76,8 +74,8 @@ func (r *Router) reconnect(addr string) {
 	}
 }
 
-// leaveOldCluster closes the connections of all pools when the Router switches to a new cluster. A node of the old
-// cluster may only be hanging. If its connections stayed open, it could answer commands again later.
+// leaveOldCluster closes all connections when the Router switches to a new cluster. An old node may be hanging rather
+// than dead, and must not answer commands if it wakes up.
 func (r *Router) leaveOldCluster(seeds []string) {
 	for _, n := range r.nodes.All() {
 		n.Pool.ReconnectNow()

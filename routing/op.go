@@ -33,13 +33,13 @@ const (
 	FromReplica
 )
 
-// Op is one command or one transaction, for one slot. Router.Run sends the Op, and repeats it if necessary. Run does
-// not use the Op after it has returned. Each Op may be used for only one call of Run.
+// Op is one command or one transaction, for one slot. Router.Run sends it, and retries it if necessary.
+// An Op may be passed to Run only once. After Run returns, the Router no longer uses the Op.
 type Op struct {
 	// Cmd is the request. Run stores the reply and the error in it.
 	Cmd redis.Cmder
-	// Tx, if not empty, makes the op a transaction. Tx contains the commands between MULTI and EXEC, which are sent
-	// together. Cmd is then the EXEC command, and its error concerns all commands in Tx.
+	// Tx holds the commands between MULTI and EXEC if the op is a transaction. They are sent together.
+	// In a transaction, Cmd is the EXEC command, and an error in Cmd applies to all commands in Tx.
 	Tx []redis.Cmder
 	// Slot is the slot of all keys of the op, or AnySlot.
 	Slot int
@@ -48,15 +48,15 @@ type Op struct {
 	// Block is how long the command may block on the server, such as the timeout of BLPOP. It is added to the read
 	// timeout. A negative Block means no limit.
 	Block time.Duration
-	// Cut is an optional function that splits the op into ops with one key each. Together, these ops must do the same
-	// as the original op. Cut must return at least one op.
+	// Cut optionally splits the op into parts with one key each. It must return at least one part, and together the parts
+	// must have the same effect as the op.
 	//
-	// Run calls Cut when the slot is migrating and the keys may be on two nodes. Run sends the returned ops instead of
-	// the original op. The caller of Run must combine their replies.
+	// Run calls Cut when the slot is migrating and the keys may be on two nodes. It then sends the parts instead of the op.
+	// The caller of Run must combine their replies.
 	Cut func() []*Op
 
-	// Err is set by Run. It is nil, redis.Nil, an error reply of the node, or an *Error. If an earlier attempt may have
-	// been executed, it is an *Error that wraps the reply.
+	// Err is set by Run to nil, redis.Nil, the node's error reply, or an *Error.
+	// An error reply is wrapped in an *Error if an earlier attempt may have been executed.
 	Err error
 	// Outcome is set by Run and says whether the op was executed. It is Done if a node executed the op, even if the
 	// reply is an error. It is NotExecuted if a node refused the op or if no node was reached.
@@ -137,8 +137,8 @@ func (op *Op) state() *retryState {
 	return op.retry
 }
 
-// The method `target` returns the address that a redirection named, or "". The result `asking` is true if ASKING
-// must be sent before the op.
+// target returns the address that the op was redirected to, or "" if there is none. It also reports whether ASKING
+// must be sent first.
 func (op *Op) target() (addr string, asking bool) {
 	if op.retry == nil {
 		return "", false

@@ -41,17 +41,17 @@ type Options struct {
 	RetryBudget int
 	// ReadFrom selects the nodes to which reads are sent. WithReadFrom overrides it for a single call.
 	ReadFrom ReadFrom
-	// NearestTolerance lets ReadNearest distribute reads over several nodes of a shard: all nodes whose latency is
-	// within this tolerance of the lowest one. 0: only the node with the lowest latency.
+	// NearestTolerance lets ReadNearest use several nodes of a shard. For example, if the tolerance is 1 ms and the
+	// fastest node takes 2 ms, reads go to all nodes that take up to 3 ms. 0: only the fastest node.
 	NearestTolerance time.Duration
 	// Zone is the availability zone of this process. The Router prefers to read from replicas in the same zone.
 	// ReadNearest treats nodes in other zones as if their latency were twice as high. Empty: zones are ignored.
 	Zone string
-	// Hedge limits hedged reads. A read is hedged when its node takes longer than the node's 95th percentile latency.
-	// The Router then sends the read to a second node too.
+	// Hedge enables hedged reads: if a read is slow, the Router also sends it to a second node. A read is slow if it
+	// exceeds the node's 95th percentile latency.
 	//
-	// The limit is a fraction of the reads that may go to replicas. For example, 0.05 allows hedging 5 % of these
-	// reads. 0 disables hedging.
+	// The value is the maximum fraction of reads to hedge, such as 0.05 for 5 %. Only reads that may go to replicas are
+	// counted. 0 disables hedging.
 	Hedge float64
 	// BreakerFailures sets how many connections and probes must fail in a row before a node's circuit breaker opens.
 	// 0: the circuit breaker never opens.
@@ -79,8 +79,8 @@ type Options struct {
 
 	// Trace contains functions that the Router calls at certain events. It may be nil.
 	Trace *Trace
-	// Refresh says how the slot map is kept up to date. Its function OnRefresh is not called: use Trace.Refresh
-	// instead. The Router queries nodes at most five times per second, unless MinInterval is -1.
+	// Refresh controls how the slot map is kept up to date. Refresh.OnRefresh is ignored; use Trace.Refresh instead.
+	// The Router queries nodes at most five times per second, unless Refresh.MinInterval is -1.
 	Refresh slotmap.CacheOptions
 }
 
@@ -92,11 +92,11 @@ var ErrReplyTooLarge = resp.ErrReplyTooLarge
 // its node. The error also matches redis.ErrPoolTimeout.
 var ErrTooManyBlocked = node.ErrTooManyBlocked
 
-// Splitter splits a command whose keys are in several slots into requests for one slot each. The parameter `keys`
-// holds the positions of the keys in the arguments. The result `ok` is false if the command cannot be split.
+// A Splitter splits a command with keys in several slots into single-slot requests. It receives the command and the
+// positions of its keys. It returns ok == false if the command cannot be split.
 //
-// When all requests have ended, the Router calls finish(). This function must store the reply and the error in cmd,
-// and return the error.
+// When all requests have ended, the Router calls the returned finish function. That function must store the reply and
+// the error in cmd, and return the error.
 type Splitter func(cmd redis.Cmder, keys []int) (requests Requests, finish func() error, ok bool)
 
 // poolOptions returns the options for the connections to the node at addr.

@@ -12,8 +12,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/command"
 )
 
-// A split says how several nodes run one command. Usually there is one request for each slot of the keys, or for each
-// node. If the command needs several requests one after the other, as SCAN does, the field `run` is set instead.
+// A split describes how to run one command on several nodes. Usually it holds one request per slot or per node.
+// Commands that take several steps, such as SCAN, have a run function instead.
 type split struct {
 	requests Requests     // nil if the command was not split
 	finish   func() error // stores the combined reply in the command and returns the command's error
@@ -23,11 +23,10 @@ type split struct {
 	waits bool // the command is WAIT or WAITAOF; its error, errWaitAlone, is already set
 }
 
-// prepare appends cmd to the round cs. If cmd must run on several nodes, prepare may instead return a split, which
-// describes how to run it. The error says why cmd cannot be sent.
+// prepare appends cmd to the round cs, or returns an error if cmd cannot be sent. For a command that needs several
+// nodes, it may return a split instead.
 //
-// The parameter `at` is the index of cmd among the caller's commands. The slice `keys` is scratch space for the key
-// positions.
+// The last two arguments are the index of cmd in the caller's pipeline, and scratch space for the key positions.
 func (r *Router) prepare(ctx context.Context, cmd redis.Cmder, cs *commandRound, at int, keys []int) (split, error) {
 	cs.all = append(cs.all, request{at: int32(at)})
 	positions, err := r.fill(ctx, cmd, &cs.all[len(cs.all)-1], keys)
@@ -58,9 +57,10 @@ func (r *Router) prepare(ctx context.Context, cmd redis.Cmder, cs *commandRound,
 	return split{waits: errors.Is(err, errWaitAlone)}, err
 }
 
-// Op returns an Op for cmd that can be passed to Run. If the command is not in the command table, the method
-// asks a node about it. The error is an *Error and says why cmd cannot be sent. It wraps ErrCrossSlot if the
-// keys are in several slots, even for commands that Process can split, such as MGET.
+// Op turns cmd into an Op that can be passed to Run. If the command is unknown, Op asks a node about it.
+//
+// If cmd cannot be sent, the error is an *Error. Keys in several slots always cause ErrCrossSlot: unlike Process, Op
+// does not split commands such as MGET.
 func (r *Router) Op(ctx context.Context, cmd redis.Cmder) (Op, error) {
 	var q request
 	if _, err := r.fill(ctx, cmd, &q, nil); err != nil {

@@ -19,11 +19,11 @@ func (r *Router) Process(ctx context.Context, cmd redis.Cmder) error {
 	return r.process(ctx, cmd, r.cache != nil)
 }
 
-// process implements Process, which the compiler inlines.
+// process implements Process, a thin wrapper that the compiler inlines.
 //
-// Most goroutines of a busy service wait in Process. When one of them resumes, the CPU must reload its stack
-// into the cache. To keep that stack small, Process waits for the connection directly, not in a helper function,
-// and holds few variables while it waits. With 1,024 callers, this increased the throughput by up to 10 %.
+// Keep the stack small here: wait for the reply directly, not in a helper, and hold few variables across the wait.
+// Most goroutines of a busy service wait in this function, and each wakeup reloads a stack into the CPU cache.
+// With 1,024 callers, the small stack increased throughput by up to 10 %.
 func (r *Router) process(ctx context.Context, cmd redis.Cmder, useCache bool) error {
 	if useCache {
 		if err, done := r.processCached(ctx, cmd); done {
@@ -42,10 +42,10 @@ func (r *Router) process(ctx context.Context, cmd redis.Cmder, useCache bool) er
 	return r.continueSlow(ctx, cmd, f)
 }
 
-// processSlow sends a command that cannot use the fast path. It treats the command as a pipeline of one command.
+// processSlow sends a command that cannot use the fast path. It treats the command as a pipeline of one.
 //
-// After a panic, for example in the caller's io.Writer, the call struct may still contain an old request and its
-// reply. So processSlow puts the struct back for reuse only if there was no panic.
+// The call struct is not reused after a panic, for example in the caller's io.Writer. The struct could still hold the
+// old request and its reply.
 func (r *Router) processSlow(ctx context.Context, cmd redis.Cmder) error {
 	if ctx == nil {
 		cmd.SetErr(errNilContext)
@@ -69,14 +69,13 @@ func (r *Router) processSlow(ctx context.Context, cmd redis.Cmder) error {
 }
 
 // ProcessPipeline sends commands to the nodes that serve their keys, all at the same time, and waits for the replies.
-// Each command gets its own error, and ProcessPipeline returns the first one. If the first command is MULTI and the
-// last one is EXEC, as in go-redis's TxPipeline, the commands are one transaction.
+// Each command gets its own error, and ProcessPipeline returns the first one. A pipeline that starts with MULTI and
+// ends with EXEC runs as a transaction, as in go-redis's TxPipeline.
 //
-// Commands for one slot run in the given order, with one exception: if a node redirects or refuses a command, only this
-// command is sent again. Later commands for the same slot may then have run before it.
+// Commands for one slot normally run in the given order. But if a node redirects or refuses a command, only that
+// command is resent, so later commands may overtake it.
 //
-// If the pipeline contains a command that is not in the command table, ProcessPipeline first asks a node about that
-// command, and then sends the pipeline.
+// If the pipeline contains an unknown command, ProcessPipeline first asks a node about it.
 func (r *Router) ProcessPipeline(ctx context.Context, cmds []redis.Cmder) error {
 	if ctx == nil {
 		return setErrs(cmds, errNilContext)

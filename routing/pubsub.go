@@ -17,9 +17,8 @@ type PubSubStats struct {
 	Interrupted   int // number of subscriptions that do not receive messages at the moment
 	Conns         int // number of open connections for subscriptions
 
-	// Resubscribed counts how often a subscription was renewed after an interruption. Messages may have been lost
-	// during the interruption. The subscribers can notice this, because they receive another confirmation of the
-	// subscription.
+	// Resubscribed counts how often a subscription was renewed after an interruption. Each renewal sends the subscribers a
+	// new confirmation, which tells them that messages may have been lost.
 	Resubscribed int64
 	// Dropped is the number of messages that were dropped because a subscriber read too slowly.
 	Dropped int64
@@ -76,8 +75,7 @@ func (r *Router) newPubSub() *pubsub.Hub {
 	})
 }
 
-// parsePubSubError parses an error reply to a command such as SSUBSCRIBE. The parameter addr is the address of the node
-// that sent the reply.
+// parsePubSubError parses an error reply to a command such as SSUBSCRIBE. The reply came from the node at addr.
 func parsePubSubError(text, addr string) pubsub.Reply {
 	r := parseReply(text)
 	if r.fault == FaultMoved {

@@ -134,7 +134,7 @@ func (r *randomRound) callTransaction(ctx context.Context) []*trackedCommand {
 	return commands
 }
 
-// callRun sends ops of the kinds that package batch creates.
+// callRun passes random ops to Run, like a batch does.
 func (r *randomRound) callRun(ctx context.Context) []*trackedCommand {
 	var commands []*trackedCommand
 	var ops []*Op

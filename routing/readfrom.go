@@ -68,10 +68,10 @@ func (r *Router) readFrom(ctx context.Context) ReadFrom {
 // avoidFor is how long the router avoids reading from a node that has refused a read.
 const avoidFor = 200 * time.Millisecond
 
-// The method `reader` chooses the node that gets a read. It returns the position of this node in snap.Nodes, or -1 if
-// there is none. The parameter `op` is nil at the first attempt.
+// reader chooses the node for a read. It returns an index into snap.Nodes, or -1 if there is no suitable node.
+// On the first attempt, op is nil.
 //
-// If the last node replied with an error such as LOADING, other reads also avoid that node for a while.
+// If the previous attempt got an error such as LOADING, reader makes other reads avoid that node for a while too.
 func (c *call) reader(snap *placement.Snapshot, shard int, op *Op) int {
 	var tried placement.Tried
 	if op != nil && op.retry != nil {

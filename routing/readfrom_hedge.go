@@ -13,10 +13,10 @@ import (
 // request would cost more than it saves.
 const minHedge = time.Millisecond
 
-// The method `hedges` chooses a second node for a read, in case the first node is slow. The result `after` is how
-// long to wait before the read is sent to the second node.
+// hedges chooses a second node for a read, in case the first node is slow. It also returns how long to wait before
+// trying the second node.
 //
-// The second node is nil if no other node may run the request, or if the limit on hedged reads is reached.
+// It returns a nil node if no other node may run the read, or if the limit on hedged reads is reached.
 func (r *Router) hedges(snap *placement.Snapshot, to *route, c *call, first *node.Node) (second *node.Node, after time.Duration) {
 	if c.reads == ReadMaster || to.slot == AnySlot ||
 		to.flags&(FromReplica|Exclusive) != FromReplica || to.op != nil && to.op.retry != nil {
@@ -31,8 +31,8 @@ func (r *Router) hedges(snap *placement.Snapshot, to *route, c *call, first *nod
 	return snap.Second(shard, placement.ReadFrom(c.reads), first, c.turns.Of(snap, shard)), max(after, minHedge)
 }
 
-// The method `hedged` waits for the reply to the only request of e. If the reply is slow, hedged sends the request to a
-// second node. It returns the exchange that has the reply.
+// hedged waits for the reply to e, which must hold a single request. If the reply is late, hedged also sends the
+// request to a second node. It returns the exchange that got the reply.
 func (r *Router) hedged(ctx context.Context, c *call, e *exchange) *exchange {
 	if e.conn == nil || e.borrow || e.lane.IsHuge() {
 		return e
@@ -70,8 +70,8 @@ func (r *Router) drop(e *exchange) {
 	r.exchanges.put(e)
 }
 
-// race waits for the replies of the original exchange `a` and the hedged exchange `b`, and cancels the slower
-// one. An error reply to `b` does not cancel `a`, which may still succeed.
+// race waits for the original exchange (a) and its hedge (b), and cancels the slower one.
+// If the hedge gets an error reply, the original keeps running, because it may still succeed.
 func race(ctx context.Context, a, b *exchange) {
 	aCtx, leaveA := context.WithCancel(ctx)
 	bCtx, leaveB := context.WithCancel(ctx)

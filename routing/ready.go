@@ -51,14 +51,13 @@ func (r *Router) RefreshSoon() { r.topology.RefreshSoon() }
 // Available returns false if the Router knows that the node at addr does not reply. It sends nothing to the node.
 func (r *Router) Available(addr string) bool { return r.nodes.IsUp(addr) }
 
-// awaitSlotMap waits until there is a slot map. If Options.Lazy is set, the first calls load the slot map here.
+// awaitSlotMap waits until there is a slot map. With Options.Lazy, this is where the first map is loaded.
 //
-// If no node replies, a call retries until it reaches a limit of the Policy, or until ctx ends. This lets a service
-// start before its cluster. If all nodes refuse for a permanent reason, such as a wrong password, the call fails at
-// once.
+// If no node replies, it retries as long as the Policy and ctx allow. This lets a service start before its cluster.
+// It fails at once if all nodes refuse for a permanent reason, such as a wrong password.
 //
-// More callers do not cause more work for the seeds, because all waiting calls share each attempt. The attempts are
-// at least slotmap.CacheOptions.MinInterval apart.
+// Concurrent callers share each attempt, so they put no extra load on the seeds. Attempts are at least
+// slotmap.CacheOptions.MinInterval apart.
 func (r *Router) awaitSlotMap(ctx context.Context) error {
 	var retries queryRetries
 	var end time.Time // end of MaxWait; zero during the first attempt
@@ -110,13 +109,12 @@ type loadRefusal struct {
 	at  time.Time
 }
 
-// refusalLasts is how long the router remembers that the first load of the slot map failed permanently, for example
-// because of a wrong password. During this time, calls get the same error without connecting to the seeds again.
+// refusalLasts is how long the router remembers that the first slot map could not be loaded. This applies only to
+// permanent errors, such as a wrong password. Meanwhile, calls get the same error without connecting to the seeds.
 const refusalLasts = 200 * time.Millisecond
 
-// isPermanent reports whether another attempt to load the slot map would fail too. If err has a method Permanent, this
-// method decides. Otherwise the error is permanent if all nodes refused the connection or the query, for example
-// because the password is wrong.
+// isPermanent reports whether it is pointless to retry a failed load of the slot map. This is the case if every node
+// failed with a permanent error, such as a wrong password. An error with a Permanent method overrides this rule.
 func isPermanent(err error) bool {
 	if e, ok := errors.AsType[interface {
 		error
@@ -139,8 +137,8 @@ func isPermanent(err error) bool {
 	return true
 }
 
-// refusesForGood reports whether retrying cannot help: err is a TLS error, or an error reply that the node would send
-// again.
+// refusesForGood reports whether a node's error is permanent. TLS errors are permanent, and so are error replies that
+// a retry would only repeat.
 func refusesForGood(err error) bool {
 	if node.IsTLSError(err) {
 		return true

@@ -13,15 +13,16 @@ type hop struct {
 	fault    Fault
 }
 
-// The type `hops` records the redirections of an op. A redirection loop can continue until the deadline, which
-// would make the list very long. So after the first few entries, the list records only redirections to new nodes.
+// hops records the redirections of an op. After the first few, it lists only redirections to new nodes. This keeps the
+// list short even if a redirection loop continues until the deadline.
 type hops struct {
 	list    []hop
 	count   int // number of all redirections
 	returns int // number of redirections to a node that was already asked
 
-	// These flags tell h.undo what the last call of h.add did: whether it incremented h.returns, and whether it
-	// appended to h.list.
+	// These flags let undo reverse the last call of add:
+	//   - lastReturned: add incremented h.returns.
+	//   - lastListed: add appended to h.list.
 	lastReturned, lastListed bool
 }
 
@@ -52,8 +53,8 @@ func (h *hops) undo() {
 	h.lastReturned, h.lastListed = false, false
 }
 
-// tooMany returns an ErrTooManyRedirects error that lists the redirections. The last reply came from the node at
-// addr. The parameter `late` is true if the deadline ended the call.
+// tooMany returns an ErrTooManyRedirects error that lists the redirections. Pass the last node's address and reply.
+// Pass late = true if the call ended because of its deadline.
 func (h *hops) tooMany(addr string, reply error, late bool) error {
 	var b strings.Builder
 	for _, e := range h.list {
@@ -69,8 +70,7 @@ func (h *hops) tooMany(addr string, reply error, late bool) error {
 	return err
 }
 
-// noteRedirect counts a redirection of op and calls Trace.Redirect. The parameter `to` is the address that the
-// redirection names.
+// noteRedirect counts a redirection of op to the given address, and calls Trace.Redirect.
 func (r *Router) noteRedirect(op *Op, to string) {
 	s := op.retry
 	ask := op.res.fault == FaultAsk

@@ -5,13 +5,11 @@ import (
 	"time"
 )
 
-// DefaultMaxRedirects is the default redirection limit of a slotmesh.Client. One command may follow this many
-// redirections to new nodes. Both MOVED and ASK count. A Policy does not use this value automatically, because a
-// Policy has no defaults.
+// DefaultMaxRedirects is the default limit of a slotmesh.Client for MOVED and ASK redirections per command. Only
+// redirections to new nodes count. A Policy has no defaults, so you must set its MaxRedirects explicitly.
 const DefaultMaxRedirects = 5
 
-// NoRetryLimit, as the value of Policy.MaxRetries, allows any number of retries until the deadline or
-// Policy.MaxWait is reached.
+// NoRetryLimit is a value for Policy.MaxRetries. With it, only the deadline or Policy.MaxWait ends the retries.
 const NoRetryLimit = math.MaxInt
 
 // NoDeadline is the value of Attempt.Left if the context has no deadline.
@@ -30,8 +28,8 @@ type Attempt struct {
 	Redirects int     // number of redirections that the op has followed
 	Retries   int     // number of retries, each after a pause
 	Silences  int     // number of retries that followed a timeout
-	// Fresh is the value that Retries had when the node last recovered or the slot map last changed. Only the retries
-	// after that point make the pause longer.
+	// Fresh restarts the backoff: the pause is computed from Retries - Fresh. It is set to Retries whenever the node
+	// recovers or the slot map changes.
 	Fresh   int
 	Room    bool          // the limit on waiting calls is not reached, so this call may wait for an unavailable node
 	HeldUps int           // number of times that the op was sent again because its connection stalled
@@ -56,8 +54,8 @@ const (
 	Again
 	// Follow sends the op to the node that the redirection names.
 	Follow
-	// Split sends the keys of the op one by one. They go to the node that the redirection names, or, without a
-	// redirection, to the node in the slot map.
+	// Split resends the op as one request per key. After a redirection, the requests go to the redirection's target.
+	// Without one, they are routed by the slot map.
 	Split
 )
 
@@ -90,10 +88,10 @@ type Policy struct {
 // than after error replies.
 const maxTimeouts = 1
 
-// countsAsTimeout reports whether the limit maxTimeouts applies to retries after the fault f.
+// countsAsTimeout reports whether the fault f counts toward maxTimeouts.
 //
-// If MaxRetries is NoRetryLimit, a dial timeout does not count. The node has received no command in that case, so a
-// retry does not add to its load.
+// With NoRetryLimit, dial timeouts do not count. A failed dial delivers no command, so retrying adds no load to the
+// node.
 func (p Policy) countsAsTimeout(f Fault) bool {
 	return rules[f].slow && (f != FaultDialTimeout || p.MaxRetries != NoRetryLimit)
 }
@@ -133,13 +131,11 @@ func (p Policy) Next(a Attempt) Step {
 	}
 }
 
-// follow sends the op to the node that the redirection names. The first two redirections are followed at once. A
-// third one means that the nodes disagree, so the op pauses before this and each later redirection. The pauses get
-// longer, up to MaxBackoff.
+// follow decides how to handle a redirection. The first two redirections are followed at once. A third means that the
+// nodes disagree, so from then on the op pauses first. The pauses grow up to MaxBackoff.
 //
-// Nodes that disagree can redirect the op in a loop. The loop usually ends when they agree again, so MaxRedirects
-// does not stop it. The retry limits do: after MaxRedirects redirections in total, each redirection back to an
-// earlier node counts as a retry.
+// MaxRedirects does not stop a loop such as A -> B -> A, because loops usually end once the nodes agree. Instead, the
+// retry limits apply: after MaxRedirects redirections in total, each further step in the loop counts as a retry.
 func (p Policy) follow(step Step, a Attempt) Step {
 	step.Learn = a.Fault == FaultMoved && a.Exact
 	if p.MaxRedirects <= 0 || !a.Back && a.Redirects-a.Returns >= p.MaxRedirects {
@@ -167,11 +163,11 @@ func (p Policy) follow(step Step, a Attempt) Step {
 	return step
 }
 
-// minLastPause is the minimum length of a shortened last pause, as a multiple of MinBackoff.
+// minLastPause limits how far the last pause before a deadline may be shortened. It is a multiple of MinBackoff.
 //
-// If the normal pause would end after the deadline, the op pauses for only half of the remaining time. The other
-// half is for a last attempt. If the halves are below this minimum, the attempt would have too little time and is
-// not made.
+// A pause that would outlast the deadline is cut to half of the remaining time, to leave room for one more attempt.
+// For example, if MinBackoff is 8 ms, this requires 64 ms: 32 ms for the pause and 32 ms for the attempt.
+// With less time left, the op gives up.
 const minLastPause = 4
 
 // The method `retry` sends the op again after a pause. The pauses get longer with each retry, up to MaxBackoff.
@@ -183,18 +179,19 @@ func (p Policy) retry(step Step, a Attempt) Step {
 	return p.retryAfter(step, a, Again, pause)
 }
 
-// These constants keep a Policy with NoRetryLimit and no pauses from using a whole CPU until the deadline. Once an
-// op has been retried quickRetries times, each pause lasts at least minLatePause. The same rule applies to
-// redirections in a loop.
+// These constants keep a Policy with NoRetryLimit and no backoff from using a whole CPU until the deadline.
+//
+// With NoRetryLimit, only the first retries (quickRetries) may be immediate. Each later pause lasts at least
+// minLatePause. Redirection loops are slowed in the same way, with any Policy.
 const (
 	quickRetries = 16
 	minLatePause = 10 * time.Millisecond
 )
 
-// minReserve is the time before the deadline in which no retry starts. It leaves time for the reply.
+// minReserve is the time set aside for the reply to the last retry. No retry starts this close to the deadline.
 //
-// If the op has waited for less than minReserve so far, its waiting time is used as the reserve instead. This lets
-// a call with a very short deadline still retry.
+// The reserve is smaller at first, so that calls with very short deadlines can still retry. For example, an op that has
+// waited only 2 ms so far needs a reserve of only 2 ms.
 const minReserve = 10 * time.Millisecond
 
 // retryAfter sets the action and the pause if all limits allow one more retry. It shortens the last pause to fit
@@ -218,8 +215,8 @@ func (p Policy) retryAfter(step Step, a Attempt, action Action, pause time.Durat
 	}
 	left := a.Left
 	if p.MaxRetries == NoRetryLimit && left != NoDeadline {
-		// Without a limit on their number, retries would continue right up to the deadline. Stop a little earlier, so
-		// that the last retry has time to get its reply. Otherwise its outcome would be unknown.
+		// Stop retrying a little before the deadline, so that the last retry has time to get its reply. If the deadline
+		// interrupted that retry, its outcome would be unknown.
 		left -= max(min(pause, left)/8, min(minReserve, a.Waited))
 	}
 	if half := a.Left / 2; pause >= left && half/minLastPause >= p.MinBackoff {

@@ -14,8 +14,8 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// While a master is unavailable, the client sends at most five slot map queries per second, even in the first second,
-// no matter how many callers are waiting.
+// While a master is unavailable, the client sends at most five slot map queries per second. The limit holds from the
+// first second on, for any number of waiting callers.
 func TestUnavailableMasterCausesFewSlotMapQueries(t *testing.T) {
 	for _, how := range []string{"refuses connections", "is silent", "breaks connections", "says CLUSTERDOWN", "says READONLY"} {
 		t.Run(how, func(t *testing.T) {

@@ -19,11 +19,11 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testseed"
 )
 
-// Callers send random commands to a cluster with random faults. At the end, the outcomes that the router reported are
-// compared with the number of times that the nodes executed each command.
+// Callers send random commands to a cluster with random faults. The nodes count how often they execute each command.
+// The outcomes reported by the router must agree with these counts.
 //
-// SLOTMESH_SOAK=1 sends at least a million commands. SLOTMESH_SEED repeats a single round with the given seed. This
-// repetition may differ from the failed round, because the goroutines may run in another order.
+// SLOTMESH_SOAK=1 sends at least a million commands. SLOTMESH_SEED replays one round with the given seed. A replay may
+// not reproduce a failure, because goroutine scheduling varies.
 func TestReportedOutcomesAreTrue(t *testing.T) {
 	steps := 20_000
 	if os.Getenv("SLOTMESH_SOAK") == "1" {

@@ -13,9 +13,9 @@ import (
 	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
-// largeBuffers holds reusable request buffers that are larger than keptRequest. Allocating one of them would cost
-// more than sending its contents. There is one pool per size class: a buffer buf belongs at index
-// bits.Len(cap(buf)). The garbage collector frees unused buffers.
+// largeBuffers pools the request buffers that are larger than keptRequest. Allocating such a buffer costs more than
+// sending its contents. There is one pool per size class, at index bits.Len(cap(buf)). The garbage collector frees
+// unused buffers.
 var largeBuffers [maxPooledBits + 1]sync.Pool
 
 // maxPooledBits limits a pooled buffer to 16 MiB.
@@ -31,12 +31,11 @@ func largeBuffer(n int) []byte {
 	return make([]byte, 0, n)
 }
 
-// requestBytes estimates the buffer size for a request. The estimate is high enough for strings, bytes and
-// integers.
+// requestBytes estimates the buffer size for a request. For strings, bytes and integers, the estimate is never too low.
 //
-// If mayLend is true, large arguments are lent: they are sent from the caller's memory and need no room in the
-// buffer. The result `lends` reports whether any argument is lent. For reads, mayLend must be false, because
-// hedging and the cache need the complete encoded request.
+// If mayLend is true, large arguments are not counted, because they are sent directly from the caller's memory.
+// The second result reports whether there is such an argument. Pass mayLend = false for reads, because hedging and the
+// cache need the whole request in the buffer.
 func requestBytes(args []any, mayLend bool) (bytes int32, lends bool) {
 	size := len("*100\r\n") + len(args)/100
 	for _, arg := range args {
@@ -55,8 +54,8 @@ func requestBytes(args []any, mayLend bool) (bytes int32, lends bool) {
 	return int32(min(size, math.MaxInt32)), lends
 }
 
-// writeLending is like writeCommand, but does not copy large arguments. The exchange sends them directly from the
-// caller's memory.
+// writeLending appends cmd to the exchange without copying large arguments. They are sent directly from the caller's
+// memory.
 func writeLending(x *conn.Exchange, cmd redis.Cmder) (err error) {
 	x.Request = resp.AppendArray(x.Request, len(cmd.Args()))
 	for _, arg := range cmd.Args() {
@@ -76,8 +75,8 @@ func writeLending(x *conn.Exchange, cmd redis.Cmder) (err error) {
 	return nil
 }
 
-// allocate preallocates the request buffer for all commands of the exchange. Growing the buffer command by command
-// would allocate several times the final size for a long pipeline.
+// allocate reserves one request buffer for all commands of the exchange. If the buffer grew command by command, a long
+// pipeline would allocate several times as much memory.
 func (e *exchange) allocate() {
 	size, commands := 0, len(e.items)
 	switch all := e.round.(type) {
@@ -111,8 +110,8 @@ func transactionBytes(cmds []redis.Cmder) int {
 
 // recycle returns the request buffer to largeBuffers. All replies must have arrived.
 //
-// A buffer that has grown beyond its estimated size is dropped. The next similar request would not find it, because
-// that request would again look in the pool for the estimated size.
+// If the buffer has outgrown its estimated size, it is dropped. Buffers are looked up by estimated size, so the next
+// similar request would not find it anyway.
 func (e *exchange) recycle() {
 	x := e.wire
 	class := bits.Len(uint(cap(x.Request)))

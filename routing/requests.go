@@ -18,13 +18,13 @@ type Requests interface {
 	Flags() OpFlags
 	// Append appends request i to dst in the wire format.
 	Append(dst []byte, i int) ([]byte, error)
-	// Take reads the reply to request i, which is in the wire format. It returns true if the request is complete. It
-	// returns false if the reply is an error or has an unexpected type.
+	// Take decodes the raw reply to request i, and reports whether the request is complete. It returns false if the reply
+	// is an error or has an unexpected type.
 	//
-	// If the parameter `keep` is true, the reply's memory will not be reused, so decoded strings may point into it.
+	// With keep = true, the reply's memory will not be reused, so decoded strings may point into it.
 	Take(i int, reply []byte, keep bool) bool
-	// Op returns request i as an Op, which then receives the result. It is called only for requests that the first
-	// attempt did not complete, and at most once for each of them.
+	// Op returns request i as an Op, which will hold the result. It is called at most once per request, and only if the
+	// first attempt did not complete the request.
 	Op(i int) *Op
 }
 
@@ -33,8 +33,8 @@ type Requests interface {
 // Deprecated: use Requests.
 type Many = Requests
 
-// RunMany does the same as Run, but for a batch of requests. When it returns, each request is complete: either Take has
-// accepted the reply, or the Op of the request contains the result.
+// RunMany sends a batch of requests and waits until all are complete. Each result is delivered either to batch.Take or
+// to the request's Op. Routing and retries work as described for Run.
 func (r *Router) RunMany(ctx context.Context, batch Requests) {
 	c := r.calls.get()
 	c.batch = batchRound{batch, batch.Flags()}

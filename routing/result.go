@@ -20,8 +20,7 @@ type result struct {
 	err      error
 }
 
-// The function `replied` returns the result of an op that got a reply. Its argument is the error of the op's
-// command.
+// replied returns the result for an op that got a reply. Pass the command's error, which may be nil.
 func replied(err error) result {
 	if err == nil || err == redis.Nil {
 		return result{answered: true, executed: true, err: err}

@@ -35,8 +35,7 @@ func TestRetriesOfOneNodeLeaveTheBudgetOfOthers(t *testing.T) {
 	})
 }
 
-// The node receives the first attempts, and at most as many retries as the budget allows. No call lasts longer than its
-// context.
+// The budget limits how many retries the node receives, but not first attempts. No call outlasts its context.
 func TestRetryBudgetLimitsManyCallers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const callers, perSecond, seconds = 5000, 200, 5

@@ -11,9 +11,9 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// A verdict is the state that the router uses while it decides what to do with the failed ops of one round. The
-// pauses of all these ops are computed from the same start time and the same random number. Ops with the same fault
-// therefore end their pauses together, and are retried together.
+// A verdict holds the shared state for handling the failed ops of one round.
+//
+// All their pauses use the same start time and the same random number, so ops with the same fault are retried together.
 type verdict struct {
 	call    *call
 	slots   *slotmap.Map // slot map of the round
@@ -25,10 +25,9 @@ type verdict struct {
 	reserved []*reservation // tokens taken from the retry budgets, one for each node
 }
 
-// settle handles the results of a round. The slice `open` holds all unfinished ops. The slice `sent` holds only
-// those that were sent in this round.
+// settle handles the results of a round. It takes all unfinished ops, and the subset that was sent in this round.
 //
-// The result lists the ops that are still unfinished, in order. If an op was split, its parts take its place.
+// It returns the ops that are still unfinished, in order. If an op was split, its parts take its place.
 func (r *Router) settle(ctx context.Context, snap *placement.Snapshot, open, sent []*Op, c *call) []*Op {
 	for _, op := range sent {
 		op.settling = true
@@ -66,8 +65,8 @@ func (r *Router) settle(ctx context.Context, snap *placement.Snapshot, open, sen
 	return next
 }
 
-// missingScripts returns the requests that load the script or the function that op did not find on its node. The
-// router sends these requests at most once for each op.
+// missingScripts checks whether op failed because its node lacks a script or function. If so, it returns the requests
+// that load the missing code. This happens at most once per op.
 func (r *Router) missingScripts(op *Op) (requests [][]byte) {
 	if op.res.err == nil || op.Flags&Distrusted == 0 || len(op.Tx) > 0 || op.retry != nil && op.retry.load != nil {
 		return nil
@@ -75,8 +74,7 @@ func (r *Router) missingScripts(op *Op) (requests [][]byte) {
 	return r.loaded.Missing(op.Cmd.Args(), op.res.err.Error())
 }
 
-// decide asks the policy what to do with a failed op, and does it. If the op must be sent again, decide appends it to
-// the slice `next`.
+// decide applies the policy to a failed op. If the op must be sent again, decide appends it to the given slice.
 func (r *Router) decide(ctx context.Context, v *verdict, op *Op, next []*Op) []*Op {
 	s := op.state()
 	s.routed = v.slots
@@ -111,8 +109,8 @@ func (r *Router) decide(ctx context.Context, v *verdict, op *Op, next []*Op) []*
 	}
 }
 
-// noteExecuted is called when a node has executed op. If the node was refusing commands before, this success shows
-// that it has recovered. In that case noteExecuted wakes the calls that are waiting to retry on the node.
+// noteExecuted is called when a node has executed op. If the node was refusing commands, it has now recovered, so
+// noteExecuted wakes the calls that are waiting to retry there.
 func (r *Router) noteExecuted(op *Op) {
 	if op.retry == nil {
 		return
@@ -122,8 +120,8 @@ func (r *Router) noteExecuted(op *Op) {
 	}
 }
 
-// attempt describes the last failed attempt of op, as input for Policy.Next. After MOVED or ASK, `to` is the target
-// address.
+// attempt describes the last failed attempt of op, as input for Policy.Next. After MOVED or ASK, it also returns the
+// target address.
 func attempt(ctx context.Context, op *Op) (a Attempt, to string) {
 	res, s := &op.res, op.retry
 	if res.fault == FaultTimeout && contextEnded(ctx) != nil {
@@ -166,8 +164,8 @@ func (r *Router) reopen(op *Op, step Step, to string, now time.Time, next []*Op)
 	case op.res.fault == FaultTryAgain:
 		s.hops = hops{} // TRYAGAIN shows that op reached the right node, so start counting redirections from zero
 	case s.hops.count > 0 && !op.res.answered && s.target != "" && !step.Stay:
-		// Do not count a redirection to a node that is down. Each retry is redirected there again, so the call would
-		// soon fail with "too many redirections", which would hide the real cause.
+		// Do not count a redirection to a node that is down, because every retry gets the same redirection. If they all
+		// counted, the call would fail with a misleading "too many redirections".
 		s.hops.undo()
 	}
 	if to != "" {

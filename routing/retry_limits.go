@@ -7,8 +7,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/node"
 )
 
-// A reservation is a token that one round has taken from a node's retry budget. All ops of the round that are
-// retried on this node share the token.
+// A reservation is one token from a node's retry budget. It covers all retries that one round sends to that node.
 type reservation struct {
 	node *node.Node // nil if the attempt reached no node
 	wait time.Duration
@@ -55,10 +54,10 @@ func (r *Router) mayWait(c *call, n *node.Node) bool {
 	return c.waits
 }
 
-// leaveWaitLimit stops counting c as a call that waits for an unavailable node.
+// leaveWaitLimit removes c from the count of calls waiting for unavailable nodes.
 //
-// It also slows down calls that were rejected because too many calls were waiting. When these rejections are
-// frequent, a rejected call returns only after a delay.
+// If too many calls were waiting, c was rejected instead. When such rejections are frequent, leaveWaitLimit sleeps to
+// slow down the caller.
 func (r *Router) leaveWaitLimit(ctx context.Context, c *call) {
 	if c.waits {
 		r.waitLimit.Leave()

@@ -78,12 +78,12 @@ func (r *Router) nextStep(ctx context.Context, op *Op, a Attempt, now time.Time)
 	return step
 }
 
-// shortWait returns a shorter retry time for three failures that waiting is unlikely to fix:
-//   - the shard has no replica;
-//   - the node that op needs has left the cluster;
+// shortWait returns a reduced retry time if op failed for a reason that waiting is unlikely to fix:
+//   - The shard has no replica.
+//   - The required node has left the cluster.
 //   - TLS failed.
 //
-// For all other failures, ok is false.
+// For all other failures, it returns false.
 func (r *Router) shortWait(op *Op) (d time.Duration, ok bool) {
 	snap := r.snapshot.Load()
 	switch {
@@ -109,16 +109,15 @@ func (e waitError) Error() string {
 
 func (e waitError) Unwrap() error { return e.last }
 
-// queryRetries counts how often one call has retried a shared query, such as the first load of the slot map.
-// Several calls wait for the same query, but each has its own count. So the limits of the Policy apply to each call
-// separately.
+// queryRetries counts one call's retries of a shared query, such as the first load of the slot map.
+// Each waiting call has its own count, so that the limits of the Policy apply per call.
 type queryRetries struct {
 	count int
 	since time.Time // time of the first failure
 }
 
-// The method `next` decides whether and when to retry a failed query. The result `end` is the time when MaxWait
-// expires. The retry is treated like waiting for an unavailable node, so it does not use the retry budget.
+// next decides whether and when to retry a failed query. It also returns the time when MaxWait expires.
+// These retries count as waiting for an unavailable node, so they do not use the retry budget.
 func (q *queryRetries) next(ctx context.Context, p Policy) (step Step, end time.Time) {
 	now := time.Now()
 	if q.since.IsZero() {

@@ -33,12 +33,12 @@ type slotOrder struct {
 	blocked bool   // an earlier op must wait, and later ops must not overtake it
 }
 
-// The method `due` returns the ops that can be sent now. An op must still wait if:
-//   - its pause is not over (a change in the cluster can end the pause early);
-//   - an earlier op of the same slot is waiting;
-//   - an earlier op of the same slot goes to another node.
+// due returns the ops that can be sent now. If there are none, it returns the time to check again.
 //
-// If all ops must wait, the result `wake` says when to check again.
+// An op is held back in any of these cases:
+//   - Its pause is not over. A change in the cluster can end the pause early.
+//   - An earlier op for the same slot is held back.
+//   - An earlier op for the same slot goes to another node.
 func (r *Router) due(open []*Op) (due []*Op, wake time.Time) {
 	now := time.Now()
 	slots := r.SlotMap()
@@ -68,8 +68,8 @@ func (r *Router) due(open []*Op) (due []*Op, wake time.Time) {
 	return due, wake
 }
 
-// hasChanged reports whether the node has recovered since the last attempt, or the slot map now names another
-// node. In both cases a new attempt may succeed.
+// hasChanged reports whether a retry now has a better chance than the last attempt: either the node has recovered, or
+// the slot map names another node.
 func (op *Op) hasChanged(slots *slotmap.Map) bool {
 	s := op.retry
 	switch r := &rules[op.res.fault]; {
@@ -86,9 +86,8 @@ func (op *Op) hasChanged(slots *slotmap.Map) bool {
 	}
 }
 
-// markOvertaken prevents retries that would change the order of commands. It marks a write that failed with
-// NOREPLICAS if a later command for the same slot has already run. The slice `failed` must include all ops that
-// have an error.
+// markOvertaken marks writes that must not be retried because a later command for the same slot has already run.
+// It applies only to NOREPLICAS errors. Pass all ops that have an error.
 //
 // For example, take a pipeline of SET and GET. NOREPLICAS rejects only the SET, so the GET runs and returns the old
 // value. If the SET were retried, the pipeline would report success despite this wrong value.

@@ -32,8 +32,8 @@ func TestReadIsRepeatedAfterBrokenConnection(t *testing.T) {
 	require.Len(t, cluster.nodes[0].requests(), 3)
 }
 
-// The connection breaks during the first attempt, so the write may have run. Even if the node refuses the retry, the
-// outcome must therefore be unknown.
+// The connection breaks during the first attempt, so the write may have run. If the node then refuses the retry, the
+// outcome must still be Unknown.
 func TestIdempotentWriteIsRepeatedAfterBrokenConnection(t *testing.T) {
 	t.Run("then executed", func(t *testing.T) {
 		cluster := newCluster(t, 1)

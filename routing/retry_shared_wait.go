@@ -8,16 +8,14 @@ import (
 	"time"
 )
 
-// A SharedWait is a context for a large batch that is sent in several Router calls. It keeps these calls from all
-// waiting for the same outage. It is safe for concurrent use.
+// A SharedWait is a context for a large batch that takes several Router calls. It makes the batch wait for an outage
+// only once, not once per call. It is safe for concurrent use.
 //
-// For example, one call gives up because a node keeps replying LOADING. Later calls do not retry after LOADING from
-// that node. After LOADING from another node, they retry only briefly. Each Fault is handled separately in this
-// way.
+// For example, suppose one call gives up because node A keeps replying LOADING. Later calls do not retry LOADING from
+// A, and retry LOADING from other nodes only briefly. Other kinds of Fault are tracked separately.
 //
-// If the context has a deadline, the calls also give up early. Otherwise the first call could use up all the time,
-// and leave none for the keys on healthy nodes. The failed requests are sent again at the end of the batch: see
-// Postponed.
+// With a deadline, each call also stops retrying early, to leave time for the keys on healthy nodes. Its failed
+// requests are postponed to the end of the batch. See Postponed.
 type SharedWait struct {
 	context.Context
 	gaveUp    [faults]atomic.Bool
@@ -43,17 +41,16 @@ func (w *SharedWait) Value(key any) any {
 	return w.Context.Value(key)
 }
 
-// Postponed reports whether any request was postponed. A postponed request stopped retrying early, to leave time
-// for the rest of the batch. The caller should resend these requests. To find them, call IsPostponed with their
-// errors.
+// Postponed reports whether any request stopped retrying early, to leave time for the rest of the batch.
+// The caller should resend such requests. Use IsPostponed to recognize their errors.
 func (w *SharedWait) Postponed() bool { return w.postponed.Load() }
 
-// postponeAfter is how long one part of a batch may retry before its failed requests are postponed to the end of the
-// batch. It applies only to batches with a deadline.
+// postponeAfter limits the retry time for each part of a batch with a deadline. Requests that still fail after this
+// time are postponed to the end of the batch.
 const postponeAfter = time.Second
 
-// otherNodePatience is a shortened retry time. It applies when the batch has already given up on one node, and
-// another node fails with the same Fault.
+// otherNodePatience limits the retry time for a Fault that a batch has already given up on. For example, after giving
+// up on LOADING from node A, the batch retries LOADING from node B for only this long.
 const otherNodePatience = 100 * time.Millisecond
 
 // IsPostponed reports whether err means that a SharedWait stopped the retries of a request early. The request can
@@ -67,8 +64,8 @@ type postponedError struct{ error }
 
 func (e postponedError) Unwrap() error { return e.error }
 
-// The method `next` calls p.Next for a failed attempt at addr. Before that, it reduces the allowed retry time in
-// two cases: the batch has a deadline, or the batch has already given up after the same Fault.
+// next asks the policy what to do after a failed attempt at addr. It allows less retry time than usual if the batch
+// has a deadline, or if the batch has already given up on the same Fault.
 func (w *SharedWait) next(p Policy, a Attempt, addr string) (step Step, postponed bool) {
 	untilDeadline := a.Left != NoDeadline && p.MaxRetries == NoRetryLimit && p.waitLeft(a) >= a.Left
 	if untilDeadline {

@@ -26,8 +26,7 @@ type round interface {
 	take(x *conn.Exchange, n, i int) bool
 	// Op returns request i as an Op. It is called for each request that the method `take` did not complete.
 	Op(i int) *Op
-	// The method `open` returns the ops that may need a retry, in order. The parameter `failed` contains the ops that
-	// have an error.
+	// open returns the ops that may need a retry, in order. Pass the ops that have an error.
 	open(failed []*Op) []*Op
 	// firstError returns the first error in the order of the requests. It is called when all requests are finished.
 	firstError(failed []*Op) error
@@ -51,9 +50,10 @@ type commandRound struct {
 	err     error // the first error in the order of the caller's commands
 	errAt   int32 // position of the command that has this error
 
-	// If `copies` is true, all arguments are copied instead of being sent from the caller's memory. This is needed when
-	// a reply goes to the caller's buffer or io.Writer. Storing that reply could change an argument, or cause a panic,
-	// while the argument is still being sent to another node.
+	// copies forces all arguments to be copied, not sent directly from the caller's memory.
+	//
+	// It is set when a reply goes to the caller's buffer or io.Writer. Writing that reply could panic or overwrite an
+	// argument while we are still sending the argument to another node.
 	copies bool
 }
 
@@ -89,8 +89,8 @@ func (cs *commandRound) take(x *conn.Exchange, n, i int) bool {
 	return cs.decode(i, x.Reply(n), x.OwnsMemory(n))
 }
 
-// decode stores the reply in command i and reports whether the command is complete. If the parameter `keep` is
-// true, the command may point into the reply's memory instead of copying it.
+// decode stores the reply in command i and reports whether the command is complete.
+// With keep = true, the command may point into the reply's memory instead of copying it.
 func (cs *commandRound) decode(i int, reply []byte, keep bool) bool {
 	q := &cs.all[i]
 	if q.once || isErrorReply(reply) {
@@ -159,8 +159,8 @@ func (*batchRound) open(failed []*Op) []*Op { return failed }
 
 func (*batchRound) firstError(failed []*Op) error { return firstError(failed) }
 
-// maxPinned is a size limit in bytes for array replies. Up to this size, decoded strings point into the reply. The
-// strings of a larger reply are copied. Otherwise one small string could keep the whole large reply in memory.
+// maxPinned is the size in bytes of the largest array reply that is decoded without copying. Strings from larger
+// replies are copied, so that one small string cannot keep a large reply in memory.
 const maxPinned = 64 << 10
 
 func (b *batchRound) take(x *conn.Exchange, n, i int) bool {
@@ -186,8 +186,9 @@ var (
 	execRequest   = []byte("*1\r\n$4\r\nexec\r\n")
 )
 
-// The method `write` adds op i to the exchange x. If the node does not have a script that the op needs, the request
-// that loads the script comes first. After an ASK redirection, the command ASKING comes before the op.
+// write adds op i to the exchange x. Two things may be sent before the op:
+//   - requests that load a script, if the node does not have it
+//   - ASKING, after an ASK redirection
 func (ops *opRound) write(x *conn.Exchange, i int) error {
 	op := (*ops)[i]
 	if op.retry != nil {

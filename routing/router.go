@@ -78,8 +78,9 @@ type Router struct {
 	refreshedAt atomic.Pointer[time.Time] // start time of the last attempt to load the slot map
 }
 
-// New loads the slot map and returns a Router. It fails if no seed returns a map with at least one served slot. The
-// error names each seed and says why it failed. If Options.Lazy is set, New does not load the map.
+// New loads the slot map and returns a Router. If Options.Lazy is set, New does not load the map.
+//
+// At least one seed must return a map with a served slot. If none does, the error says what went wrong with each seed.
 func New(ctx context.Context, opts Options) (*Router, error) {
 	if ctx == nil {
 		return nil, errors.New("nil context")
@@ -153,11 +154,12 @@ func (r *Router) Refresh(ctx context.Context) error {
 	return err
 }
 
-// Subscribe calls fn for each change of the slot map. Call the returned function to end the subscription.
+// Subscribe calls fn for each change of the slot map, in order and never concurrently. Call the returned function to
+// end the subscription.
 //
-// The first call of fn happens before Subscribe returns. It passes the current slot map, as a Delta whose From is
-// nil. The calls come one at a time and in order. The function fn must not block. The only Router method that it
-// may call is SlotMap.
+// Before Subscribe returns, fn receives the current map, in a Delta with From == nil.
+//
+// fn must not block, and must not call any Router method except SlotMap.
 func (r *Router) Subscribe(fn func(slotmap.Delta)) (cancel func()) { return r.topology.Subscribe(fn) }
 
 // PoolStats returns connection statistics for all nodes, in the type that go-redis uses:
@@ -216,9 +218,10 @@ func (r *Router) leave() {
 	}
 }
 
-// Shutdown rejects new calls, except those that belong to running batches. It waits until all calls have ended or ctx
-// ends, and then closes the router. If ctx ended first, it returns the error of ctx. If Close is called while Shutdown
-// waits, Shutdown returns ErrClosed.
+// Shutdown closes the router gracefully. It rejects new calls, but lets running calls and batches finish.
+//
+// If ctx ends first, Shutdown closes the router anyway and returns ctx.Err(). If Close is called during the wait,
+// Shutdown returns ErrClosed.
 func (r *Router) Shutdown(ctx context.Context) error {
 	if ctx == nil {
 		return errors.New("nil context")
@@ -251,8 +254,8 @@ func (r *Router) Close() {
 	r.spawned.Wait()
 }
 
-// The method `own` registers a goroutine, so that Close waits for it. The goroutine must call r.spawned.Done when
-// it ends. If the router is already closed, the result is false, and the goroutine must not start.
+// own registers a goroutine, so that Close waits for it. The goroutine must call r.spawned.Done when it ends.
+// If the router is already closed, own returns false, and the goroutine must not start.
 func (r *Router) own() bool {
 	r.spawning.Lock()
 	defer r.spawning.Unlock()

@@ -32,8 +32,8 @@ func (r *Router) run(ctx context.Context, c *call, all round) error {
 	return r.complete(ctx, c, all, r.send(ctx, c.snap, all, c))
 }
 
-// begin checks whether a call may start, and sets the data that all its requests share. If it returns an error,
-// the call has ended and all requests have their errors.
+// begin starts a call and initializes the state shared by its requests. If the call may not start, begin fails all the
+// requests, ends the call, and returns the error.
 func (r *Router) begin(ctx context.Context, c *call, all round) error {
 	err := r.enter(ctx)
 	if err == nil {
@@ -85,8 +85,7 @@ func (r *Router) complete(ctx context.Context, c *call, all round, failed []*Op)
 	return err
 }
 
-// The method `retry` sends ops again, round by round, until each op has its result. The first attempt of the ops has
-// already failed.
+// retry resends ops whose first attempt has failed. It continues, round by round, until each op has a final result.
 func (r *Router) retry(ctx context.Context, c *call, open []*Op) {
 	defer r.leaveWaitLimit(ctx, c)
 	snap, due := c.snap, open
@@ -128,8 +127,8 @@ func firstError(ops []*Op) error {
 	return first
 }
 
-// asWhole turns the error of one part into the error of the whole split op. If other parts may have been executed,
-// repeating the whole op is not safe. In that case SafeToRetry is false for the returned error.
+// asWhole converts the error of one part of a split op into an error for the whole op. If other parts may have been
+// executed, the returned error is not SafeToRetry.
 func (op *Op) asWhole(err error) error {
 	if err == nil || op.Outcome != Unknown || !SafeToRetry(err) {
 		return err

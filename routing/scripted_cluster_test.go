@@ -88,8 +88,8 @@ func (c *scriptedCluster) setMaster(i, to int) {
 	c.masters[i] = c.nodes[to]
 }
 
-// setSlotMaps gives each node its own reply to CLUSTER SLOTS. Node i reports the masters in views[i], one for each
-// range. A node without an entry in the map replies with LOADING.
+// setSlotMaps gives each node its own reply to CLUSTER SLOTS. Node i reports views[i][j] as the master of range j.
+// Nodes that are missing from views reply with LOADING.
 func (c *scriptedCluster) setSlotMaps(views map[int][]int) {
 	c.handleSlotMapQueries(func(n *scriptedNode) string {
 		view, ok := views[slices.Index(c.nodes, n)]
@@ -139,8 +139,7 @@ func (c *scriptedCluster) slotMapQueries() (n int) {
 // retry time.
 var defaultClientPolicy = Policy{MaxRedirects: 5, MaxRetries: 16, MinBackoff: 8 * time.Millisecond, MaxBackoff: 512 * time.Millisecond}
 
-// The method `options` returns options for a router of the cluster. Pauses are short, and there are no periodic
-// refreshes of the slot map.
+// options returns router options for this cluster, with short pauses and no periodic refresh of the slot map.
 func (c *scriptedCluster) options() Options {
 	return Options{
 		Seeds: []string{c.nodes[0].addr},
@@ -198,8 +197,8 @@ func (c *scriptedCluster) dial(ctx context.Context, _, addr string) (net.Conn, e
 	return &recordingConn{conn, c}, nil
 }
 
-// dialInMemory connects to n with a pipe. It returns an error if the cluster has stopped. This can happen if the client
-// has cancelled the dial, but the dial is still running.
+// dialInMemory connects to n through a pipe. A cancelled dial may still arrive here after the cluster has stopped.
+// It then gets an error.
 func (c *scriptedCluster) dialInMemory(n *scriptedNode) (net.Conn, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -24,8 +24,8 @@ type receivedCommand struct {
 
 func (r receivedCommand) String() string { return strings.Join(r.args, " ") }
 
-// scriptedNode sends the replies that its handler returns, and records the commands. It replies to the handshake,
-// CLUSTER, ASKING and PING without calling the handler, and does not record these commands.
+// scriptedNode is a fake node that records each command and passes it to a handler for a reply.
+// The handshake, CLUSTER, ASKING and PING are answered directly and are not recorded.
 type scriptedNode struct {
 	cluster  *scriptedCluster
 	addr     string

@@ -51,8 +51,8 @@ func (r *Router) startOne(ctx context.Context, snap *placement.Snapshot, all rou
 	r.start(e)
 }
 
-// finishOne waits for the reply to the only request of a round. If that request is a slow read, finishOne may also send
-// it to a second node.
+// finishOne waits for the reply in a round with a single request. If the request is a slow read, finishOne may also
+// send it to a second node.
 func (r *Router) finishOne(ctx context.Context, e *exchange, c *call) (failed []*Op) {
 	if r.hedge.Share > 0 && !e.over {
 		e = r.hedged(ctx, c, e)
@@ -78,8 +78,7 @@ func connect(ctx context.Context, exchanges []*exchange) {
 // The method `opens` returns true if e still waits for a connection to open.
 func (e *exchange) opens() bool { return e.conn == nil && e.err == nil }
 
-// start adds an exchange to the statistics and submits it. It measures the latency of one in 16 exchanges: see
-// the constant `sampled`.
+// start counts an exchange in the statistics and submits it. One in 16 exchanges is also timed.
 func (r *Router) start(e *exchange) {
 	if e.err != nil {
 		return
@@ -98,8 +97,8 @@ func (r *Router) start(e *exchange) {
 	}
 }
 
-// finish waits for the replies of an exchange and ends the exchange. It appends the ops of all requests that
-// have an error to the slice `failed`.
+// finish waits for the replies to an exchange and ends the exchange. It appends an op for each failed request to the
+// given slice, and returns the result.
 func (r *Router) finish(ctx context.Context, e *exchange, failed []*Op) []*Op {
 	if !e.over {
 		e.wait(ctx)
@@ -115,10 +114,9 @@ func (r *Router) finish(ctx context.Context, e *exchange, failed []*Op) []*Op {
 	return failed
 }
 
-// The method `measured` records the latency of an exchange. If the exchange failed, the real latency may be higher
-// than the measured time.
+// measured records the latency of an exchange. For a failed exchange, the time is only a lower bound.
 //
-// An exchange is ignored if it blocked on the server or waited for a connection. Its duration does not show how
+// It ignores exchanges that blocked on the server or waited for a connection, because their duration does not show how
 // fast the node is.
 func (r *Router) measured(e *exchange) {
 	if r.stats.countSlots(e); e.err == nil && !e.borrow && e.openings == 0 {
@@ -136,8 +134,8 @@ func (r *Router) measured(e *exchange) {
 	e.begun = time.Time{}
 }
 
-// The method `group` assigns the requests of a round to nodes and keeps their order. It appends one exchange for each
-// node to the slice `groups`. Requests for which there is no node get an exchange that has already failed.
+// group divides the requests of a round into one exchange per node, keeping their order. It appends the exchanges to
+// the given slice. Requests that cannot be routed go into an exchange that is already marked as failed.
 func (r *Router) group(snap *placement.Snapshot, all round, c *call, groups []*exchange) []*exchange {
 	known := len(snap.Masters)
 	if c.reads != ReadMaster {
@@ -193,8 +191,8 @@ func (r *Router) groupBatch(snap *placement.Snapshot, b *batchRound, c *call, gr
 	return groups
 }
 
-// groupElsewhere handles a request that has no node, or whose node is not in the snapshot. It adds request i to the
-// matching exchange in the slice `groups`.
+// groupElsewhere adds request i to an exchange when the snapshot has no node for it. Either the request goes to a node
+// outside the snapshot, or it cannot be routed at all.
 func (r *Router) groupElsewhere(snap *placement.Snapshot, all round, c *call, groups []*exchange, i int, to *route) []*exchange {
 	n, err := r.node(snap, -1, to)
 	at := slices.IndexFunc(groups, func(e *exchange) bool { return e.node == n && e.err == err })
@@ -214,11 +212,11 @@ func (r *Router) newExchange(all round, c *call, n *node.Node, err error) *excha
 	return e
 }
 
-// The method `place` chooses the node for a request. After a redirection, this is the redirection's target.
-// Otherwise it is the node that serves the slot. A request without keys can go to any master.
+// place chooses the node for a request, normally by its slot. A redirected request goes to the redirection's target,
+// and a request without keys goes to any master.
 //
-// The result is the position of the node in snap.Nodes. It is -1 if the node is not in the snapshot, or if the
-// caller has already chosen a node for the request.
+// It returns an index into snap.Nodes. It returns -1 if the node is not in the snapshot, or if the request is already
+// bound to a specific node.
 func (r *Router) place(snap *placement.Snapshot, to *route, c *call) int {
 	if to.op != nil {
 		if to.op.only() != nil {
@@ -256,8 +254,8 @@ func (r *Router) any(snap *placement.Snapshot) int {
 	return int(first % uint64(len(snap.Masters)))
 }
 
-// The method `node` returns the node at a position that r.place has returned. For position -1, it looks outside the
-// snapshot. For example, the target of a redirection may not be in the snapshot.
+// node returns snap.Nodes[at], where the index comes from r.place. If the index is -1, it looks for the request's node
+// outside the snapshot. This is needed, for example, after a redirection to a new node.
 func (r *Router) node(snap *placement.Snapshot, at int, to *route) (*node.Node, error) {
 	if at >= 0 {
 		return snap.Nodes[at], nil

@@ -27,8 +27,8 @@ func TestScriptErrorThatResemblesARefusalIsTheReply(t *testing.T) {
 	}
 }
 
-// A script is retried if the error is worded exactly as the server words it, or is a redirection for the script's own
-// slot. Such an error means that the script did not run.
+// Two kinds of errors show that a script did not run, so the router retries it: a refusal in the server's exact words,
+// and a redirection for the script's own slot.
 func TestScriptIsRetriedAfterExactRefusal(t *testing.T) {
 	cluster := newCluster(t, 2)
 	r := cluster.router(t)

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// newSplittableMGet returns an op for MGET with two keys of one slot, and the two GET ops that replace it when it is
-// split.
+// newSplittableMGet returns an MGET op for two keys in one slot. It also returns the two GET ops that the MGET splits
+// into.
 func newSplittableMGet(cluster *scriptedCluster) (op *Op, parts []*Op) {
 	a, b := "{"+cluster.key(0)+"}a", "{"+cluster.key(0)+"}b"
 	slot := int(cluster.slot(0))

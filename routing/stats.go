@@ -182,8 +182,8 @@ func statsOf(n *node.Node) NodeStats {
 func (c *statistics) connHits(s *counters.PerCPU) int64 {
 	now := s.Exchanges() - c.waited.Load()
 	for {
-		// The computed value can decrease: an exchange first counts as a hit, and is subtracted later if it must wait for a
-		// connection. Monitoring would mistake a decrease for a process restart, so never return less than the last result.
+		// Never return less than last time, because monitoring would mistake a decrease for a process restart.
+		// The raw count can decrease: a hit is taken back if the exchange later has to wait for a connection.
 		last := c.hits.Load()
 		if now <= last {
 			return last

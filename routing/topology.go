@@ -11,11 +11,10 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// newTopology returns the Tracker that keeps the slot map of the router up to date. The Tracker has not loaded a map
-// yet.
+// newTopology creates the Tracker that keeps the router's slot map up to date. It does not load a map.
 //
-// The Tracker may start a periodic refresh before New has finished initializing the router. Its queries therefore
-// wait until New closes the channel `built`.
+// Close the given channel once the router is fully initialized. The Tracker's queries wait for this, because a
+// periodic refresh could start too early.
 func (r *Router) newTopology(built <-chan struct{}) *topology.Tracker {
 	refresh := r.opts.Refresh
 	refresh.OnRefresh = r.refreshed
@@ -42,8 +41,8 @@ func (r *Router) newTopology(built <-chan struct{}) *topology.Tracker {
 	})
 }
 
-// The method `query` sends cmd to the node at addr, regardless of the slots that this node serves. It returns the error
-// of cmd. It uses a separate connection, so that cmd does not wait behind commands that are stuck.
+// query sends cmd directly to the node at addr, ignoring slots, and returns cmd.Err(). It uses a separate connection,
+// so that cmd does not queue behind stuck commands.
 func (r *Router) query(ctx context.Context, addr string, cmd redis.Cmder) error {
 	n := r.nodes.Master(addr)
 	if n == nil {
@@ -61,8 +60,8 @@ func (r *Router) query(ctx context.Context, addr string, cmd redis.Cmder) error 
 	return op.res.err
 }
 
-// needsTakeover reports whether callers are waiting for a failover of the given master. This is the case if callers
-// want to use the master, and the master is unavailable but still in the slot map.
+// needsTakeover reports whether callers are waiting for a failover of the given master. Three things must be true:
+// the master is unavailable, it is still in the slot map, and callers want to use it.
 func (r *Router) needsTakeover(master string) bool {
 	snap := r.snapshot.Load()
 	if snap == nil {
@@ -85,11 +84,11 @@ const (
 	oldMapPatience = 2 * time.Second
 )
 
-// refreshOldMap reloads the slot map if the last attempt to load it is older than oldMapAge. If the reload fails,
-// the current map stays in use.
+// refreshOldMap reloads the slot map, unless a load was attempted within oldMapAge. If the reload fails, the current
+// map stays in use.
 //
-// It is called before a command that runs on all nodes. An old map may lack a node that has just joined. The
-// command would skip that node, and no redirection would reveal the mistake.
+// Call it before a command that runs on all nodes. With an old map, the command could skip a new node, and no
+// redirection would reveal the mistake.
 func (r *Router) refreshOldMap(ctx context.Context) {
 	if last := r.refreshedAt.Load(); last != nil && time.Since(*last) < oldMapAge {
 		return

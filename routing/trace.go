@@ -18,8 +18,8 @@ type Trace struct {
 	Retry func(Retry)
 	// Refresh is called after each attempt to load the slot map.
 	Refresh func(Refresh)
-	// MapChanged is called after each change of the slot map, one call at a time. In the first call, during New, the
-	// field From is nil.
+	// MapChanged is called after each change of the slot map, never concurrently. The first call happens during New, with
+	// Delta.From set to nil.
 	MapChanged func(slotmap.Delta)
 	// Suspect is called when a node has not replied to a probe within Options.SuspectAfter. Until the node replies,
 	// only probes are sent to it.
@@ -31,16 +31,16 @@ type Trace struct {
 	// Breaker is called for each change of a node's circuit breaker. Commands for this node wait until the function
 	// returns. While a node is down, its circuit breaker changes often, because it regularly allows one probe.
 	Breaker func(BreakerChange)
-	// ForeignNode is called when the Router finds that a server does not belong to the cluster. No commands are sent
-	// to this server. The function is not called again as long as the same server is at that address.
+	// ForeignNode is called when the Router finds a server that does not belong to the cluster. Such a server gets no
+	// commands. It is reported only once while it stays at the same address.
 	ForeignNode func(ForeignNode)
 	// NewCluster is called when the Router switches to another cluster: see Options.NewClusterAfter.
 	NewCluster func(NewCluster)
 	// CacheRead is called for each hit and each miss of the client-side cache.
 	CacheRead func(CacheRead)
 
-	// CacheChange is called when an event in the cluster affects the client-side cache. While the function runs, no
-	// replies are delivered from the connection that reported the event.
+	// CacheChange is called when an event in the cluster affects the client-side cache. It blocks the connection that
+	// reported the event: replies on that connection wait until CacheChange returns.
 	CacheChange func(CacheChange)
 
 	// Slow is called after each call that took at least SlowAfter, including retries and pauses. It is not called for
@@ -50,9 +50,8 @@ type Trace struct {
 	SlowAfter time.Duration
 }
 
-// With returns a Trace that calls the functions of t and then the functions of the other Trace. For example, one Trace
-// may log events and the other count them. Either Trace may be nil. Later changes to the two Traces have no effect on
-// the result.
+// With combines two Traces, for example one that logs events and one that counts them. For each event, t is called
+// first. Either Trace may be nil. Changing them later does not affect the result.
 func (t *Trace) With(other *Trace) *Trace {
 	switch {
 	case t == nil && other == nil:

@@ -11,18 +11,18 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// LogTrace returns a Trace that logs each event, with attributes in snake_case:
+// LogTrace returns a Trace that logs events, with attribute names in snake_case. It uses these levels:
 //
-//   - as a warning: a node is suspect, down or foreign, the cluster was replaced, the slot map could not be loaded, a
-//     call was slow, a node refuses to track keys for the cache
-//   - as information: a node is up again, the slot map has changed
-//   - for debugging: redirections, retries, loaded slot maps, changes of circuit breakers, changes of the cache
+//   - Warn: suspect, down or foreign nodes; a replaced cluster; failed slot map loads; slow calls; nodes that refuse
+//     to track keys for the cache
+//   - Info: recovered nodes; slot map changes
+//   - Debug: redirections; retries; slot map loads; circuit breaker changes; cache changes
 //
-// It logs no keys, values or other arguments. It logs only the code of an error reply, because the text may quote
-// arguments. It does not log hits and misses of the cache.
+// Keys, values and other arguments are never logged. For an error reply, only the code is logged, because the text may
+// quote arguments. Cache hits and misses are not logged.
 //
-// To leave out an event, set its function in the result to nil. SlowAfter may be changed too. Trace.With combines the
-// result with another Trace.
+// You may modify the returned Trace: set a function to nil to leave out that event, or change SlowAfter.
+// Use Trace.With to combine it with another Trace.
 func LogTrace(to *slog.Logger) *Trace {
 	l := traceLog{to}
 	return &Trace{

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// recordingTrace returns a Trace with all hooks set. Each hook appends the given name and its own name to the slice
-// `calls`. SlowAfter is one nanosecond.
+// recordingTrace returns a Trace that records every hook call in *calls. Each entry holds the given name and the name
+// of the hook. SlowAfter is one nanosecond.
 func recordingTrace(name string, calls *[]string) *Trace {
 	tr := &Trace{SlowAfter: 1}
 	v := reflect.ValueOf(tr).Elem()

@@ -167,8 +167,8 @@ func (r *randomRound) checkTransaction(c *trackedCommand, h *keyHistory) {
 
 // checkOrder checks that a pipeline's commands for the same slot were executed in order.
 //
-// There is one exception. While a refused command A waits for its retry, a later command B can run. So B may run
-// before A, but only if the nodes refused A more often than B.
+// There is one exception: a later command B may overtake command A while A waits for a retry. The check allows this
+// only if A was refused more often than B.
 func (r *randomRound) checkOrder() {
 	type pipelineSlot struct {
 		pipeline int

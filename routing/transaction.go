@@ -19,8 +19,8 @@ func isTransaction(cmds []redis.Cmder) bool {
 	return len(cmds) > 2 && cmds[0].Name() == "multi" && cmds[len(cmds)-1].Name() == "exec"
 }
 
-// prepareTransaction returns the op of a transaction. The slice `cmds` contains MULTI, the commands and EXEC. All keys
-// must be in one slot.
+// prepareTransaction returns the op for a transaction. The commands must start with MULTI and end with EXEC, and all
+// their keys must be in one slot.
 func (r *Router) prepareTransaction(ctx context.Context, cmds []redis.Cmder) (*Op, error) {
 	exec, cmds := cmds[len(cmds)-1], cmds[1:len(cmds)-1]
 	op := &Op{Cmd: exec, Slot: AnySlot, Flags: Repeatable}
@@ -75,8 +75,8 @@ func (tx *transaction) name(i int) string {
 	}
 }
 
-// refusal returns the error reply if the node refused command i before EXEC, and nil otherwise. Command 0 is
-// MULTI.
+// refusal returns the node's error if it refused to queue command i, or nil if it accepted the command.
+// Command 0 is MULTI itself.
 func (tx *transaction) refusal(i int) error {
 	raw := tx.reply(i)
 	if resp.Kind(raw[0]) != resp.Error {
@@ -85,9 +85,9 @@ func (tx *transaction) refusal(i int) error {
 	return tx.explain(tx.name(i), tx.decoder.GoRedis(redis.NewStatusCmd(context.Background()), raw))
 }
 
-// The method `result` evaluates a transaction after the reply to EXEC has arrived. If the transaction ran, each
-// command gets its own reply, and the result holds the first command error. Otherwise the result says why the
-// transaction did not run.
+// result evaluates a transaction once the reply to EXEC has arrived.
+//   - If the transaction ran, each command gets its reply, and the result holds the first command error.
+//   - If it did not run, the result says why.
 func (tx *transaction) result() result {
 	if err := tx.refusal(0); err != nil && tx.ranAlone() {
 		return unanswered(FaultBadReply, fmt.Errorf("multi was refused, and the commands were run one by one: %w", err))
@@ -109,8 +109,8 @@ func (tx *transaction) result() result {
 	return result{answered: true, executed: true, err: err}
 }
 
-// decodeAll decodes the elements of the reply to EXEC into the commands, and returns the first error. There must be
-// exactly one element for each command. Otherwise all commands get an error about the mismatch.
+// decodeAll decodes the EXEC reply into the commands, and returns the first error. If the reply does not have exactly
+// one element per command, all commands fail.
 func (tx *transaction) decodeAll(raw []byte) error {
 	replies, err := decode.Cut(raw, len(tx.cmds))
 	if err != nil {
@@ -127,8 +127,8 @@ func (tx *transaction) decodeAll(raw []byte) error {
 	return first
 }
 
-// ranAlone reports whether the node may have run a command outside the transaction after it refused MULTI.
-// Commands that the node queued or refused did not run.
+// ranAlone reports whether any command may have run outside the transaction. This can happen if the node refused
+// MULTI. Queued and refused commands do not count, because they did not run.
 func (tx *transaction) ranAlone() bool {
 	for i := range tx.cmds {
 		if tx.mayHaveRun(i) {
@@ -138,9 +138,8 @@ func (tx *transaction) ranAlone() bool {
 	return false
 }
 
-// mayHaveRun is used after the node has refused MULTI. It reports whether command i may have run outside the
-// transaction. A script may have run even if its reply is an error such as TRYAGAIN, because a script can write
-// data and then return any error.
+// mayHaveRun reports whether command i may have run even though the node refused MULTI.
+// For a script, an error such as TRYAGAIN does not rule this out: a script can write data and then return any error.
 func (tx *transaction) mayHaveRun(i int) bool {
 	err := tx.refusal(i + 1)
 	if err == nil {
@@ -154,9 +153,8 @@ func (tx *transaction) mayHaveRun(i int) bool {
 	return !rules[refusal.fault].trustExact || !refusal.matches(tx.slot)
 }
 
-// The method `refused` sets the errors of the commands when a transaction did not run. If the node refused to queue
-// a command, that command gets its own error. The other commands get the error of EXEC. The result holds the first
-// error, because that error caused all later ones.
+// refused sets the errors for a transaction that did not run. Commands that the node refused to queue get their own
+// errors, and the rest get the EXEC error. The result holds the first error, which caused all the others.
 func (tx *transaction) refused(exec error) result {
 	why := tx.refusal(0)
 	for i, cmd := range tx.cmds {

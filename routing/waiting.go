@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// wait blocks until the time `wake`, or until the channel `changed` is closed. It returns an error if ctx ends
-// or the router is closed first.
+// wait blocks until the given time, or until the channel is closed. It returns an error if ctx ends or the router is
+// closed first.
 func (r *Router) wait(ctx context.Context, wake time.Time, changed <-chan struct{}) error {
 	timer := time.NewTimer(time.Until(wake))
 	defer timer.Stop()
@@ -23,8 +23,8 @@ func (r *Router) wait(ctx context.Context, wake time.Time, changed <-chan struct
 	}
 }
 
-// await blocks until the channel `ended` is closed or the time `end` is reached. A zero `end` means no time
-// limit. It returns an error if ctx ends or the router is closed first.
+// await blocks until the channel is closed, but not beyond the given time. The zero time means no limit.
+// It returns an error if ctx ends or the router is closed first.
 func (r *Router) await(ctx context.Context, ended <-chan struct{}, end time.Time) error {
 	if !end.IsZero() {
 		return r.wait(ctx, end, ended)
@@ -47,8 +47,8 @@ func (r *Router) ended(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// endedByNow is a stricter version of r.ended for use before a retry. It also compares the deadline with the clock,
-// because ctx.Err can still be nil shortly after the deadline.
+// endedByNow returns an error if ctx has ended or the router is closed. Call it before a retry.
+// It checks the deadline against the clock, because ctx.Err can still be nil shortly after the deadline.
 func (r *Router) endedByNow(ctx context.Context) error {
 	if err := r.ended(ctx); err != nil {
 		return err

@@ -12,17 +12,14 @@ import (
 	"github.com/slotmesh/slotmesh/internal/placement"
 )
 
-// Watch calls fn with a Session for the master that serves the keys. All keys must be in one slot. The function fn
-// must send the command WATCH first, then its reads, and then a transaction.
+// Watch calls fn with a Session for the master that serves the keys. All keys must be in one slot.
+// In the Session, fn must send WATCH first, then its reads, and then a transaction.
 //
-// The slot may move, or the connection may break, before the transaction has run. In both cases Watch calls fn
-// again with a new Session, usually after a pause. The router's Policy limits these retries. There is no retry if:
-//   - fn returned nil;
-//   - fn failed for another reason;
-//   - a command other than a read may have been executed.
+// If the slot moves or the connection breaks before the transaction runs, Watch calls fn again with a new Session,
+// usually after a pause. The router's Policy limits these retries.
 //
-// For example, if the reply to EXEC is lost, EXEC is not repeated. It fails with an *Error whose Outcome is
-// Unknown.
+// Watch does not retry after other errors, or if fn returned nil. It also never retries if anything but a read may
+// have been executed. For example, a lost reply to EXEC results in an *Error whose Outcome is Unknown.
 func (r *Router) Watch(ctx context.Context, keys []string, fn func(*Session) error) error {
 	if ctx == nil {
 		return errNilContext
@@ -128,8 +125,8 @@ func (r *Router) attemptWatch(ctx context.Context, snap *placement.Snapshot, c *
 	return err, true
 }
 
-// openSession returns a Session with a connection of its own. The connection leads to the node that a redirection
-// named, or else to the master that serves the slot.
+// openSession returns a Session with a dedicated connection to the slot's master. After a redirection, it connects to
+// the redirection's target instead.
 func (r *Router) openSession(ctx context.Context, snap *placement.Snapshot, c *call, op *Op) (*Session, error) {
 	to := (&opRound{op}).route(0)
 	n, err := r.node(snap, r.place(snap, &to, c), &to)
@@ -150,9 +147,8 @@ func (r *Router) openSession(ctx context.Context, snap *placement.Snapshot, c *c
 	return &Session{r: r, slot: op.Slot, node: n, conn: conn}, nil
 }
 
-// watchError builds the final error of Router.Watch. The parameter `why` is the reason for giving up. The parameter
-// `last` is the callback's last error, or nil. The callback's error is left out if the reason already contains the
-// same cause.
+// watchError builds the final error of Router.Watch from the reason for giving up and the callback's last error, which
+// may be nil. If both have the same cause, the callback's error is left out.
 func watchError(why, last error) error {
 	if e, ok := why.(*Error); ok {
 		e.Outcome = NotExecuted // only reads may have been executed, so nothing was changed
@@ -166,18 +162,17 @@ func watchError(why, last error) error {
 	return fmt.Errorf("%w; the transaction function returned: %w", why, last)
 }
 
-// arrivedKeys records which keys of a migrating slot are known to have left the source node.
+// arrivedKeys records which keys of a migrating slot are safe to use on the target node.
 //
-// The target node cannot tell a key that has not moved yet from a key that does not exist. So the client asks the
-// source node about each key. An ASK reply proves that the source node does not have the key. The client can then
-// safely use the key on the target node.
+// A key that is missing on the target may simply not have moved yet. So the client asks the source node about each
+// key. If the source replies ASK, it does not have the key, and the key counts as arrived.
 type arrivedKeys struct {
 	from, to string // addresses of the source and the target of the migration
 	arrived  map[string]bool
 }
 
-// newArrivedKeys returns an arrivedKeys with the given keys marked as arrived. If there are several keys, some may
-// in fact still be on the source node. The target node detects this, and rejects a command that uses all the keys.
+// newArrivedKeys marks the given keys as arrived on the target node. If there are several keys, some may in fact still
+// be on the source node. That is safe, because the target rejects a multi-key command while any key is missing.
 func newArrivedKeys(from, to string, keys []any) *arrivedKeys {
 	a := &arrivedKeys{from: from, to: to, arrived: make(map[string]bool)}
 	for _, key := range keys {

@@ -13,17 +13,17 @@ import (
 	"github.com/slotmesh/slotmesh/internal/node"
 )
 
-// A Session sends commands to the master of one slot, over a connection that no other caller uses. Router.Watch
-// creates sessions, because WATCH applies to the whole connection on which it was sent.
+// A Session sends commands to the master of one slot, over a dedicated connection. Router.Watch needs this because
+// WATCH affects the whole connection.
 //
-// A Session does not retry commands and does not follow redirections. If a command fails, Router.Watch decides
-// whether to start again with a new Session.
+// A Session does not retry commands or follow redirections. If a command fails, Router.Watch decides whether to start
+// again with a new Session.
 type Session struct {
 	r    *Router
 	slot int
 	node *node.Node
-	// The field `migrating` holds the keys that have already arrived while the slot migrates to this node. It is nil if
-	// the node is the master of the slot.
+	// migrating is set while the slot is migrating to this node, and records which keys have arrived.
+	// It is nil if the node is already the slot's master.
 	migrating *arrivedKeys
 
 	// The callback of Watch may send commands from several goroutines. This mutex makes them run one after the other.
@@ -84,8 +84,8 @@ func (s *Session) ops(ctx context.Context, cmds []redis.Cmder) (ops []*Op, err e
 	return ops, nil
 }
 
-// The method `op` creates the Op for cmd. A command without keys runs only on the node of the session, even if the
-// Router would run it on several nodes or reject it.
+// op creates the Op for cmd. A command without keys always runs on the session's node alone. Outside a session, the
+// Router might reject the same command or send it to several nodes.
 func (s *Session) op(ctx context.Context, cmd redis.Cmder) (*Op, error) {
 	switch cmd.Name() {
 	case "watch":
@@ -210,8 +210,8 @@ func (s *Session) fail(ctx context.Context, op *Op) {
 	s.failure = &failure
 }
 
-// The method `end` returns the connection to the pool. If the server may still be watching keys, UNWATCH is sent
-// first. If UNWATCH fails, the connection is not used again.
+// end returns the connection to the pool. It first sends UNWATCH if any keys may still be watched.
+// If UNWATCH fails, the connection is discarded.
 func (s *Session) end(ctx context.Context) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

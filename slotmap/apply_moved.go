@@ -6,19 +6,16 @@ import (
 	"github.com/slotmesh/slotmesh/hashtag"
 )
 
-// Moved corrects the current Map after the reply "MOVED slot addr". It reports whether the Map has changed. If so,
-// all subscribers have already been called. Other slots may have moved too, so call [Cache.RefreshSoon] afterwards.
+// Moved applies the reply "MOVED slot addr" to the current Map, and reports whether the Map has changed.
+// Subscribers see the change before Moved returns. Other slots may have moved too, so call [Cache.RefreshSoon] next.
 //
-// Moved ignores the reply in two cases:
-//   - The Cache has not completed its first refresh.
-//   - The slot's master has changed since the command was routed, even if it has changed back. The reply may be
-//     older than the current Map.
+// As the last argument, pass the Map that routed the command. If the slot's master has changed in the meantime, the
+// reply may be stale, and Moved ignores it. The Map should come from this Cache. With any other Map, or nil, Moved
+// only compares the old master with the current one. It then misses a change from A to B and back to A.
 //
-// The parameter `from` is the Map that routed the command. It must come from this Cache for the second check to
-// work fully. With nil or any other Map, Moved can only compare the slot's master in that Map with the current
-// master.
+// Once a reply has corrected or confirmed a slot, a refresh already in progress cannot overwrite that slot.
 //
-// If the reply corrects or confirms the slot, a refresh that is already running will not overwrite the slot.
+// Moved does nothing until the Cache has completed its first refresh.
 func (c *Cache) Moved(slot uint16, addr string, from *Map) bool {
 	return c.MovedAll([]Moved{{Slot: slot, Addr: addr}}, from) > 0
 }
@@ -29,10 +26,10 @@ type Moved struct {
 	Addr string
 }
 
-// MovedAll is like [Cache.Moved], but applies several replies. The parameter `from` is the Map that routed all the
-// commands. If several replies name the same slot, only the first one is used.
+// MovedAll applies several MOVED replies to the current Map, and returns the number of changed slots. Subscribers are
+// called once for all changes. If several replies name the same slot, only the first is used.
 //
-// MovedAll calls the subscribers once for all changes, and returns the number of changed slots.
+// As the last argument, pass the Map that routed all the commands. See [Cache.Moved] for details.
 func (c *Cache) MovedAll(replies []Moved, from *Map) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -66,8 +63,8 @@ func (c *Cache) MovedAll(replies []Moved, from *Map) int {
 	return changed
 }
 
-// gossipTime is how long a change may take to reach all nodes that are not cut off from the cluster. It is twice
-// Redis's default cluster-node-timeout.
+// gossipTime is how long a change may take to spread to all reachable nodes. It is twice Redis's default
+// cluster-node-timeout.
 const gossipTime = 30 * time.Second
 
 // Patched returns the slots that got a MOVED reply in the last 30 s. Some nodes may not know yet that these slots
@@ -86,8 +83,8 @@ func (c *Cache) Patched() map[uint16]bool {
 	return slots
 }
 
-// confirm records that a MOVED reply has confirmed the slot's master in the current Map. This protects the slot
-// from a refresh that is already running, which may still return the previous master.
+// confirm records that a MOVED reply agrees with the current Map about a slot. A refresh already in progress may still
+// return the slot's previous master, and must not overwrite the slot.
 func (c *Cache) confirm(slot uint16) {
 	if c.confirmed != nil {
 		c.confirmed[slot] = true

@@ -6,17 +6,16 @@ import (
 	"github.com/slotmesh/slotmesh/hashtag"
 )
 
-// A ballot contains the votes of a Poll. The voters are views: a view is the Map that one node reported.
+// A ballot holds the votes of a Poll. The slots are divided into ranges, called runs. Each node's Map, called a view,
+// votes for one master per run.
 //
-// The field `runs` divides the slots into ranges. Within one range, a view names only one master, and votes for
-// that master. To make counting fast, a vote is stored as an index into the field `addrs`. Index 0 means no master.
+// To make counting fast, a vote is stored as an index into addrs. Index 0 means no master.
 type ballot struct {
 	runs         []Range
 	addrs        []string          // addresses of the masters; addrs[0] is empty
 	byID, byAddr map[string]uint16 // map the ID and the address of a master to its index in the field `addrs`
 	votes        [][]uint16        // votes[i][j] is the index of the master that view i names for the range runs[j]
-	// This map covers the slots that were passed to Poll.Doubt. For each slot, it holds the master that Poll.known
-	// names, as an index into the field `addrs`.
+	// known maps each doubted slot (see Poll.Doubt) to its previously known master, as an index into addrs.
 	known map[uint16]uint16
 }
 
@@ -39,8 +38,8 @@ func (p *Poll) count() *ballot {
 	return v
 }
 
-// The method `runs` divides the slots into ranges, so that no node's Map has two masters within one range. Each
-// slot that was passed to Doubt gets its own range.
+// runs divides the slots into ranges for voting. A new range starts wherever the master changes in any node's Map.
+// Each slot marked by Doubt gets a range of its own.
 func (p *Poll) runs() []Range {
 	firsts := []int{0, hashtag.Slots}
 	for _, view := range p.views {
@@ -77,8 +76,8 @@ func (v *ballot) votesOf(view *Map) []uint16 {
 	return votes
 }
 
-// The method `number` returns the index of a master in v.addrs, and adds the master if necessary. Nodes with the
-// same ID or the same address get the same index, because one master may be known by different addresses.
+// number returns the index of a master in v.addrs, and adds the master if necessary. It matches by node ID as well as
+// by address, because one master may be known by several addresses.
 func (v *ballot) number(n Node) uint16 {
 	number, ok := v.byID[n.ID]
 	if !ok || n.ID == "" {
@@ -92,9 +91,8 @@ func (v *ballot) number(n Node) uint16 {
 	return number
 }
 
-// winner returns the master that has more than half of the votes for slot range i. The result `ok` is false if:
-//   - no master has enough votes;
-//   - the slot was passed to Poll.Doubt, and Poll.known disagrees with the majority.
+// winner returns the master with more than half of the votes for slot range i, or false if there is none.
+// For a slot marked by Poll.Doubt, only the previously known master can win.
 func (v *ballot) winner(i int) (master uint16, ok bool) {
 	for _, of := range v.votes {
 		n := 0
@@ -111,8 +109,8 @@ func (v *ballot) winner(i int) (master uint16, ok bool) {
 	return 0, false
 }
 
-// candidates returns the masters that have a vote for slot range i, without duplicates. If the slot was passed
-// to Poll.Doubt, its master in Poll.known is also a candidate.
+// candidates returns the masters that received votes for slot range i, without duplicates.
+// For a slot marked by Poll.Doubt, it also includes the previously known master.
 func (v *ballot) candidates(i int) (numbers []uint16) {
 	for _, of := range v.votes {
 		if !slices.Contains(numbers, of[i]) {
@@ -148,8 +146,8 @@ func (v *ballot) decide(settle func(uint16, []string) string) []decision {
 	return decisions
 }
 
-// The method `settle` lets the given function choose among the candidates for the i-th range. If the function returns
-// none of the candidates, the first candidate is used.
+// settle lets the callback choose the master of slot range i from the candidates. If the callback returns anything
+// else, the first candidate is used.
 func (v *ballot) settle(i int, slot uint16, settle func(uint16, []string) string) uint16 {
 	numbers := v.candidates(i)
 	masters := make([]string, len(numbers))

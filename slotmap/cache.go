@@ -16,12 +16,12 @@ type Source func(ctx context.Context) (*Map, error)
 
 // CacheOptions are the options of a [Cache]. The zero value selects the defaults.
 type CacheOptions struct {
-	// MinInterval limits how often background refreshes run. A background refresh starts at least MinInterval after the
-	// previous refresh started. The Cache adds a random delay of up to MinInterval/4. The default is 200 ms, which
-	// allows five refreshes in the first second of a failover. -1 removes the limit.
+	// MinInterval is the minimum time from the start of one refresh to the start of the next background refresh.
+	// The Cache adds a random delay of up to 25 %. The default is 200 ms, which allows five refreshes in the first second
+	// of a failover. -1 removes the limit.
 	MinInterval time.Duration
-	// Period is the interval between refreshes if no refresh is requested. The Cache adds a random time of up to a
-	// tenth of Period. The default is 60 s. -1 switches periodic refreshes off.
+	// Period is how often the Cache refreshes on its own, when nobody requests a refresh. The Cache adds a random delay of
+	// up to 10 %. The default is 60 s. -1 disables periodic refreshes.
 	Period time.Duration
 	// Timeout limits the duration of one refresh. The default is 5 s. -1 removes the limit.
 	Timeout time.Duration
@@ -40,8 +40,8 @@ func (o CacheOptions) withDefaults() CacheOptions {
 	return o
 }
 
-// orDefault returns the effective value of the option d. An unset option (0) becomes byDefault. An option that is
-// switched off becomes 0. Any other value is unchanged.
+// orDefault returns the effective value of a duration option: byDefault if d is 0 (unset), 0 if d is negative
+// (disabled), and d itself if it is positive.
 func orDefault(d, byDefault time.Duration) time.Duration {
 	if d == 0 {
 		return byDefault
@@ -52,8 +52,7 @@ func orDefault(d, byDefault time.Duration) time.Duration {
 // Cache holds the current Map of a cluster. It is safe for concurrent use.
 //
 // Old information never replaces newer information:
-//   - A refresh replaces everything that the Cache knew when the refresh began. It keeps the changes from MOVED
-//     replies that arrived during the refresh.
+//   - A refresh replaces the whole Map, except for slots that got a MOVED reply during the refresh.
 //   - A MOVED reply is ignored if the slot's master has changed since the command was sent. The reply may be
 //     older than that change.
 type Cache struct {
@@ -92,23 +91,21 @@ func NewCache(source Source, opts CacheOptions) *Cache {
 // pointer. After Close it returns the last Map.
 func (c *Cache) Load() *Map { return c.current.Load() }
 
-// Subscribe calls fn for every change, in order and one call at a time.
+// Subscribe calls fn for every change of the Map, in order and never concurrently. Each Delta starts from the Map
+// where the previous one ended.
 //
-// The first call delivers the current Map before Subscribe returns. If the Cache has no Map yet, this call comes
-// when the first Map is loaded. In the first Delta, From is nil. In each later Delta, From is the previous Delta's
-// To.
+// The first Delta has From == nil and delivers the current Map. It arrives before Subscribe returns, or, if there is
+// no Map yet, as soon as one is loaded.
 //
-// A subscriber sees each new Map first: fn runs before [Cache.Load] returns the new Map. It also runs before the
-// end of the Moved or Refresh call that caused the change.
+// Subscribers see each new Map before [Cache.Load] does. Moved and Refresh return only after fn has seen their changes.
+// You can therefore keep your own data for each Map, such as connections indexed by [Map.Index]:
+//   - In fn, build the data from Delta.To, and store it together with that Map.
+//   - Elsewhere, use only the stored Map. It is never older than the Map from Load, and may be passed to Moved at once.
 //
-// This lets a subscriber keep its own data for each Map, such as a list of connections by [Map.Index]. In fn, build
-// the data from Delta.To, and store the data and the Map together. Use only this stored Map. It is never older than
-// the Map that other users of the Cache see, and you may pass it to Moved immediately.
+// fn must not block, because the Cache cannot change until fn returns. It must not call any method of this Cache except
+// Load and RefreshSoon.
 //
-// The function fn must not block, because the Cache cannot change again until fn returns. The only methods of this
-// Cache that fn may call are Load and RefreshSoon.
-//
-// Call cancel() to end the subscription. If fn is running, cancel() waits until fn returns.
+// Call cancel to end the subscription. If fn is running, cancel waits for it to return.
 func (c *Cache) Subscribe(fn func(Delta)) (cancel func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -124,8 +121,7 @@ func (c *Cache) Subscribe(fn func(Delta)) (cancel func()) {
 	}
 }
 
-// The method `store` stores the result of a refresh and returns the Map that is current afterwards. If m is equal to
-// the current Map, the current Map stays.
+// store installs the result of a refresh and returns the current Map. If nothing has changed, the existing Map is kept.
 func (c *Cache) store(m *Map, err error) (*Map, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -145,8 +141,8 @@ func (c *Cache) store(m *Map, err error) (*Map, error) {
 	return c.current.Load(), nil
 }
 
-// publish installs a copy of m as the current Map. It needs a copy because it modifies the Map, and m may belong
-// to the Source.
+// publish installs a copy of m as the current Map. Publishing modifies a Map, and the original may still belong to the
+// Source.
 func (c *Cache) publish(m *Map) {
 	next := *m
 	c.version++

@@ -43,8 +43,7 @@ func (g *gate) answer(m *slotmap.Map, err error) {
 	synctest.Wait()
 }
 
-// The function `always` returns a Source that returns m immediately. Each call increments the counter, if one is
-// given.
+// always returns a Source that returns m immediately. If a counter is given, the Source counts its calls there.
 func always(m *slotmap.Map, calls *atomic.Int32) slotmap.Source {
 	return func(context.Context) (*slotmap.Map, error) {
 		if calls != nil {

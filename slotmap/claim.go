@@ -9,9 +9,9 @@ import (
 	"github.com/slotmesh/slotmesh/hashtag"
 )
 
-// A Claim contains the slots that a master says it serves, and the master's config epoch. The epoch is a version
-// number: if two masters claim the same slot, the greater epoch wins. The cluster's nodes decide in the same way.
-// The zero value claims no slot.
+// A Claim is a master's own report of its slots, together with its config epoch. The zero value claims no slot.
+//
+// The epoch is a version number. If two masters claim the same slot, the higher epoch wins, as in Redis itself.
 type Claim struct {
 	Epoch  uint64
 	Ranges []Range

@@ -78,8 +78,8 @@ func orNobody(addr string) string {
 	return addr
 }
 
-// The function `moves` returns the slots whose master has changed. It compares shard positions, which is faster
-// than comparing the master's address for each of the 16384 slots.
+// moves returns the slots whose master has changed. It compares shard positions, which is faster than comparing
+// addresses for all 16384 slots.
 func moves(from, to *Map) []Move {
 	same := translate(from, to)
 	var moved []Move
@@ -93,8 +93,8 @@ func moves(from, to *Map) []Move {
 	return moved
 }
 
-// commonRange returns the longest range that starts at the slot `first` and belongs to a single shard in each of the
-// two Maps.
+// commonRange returns a range that starts at the given slot. The range ends just before either Map switches to another
+// shard.
 func commonRange(from, to *Map, first uint16) Range {
 	a, b := from.Index(first), to.Index(first)
 	last := first
@@ -104,9 +104,8 @@ func commonRange(from, to *Map, first uint16) Range {
 	return Range{First: first, Last: last}
 }
 
-// translate maps each shard position in the old Map to its position in the new Map, or to -1 if the shard is
-// gone. Shards match if they have the same master. Positions are 1-based, and 0 stands for slots that are not
-// served.
+// translate returns a table from shard positions in the old Map to positions in the new Map. Shards are matched by
+// their master. Positions start at 1. The value 0 stands for unserved slots, and -1 for a shard that is gone.
 func translate(from, to *Map) []int {
 	at := make(map[string]int, len(to.Shards()))
 	for i, s := range to.Shards() {

@@ -6,8 +6,8 @@ import (
 	"github.com/slotmesh/slotmesh/hashtag"
 )
 
-// A draft is a Map that is being built. Its shards may be in any order, and some may have no slots. Their field
-// `Ranges` is not valid until the method `build` computes it.
+// A draft is a Map under construction. Its shards may be in any order, and some may have no slots.
+// Shard.Ranges is not valid until draft.build computes it.
 type draft struct {
 	m      *Map // the values in m.index are positions in draft.shards, not in m.shards
 	shards []Shard
@@ -41,8 +41,8 @@ func (d *draft) shardOf(master Node) int {
 	return i
 }
 
-// promote returns a new shard for the given master. If this node is a replica in the draft, it is removed from
-// its old shard. The other replicas of the old shard then also belong to the new shard: see [Map.WithMoved].
+// promote returns a new shard for the given master. If that node was a replica, it leaves its old shard. The remaining
+// replicas then belong to both the old and the new shard. See [Map.WithMoved].
 func (d *draft) promote(master Node) Shard {
 	shard := Shard{Master: master}
 	for i := range d.shards {
@@ -58,8 +58,8 @@ func (d *draft) promote(master Node) Shard {
 	return shard
 }
 
-// The method `build` returns the finished Map. It orders the shards by their first slot, removes shards without slots,
-// and joins adjacent ranges. The draft must not be used afterwards.
+// build returns the finished Map. It sorts the shards by their first slot, removes shards without slots, and joins
+// adjacent ranges. The draft must not be used afterwards.
 func (d *draft) build() *Map {
 	m := d.m
 	// `position` translates a position in d.shards into a position in m.shards. Both are 1-based.

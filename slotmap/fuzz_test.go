@@ -16,8 +16,8 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// FuzzParse converts bytes into replies. Most of these replies are similar to those of a server. It compares the result
-// of Parse with the result of a second parser, which is slow but simple.
+// FuzzParse compares Parse with a slow but simple reference parser. It turns the fuzzer's bytes into replies, most of
+// which resemble real ones.
 func FuzzParse(f *testing.F) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for range 200 {
@@ -55,8 +55,8 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// A value of type `reading` is the result of the simple parser, which accepts the same replies as Parse. If a value in
-// a reply is wrong, the methods of this type panic, and the function `read` returns nil.
+// A reading is the result of the reference parser, which accepts the same replies as Parse.
+// On an invalid reply the parser panics internally, and read returns nil.
 type reading struct {
 	origin   string
 	masters  map[int]string

@@ -16,8 +16,7 @@ import (
 // while commands get MOVED replies and refreshes run. Messages arrive after random delays.
 func TestCacheNeverGoesBackwards(t *testing.T) {
 	for name, addr := range map[string]func(slot uint16, epoch int) string{
-		// If a slot never returns to an earlier owner, it has a different address in each epoch. So the test can tell
-		// old information from new.
+		// In the first case, each move gives the slot a new address, so the test can tell old information from new.
 		"owners never return": func(slot uint16, epoch int) string { return fmt.Sprintf("n%d-%d:1", slot, epoch) },
 		"owners return":       func(slot uint16, epoch int) string { return fmt.Sprintf("n%d:1", (int(slot)+epoch)%3) },
 	} {

@@ -101,8 +101,7 @@ func parseRange(first, last any) (Range, error) {
 	return Range{First: uint16(a), Last: uint16(b)}, nil
 }
 
-// The method `claim` records that an entry contains these slots. It returns an error if another entry contains one of
-// them.
+// claim assigns the slots to an entry of the reply. It returns an error if a slot already belongs to another entry.
 func (p *parser) claim(entry int, slots Range) error {
 	for slot := int(slots.First); slot <= int(slots.Last); slot++ {
 		if other := p.claims[slot]; other != 0 {

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// The method `node` parses the list [host, port, id, metadata]. The id and the metadata may be missing. If the reply
-// contains no address that a client can dial, the field Addr of the Node is empty.
+// node parses the list [host, port, id, metadata]. The last two elements are optional.
+// If the list has no usable address, the returned Node has an empty Addr.
 func (p *parser) node(v any) (Node, error) {
 	fields, ok := v.([]any)
 	if !ok {
@@ -94,8 +94,8 @@ type metadata struct {
 	ip, hostname string
 }
 
-// parseMetadata accepts a RESP3 map, a list of keys and values (RESP2), or NULL. The values of unknown fields may have
-// any type.
+// parseMetadata parses a node's metadata, which may be a map (RESP3), a list of keys and values (RESP2), or NULL.
+// Unknown fields may have any type.
 func parseMetadata(v any) (metadata, error) {
 	var m metadata
 	switch v := v.(type) {
@@ -142,8 +142,8 @@ func (m *metadata) set(key, value any) error {
 	return nil
 }
 
-// hostname returns the host name that the node announces. The name comes from the metadata, or from `host` if
-// the cluster prefers host names.
+// hostname returns the host name that a node announces. It is normally in the metadata. A cluster that prefers host
+// names sends it in the host field instead.
 func hostname(host string, meta metadata) string {
 	if meta.hostname != "" || host == "" || host == "?" {
 		return meta.hostname

@@ -6,11 +6,11 @@ import (
 	"github.com/slotmesh/slotmesh/hashtag"
 )
 
-// A Poll combines the Maps of several nodes into one Map by majority vote. The Maps may differ, because a change
-// needs time to spread from node to node, and does not reach a node that is cut off.
+// A Poll combines the Maps of several nodes into one Map by majority vote. Nodes can disagree, because changes take
+// time to spread and do not reach isolated nodes.
 //
-// Each slot is decided separately. The candidates are the masters that the Maps name for the slot. A candidate wins
-// if more than half of the Maps name it.
+// Each slot is decided separately. Every Map votes for the slot's master, and a candidate needs more than half of the
+// votes to win.
 //
 // The zero value is an empty Poll. A Poll is not safe for concurrent use.
 type Poll struct {
@@ -24,8 +24,8 @@ type Poll struct {
 // Add adds the Map of one node.
 func (p *Poll) Add(view *Map) { p.views, p.counted = append(p.views, view), nil }
 
-// Doubt marks slots for which the majority may be out of date. The given Map may have newer information about these
-// slots. If the majority disagrees with this Map about a marked slot, the slot has no winner.
+// Doubt tells the Poll that the given Map may have newer information about these slots than the majority.
+// For example, if this Map assigns one of the slots to A and the majority votes for B, the slot has no winner.
 func (p *Poll) Doubt(known *Map, slots map[uint16]bool) {
 	p.known, p.doubtful, p.counted = known, slots, nil
 }
@@ -33,8 +33,8 @@ func (p *Poll) Doubt(known *Map, slots map[uint16]bool) {
 // Len returns the number of Maps.
 func (p *Poll) Len() int { return len(p.views) }
 
-// Undecided finds the slots that have no winner, and returns the addresses of their candidates, without duplicates.
-// The address "" means that some Map names no master for one of these slots.
+// Undecided returns the addresses of the candidates for all slots without a winner. Each address appears once.
+// The address "" stands for a vote that a slot has no master.
 func (p *Poll) Undecided() (masters []string) {
 	v := p.count()
 	for i := range v.runs {
@@ -50,9 +50,10 @@ func (p *Poll) Undecided() (masters []string) {
 	return masters
 }
 
-// Result returns the Map on which the majority agrees. For each slot without a winner, it calls the function `settle`
-// with the addresses of the candidates. The function must return one of them, and "" means that the slot is not served.
-// The Poll must not be empty.
+// Result returns the Map that the majority agrees on. The Poll must not be empty.
+//
+// The callback decides each slot that has no winner. It receives the candidates' addresses and must return one of
+// them. The address "" leaves the slot unserved.
 func (p *Poll) Result(settle func(slot uint16, masters []string) string) *Map {
 	v := p.count()
 	decisions := v.decide(settle)
@@ -94,8 +95,8 @@ func (p *Poll) amended(best int, v *ballot, decisions []decision) *Map {
 	return m.build()
 }
 
-// The method `master` returns the Node with the address v.addrs[number]. It takes the ID and the host name from
-// a Map that names this node as the master of slot range i.
+// master returns the full Node for the address v.addrs[number]. The ID and host name come from a Map that voted for
+// this node in slot range i.
 func (p *Poll) master(v *ballot, i int, number uint16) Node {
 	slot := v.runs[i].First
 	for view, of := range v.votes {

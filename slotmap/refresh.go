@@ -29,8 +29,8 @@ type refresher struct {
 	joining sync.Mutex
 	next    *round // the next refresh; guarded by the mutex `joining`
 
-	// These are the possible start times of the next background refresh. The field `earliest` applies after a call to
-	// RefreshSoon. Otherwise the field `periodic` applies. Only the goroutine of the Cache uses these fields.
+	// The next background refresh starts at c.earliest if RefreshSoon was called, and at c.periodic if not.
+	// Only the Cache's goroutine uses these fields.
 	earliest, periodic time.Time
 }
 
@@ -45,9 +45,8 @@ func newRound() *round { return &round{done: make(chan struct{})} }
 
 // Refresh loads the Map again and returns when the new Map is current.
 //
-// A refresh that is already running may have missed the latest change in the cluster. So the call always waits for
-// a new refresh. All calls that arrive before this refresh begins share it. If ctx ends, the call returns, but the
-// refresh continues.
+// It never joins a refresh already in progress, which may have missed the latest change. Instead it waits for the next
+// refresh, which all waiting callers share. If ctx ends, the call returns, but the refresh continues.
 //
 // The error is the error of the Source, the error of ctx, or [ErrClosed]. After an error, the Map has not changed.
 func (c *Cache) Refresh(ctx context.Context) error {
@@ -65,9 +64,10 @@ func (c *Cache) Refresh(ctx context.Context) error {
 	}
 }
 
-// RefreshSoon requests a refresh in the background and returns immediately. Several calls before the refresh
-// begins cause only one refresh. It begins at least [CacheOptions].MinInterval after the start of the previous
-// refresh. [CacheOptions].OnRefresh receives the result.
+// RefreshSoon requests a background refresh and returns immediately. Pending requests are merged into one refresh.
+//
+// The refresh starts at least [CacheOptions].MinInterval after the previous one started. Its result goes to
+// [CacheOptions].OnRefresh.
 func (c *Cache) RefreshSoon() {
 	if !c.soon.Load() && !c.soon.Swap(true) {
 		c.wakeUp()
@@ -141,8 +141,8 @@ func (c *Cache) refresh() {
 	close(r.done)
 }
 
-// begin starts the next round, and starts recording which slots get a MOVED reply. Later calls to Refresh wait
-// for the following round.
+// begin starts a refresh. From now on, the Cache records which slots get a MOVED reply, and new callers of Refresh
+// wait for the next refresh.
 func (c *Cache) begin() *round {
 	c.joining.Lock()
 	r := c.next
@@ -207,8 +207,8 @@ func (c *Cache) wakeUp() {
 	}
 }
 
-// jittered returns the time now + d, plus a random duration of up to d/part. Without the random part, all clients of a
-// cluster could refresh at the same time.
+// jittered returns now + d, plus a random delay of up to d/part. The delay keeps the clients of a cluster from all
+// refreshing at the same time.
 func jittered(now time.Time, d time.Duration, part int64) time.Time {
 	if d <= 0 {
 		return now

@@ -4,8 +4,7 @@ import "strconv"
 
 // Node is one server of the cluster.
 type Node struct {
-	// ID is the node ID, which has 40 hexadecimal digits. It is empty if it is unknown, because servers before 4.0 do
-	// not send it and a MOVED reply does not contain it.
+	// ID is the node ID (40 hexadecimal digits), or "" if unknown. Servers before 4.0 and MOVED replies do not provide it.
 	ID string
 	// Addr is the address (host:port) that a client dials. This package identifies nodes by their address, because a
 	// client cannot distinguish two nodes at the same address.

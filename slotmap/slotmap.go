@@ -85,13 +85,15 @@ func (m *Map) Uncovered() []Range {
 }
 
 // WithMoved applies the reply "MOVED slot addr". It returns a copy of m in which the master at addr serves the slot.
-// It returns m itself if nothing changes, if addr is empty, or if the slot number is not valid.
+// It returns m itself if nothing changes, if addr is empty, or if the slot number is not valid. The address must have
+// the form of [Node.Addr].
 //
-// addr must have the form of [Node.Addr]. The result depends on the node at addr:
-//   - If it is a replica, there was a failover, and the replica becomes a master. The other replicas
-//     of its shard now belong to the new master. The old master keeps its other slots until another
-//     MOVED reply or a refresh. It does not become a replica, because it may be down.
-//   - If it is unknown, it becomes the master of a new shard without replicas.
+// If addr is a replica, WithMoved assumes a failover:
+//   - The replica becomes a master, and the shard's other replicas follow it.
+//   - The old master keeps its other slots until another MOVED reply or a refresh. It does not become a replica,
+//     because it may be down.
+//
+// If addr is unknown, it becomes the master of a new shard without replicas.
 //
 // A shard that loses its last slot is removed from the Map.
 func (m *Map) WithMoved(slot uint16, addr string) *Map {
@@ -103,7 +105,7 @@ func (m *Map) WithMoved(slot uint16, addr string) *Map {
 	return d.build()
 }
 
-// The method `corrected` returns a copy of m in which the given slots have the same masters as in the other Map.
+// corrected returns a copy of m, with the masters of the given slots taken from the other Map.
 // The other Map must have a master for each of these slots.
 func (m *Map) corrected(slots map[uint16]bool, other *Map) *Map {
 	if len(slots) == 0 {

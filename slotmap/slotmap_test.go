@@ -26,8 +26,7 @@ func mustParse(t testing.TB, reply ...any) *slotmap.Map {
 	return m
 }
 
-// The function `three` returns the Map of a cluster with three masters. Master a has two replicas, and master b has one.
-// Slot 100 is not served.
+// three returns a Map with three masters. Master "a" has two replicas, and master "b" has one. Slot 100 is not served.
 func three(t testing.TB) *slotmap.Map {
 	t.Helper()
 	a := []any{node("a", 7000, "ida"), node("a1", 7001, "ida1"), node("a2", 7002, "ida2")}

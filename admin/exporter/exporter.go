@@ -2,9 +2,10 @@
 //
 //	prometheus.MustRegister(exporter.New(a, exporter.Options{}))
 //
-// Each scrape queries all nodes. A series identifies its node by the node ID, in the label "id". The series
-// therefore continues when the node gets a new address or role. To find the address and the role of a node, use
-// the labels of the series slotmesh_node_info.
+// Each scrape queries all nodes.
+//
+// Metrics carry the node ID in the label "id", so a time series continues when a node changes its address or role.
+// The address and the role are labels of the metric slotmesh_node_info.
 package exporter
 
 import (
@@ -27,8 +28,7 @@ type Options struct {
 	Timeout time.Duration
 }
 
-// New returns a collector for the cluster that the given Admin operates. To export several clusters, use
-// [prometheus.WrapRegistererWith].
+// New returns a collector for the Admin's cluster. To export several clusters, use [prometheus.WrapRegistererWith].
 func New(a *admin.Admin, opts Options) prometheus.Collector {
 	return collector{a, cmp.Or(max(0, opts.Timeout), 30*time.Second)}
 }

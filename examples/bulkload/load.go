@@ -59,11 +59,10 @@ func (l *loader) run(ctx context.Context, n int) error {
 	return nil
 }
 
-// callContext returns the context for all calls to the cluster. This context is not cancelled when ctx ends, so
-// running calls can finish. The program needs their replies to know which keys it must delete. The program itself
-// stops starting new work when ctx ends.
+// callContext returns the context for all calls to the cluster. It allows retries after a broken connection.
 //
-// The returned context also lets the client send a command again after a broken connection.
+// It also ignores the cancellation of ctx. An interrupted program starts no new calls, but needs the replies of the
+// running ones to know which keys to delete.
 func callContext(ctx context.Context) context.Context {
 	return slotmesh.Idempotent(context.WithoutCancel(ctx))
 }

@@ -46,8 +46,8 @@ func main() {
 	os.Exit(run(ctx, os.Args[1:], stdin, os.Stdout, os.Stderr))
 }
 
-// run runs the program and returns the exit code. At the end it closes stdin. The given stdin must be a reader
-// whose Close interrupts a waiting Read.
+// run runs the program and returns the exit code. At the end it closes stdin. Closing stdin must interrupt any
+// blocked Read.
 func run(ctx context.Context, args []string, stdin io.ReadCloser, stdout, stderr io.Writer) int {
 	cfg, err := config(args, stderr)
 	switch {

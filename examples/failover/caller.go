@@ -117,16 +117,14 @@ func (t *demo) read(ctx context.Context, c *caller) (int64, error) {
 	return value, err
 }
 
-// record stores the counter value from a reply. The argument `before` is the value that the counter had just before
-// the call ran. If `before` is lower than the value in the previous reply, acknowledged INCRs were lost.
+// record stores the counter value from a reply. `before` is the value just before the call ran. If the counter has
+// dropped since the previous reply, acknowledged INCRs were lost.
 func (c *caller) record(value, before int64) {
 	c.lost += max(0, c.last-before)
 	c.last = value
 }
 
-// ranUnconfirmed returns the number of INCRs that ran but were not acknowledged. In total, c.last + c.lost INCRs
-// ran. This total includes every acknowledged INCR, so the result is never negative.
+// ranUnconfirmed returns the number of INCRs that ran but were not acknowledged. It is never negative.
 //
-// The result should not exceed c.unknown. A higher result means that an INCR ran twice, or ran although it was
-// reported as not executed.
+// A result above c.unknown reveals a bug: an INCR ran twice, or ran although it was reported as not executed.
 func (c *caller) ranUnconfirmed() int64 { return c.last + c.lost - c.acknowledged }

@@ -55,8 +55,8 @@ type failover struct {
 	shard   *shard
 }
 
-// scenario kills the master after a fifth of the demo's duration. Once the replica is promoted, scenario waits for
-// half of the remaining time and then restarts the old master.
+// scenario kills the master one fifth of the way into the demo. It restarts that node halfway between the replica's
+// promotion and the end of the demo.
 func (f *failover) scenario(ctx context.Context) error {
 	if !f.clock.waitUntil(ctx, f.set.duration/5) {
 		return nil

@@ -23,9 +23,10 @@
 // early. The keys have a random prefix, and the program deletes them at the end.
 //
 // The exit code is 1 if an INCR ran twice, if an acknowledged INCR is lost, or if the program could not use the
-// cluster. It is 2 for wrong arguments. There is one exception: in a cluster with automatic failover, replication
-// is asynchronous, so a new master may lack acknowledged writes. The program reports these writes, but the exit
-// code is 0.
+// cluster. It is 2 for wrong arguments.
+//
+// With automatic failover, replication is asynchronous, so a new master may lack acknowledged writes. The program
+// reports such losses, but exits with 0.
 package main
 
 import (

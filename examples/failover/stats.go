@@ -57,8 +57,8 @@ func newStats(c clock, shards int) *stats {
 	return &stats{clock: c, shards: make([]shardStats, shards), outcomes: make(map[routing.Outcome]*failedCalls)}
 }
 
-// add counts a call that has just ended. It reads the clock only after it has taken the lock. Otherwise a call that
-// waited for the lock could be added to a second that is already over.
+// add counts a call that has just ended. It reads the clock under the lock, so that the call is never added to a
+// second that is already over.
 func (t *stats) add(c call) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -119,8 +119,7 @@ func (t *stats) stop() {
 	}
 }
 
-// finished returns the counts for the one-second interval number i. The bool is false if no call ended in the
-// interval. Use this method only after the interval is over.
+// finished returns the counts for second i, which must be over. The bool is false if no call ended in that second.
 func (t *stats) finished(i int) (s second, any bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

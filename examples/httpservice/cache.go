@@ -12,8 +12,8 @@ const (
 	maxAge = time.Minute
 )
 
-// cache maps page names to their texts. It stores nothing until its method reset is first called. Before that call
-// the instance receives no invalidations, so it would not notice when a cached page changes.
+// cache maps page names to their texts. It stays empty until the first call of cache.reset. Until then, no
+// invalidations arrive, so a cached page could become stale unnoticed.
 type cache struct {
 	mu      sync.Mutex
 	entries map[string]*cacheEntry // guarded by mu

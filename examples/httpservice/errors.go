@@ -36,9 +36,8 @@ func (s *service) answerError(w http.ResponseWriter, r *http.Request, err error)
 	http.Error(w, "internal error", http.StatusInternalServerError)
 }
 
-// unavailable reports whether the same request may succeed later. This is true for the errors of a shard that is
-// down: the command did not run, or no reply came. Any other error persists until somebody changes the service or
-// the servers.
+// unavailable reports whether err looks like a shard outage: the command did not run, or got no reply. The same
+// request may then succeed later. Other errors need a fix in the service or on the servers.
 //
 // If several keys failed, only the first error is checked.
 func unavailable(err error) bool {

@@ -55,8 +55,8 @@ func (l limiter) take(ctx context.Context, caller string) (wait time.Duration, e
 	return time.Duration(ms) * time.Millisecond, err
 }
 
-// checkLimit returns an error if the caller has sent too many requests. If the shard with the rate-limit key does
-// not reply, the request is allowed. It may still succeed, because most requests use other shards.
+// checkLimit returns an error if the caller has sent too many requests. If the limit cannot be checked because its
+// shard does not reply, the request is allowed. Most requests use other shards and can still succeed.
 func (s *service) checkLimit(w http.ResponseWriter, r *http.Request) error {
 	// Identify the caller by its address. If your service runs behind a proxy, RemoteAddr is always the proxy's
 	// address. In that case, read the caller's address from the header that the proxy sets.

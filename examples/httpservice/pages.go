@@ -68,8 +68,8 @@ func (p *pages) load(ctx context.Context, names []string) (pageSet, error) {
 	return set, err
 }
 
-// store writes a page, and tells all instances to remove it from their caches. If store fails, the caller must call
-// it again. Otherwise some instances may show the old page for up to maxAge.
+// store writes a page, and tells all instances to remove it from their caches. The caller must retry after an error,
+// or some instances may show the old page for up to maxAge.
 func (p *pages) store(ctx context.Context, name, text string) error {
 	if err := p.client.Set(ctx, pageKey(name), text, 0).Err(); err != nil {
 		return err

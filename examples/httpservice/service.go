@@ -60,9 +60,8 @@ func (s *service) handler() http.Handler {
 
 // A handlerFunc handles a request whose body has arrived. It either writes a response or returns an error.
 //
-// Every request of this service is safe to run twice, because it sets values and never increments them. An HTTP
-// caller can therefore repeat a request without knowing whether it already ran. For the same reason, the cluster
-// client may repeat its commands. Keep this rule when you add your own requests.
+// Every handler must be safe to run twice, including any that you add. An HTTP caller may repeat a request, and the
+// cluster client may repeat a command. The existing handlers are safe because they set values and never increment them.
 type handlerFunc func(w http.ResponseWriter, r *http.Request) error
 
 // limited adds the per-caller rate limit and the deadline to a handler. It also turns errors into responses.

@@ -67,8 +67,8 @@ func (t *demo) migration(ctx context.Context) error {
 	return nil
 }
 
-// move moves the slot and its keys. It pauses twice: after half of the keys have moved, and at the end. In each
-// pause it reads the hash-tagged keys, and waits until the background load has read all keys.
+// move moves the slot and its keys. It pauses halfway and at the end, to read the hash-tagged keys. Each pause lasts
+// until the background load has read all keys.
 func (t *demo) move(ctx context.Context, load *load, slot uint16, direction, from, to string) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
@@ -110,11 +110,11 @@ type observer struct {
 	redirects redirectLog
 }
 
-// newObserver returns an observer whose client has loaded the slot map from the node at addr. The client learns of
-// the move only through redirects.
+// newObserver returns an observer with the slot map of the node at addr. The observer learns of a move only through
+// redirects.
 //
-// Each move needs a new observer. An old one reloads its slot map some time after the first MOVED, and with an
-// up-to-date map it would miss redirects.
+// Use a new observer for each move. A MOVED reply triggers a delayed reload of the slot map, which could hide the
+// redirects of the next move.
 func (t *demo) newObserver(ctx context.Context, addr string) (*observer, error) {
 	w := &observer{demo: t}
 	opts := t.opts
@@ -191,8 +191,8 @@ func (t *demo) startLoad(ctx context.Context) *load {
 	return l
 }
 
-// waitForRound waits until the load has read all keys once more. A round of reads that is already running does not
-// count. waitForRound also returns if the load fails.
+// waitForRound waits for one full round of reads, or until the load fails. A round that has already begun does not
+// count.
 func (l *load) waitForRound() {
 	for range 2 { // the first round may have begun before this call
 		select {

@@ -97,9 +97,8 @@ func (m *mover) moveRemaining(ctx context.Context) error {
 	}
 }
 
-// closeSlot tells all masters that the new node owns the slot. Then it waits until all masters know the config
-// epoch of the new node. Until a master knows this epoch, it could accept an outdated message in which the old node
-// still claims the slot.
+// closeSlot tells all masters the slot's new owner, and waits until they know the owner's config epoch. Without that
+// epoch, a master could still accept an outdated claim from the old owner.
 func (m *mover) closeSlot(ctx context.Context) error {
 	nodes := append([]*redis.Client{m.to, m.from}, m.masters...)
 	for _, node := range nodes {

@@ -53,9 +53,10 @@ func fullCells() []worker.Cell {
 	return append(cells, manyKeysCells("pipeline", 1000, 64)...)
 }
 
-// cellsOf returns the cells for each value size. There are GET and SET cells for each number of callers, and MGET
-// and MSET cells for each number of keys. Cells with more than 16 MB per call are skipped, because they would
-// measure the speed of the memory instead of the client.
+// cellsOf returns the benchmark cells. For each value size, GET and SET vary the number of callers, while MGET and MSET
+// vary the number of keys.
+//
+// Cells above 16 MB per call are skipped, because they would measure memory speed instead of the client.
 func cellsOf(sizes, callers, keys []int) []worker.Cell {
 	var cells []worker.Cell
 	for _, size := range sizes {

@@ -51,10 +51,9 @@
 // callers, so they skip pipelines and cells with one caller. For values of 100 MB and for a million commands, all
 // clients get timeouts of one minute. floor runs only if -clients names it.
 //
-// The baseline "floor" sends requests that were encoded in advance, on one connection for each node. It only
-// counts the replies. With one caller it waits for each reply. With more callers, the number of requests in
-// flight is the number of callers, but calls with many keys do not wait for the slowest node. Its p50 and p99
-// are latencies of requests. For each read from a connection, the latency of one request is measured.
+// The baseline "floor" sends pre-encoded requests on one connection per node, and only counts the replies. With one
+// caller, it waits for each reply. With 16 callers, it keeps 16 requests in flight, and calls with many keys do not
+// wait for the slowest node. Its p50 and p99 describe single requests, sampled once per read from a connection.
 //
 // The client "released" is this program, compiled with slotmesh from the released commit. So it needs the go command,
 // and a git clone that contains this commit.
@@ -85,10 +84,11 @@
 // with 100 MB or a million commands have neither restarts nor a warm-up. Cells with /spin have one long warm-up and
 // no restarts. They show a process that computes all the time, not a short burst of computing.
 //
-// In each round, each client runs for one time slice, while the other clients are idle. Each round starts with a
-// different client. A slice has a short ramp-up, and then a window in which the calls are measured. If the callers
-// have at least 512 KB in flight, the measurement instead lasts from the start of the first call to the end of the
-// last call. Results with one caller depend much on the machine, because an idle processor needs time to wake up.
+// In each round, each client runs for one time slice, while the others are idle. Each round starts with a different
+// client. A slice has a short ramp-up, followed by the measured window. With 512 KB or more in flight, all calls of
+// the slice are measured instead.
+//
+// Results with one caller vary widely between machines, because an idle processor needs time to wake up.
 //
 // In an open loop, latency counts from the scheduled start of a call, and late calls are never skipped. So there is
 // no coordinated omission. The latency includes the delay of Go's timers, which can reach a millisecond.
@@ -110,13 +110,13 @@
 //
 // # Resharding
 //
-// With -reshard, redis-cli moves 1,800 slots of one master, half of them to each of the other
-// masters. Meanwhile 16 callers of one client write 100 random keys and read 100 random keys, in
-// turn. There are six keys in each slot. A caller starts a call every 32 ms. After a slow call, it
-// starts the next calls at once until it is back on schedule. So the load is the same for all
-// clients. This matters because servers under load answer redis-cli later. With -every 0 callers do
-// not pause; then a faster client makes the reshard slower. The clients run one after the other,
-// and each run has a new cluster and a new process.
+// With -reshard, redis-cli moves 1,800 slots from one master to the other two, in equal parts. Each slot has six
+// keys. Meanwhile 16 callers of one client alternately write and read 100 random keys. The clients run one after
+// the other, each with a new cluster and a new process.
+//
+// Load slows down the reshard, so all clients must cause the same load. Each caller therefore starts a call every
+// 32 ms, and catches up after a slow call. With -every 0 the callers never pause, so a faster client makes the
+// reshard slower.
 //
 //	reshard       time until redis-cli has finished
 //	calls         number of calls during that time, including failed calls

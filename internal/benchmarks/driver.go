@@ -41,9 +41,8 @@ func (s *settings) runCell(ctx context.Context, servers *testbed, c worker.Cell,
 	return r
 }
 
-// peakRate runs the cell in a closed loop: each caller starts its next call as soon as the previous one returns.
-// The result is the throughput of the fastest peer (a client of another project). If no peer takes part, the
-// fastest client counts.
+// peakRate returns the throughput of the fastest peer (a client of another project) when callers never pause. If no
+// peer takes part, it uses the fastest client.
 func (s *settings) peakRate(ctx context.Context, servers *testbed, c worker.Cell, errors io.Writer) (rate float64) {
 	short := *s
 	short.rounds, short.restarts, short.profile = min(s.rounds, 3), 0, ""
@@ -62,8 +61,7 @@ func (d *driver) runRounds(ctx context.Context) {
 	defer d.closeProcesses()
 	c := d.result.Cell
 	window := c.Window(d.settings.slice)
-	// With Spin, the warm-up is longer. Other goroutines keep the processors busy, so a client waits for the scheduler
-	// at each step and needs more time to connect and to adapt.
+	// With Spin, warm up for longer. The processors are busy, so a client needs more time to connect and to adapt.
 	warmUp := choose(c.Spin, 3*window, window/4)
 	request := worker.MeasureRequest{Cell: c, Ramp: window / 8, Window: window, Rate: d.result.Rate, Profile: d.settings.profile}
 	for round := range d.settings.rounds {
@@ -82,8 +80,8 @@ func (d *driver) runRounds(ctx context.Context) {
 	}
 }
 
-// restartsBefore returns how often the processes are restarted before the given round. Restarts are spread evenly
-// over the rounds. Each new process needs a warm-up, so cells whose warm-up would take too long have no restarts.
+// restartsBefore returns the number of process restarts before the given round. Restarts are spread evenly over the
+// rounds. Huge and Spin cells have none, because warming up a new process would take too long.
 func (d *driver) restartsBefore(round int) int {
 	if c := d.result.Cell; c.IsHuge() || c.Spin {
 		return 0

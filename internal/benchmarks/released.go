@@ -21,14 +21,12 @@ const releasedCommit = "f819ac1"
 
 // benchmarkFolders lists the folders with the code of this program, without slotmesh itself.
 //
-// To measure the last release, the current code in these folders is compiled with the released version of all other
-// folders. The two programs then differ only in slotmesh. As a consequence, the code in these folders must not use
-// anything that was added to other folders after the release.
+// The code in these folders must also compile against the last release of all other folders. That build measures the
+// released slotmesh with the current benchmarks.
 var benchmarkFolders = []string{"internal/benchmarks", "internal/dialect", "internal/realcluster"}
 
-// buildReleased builds a second program for the client worker.Released, if that client is selected. One program
-// cannot contain two versions of slotmesh. The caller must call the returned function `remove` after all processes
-// of the second program have ended.
+// buildReleased builds a separate program for the client worker.Released, if that client is selected. A single
+// program cannot contain two versions of slotmesh. Call `remove` when the built program is no longer running.
 func (s *settings) buildReleased(ctx context.Context, progress io.Writer) (remove func(), err error) {
 	if !slices.ContainsFunc(s.clients, func(c worker.Client) bool { return c.Name == worker.Released }) {
 		return func() {}, nil

@@ -63,9 +63,8 @@ func (r *result) median(name string) worker.Sample {
 	return worker.Sample{}
 }
 
-// bestOfPeers looks at the peers whose names have the given prefix. For each figure that goals check, it returns
-// the best value among these peers. So the values may come from different peers. If no name has the prefix, all
-// values are zero.
+// bestOfPeers returns the best value of each figure that has a goal. The values may come from different peers. A peer
+// counts only if its name has the given prefix. If there is no such peer, all values are zero.
 func (r *result) bestOfPeers(prefix string) (best worker.Sample) {
 	for _, c := range r.Clients {
 		if !c.client.Peer || c.Error != "" || !strings.HasPrefix(c.Client, prefix) {

@@ -10,8 +10,8 @@ import (
 const (
 	linkPerByte = 80 * time.Nanosecond // 100 Mbit/s
 	linkPacket  = 16 << 10             // number of bytes after which another connection may use the link
-	// A sleep lasts longer than requested, which leaves the link idle. The link makes up for the lost time
-	// by sending faster. linkBurst is the most time that it may make up for.
+	// linkBurst limits how much lost time the link may recover by sending faster. Time is lost because sleeps last
+	// longer than requested.
 	linkBurst = 2 * time.Millisecond
 )
 

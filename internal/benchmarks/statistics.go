@@ -67,9 +67,8 @@ func spread(samples []worker.Sample) float64 {
 type ratio struct {
 	ofMedians float64
 	perRound  float64 // median of the per-round ratios
-	// ofLowest compares only the 25% of each client's rounds that have the lowest values. It is the ratio of their
-	// means. On a busy machine, this is the most reliable way to compare processor times. Other programs can only make
-	// a call more expensive, so the lowest values are the least disturbed.
+	// ofLowest averages the lowest 25% of each client's values, and divides the averages. On a busy machine this is
+	// the most reliable comparison of processor times, because interference can only raise a value.
 	ofLowest float64
 }
 

@@ -2,9 +2,9 @@ package cache
 
 import "sync/atomic"
 
-// admits reports whether the reply to a read should be added to the cache. A nearly full cache accepts the reply
-// only if the same read has missed the cache before, a short time ago. So keys that are read only once do not evict
-// popular keys, and the server does not have to track these rarely used keys.
+// admits reports whether the reply to a read should be cached. A nearly full cache admits a read only on its second
+// miss within a short time. This way, keys that are read only once do not evict popular keys, and the server need not
+// track them.
 func (s *Store) admits(hash uint32) bool {
 	if !s.bytes.isNearlyUsed() && !s.entries.isNearlyUsed() {
 		return true

@@ -14,8 +14,7 @@ type Read struct {
 	keys    []string // empty if the read bypasses the cache
 	variant []byte
 	isList  bool // the reply is an array with one element for each key
-	// entries has one element per key. After Lookup has returned Fetch, it holds only the entries that this read
-	// has reserved. The other elements are nil.
+	// entries has one element per key. After the verdict Fetch, an element is nil unless this read has reserved it.
 	entries []*entry
 	fetches bool
 	shared  *entry // the entry that another caller has fetched for this read, or nil
@@ -89,9 +88,10 @@ func (c *Call) add(command string, q Read) {
 	c.Reads = append(c.Reads, q)
 }
 
-// Lookup looks q up in the cache, and returns a Verdict that tells the caller what to do next. A single-slot MGET must
-// be atomic, so it is a hit only if all its keys are cached. The reply is valid until the next call to Lookup. If
-// mayFetch is false, Lookup never returns Fetch.
+// Lookup searches the cache for q. The verdict tells the caller what to do next; it is Fetch only if mayFetch is true.
+// The reply is valid until the next Lookup.
+//
+// A single-slot MGET must be atomic, so it is a hit only if all its keys are cached.
 func (c *Call) Lookup(q *Read, mayFetch bool) (reply []byte, verdict Verdict) {
 	if q.shared != nil {
 		q.entries[0] = q.shared
@@ -118,11 +118,10 @@ func (c *Call) Lookup(q *Read, mayFetch bool) (reply []byte, verdict Verdict) {
 	}
 }
 
-// maxFetchBytes limits the total size of the requests that one call sends to fill the cache. If the requests were
-// larger, the router would use a connection without CLIENT TRACKING, and the replies could not be cached.
+// maxFetchBytes limits how many request bytes one call may send to fill the cache. The router sends larger amounts on
+// a connection without CLIENT TRACKING, whose replies cannot be cached.
 //
-// Keys that do not fit are cached by later calls. But if the MGET for a single slot is larger than the limit, it is
-// never cached.
+// Keys beyond the limit are cached by later calls. A single-slot MGET that exceeds the limit is never cached.
 const maxFetchBytes = 1 << 20
 
 // hasRoomFor reports whether the call can fetch q without exceeding maxFetchBytes. If so, it adds the size of q's
@@ -139,11 +138,11 @@ func (c *Call) hasRoomFor(q *Read) bool {
 	return true
 }
 
-// isConsistent reports whether the cached values of q's keys form an atomic snapshot. This is true if all entries
-// came from the same connection and none has been removed.
+// isConsistent reports whether the cached values of q's keys form an atomic snapshot. They do if all entries came
+// from one connection and are still valid.
 //
-// The reason is the order of messages. A connection delivers all invalidations for a write before any newer value.
-// So when a value from after the write arrives, the entries that the write made stale are already removed.
+// For example, after an MSET of keys a and b, a connection delivers both invalidations before any new value. So the old
+// value of b is gone before the new value of a arrives.
 func (q *Read) isConsistent() bool {
 	from := q.entries[0].source.Load()
 	return !slices.ContainsFunc(q.entries, func(e *entry) bool { return e.source.Load() != from || e.state.Load() != ready })
@@ -163,9 +162,8 @@ func (c *Call) replyTo(q *Read) []byte {
 	return c.reply
 }
 
-// reserve reserves a cache entry for each key of q that has no usable entry. If the parameter `all` is true, it
-// does so for every key. Other callers may reserve the same entries first. If they leave nothing to reserve, the
-// result is false.
+// reserve reserves entries for the keys of q. Keys with a usable entry are skipped, unless `all` is true. It returns
+// false if it reserved nothing, because other callers were faster.
 func (c *Call) reserve(q *Read, all bool) bool {
 	for i, old := range q.entries {
 		if q.entries[i] = nil; all || !c.keeps(old) {

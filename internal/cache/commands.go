@@ -54,9 +54,10 @@ func appendArgs(dst []string, raw []byte) (args []string, rest []byte) {
 	return dst, raw[at:]
 }
 
-// Wrote tells the cache that this client has sent a command. It removes the entries that the command may have made
-// stale. Call Wrote only after the reply has arrived, or after you have stopped waiting for the reply. If the slot
-// is unknown, pass a negative number.
+// Wrote removes the entries that a command of this client may have made stale. If the slot is unknown, pass a negative
+// number.
+//
+// Call Wrote only when the wait for the reply is over, whether or not a reply came.
 func (s *Store) Wrote(args []any, slot int) {
 	info, known := command.LookupArgs(args)
 	switch {

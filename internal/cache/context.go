@@ -24,9 +24,8 @@ func WithMaxAge(ctx context.Context, d time.Duration) context.Context {
 
 type batchKey struct{}
 
-// AsBatch returns a context that allows a pipeline to use the cache. It is for the pipelines that package batch sends
-// through the user's hooks. Other pipelines never use the cache, because each of their commands may have a different
-// context.
+// AsBatch returns a context that lets a pipeline use the cache. Package batch needs this when it sends through the
+// user's hooks. Ordinary pipelines bypass the cache, because their commands may have different contexts.
 func AsBatch(ctx context.Context) context.Context { return context.WithValue(ctx, batchKey{}, true) }
 
 // IsBatch reports whether ctx comes from AsBatch.
@@ -44,8 +43,8 @@ var (
 // used.
 func ReadsMarks() bool { return withCache != nil && withoutCache != nil && withCache != withoutCache }
 
-// keyOf returns the key of a context that was created by context.WithValue. It uses reflection, and can find the
-// key only if the key is the zero value of its type. For other keys it returns nil.
+// keyOf uses reflection to find the key that was passed to context.WithValue. It returns nil unless the key is the
+// zero value of its type.
 func keyOf(ctx context.Context) any {
 	v := reflect.Indirect(reflect.ValueOf(ctx))
 	if v.Kind() != reflect.Struct {

@@ -118,9 +118,8 @@ func (n *name) matches(e *entry) bool {
 	return e.key() == n.key && e.id[e.keyLen:] == string(n.variant)
 }
 
-// reserve inserts and returns an empty entry with the name n. The caller will fill it with the reply. If the entry
-// `old` is not nil, the new entry replaces it. If another caller has inserted an entry with this name in the
-// meantime, the result is nil.
+// reserve inserts and returns an empty entry named n, for the caller to fill. The entry replaces `old`, which may be
+// nil. If another caller has inserted an entry for n first, reserve returns nil.
 func (s *Store) reserve(n *name, old *entry, now time.Duration, inBatch bool) *entry {
 	e := newEntry(n)
 	e.readAt, e.epoch, e.inBatch = now, s.marks.epoch.Load(), inBatch
@@ -138,8 +137,9 @@ func (s *Store) reserve(n *name, old *entry, now time.Duration, inBatch bool) *e
 	return e
 }
 
-// fill stores a copy of reply in the reserved entry e. If e was invalidated in the meantime, the reply is not cached,
-// but callers that are already waiting for e still receive it. The caller must call release afterwards.
+// fill stores a copy of reply in the reserved entry e. It must be followed by Store.release.
+//
+// If e has been invalidated, the reply is not cached. Callers that are already waiting for e still receive it.
 func (s *Store) fill(e *entry, reply []byte, expires time.Duration) {
 	state := tooLarge
 	if int64(len(reply)) <= s.bytes.limit.Load()/largestShare {
@@ -189,8 +189,8 @@ func (s *Store) remove(sh *shard, e *entry) {
 	sh.unlink(e)
 }
 
-// invalidate removes the key's entries that were read through the connection `from`. If `from` is nil, it removes
-// all entries of the key. It reports whether at least one removed entry had been filled with a reply.
+// invalidate removes the entries of a key, and reports whether any of them held a reply. If `from` is not nil, only
+// entries from that connection are removed.
 func (s *Store) invalidate(key string, from *source) (found bool) {
 	n := s.nameOf(key, nil)
 	sh := s.shardOf(n.keyHash)
@@ -215,8 +215,8 @@ func (s *Store) invalidateEntry(sh *shard, e *entry, from *source) (found bool) 
 		s.invalidated.Add(1)
 	}
 	if e.uses.Load() > 0 {
-		// The entry was popular, so the next read should cache it again. A full cache accepts only reads that have missed
-		// recently, so record a miss now.
+		// This entry was popular, so the next read should cache it again. Record a miss now, because a full cache
+		// admits a read only on its second miss.
 		s.recent.add(e.hash)
 	}
 	s.remove(sh, e)

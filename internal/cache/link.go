@@ -16,10 +16,10 @@ type source struct {
 	replica bool
 	ended   atomic.Bool
 
-	// confirmedAt is the time at which the most recently answered request was sent. All invalidations from before that
-	// time have arrived, because a node sends replies and invalidations in order.
+	// confirmedAt is the send time of the last request that got a reply. All earlier invalidations have arrived,
+	// because a node sends replies and invalidations in order.
 	//
-	// confirmedEpoch is the value that marks.epoch had at the same time.
+	// confirmedEpoch is the value of marks.epoch at that time.
 	confirmedAt, confirmedEpoch atomic.Uint64
 
 	entries atomic.Int64 // number of stored entries
@@ -45,9 +45,9 @@ func (s *Store) NewLink(addr string, replica bool) *Link {
 	return l
 }
 
-// Answered is called when the node starts to answer an exchange. The parameter `tag` is a *Ticket, or the entry of
-// View.Reserve. Answered records this connection as the source of the entries. From now on, an invalidation that
-// arrives on this connection removes these entries.
+// Answered binds reserved entries to this connection, so that its invalidations remove them from now on. It is called
+// when the first reply of an exchange arrives. `tag` identifies the entries: it is a *Ticket, or a single entry from
+// View.Reserve.
 func (l *Link) Answered(tag any) {
 	from := l.source.Load()
 	switch tag := tag.(type) {
@@ -71,8 +71,8 @@ func (l *Link) Pushed(message []byte) {
 	if isInvalidation && l.invalidate(keys) {
 		return
 	}
-	// An invalidation without a list of keys drops all entries of the connection. After FLUSHALL, Redis sends a null
-	// instead of the list. For any other unexpected format, dropping everything is the safe choice.
+	// If an invalidation has no list of keys, drop all entries of the connection. Redis sends such a message after
+	// FLUSHALL. Dropping everything is also the safe choice for an unknown format.
 	if bytes.Contains(message, []byte("invalidate\r\n")) {
 		l.end(l.source.Swap(&source{replica: l.source.Load().replica}), Flushed, nil)
 	}
@@ -111,9 +111,10 @@ func (l *Link) Refused(cause error) {
 
 const pingEvery = Lease / 4
 
-// KeepConfirmed sends PING whenever the connection c is idle and the cache has entries from it. Each reply proves
-// that the connection still delivers invalidations. Without this proof, the entries would become unusable (see
-// Lease). KeepConfirmed returns when ctx ends or the connection closes.
+// KeepConfirmed keeps the entries from connection c usable, by sending PING while c is idle. Each reply proves that c
+// still delivers invalidations: see Lease. A connection without entries gets no PING.
+//
+// KeepConfirmed returns when ctx ends or c closes.
 func (l *Link) KeepConfirmed(ctx context.Context, c *conn.Conn) {
 	ticker := time.NewTicker(pingEvery)
 	defer ticker.Stop()

@@ -17,11 +17,11 @@ type marks struct {
 	moved    [hashtag.Slots]atomic.Uint64
 	anyMoved atomic.Uint64 // the greatest value in `moved`
 
-	// written tracks this client's commands that may change unknown keys, such as scripts. For each slot, it holds the
-	// epoch of the last of these commands.
+	// Some commands, such as scripts, may write keys that the client does not know. For each slot, `written` holds the
+	// epoch of the last such command from this client.
 	//
-	// The invalidations for that command may still be on their way. They have certainly arrived once a connection has
-	// answered a request that was sent later. Until then, the slot's entries from that connection are not used.
+	// The invalidations for that command may still be on their way. An entry of the slot is therefore not used until
+	// its connection has answered a later request.
 	written    [hashtag.Slots]atomic.Uint64
 	allWritten atomic.Uint64 // like written, but for commands that may have changed keys in any slot
 }
@@ -73,8 +73,8 @@ func (s *Store) hasMoved(e *entry) bool {
 // slot has moved.
 func (s *Store) isOrphan(e *entry) bool { return e.source.Load().ended.Load() || s.hasMoved(e) }
 
-// isConfirmed reports whether the connection that delivered the entry e is up to date. Two kinds of invalidations
-// must have arrived on it: those older than the duration Lease, and those caused by this client's own writes.
+// isConfirmed reports whether the invalidations on e's connection are up to date. They must lag by less than Lease,
+// and must cover all of this client's own writes.
 func (s *Store) isConfirmed(e *entry, now time.Duration) bool {
 	from := e.source.Load()
 	if now >= time.Duration(from.confirmedAt.Load())+Lease {
@@ -83,8 +83,8 @@ func (s *Store) isConfirmed(e *entry, now time.Duration) bool {
 	return s.followsOwnWrites(from.confirmedEpoch.Load(), e.slot)
 }
 
-// followsOwnWrites reports whether this client has not written unknown keys of the slot since the given epoch.
-// A script is an example of a write to unknown keys. See wroteUnknownKeys.
+// followsOwnWrites returns false if this client has written unknown keys in the slot since the given epoch. For
+// example, a script may write unknown keys: see wroteUnknownKeys.
 func (s *Store) followsOwnWrites(epoch uint64, slot uint16) bool {
 	return epoch == s.marks.epoch.Load() || epoch >= max(s.marks.allWritten.Load(), s.marks.written[slot].Load())
 }

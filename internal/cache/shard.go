@@ -12,8 +12,8 @@ type shard struct {
 	byRead *atomic.Pointer[table] // all entries, by key and command; an element of Store.tables, written under mu
 
 	mu sync.Mutex
-	// A key may have many entries, such as one per HGET field. They form a list, and byKey has the first entry of each
-	// list. The entry of GET is not in the list, because the key alone finds it in byRead.
+	// byKey maps each key to a linked list of its entries, such as one per HGET field. The entry for GET is not in the
+	// list, because it can be looked up directly in byRead.
 	byKey     *table
 	lists     int     // number of entries in byKey
 	linked    int     // number of entries in byRead, including reserved ones
@@ -30,7 +30,7 @@ func (sh *shard) init(byRead *atomic.Pointer[table]) {
 
 func (s *Store) shardOf(keyHash uint32) *shard { return &s.shards[keyHash>>(32-shardBits)] }
 
-// tableOf returns shard.byRead for a reader that takes no lock.
+// tableOf returns the hash table with a key's entries. It needs no lock.
 func (s *Store) tableOf(keyHash uint32) *table { return s.tables[keyHash>>(32-shardBits)].Load() }
 
 // find returns the entry with the name n, or nil. Like the following methods, it requires sh.mu.

@@ -10,8 +10,11 @@ import (
 
 // The methods in this file serve the most common call, a command with one key, without the cost of a Call.
 
-// Peek looks up a cacheable command (see Answers) with one key. After a Hit, Reply and Age describe the entry. After
-// Fetch, the caller continues with Reserve or with a Call. After Wait, it continues with a Call.
+// Peek looks up a cacheable command (see Answers) with one key. The verdict says how to continue:
+//
+//   - Hit: use View.Reply and View.Age.
+//   - Fetch: call View.Reserve, or use a Call.
+//   - Wait: use a Call.
 func (v *View) Peek(info *command.Info, args []any) (verdict Verdict) {
 	var buf [96]byte
 	key, err := command.ArgText(args[1])
@@ -56,10 +59,10 @@ func (v *View) Text() (text []byte, ok bool) {
 // Age returns the age of a hit.
 func (v *View) Age() time.Duration { return max(0, v.now-v.peeked.readAt) }
 
-// Reserve reserves the entry for which Peek has returned Fetch, and writes its PTTL (see Ticket) to the empty exchange
-// x. The caller must then append the read, and must call Finish even if it does not send x.
+// Reserve reserves an entry after the verdict Fetch from Peek. It returns false if another caller was faster.
 //
-// Reserve returns false if another caller has reserved the entry first.
+// On success, it writes a PTTL command for the key to the empty exchange x (see Ticket). The caller must then append
+// the read to x. The caller must also call Finish, even if x is never sent.
 func (v *View) Reserve(info *command.Info, args []any, x *conn.Exchange) bool {
 	var buf [96]byte
 	variant, _ := appendVariant(buf[:0], info.Name, args)

@@ -1,15 +1,15 @@
 // Package cache is the client-side cache: it stores replies, and decides whether a stored reply may still be used.
+// A hit takes no lock.
 //
 // An entry is filled in three steps:
 //
-//  1. The caller reserves the entry before it sends the read. From then on, a write of the same client removes it.
-//  2. The reader of the connection binds the entry to this connection when the first reply arrives. From then on, an
-//     invalidation on this connection removes it. Earlier invalidations concern older values.
-//  3. The caller stores the reply, unless the entry was removed in the meantime.
+//  1. Before sending the read, the caller reserves the entry. From now on, a write by this client removes the entry.
+//  2. When the first reply arrives, the entry is bound to that connection. From now on, an invalidation on the
+//     connection removes the entry too. Earlier invalidations refer to older values.
+//  3. The caller stores the reply, unless the entry has been removed.
 //
-// Events that invalidate many entries, such as a lost connection or a moved slot, do not remove the entries
-// immediately. They only set a flag or a counter, which each lookup checks. Maintain frees the memory later. A hit
-// takes no lock.
+// Some events invalidate many entries at once, such as a lost connection or a moved slot. They only set a flag or a
+// counter, which each lookup checks. Store.Maintain frees the memory later.
 package cache
 
 import (
@@ -34,8 +34,8 @@ const (
 	// so the client cannot rely on MOVED replies to learn that a slot has moved.
 	RefreshEvery = 5 * time.Second
 
-	// maxFillWait limits how long callers wait for another caller's read of the same key, measured from the start of
-	// that read.
+	// maxFillWait limits the wait for another caller that is reading the same key. It counts from the start of that
+	// read.
 	maxFillWait = 500 * time.Millisecond
 )
 

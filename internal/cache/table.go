@@ -66,7 +66,7 @@ func (t *table) remove(hash uint32, e *entry) {
 		gap = (gap + 1) & mask
 	}
 	for i := (gap + 1) & mask; t.hashes[i].Load() != 0; i = (i + 1) & mask {
-		if h := t.hashes[i].Load(); (i-h)&mask >= (i-gap)&mask { // a search for h passes the gap
+		if h := t.hashes[i].Load(); (i-h)&mask >= (i-gap)&mask { // the gap would end a search for h too early, so move the entry into it
 			t.set(gap, h, t.entries[i].Load())
 			gap = i
 		}
@@ -87,8 +87,8 @@ func (t *table) all(yield func(*entry) bool) {
 	}
 }
 
-// scattered returns the entry of the nth cell, or nil. It counts the cells in an order that jumps all over the table.
-// If eviction took them in their natural order, one part of the table would stay full and make searches slow.
+// scattered returns the entry in the nth cell of a shuffled order, or nil. Evicting in the natural order would leave
+// one part of the table full, and searches there would be slow.
 func (t *table) scattered(n int) *entry {
 	const goldenRatio = 0x9e3779b9                               // as a fraction of 1<<32
 	stride := uint32(uint64(len(t.entries))*goldenRatio>>32) | 1 // an odd stride reaches every cell

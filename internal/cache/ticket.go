@@ -57,8 +57,8 @@ func (t *Ticket) attach(s *Store, x *conn.Exchange) {
 	t.sentAt, t.epoch, x.Tag = s.now(), s.marks.epoch.Load(), t
 }
 
-// Finish stores the replies of x in the cache, and releases the reserved entries that got no usable reply. It must be
-// called only after the caller has finished waiting for x.
+// Finish stores the replies of x in the cache. Entries without a usable reply are released. Call Finish only when the
+// wait for x is over.
 func (t *Ticket) Finish(s *Store, x *conn.Exchange) {
 	if t.source != nil && x.Answered() == len(x.Ends) {
 		t.fillAll(s, x)

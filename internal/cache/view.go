@@ -84,8 +84,8 @@ func (v *View) verdictOn(e *entry, hash uint32) Verdict {
 	}
 	switch e.state.Load() {
 	case ready:
-		// Check the state a second time, after v.accepts. Since the first check, the connection may have received an
-		// invalidation for e, followed by a reply. That reply can make v.accepts return true, although e is now invalid.
+		// Check the state again after v.accepts. In the meantime, e may have been invalidated. v.accepts could still
+		// return true, if a reply has arrived after the invalidation.
 		if v.accepts(e) && e.state.Load() == ready {
 			e.noteUse()
 			return Hit

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// WaitLimit returns the time at which a call must stop waiting for other callers to fetch its keys. The call may
-// wait for at most a quarter of the time that ctx has left. This leaves enough time to read the keys from the node.
+// WaitLimit returns the deadline for waiting on other callers' fetches. It allows at most a quarter of the time left
+// in ctx, so that the call can still read the keys from the node itself.
 func WaitLimit(ctx context.Context) time.Time {
 	now, wait := time.Now(), maxFillWait
 	if deadline, ok := ctx.Deadline(); ok {
@@ -35,9 +35,8 @@ func (c *Call) Await(ctx context.Context, q *Read, until time.Time) {
 	c.now = c.store.now()
 }
 
-// batchPatience limits the wait for an entry that another caller's batch has reserved. The time starts when the
-// reply for the entry has arrived. At that point the batch may still be waiting for a different, slow node, and may
-// fill the entry much later. That slow node must not delay other callers.
+// batchPatience is how long to wait for another caller's batch to fill an entry, once the reply has arrived. The batch
+// may be held up by a different, slow node, and that must not delay other callers.
 const batchPatience = 5 * time.Millisecond
 
 // awaitEntry waits for another caller to finish fetching e. It returns false if the wait times out or ctx ends.
@@ -62,11 +61,10 @@ func (c *Call) awaitEntry(ctx context.Context, e *entry, settled <-chan struct{}
 	return false
 }
 
-// mayShare reports whether a caller that has waited for the entry e may use its reply.
+// mayShare reports whether a caller may use the reply in e after waiting for it.
 //
-// The reply may be used even if a write invalidated the entry during the wait. The write and the call were
-// concurrent, so the older value is still a correct result. Without this rule, waiting would be useless for a key
-// that is written often: all readers would have to query the node afterwards anyway.
+// An invalidation during the wait does not prevent this. The write was concurrent with the call, so the old value is
+// still a correct result. A stricter rule would make waiting useless for keys that are written often.
 func (c *Call) mayShare(e *entry) bool {
 	return e.reply != nil && c.accepts(e) && c.store.followsOwnWrites(e.epoch, e.slot)
 }
@@ -88,8 +86,8 @@ func (c *Call) sleep(ctx context.Context, settled <-chan struct{}, d time.Durati
 	return false
 }
 
-// watch returns the entry for n if a caller is currently fetching it, and a channel that is closed when that fetch
-// ends. Otherwise it returns nil, nil.
+// watch returns the entry for n, and a channel that is closed when the entry's fetch ends. If no fetch is in progress,
+// both results are nil.
 func (s *Store) watch(n *name) (e *entry, settled <-chan struct{}) {
 	sh := s.shardOf(n.keyHash)
 	sh.mu.Lock()

@@ -71,9 +71,8 @@ func (g *Group) Get(ctx context.Context, c Client, key string, ttl time.Duration
 		case <-ctx.Done():
 			return "", waitError(ctx)
 		}
-		// Ignore the result of the first flight that this call waits for, and read the key again. The caller may have
-		// updated the source data just before this call, and that flight may have read the old data. Any later flight
-		// started after this call began, so its result is fresh.
+		// Ignore the result of the first flight (shared load) that this call waits for. It may have read the source
+		// data before the caller's latest update. Any later flight started after this call, so its result is fresh.
 		if f.valid && waited {
 			return f.value, f.err
 		}
@@ -87,9 +86,8 @@ func (g *Group) lead(ctx context.Context, f *flight, l *lock, ttl time.Duration,
 	if f.value, locked, f.err = l.acquire(ctx); locked {
 		f.value, f.err = l.load(ctx, ttl, load)
 	}
-	// The leader's timeout must not become the error of the waiting callers. To detect a timeout, look at the error and
-	// not only at ctx.Err. The client can return DeadlineExceeded before ctx has ended, if there is no time left for
-	// its next retry.
+	// Do not pass the leader's timeout on to the waiting callers. Checking ctx.Err is not enough: the client returns
+	// DeadlineExceeded early if there is no time left for a retry.
 	ownDeadline := !locked && errors.Is(f.err, context.DeadlineExceeded)
 	f.valid = f.err == nil || ctx.Err() == nil && !ownDeadline
 	return f.value, f.err

@@ -69,8 +69,8 @@ func addNumbers(cmd redis.Cmder, parts []redis.Cmder) error {
 		each(parts, func(part *redis.IntCmd) { sum += part.Val() })
 		cmd.SetVal(sum)
 	case *redis.StatusCmd:
-		// LATENCY RESET returns an integer, but go-redis stores it in a StatusCmd. No other StatusCmd can be combined as a
-		// number. For example, the status reply to CLIENT KILL is not a number.
+		// Treat a StatusCmd as a number only for LATENCY RESET, because go-redis stores its integer reply in that type.
+		// Other status replies, such as the reply to CLIENT KILL, are not numbers.
 		if cmd.Name() != "latency" {
 			return errCannotCombine
 		}
@@ -92,8 +92,8 @@ func addNumbers(cmd redis.Cmder, parts []redis.Cmder) error {
 	return nil
 }
 
-// addUntyped adds the replies of several nodes. A reply is a number, or a list of names with numbers, as for PUBSUB
-// NUMSUB. Each node lists the names in the order of the arguments.
+// addUntyped adds up the replies of several nodes. A reply is either a number or a list of names and counts (PUBSUB
+// NUMSUB). The lists of all nodes have the same order, which is the order of the arguments.
 func addUntyped(cmd *redis.Cmd, parts []redis.Cmder) error {
 	var sum int64
 	var sums []any

@@ -43,8 +43,7 @@ func Int(arg any) (int, bool) {
 	return n, err == nil
 }
 
-// isWord reports whether arg is the given option, regardless of case. It returns false for a number, because no option
-// is a number.
+// isWord reports whether arg equals word, ignoring case. It is meant for option names, so a numeric arg never matches.
 func isWord(arg any, word string) bool {
 	switch arg := arg.(type) {
 	case string:
@@ -60,8 +59,8 @@ func isWord(arg any, word string) bool {
 
 // CheckArgs checks that all arguments can be encoded. Its error names the first bad argument.
 //
-// The check must happen early. Later, several commands are written together, and one bad argument would make the
-// other commands fail too.
+// Call it before the command is batched with others. In a batch, one bad argument would make the other commands fail
+// too.
 func CheckArgs(args []any) error {
 	for i, arg := range args {
 		switch arg.(type) {

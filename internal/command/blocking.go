@@ -37,13 +37,13 @@ type blockRule struct {
 // BlockTimeout reports whether the command may block on the server, and for how long at most. A duration of 0 means
 // no limit.
 //
-// A blocking command does not block in two cases: its optional timeout is missing (XREAD without BLOCK), or its
-// timeout is invalid, so that the server will reject it.
+// It returns false if an optional timeout is missing, as in XREAD without BLOCK. It also returns false for an invalid
+// timeout, because the server will reject the command.
 func (c *Info) BlockTimeout(args []any) (d time.Duration, blocks bool) {
 	rule := c.block
 	if rule == nil {
-		// Commands that were discovered with COMMAND INFO have no rule, because the server does not say which argument
-		// is the timeout. If such a command is flagged as Blocking, assume that it may block forever.
+		// Without a rule, assume that a Blocking command may block forever. This applies to commands discovered with
+		// COMMAND INFO, which does not say where the timeout is.
 		return 0, c.Flags&Blocking != 0
 	}
 	pos := rule.position(args)

@@ -4,11 +4,10 @@ import "strings"
 
 //go:generate go run ./internal/gentable
 
-// newIndex indexes all commands by name. It starts with the generated table in table.go, and applies the overrides
-// from the other files of this package. The lists `newer` and `modules` override nothing: they only add commands that
-// the table lacks.
+// newIndex indexes all commands by name. It runs once, when the program starts.
 //
-// newIndex runs once, when the program starts. It panics if a list contains the name of a command that does not exist.
+// Most entries come from the generated table.go. The list `newer` and the lists of module commands only add missing
+// commands. The remaining lists change existing entries, and newIndex panics if they name an unknown command.
 func newIndex() *commandIndex {
 	x := new(commandIndex)
 	x.add(table)

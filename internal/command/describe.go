@@ -5,11 +5,11 @@ import (
 	"strings"
 )
 
-// describe builds an entry from a COMMAND INFO reply. It is used for commands that are not in the command table.
-// An empty reply means that the server does not know the command or has refused the query. In that case the result
-// `known` is false.
+// describe builds an Info from a COMMAND INFO reply, for a command that is not in the table. Such a command may run any
+// code, so it is always Opaque and never Shared.
 //
-// The entry always has the flag Opaque, because the command may run any code. It never has the flag Shared.
+// describe returns false for an empty reply, which means that the server does not know the command or has refused the
+// query.
 func describe(name string, reply []any) (c *Info, known bool) {
 	c = &Info{Name: name, Flags: Opaque}
 	var entry []any
@@ -71,8 +71,8 @@ func listAt(entry []any, at int) (list []any) {
 	return list
 }
 
-// concernsOneNode reports whether it matters which node runs a keyless command. It normally matters for a write.
-// Writes of modules are an exception, because modules such as the search module forward them to the other nodes.
+// concernsOneNode reports whether the choice of node matters for a keyless command. This is normally true for a write.
+// Module commands are an exception, because modules such as the search module forward writes to the other nodes.
 func concernsOneNode(name string, entry []any) bool {
 	flags := listAt(entry, flagsAt)
 	ofModule := slices.Contains(flags, "module") || strings.Contains(name, ".")

@@ -40,8 +40,8 @@ func (f Flags) String() string {
 	return strings.Join(set, ", ")
 }
 
-// The constant `reads` contains commands that change nothing, although the server does not flag them as read-only. The
-// server sets that flag only for commands that read keys.
+// reads lists commands that change nothing but lack the server's read-only flag. The server sets that flag only if a
+// command reads keys.
 const reads = `
 	acl|cat acl|dryrun acl|genpass acl|getuser acl|help acl|list acl|users acl|whoami
 	backup|help backup|list backup|status

@@ -24,8 +24,8 @@ var uncalled = map[string]string{
 	"TxPipelined": "calls a function",
 }
 
-// byHand contains handwritten calls for methods that reject the sample arguments, or whose keys depend on the
-// number of arguments.
+// byHand contains handwritten calls of some go-redis methods. A method is listed if it rejects the sample arguments,
+// or if its keys depend on the number of arguments.
 var byHand = map[string]func(ctx context.Context, c redis.Cmdable){
 	"FTCreate": func(ctx context.Context, c redis.Cmdable) {
 		c.FTCreate(ctx, "index", &redis.FTCreateOptions{}, &redis.FieldSchema{FieldName: "f", FieldType: redis.SearchFieldTypeText})
@@ -59,9 +59,8 @@ var byHand = map[string]func(ctx context.Context, c redis.Cmdable){
 	},
 }
 
-// The test calls every method of redis.Cmdable. The command that a method sends must be in the table, and the
-// function Keys must find its keys. For some commands, go-redis records which key it would use for routing. That
-// key must be among the keys found.
+// The test calls every method of redis.Cmdable. Each resulting command must be in the table, and Keys must find its
+// keys. If go-redis has recorded a routing key for the command, Keys must find that key too.
 func TestTableKnowsEveryMethodOfGoRedis(t *testing.T) {
 	rec := new(recorder)
 	client := redis.NewClient(&redis.Options{
@@ -96,8 +95,7 @@ func TestTableKnowsEveryMethodOfGoRedis(t *testing.T) {
 	}
 }
 
-// keyPos returns the position of the key that go-redis uses to route cmd. It returns 0 if the method that created cmd
-// has not set the position.
+// keyPos returns the position of the routing key that go-redis has recorded in cmd, or 0 if there is none.
 func keyPos(t *testing.T, cmd redis.Cmder) int {
 	field := reflect.ValueOf(cmd).Elem().FieldByName("keyPos")
 	require.True(t, field.IsValid(), "go-redis keeps the position of the key elsewhere")

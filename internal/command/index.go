@@ -6,8 +6,8 @@ type commandIndex [2048]*Info // a power of two, at least twice the number of co
 
 var index = newIndex()
 
-// find returns the command with the given name, or nil if there is none. If container is not empty, find returns the
-// subcommand of this container.
+// find returns the command with the given name, or nil if there is none. The container is empty except for a
+// subcommand, as in find("config", "get").
 func find(container, name string) *Info { return *index.slot(container, name) }
 
 // slot returns a pointer to the command's element in the hash table. If the command is missing, it returns a
@@ -25,8 +25,8 @@ func (x *commandIndex) slot(container, name string) **Info {
 	}
 }
 
-// named returns true if c has the given name. If container is not empty, c must be the subcommand with this
-// name in the container.
+// named reports whether c has the given name. The container is empty except for a subcommand, as in
+// c.named("config", "get").
 func (c *Info) named(container, name string) bool {
 	n := len(container)
 	if n == 0 {

@@ -64,8 +64,8 @@ func TestKeylessCommandsHaveOneRule(t *testing.T) {
 	}
 }
 
-// The test fails if a new command with keys is in neither of the lists `shared` and `exclusive`. So the developer who
-// adds the command must decide whether it may share a connection.
+// Each command with keys must be listed in `shared` or in `exclusive`. This forces the developer to decide whether a
+// new command may share a connection.
 func TestSharingIsDecidedForCommandsWithKeys(t *testing.T) {
 	for _, c := range allCommands() {
 		if !c.keyed() || c.Flags&(Blocking|Module|Opaque|Connection) != 0 {

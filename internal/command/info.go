@@ -1,9 +1,10 @@
 // Package command describes each Redis command: where its keys are, which nodes run it, whether it may share a
 // connection, and how long it may block.
 //
-// Most of this data comes from a server's reply to COMMAND. internal/gentable writes it to table.go. Lists in the other
-// files correct and complete this table, and newIndex combines them when the program starts. If a command is in neither
-// the table nor the lists, the client asks the cluster about it: see Learned.
+// The data has three sources:
+//   - table.go has most of the data. internal/gentable generates it from a server's reply to COMMAND.
+//   - Lists in the other files correct and complete the table. newIndex applies them when the program starts.
+//   - If a command is still unknown, the client asks the cluster. See Learned.
 //
 // For users, package routing exports the entries as routing.Command.
 package command
@@ -32,10 +33,9 @@ func (e *CountError) Error() string { return e.err.Error() }
 // Unwrap returns an error that wraps ErrArguments.
 func (e *CountError) Unwrap() error { return e.err }
 
-// Info describes one command. A container command and each of its subcommands have their own entries: "config" and
-// "config|get".
+// Info describes one command or subcommand. For example, "config" and "config|get" each have their own Info.
 //
-// All callers share the same entries and must not change them.
+// An Info is shared by all callers and must not be changed.
 type Info struct {
 	Name     string         // lower case; "config|get" for a subcommand
 	Arity    int            // number of arguments, including the name; -3: at least 3
@@ -53,8 +53,8 @@ type Info struct {
 	subcommands map[string]*Info // by full name, such as "config|get"; set only for commands discovered with COMMAND INFO
 }
 
-// Refusal returns the reason why the client does not send the command, and what to use instead. It returns "" if the
-// client sends the command.
+// Refusal explains why the client refuses to send the command, and what to use instead. It returns "" if the command
+// is allowed.
 func (c *Info) Refusal() string { return c.refusal }
 
 // Lookup returns the entry of a command. The name may be in upper or lower case. The name of a subcommand includes its
@@ -64,8 +64,8 @@ func Lookup(name string) (*Info, bool) {
 	return c, c != nil
 }
 
-// LookupArgs returns the entry of the command with the given arguments. args[0] is the name of the command. If that
-// command is a container, args[1] is the subcommand. If the subcommand is unknown, LookupArgs returns false.
+// LookupArgs returns the entry for the command named by args[0]. For a container such as CONFIG, it looks up the
+// subcommand in args[1], and returns false if that subcommand is unknown.
 func LookupArgs(args []any) (*Info, bool) {
 	if len(args) == 0 {
 		return nil, false

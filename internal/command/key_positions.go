@@ -46,30 +46,29 @@ func (c *Info) malformed(pos int, what string) error {
 	return fmt.Errorf("%w of %s: argument %d: %s", ErrArguments, c.Name, pos, what)
 }
 
-// A keySpec says which arguments of a command are keys. It represents one of Redis's key specifications. These have two
-// parts: the first part says where the keys begin, the second one how many keys follow.
+// A keySpec says which arguments of a command are keys: where the keys begin, and how many there are. It corresponds
+// to a "key specification" in Redis.
 type keySpec struct {
-	// If no keyword is set, the keys begin at the position `from`.
+	// Without a keyword, the keys begin at position `from`.
 	//
-	// If a keyword is set, `from` is where the search for the keyword starts. A negative position counts from the end,
-	// and makes the search go backwards. The keys begin after the first match. Without a match, there are no keys.
+	// With a keyword, the keys begin after that word; if it is not found, there are no keys. The search starts at `from`
+	// and stops at the first match. A negative `from` counts from the end, and the search then goes backwards.
 	from    int
 	keyword string
 
 	step int // distance from one key to the next
 
-	// counted is true if an argument gives the number of keys, like numkeys in EVAL. The field `count` is the offset of
-	// that argument, and the field `first` is the offset of the first key. Both offsets are relative to the result of
-	// keySpec.begin.
+	// counted is true if an argument gives the number of keys, like numkeys in EVAL. That argument is at position
+	// begin+count, and the first key is at begin+first. Here, begin is the result of keySpec.begin.
 	counted      bool
 	optional     bool // the number of keys may be 0
 	count, first int
 
-	// These fields are used only if `counted` is false. The field `last` is the offset from the first key to the last
-	// key. A negative value counts from the end of the arguments instead.
+	// last is the offset from the first key to the last key. If negative, it counts from the end of the arguments.
 	//
-	// If `last` is negative, a `limit` above 1 divides the range. For example, 2 means that only the first half of the
-	// range contains keys.
+	// limit shortens the range of keys: for example, 2 keeps only the first half. It applies only if `last` is negative.
+	//
+	// Both fields are ignored if `counted` is true.
 	last, limit int
 }
 

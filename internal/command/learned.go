@@ -26,8 +26,8 @@ type answer struct {
 }
 
 const (
-	// unknownFor is how long the client caches a server's answer that a command is unknown. The client then asks
-	// again, because a node may load a module at any time.
+	// unknownFor is how long the client caches the answer "unknown command". The answer must expire, because a node
+	// may load a module at any time.
 	unknownFor = time.Minute
 	// maxAnswers is the maximum number of stored answers. When it is reached, all answers are deleted.
 	maxAnswers = 10_000

@@ -42,15 +42,13 @@ func (p ResponsePolicy) String() string {
 	}[p]
 }
 
-// The constant anyNode contains the commands that need to run on only one node, which may be any node:
-//   - commands whose reply depends only on the arguments: ECHO, COMMAND, CLUSTER KEYSLOT, HELP
-//   - commands about data that the nodes exchange: the state of the cluster, and PUBLISH, whose
-//     messages the cluster bus sends to all nodes
-//   - commands about data that is the same on all nodes, because changes are sent to all of them:
-//     ACL users
-//   - commands of modules that query the other nodes themselves: FT.*, and the label queries of
-//     TS.*
-//   - PING and TIME
+// anyNode lists the commands that any single node can handle, for one of these reasons:
+//   - The reply depends only on the arguments: ECHO, COMMAND, CLUSTER KEYSLOT, HELP.
+//   - The nodes exchange the data over the cluster bus: the cluster state, PUBLISH.
+//   - Changes are sent to all nodes, so the data is the same everywhere: ACL users.
+//   - A module queries the other nodes itself: FT.*, the label queries of TS.*.
+//
+// The list also includes PING and TIME.
 const anyNode = `
 	acl|cat acl|dryrun acl|genpass acl|getuser acl|help acl|list acl|users acl|whoami
 	backup|help client|getname client|help
@@ -64,9 +62,8 @@ const anyNode = `
 	xgroup|help xinfo|help
 ` + searchReads + searchWrites
 
-// oneNode lists the keyless commands that concern a single node. A command is listed if the replies of several
-// nodes cannot be combined, or if it must not run on all nodes. The caller must choose the node; the client does
-// not.
+// oneNode lists the keyless commands for which the user must choose a node. Some of them must not run on all nodes.
+// The others have replies that cannot be combined.
 const oneNode = `
 	backup|abort backup|cleanup backup|list backup|seal backup|start backup|status
 	bless|scan client|getredir client|id client|info client|trackinginfo client|unblock
@@ -90,8 +87,8 @@ var policies = []struct {
 	{"msetnx msetex", RequestNone, ResponseNone},
 	// The server's command tips say that PING runs on all shards. For this client one reply is enough: see anyNode.
 	{"ping", RequestNone, ResponseNone},
-	// These commands run on all nodes. Otherwise the configurations of the nodes would differ. The command tips of
-	// newer servers say the same.
+	// These commands run on all nodes, to keep the configuration the same everywhere. Newer servers recommend this in
+	// their command tips.
 	{"acl|load acl|save acl|setuser config|resetstat config|rewrite", AllNodes, AllSucceeded},
 	{"acl|deluser", AllNodes, AggMax},
 	// The client returns one reply for the whole cluster. This is only possible if all nodes give the same reply.

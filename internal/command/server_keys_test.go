@@ -79,8 +79,8 @@ func TestRandomKeysMatchServer(t *testing.T) {
 	require.Greater(t, len(agreed), 150)
 }
 
-// onPurpose recognizes commands in which the client may deliberately find other keys than COMMAND GETKEYS. It
-// returns the reason for the difference, or "" if no difference is allowed.
+// onPurpose explains why the client may deliberately disagree with COMMAND GETKEYS about the keys in args. It returns
+// "" if the two must agree.
 func onPurpose(c *Info, args []any) string {
 	switch c.Name {
 	case "spublish", "ssubscribe", "sunsubscribe":
@@ -133,8 +133,7 @@ var vocabulary = []string{
 	"auth", "block", "copy", "get", "group", "keys", "limit", "noack", "store",
 }
 
-// randomArgs returns random arguments for the command c. It returns as many as the command requires. If the command
-// accepts more, it may add a few.
+// randomArgs returns random arguments for c: the required ones, and sometimes a few extra ones if c allows that.
 func randomArgs(rnd *rand.Rand, c *Info) []any {
 	var args []any
 	for word := range strings.SplitSeq(c.Name, "|") {

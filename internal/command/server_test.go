@@ -62,8 +62,8 @@ func serverCommands(t *testing.T, client *redis.Client) []serverCommand {
 	return all
 }
 
-// The test compares the table with the reply of a running server to COMMAND. It skips the properties that the lists of
-// this package change on purpose.
+// The table must match what COMMAND returns on a running server. The test skips properties that this package
+// deliberately overrides.
 func TestTableMatchesServer(t *testing.T) {
 	known := 0
 	for _, s := range serverCommands(t, realServer(t)) {

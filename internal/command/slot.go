@@ -12,9 +12,10 @@ import (
 // AnySlot is the slot of a command without keys.
 const AnySlot = -1
 
-// SlotOf returns the slot of a command. This is the slot of all its keys, or the slot number among its arguments. If
-// the command has neither, the result is AnySlot. If the keys are in several slots, the error is ErrCrossSlot and names
-// two of the keys.
+// SlotOf returns the slot of a command's keys. If the command takes a slot number instead, SlotOf returns that number.
+// With no keys and no slot number, it returns AnySlot.
+//
+// If the keys are in different slots, the error is ErrCrossSlot and names two of the keys.
 func SlotOf(info *Info, args []any, keys []int) (int, error) {
 	if info.SlotArg > 0 {
 		return slotArg(info, args)

@@ -48,8 +48,7 @@ func testBlockedClients(t *testing.T, c Cluster) {
 	}))
 }
 
-// blockOnStreamGroup blocks a client at the owner of the slots. The client waits for new
-// entries of an existing stream.
+// blockOnStreamGroup connects a client to s.owner, and makes it wait for new entries in an existing stream.
 func blockOnStreamGroup(s *fixture) *rawConn {
 	s.t.Helper()
 	w := s.dial(s.owner)
@@ -58,8 +57,8 @@ func blockOnStreamGroup(s *fixture) *rawConn {
 	return w
 }
 
-// blockClients blocks several clients at the owner of the slots. Each client waits for keys
-// that do not exist, with a different command.
+// blockClients connects several clients to s.owner, and makes them wait for keys that do not exist. Each client uses a
+// different blocking command.
 func blockClients(s *fixture) []*rawConn {
 	s.t.Helper()
 	var waiting []*rawConn

@@ -2,8 +2,7 @@ package conformance
 
 import "testing"
 
-// testClusterDown checks rule 2 in the comment of Protocol: the replies of a node that considers
-// the cluster to be in the state "fail".
+// testClusterDown checks how a node replies while its cluster state is "fail". See Protocol, rule 2.
 func testClusterDown(t *testing.T, c Cluster) {
 	t.Run("commands with keys are rejected", withSlots(c, func(s *fixture) {
 		w, queued := s.dial(s.owner), s.dial(s.owner)

@@ -30,8 +30,7 @@ type Cluster interface {
 	Do(ctx context.Context, addr string, args ...any) (any, error)
 	// Owner returns the address of the master that serves slot.
 	Owner(ctx context.Context, slot uint16) (string, error)
-	// BeginMigration starts to move slot to another master. The parameter `to` is the address of that
-	// master.
+	// BeginMigration starts to move slot to the master at the given address.
 	BeginMigration(ctx context.Context, slot uint16, to string) error
 	// MoveKeys moves up to n keys of a slot that is being moved. If n is negative, it moves
 	// all keys.

@@ -21,9 +21,8 @@ const (
 
 // fixture is the environment of one protocol test. It restores the slots when the test ends.
 //
-// Restoring is safe because the nodes do not gossip about the test's changes. A test may start a slot migration, or
-// change what a master believes about its own slots. But it never makes a node claim the slots of another node,
-// because that claim would spread through the cluster.
+// Restoring is safe only for changes that do not spread through gossip. So a test may start a migration, or change a
+// master's view of its own slots. It must never make a node claim another node's slots, because that would spread.
 //
 // After a failover, the test waits until all nodes know the new master.
 type fixture struct {
@@ -68,8 +67,8 @@ func (s *fixture) dial(addr string) *rawConn {
 
 // openSlot starts to migrate testSlot from s.owner to s.other.
 //
-// Before a test makes s.owner give up the slot, it must end the import on s.other. A Valkey node that is still
-// importing would learn from the next cluster bus ping that the slot was given up, and would claim it.
+// A test must end the import on s.other before it makes s.owner give up the slot. If s.other were a Valkey node and
+// still importing, it would claim the slot after the next cluster bus ping.
 func (s *fixture) openSlot() {
 	s.t.Helper()
 	s.setSlot(s.other, testSlot, "IMPORTING "+s.id[s.owner])
@@ -88,8 +87,8 @@ func (s *fixture) unassign(slot uint16) {
 	s.admin[s.owner].ok("CLUSTER DELSLOTS " + number(slot))
 }
 
-// failCluster makes the owner believe that no node serves secondSlot. The owner then considers the
-// cluster to be in the state "fail", although it still serves testSlot.
+// failCluster changes the cluster state on s.owner to "fail", by making that node believe that secondSlot is
+// unassigned. The node still owns testSlot.
 func (s *fixture) failCluster() {
 	s.t.Helper()
 	s.setConfig("cluster-require-full-coverage", "yes")
@@ -184,8 +183,7 @@ func (s *fixture) migrate(addr string, options ...string) []string {
 
 func number(slot uint16) string { return strconv.Itoa(int(slot)) }
 
-// waitUntil waits until the function `done` returns true. The text `what` describes the condition in the error
-// message.
+// waitUntil waits until done() returns true. The string describes the condition for the failure message.
 func waitUntil(t *testing.T, what string, done func() bool) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), suiteTimeout)

@@ -121,9 +121,8 @@ func testMigrateKeys(t *testing.T, c Cluster) {
 
 var repetitive = strings.Repeat("compressible ", 100)
 
-// valueTypes has a test value for each Redis data type. An entry has a command that writes the value, a command
-// that reads it, and the expected reply to the read. The commands have no key: the test inserts it as the first
-// argument.
+// valueTypes has a test case for each Redis data type: a write command, a read command, and the expected reply to the
+// read. The test inserts the key as the first argument of both commands.
 var valueTypes = map[string]struct {
 	write, read []string
 	want        string

@@ -136,9 +136,8 @@ func testMigrationUnderLoad(t *testing.T, c Cluster) {
 	require.Positive(t, stats.Asked)
 }
 
-// migrateUntil moves the slots back and forth until the channel `stop` is closed. Each signal on the channel `turn`
-// moves one slot. First all slots move to another master, then they all move back, and so on. At the end, every
-// slot is returned to its original master.
+// migrateUntil moves all slots to another master and back, repeatedly. It moves one slot for each signal on `turn`.
+// When `stop` is closed, it returns every slot to its original master.
 func migrateUntil(ctx context.Context, c Cluster, slots []uint16, turn, stop <-chan struct{}, moves *atomic.Int64, asked func() bool) error {
 	origin := make(map[uint16]string)
 	defer func() {
@@ -203,8 +202,7 @@ func otherThan(addrs []string, not string, n int) string {
 	}
 }
 
-// readAll reads all keys and checks their values. The expected value of a key
-// is the index of this key in the slice `keys`.
+// readAll reads all keys and checks that keys[i] has the value i.
 func readAll(ctx context.Context, client *slotmesh.Client, keys []string) error {
 	values, err := batch.MGet(ctx, client, keys)
 	if err != nil {

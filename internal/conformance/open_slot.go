@@ -22,8 +22,7 @@ func testMigrateCommandIsServed(t *testing.T, c Cluster) {
 	}))
 }
 
-// testMigratingSlot checks rule 4 in the comment of Protocol: the replies of
-// the old owner of a slot that is being moved.
+// testMigratingSlot checks how the old owner of a slot replies during a migration. See Protocol, rule 4.
 func testMigratingSlot(t *testing.T, c Cluster) {
 	t.Run("ASK for missing keys", withSlots(c, func(s *fixture) {
 		s.openSlot()
@@ -68,8 +67,7 @@ func testMigratingSlot(t *testing.T, c Cluster) {
 	}))
 }
 
-// testImportingSlot checks rule 5 in the comment of Protocol: the replies of
-// the new owner of a slot that is being moved.
+// testImportingSlot checks how the new owner of a slot replies during a migration. See Protocol, rule 5.
 func testImportingSlot(t *testing.T, c Cluster) {
 	t.Run("MOVED without ASKING", withSlots(c, func(s *fixture) {
 		s.openSlot()

@@ -19,26 +19,21 @@ const (
 	noMulti     = "-ERR EXEC without MULTI"
 )
 
-// Protocol checks the exact replies of the nodes of c, without a client library. Afterwards c is
-// unchanged.
+// Protocol checks the exact replies of the nodes of c, without a client library. It leaves c unchanged.
 //
-// The following rules apply to a command without keys, and to a command whose keys are all in
-// one slot that has an owner. The first matching rule decides. At EXEC, the rules apply to all
-// commands of the transaction together.
+// A node handles a command by the first matching rule below. The rules assume that all keys are in one slot, and that
+// this slot has an owner. At EXEC, the whole transaction counts as one command.
 //
 //  1. A command without keys is served.
-//  2. If the cluster is in the state "fail", the reply is CLUSTERDOWN, unless the configuration
-//     allows the command.
+//  2. If the cluster is in the state "fail", the reply is CLUSTERDOWN, unless the configuration allows the command.
 //  3. MIGRATE is served if the slot is migrating or importing.
-//  4. If the slot is migrating and a key is missing, the reply is ASK. It is TRYAGAIN if another
-//     key of the command exists.
-//  5. If the slot is importing and the client has sent ASKING, the command is served. The reply is
-//     TRYAGAIN if the command has several keys and one of them is missing.
+//  4. For a migrating slot, the reply is ASK if all keys are missing, and TRYAGAIN if only some are missing.
+//  5. For an importing slot, the command is served if the client has sent ASKING. But a multi-key command gets
+//     TRYAGAIN if any key is missing.
 //  6. A replica serves reads for the slots of its master if the client has sent READONLY.
 //  7. The master of the slot serves the command. All other nodes reply MOVED.
 //
-// Rule 6 is checked only if c has replicas. Details that depend on the version of the server come from
-// package dialect.
+// Rule 6 is checked only if c has replicas. Package dialect provides the details that differ between server versions.
 func Protocol(t *testing.T, c Cluster) {
 	t.Logf("the nodes must behave like %s", dialectOf(t, c).Version)
 	t.Run("SlotOfKeys", func(t *testing.T) { testSlotOfKeys(t, c) })

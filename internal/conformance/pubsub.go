@@ -5,9 +5,8 @@ import (
 	"testing"
 )
 
-// testPubSub checks which nodes deliver a message. It also checks what happens to the subscription
-// to a shard channel when a node loses the slot of the channel. Other tests check which nodes
-// accept such subscriptions: see the rules in the comment of Protocol.
+// testPubSub checks which nodes deliver a message, and what happens to a shard subscription when its node loses the
+// slot. Other tests check which nodes accept a shard subscription; see the rules at Protocol.
 func testPubSub(t *testing.T, c Cluster) {
 	t.Run("PUBLISH reaches the subscribers of all nodes", withSlots(c, func(s *fixture) {
 		var subscribers []*rawConn
@@ -86,11 +85,10 @@ func testShardMessages(s *fixture) {
 	}
 }
 
-// failoverEndsSubscriptions subscribes to a shard channel on two nodes: the slot's owner and its replica newMaster.
+// failoverEndsSubscriptions prepares a check. It subscribes to a shard channel on the old and the new master.
 //
-// Call the returned function after the failover. It checks that the old master has ended the subscription. It also
-// checks that this node, which is now a replica, accepts a new subscription. In some server versions, the promoted
-// replica ends its subscription too.
+// Call the returned function after the failover. It checks that the old master has ended the subscription but accepts
+// another SSUBSCRIBE. In some server versions, newMaster ends its subscription too.
 func (s *fixture) failoverEndsSubscriptions(newMaster string) (check func()) {
 	old, promoted := s.dial(s.owner), s.dial(newMaster)
 	for _, w := range []*rawConn{old, promoted} {

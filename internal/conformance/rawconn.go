@@ -64,8 +64,7 @@ func (w *rawConn) asking(args ...string) reply {
 	return w.do(args...)
 }
 
-// The method `ok` sends requests and checks that the reply to each one is OK. In the text of a
-// request, spaces separate the arguments.
+// ok sends each request and checks that the reply is OK. Spaces separate the arguments, as in "SET k v".
 func (w *rawConn) ok(requests ...string) {
 	w.t.Helper()
 	for _, request := range requests {
@@ -73,8 +72,7 @@ func (w *rawConn) ok(requests ...string) {
 	}
 }
 
-// queue sends requests and checks that the reply to each one is QUEUED. In the text of a
-// request, spaces separate the arguments.
+// queue sends each request and checks that the reply is QUEUED. Spaces separate the arguments, as in "SET k v".
 func (w *rawConn) queue(requests ...string) {
 	w.t.Helper()
 	for _, request := range requests {
@@ -82,8 +80,7 @@ func (w *rawConn) queue(requests ...string) {
 	}
 }
 
-// send sends a request. To get the reply, the caller must call the method
-// `receive`.
+// send sends a request. Call w.receive to get the reply.
 func (w *rawConn) send(args ...string) {
 	w.t.Helper()
 	_, err := io.WriteString(w.conn, array(bulks(args...)...)+"\r\n")
@@ -169,8 +166,7 @@ func (r reply) mustEqual(want string) {
 	require.Equal(r.t, want, r.text, r.to)
 }
 
-// hasPrefix checks that the reply begins with the parameter `want`. The rest of
-// the reply may differ between nodes.
+// hasPrefix checks only the beginning of the reply, because the rest may differ between nodes.
 func (r reply) hasPrefix(want string) {
 	r.t.Helper()
 	require.True(r.t, strings.HasPrefix(r.text, want), "%s: %q does not begin with %q", r.to, r.text, want)

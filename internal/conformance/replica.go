@@ -187,10 +187,10 @@ type promoter interface {
 	Promote(ctx context.Context, addr string) error
 }
 
-// promote makes the replica at addr the new master. The parameter `master` is the address of the old master.
+// promote makes the replica at addr replace the given master. It waits until the old master is a replica and all nodes
+// know the new roles.
 //
-// It waits until the old master replicates the new one, and until all nodes know the new roles. The test later
-// fails over back to the old master, and a node that did not know the new roles would vote against that.
+// The wait is needed because the test later undoes the failover. A node with an outdated view would vote against that.
 func (s *fixture) promote(addr, master string) {
 	if p, ok := s.c.(promoter); ok {
 		require.NoError(s.t, p.Promote(context.Background(), addr))
@@ -210,8 +210,8 @@ func (s *fixture) promote(addr, master string) {
 	})
 }
 
-// masterIDSeenBy returns the ID of the master that the node at addr replicates, or "-" if that node is itself a
-// master. The answer comes from another node, over the connection w.
+// masterIDSeenBy asks over w: "Who is the master of the node at addr?" It returns the master's ID, or "-" if that node
+// is itself a master.
 func (s *fixture) masterIDSeenBy(w *rawConn, addr string) string {
 	for line := range strings.Lines(w.do("CLUSTER", "NODES").value()) {
 		// line of CLUSTER NODES: <id> <addr> <flags> <master> ...

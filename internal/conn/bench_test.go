@@ -26,8 +26,8 @@ func BenchmarkConn(b *testing.B) {
 	}
 }
 
-// BenchmarkUsedExchanges is like BenchmarkConn, but each caller uses one Exchange again and
-// again, as package routing does.
+// BenchmarkUsedExchanges sends small requests over loopback TCP. Each caller reuses one Exchange, as package routing
+// does.
 func BenchmarkUsedExchanges(b *testing.B) {
 	for _, callers := range []int{1, 32} {
 		b.Run(fmt.Sprintf("callers=%d", callers), func(b *testing.B) { benchUsed(b, callers, 1) })
@@ -57,8 +57,8 @@ func benchUsed(b *testing.B, callers, requests int) {
 	b.ReportMetric(float64(b.N*requests)/b.Elapsed().Seconds(), "requests/s")
 }
 
-// benchCallers divides b.N calls among the callers. The factory function `caller` runs once per caller and returns
-// the operation to repeat.
+// benchCallers divides b.N calls among the callers. The function argument sets up one caller and returns the call to
+// measure.
 func benchCallers(b *testing.B, callers int, caller func(ctx context.Context, c *Conn, request []byte) func() error) {
 	c := dialOK(b)
 	request, err := resp.AppendRequest(nil, []any{"GET", "key"})

@@ -9,32 +9,30 @@ import (
 // A BusyCPU detects whether other goroutines of this process keep all CPUs busy. All connections of a client share
 // one BusyCPU. The zero value is ready for use.
 //
-// Giving up a busy CPU is expensive. A goroutine that parks (sleeps) or yields (calls runtime.Gosched) runs again
-// only after several time slices of 10 ms. So while the CPU is busy, no goroutine yields, and a reader polls its
-// socket before it parks.
+// If a goroutine gives up a busy CPU, it must wait several time slices of 10 ms to run again. So on a busy CPU, the
+// connections never yield (call runtime.Gosched), and a reader polls its socket before it sleeps.
 //
-// To detect a busy CPU, a BusyCPU measures how long yields take. It uses the yields in letOthersSubmit, and one
-// extra yield after each slow reply.
+// The sign of a busy CPU is that yields are slow. They are timed in letOthersSubmit and, after a slow reply, in
+// checkBusyCPU.
 type BusyCPU struct {
 	until atomic.Int64 // end of the busy period, as Unix time in nanoseconds; 0: the CPU was never busy
 	slow  atomic.Int32 // number of slow yields in a row
 }
 
 const (
-	// A yield is slow if it takes at least the duration slowYield. A single slow yield does not prove that the CPU is
-	// busy, because it may have another cause. slowYieldsInARow is the number of consecutive slow yields required.
+	// A call of runtime.Gosched is slow if it takes at least slowYield. The CPU counts as busy after several slow calls
+	// in a row. One slow call is not enough, because it may have another cause.
 	slowYield        = 5 * time.Millisecond
 	slowYieldsInARow = 4
 
 	// Fewer slow yields are required soon after a busy period, because many programs compute in bursts.
 	slowYieldsAgain = 2
 
-	// A yield can also be slow because the connection's own callers are working. That is no sign of a busy CPU, so the
-	// yield is ignored if the callers' work can explain its duration.
+	// These constants estimate the CPU time that the connection's own callers use. If this time explains a slow yield,
+	// the yield is no sign of a busy CPU.
 	//
-	// These constants estimate the time for that work. Each submitted exchange costs perSubmit. Each request and each
-	// reply costs perRequest. Counting only exchanges would not be enough, because one command may have thousands of
-	// keys to hash or values to decode.
+	// perSubmit is the cost of an exchange, and perRequest is the cost of each request or reply in it. Both are needed,
+	// because one command may have thousands of keys to hash or values to decode.
 	perSubmit  = 250 * time.Microsecond
 	perRequest = 5 * time.Microsecond
 
@@ -42,11 +40,10 @@ const (
 	minBusyTime = time.Second
 	maxBusyTime = 16 * time.Second
 
-	// On a busy CPU, parking would delay the reader and all waiting callers by several time slices. So the reader first
-	// polls its socket, for up to maxPollTime.
+	// On a busy CPU, the reader polls its socket for up to maxPollTime before it sleeps. Sleeping would delay all
+	// waiting callers by several time slices.
 	//
-	// Polling is useless if replies take longer than that. So after maxFailedPolls unsuccessful polls in a row, only
-	// every nth reader polls, where n is retryPollsEvery.
+	// Polling is useless if replies are slow. So after 8 failed polls in a row, only every 64th reader polls.
 	maxPollTime     = 4 * time.Millisecond
 	maxFailedPolls  = 8
 	retryPollsEvery = 64
@@ -73,8 +70,8 @@ func (a activity) since(before activity) activity {
 	return activity{a.exchanges - before.exchanges, a.requests - before.requests, a.replies - before.replies}
 }
 
-// learn updates the busy state after a yield. It takes the duration of the yield, and the work that callers did in
-// that time. A slow yield is ignored if this work can explain its duration.
+// learn updates the busy state after a yield of the given duration. `gained` is the work that callers did during the
+// yield. If this work explains the duration, the yield does not count as slow.
 func (b *BusyCPU) learn(took time.Duration, gained activity) {
 	allowed := time.Duration(gained.exchanges)*perSubmit + time.Duration(gained.requests+gained.replies)*perRequest
 	if took < slowYield || took < allowed {
@@ -90,8 +87,8 @@ func (b *BusyCPU) learn(took time.Duration, gained activity) {
 	}
 }
 
-// checkBusyCPU tests whether the CPU is busy: it yields to the Go scheduler and measures the delay. The test runs
-// only if there is a reason for suspicion, which is a slow reply to x or a slow previous yield.
+// checkBusyCPU tests whether the CPU is busy, by timing a yield to the Go scheduler. The test runs only if the reply to
+// x was slow, or if the previous yield was slow.
 //
 // The exchange x must have been submitted to an idle connection.
 func (c *Conn) checkBusyCPU(x *Exchange) {

@@ -85,9 +85,8 @@ func TestSubmittingCallersAreNoBusyCPU(t *testing.T) {
 	})
 }
 
-// A yield can be slow because many callers are decoding replies. This must not count as a sign of a busy CPU. But
-// replies that arrived before the previous yield cannot explain the delay. For this rule, a skipped yield also
-// counts as the previous yield.
+// A yield can be slow because many callers are decoding replies. This is no sign of a busy CPU. Only recent replies can
+// explain the delay, so their count restarts at every yield, even at a skipped one.
 func TestDecodingCallersAreNoBusyCPU(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var busy BusyCPU
@@ -107,9 +106,8 @@ func TestDecodingCallersAreNoBusyCPU(t *testing.T) {
 	})
 }
 
-// On a busy CPU, a goroutine may wait a long time to run again, so no goroutine yields. For the same reason,
-// watchIdle does not read from the connection. If it were the reader, callers would have to wait until it runs
-// again.
+// On a busy CPU, a goroutine may wait a long time to be scheduled again. So no goroutine may yield. Also, watchIdle
+// must not become the reader, because callers would have to wait for it.
 func TestBusyCPUStopsIdleReaderAndYields(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		busy := new(BusyCPU)
@@ -138,8 +136,8 @@ func TestBusyCPUStopsIdleReaderAndYields(t *testing.T) {
 	})
 }
 
-// On a busy CPU, the read timeout must close a connection even if no caller is
-// waiting. Otherwise the next caller would have to wait for the read timeout.
+// On a busy CPU, the read timeout must close a connection even while no caller is waiting. If the connection stayed
+// open, the next caller would have to wait for the timeout.
 func TestReadTimeoutAppliesOnBusyCPU(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		busy := new(BusyCPU)

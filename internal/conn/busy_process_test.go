@@ -24,8 +24,7 @@ func (c *starvedConn) Read(p []byte) (int, error) {
 	return c.Conn.Read(p)
 }
 
-// SetWriteDeadline delays the writer at the point where it has taken the requests from the queue but not yet written
-// them.
+// SetWriteDeadline delays the writer just before a Write. At this point, the requests have already left the queue.
 func (c *starvedConn) SetWriteDeadline(t time.Time) error {
 	time.Sleep(time.Duration(c.writer.Swap(0)))
 	return c.Conn.SetWriteDeadline(t)

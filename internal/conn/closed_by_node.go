@@ -6,13 +6,12 @@ import (
 	"time"
 )
 
-// checkAfter is the idle time after which Submit checks whether the node has closed the connection. Without this
-// check, a request could be written to a closed connection. It would get no reply, and the caller could not know
-// whether the node had executed it.
+// checkAfter is how long a connection may be idle before Submit checks that the node has not closed it. A request on a
+// closed connection would get no reply, and the caller could not know whether it was executed.
 const checkAfter = 100 * time.Microsecond
 
-// mayBeClosed reports whether Submit must check if the node has closed the connection. The check is needed when the
-// connection has been idle for some time. The caller must hold c.mu, and no exchange may be pending.
+// mayBeClosed reports whether the connection has been idle for so long that the node may have closed it. If so, Submit
+// must check. c.mu must be locked, and no exchange may be pending.
 func (c *Conn) mayBeClosed(now time.Time) bool {
 	return c.peeker != nil && c.closeErr == nil && now.Sub(c.lastRead) > checkAfter && c.opts.Listener == nil
 }
@@ -62,8 +61,8 @@ func (c *Conn) readBriefly() {
 
 // readAvailable reads the bytes that have already arrived. It does nothing if another goroutine is reading.
 //
-// This is a last attempt after the caller's context has ended: the replies to x may have arrived in time without
-// being read. The caller must hold c.mu, which is released during a read.
+// It gives x a last chance after the context has ended, because the replies may already be waiting in the socket.
+// c.mu must be locked. It is unlocked during a read.
 func (c *Conn) readAvailable(x *Exchange) {
 	if c.reading || c.peeker == nil {
 		return

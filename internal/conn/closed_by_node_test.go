@@ -168,8 +168,8 @@ func TestNothingIsWrittenAfterErrorAndCloseByNode(t *testing.T) {
 	})
 }
 
-// delayedChecks counts calls that failed only because the machine was busy. In these calls, the check for a closed
-// connection took longer than maxCheckTime.
+// delayedChecks counts calls that failed only because the machine was busy. On a busy machine, the check for a closed
+// connection can exceed maxCheckTime.
 type delayedChecks int
 
 // excuse reports whether the test may ignore err. A failure is excused if the call took at least maxCheckTime,

@@ -7,13 +7,12 @@ import (
 	"time"
 )
 
-// maxCallerWrite decides who writes requests to the socket. It applies to the total size of all unanswered
-// requests.
+// maxCallerWrite decides who writes to the socket. It is compared with the total size of all unanswered requests.
 //
-// Up to this size, the requests fit into the socket buffers. Write does not block, so the callers write themselves.
+// Up to this size, a caller does the Write. The requests fit into the socket buffers, so Write does not block.
 //
 // Above this size, Write may block, because the node may stop reading until the client reads some replies. So a
-// background goroutine writes, and the caller stays free to read the replies.
+// background goroutine does the Write, and the caller stays free to read.
 const maxCallerWrite = 64 << 10
 
 // maxSlice is the maximum number of bytes that the background goroutine writes at once. It
@@ -25,13 +24,12 @@ const maxSlice = 256 << 10
 // others are being written.
 const maxFreeBuffers = 8
 
-// writeQueued writes the queued requests. The goroutine that submitted x calls it, and must be the current writer.
-// It stops when x is written, or when a Write might block. A background goroutine writes the remaining requests.
+// writeQueued writes queued requests until x is written. With x.WaitsAtOnce, the caller has nothing else to do, so it
+// continues until x is answered.
 //
-// If x.WaitsAtOnce is set, the caller has nothing else to do until its reply arrives. So it continues after x, and
-// writes the requests of other callers. It stops when its reply arrives, or when a Write might block.
+// In both cases, it stops early if a Write might block. A background goroutine writes the rest of the queue.
 //
-// The caller must hold c.mu, which is released during a Write.
+// The caller must have submitted x and must be the current writer. c.mu must be locked. It is unlocked during a Write.
 func (c *Conn) writeQueued(x *Exchange) {
 	for len(c.queued) > 0 {
 		switch alone := c.unwritten(x) && !x.submittedAt.IsZero(); {
@@ -118,8 +116,8 @@ func (c *Conn) countWritten(batch []segment) {
 	}
 }
 
-// writeInBackground writes queued requests until the queue is empty. No other goroutine writes during this time. It
-// runs on its own goroutine, so a Write is allowed to block.
+// writeInBackground writes requests until the queue is empty. It runs on its own goroutine, so it is allowed to block.
+// No other goroutine writes during this time.
 func (c *Conn) writeInBackground() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -149,9 +147,10 @@ func (c *Conn) write(batch []segment) {
 	c.afterWrite(batch, unsent, err)
 }
 
-// noteProgress is called after a Write that started at the offset `begin`. If the Write contained part of the oldest
-// unanswered request, noteProgress records the time. The delay of the reply is measured from that time, because the
-// node could not have answered earlier. The caller must hold c.mu.
+// noteProgress records the current time if the last Write sent part of the oldest unanswered request. The wait for the
+// reply counts from this time, because the node could not have answered earlier.
+//
+// `begin` is the start offset of the Write. c.mu must be locked.
 func (c *Conn) noteProgress(begin int64) {
 	if front := c.pending.front(); front != nil && c.requestEnd(front) > begin {
 		c.writeProgress = time.Now()
@@ -191,13 +190,12 @@ func (c *Conn) writeSegment(s *segment) (nothingSent bool, err error) {
 	return err != nil && sent == 0 && countsWrites(c.nc, runtime.GOOS), err
 }
 
-// countsWrites reports whether a failed Write on nc returns a reliable number of written bytes. If so, the number 0
-// proves that the node received nothing. The contract of io.Writer requires a reliable number, but there are two
-// exceptions:
+// countsWrites reports whether the byte count of a failed Write on nc can be trusted. If so, a count of 0 proves that
+// the node received nothing. Despite the contract of io.Writer, the count is unreliable in two cases:
 //
-//   - TLS over a transport other than TCP. TLS does not count a record whose write failed, but the transport may
-//     have sent the whole record anyway. Over TCP, a failed record is incomplete, so the node cannot decrypt it.
-//   - Windows. A Write runs in the background there, and returns an unreliable number if it is aborted.
+//   - TLS over a transport other than TCP. TLS does not count a failed record, but the whole record may still reach
+//     the node. (Over TCP, a failed record is always incomplete, so the node cannot decrypt it.)
+//   - Windows. A Write runs in the background there, and its count may be wrong after an abort.
 func countsWrites(nc net.Conn, system string) bool {
 	counts := true
 	if secure, ok := nc.(interface{ NetConn() net.Conn }); ok {
@@ -206,8 +204,8 @@ func countsWrites(nc net.Conn, system string) bool {
 	return counts && system != "windows"
 }
 
-// writingSince returns the start time of the running Write, or the current time if no Write is running. Between
-// writes, the writer is waiting for the CPU, and that time must not count as waiting for the node.
+// writingSince returns the start time of the running Write, or the current time if there is none. The time between
+// writes does not count, because the writer is then waiting for the CPU and not for the node.
 func (c *Conn) writingSince() time.Time {
 	if began := c.writeBegan.Load(); began != 0 {
 		return c.opened.Add(time.Duration(began - 1))
@@ -227,9 +225,8 @@ func (c *Conn) setWriteDeadline() {
 	}
 }
 
-// afterWrite handles the result of a Write. An error closes the connection,
-// because the node may have received a part of a request.
-// Otherwise the buffers are kept for new requests. c.mu must be locked.
+// afterWrite handles the result of a Write. On success, it keeps the buffers for reuse. On error, it closes the
+// connection, because the node may have received part of a request. c.mu must be locked.
 func (c *Conn) afterWrite(batch, unsent []segment, err error) {
 	if err != nil {
 		for _, s := range unsent {

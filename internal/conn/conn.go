@@ -12,10 +12,10 @@ import (
 	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
-// A Conn is a connection to a node. Many callers share the connection. The callers do all the
-// work: one of them is the writer, which writes the requests of all callers, and one is the
-// reader, which reads the replies for all callers. At any time there is at most one writer and
-// one reader. The methods are safe for concurrent use.
+// A Conn is a connection to a node, shared by many callers. It is safe for concurrent use.
+//
+// The callers take turns in two roles. The writer sends everyone's requests, and the reader receives everyone's
+// replies. At any time there is at most one writer and one reader.
 type Conn struct {
 	nc     net.Conn
 	stream io.ReadWriter // reads from and writes to nc
@@ -50,13 +50,12 @@ type Conn struct {
 	writeProgress time.Time // when bytes of the first unanswered request were last written
 	writeDeadline time.Time // write deadline of nc; only the writer uses this field
 
-	// writeBegan is the start time of the running Write, in nanoseconds since the connection was opened. The value 0
-	// means that no Write is running, so 1 is added to each real time. The writer sets the field without a lock.
+	// writeBegan is the start time of the running Write, or 0 if there is none. The time is stored as nanoseconds since
+	// c.opened, plus 1 to avoid the value 0. The writer sets it without a lock.
 	writeBegan atomic.Int64
 	opened     time.Time
 
-	// For each risk level, riskierEnd remembers the newest exchange with a higher Risk.
-	// It stores the offset at which the requests of that exchange end.
+	// riskierEnd[r] is the end offset of the newest exchange with Risk > r.
 	riskierEnd [HighRisk + 1]int64
 
 	writeYield, readYield yield
@@ -82,8 +81,8 @@ type Conn struct {
 	ticker         *time.Timer
 	ticking        bool
 	lastTickEnd    int64 // value of the field `appended` at the last tick
-	// dozingEnd is the offset up to which wakeDozing has done its work. The callers of all earlier requests
-	// have already been woken, so that they watch their contexts.
+	// dozingEnd is the request offset that wakeDozing has reached. Callers with earlier requests are already watching
+	// their contexts.
 	dozingEnd int64
 	slowRead  bool  // the last reader waited long for its replies
 	tickTurn  int64 // value of readerTurns at the last tick
@@ -174,8 +173,8 @@ func (c *Conn) UnansweredBytes() int64 {
 	return 0
 }
 
-// Accepts reports whether the connection is open, and a new exchange would not have to wait behind a late reply.
-// The argument is the Repeatable field of the new exchange.
+// Accepts reports whether the connection can take a new exchange. The connection must be open, and the exchange must
+// not have to wait behind a late reply. Pass Exchange.Repeatable as the argument.
 func (c *Conn) Accepts(repeatable bool) bool {
 	s := c.state.Load()
 	return s == free || s == stalled && !repeatable

@@ -6,24 +6,22 @@ import (
 	"time"
 )
 
-// One caller, the reader, reads the replies for all callers. The read must be interrupted when the reader's context
-// ends. But setting up a watch on the context costs more than a short read.
+// A read must be interrupted when the reader's context ends. But watching a context costs more than a short read.
 //
-// So the watch is normally postponed. A timer ticks every ContextCheckInterval, and sets up the watch if the read
-// is still running after one or two ticks. As a result, a caller may return up to two intervals after its context
-// has ended.
+// So only long reads are normally watched. A timer looks for them every ContextCheckInterval. As a result, the reader
+// may notice the end of its context up to two intervals late.
 //
-// In two cases, the watch is set up before the read:
+// In two cases, the context is watched from the start:
 //   - Replies are slow.
-//   - No other caller is waiting. Here the timer would cost more than the watch, because an idle CPU has to program
-//     its clock for each timer.
+//   - No other caller is waiting. The timer would then cost more than it saves, because an idle CPU has to program its
+//     clock for each timer.
 const (
 	ContextCheckInterval = 5 * time.Millisecond
 	slowReadTime         = time.Millisecond
 )
 
-// startReading is called before a caller reads. It ensures that the read is interrupted when ctx ends. The
-// parameter `lasts` says that the read will probably be slow. The caller must hold c.mu.
+// startReading prepares a read, so that it is interrupted when ctx ends. Set `lasts` if the read will probably be slow.
+// c.mu must be locked.
 func (c *Conn) startReading(ctx context.Context, lasts bool, now time.Time) {
 	if ctx.Done() == nil {
 		return
@@ -47,20 +45,19 @@ func (c *Conn) stopReading() {
 	}
 }
 
-// A contextWatch interrupts the read of a caller when the context of this
-// caller ends. A caller often reads several times with the same context, so the
-// watch may be kept between two reads.
+// A contextWatch interrupts a read when the reader's context ends. It may stay active between reads, because several
+// reads often use the same context.
 type contextWatch struct {
 	done <-chan struct{} // Done channel of the last watched context
 	stop func() bool     // stops the watch; nil if no context is watched
 	kept bool
 }
 
-// These are the types of the contexts that context.WithCancel and context.WithTimeout return. Only these contexts
-// are safe to use after the caller has returned.
+// cancelled and timed are the types returned by context.WithCancel and context.WithTimeout. Only contexts of these
+// types are safe to use after the caller has returned.
 //
-// For any other type, the contextWatch must be stopped as soon as the read ends. It cannot be stopped later,
-// because stopping it calls methods of the context.
+// Even stopping a contextWatch uses the context. So for any other type, the watch must be stopped as soon as the read
+// ends.
 var cancelled, timed = func() (cancelled, timed reflect.Type) {
 	a, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -113,8 +110,8 @@ func (c *Conn) startTicker() {
 	}
 }
 
-// tick runs every ContextCheckInterval while callers wait for replies. To keep short waits cheap, a caller ignores
-// ctx.Done at first. If the caller has been waiting since the previous tick, this method makes it watch ctx.Done.
+// tick makes callers watch ctx.Done once they have waited for a whole ContextCheckInterval. Until then they ignore
+// ctx.Done, which keeps short waits cheap. tick runs once per interval while any caller waits for a reply.
 func (c *Conn) tick() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -129,7 +126,7 @@ func (c *Conn) tick() {
 }
 
 // wakeDozing wakes the callers that have been asleep since the previous tick, so that they start watching ctx.Done.
-// It reports whether more callers have begun to wait since that tick. c.mu must be locked.
+// It reports whether there are newer callers, which are left for the next tick. c.mu must be locked.
 func (c *Conn) wakeDozing() (others bool) {
 	from, to := c.dozingEnd, c.lastTickEnd
 	c.dozingEnd, c.lastTickEnd = to, c.appended
@@ -137,8 +134,8 @@ func (c *Conn) wakeDozing() (others bool) {
 	return c.waiters > 0 && to < c.appended
 }
 
-// checkReader starts watching the reader's context if the same caller has been reading since the last tick. It
-// returns true if another check is needed at the next tick. c.mu must be locked.
+// checkReader starts watching the reader's context if the reader has not changed since the last tick. It reports
+// whether the next tick must check again. c.mu must be locked.
 func (c *Conn) checkReader() (again bool) {
 	switch {
 	case c.readerCtx == nil || c.watchesReaderContext():

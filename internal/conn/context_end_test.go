@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// cancelAfter sends x, waits for the given duration, and cancels the caller of x. It returns
-// the time between the cancellation and the return of the caller.
+// cancelAfter sends x and cancels the call after the given duration. It measures how long the call then takes to
+// return.
 func cancelAfter(t *testing.T, c *Conn, x *Exchange, after time.Duration) (late time.Duration) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -28,8 +28,8 @@ func cancelAfter(t *testing.T, c *Conn, x *Exchange, after time.Duration) (late 
 	return w.at.Sub(ended)
 }
 
-// If the reader has been reading for some time, it returns as soon as its context ends.
-// Otherwise it returns after at most two ticks.
+// When its context ends, the reader must return within two ticks. If it has already been reading for a while, it must
+// return at once.
 func TestReaderReturnsWhenItsContextEnds(t *testing.T) {
 	for _, after := range []time.Duration{0, time.Microsecond, ContextCheckInterval - 1, ContextCheckInterval, ContextCheckInterval + 1, 2 * ContextCheckInterval, 2*ContextCheckInterval + 1, time.Second} {
 		for _, busy := range []bool{false, true} { // if `busy` is true, the ticker is already running
@@ -65,9 +65,9 @@ func TestReaderReturnsAtItsDeadline(t *testing.T) {
 	})
 }
 
-// A caller sleeps while another caller reads. The sleeping caller must return within two ContextCheckIntervals
-// after its context has ended. It must return at once if it has already slept for a while, or if its context has a
-// deadline.
+// One caller sleeps while another one reads. When the sleeper's context ends, the sleeper must return:
+//   - at once, if it has already slept for a while or the context has a deadline
+//   - within 2*ContextCheckInterval in all other cases
 func TestSleepingCallerReturnsWhenItsContextEnds(t *testing.T) {
 	for _, after := range []time.Duration{0, time.Microsecond, ContextCheckInterval, ContextCheckInterval + 1, 2*ContextCheckInterval - 1, 2 * ContextCheckInterval, time.Second} {
 		synctest.Test(t, func(t *testing.T) {
@@ -165,9 +165,8 @@ func TestCancelledReaderDoesNotInterruptTheNext(t *testing.T) {
 	})
 }
 
-// A caller may be cancelled at the moment when its reply arrives and another
-// caller becomes the reader. The cancellation must not end or shorten the read
-// of the other caller, and must not change the read timeout.
+// Caller A is cancelled just as its reply arrives and caller B becomes the reader. The cancellation must not end or
+// shorten B's read, and must not change the read timeout.
 func TestLateCancellationAffectsNoOtherCaller(t *testing.T) {
 	for range 300 {
 		synctest.Test(t, func(t *testing.T) {

@@ -11,9 +11,10 @@ import (
 // and can be reused after Reset. If Wait returns an error, the exchange must not be reused, because the connection
 // may still be using it.
 type Exchange struct {
-	// Request holds the encoded requests, and Ends holds the end offset of each one. Ends may be empty for a
-	// single request. Neither field may be changed while the connection owns the exchange. One exception: a
-	// Request of at most MaxCopied bytes is copied, so it may be changed as soon as Submit has returned.
+	// Request holds the encoded requests. Ends holds the end offset of each one, and may be empty for a single request.
+	//
+	// Do not change these fields while the connection owns the exchange. The exception is a Request of at most MaxCopied
+	// bytes: Submit copies it, so it may be changed afterwards.
 	Request []byte
 	Ends    []int
 
@@ -25,25 +26,24 @@ type Exchange struct {
 	// late on purpose. Negative: no read timeout.
 	Block time.Duration
 
-	// Repeatable means that the exchange is safe to send again. Wait returns ErrStalled if such an exchange would
-	// wait behind a late reply.
+	// Repeatable means that the exchange is safe to send again. Such an exchange does not wait behind a late reply;
+	// Wait returns ErrStalled instead.
 	Repeatable bool
 
 	// AnyNode means that another node can answer the requests too. Wait returns ErrStalled as
 	// soon as the connection is suspended.
 	AnyNode bool
 
-	// Deadline, if set, keeps an urgent exchange from waiting behind a large reply. An exchange is urgent if the time
-	// until its deadline is at most nearDeadline. Submit rejects an urgent exchange with ErrRisky while an exchange
-	// with a higher Risk is unanswered.
+	// Deadline, if set, keeps an urgent exchange from waiting behind a large reply. "Urgent" means that Deadline is at
+	// most nearDeadline away. In that case, Submit returns ErrRisky if any pending exchange has a higher Risk.
 	Deadline time.Time
 	Risk     Risk
 
 	// WaitsAtOnce promises that the caller calls Wait directly after Submit.
 	WaitsAtOnce bool
 
-	// The following fields are the connection's bookkeeping for the exchange. They are kept next to each other and to
-	// `replies` for CPU cache locality, because they are accessed together.
+	// The following fields are the connection's bookkeeping. They are used together with `replies`, so they are placed
+	// next to it for CPU cache locality.
 	start        int64       // offset of Request among all submitted bytes
 	received     int         // number of replies that have arrived, including those dropped after the caller gave up
 	wake         chan signal // created when the caller sleeps for the first time
@@ -74,8 +74,7 @@ const (
 	finished signal = true  // all replies have arrived, and the connection no longer uses the exchange
 )
 
-// Reset prepares x for the next use. The memory of earlier replies will be reused, except the
-// memory of replies for which CanKeep returns true.
+// Reset prepares x for the next use. An old reply may then be overwritten, unless CanKeep returned true for it.
 func (x *Exchange) Reset() {
 	x.Request, x.Ends, x.loan = x.Request[:0], x.Ends[:0], nil
 	x.Block, x.Repeatable, x.AnyNode, x.WaitsAtOnce = 0, false, false, false

@@ -14,9 +14,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
-// FuzzReplies sends arbitrary bytes as replies, split into arbitrary pieces. The result must not depend on how the
-// bytes are split. The exchanges get the replies that a Scanner finds in the whole stream, and the connection
-// fails where the bytes become invalid.
+// FuzzReplies sends arbitrary bytes as replies, split into arbitrary pieces. The result must match that of a Scanner on
+// the unsplit bytes: the same replies, and a failure at the same point.
 func FuzzReplies(f *testing.F) {
 	push := ">1\r\n+p\r\n"
 	for i, stream := range []string{

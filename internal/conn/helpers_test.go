@@ -49,8 +49,7 @@ func do(ctx context.Context, c *Conn, x *Exchange) error {
 	return c.Wait(ctx, x)
 }
 
-// An outcome is the result of a call of the function `do`, and the time at
-// which the call returned.
+// An outcome records what do() returned, and when.
 type outcome struct {
 	err error
 	at  time.Time
@@ -145,8 +144,7 @@ func unblockWrites(p *conntest.Peer, t *testing.T) {
 	p.Reply("+OK\r\n")
 }
 
-// requireTook requires that a call ended at its read timeout, or at most
-// minReadTime later. The parameter `took` is the duration of the call.
+// requireTook requires that timeout <= took <= timeout+minReadTime.
 func requireTook(t *testing.T, timeout, took time.Duration) {
 	t.Helper()
 	require.GreaterOrEqual(t, took, timeout)

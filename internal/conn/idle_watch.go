@@ -36,9 +36,8 @@ func (c *Conn) watchIdle() {
 	}
 }
 
-// becomeIdleReader makes watchIdle the reader if no goroutine has read since
-// the last call of becomeIdleReader. If a caller is reading, watchIdle parks
-// until that caller stops.
+// becomeIdleReader makes watchIdle the reader if nobody has read since the previous attempt. If a caller is reading
+// right now, watchIdle must sleep until that caller has finished.
 func (c *Conn) becomeIdleReader(turns *int64) (took, parked bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -68,9 +67,8 @@ func (c *Conn) becomeIdleReader(turns *int64) (took, parked bool) {
 	return true, false
 }
 
-// readIdle is the read loop of watchIdle. The loop ends when callers use the connection again, because they can
-// read their own replies. There are two signs of use: a caller is waiting, or new exchanges were submitted and
-// answered.
+// readIdle is the read loop of watchIdle. It ends when callers use the connection again, because they can read their
+// own replies. See stopIdleReading for the exact condition.
 func (c *Conn) readIdle() {
 	for {
 		before := c.prepareIdleRead()
@@ -81,9 +79,8 @@ func (c *Conn) readIdle() {
 	}
 }
 
-// prepareIdleRead sets the deadline for a read of watchIdle. If no exchange is
-// pending, it returns the number of exchanges that were submitted so far.
-// Otherwise it returns -1.
+// prepareIdleRead sets the deadline for watchIdle's next read. It returns the number of exchanges submitted so far, or
+// -1 if an exchange is pending.
 func (c *Conn) prepareIdleRead() (before int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -96,9 +93,11 @@ func (c *Conn) prepareIdleRead() (before int64) {
 	return c.activity.exchanges
 }
 
-// stopIdleReading makes watchIdle stop reading if callers are waiting, or if new exchanges were submitted and
-// answered. A caller that reads for itself gets its reply sooner, because no other goroutine has to wake it.
-// The parameter `before` is the result of prepareIdleRead.
+// stopIdleReading makes watchIdle stop reading if the connection is in use again. This is the case if a caller is
+// waiting, or if new exchanges were submitted and answered. Callers get their replies sooner by reading for themselves,
+// because nobody has to wake them.
+//
+// `before` is the result of prepareIdleRead.
 func (c *Conn) stopIdleReading(before int64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -110,9 +109,10 @@ func (c *Conn) stopIdleReading(before int64) bool {
 	return true
 }
 
-// armTimeout adds the read timeout to the running read of watchIdle. That read began without a timeout, because no
-// reply was expected. Further calls during the same read have no effect, so new exchanges cannot postpone the
-// timeout. The caller must hold c.mu.
+// armTimeout starts the read timeout while watchIdle is reading. The read began without a timeout, because no reply was
+// expected then.
+//
+// Only the first call per read has an effect, so new exchanges cannot postpone the timeout. c.mu must be locked.
 func (c *Conn) armTimeout() {
 	if c.idleReading && !c.timeoutArmed {
 		c.timeoutArmed = true

@@ -11,15 +11,15 @@ import (
 // MinLent is the size from which a value should be passed to Exchange.Lend instead of being copied into the request.
 const MinLent = 32 << 10
 
-// maxLargeByCaller is the size of the largest request that a caller begins to write itself. A longer write would delay
-// cancellation, because a caller does not watch its context while it writes.
+// maxLargeByCaller limits the size of a request that a caller tries to write on its own goroutine. The caller does not
+// watch its context while it writes, so a larger request would delay cancellation.
 const maxLargeByCaller = 2 << 20
 
-// A loan is a request that is written directly from the memory of the application.
+// A loan is a request that is written directly from the application's memory.
 //
-// The application may change that memory as soon as the call returns. So the writer reads the memory only while it
-// holds mu. A cancelled call needs mu to take the memory back, and must return at once. So the writer never blocks
-// while it holds mu.
+// The application may change that memory as soon as the call returns. So the writer follows two rules:
+//   - It reads the memory only while it holds mu.
+//   - It never blocks while it holds mu. A cancelled call needs mu to take the memory back, and must not be delayed.
 type loan struct {
 	valueBytes int // total size of the lent values
 	cutAt      int // number of bytes of Exchange.Request that were already added to `parts`
@@ -58,11 +58,11 @@ func (c *Conn) queueLoan(x *Exchange) {
 	c.queued = append(c.queued, segment{loan: l, size: l.unwritten})
 }
 
-// Reclaim takes back the values that were lent to x. Afterwards the connection no longer uses them. Call Reclaim
-// after Wait has returned.
+// Reclaim takes back the values passed to x.Lend, so that the connection no longer uses them. Call it after Wait has
+// returned.
 //
-// A request may be only partly written at that time. If the connection is still open, the node expects the
-// remaining bytes, so Reclaim makes a copy of them.
+// If a request is only partly written on an open connection, Reclaim copies the rest, because the node still expects
+// it.
 func (c *Conn) Reclaim(x *Exchange) {
 	l := x.loan
 	if l == nil {
@@ -82,10 +82,9 @@ func (c *Conn) Reclaim(x *Exchange) {
 	clear(l.fewParts[:])
 }
 
-// consume passes the unwritten bytes to the callback `take`. The callback returns how many bytes it has processed.
-// It must not exceed the limit that it is given, and must not block.
+// consume passes the unwritten bytes to the callback. The last `later` bytes are left for another call.
 //
-// The parameter `later` is the number of bytes at the end of the request that are left for another call.
+// The callback processes at most `limit` bytes and returns their number. It must not block.
 func (l *loan) consume(later int, take func(parts [][]byte, limit int) (int, error)) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -106,18 +105,16 @@ func (l *loan) consume(later int, take func(parts [][]byte, limit int) (int, err
 
 // A loanWriter is a stream that can write a loan without copying it.
 type loanWriter interface {
-	// writeLoan writes the loan. The parameter `later` is the number of bytes at the end that are left unwritten. If
-	// `wait` is false, writeLoan stops when the buffers of the socket are full.
+	// writeLoan writes the loan, except for its last `later` bytes. If `wait` is false, it stops when the socket buffers
+	// are full.
 	writeLoan(l *loan, later int, wait bool) error
 }
 
 var copyBuffers = sync.Pool{New: func() any { return new([maxSlice]byte) }}
 
-// copyTo writes the loan to w. It writes from a copy, because w.Write may block, and blocking is not allowed while
-// the lent memory is in use.
+// copyTo writes the loan to w, except for its last `later` bytes. The part to write must not exceed maxSlice.
 //
-// The parameter `later` is the number of bytes at the end that are left unwritten. The part before them must not be
-// larger than maxSlice.
+// The bytes are copied first, because w.Write may block. Blocking is not allowed while the lent memory is in use.
 func (l *loan) copyTo(w io.Writer, later int) (int, error) {
 	buf := copyBuffers.Get().(*[maxSlice]byte)
 	defer copyBuffers.Put(buf)
@@ -135,11 +132,12 @@ func (l *loan) copyTo(w io.Writer, later int) (int, error) {
 }
 
 // writeLarge writes as much of x as the socket accepts without blocking. This usually avoids a switch to a background
-// goroutine. The request must have a segment of its own. Nothing is written if other requests are queued before x.
+// goroutine. It does nothing if other requests are queued before x.
 //
-// It offers the whole request to the socket at once. For 1 MB, that takes a fifth less CPU time than slices of maxSlice.
+// The request is not split into pieces of maxSlice bytes. For 1 MB, this saves 20% of the CPU time.
 //
-// The goroutine that submitted x must be the current writer. It must hold c.mu, which is released during the write.
+// The request must have a segment of its own, and the goroutine that submitted it must be the current writer.
+// c.mu must be locked. It is unlocked during the write.
 func (c *Conn) writeLarge(x *Exchange) (socketFull bool) {
 	w, ok := c.stream.(loanWriter)
 	if !ok || x.Size() > maxLargeByCaller || len(c.queued) > 1 {

@@ -2,12 +2,11 @@ package conn
 
 import "time"
 
-// A Listener is notified of replies and push messages in the order in which they arrive. Its methods run while the
-// connection is locked, so they must be fast and must not use the connection.
+// A Listener is notified of replies and push messages in order of arrival. Its methods run while the connection is
+// locked, so they must be fast and must not use the connection.
 //
-// On a connection with a Listener, Submit does not check whether the node has closed the connection. A request can
-// therefore get lost, and may have to be repeated. So use the connection only for requests that are safe to send
-// twice.
+// Use a connection with a Listener only for requests that are safe to send twice. A request can get lost there,
+// because Submit does not check whether the node has closed the connection.
 type Listener interface {
 	// Answered receives Exchange.Tag when the first reply of an exchange is complete. It is not called if the tag is nil,
 	// or if the caller has given up.
@@ -20,7 +19,7 @@ type Listener interface {
 	Closed(cause error)
 }
 
-// listenAfter is how long a connection with a Listener must be without a reader before watchIdle starts to read. A
+// listenAfter applies to connections with a Listener. If nobody has read for this long, watchIdle starts to read. So a
 // push message stays unread for at most twice this time.
 const listenAfter = 2 * time.Millisecond
 

@@ -23,8 +23,8 @@ type Options struct {
 	// the next one is accepted regardless of its size.
 	MaxInFlight, MaxInFlightBytes int
 
-	// ReplyLimits limit each reply. A larger reply closes the connection. Only the exchange to which this reply belongs
-	// ends with resp.ErrReplyTooLarge.
+	// ReplyLimits apply to each reply. An oversized reply closes the connection. Its exchange fails with
+	// resp.ErrReplyTooLarge, and the other exchanges fail with a different error.
 	ReplyLimits resp.ReplyLimits
 
 	// OnLate, if set, is called when the next reply is late. It must not block. The parameter `reply` identifies the

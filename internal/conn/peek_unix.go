@@ -4,8 +4,8 @@ package conn
 
 import "syscall"
 
-// setNonblock makes the socket non-blocking again. If a Dialer has called File on the
-// connection, the socket is blocking, and no deadline would end a read.
+// setNonblock makes the socket non-blocking, because deadlines do not work on a blocking socket. A socket becomes
+// blocking if a Dialer calls the connection's File method.
 func setNonblock(fd uintptr) { _ = syscall.SetNonblock(int(fd), true) }
 
 // peek looks at the first byte that the socket has received, and leaves it there.

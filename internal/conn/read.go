@@ -11,9 +11,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
-// readAsCaller reads replies on the goroutine that submitted x. That goroutine must be the current reader. It stops
-// when all replies to x have arrived, when ctx ends, or when x must use another connection. Afterwards it lets
-// another caller become the reader.
+// readAsCaller reads replies until x is complete, ctx ends, or x must use another connection. Then it gives up the
+// reader role. The calling goroutine must have submitted x and must be the current reader.
 func (c *Conn) readAsCaller(ctx context.Context, x *Exchange) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -69,8 +68,9 @@ func (c *Conn) readOnce() {
 	}
 }
 
-// growBuffer is called after a read has filled c.buf. A larger buffer saves system calls, unless the next bytes are
-// read directly into a large reply. So idle connections and connections for large values keep a small buffer.
+// growBuffer enlarges c.buf to save system calls. It is called only when a read has filled the buffer, so idle
+// connections keep a small one. It does nothing if much of a large reply is still missing, because those bytes bypass
+// c.buf.
 func (c *Conn) growBuffer() {
 	if len(c.buf) < c.opts.ReadBuffer && len(c.direct) < c.opts.ReadBuffer/2 {
 		c.buf = make([]byte, min(2*len(c.buf), c.opts.ReadBuffer))
@@ -105,9 +105,8 @@ func (c *Conn) handleRead(p []byte, err error) (notify func()) {
 	return c.checkLate(now)
 }
 
-// directMemory returns the unfilled part of the buffer of a large, incomplete reply. Reading directly into this
-// memory saves a copy. The result is nil if c.buf has more room, because a read into c.buf could then get more
-// bytes. The caller must hold c.mu.
+// directMemory returns the memory reserved for the rest of a large reply. Reading directly into it saves a copy. The
+// result is nil if a read into c.buf could get more bytes. c.mu must be locked.
 func (c *Conn) directMemory() []byte {
 	x := c.pending.front()
 	if x == nil || x.abandoned || !x.replies.ownMemory {
@@ -192,21 +191,20 @@ func (c *Conn) expectsReply() bool {
 	return x != nil && x.end(x.received) <= c.written
 }
 
-// dropAttributes discards stored RESP3 attributes. Attributes can come before a reply or before a push message.
-// They are first stored as the start of a reply, so they must be dropped if a push follows. The caller must hold
-// c.mu.
+// dropAttributes discards the RESP3 attributes of a push message. They were stored as the start of a reply, because it
+// was not yet clear that a push would follow. c.mu must be locked.
 func (c *Conn) dropAttributes() {
 	if x := c.pending.front(); c.expected && !x.abandoned {
 		x.replies.dropPartial()
 	}
 }
 
-// hugeReply limits how much of a reply is still read after its caller has given up. If more bytes than this
-// remain, the connection is retired instead of reading them.
+// hugeReply is the maximum number of bytes that are read to finish an abandoned reply. If the rest of the reply is
+// larger, the connection is retired instead.
 const hugeReply = 1 << 20
 
-// addPiece adds a part of a reply to x, the first pending exchange. All parts of the reply reach the same exchange:
-// its request was already written, so it cannot be withdrawn from the queue in the middle of the reply.
+// addPiece adds a piece of a reply to x, the first pending exchange. x cannot be withdrawn between two pieces, because
+// its request is already written.
 func (c *Conn) addPiece(x *Exchange, piece []byte, complete bool) {
 	missing := c.scan.Missing()
 	if !x.abandoned {

@@ -17,9 +17,12 @@ type deadline struct {
 	turn    int64     // value of readerTurns when the deadline was set
 }
 
-// setReadDeadline makes the next read end when the read timeout passes, when
-// the next reply becomes late, or when the context of the reader ends. c.mu
-// must be locked.
+// setReadDeadline sets the deadline for the next read. The read ends as soon as one of these happens:
+//   - The read timeout expires.
+//   - The next reply becomes late.
+//   - The reader's context expires.
+//
+// c.mu must be locked.
 func (c *Conn) setReadDeadline() {
 	limit := c.readLimit()
 	if !c.readerDeadline.IsZero() && (limit.IsZero() || c.readerDeadline.Before(limit)) {
@@ -46,9 +49,9 @@ func (c *Conn) interruptRead() {
 	_ = c.nc.SetReadDeadline(past)
 }
 
-// noteExpiredRead records that a read has reached its deadline. It reports whether this shows that the node is
-// silent. A deadline shows nothing if an earlier reader or interruptRead has set it, because the read may not have
-// waited long enough. The caller must hold c.mu.
+// noteExpiredRead records that a read has reached its deadline. It reports whether the current reader set that
+// deadline. Only then is the timeout a sign of a silent node. A deadline from an earlier reader or from interruptRead
+// may have been too short. c.mu must be locked.
 func (c *Conn) noteExpiredRead() (conclusive bool) {
 	c.readDeadline.expired = true
 	return c.readDeadline.turn == c.readerTurns
@@ -83,16 +86,15 @@ func (c *Conn) timeoutAt() time.Time {
 	return c.awaitedSince(front, c.lastRead).Add(timeout)
 }
 
-// minAfterBlock is the minimum extra time that the client waits after the timeout of a command such as BLPOP. An
-// idle server checks these timeouts only periodically (server setting "hz"). By default, it can reply 100 ms late.
+// minAfterBlock is the minimum time added to the timeout of a command such as BLPOP. An idle server checks these
+// timeouts only periodically, so it can reply 100 ms late with the default setting of "hz".
 const minAfterBlock = time.Second
 
 // maxRechecks is the maximum number of additional reads after the read timeout has passed.
 const maxRechecks = 3
 
-// isSilent reports whether the node has really sent nothing, after a read has timed out. The timeout alone does not
-// prove this. In a busy process, the deadline may pass before the reader gets to run, and Read fails although a
-// reply has arrived. The caller must hold c.mu.
+// isSilent is called after a read timeout, and reports whether the node has really sent nothing. In a busy process,
+// Read can time out although a reply has arrived, because the reader was scheduled too late. c.mu must be locked.
 func (c *Conn) isSilent(now time.Time) bool {
 	if c.peeker != nil && c.peeker.state() == bytesToRead {
 		return false

@@ -122,8 +122,7 @@ func (s *recordingPeer) pauseLong() {
 	}
 }
 
-// endConnection ends the connection in the way that the field `ending`
-// specifies.
+// endConnection ends the connection as specified by s.ending.
 func (s *recordingPeer) endConnection(text string) {
 	switch s.ending {
 	case resetByPeer:

@@ -63,8 +63,7 @@ func TestPushIsNoReply(t *testing.T) {
 	})
 }
 
-// The stream is split at each position, even between the attributes and the push to which they
-// belong.
+// The test splits the stream at every position, even between a push message and its attributes.
 func TestAttributesOfPushAreNoReply(t *testing.T) {
 	stream := "|1\r\n+k\r\n+v\r\n>1\r\n+p\r\n" + bulk("a")
 	for cut := range len(stream) {
@@ -101,7 +100,7 @@ func TestBrokenConnectionKeepsRepliesThatArrived(t *testing.T) {
 	})
 }
 
-// A reply may arrive before the request was written. If it were accepted, all later replies
+// A reply that arrives before the request is written must close the connection. If it were accepted, all later replies
 // would go to the wrong callers.
 func TestReplyBeforeRequestClosesConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -16,8 +16,7 @@ type replies struct {
 	ownMemory bool   // the bytes in `partial` have memory of their own
 	chunk     []byte // free memory for the next small replies
 
-	// These sizes include bytes that the node has announced but that have not arrived yet. Replies smaller than
-	// minOwnMemory are ignored.
+	// These sizes include announced bytes that have not arrived yet. Replies smaller than minOwnMemory are ignored.
 	largest   int // size of the largest reply
 	announced int // size of the incomplete reply; not reset by dropPartial
 
@@ -38,9 +37,8 @@ const (
 	// minOwnMemory is the minimum size of a reply that gets memory of its own.
 	minOwnMemory = 1 << 10
 
-	// The length header of a reply may announce more bytes than the node ever sends. So the announced size is allocated
-	// only up to maxTrusted. A larger buffer may be at most maxGrowth times the size of the data that has really
-	// arrived.
+	// These constants limit allocations, because a length header may announce bytes that never arrive. Sizes up to
+	// maxTrusted are allocated at once. Beyond that, a buffer is at most maxGrowth times as large as the data received.
 	maxTrusted = 2 << 20
 	maxGrowth  = 8
 
@@ -111,16 +109,15 @@ func (r *replies) startSmall(size, i, n int) {
 	r.partial, r.inChunk = r.chunk[:0], true
 }
 
-// growOwn moves the incomplete reply into a separate allocation, or grows that allocation. It takes the number of
-// bytes that have arrived, and the minimum number that is still missing.
+// growOwn moves the incomplete reply into a separate allocation, or grows that allocation. So far, `have` bytes have
+// arrived, and at least `missing` bytes will follow.
 func (r *replies) growOwn(have, missing int) {
 	r.inChunk = false
 	if r.ownMemory && have <= cap(r.partial) {
 		return
 	}
-	// Divide the expected final size by maxGrowth until it is small enough to allocate. Later, the buffer grows through
-	// the same sizes in reverse order. So the last step copies only a small part of the reply, and the final buffer has
-	// exactly the right size.
+	// Work backwards from the expected size. For example, the buffer for a 64 MiB reply grows from 1 to 8 to 64 MiB.
+	// So the last step copies only a small part of the reply, and the final buffer fits exactly.
 	size := have + missing
 	for size > maxTrusted && size/maxGrowth >= have {
 		size /= maxGrowth

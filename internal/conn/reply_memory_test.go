@@ -14,9 +14,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testseed"
 )
 
-// deliverInPieces passes a stream to an exchange in pieces, like a connection that reads one
-// piece after the other. The parameter `cuts` holds the lengths of the pieces. The rest of the
-// stream is one last piece.
+// deliverInPieces passes the stream to x in pieces of the given lengths, as if they came from separate reads. Any
+// remaining bytes form the last piece.
 func deliverInPieces(t *testing.T, x *Exchange, stream string, cuts ...int) {
 	t.Helper()
 	var s resp.Scanner
@@ -37,9 +36,8 @@ func deliverInPieces(t *testing.T, x *Exchange, stream string, cuts ...int) {
 	}
 }
 
-// replyOfSize returns a reply of the given size. If `announced` is true, the
-// reply is a bulk string, which begins with its length. Otherwise it is a
-// simple string, which does not contain its length.
+// replyOfSize returns a reply of the given size. It is a bulk string (with a length header) if `announced` is true, and
+// a simple string (without one) if not.
 func replyOfSize(size int, announced bool) string {
 	if !announced {
 		return "+" + strings.Repeat("s", size-3) + "\r\n"
@@ -90,8 +88,7 @@ func exchangeOf(n int) *Exchange {
 	return x
 }
 
-// OwnsMemory returns true only for replies that are neither in a chunk nor in
-// memory that will be reused.
+// OwnsMemory must return false if a reply is in a shared chunk, or if its memory will be reused.
 func TestLargeRepliesOwnTheirMemory(t *testing.T) {
 	for _, size := range []int{minOwnMemory - 1, minOwnMemory, minOwnMemory + 1, 2 * minOwnMemory, 8 * minOwnMemory} {
 		for _, announced := range []bool{true, false} {
@@ -124,8 +121,7 @@ func liesWithin(a, b []byte) bool {
 	return at >= from && at < from+uintptr(len(b))
 }
 
-// isFollowedBy reports whether the slice `b` begins directly after the end of
-// the slice `a` in memory.
+// isFollowedBy reports whether b begins in memory exactly where `a` ends.
 func isFollowedBy(a, b []byte) bool {
 	return len(a) > 0 && len(b) > 0 && uintptr(unsafe.Pointer(&a[len(a)-1]))+1 == uintptr(unsafe.Pointer(&b[0]))
 }
@@ -171,7 +167,7 @@ func TestAnnouncedSizeIsNotTrusted(t *testing.T) {
 	require.LessOrEqual(t, cap(x.replies.partial), maxTrusted)
 }
 
-// Exchanges are used again and again with random replies. Replies for which CanKeep is true
+// The test reuses exchanges many times, with random replies. Once CanKeep has returned true for a reply, that reply
 // must never change.
 func TestKeptRepliesStayUnchanged(t *testing.T) {
 	seed := testseed.First(t)

@@ -18,15 +18,15 @@ const (
 	HighRisk               // reads
 )
 
-// An exchange is urgent if the time until its deadline is at most nearDeadline. An urgent exchange avoids waiting
-// behind a reply that may be large.
+// nearDeadline defines when an exchange is urgent: its deadline is at most this far away. An urgent exchange avoids
+// waiting behind a reply that may be large.
 //
-// Other exchanges can afford to wait: in this time, more than 100 MB can arrive at 100 Mbit/s. They stay on the
-// same connection, because sharing a connection saves system calls.
+// Other exchanges keep sharing the connection, which saves system calls. They can afford to wait, because 10 s are
+// enough to receive more than 100 MB at 100 Mbit/s.
 const nearDeadline = 10 * time.Second
 
-// ErrRisky means that an exchange was not submitted, because its deadline is near and an exchange with a higher Risk is
-// unanswered.
+// ErrRisky means that Submit has rejected an exchange whose deadline is near. The exchange would have had to wait
+// behind one with a higher Risk.
 var ErrRisky = errors.New("an earlier reply on the connection may be large")
 
 // noteRisk records the Risk of x, which must be the last pending exchange. The caller must hold c.mu.
@@ -36,8 +36,8 @@ func (c *Conn) noteRisk(x *Exchange) {
 	}
 }
 
-// isRisky reports whether x could miss its deadline by waiting behind an exchange that is more likely to get a
-// large reply. c.mu must be locked.
+// isRisky reports whether x has a near deadline and would wait behind an exchange with a higher Risk. c.mu must be
+// locked.
 func (c *Conn) isRisky(x *Exchange) bool {
 	front := c.pending.front()
 	return front != nil && front.start < c.riskierEnd[x.Risk] && time.Until(x.Deadline) <= nearDeadline

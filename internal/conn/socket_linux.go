@@ -9,13 +9,13 @@ import (
 	"syscall"
 )
 
-// A socket reads from and writes to a TCP connection with raw system calls. Go's scheduler does not see raw calls.
-// This is safe here, because the calls never block.
+// A socket reads from and writes to a TCP connection with raw system calls, which bypass Go's scheduler. This is safe
+// because the calls never block.
 //
-// Raw calls avoid two costs of normal system calls:
-//   - If the process was idle, a normal call wakes the monitor thread of the Go runtime.
-//   - If a normal call takes more than about 20 µs, the monitor thread wakes another thread and gives it the
-//     caller's processor (P). A Write over loopback takes that long.
+// Normal system calls cost more, because they can wake other threads:
+//   - In an idle process, a call wakes the monitor thread of the Go runtime.
+//   - If a call takes more than about 20 µs, the runtime wakes a thread to take over the processor (P). A Write over
+//     loopback takes that long.
 //
 // At most one goroutine may read at a time, and one may write. Deadlines and Close work as usual.
 type socket struct {
@@ -33,13 +33,14 @@ type transfer struct {
 	_    [56]byte // padding, so that two transfers are not in the same cache line
 }
 
-// maxRaw is the size of the largest raw Write. Raw calls must be short, because the garbage collector has to wait
-// for them. Other raw calls have their own limits: Options.ReadBuffer for normal reads, and maxSlice or
-// maxLargeByCaller for large values.
+// maxRaw is the maximum size of a Write with a raw system call. Raw calls must be short, because the garbage collector
+// has to wait for them.
+//
+// Normal reads are limited by Options.ReadBuffer instead. Large values are limited by maxSlice or maxLargeByCaller.
 const maxRaw = 64 << 10
 
-// newStream returns a socket for nc if nc is a *net.TCPConn. Otherwise it returns nc itself,
-// because a type that wraps a connection may need to see each Read and Write.
+// newStream converts a *net.TCPConn to a socket. It returns any other type unchanged, because that type may be a
+// wrapper that needs to see each Read and Write.
 func newStream(nc net.Conn) io.ReadWriter {
 	tcp, ok := nc.(*net.TCPConn)
 	if !ok {

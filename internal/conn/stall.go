@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// ErrStalled means that an exchange was given up, because it would have waited behind a late reply. The node may
-// still execute the exchange. Use Unsent to find out whether a request was certainly not sent.
+// ErrStalled means that an exchange was given up to avoid waiting behind a late reply. The node may still execute the
+// requests, unless Unsent returns true for them.
 //
 // The node still answers on other connections. The late reply may be huge, or the node may be delaying a write.
 var ErrStalled = errors.New("held up behind another request on the same connection")
@@ -26,8 +26,8 @@ func (c *Conn) lateAt() time.Time {
 }
 
 // awaitedSince returns when the wait for the next reply began. This is the later of two times:
-//   - when the request of the oldest pending exchange (`front`) was written
-//   - when the node last sent something (`lastSign`)
+//   - when `front`, the oldest pending exchange, was written
+//   - lastSign, when the node last sent something
 //
 // The caller must hold c.mu.
 func (c *Conn) awaitedSince(front *Exchange, lastSign time.Time) time.Time {
@@ -45,9 +45,8 @@ func (c *Conn) awaitedSince(front *Exchange, lastSign time.Time) time.Time {
 	return since
 }
 
-// checkLate checks whether the next reply is late. If it is late and was not
-// reported yet, checkLate returns a function that reports it. Otherwise it
-// returns nil. c.mu must be locked.
+// checkLate returns a function that reports the next reply as late. It returns nil if the reply is not late, or was
+// already reported. c.mu must be locked.
 func (c *Conn) checkLate(now time.Time) (report func()) {
 	at := c.lateAt()
 	if at.IsZero() || now.Before(at) || c.closeErr != nil {
@@ -69,18 +68,15 @@ func (c *Conn) isLate(reply int64) bool {
 	return c.lateReported && c.closeErr == nil && c.activity.replies == reply
 }
 
-// MarkStalled moves exchanges away from this connection until a late reply arrives. Call it if the reply that
-// OnLate reported is still missing, although the node answers on another connection.
+// MarkStalled moves exchanges to other connections until a late reply arrives. Call it after OnLate, if the node
+// answers on another connection but the reply is still missing.
 //
-// Repeatable exchanges must use another connection. Pending ones get ErrStalled from Wait, and new ones are
-// rejected.
+//   - The late exchange itself keeps waiting, because resending it would only make it slower.
+//   - All other repeatable exchanges move. Pending ones get ErrStalled from Wait, and new ones are rejected.
+//   - New non-repeatable exchanges should move only if the late exchange is repeatable.
 //
-// For new exchanges that are not repeatable, the late request decides:
-//   - If the late request is repeatable, they should use another connection too.
-//   - If it is not repeatable, they stay here. The late request may be a write, and the node may be delaying all
-//     writes. Another connection would not help in that case.
-//
-// The caller that sent the late request keeps waiting, because resending a slow request would only make it slower.
+// The reason for the last rule: if a write is late, the node may be delaying all writes. Another connection would not
+// help then.
 func (c *Conn) MarkStalled(reply int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -100,8 +96,8 @@ func (c *Conn) MarkStalled(reply int64) {
 	c.sendAwayBehind(front)
 }
 
-// sendAwayBehind makes Wait return ErrStalled for all pending repeatable exchanges. The only exception is `front`,
-// the first pending exchange. The caller must hold c.mu.
+// sendAwayBehind makes Wait return ErrStalled for all repeatable exchanges behind `front`, the first pending exchange.
+// The caller must hold c.mu.
 func (c *Conn) sendAwayBehind(front *Exchange) {
 	c.pending.each(func(x *Exchange) bool {
 		if x != front && x.Repeatable && !x.abandoned {

@@ -134,8 +134,8 @@ func TestConnectionStalledByRepeatableExchangeAcceptsNothing(t *testing.T) {
 	})
 }
 
-// A reply to the first request of an exchange already ends the stall, because it shows that the node is making
-// progress.
+// A stall ends with the first reply, even if the exchange expects further replies. One reply shows that the node is
+// making progress.
 func TestAnyReplyEndsStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p, reports := connectReportingLate(t, Options{ReadTimeout: time.Minute})
@@ -211,9 +211,8 @@ func TestHugeReplyStallsConnection(t *testing.T) {
 	})
 }
 
-// MarkStalled may be called at the moment when replies arrive. Then Wait
-// returns either ErrStalled or the reply, and no other caller gets a wrong
-// reply. A caller that has its reply may use the exchange again immediately.
+// MarkStalled is called just as replies arrive. Each caller must get either ErrStalled or its own reply. A caller that
+// gets its reply may reuse the exchange immediately.
 func TestStallWhileRepliesArrive(t *testing.T) {
 	for range 300 {
 		synctest.Test(t, func(t *testing.T) {
@@ -261,9 +260,8 @@ func waitTwice(ctx context.Context, c *Conn, x *Exchange, text string) error {
 	return c.Wait(ctx, x)
 }
 
-// A caller is told to return ErrStalled while its request is still queued. Before the caller reacts, the request is
-// written. Now the caller must keep waiting. If it left, it could not know whether the node has executed the
-// request.
+// A caller is told to give up with ErrStalled, but its request is written before it reacts. The caller must now keep
+// waiting. If it gave up, it could not know whether the node had executed the request.
 func TestCallerStaysIfItsRequestWasWrittenMeanwhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := connect(t, Options{})

@@ -5,9 +5,8 @@ import (
 	"time"
 )
 
-// MaxCopied is the maximum size of a request that Submit copies into a buffer with other
-// requests. It is also the maximum size of such a buffer. Larger requests are written from the
-// caller's memory.
+// MaxCopied is the maximum size of a shared write buffer. Submit copies requests up to this size into such a buffer.
+// Larger requests are written directly from the caller's memory.
 const MaxCopied = 64 << 10
 
 // A segment is a buffer that waits to be written. It contains either many small requests or one large request.
@@ -102,9 +101,8 @@ func (c *Conn) Submit(x *Exchange) error {
 	return nil
 }
 
-// unwritten reports whether x is still entirely in the write queue. The writer may keep it there to collect more
-// requests. The node is not responsible for this delay, so the reply does not count as late. The caller must hold
-// c.mu.
+// unwritten reports whether all of x is still in the write queue. The writer may keep x there to collect more requests.
+// That delay is not the node's fault, so the reply does not count as late. c.mu must be locked.
 func (c *Conn) unwritten(x *Exchange) bool { return x.start >= c.written }
 
 // HasWritten reports whether the last Write for x has returned. Only then may the memory of a large request be

@@ -11,8 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The socket is blocking. Even then the deadline ends a read, and the garbage collector does
-// not wait for the read.
+// Even on a blocking socket, a read must end at its deadline, and must not delay the garbage collector.
 func TestRawReadNeverBlocks(t *testing.T) {
 	nc, _ := loopback(t)
 	makeBlocking(t, nc)

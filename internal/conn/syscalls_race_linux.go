@@ -4,9 +4,8 @@ package conn
 
 import "syscall"
 
-// The race detector does not see that a raw system call accesses memory. It
-// also does not see that a write happens before the read that receives its
-// bytes. So with the race detector, normal system calls are used.
+// Builds with the race detector use normal system calls. With raw calls, the detector would miss their memory accesses.
+// It would also miss the happens-before relation between sending bytes and receiving them.
 
 func readNow(fd uintptr, p []byte) (int, error) { return syscall.Read(int(fd), p) }
 

@@ -6,15 +6,14 @@ import (
 	"time"
 )
 
-// Wait waits for the replies to x, and returns nil when all have arrived. Otherwise it returns the error of ctx,
-// ErrStalled, or the reason why the connection was closed.
+// Wait waits for all replies to x. If it fails, it returns the error of ctx, ErrStalled, or the reason why the
+// connection was closed.
 //
-// After an error, x contains the replies that have arrived so far. For the other requests, Unsent tells whether
-// they were certainly not sent.
+// After an error, x contains the replies that have arrived so far. Use Unsent to check whether an unanswered request
+// may have reached the node.
 //
-// At first, a caller sleeps without watching ctx. Most waits are short, and watching ctx would cost as much as the
-// wait itself. After about ContextCheckInterval, a timer wakes the caller, which then starts to watch ctx. A caller
-// whose deadline is near watches ctx from the beginning.
+// Wait starts watching ctx only after about ContextCheckInterval, unless the deadline is near. Most waits are shorter
+// than that, and watching ctx would double their cost.
 func (c *Conn) Wait(ctx context.Context, x *Exchange) error {
 	var complete bool // all replies have arrived
 	switch {
@@ -57,8 +56,8 @@ func (x *Exchange) sleep(done <-chan struct{}) bool {
 	}
 }
 
-// wait is the slow part of Wait. The caller sleeps, or reads for all callers, until its replies have arrived or it
-// gives up.
+// wait is the slow path of Wait. It either sleeps or reads everyone's replies. It returns when x is complete or the
+// caller gives up.
 func (c *Conn) wait(ctx context.Context, x *Exchange) error {
 	for {
 		var err error
@@ -126,18 +125,18 @@ func (c *Conn) nextStep(ctx context.Context, x *Exchange) nextStep {
 	return mustWait
 }
 
-// drainSignal receives the signal `finished`, if it was sent or will be sent
-// soon. If the signal stayed in the channel, it would wake the next user of the
-// exchange.
+// drainSignal removes the `finished` signal from x.wake, so that it cannot wake the next user of x. If the signal is
+// about to be sent, drainSignal waits for it.
 func (x *Exchange) drainSignal() {
 	if x.signalled {
 		<-x.wake
 	}
 }
 
-// leave stops waiting for the replies to x and returns the error for Wait. It returns nil if the situation has
-// changed in the meantime, for example because all replies have arrived or the connection was closed. The caller must
-// then check the state again.
+// leave gives up on x and returns the error for Wait.
+//
+// A nil result means that the state has changed and must be checked again. For example, all replies may have arrived,
+// or the connection may have closed.
 func (c *Conn) leave(ctx context.Context, x *Exchange) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -171,8 +170,8 @@ func (c *Conn) leaveLocked(ctx context.Context, x *Exchange) error {
 	return ErrStalled
 }
 
-// abandon marks x as given up: its replies will be dropped. If no byte of the
-// requests was written, they will not be sent. c.mu must be locked.
+// abandon marks x as given up, so that its replies will be dropped. If writing has not begun, x is not sent at all.
+// c.mu must be locked.
 func (c *Conn) abandon(x *Exchange) {
 	x.abandoned = true
 	x.replies.dropPartial()

@@ -28,11 +28,11 @@ var waiterStates = map[string]func(t *testing.T, c *Conn, p *conntest.Peer){
 	},
 }
 
-// asReaderAndAsSleeper runs the test function `play` twice. In one run, the caller that waits for x is the reader.
-// In the other run, it sleeps while another caller reads.
+// asReaderAndAsSleeper runs a test twice: once with the caller of x as the reader, and once with that caller asleep
+// while another one reads.
 //
-// When the test function starts, the node has already received the request of x. The node must send the text in the
-// parameter `first` before it replies to x.
+// When the test starts, the peer has already received x. The string `first` is the reply to the other caller, if any.
+// The test must send it before the reply to x.
 func asReaderAndAsSleeper(t *testing.T, play func(t *testing.T, c *Conn, p *conntest.Peer, x *Exchange, first string)) {
 	for name, before := range waiterStates {
 		t.Run(name, func(t *testing.T) {

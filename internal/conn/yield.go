@@ -7,16 +7,15 @@ import (
 
 // A yield decides whether the writer or the reader should let other goroutines run first.
 //
-// Yielding helps if many callers are about to submit: one Write then carries more requests, and one Read gets more
-// replies. But if other goroutines keep the CPU busy, yielding may cost a whole time slice. So the duration of each
-// yield is measured, and yielding is paused in two cases:
-//   - A yield took too long, compared with the number of exchanges that were submitted during it.
-//   - Nothing was submitted during many yields in a row.
+// Yielding gives other callers time to submit, so that one Write or Read serves more requests. With 64 callers, a GET
+// would take 2.3 times as much CPU time without it.
 //
-// Each pause skips twice as many yields as the previous pause.
+// But on a busy CPU, yielding may cost a whole time slice. So it is paused when it does not help:
+//   - after a slow yield that collected too few exchanges
+//   - after many yields in a row that collected nothing
 //
-// Without yields, a GET takes 2.3 times the CPU time with 64 callers. Without the pauses, it takes 1.3 times the CPU
-// time with one caller.
+// Each pause skips twice as many yields as the previous one. With a single caller, a GET would take 1.3 times as much
+// CPU time without the pauses.
 type yield struct {
 	skip      int // number of yields that will be skipped
 	penalty   int
@@ -43,8 +42,8 @@ func (y *yield) due() bool {
 	return y.skip == 0
 }
 
-// learn decides after a yield whether to skip future yields. It takes the number of exchanges that other callers
-// submitted during the yield, and the duration of the yield.
+// learn decides whether to skip future yields. The arguments describe the last yield: how many exchanges other callers
+// submitted, and how long it took.
 func (y *yield) learn(gained int64, took time.Duration) {
 	switch {
 	case gained > 0 && took <= max(longYield, time.Duration(gained)*perExchange):
@@ -65,8 +64,8 @@ func (y *yield) learn(gained int64, took time.Duration) {
 // yield.
 func (c *Conn) letOthersSubmit(y *yield) (took time.Duration) {
 	before := c.activity
-	// Callers may still be decoding replies that arrived since the previous yield, so count those replies as work
-	// done during this yield.
+	// Also count the replies that have arrived since the previous yield. Callers may still be decoding them during
+	// this one.
 	before.replies, y.replies = y.replies, before.replies
 	if !y.due() {
 		return 0

@@ -55,9 +55,8 @@ func (p *PerCPU) sum(counter func(*Set) int64) (n int64) {
 	return n
 }
 
-// Running returns the number of running calls. The number can be too high, because calls may end while
-// it counts. It is never too low. Once no new calls can begin, a result of 0 therefore proves that all calls have
-// ended.
+// Running returns the number of running calls. The result may include calls that have just ended, but it is never too
+// low. So if no new calls can begin, 0 proves that all calls have ended.
 func (p *PerCPU) Running() int64 {
 	// Sum the ended calls before the started calls. In the opposite order, a call that ran between the two sums would
 	// be counted only as ended, and the result would be too low.

@@ -27,9 +27,8 @@ type reader struct {
 	conn   *memoryConn
 }
 
-// newReader returns a reader that has completed the go-redis handshake. The simulated connection answers HELLO with
-// an error. This makes go-redis fall back to RESP2 and skip the rest of the handshake. Despite the fallback,
-// go-redis can still decode RESP3 types.
+// newReader returns a reader that has completed the go-redis handshake. The simulated connection rejects HELLO, so that
+// go-redis skips the remaining steps. go-redis then assumes RESP2, but can still decode RESP3 types.
 func newReader() *reader {
 	conn := &memoryConn{}
 	client := redis.NewClient(&redis.Options{
@@ -108,9 +107,8 @@ type memoryConn struct {
 
 // give sets the bytes that Read returns next.
 //
-// go-redis stops parsing at some errors that are nested in an array. It then logs a warning if the rest of the
-// reply is still in its buffer. To avoid the warning, Read returns one line at a time whenever the reply may
-// contain a nested error.
+// If the reply may contain an error inside an array, Read returns one line at a time. go-redis may stop parsing at
+// such an error, and would log a warning if its buffer still held unread bytes.
 func (c *memoryConn) give(raw []byte) {
 	c.in.Reset(raw)
 	c.lines = bytes.Contains(raw, []byte("\r\n-"))

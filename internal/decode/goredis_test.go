@@ -187,8 +187,8 @@ func TestDecodedValueDoesNotShareMemory(t *testing.T) {
 	require.Equal(t, "hello", a.Val())
 }
 
-// go-redis closes connections that are idle for a long time. This must not happen to the connection of a reader.
-// Otherwise go-redis would start a new handshake, and mistake the next reply for the reply to that handshake.
+// go-redis must not close a reader's connection for being idle. After reconnecting, it would mistake the next reply
+// for part of the new handshake.
 func TestReaderStaysOpenWhileIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newReader()
@@ -218,7 +218,7 @@ func value(cmd redis.Cmder) any {
 	return cmd.String()
 }
 
-// readFromConnection lets go-redis read raw into cmd over a connection. It returns only errors of the connection, not
+// readFromConnection runs cmd with go-redis and answers with `raw`. It returns only errors of the connection, not
 // errors in the reply.
 func readFromConnection(t *testing.T, protocol int, raw string, cmd redis.Cmder) error {
 	client, server := net.Pipe()

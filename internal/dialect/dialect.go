@@ -11,13 +11,13 @@ type Dialect struct {
 	// Version is the version on which this behaviour was observed.
 	Version Version
 
-	// CrossSlotFirst matters when a command has two problems at once: its keys are in several slots, and the slot of
-	// its first key has no owner. If the flag is true, the error is CROSSSLOT. Otherwise it is CLUSTERDOWN.
+	// CrossSlotFirst selects the error for a command with two problems: the keys are in several slots, and the first
+	// key's slot has no owner. True means CROSSSLOT, and false means CLUSTERDOWN.
 	CrossSlotFirst bool
 
-	// AskOnlyAtExec matters when a command in a transaction uses keys that are missing from a migrating slot.
-	//   - If true, the node queues the command, and EXEC returns ASK or TRYAGAIN.
-	//   - If false, the command itself gets ASK or TRYAGAIN, and EXEC returns EXECABORT.
+	// AskOnlyAtExec applies to a command in a transaction. Suppose the command's key is missing from a migrating slot:
+	//   - If the flag is true, the node queues the command, and EXEC returns ASK or TRYAGAIN.
+	//   - If it is false, the command itself gets ASK or TRYAGAIN, and EXEC returns EXECABORT.
 	AskOnlyAtExec bool
 
 	// ReplicatesSetSlot means that a master forwards CLUSTER SETSLOT to its replicas. This has two effects:
@@ -30,16 +30,16 @@ type Dialect struct {
 	// becomes the master.
 	PromotionEndsSubscriptions bool
 
-	// DemotionRedirectsBlocked means that a blocked client gets MOVED when its master becomes a replica.
-	// Otherwise the client gets UNBLOCKED, and the node closes the connection.
+	// DemotionRedirectsBlocked means that a master sends MOVED to its blocked clients when it becomes a replica.
+	// Without the flag, it sends UNBLOCKED and closes their connections.
 	DemotionRedirectsBlocked bool
 
-	// UnsubscribesAnywhere means that every node serves SUNSUBSCRIBE. Otherwise only the nodes of the
-	// channel's shard do, and the others reply MOVED.
+	// UnsubscribesAnywhere means that every node serves SUNSUBSCRIBE. Without the flag, nodes outside the channel's
+	// shard reply MOVED.
 	UnsubscribesAnywhere bool
 
-	// HidesUnservedKeys means that a node counts and lists only the keys of slots that it serves or imports. A node
-	// can have keys in other slots too, because an abandoned migration leaves keys behind.
+	// HidesUnservedKeys means that a node counts and lists a key only if it serves or imports the key's slot. This
+	// hides keys that are left over from an abandoned migration.
 	HidesUnservedKeys bool
 
 	// SelectError, MoveError and CopyError are the replies to SELECT, MOVE and COPY for database 1, with

@@ -8,8 +8,8 @@ func Imitated() []Version {
 	}
 }
 
-// A Feature is a behaviour that Redis 7.0 does not have. It lists the first version of each product on
-// which the behaviour was observed. The differential test checks this on real servers.
+// A Feature is a behaviour that Redis 7.0 does not have. For each product, it lists the first version known to behave
+// this way. The differential test checks this on real servers.
 type Feature []Version
 
 // Has reports whether a version has a feature.

@@ -23,8 +23,8 @@ type ScriptErrors struct {
 // commandMark is the placeholder for the command name in an error text.
 const commandMark = "{command}"
 
-// Reply builds the full error reply for a script in which a command has failed. The argument `line` is the line
-// number of that command, and `text` must be one of the fields of e.
+// Reply builds the full error reply for a command that failed at the given line of a script. The text must be one of
+// the fields of e.
 func (e ScriptErrors) Reply(text, command, script string, line int) string {
 	text = e.For(text, command)
 	if e.OmitsSHA {

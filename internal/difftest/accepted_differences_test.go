@@ -10,8 +10,7 @@ import (
 type acceptedDifference struct {
 	name string
 
-	// match reports whether the replies `a` and `b` to the command c have this
-	// difference. Both replies are normalized, and have the format of
+	// match reports whether two replies to c differ in this accepted way. Both are normalized, and formatted with
 	// value.String.
 	match func(c command, a, b string) bool
 
@@ -53,8 +52,7 @@ func (t acceptedDifferenceList) find(c command, a, b string) (name string, ok bo
 	return "", false
 }
 
-// reasons returns the reason for each difference that occurred. The parameter `met` is the
-// number of occurrences of each difference.
+// reasons returns the reason for each difference that occurred. The argument counts how often each one occurred.
 func (t acceptedDifferenceList) reasons(met map[string]int) map[string]string {
 	reasons := map[string]string{}
 	for _, d := range t {

@@ -6,10 +6,8 @@ import (
 	"github.com/slotmesh/slotmesh/hashtag"
 )
 
-// unblock is a step in which one client sends a blocking command, and another client sends
-// data that ends the wait. The order in which the node receives the two commands does not
-// matter. If the data arrives first, the blocking command returns immediately, with the same
-// reply.
+// unblock is a step with two clients: one sends a blocking command, and the other sends the awaited data. The reply is
+// the same whichever command reaches the node first.
 type unblock struct {
 	node        int
 	prepare     []command
@@ -19,8 +17,7 @@ type unblock struct {
 func (w unblock) run(d *comparer) error {
 	sleeper, waker := connID{w.node, cleanConn}, connID{w.node, secondConn}
 	replies, err := d.exchange(waker, w.prepare...)
-	// If the node does not serve the key, or serves it only for reads, the blocking command
-	// would not wait.
+	// The blocking command waits only if the node accepts writes for the key.
 	if err != nil || class(replies[len(replies)-1]) != "integer" {
 		return err
 	}
@@ -58,8 +55,8 @@ func (g *generator) unblock(node int) step {
 	return unblock{node, prepare, newCommand(exact, block), newCommand(exact, push)}
 }
 
-// moveWhileBlocked is a step in which a slot gets a new owner while a client is blocked at the old owner. The step
-// does not migrate the keys of the slot. Instead, it deletes them at the old owner before the move.
+// moveWhileBlocked is a step that moves a slot while a client is blocked at the old owner. The slot's keys are not
+// migrated; they are deleted before the move.
 type moveWhileBlocked struct{ slot, from, to int }
 
 func (e moveWhileBlocked) run(d *comparer) error {
@@ -83,8 +80,8 @@ func (e moveWhileBlocked) run(d *comparer) error {
 	return nil
 }
 
-// moveSlot assigns the slot to its new owner while a client is blocked. If the blocking
-// command arrives after this change, its reply is the same.
+// moveSlot assigns the slot to its new owner while a client is blocked. The client gets the same reply even if its
+// blocking command arrives after the move.
 func (e moveWhileBlocked) moveSlot(d *comparer) error {
 	sleeper, at := connID{e.from, cleanConn}, connID{e.from, secondConn}
 	block := newCommand(exact, "BLPOP "+keysOf(e.slot)[0]+" 5")

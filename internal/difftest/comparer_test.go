@@ -15,8 +15,7 @@ import (
 type comparer struct {
 	a, b *side
 
-	// queued has one entry for each connection with an open transaction: the match modes of
-	// the queued commands.
+	// queued holds the match modes of the commands in each open transaction.
 	queued map[connID][]matchMode
 
 	classes  replyClasses
@@ -141,9 +140,10 @@ func (d *comparer) compare(at connID, c command, rawA, rawB []byte) error {
 	return d.differs(at, c, rawA, rawB)
 }
 
-// track remembers the match mode of each command queued in the connection's transaction. It treats every EXEC or
-// DISCARD as the end of the transaction. With too many arguments, these commands do not end it. This
-// does not matter, because such a transaction fails anyway.
+// track remembers the match mode of each command in the connection's open transaction.
+//
+// It assumes that EXEC and DISCARD always end the transaction. This is wrong if they have extra arguments, but
+// harmless, because the transaction then fails anyway.
 func (d *comparer) track(at connID, c command, raw []byte) {
 	switch {
 	case string(raw) == "+QUEUED\r\n":

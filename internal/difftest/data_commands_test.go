@@ -117,8 +117,8 @@ func (s dataSide) next(c *conn) value {
 	return parse(raw)
 }
 
-// dataRound returns commands that begin with an empty node and end with the checksum of its data.
-// Most of its templates are neighbours in the file, so that many commands change the same values.
+// dataRound returns one round of random commands. The round first empties the node, and finally asks for a checksum of
+// the data. Most commands come from neighbouring templates, so that they often change the same values.
 func (g *generator) dataRound(all []dataTemplate) []command {
 	const length, neighbours = 250, 22
 	commands := g.fill(template{mode: kindOnly, text: "CONFIG SET stream-node-max-entries 3|100 " +
@@ -151,8 +151,8 @@ func TestDataCommandsReplyLikeRedis(t *testing.T) {
 	for sent := 0; sent < total; {
 		commands := g.dataRound(all)
 		sent += len(commands)
-		// Send the round's CONFIG SET to the replica too, so that it uses the same encodings as the master. Only some
-		// encodings keep the sign of the score -0.
+		// Configure the replica like the master, so that both use the same encodings. The encoding matters for a score
+		// of -0, which may lose its sign.
 		replica.do(commands[0].String())
 		if name, text := accepted.firstDifference(commands, real.run(commands), embedded.run(commands)); text != "" && !reported[name] {
 			reported[name] = true

@@ -19,8 +19,8 @@ type deployment interface {
 // connID identifies a connection by its node and its index.
 type connID struct{ node, index int }
 
-// The test has several connections to each node. The first ones get random commands, so their state is random too.
-// Their number is randomConns. Two more connections get only commands that leave the connection's state unchanged.
+// These constants number the connections to each node. Connections 0 to 2 get random commands, so their state is
+// random too. The state of the other two connections never changes.
 const (
 	randomConns = 3
 	cleanConn   = randomConns

@@ -30,8 +30,8 @@ func compareRandomSteps(t testing.TB, a, b deployment, steps int, seed uint64) {
 	require.Empty(t, d.classes.missing(), "SLOTMESH_SEED=%d: no such replies in %d steps", seed, steps)
 }
 
-// runSteps resets both sides and runs steps as long as the function `more` returns true. At the
-// end it compares all data and the state of all nodes.
+// runSteps resets both sides and runs steps while more() returns true. At the end it compares all data and the state
+// of all nodes.
 func (d *comparer) runSteps(g *generator, more func() bool) error {
 	if err := d.bumpEpochs(); err != nil {
 		return err

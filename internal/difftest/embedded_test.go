@@ -65,9 +65,11 @@ func withoutOmitted(s step) step {
 
 var mayBlock = []string{"WAIT", "BLPOP", "BRPOP", "BLMOVE", "BRPOPLPUSH", "BLMPOP", "BZPOPMIN", "BZPOPMAX", "BZMPOP"}
 
-// afterBlockingCommand returns a filter for the commands of one write, in their order. The filter matches each
-// CLUSTER command that follows a blocking command. In this case a real server updates its cluster state late: only
-// after the next command from any client. Later replies would be unpredictable.
+// afterBlockingCommand returns a filter that matches CLUSTER commands after a blocking command. Call the filter for
+// each command of a pipeline, in order.
+//
+// After such a sequence, a real server does not update its cluster state until some client sends another command. This
+// makes later replies unpredictable.
 func afterBlockingCommand() func(command) bool {
 	blocked := false
 	return func(c command) bool {

@@ -145,10 +145,10 @@ func (g *generator) text(name string) string {
 	return g.key(name[1:])
 }
 
-// date returns a Unix time in seconds, decades in the future. Any two results are at least an hour apart.
+// date returns a Unix time in seconds, decades in the future.
 //
-// The gap makes keys expire in the same order on both sides, even after MIGRATE. MIGRATE sends the remaining TTL
-// instead of the date, so a moved key gets a slightly different expiry time on each side.
+// Any two results are at least an hour apart, so that keys expire in the same order on both sides. The gap is needed
+// because MIGRATE sends a relative TTL, which shifts the expiry time slightly.
 func (g *generator) date() int {
 	const year2100 = 4102444800
 	g.dates++

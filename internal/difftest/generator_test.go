@@ -7,8 +7,7 @@ import (
 	"github.com/slotmesh/slotmesh/hashtag"
 )
 
-// The variable `slots` contains the slots that the test uses and moves. At the
-// start of a run, the first two slots belong to the same node.
+// slots lists the slots that the test uses and moves. At the start of a run, the first two belong to the same node.
 var (
 	slots = [4]uint16{100, 5000, 7000, 12000}
 	tags  = [4]string{
@@ -31,8 +30,7 @@ type generator struct {
 	moves  [len(slots)]bool // the slot is being moved
 	multi  map[connID]bool  // the connection may have an open transaction
 
-	// planned has the remaining steps of the current plan. Other steps run between these
-	// steps.
+	// planned holds the remaining steps of the current plan. Unplanned steps run in between.
 	planned []func() step
 
 	// The following fields describe the commands that are being created.
@@ -54,8 +52,8 @@ func (g *generator) oneOf(texts []string) string { return texts[g.src.IntN(len(t
 
 func (g *generator) other(node int) int { return (node + 1 + g.src.IntN(nodes-1)) % nodes }
 
-// These constants set how often the periodic steps run, counted in steps. The interval of restoreSlots is
-// mendEvery, and the interval of fullComparison is auditEvery.
+// mendEvery is the number of steps between two runs of restoreSlots.
+// auditEvery is the number of steps between two runs of fullComparison.
 const (
 	mendEvery  = 150
 	auditEvery = 20 * mendEvery
@@ -204,8 +202,8 @@ func (g *generator) makeInvalid(c *command) {
 	}
 }
 
-// key returns a random key whose name begins with the letter `kind`. The letter stands for the key's usual type,
-// for example "h" for a hash. Two letters are special: "k" allows any type, and "K" also allows any slot.
+// key returns a random key of the given kind. The kind is the first letter of the key's name and stands for its usual
+// type, such as "h" for a hash. Use "k" for any type, and "K" for any type in any slot.
 func (g *generator) key(kind string) string {
 	slot := g.slot
 	if kind == "K" || g.chance(40) {

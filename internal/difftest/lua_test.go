@@ -85,8 +85,8 @@ const showValues = `local function show(...) local out='' for i=1,select('#',...
 	`elseif type(v)=='number' then out=out..v..string.format('(%.17g) ',v) ` +
 	`else out=out..type(v)..':'..tostring(v)..' ' end end return out end `
 
-// sameValues compares the values of an expression. It stops the Lua garbage collector first.
-// The collector frees deleted table keys at arbitrary times, which changes the order of keys that are set again.
+// sameValues compares the values of a Lua expression on both nodes. It first stops Lua's garbage collector, to make the
+// order of table keys predictable. If a key is deleted and set again, its position depends on when the collector ran.
 func (p nodePair) sameValues(expression string) {
 	p.t.Helper()
 	p.sameScript(showValues + "collectgarbage('stop') return show(" + expression + ")")

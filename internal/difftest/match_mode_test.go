@@ -88,8 +88,8 @@ func (v matchMode) reduce(reply value) value {
 	return reply
 }
 
-// changeText applies the function `change` to the text of a reply. A verbatim string of RESP3
-// begins with its format, such as "txt:", which stays unchanged.
+// changeText applies the function to the text of a reply. In a RESP3 verbatim string, it skips the format prefix, such
+// as "txt:".
 func changeText(reply value, change func(string) string) string {
 	if reply.kind != resp.Verbatim {
 		return change(reply.text)

@@ -53,8 +53,8 @@ func (g *generator) moveSome(slot, from, to int) step {
 	return p
 }
 
-// setSlot returns a CLUSTER SETSLOT command. Its last argument is the ID of the node with the index
-// `other`. If other is negative, the command has no ID.
+// setSlot returns the command CLUSTER SETSLOT <slot> <state> <node ID>. `other` is the index of that node, or negative
+// to omit the ID.
 func setSlot(slot uint16, state string, other int) command {
 	text := fmt.Sprintf("CLUSTER SETSLOT %d %s", slot, state)
 	if other >= 0 {

@@ -27,8 +27,8 @@ func realPair(tb testing.TB) (a, b *realcluster.Cluster) {
 	return all[0], all[1]
 }
 
-// thirdReal returns a third real cluster, for comparisons with embedded nodes. It is a
-// separate cluster because its epochs must not depend on the runs with the other two clusters.
+// thirdReal returns the real cluster for comparisons with embedded nodes. It is separate from realPair, so that tests
+// on that pair cannot affect its epochs.
 func thirdReal(tb testing.TB) *realcluster.Cluster {
 	tb.Helper()
 	return startedReal(tb)[2]
@@ -90,11 +90,11 @@ func startSilent(ctx context.Context) (*realcluster.Cluster, error) {
 // pollEvery is the interval at which a condition is checked.
 const pollEvery = 5 * time.Millisecond
 
-// silenceBus ensures that only commands change the nodes. It stops the messages between nodes. It also stops the
-// background deletion of expired keys.
+// silenceBus ensures that only commands change the nodes. It stops the messages between nodes, and the background
+// deletion of expired keys.
 //
-// To stop the messages, it makes all nodes ignore pongs. While a node waits for a pong, it does not ping that peer
-// again for half the node timeout. So the cluster bus is silent once every node is waiting for all its peers.
+// The messages stop because all nodes are told to ignore pongs. After each ping, a node then waits half the node
+// timeout before it pings that peer again.
 func silenceBus(ctx context.Context, c *realcluster.Cluster) error {
 	const pong = 1
 	if err := poll(ctx, func() error { return sameEpoch(ctx, c) }); err != nil {
@@ -154,8 +154,8 @@ func sameEpoch(ctx context.Context, c *realcluster.Cluster) error {
 	return nil
 }
 
-// waitsForPongs returns nil if the node is connected to all other nodes and is waiting for a pong from each.
-// Otherwise it closes one of the node's links. The node then opens a new link, which always begins with a ping.
+// waitsForPongs checks that the node is connected to all its peers and is waiting for a pong from each. If the check
+// fails, it closes one of the node's links. This forces the node to reconnect and send a ping.
 func waitsForPongs(ctx context.Context, c *realcluster.Cluster, addr string) error {
 	text, err := c.Do(ctx, addr, "CLUSTER", "NODES")
 	if err != nil {

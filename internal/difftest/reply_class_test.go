@@ -31,8 +31,7 @@ var requiredClasses = []string{
 	"null", "map", "set", "double", "verbatim",
 }
 
-// longCodes are the classes that consist of more than an error code. An error belongs to such
-// a class if it begins with the text of the class.
+// longCodes are the error classes that include some text after the error code. They are matched as prefixes.
 var longCodes = []string{
 	"CLUSTERDOWN Hash slot not served",
 	"CLUSTERDOWN The cluster is down and only accepts read commands",

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// restoreSlots returns a step that makes all nodes agree on the slot owners. The step also randomizes the settings
-// that control how nodes behave when a slot has no owner.
+// restoreSlots returns a step that makes all nodes agree on the slot owners. The step also picks random settings for
+// the handling of unassigned slots.
 func (g *generator) restoreSlots() step {
 	g.planned = nil
 	clear(g.moves[:])
@@ -19,8 +19,8 @@ type restoreSlots struct {
 	coverage, reads string
 }
 
-// assignSlots returns the commands that assign each slot to its owner, whatever state the node is in. They include
-// DELSLOTS. Without it, a node that still has keys in a slot would refuse to give the slot to another node.
+// assignSlots returns commands that assign each slot to its owner, whatever state the node is in. DELSLOTS is needed
+// because a node refuses to give away a slot that still has keys.
 func (m restoreSlots) assignSlots() []command {
 	var commands []command
 	for i, slot := range slots {
@@ -88,8 +88,7 @@ func (s *side) doAll(node int, commands []command) error {
 	return nil
 }
 
-// learnEpoch records the current epoch of the node. Before epochs in replies are compared, the
-// recorded epoch is subtracted from them.
+// learnEpoch records the node's current epoch as a baseline. Epochs in later replies are compared relative to it.
 func (s *side) learnEpoch(node int) error {
 	raw, err := s.do(node, "CLUSTER", "INFO")
 	if err != nil {

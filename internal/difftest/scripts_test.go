@@ -5,9 +5,7 @@ import (
 	"encoding/hex"
 )
 
-// The map `scripts` contains the scripts that templates use. In a template,
-// %name stands for the script with this name, and #name for the SHA1 of the
-// script.
+// scripts holds the scripts for templates, by name. In a template, %name stands for a script, and #name for its SHA1.
 var scripts = map[string]string{
 	"get":        `return redis.call('GET',KEYS[1])`,
 	"set":        `return redis.call('SET',KEYS[1],ARGV[1])`,
@@ -56,8 +54,7 @@ var payloads = []string{
 	"\x00",
 }
 
-// The slice `values` contains texts that templates use as values of strings,
-// hash fields and list elements.
+// values holds sample contents for strings, hash fields and list elements in templates.
 var values = []string{
 	"", "1", "2", "42", "-7", "3.5", "abc", "x y", "\x00\xff\r\n",
 	"9223372036854775807", "a value of more than twenty bytes",

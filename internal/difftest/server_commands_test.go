@@ -68,8 +68,8 @@ func (g *generator) serverStep(s serverTemplate) serverStep {
 	return step
 }
 
-// serverRound returns steps that begin with an empty node. Most of its templates are neighbours in the file, so
-// that their commands affect each other.
+// serverRound returns one round of random steps, starting with a reset of the node. Most commands come from
+// neighbouring templates, so that they affect each other.
 func (g *generator) serverRound(all []serverTemplate, parameters []parameter) []serverStep {
 	const length, neighbours = 100, 16
 	steps := []serverStep{g.serverStep(serverTemplate{text: resetServer, admin: true})}

@@ -28,8 +28,8 @@ var masks = map[string]mask{
 	"monitor": without(`^[\d.]+ \[0 \S+\]`),
 	"slowlog": everywhere(withoutSlowlogTimes),
 
-	// A node shows the rules for commands as they were given. Redis derives other rules with the same meaning.
-	// ACL DRYRUN compares that meaning.
+	// Ignore the text of command rules. An embedded node shows them as given, but Redis rewrites them in an equivalent
+	// form. Their effect is compared with ACL DRYRUN.
 	"rules": without(`(^| )[+-][^ )]+`),
 
 	// These replies contain durations, amounts of memory, and facts about the process.

@@ -15,8 +15,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
-// endMark is an unknown command. A node answers it in every state of a connection. So it shows where the replies
-// end, even if a command has no reply or several replies.
+// endMark is an unknown command that marks the end of a step's replies. A node answers it in every connection state.
+// The mark is needed because other commands may have no reply, or several.
 const endMark = "end-of-step"
 
 // connectionClosed follows the last reply of a connection that the node has closed.

@@ -17,8 +17,8 @@ func (p pipeline) run(d *comparer) error {
 	return err
 }
 
-// closingRequest is a step that sends bytes after which a node closes the connection. The
-// replies that arrive before the end of the connection are compared.
+// closingRequest is a step that sends certain bytes to a node, which then closes the connection. The step compares the
+// replies received up to that point.
 type closingRequest struct {
 	at  connID
 	raw string

@@ -1,9 +1,7 @@
 package difftest
 
-// template describes a form of a command. A template with a higher weight is
-// used more often. The field `mode` determines how replies are compared. The
-// field `text` contains the words of the command. The file
-// fill_template_test.go describes its format.
+// template describes one form of a command. See fill_template_test.go for the format of the text. The mode says how
+// replies are compared, and a higher weight makes the template more frequent.
 type template struct {
 	weight int
 	mode   matchMode
@@ -253,8 +251,8 @@ var templates = []template{
 	{1, exact, `SET ""|{}a|a{}{b}c|{{b}} $v`},
 }
 
-// fixedTemplates are never sent with changed arguments. With other arguments, these commands
-// might return random replies, block forever, or destroy the cluster.
+// fixedTemplates are commands whose arguments the test must not mutate. With other arguments, they might return random
+// replies, block forever, or destroy the cluster.
 var fixedTemplates = []template{
 	{2, sorted, `SPOP $t 1000`},
 	{2, kindOnly, `SRANDMEMBER $t`},
@@ -267,11 +265,11 @@ var fixedTemplates = []template{
 	{2, scan, `SSCAN $t 0 COUNT 1000`},
 	{2, scanPairs, `HSCAN|ZSCAN $h|$z 0 COUNT 1000`},
 
-	// These commands create keys that have already expired. The two sides might delete an expired key at different
-	// times. So the test reads the key immediately, which makes the node delete it.
+	// These commands create keys that have already expired. An immediate read forces both sides to delete such a key at
+	// the same point.
 	//
-	// The read must be in the same transaction. Outside a transaction, a node that is migrating the slot would treat
-	// the key as missing without deleting it.
+	// The read must be in the same transaction. If the slot is migrating, a separate read would treat the key as missing
+	// without deleting it.
 	{3, exact, `MULTI ; SET $s $v PXAT 1 ; EXISTS $= ; EXEC`},
 	{3, exact, `GETEX $s PXAT 1`},
 	{2, exact, `RESTORE $k 1 $payload ABSTTL ?REPLACE`},
@@ -309,9 +307,8 @@ var fixedTemplates = []template{
 	{1, exact, `FLUSHALL ?SYNC`},
 }
 
-// topologyTemplates are commands that change the slot map of a node. A real node completes the change only after
-// it has run all commands received so far. Later commands in the same pipeline would see an incomplete change, so
-// a topology command always comes last.
+// topologyTemplates are commands that change a node's slot map. Such a command must be the last one in its pipeline,
+// because a real node completes the change only after it has run the whole pipeline.
 var topologyTemplates = []template{
 	{4, exact, `CLUSTER SETSLOT $slot MIGRATING $id`},
 	{4, exact, `CLUSTER SETSLOT $slot IMPORTING $id`},

@@ -83,8 +83,8 @@ func (v value) isText() bool {
 	return false
 }
 
-// normalize returns a copy of the reply v that can be compared with the other side's reply. Values that always
-// differ between the sides, such as ports, become placeholders. The argument `node` is the node that sent v.
+// normalize returns a copy of v, a reply from the given node, for comparison with the other side. Values that always
+// differ, such as ports, become placeholders.
 func (s *side) normalize(v value, node int) value {
 	if v.isText() {
 		v.text = s.normalizeText(v, node)
@@ -120,9 +120,8 @@ func (s *side) normalizeEpoch(text string, node int) string {
 	return fmt.Sprintf("<epoch%+d>", epoch-s.epochs[node])
 }
 
-// normalizeInt replaces an integer with its placeholder if the integer is a port. The value alone does not prove
-// that it is a port, because any integer could equal a port by chance. So the function also checks the previous
-// element of the reply, which is passed as `before`.
+// normalizeInt replaces a port, a client ID or a replication offset with a placeholder. It recognizes them by the
+// preceding element of the reply (`before`), because any integer could equal a port by chance.
 func (s *side) normalizeInt(before, text string) string {
 	switch before {
 	case s.host(), "port":

@@ -22,8 +22,8 @@ const (
 	pollEvery = 5 * time.Millisecond
 	callers   = 4 // number of goroutines that use a library at the same time
 
-	// electionInterval is the minimum time between two promotions of the same real node. For 4 * NodeTimeout, the node
-	// keeps the votes from its first promotion. If it reused these old votes, the other masters would reject it.
+	// electionInterval is the minimum time between two promotions of the same real node. It lets the votes from the first
+	// election expire, which takes 4 * NodeTimeout. If the node reused old votes, the other masters would reject it.
 	electionInterval = 5 * time.Second
 )
 
@@ -71,9 +71,8 @@ func startReal(t *testing.T) *cluster {
 // A change is a function that changes the cluster while a test uses a library. For example, it moves a slot.
 type change func(ctx context.Context) error
 
-// callDuring checks that the function `work` never fails while the cluster changes. It applies the changes one by
-// one. Meanwhile, several goroutines call `work` in a loop, each time with a different number. Some calls run
-// before each change, and some after it.
+// callDuring applies the changes to the cluster one by one, and checks that work(n) never fails. Several goroutines
+// call work(n) in a loop, with a new n each time. Some calls run before each change, and some after it.
 func callDuring(t *testing.T, work func(n int) error, changes ...change) {
 	t.Helper()
 	limited, cancel := context.WithTimeout(t.Context(), timeout)
@@ -110,11 +109,10 @@ func callDuring(t *testing.T, work func(n int) error, changes ...change) {
 	require.NoError(t, group.Wait())
 }
 
-// moveSlot returns a change that moves a key's slot to another master. The change finishes the migration only after
-// the client has noticed it, through a redirection or an error.
+// moveSlot returns a change that moves the key's slot to another master. The migration stays open until the client has
+// received a redirection or an error.
 //
-// The test must keep creating new keys in the slot. Commands for existing keys run normally during the migration,
-// so they do not make the client notice it.
+// The test must therefore keep creating new keys in the slot. Commands for existing keys are not redirected.
 func (c *cluster) moveSlot(client *slotmesh.Client, key string) change {
 	return func(ctx context.Context) error {
 		slot := hashtag.Slot(key)

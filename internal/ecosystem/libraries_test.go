@@ -8,7 +8,7 @@ import (
 	"github.com/slotmesh/slotmesh"
 )
 
-// Each function uses one library in the same way as a service does. Meanwhile, a slot moves and a
+// libraries has one test per library. Each test uses its library as a real service would, while a slot moves and a
 // master is replaced.
 var libraries = []struct {
 	name string

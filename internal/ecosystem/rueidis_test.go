@@ -19,8 +19,7 @@ func TestRueidisCachesOnEmbeddedNodes(t *testing.T) {
 	require.NoError(t, err)
 	defer client.Close()
 
-	// The write does not go through rueidis. So rueidis sees the new value only if the node sends it an invalidation
-	// message for the cached one.
+	// This write bypasses rueidis. So rueidis keeps its cached value until the node sends an invalidation message.
 	writeAndAwait := func(value string) {
 		owner, err := c.Owner(ctx, hashtag.Slot(key))
 		require.NoError(t, err)

@@ -1,5 +1,5 @@
-// Package getcmd creates the GET command of go-redis in one allocation. go-redis makes three. Allocations are the
-// largest cost of a hit of the client-side cache.
+// Package getcmd creates a go-redis GET command with one allocation instead of three. This matters for the client-side
+// cache, where allocations are the largest cost of a hit.
 package getcmd
 
 import (
@@ -43,8 +43,8 @@ func Answered(ctx context.Context, key string, value []byte) *redis.StringCmd {
 
 // stringAt returns any(*s) without an allocation. *s must not change afterwards.
 //
-// An interface value consists of a type and a pointer to the value. The usual conversion allocates a copy of the
-// string's header for this pointer.
+// A normal conversion copies the string header to the heap, and the interface points to that copy. Here the interface
+// points directly to *s.
 func stringAt(s *string) any {
 	var v any = ""
 	(*struct{ _, value unsafe.Pointer })(unsafe.Pointer(&v)).value = unsafe.Pointer(s)

@@ -6,8 +6,8 @@ import "bytes"
 // Match reports whether name matches pattern. It runs in O(len(pattern) * len(name)) time.
 func Match(pattern, name []byte) bool { return match(pattern, name, unchanged) }
 
-// MatchFold does the same as Match, but ignores case. The parameter `name` must be in lower case.
-// As in Redis, escaped characters inside [...] must still match exactly.
+// MatchFold reports whether name matches the glob pattern, ignoring case. The name must be in lower case. As in Redis,
+// escaped characters inside [...] must still match exactly.
 func MatchFold(pattern, name []byte) bool { return match(pattern, name, lower) }
 
 func unchanged(c byte) byte { return c }
@@ -22,8 +22,8 @@ func lower(c byte) byte {
 // match implements Match and MatchFold. It applies the function `fold` to each byte of the pattern
 // before it compares the byte.
 func match(pattern, name []byte, fold func(byte) byte) bool {
-	// These are the positions in the pattern and in the name to go back to after a mismatch. On each new attempt, the
-	// last star matches one more byte.
+	// After a mismatch, the last star consumes one more byte. Matching then restarts from these positions in the pattern
+	// and in the name.
 	var afterStar, resume []byte
 	for len(name) > 0 {
 		if bytes.HasPrefix(pattern, []byte("*")) {
@@ -47,9 +47,8 @@ func match(pattern, name []byte, fold func(byte) byte) bool {
 	return len(bytes.TrimLeft(pattern, "*")) == 0
 }
 
-// matchByte reports whether the byte c matches the first element of the
-// pattern, which must not be a star. The result `rest` is the part of the
-// pattern after this element.
+// matchByte reports whether c matches the first element of the pattern, and returns the rest of the pattern. That
+// element must not be a star.
 func matchByte(pattern []byte, c byte, fold func(byte) byte) (rest []byte, ok bool) {
 	if len(pattern) == 0 {
 		return nil, false

@@ -11,8 +11,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/realcluster"
 )
 
-// A failover needs two of the three masters: first to mark a master as failed, and then to elect its replica. Only
-// two masters are left, and one of them is embedded. So the failover succeeds only if the embedded master votes.
+// One of three masters fails. Both remaining masters must agree on the failure and then elect the replica. One of them
+// is embedded, so a successful failover proves that the embedded master has voted.
 func TestEmbeddedMasterOwnsSlotsAndElectsARealReplica(t *testing.T) {
 	t.Parallel()
 	realcluster.RequireAtLeast(t, realcluster.Redis(7, 0), realcluster.Valkey(7, 2))
@@ -101,8 +101,8 @@ func TestManualFailoversInBothDirectionsNeedNoCopy(t *testing.T) {
 			}
 			return !master.isMaster()
 		})
-		// If the failover was slow, the old master may have continued its own replication stream in the meantime. In that
-		// case it needs a full resync, so the test does not require a partial one.
+		// After a slow failover, accept a full resync too. The old master may have continued its own replication stream
+		// in the meantime, which rules out a partial resync.
 		stalled := time.Since(start) > 4*time.Second
 		master, replica = replica, master
 		replica.awaitFollowing(master, master)

@@ -60,8 +60,8 @@ func TestRedisCLIManagesEmbeddedNodesUnderLoad(t *testing.T) {
 	// below.
 	require.NoError(t, c.Kill(c.Addrs()[0]))
 
-	// Use a slot that the background writer does not touch. While redis-cli fixes a half-migrated slot, it can lose a
-	// key that a client writes after an ASK redirect.
+	// Use a slot that the background writer does not touch. Writes after an ASK redirect can get lost while redis-cli
+	// fixes a half-migrated slot.
 	const quietSlot, quietKeys = busySlots, 3
 	for i := range quietKeys {
 		first.ok("set", fmt.Sprintf("{%s}%d", hashtag.ForSlot(quietSlot), i), "v")

@@ -4,8 +4,8 @@ import "context"
 
 type backgroundKey struct{}
 
-// background returns a copy of ctx for a background dial, which is a dial that no caller is waiting for. Health
-// probes and the client's own queries use background dials. They dial again and again while a node is unreachable.
+// background marks ctx as belonging to a background dial: one that no caller is waiting for. Such dials come from
+// health probes and internal queries, and are repeated as long as a node is unreachable.
 func background(ctx context.Context) context.Context {
 	return context.WithValue(ctx, backgroundKey{}, true)
 }

@@ -10,12 +10,12 @@ import (
 	"github.com/slotmesh/slotmesh/internal/conn"
 )
 
-// ErrPoolTimeout means that a caller could not borrow a connection within PoolOptions.BorrowTimeout. All the
-// connections that PoolOptions.MaxBorrowed allows were in use. The error wraps redis.ErrPoolTimeout.
+// ErrPoolTimeout means that the pool has reached PoolOptions.MaxBorrowed, and no connection became free within
+// PoolOptions.BorrowTimeout. It wraps redis.ErrPoolTimeout.
 var ErrPoolTimeout = fmt.Errorf("too many connections to the node are busy: %w", redis.ErrPoolTimeout)
 
-// ErrTooManyBlocked means that the number of blocked calls on the node has reached PoolOptions.MaxBlocked. For
-// errors.Is, it matches redis.ErrPoolTimeout, the error of go-redis when all its connections are in use.
+// ErrTooManyBlocked means that the number of blocked calls on the node has reached PoolOptions.MaxBlocked. With
+// errors.Is, it matches redis.ErrPoolTimeout, which go-redis returns when its pool is exhausted.
 var ErrTooManyBlocked error = tooManyBlocked{}
 
 type tooManyBlocked struct{}
@@ -27,17 +27,18 @@ func (tooManyBlocked) Is(target error) bool { return target == redis.ErrPoolTime
 // `permits` is a semaphore that limits borrowed connections. It holds one element per borrowed connection.
 type permits chan struct{}
 
-// Borrow returns a connection that no other caller uses until GiveBack is called. If no connection is idle, Borrow
-// returns an Opening, and the caller must call its Wait method.
+// Borrow returns a connection for the caller's exclusive use. Release it with GiveBack. If no connection is idle,
+// Borrow returns an Opening instead, and the caller must call Opening.Wait.
 func (p *Pool) Borrow() (*conn.Conn, *Opening) { return p.borrow(p.ctx, p.permits) }
 
-// BorrowToBlock is like Borrow, but for a blocking command such as BLPOP. Such commands may hold a connection forever,
-// so they have a separate limit, PoolOptions.MaxBlocked. At that limit, borrowing fails immediately with
-// ErrTooManyBlocked.
+// BorrowToBlock borrows a connection for a blocking command such as BLPOP. See Borrow for the results.
+//
+// These commands may hold a connection forever, so they have a separate limit, PoolOptions.MaxBlocked. At that limit,
+// borrowing fails immediately with ErrTooManyBlocked.
 func (p *Pool) BorrowToBlock() (*conn.Conn, *Opening) { return p.borrow(p.ctx, p.blockPermits) }
 
-// BorrowInBackground is like Borrow, but for the client's internal queries. If it has to dial, the dial is marked as a
-// background dial (see IsBackground).
+// BorrowInBackground borrows a connection for an internal query of the client. See Borrow for the results. If a dial is
+// needed, IsBackground returns true for its context.
 func (p *Pool) BorrowInBackground() (*conn.Conn, *Opening) {
 	return p.borrow(background(p.ctx), p.permits)
 }
@@ -81,8 +82,8 @@ func (p *Pool) takeIdle(from permits) *conn.Conn {
 
 // openBorrowed opens a connection for one borrower. The caller must hold p.mu.
 //
-// The borrower may give up before the connection is open. Normally the dial continues, and the pool keeps the
-// connection for a later borrower. But if too many abandoned dials are running (see maxUnclaimed), it is cancelled.
+// If the borrower gives up, the dial continues for the benefit of a later borrower. At most maxUnclaimed dials continue
+// in this way; any others are cancelled.
 func (p *Pool) openBorrowed(ctx context.Context, from permits, hasPermit bool) *Opening {
 	if p.closed {
 		return p.failedOpening(conn.ErrClosed)
@@ -123,8 +124,8 @@ func (p *Pool) openBorrowed(ctx context.Context, from permits, hasPermit bool) *
 	return o
 }
 
-// openWithPermit opens a connection. If hasPermit is false, it first waits for a permit. If
-// another connection has become idle by then, it returns that connection.
+// openWithPermit opens a connection. If hasPermit is false, it first waits for a permit. After such a wait, it reuses
+// an idle connection if there is one.
 func (p *Pool) openWithPermit(ctx context.Context, from permits, hasPermit bool) (*conn.Conn, error) {
 	if !hasPermit {
 		if err := p.waitForPermit(ctx); err != nil {

@@ -9,10 +9,10 @@ import (
 
 // A Breaker decides whether a Pool may connect to its node, or send it a probe. It must be safe for concurrent use.
 type Breaker interface {
-	// Allow is called before each attempt. It returns an error to forbid the attempt. Otherwise the caller makes the
-	// attempt, and must then call the function `report` with:
+	// Allow is called before each attempt, and returns an error to forbid it. After an allowed attempt, the caller must
+	// call report with:
 	//   - nil, if the node answered
-	//   - ErrInconclusive, if the attempt did not show whether the node answers
+	//   - ErrInconclusive, if the attempt says nothing about the node
 	//   - the error of the attempt, in all other cases
 	Allow() (report func(error), err error)
 
@@ -34,11 +34,10 @@ const (
 // health probes, so every probe is allowed and serves as a trial.
 const trialEvery = 50 * time.Millisecond
 
-// A CircuitBreaker is a Breaker that opens after several failures in a row. Only probes and connection attempts
-// count, not commands.
+// A CircuitBreaker is a Breaker that opens after several failed probes or connection attempts in a row.
 //
-// A failed command still has an indirect effect. If its connection was closed, the pool reconnects. If its reply is
-// late, the pool sends a probe. The breaker counts the result of either attempt.
+// Failed commands count only indirectly: a closed connection leads to a connection attempt, and a late reply leads to
+// a probe.
 type CircuitBreaker struct {
 	gobreaker *gobreaker.TwoStepCircuitBreaker[struct{}]
 }

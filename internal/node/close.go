@@ -9,11 +9,10 @@ import (
 // reconnectEvery limits Reconnect to once per interval. Further calls within the interval do nothing.
 const reconnectEvery = time.Second
 
-// Reconnect replaces all connections with new ones. The dialer then resolves
-// the host name of the node again, because the node may have a new IP address.
-// The old connections accept no more requests, and close when no caller waits
-// for a reply. After a call of Reconnect, further calls have no effect until
-// reconnectEvery has passed.
+// Reconnect replaces all connections, in case the node's host name now resolves to a new IP address. An old connection
+// accepts no more requests, and closes when no caller is waiting for a reply.
+//
+// Reconnect takes effect at most once per reconnectEvery.
 func (p *Pool) Reconnect() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -12,8 +12,9 @@ import (
 const renewTimeout = 5 * time.Second
 
 // RenewCredentials calls Handshake.Credentials again, in the background. If the credentials have changed, the open
-// connections authenticate with the new credentials. If the node rejects the new credentials, a shared connection keeps
-// its old login, and the next call of RenewCredentials tries again.
+// connections authenticate again.
+//
+// If the node rejects the new credentials, shared connections keep their old login. The next renewal tries again.
 func (p *Pool) RenewCredentials() {
 	p.renewals.Add(1)
 	p.mu.Lock()
@@ -63,10 +64,10 @@ func (p *Pool) renewLogin(ctx context.Context, c *conn.Conn) {
 	}
 }
 
-// connsWithOtherLogin records the new credentials and returns the shared connections that do not use them yet. It
-// also starts to authenticate the idle connections again.
+// connsWithOtherLogin records new credentials and returns the shared connections that do not use them yet. It also
+// starts to reauthenticate the idle connections.
 //
-// The argument `renewals` must be the value that p.renewals had before the caller fetched the credentials.
+// The caller must read p.renewals before fetching the credentials, and pass that value.
 func (p *Pool) connsWithOtherLogin(as conn.Login, renewals uint64) (shared []*conn.Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -86,8 +87,8 @@ func (p *Pool) connsWithOtherLogin(as conn.Login, renewals uint64) (shared []*co
 
 // makeIdle keeps c for the next borrower, or closes c if it is unusable or not needed. The caller must hold p.mu.
 //
-// If the credentials have changed, c first authenticates again. This is cheaper than opening a new connection. A
-// new connection would call the credential provider, and some providers sign a new token on every call.
+// If the credentials have changed, c first authenticates again. Replacing c would cost more, because the credential
+// provider may sign a new token for each new connection.
 func (p *Pool) makeIdle(c *conn.Conn) {
 	switch {
 	case p.closed || c.Closing() || c.Unanswered() > 0 || len(p.idle) >= maxIdle:
@@ -116,8 +117,8 @@ func (p *Pool) authenticateIdle(c *conn.Conn, as conn.Login) {
 
 // hasOldLogin reports whether the credentials have changed since c was opened. The caller must hold p.mu.
 //
-// A login that differs from p.login is not always old, because Handshake.Credentials may give each connection its
-// own token. So the function also checks that there was a renewal after c was opened.
+// Comparing the logins is not enough, because Handshake.Credentials may give each connection its own token. So there
+// must also have been a renewal.
 func (p *Pool) hasOldLogin(c *conn.Conn) bool {
 	return c.Renewals < p.loginRenewals && c.Login() != p.login
 }

@@ -25,8 +25,8 @@ type Handshake struct {
 	// ClientName is the name of the connection in CLIENT LIST. Default: none.
 	ClientName string
 
-	// AuthEmptyPassword makes the connection send AUTH for a user even if the password is empty. By default, AUTH
-	// is sent only if there is a password.
+	// AuthEmptyPassword makes the handshake send AUTH if there is a user name but no password. By default, AUTH is sent
+	// only with a password.
 	AuthEmptyPassword bool
 
 	// Database is the number of the database that the connection selects. Default: 0, which needs no command.
@@ -39,8 +39,8 @@ type Handshake struct {
 	// cannot store it, but the handshake still succeeds.
 	Library Library
 
-	// CheckNode can reject a connection by returning an error. The argument `id` is the node's reply to CLUSTER MYID,
-	// or "" if the node refused that command. The function `send` lets CheckNode run more commands on the node.
+	// CheckNode can reject a connection by returning an error. It receives the node's ID from CLUSTER MYID, or "" if the
+	// node refused that command. It can use `send` to run further commands.
 	//
 	// If CheckNode is nil, the handshake does not send CLUSTER MYID.
 	CheckNode func(ctx context.Context, id string, send Send) error
@@ -141,8 +141,8 @@ func (h *Handshake) run(ctx context.Context, c *conn.Conn) (protocol resp.Protoc
 	if protocol, err = h.logIn(ctx, c, login, append(h.settings(), h.askIdentity(&node)...)); err != nil {
 		return 0, err
 	}
-	// Check the node first, because OnConnect must not run on a node of another cluster. If the node has replied
-	// NOAUTH, it cannot be checked yet. The check then runs after OnConnect, which may send the missing AUTH.
+	// Check the node before OnConnect, which must not run on a node of another cluster. After a NOAUTH reply, the order
+	// is reversed: the check needs a login, and OnConnect may provide it.
 	if !node.needsAuth {
 		err = h.checkNode(ctx, c, node.id)
 	}

@@ -58,8 +58,8 @@ func (h *Handshake) checkNode(ctx context.Context, c *conn.Conn, id string) erro
 	return err
 }
 
-// isCheckRefused reports whether a handshake failed only because the node refused the commands that identify its
-// cluster. For example, the node may have replied LOADING.
+// isCheckRefused reports whether a handshake failed only because the node would not say which cluster it belongs to.
+// For example, the node may have replied LOADING.
 func isCheckRefused(err error) bool {
 	refusal, ok := errors.AsType[*HandshakeError](err)
 	return ok && refusal.Step == checkStep && !closesConnection(refusal.Answer)

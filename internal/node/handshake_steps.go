@@ -112,9 +112,8 @@ func (h *Handshake) readOnly() step {
 	}
 }
 
-// hasNoClusterMode reports whether the node rejected READONLY because it is a standalone server. This can happen
-// because users may give the client the addresses of standalone servers. The rejection is harmless: a standalone
-// replica serves reads without READONLY.
+// hasNoClusterMode reports whether a node rejected READONLY because it is a standalone server. Users may configure such
+// servers. The error is harmless, because a standalone replica does not need READONLY.
 func hasNoClusterMode(answer string) bool {
 	return strings.Contains(answer, "cluster support disabled")
 }
@@ -194,10 +193,10 @@ func refusal(reply []byte) (answer string, refused bool) {
 }
 
 // withoutSecret cuts off an error reply just before the secret. A reply can contain the secret because a proxy may
-// quote the command, or a part of it.
+// quote all or part of the command.
 //
-// Known Redis messages never quote the command, so they stay unchanged. Cutting them could even reveal the secret.
-// Suppose the secret is the word "password": anyone who knows the full message would see at which word it was cut.
+// Known Redis messages quote nothing, and stay unchanged. Cutting them could even reveal the secret: if a well-known
+// message ended just before the word "password", anyone could guess that this word is the secret.
 func withoutSecret(answer, secret string) string {
 	const beginning = 8 // length of the secret's prefix to search for, in bytes
 	before, _, found := strings.Cut(answer, secret[:min(len(secret), beginning)])

@@ -15,8 +15,8 @@ const (
 	Down                  // the breaker is open: several attempts to connect have failed in a row
 )
 
-// String returns "up", "suspect" or "away". The text for Down is "away", because users may have stored data that
-// contains this word.
+// String returns "up", "suspect" or "away". Down is called "away" for compatibility with data that users may have
+// stored.
 func (h Health) String() string {
 	switch h {
 	case Up:
@@ -126,8 +126,8 @@ func (p *Pool) setHealth(h Health, cause error) {
 	p.updateHealth(func(Health) Health { return h }, cause)
 }
 
-// updateHealth calls the function `next` with the current health, and sets the health to the
-// result. If the health changes, updateHealth reports the change, with the given cause.
+// updateHealth sets the health to next(current). If this changes the health, it reports the change with the given
+// cause.
 func (p *Pool) updateHealth(next func(was Health) Health, cause error) {
 	p.notifying.Lock()
 	defer p.notifying.Unlock()
@@ -137,8 +137,7 @@ func (p *Pool) updateHealth(next func(was Health) Health, cause error) {
 	}
 }
 
-// applyHealth updates the health like updateHealth, but returns the change instead of
-// reporting it.
+// applyHealth sets the health to next(current). It returns the change without reporting it.
 func (p *Pool) applyHealth(next func(was Health) Health, cause error) HealthChange {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -175,8 +174,8 @@ func (p *Pool) applyHealth(next func(was Health) Health, cause error) HealthChan
 	return c
 }
 
-// suspendShared suspends the shared connections. If err is nil, it resumes them. The caller must
-// hold p.mu.
+// suspendShared suspends the shared connections if err is set, and resumes them if err is nil. The caller must hold
+// p.mu.
 func (p *Pool) suspendShared(err *UnavailableError) {
 	for i := range p.shared {
 		s := &p.shared[i]

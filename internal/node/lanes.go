@@ -21,9 +21,8 @@ const (
 	LargeReadLane              // reads with a large reply
 	HugeReadLane               // read commands whose reply occupies a connection for a long time
 
-	// The next three lanes are the tracked lanes, for Small, Large and Huge replies. Their connections have CLIENT
-	// TRACKING enabled. They carry only the reads that fill the client-side cache, so that the node tracks no other
-	// keys.
+	// The tracked lanes have CLIENT TRACKING enabled. There is one each for Small, Large and Huge replies. Only reads for
+	// the client-side cache use them, so that the node tracks no other keys.
 	TrackedLane
 	TrackedLargeLane
 	TrackedHugeLane
@@ -35,17 +34,16 @@ const (
 func (l Lane) IsHuge() bool { return l == HugeReadLane || l == TrackedHugeLane }
 
 const (
-	// maxLaneWait is how long callers wait for a new connection in an optional lane. After that time, they use
-	// MainLane. The wait is longer than conn.LateAfter, so that the pool can first notice if a large reply is blocking
-	// MainLane.
+	// maxLaneWait is how long callers wait for a lane to connect before they fall back to MainLane. It is longer than
+	// conn.LateAfter, which gives the pool time to notice if a large reply is blocking MainLane.
 	maxLaneWait = 2 * conn.LateAfter
 
 	// laneRetryPause is how long the pool waits before it dials again after a failed dial for an optional lane.
 	laneRetryPause = time.Second
 )
 
-// IfOpen returns the first connection of the lane. It returns nil if that connection is not open or does not accept
-// the request. It takes no lock. The parameter `repeatable` has the same meaning as in Shared.
+// IfOpen returns the lane's first connection if it is open and accepts the exchange, or else nil. It takes no lock.
+// `repeatable` is the value of conn.Exchange.Repeatable.
 func (p *Pool) IfOpen(l Lane, repeatable bool) *conn.Conn {
 	if c := p.shared[l*maxShared].conn.Load(); c != nil && c.Accepts(repeatable) {
 		return c
@@ -56,8 +54,8 @@ func (p *Pool) IfOpen(l Lane, repeatable bool) *conn.Conn {
 // Large writes get their own lane once a connection has more than maxBacklog bytes of unanswered requests.
 const maxBacklog = 2 << 20
 
-// HasManyLargeWrites reports whether large write requests should use LargeWriteLane. A few such requests do not
-// justify another connection.
+// HasManyLargeWrites reports whether there are enough large write requests to justify a separate connection in
+// LargeWriteLane.
 func (p *Pool) HasManyLargeWrites() bool {
 	if p.shared[LargeWriteLane*maxShared].conn.Load() != nil {
 		return true
@@ -70,10 +68,10 @@ func (p *Pool) HasManyLargeWrites() bool {
 	return false
 }
 
-// InLane is like Shared, but for a lane other than MainLane.
+// InLane returns a shared connection of lane l, or an Opening to wait for. The lane must not be MainLane.
 //
-// If the lane has no usable connection, both results are nil. The Wait method of a returned Opening may also return
-// two nil results. In both cases, the caller must use Shared instead.
+// If the lane has no usable connection, either InLane or Opening.Wait returns (nil, nil). The caller must then fall
+// back to p.Shared.
 func (p *Pool) InLane(l Lane, repeatable bool) (*conn.Conn, *Opening) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -99,9 +97,8 @@ func (p *Pool) InLane(l Lane, repeatable bool) (*conn.Conn, *Opening) {
 	return best, nil
 }
 
-// openOptional starts to open the connection s of an optional lane, unless a dial is already running. It returns
-// nil if callers should not wait: either the dial is taking too long, or a dial has failed recently. The caller
-// must hold p.mu.
+// openOptional starts a dial for s in an optional lane, unless one is already running. It returns nil if waiting is not
+// worthwhile, because the dial is too slow or a recent dial has failed. The caller must hold p.mu.
 func (p *Pool) openOptional(l Lane, s *sharedConn) *Opening {
 	if s.dialing || time.Now().Before(s.retryAt) {
 		return s.opening
@@ -113,8 +110,8 @@ func (p *Pool) openOptional(l Lane, s *sharedConn) *Opening {
 			defer p.mu.Unlock()
 			s.endOpening(nil)
 		})
-		// This dial does not use the breaker. If it fails, the callers fall back to MainLane, and a failure of the whole
-		// node is detected there.
+		// This dial bypasses the breaker. If the whole node has failed, the pool notices that when the callers fall back
+		// to MainLane.
 		c, err := p.openInLane(l)
 		timer.Stop()
 		p.mu.Lock()

@@ -88,8 +88,8 @@ func (n *Node) AvoidReads(d time.Duration) {
 	n.avoidedUntil.Store(time.Now().Add(d).UnixNano())
 }
 
-// retryReadOnly is how long the client avoids reading from a replica that does not support READONLY. Reading from
-// it would be useless, because it would redirect every read to its master.
+// retryReadOnly is how long the client avoids a replica that does not support READONLY. Such a replica redirects every
+// read to its master.
 const retryReadOnly = time.Minute
 
 func (n *Node) noteReadOnly(known bool) {

@@ -15,10 +15,10 @@ import (
 // Most requests use a single connection that all callers share. If a late reply stalls that connection, the pool
 // opens up to two more. Some kinds of requests have separate shared connections: see Lane.
 //
-// A caller can also borrow a connection for itself alone. This is needed for commands that may block, and for
-// commands whose effect on the connection is unknown.
+// A caller can also borrow a connection for exclusive use. This is needed if a command may block, or may have unknown
+// effects on the connection.
 //
-// The pool opens a connection only when it is needed, and replaces a closed connection in the same way.
+// Connections are opened and reopened only on demand.
 type Pool struct {
 	opts         PoolOptions
 	ctx          context.Context // cancelled when the pool is closed
@@ -70,10 +70,10 @@ const (
 	// maxIdle is the maximum number of idle connections that stay open for later borrowers.
 	maxIdle = 16
 
-	// maxUnclaimed limits how many dials may continue after their borrowers have stopped waiting.
+	// maxUnclaimed limits how many dials may continue after their borrowers have given up.
 	//
-	// Some of these dials must continue. Suppose that a dial takes longer than the callers are willing to wait. If
-	// every abandoned dial were cancelled, these callers would never get a connection.
+	// Some must continue, because a dial may take longer than any borrower waits. With a limit of 0, these borrowers
+	// would never get a connection.
 	maxUnclaimed = 4
 
 	// borrowedBuffer is the size of the read buffer of a borrowed connection, in bytes.

@@ -10,23 +10,21 @@ import (
 const (
 	// probeTimeout is the time limit for a probe, including the time to connect.
 	//
-	// The limit is short so that the pool quickly notices when a node has recovered. A new probe reaches the node at
-	// once. An old probe must wait until TCP sends it again, and TCP doubles that wait after each attempt.
+	// The limit is short because a new probe reaches a recovered node at once. An old probe would have to wait for a TCP
+	// retransmission, whose delay doubles each time.
 	probeTimeout = 750 * time.Millisecond
 
-	// longProbeEvery sets how often a probe gets the longer time limit PoolOptions.DialTimeout: 4 means every fourth
-	// probe. A slow node may need that much time to answer.
+	// longProbeEvery gives slow nodes a chance to answer: every fourth probe may take as long as PoolOptions.DialTimeout.
 	longProbeEvery = 4
 )
 
-// probe sends a PING and waits for a sign of life from the node. Besides the reply, any other data or an accepted
-// connection counts as a sign of life. If the node stays silent for SuspectAfter, it becomes Suspect.
+// probe sends a PING and waits for any sign of life: the reply, other data, or an accepted connection. A node that
+// stays silent for SuspectAfter becomes Suspect.
 //
-// The argument n is the number of earlier probes.
+// n is the number of earlier probes.
 func (p *Pool) probe(n int) error {
 	select {
-	// Discard the result of an old PING. A result is left over when an earlier call saw another sign of life and did
-	// not wait for the reply.
+	// Discard the result of an old PING. An earlier probe may have left it unread after seeing another sign of life.
 	case <-p.health.probeResult:
 		p.health.probeResult = nil
 	default:

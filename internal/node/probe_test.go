@@ -15,8 +15,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/conn/conntest"
 )
 
-// If a node answers neither requests nor probes, moving the requests to another connection would not help. They stay
-// on their connection until the node answers a probe.
+// While a node does not even answer probes, requests stay on their connection. Another connection would not help.
 func TestSilentNodeIsProbedUntilItAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _, first, blocked, over := newStalledPool(t, PoolOptions{ReadTimeout: time.Minute}, exchange("a"))

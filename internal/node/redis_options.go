@@ -68,8 +68,8 @@ func dialer(o *redis.Options) func(context.Context) (net.Conn, error) {
 	return func(ctx context.Context) (net.Conn, error) {
 		nc, err := dial(ctx, network, o.Addr)
 		if err != nil {
-			// Return nil instead of nc. The interface nc may hold a nil pointer. It would then not compare equal to nil, and
-			// the caller would try to close it.
+			// Do not return nc, because it may be a non-nil interface that holds a nil pointer. The caller would try to
+			// close it.
 			return nil, err
 		}
 		if v := reflect.ValueOf(nc); !v.IsValid() || v.Kind() == reflect.Pointer && v.IsNil() {

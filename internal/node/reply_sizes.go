@@ -47,8 +47,9 @@ type sizeTable struct {
 	sets  [4096]sizeSet             // the low half of a hash selects the set
 }
 
-// A sizeSet is one bucket of a sizeTable. In each entry, the upper 30 bits are the upper 30 bits of a request's
-// hash. The lowest two bits (sizeMask) are the Size of the reply. The Size Small marks an unused entry.
+// A sizeSet is one bucket of a sizeTable. Each entry has two parts:
+//   - upper 30 bits: the top of the request's hash
+//   - lower 2 bits (sizeMask): the Size of the reply, or Small if the entry is unused
 type sizeSet [4]atomic.Uint32
 
 const sizeMask = 3
@@ -87,8 +88,8 @@ func (r *ReplySizes) Note(slot uint16, hash uint64, size Size) {
 	t.slots[slot/32].Or(1 << (slot % 32))
 }
 
-// find returns the entry of a request, and the reply size stored in it. If the request has no entry, the results
-// are an entry that the caller may overwrite, and Small.
+// find returns a request's entry and the reply size stored there. For an unknown request, the size is Small, and the
+// caller may overwrite the returned entry.
 func (t *sizeTable) find(hash uint64) (entry *atomic.Uint32, size Size) {
 	set, high := &t.sets[hash%uint64(len(t.sets))], uint32(hash>>32)
 	entry = &set[high%uint32(len(set))]

@@ -32,7 +32,7 @@ func TestRetryBudget(t *testing.T) {
 	require.NotZero(t, wait(b, later), "the bucket holds the tokens of one second")
 }
 
-// The router reserves a token before it knows whether it will retry. Several callers do this at the same time.
+// A call may reserve a token and then not retry. The token must return to the budget, even if reservations overlap.
 func TestUnusedTokensAreNotLost(t *testing.T) {
 	b := NewRetryBudget(100)
 	now := b.updated

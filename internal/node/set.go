@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// keepUnlisted is the minimum time that the client stays connected to the target of a redirection, even if that
-// node is not in the slot map. For example, the target of an ASK may not serve any slot yet.
+// keepUnlisted is the minimum time that the client keeps a node after being redirected to it. Such a node may be
+// missing from the slot map. For example, the target of an ASK may not serve any slot yet.
 const keepUnlisted = time.Minute
 
 // maxDrain limits how long the client stays connected to a removed node to receive outstanding replies.
@@ -52,8 +52,8 @@ func (s *Set) Master(addr string) *Node {
 	return m.node
 }
 
-// Follow is like Master, but for the target of a redirection. The node stays in the set until keepUnlisted has
-// passed, even if it is not in any slot map.
+// Follow returns the master at addr, which is the target of a redirection. The node stays in the set for at least
+// keepUnlisted, even if no slot map lists it. Follow returns nil if the set is closed.
 func (s *Set) Follow(addr string) *Node {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -91,11 +91,10 @@ func (s *Set) member(at Endpoint) *member {
 	return m
 }
 
-// Update tells the set about a new slot map, whose addresses are in addrs. Nodes that are no longer in the map stay
-// in the set until the next Sweep.
+// Update tells the set the addresses in a new slot map. Nodes with other addresses stay until the next Sweep.
 //
-// Update calls the callback `use` once. Inside the callback, the function `serving` returns the Node for any
-// endpoint of the new map. If the set is closed, Update returns false without calling the callback.
+// The callback runs once, and can call serving(endpoint) to get each Node of the new map. If the set is closed, Update
+// skips the callback and returns false.
 func (s *Set) Update(addrs map[string]bool, use func(serving func(Endpoint) *Node)) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -125,9 +124,8 @@ func (s *Set) All() []*Node {
 	return all
 }
 
-// Sweep removes the nodes that are not in the slot map. It keeps a node that was recently the target of a
-// redirection (see keepUnlisted). The connections of a removed node close when their last reply has arrived, or
-// when maxDrain has passed.
+// Sweep removes the nodes that are not in the slot map, except for recent targets of redirections (see keepUnlisted).
+// A removed node gets up to maxDrain to deliver outstanding replies before its connections close.
 //
 // Sweep also calls Pool.RenewCredentials for each node.
 func (s *Set) Sweep() {
@@ -138,8 +136,8 @@ func (s *Set) Sweep() {
 	}
 }
 
-// removeUnlisted removes nodes for Sweep, and returns the removed nodes that must be closed now. A removed node
-// must be closed when it has no open connection left, or when maxDrain has passed since its removal.
+// removeUnlisted removes nodes for Sweep. It returns the nodes that are ready to be closed. A removed node is ready
+// when its last connection has closed, or after maxDrain at the latest.
 func (s *Set) removeUnlisted() (drained []*Node) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

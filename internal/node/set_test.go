@@ -89,8 +89,8 @@ func TestNodeIsUpInBothRoles(t *testing.T) {
 	})
 }
 
-// The client's own queries use Set.Master even for a replica. This creates a second node for the replica's address.
-// Sweep must keep the second node too, because its address is in the slot map.
+// A replica's address can have a second Node, because internal queries always use Set.Master. Sweep must keep that Node
+// too, because the address is in the slot map.
 func TestSetKeepsAListedNodeThatWasCreatedAfterTheUpdate(t *testing.T) {
 	s := newTestSet(t)
 	s.Update(map[string]bool{"a": true}, func(serving func(Endpoint) *Node) { serving(Endpoint{Addr: "a", Replica: true}) })

@@ -20,7 +20,7 @@ type sharedConn struct {
 // Shared returns a connection of MainLane. If none is usable, it returns an Opening instead, and the caller must
 // call Opening.Wait. For an unavailable node, Wait fails at once with an *UnavailableError.
 //
-// The argument `repeatable` must be the Repeatable field of the conn.Exchange that the caller will send.
+// Pass the Repeatable field of the conn.Exchange as the argument.
 func (p *Pool) Shared(repeatable bool) (*conn.Conn, *Opening) {
 	if c := p.shared[0].conn.Load(); c != nil && c.Accepts(repeatable) {
 		return c, nil
@@ -70,8 +70,7 @@ func (p *Pool) openShared(s *sharedConn) *Opening {
 		if c != nil {
 			p.putShared(s, c)
 		}
-		// Finish the Opening only if it is still pending. If the node became unavailable during the dial, the Opening has
-		// already failed with an UnavailableError and was removed from s.opening.
+		// The Opening may be finished already: it fails early if the node becomes unavailable during the dial.
 		if s.opening == o {
 			s.opening = nil
 			o.deliver(c, err)

@@ -31,8 +31,8 @@ func (t *smallTable) find(hash uint64) (set *atomic.Uint64, fingerprint uint16) 
 	return &t[hash%uint64(len(t))], max(1, uint16(hash>>48))
 }
 
-// Has reports whether the read has recently had a small reply. It can return true by mistake. When the table is
-// full, this happens for 1 in 16,384 unknown reads.
+// Has reports whether the read with this hash has recently had a small reply. False positives are possible: with a full
+// table, their rate is 1 in 16,384.
 func (s *SmallReads) Has(hash uint64) bool {
 	t := s.table.Load()
 	if t == nil {
@@ -64,8 +64,8 @@ func (s *SmallReads) allocate() {
 
 // Distrust makes Has return false for all reads until distrustFor has passed.
 //
-// It is called when the node has sent or received a huge value. If a node stores huge values, a read that had a
-// small reply last time may have a huge reply next time.
+// It is called when the node has sent or received a huge value. On such a node, a small reply is no proof that the
+// next reply to the same read will be small.
 func (s *SmallReads) Distrust() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -10,8 +10,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/conn"
 )
 
-// OpenStream opens a connection and does the handshake, like a Pool with the same options. But it returns the raw
-// network connection. This lets the caller read data that the node sends on its own, such as pub/sub messages.
+// OpenStream dials a node, does the handshake, and returns the raw network connection. The caller can then read data
+// that the node sends on its own, such as pub/sub messages.
 //
 // The second result is the name of the connection's ACL user. The error is a *ConnectError or ctx.Err().
 func OpenStream(ctx context.Context, opts PoolOptions) (stream net.Conn, user string, err error) {
@@ -40,8 +40,8 @@ func OpenStream(ctx context.Context, opts PoolOptions) (stream net.Conn, user st
 	return nc, opts.Handshake.user(c), nil
 }
 
-// A lentConn wraps a network connection during the handshake, so that the connection can be used directly
-// afterwards.
+// A lentConn lends a network connection to a conn.Conn for the handshake. Afterwards, OpenStream takes the connection
+// back for direct use.
 type lentConn struct {
 	net.Conn
 	returned atomic.Bool // the conn.Conn must not use the network connection any more

@@ -51,8 +51,8 @@ func aboutCertificate(alert string) bool {
 
 // withClosedHint adds a hint about TLS to err if the node closed the connection before its first reply.
 //
-// A node that requires TLS closes the connection when the client does not use TLS. Sometimes it also does so when
-// the client has no certificate. The hint is only a guess, because a connection can close for other reasons.
+// This happens when a TLS node gets a client without TLS, and sometimes when the client has no certificate. The hint
+// is only a guess, because a connection can close for other reasons.
 func withClosedHint(nc net.Conn, err error) error {
 	if !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
 		return err

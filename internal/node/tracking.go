@@ -56,8 +56,8 @@ func (e *HandshakeError) forbidsTracking() bool {
 
 // startTracking enables CLIENT TRACKING on c.
 //
-// The cache also needs PTTL, so the function sends one PTTL to check that the ACL user may run it. An empty key is
-// enough for this check. The node checks the permission for the command before it looks at the key or its slot.
+// It also tests whether the ACL user may run PTTL, which the cache needs. An empty key is enough for the test, because
+// the node checks the command's permission before the key and slot.
 func startTracking(ctx context.Context, c *conn.Conn, protocol resp.Protocol) error {
 	if protocol != resp.RESP3 {
 		return &HandshakeError{Step: trackingStep, Answer: "invalidations need RESP3, but the node has refused HELLO 3"}

@@ -90,8 +90,8 @@ func (n *unreliableNode) intN(below int) int {
 	return n.r.IntN(below)
 }
 
-// misbehave delays the reply, or makes the connection fail. Before the failure it may send the
-// whole reply or a part of it. It returns false if the caller must close the connection.
+// misbehave delays the reply, or breaks the connection after sending none, part or all of the reply. It returns false
+// if the caller must close the connection.
 func (n *unreliableNode) misbehave(c *conntest.Peer, reply string) bool {
 	switch n.intN(6) {
 	case 0:

@@ -8,8 +8,8 @@ import (
 // A WaitLimit limits how many calls may wait for unavailable nodes. Without it, all callers would soon be stuck
 // waiting for one failed node, and the healthy nodes would get no requests.
 //
-// When a node has been unavailable for a long time, only a fraction of the running calls may wait for it. This rule
-// does not apply to a node that has just become Suspect, because that node may only be slow.
+// During a long outage, only a fraction of the running calls may wait. This rule does not apply to a node that has just
+// become Suspect, because that node may only be slow.
 //
 // One WaitLimit serves all nodes of a client. It is safe for concurrent use.
 type WaitLimit struct {
@@ -39,8 +39,8 @@ const (
 	strictFor = time.Second
 )
 
-// maxRejections is how many calls per second can be rejected without a delay. Above this rate, a rejected call
-// pauses before it returns. Otherwise a caller that retries in a loop would keep the CPU busy.
+// maxRejections is how many calls per second are rejected immediately. Further rejections are delayed, so that a retry
+// loop cannot keep the CPU busy.
 const maxRejections = 50_000
 
 // NewWaitLimit returns a WaitLimit that allows at most max waiting calls. If max is 0, there
@@ -49,9 +49,9 @@ func NewWaitLimit(max int) *WaitLimit {
 	return &WaitLimit{max: max, rejections: NewRetryBudget(maxRejections)}
 }
 
-// Enter reports whether one more call may wait. If the result is true, Leave must be called when
-// the call stops waiting. The parameter `longUnavailable` is the result of Pool.LongUnavailable.
-// The function `running` returns the number of running calls.
+// Enter reports whether one more call may wait. If so, Leave must be called when the wait ends.
+//
+// The arguments are the result of Pool.LongUnavailable, and a function that counts the running calls.
 func (l *WaitLimit) Enter(longUnavailable bool, running func() int64) bool {
 	if n := l.waiting.Add(1); l.allows(n, longUnavailable, running) {
 		return true

@@ -16,8 +16,8 @@ const (
 	// running and could not read replies. A missing reply then says nothing about the node.
 	maxTimerDelay = 50 * time.Millisecond
 
-	// minProbePause and maxProbePause limit the pause between two probes. The first pause after an answer is
-	// minProbePause. Each further pause is twice as long as the previous one.
+	// The pause between probes starts at minProbePause and doubles each time, up to maxProbePause. A successful
+	// probe resets it.
 	minProbePause = 60 * time.Millisecond
 	maxProbePause = 500 * time.Millisecond
 )
@@ -88,8 +88,8 @@ func (p *Pool) somethingIsLateLocked() bool {
 	return false
 }
 
-// noteAnswer records that the node has answered, and is therefore available. If a reply is still late on some
-// connection, only that connection is stalled.
+// noteAnswer marks the node as available because it has answered. If a reply is still late, the problem must be a
+// stalled connection and not the node.
 func (p *Pool) noteAnswer() {
 	p.health.silentSince = time.Time{}
 	p.setHealth(Up, nil)

@@ -8,8 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Even if many callers call Take at the same time, the number of hedged reads does not exceed the allowed
-// fraction of reads plus hedgeBurst.
+// Even with many concurrent calls of Take, at most Share*Reads + hedgeBurst reads are hedged.
 func TestHedgedReadsStayWithinTheirShare(t *testing.T) {
 	h := &HedgeBudget{Share: 0.1}
 	var taken atomic.Int64

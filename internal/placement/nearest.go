@@ -8,16 +8,15 @@ import (
 )
 
 const (
-	// The constant `explore` is a sampling interval: one call in 64 reads from an arbitrary node, so that the
-	// latencies of all nodes are measured.
+	// explore makes one in 64 reads go to an arbitrary node, so that the latencies of all nodes are measured.
 	explore = 64
 
 	// decideEvery is the interval between two selections of the fastest node.
 	decideEvery = time.Second
 )
 
-// nearest finds the node with the lowest latency in a shard and returns the position of this node in s.Nodes.
-// The choice changes only if another node is faster by a quarter, so that reads do not switch back and forth.
+// nearest returns the index in s.Nodes of the shard's fastest node. The choice changes only if another node has 25%
+// less latency, so that reads do not switch back and forth.
 func (s *Snapshot) nearest(shard int, failed *node.Node, turn uint) int {
 	of := s.Shards[shard]
 	if turn%explore == 0 {
@@ -41,9 +40,8 @@ func (s *Snapshot) nearest(shard int, failed *node.Node, turn uint) int {
 	return s.position(shard, at)
 }
 
-// The method `nearby` selects a node that is at most s.near slower than the fastest node. The parameter `fastest`
-// and the result are both positions in the shard. If several nodes are fast enough, the parameter `turn` spreads
-// the reads over them.
+// nearby selects a node whose latency is within s.near of the fastest node. If several nodes qualify, `turn` picks one.
+// Both `fastest` and the result are indexes within the shard.
 func (s *Snapshot) nearby(shard, fastest int, failed *node.Node, turn uint) int {
 	cost := s.costs(shard, failed)
 	limit := cost(fastest) + float64(s.near)
@@ -67,8 +65,8 @@ func toMeasure(of []*node.Node, failed *node.Node, turn uint) int {
 	return best(of, "", failed, turn)
 }
 
-// The method `fastest` returns the index of the fastest node in a shard. The parameter `at` is the current choice.
-// Another node replaces it only if that node's latency is more than 25 % lower. The latencies come from s.costs.
+// fastest returns the index of the fastest node in a shard, according to s.costs. It keeps the current choice, `at`,
+// unless another node's latency is more than 25% lower.
 func (s *Snapshot) fastest(shard, at int, failed *node.Node) int {
 	cost := s.costs(shard, failed)
 	best, least := at, cost(at)
@@ -80,12 +78,10 @@ func (s *Snapshot) fastest(shard, at int, failed *node.Node) int {
 	return best
 }
 
-// The method `costs` returns a function for ranking the nodes of a shard. The value cost(i) is the read latency of
-// node i, in nanoseconds.
+// costs returns a function for ranking the nodes of a shard: cost(i) is the read latency of node i, in nanoseconds.
 //
-// Normally this is the latency of single commands. But a node may have been measured only with pipelines. In that
-// case the pipeline latency is used for all nodes, because it cannot be compared with the latency of single
-// commands.
+// Normally this is the latency of single commands. If any node was measured only with pipelines, all nodes are ranked
+// by pipeline latency instead, to keep the values comparable.
 func (s *Snapshot) costs(shard int, failed *node.Node) (cost func(i int) float64) {
 	of := s.Shards[shard]
 	took := (*node.Latency).Single

@@ -53,15 +53,14 @@ func (s *Snapshot) Reader(shard int, from ReadFrom, tried Tried, turn uint) int 
 	}
 }
 
-// The function `serves` reports whether a read may go to n. The node must be available, and must not have refused a
-// read recently. It must also differ from the parameter `failed`, which is the node of the previous attempt.
+// serves reports whether a read may go to n. The result is false if n is unavailable, has recently refused a read, or
+// has failed in the previous attempt.
 //
-// Calling n.TakesReads has a side effect: it marks n as wanted. The client probes a wanted node while it is
-// unavailable.
+// As a side effect, an unavailable node is marked as wanted, so that the client probes it.
 func serves(n, failed *node.Node) bool { return n.TakesReads() && n != failed }
 
-// The function `best` returns the position of a node that can serve the read, or -1. It prefers nodes in the given zone.
-// If several nodes are equally good, the parameter `turn` decides. Only the first 64 nodes are considered.
+// best returns the index of a node that can serve the read, or -1. It prefers nodes in the given zone. If several nodes
+// are equally good, `turn` picks one. Only the first 64 nodes are considered.
 func best(of []*node.Node, zone string, failed *node.Node, turn uint) int {
 	var good, near uint64 // bit i represents the node at position i
 	for i, n := range of[:min(len(of), 64)] {

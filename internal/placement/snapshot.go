@@ -73,7 +73,7 @@ func NewSnapshot(slots *slotmap.Map, zone string, near time.Duration, at func(no
 // Has returns true if the slot map still contains the node n with the same role.
 func (s *Snapshot) Has(n *node.Node) bool { return slices.Contains(s.Nodes, n) }
 
-// The method `position` returns the index in s.Nodes of node i of a shard. Node 0 is the master, and the replicas
+// position converts an index within a shard to an index in s.Nodes. Within a shard, 0 is the master, and the replicas
 // follow.
 func (s *Snapshot) position(shard, i int) int {
 	if i == 0 {

@@ -10,11 +10,10 @@ import (
 
 // A core decides which subscriptions to make at which nodes. It is not safe for concurrent use.
 //
-// Other types call its methods to tell it what has happened, and when. The core reacts by sending commands through
-// the `network` interface, and by putting messages into the queues of Subscribers.
+// Its methods receive events, together with the current time. In response, the core sends commands to nodes and queues
+// messages for Subscribers.
 //
-// A subscription has one placement for each node that it uses. The method `settle` checks that each placement is
-// at the right node, and moves it if necessary.
+// A subscription on one particular node is called a placement. core.settle moves each placement to the right node.
 type core struct {
 	net  network
 	opts Options
@@ -48,8 +47,8 @@ type network interface {
 	disconnect(n *node)
 	// refresh requests a new slot map, but does not wait for it.
 	refresh()
-	// storeMoved records in the slot map that the slot has moved to addr. The argument `from` is the slot map that was
-	// used to route the redirected request.
+	// storeMoved records in the slot map that the slot has moved to addr. `from` is the map that sent the request to the
+	// wrong node.
 	storeMoved(slot uint16, addr string, from *slotmap.Map)
 	// schedule makes sure that core.tick is called at the time core.due.
 	schedule()
@@ -140,10 +139,10 @@ func (c *core) unsubscribe(s *Subscriber, topics []Topic, now time.Time) {
 	}
 }
 
-// leave removes the Subscriber s from the subscription.
+// leave removes s from the subscription.
 //
-// If s was the last Subscriber, the core still keeps the subscription for a moment. This helps when a redis.PubSub
-// reconnects: it ends all its subscriptions, and then immediately asks for them again.
+// A subscription is kept for a moment after its last Subscriber has left. This helps when a redis.PubSub reconnects,
+// because it leaves and immediately subscribes again.
 func (c *core) leave(sub *subscription, s *Subscriber, now time.Time) {
 	for i, user := range sub.users {
 		if user == s {
@@ -180,10 +179,10 @@ func (c *core) drop(p *placement) {
 	c.withdraw(p)
 }
 
-// plan creates the placements of a subscription.
+// plan creates the placements of a subscription, one for each node involved.
 //
-// A subscription to keyspace notifications needs one placement per master. If no master is known yet, it gets one
-// placement without a node. When c.settle sees that placement, it requests the slot map.
+// Keyspace notifications involve every master. If no master is known yet, plan creates one placement without a node,
+// which makes c.settle request the slot map.
 func (c *core) plan(sub *subscription) {
 	shards := c.slots.Shards()
 	if !sub.topic.wantsKeyEvents() || len(shards) == 0 {
@@ -239,9 +238,8 @@ func (c *core) setSlots(slots *slotmap.Map, now time.Time) {
 			c.judge(sub, now)
 			continue
 		}
-		// After a failover, move the subscription to a shard channel to the new master. The old master is now a replica
-		// and would still accept the subscription. But it could miss messages, because the new master may not know this
-		// replica yet. A master forwards messages only to the replicas that it knows.
+		// After a failover, shard subscriptions must follow the new master. They could miss messages on the old master,
+		// which is now a replica. The new master forwards nothing to that replica until it has learned about it.
 		if p := sub.placements[0]; sub.topic.Kind == Shard && !sub.refused && !p.isAt(slots.Master(p.slot)) {
 			p.target = ""
 			c.check(p)
@@ -308,6 +306,6 @@ func (c *core) callAt(t time.Time) {
 
 // vary adds jitter to d: it multiplies d by a factor between 0.75 and 1.25.
 //
-// Each client has its own random factor, so different clients retry at different times. Within one client, all
-// placements use the same factor. They retry at the same time and can share one command.
+// The random factor is chosen once per client. So different clients retry at different times, but the subscriptions of
+// one client retry together and can share a command.
 func (c *core) vary(d time.Duration) time.Duration { return time.Duration(c.variation * float64(d)) }

@@ -84,8 +84,8 @@ func parseRequest(f frame) (words []string, ok bool) {
 	return words, true
 }
 
-// confirmation returns the push that confirms the beginning or the end of a subscription. The parameter `count` is the
-// number of subscriptions that the Subscriber has after this change.
+// confirmation returns the push message that confirms a subscribe or unsubscribe command. The count is the Subscriber's
+// new number of subscriptions.
 func confirmation(word string, name *string, count int) frame {
 	f := resp.AppendArray(nil, 3)
 	f = resp.AppendBulk(f, word)

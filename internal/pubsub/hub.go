@@ -81,8 +81,8 @@ func (h *Hub) Stats() Stats {
 	return s
 }
 
-// Close closes all Subscribers and the connections to all nodes. The goroutines end when the client cancels their
-// context: see Options.Go.
+// Close closes all Subscribers and the connections to all nodes. The Hub's goroutines end when the client cancels the
+// context from Options.Go.
 func (h *Hub) Close() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -96,8 +96,8 @@ func (h *Hub) Close() {
 	}
 }
 
-// The method `enter` locks h.mu and returns the current time. If there is a new slot map, it passes the map to the
-// core. The caller must call the method `leave` afterwards, or unlock h.mu.
+// enter locks h.mu, passes any new slot map to the core, and returns the current time. Afterwards, call h.leave or
+// unlock h.mu.
 func (h *Hub) enter() (now time.Time) {
 	h.mu.Lock()
 	now = time.Now()
@@ -107,8 +107,7 @@ func (h *Hub) enter() (now time.Time) {
 	return now
 }
 
-// leave unlocks h.mu. Before that, it starts the h.run goroutine if there are subscriptions and the goroutine is
-// not running yet.
+// leave makes sure that the h.run goroutine is running if there are subscriptions. Then it unlocks h.mu.
 func (h *Hub) leave() {
 	if !h.running && !h.closed && len(h.core.topics) > 0 {
 		h.running = h.opts.Go(h.run)
@@ -116,7 +115,7 @@ func (h *Hub) leave() {
 	h.mu.Unlock()
 }
 
-// The method `run` calls core.tick when it is due, and tells the core about new slot maps. It ends when there are no
+// run calls core.tick at the scheduled times, and tells the core about new slot maps. It ends when there are no
 // subscriptions and no connections.
 func (h *Hub) run(ctx context.Context) {
 	timer := time.NewTimer(0)
@@ -136,8 +135,8 @@ func (h *Hub) run(ctx context.Context) {
 	}
 }
 
-// The method `step` is one iteration of the loop in `run`. It returns the time of the next iteration, or false if there
-// is nothing left to do.
+// step is one iteration of the loop in h.run. It returns the time of the next iteration, or false if there is nothing
+// left to do.
 func (h *Hub) step() (next time.Time, ok bool) {
 	now := h.enter()
 	if due := h.core.due; !due.IsZero() && !now.Before(due) {

@@ -10,9 +10,8 @@ const (
 	// pingAfter is how long a node may stay silent before the core sends it a PING.
 	pingAfter = time.Second
 
-	// suspectAfter is how long the core waits for a reply before it marks the node as suspect. Subscriptions to
-	// channels and patterns leave a suspect node. Subscriptions to shard channels stay, because the node may only be
-	// slow.
+	// suspectAfter is how long a node may take to reply before it becomes suspect. Its SUBSCRIBE and PSUBSCRIBE
+	// subscriptions then move to another node. SSUBSCRIBE subscriptions stay, because the node may only be slow.
 	suspectAfter = time.Second
 
 	// minPause and maxPause limit the pause between two attempts to connect or to subscribe.
@@ -171,8 +170,8 @@ func (c *core) setHome(addr string) {
 	}
 }
 
-// bestHome returns a random working master, or else a working replica. If no node works, it returns the node that
-// failed longest ago, because that node has had the most time to recover.
+// bestHome returns a random working master, or else a working replica. If no node works, it returns the one with the
+// oldest failure, which has had the most time to recover.
 func (c *core) bestHome(now time.Time) string {
 	var masters, replicas []string
 	best := ""

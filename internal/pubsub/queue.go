@@ -17,8 +17,8 @@ const keepFrames = 1 << 10
 
 // A queue holds the frames (messages and replies) that a redis.PubSub has not read yet.
 //
-// A full queue drops new messages. To tell the reader that messages were lost, the queue repeats the confirmation
-// of the subscription. The reader always gets this confirmation before the next message of that subscription.
+// A full queue drops new messages. It signals the loss by confirming the affected subscription again. This confirmation
+// always comes before the next message of that subscription.
 type queue struct {
 	limit   int           // maximum size in bytes; messages that do not fit are dropped
 	dropped *atomic.Int64 // number of messages that all queues have dropped
@@ -29,8 +29,8 @@ type queue struct {
 	head    int
 	offset  int // number of bytes of frames[head] that were read
 	size    int // size of the unread frames in bytes, with frameOverhead for each
-	// owed holds the confirmations that must wait until the queue has space. For each topic, it stores the number of
-	// subscriptions that the confirmation will report.
+	// owed holds the confirmations that are waiting for space in the queue. Each value is the subscription count to
+	// report.
 	owed map[Topic]int
 
 	deadline time.Time   // deadline of Read; zero means no deadline
@@ -44,8 +44,8 @@ func newQueue(limit int, dropped *atomic.Int64) *queue {
 	return q
 }
 
-// message adds a message for the topic t to the queue. If the queue is full, it drops the message and later repeats
-// the confirmation of the subscription. That confirmation will report `count` as the number of subscriptions.
+// message queues a message for the topic t. A full queue drops the message, and later signals the loss by confirming
+// the subscription again. `count` is the subscription count for that confirmation.
 func (q *queue) message(t Topic, count int, f frame) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -80,9 +80,8 @@ func (q *queue) unsubscribed(t Topic, f frame) {
 	q.reply(f)
 }
 
-// reply adds a reply or an error to the queue. Unlike a message, a reply is dropped only if the queue would exceed
-// twice its limit. The queue gets that full only if the redis.PubSub keeps sending commands without reading
-// replies.
+// reply queues a reply or an error. Replies may fill the queue up to twice its limit; beyond that they are dropped.
+// This happens only if the redis.PubSub keeps sending commands without reading.
 func (q *queue) reply(f frame) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

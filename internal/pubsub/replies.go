@@ -11,14 +11,13 @@ import (
 // maxRedirects is the number of MOVED replies in a row that a subscription follows without a pause.
 const maxRedirects = 5
 
-// received processes a frame from the node n. It ignores the frame if the session number belongs to an earlier
-// connection.
+// received processes a frame from n. It ignores frames from an earlier session (connection).
 //
-// The caller must call c.settle afterwards. It is best to do so once per batch of frames, because c.settle can then
-// combine several subscriptions into one command.
+// The caller must call c.settle afterwards. One call per batch of frames is best, because several subscriptions can
+// then share a command.
 //
-// Replies are matched to subscriptions by channel and kind. Matching them by order would not work: a node can end a
-// subscription to a shard channel at any time, and its notification looks like a reply to SUNSUBSCRIBE.
+// Replies are matched by channel and kind, not by order. The order is unreliable because a node may send an unrequested
+// "sunsubscribe" at any time, which looks just like a reply.
 func (c *core) received(n *node, session uint64, f frame, now time.Time) {
 	if n.session != session || n.state != connected {
 		return
@@ -72,8 +71,8 @@ func (c *core) deliver(n *node, t Topic, channel string, f frame) {
 	}
 	for _, s := range p.sub.users {
 		if !p.sub.live && !s.topics[p.sub.topic] && p.sub.told == "" {
-			// This Subscriber is still waiting for its confirmation, and must not get a message first. Messages begin after the
-			// confirmation, or after an error that reports an unavailable master.
+			// This Subscriber must not get messages yet. It first needs its confirmation, or an error about an unavailable
+			// master.
 			continue
 		}
 		s.message(p.sub.topic, s.count(p.sub.topic.Kind), f)
@@ -90,10 +89,10 @@ func (c *core) confirmed(n *node, t Topic, now time.Time) {
 	c.judge(p.sub, now)
 }
 
-// ended is called when the node n reports that the subscription to the shard channel t has ended.
+// ended handles a "sunsubscribe" message from n for the shard channel t.
 //
-// The report may simply be the reply to SUNSUBSCRIBE. But if the placement is still marked as confirmed, the core
-// did not unsubscribe. The node has ended the subscription by itself, after losing the slot or after a failover.
+// The message may simply be the reply to our SUNSUBSCRIBE. But a node also sends it unrequested, after losing the slot
+// or after a failover. In that case, the placement is still marked as confirmed.
 func (c *core) ended(n *node, t Topic, now time.Time) {
 	p := n.placements[t]
 	if p == nil || !p.confirmed {
@@ -106,11 +105,10 @@ func (c *core) ended(n *node, t Topic, now time.Time) {
 	c.net.refresh()
 }
 
-// failed is called when the node n replies with an error. The error belongs to the oldest request. A request is a
-// command followed by a PING, and either of the two may have failed. If the PING has failed, its error ends the
-// request just as a PONG would.
+// failed handles an error reply from n, which belongs to the oldest request.
 //
-// A PING fails if the node is loading its data, if it cannot save its data, or if the user may not run PING.
+// A request is a command followed by a PING, and the error may answer either one. An error for the PING counts as a
+// PONG and ends the request. PING fails if the node is loading, if it cannot save, or if the user lacks permission.
 func (c *core) failed(n *node, text string, now time.Time) {
 	if len(n.requests) == 0 {
 		return
@@ -118,9 +116,8 @@ func (c *core) failed(n *node, text string, now time.Time) {
 	r, reply := &n.requests[0], c.opts.Parse(text, n.addr)
 	pinged := r.word == "" || r.replied
 	if r.word == kinds[Shard].unsubscribe {
-		// Normally an error that follows a reply belongs to the PING. Here, the "reply" may have been the node's own notice
-		// that it ended the subscription because it lost the slot. SUNSUBSCRIBE then still fails with MOVED or CLUSTERDOWN,
-		// so these two errors belong to the command.
+		// If the command already has a reply, the error belongs to the PING. But MOVED and CLUSTERDOWN always belong to
+		// SUNSUBSCRIBE. In that case the earlier "reply" was only a notice that the node had lost the slot.
 		pinged = r.replied && !reply.Moved && !strings.HasPrefix(text, "CLUSTERDOWN")
 	}
 	if pinged || r.failed {
@@ -192,8 +189,8 @@ func refuser(n *node, t Topic, reply Reply) string {
 	return fmt.Sprintf(", %s at %s, user %q", kinds[t.Kind].subscribe, n.addr, n.user)
 }
 
-// refuse tells the Subscribers that a node has refused their subscription. It does not repeat an error that they
-// already got. The argument `by` holds the details from the function refuser.
+// refuse tells the Subscribers that a node has refused their subscription, unless they already got this error. `by` is
+// the result of refuser.
 //
 // The core keeps trying to subscribe, because the node's configuration may change.
 func (c *core) refuse(sub *subscription, text, by string) {
@@ -203,9 +200,8 @@ func (c *core) refuse(sub *subscription, text, by string) {
 	}
 }
 
-// tell sends an error to the Subscribers of sub, unless the previous error had the same text. The comparison
-// ignores the details in the argument `by`. So if a second node refuses with the same text, no second error is
-// sent.
+// tell sends an error to the Subscribers of sub, unless the previous error had the same text. The details in `by` are
+// not compared, so the same refusal from two nodes is reported only once.
 func (c *core) tell(sub *subscription, text, by string) {
 	if sub.live || sub.told == text {
 		return

@@ -48,11 +48,10 @@ func (b *commandList) add(key commandKey, p *placement) {
 	b.placements[key] = append(b.placements[key], p)
 }
 
-// settle moves each placement in c.todo to the node where it should be. A placement is the part of a subscription at
-// one node. If the new node is not connected yet, the placement stays at its old node until the connection exists.
+// settle moves each placement in c.todo to the right node. (A placement is a subscription on one node.) A move is
+// postponed until the new node is connected.
 //
-// settle unsubscribes on the old node before it subscribes on the new node. Otherwise both nodes could deliver the
-// same message.
+// settle unsubscribes on the old node first, so that two nodes cannot deliver the same message.
 func (c *core) settle(now time.Time) {
 	c.chooseHome(now)
 	// Sort the placements, because Subscribers expect confirmations in the order in which they subscribed. Most callers

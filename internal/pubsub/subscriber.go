@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// A Subscriber is the net.Conn of one redis.PubSub. The redis.PubSub uses it like a connection to a single server that
-// has all channels of the cluster.
+// A Subscriber is the net.Conn of one redis.PubSub. It makes the whole cluster look like a single server.
 type Subscriber struct {
 	*queue // provides the methods Read and SetReadDeadline
 

@@ -48,8 +48,8 @@ func (c *core) tick(now time.Time) {
 	}
 }
 
-// watchInterrupted requests a new slot map while a subscription is interrupted. Once the `patience` timeout has
-// passed, it sends an error to the Subscribers.
+// watchInterrupted requests a new slot map while a subscription is interrupted. If the interruption lasts too long (see
+// patience), the Subscribers get an error.
 func (c *core) watchInterrupted(now time.Time) {
 	var every time.Duration
 	for sub := range c.interrupted {
@@ -74,8 +74,7 @@ func (c *core) watchInterrupted(now time.Time) {
 	}
 }
 
-// The method `watch` checks that the node n still replies. If n is disconnected and subscriptions wait for it, the
-// method connects to n again.
+// watch checks that n still replies. It also reconnects a disconnected node if subscriptions are waiting for it.
 func (c *core) watch(n *node, now time.Time) {
 	switch {
 	case n.state == disconnected && len(n.waiting) > 0:

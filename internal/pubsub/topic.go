@@ -43,11 +43,10 @@ func isKeyEvent(channel string) bool {
 	return strings.HasPrefix(channel, "__keyspace@") || strings.HasPrefix(channel, "__keyevent@")
 }
 
-// wantsKeyEvents reports whether the topic is for keyspace notifications, which need a subscription on every
-// master.
+// wantsKeyEvents reports whether the topic is for keyspace notifications, which need a subscription on every master.
 //
-// A pattern must begin with "__key" to count. For example, the result for "*" is false, even though this pattern
-// also matches the channels of keyspace notifications.
+// If the topic is a pattern, it must begin with "__key". So the result for "*" is false, although "*" matches every
+// channel.
 func (t Topic) wantsKeyEvents() bool {
 	switch t.Kind {
 	case Channel:

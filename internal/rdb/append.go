@@ -9,9 +9,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/decimal"
 )
 
-// These are values of the first byte of a length or a string. The two upper
-// bits of this byte define what follows: a length of 6, 14, 32 or 64 bits, or a
-// special encoding.
+// These markers start an encoded length or string. The top two bits say what follows: a length of 6, 14, 32 or 64 bits,
+// or a special encoding.
 const (
 	length14   = 0x40
 	length32   = 0x80
@@ -116,9 +115,7 @@ func appendString(dst []byte, s string) []byte {
 	}
 }
 
-// smallInt parses s as a 32-bit integer. The result `ok` is false if s is not
-// an integer in the form that Redis writes. For example, a leading zero is not
-// allowed.
+// smallInt parses s as a 32-bit integer. It accepts only the form that Redis writes: for example, "7" but not "07".
 func smallInt(s string) (n int64, ok bool) {
 	if len(s) > len("-2147483648") {
 		return 0, false

@@ -50,14 +50,10 @@ func appendGroup(dst []byte, g *stream.Group) []byte {
 	return dst
 }
 
-// blockItems returns the items of the listpack that encodes the block b.
+// blockItems returns the listpack items that encode b: a header, followed by the entries.
 //
-// The header comes first: the number of live entries, the number of deleted entries, and the field names of the
-// first entry. The entries follow. Each one consists of:
-//   - its flags
-//   - the difference between its ID and the ID of the first entry
-//   - its content
-//   - the number of items in the three parts above
+//	header: number of live entries, number of deleted entries, field names of the first entry
+//	entry:  flags, ID relative to the first entry, content, number of preceding items in this entry
 func blockItems(b *stream.Block) []string {
 	first, live := b.Entries[0], int(b.Live())
 	items := []string{strconv.Itoa(live), strconv.Itoa(len(b.Entries) - live), strconv.Itoa(len(first.Pairs) / 2)}

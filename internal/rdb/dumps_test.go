@@ -100,8 +100,7 @@ func set(items ...string) rdb.Value        { return rdb.Value{Kind: rdb.Set, Ite
 func hash(items ...string) rdb.Value       { return rdb.Value{Kind: rdb.Hash, Items: items} }
 func zset(members ...rdb.Member) rdb.Value { return rdb.Value{Kind: rdb.ZSet, Members: members} }
 
-// The function `noise` returns n bytes that cannot be compressed. The bytes are the same in
-// every run.
+// noise returns n bytes that cannot be compressed. The bytes are the same in every run.
 func noise(n int) string {
 	b, x := make([]byte, n), uint32(1)
 	for i := range b {

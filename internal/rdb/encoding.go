@@ -1,7 +1,6 @@
 package rdb
 
-// These are the values of the first byte of a payload. They define the type of the value and
-// its encoding.
+// The first byte of a payload is one of these constants. It gives the type and the encoding of the value.
 const (
 	typeString         = 0
 	typeList           = 1

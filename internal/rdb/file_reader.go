@@ -42,8 +42,8 @@ func (k FileKey) HasExpiringFields() bool {
 	return k.Payload[0] >= fileValkeyHashTTL && k.Payload[0] <= fileHashListpackTTL
 }
 
-// A FileReader splits an RDB file into keys. It reads the files of Redis up to 8.6 and Valkey up to 9.1, and later
-// files that use no new types. It holds one key in memory at a time, and does not decode the values.
+// A FileReader splits an RDB file into keys. It holds one key in memory at a time, and does not decode the values.
+// It supports Redis up to 8.6 and Valkey up to 9.1. Newer files work too, unless they use new types.
 //
 // The exported fields are complete when Next has returned io.EOF.
 type FileReader struct {
@@ -95,8 +95,7 @@ func (f *FileReader) Next() (FileKey, error) {
 	return FileKey{}, f.in.err
 }
 
-// metadata reads a record that is not a key. The argument `code` is the first byte of the record. If this byte
-// shows that the record is a key, the method returns false.
+// metadata reads a metadata record, whose first byte is `code`. It returns false if that byte starts a key instead.
 func (f *FileReader) metadata(code byte, next *FileKey) bool {
 	switch in := &f.in; code {
 	case recordExpiryMS:
@@ -153,9 +152,8 @@ func (f *FileReader) payload(typ byte, value []byte) []byte {
 	return sealPayload(p, uint16(f.Version))
 }
 
-// LowerVersion lowers the version number in a DUMP payload, so that older servers accept the payload too. It
-// chooses the oldest version that supports the encoding of the value. It changes p in place, but leaves a damaged
-// payload unchanged.
+// LowerVersion changes a DUMP payload in place, so that older servers accept it too. It sets the version number to the
+// oldest one that supports the value's encoding. A damaged payload stays unchanged.
 //
 // Payloads from a [FileReader] already have the lowered version.
 func LowerVersion(p []byte) {
@@ -164,8 +162,8 @@ func LowerVersion(p []byte) {
 	}
 }
 
-// sealPayload turns an encoded value into a DUMP payload by appending a version and a checksum. The argument
-// `written` is the RDB version of the server that encoded the value. It is lowered as described for LowerVersion.
+// sealPayload turns an encoded value into a DUMP payload by appending a version and a checksum. `written` is the RDB
+// version of the source server. The payload gets an older version if the encoding allows it.
 func sealPayload(body []byte, written uint16) []byte {
 	switch typ := body[0]; {
 	case typ < typeHashListpack:

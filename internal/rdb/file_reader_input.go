@@ -32,8 +32,8 @@ func (in *fileInput) discard() {
 	in.record = in.record[:0]
 }
 
-// take reads n bytes. In a damaged file, n may be huge. So the method reads in pieces instead of allocating n bytes
-// at once. It never allocates much more than the size of the file.
+// take reads n bytes. It reads in pieces, because n may be huge in a damaged file. So it never allocates much more than
+// the size of the file.
 func (in *fileInput) take(n uint64) []byte {
 	start := len(in.record)
 	for n > 0 && in.err == nil {

@@ -6,8 +6,8 @@ import (
 	"iter"
 )
 
-// AppendFile appends an RDB file with the given libraries of functions and keys. The payloads must come from
-// [AppendPayload].
+// AppendFile appends an RDB file to dst. The file contains the given keys and function libraries. The keys' payloads
+// must come from [AppendPayload].
 func AppendFile(dst []byte, libraries []string, keys iter.Seq[FileKey]) []byte {
 	start, db := len(dst), -1
 	dst = fmt.Appendf(dst, "REDIS%04d", version)

@@ -2,9 +2,10 @@ package rdb
 
 import "strconv"
 
-// The method `intset` reads a set of integers. The data begins with two 32-bit
-// numbers: the size of each integer in bytes, and the number of integers. The
-// integers follow in ascending order.
+// intset reads a set of integers, which consists of:
+//   - the number of bytes per integer (32 bits)
+//   - the number of integers (32 bits)
+//   - the integers, in ascending order
 func (r *reader) intset(items []string) []string {
 	width, count := r.uint(4), r.uint(4)
 	if width != 2 && width != 4 && width != 8 {

@@ -7,8 +7,7 @@ const (
 	manyEntries = 1<<16 - 1 // this value in the header means that the number of entries does not fit into 16 bits
 )
 
-// The method `listpack` reads a listpack. A listpack contains its size in 32
-// bits, the number of entries in 16 bits, the entries, and the end byte.
+// listpack reads a listpack: its size (32 bits), the number of entries (16 bits), the entries, and the end byte.
 func (r *reader) listpack(items []string) []string {
 	size := len(r.rest)
 	if total := r.uint(4); total != uint64(size) {
@@ -22,8 +21,7 @@ func (r *reader) listpack(items []string) []string {
 	return items
 }
 
-// The method `more` returns true if another entry follows. Otherwise it reads
-// the end byte.
+// more reports whether another entry follows. If not, it consumes the end byte.
 func (r *reader) more() bool {
 	if len(r.rest) > 0 && r.rest[0] != packEnd {
 		return true
@@ -32,8 +30,8 @@ func (r *reader) more() bool {
 	return false
 }
 
-// entries checks that a listpack or ziplist has as many entries as its header declares. If the header contains
-// manyEntries, the number is unknown and cannot be checked.
+// entries checks the entry count in the header of a listpack or ziplist. The special count manyEntries means "unknown"
+// and is always accepted.
 func (r *reader) entries(declared uint64, got int) {
 	if declared != manyEntries && declared != uint64(got) {
 		r.fail("%d entries where %d were declared", got, declared)
@@ -70,10 +68,10 @@ func (r *reader) listpackValue() string {
 	}
 }
 
-// backLength reads the size that is stored after an entry, and checks that it
-// is n. With this size, Redis can also read a listpack backwards. Each byte
-// contains 7 bits of the size. All bytes except the first have the highest bit
-// set.
+// backLength reads the size field at the end of an entry, and checks that it equals n. Redis uses this field to read a
+// listpack backwards.
+//
+// Each byte holds 7 bits of the size. The top bit is set in all bytes except the first.
 func (r *reader) backLength(n int) {
 	var got uint64
 	for i, c := range r.take(backLengthSize(n)) {
@@ -87,9 +85,8 @@ func (r *reader) backLength(n int) {
 	}
 }
 
-// backLengthSize returns the number of bytes needed to encode the size n. It copies a quirk of Redis: from two
-// bytes on, the largest value that would fit gets one byte more. For example, 16383 would fit in two bytes, but
-// takes three.
+// backLengthSize returns the number of bytes that encode the size n. As in Redis, the limits for two or more bytes are
+// off by one. For example, 16383 would fit in two bytes, but takes three.
 func backLengthSize(n int) uint64 {
 	switch {
 	case n < 1<<7:

@@ -31,8 +31,7 @@ func literals(dst, src []byte) (_, rest []byte, ok bool) {
 	return append(dst, src[1:end]...), src[end:], true
 }
 
-// The function `reference` decodes the reference at the beginning of src and appends the
-// referenced bytes to dst.
+// reference decodes the back reference at the start of src, and appends the referenced bytes to dst.
 func reference(dst, src []byte) (_, rest []byte, ok bool) {
 	n, high := int(src[0]>>5), int(src[0]&0x1f)<<8
 	src = src[1:]

@@ -9,8 +9,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/rdb"
 )
 
-// The variable `handmade` contains payloads with encodings that redis-server 7.0 can read, but
-// does not write.
+// handmade contains payloads in encodings that redis-server 7.0 can read but does not write.
 var handmade = []struct {
 	name  string
 	body  string // the payload without version and checksum
@@ -54,8 +53,7 @@ var (
 	// would be enough. Redis creates such a ziplist when the first entry becomes shorter.
 	wideZiplist = "\x15\x00\x00\x00\x0d\x00\x00\x00\x02\x00" + "\x00\x01a" + "\xfe\x03\x00\x00\x00\x01b" + "\xff"
 
-	// The compressed ziplist has a literal of 13 bytes, a reference that repeats the last
-	// byte 39 times, and the end.
+	// This compressed ziplist has three parts: 13 literal bytes, 39 repetitions of the last byte, and the end marker.
 	lzfOfZiplist = "\xc3\x13\x35" + "\x0c\x35\x00\x00\x00\x0a\x00\x00\x00\x01\x00\x00\x28x" + "\xe0\x1e\x00" + "\x00\xff"
 )
 
@@ -70,8 +68,7 @@ func blob(s string) string {
 	return string(binary.BigEndian.AppendUint32([]byte{0x80}, uint32(len(s)))) + s
 }
 
-// The function `ziplist` creates a ziplist. Each argument contains the encoding
-// and the data of one entry.
+// ziplist creates a ziplist. Each argument contains the encoding and the data of one entry.
 func ziplist(entries ...string) string {
 	const header = 10
 	var body []byte
@@ -104,8 +101,7 @@ func listpack(entries ...string) string {
 	return string(head) + body + "\xff"
 }
 
-// The function `uncounted` replaces the number of entries at the given offset with the value
-// that means "unknown".
+// uncounted sets the entry count to "unknown". The count is stored at the given offset.
 func uncounted(offset int, packed string) string {
 	return packed[:offset] + "\xff\xff" + packed[offset+2:]
 }

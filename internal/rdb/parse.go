@@ -8,13 +8,12 @@ import (
 	"strconv"
 )
 
-// ParsePayload returns the value in a DUMP payload. If RESTORE would refuse the payload, the
-// error is [ErrChecksum] or wraps [ErrFormat]. If the package does not support the type of the
-// value, the error names the type and wraps [errors.ErrUnsupported].
+// ParsePayload decodes a DUMP payload. It validates the whole encoding, as Redis does with sanitize-dump-payload.
 //
-// ParsePayload checks the encodings completely, like Redis with the option
-// sanitize-dump-payload. It needs memory in proportion to the size of the payload. The Value
-// does not refer to the memory of the payload.
+// If RESTORE would refuse the payload, the error is [ErrChecksum] or wraps [ErrFormat]. For an unsupported type, the
+// error names the type and wraps [errors.ErrUnsupported].
+//
+// Memory use is proportional to len(p). The result shares no memory with p.
 func ParsePayload(p []byte) (Value, error) { return ParseUpTo(p, version) }
 
 // ParseUpTo is like ParsePayload for a server with the given RDB version.
@@ -101,9 +100,8 @@ func (r *reader) binaryScores() []Member {
 
 func (r *reader) textScores() []Member { return r.scores(1+1, r.textScore) }
 
-// The method `scores` reads the members of a sorted set. It calls the function
-// `score` to read the score of a member. The parameter `size` is the minimum
-// size of a member in bytes.
+// scores reads the members of a sorted set, using the given function to read each score. `size` is the minimum number
+// of bytes per member.
 func (r *reader) scores(size int, score func() float64) []Member {
 	n := r.count(size)
 	members := make([]Member, 0, n)
@@ -139,14 +137,14 @@ func (r *reader) parseScore(text string) float64 {
 	return score
 }
 
-// The function `packed` returns a function that first reads a string, and then
-// decodes its contents with the function `read`.
+// packed returns a decoder for items that are packed into one string. The given function decodes the contents of that
+// string.
 func packed(read func(*reader, []string) []string) func(*reader) []string {
 	return func(r *reader) []string { return r.decodeInner(r.bytes(), nil, read) }
 }
 
-// packedScores does the same as [packed] for sorted sets. In the string, each name is followed
-// by its score in decimal text.
+// packedScores returns a decoder for a sorted set that is packed into one string. Each member is followed by its score
+// as decimal text.
 func packedScores(read func(*reader, []string) []string) func(*reader) []Member {
 	return func(r *reader) []Member {
 		items := r.decodeInner(r.bytes(), nil, read)
@@ -173,8 +171,8 @@ func (r *reader) quicklist() (items []string) {
 	return items
 }
 
-// quicklist2 reads a list that is stored as several nodes. A node is a listpack, which may be
-// empty, or one large element, which must not be empty.
+// quicklist2 reads a list that is stored as several nodes. Each node is either a listpack or a single large element.
+// Only a listpack may be empty.
 func (r *reader) quicklist2() (items []string) {
 	const plainNode, packedNode = 1, 2
 	for range r.count(2) {

@@ -67,8 +67,10 @@ type Value struct {
 	// Str is the value of a String.
 	Str string
 
-	// Items contains the elements of a List in order, the members of a Set, or the fields and
-	// values of a Hash. In a Hash, each field is followed by its value.
+	// Items depends on the Kind:
+	//   - List: the elements, in order
+	//   - Set: the members
+	//   - Hash: field, value, field, value, ...
 	Items []string
 
 	// Deadlines has a Unix time in ms for each field of a Hash, or 0 for a field that does not expire.
@@ -109,9 +111,8 @@ func (v Value) check() error {
 	}
 }
 
-// checkUnique checks that the items are unique. The parameter `step` is 1 for
-// sets. For hashes it is 2, because only the fields must be unique, not the
-// values.
+// checkUnique checks v.Items for duplicates. The step is 1 for a set. It is 2 for a hash, to check only the fields and
+// skip the values.
 func (v Value) checkUnique(step int) error {
 	if len(v.Items)%step != 0 {
 		return fmt.Errorf("%w: field without a value", ErrFormat)

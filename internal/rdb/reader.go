@@ -31,8 +31,7 @@ func (r *reader) end() {
 	}
 }
 
-// decodeInner decodes all bytes of b with the function `read`, which appends
-// the decoded elements to items.
+// decodeInner decodes all of b with the given function, and appends the elements to items.
 func (r *reader) decodeInner(b []byte, items []string, read func(*reader, []string) []string) []string {
 	if r.err != nil {
 		return nil
@@ -66,8 +65,7 @@ func (r *reader) byte() byte {
 	return b[0]
 }
 
-// The method `uint` reads a little-endian integer. The parameter `width` is the
-// size of the integer in bytes.
+// uint reads an unsigned little-endian integer with the given width in bytes.
 func (r *reader) uint(width int) (n uint64) {
 	for i, c := range r.take(uint64(width)) {
 		n |= uint64(c) << (8 * i)
@@ -75,14 +73,12 @@ func (r *reader) uint(width int) (n uint64) {
 	return n
 }
 
-// The method `int` reads a signed little-endian integer. The parameter `width`
-// is the size of the integer in bytes.
+// int reads a signed little-endian integer with the given width in bytes.
 func (r *reader) int(width int) int64 {
 	return signed(r.uint(width), 8*width)
 }
 
-// The function `signed` converts a two's complement number to an int64. The
-// parameter `bits` is the size of the number.
+// signed interprets n as a two's complement number with the given number of bits.
 func signed(n uint64, bits int) int64 {
 	return int64(n<<(64-bits)) >> (64 - bits)
 }
@@ -127,9 +123,8 @@ func (r *reader) bigEndian(width int) uint64 {
 	return binary.BigEndian.Uint64(b[:])
 }
 
-// count reads the number of elements that follow. The argument is the minimum size of one element, in bytes. If the
-// remaining input is too short for all elements, the method reports an error. This check keeps a corrupted number
-// from causing a huge allocation.
+// count reads the number of elements that follow. Each element needs at least `size` bytes, and count fails if the
+// remaining input is too short for that. So a corrupted number cannot cause a huge allocation.
 func (r *reader) count(size int) int {
 	n := r.length()
 	if n > uint64(len(r.rest)/size) {
@@ -142,8 +137,7 @@ func (r *reader) count(size int) int {
 // str reads a string in any encoding.
 func (r *reader) str() string { return string(r.bytes()) }
 
-// The method `bytes` does the same as the method `str`, but returns a slice and
-// avoids a copy if possible.
+// bytes reads a string and returns it as a slice. It avoids a copy if possible.
 func (r *reader) bytes() []byte {
 	switch c := r.byte(); c {
 	case formInt8:

@@ -38,8 +38,7 @@ func (s server) do(args ...any) any {
 	return reply
 }
 
-// run sends commands. The parameter `commands` has one command in each line, without
-// quotation marks.
+// run sends the given commands, one per line. Quoting is not supported.
 func (s server) run(commands string) {
 	s.t.Helper()
 	for line := range strings.Lines(commands) {

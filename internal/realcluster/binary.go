@@ -32,8 +32,8 @@ func Find() (path string, err error) {
 	return path, nil
 }
 
-// findTool returns the path of a program such as redis-cli. If SLOTMESH_SERVER is set, the program
-// must be in the directory of that server, under its Redis name or its Valkey name.
+// findTool returns the path of a program such as redis-cli. If SLOTMESH_SERVER is set, it looks only in that server's
+// directory, and also accepts the Valkey equivalent, such as valkey-cli.
 func findTool(name string) (path string, err error) {
 	if os.Getenv(serverVariable) == "" {
 		if path, err = exec.LookPath(name); err != nil {

@@ -29,8 +29,7 @@ func (c *Cluster) Do(ctx context.Context, addr string, args ...any) (any, error)
 	return reply, err
 }
 
-// The method `call` is like Do, but is used for the commands that this package itself sends. Its
-// errors contain the command and the address of the node.
+// call sends one of this package's own commands to n. It adds the command and the node's address to any error.
 func (c *Cluster) call(ctx context.Context, n *node, args ...any) (any, error) {
 	reply, err := c.roundTrip(ctx, n, args)
 	if err != nil {
@@ -99,9 +98,8 @@ func isReply(err error) bool {
 	return errors.As(err, &reply)
 }
 
-// commandName returns the name of a command for an error text. For CLUSTER commands, the name
-// includes the first arguments. For other commands it does not, because an argument could be a
-// password.
+// commandName returns the name of a command for an error message. It omits the arguments, because one could be a
+// password. Only CLUSTER commands keep their first arguments.
 func commandName(args []any) string {
 	if len(args) == 0 {
 		return "an empty command"
@@ -139,8 +137,8 @@ func fields(reply any) (map[string]string, error) {
 
 const pollInterval = 20 * time.Millisecond
 
-// poll calls the function `try` until that function reports that it is done. The result of poll is the error of
-// this last attempt. If ctx ends first, the result wraps both ctx.Err() and the error of the last attempt.
+// poll repeats try(ctx) until it reports done, and returns the error of that last attempt. If ctx ends first, the
+// result wraps both ctx.Err() and the last error.
 func poll(ctx context.Context, try func(context.Context) (done bool, why error)) error {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()

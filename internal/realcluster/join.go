@@ -40,8 +40,7 @@ func slotShare(i, n int) (first, last int) {
 	return bound(i), bound(i+1) - 1
 }
 
-// addSlotsCommand returns the command that assigns a range of slots to the node that receives
-// the command.
+// addSlotsCommand returns the command that makes a node claim a range of slots.
 func (c *Cluster) addSlotsCommand(first, last int) []any {
 	if c.version.Major >= 7 {
 		return []any{"CLUSTER", "ADDSLOTSRANGE", first, last}

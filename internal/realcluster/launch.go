@@ -68,8 +68,8 @@ func (c *Cluster) configFor(n *node) string {
 		// By default, a master waits 5 s before it sends its data to a new replica, because
 		// more replicas may connect in that time.
 		"repl-diskless-sync-delay 0",
-		// Ping replicas every second instead of every 10 s, so that they appear in CLUSTER SLOTS sooner. That command omits
-		// a replica whose replication offset is still 0. If the master gets no writes, only its pings increase the offset.
+		// Ping replicas every second instead of every 10 s, so that they appear in CLUSTER SLOTS sooner. A replica is
+		// listed only once its replication offset is above 0. Without writes, only pings increase the offset.
 		"repl-ping-replica-period 1",
 	}
 	lines = append(lines, c.cfg.TLS.portLines(n.port)...)
@@ -98,8 +98,8 @@ func (c *Cluster) run(ctx context.Context, n *node) error {
 	if err != nil {
 		return err
 	}
-	// Stop polling as soon as the server process ends. It may have ended because another program has taken the port.
-	// That program might accept our connection and never answer.
+	// Stop polling as soon as the server exits. Another program may have taken the port, and might accept our
+	// connection without ever answering.
 	polling, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {

@@ -77,8 +77,7 @@ func (c *Cluster) lookup(addr string) (*node, error) {
 	return nil, fmt.Errorf("no such node, there are %q", c.Addrs())
 }
 
-// The method `live` returns the nodes that should answer: they are running, not paused, and not
-// disconnected by Cut.
+// live returns the nodes that should answer: they are running, not paused, and not disconnected by Cut.
 func (c *Cluster) live() []*node {
 	var live []*node
 	for _, n := range c.nodes {

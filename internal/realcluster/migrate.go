@@ -18,7 +18,7 @@ type migration struct {
 
 const migrateBatch = 100
 
-// Migrate moves a slot with its keys to the node at the address `to`. It returns when all live masters know the new
+// Migrate moves a slot and its keys to the node at the given address. It returns when all live masters know the new
 // owner. If the node already serves the slot, Migrate does nothing.
 //
 // If Migrate fails, the migration may be half done. Call FinishMigration or AbortMigration to end it.
@@ -32,9 +32,10 @@ func (c *Cluster) Migrate(ctx context.Context, slot uint16, to string) error {
 	return c.FinishMigration(ctx, slot)
 }
 
-// BeginMigration starts to move a slot to the target node, whose address is `to`. It first marks the slot as
-// "importing" at the target, and then as "migrating" at the current owner. Afterwards, the owner replies ASK for
-// keys that it does not have. A slot can be in only one migration at a time.
+// BeginMigration starts to move a slot to the node at the given address. A slot can be in only one migration at a time.
+//
+// The slot becomes "importing" at the target first, and then "migrating" at the owner. From then on, the owner replies
+// ASK for missing keys.
 func (c *Cluster) BeginMigration(ctx context.Context, slot uint16, to string) error {
 	err := c.reserveSlot(slot)
 	if err == nil {
@@ -124,8 +125,8 @@ func (c *Cluster) keysInSlot(ctx context.Context, n *node, slot uint16, limit in
 }
 
 func (c *Cluster) migrateCommand(to *node, keys []any) []any {
-	// The source node answers nobody while MIGRATE waits for the target. If it waited too long, the other nodes would
-	// mark the source as failed. So MIGRATE must time out before that happens.
+	// MIGRATE blocks the source node while it waits for the target. So it must time out before the other nodes mark the
+	// source as failed.
 	timeout := max(c.cfg.NodeTimeout/2, time.Second)
 	cmd := []any{"MIGRATE", to.host, to.port, "", 0, timeout.Milliseconds(), "REPLACE"}
 	if c.cfg.Password != "" {
@@ -155,9 +156,7 @@ func (c *Cluster) finish(ctx context.Context, m migration) error {
 	if err != nil {
 		return err
 	}
-	// The new owner must be the first node that knows about the change. Otherwise the other
-	// nodes would redirect clients to the new owner, and the new owner would redirect them
-	// back.
+	// Tell the new owner first. If another node knew earlier, the two would redirect clients back and forth.
 	if err := c.setSlot(ctx, m.to, m.slot, "NODE", id); err != nil {
 		return err
 	}
@@ -177,11 +176,10 @@ func (c *Cluster) finish(ctx context.Context, m migration) error {
 	return nil
 }
 
-// awaitEpoch waits until all live nodes know the current config epoch of the node n, which has the given ID.
+// awaitEpoch waits until all live nodes know the current config epoch of n, whose node ID is id.
 //
-// The wait protects the next migration of the slot. If the next owner did not know the epoch of n, it could choose
-// a lower epoch for itself. A delayed message in which n still claims the slot would then win, and the next owner
-// would give up the slot.
+// Suppose that a slot moves from n to node B next. Without this wait, B could choose a lower epoch than n. A delayed
+// message from n could then take the slot away from B again.
 func (c *Cluster) awaitEpoch(ctx context.Context, n *node, id string) error {
 	return poll(ctx, func(ctx context.Context) (done bool, why error) {
 		want, err := c.epoch(ctx, n, id)
@@ -217,10 +215,10 @@ func (c *Cluster) epoch(ctx context.Context, at *node, id string) (string, error
 	return "", fmt.Errorf("CLUSTER NODES to %s: no node %s", at.addr, id)
 }
 
-// assignSlot tells a node the new owner of the slot.
+// assignSlot tells n the new owner of the slot.
 //
-// A replica rejects the command. This is harmless, because it learns the owner from the other nodes. Even the old
-// owner may be a replica by now: a master becomes a replica when it loses its last slot.
+// If n is a replica, it rejects the command. This is harmless, because a replica learns the owner from other nodes.
+// Even the old owner may be a replica by now, if this was its last slot.
 func (c *Cluster) assignSlot(ctx context.Context, n *node, slot uint16, id string) error {
 	err := c.setSlot(ctx, n, slot, "NODE", id)
 	if err != nil && strings.Contains(err.Error(), "SETSLOT only with ") {
@@ -231,8 +229,8 @@ func (c *Cluster) assignSlot(ctx context.Context, n *node, slot uint16, id strin
 
 // AbortMigration cancels a migration, so the slot stays with its owner. Only live nodes are updated.
 //
-// The target node may already have keys in the slot: keys that were moved, or that clients created after an ASK.
-// Cancelling would make these keys unreachable. So in that case AbortMigration fails and changes nothing.
+// It fails and changes nothing if the target already has keys in the slot, because they would become unreachable. Such
+// keys were either migrated, or created by clients after an ASK.
 func (c *Cluster) AbortMigration(ctx context.Context, slot uint16) error {
 	m, err := c.migration(slot)
 	if err == nil {

@@ -15,13 +15,11 @@ func RequireAtomicMigration(tb testing.TB) {
 	RequireAtLeast(tb, Valkey(9, 0), Redis(8, 4))
 }
 
-// MigrateAtomically moves slots from one master to another, whose address is `to`. It returns when all live nodes
-// know the new owner.
+// MigrateAtomically moves slots from one master to the master at the given address. It returns when all live nodes know
+// the new owner. Only one atomic migration may run at a time.
 //
-// The servers do the work themselves. They copy the keys in the background, pause writes, and hand over all slots
-// at once. All keys of a slot change their owner together, so clients never get ASK.
-//
-// Only one atomic migration may run at a time.
+// The servers copy the keys in the background, pause writes, and then hand over all slots at once. So clients never get
+// ASK.
 func (c *Cluster) MigrateAtomically(ctx context.Context, to string, slots ...uint16) error {
 	if len(slots) == 0 {
 		return nil

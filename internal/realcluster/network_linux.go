@@ -11,8 +11,8 @@ import (
 	"syscall"
 )
 
-// network is a network namespace with a link to the namespace of this process. The link has two
-// ends: `near` is in the namespace of this process, and `far` is in the new namespace.
+// network is a new network namespace, linked to the current one. The link's "near" end is in the current namespace, and
+// its "far" end is in the new one.
 type network struct {
 	spawn     *spawner // starts processes in the new namespace; its thread keeps the namespace alive
 	near, far string   // IP addresses of the two ends of the link
@@ -50,9 +50,8 @@ func newNetwork(ctx context.Context) (*network, error) {
 
 // connect creates the link to the new namespace.
 //
-// In the namespace of this process, it also adds a permanent neighbor (ARP) entry for the far end of the link. The
-// entry makes the kernel keep sending packets when the far end does not answer. This imitates a node behind a
-// router.
+// It also adds a permanent ARP entry for the far end. So the kernel keeps sending packets even if that end does not
+// answer, as it would for a node behind a router.
 func (w *network) connect(ctx context.Context, namespace string) error {
 	const mac = "02:00:00:00:00:02"
 	for _, step := range []struct {

@@ -2,8 +2,7 @@ package realcluster
 
 import "syscall"
 
-// dieWithParent makes the kernel kill the process when the thread that started the process
-// ends.
+// dieWithParent makes the kernel kill a child process when its parent thread ends.
 func dieWithParent() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 }

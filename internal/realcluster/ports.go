@@ -8,22 +8,21 @@ import (
 	"strconv"
 )
 
-// Nodes use ports below the range that the kernel picks from for outgoing connections. That range begins at 32768
-// on Linux and at 49152 on macOS. This avoids two problems while a node is down:
+// Nodes use ports below the kernel's range of source ports, which begins at 32768 on Linux and at 49152 on macOS.
+// Inside that range, two things could go wrong while a node is down:
 //   - An outgoing connection could take the node's port.
-//   - A client that dials the node could get the node's port as its source port, and connect to itself.
+//   - A dial to the node could use the same port as source and destination, and connect to itself.
 const (
 	minPort   = 10000
 	maxPort   = 20000
 	busOffset = 10000 // the cluster bus uses the client port + 10000
 )
 
-// reservePort finds a free port whose cluster bus port is free too. It reserves the port by binding the UDP port
-// with the same number. Other test clusters avoid the port until the caller closes the reservation, even while the
-// node is down.
+// reservePort finds a free port whose cluster bus port is free too. Other test clusters avoid the port until the
+// reservation is closed, even while the node is down.
 //
-// Unrelated programs ignore the reservation, and may take either port before the server starts. The caller must
-// then try again.
+// The reservation is only a UDP socket with the same port number. So an unrelated program may still take either TCP
+// port before the server starts. The caller must then try again.
 func reservePort() (port int, reservation io.Closer, err error) {
 	for range 1000 {
 		port = minPort + rand.IntN(maxPort-minPort)

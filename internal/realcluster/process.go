@@ -14,8 +14,7 @@ type process struct {
 	ended chan struct{} // closed after the process has ended; cmd.ProcessState is valid from then on
 }
 
-// startProcess starts the program `binary` in the directory `dir`, with the configuration file in
-// this directory. The output is appended to the file logPath.
+// startProcess starts the binary in dir, using the configuration file there. The output is appended to logPath.
 func startProcess(s *spawner, binary, dir, logPath string) (*process, error) {
 	log, err := os.OpenFile(logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {

@@ -240,8 +240,8 @@ func TestLaunchTriesAnotherPort(t *testing.T) {
 			require.NoError(t, c.prepareNode(n))
 			// Occupy the port with a server that accepts connections but never replies.
 			//
-			// Listen may need several attempts. To test the port, prepareNode briefly opened a socket on it. If a parallel test
-			// forked a process at that moment, the process keeps the socket open until it calls exec.
+			// Listen may need several attempts, because the socket from prepareNode's port check may still be open. A
+			// process forked by a parallel test can inherit that socket, and holds it until exec.
 			var otherServer net.Listener
 			err = poll(testContext(t), func(context.Context) (done bool, why error) {
 				otherServer, why = net.Listen("tcp", loopback(n.port+offset))

@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// RefusedAddr returns an address that refuses connections as long as this process runs. All calls return the same
-// address. It is the local address of a client connection that stays open, so no server can listen on it.
+// RefusedAddr returns an address that refuses connections as long as this process runs. An open client socket occupies
+// the address, so no server can listen there. All calls return the same address.
 func RefusedAddr() string { return selfConnection().client.LocalAddr().String() }
 
 // connection holds the client connection and the listener, so that the garbage collector does
@@ -21,8 +21,8 @@ var selfConnection = sync.OnceValue(func() connection {
 	if err != nil {
 		panic(err)
 	}
-	// Bind the local address explicitly. Otherwise the kernel could reuse this port as the source port of a later
-	// dial to RefusedAddr, and that dial would connect to itself instead of being refused.
+	// Bind explicitly, so that the kernel does not reuse this port as a source port. If a dial to RefusedAddr got this
+	// source port, it would connect to itself instead of being refused.
 	bound := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(localhost)}}
 	client, err := bound.Dial("tcp", server.Addr().String())
 	if err != nil {

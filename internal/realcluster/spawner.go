@@ -5,14 +5,13 @@ import (
 	"runtime"
 )
 
-// spawner starts processes from a single OS thread, which runs until the method `stop` is called.
+// spawner starts processes from a dedicated OS thread, which runs until spawner.stop is called.
 //
-// Linux can kill a child process when its parent ends (Pdeathsig). But "parent" means the thread that started the
-// child, not the whole process. The Go runtime may end an ordinary thread at any time, which would kill the child
-// too early. That is why the spawner keeps a thread of its own.
+// With Pdeathsig, Linux kills a child as soon as its parent thread ends. An ordinary thread is not a safe parent,
+// because the Go runtime may end it at any time.
 //
-// The thread is never reused for other goroutines. So a job that runs on it may change the thread's properties,
-// such as its network namespace.
+// No other goroutine ever uses the dedicated thread. So a job may change the thread's properties, such as its network
+// namespace.
 type spawner struct {
 	jobs    chan func()
 	stopped chan struct{}

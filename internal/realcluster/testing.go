@@ -13,11 +13,11 @@ import (
 // machine.
 const startTimeout = time.Minute
 
-// Start is like [New], but closes the cluster when the test ends. If the test has failed, the last lines of each
+// Start starts a cluster with [New], and closes it when the test ends. If the test has failed, the last lines of each
 // node's log are added to the test output.
 //
-// Start fails the test if the cluster is not ready within a minute. Without a redis-server, it skips or fails the
-// test as [Require] does.
+// Start fails the test if the cluster is not ready within a minute. If there is no redis-server, the test is skipped or
+// fails: see [Require].
 func Start(tb testing.TB, cfg Config) *Cluster {
 	tb.Helper()
 	Require(tb)
@@ -38,9 +38,9 @@ func Start(tb testing.TB, cfg Config) *Cluster {
 	return c
 }
 
-// Require skips the test if there is no redis-server, with a message that says how to install
-// it. If the environment variable SLOTMESH_REDIS is "require", or if SLOTMESH_SERVER names a
-// server that does not exist, it fails the test instead.
+// Require skips the test if there is no redis-server, and says how to install one. The test fails instead in two cases:
+//   - The environment variable SLOTMESH_REDIS is "require".
+//   - SLOTMESH_SERVER names a server that does not exist.
 func Require(tb testing.TB) {
 	tb.Helper()
 	_, err := Find()
@@ -60,11 +60,12 @@ func ServerVersion(tb testing.TB) Version {
 	return v
 }
 
-// RequireAtLeast is like [Require], but also skips the test if the server is too old. The arguments are the oldest
-// accepted versions of Redis and Valkey. If the server's product is not listed, the test is skipped too.
-// SLOTMESH_REDIS does not turn these skips into failures.
+// RequireAtLeast skips the test unless the server has one of the given versions, or a newer version of the same
+// product:
 //
 //	realcluster.RequireAtLeast(t, realcluster.Valkey(9, 0), realcluster.Redis(8, 4))
+//
+// SLOTMESH_REDIS does not turn this skip into a failure. If there is no server at all, [Require] applies.
 func RequireAtLeast(tb testing.TB, oldest ...Version) {
 	tb.Helper()
 	v := ServerVersion(tb)

@@ -60,9 +60,9 @@ func parseView(reply any, addrAt func(port int) string) (view, error) {
 	return v, nil
 }
 
-// parseRange parses one entry of a CLUSTER SLOTS reply. It identifies nodes by port only, because the reported
-// hosts are unreliable: they depend on cluster-preferred-endpoint-type, and a node does not know its own host
-// until it has met another node.
+// parseRange parses one entry of a CLUSTER SLOTS reply. It identifies nodes by port only, because hosts are unreliable:
+//   - They depend on the setting cluster-preferred-endpoint-type.
+//   - A node does not know its own host until it has met another node.
 func parseRange(entry any, addrAt func(port int) string) (r shardRange, err error) {
 	parts, ok := entry.([]any)
 	if !ok || len(parts) < 3 {

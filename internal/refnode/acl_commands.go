@@ -69,8 +69,8 @@ func (r *request) aclGetUser() {
 	}
 }
 
-// aclSetUser runs ACL SETUSER name [rule...]. If the user loses access to a channel, aclSetUser closes each of the
-// user's connections that is subscribed to that channel.
+// aclSetUser runs ACL SETUSER name [rule...]. A client of this user is disconnected if the new rules forbid one of
+// its subscriptions.
 func (r *request) aclSetUser() {
 	name := r.arg(2)
 	if strings.ContainsAny(name, " \x00") {

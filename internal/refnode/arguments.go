@@ -12,8 +12,7 @@ import (
 
 func (r *request) arg(i int) string { return string(r.args[i]) }
 
-// appendKeys appends the names of a command's keys to dst. Each element of `keys` gives the position of one key in
-// the command's arguments.
+// appendKeys appends the names of a command's keys to dst. Each command.Key holds an index into args.
 func appendKeys(dst, args [][]byte, keys []command.Key) [][]byte {
 	for _, k := range keys {
 		dst = append(dst, args[k.Arg])
@@ -31,8 +30,7 @@ func equalsAny(word string, words ...string) bool {
 	return false
 }
 
-// The method `milliseconds` parses argument i as a timeout in milliseconds. If the argument is
-// invalid, it replies with an error.
+// milliseconds parses argument i as a timeout in milliseconds. It replies with an error if the argument is invalid.
 func (r *request) milliseconds(i int) (ms int64, ok bool) {
 	ms, ok = decimal.Parse(r.args[i])
 	switch {

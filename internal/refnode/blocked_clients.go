@@ -9,8 +9,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
-// A blockedClient is a client whose command cannot run yet. WAIT can run when enough replicas
-// have received all writes. Any other command is tried again when one of its keys has changed.
+// A blockedClient is a client whose command cannot finish yet. Most such commands wait for a key to change. The
+// exception is WAIT, which waits until enough replicas have received all writes.
 type blockedClient struct {
 	session *session
 	args    [][]byte
@@ -64,8 +64,7 @@ func (b *blockedClients) remove(w *blockedClient) bool {
 	return true
 }
 
-// keyChanged must be called when a key has changed. It remembers the key if a client waits for
-// it.
+// keyChanged must be called after each change to a key. If a client is blocked on the key, the change is recorded.
 func (b *blockedClients) keyChanged(key string) {
 	if len(b.byKey[key]) > 0 && !slices.Contains(b.changedKeys, key) {
 		b.changedKeys = append(b.changedKeys, key)
@@ -152,8 +151,7 @@ func (s *session) awaitReply(w *blockedClient, muted bool) bool {
 	return true
 }
 
-// redirectBlocked replies with an error to each blocked client whose key this node no longer
-// serves.
+// redirectBlocked unblocks a client with an error if this node no longer serves the client's key.
 func (n *Node) redirectBlocked() {
 	for w := range n.blocked.all {
 		if w.waitsForReplicas() {
@@ -166,8 +164,8 @@ func (n *Node) redirectBlocked() {
 	}
 }
 
-// unblockAll replies with an error to all blocked clients and closes their connections,
-// because this node has become a replica.
+// unblockAll sends an error to all blocked clients and closes their connections. It is called when this node becomes
+// a replica.
 func (n *Node) unblockAll() {
 	const text = "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)"
 	if n.dialect.DemotionRedirectsBlocked {

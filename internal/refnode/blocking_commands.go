@@ -45,8 +45,8 @@ func (r *request) popFirst(kind, pop string) {
 	})
 }
 
-// keysToTry returns all keys of the command. If the command is tried again for a blocked
-// client, it returns only the key that has changed.
+// keysToTry returns the keys that a blocking command should check. The first attempt checks all keys. A retry checks
+// only the key that has changed.
 func (r *request) keysToTry() [][]byte {
 	if r.isRetry {
 		return [][]byte{[]byte(r.changedKey)}
@@ -68,20 +68,18 @@ func (r *request) popKey(pop string, key []byte) {
 	r.out = append(r.out, reply...)
 }
 
-// runCommand runs another command in the engine, instead of the command that the client has
-// sent. It returns the reply.
+// runCommand runs the given command in the engine, in place of the client's own command. It returns the reply.
 func (r *request) runCommand(name string, args ...[]byte) []byte {
 	reply, _ := r.callEngine(nil, name, append([][]byte{[]byte(name)}, args...))
 	return reply
 }
 
-// blockOnCommand runs a blocking command by retrying its non-blocking form. For example, BLMOVE retries LMOVE. The
-// client stays blocked until the non-blocking form has a result. The parameters are:
+// blockOnCommand runs a blocking command by retrying its non-blocking form until there is a result. For example,
+// BLMOVE retries LMOVE. The parameters are:
 //
-//   - at: the index of the timeout among the arguments of the blocking command
-//   - kind: a data type; the command is retried only when a key of this type changes
-//   - name: the name of the non-blocking command
-//   - args: a function that returns the arguments of the non-blocking command
+//   - at: the index of the timeout argument
+//   - kind: the data type to wait for; changes to keys of other types are ignored
+//   - name, args: the non-blocking command
 func (r *request) blockOnCommand(at int, kind, name string, args func(*request) [][]byte) {
 	timeout, ok := r.timeout(at)
 	if !ok {
@@ -100,8 +98,8 @@ func moveArgs(from, to int) func(*request) [][]byte {
 	return func(r *request) [][]byte { return r.args[from:to] }
 }
 
-// popArgs returns the arguments for LMPOP or ZMPOP. On a retry for a blocked client, they list only the key that
-// has changed.
+// popArgs returns the arguments for LMPOP or ZMPOP. When a blocked command is retried, only the changed key is
+// included.
 func (r *request) popArgs() [][]byte {
 	if !r.isRetry {
 		return r.args[2:]
@@ -110,9 +108,10 @@ func (r *request) popArgs() [][]byte {
 	return append([][]byte{[]byte("1"), []byte(r.changedKey)}, rest...)
 }
 
-// tryCommand runs a command, appends its reply and returns true. A null reply is the exception: it means that the
-// client must wait, so tryCommand appends nothing and returns false. Where blocking is not allowed, as in a
-// transaction, null is appended like any other reply.
+// tryCommand runs a command and appends its reply. If the client must block instead, tryCommand appends nothing and
+// returns false.
+//
+// A null reply makes the client block, except where blocking is not allowed, as in a transaction.
 func (r *request) tryCommand(name string, args [][]byte) bool {
 	reply := r.runCommand(name, args...)
 	if engine.IsNull(reply) && (!r.mustNotBlock || r.isRetry) {

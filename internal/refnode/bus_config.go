@@ -64,8 +64,8 @@ func (cfg *Config) listen(ctx context.Context) (clients, peers net.Listener, err
 			return nil, nil, fmt.Errorf("open port %d for the cluster bus: %w", busPort, err)
 		}
 	}
-	// No suitable pair of ports was found, so use any two free ports. This can happen on systems that assign ports in
-	// ascending order: they may keep returning ports above 55535. Adding BusPortOffset to those gives an invalid port.
+	// No suitable pair of ports was found, so use any two free ports. Some systems assign ports in ascending order, so
+	// every attempt may get a port above 55535. Such a port is too high to add BusPortOffset to it.
 	if peers, err = cfg.Bus.Network.Listen(ctx, cfg.Addr); err != nil {
 		return nil, nil, err
 	}
@@ -123,8 +123,10 @@ func (n *Node) Failover(ctx context.Context, mode view.FailoverMode) error {
 	return n.machine().Failover(mode)
 }
 
-// Inspect is like [Node.View], but returns ErrUnavailable if the node is paused or ctx ends. The second argument
-// of f is true if the node is receiving writes from a master.
+// Inspect calls f with the node's view, while holding the node's lock. The argument `linked` is true if the node is
+// receiving writes from a master.
+//
+// Unlike [Node.View], Inspect returns ErrUnavailable if the node is paused or ctx ends.
 func (n *Node) Inspect(ctx context.Context, f func(v *view.View, linked bool)) error {
 	if !n.acquireUnlessPaused(ctx.Done()) {
 		return ErrUnavailable

@@ -45,8 +45,7 @@ func (n *Node) startBus(listener net.Listener) {
 // spawn starts a goroutine that Close will wait for. It returns false if the node is closed.
 func (n *Node) spawn(f func()) bool { return n.sessions.unlessClosed(func() { n.goroutines.Go(f) }) }
 
-// machine sets the clock of the bus.Machine to the current time and returns the Machine. The caller must
-// call viewChanged after using it.
+// machine returns the bus.Machine, with its clock set to the current time. Call viewChanged after using the Machine.
 func (n *Node) machine() *bus.Machine {
 	n.bus.machine.SetTime(n.now().UnixMilli())
 	n.bus.machine.Writing = n.script != nil
@@ -96,8 +95,8 @@ func (n *Node) flushBus(changes view.Changes) {
 	out := n.machine().Flush(changes)
 	n.pauseForFailover(n.bus.machine.PausesWrites())
 	if err := n.saveView(); err != nil {
-		// The state was not saved. After a restart, the node could have forgotten its vote and vote again in the same
-		// epoch. To prevent this, stop the node before other nodes learn of the unsaved change.
+		// Stop the node before other nodes learn of the unsaved change. If it kept running, it could send a vote, forget that
+		// vote in a restart, and vote again in the same epoch.
 		n.logEvent("stops, because it cannot save its cluster state: " + err.Error())
 		n.cancel()
 		n.cfg.OnShutdown(err)

@@ -75,8 +75,7 @@ func (s *session) listLine(now time.Time) string {
 		len(s.subscriptions[toChannel]), len(s.subscriptions[toPattern]), len(s.subscriptions[toShardChannel]), queued, last, s.userName(), s.tracker.redirectID(), s.proto, s.libraryFields())
 }
 
-// The method `addrs` returns the addresses of the connection. A command from [Node.Do] has no
-// connection.
+// addrs returns the addresses of the connection. Both are empty for [Node.Do], which uses no connection.
 func (s *session) addrs() (remote, local string) {
 	if s.conn == nil {
 		return "", ""

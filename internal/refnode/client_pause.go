@@ -46,8 +46,7 @@ func heldWithWrites(spec *command.Spec) bool {
 	return spec.Flags&(command.Write|command.MayReplicate) != 0
 }
 
-// heldWithWrites reports whether the transaction has to wait while writes are paused. This is
-// the case if one of its commands would have to wait. tx may be nil.
+// heldWithWrites reports whether a pause of writes delays any command in the transaction. tx may be nil.
 func (tx *transaction) heldWithWrites() bool {
 	if tx == nil {
 		return false

@@ -56,8 +56,8 @@ func (r *request) configGet() {
 	}
 }
 
-// The function `matching` returns the parameter names that match a pattern, ignoring case. If
-// the pattern has no wildcard, the returned name is spelled as in the pattern.
+// matching returns the parameter names that match a pattern, ignoring case. A pattern without wildcards keeps its
+// spelling: "MaxMemory" returns "MaxMemory".
 func matching(pattern string) []string {
 	lower := strings.ToLower(pattern)
 	if !strings.ContainsAny(pattern, "[*?") {
@@ -109,8 +109,7 @@ func (r *request) configSet() {
 	r.ok()
 }
 
-// The method `settings` returns the parameters that CONFIG SET must change. If one of them cannot
-// be changed, it replies with an error.
+// settings parses the arguments of CONFIG SET. It replies with an error if any of the parameters cannot be changed.
 func (r *request) settings() (wanted []setting, ok bool) {
 	seen := map[string]bool{}
 	for i := 2; i < len(r.args); i += 2 {

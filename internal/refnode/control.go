@@ -10,10 +10,10 @@ import (
 	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
-// Do runs one command like a new, authenticated client, and returns the reply in RESP2.
-// Config.Intercept, SetLatency and cut links do not affect the command. If the node is paused, Do
-// waits until the node resumes. Commands that would block, such as BLPOP on an empty list, return
-// an error. A script ends when ctx ends.
+// Do runs one command as a new, authenticated client, and returns the reply in RESP2. It bypasses Config.Intercept,
+// SetLatency and any links that were cut. If the node is paused, Do waits until the node resumes.
+//
+// A command that would block, such as BLPOP on an empty list, returns an error. A script stops when ctx ends.
 func (n *Node) Do(ctx context.Context, args ...any) (reply []byte, err error) {
 	parsed, err := encodeArgs(args)
 	if err != nil {
@@ -74,10 +74,10 @@ func (n *Node) ServeConn(conn net.Conn) {
 	}
 }
 
-// Replicates tells which master this node should follow, and which one it really follows. The two can differ.
+// Replicates returns this node's intended master and its actual master. The two can differ.
 //
-// The first result is the master's ID according to the node's view, or "" if the node is itself a master. The
-// second result is the node that this node is attached to, or nil.
+// masterID names the intended master, according to the node's view. It is "" if the node is itself a master.
+// The second result is the actual master, or nil if the node is not attached to one.
 func (n *Node) Replicates() (masterID string, master *Node, err error) {
 	if !n.acquireUnlessPaused(nil) {
 		return "", nil, ErrUnavailable

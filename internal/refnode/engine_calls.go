@@ -58,8 +58,7 @@ func (n *Node) keyExpired(key string) {
 // keyChanged is called after each change of a key.
 func (n *Node) keyChanged(key string) { n.blocked.keyChanged(key) }
 
-// apply runs a command that the master has replicated. It skips the checks that
-// apply to clients.
+// apply runs a command received from the master. It skips the checks that are meant for clients.
 func (n *Node) apply(at time.Time, args [][]byte) {
 	r := &n.masterRequest
 	r.args, r.out, r.now, r.mustNotBlock = args, r.out[:0], at, true

@@ -20,8 +20,7 @@ type deadline struct {
 
 func newDeadlines() *deadlines { return &deadlines{byKey: map[string]*deadline{}} }
 
-// The method `set` changes the expiry time of a key. If `at` is the zero Time,
-// the method removes the expiry time.
+// set changes the expiry time of a key. The zero Time removes the expiry.
 func (d *deadlines) set(key string, at time.Time) {
 	known, ok := d.byKey[key]
 	switch {
@@ -39,8 +38,7 @@ func (d *deadlines) set(key string, at time.Time) {
 	}
 }
 
-// The method `due` returns a key that has expired at the time `now`. The result
-// `ok` is false if there is no such key.
+// due returns a key that has expired by the given time. It returns false if there is none.
 func (d *deadlines) due(now time.Time) (key string, ok bool) {
 	if len(d.byTime) == 0 || d.byTime[0].at.After(now) {
 		return "", false

@@ -6,8 +6,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/engine"
 )
 
-// The method `help` replies with an array that has one status line for each
-// line of the text.
+// help replies with the lines of the text, as an array of status replies.
 func (r *request) help(text string) {
 	lines := strings.Split(text, "\n")
 	r.array(len(lines))

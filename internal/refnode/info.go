@@ -58,9 +58,7 @@ func (r *request) info() {
 	r.verbatim(i.text.String())
 }
 
-// The method `wanted` returns true if the reply to INFO must contain the
-// section. The parameter `names` contains the arguments of INFO. Unknown names
-// are ignored.
+// wanted reports whether the arguments of INFO select this section. Unknown section names are ignored.
 func (s *infoSection) wanted(names [][]byte) bool {
 	if len(names) == 0 {
 		return !s.onRequest

@@ -7,8 +7,10 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/busnet"
 )
 
-// A memoryReport has the amounts for INFO and MEMORY STATS, in bytes. The nodes share one process and one allocator.
-// So the report treats the estimate `used` as the resident memory too, and shows no fragmentation.
+// A memoryReport holds the byte counts for INFO and MEMORY STATS.
+//
+// All nodes share one process and one allocator, so a node can only estimate its memory. It reports the same estimate
+// for used and resident memory, and thus no fragmentation.
 type memoryReport struct {
 	used, peak, dataset int64
 

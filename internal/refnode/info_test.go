@@ -26,8 +26,8 @@ func infoLines(reply string) (sections []string, fields map[string][]string) {
 	return sections, fields
 }
 
-// INFO has the sections and fields of Redis, in the same order. Fields for single commands and errors depend on
-// earlier tests, which share the real server.
+// INFO must have the same sections and fields as in Redis, in the same order. The per-command and per-error fields
+// are not compared, because they depend on what earlier tests have sent to the real server.
 func testInfoFieldsExistInRedis(t *testing.T, server server) {
 	if runtime.GOOS != "linux" {
 		t.Skip("embedded nodes imitate redis-server on Linux; run this test there")

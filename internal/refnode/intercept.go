@@ -51,8 +51,8 @@ func (a Action) changesReply() bool { return a.Reset || a.Silent || a.Reply != n
 
 // changeReply applies the action to the reply. It returns false if the connection must be closed.
 //
-// An action that drops or replaces the reply discards all of s.out.pending. For these actions, the caller must
-// make sure that the buffer holds no earlier replies.
+// Dropping or replacing the reply clears all of s.out.pending. So for these actions, s.out.pending must not contain
+// earlier replies.
 func (s *session) changeReply(a Action) bool {
 	switch {
 	case a.Reset:

@@ -37,8 +37,7 @@ func (k *keyspace) has(key string) bool {
 	return ok
 }
 
-// hasBytes does the same as the method `has`, but for a key in a []byte. It
-// does not copy the key.
+// hasBytes reports whether the key exists. It does not copy the key.
 func (k *keyspace) hasBytes(key []byte) bool {
 	_, ok := k.slots[hashtag.SlotBytes(key)][string(key)]
 	return ok
@@ -60,8 +59,8 @@ func (k *keyspace) noteChange(key string) {
 	k.onChange(key)
 }
 
-// index updates the set of keys for the given key's slot. It adds a new key and removes a deleted one. Call it
-// after every change to a key.
+// index adds a new key to its slot's key set, or removes a deleted key from that set. Call it after every change to
+// a key.
 func (k *keyspace) index(key string) {
 	slot := hashtag.Slot(key)
 	keys := k.slots[slot]

@@ -79,8 +79,8 @@ func TestLazyExpiryWaitsForAnAccess(t *testing.T) {
 	})
 }
 
-// missingCommands lists the Redis 7.0 commands that the node refuses. Each map key is the reason for refusing them.
-// The documentation has the same list.
+// missingCommands lists the Redis 7.0 commands that the node refuses, grouped by reason. The documentation has the
+// same list.
 var missingCommands = map[string]string{
 	"the node has no disk":             "bgrewriteaof bgsave save",
 	"the node cannot load C code":      "module|load module|loadex module|unload",

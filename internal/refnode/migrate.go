@@ -135,10 +135,9 @@ func (r *request) collect(m *migration) error {
 
 var errWriting = errors.New("error or timeout writing to target instance")
 
-// sendKeys sends the keys to the target and returns one reply for each key. A reply is "" if the key was stored,
-// and an error text otherwise.
+// sendKeys sends the keys to the target and returns one reply per key: "" if the key was stored, or an error text.
 //
-// If the connection fails, the last keys have no reply. The target may or may not have stored those keys.
+// If the connection fails, the list of replies is incomplete. A key without a reply may or may not have been stored.
 func (n *Node) sendKeys(m *migration) (replies []string, err error) {
 	ctx, cancel := context.WithTimeout(n.ctx, m.timeout)
 	defer cancel()
@@ -225,9 +224,8 @@ type replyLines struct {
 	buf  []byte
 }
 
-// The method `reply` reads the next reply. It returns the text of an error
-// reply, and "" for any other reply. All replies to the requests of MIGRATE
-// have only one line.
+// reply reads the next reply and returns its error text, or "" if it is not an error. Reading one line is enough,
+// because the target of MIGRATE sends only one-line replies.
 func (l *replyLines) reply() (refusal string, err error) {
 	for {
 		if line, rest, ok := bytes.Cut(l.buf, []byte("\r\n")); ok {

@@ -8,8 +8,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/transport"
 )
 
-// maxTurnWait limits how long a request waits for its turn. Package arrival makes each request wait for the
-// requests of other clients that arrived before it.
+// maxTurnWait limits how long a request waits for earlier requests from other clients. See package arrival.
 const maxTurnWait = 20 * time.Millisecond
 
 // A shaper simulates network latency, jitter and limited bandwidth for the data that a node sends.

@@ -38,9 +38,9 @@ type Config struct {
 	// default clients need no password.
 	Password string
 
-	// Zone is the availability zone of the node. The node reports it as Valkey does: in HELLO
-	// (since Valkey 8.1), in CLUSTER SHARDS and CLUSTER SLOTS (since 9.1), and in INFO. By
-	// default the node has no zone, and the replies have no field for it.
+	// Zone is the availability zone of the node. By default the node has none, and replies omit the field.
+	//
+	// As in Valkey, the zone appears in INFO, in HELLO (since 8.1), and in CLUSTER SHARDS and CLUSTER SLOTS (since 9.1).
 	Zone string
 
 	// Network is the network on which the node listens, and over which MIGRATE connects to its
@@ -59,12 +59,11 @@ type Config struct {
 	// OnTopologyChange must not call methods of the node.
 	OnTopologyChange func()
 
-	// SendMessage forwards a published message to the node with the given address. It is called when a client of this
-	// node publishes a message that the other node needs too. If SendMessage is nil, messages reach only the clients of
-	// this node.
+	// SendMessage forwards a published message to the node with the given address. If SendMessage is nil, messages reach
+	// only the clients of this node.
 	//
-	// The function should call ReceiveMessage on the other node; that call returns at once. The function must not
-	// block, and must not call methods of the sending node.
+	// The function must not block, and must not call methods of the sending node. It should pass the message to the other
+	// node's ReceiveMessage method, which never blocks.
 	SendMessage func(to string, m Message)
 
 	// Bus, if not nil, gives the node a cluster bus and replication over the network. A node with a bus does not need
@@ -110,8 +109,8 @@ type Node struct {
 	tracking      *tracking
 	masterRequest request // reused for all commands that come from the master
 	pause         pause
-	// userPause holds the kind and the end time that CLIENT PAUSE asked for. The field above is the pause that is
-	// actually in effect, which can also be caused by a failover or a shutdown.
+	// userPause is the pause requested with CLIENT PAUSE. The pause in effect, Node.pause, can differ, because failovers
+	// and shutdowns also pause clients.
 	userPause      pause
 	replicas       []*attachedReplica
 	bus            *clusterBus        // nil without Config.Bus
@@ -229,8 +228,8 @@ func (n *Node) Close() error {
 		if n.bus != nil {
 			_ = n.bus.listener.Close()
 		}
-		// Close the client connections before canceling the context. After the cancellation, writes no longer wait for
-		// replicas. A client that is still connected could then get OK for a write that was never replicated.
+		// Close the client connections first. Once the context is canceled, writes no longer wait for replicas. If a client
+		// were still connected, it could get OK for a write that was never replicated.
 		n.sessions.close()
 		n.cancel()
 		n.goroutines.Wait()

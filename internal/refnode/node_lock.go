@@ -25,8 +25,7 @@ func (n *Node) keepLock() bool {
 	return true
 }
 
-// release releases the node's lock. Before that, it reports the changes made under the lock to the replicas and to
-// clients that use client-side caching.
+// release releases the node's lock. It first sends pending writes to replicas, and cache invalidations to clients.
 func (n *Node) release() {
 	n.commitBatch()
 	n.sendInvalidations()
@@ -43,9 +42,8 @@ func (n *Node) lockForever() {
 	}
 }
 
-// Pause stops the node as SIGSTOP would: connections stay open, but clients get
-// no replies until the function `resume` is called. The caller must call this
-// function exactly once.
+// Pause freezes the node, as SIGSTOP would: connections stay open, but clients get no replies. To resume the node,
+// call the returned function exactly once.
 func (n *Node) Pause() (resume func(), err error) {
 	if !n.acquire() {
 		return nil, ErrClosed
@@ -54,8 +52,7 @@ func (n *Node) Pause() (resume func(), err error) {
 	return n.resumeNode, nil
 }
 
-// resumeNode ends the effect of Pause. It also catches up on replication: this node sends its delayed writes to its
-// replicas, and receives the delayed writes of its master.
+// resumeNode undoes Pause. Replication then catches up, both from this node's master and to its replicas.
 func (n *Node) resumeNode() {
 	if n.ctx.Err() != nil {
 		return // the node was closed while paused

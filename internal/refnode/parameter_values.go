@@ -59,9 +59,8 @@ func outOfRange(least, most int64) string {
 	return fmt.Sprintf("argument must be between %d and %d inclusive", least, most)
 }
 
-// The function `memory` returns a validator for a number of bytes with an
-// optional unit. The parameter `least` is the minimum. The normalized form has
-// no unit.
+// memory returns a validator for a size such as "100mb", with a minimum of `least` bytes. The unit is optional. The
+// value is stored as a plain number of bytes.
 func memory(least int64) validator {
 	return func(value string) (kept, problem string) {
 		digits := strings.TrimRight(value, "bBgGkKmM")

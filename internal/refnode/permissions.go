@@ -13,8 +13,8 @@ func (s *session) userName() string {
 	return s.user.Name
 }
 
-// checkPermissions decides whether the user of the client may run the command. The commands of
-// the node's own sessions, which have no user, are always allowed.
+// checkPermissions checks whether the client's user may run the command. Internal sessions have no user, and may run
+// any command.
 func (r *request) checkPermissions() acl.Denial {
 	if r.session.user == nil {
 		return acl.Denial{}
@@ -74,8 +74,8 @@ func (r *request) refuseInScript() (refusal string) {
 	return ""
 }
 
-// namedDenial returns the error text that servers newer than Redis 7.0 use for the denial d. The text is empty if
-// the command is allowed, or if the node imitates a server with the old wording.
+// namedDenial returns the error text for d, in the wording used after Redis 7.0. It returns "" if the node uses the
+// old wording, or if the command is allowed.
 func (r *request) namedDenial(d acl.Denial) string {
 	switch {
 	case d.Reason == acl.Allowed || !r.node.has(dialect.NamedDenials):

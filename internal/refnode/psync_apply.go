@@ -9,14 +9,13 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/replication"
 )
 
-// replicateExpiry is called before an expired key is removed.
+// replicateExpiry is called before an expired key is removed. In two cases, the node keeps the value and only hides
+// the key from clients:
 //
-// Only the master may decide that a key has expired. A replica cannot know, because a write that extends the key's
-// life may still be on its way. So a replica hides the key from its clients, but keeps the value until the master
-// deletes it.
-//
-// During a manual failover, a master must not write to the replication stream. It cannot replicate the deletion,
-// so it also just hides the key.
+//   - The node is a replica. It must wait for the master to delete the key, because a write that extends the TTL may
+//     still be on its way.
+//   - The node is a master in a manual failover. It may not add anything to the replication stream, not even a
+//     deletion.
 func (n *Node) replicateExpiry(name string) {
 	if n.stream != nil && (n.stream.master != nil || n.bus.pausesWrites) {
 		if key, err := n.exportKey(name); err == nil {
@@ -30,8 +29,8 @@ func (n *Node) replicateExpiry(name string) {
 	n.propagateDelete(name)
 }
 
-// deleteHiddenKeys replicates the deletion of the expired keys that this master has so far only hidden from
-// clients. See replicateExpiry.
+// deleteHiddenKeys tells the replicas to delete this master's hidden keys. A hidden key has expired, but its deletion
+// was postponed: see replicateExpiry.
 func (n *Node) deleteHiddenKeys() {
 	if n.stream.master == nil {
 		for name := range n.stream.hidden {
@@ -43,8 +42,8 @@ func (n *Node) deleteHiddenKeys() {
 
 // applyFromStream runs a command from the replication stream.
 //
-// The command's keys were still alive when the master ran it, but they may have expired since. To get the same
-// result as the master, the replica runs the command with a timestamp from before their expiry.
+// A key may expire while the command is on its way from the master. The replica must still get the same result as the
+// master, so it runs the command as if the key had not expired yet.
 func (n *Node) applyFromStream(c replication.Command) error {
 	spec, err := n.commands.Find(c)
 	if err != nil {

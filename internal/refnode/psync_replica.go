@@ -78,8 +78,8 @@ func (l *masterLink) run(ctx context.Context) {
 	}
 }
 
-// The method `locked` waits until no script is running, and then calls f while holding the node's lock. If ctx ends
-// first, it returns an error without calling f.
+// locked waits until no script is running, and then calls f while holding the node's lock. If ctx ends first, it
+// returns an error without calling f.
 func (l *masterLink) locked(ctx context.Context, f func() error) error {
 	n := l.node
 	for n.acquire() {
@@ -186,8 +186,8 @@ func (l *masterLink) apply(commands []replication.Command, encoded []byte) error
 	return nil
 }
 
-// announceOffset sends this replica's offset to the other nodes without waiting for the next ping. They leave the
-// replica out of CLUSTER SLOTS until they learn that its offset is above 0.
+// announceOffset sends this replica's offset to the other nodes now, instead of with the next ping. A node lists the
+// replica in CLUSTER SLOTS only after it has seen an offset above 0.
 func (l *masterLink) announceOffset() {
 	l.ack()
 	l.node.machine().Announce()

@@ -46,8 +46,9 @@ func (n *Node) commitBatch() {
 	}
 }
 
-// propagateDelete replicates a deletion that no client asked for, such as an expiry. The DEL must not share a
-// transaction with the next command, because their keys may be in different slots. So it is sent separately.
+// propagateDelete replicates a deletion that no client asked for, such as an expiry.
+//
+// The DEL is sent on its own, not in a transaction with the next command, which may use a different slot.
 func (n *Node) propagateDelete(key string) {
 	alone := n.stream != nil && n.stream.batch.IsEmpty()
 	n.propagate(n.now(), replication.NewCommand("del", key))

@@ -16,8 +16,7 @@ const (
 	subscriptionKinds
 )
 
-// The arrays `subscribed` and `unsubscribed` contain the first word of the messages that confirm
-// the beginning and the end of a subscription.
+// These arrays hold the first word of a confirmation message, for each kind of subscription.
 var (
 	subscribed   = [subscriptionKinds]string{"subscribe", "psubscribe", "ssubscribe"}
 	unsubscribed = [subscriptionKinds]string{"unsubscribe", "punsubscribe", "sunsubscribe"}
@@ -40,8 +39,7 @@ func newPubsub() *pubsub {
 	return p
 }
 
-// The type `subscriptions` contains the subscriptions of one client, in the order in which it
-// subscribed.
+// subscriptions lists the subscriptions of one client, oldest first.
 type subscriptions [subscriptionKinds][]string
 
 // count returns the subscription count to report in a confirmation. Channels and patterns are counted together,

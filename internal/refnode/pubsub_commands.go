@@ -35,12 +35,12 @@ func allowedForSubscribers(name string) bool {
 	return false
 }
 
-// expectsOneReply reports whether the caller needs exactly one reply for each command, and cannot
-// receive messages. This is true for commands that run through the method Do of a Node.
+// expectsOneReply reports whether the session belongs to Node.Do. Such a session needs exactly one reply per command,
+// and cannot receive messages.
 func (s *session) expectsOneReply() bool { return s.conn == nil }
 
-// The method `subscribe` adds subscriptions and sends a confirmation for each argument. As in
-// Redis, a transaction may contain SUBSCRIBE and PSUBSCRIBE, but not SSUBSCRIBE.
+// subscribe adds a subscription for each argument and confirms it. As in Redis, a transaction may contain SUBSCRIBE
+// and PSUBSCRIBE, but not SSUBSCRIBE.
 func (r *request) subscribe(kind subscriptionKind) {
 	if r.session.expectsOneReply() || kind == toShardChannel && r.mustNotBlock {
 		r.fail("ERR " + title(r.spec) + " isn't allowed for a DENY BLOCKING client")
@@ -52,9 +52,8 @@ func (r *request) subscribe(kind subscriptionKind) {
 	}
 }
 
-// The method `unsubscribe` ends the subscriptions in the arguments. Without arguments, it ends all
-// subscriptions of the given kind. It sends a confirmation for each subscription, even if the client
-// did not have the subscription.
+// unsubscribe ends the subscriptions named in the arguments. Each name gets a confirmation, even if the client was
+// not subscribed to it. Without arguments, all subscriptions of the given kind end.
 func (r *request) unsubscribe(kind subscriptionKind) {
 	names := r.args[1:]
 	if len(names) == 0 {

@@ -18,8 +18,7 @@ type Message struct {
 	Sharded          bool // the message was sent with SPUBLISH
 }
 
-// The method `publish` sends a message to the subscribers of this node and to other nodes. It
-// returns the number of subscribers of this node.
+// publish sends a message to the local subscribers and to other nodes. The result counts only the local subscribers.
 func (r *request) publish(m Message) (receivers int) {
 	receivers = r.node.deliver(r, m)
 	r.node.sendToPeers(m)
@@ -47,9 +46,10 @@ func (n *Node) sendToPeers(m Message) {
 // shardID returns an ID for the shard of the given node. It is the node ID of the shard's master.
 func shardID(member *view.Node) string { return cmp.Or(member.MasterID, member.ID) }
 
-// deliver sends a message to the subscribers of this node and returns their number. A client with
-// several matching patterns is counted several times. The parameter r is the request that has
-// published the message, or nil if the message comes from another node.
+// deliver sends a message to the local subscribers and returns their number. A client counts once per matching
+// subscription.
+//
+// r is the request that published the message, or nil if the message comes from another node.
 func (n *Node) deliver(r *request, m Message) (receivers int) {
 	defer n.closeOverflowed()
 	p := n.pubsub
@@ -90,8 +90,7 @@ func (m Message) append(dst []byte, proto resp.Protocol, word, pattern string) [
 	return resp.AppendBulk(dst, m.Payload)
 }
 
-// The method `push` sends a message to a client. If the client has too many unread bytes,
-// closeOverflowed will close the connection.
+// push sends a message to a client. If the client has too many unread bytes, closeOverflowed will disconnect it.
 func (n *Node) push(s *session, add func(dst []byte) []byte) {
 	if s.quit {
 		return
@@ -133,9 +132,8 @@ func (n *Node) closeOverflowed() {
 	n.pubsub.overflowed = nil
 }
 
-// endShardSubscriptions ends all subscriptions to shard channels in the given slots, because this
-// shard no longer serves these slots. The node sends a notice to each client, although the client
-// has not unsubscribed.
+// endShardSubscriptions ends all subscriptions to shard channels in the given slots. It is called when the slots
+// have left this shard. Each subscriber gets a "sunsubscribe" message.
 func (n *Node) endShardSubscriptions(slots []uint16) {
 	if len(slots) == 0 || len(n.pubsub.subscribers[toShardChannel]) == 0 {
 		return

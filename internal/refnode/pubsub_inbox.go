@@ -2,8 +2,7 @@ package refnode
 
 import "sync"
 
-// An inbox contains the messages from other nodes that this node has not delivered to its
-// subscribers yet.
+// An inbox holds messages from other nodes until they are delivered to the local subscribers.
 type inbox struct {
 	mu         sync.Mutex
 	messages   []Message

@@ -95,8 +95,8 @@ func TestMessageFollowsEarlierReply(t *testing.T) {
 	})
 }
 
-// Messages wait until the current reply is complete. For example, a reply is not complete while
-// Config.Intercept replaces it.
+// A pub/sub message must wait until the current reply is complete. This matters, for example, when Config.Intercept
+// replaces the reply.
 func TestHeldMessagesFollowTheReply(t *testing.T) {
 	o := newReplyWriter(nil, transport.System(), &shaper{}, nil, nil)
 	o.holdPushes()

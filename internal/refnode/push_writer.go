@@ -5,9 +5,8 @@ import (
 	"time"
 )
 
-// The method `push` queues a pub/sub message, which is not the reply to a request. Any goroutine
-// may call it. The message is not sent before the time notBefore. The result is the number of bytes
-// that the client has not received yet.
+// push queues a pub/sub message, to be sent no earlier than notBefore. It returns the number of bytes that the client
+// has not received yet. Any goroutine may call it.
 func (o *replyWriter) push(message []byte, notBefore time.Time) (unsent int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -32,8 +31,8 @@ func (o *replyWriter) enqueue(message []byte, notBefore time.Time) {
 	o.changed.Broadcast()
 }
 
-// holdPushes holds back new messages from o.push until releasePushes is called. Use it when a reply must be sent
-// before these messages but is not queued yet.
+// holdPushes delays new push messages until releasePushes is called. This keeps them from overtaking a reply that is
+// not queued yet.
 func (o *replyWriter) holdPushes() {
 	o.mu.Lock()
 	defer o.mu.Unlock()

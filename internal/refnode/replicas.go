@@ -19,10 +19,10 @@ type attachedReplica struct {
 	pending  []replicatedCommand // writes that the replica has not applied yet; guarded by the lock of the master
 }
 
-// An attachment connects a replica to its master. It may be changed only while the replica's lock is held.
+// An attachment connects a replica to its master. Hold the replica's lock to change it.
 //
-// A master that is waiting for the replica's lock gives up when the attachment ends. This prevents a deadlock: the
-// former replica may now need the master's lock, and each node would wait for the other.
+// When the attachment ends, the master stops waiting for the replica's lock. If it kept waiting, the two nodes could
+// deadlock, because the former replica may now wait for the master's lock.
 type attachment struct {
 	master *Node
 	ended  chan struct{} // closed when the attachment ends
@@ -36,8 +36,8 @@ func (n *Node) master() *Node {
 	return nil
 }
 
-// setMaster detaches n from its previous master and attaches it to the given one. Pass nil to only detach it. The
-// returned channel is closed when the new attachment ends. The caller must hold the lock of n.
+// setMaster replaces the master that n is attached to; nil means no master. The returned channel is closed when the
+// new attachment ends. The caller must hold n's lock.
 func (n *Node) setMaster(master *Node) (over <-chan struct{}) {
 	var next *attachment
 	if master != nil {
@@ -58,8 +58,7 @@ type replicatedCommand struct {
 	args [][]byte
 }
 
-// The method `propagate` adds a command to the pending writes of all replicas. The parameter `at`
-// is the time when the command ran on this node.
+// propagate queues a command for all replicas, with the time at which it ran on this node.
 func (n *Node) propagate(at time.Time, args [][]byte) {
 	if n.script != nil && n.script.localOnly {
 		return
@@ -105,13 +104,11 @@ func (f *attachedReplica) isAttached() bool {
 	}
 }
 
-// The method `acquire` takes the lock of a replica. The caller must hold the
-// lock of the master. The method returns false if the replica is paused, closed,
-// detached or busy with a script.
+// acquire takes the replica's lock. The caller must hold the master's lock. The result is false if the replica is
+// paused, closed, detached or busy with a script.
 //
-// It also returns false if the master is closed before the lock is free. In
-// that case no acknowledged write is lost, because a closed master sends no
-// more replies.
+// acquire also gives up if the master is closed during the wait. The replica then misses some writes, but a closed
+// master never acknowledges them.
 func (f *attachedReplica) acquire(master *Node) bool {
 	select {
 	case f.node.lock <- struct{}{}:
@@ -133,8 +130,8 @@ func (f *attachedReplica) acquire(master *Node) bool {
 
 // applyPending runs the pending writes on the replica. The caller must hold the locks of both nodes.
 //
-// It also restores keys that expired too early on the replica. This happens when the master extends the life of a
-// key while the replica is unreachable.
+// It also restores keys that expired too early on the replica. This can happen if the master extends a key's TTL
+// while the replica is unreachable.
 func (f *attachedReplica) applyPending(master *Node) {
 	size := int(f.lag())
 	master.traffic.add(replicationOutput, size)
@@ -150,11 +147,11 @@ func (f *attachedReplica) applyPending(master *Node) {
 	clear(f.node.expiredLocally)
 }
 
-// Attach starts replication from n to the given replica, which leaves its previous master. The replica's view must
-// already name n as its master. Otherwise Attach changes nothing and returns ErrNotReplica.
+// Attach starts replication from n to the given replica, after detaching the replica from its previous master. It
+// returns ErrNotReplica if the replica's view does not name n as the master.
 //
-// Attach first copies all keys. It skips any key that cannot be copied, and lists those keys in the error. After
-// the copy, every write is replicated. Replication pauses while the given gate is shut.
+// Attach first copies all keys. Keys that cannot be copied are skipped and listed in the error. From then on, every
+// write is replicated. Replication pauses while the given gate is shut.
 func (n *Node) Attach(replica *Node, link *transport.Gate) error {
 	if old := replica.master(); old != nil && old != n {
 		_ = old.Detach(replica)
@@ -184,10 +181,10 @@ func (n *Node) Attach(replica *Node, link *transport.Gate) error {
 	return err
 }
 
-// isReplicaOf reports whether n replicates the given node, directly or through other nodes. This matters for the
-// lock order: a replica must never wait for the lock of a node that it replicates.
+// isReplicaOf reports whether n is a direct or indirect replica of the given node. If so, n must never wait for that
+// node's lock.
 //
-// A node that has become a master may still be attached to its old master. isReplicaOf ends that attachment first.
+// As a side effect, it detaches n from its old master if n has been promoted.
 func (n *Node) isReplicaOf(master *Node) bool {
 	if !n.isReplica() {
 		n.setMaster(nil)

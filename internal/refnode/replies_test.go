@@ -120,13 +120,13 @@ func (p *rawConn) closed() {
 // ownID matches the client ID in the reply to HELLO. This ID is different in each run.
 var ownID = regexp.MustCompile(`\r\nid\r\n:\d+`)
 
-// The method `replay` sends the commands from a file in testdata/replies. It compares the replies with those in the
-// file, which were recorded from redis-server 7.0.15. Each line has this form:
+// replay sends the commands from a file in testdata/replies, and expects the replies recorded there. The recordings
+// are from redis-server 7.0.15. Each line has this form:
 //
 //	connection: command -> reply
 //
-// The word "closed" after a reply means that the server must close the connection next. A line without a command
-// means that the server must send the reply without being asked.
+// If the command is missing, the server must send the reply without being asked. If the line ends with "closed", the
+// server must then close the connection.
 func (s server) replay(t *testing.T, file string) {
 	text, err := os.ReadFile(filepath.Join("testdata", "replies", file))
 	require.NoError(t, err)

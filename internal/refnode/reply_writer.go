@@ -10,10 +10,10 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/transport"
 )
 
-// A replyWriter sends the replies to one client. The session appends replies to
-// the field `pending`, and calls the method `flush` once for each batch of
-// requests. A separate goroutine writes the replies to the connection, so that
-// a slow client does not block the session.
+// A replyWriter sends the replies to one client. It writes from its own goroutine, so that a slow client does not
+// block the session.
+//
+// The session adds replies to `pending`, and calls flush after each batch of requests.
 type replyWriter struct {
 	pending []byte // used only by the session's goroutine
 
@@ -48,8 +48,7 @@ func newReplyWriter(conn net.Conn, clock transport.Clock, shaper *shaper, traffi
 	return o
 }
 
-// The method `delay` delays the replies to the next requests by d, to simulate the round-trip
-// time.
+// delay simulates a round-trip time of d for the next requests, by delaying their replies.
 func (o *replyWriter) delay(d time.Duration) {
 	o.notBefore = time.Time{}
 	if d > 0 {
@@ -155,8 +154,8 @@ func (o *replyWriter) written(buf []byte) {
 // garbage collector.
 const maxKept = 256 << 10
 
-// maxWrite is the maximum number of bytes in one call of Write. A large segment needs several
-// calls, so that the field `unsent` decreases while a slow client reads the segment.
+// maxWrite is the maximum size of one Write. Writing in pieces keeps replyWriter.unsent up to date while a slow
+// client reads a large reply.
 const maxWrite = 1 << 20
 
 // sleep waits until the time `due`, or until the method `close` is called.

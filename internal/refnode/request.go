@@ -44,8 +44,8 @@ type request struct {
 	queryKeys [][]byte // reused memory for query.Keys
 }
 
-// The method `process` processes one request of a client. It makes the same checks as Redis, in
-// the same order. The caller must hold the node's lock.
+// process handles one request from a client. It makes the same checks as Redis, in the same order. The caller must
+// hold the node's lock.
 func (n *Node) process(s *session, args [][]byte) outcome {
 	r := &s.req
 	r.args, r.out, r.mustNotBlock, r.blocked, r.slot = args, s.out.pending, false, nil, -1
@@ -144,8 +144,7 @@ func (r *request) identify() (refusal string) {
 	return r.refusePermission()
 }
 
-// The method `reject` replies with an error instead of running the command. Inside a transaction
-// it also makes the later EXEC fail.
+// reject replies with an error instead of running the command. In a transaction, it also makes EXEC fail.
 func (r *request) reject(text string) {
 	if r.spec != nil && r.spec.Name == "exec" {
 		r.node.discard(r.session)
@@ -157,8 +156,7 @@ func (r *request) reject(text string) {
 	r.fail(text)
 }
 
-// The method `redirect` checks whether this node serves the keys. If not, it replies with an
-// error, such as MOVED, and returns true.
+// redirect checks whether this node serves the keys. If not, it replies with an error such as MOVED, and returns true.
 func (r *request) redirect() (refused bool) {
 	if r.spec.Name == "exec" && r.session.tx != nil {
 		return r.redirectExec()

@@ -27,8 +27,7 @@ func (r *request) bulks(texts ...string) {
 	}
 }
 
-// The function `title` returns the name of a command as it is written in the Redis
-// documentation, for example "CLIENT KILL".
+// title returns the name of a command as in the Redis documentation, for example "CLIENT KILL".
 func title(spec *command.Spec) string {
 	return strings.ToUpper(strings.ReplaceAll(spec.Name, "|", " "))
 }

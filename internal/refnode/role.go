@@ -44,8 +44,7 @@ func (n *Node) viewOfMaster() *view.Node {
 // hasMaster reports whether the node is attached to a master.
 func (n *Node) hasMaster() bool { return n.master() != nil }
 
-// The method `lag` returns the number of bytes in the pending writes of a replica. The caller
-// must hold the lock of the master.
+// lag returns the size of the replica's pending writes. The caller must hold the master's lock.
 func (f *attachedReplica) lag() (bytes int64) {
 	for _, e := range f.pending {
 		for _, arg := range e.args {

@@ -13,8 +13,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/view"
 )
 
-// The function `pair` starts a master that serves all slots, and a replica of
-// this master. The result `link` is the gate between the two nodes.
+// pair starts a master with all slots, and one replica. The returned gate controls the link between them.
 func pair(t *testing.T) (master, replica *Node, link *transport.Gate, network transport.Network) {
 	network, link = transport.NewMemory(), transport.NewGate()
 	s, master := startNode(t, Config{Network: network})

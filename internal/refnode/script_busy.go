@@ -11,11 +11,11 @@ import (
 //lint:ignore ST1005 the text is the server's
 var errScriptKilled = errors.New("Script killed by user with SCRIPT KILL...")
 
-// These constants control the pauses that a script makes when the clock is virtual, as in testing/synctest.
+// With a virtual clock, as in testing/synctest, a script must pause from time to time. These constants control the
+// length of the pauses.
 //
-// A virtual clock stands still while any goroutine is running. Without pauses, an endless script would keep every
-// timer from firing. The pauses start short and then grow. Long pauses let an hour of virtual time pass with little
-// real work.
+// Virtual time stands still while any goroutine runs, so a script that never paused would block all timers. The
+// pauses get longer and longer, so that even a virtual hour takes little real work.
 const (
 	minScriptPause  = time.Millisecond
 	maxScriptPause  = time.Minute
@@ -39,8 +39,8 @@ func (s *scriptRun) afterSteps() error {
 
 // resume records the time at which the script continues after a wait.
 //
-// The method afterSteps uses this time to tell a real clock from a virtual one. Only a real clock advances while
-// the script computes. But both advance during a wait, so the measurement must start again after each wait.
+// The method afterSteps checks whether the clock has moved since this time. If so, the clock is real, because a
+// virtual clock moves only during waits.
 func (s *scriptRun) resume() { s.resumedAt = s.request.node.cfg.Clock.Now() }
 
 // timeLimit returns how long a script may run before other clients get BUSY. 0 means no limit.
@@ -49,8 +49,8 @@ func (s *scriptRun) timeLimit() time.Duration {
 	return time.Duration(min(ms, maxPause)) * time.Millisecond
 }
 
-// The method `poll` sleeps for the given time, and returns an error if the script must end. Once the script has
-// exceeded its time limit, poll also releases the node's lock for a moment. This lets other clients get a reply.
+// poll sleeps for the given time, and returns an error if the script must end. If the script is over its time limit,
+// poll also releases the node's lock briefly, so that other clients can get a reply.
 func (s *scriptRun) poll(pause time.Duration) error {
 	n, limit := s.request.node, s.timeLimit()
 	s.busy = s.busy || n.ctx.Err() != nil || limit > 0 && n.cfg.Clock.Now().Sub(s.started) >= limit
@@ -95,8 +95,8 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// lockLost is a panic value. It means that the node was closed while a script was running. The request must not
-// touch the node again, so it panics to skip its remaining code. The method processUnlessClosed recovers.
+// lockLost is the panic value used when the node is closed during a script. The panic skips the rest of the request,
+// which must not touch the node again. It is recovered in processUnlessClosed.
 type lockLost struct{}
 
 // The method `finish` is called after the script has ended.
@@ -107,8 +107,8 @@ func (s *scriptRun) finish() {
 	n := s.request.node
 	n.script = nil
 	if master := n.master(); s.busy && master != nil {
-		// The master could not replicate to this node while the script was running. Ask it to do so now. This needs the
-		// master's lock, which a replica must not wait for, so use a new goroutine.
+		// Ask the master for the writes that this replica missed during the script. Use a new goroutine, because a replica
+		// must not wait for its master's lock.
 		n.sessions.unlessClosed(func() { n.goroutines.Go(func() { master.updateReplicasUnless(n.closed) }) })
 	}
 }

@@ -91,8 +91,8 @@ func (s *scriptRun) Command(args [][]byte, proto resp.Protocol, replicate bool) 
 	// called the script.
 	inner.session = &session{node: inner.node, proto: proto, authed: true, user: inner.session.user, remote: scriptAddress}
 	if name := inner.spec.Name; name == "publish" || name == "spublish" {
-		// Publish through the request of the client that called the script, because that client may itself subscribe to
-		// the channel. Its message must go to its connection, and must not end up in the reply to the script.
+		// The client that runs the script may be subscribed to this channel. Publish through the client's own request, so
+		// that the message reaches the client. With the inner request, the script would get the message in its reply.
 		inner.int(int64(s.request.publish(Message{Channel: args[1], Payload: args[2], Sharded: name == "spublish"})))
 		inner.node.stats.countRun(inner.spec, inner.out, inner.node.now(), 0)
 		inner.showToMonitors()

@@ -46,10 +46,10 @@ func (r *request) scriptFlags() script.Flags {
 	return p.Flags
 }
 
-// declaresWrites reports whether the node must treat the whole script as a write, based on the script's flags.
+// declaresWrites reports whether the flags make the whole script count as a write.
 //
-// A script without a "#!lua" line is not treated as a write. It may run on a replica, where only its write commands
-// fail.
+// It returns false for a script without a "#!lua" line. Such a script may run on a replica, but any write that it
+// attempts there fails.
 func declaresWrites(flags script.Flags) bool {
 	return !flags.HasAny(script.Undeclared | script.NoWrites)
 }

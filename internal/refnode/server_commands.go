@@ -35,8 +35,7 @@ func (r *request) configResetStat() {
 	r.ok()
 }
 
-// The method `time` runs TIME. It reads the clock again, because the reply
-// contains microseconds, and the field `now` has only milliseconds.
+// time runs TIME. It reads the clock again, because the reply needs microseconds and r.now has only milliseconds.
 func (r *request) time() {
 	now := r.node.cfg.Clock.Now()
 	r.array(2)

@@ -52,8 +52,8 @@ type session struct {
 	tracker       *tracker
 	replica       replicaSession
 	slowSince     time.Time // when the number of unread bytes exceeded the soft limit; zero if it is not exceeded now
-	// ownPushes holds the push messages that the client's own requests have caused. They are kept apart from the
-	// replies, because CLIENT REPLY may suppress replies but not messages. See appendPush.
+	// ownPushes holds push messages caused by the client's own requests. They need a separate buffer, because
+	// CLIENT REPLY suppresses only replies. See appendPush.
 	ownPushes []byte
 	blocked   *blockedClient
 	last      *command.Spec
@@ -75,8 +75,9 @@ func (n *Node) serve(conn net.Conn) {
 	} else {
 		s.run()
 	}
-	// After QUIT, the session is removed first, so that CLIENT LIST never shows a connection that has visibly ended.
-	// If the client has left while it was blocked, s.ctx has ended, and another goroutine may still write s.quit.
+	// After QUIT, remove the session before disconnecting, so that CLIENT LIST never shows the closed connection.
+	//
+	// Check s.ctx first: if a blocked client has disconnected, another goroutine may still write s.quit.
 	if s.ctx.Err() == nil && s.quit {
 		defer s.disconnect()
 	} else {
@@ -244,10 +245,10 @@ func (s *session) runRequest(args [][]byte) bool {
 	}
 }
 
-// waitFor waits until the given channel is closed or the timeout d has passed. A timeout of 0 means no limit.
+// waitFor waits until `done` is closed or d has passed. If d is 0, there is no time limit.
 //
-// It returns false if the connection has ended. To notice the end, it keeps reading from the connection while it
-// waits. Any bytes that arrive are buffered for the next requests.
+// It returns false if the client disconnects. To detect this, it keeps reading from the connection, and buffers any
+// data that arrives.
 func (s *session) waitFor(done <-chan struct{}, d time.Duration) bool {
 	s.out.flush()
 	stop := s.input.watch()

@@ -7,9 +7,8 @@ import (
 	"time"
 )
 
-// The type `sessions` contains the open connections of a node. It has its own
-// mutex, because Close must not wait for the node's lock, which another
-// goroutine may hold for a long time.
+// sessions holds the open connections of a node. It has its own mutex, so that Close does not need the node's lock.
+// That lock can be held for a long time.
 type sessions struct {
 	mu     sync.Mutex
 	byID   map[int64]*session
@@ -30,9 +29,7 @@ func (c *sessions) add(s *session) bool {
 	return true
 }
 
-// unlessClosed calls f and returns true. If the method `close` was called
-// before, unlessClosed does not call f and returns false. A concurrent call of
-// `close` waits until f has returned.
+// unlessClosed calls f unless c is closed, and reports whether f was called. While f runs, c.close blocks.
 func (c *sessions) unlessClosed(f func()) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

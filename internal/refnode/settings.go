@@ -68,9 +68,8 @@ func (n *Node) applySettings() {
 	n.scheduleIdleCheck()
 }
 
-// An outputLimit limits how many bytes of output a client may leave unread. A client above the hard limit is
-// disconnected at once. A client above the soft limit is disconnected if it stays there for the given seconds.
-// A limit of 0 bytes means no limit.
+// An outputLimit limits a client's unread output, in bytes. 0 means no limit. The client is disconnected when it
+// exceeds the hard limit, or stays above the soft limit for the given number of seconds.
 type outputLimit struct{ hard, soft, seconds int64 }
 
 var outputClasses = []string{"normal", "slave", "pubsub"}

@@ -23,8 +23,8 @@ type stats struct {
 	full                  stopwatch // the time above maxmemory
 	peakMemory            int64
 
-	// passedOn is true if a command failed inside the script that has just ended. That error has already been counted.
-	// If the script passes it on to the client, it must not be counted again.
+	// passedOn is true if a command failed inside the script that has just ended. The script may return the same error
+	// to the client, and the error must not be counted twice.
 	passedOn bool
 	failures int64             // number of error replies
 	byCode   map[string]*int64 // number of error replies for each error code, the first word of the reply

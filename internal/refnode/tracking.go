@@ -43,11 +43,11 @@ func (t *tracking) stop(s *session) {
 	delete(t.clients, s.id) // as in Redis, its ID stays in t.readers until the keys change
 }
 
-// noteRead records which keys a client has read, if the client has tracking on. Call it after a command has run,
-// and pass the Spec of that command.
+// noteRead records that the client has read the keys of r, if the client has tracking on. `ran` is the command that
+// has just run.
 //
-// The keys are taken from the request r. For a command inside a script, pass the request that started the script.
-// This matches Redis 7.0, which tracks all declared keys of a script as soon as the script reads anything.
+// Inside a script, r must be the request that started the script. As in Redis 7.0, any read then tracks all declared
+// keys of the script.
 func (t *tracking) noteRead(r *request, ran *command.Spec) {
 	s := r.session
 	if !s.tracker.remembersReads() || !ran.Flags.Has(command.ReadOnly) || isScript(ran.Name) {
@@ -137,7 +137,7 @@ func (i invalidation) append(dst []byte, proto resp.Protocol) []byte {
 		dst = resp.AppendBulk(resp.AppendBulk(proto.AppendPush(dst, 3), "message"), "__redis__:invalidate")
 	}
 	if i.keys == nil {
-		return i.to.proto.AppendNull(dst) // as in Redis, even if the receiver uses the other protocol
+		return i.to.proto.AppendNull(dst) // Redis uses the tracking client's RESP version here, not the receiver's
 	}
 	dst = resp.AppendArray(dst, len(i.keys))
 	for _, key := range i.keys {
@@ -148,8 +148,8 @@ func (i invalidation) append(dst []byte, proto resp.Protocol) []byte {
 
 // scheduleExpiry sets a timer for the next key that expires.
 //
-// Without the timer, keys would expire only when a command runs. But some clients must learn of an expiry although
-// they send no commands: clients that read from their own cache, and subscribers of keyspace events.
+// Without the timer, keys would expire only when a command runs. An idle client would then not get its cache
+// invalidation or keyspace event in time.
 func (n *Node) scheduleExpiry() {
 	t, next := n.tracking, n.keys.deadlines.byTime
 	if len(next) == 0 || n.keys.lazy || t.expiry != nil && !next[0].at.Before(t.expiryAt) {

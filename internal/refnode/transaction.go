@@ -146,8 +146,7 @@ func (r *request) unwatch() {
 	r.ok()
 }
 
-// The method `watch` adds the session s to the clients that watch a key. When
-// the key changes, s.watch.dirty becomes true.
+// watch makes the session s watch a key. When the key changes, s.watch.dirty becomes true.
 func (k *keyspace) watch(s *session, key string) {
 	if s.watch.keys == nil {
 		s.watch.keys = map[string]struct{}{}

@@ -127,8 +127,7 @@ func TestAppendRequestDoesNotAllocate(t *testing.T) {
 	}))
 }
 
-// replies lists replies that a server can send, each with its encoding in RESP2 and RESP3, and the
-// values that go-redis decodes from these encodings.
+// replies lists sample replies. Each has its RESP2 and RESP3 encodings, and the values that go-redis decodes.
 var replies = []struct {
 	name         string
 	append       func(p resp.Protocol, dst []byte) []byte

@@ -1,17 +1,14 @@
 package resp
 
-// splitInline splits an inline request into arguments and appends them to dst. An inline request is a line as a
-// user types it, with spaces between the arguments.
+// splitInline splits an inline request, such as `SET k "a b"`, and appends the arguments to dst. It returns false if
+// a closing quote is missing, or is followed by something other than a space.
 //
 // Any part of an argument may be in quotes:
-//   - In double quotes, \n \r \t \b \a and \xhh each stand for one byte. A backslash before any other byte is
-//     ignored.
-//   - In single quotes, only \' is special.
+//   - Double quotes support the escapes \n \r \t \b \a and \xhh. Before any other byte, a backslash is dropped.
+//   - Single quotes support only \'.
 //
-// splitInline returns false if a closing quote is missing, or is followed by something other than a space.
-//
-// splitInline overwrites the line with the unquoted arguments, and the results point into the line. There is
-// always enough room, because unquoting never makes an argument longer.
+// The arguments are unquoted in place, which works because they never get longer. So line is overwritten, and the
+// results point into it.
 func splitInline(dst [][]byte, line []byte) (args [][]byte, ok bool) {
 	end := 0 // line[:end] holds the arguments that have been unquoted so far
 	for i := 0; ; {

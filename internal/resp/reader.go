@@ -5,10 +5,7 @@ import (
 	"io"
 )
 
-// Reader reads the requests of one client: arrays of bulks and inline requests. It accepts and
-// rejects the same requests as redis-server, with one exception: redis-server accepts a line longer
-// than [MaxInline] if the end of the line arrives in the same read. A Reader always rejects such a
-// line, no matter how the data was divided into reads.
+// Reader reads the requests of one client, both RESP arrays and inline requests. It is not safe for concurrent use.
 //
 //	for {
 //		args, ok, err := r.Next()
@@ -19,7 +16,8 @@ import (
 //		}
 //	}
 //
-// A Reader is not safe for concurrent use.
+// A Reader accepts the same requests as redis-server, except that it always rejects lines longer than [MaxInline].
+// In redis-server, that depends on how the line is split into reads.
 type Reader struct {
 	// NoAuth must be true while the client still has to authenticate. The Reader then accepts only
 	// small requests. The caller may change NoAuth between any two calls.

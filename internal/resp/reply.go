@@ -21,8 +21,8 @@ const (
 // AppendSimple appends a simple string to dst. Line ends in text become spaces.
 func AppendSimple(dst []byte, text string) []byte { return appendLine(dst, Simple, text) }
 
-// AppendError appends an error to dst. The text begins with a code, such as ERR. Line ends at the
-// beginning and at the end of the text are removed, and all others become spaces.
+// AppendError appends an error to dst. The text begins with a code, such as ERR. Leading and trailing line breaks are
+// removed, and the others become spaces.
 func AppendError(dst []byte, text string) []byte {
 	return appendLine(dst, Error, strings.Trim(text, "\r\n"))
 }

@@ -17,13 +17,14 @@ const (
 	MaxLine = 1 << 20
 )
 
-// Scanner finds the ends of replies in a stream that arrives in pieces. It checks types, lengths,
-// integers and line ends, but no other text. Replies may use either protocol version, be nested,
-// and have attributes. Replies of unknown length ("$?", "*?", ";", ".") are an error, because no
-// server sends them.
+// Scanner finds where each reply ends, in a stream that arrives in pieces. It validates only types, lengths, integers
+// and line ends.
 //
-// A Scanner does not store the scanned bytes, and its size is fixed. The zero value is ready for
-// use. It is not safe for concurrent use.
+// It supports RESP2 and RESP3, including nested replies and attributes. It rejects replies of unknown length ("$?",
+// "*?", ";", "."), which no server sends.
+//
+// A Scanner has a fixed size and does not store the bytes. The zero value is ready for use. It is not safe for
+// concurrent use.
 type Scanner struct {
 	// Limits apply to each reply. Scan fails as soon as a length header shows that the reply will be too large.
 	Limits ReplyLimits
@@ -93,9 +94,8 @@ func (s *Scanner) Len() int { return s.size }
 // attributes, Kind returns the type of the value after them.
 func (s *Scanner) Kind() Kind { return s.kind }
 
-// Missing returns the minimum number of bytes that the reply still needs. The result is at least 1 for an
-// incomplete reply. In the middle of a bulk string, the result is the exact size of the rest of that string.
-// The caller can use this size to allocate a buffer.
+// Missing returns a lower bound for the number of bytes that the reply still needs. Inside a bulk string, this is the
+// rest of that string, which is useful for sizing a buffer. Elsewhere in an incomplete reply, it is 1.
 func (s *Scanner) Missing() int {
 	switch {
 	case s.done:
@@ -143,8 +143,8 @@ func (s *Scanner) step(p []byte) int {
 	return 1
 }
 
-// beginElement consumes the type byte of an element. For speed, it consumes more if p already contains one of
-// these common cases in full: a bulk string, the reply OK, or the header of a short array.
+// beginElement consumes the type byte of an element. It has fast paths that consume a whole bulk string, an OK reply
+// or the header of a short array.
 func (s *Scanner) beginElement(p []byte) int {
 	s.head = Kind(p[0])
 	if s.kind == 0 && s.atValue() {

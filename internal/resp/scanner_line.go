@@ -5,9 +5,9 @@ import (
 	"math"
 )
 
-// wholeBulk measures the bulk string at the beginning of p. It returns the length of the text alone, and the size
-// including the header and the final CRLF. Both results are 0 if the bulk is incomplete, null or invalid, or if
-// its length has more than eight digits.
+// wholeBulk measures the bulk string at the beginning of p. For "$3\r\nabc\r\n", n is 3 and size is 9.
+//
+// Both are 0 if the string is incomplete, null or invalid, or if its length has more than eight digits.
 func wholeBulk(p []byte) (n, size int) {
 	for i, c := range p[1:min(len(p), 10)] {
 		if c-'0' <= 9 {
@@ -47,8 +47,8 @@ func (s *Scanner) readLine(p []byte) int {
 	return n + 1
 }
 
-// isInt checks the line of an integer reply, as far as p contains it. The line may hold only an optional sign,
-// digits and a final '\r'. The second parameter is the index of the line end in p, or negative if p has none.
+// isInt checks the line of an integer reply. The line may contain only an optional sign, digits and a final '\r'.
+// It ends at p[end]. If the line continues beyond p, `end` is negative and all of p is checked.
 func (s *Scanner) isInt(p []byte, end int) bool {
 	if end < 0 {
 		end = len(p)

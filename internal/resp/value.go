@@ -64,8 +64,8 @@ func ReadBulk(raw []byte, keep bool) (text string, size int) {
 	return CopyText(bytes), size
 }
 
-// CopyText returns a copy of b that the user may modify through StringCmd.Bytes. The conversion string(b) would return
-// read-only memory for a single byte.
+// CopyText copies b into a new string on the heap. StringCmd.Bytes lets users write to the memory of this string.
+// A plain string(b) would use read-only memory if b is one byte long.
 func CopyText(b []byte) string {
 	text := make([]byte, len(b))
 	copy(text, b)
@@ -104,8 +104,8 @@ func ReadArray(raw []byte) (n, size int, ok bool) {
 	return n, end + 2, ok
 }
 
-// ReadCollection is like ReadArray, but also reads sets and maps. For a map, n is the number of pairs. For all other
-// replies, the kind is 0.
+// ReadCollection reads the header of the array, set or map at the beginning of raw. It returns the number of elements
+// (pairs for a map) and the size of the header. The kind is 0 if raw begins with anything else.
 func ReadCollection(raw []byte) (kind Kind, n, size int) {
 	end, ok := lineEnd(raw)
 	if !ok {

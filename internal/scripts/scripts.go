@@ -93,8 +93,10 @@ const (
 	noFunction = "ERR Function not found"
 )
 
-// Missing returns the requests that load the script or the function of a failed command. The parameter `text` is the
-// error reply to the command. The result is nil if the command failed for another reason, or if l lacks the code.
+// Missing returns the requests that load a missing script or function. Pass the arguments of the failed command and
+// the text of its error reply.
+//
+// The result is nil if the command failed for another reason, or if l does not have the script or function either.
 func (l *Loaded) Missing(args []any, text string) (requests [][]byte) {
 	wantsScript := strings.HasPrefix(text, noScript)
 	if !wantsScript && text != noFunction {

@@ -6,8 +6,7 @@ import (
 	"github.com/slotmesh/slotmesh/hashtag"
 )
 
-// The constant `special` contains the characters that have a special meaning in
-// a pattern.
+// special lists the metacharacters of a key pattern.
 const special = `*?[\`
 
 // SlotOfPattern checks whether all keys that match the pattern must be in the same slot.

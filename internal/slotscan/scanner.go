@@ -1,14 +1,10 @@
 // Package slotscan lists all keys of a cluster, slot by slot.
 //
-// This package does not use the command SCAN, for two reasons: its cursor is
-// valid on one node only, and it can miss keys of a slot that moves during the
-// scan. Instead, the package reads all keys of a slot atomically, in a
-// transaction that also asks the node whether it serves the slot. If the node
-// has the complete slot, no key can be missing. Otherwise the package reads the
-// slot again.
+// It does not use SCAN, because a SCAN cursor is valid on one node only, and because SCAN can miss keys when a slot
+// moves. Instead, a single transaction reads the keys of a slot and checks that the node has the whole slot. If the
+// check fails, the slot is read again.
 //
-// The order of the slots spreads the load evenly over the masters: see the
-// function slotAt.
+// The slots are read in an order that spreads the load evenly over the masters. See slotAt.
 package slotscan
 
 import (
@@ -118,8 +114,7 @@ func (s *Scanner) count(ctx context.Context, slots []uint16) ([]slotCount, error
 	return counts, nil
 }
 
-// The method `keys` returns the keys of the given slots. The parameter n is the
-// expected number of keys.
+// keys returns the keys in the given slots. It expects about n keys.
 func (s *Scanner) keys(ctx context.Context, slots []slotCount, n int) ([]string, error) {
 	if len(slots) == 0 {
 		return nil, nil
@@ -148,14 +143,12 @@ func (s *Scanner) keys(ctx context.Context, slots []slotCount, n int) ([]string,
 	return all, nil
 }
 
-// limit returns how many keys to request from a slot that had n keys a moment
-// ago. The result is greater than n, because keys may have been added since
-// then.
+// limit returns how many keys to request from a slot. The slot had n keys a moment ago, and limit adds a margin for
+// new keys.
 func limit(n int) int { return n + n/8 + 16 }
 
-// The method `ask` sends one command for each slot, to the master that serves
-// the slot. The function `cmd` returns the command for slots[i]. The result
-// complete[i] reports whether the master has all keys of slots[i].
+// ask sends cmd(i) to the master of slots[i], for every i. In the result, complete[i] is true if that master has all
+// keys of the slot.
 func (s *Scanner) ask(ctx context.Context, slots []uint16, cmd func(i int) redis.Cmder) (complete []bool, err error) {
 	slotMap := s.SlotMap()
 	var txs []Transaction

@@ -18,9 +18,8 @@ const (
 	firstPause  = time.Millisecond
 	maxPause    = 100 * time.Millisecond
 
-	// stuckAfter is the number of attempts before the Scanner assumes that a migration was interrupted: the old
-	// master is still MIGRATING, but the new master is not IMPORTING. An aborted resharding leaves slots in this
-	// state.
+	// stuckAfter is how many times the Scanner tries to read a slot before it treats the slot as stuck.
+	// An aborted resharding leaves slots stuck: the old master is still MIGRATING, but the new master is not IMPORTING.
 	stuckAfter = 8
 )
 
@@ -47,13 +46,12 @@ func (s *Scanner) Slot(ctx context.Context, slot uint16) ([]string, error) {
 // errMoved means that a slot has moved while it was read, so some keys may be missing.
 var errMoved = errors.New("the slot has moved")
 
-// trySlot makes one attempt to read a slot.
+// trySlot makes one attempt to read a slot. If the slot is migrating, it reads three times:
+//  1. The old master.
+//  2. The new master. Keys missed in step 1 must be here, because a migration copies a key before deleting it.
+//  3. The old master again, in case keys have moved back.
 //
-// A migration copies each key to the new master before it deletes the key on the old one. trySlot therefore reads
-// the old master first: a key that is gone there must already be on the new master, which is read second.
-// Finally trySlot reads the old master again, because keys may have moved back.
-//
-// The new master must be in the state IMPORTING, unless `stuck` is true.
+// The new master must be IMPORTING the slot, unless the caller passes stuck = true.
 func (s *Scanner) trySlot(ctx context.Context, slot uint16, stuck bool) ([]string, error) {
 	first, err := s.snapshot(ctx, Transaction{Slot: slot})
 	switch {
@@ -87,8 +85,8 @@ type snapshot struct {
 	keys []string
 }
 
-// snapshot reads one slot on one node. The given Transaction selects the slot and the node.
-// Any commands that it already contains run last.
+// snapshot reads one slot on one node. The given Transaction selects the slot and the node. If the Transaction
+// already contains commands, they run after the read.
 func (s *Scanner) snapshot(ctx context.Context, to Transaction) (snapshot, error) {
 	slot, last := to.Slot, to.Cmds
 	for n := 0; ; {
@@ -107,11 +105,11 @@ func (s *Scanner) snapshot(ctx context.Context, to Transaction) (snapshot, error
 	}
 }
 
-// toReceiver returns a Transaction for the node that receives a migrating slot. That node has the given ID.
+// toReceiver returns a Transaction for the new master of a migrating slot. Pass the new master's ID.
 //
-// If the ID is not in the slot map, the receiver's address is unknown. In that case the transaction goes to the old
-// master and includes an EXISTS for a missing key. The old master answers with ASK, which redirects the transaction
-// to the receiver. For this EXISTS, the user needs the ACL permission to read all keys.
+// If the ID is not in the slot map, the address is unknown. The transaction then goes to the old master, with an
+// EXISTS for a missing key. The old master replies with ASK, which redirects the transaction to the new master.
+// This EXISTS requires the ACL permission to read all keys.
 func (s *Scanner) toReceiver(ctx context.Context, slot uint16, id string) Transaction {
 	for _, n := range s.SlotMap().Nodes() {
 		if n.ID == id && id != "" {
@@ -121,10 +119,8 @@ func (s *Scanner) toReceiver(ctx context.Context, slot uint16, id string) Transa
 	return Transaction{Slot: slot, Cmds: []redis.Cmder{redis.NewIntCmd(ctx, "exists", missingKey(slot))}}
 }
 
-// missingKey returns the name of a key that is in the given slot and does not
-// exist. While a slot moves, the old master redirects commands for missing keys
-// to the new master. A transaction with such a command is redirected as a
-// whole.
+// missingKey returns a nonexistent key in the given slot. It is used to force a redirect during a migration: if a
+// transaction reads this key, the old master redirects the whole transaction to the new master.
 func missingKey(slot uint16) string { return "{" + hashtag.ForSlot(slot) + "}:slotmesh:never-set" }
 
 // union returns the keys of all lists without duplicates.

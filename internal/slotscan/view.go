@@ -32,9 +32,8 @@ func parseView(cmd redis.Cmder) (view, error) {
 
 func (v *view) serves(slot uint16) bool { return v.claim.Serves(slot) }
 
-// The method `gives` reports whether the slot is moving from this node to
-// another node. In the reply to CLUSTER NODES, a node shows only its own moving
-// slots.
+// gives reports whether this node is migrating the slot to another node. A node shows only its own migrations in
+// CLUSTER NODES.
 func (v *view) gives(slot uint16) bool { return v.opens(slot, "->-") }
 
 // receiver returns the ID of the node to which the slot is moving.
@@ -44,8 +43,7 @@ func (v *view) receiver(slot uint16) string {
 	return id
 }
 
-// The method `receives` reports whether the slot is moving from another node to
-// this node.
+// receives reports whether this node is importing the slot from another node.
 func (v *view) receives(slot uint16) bool { return v.opens(slot, "-<-") }
 
 func (v *view) opens(slot uint16, direction string) bool {

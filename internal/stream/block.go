@@ -2,8 +2,8 @@ package stream
 
 import "sort"
 
-// A Block is a run of entries that Redis stores in one listpack. Block boundaries are visible to clients, because
-// approximate trimming removes only whole blocks. A block of a stream is never empty.
+// A Block is a group of consecutive stream entries, which Redis stores in one listpack. A stream has no empty blocks.
+// Clients can observe the block boundaries, because approximate trimming removes only whole blocks.
 type Block struct {
 	Entries []Entry
 	size    int // estimated bytes of the listpack
@@ -64,8 +64,8 @@ func (s *Stream) RadixNodes() int {
 	return radixNodes(keys, 0)
 }
 
-// radixNodes counts the nodes of the radix subtree that holds keys. The keys must be sorted and share their first
-// `depth` bytes.
+// radixNodes counts the nodes that a radix subtree needs for the given keys. The keys must be sorted, and key[:depth]
+// must be the same for all of them.
 func radixNodes(keys [][]byte, depth int) int {
 	if len(keys) == 0 || depth == len(keys[0]) {
 		return 1

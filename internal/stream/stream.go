@@ -113,7 +113,7 @@ func (s *Stream) Delete(id ID) bool {
 	return true
 }
 
-// A Trim selects the oldest entries: those beyond MaxLength, and those before MinID.
+// A Trim says which old entries to remove. It keeps at most MaxLength entries, and none with an ID below MinID.
 type Trim struct {
 	MaxLength   int64
 	MinID       ID

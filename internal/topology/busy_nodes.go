@@ -10,18 +10,17 @@ import (
 )
 
 const (
-	// admitBusyFor is how long AdmitBusyNodes stays in effect. It exceeds 5 s, because a node begins to answer
-	// BUSY only after a script has run that long.
+	// admitBusyFor is how long AdmitBusyNodes stays in effect. It must be longer than 5 s, because a script runs for 5 s
+	// before the node starts to answer BUSY.
 	admitBusyFor = 10 * time.Second
 
-	// uncheckedLifetime is how long the client keeps a connection that skipped the cluster membership check because
-	// the node was BUSY. After this time, the client reconnects and checks the node.
+	// uncheckedLifetime is how long the client keeps a new connection to a BUSY node. A busy node cannot say which cluster
+	// it belongs to, so the client reconnects after this time to check.
 	uncheckedLifetime = time.Second
 )
 
-// AdmitBusyNodes makes CheckNode accept, for a short time, servers that answer BUSY. Normally CheckNode fails for a
-// busy server, because it cannot check which cluster the server belongs to. The exception lets the client open a
-// new connection to send SCRIPT KILL.
+// AdmitBusyNodes briefly allows new connections to servers that answer BUSY, so that the client can send SCRIPT KILL.
+// Normally CheckNode rejects a busy server, because the server cannot say which cluster it belongs to.
 func (t *Tracker) AdmitBusyNodes() {
 	until := time.Now().Add(admitBusyFor)
 	t.admitBusyUntil.Store(&until)

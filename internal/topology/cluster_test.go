@@ -26,8 +26,8 @@ type cluster struct {
 	replicas map[int][]string                   // replicas of the i-th master, which are in all slot maps
 	answers  map[string]func(redis.Cmder) error // maps an address to the function that replies for this node, if any
 	received []string                           // received commands, each in the form "address command"
-	// reports maps the address of a node to the masters in that node's slot map.
-	// If the value is nil, the node replies with an error.
+	// reports holds the slot map that each node reports, by address. A slot map is written as a list of masters.
+	// If the list is nil, the node replies with an error.
 	reports   map[string][]int
 	claims    map[string]string // maps an address to this node's reply to CLUSTER NODES
 	roles     map[string]string // maps an address to the role that this node reports
@@ -192,8 +192,8 @@ func id(addr string) string {
 	return fmt.Sprintf("%040s", strings.NewReplacer(".", "", ":", "").Replace(addr))
 }
 
-// report sets the slot maps that the nodes report. maps[i] contains the masters in the slot map of node i.
-// If maps has no entry for a node, this node replies with LOADING.
+// report sets the slot map that each node reports. Node i reports maps[i], which is written as a list of masters.
+// Nodes without an entry reply with LOADING.
 func (c *cluster) report(maps map[int][]int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -14,8 +14,8 @@ import (
 // claimTimeout is how long queryClaims waits for the masters to reply.
 const claimTimeout = 500 * time.Millisecond
 
-// queryClaims asks the masters which slots they claim, and with which config epoch. A master that does not reply
-// in time is treated as if it claimed no slots. Either it cannot serve them now, or a failover has replaced it.
+// queryClaims asks the masters which slots they claim, and with which config epoch. If a master does not reply in
+// time, it counts as claiming nothing. Such a master is either unable to serve its slots or has been replaced.
 func (t *Tracker) queryClaims(ctx context.Context, masters []string) map[string]slotmap.Claim {
 	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
@@ -38,8 +38,8 @@ func (t *Tracker) queryClaims(ctx context.Context, masters []string) map[string]
 	return claims
 }
 
-// strongest returns the master whose claim on the slot has the highest config epoch. The nodes use the same
-// rule. In a tie, the master `known` wins. If no master claims the slot, the result is masters[0].
+// strongest picks the owner of a slot in the same way as the nodes: the claim with the highest config epoch wins.
+// In a tie, the currently known master wins. If no master claims the slot, the result is masters[0].
 func strongest(claims map[string]slotmap.Claim, slot uint16, masters []string, known string) string {
 	best, found := masters[0], false
 	for _, addr := range masters {

@@ -7,8 +7,8 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// maxTimeForSeeds limits how long the first vote waits for a majority of the seeds. The wait begins with the
-// first answer. When it ends, the vote uses the answers received so far.
+// maxTimeForSeeds limits how long the first vote waits for a majority of the seeds, measured from the first answer.
+// After this time, the vote uses the answers received so far.
 const maxTimeForSeeds = time.Second
 
 // choosesCluster reports whether this vote decides which cluster the client uses.
@@ -39,9 +39,10 @@ func (v *vote) clusterIsUndecided() bool {
 	return v.choosesCluster() && !unanimous && !v.groups.hasMajority(len(v.addrs)-v.failed)
 }
 
-// mayBeOutvoted reports whether most seeds could belong to a cluster other than the chosen one. This is possible if
-// fewer than half of the seeds support the chosen cluster. A seed counts as a supporter if it has voted for that
-// cluster or appears in that cluster's slot map.
+// mayBeOutvoted reports whether fewer than half of the seeds support the chosen cluster. If so, the remaining seeds
+// could form a majority for another cluster.
+//
+// A seed supports a cluster if it has voted for the cluster or appears in the cluster's slot map.
 func (v *vote) mayBeOutvoted(slots *slotmap.Map) bool {
 	supporters := 0
 	for _, addr := range v.addrs {

@@ -33,11 +33,10 @@ func (e *foreignError) Unwrap() error { return ErrForeignNode }
 // An Ask sends cmd to the server that is being checked, and returns the error of cmd.
 type Ask func(ctx context.Context, cmd redis.Cmder) error
 
-// membership contains what the Tracker knows about the members of its cluster.
+// membership records which nodes belong to the Tracker's cluster.
 //
-// A cluster has no name or ID, so the Tracker recognizes it by the IDs of its nodes. Addresses would not be
-// reliable. When a node dies, a node of another cluster may take over its address. Slot maps and MOVED replies may
-// still point to that address.
+// A cluster has no name or ID, so the Tracker recognizes it by its node IDs. Addresses are not reliable: a node of
+// another cluster may take over a dead node's address while slot maps and MOVED replies still point there.
 type membership struct {
 	mu sync.Mutex
 	// ids is the set of node IDs in the latest loaded slot map. IDs from older slot maps are dropped, because a removed
@@ -48,7 +47,7 @@ type membership struct {
 	servers map[string]*server // by address
 }
 
-// A server records whether the server at one address was found to belong to the cluster.
+// A server holds the result of the cluster membership check for one address.
 // All fields except the channel are guarded by membership.mu.
 type server struct {
 	checking  chan struct{} // has capacity 1; lets one connection at a time query the server
@@ -58,8 +57,8 @@ type server struct {
 	passedID  string        // node ID reported on the connection that last passed the check
 }
 
-// checkLasts is how long a successful check of a server's slot map stays valid. During this time, new connections
-// to the server skip the check. Otherwise, hundreds of connections opened at once could each load a large slot map.
+// checkLasts is how long a server is trusted after it has passed the membership check. During this time, new
+// connections skip the check. This keeps hundreds of simultaneous connections from each loading a large slot map.
 const checkLasts = time.Second
 
 // ChecksNodes reports whether new connections must call CheckNode.
@@ -101,8 +100,8 @@ func (t *Tracker) CheckNode(ctx context.Context, addr, id string, ask Ask) error
 	return nil
 }
 
-// checkMap checks that the server at addr belongs to the client's cluster, starting from the slot map that the
-// server has reported. The server passes the check if it knows at least one node of the cluster.
+// checkMap checks that the server at addr belongs to the client's cluster. To pass, the server must know at least one
+// node of the cluster. checkMap first looks for such a node in the given slot map, which came from the server.
 func (t *Tracker) checkMap(ctx context.Context, addr, id string, slots *slotmap.Map, ask Ask) error {
 	ours, theirs := t.members.known(), idsInMap(slots)
 	if len(ours) == 0 {
@@ -154,8 +153,10 @@ func (m *membership) known() nodeIDs {
 	return m.ids
 }
 
-// replace sets the IDs of the known nodes, and forgets all servers except those with the given addresses.
-// It returns the addresses that have unchecked connections which might lead to another cluster.
+// replace sets the node IDs of the cluster. It also forgets every server whose address is not in keep.
+//
+// It returns the addresses that the caller should reconnect to. Connections to these addresses were opened before the
+// cluster was known, and may lead to another cluster.
 func (m *membership) replace(ids nodeIDs, keep map[string]bool) (doubtful []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

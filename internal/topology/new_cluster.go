@@ -18,17 +18,17 @@ const (
 	// seedPause is the pause between two checks of the seeds.
 	seedPause = time.Second
 
-	// confirmFor is how long after startup the client keeps checking the seeds that did not answer at first.
-	// Their answers could show that the client has chosen the wrong cluster. The checks must not go on forever, because
-	// an unrelated cluster may later take over the addresses of dead seeds.
+	// confirmFor is how long after startup the client keeps querying silent seeds. A late answer could show that the
+	// client has chosen the wrong cluster. The time is limited because an unrelated cluster may later take over the
+	// addresses of dead seeds.
 	confirmFor = 5 * time.Minute
 
 	// maxFollowLoads limits the attempts to load the first slot map of a new cluster.
 	maxFollowLoads = 20
 )
 
-// watchSeeds is called when no node has sent a slot map. If a seed belongs to another cluster, the old cluster may
-// have been deleted and recreated, and watchSeeds starts a goroutine to find out. Otherwise it does nothing.
+// watchSeeds starts a goroutine that finds out whether the cluster was deleted and recreated. It is called when no
+// node returns a slot map. It does nothing unless some seed now belongs to another cluster.
 func (t *Tracker) watchSeeds() {
 	if t.opts.NewClusterAfter < 0 || !slices.ContainsFunc(t.opts.Seeds, t.members.isForeign) || t.watchingSeeds.Swap(true) {
 		return
@@ -43,12 +43,13 @@ func (t *Tracker) watchSeeds() {
 	})
 }
 
-// awaitNewCluster observes the seeds for the duration Options.NewClusterAfter, and returns those that belong to the
-// new cluster. It stops early and returns false if the old cluster answers, or if the new cluster does not have a
-// majority of the seeds.
+// awaitNewCluster confirms that a new cluster has replaced the old one, and returns the new cluster's seeds.
+// The check takes as long as Options.NewClusterAfter. It stops early and returns false in these cases:
+//   - The old cluster answers.
+//   - The new cluster does not have a majority of the seeds.
 //
-// Seeds that do not answer count against the new cluster. This matters when all nodes restart at once. The only
-// answer might come from a foreign node that has taken over an address, and the client must not follow that node.
+// Seeds that do not answer count against the new cluster. Suppose all nodes restart at once, and a foreign node takes
+// over one address. The client must not follow that node just because it is the only one to answer.
 func (t *Tracker) awaitNewCluster(ctx context.Context) (seedGroup, bool) {
 	var first nodeIDs
 	for due := time.Now().Add(cmp.Or(t.opts.NewClusterAfter, defaultNewClusterAfter)); ; {
@@ -69,8 +70,8 @@ func (t *Tracker) awaitNewCluster(ctx context.Context) (seedGroup, bool) {
 	}
 }
 
-// confirmCluster runs if the Tracker had to choose its cluster while most seeds did not answer.
-// If a majority of the seeds turn out to belong to another cluster, it switches the Tracker to that cluster.
+// confirmCluster rechecks the Tracker's choice of cluster. It runs if most seeds were silent at the time of the choice.
+// If a majority of the seeds turn out to belong to another cluster, the Tracker switches to that cluster.
 func (t *Tracker) confirmCluster(ctx context.Context) {
 	end := time.Now().Add(confirmFor)
 	for t.opts.NewClusterAfter >= 0 && sleep.For(ctx, seedPause) == nil && time.Now().Before(end) {
@@ -85,8 +86,8 @@ func (t *Tracker) confirmCluster(ctx context.Context) {
 	}
 }
 
-// follow requests a switch to the cluster of the given seeds. The next load of the slot map makes the switch.
-// If follow switched immediately, a load that is already running could bring back the old cluster.
+// follow switches the Tracker to the cluster of the given seeds. The switch is deferred to the next load of the slot
+// map, so that a load already in progress cannot bring back the old cluster.
 func (t *Tracker) follow(ctx context.Context, seeds seedGroup) {
 	t.nextCluster.Store(&seeds)
 	// The first loads may fail, because the new nodes are marked as down until their next probe.

@@ -7,14 +7,13 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// parseSlots converts a CLUSTER SLOTS reply to a slot map. It may modify the reply. The second argument is the
-// address of the node that replied.
+// parseSlots converts a CLUSTER SLOTS reply from the node at origin to a slot map. It may modify the reply.
 //
-// Some servers configured with `port 0` and `tls-port N` report port 0 for all nodes. In that case, parseSlots
-// gives the nodes the same port as the node that replied.
+// Some servers configured with `port 0` and `tls-port N` report port 0 for all nodes. parseSlots replaces these
+// ports with the port of origin.
 //
-// Port 0 can also mean that the cluster has lost a node's address. parseSlots assumes this, and keeps the 0, if the
-// node has no host or if other nodes have a real port.
+// A node keeps port 0 if it has no host, or if other nodes have a real port. In these cases, 0 means that the cluster
+// has lost the node's address.
 func parseSlots(reply []any, origin string) (*slotmap.Map, error) {
 	_, service, _ := net.SplitHostPort(origin)
 	if port, err := strconv.ParseInt(service, 10, 64); err == nil {

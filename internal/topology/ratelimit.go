@@ -59,8 +59,7 @@ func (l *rateLimit) delay() time.Duration {
 	return queryWindow - now.Sub(sent[len(sent)-maxQueries])
 }
 
-// The method `recent` removes the queries that are older than queryWindow and returns the remaining queries. The caller
-// must have locked l.mu.
+// recent drops the queries older than queryWindow and returns the rest. The caller must hold l.mu.
 func (l *rateLimit) recent(now time.Time) []time.Time {
 	l.sent = slices.DeleteFunc(l.sent, func(t time.Time) bool { return now.Sub(t) >= queryWindow })
 	return l.sent

@@ -16,8 +16,8 @@ type seedGroup struct {
 // seedGroups contains one group for each cluster that the seeds belong to. The largest group is first.
 type seedGroups []seedGroup
 
-// add puts a seed into a group, based on the node IDs in the seed's slot map. Two seeds share a group if their maps
-// have a node in common. A map without IDs matches any group, since nothing shows that it is from another cluster.
+// add puts a seed into the group for its cluster. Two seeds are in the same cluster if their slot maps share a node ID.
+// A slot map without IDs proves nothing, so it matches any group.
 func (gs *seedGroups) add(addr string, ids nodeIDs) {
 	joined := seedGroup{ids: make(nodeIDs)}
 	var others seedGroups

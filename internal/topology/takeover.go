@@ -15,8 +15,8 @@ const (
 	// roleTimeout is the time limit for the reply of a replica to ROLE.
 	roleTimeout = 200 * time.Millisecond
 
-	// Limits of the pause between two checks of the replicas. Within these limits, the pause is 1/60 of the
-	// master's downtime so far. So checks are most frequent at the beginning, when a failover is most likely.
+	// The shortest and longest pause between two checks of the replicas. The pause is 1/60 of the master's downtime, for
+	// example 100 ms after 6 s. Checks are thus most frequent early on, when a failover is most likely.
 	minRolePause = 40 * time.Millisecond
 	maxRolePause = 250 * time.Millisecond
 
@@ -83,8 +83,10 @@ func (w *takeoverWatch) pause() time.Duration {
 	return min(max(time.Since(w.begun)/60, minRolePause), maxRolePause)
 }
 
-// check asks the replicas for their role. It refreshes the slot map if one of them has become a master, if none of them
-// replied, or if the last refresh is older than refreshPause.
+// check asks the replicas for their roles. It refreshes the slot map in any of these cases:
+//   - A replica has become a master.
+//   - No replica has replied.
+//   - The last refresh is older than refreshPause.
 func (w *takeoverWatch) check(ctx context.Context) {
 	newMaster := w.findNewMaster(ctx)
 	switch now := time.Now(); {

@@ -23,8 +23,7 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// Options contain the data and the functions that the client must give to its Tracker. All functions except
-// Load are required, and must be safe for concurrent use.
+// Options configure a Tracker. All functions must be safe for concurrent use, and all except Load are required.
 type Options struct {
 	// Seeds are the addresses (host:port) to query when no slot map is known yet. Later they are queried together with
 	// the nodes of the slot map. At least one seed is required.
@@ -58,9 +57,8 @@ type Options struct {
 	// OnNewCluster is called when the Tracker switches to the cluster of the given seeds.
 	OnNewCluster func(seeds []string)
 
-	// Query sends cmd to the node at addr and returns the error of cmd. If the node replied with an error, this is a
-	// redis.Error. Query must not wait behind other commands for the same node, because these may be stuck. It must
-	// return soon after ctx has ended.
+	// Query sends cmd to the node at addr and returns cmd.Err(). An error reply from the node is a redis.Error.
+	// Query must not queue behind other commands for the node, which may be stuck. It must return soon after ctx ends.
 	Query func(ctx context.Context, addr string, cmd redis.Cmder) error
 
 	// Available reports whether the node at addr is neither down nor suspect. Nodes that are not available are queried
@@ -78,20 +76,20 @@ type Options struct {
 	// On a closed client, Go does nothing.
 	Go func(f func(ctx context.Context))
 
-	// Refresh says how often the slot map is loaded. If MinInterval is -1, the limit of five queries per second is also
-	// switched off.
+	// Refresh controls how often the slot map is loaded. Setting its MinInterval to -1 also disables the Tracker's own
+	// limit of five queries per second.
 	Refresh slotmap.CacheOptions
 }
 
-// A Tracker stores the current slot map of a cluster and replaces it when the cluster changes. It is safe for
-// concurrent use. The embedded Cache has the methods that read the map, refresh it, correct it after a MOVED reply, and
-// close the Tracker.
+// A Tracker keeps the slot map of a cluster up to date. It is safe for concurrent use.
+//
+// The embedded Cache provides Close, and the methods to read, refresh and correct the map.
 type Tracker struct {
 	*slotmap.Cache
 	opts Options
 
-	// known is the current slot map, set by a subscription to the Cache. The Tracker cannot read the map from
-	// t.Cache, because a load may start before New has assigned that field.
+	// known mirrors the current slot map of t.Cache, through a subscription. It exists because a load may start before
+	// New has set t.Cache.
 	known atomic.Pointer[slotmap.Map]
 	// first holds the slot map from LoadFirst until the Cache fetches it
 	// by calling Tracker.source.
@@ -106,7 +104,7 @@ type Tracker struct {
 	newMaster atomic.Pointer[string] // address of a replica that took over; the next load queries it first
 
 	watching sync.Mutex
-	watched  map[string]bool // masters with a takeover watch; guarded by the mutex `watching`
+	watched  map[string]bool // masters whose replicas are being polled for a failover; guarded by the mutex `watching`
 }
 
 // New returns a Tracker that has no slot map yet. Call LoadFirst to load one.
@@ -120,8 +118,8 @@ func New(opts Options) *Tracker {
 	return t
 }
 
-// LoadFirst loads the first slot map. Unlike Refresh, it passes ctx directly to the queries. When ctx ends, each
-// query therefore fails with its own error, and LoadFirst can still report what went wrong with each seed.
+// LoadFirst loads the first slot map. Unlike Refresh, it can report what went wrong with each seed even if ctx ends.
+// This works because it passes ctx directly to the queries, so each query fails with its own error.
 func (t *Tracker) LoadFirst(ctx context.Context) error {
 	slots, err := t.load(ctx)
 	if err != nil {

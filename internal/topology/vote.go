@@ -24,8 +24,8 @@ const (
 	// nextQuery is how long an undecided vote waits before it queries one more node.
 	nextQuery = 250 * time.Millisecond
 
-	// voteTime is how long a vote continues after the first answer. The shorter firstVoteTime applies when calls
-	// are waiting for the map: in the first load, and after a takeover.
+	// These constants limit how long a vote continues after its first answer. The normal limit is voteTime. The first load
+	// and loads after a takeover use firstVoteTime, because calls are waiting for the map.
 	firstVoteTime = 50 * time.Millisecond
 	voteTime      = 1500 * time.Millisecond
 )

@@ -55,8 +55,7 @@ func TestMajorityChangesTheMap(t *testing.T) {
 func TestGreaterConfigEpochWinsWithoutMajority(t *testing.T) {
 	for _, tc := range []struct {
 		name string
-		// These are the config epochs of the slot's new master and of its old master.
-		// The value 0 means that the node claims no slot.
+		// The config epochs of the slot's new master (moved) and old master (opponent). 0 means that the node claims no slot.
 		moved, opponent int
 		want            int
 	}{

@@ -12,11 +12,10 @@ import (
 // zoneTimeout is how long one node may take to answer a zone query.
 const zoneTimeout = 2 * time.Second
 
-// QueryZones asks for the availability zones of the nodes at the given addresses, and waits until all queries end.
+// QueryZones asks for the availability zones of the given nodes, and waits until all queries end.
 //
-// It passes each node's zone to the callback as soon as the zone is known. The zone is "" for a node that has none.
-// The callback is not called for a node whose query has failed temporarily. Several goroutines may run the callback
-// at the same time.
+// It calls found as soon as it knows a node's zone, possibly from several goroutines at once. The zone is "" if the
+// node has none. If a query fails temporarily, that node is skipped.
 func (t *Tracker) QueryZones(ctx context.Context, addrs []string, found func(addr, zone string)) {
 	slots := t.known.Load()
 	ids := make(map[string]string)
@@ -39,8 +38,8 @@ func (t *Tracker) QueryZones(ctx context.Context, addrs []string, found func(add
 	queries.Wait()
 }
 
-// queryAllZones returns the zones of all nodes, by node ID. The zones come from the first master that replies. Valkey
-// reports them since version 9.1. Redis does not report them.
+// queryAllZones returns the zones of all nodes, by node ID. It gets the list from the first master that replies.
+// This works with Valkey 9.1 and later, but not with Redis.
 func (t *Tracker) queryAllZones(ctx context.Context) map[string]string {
 	for _, s := range t.known.Load().Shards() {
 		if !t.opts.Available(s.Master.Addr) {

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// zoneAnswer returns a function that replies to CLUSTER SHARDS with the value `shards`, and to HELLO with the value
-// `hello`. If a value is nil, the reply says that the command is unknown.
+// zoneAnswer returns a function that answers CLUSTER SHARDS and HELLO with the given replies.
+// A nil reply stands for an "unknown command" error.
 func zoneAnswer(shards, hello any) func(redis.Cmder) error {
 	return func(cmd redis.Cmder) error {
 		reply := hello

@@ -11,9 +11,8 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// acceptedDifference is a known difference between the two clients that does not count as an error.
-// Its match function receives the outcomes of go-redis (want) and of slotmesh (got). The function returns true if
-// this known difference explains why want[i] and got[i] are not equal.
+// An acceptedDifference is a known difference between go-redis and slotmesh that does not fail the test.
+// Its match function reports whether it explains a mismatch between want[i] (go-redis) and got[i] (slotmesh).
 type acceptedDifference struct {
 	name   string
 	match  func(i int, want, got []outcome) bool

@@ -131,9 +131,9 @@ func (d comparer) goRedisFor(t *testing.T, r testCase) client {
 	return node
 }
 
-// results creates the data of the test case, runs its command with the client, and returns the outcomes.
-// A command that is sent alone has one outcome. A command in a pipeline or a transaction has three more outcomes:
-// those of the whole pipeline, of the previous command and of the next command.
+// results sets up the data of a test case, runs its command, and returns the command's outcome.
+// In a pipeline or transaction, it also returns the outcomes of the whole pipeline, the previous command and the
+// next command.
 func (d comparer) results(t *testing.T, client client, r testCase) []outcome {
 	args, keys := r.keys.resolve(r.example.args)
 	d.prepareData(t, r, keys)

@@ -86,8 +86,7 @@ var ofDo = family{name: "do", wrong: "SADD", examples: []example{
 	do("SET @a v", "GETDEL", []byte(a)),
 }}
 
-// allOfCmd calls each method of redis.Cmd that converts the reply, and returns all results and
-// errors.
+// allOfCmd calls every conversion method of redis.Cmd, and returns all results and errors.
 func allOfCmd(cmd redis.Cmder) any {
 	c := cmd.(*redis.Cmd)
 	var all []any

@@ -1,17 +1,19 @@
-// Package typedcheck compares slotmesh with the ClusterClient of go-redis. It runs every typed
-// command with both clients, on the same data of a real cluster. The values of Result must be
-// equal, and so must the text and the type of the error. All of it is test code.
-//
-// Each command runs with matching data, without data, and with data of another type. Each time it
-// runs alone, in a pipeline and in a transaction, with RESP2 and with RESP3.
+// Package typedcheck contains tests that compare slotmesh with the ClusterClient of go-redis. Both clients run every
+// typed command on the same data in a real cluster. They must return the same values, error text and error type.
 //
 //	go test ./internal/typedcheck
 //	go test ./internal/typedcheck -run TestTyped/RESP3/commands/streams/XInfoStreamFull
 //
-// The tables have at least one example for each method of redis.Cmdable that the server
-// supports. Commands that the server does not support are called with sample arguments, to
-// compare the errors (unknown_commands_test.go). The file not_compared_test.go lists the
-// methods that are not compared, with the reasons. The file accepted_differences_test.go lists
-// the known differences. If a method has no example and is in none of the lists, the test
-// fails.
+// Each command runs in every combination of these conditions:
+//   - with matching data, no data, or data of another type
+//   - alone, in a pipeline, or in a transaction
+//   - with RESP2 or RESP3
+//
+// The test fails unless each method of redis.Cmdable appears in one of these places:
+//   - The tables of examples, if the server supports the command.
+//   - unknown_commands_test.go, if the server does not support it. The test passes sample arguments and compares
+//     the errors.
+//   - not_compared_test.go, with a reason for skipping the method.
+//
+// Known differences between the clients are listed in accepted_differences_test.go.
 package typedcheck

@@ -41,8 +41,9 @@ func fails(e example) example {
 
 func args(list ...any) []any { return list }
 
-// keyPrefix is the prefix of all keys of a test case. In the test tables, "@x" stands for a key in one common slot,
-// and "=x" for a key in another slot.
+// keyPrefix is the prefix of all keys of a test case. The test tables use two short forms for keys. With the prefix p:
+//   - "@x" stands for "{p}x". All these keys share one slot.
+//   - "=x" stands for "p:x", a key in another slot.
 type keyPrefix string
 
 func (p keyPrefix) key(text string) (key string, ok bool) {
@@ -76,8 +77,8 @@ func (p keyPrefix) lines(data string) (commands [][]any, keys []string) {
 	return commands, keys
 }
 
-// resolve returns a copy of args in which the real keys replace "@x" and "=x". It also returns
-// a list of these keys.
+// resolve returns a copy of args with placeholders such as "@x" and "=x" expanded to real keys. It also returns a list
+// of these keys.
 func (p keyPrefix) resolve(args []any) (resolved []any, keys []string) {
 	replace := func(text string) string {
 		key, ok := p.key(text)

@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The method `iterators` compares the iterators for HSCAN, SSCAN and ZSCAN. There are so many
-// elements that each iterator needs several calls.
+// iterators compares the iterators for HSCAN, SSCAN and ZSCAN. It stores enough elements that each iterator needs
+// several calls.
 func (d comparer) iterators(t *testing.T) {
 	const key = "typed iterators"
 	const members = 1000

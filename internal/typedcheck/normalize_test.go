@@ -18,8 +18,7 @@ func roundTimes(values []any) {
 	}
 }
 
-// The function `sorted` returns a sorted copy of a slice. The elements are ordered by their
-// printed text.
+// sorted returns a copy of a slice, sorted by the printed text of the elements.
 func sorted(list any) any {
 	v := reflect.ValueOf(list)
 	if v.Kind() != reflect.Slice || v.Len() < 2 {
@@ -35,8 +34,7 @@ func sorted(list any) any {
 	return reflect.Append(reflect.MakeSlice(v.Type(), 0, v.Len()), elements...).Interface()
 }
 
-// The function `rounded` returns a copy of v. In the copy, durations are rounded to
-// minutes, and all times except the zero time are replaced with the same time.
+// rounded returns a copy of v with durations rounded to minutes. It also sets every nonzero time to one fixed value.
 func rounded(v reflect.Value) reflect.Value {
 	to := reflect.New(v.Type()).Elem()
 	to.Set(v)

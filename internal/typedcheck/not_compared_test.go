@@ -14,8 +14,8 @@ import (
 	"github.com/slotmesh/slotmesh"
 )
 
-// notCompared lists the methods that no table of this package compares. Methods without keys belong in
-// clusterRows.
+// notCompared lists the methods that this package skips. Do not list a method here just because it has no keys: add
+// it to clusterRows instead.
 var notCompared = []struct {
 	reason      string
 	unsupported bool // slotmesh returns ErrUnsupported for these methods

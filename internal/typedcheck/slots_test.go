@@ -12,8 +12,7 @@ import (
 // separatelyTested lists the methods that have a separate test instead of an example.
 var separatelyTested = []string{"ClusterCountKeysInSlot", "ClusterGetKeysInSlot"}
 
-// The method `slots` compares the commands that have a slot as an argument. No other test
-// may write to these slots at the same time.
+// slots compares the commands that take a slot number. While it runs, no other test may write to the slots it uses.
 func (d comparer) slots(t *testing.T) {
 	const tag = "typed slots"
 	slot := int(hashtag.Slot(tag))

@@ -13,8 +13,7 @@ const (
 	goneData   = groupData + "; XDEL @a 1-1"
 )
 
-// claim holds the XAUTOCLAIM arguments that take over the pending messages of the consumer alice, starting
-// with the first.
+// claim holds the arguments for XAUTOCLAIM. The consumer carol claims alice's pending messages, from the first one on.
 var claim = redis.XAutoClaimArgs{Stream: a, Group: "g", Consumer: "carol", Start: "0", Count: 10}
 
 var ofStreams = family{name: "streams", wrong: "SET", examples: []example{

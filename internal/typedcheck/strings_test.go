@@ -116,8 +116,7 @@ var ofBits = family{name: "bits", wrong: "RPUSH", examples: []example{
 	{method: "SetBit", args: args(a, 1, 2), data: "SET @a foobar", fails: true},
 }}
 
-// allOfString calls each method of redis.StringCmd that converts the reply, and returns all
-// results and errors.
+// allOfString calls every conversion method of redis.StringCmd, and returns all results and errors.
 func allOfString(cmd redis.Cmder) any {
 	s := cmd.(*redis.StringCmd)
 	all := args(s.String())
@@ -147,8 +146,8 @@ type scanTarget struct {
 	Three float64 `redis:"f3"`
 }
 
-// scanInto returns a function that scans a reply into a new value, and returns this value and
-// the error. The function `to` creates the value.
+// scanInto returns a function that scans a reply into a new value, created by to(). That function returns the value
+// and the error.
 func scanInto(to func() any) func(redis.Cmder) any {
 	return func(cmd redis.Cmder) any {
 		dst := to()

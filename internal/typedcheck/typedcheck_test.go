@@ -99,8 +99,7 @@ func (d comparer) compareAll(t *testing.T, f family, e example, name string) {
 	}
 }
 
-// requireReply checks that the example returns an error if, and only if, the field `fails` of the
-// example is true.
+// requireReply checks that the example returned an error if r.example.fails is set, and no error otherwise.
 func requireReply(t *testing.T, r testCase, o outcome) {
 	if r.example.fails != (o.err != nil) {
 		t.Errorf("%s: want an error: %v, got the error %v", r, r.example.fails, o.err)
@@ -135,8 +134,7 @@ func (d comparer) blockingCommands(t *testing.T) {
 	}
 }
 
-// objectFreq compares OBJECT FREQ. This command needs another eviction policy than the other
-// tests.
+// objectFreq compares OBJECT FREQ. It is a separate test because the command needs a different eviction policy.
 func (d comparer) objectFreq(t *testing.T, cluster *realcluster.Cluster) {
 	policy := func(ctx context.Context, name string) {
 		for _, addr := range cluster.Addrs() {

@@ -66,8 +66,7 @@ var unknownMethods = strings.Fields(`
 	XTrimMaxLenMode XTrimMinIDApproxMode XTrimMinIDMode
 `)
 
-// specialArgs has the arguments for methods that cannot be called with the result of
-// sampleArgs.
+// specialArgs holds handwritten arguments for methods where sampleArgs does not work.
 var specialArgs = map[string][]any{
 	"JSONMSet":     args(a, "$", 1, b, "$", 2),
 	"JSONSetMode":  args(a, "$", 1, "NX"),
@@ -77,8 +76,8 @@ var specialArgs = map[string][]any{
 	"TSMAdd":       args([][]any{{a, 1, 2}, {b, 1, 2}}),
 }
 
-// unknownWithoutKey lists the methods in unknownMethods whose command has no key. ClusterClient mistakes one of their
-// arguments for a key, so its result in a pipeline would depend on the slot of that argument.
+// unknownWithoutKey lists the unsupported methods that take no key. They are not compared in pipelines or
+// transactions. ClusterClient mistakes one of the arguments for a key, so the result would depend on that key's slot.
 var unknownWithoutKey = strings.Fields(`
 	FTAggregate FTAggregateWithArgs FTConfigGet FT_List TSMGet TSMGetWithArgs TSMRange
 	TSMRangeWithArgs TSMRevRange TSMRevRangeWithArgs TSQueryIndex TSQueryLabelValues
@@ -125,8 +124,8 @@ func sampleArgs(f reflect.Type) []any {
 	return list
 }
 
-// sampleValue returns a value of the given type. If possible, this is not the zero value:
-// strings are the key a, and numbers are 1.
+// sampleValue returns a value of the given type, nonzero if possible. For a number it returns 1, and for a string it
+// returns the name of a test key.
 func sampleValue(to reflect.Type) reflect.Value {
 	v := reflect.New(to).Elem()
 	switch at := v.Addr().Interface().(type) {

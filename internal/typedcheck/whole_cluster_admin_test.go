@@ -69,8 +69,8 @@ func removeDataFiles(s *servers) {
 	}
 }
 
-// hasWritten returns a function that waits for a node's background work to finish, and then reports whether the named
-// file exists.
+// hasWritten returns a function that reports whether a node has written the named file. The function first waits for
+// the node's background work to finish.
 func hasWritten(name string) func(*servers, *redis.Client) bool {
 	return func(s *servers, node *redis.Client) bool {
 		s.await("the node has saved", func() bool {
@@ -88,9 +88,8 @@ func lastSaves(s *servers) (times []int64) {
 	return times
 }
 
-// saveOuterMasters runs SAVE on the first and the third master, which leaves the second master with the oldest
-// LASTSAVE time. The client must return the oldest time. With this setup, it cannot pass the test by simply
-// returning the first or the last reply.
+// saveOuterMasters runs SAVE on the first and the third master, so the second master has the oldest save time.
+// LASTSAVE must return that time. A client that simply took the first or the last reply would fail the test.
 func saveOuterMasters(s *servers) {
 	oldest := lastSaves(s)[1]
 	s.await("the next second begins", func() bool { return time.Now().Unix() > oldest })

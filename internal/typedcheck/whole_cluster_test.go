@@ -27,11 +27,11 @@ type clusterRow struct {
 	show   func(s *servers, cmd redis.Cmder) any     // summarizes the reply for comparison; if nil, the reply's value is used
 	effect func(s *servers, node *redis.Client) bool // reports whether the call has changed the node
 
-	// The next two fields are the expected results of slotmesh (ours) and go-redis (theirs). A result has the form
-	// "<reply>" or "<reply> on <nodes>". The part <nodes> says which nodes the call has changed (see the field effect).
+	// ours is the expected result of slotmesh, in the form "<reply>" or "<reply> on <nodes>".
+	// Here <nodes> names the nodes that the call has changed. See clusterRow.effect.
 	ours string
-	// Leave this field empty if go-redis has the same result as slotmesh. If the result depends on which node go-redis
-	// picks, list all possible results, separated by " | ".
+	// theirs is the expected result of go-redis, or "" if it is the same as for slotmesh. If the result depends on which
+	// node go-redis picks, list all possible results, separated by " | ".
 	theirs string
 	reason string // why the clients differ
 }

@@ -68,8 +68,7 @@ func WithCommandFilter(filter func(cmd redis.Cmder) bool) TracingOption {
 	return tracingOption(func(o *slotmeshotel.TracingOptions) { o.SkipCommand = filter })
 }
 
-// WithCommandsFilter excludes pipelines and transactions from tracing, in the
-// same way as WithCommandFilter excludes commands.
+// WithCommandsFilter excludes a pipeline or transaction from tracing if the filter returns true for its commands.
 func WithCommandsFilter(filter func(cmds []redis.Cmder) bool) TracingOption {
 	return tracingOption(func(o *slotmeshotel.TracingOptions) { o.SkipPipeline = filter })
 }

@@ -28,11 +28,10 @@ import (
 	slotmeshotel "github.com/slotmesh/slotmesh/otel"
 )
 
-// InstrumentTracing creates spans for the commands, pipelines and dials of a
-// *slotmesh.Client: see slotmeshotel.InstrumentTracing. As with go-redis, a
-// command whose context has no span begins a new trace. InstrumentTracing
-// returns an error if rdb is not a *slotmesh.Client. Call it only once per
-// client.
+// InstrumentTracing creates spans for the commands, pipelines and dials of rdb. It returns an error if rdb is not a
+// *slotmesh.Client. Call it only once per client.
+//
+// As in go-redis, a command without a parent span begins a new trace. See slotmeshotel.InstrumentTracing for details.
 func InstrumentTracing(rdb redis.UniversalClient, opts ...TracingOption) error {
 	client, err := clientOf(rdb)
 	if err != nil {
@@ -46,10 +45,10 @@ func InstrumentTracing(rdb redis.UniversalClient, opts ...TracingOption) error {
 	return nil
 }
 
-// InstrumentMetrics measures a *slotmesh.Client: see
-// slotmeshotel.InstrumentMetrics. It returns an error if rdb is not a
-// *slotmesh.Client, or if an instrument cannot be created. The measurement
-// never ends, unless WithCloseChan is given.
+// InstrumentMetrics starts collecting metrics for rdb. The collection never stops unless you pass WithCloseChan.
+// See slotmeshotel.InstrumentMetrics for details.
+//
+// It returns an error if rdb is not a *slotmesh.Client, or if an instrument cannot be created.
 func InstrumentMetrics(rdb redis.UniversalClient, opts ...MetricsOption) error {
 	client, err := clientOf(rdb)
 	if err != nil {

@@ -10,9 +10,8 @@ import (
 	"slices"
 )
 
-// draftName is the file name of the manifest while a backup is unfinished. A directory with this file holds an
-// interrupted backup and may be overwritten. A finished backup that has lost its manifest does not have this file,
-// so it is protected from being overwritten.
+// draftName is the file name of the manifest while a backup is unfinished. This file marks the backup as safe to
+// overwrite. A missing manifest would not be proof enough, because a finished backup can lose its manifest.
 const draftName = manifestName + partSuffix
 
 // CheckTarget accepts a directory that is missing, empty, or has an unfinished backup.

@@ -87,8 +87,7 @@ func (f *Fetcher) look(ctx context.Context, slots []uint16) (c *survey.Cluster, 
 	return c, err
 }
 
-// confirm checks that the shard owned the slots during the whole transfer, and verifies the saved file by reading
-// it.
+// confirm checks that the shard owned the slots during the whole transfer. It also verifies the saved file.
 func (f *Fetcher) confirm(ctx context.Context, shard survey.Shard, master *survey.Node, slots []uint16, s *Shard) error {
 	c, err := f.look(ctx, slots)
 	switch {

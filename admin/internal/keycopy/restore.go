@@ -16,8 +16,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/rdb"
 )
 
-// markerKey exists in the cluster while a restore is unfinished. Its value is the ID of the backup. When a later
-// run finds this key, it knows that the other keys come from an interrupted restore and are not unrelated data.
+// markerKey exists in the cluster while a restore is unfinished. Its value is the ID of the backup. The marker lets
+// a later run distinguish a partly restored backup from unrelated data.
 const markerKey = "slotmesh:restore"
 
 // CheckRestorable accepts an empty cluster, and one with an unfinished restore of the same backup.
@@ -38,8 +38,8 @@ func CheckRestorable(ctx context.Context, c *survey.Cluster, m *archive.Manifest
 	return nil
 }
 
-// CheckComplete returns an error if the cluster holds an unfinished restore. It detects this by looking for
-// markerKey. An ACL user that may not read keys cannot see the marker, so the check passes for that user.
+// CheckComplete returns an error if markerKey exists, which means that a restore is unfinished. If the ACL user is
+// not allowed to read keys, the check always passes.
 func CheckComplete(ctx context.Context, c *survey.Cluster) error {
 	if marker, _ := c.Owner[hashtag.Slot(markerKey)].Do(ctx, "EXISTS", markerKey); marker.Int > 0 {
 		return fmt.Errorf("the cluster has an unfinished restore: run Restore again, or delete the key %s", markerKey)

@@ -42,8 +42,8 @@ type balance struct {
 	masters []Master
 	cost    []float64
 	excess  []float64 // load above the share, for each master
-	// offers lists, for each overloaded master, the slots that have not yet been considered for a move. The slot with
-	// the highest cost comes first.
+	// offers lists the slots that each overloaded master could still give away, highest cost first. Each slot is
+	// considered only once.
 	offers            [][]uint16
 	kept              []int // number of slots that each master has not given away
 	donors, receivers []int

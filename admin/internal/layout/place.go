@@ -41,8 +41,8 @@ func Shards(places []Place, count int) [][]int {
 	return shards
 }
 
-// mastersFirst returns all indexes into places, starting with the `count` nodes chosen as masters. Each master is
-// chosen to share as few hosts and zones as possible with the masters before it.
+// mastersFirst chooses `count` masters, spread over as many hosts and zones as possible. It returns all indexes into
+// places, with the masters first.
 func mastersFirst(places []Place, count int) (order []int) {
 	var rest []int
 	for i := range places {
@@ -59,8 +59,7 @@ func mastersFirst(places []Place, count int) (order []int) {
 	return append(order, rest...)
 }
 
-// swapReplicas exchanges replicas between two shards where this makes the nodes of a shard less likely to fail
-// together.
+// swapReplicas swaps replicas between two shards, to lower the risk that the nodes of a shard fail together.
 func swapReplicas(places []Place, a, b []int) (improved bool) {
 	for i := 1; i < len(a); i++ {
 		for j := 1; j < len(b); j++ {

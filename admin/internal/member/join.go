@@ -40,8 +40,8 @@ func Contact(ctx context.Context, s *survey.Surveyor, addr string) (n *survey.No
 	return n, err
 }
 
-// CheckNew checks that n is safe to add to a cluster. The node must have no keys. It may serve only the given
-// slots, and may know only the nodes in `allowed`. Otherwise CLUSTER MEET could merge two clusters.
+// CheckNew checks that n is safe to add to a cluster, so that CLUSTER MEET does not merge two clusters. The node must
+// have no keys. It may serve only the given slots, and may know only the nodes in `allowed`.
 func CheckNew(n *survey.Node, allowed []*survey.Node, slots []slotmap.Range) error {
 	if keys := n.Info.Keys(); keys > 0 {
 		return retry.Finalf("%v is %w: it has %d keys", n, ErrNotEmpty, keys)
@@ -110,9 +110,8 @@ func Introduce(ctx context.Context, nodes []*survey.Node, patience time.Duration
 	})
 }
 
-// meet sends CLUSTER MEET to introduce n to `other`. The command needs an IP address. A new node knows its own IP
-// address only if it is configured to announce one. When `other` reports no IP address, meet resolves its host
-// name.
+// meet sends CLUSTER MEET to introduce n to `other`. The command needs an IP address, so meet may have to resolve the
+// host name of `other`. A new node does not know its own IP address, unless it is configured to announce one.
 func meet(ctx context.Context, n, other *survey.Node) error {
 	host, _, _ := net.SplitHostPort(other.Addr)
 	ip := cmp.Or(other.IP, host)
@@ -144,11 +143,11 @@ func Assign(ctx context.Context, n *survey.Node, epoch int, slots []slotmap.Rang
 	return n.Run(ctx, cmd...)
 }
 
-// UntilKnown is like Surveyor.Until, for a step that waits until all nodes have heard of a change.
+// UntilKnown surveys the cluster and calls `step` until `step` succeeds. Use it to wait for a change to reach all
+// nodes.
 //
-// A node learns another node's role only from a direct message, not through gossip. In a large cluster, two nodes
-// may exchange no message for minutes. UntilKnown therefore uses CLUSTER MEET, which forces a message at once,
-// even between nodes that already know each other.
+// To shorten the wait, it sends CLUSTER MEET, which forces a direct message between two nodes. Roles spread only
+// through direct messages, not through gossip. In a large cluster, the next regular message could take minutes.
 func UntilKnown(ctx context.Context, s *survey.Surveyor, step func(*survey.Cluster) error) error {
 	last := time.Now()
 	return s.Until(ctx, func(c *survey.Cluster) error {

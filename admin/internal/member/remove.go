@@ -30,8 +30,8 @@ func CheckStranded(c *survey.Cluster, master *survey.Node) error {
 	return nil
 }
 
-// Failed reports whether the other nodes also consider n unreachable. A node that is unreachable only from this
-// process still works.
+// Failed reports whether the other nodes also consider n unreachable. If only this process cannot reach n, the node
+// has not failed.
 func Failed(c *survey.Cluster, n *survey.Node) bool {
 	return !n.Loading() && c.Flagged(n, "fail")+c.Flagged(n, "fail?")+c.Flagged(n, "noaddr") > 0
 }
@@ -52,8 +52,8 @@ func CheckRemoval(c *survey.Cluster, leaving []string) error {
 
 const replicaMigration = "cluster-allow-replica-migration"
 
-// KeepRoles configures the leaving nodes to keep their roles when their shard loses its last slot. By default they
-// would become replicas of another master, and that master would fork to send them all its data.
+// KeepRoles stops the leaving nodes from becoming replicas of another master. By default that happens when their
+// shard loses its last slot. The other master would then have to fork and send them all its data.
 //
 // The returned function restores the old setting. Errors from CONFIG are ignored, because the removal works with
 // either setting.
@@ -71,14 +71,14 @@ func KeepRoles(ctx context.Context, leaving []*survey.Node) (restore func(contex
 	}
 }
 
-// Remove takes nodes without slots out of the cluster, in three steps:
+// Remove takes nodes out of the cluster. They must have no slots. There are three steps:
 //
-//  1. It resets the leaving nodes. They keep their IDs, so the cluster still knows their addresses.
-//  2. It sends CLUSTER FORGET to the other nodes, which ban these IDs for a while.
-//  3. It resets the leaving nodes again. They get new IDs, so they can be added again during the ban.
+//  1. Reset the leaving nodes. They keep their IDs, so the cluster still knows their addresses.
+//  2. Send CLUSTER FORGET to the other nodes, which ban these IDs for a while.
+//  3. Give the leaving nodes new IDs with a second reset, so that they can be added again during the ban.
 //
-// The order matters if Remove is interrupted. A node that was forgotten but not reset would still know the cluster
-// and could rejoin it. The next run could not find that node to reset it.
+// Suppose FORGET came first and Remove was then interrupted. The next run could not find the leaving nodes, but they
+// would still know the cluster and could rejoin it.
 func Remove(ctx context.Context, s *survey.Surveyor, ids []string, note func(string)) error {
 	wasReset := map[string]*survey.Node{}
 	err := s.Until(ctx, func(c *survey.Cluster) error {
@@ -146,9 +146,10 @@ func checkUnused(c *survey.Cluster, leaving []*survey.Node) error {
 	return nil
 }
 
-// reassignReplicas looks for a replica that stays in the cluster although its master is leaving. It attaches this
-// replica to the master with the fewest replicas. Even on success it then returns an error, so that the caller
-// checks again. It returns nil when no replica needs a new master.
+// reassignReplicas finds a replica that stays in the cluster although its master is leaving. It attaches this replica
+// to the master with the fewest replicas.
+//
+// Even on success it returns an error, so that the caller tries again. A nil result means that no such replica is left.
 func reassignReplicas(ctx context.Context, c *survey.Cluster, ids []string) error {
 	for _, n := range c.Up() {
 		if slices.Contains(ids, n.MasterID) && !slices.Contains(ids, n.ID) {

@@ -51,8 +51,8 @@ func (p *pair) checkClosed(slots []uint16) error {
 	return nil
 }
 
-// checkHandover runs after all keys of the slots have moved. It checks that no data is lost when the target becomes
-// the owner.
+// checkHandover checks that the target can become the owner of the slots without data loss. It runs after all keys
+// have moved.
 func (p *pair) checkHandover(ctx context.Context, slots []uint16) error {
 	if err := p.awaitReplicas(ctx); err != nil {
 		return err
@@ -126,8 +126,8 @@ func (p *pair) checkStrays(ctx context.Context, slots []uint16) error {
 	return p.checkLastSlots(ctx, slots)
 }
 
-// checkLastSlots applies when the source gives away its last slots. It checks that the source has no keys in any
-// other slot. Those keys would be lost, because a master without slots becomes a replica and drops all its data.
+// checkLastSlots returns an error if the source is giving away its last slots but has stray keys in other slots.
+// Those keys would be lost, because a master without slots becomes a replica and drops all its data.
 func (p *pair) checkLastSlots(ctx context.Context, slots []uint16) error {
 	if len(slots) < slotset.Count(p.from.Slots) {
 		return nil
@@ -152,8 +152,7 @@ func (p *pair) checkFormats(ctx context.Context) error {
 	return nil
 }
 
-// rdbVersion returns the RDB version of n. It reads the footer of a dump payload that is available even if n has
-// no keys.
+// rdbVersion returns the RDB version of n. It uses FUNCTION DUMP, which works even if n has no keys.
 func rdbVersion(ctx context.Context, n *survey.Node) (int, error) {
 	const footerSize, beforeFunctions = 10, 9
 	reply, err := n.Do(ctx, "FUNCTION", "DUMP")

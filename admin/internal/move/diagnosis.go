@@ -11,11 +11,10 @@ import (
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
 )
 
-// Diagnose returns the repairs that the cluster needs. It looks for slots that are still migrating or importing,
-// and for keys on a master that does not own their slot.
+// Diagnose returns the repairs that the cluster needs. It looks for interrupted moves and for keys on the wrong master.
 //
-// An interrupted move is completed if m started it, or if the slot's owner already redirects clients to the target.
-// Every other interrupted move is undone.
+// An interrupted move is normally undone. It is completed if this Mover started it, or if the slot's owner already
+// redirects clients to the target.
 func (m *Mover) Diagnose(ctx context.Context, c *survey.Cluster) (repairs []Repair, err error) {
 	slots := union(c.Open(), m.suspects)
 	if m.ReturnStrays && !m.searched {
@@ -32,8 +31,8 @@ func (m *Mover) Diagnose(ctx context.Context, c *survey.Cluster) (repairs []Repa
 			return nil, err
 		}
 	}
-	// A master that gives away its last slots drops all its keys, including those it is importing. Sort such moves
-	// last, so that the master's imports finish first.
+	// A master drops all its keys when it gives away its last slots. Run such moves last, so that the master's own
+	// imports finish first.
 	left := func(t Transfer) int { return slotset.Count(t.From.Slots) - len(t.Slots) }
 	slices.SortStableFunc(d.found[finishMove], func(a, b Transfer) int { return left(b) - left(a) })
 	for kind, transfers := range d.found {
@@ -66,8 +65,8 @@ func (d *diagnosis) examine(ctx context.Context, slot uint16) error {
 	for _, n := range d.masters {
 		switch stray := n != target && slices.Contains(d.holders[slot], n); {
 		case stray && !d.ReturnStrays:
-			// The stray keys may be stale, even in an importing slot: a node that restarts from an old data file
-			// marks the slots that it no longer owns as importing.
+			// The stray keys may be stale, even in an importing slot. After a restart from an old data file, a node
+			// marks its former slots as importing.
 			return strayError(n, []uint16{slot})
 		case stray && n.Importing[slot] == "" && owner.Migrating[slot] != "":
 			add(markStrays, n, owner)
@@ -107,11 +106,11 @@ func (d *diagnosis) target(ctx context.Context, slot uint16) (*survey.Node, erro
 	}
 }
 
-// goalOf returns the master that should get the slot according to d.Goals. It returns nil if the slot is not
-// already moving to that master's shard.
+// goalOf returns the master that should get the slot, according to d.Goals. It returns nil if the slot has not begun
+// to move to that master's shard.
 //
-// The argument migratingTo is the ID of the target, as reported by the source. The ID may be empty after a failover
-// of the source, because the new master may not know of the move.
+// migratingTo is the target's ID, as reported by the source. It may be empty after a failover of the source, because
+// the promoted replica may not know of the move.
 func (d *diagnosis) goalOf(slot uint16, migratingTo string) *survey.Node {
 	for _, goal := range d.Goals {
 		_, wanted := slices.BinarySearch(goal.Slots, slot)
@@ -123,8 +122,8 @@ func (d *diagnosis) goalOf(slot uint16, migratingTo string) *survey.Node {
 	return nil
 }
 
-// successor returns the master that has replaced a dead target. The cluster does not record who replaced whom. So
-// successor looks for a master that has a higher config epoch than the dead node and holds the keys already moved.
+// successor returns the master that has replaced a dead target. The cluster does not record this, so there are only
+// two clues: the new master holds the moved keys, and has a higher config epoch than the dead node.
 func (d *diagnosis) successor(ctx context.Context, slot uint16, dead *survey.Node) (*survey.Node, error) {
 	if err := member.CheckStranded(d.cluster, dead); err != nil {
 		return nil, err

@@ -47,9 +47,10 @@ func (p *pair) resolve(ctx context.Context, key sample.Key) error {
 	return p.migrate(ctx, []sample.Key{key}, "REPLACE")
 }
 
-// preserve prepares for deleting the duplicate of a key on the node `other`. Clients see only the owner's copy. If
-// the two copies differ, preserve returns ErrConflict. With SetAsideConflicts, it saves the duplicate under a new
-// name instead.
+// preserve makes sure that no value is lost when a duplicate key is deleted from the node `other`.
+//
+// If the duplicate differs from the owner's copy, preserve returns ErrConflict. With SetAsideConflicts, it saves the
+// duplicate under a new name instead.
 func (p *pair) preserve(ctx context.Context, key sample.Key, owner, other *survey.Node) error {
 	equal, err := compare.Equal(key.Name, asking(ctx, owner), asking(ctx, other))
 	if err != nil || equal {
@@ -76,8 +77,8 @@ func (p *pair) renameStrays(ctx context.Context, keys []sample.Key) (err error) 
 	return err
 }
 
-// setAside saves a key on the node `other` under a new name in the same slot. That node holds the copy that clients
-// cannot see.
+// setAside saves a duplicate key under a new name in the same slot. The duplicate is on the node `other`, where
+// clients cannot see it.
 func (p *pair) setAside(ctx context.Context, key sample.Key, other *survey.Node) error {
 	dump, err := asking(ctx, other)("DUMP", key.Name)
 	if err != nil || dump.Text == "" {

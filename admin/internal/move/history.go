@@ -12,9 +12,8 @@ import (
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
 )
 
-// A history records what this run knows about the slot migrations that it started. The history is lost if the run
-// is interrupted. The next run can still resume the work, but it knows less and so rejects more situations as
-// unsafe.
+// A history records the slot migrations that this run has started. It is lost if the run is interrupted. The next run
+// can resume the work without it, but has to reject more situations as unsafe.
 type history struct {
 	mu          sync.Mutex
 	opened      map[uint16]opening
@@ -39,8 +38,8 @@ func (h *history) hasOpened(slot uint16) bool {
 	return ok
 }
 
-// track records that p is migrating the slots, and reports what has happened to source and target since the
-// previous call.
+// track records that p is migrating the slots. It also reports a failover of the source, or a restart of either node,
+// since the previous call.
 func (p *pair) track(slots []uint16) {
 	newSource, restarted := p.history.open(slots, opening{processOf(p.from), processOf(p.to), p.fresh})
 	if len(newSource) > 0 {
@@ -95,8 +94,8 @@ func (h *history) sent(keys []sample.Key, confirmed bool) {
 	}
 }
 
-// isEarlierCopy reports whether the target's copy of the key is certainly left over from a MIGRATE that failed in
-// this run. After a failed MIGRATE, clients keep using the copy on the source.
+// isEarlierCopy reports whether the target's copy of the key is known to come from a failed MIGRATE in this run.
+// In that case clients have kept using the source's copy.
 func (h *history) isEarlierCopy(key sample.Key) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()

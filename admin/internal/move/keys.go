@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// CLUSTER GETKEYSINSLOT has no cursor, and a long reply blocks the node. So only the first keys of a very full
-	// slot are measured before its migration starts.
+	// These limit how many keys CLUSTER GETKEYSINSLOT returns, because a long reply blocks the node. The command has
+	// no cursor. In a very full slot, only the first keys can therefore be measured before the migration starts.
 	firstListing = 20000
 	nextListing  = 2000
 

@@ -1,12 +1,12 @@
-// Package move moves slots between masters, and repairs what interrupted moves leave behind.
+// Package move moves slots between masters, and repairs interrupted moves.
 //
 // When two masters claim a slot, the one with the higher config epoch wins. The loser deletes its keys in that
-// slot. Most rules in this package make sure that a master never loses a slot in which it still has keys:
+// slot. These rules prevent such data loss:
 //
-//   - A slot changes its owner only when the old owner has no key in it and creates no new ones.
+//   - A slot changes its owner only when the old owner has no keys in it and creates no new ones.
 //   - The new owner must know the epoch of the old owner, so that it can choose a higher one.
-//   - No master sends and receives slots at the same time. Receiving a slot raises the master's epoch, so its
-//     outdated claim to a slot that it has sent away could win.
+//   - No master sends and receives slots at the same time. Suppose a master sent slot 1 while receiving slot 2.
+//     Receiving would raise its epoch, so its outdated claim to slot 1 could win.
 //   - A master switches between sending and receiving only when all nodes agree on the owners.
 package move
 
@@ -191,8 +191,8 @@ func (m *Mover) transfer(ctx context.Context, c *survey.Cluster, t Transfer) err
 		return err
 	}
 	if len(t.To.Slots) == 0 {
-		// If a master without slots fails, no replica takes over. Keys moved to the target are therefore at risk until it
-		// owns a slot. To keep the risk small, first move only the slot with the fewest keys.
+		// Start with a single slot, the one with the fewest keys. Until the target owns a slot, no replica takes over
+		// if it fails, so the first keys to move are at risk.
 		counts, err := sample.Count(ctx, t.From, t.Slots)
 		if err != nil {
 			return err

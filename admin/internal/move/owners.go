@@ -16,14 +16,14 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// confirmAfter is the delay before the nodes are queried again to confirm that a slot has no owner. A single
-// survey can be wrong, if it asks the new owner just before a failover and the old owner just after.
+// confirmAfter is how long to wait before checking again that a slot has no owner. A single survey can be wrong
+// during a failover: the new owner may answer just before the switch, and the old owner just after.
 const confirmAfter = 500 * time.Millisecond
 
 // Adoptions chooses a new master for each slot that has no reachable owner. In the returned transfers, From is nil.
 //
-// Adoptions fails if the keys of a slot may still be on a node that cannot hand them over. The slots in giveUp are
-// exempt from this check.
+// It returns ErrDataAtRisk if keys could be lost, for example because they may be on an unreachable master. For the
+// slots in giveUp, it accepts the loss of keys on failed nodes.
 func Adoptions(ctx context.Context, c *survey.Cluster, giveUp []slotmap.Range) (adoptions []Transfer, err error) {
 	slots := slotset.Where(func(slot uint16) bool { return !c.Owner[slot].Up() })
 	if len(slots) == 0 {

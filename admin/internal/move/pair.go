@@ -14,9 +14,8 @@ import (
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
 )
 
-// Limits on the slots that migrate at the same time. The values are a compromise. With small groups, clients get
-// fewer ASK redirections. With large groups, nearly empty slots move much faster, because the nodes write their
-// configuration to disk less often.
+// Limits on how many slots and keys are in migration at once. Lower limits mean fewer ASK redirections for clients.
+// Higher limits make nearly empty slots move much faster, because the nodes save their configuration less often.
 const (
 	openSlots = 128
 	openKeys  = 4000
@@ -129,9 +128,8 @@ func (p *pair) finish(ctx context.Context, slots []uint16, keys []sample.Key) er
 	return p.release(ctx, slots)
 }
 
-// release ends the migration on the source. It first waits until the source has learned over the cluster bus that
-// the target owns the slots. Otherwise the source would give up the slots while only the target knows their new
-// owner.
+// release ends the migration on the source. It first waits for the source to learn the new owner over the cluster bus.
+// Until then, the target may be the only node that knows of the change.
 func (p *pair) release(ctx context.Context, slots []uint16) error {
 	var from *survey.Node
 	err := retry.Do(ctx, p.from.Timeout, func() (err error) {
@@ -141,7 +139,7 @@ func (p *pair) release(ctx context.Context, slots []uint16) error {
 		return err
 	})
 	if err != nil {
-		return errors.New(err.Error()) // copy only the text, to make the error retryable: the next attempt may find that there was a failover
+		return errors.New(err.Error()) // drop the error's type, which would stop the retries: the next attempt may find a failover
 	}
 	if !from.IsMaster() || len(from.Migrating) == 0 { // a master that loses its last slot becomes a replica
 		return nil

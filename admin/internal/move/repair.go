@@ -46,8 +46,8 @@ func (r Repair) String() string {
 }
 
 func (m *Mover) repair(ctx context.Context, c *survey.Cluster, r Repair) error {
-	// A client may write a key just before the repair clears the slot's migration state, so have the next round
-	// check these slots for stray keys again.
+	// Check these slots for stray keys again in the next round. A client may write a key just before the repair
+	// clears the migration state.
 	m.suspects = union(m.suspects, r.Slots)
 	switch r.kind {
 	case markStrays:
@@ -73,8 +73,8 @@ func (m *Mover) repair(ctx context.Context, c *survey.Cluster, r Repair) error {
 	})
 }
 
-// returnKeys moves stray keys to their owner. A node runs MIGRATE for a slot that it does not own only while it
-// imports that slot.
+// returnKeys moves stray keys to the owner of their slot. The node with the stray keys must be importing the slot,
+// or it refuses MIGRATE.
 func (p *pair) returnKeys(ctx context.Context, slots []uint16) error {
 	p.returning = true
 	return p.inGroups(ctx, slots, openSlots, openKeys, func(ctx context.Context, g group) error {

@@ -15,9 +15,8 @@ import (
 
 func allSlots() []uint16 { return slotset.Where(func(uint16) bool { return true }) }
 
-// Hiding returns the masters that have hidden keys. A hidden key is in a slot that the master neither owns nor
-// imports, and is missing from the key count of that slot. Only a running plan can find out which slots have hidden
-// keys: see countHidden.
+// Hiding returns the masters that have hidden keys. Since Redis 8.4, a master reports no keys for a slot unless it
+// owns or imports the slot. Only a running plan can find out which slots are affected: see countHidden.
 func Hiding(ctx context.Context, c *survey.Cluster) (found []*survey.Node, err error) {
 	for _, n := range c.Masters() {
 		if hides, err := hidesKeys(ctx, n); err != nil {
@@ -81,8 +80,8 @@ func strays(ctx context.Context, c *survey.Cluster, n *survey.Node, slots []uint
 	return found, nil
 }
 
-// hidesKeys reports whether the total key count of n exceeds the sum over the slots that n owns or imports. It
-// counts inside a transaction, so that client writes cannot distort the comparison.
+// hidesKeys reports whether n has hidden keys: keys that are in its total count, but in none of its owned or importing
+// slots. It counts inside a transaction, so that client writes cannot distort the result.
 func hidesKeys(ctx context.Context, n *survey.Node) (bool, error) {
 	if !n.Info.MovesAtomically() || n.Info.IsValkey() || n.Busy() {
 		return false, nil
@@ -105,9 +104,8 @@ func hidesKeys(ctx context.Context, n *survey.Node) (bool, error) {
 	return hidden != 0, nil
 }
 
-// countHidden adds hidden keys to the counts. Since Redis 8.4, a node hides the keys of slots that it neither owns
-// nor imports. If n has hidden keys, countHidden runs a transaction that marks each slot as importing, counts its
-// keys, and makes the slot stable again.
+// countHidden adds hidden keys to the counts. Since Redis 8.4, a node hides the keys of a slot unless it owns or
+// imports the slot. So countHidden briefly marks each slot as importing, inside a transaction.
 func countHidden(ctx context.Context, c *survey.Cluster, n *survey.Node, slots []uint16, counts []int64) error {
 	others := slices.DeleteFunc(c.Masters(), func(other *survey.Node) bool { return other.ID == n.ID })
 	if hides, err := hidesKeys(ctx, n); !hides || len(others) == 0 {

@@ -107,8 +107,8 @@ func read(ctx context.Context, n *survey.Node, questions []link.Cmd, asking bool
 	return replies[:len(replies)/2], err
 }
 
-// Estimate extrapolates the total size of `count` keys from the sample `keys`. A few large keys among small ones
-// are treated as outliers: they are counted once and not extrapolated.
+// Estimate extrapolates the total size of `count` keys from a sample. If only a few of the sampled keys are large,
+// they are treated as outliers and counted just once.
 func Estimate(keys []Key, count int64) int64 {
 	var total, smallBytes, small int64
 	for _, key := range keys {

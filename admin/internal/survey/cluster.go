@@ -21,10 +21,9 @@ type Cluster struct {
 	Nodes []*Node // sorted by address
 	ByID  map[string]*Node
 
-	// Owner holds the master that claims each slot. If two masters claim a slot, the higher config epoch wins.
+	// Owner holds the master that claims each slot, or nil. If two masters claim a slot, the higher config epoch wins.
 	//
-	// An unreachable node counts as the owner if the other nodes list it for the slot and no reachable master claims
-	// the slot. The entry is nil if the slot has no owner.
+	// If no reachable master claims a slot, the owner can be an unreachable node, as reported by the other nodes.
 	Owner [hashtag.Slots]*Node
 }
 

@@ -24,14 +24,14 @@ type lockedKey struct{}
 // Locked reports whether ctx comes from WithLock.
 func Locked(ctx context.Context) bool { return ctx.Value(lockedKey{}) != nil }
 
-// WithLock runs the function `work` while it holds a lock that keeps other admin operations out. The function
-// `list` supplies the nodes to lock. If the lock is lost, WithLock cancels the context that it passed to `work`.
+// WithLock calls `work` while holding a lock that excludes other admin operations. `list` returns the nodes to lock.
+// If the lock is lost, the context of `work` is cancelled.
 //
-// A process holds the lock by being the only subscriber of a Pub/Sub channel on each node. The lock therefore
-// needs no key, works while the cluster is down, survives a failover, and is released when the process exits.
+// The lock is a Pub/Sub channel on each node, and the holder is its only subscriber. Such a lock needs no key, works
+// while the cluster is down, survives a failover, and is released when the process exits.
 //
-// If the lock is already taken, WithLock retries for up to `patience`. The holder may just have exited, and the
-// nodes need a moment to notice that.
+// If the lock is taken, WithLock retries for up to `patience`. The holder may just have exited, and the nodes need a
+// moment to notice that.
 func WithLock(ctx context.Context, patience time.Duration, list func(context.Context) ([]*Node, error), work func(context.Context) error) error {
 	var l lock
 	err := retry.Do(ctx, patience, func() error {

@@ -15,8 +15,9 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// A Node is what a node said about itself at one moment. If it did not answer, Err is set, Entry is what another node
-// said about it, and the other facts are missing.
+// A Node is a snapshot of a node's state, as reported by the node itself.
+//
+// If the node did not answer, Err is set. Its state is then unknown except for Entry, which comes from another node.
 type Node struct {
 	*Entry
 	link.Peer

@@ -99,8 +99,8 @@ func (w *walk) ask(ctx context.Context, nodes []*Node) {
 	}
 }
 
-// bestConnected returns the node that the largest number of nodes know, or nil. This node is a safe place to start
-// the survey. Another node may have been removed since the previous survey, and may now be in a different cluster.
+// bestConnected returns the most widely known node, or nil. It is a safe place to start the survey. A less known node
+// may have moved to a different cluster since the previous survey.
 func (w *walk) bestConnected() (best *Node) {
 	listed := map[string]int{}
 	for _, n := range w.nodes {
@@ -154,8 +154,7 @@ func (w *walk) announced(e *Entry) *Node {
 	return n
 }
 
-// follow discovers the members of the cluster. It begins with the nodes that the given node knows, adds the nodes
-// that they know, and so on.
+// follow discovers the members of the cluster: the peers of `start`, then their peers, and so on.
 func (w *walk) follow(ctx context.Context, start *Node) (members []*Node) {
 	found := map[string]bool{start.ID: true}
 	for grown := true; grown; {

@@ -51,8 +51,8 @@ func (b *Bed) tapped(tap func(request []byte) int) *admin.Admin {
 	return b.NewAdmin(o)
 }
 
-// Before returns an Admin that counts its requests containing the given argument. Just before it sends the nth of
-// these requests, it calls f.
+// Before returns an Admin that calls f just before sending its nth matching request. A request matches if it contains
+// the given argument.
 func (b *Bed) Before(nth int64, argument string, f func()) *admin.Admin {
 	var seen atomic.Int64
 	b.Cleanup(func() { assert.GreaterOrEqual(b, seen.Load(), nth, "writes with %s", argument) })

@@ -39,8 +39,8 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	// This memory simulates the other data of a service. The garbage collector runs less often when the heap is large.
-	// So without this memory, a client that uses more heap would have an unfair advantage.
+	// Simulate the other data of a service. Without it, a client that wastes memory would have an unfair advantage,
+	// because a larger heap is garbage-collected less often.
 	otherData := make([]byte, 64<<20)
 	if err := run(ctx, os.Stdout, *rounds, *keys, only); err != nil {
 		log.Fatal(err)

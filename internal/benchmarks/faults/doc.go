@@ -57,11 +57,11 @@
 //
 // # Check of increments
 //
-// The outcome of an INCR is acknowledged, refused (it was certainly not executed) or unknown. For slotmesh,
-// the field Outcome of the error contains the outcome. For the other clients, an INCR is classified as refused
-// if the client received an error reply or could not open a connection. Only one caller increments each
-// counter. So this caller knows the correct value in each reply. At the end the program also reads the final
-// values from the servers.
+// Each INCR is acknowledged, refused (certainly not executed) or unknown. slotmesh reports this in Error.Outcome.
+// For the other clients, an error reply or a failed dial counts as refused.
+//
+// Each counter has only one caller, so the value in every reply can be checked. At the end the program also reads
+// the final values from the servers.
 //
 //	lost         acknowledged increments that are missing in the final value. These are errors, with
 //	             the following exception:

@@ -15,11 +15,11 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// kindOf classifies an error for the statistics. The kind is the cause of the error. If the cause is unknown, the
-// kind is the error text without numbers. A timeout has the kind "deadline" or "deadline after <cause>".
+// kindOf classifies an error for the statistics. It returns the cause if known, or else the error text without
+// numbers. For a timeout it returns "deadline" or "deadline after <cause>".
 //
-// The error of an open circuit breaker can look like a timeout, because it may contain the timeout of an earlier
-// probe. It counts as a timeout only if the call's own context had expired.
+// A circuit breaker error counts as a timeout only if the call's own context has expired. A timeout inside that error
+// may come from an earlier probe.
 func kindOf(err error, expired bool) string {
 	text := err.Error()
 	cause := causeOf(err, text)

@@ -131,7 +131,7 @@ func (t *trial) readLostMaster(ctx context.Context) (map[string]int64, error) {
 	return values, errors.Join(err, server.Close())
 }
 
-// readCounters asks one node for all counters. The counters that the node serves are stored in the map `values`.
+// readCounters asks one node for all counters. It adds the counters that the node serves to the map `values`.
 // A missing key counts as 0.
 func readCounters(ctx context.Context, addr string, all []*counter, values map[string]int64) error {
 	client := redis.NewClient(&redis.Options{

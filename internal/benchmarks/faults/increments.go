@@ -50,8 +50,8 @@ func (h *incrementHistory) addUnknown() {
 	h.unresolved++
 }
 
-// observe compares a newly seen value of the counter with the latest known value. The only valid reason for a
-// difference is that the server has executed increments whose outcome was unknown.
+// observe checks a new value of the counter against the last known value. Only increments with an unknown outcome can
+// justify a difference.
 func (h *incrementHistory) observe(value int64) {
 	added := value - h.value
 	if added < 0 {
@@ -64,11 +64,11 @@ func (h *incrementHistory) observe(value int64) {
 	h.value = value
 }
 
-// finish returns the number of increments for each outcome. It takes the final value of the counter and the value
-// on the lost master. If no master was lost, pass unknownValue for atLostMaster.
+// finish returns the number of increments for each outcome. `value` is the final value of the counter. atLostMaster is
+// its value on the failed master, or unknownValue if no master failed.
 //
-// If the lost master had executed a missing increment, the increment was only not replicated, and is counted in
-// `replication`. Any other missing increment is an error, and is counted in `lost`.
+// A missing increment normally counts as `lost`, which is an error. It counts as `replication` if the failed master
+// executed it but did not replicate it.
 func (h *incrementHistory) finish(value, atLostMaster int64) increments {
 	h.observe(value)
 	counts := h.counts

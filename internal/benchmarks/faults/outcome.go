@@ -52,8 +52,8 @@ func (t *trial) outcome(n increments) outcome {
 	return o
 }
 
-// lastErrorIn returns the end time of the last failed call to the affected shard. The time is measured from the
-// moment when the shard became writable again. It is negative if the call ended before that moment.
+// lastErrorIn returns the time from the recovery of the affected shard to the end of its last failed call. The result
+// is negative if the call ended before the shard was writable again.
 func (l *callLog) lastErrorIn(p phase) float64 {
 	last := noError
 	for _, f := range l.failures {

@@ -111,10 +111,10 @@ type fault struct {
 	// checks whether the shard is writable again.
 	excluded string
 	quiet    time.Duration // the phase ends after this time without failed calls; 0: defaultQuiet
-	// do causes the fault. From the start of this function, the first successful write counts as the end of the outage.
+	// do causes the fault. By default, the outage is measured until the first successful write after `do` starts.
 	//
-	// Some faults take effect only after a delay, during which writes still succeed. For these faults, the function
-	// must call inEffect when the fault takes effect. Writes that began before that call are ignored.
+	// If the fault is delayed, writes still succeed at first. `do` must then call inEffect when the fault begins, so
+	// that earlier writes are ignored.
 	do func(ctx context.Context, inEffect func()) error
 }
 
@@ -152,8 +152,8 @@ func (t *trial) waitWritable(ctx context.Context, f fault, since time.Duration) 
 	return 0, fmt.Errorf("nobody could write to shard %d for %v", f.shard, maxOutage)
 }
 
-// waitQuiet waits until no call has failed for the duration `quiet`, and no call hangs. The flag -after limits the
-// wait. The limit scales with `quiet`: for example, if `quiet` is half of defaultQuiet, the limit is halved too.
+// waitQuiet waits for a period of length `quiet` without failed or hanging calls. The time limit is the flag -after,
+// multiplied by quiet/defaultQuiet.
 func (t *trial) waitQuiet(ctx context.Context, from, quiet time.Duration) error {
 	limit := time.Duration(float64(t.after) * quiet.Seconds() / defaultQuiet.Seconds())
 	for now := t.now(); now < from+limit; now = t.now() {

@@ -23,9 +23,8 @@ type Client struct {
 const (
 	// Slotmesh is the client of the working tree.
 	Slotmesh = "slotmesh"
-	// Released is the slotmesh of the last release. Its worker must be built from the released
-	// commit. In a worker that is built from the working tree, Released would be the same as
-	// Slotmesh.
+	// Released is the last release of slotmesh. Its worker must be built from the released commit, or it would measure
+	// the current code.
 	Released = "released"
 	// Floor is a baseline, not a real client. It shows the best results that these servers and this network allow.
 	Floor = "floor"

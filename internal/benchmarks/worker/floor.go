@@ -54,8 +54,8 @@ func (f *floor) close() {
 	}
 }
 
-// prepare normally returns one caller per node. Each caller sends all requests for its node, and keeps several
-// calls in flight. The exception is a cell with a single caller: that caller uses all nodes.
+// prepare returns one caller per node, each with several calls in flight. For a single-caller cell, it returns one
+// caller that uses all nodes.
 func (f *floor) prepare(c Cell) ([]caller, error) {
 	names := c.Dataset().names()
 	for _, n := range f.nodes {

@@ -11,13 +11,12 @@ import (
 
 // runner runs cells.
 type runner interface {
-	// prepare returns the callers of a cell. The function measure can run these callers
-	// several times.
+	// prepare returns one caller for each goroutine of the workload c. The callers are reusable.
 	prepare(c Cell) ([]caller, error)
 	close()
 }
 
-// clientRunner runs cells with a client.
+// clientRunner runs workloads with one of the compared clients.
 type clientRunner struct{ client clients.Client }
 
 func (r *clientRunner) close() { r.client.Close() }

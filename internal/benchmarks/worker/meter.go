@@ -77,8 +77,8 @@ func (m *meter) run(callers []caller) (Sample, error) {
 	return m.measureWindow(callers)
 }
 
-// measureWindow measures the calls that end in the window after the ramp-up. It extends the window until it has
-// measured a call.
+// measureWindow waits for the ramp-up, and then measures the calls that end within the window. If necessary, it
+// extends the window until one call has ended.
 func (m *meter) measureWindow(callers []caller) (Sample, error) {
 	m.startCallers(callers)
 	if err := m.wait(time.After(m.Ramp)); err != nil {

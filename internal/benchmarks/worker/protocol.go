@@ -37,7 +37,7 @@ type CancelRequest struct {
 	Calls   int
 }
 
-// TrafficRequest starts callers that write and read until the next TrafficRequest, which must set
+// TrafficRequest starts or stops callers that write and read keys. After a start, the next TrafficRequest must set
 // Stop.
 type TrafficRequest struct {
 	Every time.Duration // interval at which each caller starts its calls; 0 means no pause

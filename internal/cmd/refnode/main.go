@@ -22,8 +22,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/view"
 )
 
-// answers has the output of the flags that only print a text, such as the version flag. Scripts that start servers
-// rely on the version output.
+// answers holds the output of --version and other flags that only print a text. Scripts depend on the version text
+// when they start a server.
 var answers = map[string]string{
 	"--version": "Redis server v=7.0.15 (imitated by the refnode of slotmesh)",
 	"--help":    "Usage: refnode [redis.conf | -] [--option value]...",

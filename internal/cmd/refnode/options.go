@@ -125,8 +125,8 @@ func (o options) nodeConfig() (cfg refnode.Config, err error) {
 	return cfg, err
 }
 
-// host returns the first address in the option "bind". Further addresses are ignored if they start with "-", which
-// marks them as optional.
+// host returns the first address in the option "bind". Any further address must be marked as optional with a leading
+// "-", and is ignored.
 func (o options) host() (string, error) {
 	hosts := strings.Fields(o.own["bind"])
 	if len(hosts) == 0 || slices.ContainsFunc(hosts[1:], func(host string) bool { return host[0] != '-' }) {

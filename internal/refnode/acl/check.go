@@ -28,10 +28,10 @@ type Denial struct {
 	Object string // the name of the command, key or channel
 }
 
-// Check decides whether the user may run the command in args. The spec must be the result of command.Find for it.
+// Check decides whether the user may run the command in args. The spec must come from command.Find.
 //
-// The command is allowed if any of the user's selectors (sets of rules) allows it. Otherwise Check returns the
-// Denial from the selector in which the command passed the most checks.
+// It is enough if one of the user's selectors (sets of rules) allows the command. If all deny it, Check returns the
+// Denial of the selector that came closest to allowing it.
 func (u *User) Check(spec *command.Spec, args [][]byte) Denial {
 	denial, passed := u.check(spec, args)
 	for i := 0; i < len(u.Selectors) && denial.Reason != Allowed; i++ {
@@ -62,8 +62,8 @@ func (s *Selector) check(spec *command.Spec, args [][]byte) (d Denial, position 
 	return Denial{}, 0
 }
 
-// channels returns the channels or channel patterns in args that the user needs permission for. Unsubscribing
-// needs no channel permission.
+// channels returns the channels or channel patterns of a command, for the permission check. Unsubscribing needs no
+// channel permission.
 func channels(name string, args [][]byte) [][]byte {
 	switch name {
 	case "subscribe", "psubscribe", "ssubscribe":
@@ -74,8 +74,8 @@ func channels(name string, args [][]byte) [][]byte {
 	return nil
 }
 
-// MayUseChannel reports whether the user may publish and subscribe to a channel. For a pattern of
-// PSUBSCRIBE, a rule must allow exactly this pattern, or all channels.
+// MayUseChannel reports whether the user may publish and subscribe to a channel. A PSUBSCRIBE pattern is allowed only
+// if a rule has exactly the same pattern, or if the user may use all channels.
 func (u *User) MayUseChannel(channel []byte, isPattern bool) bool {
 	allows := func(s Selector) bool { return s.allowsChannel(channel, isPattern) }
 	return allows(u.Selector) || slices.ContainsFunc(u.Selectors, allows)

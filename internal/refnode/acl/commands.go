@@ -31,8 +31,7 @@ func (c *commandRules) allow(spec *command.Spec, args [][]byte) bool {
 	return c.all != changed || len(args) > 1 && slices.Contains(c.firstArgs[spec], strings.ToLower(string(args[1])))
 }
 
-// The method `apply` runs a rule that begins with "+" or "-": a command, a subcommand such as
-// config|get, or a category such as @read.
+// apply applies a rule that allows or forbids commands, such as "+get", "-config|get" or "+@read".
 func (c *commandRules) apply(table *command.Table, rule string) error {
 	allowed, name := rule[0] == '+', strings.ToLower(rule[1:])
 	if name == "@all" {

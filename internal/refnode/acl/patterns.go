@@ -14,8 +14,7 @@ type pattern struct {
 	use  command.KeyUse // how the user may use the keys; always 0 for channels
 }
 
-// The type `patterns` contains the key patterns or the channel patterns of a user. If it is empty,
-// the user may not use any key or channel.
+// patterns lists the keys or channels that a user may use. An empty list allows nothing.
 type patterns []pattern
 
 // everything is the pattern of the rules ~* and &*, which allow all keys and all channels.
@@ -35,8 +34,7 @@ func (p *patterns) add(added pattern) {
 
 func (p patterns) allowEverything() bool { return len(p) > 0 && p[0] == everything }
 
-// The method `allow` reports whether at least one pattern matches the name and allows the given
-// use.
+// allow reports whether any pattern matches the name and allows the given use.
 func (p patterns) allow(name []byte, use command.KeyUse) bool {
 	return slices.ContainsFunc(p, func(x pattern) bool {
 		return x.use&use == use && (x == everything || glob.Match([]byte(x.text), name))

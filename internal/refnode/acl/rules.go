@@ -12,8 +12,7 @@ func (e ruleError) Error() string { return string(e) }
 
 const errSyntax = ruleError("Syntax error")
 
-// flagRules contains the rules that consist of one word, and the function that applies each of
-// them.
+// flagRules maps each one-word rule, such as "on", to its implementation.
 var flagRules = map[string]func(*User){
 	"on":                    func(u *User) { u.on = true },
 	"off":                   func(u *User) { u.on = false },
@@ -24,8 +23,7 @@ var flagRules = map[string]func(*User){
 	"clearselectors":        func(u *User) { u.Selectors = nil },
 }
 
-// apply applies one rule of ACL SETUSER to the user. The argument `blank` holds the permissions that a selector
-// starts with when it is created or reset.
+// apply applies one rule of ACL SETUSER to the user. When a selector is created or reset, it becomes a copy of `blank`.
 func (u *User) apply(rule string, blank Selector) error {
 	if strings.EqualFold(rule, "reset") {
 		*u = User{Name: u.Name, sanitizing: "sanitize-payload", Selector: blank}
@@ -100,8 +98,7 @@ func (u *User) Flags() []string {
 // Passwords returns the SHA-256 hashes of the passwords.
 func (u *User) Passwords() []string { return u.passwords }
 
-// String returns the line for the user in the reply to ACL LIST. It contains hashes of the
-// passwords, but not the passwords.
+// String formats the user as a line of ACL LIST. Passwords appear only as hashes.
 func (u *User) String() string {
 	words := append([]string{"user", u.Name}, u.Flags()...)
 	for _, hashed := range u.passwords {

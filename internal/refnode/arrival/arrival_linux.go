@@ -29,9 +29,9 @@ type listener struct {
 	last   chan struct{} // closed when the last connection in the queue has finished its turn
 }
 
-// A turn is a connection's place in the queue for processing received data. The connection may begin when the
-// channel `after` is closed. When it has finished, it closes the channel `over`. The zero value means that the
-// connection is not in the queue.
+// A turn is a connection's place in the queue for processing received data. The zero value means "not queued".
+//
+// The connection waits until `after` is closed, processes its data, and then closes `over`.
 type turn struct{ after, over chan struct{} }
 
 func (t *turn) end() {
@@ -51,8 +51,8 @@ type conn struct {
 	next    turn // the turn reserved for data that has arrived but has not been read yet
 }
 
-// Accept wraps the next connection so that its reads are ordered by arrival. A connection that is not TCP
-// or cannot be registered with epoll is returned unwrapped.
+// Accept returns the next connection. It wraps the connection, so that data from all connections is read in order of
+// arrival. Only TCP connections are wrapped, and only if they can be registered with epoll.
 func (l *listener) Accept() (net.Conn, error) {
 	accepted, err := l.Listener.Accept()
 	tcp, ok := accepted.(*net.TCPConn)
@@ -130,8 +130,8 @@ func (c *conn) Read(p []byte) (n int, err error) {
 
 // tryRead reads without blocking.
 //
-// The arrival of the data must be recorded before the read, because epoll does not report data that was already
-// read. To ensure this order, tryRead holds the listener's lock.
+// Once data has been read, epoll no longer reports it. So tryRead first records the arrival and then reads. It holds
+// the listener's lock during both steps.
 func (c *conn) tryRead(p []byte) (n int, after <-chan struct{}, err error) {
 	l := c.listener
 	l.mu.Lock()

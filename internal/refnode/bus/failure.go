@@ -24,9 +24,10 @@ func (m *Machine) Tick() {
 	}
 }
 
-// watchAll checks the health of all peers, except those that have answered recently. It recognizes those from
-// m.calmSince alone, without reading each peer's struct. This shortcut makes simulating a large cluster much
-// faster.
+// watchAll checks the health of the peers. It skips peers that have answered recently.
+//
+// The loop runs over m.calmSince, so it never reads the struct of a skipped peer. This makes simulations of large
+// clusters much faster.
 func (m *Machine) watchAll() {
 	var abandoned []*peer
 	m.suspects = m.suspects[:0]

@@ -1,7 +1,9 @@
 package bus
 
-// A Link is a connection to another node. Each pair of nodes has two links, because both nodes dial. A node sends
-// its messages over the link that it has dialled. Only the Pong that answers a Ping goes back over the Ping's link.
+// A Link is a connection to another node. Each pair of nodes has two links, because both nodes dial.
+//
+// A node sends messages on its outbound link. The only exception is the answer to a Ping, which goes back the way
+// the Ping came.
 type Link struct {
 	Conn    any // the driver's own state for this link; opaque to the Machine
 	Created int64
@@ -82,8 +84,8 @@ func (m *Machine) close(l *Link) {
 	}
 }
 
-// identify returns the sender of a message, or nil if the sender is unknown. If the message came over a new inbound
-// link, that link is assigned to the sender, and the sender's old inbound link is closed.
+// identify returns the sender of a message, or nil if the sender is unknown. If l is a new inbound link, it replaces
+// the sender's old inbound link, which is closed.
 func (m *Machine) identify(l *Link, msg *Message) *peer {
 	sender := m.byID[msg.Sender.ID]
 	if sender == nil || sender.Handshake {

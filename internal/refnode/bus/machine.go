@@ -63,8 +63,8 @@ type Machine struct {
 	out  Output
 
 	peers []*peer // all other nodes; a slice, because map iteration would make runs nondeterministic
-	// calmSince[i] is a time at which a pong arrived from peers[i]. It is 0 if that peer is disconnected or has not
-	// answered a ping yet.
+	// calmSince[i] is a time at which a pong arrived from peers[i]. It is reset to 0 when that peer is pinged or
+	// disconnected.
 	calmSince []int64
 	byID      map[string]*peer
 	banned    map[string]int64 // banned holds the nodes that CLUSTER FORGET has removed. Gossip must not add a node again before the stored time.
@@ -113,8 +113,8 @@ func (m *Machine) SetTime(now int64) {
 	}
 }
 
-// Flush reacts to the changes of the view, and returns what the driver must do. The Output is valid until the next
-// call of a method.
+// Flush reacts to changes in the view, and returns the work that the driver must do. The Output is valid only until
+// the next method call on m.
 func (m *Machine) Flush(changes view.Changes) Output {
 	if changes.Master != nil || changes.Promoted {
 		m.manual, m.election = manualFailover{}, election{}
@@ -131,8 +131,8 @@ func (m *Machine) Flush(changes view.Changes) Output {
 	return out
 }
 
-// A master waits before it serves clients, both after its start and after a network partition. A replica may have
-// replaced the master while it was away. The delay gives the other nodes time to tell it so.
+// After startup or a network partition, a master waits before it serves clients. A replica may have taken over in the
+// meantime, and that news needs time to reach the master.
 const (
 	startDelay     = 2000
 	minRejoinDelay = 500

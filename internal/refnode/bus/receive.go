@@ -93,9 +93,10 @@ func (m *Machine) receiveHeartbeat(sender *peer, l *Link, msg *Message) {
 	}
 }
 
-// isOvertaken reports whether msg is older than the last slot claim received from the same sender. Messages
-// can arrive out of order, because each pair of nodes has two connections. Applying the stale message could
-// undo a failover in this node's view.
+// isOvertaken reports whether msg is older than its sender's latest slot claim. Such a message could undo a failover
+// in this node's view.
+//
+// Messages can arrive out of order, because each pair of nodes has two connections.
 func (m *Machine) isOvertaken(sender *peer, msg *Message) bool {
 	revertsRole := sender.IsMaster() != (msg.MasterID == "") && m.since(sender.roleChangedAt) < m.Settings.NodeTimeout
 	return msg.CurrentEpoch < sender.ConfigEpoch || revertsRole && msg.Sender.Epoch < sender.ConfigEpoch && msg.Sender.Slots.Len() > 0
@@ -111,9 +112,8 @@ func (m *Machine) setRole(p *peer, masterID string) {
 	m.replicaLeft(old)
 }
 
-// compareSlots compares the slots that the sender claims with this node's view. If the sender is a master, its
-// claim is applied to the view. If a claimed slot already has a newer owner, the sender gets an Update that names
-// the owner.
+// compareSlots checks the sender's slot claim against this node's view. A claim from a master is applied to the view.
+// If the claim is outdated, the sender gets an Update with the slot's new owner.
 func (m *Machine) compareSlots(sender *peer, claim Claim) {
 	owner, known := sender.Node, true
 	if sender.IsReplica() {

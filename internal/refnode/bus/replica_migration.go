@@ -27,8 +27,8 @@ func (m *Machine) hasReplica(of func(masterID string) bool) bool {
 		slices.ContainsFunc(m.peers, func(p *peer) bool { return p.IsReplica() && of(p.MasterID) })
 }
 
-// replicaLeft is called when a replica has left its master on purpose, not because of a failure. If it was the last
-// replica, the Machine assumes that the master should have none. Replica migration then sends it no new replica.
+// replicaLeft is called when a replica leaves its master on purpose. If it was the last replica, we assume that the
+// master should have none. Replica migration then gives this master no new replica.
 func (m *Machine) replicaLeft(masterID string) {
 	if master := m.byID[masterID]; master != nil {
 		master.wantsReplicas = m.hasReplica(func(id string) bool { return id == masterID })
@@ -71,8 +71,8 @@ func (m *Machine) isSpare() bool {
 	return others >= max(m.Settings.MigrationBarrier, 1)
 }
 
-// findOrphan returns a master that has had no working replica for some time, or nil. The map has the number of working
-// replicas of each master.
+// findOrphan returns a master that has had no working replica for some time, or nil. working[id] is the number of
+// working replicas of the master with that ID.
 func (m *Machine) findOrphan(working map[string]int) (orphan *peer) {
 	for _, p := range m.peers {
 		if !p.wantsReplicas || p.Fail || p.Slots() == 0 || working[p.ID] > 0 {

@@ -93,8 +93,8 @@ func (s *Sim) deliverDue() {
 	}
 }
 
-// deliverHeld delivers the packets that Cut or Pause has held back. The sender may have closed a connection while
-// the packets were waiting. The packets of a closed connection are dropped about half of the time.
+// deliverHeld delivers the packets that were held back by Cut or Pause. If the sender has closed the connection in
+// the meantime, the packets are dropped about half of the time.
 func (s *Sim) deliverHeld() {
 	held := s.held
 	s.held = nil

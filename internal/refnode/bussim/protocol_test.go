@@ -143,9 +143,10 @@ func TestCandidateWithOutdatedSlotsGetsNoVotes(t *testing.T) {
 	require.True(t, target.Slots().Has(0))
 }
 
-// This test shows a limitation of the protocol. The witnesses of a slot move are the masters that know about it.
-// A promoted replica does not inherit what its master knew about other shards. So if replicas that missed the move
-// replace the witnesses, the move is undone.
+// This test shows a limitation of the protocol: failovers can undo a slot move.
+//
+// Only some masters, the witnesses, know about the move. Their replicas have missed it, and do not learn of it when
+// they are promoted. So the move is forgotten when those replicas take over.
 func TestMoveIsUndoneIfItsWitnessesAreReplaced(t *testing.T) {
 	s := New(Config{Masters: 5, Replicas: 1, NodeTimeout: timeout})
 	witness, source, target := 2, 3, 4

@@ -107,8 +107,8 @@ func tell(t *testing.T, seed uint64) *story {
 	return s
 }
 
-// moveSlot moves a slot between two random masters, while the replica of one of them is isolated and misses
-// the move. It returns as soon as a majority of the masters knows the new owner.
+// moveSlot moves a slot between two random masters. One replica of these masters is isolated, so it misses the move.
+// moveSlot returns as soon as a majority of the masters know the new owner.
 func (s *story) moveSlot() {
 	order := s.choose.Perm(s.cfg.Masters)
 	from, to := s.Nodes[order[0]], s.Nodes[order[1]]
@@ -191,8 +191,8 @@ func (s *story) checkStep(n *Node, out bus.Output) {
 
 // replaceWitness records the given node as the new master of its shard.
 //
-// The new master may have missed a slot move between two other shards. A move can be undone when it is no longer
-// known to a majority of the masters. The test therefore stops checking a slot when that majority is lost. See
+// The new master may have missed a slot move between two other shards. A move is safe only while a majority of the
+// masters know about it. Without that majority, the test stops checking the slot. See
 // TestMoveIsUndoneIfItsWitnessesAreReplaced.
 func (s *story) replaceWitness(promoted *Node) {
 	s.masters[promoted.Shard] = promoted

@@ -1,5 +1,6 @@
-// Package bussim runs many [bus.Machine] values in one goroutine and in virtual time. It simulates the network and the
-// replication; all decisions and messages are those of real embedded nodes. The same seed gives the same run.
+// Package bussim simulates a cluster in one goroutine and in virtual time. The same seed gives the same run.
+//
+// Only the network and the replication are simulated. Each node runs a real [bus.Machine], as an embedded node does.
 //
 // All durations are milliseconds.
 package bussim

@@ -122,11 +122,11 @@ func (t *Table[V]) renumber(from int) {
 	}
 }
 
-// Scan returns up to `count` names and the next cursor. As with SCAN, an iteration starts with cursor 0 and ends
-// when the returned cursor is 0. A compact table returns all names at once.
+// Scan returns up to `count` names and the next cursor. As with SCAN, an iteration starts and ends with cursor 0. A
+// compact table returns all names at once.
 //
-// A scan finds every name that stays in the table during the whole scan. The cursor moves towards position 0, and
-// Delete moves names only in that direction too. So an unvisited name never moves into the part already scanned.
+// Deleting a name during an iteration never causes another name to be missed. The cursor moves from high positions
+// to low ones, and Delete only moves names to lower positions.
 func (t *Table[V]) Scan(cursor, count uint64) (names []string, next uint64) {
 	if t == nil || t.Compact {
 		return t.Names(), 0

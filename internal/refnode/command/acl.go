@@ -6,15 +6,15 @@ import (
 	"strings"
 )
 
-// UsedKeys returns the keys for which a user needs permissions to run the request. Channels are not
-// included. The Spec must be the result of Find for this request. If the request is malformed, the
-// keys can differ from those of [Spec.Keys].
+// UsedKeys returns the keys of a request, for the permission check. Channels are not included. Call it on the Spec
+// that Find returned for the request.
+//
+// For a malformed request, UsedKeys and [Spec.Keys] can return different keys.
 func (s *Spec) UsedKeys(args [][]byte) []Key {
 	return slices.DeleteFunc(s.listKeys(args), func(k Key) bool { return k.flags.has(NotKey) })
 }
 
-// A KeyUse says how a command uses the value of a key. The permissions that a user needs depend on
-// it.
+// A KeyUse says how a command uses the value of a key. It determines which permissions the user needs.
 type KeyUse int
 
 const (

@@ -55,8 +55,8 @@ func (t *Table) unknown(args [][]byte) error {
 	return requestErrorf("unknown command '%s', with args beginning with: %s", truncate(args[0], maxShown), list)
 }
 
-// maxShown is the maximum length of a name in an error text. It is also the approximate
-// maximum length of all arguments in that text.
+// maxShown limits how much of a request is quoted in an error message. The limit is exact for a name, and
+// approximate for the total length of the arguments.
 const maxShown = 128
 
 // truncate limits arg to the given number of bytes, for use in an error message. It also cuts arg at the first
@@ -68,8 +68,8 @@ func truncate(arg []byte, most int) []byte {
 	return arg[:min(len(arg), most)]
 }
 
-// The function `lookup` returns the command or subcommand of a request, or nil. If the request
-// has no subcommand, lookup returns the container command itself.
+// lookup returns the command or subcommand of a request, or nil. For a request such as CLUSTER without a subcommand,
+// it returns the Spec of CLUSTER itself.
 func (t *Table) lookup(args [][]byte) *Spec {
 	var scratch [maxName]byte
 	name, ok := appendLower(scratch[:0], args[0])
@@ -86,8 +86,7 @@ func (t *Table) lookup(args [][]byte) *Spec {
 	return t.subcommands[string(name)]
 }
 
-// The function `named` returns the command or subcommand with the given name, such as
-// "cluster|slots".
+// named returns the command or subcommand with the given name, such as "cluster|slots".
 func (t *Table) named(name []byte) *Spec {
 	var scratch [maxName]byte
 	name, ok := appendLower(scratch[:0], name)

@@ -3,12 +3,10 @@ package command
 import "github.com/slotmesh/slotmesh/internal/resp"
 
 // AppendGetKeys appends the reply to COMMAND GETKEYS: the keys of the given request, or an error. The request must
-// not be empty. This is guaranteed once GETKEYS has passed its arity check.
+// not be empty; the arity check of GETKEYS ensures this.
 //
-// The result can differ from that of [Spec.Keys], which is used for redirections. As in Redis, GETKEYS:
-//   - omits channels
-//   - lists the keys in the order of the KeySpecs
-//   - finds different keys in malformed requests
+// As in Redis, these are not always the keys used for redirections. Unlike [Spec.Keys], GETKEYS omits channels and
+// follows the order of the KeySpecs. The two also treat malformed requests differently.
 func (t *Table) AppendGetKeys(dst []byte, request [][]byte) []byte {
 	keys, problem := t.getKeys(request)
 	if problem != "" {

@@ -10,9 +10,8 @@ import (
 // "cluster|count-failure-reports" with 29 bytes.
 const maxName = 32
 
-// The slice mayReplicate contains the commands that are not writes but may still cause changes
-// on replicas: scripts, functions, published messages, and PFCOUNT, which caches its result in
-// the key.
+// mayReplicate lists the commands that are not writes but can still affect replicas. PFCOUNT is included because it
+// caches its result in the key.
 var mayReplicate = []string{"eval", "evalsha", "fcall", "pfcount", "publish", "spublish"}
 
 // A Table has the commands of one version of the server.

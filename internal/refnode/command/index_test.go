@@ -8,9 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// While writes are paused, the server delays the writes and any other command that may be replicated. It answers
-// the remaining commands at once. The test sends the commands inside a transaction, so that the server only
-// replies QUEUED and executes nothing.
+// The test pauses writes and checks which commands the server delays. It must delay only writes and other commands
+// that may be replicated. Nothing is executed, because the commands are only queued in a transaction.
 func TestMayReplicateMatchesServer(t *testing.T) {
 	s := startServer(t)
 	addr := s.conn.RemoteAddr().String()

@@ -43,8 +43,8 @@ func (s *Spec) Keys(args [][]byte, dst []Key) []Key {
 	}
 }
 
-// A keyFinder is the strategy that Redis uses to find the keys of a command. Most commands use byRange. The other
-// strategies are each for one command or a few similar commands.
+// A keyFinder is a strategy that Redis uses to find the keys of a command. Most commands use byRange. The other
+// strategies are special cases for a few commands.
 type keyFinder uint8
 
 const (
@@ -59,8 +59,7 @@ const (
 	bitfield                        // for BITFIELD: it writes the key unless all operations are GET
 )
 
-// The map keyFinders contains the commands whose keyFinder cannot be derived from their
-// KeySpecs.
+// keyFinders lists the commands whose keyFinder cannot be derived from their KeySpecs.
 var keyFinders = map[string]keyFinder{
 	"sort": sorted, "sort_ro": sortedReadOnly,
 	"georadius": radius, "georadiusbymember": radius,
@@ -76,8 +75,8 @@ func keyFinderOf(s *Spec) keyFinder {
 	return keyFinders[s.Name]
 }
 
-// rangeKeys returns the keys at the positions that First, Last and Step define. The flags for each key come from
-// the last KeySpec that begins at or before that key.
+// rangeKeys returns the keys at the positions given by First, Last and Step. Each key gets its flags from the nearest
+// KeySpec at or before its position.
 func (s *Spec) rangeKeys(args [][]byte, dst []Key) []Key {
 	if s.First == 0 {
 		return dst
@@ -96,9 +95,8 @@ func (s *Spec) rangeKeys(args [][]byte, dst []Key) []Key {
 	return dst
 }
 
-// countedKeys returns the keys of a command that has a numkeys argument. The last KeySpec says where numkeys and
-// the keys are. Commands such as ZUNIONSTORE have one more KeySpec, for their destination key. That key is returned
-// too.
+// countedKeys returns the keys of a command that has a numkeys argument. The last KeySpec gives their positions.
+// For commands such as ZUNIONSTORE, the result also includes the destination key.
 func (s *Spec) countedKeys(args [][]byte, dst []Key) []Key {
 	sources := &s.KeySpecs[len(s.KeySpecs)-1]
 	first := sources.Index + sources.FirstKey

@@ -102,8 +102,8 @@ func markedKeys(args [][]byte, keys []Key) []string {
 	return list
 }
 
-// Even the shortest request that Find accepts must have an argument at every fixed key position. Otherwise the
-// index of a key would be out of range.
+// If Find accepts a request, the request must be long enough to contain all fixed key positions. In a shorter
+// request, the index of a key would be out of range.
 func TestShortestRequestsContainTheirKeys(t *testing.T) {
 	for _, s := range all() {
 		if len(s.Subcommands) > 0 {
@@ -180,10 +180,10 @@ func wantReply(proto resp.Protocol, args [][]byte) string {
 	return string(Default().AppendReply(nil, proto, args))
 }
 
-// The test sends random requests to a server that serves only half of the slots. Whether the server replies with
-// an error, and with which one, reveals the keys that it finds and their order.
+// The test sends random requests to a server that has only half of the slots. The server's errors show which keys it
+// has found, and in which order.
 //
-// No request is executed, because the test queues the requests in a transaction and then discards it.
+// Nothing is executed: the requests are queued in a transaction, which is then discarded.
 func TestKeysMatchServer(t *testing.T) {
 	c := realcluster.Start(t, realcluster.Config{Masters: 1, ConfigLines: []string{"cluster-require-full-coverage no"}})
 	s := dial(t, c.Addrs()[0])
@@ -224,8 +224,8 @@ const (
 	notServed     = "-CLUSTERDOWN Hash slot not served\r\n"
 )
 
-// The function `redirection` returns the error that a server with half of the slots must return
-// for a request. It returns "" if the server serves the request.
+// redirection returns the expected error for a request, or "" if no error is expected. It assumes a server that has
+// only half of the slots.
 func redirection(args [][]byte, s *Spec) string {
 	keys := s.Keys(args, nil)
 	for _, key := range keys {
@@ -241,16 +241,15 @@ func redirection(args [][]byte, s *Spec) string {
 
 func slotOf(key []byte) uint16 { return hashtag.Slot(string(key)) }
 
-// The slice `vocabulary` contains numbers, and words that have a meaning for some commands. The
-// server of [TestKeysMatchServer] serves the slots of about half of these words.
+// vocabulary contains numbers and command keywords. In [TestKeysMatchServer], about half of them hash to a slot that
+// the server owns.
 var vocabulary = []string{
 	"", "0", "1", "2", "3", "4", "-1", "+2", " 2", "2x", "02", "\t3", "99", "4294967298", "99999999999999999999", "-99999999999999999999", "9223372036854775809",
 	"AUTH2", "BY", "COUNT", "KEYS", "STOREDIST", "STREAMS", "Store", "OVERFLOW", "U8",
 	"auth", "block", "copy", "get", "GET", "group", "keys", "limit", "noack", "replace", "set", "store", "storedist", "streams", "incrby", "by",
 }
 
-// randomArgs returns a request for the command s with the minimum number of arguments. If s
-// accepts more arguments, the request may have some more.
+// randomArgs returns a random request for the command s. The number of arguments is valid, and close to the minimum.
 func randomArgs(rnd *rand.Rand, s *Spec) [][]byte {
 	args := request(strings.Split(s.Name, "|")...)
 	n := max(s.Arity, -s.Arity)

@@ -53,9 +53,9 @@ func (s *Spec) specifiedKeys(args [][]byte) (keys []Key, ok bool) {
 // notFound is the result of the method `begin` if the request does not contain the keyword.
 const notFound = -1
 
-// The method `begin` returns the index of the argument where the search for keys begins, or 0 if that is unknown.
+// begin returns the index of the argument at which to start looking for keys, or 0 if the index is unknown.
 //
-// As in Redis, the last argument never counts as the keyword. A backward search also ignores the first argument.
+// As in Redis, the search for k.Keyword skips the last argument. A backward search also skips the first argument.
 func (k *KeySpec) begin(args [][]byte) int {
 	if k.Keyword == "" {
 		return k.Index
@@ -73,8 +73,7 @@ func (k *KeySpec) begin(args [][]byte) int {
 	return notFound
 }
 
-// The method `bounds` returns the positions of the first and the last key. If the request is
-// malformed, both results are 0.
+// bounds returns the positions of the first and the last key. Both are 0 if the request is malformed.
 func (k *KeySpec) bounds(args [][]byte, begin int) (first, last int) {
 	switch {
 	case k.Counted:

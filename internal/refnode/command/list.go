@@ -8,9 +8,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
-// AppendList appends the reply to COMMAND LIST: the names of all commands and subcommands.
-// With the option FILTERBY ACLCAT category or FILTERBY PATTERN pattern, the reply has only the
-// matching names. With FILTERBY MODULE the reply is empty, because there are no modules.
+// AppendList appends the reply to COMMAND LIST: the names of all commands and subcommands. FILTERBY can select names
+// by ACL category or by pattern. FILTERBY MODULE selects nothing, because there are no modules.
 func (t *Table) AppendList(dst []byte, options [][]byte) []byte {
 	listed, ok := filter(options)
 	if !ok {
@@ -39,8 +38,7 @@ func (s *Spec) appendNames(names []string, listed func(*Spec) bool) []string {
 	return names
 }
 
-// The function `filter` parses the options of COMMAND LIST. It returns a function that reports
-// whether the reply must contain a command.
+// filter parses the options of COMMAND LIST. The returned function reports whether a command should be listed.
 func filter(options [][]byte) (listed func(*Spec) bool, ok bool) {
 	if len(options) == 0 {
 		return func(*Spec) bool { return true }, true

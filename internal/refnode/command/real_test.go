@@ -94,8 +94,7 @@ func request(args ...string) [][]byte {
 	return list
 }
 
-// The function `line` splits text into arguments. It removes single quotes around an argument,
-// so that text can contain empty arguments.
+// line splits text into arguments. An argument may be in single quotes, which are removed. This allows empty arguments.
 func line(text string) [][]byte {
 	args := strings.Fields(text)
 	for i := range args {

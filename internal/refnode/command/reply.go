@@ -6,8 +6,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
-// AppendReply appends the reply to COMMAND, or to one of its subcommands, to dst. Find must
-// have accepted args.
+// AppendReply appends the reply for COMMAND or one of its subcommands. The caller must first check args with Find.
 func (t *Table) AppendReply(dst []byte, proto resp.Protocol, args [][]byte) []byte {
 	if len(args) == 1 {
 		return t.AppendCommand(dst, proto)
@@ -91,8 +90,7 @@ func (s *Spec) append(dst []byte, proto resp.Protocol) []byte {
 	return dst
 }
 
-// The function `words` returns the number of words in a text. There must be exactly one space
-// between two words.
+// words counts the words in a list. They must be separated by single spaces.
 func words(list string) int {
 	if list == "" {
 		return 0

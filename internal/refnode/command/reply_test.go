@@ -112,8 +112,7 @@ func (s *server) hello(proto resp.Protocol) {
 	require.NotContains(s.t, s.do("HELLO", string(rune('0'+proto))), "ERR")
 }
 
-// sortedEntries returns the elements of reply in sorted order. The last element of each entry
-// has the subcommands, which are sorted too.
+// sortedEntries returns the entries of a reply in sorted order. It also sorts the subcommands within each entry.
 func sortedEntries(t *testing.T, reply string) []string {
 	_, entries := elements(t, reply)
 	for i, entry := range entries {

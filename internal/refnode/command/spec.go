@@ -37,20 +37,22 @@ type Spec struct {
 	keyFinder keyFinder // set by newTable
 }
 
-// Keyed reports whether requests of this command can have keys or sharded channels. A request
-// without them is never redirected. The exception is EXEC: it is redirected if the queued
-// commands have keys at another node.
+// Keyed reports whether the command can have keys or shard channels. Other commands are never redirected, except for
+// EXEC, which is routed by the keys of the queued commands.
 func (s *Spec) Keyed() bool { return s.Flags.Has(MovableKeys) || len(s.KeySpecs) > 0 }
 
-// A KeySpec describes where some keys of a command are, and what the command does with them. The Redis
-// documentation calls this a "key specification".
+// A KeySpec describes a group of keys in a command: where they are, and how they are used. The Redis documentation
+// calls this a "key specification".
 //
-// The first part of a KeySpec says where the search for keys begins: at args[Index], or after Keyword. The search
-// for Keyword starts at args[From], and goes backwards if From is negative. If neither Index nor Keyword is set,
-// the position is unknown.
+// The start of the group is one of:
+//   - args[Index]
+//   - the argument after Keyword (searched from args[From], backwards if From is negative)
+//   - unknown, if neither Index nor Keyword is set
 //
-// The second part says how many keys there are. If Counted is set, an argument contains the key count. Otherwise
-// the keys form a range. If Step is 0, the count is unknown.
+// The number of keys is one of:
+//   - the value of an argument, if Counted is set
+//   - the size of a range (see Last)
+//   - unknown, if Step is 0
 type KeySpec struct {
 	Flags KeyFlags
 	Notes string

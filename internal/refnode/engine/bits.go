@@ -18,8 +18,7 @@ var bitCommands = map[string]handler{
 	"bitfield_ro": (*cmd).bitfield,
 }
 
-// The function `bit` returns the bit of text with the index `i`. Bit 0 is the highest bit of the
-// first byte. All bits after the end of text are 0.
+// bit returns bit i of text. Bit 0 is the highest bit of the first byte. Bits beyond the end of text are 0.
 func bit(text []byte, i int64) int {
 	if i>>3 >= int64(len(text)) {
 		return 0
@@ -144,8 +143,8 @@ func (c *cmd) bitpos() error {
 	return c.count(findBit(text, int(want), from, to, len(c.args) > 4))
 }
 
-// findBit returns the index of the first bit in the range that has the wanted value, or -1. If the command gave no
-// end for the range, the string is treated as if zeros followed it.
+// findBit returns the index of the first bit equal to `want` in [from, to), or -1. If endGiven is false, the string
+// is treated as padded with zeros on the right.
 func findBit(text []byte, want int, from, to int64, endGiven bool) int {
 	for i := from; i < to; i++ {
 		if bit(text, i) == want {

@@ -63,8 +63,7 @@ func (c *cmd) errArity() error {
 	return replyError("ERR wrong number of arguments for '" + c.name + "' command")
 }
 
-// argIs reports whether the argument with the index `i` is the given word. It
-// ignores case.
+// argIs reports whether argument i equals the given word, ignoring case.
 func (c *cmd) argIs(i int, word string) bool {
 	return len(c.args[i]) == len(word) && strings.EqualFold(c.args[i], word)
 }
@@ -100,8 +99,7 @@ func (c *cmd) intFrom(i int, low int64, invalid replyError) (int64, error) {
 	return n, nil
 }
 
-// The method `signed` parses the argument with the index `i` as an integer that can be negated
-// without overflow.
+// signed parses argument i as an integer that can be negated without overflow.
 func (c *cmd) signed(i int) (int64, error) {
 	n, err := c.int(i)
 	if err == nil && n == math.MinInt64 {
@@ -192,8 +190,8 @@ func (c *cmd) errSubcommand() error {
 	return replyError("ERR unknown subcommand or wrong number of arguments for '" + c.args[1] + "'. Try " + strings.ToUpper(c.args[0]) + " HELP.")
 }
 
-// intAtLeast is like intFrom, but uses the given error only for a number that is too low. If argument i cannot be
-// parsed, it returns the standard "not an integer" error.
+// intAtLeast parses argument i as an integer. It returns the error tooLow if the number is less than `low`. Malformed
+// input gets the standard "not an integer" error.
 func (c *cmd) intAtLeast(i int, low int64, tooLow replyError) (int64, error) {
 	n, err := c.int(i)
 	if err == nil && n < low {

@@ -70,8 +70,8 @@ func (c *cmd) incrByFloat() error {
 	return c.bulk(sum)
 }
 
-// addFloat does the same as addInt for floats. It returns the sum in the format in which Redis
-// stores floats.
+// addFloat adds an increment to a stored float, and returns the sum in Redis's storage format. A value that was not
+// found counts as 0. If the value is not a float, addFloat returns the given error.
 func addFloat(text string, found bool, by string, invalid replyError) (sum string, err error) {
 	if !found {
 		text = "0"

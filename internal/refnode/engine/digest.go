@@ -9,8 +9,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/stream"
 )
 
-// A digest is the checksum of DEBUG DIGEST. It equals that of Redis, so tools can compare the data of
-// an embedded node with that of a real one.
+// A digest is the checksum that DEBUG DIGEST returns. It is computed as in Redis, so tools can compare data between
+// embedded nodes and real servers.
 type digest [sha1.Size]byte
 
 // add mixes text into the digest. The result does not depend on the order of the calls.
@@ -20,8 +20,7 @@ func (d *digest) add(text string) {
 	}
 }
 
-// The method `then` mixes the given texts into a copy of the digest, and returns the copy. The order of the texts
-// affects the result. This is the difference from digest.add.
+// then returns a copy of the digest with the texts mixed in. Unlike with digest.add, their order matters.
 func (d digest) then(texts ...string) digest {
 	for _, text := range texts {
 		d.add(text)

@@ -29,8 +29,7 @@ type expiry struct {
 	relative bool  // the argument is relative to the current time
 }
 
-// The method `at` converts the number n from the format e to a Unix time in ms. It returns false if the time is
-// out of range.
+// at converts the expiry argument n to a Unix time in milliseconds. It returns false if the time is out of range.
 func (e expiry) at(n, now int64) (ms int64, ok bool) {
 	if n > math.MaxInt64/e.unit || n < math.MinInt64/e.unit {
 		return 0, false

@@ -31,8 +31,8 @@ const (
 // earlier returns the earlier of two deadlines. 0 means never.
 func earlier(a, b int64) int64 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
-// NextExpiry returns the earliest time at which the key or one of its hash fields may expire. The actual expiry can
-// be later. The zero Time means that nothing expires.
+// NextExpiry returns a lower bound for the next expiry of the key or of one of its hash fields. It returns the zero
+// Time if nothing expires.
 func (e *Engine) NextExpiry(key string) time.Time {
 	var at int64
 	if found := e.entries[key]; found != nil {

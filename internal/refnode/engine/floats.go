@@ -65,8 +65,8 @@ func formatLong(f longDouble) string {
 	return text
 }
 
-// shortest formats a finite number with as few digits as possible. It uses exponent notation for the same numbers
-// as Redis 7.2.
+// shortest formats a finite number with as few digits as possible. It follows Redis 7.2 in deciding when to use an
+// exponent.
 func shortest(f float64) string {
 	if f != 0 && f == math.Trunc(f) && math.Abs(f) <= math.MaxInt64/2 {
 		return itoa(int64(f))

@@ -16,11 +16,11 @@ var hyperLogLogCommands = map[string]handler{
 	"pfdebug": (*cmd).pfdebug,
 }
 
-// sketches returns the HyperLogLog of each given key, or nil for a missing key. It stops at the first key that
-// holds something else, and returns an error together with the values found so far.
+// sketches returns the HyperLogLog of each key, or nil for a missing key. If a key holds something else, sketches
+// returns an error and the values found so far.
 //
-// The caller must check those values for corruption even after an error. Redis reports the first bad key, so an
-// earlier corrupted value takes priority.
+// Before reporting that error, the caller must check the returned values for corruption, because Redis reports the
+// first bad key.
 func (c *cmd) sketches(keys ...string) (values [][]byte, err error) {
 	for _, key := range keys {
 		value, found, err := c.str(key)
@@ -41,8 +41,8 @@ func (c *cmd) storeSketch(key string, value []byte) {
 	c.store(key, &str{bytes: value, edited: true})
 }
 
-// pfadd runs PFADD. If it finds a corrupted value, the elements that it has already added
-// remain, but they are not replicated. Redis behaves in the same way.
+// pfadd runs PFADD. The command can fail halfway if the value is corrupted. As in Redis, the elements added so far
+// are then kept, but not replicated.
 func (c *cmd) pfadd() error {
 	values, err := c.sketches(c.args[1])
 	if err != nil {

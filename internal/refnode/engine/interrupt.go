@@ -3,8 +3,10 @@ package engine
 // errInterrupted ends a command after Engine.Closed was closed.
 const errInterrupted replyError = "ERR the node is closed"
 
-// checkClosed ends the running command if the node is closed. Loops that can take long call it, but only before
-// their command changes any data. It uses a panic, because a function such as slices.SortFunc cannot return early.
+// checkClosed aborts the running command if the node is closed. Call it in long loops, but only before the command
+// has changed any data.
+//
+// It aborts with a panic, because there is no other way to stop a function such as slices.SortFunc.
 func (e *Engine) checkClosed() {
 	select {
 	case <-e.Closed:

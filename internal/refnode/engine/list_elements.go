@@ -44,8 +44,8 @@ func (c *cmd) listRange() (l *list, from, to int64, err error) {
 	return l, from, to, err
 }
 
-// The method `index` parses argument i as an index into a list of n elements. A negative index counts from the
-// end. The method returns false if the index is outside the list.
+// index parses argument i as an index into a list of n elements. A negative index counts from the end. ok is false if
+// the index is out of range.
 func (c *cmd) index(i, n int) (at int, ok bool, err error) {
 	index, err := c.int(i)
 	if index < 0 {

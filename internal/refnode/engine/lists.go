@@ -36,8 +36,7 @@ func (c *cmd) end(i int) (end, error) {
 	}
 }
 
-// endInName returns the list end that the first letter of the command name selects: L for left, as in LPUSH, or R
-// for right.
+// endInName returns the end of the list on which the command works: left for LPUSH, right for RPUSH, and so on.
 func (c *cmd) endInName() end {
 	if c.name[0] == 'l' {
 		return left

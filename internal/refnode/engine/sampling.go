@@ -13,8 +13,8 @@ type sampling struct {
 	withValues bool // the reply also contains the values or scores of the elements
 }
 
-// The method `sampling` parses the count and the option that may follow the count. The parameter
-// `more` is the name of this option, or "" if the command has no such option.
+// sampling parses the count argument and the option after it. The parameter `more` is the name of that option, or ""
+// if the command has none.
 func (c *cmd) sampling(more string) (d sampling, err error) {
 	if len(c.args) == 2 {
 		return d, nil

@@ -55,8 +55,7 @@ func (c *cmd) subtract(sets []*set) []string {
 	})
 }
 
-// The method `combined` applies the function `operation` to the sets of all keys. It returns an
-// error if one of the keys is not a set.
+// combined applies the operation to the sets stored at the given keys. It returns an error if a key is not a set.
 func (c *cmd) combined(keys []string, operation func([]*set) []string) (result *set, err error) {
 	sets := make([]*set, len(keys))
 	for i, key := range keys {
@@ -83,8 +82,7 @@ func (c *cmd) algebraStore(operation func([]*set) []string) error {
 	return c.storeResult(c.args[1], result, setEvent, c.name)
 }
 
-// The method `limit` parses the option LIMIT of SINTERCARD and ZINTERCARD. The result 0 means
-// that there is no limit.
+// limit parses the LIMIT option of SINTERCARD and ZINTERCARD. It returns 0 for no limit.
 func (c *cmd) limit(i int) (limit int64, err error) {
 	for ; i < len(c.args); i += 2 {
 		if !c.argIs(i, "limit") || c.argsAfter(i) == 0 {

@@ -19,8 +19,7 @@ type sortOptions struct {
 	get                    []string // the GET patterns
 }
 
-// The constant `itself` is the special pattern in "SORT ... GET #". With this pattern, SORT returns the element
-// and does not look up another key.
+// itself is the special pattern in "SORT ... GET #". It makes SORT return the element instead of looking up a key.
 const itself = "#"
 
 func (c *cmd) sortOptions() (o sortOptions, err error) {
@@ -69,8 +68,8 @@ func (c *cmd) sort() error {
 	return o.finish(c, elements)
 }
 
-// sortInput returns a copy of the elements to sort. For a set, it may also turn sorting on in the options, because
-// a set has no order of its own.
+// sortInput returns a copy of the elements to sort. If they come from a set, it may clear o.unsorted, because a set
+// has no order of its own.
 func (c *cmd) sortInput(o *sortOptions) ([]string, error) {
 	switch v := c.use(c.args[1]).(type) {
 	case nil:
@@ -162,9 +161,10 @@ func (o *sortOptions) addPattern(c *cmd, option, pattern string) error {
 	return nil
 }
 
-// resolve replaces the "*" in a SORT pattern with the given element, and looks up the resulting key. For example,
-// if the element is "1", the pattern "user:*" reads the string "user:1". The pattern "user:*->age" reads the field
-// "age" of the hash "user:1".
+// resolve replaces the "*" in a SORT pattern with the element, and looks up the resulting key. For the element "1":
+//
+//	user:*       reads the string "user:1"
+//	user:*->age  reads the field "age" of the hash "user:1"
 func (c *cmd) resolve(pattern, element string) (text string, found bool) {
 	c.checkClosed()
 	prefix, rest, hasStar := strings.Cut(pattern, "*")

@@ -45,9 +45,8 @@ var expiryWords = map[string]expiry{
 	"exat": {unit: 1000}, "pxat": {unit: 1},
 }
 
-// The map `conflicts` contains the options that cannot be combined. For
-// example, XX must not follow NX. As in Redis, an expiry option such as EX may
-// appear twice.
+// conflicts lists the options that cannot be combined, such as NX and XX. As in Redis, an expiry option such as EX
+// may appear twice.
 var conflicts = map[string][]string{
 	"nx":      {"xx", "ifeq"},
 	"xx":      {"nx", "ifeq"},
@@ -102,8 +101,7 @@ func (c *cmd) newExpiry(s *setOptions) (int64, error) {
 	return c.positiveExpiry(s.at, s.expiry)
 }
 
-// positiveExpiry parses the expiry time in the argument with the index `i`. The
-// time must be a positive number. The parameter `e` defines its format.
+// positiveExpiry parses argument i as an expiry time in the format e. The number must be positive.
 func (c *cmd) positiveExpiry(i int, e expiry) (int64, error) {
 	n, err := c.int(i)
 	if err != nil {

@@ -39,8 +39,8 @@ func goRange(start, end int64, n int) (from, to int64) {
 	return start, end + 1
 }
 
-// textRange is like goRange, but for strings and bits. The two differ only for a range that ends before the first
-// element: textRange selects the first element, while goRange selects nothing.
+// textRange converts a Redis range of bytes or bits to half-open Go slice bounds. A range that ends before the first
+// element still selects that element. For lists, use goRange, which selects nothing in that case.
 func textRange(start, end int64, n int) (from, to int64) {
 	if start < 0 && end < 0 && start > end {
 		return 0, 0

@@ -23,8 +23,8 @@ func (e *Engine) Usage(key string) *Usage {
 
 // Frequency returns the logarithmic counter that OBJECT FREQ reports.
 //
-// Redis increments this counter at random and lowers it over time. This engine is deterministic instead. Each
-// increment takes as many accesses as Redis needs on average, and the counter does not decay.
+// Redis increments this counter at random and lowers it over time. Here the counter is deterministic: it grows at
+// Redis's average rate, and never decays.
 func (u *Usage) Frequency() int64 {
 	return int64(sort.Search(math.MaxUint8, func(f int) bool { return usesFor(int64(f)+1) > u.Count }))
 }

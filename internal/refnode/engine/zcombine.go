@@ -51,8 +51,7 @@ func orZero(f float64) float64 {
 	return f
 }
 
-// The map `aggregates` contains a function for each value of the option AGGREGATE. The function
-// combines the two scores of a member that is in two sets.
+// aggregates implements the AGGREGATE option. Each function combines a member's scores from two sets.
 var aggregates = map[string]func(a, b float64) float64{
 	"sum": func(a, b float64) float64 { return orZero(a + b) },
 	"min": func(a, b float64) float64 { return choose(b < a, b, a) },
@@ -80,8 +79,7 @@ func (c *cmd) combine(z setCombination) error {
 	}
 }
 
-// The method `sources` reads the sets that the command combines. It returns the
-// index of the first option in the arguments.
+// sources reads the input sets of the command. It returns the index of the argument where the options begin.
 func (c *cmd) sources(z *setCombination) (next int, err error) {
 	n, err := c.int(z.numkeys)
 	switch {
@@ -125,8 +123,7 @@ func (c *cmd) anyScores(key string) (map[string]float64, error) {
 	return scores, nil
 }
 
-// The method `options` parses the options of the command. The parameter `i` is
-// the index of the first option in the arguments.
+// options parses the options of the command, starting at argument i.
 func (z *setCombination) options(c *cmd, i int) (err error) {
 	for ; i < len(c.args); i++ {
 		switch {
@@ -161,8 +158,7 @@ func (z *setCombination) weights(c *cmd, first int) (err error) {
 	return nil
 }
 
-// The method `result` combines the sets. It returns the members of the combined set, sorted by
-// score.
+// result combines the sets and returns the members, sorted by score.
 func (z *setCombination) result(c *cmd) []member {
 	result := map[string]float64{}
 	if z.operation == zdiff {

@@ -5,9 +5,8 @@ var zpopCommands = map[string]handler{
 	"zpopmax": func(c *cmd) error { return c.zpop(true) },
 }
 
-// popMembers removes the members with the lowest scores, or with the highest
-// scores if `greatest` is true. It removes at most n members, and returns them
-// in the order in which they were removed.
+// popMembers removes up to n members and returns them in the order of removal. It starts at the lowest score, or at
+// the highest if `greatest` is true.
 func (c *cmd) popMembers(key string, greatest bool, n int64) ([]member, error) {
 	z, err := lookup[sortedSet](c, key)
 	taken := span{z, 0, z.Len()}.part(0, n, greatest).members(greatest)

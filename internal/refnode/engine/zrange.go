@@ -100,8 +100,7 @@ func (c *cmd) selected(r *zsetRange) (span, error) {
 	return selects(z).part(r.offset, r.limit, r.reverse), err
 }
 
-// The method `bounds` parses the bounds of the range. It returns a function that selects the
-// members between these bounds.
+// bounds parses the bounds of the range. The returned function selects the members in that range.
 func (c *cmd) bounds(r *zsetRange) (selects func(*sortedSet) span, err error) {
 	low, high := r.first+1, r.first+2
 	if r.by == byRank {

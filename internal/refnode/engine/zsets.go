@@ -78,8 +78,8 @@ func (c *cmd) zaddOptions() (a zaddOptions, first int, err error) {
 	return a, first, err
 }
 
-// skips reports whether the ZADD options forbid setting a member's score. The arguments are: whether the member is
-// already in the set, its current score if it has one, and the new score.
+// skips reports whether the ZADD options forbid giving a member the new score. If the member exists, `old` is its
+// current score.
 func (a zaddOptions) skips(exists bool, old, score float64) bool {
 	if !exists {
 		return a["xx"]

@@ -23,8 +23,7 @@ func (a Area) Contains(p Position) bool {
 	return a.Center.Distance(sameMeridian) <= a.North && sameMeridian.Distance(p) <= a.East
 }
 
-// A ScoreRange is the half-open range of sorted set scores that fall into one geohash cell of the search
-// grid.
+// A ScoreRange is the range of sorted set scores, [From, To), for one geohash cell.
 type ScoreRange struct{ From, To float64 }
 
 // searchOrder lists the cells in the order in which Redis searches them, as {east, north} offsets from the
@@ -51,8 +50,8 @@ func (a axis) neighbor(degrees float64, step int) uint64 {
 	return (a.cell(degrees) + uint64(step)) % a.cells()
 }
 
-// covers reports whether three adjacent cells on this axis contain the whole range [center-reach, center+reach].
-// The middle cell is the one that contains the center.
+// covers reports whether the center's cell and its two neighbors on this axis together contain the range
+// [center-reach, center+reach].
 func (a axis) covers(center, reach float64) bool {
 	return a.edge(a.neighbor(center, -1)) <= center-reach && a.edge(a.neighbor(center, 1)+1) >= center+reach
 }

@@ -37,7 +37,7 @@ func (a axis) cell(degrees float64) uint64 {
 // edge returns the coordinate of the lower edge of a cell, in degrees.
 func (a axis) edge(cell uint64) float64 { return -a.most + float64(cell)/float64(a.cells())*(2*a.most) }
 
-// center returns the coordinate of the middle of a cell. Its number comes from bits 0, 2, 4, ... of the score.
+// center returns the coordinate of the middle of a cell. The cell number comes from bits 0, 2, 4, ... of the score.
 //
 // The result is capped at the end of the axis, because ZADD can store a score that lies outside the grid.
 func (a axis) center(score uint64) float64 {

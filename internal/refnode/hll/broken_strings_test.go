@@ -24,8 +24,7 @@ const (
 	elementOfLast     = "l02k"   // sets register 16383 to 6
 )
 
-// The function `dense` returns a dense string with the given registers and no cached
-// cardinality.
+// dense returns a dense HyperLogLog with the given registers and no cached cardinality.
 func dense(register func(i int) byte) []byte {
 	s := make([]byte, denseSize)
 	copy(s, denseHeader)
@@ -35,8 +34,8 @@ func dense(register func(i int) byte) []byte {
 	return s
 }
 
-// errDiffers marks test cases that cannot be compared with redis-server, because it reads invalid memory
-// instead of returning an error.
+// errDiffers marks test cases that cannot be compared with redis-server. In these cases, the server reads invalid
+// memory instead of returning an error.
 var errDiffers = errors.New("no error of the server")
 
 // brokenStrings are slightly corrupted HyperLogLogs. Each has three expected results:
@@ -108,8 +107,8 @@ func TestAddToBrokenStrings(t *testing.T) {
 	}
 }
 
-// A corrupted string must not be converted to the dense encoding, even if the
-// register to change is in a valid run.
+// Add must not convert a corrupted HyperLogLog to the dense encoding, even if the new element falls into an intact
+// part.
 func TestCorruptedStringDoesNotBecomeDense(t *testing.T) {
 	for _, runs := range []string{allButOneZero, allButOneZero + "\x81"} {
 		out, changed, err := hll.Add([]byte(header+runs), []byte(elementOfHighRank))

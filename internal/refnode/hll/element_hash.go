@@ -11,9 +11,9 @@ const (
 	registerCount = 1 << indexBits
 )
 
-// registerFor hashes an element to a register index and a rank. The index is the lower 14 bits of the hash. The
-// rank, from 1 to 51, is the position of the lowest 1 bit in the remaining bits. Adding the element raises the
-// register to at least this rank.
+// registerFor hashes an element to a register index and a rank. A register stores the highest rank of its elements.
+//
+// The low 14 bits of the hash are the index. The rank (1 to 51) is the position of the lowest 1 in the other bits.
 func registerFor(element []byte) (index int, rank uint8) {
 	h := hash(element)
 	index = int(h % registerCount)

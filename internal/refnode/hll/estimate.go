@@ -36,12 +36,11 @@ func (all *registers) histogram() (h histogram) {
 	return h
 }
 
-// The method `estimate` returns the estimated cardinality. It uses algorithm 6 in "New
-// cardinality estimation algorithms for HyperLogLog sketches" by Otmar Ertl (2017).
+// estimate returns the estimated cardinality. It uses algorithm 6 in "New cardinality estimation algorithms for
+// HyperLogLog sketches" by Otmar Ertl (2017).
 //
-// The products are explicitly converted to float64. This prevents the compiler from using
-// fused multiply-add instructions, which round differently. The result must be equal to the
-// result of Redis.
+// The explicit float64 conversions are needed to get exactly the same result as Redis. Without them, the compiler
+// could use fused multiply-add instructions, which round differently.
 func (h histogram) estimate() uint64 {
 	const (
 		m     = float64(registerCount)
@@ -59,8 +58,7 @@ func (h histogram) estimate() uint64 {
 	return uint64(n)
 }
 
-// tau is a function in the algorithm of the method `estimate`. The parameter
-// `x` is the fraction of registers whose value is below maxRank.
+// tau is part of Ertl's algorithm: see histogram.estimate. x is the fraction of registers that are below maxRank.
 func tau(x float64) float64 {
 	if x == 0 || x == 1 {
 		return 0
@@ -77,8 +75,7 @@ func tau(x float64) float64 {
 	}
 }
 
-// sigma is a function in the algorithm of the method `estimate`. The parameter
-// `x` is the fraction of registers whose value is 0.
+// sigma is part of Ertl's algorithm: see histogram.estimate. x is the fraction of registers that are 0.
 func sigma(x float64) float64 {
 	if x == 1 {
 		return math.Inf(1)

@@ -60,8 +60,7 @@ func FuzzCount(f *testing.F) {
 	})
 }
 
-// FuzzMerge checks that the merged string has the cardinality of the union, and that it
-// contains both strings.
+// FuzzMerge merges two HyperLogLogs. The result must include both inputs and have the cardinality of their union.
 func FuzzMerge(f *testing.F) {
 	seeds(f)
 	f.Fuzz(func(t *testing.T, a, b []byte) {

@@ -1,14 +1,17 @@
-// Package hll implements the HyperLogLog of redis-server 7.0: the operations of PFADD, PFCOUNT
-// and PFMERGE. Redis stores a HyperLogLog as a string.
+// Package hll implements the HyperLogLog of redis-server 7.0, for PFADD, PFCOUNT and PFMERGE.
 //
-// The string starts with a header of 16 bytes: "HYLL", the encoding, three unused bytes, and
-// the cached cardinality in little-endian order. The highest bit of the cardinality is set if
-// the cached value is outdated. After the header there are 16384 registers in one of two
-// encodings. The dense encoding has six bits for each register. The sparse encoding stores
-// runs: a run is a sequence of registers with the same value.
+// Redis stores a HyperLogLog as a string with this layout:
 //
-// [Valid] checks only the header and the length. If the runs of a sparse string are corrupted,
-// the other functions return [ErrCorrupted].
+//	4 bytes  "HYLL"
+//	1 byte   the encoding: dense or sparse
+//	3 bytes  unused
+//	8 bytes  the cached cardinality, little-endian; the highest bit means "outdated"
+//	rest     16384 registers
+//
+// The dense encoding uses six bits per register. The sparse encoding stores runs, which are sequences of registers
+// with the same value.
+//
+// [Valid] checks only the header and the length. The other functions return [ErrCorrupted] if they find invalid runs.
 package hll
 
 import (
@@ -71,11 +74,11 @@ func Add(s, element []byte) (out []byte, changed bool, err error) {
 	return out, changed, err
 }
 
-// Count returns the estimated number of different elements in s. It also returns a HyperLogLog in which the
-// estimate is cached. This is s itself if its cache was up to date, and an updated copy otherwise.
+// Count estimates the number of distinct elements in s. It also returns a copy of s with the estimate cached. If the
+// cache was already up to date, it returns s itself.
 //
-// A client that edits the string directly can store register values that Add never sets. These values can make the
-// estimate overflow to 1<<63, which Redis reports as a negative number.
+// If a client has edited the registers directly, the estimate can overflow to 1<<63. Redis reports this as a negative
+// number.
 func Count(s []byte) (n uint64, out []byte, err error) {
 	if !Valid(s) {
 		return 0, s, ErrInvalid
@@ -134,8 +137,8 @@ func Merge(ss ...[]byte) (out []byte, err error) {
 	return out, nil
 }
 
-// The function `union` returns the maximum value of each register in the
-// strings ss. The result `dense` is true if at least one string is dense.
+// union returns, for each register, its highest value in the given HyperLogLogs. It also reports whether any input is
+// dense.
 func union(ss [][]byte) (all registers, dense bool, err error) {
 	for _, s := range ss {
 		if s == nil {
@@ -152,8 +155,7 @@ func union(ss [][]byte) (all registers, dense bool, err error) {
 	return all, dense, nil
 }
 
-// The function `set` raises the value of a register to `rank`. If the value is
-// already equal or higher, nothing changes, and the result `changed` is false.
+// set raises a register to at least the given rank, and reports whether the register has changed.
 func set(s []byte, index int, rank uint8) (out []byte, changed bool, err error) {
 	if IsDense(s) {
 		return s, setDense(s, index, rank), nil

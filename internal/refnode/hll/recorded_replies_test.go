@@ -23,9 +23,8 @@ var update = flag.Bool("update", false, "rewrite testdata with what redis-server
 // instead.
 const goldenFile = "testdata/replies-7.0.15.txt"
 
-// replayGolden runs the commands in the golden file with the function `do`. The
-// result `want` is the text of the file. The result `got` is the same text with
-// the new replies.
+// replayGolden passes each command in the golden file to `do`. It returns two versions of the file: `want` has the
+// recorded replies, and `got` has the new ones.
 func replayGolden(t *testing.T, do func(words []string) string) (want, got string) {
 	file, err := os.ReadFile(goldenFile)
 	require.NoError(t, err)
@@ -77,8 +76,7 @@ func show(reply any, err error) string {
 	}
 }
 
-// The type `keys` contains the value of each key. It behaves like a server that supports only
-// GET and the HyperLogLog commands.
+// keys is a minimal fake server that supports only GET and the HyperLogLog commands. It maps each key to its value.
 type keys map[string][]byte
 
 func (k keys) run(words []string) (reply any, err error) {

@@ -3,8 +3,8 @@ package hll
 // The type `registers` contains the values of all registers.
 type registers [registerCount]uint8
 
-// mergeFrom sets each register to the maximum of its current value and its value in the string
-// s. If s is corrupted, mergeFrom may have changed some of the registers.
+// mergeFrom merges the HyperLogLog s into the registers, keeping the higher value of each. If s is corrupted, the
+// registers may be left partly updated.
 func (all *registers) mergeFrom(s []byte) error {
 	if IsDense(s) {
 		for i := range all {
@@ -36,9 +36,8 @@ func denseRegister(s []byte, i int) uint8 {
 	return uint8((uint32(four[0]) | uint32(four[1])<<8 | uint32(four[2])<<16) >> (i % 4 * 6) & 0x3f)
 }
 
-// setDense raises the value of a register in a dense string to `rank`. If the
-// value is already equal or higher, nothing changes, and the result `changed`
-// is false.
+// setDense raises register i of a dense string to at least the given rank. It reports whether the register has
+// changed.
 func setDense(s []byte, i int, rank uint8) (changed bool) {
 	old := denseRegister(s, i)
 	if old >= rank {

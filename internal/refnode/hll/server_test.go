@@ -37,8 +37,8 @@ func (m *redisModel) do(command string, args ...any) (any, error) {
 	return m.redis.Do(context.Background(), m.redis.Addrs()[0], append([]any{command}, args...)...)
 }
 
-// requireSame runs a command on the server and compares the outcome with that of this package. Both the reply and
-// the resulting value of the key must be equal.
+// requireSame runs a command on the server, and checks that the server agrees with this package. It compares the
+// reply and the new value of the key.
 func (m *redisModel) requireSame(key string, reply any, err error, command string, args ...any) {
 	m.t.Helper()
 	got, refused := m.do(command, args...)
@@ -125,8 +125,7 @@ func arguments(words []string) []any {
 	return args
 }
 
-// The function `elements` returns n elements of different lengths. The
-// parameter `kinds` is the maximum number of different elements.
+// elements returns n elements of various lengths, with at most `kinds` distinct values.
 func elements(r *rand.Rand, n, kinds int) []string {
 	all := make([]string, n)
 	for i := range all {
@@ -136,8 +135,7 @@ func elements(r *rand.Rand, n, kinds int) []string {
 	return all
 }
 
-// The method `step` runs a random operation on one or more of six keys. Only a
-// few operations add many elements.
+// step runs a random operation, choosing from six keys. Operations that add many elements are rare.
 func (m *redisModel) step(r *rand.Rand) {
 	m.t.Helper()
 	key := func() string { return string('a' + rune(r.IntN(6))) }

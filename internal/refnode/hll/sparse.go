@@ -56,10 +56,10 @@ func appendRun(ops []byte, value uint8, length int) []byte {
 	}
 }
 
-// The function `runs` iterates over the runs of s. It yields each run with the index of the run's first register.
+// runs iterates over the runs in s. It yields each run with the index of its first register.
 //
-// A corrupted string may describe too many registers. To keep the index from overflowing, the iteration stops after
-// the first run that goes past the last register.
+// If a corrupted string has too many registers, the iteration ends after the run that crosses the limit. This keeps
+// the index from overflowing.
 func runs(s []byte) iter.Seq2[int, run] {
 	return func(yield func(int, run) bool) {
 		first := 0
@@ -98,10 +98,8 @@ func locate(s []byte, index int) (runPosition, error) {
 	return runPosition{}, ErrCorrupted
 }
 
-// setSparse raises the value of a register in a sparse string to `rank`. If the
-// value is already equal or higher, nothing changes, and the result `changed`
-// is false. If the sparse encoding cannot store the new value, the string
-// becomes dense.
+// setSparse raises a register of a sparse string to at least the given rank, and reports whether the register has
+// changed. If the sparse encoding cannot store the new value, the string becomes dense.
 func setSparse(s []byte, index int, rank uint8) (out []byte, changed bool, err error) {
 	if rank > maxSparseRank {
 		return promote(s, index, rank)
@@ -130,10 +128,9 @@ func promote(s []byte, index int, rank uint8) (out []byte, changed bool, err err
 	return out, setDense(out, index, rank), nil
 }
 
-// joinRuns joins neighbouring runs that have the same value, if one opcode can
-// store the joined run. It starts at the opcode with the offset `at`. Like
-// Redis, it makes at most five steps. Each step joins two runs or moves to the
-// next opcode.
+// joinRuns merges adjacent runs with the same value, starting at s[at]. A merged run must fit into one opcode.
+//
+// Like Redis, joinRuns stops after five steps. A step is either a merge or a move to the next opcode.
 func joinRuns(s []byte, at int) []byte {
 	for range 5 {
 		if at >= len(s) {

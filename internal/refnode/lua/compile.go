@@ -35,8 +35,8 @@ type variable struct {
 	name  string
 	owner *compiler
 	slot  int
-	// captured is true if a closure refers to this variable. Its value is final only after the variable's whole scope
-	// has been compiled.
+	// captured is true if a closure refers to this variable. The flag can change until the compiler reaches the end of
+	// the variable's scope.
 	captured bool
 }
 

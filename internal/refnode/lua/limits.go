@@ -13,8 +13,8 @@ const StepsPerCheck = 100_000
 const (
 	maxCalls       = 20_000 // nested calls, as in Lua
 	maxNativeCalls = 200    // nested calls made from Go code; Lua has the same limit for C code
-	// maxNesting limits the nesting depth of the syntax, summed over all active calls. The limit is needed because each
-	// level takes space on the Go stack.
+	// maxNesting protects the Go stack, which grows with each level of nested Lua syntax. The limit applies to the total
+	// depth of all active calls.
 	maxNesting     = 300_000
 	maxSyntaxDepth = 1000    // syntax nesting depth in one chunk
 	maxCoroutines  = 1000    // coroutines that have started but not finished; each uses a goroutine
@@ -76,12 +76,12 @@ func (s *State) Allocate(n int) {
 	s.Step(n / bytesPerStep)
 }
 
-// exceeded reports whether allocating n more bytes would exceed the memory limit. A single allocation above the
-// limit always does. For a smaller allocation, both of these numbers must be above the limit:
+// exceeded reports whether allocating n more bytes would exceed the memory limit. If n alone is above the limit, the
+// result is true. For a smaller n, both of these numbers must be above the limit:
 //   - the total bytes that this run has allocated
 //   - the growth of the process's live heap
 //
-// The total alone is not enough, because it includes memory that is no longer in use.
+// The total alone is not enough, because it includes garbage.
 func (b *budget) exceeded(n int64) bool {
 	limit := int64(b.Memory)
 	if n > limit {

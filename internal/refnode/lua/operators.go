@@ -173,8 +173,7 @@ func (s *State) less(a, b Value, orEqual bool) bool {
 	return result != orEqual
 }
 
-// callComparison calls the comparison metamethod with the given name. It does so only if both operands have the
-// same function as that metamethod.
+// callComparison calls the named comparison metamethod, but only if it is the same function for both operands.
 func (s *State) callComparison(name string, a, b Value) (result, ok bool) {
 	handler := s.metamethod(a, name)
 	if handler == nil || handler != s.metamethod(b, name) {

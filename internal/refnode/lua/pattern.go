@@ -230,8 +230,8 @@ func inSet(b byte, set string) bool {
 	return found != negated
 }
 
-// classRanges defines the bytes in each character class, such as %a. Every two bytes of a definition are the ends
-// of one range. For example, "az" means the letters a to z.
+// classRanges defines the character classes, such as %a, as lists of byte ranges. For example, "azAZ" means a to z
+// and A to Z.
 var classRanges = [256]string{
 	'a': "azAZ", 'c': "\x00\x1f\x7f\x7f", 'd': "09", 'l': "az", 'p': "!/:@[`{~",
 	's': "\t\r  ", 'u': "AZ", 'w': "azAZ09", 'x': "09afAF", 'z': "\x00\x00",

@@ -126,8 +126,8 @@ func (t *Table) All() iter.Seq2[Value, Value] {
 	}
 }
 
-// scan returns the first key-value pair at or after the position `from`, and the position at which to continue.
-// Positions run through t.array first, and then through t.entries. If no pair is left, the key is nil.
+// scan returns the first key-value pair at or after the given position, and the position for the next call. The key
+// is nil at the end of the table. A scan visits t.array first, and then t.entries.
 func (t *Table) scan(from int) (key, value Value, next int) {
 	for i := from; i < len(t.array)+len(t.entries); i++ {
 		t.state.Step(1)

@@ -118,8 +118,8 @@ func (t *Table) insert(key, value Value) bool {
 	return true
 }
 
-// sizesWith returns the sizes that the array and the hash part will need after the given key is added. The array
-// size is the largest power of two that leaves the array more than half full.
+// sizesWith returns the sizes for the array part and the hash part, with room for the added key. The array is made
+// as large as possible, with two conditions: its size is a power of two, and it is more than half full.
 func (t *Table) sizesWith(added Value) (elements, keys int) {
 	var byBits [maxArrayBits + 1]int
 	total := 0
@@ -142,8 +142,8 @@ func (t *Table) sizesWith(added Value) (elements, keys int) {
 	return elements, keys
 }
 
-// resize changes the sizes of the array and the hash part. It builds them in a temporary table, so that t stays
-// valid if the run is aborted.
+// resize changes the sizes of the array part and the hash part. It works on a temporary table, so that t stays valid
+// if the script is aborted.
 func (t *Table) resize(elements, keys int) {
 	if keys > 0 {
 		keys = 1 << bits.Len(uint(keys-1))

@@ -73,8 +73,8 @@ func packValue(c lua.Call, out []byte, v lua.Value, depth int) []byte {
 	return append(out, mpNil)
 }
 
-// packUnsigned appends n in the shortest form that can hold it. The caller specifies the first form to try by its
-// type code and its size in bytes.
+// packUnsigned appends n in the shortest form that fits. It starts with the given type code and byte size, and moves
+// to wider forms as needed.
 func packUnsigned(out []byte, code byte, size int, n uint64) []byte {
 	for n>>(8*size) != 0 {
 		code, size = code+1, 2*size
@@ -123,10 +123,10 @@ func packTable(c lua.Call, out []byte, t *lua.Table, depth int) []byte {
 	return out
 }
 
-// unpackMessage decodes MessagePack values from the given offset. The limit is the maximum number of values.
-// The result contains the offset at which to continue, and then the values.
+// unpackMessage decodes up to `limit` MessagePack values, starting at the given offset. The result is the next
+// offset, followed by the values.
 //
-// If both the limit and the offset are 0, the result contains all values and no offset.
+// If limit and offset are both 0, it returns all values and no offset.
 func unpackMessage(c lua.Call, limit, offset int) (values []lua.Value) {
 	data, all := c.Text(1), limit == 0 && offset == 0
 	switch {
@@ -137,8 +137,7 @@ func unpackMessage(c lua.Call, limit, offset int) (values []lua.Value) {
 	}
 	u := unpacker{c, data[offset:]}
 	for u.rest != "" && (all || len(values) < limit) {
-		// The number of results and the nesting depth share one limit. So the more values have been decoded, the less
-		// deeply the next value may be nested.
+		// The number of results and the nesting depth share one limit, so earlier results reduce the allowed depth.
 		values = append(values, u.value(len(values)/2))
 	}
 	switch {

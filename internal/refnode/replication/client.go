@@ -74,9 +74,10 @@ func (c *Client) Sync(r Request) (start Start, err error) {
 	return start, nil
 }
 
-// commands returns the commands of the replication handshake. Leaving out "capa eof" is deliberate, and has two
-// effects. The master sends its RDB file with a length prefix. It also starts the transfer without waiting for
-// more replicas.
+// commands returns the commands of the replication handshake.
+//
+// It omits "capa eof" on purpose. The master then sends its RDB file with a length prefix, and does not wait for
+// other replicas to connect first.
 func (r Request) commands() (all []Command) {
 	if r.User != "" {
 		all = append(all, NewCommand("AUTH", r.User, r.Password))

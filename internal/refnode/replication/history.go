@@ -33,9 +33,10 @@ func (h *History) Append(p []byte, size int64) {
 // Len returns the number of bytes that the History has kept.
 func (h *History) Len() int64 { return int64(len(h.backlog)) }
 
-// Branch continues the stream under a new replication ID. A newly promoted master must call it. The old master may
-// have used the next offsets for other writes. With the same ID, one position could then mean two different states
-// of the data.
+// Branch continues the stream under a new replication ID. A newly promoted master must call it.
+//
+// The old master may have accepted writes that this node never received. If both nodes used the same ID, the same
+// position could stand for different data.
 func (h *History) Branch(id string) {
 	if id != h.ID {
 		h.Previous, h.ID = h.Position, id

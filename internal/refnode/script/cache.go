@@ -46,7 +46,7 @@ func (f *Flags) add(name string) (known bool) {
 	return i >= 0
 }
 
-// cutShebang returns the words of the first line, and the code. The code begins with the line
+// cutShebang splits a script into the words of its "#!" line and the remaining code. The code keeps the leading line
 // break, so that line numbers stay correct.
 func cutShebang(source string) (words []string, code string, ok bool) {
 	line, _, ok := strings.Cut(source, "\n")

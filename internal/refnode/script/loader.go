@@ -6,12 +6,11 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/lua"
 )
 
-// A loader runs the code of libraries. That code sees different globals at different times:
-//   - While a library loads, it sees only a reduced `redis` table (whileLoading).
-//   - When its functions run later, they see all globals (whileRunning).
+// A loader runs the code of libraries. While a library loads, it sees only a reduced `redis` table. When its
+// functions run later, they see all globals.
 //
-// To make the switch possible, the actual table of globals is empty. Its metatable uses __index to forward each
-// lookup to one of the two tables above.
+// To allow this switch, the real table of globals is empty. It uses __index to forward each lookup to either
+// whileLoading or whileRunning.
 type loader struct {
 	*interpreter
 	whileLoading, whileRunning *lua.Table

@@ -12,8 +12,8 @@ const (
 	replicateToReplicas = 2
 	replicateToAll      = replicateToAOF | replicateToReplicas
 
-	// commandSize is the estimated memory for one command, in bytes. Allocations also cost interpreter steps, so each
-	// command adds to the script's step count too.
+	// commandSize is how many bytes a script is charged for each command that it calls. Like any allocation, this
+	// estimate also adds to the script's step count.
 	commandSize = 4 << 10
 )
 

@@ -7,8 +7,8 @@ import (
 
 // A monitor is a mutex with a condition variable that signals changes to the guarded data. Call init before use.
 //
-// Waiting on a monitor does not stop virtual time, because testing/synctest treats a goroutine that waits on a
-// sync.Cond as "durably blocked".
+// Virtual time can advance while a goroutine waits for a change, because testing/synctest counts sync.Cond.Wait as
+// "durably blocked".
 type monitor struct {
 	sync.Mutex
 	changed sync.Cond
@@ -34,10 +34,8 @@ func (m *monitor) setDeadline(d *deadline, t time.Time) {
 
 // A deadline limits how long goroutines wait on a monitor. It is guarded by that monitor.
 //
-// Setting a deadline must be cheap, because clients do it for each command. Two rules achieve this:
-//   - The timer runs only while a goroutine is waiting.
-//   - Moving the deadline to a later time leaves the timer unchanged. The timer fires too early, and the waiting
-//     goroutine starts it again.
+// Clients set a deadline for each command, so this must be cheap. The timer is therefore started only when a
+// goroutine waits. It is not reset when the deadline is extended: it just fires early and is started again.
 type deadline struct {
 	at      time.Time // zero: no deadline
 	timer   *time.Timer
@@ -47,8 +45,7 @@ type deadline struct {
 // The method `passed` returns true if a deadline is set and has passed.
 func (d *deadline) passed() bool { return !d.at.IsZero() && time.Until(d.at) <= 0 }
 
-// The method `arm` starts the timer, unless it is already set to this deadline
-// or an earlier time. The timer wakes the waiting goroutines.
+// arm makes sure that a timer wakes the waiting goroutines no later than the deadline.
 func (d *deadline) arm(m *monitor) {
 	if d.at.IsZero() || !d.firesBy.IsZero() && !d.at.Before(d.firesBy) {
 		return

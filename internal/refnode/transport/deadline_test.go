@@ -84,8 +84,8 @@ func TestReadAndWriteDeadlinesAreIndependent(t *testing.T) {
 	})
 }
 
-// blockedUntil measures how long a Read blocks. The Read starts with a deadline of one second. While the Read is
-// blocked, blockedUntil calls its last argument, a function that changes the deadline.
+// blockedUntil returns how long a Read blocks if its deadline changes during the call. The deadline starts at one
+// second, and the function `move` changes it.
 func blockedUntil(t *testing.T, wrap func(net.Conn) net.Conn, move func(net.Conn, time.Time)) time.Duration {
 	client, _ := connect(t, transport.NewMemory())
 	client = wrap(client)

@@ -69,8 +69,7 @@ func (g *Gate) Wait(ctx context.Context) error {
 	return nil
 }
 
-// The method `opening` returns a channel that is closed when the gate opens. If the gate is
-// already open, the channel is already closed.
+// opening returns a channel that is closed as soon as the gate is open, which may be immediately.
 func (g *Gate) opening() <-chan struct{} {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -19,14 +19,12 @@ type gatedConn struct {
 	closed          bool
 	abort           bool // set by SetLinger: Close resets the connection
 
-	// These fields hold data and an error that Read received from Conn after the gate was
-	// shut.
+	// These fields hold the result of a Conn.Read that returned while the gate was shut.
 	late    []byte
 	lateErr error
 	hasLate atomic.Bool // `late` or `lateErr` is set; written only while the lock is held
 
-	// The field `backlog` has data that Write could not send because the gate
-	// was shut. The method `flush` sends this data later.
+	// backlog holds data that was written while the gate was shut. The flush method sends it later.
 	backlog ring
 	// holding is true while the backlog has data, or while Close is waiting for the backlog to be sent. Take the lock
 	// to change it.
@@ -92,10 +90,8 @@ func (c *gatedConn) storeLate(p []byte, err error) {
 	c.hasLate.Store(len(c.late) > 0 || err != nil)
 }
 
-// timedOut returns the error to report after a Read or Write on c.Conn has timed out.
-//
-// Close interrupts running calls by making them time out. So if the connection is closed, the error is
-// net.ErrClosed instead of the timeout.
+// timedOut returns the error to report for a timeout on c.Conn. After Close, this is net.ErrClosed, because Close
+// uses a timeout to interrupt Read and Write.
 func (c *gatedConn) timedOut(op string, err error) error {
 	c.Lock()
 	defer c.Unlock()
@@ -184,8 +180,8 @@ func (c *gatedConn) SetWriteDeadline(t time.Time) error {
 	return c.setBoth(&c.writeBy, t, c.Conn.SetWriteDeadline)
 }
 
-// setBoth sets two deadlines to the time t: the deadline d of this wrapper, and the matching deadline of c.Conn.
-// The last argument is the function that sets the deadline of c.Conn.
+// setBoth sets a deadline on both this wrapper and c.Conn. It stores t in d for the wrapper, and calls set(t) for
+// c.Conn.
 func (c *gatedConn) setBoth(d *deadline, t time.Time, set func(time.Time) error) error {
 	c.Lock()
 	defer c.Unlock()

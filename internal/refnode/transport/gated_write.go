@@ -24,8 +24,7 @@ func (c *gatedConn) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// directWriteDone is called when a Write that went directly to Conn, bypassing the backlog, has finished. A
-// flush of the backlog may be waiting for that Write.
+// directWriteDone is called after each Write that bypassed the backlog. A flush may be waiting for that Write to end.
 func (c *gatedConn) directWriteDone() {
 	if c.directWrites.Add(-1) == 0 && c.holding.Load() {
 		c.Lock()
@@ -67,10 +66,10 @@ func (c *gatedConn) queuedWriteDone() {
 	c.changed.Broadcast()
 }
 
-// startFlush starts to send the backlog, if there is data to send and the gate is open.
+// startFlush starts sending the backlog, if it has data and the gate is open.
 //
-// It does nothing while a Write is writing directly to c.Conn, because that data could land between two chunks of
-// the backlog. Checking this once is enough: while c.holding is true, every new Write goes to the backlog.
+// It does nothing during a direct write to c.Conn, which could end up in the middle of the backlog's data. No new
+// direct write can start during the flush, because c.holding is true.
 func (c *gatedConn) startFlush() {
 	if c.holding.Load() && c.directWrites.Load() == 0 && !c.flushing && !c.link.Out.IsShut() {
 		c.flushing = true
@@ -79,9 +78,9 @@ func (c *gatedConn) startFlush() {
 }
 
 // flush sends the backlog while the gate is open. When the backlog is empty, there are three cases:
-//   - A Write is still adding data. That Write will start a new flush, so this one just returns.
-//   - Close was called. The method closes c.Conn.
-//   - Otherwise, later Writes may use c.Conn directly again.
+//   - A Write is still adding data. That Write will start the next flush, so this one just returns.
+//   - Close was called. Then flush closes c.Conn.
+//   - In the normal case, later Writes may use c.Conn directly again.
 func (c *gatedConn) flush() {
 	buf := make([]byte, chunk)
 	c.Lock()

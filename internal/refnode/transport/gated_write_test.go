@@ -97,8 +97,7 @@ func TestGateLosesNoData(t *testing.T) {
 	})
 }
 
-// The function `sending` starts a goroutine that writes p in several pieces. If a Write times
-// out, the goroutine continues with the remaining data.
+// sending starts a goroutine that writes p in several pieces. After a timeout, it continues with the remaining data.
 func sending(conn net.Conn, p []byte, seed uint64) <-chan error {
 	r := rand.New(rand.NewPCG(seed, 0))
 	return async(func() error {
@@ -114,8 +113,7 @@ func sending(conn net.Conn, p []byte, seed uint64) <-chan error {
 	})
 }
 
-// The function `receiving` starts a goroutine that reads until it has received
-// all bytes of `want`. If a Read times out, the goroutine repeats it.
+// receiving starts a goroutine that reads until all expected bytes have arrived. It retries after a timeout.
 func receiving(conn net.Conn, want []byte, seed uint64) <-chan error {
 	r := rand.New(rand.NewPCG(seed, 0))
 	return async(func() error {
@@ -165,8 +163,7 @@ func TestGateKeepsWritesInOnePiece(t *testing.T) {
 	})
 }
 
-// A slow connection reports each Write and then blocks the Write until the test lets it
-// continue.
+// slow is a connection that reports each Write to the test, and then blocks until the test lets it continue.
 type slow struct {
 	net.Conn
 	writes chan string
@@ -179,8 +176,8 @@ func (c slow) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// The backlog is sent in several chunks, and no other data may come between them. So sending may start only after
-// the running Writes have finished. Later Writes must wait until the whole backlog is sent.
+// No other data may get between the chunks of the backlog. So the backlog must wait for Writes in progress, and new
+// Writes must wait for the backlog.
 func TestBacklogIsNotMixedWithOtherWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, inner := connect(t, transport.NewMemory())

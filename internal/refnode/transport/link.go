@@ -24,11 +24,10 @@ type Link struct {
 	In, Out *Gate
 }
 
-// Wrap returns a connection that sends and receives the data of conn through the gates of l.
-// While the gates are open, each Read and Write needs only a few additional atomic operations.
+// Wrap returns a connection whose data passes through the gates of l. The gates keep a reference to the connection
+// until it is closed.
 //
-// The gates keep a reference to the connection until the connection is closed. Wrap starts no
-// permanent goroutine: a goroutine runs only while it sends data that a shut gate has delayed.
+// Open gates add only a few atomic operations to each Read and Write. A goroutine is used only to send delayed data.
 func (l Link) Wrap(conn net.Conn) net.Conn {
 	if l.In == nil && l.Out == nil {
 		return conn

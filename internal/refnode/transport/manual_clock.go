@@ -31,13 +31,10 @@ func (m *Manual) AfterFunc(d time.Duration, f func()) Timer {
 	return t
 }
 
-// Advance moves the clock forward by d, which must not be negative.
+// Advance moves the clock forward by d, which must not be negative. Do not call it concurrently or from a callback.
 //
-// It runs the callback of each timer that expires on the way, earliest first. This includes timers that the
-// callbacks themselves set. While a callback runs, the clock shows the expiry time of its timer. Advance returns
-// after the last callback has finished.
-//
-// Do not call Advance concurrently or from a callback.
+// Before it returns, Advance runs the callbacks of all timers that become due, in order. This includes timers set by
+// those callbacks. During a callback, the clock shows the time at which the timer was due.
 func (m *Manual) Advance(d time.Duration) {
 	until := m.Now().Add(d)
 	for f := m.next(until); f != nil; f = m.next(until) {
@@ -45,8 +42,8 @@ func (m *Manual) Advance(d time.Duration) {
 	}
 }
 
-// next moves the clock to the expiry of the next timer, and returns that timer's function. It never goes past the
-// given time. If no timer is due by that time, the clock stops there and the result is nil.
+// next moves the clock to the next timer and returns that timer's function. If no timer is due by `until`, it moves
+// the clock to `until` and returns nil.
 func (m *Manual) next(until time.Time) func() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

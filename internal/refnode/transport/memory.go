@@ -16,13 +16,11 @@ const (
 	lastPort        = 65535
 )
 
-// Memory is a network without sockets. It connects goroutines of this process, and buffers 256
-// KiB for each direction of a connection. It behaves like loopback TCP on Linux. Its addresses
-// have the same form: the first free port is 127.0.0.1:10000.
+// Memory is an in-process network without sockets. It behaves like loopback TCP on Linux, with addresses starting at
+// 127.0.0.1:10000. Each connection buffers 256 KiB per direction. A Memory has no goroutines and need not be closed.
 //
-// Memory works inside a testing/synctest bubble: goroutines that wait are durably blocked, and
-// deadlines use virtual time. Connections that are created in a bubble must be used only in
-// this bubble. A Memory has no goroutines and does not have to be closed.
+// Memory works inside a testing/synctest bubble: waiting goroutines are durably blocked, and deadlines use virtual
+// time. A connection created in a bubble must be used only there.
 //
 // Dial can be used with go-redis:
 //
@@ -75,8 +73,7 @@ func (m *Memory) remove(at netip.AddrPort) {
 	delete(m.listeners, at)
 }
 
-// The method `free` returns an address with the next free port. If there is no free port, the
-// port in the result is 0.
+// free returns an address with the next free port, or with port 0 if all ports are in use.
 func (m *Memory) free(ip netip.Addr) netip.AddrPort {
 	for range lastPort - firstListenPort + 1 {
 		at := netip.AddrPortFrom(ip, uint16(m.nextPort))

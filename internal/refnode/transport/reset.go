@@ -2,9 +2,9 @@ package transport
 
 import "net"
 
-// Reset closes conn so that the peer gets syscall.ECONNRESET. Data that was not sent yet is
-// lost. A shut gate does not delay the reset. If conn wraps another connection, as *tls.Conn
-// does, Reset resets the innermost connection. If a connection has no method SetLinger, it is
+// Reset closes conn so that the peer gets syscall.ECONNRESET, even through a shut gate. Unsent data is lost.
+//
+// For a wrapper such as *tls.Conn, it resets the innermost connection. A connection without a SetLinger method is
 // closed normally.
 func Reset(conn net.Conn) error {
 	for {

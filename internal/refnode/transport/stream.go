@@ -13,9 +13,8 @@ type stream struct {
 	monitor
 	bytes ring
 
-	// The field `stalled` becomes true when the ring is full. Write then waits
-	// until half of the ring is free. Without this rule, Write would be woken
-	// for each byte that is read.
+	// stalled is set when the ring becomes full. Write then waits until the ring is half empty, instead of waking up for
+	// every byte that is read.
 	stalled bool
 	writing bool // a call of Write is in progress; other calls wait, so that their data is not mixed
 

@@ -24,8 +24,8 @@ type Changes struct {
 	// The node must end the subscriptions to shard channels in these slots.
 	Left []uint16
 
-	// Dirty lists the slots whose keys this node must delete. A master with a higher config epoch has taken these
-	// slots, but this node still has keys in them.
+	// Dirty lists the slots that this node has lost to a master with a higher config epoch. It includes only slots that
+	// still have keys here. The node must delete those keys.
 	Dirty []uint16
 }
 

@@ -1,19 +1,15 @@
 package view
 
-// Claim handles a master's announcement that it owns the given slots. id identifies that master, and epoch is its
-// config epoch. hasKeys reports whether this node has keys in a slot.
+// Claim handles a master's announcement that it owns the given slots. Pass that master's ID and config epoch.
+// Claims from this node or from an unknown node are ignored.
 //
-// The master gets a claimed slot in three cases:
+// The master gets a slot in any of these cases, unless this node is importing the slot:
 //   - The slot has no owner.
-//   - The current owner no longer claims the slot.
-//   - The current owner has a lower config epoch.
+//   - The owner no longer claims the slot.
+//   - The owner has a lower config epoch.
 //
-// A slot that this node is importing always keeps its owner.
-//
-// If this node's shard loses its last slot, this node becomes a replica of the new owner. Otherwise this node must
-// delete its keys in the lost slots: see [Changes].
-//
-// Claim does nothing if the ID is unknown or belongs to this node.
+// If this node loses a slot, it must delete the slot's keys: see [Changes]. hasKeys reports whether there are any.
+// If this node's shard loses all slots, the node normally becomes a replica of the new owner instead: see finishClaim.
 func (v *View) Claim(id string, epoch uint64, slots *SlotSet, hasKeys func(slot uint16) bool) {
 	claimant, ok := v.byID[id]
 	if !ok || claimant == v.me {
@@ -63,8 +59,7 @@ func (v *View) markUnclaimed(owner *Node, owned, claimed *SlotSet) {
 	}
 }
 
-// NewerOwner looks for a node that claims one of the slots and has a config epoch higher than the given epoch.
-// It returns nil if there is none.
+// NewerOwner returns a node that claims any of the slots with a config epoch above the given one, or nil.
 func (v *View) NewerOwner(slots *SlotSet, epoch uint64) *Node {
 	for slot := range slots.All() {
 		if owner := v.owners[slot]; owner != nil && owner.ConfigEpoch > epoch && !v.unclaimed.Has(slot) {
@@ -92,8 +87,7 @@ func (v *View) finishClaim(claimant, loser *Node, taken, claimed int, dirty []ui
 
 // grandMaster returns the master of this node's master, or nil if there is none.
 //
-// This node and its master may be replicas of each other. The result is nil in that case too, which leaves the
-// cycle for an operator to repair.
+// It also returns nil if the two nodes are replicas of each other. An operator has to repair such a cycle.
 func (v *View) grandMaster() *Node {
 	master := v.byID[v.me.MasterID]
 	if master == nil {

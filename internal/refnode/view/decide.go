@@ -23,7 +23,7 @@ type Query struct {
 	ReadOnly bool // the connection has sent READONLY
 
 	// Exists reports whether this node has the key. An expired key counts as missing. Exists must not change anything.
-	// Decide calls it only if the slot is migrating or importing, so it may be nil for all other slots.
+	// It is needed only if the slot is migrating or importing, and may be nil for other slots.
 	Exists func(key []byte) bool
 }
 
@@ -48,12 +48,10 @@ type Decision struct {
 	Node *Node  // node that serves the slot, if Kind is Moved or Ask
 }
 
-// Decide decides whether this node serves a command. It does not allocate
-// memory.
+// Decide decides whether this node serves a command. It does not allocate memory.
 //
-// The rules below are in the same order as in Redis. Before these rules, the
-// method `scan` checks that all keys are in one slot and that this slot has an
-// owner.
+// All keys must be in one slot, and the slot must have an owner. After this check, the numbered rules apply, in the
+// same order as in Redis.
 func (v *View) Decide(q *Query) Decision {
 	k, refusal := v.scan(q)
 	if refusal != Serve {
@@ -76,10 +74,8 @@ func (v *View) Decide(q *Query) Decision {
 		return Decision{Kind: Serve}
 	}
 
-	// Rule 4: the slot is migrating, and at least one key is missing on this node.
-	//   - If only some keys are missing, the client has to try again.
-	//   - If all keys are missing, the client is redirected to the target of the migration.
-	//   - If all keys are missing but this node is itself the target, it serves the command.
+	// Rule 4: the slot is migrating, and keys are missing on this node. If only some are missing, the client must try
+	// again. If all are missing, the target of the migration serves the command. The target can be this node itself.
 	if k.phase == migrating && k.missing > 0 {
 		if k.existing > 0 {
 			return Decision{Kind: TryAgain}

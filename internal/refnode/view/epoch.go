@@ -36,9 +36,8 @@ func (v *View) newEpoch() uint64 {
 	return v.epoch
 }
 
-// ResolveCollision handles the case that this node has the same config epoch as the master with the given id.
-// If this node has the smaller ID of the two, it takes a new config epoch. Every master follows this rule, so in
-// the end all masters have different epochs.
+// ResolveCollision breaks a tie in config epochs between this node and the given master. The node with the smaller ID
+// takes a new epoch. Every master follows this rule, so all masters end up with different epochs.
 func (v *View) ResolveCollision(id string) (bumped bool) {
 	n, ok := v.byID[id]
 	if !ok || !n.IsMaster() || !v.me.IsMaster() || n.ConfigEpoch != v.me.ConfigEpoch || n.ID <= v.me.ID {

@@ -15,8 +15,7 @@ func errorf(format string, args ...any) error { return Error(fmt.Sprintf(format,
 
 func unknownNode(id string) error { return errorf("Unknown node %s", shown(id)) }
 
-// The function `shown` returns an ID as Redis prints it. Redis treats the ID as a C string, so
-// the output ends before the first zero byte.
+// shown returns an ID as Redis prints it: as a C string, which ends at the first zero byte.
 func shown(id string) string {
 	id, _, _ = strings.Cut(id, "\x00")
 	return id

@@ -1,7 +1,7 @@
 package view
 
-// Meet adds n to the known nodes. If n is already known, Meet updates its entry, and n keeps its slots unless it
-// has become a replica. Meet also raises the current epoch to at least the config epoch of n.
+// Meet adds n to the view, or updates its entry. A known node keeps its slots unless it has become a replica. The
+// current epoch is raised to at least n.ConfigEpoch.
 //
 // Meet does nothing if n is this node, because a node has the best information about itself.
 func (v *View) Meet(n Node) {
@@ -53,9 +53,9 @@ func (v *View) FinishHandshake(n *Node, id string) {
 // Remove is like [View.Forget], except that n may be this node's own master.
 func (v *View) Remove(n *Node) { v.forget(n) }
 
-// SetHealth sets the health of the member with the given id. If `pfail` is true, this node cannot
-// reach the member. If `fail` is true, the cluster agrees that the member is down. The result `ok`
-// is false if the id is unknown.
+// SetHealth sets the failure flags of the node with the given ID. It returns false if the ID is unknown.
+//
+// pfail means that the node is unreachable from here. fail means that the cluster agrees that the node is down.
 func (v *View) SetHealth(id string, pfail, fail bool) (ok bool) {
 	n, ok := v.byID[id]
 	if !ok {
@@ -97,11 +97,10 @@ func closeSlotsTo(open map[uint16]*Node, n *Node) {
 	}
 }
 
-// Reset works like CLUSTER RESET: this node becomes a master that has no slots and knows no other node.
-// A non-empty newID selects CLUSTER RESET HARD: the node also takes the new ID, and all epochs become 0.
+// Reset runs CLUSTER RESET: this node becomes a master without slots, and forgets all other nodes. Pass a newID for a
+// hard reset, which also changes the node's ID and sets all epochs to 0.
 //
-// Set hasKeys if the node has keys. A master with keys refuses the reset. A replica with keys accepts the reset
-// and must delete the keys afterwards.
+// If the node has keys, a master refuses the reset. A replica accepts it, and must then delete the keys.
 func (v *View) Reset(newID string, hasKeys bool) error {
 	if v.me.IsMaster() && hasKeys {
 		return Error("CLUSTER RESET can't be called with master nodes containing keys")

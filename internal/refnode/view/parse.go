@@ -32,14 +32,13 @@ func ParseSlots(args [][]byte) ([]uint16, error) {
 	return slots, nil
 }
 
-// ParseRanges parses the arguments of CLUSTER ADDSLOTSRANGE and DELSLOTSRANGE, and returns all slots in the
-// ranges. An odd number of arguments causes [ErrArity].
+// ParseRanges parses the arguments of CLUSTER ADDSLOTSRANGE and DELSLOTSRANGE, and returns all slots in the ranges.
+// It returns [ErrArity] for an odd number of arguments.
 //
-// Parsing stops at the first slot that occurs twice. The rest does not matter, because [View.AddSlots] and
-// [View.DelSlots] refuse any list with a duplicate.
+// It stops at the first duplicate slot, because [View.AddSlots] and [View.DelSlots] will refuse the list anyway.
 //
-// If a command has two mistakes, Redis may report one and this package the other. The reason is that Redis checks
-// after each range whether its slots are assigned, while this package parses all ranges first.
+// Unlike Redis, this package parses all ranges before it checks which slots are assigned. So if a command has several
+// mistakes, Redis may report a different one.
 func ParseRanges(args [][]byte) ([]uint16, error) {
 	if len(args) == 0 || len(args)%2 != 0 {
 		return nil, ErrArity

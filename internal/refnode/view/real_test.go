@@ -133,8 +133,8 @@ func parseNode(t *testing.T, fields []string) view.Node {
 	return n
 }
 
-// assign adds the slots in a line of CLUSTER NODES to the view. If the parameter `open` is false, it adds the
-// slots that the node owns. If `open` is true, it adds the migrating and importing slots.
+// assign adds slots from a line of CLUSTER NODES to the view. It adds either the node's own slots or, if `open` is
+// true, the migrating and importing slots.
 func assign(t *testing.T, v *view.View, id string, slots []string, open bool) {
 	t.Helper()
 	for _, word := range slots {

@@ -14,9 +14,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
-// The function `captures` returns replies that were recorded with redis-server 7.0.15. The keys
-// of the map are the names of the replies. If a name ends with "(start)", only the beginning
-// of the reply was recorded.
+// captures returns recorded replies of redis-server 7.0.15, by name. If a name ends with "(start)", only the
+// beginning of the reply was recorded.
 func captures(t *testing.T) map[string]string {
 	t.Helper()
 	text, err := os.ReadFile("testdata/redis-7.0.15.txt")

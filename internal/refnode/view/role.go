@@ -20,10 +20,10 @@ func (v *View) Replicate(id string, hasKeys bool) error {
 	return nil
 }
 
-// BecomeReplica makes this node a replica of the node with the given id. Unlike [View.Replicate],
-// it does not check whether this is allowed. The slots of this node become unassigned.
-// BecomeReplica does nothing if the id is unknown, or if it is the ID of this node or of its
-// current master.
+// BecomeReplica makes this node a replica of the given node, without the checks of [View.Replicate]. This node's
+// slots become unassigned.
+//
+// Nothing happens if the given node is unknown, is this node, or is already the master.
 func (v *View) BecomeReplica(id string) {
 	n, ok := v.byID[id]
 	if !ok || n == v.me || v.replicates(n) {
@@ -69,10 +69,10 @@ func (v *View) CheckFailover(mode FailoverMode) error {
 	return nil
 }
 
-// Promote makes this replica the owner of its master's slots, with a new config epoch and
-// without an election. Promote does nothing if this node is already a master, or if its master
-// is unknown. In the view, the old master remains a master without slots until it announces
-// another role.
+// Promote makes this replica a master, without an election. It takes the old master's slots and a new config epoch.
+// The view still shows the old master as a master, until that node announces its new role.
+//
+// Promote does nothing if this node is already a master, or if its master is unknown.
 func (v *View) Promote() {
 	if old := v.master(v.me); old != v.me && old != nil {
 		epoch, _ := v.BumpEpoch()
@@ -80,8 +80,8 @@ func (v *View) Promote() {
 	}
 }
 
-// WinElection is like [View.Promote], but uses the epoch of an election. This node must be the replica of a known
-// master.
+// WinElection makes this replica a master after it has won the election for the given epoch. It takes all slots of
+// its old master, which must be in the view.
 func (v *View) WinElection(epoch uint64) {
 	slots := v.SlotsOf(v.master(v.me))
 	v.RaiseConfigEpoch(v.me, epoch)

@@ -126,8 +126,7 @@ func (v *View) rangesByOwner() map[*Node][]Range {
 	return ranges
 }
 
-// The method `runs` returns an iterator over the ranges of slots that have the same owner, in
-// ascending order. Each range is as long as possible. Unassigned slots are skipped.
+// runs iterates over the assigned slots in ascending order. Adjacent slots with the same owner form one range.
 func (v *View) runs() iter.Seq2[Range, *Node] {
 	return func(yield func(Range, *Node) bool) {
 		for first := 0; first < hashtag.Slots; {

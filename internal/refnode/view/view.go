@@ -62,10 +62,10 @@ func (v *View) Myself() *Node { return v.me }
 // MyID returns the reply to CLUSTER MYID.
 func (v *View) MyID() string { return v.me.ID }
 
-// Node returns the known node with the given id. The pointer stays valid as long as the node
-// is known. The caller may change the addresses, the offset, the times and the links of the
-// node directly. The role, the epoch and the health must be changed with methods of the View,
-// because decisions depend on them.
+// Node returns the node with the given ID. The pointer is valid as long as the node is in the view.
+//
+// The caller may change addresses, offset, times and links directly. Role, epoch and health affect the view's
+// decisions, so change them only through methods of View.
 func (v *View) Node(id string) (n *Node, ok bool) {
 	n, ok = v.byID[id]
 	return n, ok

@@ -10,10 +10,11 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/view"
 )
 
-// Most tests use a cluster of these nodes. Node A owns the lower half of the slots, including
-// the slots of the keys "bar" (slot 5061) and "b" (slot 3300). Node B owns the upper half,
-// including the slot of the key "foo" (slot 12182). Node R is a replica of A, and node S is a
-// replica of B.
+// Most tests use a cluster of these nodes:
+//   - A owns the lower half of the slots, with the keys "bar" (slot 5061) and "b" (slot 3300).
+//   - B owns the upper half, with the key "foo" (slot 12182).
+//   - R is a replica of A.
+//   - S is a replica of B.
 var (
 	nodeA = view.Node{ID: strings.Repeat("a", 40), IP: "127.0.0.1", Port: 7001, BusPort: 17001, ConfigEpoch: 1, Offset: 1, Connected: true}
 	nodeB = view.Node{ID: strings.Repeat("b", 40), IP: "127.0.0.1", Port: 7002, BusPort: 17002, ConfigEpoch: 2, Offset: 1, Connected: true}

@@ -63,11 +63,10 @@ func newTrackedKey(name string) *trackedKey {
 
 func (k *trackedKey) String() string { return k.name }
 
-// learn applies the results of one call to the possible states of the key. It discards the states that contradict
-// the results. If no state remains, the call reported a wrong result, and learn returns an error. Otherwise it
-// returns the lowest and the highest possible sum of the replies.
+// learn updates the key's possible states with the results of one call. It returns an error if no state can explain
+// the results. Set inOrder if the requests ran in the given order.
 //
-// Set inOrder if the requests ran in the given order.
+// least and most are the bounds for the sum of the integer replies.
 func (k *trackedKey) learn(all []report, inOrder bool) (least, most int, err error) {
 	var done []report
 	for _, t := range all {
@@ -135,8 +134,8 @@ func (k *trackedKey) after(before possibleStates, left []report, inOrder bool) p
 	return all
 }
 
-// drift accounts for the writes with an unknown outcome, which the server may still run at any time.
-// It returns the given states plus all states that these writes could produce.
+// drift returns the given states, plus all states that delayed writes could produce. These are the writes with an
+// unknown outcome, which the server may still run at any time.
 func (k *trackedKey) drift(from possibleStates) possibleStates {
 	all := maps.Clone(from)
 	for next := slices.Collect(maps.Keys(from)); len(next) > 0; {
@@ -160,8 +159,8 @@ func (k *trackedKey) drift(from possibleStates) possibleStates {
 	return all
 }
 
-// The method `in` runs the request in each of the given states and returns the new states.
-// It skips a state if the request could not have produced the reported reply there.
+// in applies the request to each of the given states and returns the new states. It drops states that do not fit the
+// reported reply.
 func (t report) in(before possibleStates) possibleStates {
 	after := make(possibleStates)
 	for w := range before {

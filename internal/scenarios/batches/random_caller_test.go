@@ -150,8 +150,8 @@ func (c *caller) check(call *madeCall, err error) {
 	}
 	ctx, cancel := c.deadline()
 	defer cancel()
-	// If requests must not run twice, even a long deadline does not guarantee that the retry succeeds.
-	// Retry skips a request when a later request for the same key may already have run.
+	// If requests must not run twice, Retry can fail even with plenty of time. For example, after two writes to one key,
+	// it skips the first write if the second may already have run.
 	c.hasTime = c.hasTime && !call.once
 	twice := !call.once && c.random.IntN(2) == 0
 	if twice {
@@ -192,9 +192,8 @@ func (c *caller) checkError(err error, o *batch.Outcomes) {
 	}
 }
 
-// learn checks the results of some of the call's requests against the possible states of their keys.
-//   - at lists the indexes of the requests to check.
-//   - counted is the sum of the replies that the call had received before these requests.
+// learn checks the results of a call against the possible states of its keys. It checks only the requests whose
+// indexes are in `at`. After a retry, `counted` is the sum of the replies from the first attempt.
 func (c *caller) learn(call *madeCall, at []int, counted int, twice bool) {
 	byKey := make(map[*trackedKey][]report)
 	for _, i := range at {

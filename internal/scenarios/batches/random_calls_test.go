@@ -134,8 +134,8 @@ func (c *caller) pairs(keys []*trackedKey, expires bool) (pairs []batch.Pair, re
 	return pairs, requests
 }
 
-// checkPairs is like check, but for calls that set key-value pairs. If a key occurs in several pairs, only
-// the last pair is sent, and all of them get the same outcome.
+// checkPairs checks the results of a call that sets key-value pairs. If a key occurs in several pairs, only the last
+// one is sent, and the earlier ones share its outcome.
 func (c *caller) checkPairs(keys []*trackedKey, requests []request, results *batch.Results, err error) {
 	last := make(map[*trackedKey]int)
 	for i, k := range keys {

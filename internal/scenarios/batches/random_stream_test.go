@@ -57,8 +57,7 @@ func (s *stream) write(seq iter.Seq2[string, error]) {
 	s.end(true)
 }
 
-// The function `taken` returns an iterator over items. The iterator adds 1 to s.taken for each item
-// that is read.
+// taken returns an iterator over the items. It counts the consumed items in s.taken.
 func taken[T any](s *stream, items []T) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		for _, item := range items {

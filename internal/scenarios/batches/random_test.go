@@ -35,8 +35,8 @@ func TestRandomBatchesReportTrueOutcomes(t *testing.T) {
 		})
 	})
 	t.Run("real", func(t *testing.T) {
-		// If no real cluster is available, skip the whole subtest here. Skipping each round is not enough: runRounds
-		// would see none of the events that it expects, and would fail.
+		// Without a real cluster, skip the whole subtest. If only the rounds were skipped, runRounds would fail because the
+		// expected events never happened.
 		realcluster.Require(t)
 		// Disable automatic failovers. On a busy machine, an unplanned failover could start and lose writes.
 		cfg := harness.Config{Replicas: 1, Lines: []string{"cluster-replica-no-failover yes", fmt.Sprint("cluster-node-timeout ", nodeTimeout.Milliseconds())}}
@@ -46,8 +46,8 @@ func TestRandomBatchesReportTrueOutcomes(t *testing.T) {
 	})
 }
 
-// spareRounds is the maximum number of extra rounds. The test must see every kind of event, but the regular rounds
-// are random and may miss one. The extra rounds run only in that case.
+// spareRounds limits the number of extra rounds. They run only if, by chance, some kind of event has not occurred in
+// the regular rounds.
 const spareRounds = 3
 
 // runRounds runs rounds, and checks that each important event has happened in at least one of them.

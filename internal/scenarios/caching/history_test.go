@@ -14,8 +14,8 @@ type history struct {
 
 	mu     sync.Mutex
 	writes []write
-	// certain is the index of the oldest write that a read may return. Shortly after a migration, this limit does not
-	// apply to a read that reports the key as missing.
+	// certain is the index of the oldest write that a read may return. There is one exception: shortly after a migration,
+	// a read may return an older "key is missing".
 	certain  int
 	own      int       // index of the last write made by the caching client itself
 	migrates time.Time // end time of the slot's last migration; set to a future time while a migration runs
@@ -41,8 +41,8 @@ func (h *history) doneBefore(t time.Time) int {
 	return n
 }
 
-// expect must be called before a read. After the read, call the returned function to check that the value is fresh
-// enough. Its second argument is how long a write by another client may take to become visible.
+// expect is called before a read, and returns a function that checks whether the value read is fresh enough. The check
+// allows writes of other clients to be delayed by up to `late`.
 func (h *history) expect() func(value string, late time.Duration) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()

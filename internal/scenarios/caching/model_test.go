@@ -17,8 +17,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testseed"
 )
 
-// Readers run while one goroutine writes and disturbs the cluster. No read may return a value that is staler than the
-// cache guarantees.
+// Readers run while one goroutine writes and disturbs the cluster. Every value must be as fresh as the cache promises.
 func TestNoValueIsOlderThanPromised(t *testing.T) {
 	seeds, steps := 1, 8_000
 	if harness.Soaks() {
@@ -166,10 +165,10 @@ func (m *model) values(mget []any) ([]any, error) {
 	return m.cached.Do(ctx, mget...).Slice()
 }
 
-// catchUp brings the cache up to date. Later reads must see all writes made so far, whatever the timing.
+// catchUp brings the cache up to date, so that later reads must see all writes made so far.
 //
-// catchUp refreshes the slot map if necessary, and runs a script without keys. The script makes the cache wait:
-// before an entry is served again, all earlier invalidations on the entry's connection must have arrived.
+// It does this by running a script without keys. After such a script, the cache waits for pending invalidations
+// before it serves an entry.
 func (m *model) catchUp() {
 	if m.oldMap {
 		require.NoError(m.T, m.WaitReady())

@@ -77,8 +77,7 @@ func TestOptionsOfGoRedis(t *testing.T) {
 	embedded(t, func(f *fixture) {
 		for name, tc := range map[string]struct {
 			opts redis.ClusterOptions
-			// The first field says whether an ordinary read is cached.
-			// The second field says whether a read with redis.WithCache is cached.
+			// These fields say whether a read is cached: `plain` for an ordinary read, `asked` for one with redis.WithCache.
 			plain, asked bool
 		}{
 			"default":   {redis.ClusterOptions{}, true, true},

@@ -14,8 +14,8 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// If the replies on a connection are late, the client sends a read on another connection. The
-// caller can cancel this read too, both while the client connects and while it waits for the reply.
+// When a connection is slow to reply, the client sends reads on another connection. It must be possible to cancel
+// such a read, both during the dial and during the wait for the reply.
 func TestReadOnAnotherConnectionIsCancelled(t *testing.T) {
 	for name, disturb := range map[string]func(c *harness.Cluster){
 		"connecting": holdDials,
@@ -43,8 +43,7 @@ func TestReadOnAnotherConnectionIsCancelled(t *testing.T) {
 	}
 }
 
-// The test cancels calls while they are dialing. The number of these calls is higher than the connection limit.
-// A cancelled dial must not count toward the limit.
+// A cancelled dial must not count toward the connection limit. The test cancels enough dials to exceed that limit.
 func TestCancelledDialsTakeNoConnections(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		blocked := useOpenConnections(c)
@@ -83,9 +82,10 @@ func useOpenConnections(c *harness.Cluster) (blocked int) {
 	return blocked
 }
 
-// Two calls share a connection, and one of them reads the replies for both. The reading call ignores its context
-// for the first 10 ms, because watching a context costs more than a short read. The other call only waits, and it
-// returns as soon as its context ends.
+// Two calls share a connection. Call A reads the replies for both, while call B waits.
+//
+// B returns as soon as its context ends. A ignores its context for the first 10 ms, because watching a context costs
+// more than a short read.
 func TestContextOfAShortReadIsNotWatched(t *testing.T) {
 	const unwatched = 10 * time.Millisecond
 	for limit := time.Millisecond; limit <= 2*unwatched; limit += time.Millisecond / 2 {
@@ -103,8 +103,8 @@ func TestContextOfAShortReadIsNotWatched(t *testing.T) {
 	}
 }
 
-// limited starts a read from the first node with the given timeout. The read is expected to time out, so the node
-// must not answer. The returned channel receives the duration of the read.
+// limited starts a read with the given timeout, and reports its duration on the returned channel. The read goes to
+// the first node, and is expected to time out.
 func limited(c *harness.Cluster, limit time.Duration) (took chan time.Duration) {
 	took = make(chan time.Duration, 1)
 	start := time.Now()

@@ -24,8 +24,7 @@ func TestContextEndsACallInAnyState(t *testing.T) {
 			})
 		})
 		if st.slowRetries {
-			// Skip the test with a deadline. A deadline cannot expire during a backoff, because the client starts a backoff
-			// only if there is enough time left.
+			// There is no deadline variant of this test. The client starts a backoff only if it will end before the deadline.
 			continue
 		}
 		t.Run(name+", deadline", func(t *testing.T) {

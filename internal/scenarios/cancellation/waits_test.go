@@ -19,10 +19,9 @@ import (
 // patience is how long a call waits before its context ends.
 const patience = 100 * time.Millisecond
 
-// endByContext checks that a call returns when its context ends. It makes the call twice:
-//  1. With a context that is cancelled as soon as waits() reports that the call is waiting. If that function is
-//     nil, the context is cancelled after a fixed delay (see patience).
-//  2. With a context that reaches its deadline.
+// endByContext checks that a call returns when its context ends. It tests both a cancellation and a deadline.
+//
+// The cancellation happens as soon as waits() returns true. If `waits` is nil, it happens after a fixed delay.
 func endByContext(c *harness.Cluster, call func(ctx context.Context) error, waits func() bool) (cancelled, expired error) {
 	c.T.Helper()
 	ctx, cancel := context.WithCancel(c.Context())

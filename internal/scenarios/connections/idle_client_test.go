@@ -76,9 +76,8 @@ func (i *idleClient) survive(what string, happen func()) {
 
 const incrementsPerBurst = 20
 
-// burst increments a key with each method of the client that can send INCR: alone, in a pipeline, in
-// a transaction and so on. It also pushes elements to a list and pops them again. The parameter `n`
-// selects the method that comes first.
+// burst increments a key in every way that the client offers: as a single command, in a pipeline, in a transaction and
+// so on. n selects which way comes first. burst also pushes elements to a list and pops them again.
 func (i *idleClient) burst(ctx context.Context, key string, n int) (err error) {
 	list := key + "list"
 	pair := func(p redis.Pipeliner) error {

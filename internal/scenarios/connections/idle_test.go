@@ -42,8 +42,8 @@ func loseIdleConnections(c *harness.Cluster, withTLS bool) {
 	}
 }
 
-// An in-memory connection has no socket that the client could check. The client notices that such a connection is
-// closed only by reading from it.
+// An in-memory connection has no socket to inspect. The client has to read from the connection to find out whether it
+// is closed.
 func TestLostIdleConnectionsInMemoryCostNoError(t *testing.T) {
 	cfg := harness.Config{Client: harness.NoRetries}
 	cfg.Embedded(t, func(c *harness.Cluster) {
@@ -84,8 +84,8 @@ func TestNothingIsSentAfterTheEndOfTLS(t *testing.T) {
 	})
 }
 
-// afterAnHour returns a function that sleeps for an hour of virtual time, runs the given action, and waits until
-// the client has noticed the effect. On real servers, the returned function runs the action without any waiting.
+// afterAnHour wraps an action so that it runs after an hour of virtual time. The wrapper then waits until the client
+// has noticed the effect. On real servers, both waits are skipped.
 func afterAnHour(c *harness.Cluster, happen func()) func() {
 	return func() {
 		if c.Faults == nil {
@@ -142,9 +142,8 @@ func TestLostConnectionCostsNoRefreshAnError(t *testing.T) {
 	})
 }
 
-// The client needs the socket of a net.Conn to check whether the connection is still open. Without the socket,
-// it may send a write command on a closed connection. If it cannot tell whether the command ran, the error must
-// report an unknown outcome.
+// If a net.Conn hides its socket, the client cannot check whether the connection is still open. So it may send a
+// write on a closed connection. If the client cannot tell whether the write ran, it must report an unknown outcome.
 func TestWriteToALostConnectionIsReportedTruly(t *testing.T) {
 	harness.Real(t, func(c *harness.Cluster) {
 		client, ctx := c.Connect(func(o *slotmesh.Options) { o.RefreshInterval = 0 }), c.Context()

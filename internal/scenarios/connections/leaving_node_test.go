@@ -128,8 +128,8 @@ func TestSilentCommandOnALeavingNodeEndsWithTheReadTimeout(t *testing.T) {
 	})
 }
 
-// When a node has left the slot map, the client gives it one minute to send its last replies. A client without a
-// read timeout checks this limit only when it refreshes the slot map, which happens every one to two minutes.
+// A node that has left the slot map has one minute to send its last replies. Without a read timeout, this limit is
+// checked only at each refresh of the slot map, every one to two minutes.
 func TestEndlessCommandOnALeavingNodeEndsAfterAMinute(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		const drain, refresh = time.Minute, 2 * time.Minute

@@ -60,8 +60,8 @@ func TestCallsSucceedSoonAfterAPromotion(t *testing.T) {
 	}
 }
 
-// failOver promotes the replica of a master during an outage. It returns the time between the promotion and
-// the end of the last call that waited for it.
+// failOver promotes a replica while its master is down. It returns how long the waiting calls took to finish, measured
+// from the promotion.
 func failOver(c *harness.Cluster, outage harness.Outage, after time.Duration) (took time.Duration) {
 	client, events := c.WatchConnected(harness.RetryForever)
 	require.NoError(c.T, outage.Begin(c, c.Masters()[0]))

@@ -208,8 +208,8 @@ func (c *Cluster) Eventually(what string, holds func() bool) {
 	require.Eventually(c.T, holds, Timeout, pollEvery, what)
 }
 
-// Tolerance returns how long a call may take to return after its context ends. In virtual time this is zero.
-// In real time it is long enough for a busy machine, but shorter than any timeout of the client.
+// Tolerance returns the allowed delay between the end of a context and the return of the call. In virtual time it is
+// zero. In real time it is long enough for a busy machine, but shorter than any timeout of the client.
 func (c *Cluster) Tolerance() time.Duration {
 	if c.virtual {
 		return 0

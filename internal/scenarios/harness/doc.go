@@ -1,6 +1,5 @@
-// Package harness runs the scenario tests. It provides a cluster under test, a client, and a recorder of
-// the events that the client reports. It also provides a network between client and nodes that tests can
-// disturb.
+// Package harness runs the scenario tests. It provides a cluster, a client, and a recorder for the client's events.
+// Tests can inject faults into the network between the client and the nodes.
 //
 //	func TestMovedIsFollowed(t *testing.T) {
 //		harness.Run(t, func(c *harness.Cluster) {
@@ -12,13 +11,13 @@
 //		})
 //	}
 //
-// [Run] runs a test twice: as subtest "embedded" on a cluster of package clustertest, in the virtual time
-// of testing/synctest, and as subtest "real" on redis-server processes. [Embedded] and [Real] run only one
-// of these subtests. In virtual time a test can sleep for an hour, and can require that a call takes
-// exactly no time.
+// [Run] runs a test as two subtests. Use [Embedded] or [Real] to run only one of them.
 //
-// Real clusters take seconds to start, so the tests of a package share them. Each package with such
-// tests has this function:
+//   - "embedded" uses package clustertest and the virtual time of testing/synctest. Here a test can sleep for an
+//     hour, or require that a call takes no time at all.
+//   - "real" uses redis-server processes.
+//
+// Real clusters take seconds to start, so the tests of a package share them. For this, the package needs:
 //
 //	func TestMain(m *testing.M) { harness.Main(m) }
 package harness

@@ -33,9 +33,8 @@ func (l *CallLog) add(c Call) {
 	l.all = append(l.all, c)
 }
 
-// Longest looks at the successful calls that began in the given period. It returns the duration of
-// the longest call, and the number of calls. If `from` or `to` is the zero Time, the period has no
-// limit on that side.
+// Longest returns the duration of the slowest successful call, and the number of successful calls. It includes only
+// calls that began between `from` and `to`. A zero Time means no limit.
 func (l *CallLog) Longest(node int, write bool, from, to time.Time) (longest time.Duration, n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -46,8 +46,8 @@ func (c *Cluster) HasBlockedClient(addr string) bool {
 	return !strings.Contains(c.MustDo(addr, "info", "clients").(string), "blocked_clients:0\r")
 }
 
-// These error replies have exactly the text that redis-server sends. The client needs the exact text to recognize
-// that a node has refused a command. A similar text could be an error that a script has returned.
+// These error replies have exactly the text that redis-server sends. The client recognizes a refused command only by
+// the exact text, because a script could return a similar error.
 const (
 	TryAgain    = "TRYAGAIN Multiple keys request during rehashing of slot"
 	Loading     = "LOADING Redis is loading the dataset in memory"

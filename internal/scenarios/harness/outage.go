@@ -17,9 +17,10 @@ type Outage struct {
 	Begin, End func(c *Cluster, addr string) error
 }
 
-// Outages lists all outages. A killed node refuses connections. A paused node keeps its connections and
-// accepts new ones, but answers nothing. If a node is cut off, the data that is sent to it arrives after
-// the outage.
+// Outages lists the ways in which a node can fail:
+//   - Killed: it refuses connections.
+//   - Paused: it keeps and accepts connections, but answers nothing.
+//   - Cut off: data sent to it arrives only after the outage.
 var Outages = []Outage{
 	{
 		"killed",

@@ -15,8 +15,8 @@ import (
 // Soaks reports whether tests should run at full length and size. SLOTMESH_SOAK=1 switches this on.
 func Soaks() bool { return os.Getenv("SLOTMESH_SOAK") == "1" }
 
-// RequireEmbedded skips the test if SLOTMESH_EMBEDDED is "skip". The variable is set when the tests are repeated
-// with another server version. Tests on embedded nodes do not use that server, so they need not run again.
+// RequireEmbedded skips the test if SLOTMESH_EMBEDDED is "skip". This saves time when the tests are repeated with
+// several server versions, which make no difference to embedded nodes.
 func RequireEmbedded(t *testing.T) {
 	t.Helper()
 	if os.Getenv("SLOTMESH_EMBEDDED") == "skip" {
@@ -102,8 +102,8 @@ func Goroutines() map[string]string {
 	return stacks
 }
 
-// Started finds the goroutines that have started since an earlier call of Goroutines. Pass the result of that call
-// as the first argument. Started returns only the stack traces that contain the given text.
+// Started returns the stack traces of new goroutines. It includes only traces that contain the given text.
+// A goroutine is new if it is not in the given map, an earlier result of Goroutines.
 func Started(before map[string]string, text string) string {
 	var found []string
 	for id, stack := range Goroutines() {

@@ -63,8 +63,8 @@ func (c *Cluster) Unserve(slot uint16) {
 	c.T.Cleanup(func() { c.giveBack(slot, owner) })
 }
 
-// MakeBelieve gives nodes a wrong owner for an empty slot, until the test ends. The node at addr then
-// believes that owners[addr] serves the slot.
+// MakeBelieve gives nodes a wrong owner for an empty slot, until the test ends. For example, if owners is {A: B},
+// node A believes that node B serves the slot.
 func (c *Cluster) MakeBelieve(slot uint16, owners map[string]string) {
 	c.T.Helper()
 	home, _, _ := c.OwnerAndOthers(slot)

@@ -13,8 +13,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/scenarios/harness"
 )
 
-// If replies on the shared connection are late but the node answers on a second connection, the client sends new
-// commands on the second connection.
+// When replies on the shared connection are late, the client tries a second connection. If the node answers there,
+// new commands use the second connection.
 const (
 	detected  = 100 * time.Millisecond // time after which the client notices that replies are late
 	elsewhere = 150 * time.Millisecond // time after which other commands use another connection

@@ -38,8 +38,8 @@ func startIncrements(client *slotmesh.Client, n int, deadline time.Duration) (er
 	return errs, all.Wait
 }
 
-// At most half of the running calls may wait for a node that is down. If fewer than 32 calls are
-// running, up to 16 may wait. All other calls are rejected at once.
+// Only a limited number of calls may wait for a node that is down. The limit is half of the running calls, but at
+// least 16. Calls over the limit are rejected at once.
 func TestAtMostHalfOfTheCallsWaitForAFailedNode(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		for callers, most := range map[int]int{3: 3, 8: 8, 16: 16, 30: 16, 100: 50, 1000: 500} {

@@ -112,9 +112,8 @@ local now
 repeat now = redis.call('time') until (now[1]-t0[1])*1000000 + now[2]-t0[2] > ARGV[1]*1000
 return 1`
 
-// keepBusy blocks a real node with one command that runs for d. It uses the script luaLoop on older servers, and
-// DEBUG SLEEP on newer ones. The script waits for TIME to advance. On newer servers it would never end, because
-// TIME stands still while a script runs.
+// keepBusy blocks a real node with one command that runs for d. Older servers run a Lua loop that watches the clock.
+// Newer servers freeze the clock during a script, so they run DEBUG SLEEP instead.
 func keepBusy(d time.Duration) func(c *harness.Cluster, addr string) {
 	return func(c *harness.Cluster, addr string) {
 		if c.Nodes.(*realcluster.Cluster).Version().AtLeast(realcluster.Redis(7, 2), realcluster.Valkey(7, 2)) {

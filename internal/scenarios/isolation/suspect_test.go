@@ -14,8 +14,8 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// suspectAfter is how long a node may leave a command unanswered before it becomes suspect. The client sends
-// a probe when a reply is 100 ms late, and waits 300 ms for the answer.
+// suspectAfter is how long it takes the client to mark a silent node as suspect. The client waits 100 ms for a reply,
+// then sends a probe and waits another 300 ms.
 const suspectAfter = 400 * time.Millisecond
 
 // watchPaused pauses the first node and starts one call, which blocks on that node.

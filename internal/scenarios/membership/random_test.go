@@ -19,9 +19,10 @@ import (
 	"github.com/slotmesh/slotmesh/internal/scenarios/harness"
 )
 
-// Each round starts two random clusters. Masters of the client's cluster are killed under load, and nodes of the
-// other cluster take over their addresses. Finally, the client's cluster is recreated. With SLOTMESH_SOAK=1, rounds
-// continue until 1,000,000 writes have been acknowledged.
+// Each round starts two random clusters, A and B, and the client uses A. The test kills masters of A under load and
+// gives their addresses to nodes of B. Finally, it recreates A.
+//
+// With SLOTMESH_SOAK=1, rounds continue until 1,000,000 writes have been acknowledged.
 func TestNoAcknowledgedWriteGoesToAnotherCluster(t *testing.T) {
 	wanted := int64(30_000)
 	if harness.Soaks() {

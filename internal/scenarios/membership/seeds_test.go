@@ -38,8 +38,8 @@ func TestSeedsOfTwoClustersWithoutMajorityAreAnError(t *testing.T) {
 	})
 }
 
-// The client must connect to the seeds and load their slot maps before it can choose a cluster. One of these
-// connections may therefore lead to another cluster. The client must not use that connection for commands.
+// The client connects to the seeds before it chooses a cluster, because it needs their slot maps. If a seed turns out
+// to belong to another cluster, the connection to that seed must not be used for commands.
 func TestConnectionToAnOutvotedSeedIsNotUsed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t)

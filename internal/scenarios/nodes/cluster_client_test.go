@@ -19,11 +19,11 @@ import (
 	"github.com/slotmesh/slotmesh/internal/scenarios/harness"
 )
 
-// methods has test cases for the methods of *redis.ClusterClient that typedcheck does not compare.
+// methods holds test cases for methods of *redis.ClusterClient. It covers those that package typedcheck leaves out.
 // Before each case, the key "k" has the value "stored".
 //
-// The field `run` calls the method and returns what a caller can observe. If slotmesh and go-redis give different
-// results, the case lists both results, and the field `differs` gives the reason.
+// Each case calls one method and returns what a caller can observe. If slotmesh and go-redis behave differently, the
+// case lists both results and the reason.
 var methods = []struct {
 	name    string
 	run     func(ctx context.Context, client clusterClient) any

@@ -14,8 +14,7 @@ import (
 	"github.com/slotmesh/slotmesh"
 )
 
-// clusterClient lists the methods that *redis.ClusterClient has in addition to those of redis.Cmdable.
-// The methods in missingMethods are left out.
+// clusterClient lists the methods that *redis.ClusterClient adds to redis.Cmdable, except those in missingMethods.
 type clusterClient interface {
 	redis.UniversalClient
 	CSCRefreshStats() redis.CSCRefreshStats
@@ -42,8 +41,7 @@ var (
 	_ clusterClient = (*slotmesh.Client)(nil)
 )
 
-// missingMethods contains the methods of *redis.ClusterClient that *slotmesh.Client does not have. The values are the
-// reasons.
+// missingMethods lists the *redis.ClusterClient methods that slotmesh lacks, each with a reason.
 var missingMethods = map[string]string{
 	"GetResolver":            "it returns a type that other packages cannot name",
 	"SetCommandInfoResolver": "its parameter has a type that other packages cannot name",

@@ -26,8 +26,8 @@ func addrOf(ctx context.Context, client *redis.Client) (string, error) {
 	return client.Options().Addr, client.Ping(ctx).Err()
 }
 
-// ForEachMaster, ForEachSlave and ForEachShard call the callback once for each node. The callback can read
-// from a replica with the client that it receives.
+// ForEachMaster, ForEachSlave and ForEachShard call the callback once per node, with a client for that node.
+// The client for a replica must be able to read keys.
 func TestForEachNode(t *testing.T) {
 	withReplicas.Run(t, func(c *harness.Cluster) {
 		t, ctx, key := c.T, c.Context(), harness.KeyOn(0, "k")

@@ -62,8 +62,8 @@ func (h dialHook) DialHook(next redis.DialHook) redis.DialHook {
 	}
 }
 
-// While a node is unreachable, the client keeps dialing it in the background. Only a few dials are made for calls.
-// A hook must be able to tell the two kinds of dials apart.
+// While a node is unreachable, most dials to it are background attempts to reconnect. Only a few dials are caused by
+// the application's calls. A hook must be able to tell the two kinds apart.
 func TestHooksRecognizeBackgroundDials(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		client := c.Connect()

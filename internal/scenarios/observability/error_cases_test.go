@@ -20,8 +20,7 @@ type errorCase struct {
 	name string
 	// call causes the error.
 	call func(ctx context.Context, client redis.UniversalClient) error
-	// replies maps the name of a command to the error that every node returns for it. The nodes process all other
-	// commands as usual.
+	// replies makes commands fail on every node. It maps a command name to the error reply. Other commands run as usual.
 	replies map[string]string
 	// If refuse is true, the second master accepts no connection.
 	refuse bool
@@ -45,7 +44,7 @@ var wrappedReply = map[string]string{
 	"err.(net.Error)": isNetError, "err.(redis.Error)": wrapsReply, "err.Error() of a reply": wrapsReply,
 }
 
-// crossSlot is the value of errorCase.differs for a command with keys in several slots.
+// crossSlot lists how the slotmesh error differs from the go-redis error when a command has keys in several slots.
 // The slotmesh client rejects the command without sending it, and names the keys in its error.
 var crossSlot = map[string]string{
 	"err.(net.Error)": isNetError, "err.(redis.Error)": wrapsReply, "err.Error() of a reply": wrapsReply, "err == redis.ErrCrossSlot": carriesOutcome,
@@ -56,8 +55,8 @@ func set(ctx context.Context, client redis.UniversalClient) error {
 	return client.Set(ctx, "k", "v", 0).Err()
 }
 
-// rejected is the value of errorCase.differs for a transaction whose watched key has changed.
-// The reply to EXEC is null in that case.
+// rejected lists how the slotmesh error differs from the go-redis error when EXEC replies with null.
+// That reply means that a watched key has changed.
 var rejected = func() map[string]string {
 	differs, reason := make(map[string]string), "ClusterClient says redis.TxFailedErr only within Watch"
 	for _, idiom := range []string{

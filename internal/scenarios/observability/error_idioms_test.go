@@ -15,8 +15,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/scenarios/harness"
 )
 
-// idioms contains the expressions that services use to examine go-redis errors. Each key is an expression,
-// and its value is a function that evaluates it.
+// idioms lists the ways in which applications check go-redis errors. It maps the text of each check to a function
+// that performs the check.
 var idioms = map[string]func(err error) any{
 	"err == redis.Nil":                      func(err error) any { return err == redis.Nil },
 	"err == redis.TxFailedErr":              func(err error) any { return err == redis.TxFailedErr },

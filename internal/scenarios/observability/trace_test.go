@@ -75,9 +75,10 @@ func TestShortStallIsNotReported(t *testing.T) {
 	})
 }
 
-// When a node is killed, its circuit breaker opens and the node is reported as down, each exactly once.
-// Then the breaker lets single trial requests pass. When the node is back, a trial succeeds, the breaker
-// closes, and the node is reported as up.
+// A killed node causes these events:
+//  1. Its circuit breaker opens, and the node is reported as down. Both happen exactly once.
+//  2. The breaker lets single trial requests through.
+//  3. When the node is back, a trial succeeds. The breaker closes, and the node is reported as up.
 func TestKilledNodeIsReportedAsDownAndUp(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		c.Fill()

@@ -27,11 +27,10 @@ const (
 // withReplicas is a cluster in which each master has a replica.
 var withReplicas = harness.Config{Replicas: 1}
 
-// The test publishes numbered messages to 220 channels. Meanwhile it moves the
-// slot of every channel and fails over masters. If messages are lost, the
-// subscriber must get a new confirmation of its subscription. No message may
-// arrive twice. One second after the last change, every new message must
-// arrive.
+// The test publishes numbered messages to 220 channels while it moves their slots and fails over masters. It checks:
+//   - If messages are lost, the subscriber is warned by a new subscription confirmation.
+//   - No message arrives twice.
+//   - Once the cluster has been stable for one second, every new message arrives.
 func TestNothingIsLostInSilenceWhileTheClusterChanges(t *testing.T) {
 	rounds, interval := 1, 400*time.Millisecond
 	if harness.Soaks() {
@@ -120,8 +119,8 @@ func nodesWithRole(c *harness.Cluster, role string) (addrs []string) {
 	return addrs
 }
 
-// failOver promotes the replica of a random master. In some calls the old
-// master is unavailable during the failover.
+// failOver promotes a random replica. It decides at random whether to make the old master unavailable during the
+// failover.
 func failOver(c *harness.Cluster, random *rand.Rand) {
 	c.T.Helper()
 	ctx := c.Context()
@@ -135,9 +134,8 @@ func failOver(c *harness.Cluster, random *rand.Rand) {
 		return
 	}
 	require.NoError(c.T, harness.Outages[outage].Begin(c, master))
-	// The outage must last long enough for the client to detect it. Unlike a real node, an embedded node loses the
-	// messages that other nodes send to it during a short pause. If the client did not detect the outage, the
-	// subscriber would get no sign that these messages are lost.
+	// An embedded node loses the messages that other nodes send to it during a short pause. A real node does not.
+	// Wait until the client has detected the outage, because only then does it warn the subscriber about lost messages.
 	time.Sleep(noticed + time.Duration(random.IntN(2000))*time.Millisecond)
 	require.NoError(c.T, c.Faults.Promote(ctx, replica))
 	time.Sleep(time.Duration(random.IntN(1000)) * time.Millisecond)

@@ -14,10 +14,10 @@ import (
 )
 
 // A journal checks the messages that a redis.PubSub receives. The messages of each channel are numbered 1, 2, 3 and
-// so on. A missing or repeated number is allowed only where the subscription was confirmed again.
+// so on. Gaps and repeats are allowed only at the point where the client has resubscribed.
 //
-// Repeats happen with real nodes. After the client has subscribed again, its node may still get an old message
-// from another node and deliver it.
+// Repeats happen in a real cluster, where an old message may still be traveling between nodes when the client
+// resubscribes.
 type journal struct {
 	mu       sync.Mutex
 	channels map[string]*record
@@ -117,9 +117,8 @@ func (j *journal) of(channel string) record {
 	return *j.record(channel)
 }
 
-// requireComplete fails the test if the journal has found an error. There is one exception: a message may be late
-// or missing if the publisher p got an error for it. After an error, it is unknown whether and when the node
-// published the message.
+// requireComplete fails the test if the journal has found a problem. A message may be late or missing if p got an
+// error while publishing it. In that case nobody knows whether or when the message was published.
 func (j *journal) requireComplete(c *harness.Cluster, p *publisher) {
 	c.T.Helper()
 	j.mu.Lock()
@@ -205,8 +204,7 @@ func (p *publisher) last(channel string) int {
 // A send function publishes one message. Examples are the client methods SPublish and Publish.
 type send func(ctx context.Context, channel string, message any) *redis.IntCmd
 
-// requireLive waits until each channel has received a message that was
-// published after the call of requireLive.
+// requireLive waits for a new message on each channel. Messages published before this call do not count.
 func requireLive(c *harness.Cluster, j *journal, p *publisher, channels ...string) {
 	c.T.Helper()
 	from := make(map[string]int)

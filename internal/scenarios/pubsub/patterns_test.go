@@ -22,8 +22,8 @@ func TestPatternSurvivesTheLossOfItsNode(t *testing.T) {
 	})
 }
 
-// losePatternNode uses the given function to take down the node that holds a pattern subscription.
-// The subscription must be confirmed again. After that, the messages published on each remaining node must arrive.
+// losePatternNode subscribes to a pattern and calls lose to take down the node that holds the subscription.
+// The client must resubscribe and then receive messages from all remaining nodes.
 func losePatternNode(c *harness.Cluster, lose func(c *harness.Cluster, addr string) error) {
 	ps := c.Client.PSubscribe(c.Context(), "news:*")
 	defer ps.Close()

@@ -101,8 +101,8 @@ func TestMajorityOfNodesDecidesTheMap(t *testing.T) {
 	})
 }
 
-// A slot has moved. Only one node answers CLUSTER SLOTS, and it still reports the old master. The client must use
-// the config epochs in CLUSTER NODES to find out that the MOVED reply is newer than this answer.
+// A MOVED reply names the new master of a slot. Only one node answers CLUSTER SLOTS, and it names the old master.
+// The client must resolve this conflict with the config epochs from CLUSTER NODES.
 func TestConfigEpochDecidesWithoutMajority(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		slot := c.NewSlot()

@@ -23,8 +23,7 @@ type cluster struct {
 
 const pollEvery = 5 * time.Millisecond
 
-// The function `embedded` runs a test in virtual time. The functions in `change` set the options of
-// the client.
+// embedded runs a test on an embedded cluster, in virtual time. The optional functions adjust the client's options.
 func embedded(t *testing.T, cfg harness.Config, test func(c *cluster), change ...func(*slotmesh.Options)) {
 	t.Helper()
 	cfg.Embedded(t, func(c *harness.Cluster) { test(prepare(c, change...)) })
@@ -129,9 +128,9 @@ func (c *cluster) requestsOf(addrs []string, name string) []int {
 // commandCalls matches a line of INFO commandstats.
 var commandCalls = regexp.MustCompile(`cmdstat_(\w+):calls=(\d+)`)
 
-// allRequests returns how often a node has received each command. On an embedded node, the counts cover only the
-// last 1000 requests. On a real node, they cover the commands that the node has run. For a real replica, these
-// include the writes replicated from its master.
+// allRequests returns how often a node has received each command.
+//   - An embedded node counts only its last 1000 commands.
+//   - A real node counts the commands that it has run, including writes replicated from its master.
 func (c *cluster) allRequests(addr string) map[string]int {
 	c.T.Helper()
 	counts := make(map[string]int)

@@ -20,9 +20,10 @@ import (
 // usual is the normal latency of each node in the hedging tests.
 const usual = 2 * time.Millisecond
 
-// hedged runs a test on a shard with two replicas. When the test begins, the client knows the usual latency of the
-// nodes. Only the first replica is in the client's zone, so every read goes there. The other nodes receive a read
-// only when the client hedges it.
+// hedged runs a test with hedging enabled, on a shard with two replicas. The client already knows the latencies of
+// the nodes when the test begins.
+//
+// Every read goes to the first replica, the only node in the client's zone. The other nodes get only hedged reads.
 func hedged(t *testing.T, share float64, test func(c *cluster)) {
 	t.Helper()
 	change := []func(*slotmesh.Options){zoned("here", routing.PreferReplica), func(o *slotmesh.Options) { o.Hedge = share }}
@@ -39,8 +40,8 @@ func hedged(t *testing.T, share float64, test func(c *cluster)) {
 	}, change...)
 }
 
-// connectedToAll reports whether the client has an open connection to every node.
-// The client must also know the correct role of each node, master or replica.
+// connectedToAll reports whether every node in the client's statistics has an open connection. It ignores entries
+// with the wrong role, such as a replica that is listed as a master.
 func (c *cluster) connectedToAll() bool {
 	return !slices.ContainsFunc(c.Client.Stats().Nodes, func(n routing.NodeStats) bool {
 		return n.Conns == 0 && n.Replica == slices.Contains(c.replicas(0), n.Addr)
@@ -134,8 +135,8 @@ func TestBatchOfOneRequestIsHedged(t *testing.T) {
 	})
 }
 
-// No matter how two nodes answer a hedged read, the read has one result. Afterwards the connections can
-// still be used, and no request stays in flight.
+// A hedged read goes to two nodes, but it must have exactly one result, whatever the nodes answer. Afterwards the
+// connections are still usable, and no request is left in flight.
 func TestHedgedReadHasOneResult(t *testing.T) {
 	const slow = 60 * time.Millisecond
 	tests := map[string]struct {
@@ -248,8 +249,8 @@ func TestContextEndsAHedgedRead(t *testing.T) {
 	})
 }
 
-// A hedged read sends the same request to two nodes. The request that loses the race must not hold up its connection:
-// later reads on it get their replies as soon as the node sends them.
+// A hedged read sends the same request to two nodes. The slower request must not block its connection. Later reads on
+// that connection must return as soon as the node replies.
 func TestSlowerOfTwoReadsDelaysNobody(t *testing.T) {
 	hedged(t, 1, func(c *cluster) {
 		const slow = 90 * time.Millisecond

@@ -15,8 +15,8 @@ import (
 
 // warmUpReads is how many reads the client needs to measure the latency of every node.
 //
-// The number includes a margin for the race detector. Under the race detector, sync.Pool drops objects at random.
-// As a result, the client tries the other nodes at irregular intervals and may need more reads.
+// It includes a margin for the race detector, which makes sync.Pool drop objects at random. The client then samples
+// the nodes less regularly.
 const warmUpReads = 3000
 
 // setLatencies sets the latencies of the only master and of its replicas, in this order.
@@ -59,8 +59,7 @@ func (c *cluster) lastReads(n int) []int {
 	return counts
 }
 
-// The function `nearest` runs a test with a client that reads from the nearest node of a shard with
-// two replicas.
+// nearest runs a test on a shard with two replicas. The client reads from the nearest node.
 func nearest(t *testing.T, test func(c *cluster)) {
 	t.Helper()
 	embedded(t, harness.Config{Masters: 1, Replicas: 2}, test, readingFrom(routing.ReadNearest))
@@ -115,8 +114,8 @@ func TestNodesOfSimilarLatencyDoNotTakeTurns(t *testing.T) {
 	})
 }
 
-// The client needs many reads to notice that another node is now the nearest. It measures the latency of only one
-// read in 16, and it tries an arbitrary node with only one read in 64.
+// It takes many reads to notice that another node is now the nearest. The client times only 1 in 16 reads, and sends
+// only 1 in 64 reads to an arbitrary node.
 func TestNewNearestNodeIsFound(t *testing.T) {
 	tests := map[string]struct {
 		before, after []time.Duration

@@ -73,8 +73,8 @@ var readKinds = []struct {
 	}},
 }
 
-// readsOf returns a test that runs every read in readKinds. The test sets ReadFrom first in the client's options,
-// then in the context of each call.
+// readsOf returns a test that checks which nodes serve each kind of read. It sets ReadFrom in two ways: in the
+// client's options, and in the context of the call.
 func readsOf(from routing.ReadFrom, by role) func(c *cluster) {
 	return func(c *cluster) {
 		var keys []string

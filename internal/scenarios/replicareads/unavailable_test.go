@@ -200,8 +200,8 @@ func redirectReads(c *cluster) {
 	require.EqualValues(c.T, 100, client.Stats().Moved)
 }
 
-// A replica is reassigned to another master. It redirects the reads for its former shard until the client has loaded
-// the new slot map.
+// A replica moves to another shard. The client keeps sending it reads for the old shard, and gets redirects, until the
+// new slot map is loaded.
 func TestReplicaThatChangesItsMasterIsLeft(t *testing.T) { real(t, changeMaster) }
 
 func changeMaster(c *cluster) {

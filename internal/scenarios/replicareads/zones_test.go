@@ -25,8 +25,8 @@ func requireEven(t *testing.T, counts []int, n int) {
 	require.Equal(t, n, sum)
 }
 
-// The reads of one caller, of many concurrent callers and of pipelines are spread evenly over the
-// replicas. If one replica is down, the reads are spread over the remaining replicas.
+// Reads are spread evenly over the replicas that are up. This holds for a single caller, for many concurrent callers,
+// and for pipelines.
 func TestReadsAreSpreadEvenlyOverReplicas(t *testing.T) {
 	for replicas := 2; replicas <= 3; replicas++ {
 		t.Run(fmt.Sprintf("%d replicas", replicas), func(t *testing.T) {

@@ -127,8 +127,7 @@ func (w *worker) mget(ctx context.Context) error {
 	return w.read(ctx, keys, want)
 }
 
-// read gets keys with batch.MGet and checks their values. If an element of `want` is empty, the
-// key must be missing.
+// read fetches the keys with batch.MGet and checks their values. If want[i] is "", keys[i] must not exist.
 func (w *worker) read(ctx context.Context, keys, want []string) error {
 	values, err := batch.MGet(ctx, w.client, keys)
 	if err != nil {
@@ -233,8 +232,8 @@ func (w *worker) native(ctx context.Context) error {
 	return w.read(ctx, s.written(), slices.Repeat([]string{s.text}, writtenKeys))
 }
 
-// The method `pair` reads two keys of a slot. All workers write these keys only together, in
-// transactions, so the values must always be equal.
+// pair reads two keys of a slot and checks that their values are equal. The two keys are always written together, in
+// one transaction.
 func (w *worker) pair(ctx context.Context) error {
 	s := w.any()
 	values, err := w.client.MGet(ctx, s.key("pair", 0), s.key("pair", 1)).Result()

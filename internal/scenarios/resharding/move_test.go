@@ -24,13 +24,13 @@ import (
 // Each slot belongs to one worker, and only that worker writes to its keys.
 type movingSlot struct {
 	slot uint16
-	// values is the number of keys whose value is their own name.
-	// If the slot has no such keys, the workers read a missing key instead.
+	// values is the number of keys that store their own name, as after SET k k.
+	// If it is 0, the workers read a missing key instead.
 	values int
 	owner  *worker
 
-	// The field n is the expected value of the single counter.
-	// The field pair is the expected value of the two counters that are always incremented together.
+	// The expected values of the slot's three counters. One counter must equal n. The other two are always incremented
+	// together, and both must equal pair.
 	n, pair int
 	text    string // value that the last MSET stored; "" if there was none
 }
@@ -191,8 +191,8 @@ func (r *resharding) assign(ctx context.Context, s *shift) error {
 	return nil
 }
 
-// setSlots sets the state of the slots on a node with CLUSTER SETSLOT. The parameter `other` is the index of
-// the node that the command names, for example the source of an import.
+// setSlots sends CLUSTER SETSLOT <slot> <state> <other> to a node, for each slot of s. Both nodes are given by index.
+// For example, with the state IMPORTING, <other> is the node that the slots come from.
 func (r *resharding) setSlots(ctx context.Context, node int, s *shift, state string, other int) error {
 	_, err := r.nodes[node].Pipelined(ctx, func(p redis.Pipeliner) error {
 		for _, slot := range s.slots {

@@ -7,16 +7,16 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// The type `redirects` counts the MOVED redirects that one client follows, for each slot and target
-// node. Each slot moves to each node only once, so a slot and a target node identify one move.
+// redirects counts how many MOVED redirects one client follows for each slot move. A move is identified by its slot
+// and its target node, because a slot never moves to the same node twice.
 type redirects struct {
 	r       *resharding
 	workers []*worker // the workers that use this client
 
 	mu sync.Mutex
 	to map[hop]int
-	// known has one entry per move. The entry says how many calls each worker had made when the client corrected its
-	// slot map.
+	// known holds a snapshot of the workers' call counts for each slot move. The snapshot is taken when the client
+	// corrects its slot map.
 	known  map[hop][]int64
 	late   int // redirects of calls that began after the slot map was corrected
 	wrong  int // redirects to a node that does not serve the slot
@@ -75,9 +75,8 @@ func (h *redirects) mapChanged(d slotmap.Delta) {
 	}
 }
 
-// perMove returns the average number of redirects for each move that the client noticed. The map `moves`
-// groups the moves by their number of redirects: moves[3] is the number of moves that caused three
-// redirects.
+// perMove returns the average number of redirects per slot move, and a histogram. For example, moves[3] is how many
+// moves caused three redirects. Only moves that the client noticed are counted.
 func (h *redirects) perMove() (mean float64, moves map[int]int) {
 	moves = make(map[int]int)
 	total := 0

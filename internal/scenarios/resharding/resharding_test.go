@@ -22,11 +22,11 @@ const (
 	writtenKeys  = 5  // number of keys in each slot that are written together
 	slotsAtATime = 16 // number of slots that move at the same time
 
-	// maxRedirects is how many MOVED redirects a client may get, on average, for each slot move that it notices.
+	// maxRedirects limits a client's average number of MOVED redirects per slot move. Unnoticed moves do not count.
 	//
-	// The first redirect corrects the slot map, but commands that are already in flight are redirected too. There are
-	// few of them, because the 8 workers of a client rarely use the same slot at once. The usual average is 1.2 to 1.7.
-	// A client that corrected its map 20 ms late would have an average of 6.
+	// The usual average is 1.2 to 1.7. One redirect is enough to correct the slot map, but commands already in flight are
+	// redirected too. Such commands are rare, because the client's 8 workers seldom use the same slot at once.
+	// If the client corrected its map 20 ms late, the average would be 6.
 	maxRedirects = 2.5
 )
 

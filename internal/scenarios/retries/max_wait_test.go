@@ -154,8 +154,8 @@ func TestRoundThatWaitsLeavesTimeForHealthyNodes(t *testing.T) {
 	})
 }
 
-// The test uses two outages. The short one ends while the batch is still sending to the healthy nodes; the long one
-// ends after those sends have finished.
+// One node is unavailable while a batch runs. With the short outage, the node recovers while the batch is still
+// sending to the healthy nodes. With the long outage, it recovers only afterwards.
 func TestPostponedCommandsRunOnceAndInOrder(t *testing.T) {
 	for _, outage := range []time.Duration{1200 * time.Millisecond, 20 * time.Second} {
 		harness.Embedded(t, func(c *harness.Cluster) {

@@ -89,8 +89,8 @@ func (c *caller) mget(ctx context.Context) {
 	}
 }
 
-// requireStored checks that the key can have the given value. A SET with an unknown outcome may still run at any
-// time, so its value always remains possible.
+// requireStored checks a value that was read from the key. The value must come from the last successful SET, or from
+// any SET with an unknown outcome. Such a SET may still run at any time.
 func (c *caller) requireStored(got string) {
 	if got != c.value && !c.perhaps[got] {
 		c.t.Errorf("%s is %q, want %q, or one of %d others", c.key, got, c.value, len(c.perhaps))

@@ -65,9 +65,10 @@ func TestScriptsFollowRedirects(t *testing.T) {
 	})
 }
 
-// fakeRefusals returns script errors that look as if the server had refused the command. The script has run, so
-// the client must not retry it. The client accepts only two proofs that a command did not run: the exact error
-// text of the server, and a redirect for the command's own slot.
+// fakeRefusals returns errors that a script can use to imitate a refusal by the server. The client must not be fooled
+// into running the script again.
+//
+// Each fake differs from a real refusal: either its text is not exactly the server's, or it redirects the wrong slot.
 func fakeRefusals(c *harness.Cluster, slot uint16) []string {
 	_, other, _ := c.OwnerAndOthers(slot)
 	return []string{
@@ -76,8 +77,7 @@ func fakeRefusals(c *harness.Cluster, slot uint16) []string {
 	}
 }
 
-// requireRanOnce checks that the i-th call has added one to the value of the key, and was not sent
-// again.
+// requireRanOnce checks that the i-th call incremented the key exactly once and was not retried.
 func requireRanOnce(c *harness.Cluster, i int, key, text string, err error) {
 	c.T.Helper()
 	require.EqualError(c.T, err, text)

@@ -96,9 +96,8 @@ func TestCountersWhileSlotsMove(t *testing.T) {
 	})
 }
 
-// count starts several callers that increment one counter in each slot. While they run, it calls the given function
-// once per round to disturb the cluster. Between two rounds, it waits for more transactions to succeed.
-// The only error that a caller may get is redis.TxFailedErr.
+// count increments one counter per slot from several goroutines. Meanwhile it calls disturb once per round, and lets
+// some transactions succeed between rounds. The only error allowed is redis.TxFailedErr.
 func count(c *harness.Cluster, slots []uint16, rounds int, disturb func(round int)) {
 	c.T.Helper()
 	if c.Faults != nil {

@@ -14,9 +14,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/scenarios/harness"
 )
 
-// If the reply to EXEC is lost, the transaction may have been executed. The
-// error says that the outcome is unknown. Watch does not call the function
-// again, even if the context is marked with slotmesh.Idempotent.
+// If the reply to EXEC is lost, the transaction may have run, so Watch reports an unknown outcome. It does not rerun
+// the callback, even if the context is marked with slotmesh.Idempotent.
 func TestLostReplyToExecIsNeverRepeated(t *testing.T) {
 	for name, kind := range map[string]clustertest.FaultKind{
 		"executed, then reset": clustertest.ResetReply,
@@ -68,8 +67,7 @@ func TestConnectionBreaksBeforeExec(t *testing.T) {
 	})
 }
 
-// If the node temporarily rejects a command, Watch calls the function again
-// after a pause.
+// If the node temporarily rejects a command, Watch reruns its callback after a pause.
 func TestNodeRefusesCommands(t *testing.T) {
 	for _, text := range []string{harness.TryAgain, harness.Loading, harness.ClusterDown} {
 		harness.Embedded(t, func(c *harness.Cluster) {

@@ -88,8 +88,7 @@ func TestTransactionsDoNotShareConnections(t *testing.T) {
 	})
 }
 
-// If the Watch callback fails or panics, its keys do not stay watched for the next transaction on the same
-// connection.
+// If the Watch callback fails or panics, the next transaction on the same connection must not inherit the watched keys.
 func TestFailedFunctionLeavesNoWatch(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		t, ctx, slot := c.T, c.Context(), c.NewSlot()

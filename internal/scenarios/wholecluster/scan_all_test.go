@@ -68,9 +68,8 @@ func TestScanRateIsLimited(t *testing.T) {
 	})
 }
 
-// Slots move to another master and back while ScanAll runs. ScanAll must find
-// each key, although the command SCAN would miss some of them. With
-// SLOTMESH_SOAK=1 the test moves all slots but a few, 20 times.
+// ScanAll must find every key while slots move to another master and back. A plain SCAN would miss some keys.
+// With SLOTMESH_SOAK=1, almost all slots move there and back 10 times.
 func TestScanAllMissesNoKeyWhileSlotsMove(t *testing.T) {
 	slots, runs := 48, 1
 	if harness.Soaks() {
@@ -112,9 +111,8 @@ func TestScanAllMissesNoKeyWhileSlotsMove(t *testing.T) {
 
 // moveThereAndBack moves slots to the next master and back. It closes the returned channel when all slots are back.
 //
-// Only one pair of masters is active at a time, and it moves at most 8 slots at once. The next pair waits until all
-// nodes know the new owner of these slots. Without this wait, two masters could get the same config epoch, which
-// makes Redis 7.0 delete keys.
+// Each step moves at most 8 slots from one master to another, and then waits until all nodes know the new owner.
+// Without this wait, two masters could get the same config epoch, which makes Redis 7.0 delete keys.
 func moveThereAndBack(ctx context.Context, c *harness.Cluster, slots int) <-chan struct{} {
 	done, masters := make(chan struct{}), c.Masters()
 	c.Callers.Go(func() {

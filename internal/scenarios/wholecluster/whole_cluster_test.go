@@ -95,8 +95,7 @@ func TestFlushWithinPipelineKeepsItsPlace(t *testing.T) {
 	})
 }
 
-// If all masters return the same error, the client returns the original text of the server, as a single
-// server would.
+// If all masters return the same error, the client passes its text on unchanged, as if there were only one server.
 func TestErrorOfAllMastersIsTheServersOwn(t *testing.T) {
 	harness.Run(t, func(c *harness.Cluster) {
 		err := c.Client.Do(c.Context(), "flushall", "no such option").Err()
@@ -125,8 +124,8 @@ func TestErrorNamesTheMasterThatFailed(t *testing.T) {
 	})
 }
 
-// A new master gets its first slots after the client has loaded the slot map, and no reply tells the client about
-// the change. A command for all masters must still reach the new master.
+// A command for all masters must also reach a new master that the client does not know yet. Here the new master gets
+// its first slots after the slot map was loaded, and no reply reveals the change.
 func TestMasterThatHasJoinedIsReached(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		ctx, joined := c.Context(), false

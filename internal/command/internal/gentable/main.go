@@ -196,8 +196,8 @@ func (c *command) keyed() bool {
 	return len(c.specs) > 0 || slices.ContainsFunc(c.subs, func(sub command) bool { return sub.keyed() })
 }
 
-// policy returns the name of the constant for a policy tip. For example, this is AllShards for
-// "request_policy:all_shards".
+// policy converts a command tip to the name of a Go constant. For example, "request_policy:all_shards" becomes
+// AllShards.
 func (c *command) policy(field, tip string) string {
 	for _, t := range c.tips {
 		value, ok := strings.CutPrefix(t, tip+":")

@@ -28,8 +28,7 @@ func (l *literal) addInt(field string, n any) {
 	}
 }
 
-// The function `constants` returns the Go expression for a list of flags. If a flag is unknown,
-// the program exits.
+// constants returns the Go expression for a list of flags. If a flag is unknown, the program exits.
 func constants(flags []string, names map[string]string) string {
 	var list []string
 	for _, flag := range flags {
@@ -64,8 +63,7 @@ func texts(v any) []string {
 	return list
 }
 
-// The function `fields` converts a RESP2 map to a Go map. A RESP2 map is an array in which names
-// and values alternate.
+// fields converts a RESP2 array of alternating names and values to a Go map.
 func fields(v any) map[string]any {
 	list, m := v.([]any), map[string]any{}
 	for i := 0; i+1 < len(list); i += 2 {
