@@ -18,8 +18,8 @@ import (
 func (c *Client) Monitor(ctx context.Context, ch chan string) *redis.MonitorCmd {
 	m, err := c.newMonitor(ctx)
 	if err != nil {
-		// This call only creates the MonitorCmd, for which go-redis exports no constructor.
-		// The command does not reach a node here, because the router rejects MONITOR.
+		// go-redis exports no constructor for MonitorCmd, so call facade.Monitor to get a command that can carry the
+		// error. Nothing is sent to a node, because the router rejects MONITOR.
 		cmd := c.facade.Monitor(ctx, ch)
 		cmd.SetErr(err)
 		return cmd
@@ -109,7 +109,7 @@ var monitorRequest = []byte("*1\r\n$7\r\nmonitor\r\n")
 // Each timeout gives redis.MonitorCmd a chance to notice that Stop was called.
 type keptConn struct {
 	net.Conn
-	monitors bool // MONITOR was sent
+	monitors bool // true once MONITOR has been sent
 	inLine   bool // the last Read ended in the middle of a line
 }
 

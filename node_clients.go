@@ -58,8 +58,8 @@ type nodeClients struct {
 	closing sync.WaitGroup // counts the clients that are being closed because their nodes have left
 }
 
-// A nodeClient holds the go-redis client for one node. The client is created on first use, unless the nodeClients
-// set has been closed by then. In that case it stays nil.
+// A nodeClient holds the go-redis client for one node. The go-redis client is created on first use. If the nodeClient
+// is closed before that, the field `redis` stays nil.
 type nodeClient struct {
 	create sync.Once
 	redis  *redis.Client
@@ -92,7 +92,7 @@ func (s *nodeClients) get(role nodeRole) (*redis.Client, error) {
 	}
 	onNew := s.onNew
 	s.mu.Unlock()
-	n.create.Do(func() { // s.mu must be unlocked here, because the functions in onNew may call methods that lock it
+	n.create.Do(func() { // do not hold s.mu here: the callbacks in onNew may call methods that lock s.mu
 		n.redis = s.create(role)
 		for _, fn := range onNew {
 			fn(n.redis)
@@ -214,8 +214,8 @@ func (c *Client) setUpNodeConn(ctx context.Context, conn *redis.Conn, role nodeR
 	err := c.router.CheckNode(ctx, role.addr, conn)
 	if c.opts.OnConnect != nil && (err == nil || redis.IsAuthError(err)) {
 		if err = c.opts.OnConnect(ctx, conn); err == nil {
-			// Check again that the node belongs to the cluster. If the application sends AUTH in OnConnect, the first check came
-			// before authentication, and the server refused to answer.
+			// Check again that the node belongs to the cluster. The application may authenticate in OnConnect. In that
+			// case, the server has refused the first check, because the connection was not authenticated yet.
 			err = c.router.CheckNode(ctx, role.addr, conn)
 		}
 	}

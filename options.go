@@ -43,8 +43,8 @@ type Options struct {
 	// not support the number, all connections fail.
 	DB int
 
-	// NewClusterAfter matters when the cluster is recreated at the same addresses. It is how long the client waits before
-	// it sends commands to the new cluster. Defaults to 10 s. -1: never switch.
+	// NewClusterAfter applies when a new cluster replaces the old one at the same addresses. The client waits this
+	// long before it sends commands to the new cluster. Defaults to 10 s. -1: never switch.
 	//
 	// The client switches only if two conditions hold for the whole wait:
 	//   - More than half of Addrs belong to the new cluster.
@@ -160,7 +160,8 @@ type Options struct {
 	// AutoPipelineOptions are the options of AutoPipeline and AsyncAutoPipeline. Default: the defaults of go-redis.
 	AutoPipelineOptions *redis.AutoPipelineOptions
 
-	// newNodeClient creates the go-redis client for one node: ClusterOptions.NewClient. Default: redis.NewClient.
+	// newNodeClient creates the go-redis client for one node. Its value comes from ClusterOptions.NewClient. Default:
+	// redis.NewClient.
 	newNodeClient func(*redis.Options) *redis.Client
 }
 

@@ -74,8 +74,8 @@ func (o Options) withDefaults() (Options, error) {
 // that adding several options does not overflow.
 const longestOption = 50 * 365 * 24 * time.Hour
 
-// minTimeout is the shortest plausible timeout. A smaller value means that the user forgot the unit, such as
-// time.Second or time.Millisecond.
+// minTimeout is the shortest plausible timeout. A smaller value means that the user forgot the unit, for example by
+// writing 5 instead of 5*time.Second.
 const minTimeout = 100 * time.Microsecond
 
 // checkUnit returns an error if the unit of a timeout was forgotten.

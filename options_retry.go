@@ -13,10 +13,11 @@ import (
 // Retry limits how long and how often one command is sent again. By default, a call waits for an unavailable node until
 // the deadline of its context. Without a deadline, it waits for MaxWait.
 type Retry struct {
-	// MaxRedirects limits how many MOVED and ASK redirections one command follows. Defaults to 5. -1: none.
+	// MaxRedirects limits how many MOVED and ASK redirections one command follows. Defaults to 5. -1: follow none.
 	//
-	// Only redirections to new nodes count. A loop, such as A -> B -> A -> B, is ended by the retry limits instead: after
-	// MaxRedirects redirections in total, each further step in the loop counts as a retry.
+	// Only redirections to nodes that the command has not tried yet count towards this limit. A loop, such as A -> B
+	// -> A -> B, is ended by the retry limits instead: once the command has followed MaxRedirects redirections of any
+	// kind, each further step in the loop counts as a retry.
 	MaxRedirects int
 	// MaxRetries is the maximum number of retries of one command. By default, only the deadline or MaxWait limits the
 	// retries. -1: no retries.

@@ -100,7 +100,8 @@ var badFields = map[string]struct {
 		[]string{"Options.Retry", "MinBackoff", "MaxBackoff", "1s", "1ms"}},
 }
 
-// The error of New names the invalid field and its value, but never the password. New dials no node.
+// If an option is invalid, New fails without dialing any node. The error names the field and its value, but never
+// contains the password.
 func TestBadFields(t *testing.T) {
 	for name, tc := range badFields {
 		t.Run(name, func(t *testing.T) {
@@ -140,7 +141,8 @@ func noDial(t *testing.T) func(context.Context, string, string) (net.Conn, error
 	}
 }
 
-// The most likely mistake is a URL instead of an address. The error must not contain the password of the URL.
+// A likely mistake is to put a URL into Addrs instead of host:port. The error must not reveal the password in that
+// URL.
 func TestSeedWithPasswordShowsNone(t *testing.T) {
 	for _, addr := range []string{
 		"redis://user:" + secret + "@h:6379", "user:" + secret + "@h:6379", ":" + secret + "@h:6379", secret + "@h",

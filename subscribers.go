@@ -9,7 +9,8 @@ import (
 )
 
 // subscribers contains the open redis.PubSubs of a client. Client.Close closes them, because their goroutines would
-// otherwise never end. If the user closes a redis.PubSub, it stays in the map until the garbage collector frees it.
+// otherwise never end. A redis.PubSub that the user has closed stays in the field `open` until the garbage collector
+// frees it.
 type subscribers struct {
 	mu     sync.Mutex
 	open   map[weak.Pointer[redis.PubSub]]struct{} // guarded by mu; nil after the client was closed

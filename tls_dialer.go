@@ -20,7 +20,7 @@ import (
 type tlsDialer struct {
 	net.Dialer
 	config    *tls.Config
-	seedNames []string               // host names of the seeds, without IP addresses
+	seedNames []string               // host names of the seeds; seeds that are given as IP addresses are left out
 	nameOfIPs atomic.Pointer[string] // ServerName to try first when dialling an IP address; if nil, use the IP address
 }
 

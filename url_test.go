@@ -157,7 +157,7 @@ func TestParseURLLeavesNothingOut(t *testing.T) {
 		"redis://h?read_timeout=2s;write_timeout=3s",
 		"redis://h?%zz=1",
 		"redis://h#read_timeout=2s",
-		"redis://ada:12#34@h:6379", // the password contains a #, so the host is part of a fragment
+		"redis://ada:12#34@h:6379", // the # in the password starts a URL fragment, which then contains the host
 	} {
 		t.Run(text, func(t *testing.T) {
 			_, err := ParseURL(text)

@@ -56,8 +56,9 @@ func newWatcher() *redis.Client {
 	return redis.NewClient(opts)
 }
 
-// A transaction is the only hook on a redis.Tx. It runs the slotmesh client's hooks, and then sends the commands
-// through a routing.Session. It never passes commands on to go-redis, which would open its own connection.
+// A transaction is a go-redis hook, and the only hook that a redis.Tx has. It runs the slotmesh client's hooks, and
+// then sends the commands through a routing.Session. It never passes commands on to go-redis, which would open its own
+// connection.
 type transaction struct {
 	chain
 	over bool // the callback of Watch has returned

@@ -21,7 +21,7 @@ func TestMetricsOfTheCache(t *testing.T) {
 		client, err := slotmesh.New(ctx, slotmesh.Options{Addrs: cluster.Addrs(), Dialer: cluster.Dialer, Cache: &slotmesh.CacheOptions{}})
 		require.NoError(t, err)
 		defer client.Close()
-		synctest.Wait() // New does not wait for all seeds
+		synctest.Wait() // New may return while queries to other seeds are still running; let them finish
 		reader := sdkmetric.NewManualReader()
 		_, err = slotmeshotel.InstrumentMetrics(client, slotmeshotel.MetricsOptions{Provider: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader))})
 		require.NoError(t, err)

@@ -13,7 +13,7 @@ import (
 )
 
 // Events returns hooks that count events. Assign the result to slotmesh.Options.Trace, or combine it with other hooks
-// by calling Trace.With. Only the options Provider and Attributes are used.
+// by calling Trace.With. Events uses only o.Provider and o.Attributes.
 //
 // A call counts as slow after 100 ms. To change this threshold, set SlowAfter on the result.
 func Events(o MetricsOptions) (*routing.Trace, error) {

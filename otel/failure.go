@@ -37,8 +37,8 @@ var namedErrors = []struct {
 	{redis.TxFailedErr, "transaction_failed"},
 }
 
-// connectionErrors maps connection errors to values of error.type. This table is checked last, so any other match
-// has priority.
+// connectionErrors maps connection errors to values of error.type. errorType uses this table only if the error is not
+// in namedErrors, is not an error reply, and is not a timeout.
 var connectionErrors = []struct {
 	err  error
 	name string

@@ -13,7 +13,7 @@ import (
 // Several series can have the same name if their attributes differ.
 type series[T any] struct {
 	name, unit, description string
-	canDecrease             bool // the value can also decrease
+	canDecrease             bool // true if the value can go down as well as up
 	attrs                   []attribute.KeyValue
 	read                    func(*T) int64
 }

@@ -107,7 +107,8 @@ type nodeKey struct {
 	replica bool
 }
 
-// observeNode records the metrics of one node. The histogram holds the node's latencies since the last collection.
+// observeNode records the metrics of one node. The parameter `recent` holds the node's latencies since the last
+// collection.
 func (m *Metrics) observeNode(o observer, n *routing.NodeStats, recent routing.Histogram) {
 	for _, of := range nodeSeries {
 		o.observe(m.instrument.ints[of.name], of.read(n), of.attrs...)

@@ -47,7 +47,8 @@ func (o operation) name() string {
 	}
 }
 
-// isBatch reports whether the operation has a db.operation.batch.size.
+// isBatch reports whether the operation gets the attribute db.operation.batch.size. A pipeline or transaction gets it,
+// unless it has exactly one command.
 func (o operation) isBatch() bool { return o.kind != "" && len(o.cmds) != 1 }
 
 // text returns the value of db.query.text. It formats each command with commandText.

@@ -25,8 +25,8 @@ type TracingOptions struct {
 	// Attributes are added to every span, for example semconv.ServerAddress with the name of the
 	// cluster. Defaults to none.
 	Attributes []attribute.KeyValue
-	// Roots enables tracing for calls that have no parent span. Each such call begins a new trace, subject to sampling.
-	// By default, these calls are not traced and cause no extra allocations.
+	// Roots enables tracing for calls that have no parent span. Each such call begins a new trace, if the sampler
+	// selects it. By default, these calls are not traced and cause no extra allocations.
 	//
 	// Roots does not affect dials. A dial always begins a new trace, because it does not belong to a single call.
 	Roots bool

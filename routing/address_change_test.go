@@ -19,7 +19,7 @@ import (
 func TestMovedToItsOwnAddressReconnects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := newInMemoryCluster(t, 2)
-		var target atomic.Pointer[scriptedNode] // the node that currently has the address of node 0
+		var target atomic.Pointer[scriptedNode] // the node that a dial to node 0's address really reaches
 		target.Store(cluster.nodes[0])
 		opts := withNodeOptions(cluster.options(), func(o *redis.Options) {
 			o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {

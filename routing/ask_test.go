@@ -49,8 +49,8 @@ func TestAskingPrecedesEachCommandOfAPipeline(t *testing.T) {
 	require.EqualValues(t, 1, b.Val())
 }
 
-// The target of an ASK is unreachable, so each retry gets the same ASK again. These repeats must not count towards
-// MaxRedirects: the call must end because of MaxRetries.
+// Node 0 replies with ASK, but the node that it names is unreachable. So each retry goes back to node 0 and gets the
+// same ASK. The repeated redirections must not count towards MaxRedirects: the call must end because of MaxRetries.
 func TestAskToUnreachableNodeReportsThatNode(t *testing.T) {
 	cluster := newCluster(t, 2)
 	opts := cluster.options()

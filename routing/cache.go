@@ -43,7 +43,7 @@ type CacheStats struct {
 	Misses        int64 // cacheable reads that were sent to a node
 	Invalidations int64 // entries removed because their key changed
 	Evictions     int64 // entries removed because the cache was full
-	Drops         int64 // entries removed because a connection closed, a slot moved or a node was flushed
+	Drops         int64 // entries removed because a connection closed, a slot moved or a node deleted all its keys
 	Refusals      int64 // times a node rejected CLIENT TRACKING; reads from such a node are not cached
 	// Entries is the current number of entries. The count can lag: by up to 1 s after an entry is dropped, and by up to
 	// 10 s after an entry expires.

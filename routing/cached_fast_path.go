@@ -13,10 +13,12 @@ import (
 	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
-// missReply is the position of the read in the exchange of a miss on the fast path. Its PTTL comes first.
+// missReply is the index of the read's reply when the fast path handles a cache miss. The fast path sends two
+// commands: first PTTL for the key (index 0), then the read (index 1).
 const missReply = 1
 
-// fetchFast is the fast path for a miss that fills an entry: see fastCall. If done is false, nothing was sent.
+// fetchFast handles a cache miss on the fast path (see fastCall). It sends cmd to the master and stores the reply in
+// the cache. If it returns done == false, nothing was sent.
 func (r *Router) fetchFast(ctx context.Context, cmd redis.Cmder, info *command.Info, view *cache.View) (err error, done bool) {
 	f := r.fastCalls.get()
 	if !r.routeMiss(ctx, cmd, info, f) || !r.submitMiss(ctx, cmd, view, f) {
@@ -49,7 +51,8 @@ func (r *Router) routeMiss(ctx context.Context, cmd redis.Cmder, info *command.I
 	return f.conn != nil && n.Pool.Unavailable() == nil
 }
 
-// submitMiss reserves the entry and submits the read. If it returns false, the entry is not reserved.
+// submitMiss reserves a cache entry for the reply to cmd, and submits cmd to the connection. If it returns false, cmd
+// was not submitted, and no entry remains reserved.
 func (r *Router) submitMiss(ctx context.Context, cmd redis.Cmder, view *cache.View, f *fastCall) bool {
 	x, args := &f.wire, cmd.Args()
 	if !view.Reserve(f.info, args, x) {
@@ -63,7 +66,8 @@ func (r *Router) submitMiss(ctx context.Context, cmd redis.Cmder, view *cache.Vi
 	if here.Fast.Add(1)%sampled == 0 {
 		f.begun = time.Now()
 	}
-	// The slot map must not be older than the reservation: see sendMisses.
+	// Give up if the slot map has changed since f was routed. Otherwise we could cache a reply from the slot's former
+	// master: see sendMisses.
 	if err != nil || f.snap != r.snapshot.Load() || !r.admits(ctx) || r.ended(ctx) != nil || f.conn.Submit(x) != nil {
 		here.Fast.Add(-1)
 		view.Finish(x)
@@ -72,7 +76,8 @@ func (r *Router) submitMiss(ctx context.Context, cmd redis.Cmder, view *cache.Vi
 	return true
 }
 
-// completeMiss decodes the reply into cmd and ends the call. It leaves failures and large replies to the general path.
+// completeMiss decodes the reply into cmd and ends the call. If the read has failed or the reply is large,
+// continueSlow finishes the call instead.
 func (r *Router) completeMiss(ctx context.Context, cmd redis.Cmder, f *fastCall) error {
 	x := &f.wire
 	if f.broken != nil || x.Largest() >= node.LargeBytes {

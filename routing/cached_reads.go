@@ -17,12 +17,13 @@ func (r *Router) openCache(ctx context.Context, v *cache.View) bool {
 	return r.mayHit(ctx) && v.Open(ctx, r.cache, r.acceptsReplicas(ctx))
 }
 
-// mayHit returns false if a call must fail, even if its reply is cached.
+// mayHit reports whether a call may be answered from the cache. If ctx is nil or has ended, or if the router is
+// closing, the cache must not hide the error that the call would get.
 func (r *Router) mayHit(ctx context.Context) bool {
 	return ctx != nil && !r.closing.Load() && ctx.Err() == nil
 }
 
-// acceptsReplicas reports whether a call may use cached replies of replicas.
+// acceptsReplicas reports whether a call may use cache entries that were read from a replica.
 func (r *Router) acceptsReplicas(ctx context.Context) bool {
 	from := r.readFrom(ctx)
 	return from != ReadMaster && from != PreferMaster
@@ -56,7 +57,8 @@ func (r *Router) processCached(ctx context.Context, cmd redis.Cmder) (err error,
 	return r.follow(ctx, cmd, getInfo, &view, verdict)
 }
 
-// readCached does the work of processCached for all commands but a typed GET.
+// readCached is the general case of processCached. It handles every command except a GET in a *redis.StringCmd, for
+// which processCached has a shortcut.
 func (r *Router) readCached(ctx context.Context, cmd redis.Cmder) (err error, done bool) {
 	var view cache.View
 	args := cmd.Args()

@@ -13,7 +13,8 @@ import (
 // Only the first attempt of a request uses the cache. Retries and redirections, including ASK, use connections
 // without CLIENT TRACKING, so their replies are not cached.
 
-// cachedReads is the state of a call that uses the cache. Reads[i] belongs to request i of the call.
+// cachedReads is the state of a call that uses the cache. The embedded field Reads has one element for each request of
+// the call, in the same order.
 type cachedReads struct {
 	cache.Call
 	op             string
@@ -123,9 +124,9 @@ func tracks(s *placement.Snapshot, slot int) bool {
 // sendMisses sends the requests that the cache could not answer. Cacheable and uncacheable requests are sent at the
 // same time. It appends the failed ops to the given slice and returns the result.
 func (r *Router) sendMisses(ctx context.Context, c *call, failed []*Op) []*Op {
-	// Take a new snapshot of the slot map, in case a slot moved just before the cache entries were reserved.
-	// With the old map, we could cache a reply from the former master. That reply would stay in the cache, because the
-	// cleanup for the move has already run.
+	// Load the current slot map again, in case a slot moved just before the cache entries were reserved. With the old
+	// map, we could cache a reply from the slot's former master. Nothing would invalidate that reply, because the
+	// cache has already dropped the entries of the moved slot.
 	snap := r.snapshot.Load()
 	if len(failed) == 0 {
 		c.snap = snap

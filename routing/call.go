@@ -20,14 +20,14 @@ type call struct {
 	item     [1]int // backing array for exchange.items
 
 	snap  *placement.Snapshot // slot map and nodes used for the first attempt
-	reads ReadFrom            // nodes that get the reads of the call
-	turns placement.Turns     // selects the replicas; only valid if the call may read from them
+	reads ReadFrom            // selects the nodes to which the call sends its reads
+	turns placement.Turns     // decides which replica gets each read; only valid if the call may read from replicas
 	begun time.Time           // start time; only set if Trace.Slow is set
 
 	waits    bool // the call is waiting for an unavailable node and counts towards Options.MaxWaiting
 	rejected bool // the call was rejected because too many calls were waiting for unavailable nodes
 
-	spare []request // memory for commands.all of the next pipeline
+	spare []request // empty slice that the next pipeline reuses as commands.all
 	batch batchRound
 	keys  [8]int // scratch space for the indexes of a command's key arguments
 

@@ -59,7 +59,7 @@ func (m *masterRequests) Take(int, []byte, bool) bool { return false }
 
 func (m *masterRequests) Op(i int) *Op {
 	m.ops[i] = &Op{Cmd: m.cmd.Clone(), Slot: int(m.slots[i]), Flags: m.Flags()}
-	m.ops[i].state() // only an op with a retry state remembers its node, which m.missed needs
+	m.ops[i].state() // create the retry state now: it records which node runs the op, and m.missed needs that address
 	return m.ops[i]
 }
 
@@ -124,7 +124,7 @@ func (m *masterRequests) finish() error {
 	return err
 }
 
-// err returns nil if enough masters have run the command.
+// err returns the combined error of the masters' requests, or nil if the command has succeeded: see errOfNodes.
 func (m *masterRequests) err() error {
 	return errOfNodes(m.info, "masters", m.addrs, m.ops, m.missed)
 }
@@ -163,9 +163,9 @@ func errOfNodes(info *command.Info, kind string, addrs []string, ops []*Op, miss
 	}
 }
 
-// missed reports whether the request for master i ran on another shard instead. The request is routed by one of the
-// master's slots, so it goes to the wrong shard if that slot migrates. A failover is not a miss, because the request
-// still reaches the right shard.
+// missed reports whether the request for master i ran on the master of another shard. This happens if the slot that
+// routes the request has migrated to that shard. After a failover, missed returns false, because the request still
+// reaches the right shard.
 func (m *masterRequests) missed(i int) bool {
 	s := m.ops[i].retry
 	return s != nil && s.addr != m.addrs[i] && slices.Contains(m.addrs, s.addr)

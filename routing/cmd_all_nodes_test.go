@@ -9,7 +9,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/command"
 )
 
-// FLUSHALL must not return OK if one master still has its keys.
+// If a slot moves, the FLUSHALL for one master can be redirected to another master. The first master then still has
+// its keys, so the command must not return OK.
 func TestMasterWhoseSlotsMovedBeforeARetryIsReported(t *testing.T) {
 	info, _ := command.LookupArgs([]any{"flushall"})
 	m := &masterRequests{cmd: redis.NewStatusCmd(t.Context(), "flushall"), info: info, addrs: []string{"a:1", "b:1"}, slots: []uint16{0, 9000}, ops: make([]*Op, 2)}

@@ -60,11 +60,11 @@ func (op *Op) request() redis.Cmder {
 // acceptedAfter is how long a command must block before the router assumes that the node has accepted it.
 const acceptedAfter = time.Second
 
-// restartWaits resets the MaxWait timer and the redirection count of ops that failed while blocking on a node.
-// Pass the time when the ops were last sent.
+// restartWaits resets the MaxWait timer and the redirection count of ops that failed while they were blocking on a
+// node. The parameter `sent` is the time when the ops were last sent.
 //
-// A BLPOP can block for days and see several outages, and the limits should apply to each outage separately.
-// Once a node has accepted the command, the previous outage is over.
+// A BLPOP can block for days, and its node may fail several times during this period. The retry limits should apply to
+// each outage separately. An outage counts as over once a node has accepted the command again.
 func (c *call) restartWaits(ops []*Op, sent time.Time) {
 	if time.Since(sent) < acceptedAfter {
 		return

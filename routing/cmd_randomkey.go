@@ -11,7 +11,8 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// sizesAge is how long RANDOMKEY caches the masters' key counts, so that most calls need only one request.
+// sizesAge is how long the router caches the number of keys on each master. Thanks to this cache, most RANDOMKEY calls
+// need only one request.
 const sizesAge = time.Second
 
 // masterSizes holds each master's key count. RANDOMKEY uses it to choose a master.

@@ -32,7 +32,7 @@ func (r *Router) lookup(ctx context.Context, args []any) (*command.Info, error) 
 	for once := WithMaxWait(ctx, 0); ; {
 		info, err := r.learned.Lookup(once, args, r.queryCommand)
 		if redis.HasErrorPrefix(errors.Unwrap(err), "NOAUTH ") {
-			info, err = r.learned.Lookup(once, args, r.queryCommand) // try once more: the connection was replaced, and the new one authenticates first
+			info, err = r.learned.Lookup(once, args, r.queryCommand) // after NOAUTH, the router opens a new connection and authenticates it, so try once more
 		}
 		if err == nil || !endedByMaxWait(errors.Unwrap(err)) {
 			return info, err

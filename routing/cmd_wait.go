@@ -10,7 +10,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/command"
 )
 
-// errWaitAlone is the error for a WAIT or WAITAOF that follows no write in its pipeline or transaction.
+// errWaitAlone is the error for a WAIT or WAITAOF that has no write before it in the same pipeline or transaction.
 var errWaitAlone = fmt.Errorf("%w: WAIT and WAITAOF count the replicas that have the writes of their own connection: "+
 	"put them into the same pipeline or transaction, behind the writes to one slot", ErrUnsupported)
 

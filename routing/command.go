@@ -16,7 +16,7 @@ type Command struct {
 	Arity    int            // number of arguments, including the name; -3: at least 3
 	SlotArg  int            // position of the argument that is a slot number; 0: there is no such argument
 	Flags    Flags          // what the client may do with the command
-	Request  RequestPolicy  // nodes that should run the command; a Router does not follow every policy yet
+	Request  RequestPolicy  // nodes on which Redis recommends running the command; a Router does not implement every policy
 	Response ResponsePolicy // how the replies of several nodes should be combined
 
 	refusal string
@@ -115,7 +115,8 @@ const (
 // String lists the flags that are set.
 func (f Flags) String() string { return command.Flags(f).String() }
 
-// RequestPolicy says which nodes run a command. The constants are named as in the command tips of Redis.
+// RequestPolicy says which nodes run a command. The constants are named after the request_policy tips in the reply to
+// COMMAND INFO.
 type RequestPolicy uint8
 
 const (
@@ -129,12 +130,12 @@ const (
 // String returns the name of the policy in Redis's command tips, or "none".
 func (p RequestPolicy) String() string { return command.RequestPolicy(p).String() }
 
-// ResponsePolicy says how the replies of several nodes are combined. The names of the constants are those of Redis's
-// command tips.
+// ResponsePolicy says how the replies of several nodes are combined. The constants are named after the response_policy
+// tips in the reply to COMMAND INFO.
 type ResponsePolicy uint8
 
 const (
-	ResponseNone    ResponsePolicy = ResponsePolicy(command.ResponseNone)    // one list of all elements, in the order of the keys if there are keys
+	ResponseNone    ResponsePolicy = ResponsePolicy(command.ResponseNone)    // the replies are joined into one list; if the command has keys, the list is in key order
 	OneSucceeded    ResponsePolicy = ResponsePolicy(command.OneSucceeded)    // the first reply that is not an error
 	AllSucceeded    ResponsePolicy = ResponsePolicy(command.AllSucceeded)    // any of the replies, if none is an error
 	AggLogicalAnd   ResponsePolicy = ResponsePolicy(command.AggLogicalAnd)   // logical AND, element by element

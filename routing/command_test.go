@@ -40,8 +40,8 @@ func TestLookupShowsTheWholeEntry(t *testing.T) {
 	require.False(t, ok)
 }
 
-// Reads are Repeatable. They also have FromReplica, except for commands such as TOUCH that are only useful on a
-// master.
+// Every read has the flag Repeatable. Most reads also have the flag FromReplica, but not those that are only useful on
+// a master, such as TOUCH.
 func TestOpFlagsOfReads(t *testing.T) {
 	for name, want := range map[string]OpFlags{"exists": Repeatable | FromReplica, "touch": Repeatable, "del": 0} {
 		c, ok := Lookup(name)

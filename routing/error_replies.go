@@ -8,8 +8,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// executedError is an error reply that looks like a refusal, although the node executed the command. This can
-// happen with an error inside the reply to EXEC, or with an error that a script returns.
+// executedError wraps an error reply, such as TRYAGAIN, that normally means "the command did not run", in a case where
+// the command did run. Such a reply can come from a script, or be an element of the reply to EXEC.
 type executedError struct{ reply redis.Error }
 
 func (e executedError) Error() string { return e.reply.Error() }
@@ -67,7 +67,7 @@ func (e *exchange) explain(name string, err error) error {
 	case !ok:
 		return err
 	case isWait(name) && SafeToRetry(reply):
-		return executedError{reply} // the writes before WAIT have run, so the caller must not repeat them
+		return executedError{reply} // WAIT was refused, but the writes before it have run, so the error must not be SafeToRetry
 	case !lacksPermission(reply.Error()):
 		return reply
 	}
@@ -127,7 +127,8 @@ func cutReply(err error) error {
 	return err
 }
 
-// storeCutReply replaces a very long error reply in op.Cmd with the truncated error of the executed op.
+// storeCutReply copies op.Err to op.Cmd if op.Err is a truncated error reply (a longReply). Otherwise op.Cmd would
+// keep the full text. It does nothing for a transaction.
 func (op *Op) storeCutReply() {
 	if _, cut := op.Err.(longReply); cut && len(op.Tx) == 0 {
 		op.Cmd.SetErr(op.Err)

@@ -23,8 +23,9 @@ const (
 	NotExecuted
 	// Done means that a node executed the command and replied. The reply may be an error, such as WRONGTYPE.
 	//
-	// Errors from scripts, functions and modules also count as Done. But if such code returns the exact text of a server
-	// refusal, such as the LOADING message, the client treats it as that refusal.
+	// Errors from scripts, functions and modules also count as Done, with one exception. If such code returns exactly
+	// the text with which a server refuses a command, such as the LOADING message, the client assumes that the server
+	// refused the command.
 	Done
 )
 
@@ -159,8 +160,8 @@ func SafeToRetry(err error) bool {
 //   - NotExecuted for the error replies OOM and NOPERM;
 //   - Unknown for an error that does not come from a command of this client.
 //
-// One error can cover several commands. Its outcome is NotExecuted if SafeToRetry is true for all these commands.
-// Otherwise its outcome is Unknown.
+// Some errors, such as a *batch.PartialError, cover several commands. For such an error, the outcome is NotExecuted if
+// SafeToRetry is true for all these commands, and Unknown otherwise.
 func OutcomeOf(err error) Outcome {
 	if err == nil || err == redis.Nil {
 		return Done
@@ -239,7 +240,7 @@ type severalError interface {
 // deadlineError returns the error for a call whose context ended while it was waiting to retry.
 // Pass the context's error and the error of the last attempt.
 func deadlineError(ctxErr, cause error) error {
-	_, dialing := errors.AsType[*node.ConnectError](cause) // a dial timeout matches context.DeadlineExceeded too
+	_, dialing := errors.AsType[*node.ConnectError](cause) // a dial timeout also matches context.DeadlineExceeded, but it must not be dropped as a duplicate of ctxErr
 	if cause == nil || errors.Is(cause, ctxErr) && !dialing {
 		return ctxErr
 	}

@@ -21,17 +21,17 @@ import (
 type exchange struct {
 	node  *node.Node
 	round round
-	items []int // positions of the requests in the field `round`
+	items []int // indexes, within e.round, of the requests that this exchange sends
 	// last[i] is the index of the last reply to request i. A request can have several replies, as a transaction does.
 	// The slice is nil if each request has exactly one reply.
 	last []int
 
-	ofCall   bool // the exchange is embedded in a call struct
-	borrow   bool // the exchange needs a connection of its own
+	ofCall   bool // true if the exchange is the field call.exchange, and so does not belong to the pool of exchanges
+	borrow   bool // the exchange needs a dedicated connection, which it borrows from the pool
 	query    bool // an internal query, such as CLUSTER SLOTS, which needs a separate connection
 	movable  bool // all requests are safe to repeat, so they may be resent on another connection
 	over     bool // the wait for the replies has ended
-	explores bool // the exchange is a latency sample for ReadNearest, so it is always timed
+	explores bool // ReadNearest chose the node in order to measure its latency, so the exchange is always timed
 	openings int  // number of new connections that the exchange has waited for
 	reusable int  // capacity of the request buffer if it is from largeBuffer, otherwise 0
 	wire     *conn.Exchange
@@ -43,11 +43,11 @@ type exchange struct {
 	lane     node.Lane // which class of shared connection to use (see lanes.go); ignored for dedicated connections
 	expected node.Size // expected size of the largest reply, based on the previous replies to the same requests
 
-	recovered uint64    // value of node.Recoveries when the exchange began
+	recovered uint64    // value of the node's Recoveries counter when the exchange began
 	begun     time.Time // start time; only set if the latency is measured
 }
 
-// carry initializes e for sending requests from the round `all`.
+// carry prepares e to send requests of the given round. The requests themselves are added later, with e.add.
 func (e *exchange) carry(all round, from ReadFrom, explores bool) {
 	e.round, e.movable, e.explores = all, true, explores
 	e.wire.AnyNode = from != ReadMaster
@@ -170,10 +170,10 @@ func (e *exchange) choose() {
 // submit submits the requests to the connection. If the connection has just closed, submit selects another connection.
 func (e *exchange) submit() {
 	for e.conn != nil {
-		// Repeatable lets a stalled connection reject the exchange, so that it can be resent on another connection.
-		// Leave the flag off in these cases:
-		//   - e.conn is already stalled. The pool had no better connection, so the exchange must wait on this one.
-		//   - The reply is huge. Resending would transfer it twice.
+		// The flag Repeatable lets a stalled connection (one with an overdue reply) reject the exchange, which is then
+		// resent on another connection. Leave the flag off in these cases:
+		//   - e.conn is already stalled. The pool had no better connection, so the exchange must wait on e.conn.
+		//   - The expected reply is huge. Resending would transfer it twice.
 		e.wire.Repeatable = e.movable && !e.borrow && !e.lane.IsHuge() && e.conn.Accepts(true)
 		err := e.conn.Submit(e.wire)
 		if err == nil {
@@ -205,7 +205,7 @@ func (e *exchange) connect(ctx context.Context) {
 		if e.conn, e.err = e.awaitOpening(ctx); e.err != nil {
 			return
 		}
-		if e.conn == nil { // no connection opened for the preferred lane, so fall back to the main lane
+		if e.conn == nil { // the connection for e.lane did not open in time, so use the main lane
 			e.lane = node.MainLane
 			e.choose()
 		}
@@ -266,8 +266,9 @@ func (e *exchange) release() {
 		e.recycle()
 	}
 	c := e.conn
-	// Call giveBack before Reclaim. If the request is unfinished, giveBack closes the borrowed connection, which saves
-	// Reclaim from copying the rest of the request.
+	// The order matters if the request is only partly written. Reclaim copies the unwritten rest of the request,
+	// unless the connection is closed. giveBack closes such a borrowed connection, so calling it first avoids the
+	// copy.
 	e.giveBack()
 	c.Reclaim(e.wire)
 	if e.broken != nil {
@@ -305,7 +306,7 @@ func (e *exchange) result(last int, op *Op, decoder *decode.Decoder) result {
 	if last > e.wire.Answered() && errors.Is(why, ErrReplyTooLarge) {
 		why = e.conn.Err() // the oversized reply belongs to an earlier request, so report only that the connection closed
 	}
-	if e.conn.Unsent(e.wire, last-len(op.waits())) { // a transaction runs even if the WAIT after its EXEC is unsent
+	if e.conn.Unsent(e.wire, last-len(op.waits())) { // check only the commands up to EXEC: a transaction runs even if the WAIT after it was not sent
 		return unanswered(FaultUnsent, why)
 	}
 	return unanswered(lost(why), why)
@@ -341,8 +342,9 @@ func (e *exchange) replied(last int, op *Op, decoder *decode.Decoder) result {
 	}
 }
 
-// checkAuth retires the connection if res shows that it has lost its authentication. It also retires the connection
-// after an UNBLOCKED reply, because the node is about to close it.
+// checkAuth stops further use of the connection after two kinds of replies, and returns res:
+//   - NOAUTH: the connection is no longer authenticated.
+//   - UNBLOCKED: the node is about to close the connection.
 func (e *exchange) checkAuth(res result) result {
 	if (res.fault == FaultNoAuth || res.fault == FaultUnblocked) && !res.executed {
 		e.conn.Retire()

@@ -26,7 +26,7 @@ type fastCall struct {
 	info      *command.Info
 	slot      uint16
 	expected  node.Size // size of the previous reply to the same request
-	recovered uint64    // value of node.Recoveries when the call began
+	recovered uint64    // value of the node's Recoveries counter when the call began
 	begun     time.Time // start time; only set if the latency is measured
 	broken    error     // why there is no reply
 
@@ -117,7 +117,7 @@ func (r *Router) prepareFast(ctx context.Context, cmd redis.Cmder, f *fastCall) 
 	x.WaitsAtOnce, x.Repeatable = true, isRead && f.conn.Accepts(true)
 	var err error
 	x.Request, err = resp.AppendRequest(x.Request, args)
-	return err == nil && len(x.Request) <= maxFastRequest // a float can have hundreds of digits
+	return err == nil && len(x.Request) <= maxFastRequest // check the real size: fitsFastPath only estimates it, and a float can have hundreds of digits
 }
 
 // slotOf returns the slot of a command's keys. It returns false if there is no key, or more than one slot.
@@ -202,8 +202,8 @@ func (r *Router) continueSlow(ctx context.Context, cmd redis.Cmder, f *fastCall)
 	if f.wire.Tag != nil {
 		e.last = []int{missReply}
 	}
-	// The pointer e.wire keeps f in memory. Clear the references in f, so that the connection and the slot map can
-	// be freed.
+	// f cannot be freed yet, because e.wire points into it. Clear its references, so that it does not keep the
+	// connection and the slot map in memory.
 	f.release()
 	err := r.complete(ctx, c, &c.commands, r.finish(ctx, e, nil))
 	r.calls.put(c)

@@ -30,7 +30,7 @@ const (
 	FaultUncovered                                   // the slot map names no node for the slot
 	FaultBroken                                      // the connection closed before the reply was complete
 	FaultTimeout                                     // there was no reply within the read timeout
-	FaultStalled                                     // the connection stalled, but the node replies on other connections
+	FaultStalled                                     // a reply on the connection is overdue, although the node replies on other connections
 	FaultContext                                     // the context ended before the reply was complete
 	FaultBadReply                                    // the reply does not fit the command
 )
@@ -65,17 +65,17 @@ type rule struct {
 	refresh  bool // load the slot map, because it may be outdated
 	atOnce   bool // do not pause before the first retry
 	once     bool // do not retry a second time
-	slow     bool // the attempt lasted until a timeout: retry at most maxTimeouts times
+	slow     bool // the fault is a timeout, so retry at most maxTimeouts times
 	free     bool // the retry does not need the retry budget, because it causes no load on the node
 
 	// The router pauses before a retry. These fields say which changes in the cluster end the pause early.
-	ofKeys bool // nothing ends the pause early, because the fault concerns the keys and not the node
+	ofKeys bool // nothing ends the pause early, because the problem is with the keys (as with TRYAGAIN) and not with the node
 	anyMap bool // any change of the slot map ends the pause; if false, only a new master of the slot ends it
 
 	// These fields guard against false error replies: a script, function or module can write data and then return an
 	// error that looks like MOVED or TRYAGAIN.
 	text       bool // the fault was detected from the text of an error reply
-	trustExact bool // a reply with the server's exact text is assumed not to come from a script
+	trustExact bool // if the reply has exactly the text that a server uses, assume that it came from the server and not from a script
 }
 
 // The variable `rules` contains the rule for each fault, as the cluster protocol requires.

@@ -19,7 +19,7 @@ type reply struct {
 }
 
 // prefixes lists the error codes that the router acts on. For each code, it also lists the messages that real servers
-// send. A reply with one of these messages is marked as exact.
+// send. If a reply has one of these messages, the parser sets reply.exact.
 var prefixes = []struct {
 	code  string
 	fault Fault
@@ -57,7 +57,7 @@ var prefixes = []struct {
 	{"CROSSSLOT ", FaultRefused, nil},
 	{"OOM ", FaultRefused, nil},
 	{"MISCONF ", FaultRefused, nil},
-	{"REDIRECT ", FaultRefused, nil},  // from a standalone replica of Valkey
+	{"REDIRECT ", FaultRefused, nil},  // sent by a Valkey replica without cluster mode
 	{"UNBLOCKED ", FaultRefused, nil}, // an operator has sent CLIENT UNBLOCK, or the stream was deleted
 }
 
@@ -138,7 +138,8 @@ func (r reply) target(origin string) string {
 	}
 	to := net.JoinHostPort(cmp.Or(r.host, host), cmp.Or(r.port, port))
 	if r.port == "" && to == origin {
-		// A target such as ":0" means that the master has no known address. Do not mistake it for the replying node.
+		// The target has no port, as in ":0", so the slot's master has no known address. Filling in the missing parts
+		// has produced the address of the replying node, which is not the real target.
 		return ""
 	}
 	return to

@@ -40,7 +40,8 @@ func weighted(include func(*behavior) bool) (list []*behavior) {
 func isScript(r *faultyRequest) bool { return r.name == "eval" && !r.multi }
 func isExec(r *faultyRequest) bool   { return r.name == "exec" && r.multi && !r.aborted }
 
-// hasReplyType reports whether the client accepts only one type of reply to the request.
+// hasReplyType reports whether the request has a fixed reply type, so that the client can detect a reply of the wrong
+// type.
 func hasReplyType(r *faultyRequest) bool { return r.name != "eval" && (r.name != "exec" || isExec(r)) }
 
 // brokenReplies contains the normal reply, and replies that are late, lost, incomplete or undecodable.
@@ -108,7 +109,7 @@ func refusals() []*behavior {
 	for _, p := range prefixes {
 		weight := 1
 		if rules[p.fault].atOnce {
-			weight = 6 // Test these errors more often. The router retries them without a pause, which might change the order of commands.
+			weight = 6 // choose these errors more often: the router retries them without a pause, which might reorder commands
 		}
 		for _, words := range append([]string{"in other words"}, p.words...) {
 			text := p.code + words

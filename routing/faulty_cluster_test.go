@@ -21,10 +21,10 @@ import (
 type faultyCluster struct {
 	scripted   *scriptedCluster // only the addresses of its nodes are used
 	choices    *choices
-	faultOdds  int // on average, one in faultOdds requests gets a random behavior
+	faultOdds  int // on average, one request out of this many gets a random behavior
 	connKind   connKind
 	idleSocket net.Conn
-	faulty     atomic.Bool // false until the router has loaded the slot map
+	faulty     atomic.Bool // switches the faults on; false until the router has loaded the slot map
 
 	mu        sync.Mutex
 	clock     int // number of executed commands

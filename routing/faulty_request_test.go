@@ -165,8 +165,9 @@ func (r *faultyRequest) refuse(text string) {
 	r.write(errorReply(text))
 }
 
-// executeWithError executes the command and replies with an error. Inside a transaction, it only sends the error.
-// A real server behaves the same way: if it does not reply QUEUED, the command never runs.
+// executeWithError executes the command and replies with an error. For MULTI, EXEC and the commands between them, it
+// sends the error without executing anything. A real server does the same: a command that does not get the reply
+// QUEUED never runs.
 func (r *faultyRequest) executeWithError(text string) {
 	if r.multi || r.name == "multi" || r.name == "exec" {
 		r.refuse(text)

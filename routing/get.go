@@ -12,12 +12,14 @@ import (
 
 var getInfo, _ = command.Lookup("get")
 
-// Get creates a GET command, and runs it like Process. A hit of the client-side cache costs less than with Process.
+// Get creates a GET command and runs it like Process. If the client-side cache has the value, Get is faster than
+// Process.
 func (r *Router) Get(ctx context.Context, key string) *redis.StringCmd {
 	var view cache.View
 	verdict := cache.Skip
 	if r.cache != nil && r.mayHit(ctx) && view.Open(ctx, r.cache, false) {
-		// Every call accepts the reply of a master. So such a hit need not search ctx for a ReadFrom.
+		// First look for an entry that was read from a master, because every call may use such an entry. Only if there
+		// is none, check whether the call also accepts entries from replicas. Most hits thus avoid a lookup in ctx.
 		if verdict = view.PeekGet(key); verdict != cache.Hit && r.acceptsReplicas(ctx) {
 			verdict = view.AllowReplicas(verdict)
 		}

@@ -10,13 +10,14 @@ import (
 	"github.com/slotmesh/slotmesh/internal/node"
 )
 
-// Requests to a node are divided into lanes, each with its own connections. This keeps small requests from waiting
-// behind large values. Two kinds of requests get separate lanes:
+// The shared connections to a node are divided into groups, called lanes. Lanes keep small requests from waiting
+// behind large values. Most requests use the main lane, but two kinds get separate lanes:
 //
-//   - Urgent writes. A write close to its deadline must not queue behind a read of unknown size, because a stuck
-//     write cannot be resent. The write lane opens when it is first needed. Reads known to be small use it too.
-//   - Large transfers. These are requests that got a large reply last time. Large writes are also separated, but only
-//     if there are many of them.
+//   - Urgent writes. A write that is close to its deadline must not queue behind a read of unknown size. If it got
+//     stuck there, it could not be resent on another connection. The lane for writes opens when it is first needed.
+//     Reads that are known to have small replies use it too.
+//   - Large transfers. These are requests that got a large reply last time. Writes of large values also get a separate
+//     lane, but only if there are many such writes.
 //
 // All requests of an exchange use the same connection, so a pipeline keeps its order.
 
@@ -24,7 +25,7 @@ import (
 func writeRisk(cmd redis.Cmder) conn.Risk {
 	switch cmd := cmd.(type) {
 	case *redis.StatusCmd:
-		if args := cmd.Args(); len(args) <= 3 || args[len(args)-1] != "get" { // SetArgs with Get returns the old value
+		if args := cmd.Args(); len(args) <= 3 || args[len(args)-1] != "get" { // exclude SET with the option GET, which returns the old value
 			return conn.LowRisk
 		}
 	case *redis.IntCmd, *redis.BoolCmd, *redis.FloatCmd, *redis.DurationCmd:

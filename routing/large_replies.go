@@ -54,7 +54,7 @@ func requestHash(slot uint16, cmd redis.Cmder) uint64 {
 }
 
 // identify returns the slot and the command of request i, as input for requestHash. For a transaction, it returns the
-// first command. For a request without keys, it returns the last slot.
+// first command. A request without keys is treated as if it had slot 16383.
 func identify(of round, i int) (slot uint16, cmd redis.Cmder) {
 	switch all := of.(type) {
 	case *missRound:
@@ -108,8 +108,9 @@ func (e *exchange) noteSizes() {
 		}
 		slot, cmd := identify(e.round, i)
 		if cmd == nil {
-			// Record at most Large for a batch. The size applies to the whole slot, but the next batch may read different keys.
-			// If we recorded Huge, that batch could not switch to another connection.
+			// For a batch, record at most Large. The size is recorded for the whole slot, although the next batch may
+			// read other, smaller keys. With Huge, that batch could not be resent on another connection if its
+			// connection stalled.
 			size = min(size, node.Large)
 		}
 		e.node.Pool.NoteReply(slot, requestHash(slot, cmd), size)

@@ -52,7 +52,7 @@ func TestNodeThatHasLeftIsNotQueried(t *testing.T) {
 	})
 }
 
-// The target of an ASK redirection may be missing in the slot map.
+// An ASK redirection may name a node that is not in the slot map.
 func TestUnusedAskTargetIsClosedAtTheNextMapChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := newInMemoryCluster(t, 3)

@@ -40,7 +40,7 @@ func TestNewNamesEachSeedAndItsError(t *testing.T) {
 		}, ""},
 		"undecodable": {func(c *scriptedCluster) { c.setSlotMapReply("HTTP/1.1 400\r\n") }, ""},
 		"two masters for each slot": {func(c *scriptedCluster) {
-			entry := strings.TrimPrefix(clusterSlotsReply(c.nodes[:1]), "*1\r\n") // a single master for all slots
+			entry := strings.TrimPrefix(clusterSlotsReply(c.nodes[:1]), "*1\r\n") // an entry that assigns all slots to one master
 			c.setSlotMapReply("*2\r\n" + entry + strings.Replace(entry, "10.0.0.1", "10.0.0.7", 1))
 		}, slotmap.ErrBadReply.Error()},
 	} {

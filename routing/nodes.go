@@ -87,8 +87,8 @@ func (r *Router) recovered(n *node.Node) {
 	r.changes.notify()
 }
 
-// abortReplaced interrupts the calls waiting for n, so that they can go to its replacement. It acts only if n is
-// unresponsive and another node has taken over its role.
+// abortReplaced interrupts the calls that wait for n, so that they can go to the node that has replaced n. It does
+// this only if n is unavailable, and the slot map used to list n in its role (master or replica) but no longer does.
 func abortReplaced(n *node.Node, snap *placement.Snapshot) {
 	if !n.IsUp() && n.Served() && !snap.Has(n) {
 		n.Pool.Abort(errReplaced)

@@ -37,8 +37,9 @@ func (r *Router) CheckNode(ctx context.Context, addr string, conn *redis.Conn) e
 // cluster.
 func (r *Router) checkedPoolOptions(addr string) node.PoolOptions {
 	pool := r.opts.poolOptions(addr)
-	// Refresh the slot map after any rejected handshake. The address may now belong to another cluster with a different
-	// password. In that case authentication fails before the membership check can notice the change.
+	// Refresh the slot map whenever the node rejects a handshake. The address may now belong to another cluster with a
+	// different password. Authentication then fails first, so CheckNode never gets to see that the server is in
+	// another cluster.
 	pool.Handshake.OnRefusal = r.topology.RefreshSoon
 	if !r.topology.ChecksNodes() {
 		return pool

@@ -68,7 +68,7 @@ type Op struct {
 // The type `progress` contains the state of an op while the router handles it.
 type progress struct {
 	res      result // result of the last attempt
-	settling bool   // the op was sent in the current round
+	settling bool   // marks the ops that were sent in the current round, while Router.settle handles their results
 	at       int32  // index of the command in the caller's pipeline, if the op came from one
 	retry    *retryState
 	rare     *rareState // fields that only a few ops need; nil for all others
@@ -112,21 +112,21 @@ type retryState struct {
 	asking bool     // ASKING must be sent before the op
 	hops   hops     // redirections so far
 
-	// Policy uses these counters: see the type Attempt.
+	// These counters are the input for Policy.Next. They are described in the type Attempt.
 	retries  int
 	fresh    int
 	timeouts int
 	stalls   int
 
 	postponed bool // the retries were stopped early; the op is sent again at the end of the batch (see SharedWait)
-	overtaken bool // a later command for the slot has already run, so the op must not be retried; see markOvertaken
+	overtaken bool // a later command for the same slot has already run, so the op must not be retried; see markOvertaken
 
 	waitsSince time.Time   // when the op first began to wait for a retry; zero until then
 	shortened  redis.Cmder // copy of a blocking command with its timeout reduced to the remaining time, or nil
 
 	// State at the last attempt. The router compares it with the current state to detect changes.
 	routed    *slotmap.Map // slot map of the last attempt
-	recovered uint64       // value of node.Recoveries before the last attempt
+	recovered uint64       // value of the node's Recoveries counter before the last attempt
 }
 
 // state returns the retry state of op, and creates it if there is none.

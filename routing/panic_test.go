@@ -12,7 +12,8 @@ type panickingWriter struct{}
 
 func (panickingWriter) Write([]byte) (int, error) { panic("writer of the caller") }
 
-// net/http recovers a panic in a handler, and the process continues. So the client must still work after a panic.
+// A process can survive a panic, for example because net/http recovers panics in handlers. So the client must still
+// work after the caller's io.Writer has panicked.
 func TestPanicOfTheCallersWriterLeavesNoOldReply(t *testing.T) {
 	cluster := newCluster(t, 1)
 	r := cluster.router(t)
@@ -20,7 +21,7 @@ func TestPanicOfTheCallersWriterLeavesNoOldReply(t *testing.T) {
 		require.Panics(t, func() {
 			_ = r.Process(t.Context(), redis.NewRawWriteToCmd(t.Context(), panickingWriter{}, "get", cluster.key(0)))
 		})
-		cmd := redis.NewCmd(t.Context(), "mget", cluster.key(0)) // MGET does not use the fast path
+		cmd := redis.NewCmd(t.Context(), "mget", cluster.key(0)) // this MGET takes the general path, like the call that panicked
 		_ = r.Process(t.Context(), cmd)
 		require.NotEqual(t, "value of "+cluster.key(0), cmd.Val(), "the reply to GET")
 	}

@@ -36,7 +36,7 @@ func (r *Router) prepare(ctx context.Context, cmd redis.Cmder, cs *commandRound,
 	cs.all = cs.all[:len(cs.all)-1]
 	if r.opts.Split != nil && errors.Is(err, ErrCrossSlot) {
 		if len(positions) <= cap(keys) {
-			positions = slices.Clone(positions) // the split keeps this slice, but the memory of `keys` is reused
+			positions = slices.Clone(positions) // `positions` may point into the scratch space `keys`, which is reused while the split still needs the positions
 		}
 		if requests, finish, ok := r.opts.Split(cmd, positions); ok {
 			return split{requests: requests, finish: finish}, nil

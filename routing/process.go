@@ -19,11 +19,11 @@ func (r *Router) Process(ctx context.Context, cmd redis.Cmder) error {
 	return r.process(ctx, cmd, r.cache != nil)
 }
 
-// process implements Process, a thin wrapper that the compiler inlines.
+// process does the work of Process. Process itself is only a thin wrapper, so that the compiler inlines it.
 //
-// Keep the stack small here: wait for the reply directly, not in a helper, and hold few variables across the wait.
-// Most goroutines of a busy service wait in this function, and each wakeup reloads a stack into the CPU cache.
-// With 1,024 callers, the small stack increased throughput by up to 10 %.
+// Keep the stack small here: wait for the reply directly, not in a helper, and keep few variables alive during the
+// wait. Most goroutines of a busy service wait in this function. Each time one of them wakes up, the CPU must load its
+// stack into the cache again. With 1,024 callers, the small stack increased throughput by up to 10 %.
 func (r *Router) process(ctx context.Context, cmd redis.Cmder, useCache bool) error {
 	if useCache {
 		if err, done := r.processCached(ctx, cmd); done {
@@ -42,10 +42,10 @@ func (r *Router) process(ctx context.Context, cmd redis.Cmder, useCache bool) er
 	return r.continueSlow(ctx, cmd, f)
 }
 
-// processSlow sends a command that cannot use the fast path. It treats the command as a pipeline of one.
+// processSlow sends a command that cannot use the fast path. It treats the command as a pipeline with one command.
 //
-// The call struct is not reused after a panic, for example in the caller's io.Writer. The struct could still hold the
-// old request and its reply.
+// After a panic, for example in the caller's io.Writer, the call struct deliberately does not go back to the pool. It
+// could still hold the old request and its reply.
 func (r *Router) processSlow(ctx context.Context, cmd redis.Cmder) error {
 	if ctx == nil {
 		cmd.SetErr(errNilContext)
@@ -93,7 +93,7 @@ func (r *Router) ProcessPipeline(ctx context.Context, cmds []redis.Cmder) error 
 		} else if r.cache != nil {
 			ctx = redis.WithoutCache(ctx)
 		}
-		return r.processSlow(ctx, cmds[0]) // if the command must be split by slot, this avoids allocating an Op for each part
+		return r.processSlow(ctx, cmds[0]) // if the command must be split by slot, processSlow is cheaper than processPipeline: it needs no Op for each part
 	}
 	c := r.calls.get()
 	err := r.processPipeline(ctx, c, cmds)

@@ -68,10 +68,11 @@ func (r *Router) readFrom(ctx context.Context) ReadFrom {
 // avoidFor is how long the router avoids reading from a node that has refused a read.
 const avoidFor = 200 * time.Millisecond
 
-// reader chooses the node for a read. It returns an index into snap.Nodes, or -1 if there is no suitable node.
-// On the first attempt, op is nil.
+// reader chooses the node for a read. It returns an index into snap.Nodes, or -1 if there is no suitable node. On the
+// first attempt, op is nil.
 //
-// If the previous attempt got an error such as LOADING, reader makes other reads avoid that node for a while too.
+// If a node refused the previous attempt with an error such as LOADING, other reads will also avoid that node for a
+// while.
 func (c *call) reader(snap *placement.Snapshot, shard int, op *Op) int {
 	var tried placement.Tried
 	if op != nil && op.retry != nil {
@@ -83,5 +84,6 @@ func (c *call) reader(snap *placement.Snapshot, shard int, op *Op) int {
 	return snap.Reader(shard, placement.ReadFrom(c.reads), tried, c.turns.Of(snap, shard))
 }
 
-// explores reports whether the last read of the call goes to an arbitrary node to measure that node's latency.
+// explores reports whether the call's latest read was routed in order to measure a node's latency. ReadNearest
+// occasionally sends a read to an arbitrary node, instead of the nearest one, for this purpose.
 func (c *call) explores() bool { return c.reads == ReadNearest && c.turns.Explores() }

@@ -70,8 +70,8 @@ func (r *Router) drop(e *exchange) {
 	r.exchanges.put(e)
 }
 
-// race waits for the original exchange (a) and its hedge (b), and cancels the slower one.
-// If the hedge gets an error reply, the original keeps running, because it may still succeed.
+// race waits for the original exchange (a) and for its copy that went to a second node (b), and cancels the slower
+// one. If b gets an error reply, a keeps running, because it may still succeed.
 func race(ctx context.Context, a, b *exchange) {
 	aCtx, leaveA := context.WithCancel(ctx)
 	bCtx, leaveB := context.WithCancel(ctx)

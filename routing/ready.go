@@ -60,7 +60,7 @@ func (r *Router) Available(addr string) bool { return r.nodes.IsUp(addr) }
 // slotmap.CacheOptions.MinInterval apart.
 func (r *Router) awaitSlotMap(ctx context.Context) error {
 	var retries queryRetries
-	var end time.Time // end of MaxWait; zero during the first attempt
+	var end time.Time // time when MaxWait expires; zero during the first attempt
 	for r.snapshot.Load() == nil {
 		if last := r.refusal.Load(); last != nil && time.Since(last.at) < refusalLasts {
 			return last.err

@@ -53,8 +53,8 @@ func (h *hops) undo() {
 	h.lastReturned, h.lastListed = false, false
 }
 
-// tooMany returns an ErrTooManyRedirects error that lists the redirections. Pass the last node's address and reply.
-// Pass late = true if the call ended because of its deadline.
+// tooMany returns an ErrTooManyRedirects error that lists the redirections. Pass the address of the last node that was
+// asked, and the reply of that node. Pass late = true if the call ended because of its deadline.
 func (h *hops) tooMany(addr string, reply error, late bool) error {
 	var b strings.Builder
 	for _, e := range h.list {

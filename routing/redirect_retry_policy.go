@@ -27,11 +27,11 @@ type Attempt struct {
 	Divisible bool    // the op can be split into one op for each key
 	Redirects int     // number of redirections that the op has followed
 	Retries   int     // number of retries, each after a pause
-	Silences  int     // number of retries that followed a timeout
-	// Fresh restarts the backoff: the pause is computed from Retries - Fresh. It is set to Retries whenever the node
-	// recovers or the slot map changes.
+	Silences  int     // number of retries after timeouts
+	// Fresh is the value that Retries had when the node last recovered or the slot map last changed. The pause is
+	// computed from Retries - Fresh, so after such a change the pauses are short again.
 	Fresh   int
-	Room    bool          // the limit on waiting calls is not reached, so this call may wait for an unavailable node
+	Room    bool          // true if this call may wait for an unavailable node; false if too many calls are already waiting
 	HeldUps int           // number of times that the op was sent again because its connection stalled
 	Budget  time.Duration // time until the node's retry budget allows a retry, or NoBudget
 	Left    time.Duration // time until the caller's deadline, or NoDeadline
@@ -64,9 +64,9 @@ type Step struct {
 	Action  Action
 	Pause   time.Duration // time to wait before the op is sent again
 	Asking  bool          // send ASKING before the op
-	Learn   bool          // store the redirection in the slot map
+	Learn   bool          // update the slot map: the slot now belongs to the node that the redirection names
 	Refresh bool          // load the slot map
-	Stay    bool          // for Again: use the same node, and repeat ASKING if the last attempt sent it
+	Stay    bool          // with the action Again: retry on the same node, and repeat ASKING if the last attempt sent it
 	Outcome Outcome       // outcome of the failed attempt
 	Spends  bool          // the retry uses the node's retry budget
 	TooMany bool          // the action is Stop because Policy.MaxRedirects is reached, or a redirection loop did not end
@@ -131,11 +131,13 @@ func (p Policy) Next(a Attempt) Step {
 	}
 }
 
-// follow decides how to handle a redirection. The first two redirections are followed at once. A third means that the
-// nodes disagree, so from then on the op pauses first. The pauses grow up to MaxBackoff.
+// follow decides how to handle a redirection. The first two redirections are followed at once. A third redirection
+// means that the nodes disagree, so from then on the op pauses before it follows a redirection. The pauses grow up to
+// MaxBackoff.
 //
 // MaxRedirects does not stop a loop such as A -> B -> A, because loops usually end once the nodes agree. Instead, the
-// retry limits apply: after MaxRedirects redirections in total, each further step in the loop counts as a retry.
+// retry limits apply: once the op has followed MaxRedirects redirections of any kind, each further step in the loop
+// counts as a retry.
 func (p Policy) follow(step Step, a Attempt) Step {
 	step.Learn = a.Fault == FaultMoved && a.Exact
 	if p.MaxRedirects <= 0 || !a.Back && a.Redirects-a.Returns >= p.MaxRedirects {
@@ -163,14 +165,15 @@ func (p Policy) follow(step Step, a Attempt) Step {
 	return step
 }
 
-// minLastPause limits how far the last pause before a deadline may be shortened. It is a multiple of MinBackoff.
+// minLastPause is the minimum length of a shortened pause, as a multiple of MinBackoff.
 //
-// A pause that would outlast the deadline is cut to half of the remaining time, to leave room for one more attempt.
-// For example, if MinBackoff is 8 ms, this requires 64 ms: 32 ms for the pause and 32 ms for the attempt.
-// With less time left, the op gives up.
+// If a pause would end after the deadline, it is shortened to half of the remaining time. The other half is left for
+// one more attempt. For example, if MinBackoff is 8 ms, at least 64 ms must remain: 32 ms for the pause and 32 ms for
+// the attempt. If less time remains, the op gives up.
 const minLastPause = 4
 
-// The method `retry` sends the op again after a pause. The pauses get longer with each retry, up to MaxBackoff.
+// The method `retry` returns a Step that resends the op after a pause, if the limits allow it. The pauses get longer
+// with each retry, up to MaxBackoff.
 func (p Policy) retry(step Step, a Attempt) Step {
 	pause := p.backoff(a.Retries-a.Fresh, a.Rand)
 	if rules[a.Fault].atOnce && a.Retries == 0 {
@@ -179,19 +182,21 @@ func (p Policy) retry(step Step, a Attempt) Step {
 	return p.retryAfter(step, a, Again, pause)
 }
 
-// These constants keep a Policy with NoRetryLimit and no backoff from using a whole CPU until the deadline.
+// These constants prevent a busy loop. Without them, a Policy with NoRetryLimit and no backoff would use a whole CPU
+// until the deadline.
 //
-// With NoRetryLimit, only the first retries (quickRetries) may be immediate. Each later pause lasts at least
-// minLatePause. Redirection loops are slowed in the same way, with any Policy.
+// With NoRetryLimit, an op may make up to quickRetries retries without a pause. After that, each pause lasts at least
+// minLatePause. The same rule slows down redirection loops, with any Policy.
 const (
 	quickRetries = 16
 	minLatePause = 10 * time.Millisecond
 )
 
-// minReserve is the time set aside for the reply to the last retry. No retry starts this close to the deadline.
+// minReserve is the time before the deadline in which no retry starts. This leaves time for the reply to the last
+// retry.
 //
-// The reserve is smaller at first, so that calls with very short deadlines can still retry. For example, an op that has
-// waited only 2 ms so far needs a reserve of only 2 ms.
+// If an op has waited for less than minReserve so far, the time that it has waited is used instead. For example, after
+// 2 ms of waiting, only the last 2 ms are reserved. This way, calls with very short deadlines can still retry.
 const minReserve = 10 * time.Millisecond
 
 // retryAfter sets the action and the pause if all limits allow one more retry. It shortens the last pause to fit
@@ -210,7 +215,7 @@ func (p Policy) retryAfter(step Step, a Attempt, action Action, pause time.Durat
 		pause = max(pause, minLatePause)
 	}
 	if pause = min(pause, wait); free {
-		step.Action, step.Pause = action, pause // ignore the deadline: a cluster change may end the pause early
+		step.Action, step.Pause = action, pause // the pause may extend past the deadline, because a change in the cluster may end it early
 		return step
 	}
 	left := a.Left

@@ -94,7 +94,7 @@ func TestPolicyForEachFault(t *testing.T) {
 	}
 }
 
-// A redirection without an address has the host "?".
+// If a node does not know the target's address, its redirection has the host "?".
 func TestPolicyRetriesAfterRedirectionWithoutAddress(t *testing.T) {
 	for _, f := range []Fault{FaultMoved, FaultAsk} {
 		step := testPolicy.Next(Attempt{Fault: f, Exact: true, Left: NoDeadline})

@@ -91,7 +91,7 @@ func TestUncoveredSlotIsWaitedFor(t *testing.T) {
 		cluster := newInMemoryCluster(t, 2)
 		cluster.setSlotMapReply("*1\r\n*3\r\n:0\r\n:8191\r\n*3\r\n" + bulk("10.0.0.1") + ":7000\r\n" + bulk(cluster.nodes[0].id))
 		opts := cluster.options()
-		opts.Policy.MaxRetries, opts.Policy.MaxBackoff = 8, 64*time.Millisecond // the retries last long enough to query two nodes
+		opts.Policy.MaxRetries, opts.Policy.MaxBackoff = 8, 64*time.Millisecond // retry long enough for the router to ask two nodes for the slot map
 		r := newRouter(t, opts)
 		err := r.Process(t.Context(), incr(cluster.key(1)))
 		require.ErrorIs(t, err, ErrUncovered)

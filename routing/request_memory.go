@@ -63,7 +63,7 @@ func writeLending(x *conn.Exchange, cmd redis.Cmder) (err error) {
 		if text, ok := arg.(string); ok {
 			value = unsafe.Slice(unsafe.StringData(text), len(text)) // the connection only reads these bytes
 		}
-		if len(value) >= conn.MinLent && len(value) < math.MaxInt/2-x.Size() { // on 32 bits, the size could overflow
+		if len(value) >= conn.MinLent && len(value) < math.MaxInt/2-x.Size() { // the second condition keeps the total size from overflowing on 32-bit platforms
 			x.Request = resp.AppendBulkHeader(x.Request, len(value))
 			x.Lend(value)
 			x.Request = append(x.Request, "\r\n"...)
@@ -110,8 +110,8 @@ func transactionBytes(cmds []redis.Cmder) int {
 
 // recycle returns the request buffer to largeBuffers. All replies must have arrived.
 //
-// If the buffer has outgrown its estimated size, it is dropped. Buffers are looked up by estimated size, so the next
-// similar request would not find it anyway.
+// A buffer that had to grow beyond its estimated size is not returned. It would go into the pool of a larger size
+// class, but the next similar request would look in the pool for the estimated size.
 func (e *exchange) recycle() {
 	x := e.wire
 	class := bits.Len(uint(cap(x.Request)))

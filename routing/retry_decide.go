@@ -11,9 +11,10 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// A verdict holds the shared state for handling the failed ops of one round.
+// A verdict holds the state that Router.settle shares between all failed ops of one round.
 //
-// All their pauses use the same start time and the same random number, so ops with the same fault are retried together.
+// The pauses of these ops are computed from the same start time and the same random number. Ops with the same fault
+// are therefore retried together.
 type verdict struct {
 	call    *call
 	slots   *slotmap.Map // slot map of the round
@@ -25,7 +26,8 @@ type verdict struct {
 	reserved []*reservation // tokens taken from the retry budgets, one for each node
 }
 
-// settle handles the results of a round. It takes all unfinished ops, and the subset that was sent in this round.
+// settle handles the results of a round. The slice `open` contains all unfinished ops, and `sent` contains those of
+// them that were sent in this round.
 //
 // It returns the ops that are still unfinished, in order. If an op was split, its parts take its place.
 func (r *Router) settle(ctx context.Context, snap *placement.Snapshot, open, sent []*Op, c *call) []*Op {
@@ -164,8 +166,9 @@ func (r *Router) reopen(op *Op, step Step, to string, now time.Time, next []*Op)
 	case op.res.fault == FaultTryAgain:
 		s.hops = hops{} // TRYAGAIN shows that op reached the right node, so start counting redirections from zero
 	case s.hops.count > 0 && !op.res.answered && s.target != "" && !step.Stay:
-		// Do not count a redirection to a node that is down, because every retry gets the same redirection. If they all
-		// counted, the call would fail with a misleading "too many redirections".
+		// The target of the last redirection did not reply, so do not count that redirection. While the target is
+		// down, every retry gets the same redirection. If each one counted, the call would fail with a misleading "too
+		// many redirections".
 		s.hops.undo()
 	}
 	if to != "" {
@@ -244,7 +247,7 @@ func (r *Router) noteRetry(op *Op, pause time.Duration) {
 func (r *Router) stop(ctx context.Context, op *Op, step Step) {
 	res, outcome := &op.res, step.Outcome
 	if len(op.Tx) > 0 && res.answered {
-		outcome = NotExecuted // whatever the reply is, the commands did not run as a transaction
+		outcome = NotExecuted // the node answered with a refusal of some kind, so the commands did not run as a transaction
 	}
 	switch {
 	case step.TooMany:

@@ -14,7 +14,7 @@ type reservation struct {
 	used bool
 }
 
-// The method `reservation` returns this round's reservation for the node n, which may be nil.
+// The method `reservation` returns this round's reservation for the node n. It accepts n == nil.
 func (v *verdict) reservation(n *node.Node) *reservation {
 	for _, res := range v.reserved {
 		if res.node == n {
@@ -54,10 +54,10 @@ func (r *Router) mayWait(c *call, n *node.Node) bool {
 	return c.waits
 }
 
-// leaveWaitLimit removes c from the count of calls waiting for unavailable nodes.
+// leaveWaitLimit removes c from the count of calls that wait for unavailable nodes.
 //
-// If too many calls were waiting, c was rejected instead. When such rejections are frequent, leaveWaitLimit sleeps to
-// slow down the caller.
+// A call that was rejected because too many calls were waiting is not in this count. For such a call, leaveWaitLimit
+// sleeps if rejections are frequent. This slows down the caller.
 func (r *Router) leaveWaitLimit(ctx context.Context, c *call) {
 	if c.waits {
 		r.waitLimit.Leave()

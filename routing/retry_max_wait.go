@@ -42,8 +42,8 @@ func (p Policy) shorten(a *Attempt, d time.Duration) {
 	}
 }
 
-// replicaPatience is how long a read waits for a replica to appear in a shard that has none. After a planned
-// failover, the new replica is briefly missing from the slot map.
+// replicaPatience is how long a read waits if its shard has no replica. Waiting helps after a planned failover, when
+// the former master is briefly missing from the slot map before it appears as a replica.
 const replicaPatience = 500 * time.Millisecond
 
 // tlsPatience is how long a call keeps retrying after a TLS error. It is short because such an error usually means a
@@ -116,8 +116,8 @@ type queryRetries struct {
 	since time.Time // time of the first failure
 }
 
-// next decides whether and when to retry a failed query. It also returns the time when MaxWait expires.
-// These retries count as waiting for an unavailable node, so they do not use the retry budget.
+// next decides whether and when to retry a failed query. It also returns the time when MaxWait expires. The failure is
+// treated as FaultNodeDown, so these retries do not use the retry budget.
 func (q *queryRetries) next(ctx context.Context, p Policy) (step Step, end time.Time) {
 	now := time.Now()
 	if q.since.IsZero() {

@@ -8,18 +8,19 @@ import (
 	"time"
 )
 
-// A SharedWait is a context for a large batch that takes several Router calls. It makes the batch wait for an outage
-// only once, not once per call. It is safe for concurrent use.
+// A SharedWait is a context for a large batch that takes several Router calls. If a node fails, the batch waits for it
+// only once, not once in each call. A SharedWait is safe for concurrent use.
 //
-// For example, suppose one call gives up because node A keeps replying LOADING. Later calls do not retry LOADING from
-// A, and retry LOADING from other nodes only briefly. Other kinds of Fault are tracked separately.
+// For example, suppose one call gives up because node A keeps replying LOADING. In later calls, a request that gets
+// LOADING from A fails at once, and a request that gets LOADING from another node is retried only briefly. Each kind
+// of Fault is tracked separately.
 //
-// With a deadline, each call also stops retrying early, to leave time for the keys on healthy nodes. Its failed
-// requests are postponed to the end of the batch. See Postponed.
+// If the context has a deadline, each call also stops retrying early, to leave time for the keys on healthy nodes. The
+// failed requests of that call are postponed to the end of the batch. See Postponed.
 type SharedWait struct {
 	context.Context
 	gaveUp    [faults]atomic.Bool
-	gaveUpAt  sync.Map // set of nodeFault
+	gaveUpAt  sync.Map // set of nodeFault values: the nodes and faults on which a call has given up
 	postponed atomic.Bool
 }
 

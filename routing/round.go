@@ -26,7 +26,7 @@ type round interface {
 	take(x *conn.Exchange, n, i int) bool
 	// Op returns request i as an Op. It is called for each request that the method `take` did not complete.
 	Op(i int) *Op
-	// open returns the ops that may need a retry, in order. Pass the ops that have an error.
+	// open takes the ops that have an error, and returns those that may need a retry, in order.
 	open(failed []*Op) []*Op
 	// firstError returns the first error in the order of the requests. It is called when all requests are finished.
 	firstError(failed []*Op) error
@@ -38,9 +38,9 @@ type round interface {
 type route struct {
 	slot  int // slot of the keys, or AnySlot
 	flags OpFlags
-	once  bool          // the reply goes to an io.Writer of the caller, so it must not be written twice
+	once  bool          // the reply goes to the caller's io.Writer, which must not receive it twice
 	block time.Duration // same as Op.Block
-	op    *Op           // nil at the first attempt of a command or a batch
+	op    *Op           // the request's Op; nil during the first attempt of a command or a batch
 }
 
 // commandRound contains the commands of a caller: one command or a pipeline.
@@ -50,10 +50,11 @@ type commandRound struct {
 	err     error // the first error in the order of the caller's commands
 	errAt   int32 // position of the command that has this error
 
-	// copies forces all arguments to be copied, not sent directly from the caller's memory.
+	// If `copies` is true, all arguments are copied into the request buffer. Otherwise, large arguments are sent
+	// directly from the caller's memory.
 	//
-	// It is set when a reply goes to the caller's buffer or io.Writer. Writing that reply could panic or overwrite an
-	// argument while we are still sending the argument to another node.
+	// It is set when a reply goes to the caller's buffer or io.Writer. Storing that reply could panic, or overwrite an
+	// argument, while we are still sending the argument to another node.
 	copies bool
 }
 
@@ -159,7 +160,7 @@ func (*batchRound) open(failed []*Op) []*Op { return failed }
 
 func (*batchRound) firstError(failed []*Op) error { return firstError(failed) }
 
-// maxPinned is the size in bytes of the largest array reply that is decoded without copying. Strings from larger
+// maxPinned is the size limit in bytes for decoding an array reply without copying its strings. Strings from larger
 // replies are copied, so that one small string cannot keep a large reply in memory.
 const maxPinned = 64 << 10
 

@@ -40,7 +40,7 @@ func (r *Router) sendAll(ctx context.Context, exchanges []*exchange) (failed []*
 // startOne sends the only request of a round.
 func (r *Router) startOne(ctx context.Context, snap *placement.Snapshot, all round, c *call) {
 	e, to := &c.exchange, all.route(0)
-	if e.wire == nil { // allocate a new conn.Exchange; the previous one was dropped because its connection may still use it
+	if e.wire == nil { // the previous e.wire could not be reused, because its connection may still be using it
 		e.wire = &conn.Exchange{}
 	}
 	e.node, e.err = r.node(snap, r.place(snap, &to, c), &to)
@@ -159,7 +159,7 @@ func (r *Router) group(snap *placement.Snapshot, all round, c *call, groups []*e
 			indexes[at] = len(groups)
 		}
 		e := groups[indexes[at]-1]
-		e.explores = e.explores || c.explores() // the exchange may have begun with a write
+		e.explores = e.explores || c.explores() // also needed for an existing exchange, whose first request may have been a write
 		e.add(i, &to)
 	}
 	return groups
@@ -191,8 +191,8 @@ func (r *Router) groupBatch(snap *placement.Snapshot, b *batchRound, c *call, gr
 	return groups
 }
 
-// groupElsewhere adds request i to an exchange when the snapshot has no node for it. Either the request goes to a node
-// outside the snapshot, or it cannot be routed at all.
+// groupElsewhere adds request i to an exchange if r.place has returned -1 for the request. Either r.node finds the
+// node in another way, for example from a redirection, or the request cannot be routed at all.
 func (r *Router) groupElsewhere(snap *placement.Snapshot, all round, c *call, groups []*exchange, i int, to *route) []*exchange {
 	n, err := r.node(snap, -1, to)
 	at := slices.IndexFunc(groups, func(e *exchange) bool { return e.node == n && e.err == err })

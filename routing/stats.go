@@ -31,8 +31,9 @@ type Stats struct {
 	PubSub PubSubStats // statistics about pub/sub
 	Cache  CacheStats  // statistics about the client-side cache
 
-	// Nodes lists the current nodes and the nodes that left recently, sorted by address. A node may have two entries.
-	// The first describes its use as a master, and the second its use for replica reads.
+	// Nodes lists the current nodes and the nodes that left recently, sorted by address. A node may have two entries:
+	// first one for the connections that use it as a master, then one for the connections that read from it as a
+	// replica.
 	Nodes []NodeStats
 	// HotSlots contains the slots with the most commands, in descending order. There are at most ten.
 	HotSlots []SlotLoad
@@ -61,7 +62,7 @@ type NodeStats struct {
 // SlotLoad is the number of commands for one slot.
 type SlotLoad struct {
 	Slot    uint16
-	Samples int64   // measured commands for the slot
+	Samples int64   // number of commands for this slot in the measured exchanges (one in 16)
 	Share   float64 // fraction of all measured commands that are for the slot, between 0 and 1
 }
 
@@ -104,7 +105,8 @@ func (s BreakerState) String() string {
 	}
 }
 
-// The type `statistics` contains the counters of Stats, except those that change with every command: see counters.PerCPU.
+// The type `statistics` contains most of the counters of Stats. The counters that change with every command are in
+// counters.PerCPU instead.
 type statistics struct {
 	moved, asked, retries, splits, refreshes, refreshErrors atomic.Int64
 
@@ -182,8 +184,9 @@ func statsOf(n *node.Node) NodeStats {
 func (c *statistics) connHits(s *counters.PerCPU) int64 {
 	now := s.Exchanges() - c.waited.Load()
 	for {
-		// Never return less than last time, because monitoring would mistake a decrease for a process restart.
-		// The raw count can decrease: a hit is taken back if the exchange later has to wait for a connection.
+		// Never return less than last time, because monitoring would mistake a decrease for a process restart. The
+		// computed value can decrease: an exchange counts as a hit when it starts, but no longer counts if it later
+		// has to wait for a connection.
 		last := c.hits.Load()
 		if now <= last {
 			return last

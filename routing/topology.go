@@ -13,8 +13,8 @@ import (
 
 // newTopology creates the Tracker that keeps the router's slot map up to date. It does not load a map.
 //
-// Close the given channel once the router is fully initialized. The Tracker's queries wait for this, because a
-// periodic refresh could start too early.
+// The caller must close the channel `built` once the router is fully initialized. The Tracker sends no query before
+// then. Otherwise, a periodic refresh could use a router that is only partly initialized.
 func (r *Router) newTopology(built <-chan struct{}) *topology.Tracker {
 	refresh := r.opts.Refresh
 	refresh.OnRefresh = r.refreshed
@@ -78,7 +78,8 @@ func (r *Router) watchTakeover(n *node.Node) {
 	}
 }
 
-// refreshOldMap reloads a slot map that is older than oldMapAge, and waits up to oldMapPatience for the result.
+// Limits for refreshOldMap. It reloads a slot map that is older than oldMapAge, and waits up to oldMapPatience for the
+// result.
 const (
 	oldMapAge      = time.Second
 	oldMapPatience = 2 * time.Second

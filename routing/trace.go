@@ -197,7 +197,7 @@ const defaultSlowAfter = 100 * time.Millisecond
 // NodeChange is a change of a node's Health.
 type NodeChange struct {
 	Addr    string
-	Replica bool          // the change concerns the connections that are used to read from this node as a replica
+	Replica bool          // true if the change concerns the connections that read from the node as a replica
 	Err     error         // last error; nil if the node is now up, or if it did not reply at all
 	Down    time.Duration // for NodeUp: how long the node was unavailable
 }

@@ -128,7 +128,7 @@ func (tx *transaction) decodeAll(raw []byte) error {
 }
 
 // ranAlone reports whether any command may have run outside the transaction. This can happen if the node refused
-// MULTI. Queued and refused commands do not count, because they did not run.
+// MULTI. A command certainly did not run if the node replied QUEUED to it or refused it.
 func (tx *transaction) ranAlone() bool {
 	for i := range tx.cmds {
 		if tx.mayHaveRun(i) {
@@ -153,8 +153,9 @@ func (tx *transaction) mayHaveRun(i int) bool {
 	return !rules[refusal.fault].trustExact || !refusal.matches(tx.slot)
 }
 
-// refused sets the errors for a transaction that did not run. Commands that the node refused to queue get their own
-// errors, and the rest get the EXEC error. The result holds the first error, which caused all the others.
+// refused sets the errors for a transaction that did not run. If the node refused to queue a command, this command
+// gets its own error. All other commands get the error of EXEC. The result holds the first error, because that is the
+// reason why the transaction failed.
 func (tx *transaction) refused(exec error) result {
 	why := tx.refusal(0)
 	for i, cmd := range tx.cmds {

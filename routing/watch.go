@@ -81,7 +81,7 @@ func (r *Router) watch(ctx context.Context, c *call, op *Op, fn func(*Session) e
 			return watchError(op.Err, err)
 		}
 		if halfMoved {
-			op.retry.target, op.retry.asking = "", false // restart at the slot's master, which knows which keys have moved
+			op.retry.target, op.retry.asking = "", false // forget the redirection and ask the slot's master again, because it knows which keys have moved
 		}
 		if _, ended := r.awaitDue(ctx, all); ended != nil {
 			r.abandon(all, ended)
@@ -112,7 +112,8 @@ func (r *Router) attemptWatch(ctx context.Context, snap *placement.Snapshot, c *
 		err = fn(s)
 	}()
 	if s.changed && SafeToRetry(err) {
-		// The last command was refused, but an earlier one may have changed data. So the caller must not repeat Watch.
+		// fn's error says that a retry is safe, but an earlier command in fn may have changed data. Return an error
+		// that is not SafeToRetry, so that the caller does not repeat Watch.
 		if isReply(err) {
 			return asExecuted(err), false
 		}
@@ -147,8 +148,8 @@ func (r *Router) openSession(ctx context.Context, snap *placement.Snapshot, c *c
 	return &Session{r: r, slot: op.Slot, node: n, conn: conn}, nil
 }
 
-// watchError builds the final error of Router.Watch from the reason for giving up and the callback's last error, which
-// may be nil. If both have the same cause, the callback's error is left out.
+// watchError builds the final error of Router.Watch from two errors: `why` is the reason for giving up, and `last` is
+// the callback's last error, or nil. If both have the same cause, only `why` is returned.
 func watchError(why, last error) error {
 	if e, ok := why.(*Error); ok {
 		e.Outcome = NotExecuted // only reads may have been executed, so nothing was changed
@@ -203,7 +204,7 @@ func keysOf(ctx context.Context, r *Router, cmd redis.Cmder) (keys []any) {
 	if cmd.Name() == "watch" {
 		return args[1:]
 	}
-	_, positions, _, _ := r.resolve(ctx, cmd, nil) // if there is an error, the command has no keys
+	_, positions, _, _ := r.resolve(ctx, cmd, nil) // ignore the error: the command was checked before, so an error only means that it has no keys
 	for _, i := range positions {
 		keys = append(keys, args[i])
 	}

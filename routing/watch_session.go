@@ -29,7 +29,7 @@ type Session struct {
 	// The callback of Watch may send commands from several goroutines. This mutex makes them run one after the other.
 	mu      sync.Mutex
 	conn    *conn.Conn // nil after the session has ended
-	armed   bool       // the server may be watching keys for this connection
+	armed   bool       // WATCH was sent, and the server may still be watching the keys
 	changed bool       // a command other than a read may have been executed, so the callback must not run again
 	failure *result    // the first failure that a retry with a new Session could fix, or nil
 }
@@ -84,8 +84,8 @@ func (s *Session) ops(ctx context.Context, cmds []redis.Cmder) (ops []*Op, err e
 	return ops, nil
 }
 
-// op creates the Op for cmd. A command without keys always runs on the session's node alone. Outside a session, the
-// Router might reject the same command or send it to several nodes.
+// op creates the Op for cmd. In a Session, a command without keys goes only to the session's node. Outside a Session,
+// the Router might reject the same command or send it to several nodes.
 func (s *Session) op(ctx context.Context, cmd redis.Cmder) (*Op, error) {
 	switch cmd.Name() {
 	case "watch":
@@ -204,7 +204,7 @@ func (s *Session) fail(ctx context.Context, op *Op) {
 	failure := op.res
 	if failure.fault == FaultAsk && (s.armed || op.Name() != "watch") {
 		// Some keys of the transaction have already moved to another node. The transaction can only run when all its
-		// keys are on the same node.
+		// keys are on the same node, so treat the ASK like TRYAGAIN: wait and retry instead of following it.
 		failure.fault, failure.answered = FaultTryAgain, false
 	}
 	s.failure = &failure

@@ -6,12 +6,13 @@ import (
 	"github.com/slotmesh/slotmesh/hashtag"
 )
 
-// Moved applies the reply "MOVED slot addr" to the current Map, and reports whether the Map has changed.
-// Subscribers see the change before Moved returns. Other slots may have moved too, so call [Cache.RefreshSoon] next.
+// Moved applies the reply "MOVED slot addr" to the current Map, and reports whether the Map has changed. Subscribers
+// see the change before Moved returns. Other slots may have moved too, so call [Cache.RefreshSoon] next.
 //
-// As the last argument, pass the Map that routed the command. If the slot's master has changed in the meantime, the
-// reply may be stale, and Moved ignores it. The Map should come from this Cache. With any other Map, or nil, Moved
-// only compares the old master with the current one. It then misses a change from A to B and back to A.
+// The parameter `from` is the Map that was used to route the command. If the slot's master has changed since that Map
+// was current, the reply may be stale, and Moved ignores it. The Map should come from this Cache. If it is any other
+// Map, or nil, Moved can only compare the slot's master in that Map with the current master. It then does not notice
+// if the master has changed from A to B and back to A.
 //
 // Once a reply has corrected or confirmed a slot, a refresh already in progress cannot overwrite that slot.
 //

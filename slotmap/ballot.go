@@ -6,8 +6,8 @@ import (
 	"github.com/slotmesh/slotmesh/hashtag"
 )
 
-// A ballot holds the votes of a Poll. The slots are divided into ranges, called runs. Each node's Map, called a view,
-// votes for one master per run.
+// A ballot holds the votes of a Poll. The slots are divided into ranges (the field `runs`). For each range, the Map of
+// each node votes for one master. The code calls such a Map a view.
 //
 // To make counting fast, a vote is stored as an index into addrs. Index 0 means no master.
 type ballot struct {
@@ -15,7 +15,8 @@ type ballot struct {
 	addrs        []string          // addresses of the masters; addrs[0] is empty
 	byID, byAddr map[string]uint16 // map the ID and the address of a master to its index in the field `addrs`
 	votes        [][]uint16        // votes[i][j] is the index of the master that view i names for the range runs[j]
-	// known maps each doubted slot (see Poll.Doubt) to its previously known master, as an index into addrs.
+	// The field `known` has an entry for each slot that was passed to Poll.Doubt. The value is the slot's master in
+	// the Map that was passed to Doubt, as an index into addrs.
 	known map[uint16]uint16
 }
 

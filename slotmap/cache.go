@@ -141,8 +141,8 @@ func (c *Cache) store(m *Map, err error) (*Map, error) {
 	return c.current.Load(), nil
 }
 
-// publish installs a copy of m as the current Map. Publishing modifies a Map, and the original may still belong to the
-// Source.
+// publish makes a copy of m the current Map. It needs a copy because it sets the fields `cache` and `version`, and the
+// Source may still be using m.
 func (c *Cache) publish(m *Map) {
 	next := *m
 	c.version++

@@ -78,8 +78,8 @@ func orNobody(addr string) string {
 	return addr
 }
 
-// moves returns the slots whose master has changed. It compares shard positions, which is faster than comparing
-// addresses for all 16384 slots.
+// The function `moves` returns the slots whose master has changed. It compares shard indexes (see translate), which is
+// faster than comparing addresses for all 16384 slots.
 func moves(from, to *Map) []Move {
 	same := translate(from, to)
 	var moved []Move
@@ -93,8 +93,8 @@ func moves(from, to *Map) []Move {
 	return moved
 }
 
-// commonRange returns a range that starts at the given slot. The range ends just before either Map switches to another
-// shard.
+// commonRange returns the longest range of slots that starts at `first` and stays within one shard in each of the two
+// Maps. Slots that are not served count as one shard.
 func commonRange(from, to *Map, first uint16) Range {
 	a, b := from.Index(first), to.Index(first)
 	last := first

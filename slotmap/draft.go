@@ -41,8 +41,8 @@ func (d *draft) shardOf(master Node) int {
 	return i
 }
 
-// promote returns a new shard for the given master. If that node was a replica, it leaves its old shard. The remaining
-// replicas then belong to both the old and the new shard. See [Map.WithMoved].
+// promote returns a new shard for the given master. If that node was a replica, promote removes it from its old shard.
+// The other replicas of the old shard are then listed in both shards. See [Map.WithMoved].
 func (d *draft) promote(master Node) Shard {
 	shard := Shard{Master: master}
 	for i := range d.shards {

@@ -153,7 +153,7 @@ func (w *world) begin() {
 	}
 }
 
-// The method `look` reads the state of the cluster for the running refresh.
+// The method `look` lets the running refresh read the current state of the cluster, unless it has already done so.
 func (w *world) look() {
 	if !w.read {
 		*w.refresh, w.read = w.epochs, true
@@ -187,7 +187,7 @@ func (w *world) check(before [testedSlots]knowledge) {
 	}
 	for slot, k := range w.known {
 		require.Equal(w, k.addr, w.cache.Load().Master(uint16(slot)), "slot %d at step %d", slot, w.now)
-		if w.addr(0, 0) != w.addr(0, 3) { // if a slot can return to an earlier master, an old reply may be equal to a new one
+		if w.addr(0, 0) != w.addr(0, 3) { // only in the case "owners never return"; in the other case, an old reply can look the same as a new one
 			require.GreaterOrEqual(w, k.epoch, before[slot].epoch, "slot %d at step %d", slot, w.now)
 		}
 	}

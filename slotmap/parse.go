@@ -107,7 +107,7 @@ func (p *parser) claim(entry int, slots Range) error {
 		if other := p.claims[slot]; other != 0 {
 			return fmt.Errorf("slot %d is in entry %d as well", slot, other-1)
 		}
-		p.claims[slot] = uint16(entry + 1) // cannot overflow: each earlier entry has at least one slot
+		p.claims[slot] = uint16(entry + 1) // cannot overflow: each earlier entry has a slot of its own, so there are fewer than 16384 earlier entries
 	}
 	return nil
 }

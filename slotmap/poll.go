@@ -17,15 +17,16 @@ type Poll struct {
 	views []*Map // the Map that each node reported
 
 	known    *Map            // the Map that was passed to Doubt
-	doubtful map[uint16]bool // slots for which a majority cannot overrule the Map in the field `known`
+	doubtful map[uint16]bool // slots passed to Doubt; a majority cannot give them a master other than the one in p.known
 	counted  *ballot         // counted votes; nil if the views have changed since the last count
 }
 
 // Add adds the Map of one node.
 func (p *Poll) Add(view *Map) { p.views, p.counted = append(p.views, view), nil }
 
-// Doubt tells the Poll that the given Map may have newer information about these slots than the majority.
-// For example, if this Map assigns one of the slots to A and the majority votes for B, the slot has no winner.
+// Doubt tells the Poll that the Map `known` may have newer information about the given slots than most nodes. If the
+// majority disagrees with that Map about one of these slots, the slot has no winner. For example, this happens if the
+// Map names master A and the majority votes for B.
 func (p *Poll) Doubt(known *Map, slots map[uint16]bool) {
 	p.known, p.doubtful, p.counted = known, slots, nil
 }

@@ -29,8 +29,8 @@ type refresher struct {
 	joining sync.Mutex
 	next    *round // the next refresh; guarded by the mutex `joining`
 
-	// The next background refresh starts at c.earliest if RefreshSoon was called, and at c.periodic if not.
-	// Only the Cache's goroutine uses these fields.
+	// The next background refresh starts at the time `earliest` if RefreshSoon was called, and otherwise at the time
+	// `periodic`. Only the Cache's goroutine uses these fields.
 	earliest, periodic time.Time
 }
 

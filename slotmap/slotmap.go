@@ -19,13 +19,13 @@ import (
 // allocate memory. The slices and pointers that they return belong to the Map and must not be modified. A nil Map and a
 // zero Map have no served slots.
 type Map struct {
-	index     [hashtag.Slots]uint16 // position in shards plus one; 0 if the slot is not served
+	index     [hashtag.Slots]uint16 // for each slot, the index of its shard in `shards`, plus one; 0 if the slot is not served
 	shards    []Shard
 	nodes     []Node
 	uncovered []Range // valid only if shards is not empty
 
-	// The Cache that published the Map, and the version number that the Cache gave to the Map. Both are set before
-	// publication.
+	// These fields identify the Cache that has published the Map, and the Map's version number in that Cache. The
+	// Cache sets both before anyone else can see the Map.
 	cache   *Cache
 	version uint64
 }
