@@ -27,7 +27,7 @@ func seeds(addrs []string, optional bool) ([]string, error) {
 	return addrs, nil
 }
 
-// localhost is the default host: package net dials it for an address such as ":7000".
+// localhost is the host for an address that has only a port, such as ":7000". Package net uses the same default.
 const localhost = "127.0.0.1"
 
 // checkAddr returns an error unless addr has the form host:port or :port. If addr may contain credentials, the error

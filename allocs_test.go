@@ -74,7 +74,7 @@ func TestAllocationsOfGet(t *testing.T) {
 	}
 }
 
-// A hit allocates the command and the value.
+// A cache hit makes two allocations: the command and the value.
 func TestAllocationsOfCacheHit(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		client, ctx := c.Connect(func(o *slotmesh.Options) { o.Cache = new(slotmesh.CacheOptions) }), c.T.Context()

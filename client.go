@@ -27,12 +27,12 @@ import (
 // Some commands are meant for one node, or have replies that cannot be combined. They fail with ErrUnsupported.
 // Use ForEachMaster or MasterForKey to send them.
 type Client struct {
-	redis.Cmdable // provides the typed commands; the same value as facade
+	redis.Cmdable // provides the typed commands, such as Get and Set; it holds the same client as the field `facade`
 
 	// facade is a go-redis client without connections. Its methods build the commands, and its hook passes them to
 	// the router.
 	facade *redis.Client
-	// watcher creates the transactions of Watch.
+	// watcher is the go-redis client that creates the *redis.Tx values for Client.Watch.
 	watcher *redis.Client
 	nodes   *nodeClients
 	opts    Options // zero values are replaced by the defaults
@@ -256,8 +256,8 @@ func (c *Client) AsyncAutoPipelineWithOptions(o *redis.AutoPipelineOptions) (*re
 // unreachable, these dials fail up to twice per second. A tracing hook may want to leave them out of its traces.
 func (c *Client) IsBackgroundDial(ctx context.Context) bool { return routing.IsBackgroundDial(ctx) }
 
-// PipelineHooks exists so that batches pass through the hooks added with AddHook. The returned function
-// sends one pipeline and reports its first error.
+// PipelineHooks returns a function that passes one pipeline through the hooks added with AddHook, sends it, and
+// returns its first error. Package batch uses this function, so that the hooks also see batches.
 //
 // If the client has no hooks, PipelineHooks returns nil.
 func (c *Client) PipelineHooks() redis.ProcessPipelineHook {

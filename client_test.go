@@ -139,7 +139,7 @@ func TestCloseWhileSeedIsSilent(t *testing.T) {
 }
 
 // Close may be called several times, even at the same time, and always returns nil. Later commands return ErrClosed,
-// which is not safe to retry.
+// and SafeToRetry is false for this error.
 func TestClose(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		t, client, ctx := c.T, c.Client, c.Context()

@@ -98,7 +98,7 @@ func newLazyClient(o Options) *Client {
 	return mustClient(o)
 }
 
-// mustClient returns a lazy client. It panics if the options are invalid.
+// mustClient returns a client that connects only at its first command. It panics if the options are invalid.
 func mustClient(o Options) *Client {
 	c, err := newClient(context.Background(), o, true)
 	if err != nil {

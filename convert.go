@@ -13,8 +13,8 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// converted lists the fields of redis.ClusterOptions that FromClusterOptions accepts without an error. Each of them
-// is either converted or irrelevant to this client.
+// The map `converted` lists the fields of redis.ClusterOptions that FromClusterOptions accepts without an error. Each
+// of them is either converted or irrelevant to this client.
 var converted = map[string]bool{
 	"Addrs": true, "ClusterSlots": true, "ClusterStateReloadInterval": true, "MaxRedirects": true,
 	"ReadOnly": true, "RouteByLatency": true, "RouteByLatencyTolerance": true, "RouteRandomly": true,
@@ -49,7 +49,7 @@ func FromClusterOptions(from *redis.ClusterOptions) (Options, error) {
 	for i := range v.NumField() {
 		name := v.Type().Field(i).Name
 		if name == "MaxRetries" && own.MaxRetries < 0 {
-			continue // -1 may mean unset, because go-redis replaces 0 with -1
+			continue // do not report this field: the user may not have set it, because go-redis replaces 0 with -1
 		}
 		if v.Type().Field(i).IsExported() && !converted[name] && !v.Field(i).IsZero() {
 			lost = append(lost, name)
@@ -148,8 +148,8 @@ func withoutDefaults(o redis.ClusterOptions) redis.ClusterOptions {
 	return o
 }
 
-// unfilled restores the value that the user passed to go-redis. It maps the go-redis default to 0 (unset), and
-// 0 to -1 (disabled).
+// The function `unfilled` undoes what go-redis did to one option, and returns the value that the user wrote. The
+// go-redis default becomes 0 (unset), and 0 becomes -1 (disabled).
 func unfilled[T int | time.Duration](value, byDefault T) T {
 	switch value {
 	case byDefault:

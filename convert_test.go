@@ -82,7 +82,7 @@ func TestFromClusterOptionsLosesNoField(t *testing.T) {
 	for i := range fields.NumField() {
 		name := fields.Field(i).Name
 		if !fields.Field(i).IsExported() {
-			continue // go-redis's own state
+			continue // skip the private fields of go-redis
 		}
 		t.Run(name, func(t *testing.T) {
 			var from redis.ClusterOptions

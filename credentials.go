@@ -8,8 +8,8 @@ import (
 	"github.com/redis/go-redis/v9/auth"
 )
 
-// credentialsStream has the current credentials of a StreamingCredentialsProvider. It subscribes when the credentials
-// are first needed. It is an auth.CredentialsListener.
+// A credentialsStream holds the current credentials of a StreamingCredentialsProvider. It subscribes to the provider
+// when the credentials are first needed. It implements auth.CredentialsListener.
 type credentialsStream struct {
 	provider    auth.StreamingCredentialsProvider
 	subscribing chan struct{} // has capacity 1 and is used as a lock for the call of Subscribe
@@ -72,7 +72,7 @@ func (s *credentialsStream) subscribe(ctx context.Context) error {
 	return nil
 }
 
-// The method `subscribed` records a new subscription. If there is an error, the caller must end the subscription.
+// The method `subscribed` records a new subscription. If it returns an error, the caller must end the subscription.
 func (s *credentialsStream) subscribed(first auth.Credentials, unsubscribe auth.UnsubscribeFunc) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

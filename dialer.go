@@ -60,8 +60,9 @@ type loopbackDialer struct {
 	localUntil atomic.Pointer[time.Time] // until this time, loopback addresses are not replaced with seedHost
 }
 
-// preferLocalFor is how long the dialer remembers that the seed's host failed and the loopback address worked. During
-// this time it dials loopback addresses directly. The time is short, because the local server may be the wrong one.
+// preferLocalFor is how long the dialer dials loopback addresses unchanged. This period starts when a dial to the
+// seed's host fails and the loopback address works. It is short, because the local server may not belong to the
+// cluster.
 const preferLocalFor = 5 * time.Second
 
 func (d *loopbackDialer) dial(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -74,7 +75,8 @@ func (d *loopbackDialer) dial(ctx context.Context, network, addr string) (net.Co
 		}
 		return nc, err
 	}
-	// The loopback address may be correct: the seed may be a proxy for nodes on this host.
+	// Dial the loopback address unchanged if it has worked recently. That address can be correct: the seed may be a
+	// proxy for nodes that run on the same host as this client.
 	if until := d.localUntil.Load(); until != nil && time.Now().Before(*until) {
 		return d.direct(ctx, network, addr)
 	}

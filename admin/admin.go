@@ -45,10 +45,12 @@ type Options struct {
 	// availability-zone setting is used.
 	Locate func(addr string) (host, zone string)
 
-	// Timeout is how long a node may take to answer, and how long a plan waits for the lock. Defaults to 5 s.
+	// Timeout is how long a node may take to answer. It is also how long a plan waits for another plan to release the
+	// cluster's lock. Defaults to 5 s.
 	Timeout time.Duration
 
-	// Patience is how long a step keeps trying without progress. It should be longer than a failover. Defaults to 1 min.
+	// Patience is how long a step of a plan keeps retrying while it makes no progress. It should be longer than a
+	// failover takes. Defaults to 1 min.
 	Patience time.Duration
 }
 

@@ -26,7 +26,8 @@ const (
 	library = "#!lua name=lib\nredis.register_function('answer', function() return 42 end)"
 	expiry  = 7258118400000 // the year 2200
 
-	// golden is a backup of the keys of fillTypes and Keys(50). Never change it: later releases must read it.
+	// golden is a backup that holds the keys written by fillTypes and by testbed.Keys(50). Never change these files:
+	// they prove that later releases can still read this format.
 	golden = "testdata/backup-format-1"
 )
 
@@ -213,7 +214,8 @@ func TestPruneCountsOnlyIntactBackups(t *testing.T) {
 	})
 }
 
-// Prune only deletes files, one after the other. The test stages a crash before each file.
+// Prune only deletes files, one after the other. So the test simulates a crash by deleting the first 0 to 3 files of a
+// backup itself. The next Prune must delete the rest.
 func TestKilledPruneIsFinished(t *testing.T) {
 	for deleted := range 4 {
 		parent := t.TempDir()

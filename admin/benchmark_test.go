@@ -57,8 +57,9 @@ func TestMeasureReshardBesideRedisCLI(t *testing.T) {
 // operatorVariable holds the arguments of the process that reshardInOwnProcess starts.
 const operatorVariable = "SLOTMESH_TEST_RESHARD"
 
-// reshardInOwnProcess moves the first slots and returns the notes. Like redis-cli, the operator then shares neither
-// a scheduler nor a garbage collector with the measured client.
+// reshardInOwnProcess runs Reshard for the first slots in a child process, and returns the notes that the child
+// prints. This makes the comparison with redis-cli fair: neither tool shares a scheduler or a garbage collector with
+// the client whose latency is measured.
 func reshardInOwnProcess(b *bed, to string, slots int) string {
 	program, err := os.Executable()
 	require.NoError(b, err)
@@ -69,7 +70,7 @@ func reshardInOwnProcess(b *bed, to string, slots int) string {
 	return strings.TrimSuffix(string(out), "PASS\n")
 }
 
-// operate is the work of the process that reshardInOwnProcess starts.
+// operate runs in the child process that reshardInOwnProcess starts.
 func operate(t *testing.T, arguments string) {
 	var to string
 	var slots uint16

@@ -27,7 +27,8 @@ func stable(b *bed, slot int, addrs ...string) {
 func TestKilledFixFindsTheKeysOfEveryBrokenMove(t *testing.T) {
 	shape{Masters: 3}.Run(t, func(b *bed) {
 		owner, target, third := b.Masters[0], b.Masters[1], b.Masters[2]
-		// The load uses slot 0, which is only left open. In most other slots, the staged damage hides keys from clients.
+		// The background load writes only to slot 0, whose migration is unfinished but otherwise intact. The test
+		// damages the other slots, and in most of them clients then cannot see some keys.
 		check, stop := b.Fill(testbed.KeysIn(7, 5)), b.Load(1)
 		for b.Kills < kills(1) {
 			b.Apply(b.Admin.Reshard(b.Context(), owner, firstSlots(7), keyByKey))
@@ -50,7 +51,7 @@ func TestKilledFixFindsTheKeysOfEveryBrokenMove(t *testing.T) {
 			for _, addr := range b.Masters {
 				for slot := range 7 {
 					for _, key := range b.Do(addr, "CLUSTER", "GETKEYSINSLOT", slot, 1000).([]any) {
-						if !strings.Contains(key.(string), "}-") { // not a counter of the load
+						if !strings.Contains(key.(string), "}-") { // do not count the keys of the background load, whose names contain "}-"
 							copies++
 						}
 					}
@@ -98,8 +99,9 @@ func TestFixGivesOwnersToSlots(t *testing.T) {
 		first, last := b.Masters[0], b.Masters[2]
 		keys := []string{testbed.Key(16000, 0), testbed.Key(16001, 0), testbed.Key(0, 0)}
 		check := b.Fill(keys)
-		// Leave two slots without an owner. Slot 16000 contains a key.
-		// SETSLOT NODE goes only to the old owner, which has the higher config epoch.
+		// Leave slots 15000 and 16000 without an owner: send SETSLOT NODE only to the old owner, which has the higher
+		// config epoch. The old owner gives the slots up, but the new owner never claims them. Slot 16000 contains a
+		// key.
 		b.Open(16000, last, first, keys[0])
 		b.Do(last, "CLUSTER", "SETSLOT", 16000, "NODE", b.ID(first))
 		b.Do(last, "CLUSTER", "SETSLOT", 15000, "NODE", b.ID(first))

@@ -35,7 +35,7 @@ type ImportOptions struct {
 type DifferenceError struct {
 	Missing   int64  // keys that only the source has
 	Different int64  // keys whose value or TTL differs, plus function libraries that differ
-	Extra     int64  // keys that only this cluster has; they count only with CompareOnly
+	Extra     int64  // keys that only this cluster has; counted only if CompareOnly is set
 	Example   string // one of these keys
 }
 
@@ -99,7 +99,7 @@ func (p *Plan) countSource(ctx context.Context, source slotmesh.Options) (int64,
 func (p *Plan) importKeys(phase string, keys int64, source slotmesh.Options, opts ImportOptions,
 	run func(context.Context, *keycopy.Import, *reporter) error) {
 	if opts.Match != "" {
-		keys = 0 // the number of matches is unknown
+		keys = 0 // the total for progress reports is unknown, because only some keys match
 	}
 	p.copyKeys(phase, keys, opts.CopyOptions, func(ctx context.Context, t *keycopy.Target, r *reporter) error {
 		store, err := p.admin.openStore(ctx, source)
@@ -132,7 +132,7 @@ func (o ImportOptions) compareSides(ctx context.Context, im *keycopy.Import, r *
 		return err
 	}
 	deletes := o.DeleteExtra && !o.CompareOnly
-	if deletes { // the source may have lost its keys since the plan was made
+	if deletes { // if the source has become empty since the plan was made, DeleteExtra would delete every matching key
 		if keys, err := im.Source.Client.DBSize(ctx).Result(); err != nil || keys == 0 {
 			return cmp.Or(err, errEmptySource)
 		}

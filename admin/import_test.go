@@ -30,7 +30,7 @@ func TestKilledImportCopiesAllAndTellsDifferences(t *testing.T) {
 		}
 		stopSource()
 		stop()
-		require.NoError(b, client.Del(ctx, client.Keys(ctx, "{*").Val()...).Err()) // the counters of the load
+		require.NoError(b, client.Del(ctx, client.Keys(ctx, "{*").Val()...).Err()) // delete the counters that the background load wrote
 		for _, cmd := range [][]any{{"DEL", "set"}, {"HSET", "large", "a", 1}, {"EXPIRE", "list", 999}, {"XACK", "stream", "group", "1-1"}, {"SET", "own", 1}} {
 			require.NoError(b, client.Do(ctx, cmd...).Err())
 		}

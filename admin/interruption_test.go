@@ -119,7 +119,7 @@ func TestKilledChangesOfNodesLoseNothing(t *testing.T) {
 			for _, addr := range b.Spares {
 				require.Contains(b, b.Do(addr, "CLUSTER", "INFO"), "cluster_known_nodes:1\r")
 			}
-			if b.IsReal { // a Redis process starts only one election in four node timeouts, even after a reset
+			if b.IsReal { // restart the replica: after an election, Redis waits four node timeouts before it starts another, even after CLUSTER RESET
 				require.NoError(b, b.Server(replica).Restart(b.Context(), replica))
 			}
 		}
@@ -140,7 +140,8 @@ func TestKilledFailoverLosesNothing(t *testing.T) {
 		replaced := make([]time.Time, len(turns))
 		for round := 0; b.Kills < kills(1); round++ {
 			i := round % len(turns)
-			// Redis votes for the replicas of one master only once in two node timeouts.
+			// Wait before the next failover of this shard. After a master has voted for a replica, it refuses to vote
+			// for any replica of the same master for two node timeouts.
 			time.Sleep(time.Until(replaced[i].Add(10 * time.Second)))
 			b.Interrupt(1, failover(turns[i]), requireCovered(b))
 			replaced[i] = time.Now()

@@ -13,7 +13,7 @@ import (
 	"github.com/slotmesh/slotmesh/admin/internal/testbed"
 )
 
-// noise returns a value that no compression makes smaller.
+// noise returns a value that cannot be compressed.
 func noise(size int) string {
 	value := make([]byte, size)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(value)
@@ -81,7 +81,8 @@ func TestKilledMoveOfLargeKeysLeavesCompressionOn(t *testing.T) {
 	check()
 }
 
-// The keys of slot 128 are measured in advance, while the first 128 slots move.
+// Slots 0 to 127 form the first group, so slot 128 is in the second. Its keys are measured in advance, while the first
+// group moves.
 func TestLargeKeyOfALaterGroupIsRefusedBeforeItsSlotOpens(t *testing.T) {
 	shape{Masters: 2}.Embedded(t, func(b *bed) {
 		opts := admin.MoveOptions{KeyByKey: true, MaxKeyBytes: 1000}

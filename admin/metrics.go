@@ -13,7 +13,7 @@ import (
 // Metrics has the figures of all nodes.
 type Metrics struct {
 	At       time.Time     `json:"at"`
-	Interval time.Duration `json:"interval_ns"` // the time that the rates cover
+	Interval time.Duration `json:"interval_ns"` // the period over which the rates were computed
 	Nodes    []NodeMetrics `json:"nodes"`       // sorted by address
 
 	// Total is the sum over the masters. Replicas are left out, because they repeat the keys and the writes.
@@ -37,7 +37,7 @@ type Usage struct {
 	Connections  int64 `json:"connections"`
 	Keys         int64 `json:"keys"`
 	MemoryBytes  int64 `json:"memory_bytes"`  // allocated by the server
-	ProcessBytes int64 `json:"process_bytes"` // size of the process, which often stays large after keys have left
+	ProcessBytes int64 `json:"process_bytes"` // memory of the whole process; often stays high after keys were deleted or moved
 	MaxMemory    int64 `json:"max_memory"`    // in bytes; 0 means no limit
 
 	Counters  Counters `json:"counters"`   // since the server started

@@ -60,8 +60,8 @@ func TestNoSlotMovesWhileTheReplicaOfTheTargetLacksItsData(t *testing.T) {
 	})
 }
 
-// A node restarts from an old data file. It then has stale keys in its former slots, and marks those slots as
-// importing.
+// The test imitates a node that has restarted from an old data file. Such a node has stale keys in its former slots,
+// and marks those slots as importing.
 func TestDeletedKeysReturnOnlyWithConsent(t *testing.T) {
 	shape{Masters: 2}.Run(t, func(b *bed) {
 		key := testbed.Key(0, 0)

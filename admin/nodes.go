@@ -53,7 +53,8 @@ func checkJoining(c *survey.Cluster, n *survey.Node) error {
 	return member.CheckNew(n, c.Nodes, nil)
 }
 
-// introduce makes n a member. If n needs a new ID first, introduce updates n.
+// introduce adds n to the cluster. If n was removed earlier and still has its old ID, introduce first gives it a new
+// ID and updates *n.
 func (a *Admin) introduce(ctx context.Context, n *survey.Node) error {
 	return a.surveyor.Until(ctx, func(c *survey.Cluster) error {
 		now, err := n.Again(ctx)

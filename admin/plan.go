@@ -13,7 +13,8 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// A Plan is an operation that has not run yet. Its fields describe it: changing them does not change what Run does.
+// A Plan is an operation that has not run yet. The exported fields are only a description: changing them does not
+// change what Run does.
 type Plan struct {
 	Operation string   `json:"operation"`
 	Steps     []Step   `json:"steps"` // empty if there is nothing to do
@@ -38,14 +39,15 @@ type Step struct {
 type Progress struct {
 	Phase string `json:"phase"` // what the plan is doing, such as "move slots"
 
-	// Done and Total measure the work of the phase in Unit: "slots", "keys" or "bytes". Total is 0 if it is unknown.
+	// Done and Total measure the work of the phase. The field Unit gives their unit: "slots", "keys" or "bytes". Total
+	// is 0 if it is unknown.
 	Done  int64  `json:"done"`
 	Total int64  `json:"total"`
 	Unit  string `json:"unit,omitempty"`
 
 	Note  string        `json:"note,omitempty"`     // something that the operator should read
 	Key   string        `json:"key,omitempty"`      // the key that Note is about
-	Stall time.Duration `json:"stall_ns,omitempty"` // how long the move of a large Key blocked its master
+	Stall time.Duration `json:"stall_ns,omitempty"` // how long the master was blocked while it moved Key, if that key is large
 }
 
 // An action carries out one or more steps.

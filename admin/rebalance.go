@@ -116,7 +116,8 @@ func (p *Plan) slotCosts(ctx context.Context, c *survey.Cluster, by Measure) (co
 	default:
 		return nil, fmt.Errorf("%q is not a measure: use slots, keys, memory or traffic", by)
 	}
-	// Give idle slots a small cost, 1 % of the load in total, so that they do not all end up on one master.
+	// Add a small cost to every slot, so that the idle slots do not all end up on one master. Together these additions
+	// are 1 % of the total load.
 	var total float64
 	for _, x := range cost {
 		total += x

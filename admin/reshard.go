@@ -118,7 +118,8 @@ func (p *Plan) moveSlots(ctx context.Context, c *survey.Cluster, m moves) error 
 	return nil
 }
 
-// describeRepairs returns the cluster as it will be after the repairs, and the number of slots that they move.
+// describeRepairs adds a step to the plan for each repair. It returns the cluster as it will be after the repairs, and
+// the number of slots that the repairs move.
 func (p *Plan) describeRepairs(c *survey.Cluster, repairs []move.Repair) (_ *survey.Cluster, moved int) {
 	repaired := *c
 	for _, n := range c.Where((*survey.Node).Busy) {

@@ -21,7 +21,7 @@ type CopyOptions struct {
 	// also counts the values that are read from the source. Defaults to no limit.
 	BytesPerSecond int64
 
-	// AllowEviction continues when a master exceeds 90 % of its maxmemory. Use it only for caches.
+	// AllowEviction lets the copy continue even if a master exceeds 90 % of its maxmemory. Use it only for caches.
 	AllowEviction bool
 }
 

@@ -16,9 +16,10 @@ import (
 	"github.com/slotmesh/slotmesh/hashtag"
 )
 
-// A Provisioner supplies and takes back the nodes of one cluster. The program examples/ops has one for local processes.
+// A Provisioner starts and stops the nodes of one cluster. The program examples/ops has a Provisioner that runs nodes
+// as local processes.
 type Provisioner interface {
-	// Supply starts an empty node in cluster mode, and returns its address when it answers.
+	// Supply starts an empty node in cluster mode. It waits until the node answers, and returns the node's address.
 	Supply(ctx context.Context) (addr string, err error)
 
 	// Supplied lists all nodes that were supplied and not yet released. It must include nodes from earlier processes,
@@ -81,7 +82,7 @@ func (s scaler) supplied(ctx context.Context) ([]*survey.Node, error) {
 	err = retry.Each(slices.Sorted(slices.Values(addrs)), func(i int, addr string) (err error) {
 		nodes[i], err = member.Contact(ctx, s.admin.surveyor, addr)
 		if failure, ok := errors.AsType[*net.OpError](err); ok && failure.Op == "dial" {
-			return ctx.Err() // a node that is down is neither used nor released
+			return ctx.Err() // skip a node that is down, so that Scale neither uses nor releases it; fail only if ctx has ended
 		}
 		return err
 	})
@@ -114,8 +115,8 @@ func (s scaler) nextNode(ctx context.Context) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Masters without slots become the new shards. An interrupted run may have left too many such masters, because
-	// future replicas also join the cluster as masters.
+	// Masters without slots become the masters of the new shards. After an interrupted run there may be more of them
+	// than needed, because a node that is meant to be a replica also joins the cluster as a master first.
 	empty := slices.DeleteFunc(c.Masters(), func(n *survey.Node) bool { return len(n.Slots) > 0 })
 	slices.SortStableFunc(empty, func(a, b *survey.Node) int { return len(c.ShardOf(b)) - len(c.ShardOf(a)) })
 	missing, replicaOf := max(0, s.shards-len(c.Serving())), ""

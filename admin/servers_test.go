@@ -83,7 +83,8 @@ func fullTargetIsRefused(b *bed) {
 
 func cli(b *bed, args ...string) (string, error) {
 	args = slices.Concat([]string{"-a", testbed.Password, "--cluster"}, args, []string{"--cluster-yes"})
-	// Use a file. With a pipe, each progress mark of redis-cli would wake the process of a measured client.
+	// Write the output to a file. With a pipe, every progress dot that redis-cli prints would wake this process, and
+	// disturb the client whose latency is being measured.
 	file, err := os.CreateTemp(b.TempDir(), "")
 	require.NoError(b, err)
 	defer file.Close()

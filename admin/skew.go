@@ -18,8 +18,8 @@ const (
 
 // SkewOptions are the options of Skew.
 type SkewOptions struct {
-	Samples       int64 // keys to measure in each shard, but at least one in each slot; defaults to 20,000
-	KeysPerSecond int64 // limit for each shard; defaults to 10,000
+	Samples       int64 // number of keys to measure in each shard; defaults to 20,000. At least one key of each slot is measured
+	KeysPerSecond int64 // maximum number of keys to measure per second in each shard; defaults to 10,000
 	Top           int   // length of the lists of slots, keys and tags; defaults to 10
 }
 

@@ -33,8 +33,8 @@ type Executor interface {
 	Op(ctx context.Context, cmd redis.Cmder) (routing.Op, error)
 }
 
-// ErrNoKeys means that a call was made without keys. As with all bad arguments, the result is nil
-// and nothing is sent.
+// ErrNoKeys means that a call was made without keys. The call then returns a nil result and sends nothing, as it does
+// for any other bad argument.
 var ErrNoKeys = errors.New("no keys")
 
 // Pair is a key and its value.

@@ -12,9 +12,9 @@ type command interface {
 	// size returns the number of bytes that the key at position i adds to a request.
 	size(i int) int
 
-	// atomic reports whether a single-slot call must be sent as one request.
+	// atomic reports whether the call must be sent as one request if all its keys share a slot.
 	atomic() bool
-	// onePerKey reports whether a multi-slot call needs a separate request for each key.
+	// onePerKey reports whether each key needs its own request if the keys are in several slots.
 	onePerKey() bool
 	// ordered reports whether the order matters when the same key is given more than once.
 	ordered() bool

@@ -62,7 +62,7 @@ func firstKey(cmd redis.Cmder) *string {
 	return &name
 }
 
-// commands are the commands of one call of Do.
+// The type `commands` implements the interface `command` for Do. It holds the caller's commands.
 type commands struct {
 	defaults
 	results *Results

@@ -32,8 +32,8 @@ func (m *fakeExecutor) RunMany(ctx context.Context, many routing.Requests) {
 	m.runs = append(m.runs, run)
 }
 
-// runEncoded runs request i in encoded form. It returns the request as an op, for the log m.runs. It
-// returns nil if the test wants the request to fail, or if many.Take returns false.
+// runEncoded runs request i from its RESP encoding, without a routing.Op. It then builds an equivalent op, which the
+// caller records in m.runs. It returns nil if the test wants the request to fail, or if many.Take returns false.
 func (m *fakeExecutor) runEncoded(ctx context.Context, many routing.Requests, i int) *routing.Op {
 	bytes, err := many.Append(nil, i)
 	if err != nil {

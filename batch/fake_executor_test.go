@@ -26,8 +26,8 @@ type fakeExecutor struct {
 	// respond returns the response to a request for the given keys. If respond is nil, all requests
 	// succeed.
 	respond func(keys []string) response
-	// cut decides whether an op for the given keys is split into one op for each key. If cut is
-	// nil, no op is split.
+	// `cut` decides whether an op for the given keys is split into one op for each key. If `cut` is nil, no op is
+	// split.
 	cut func(keys []string) bool
 
 	// withoutOp decides whether a request is sent in encoded form, without an op. If withoutOp is

@@ -43,8 +43,9 @@ func (w *requests) runHooked(ctx context.Context, process redis.ProcessPipelineH
 	}
 }
 
-// sent returns the commands whose results show whether the op was sent. For a transaction, these are the commands
-// between MULTI and EXEC. EXEC itself gets a result only if the transaction fails.
+// The method `sent` returns the commands to check for errNotSent, to learn whether the op was sent. For a transaction,
+// these are the commands between MULTI and EXEC. EXEC itself is no use here, because it gets a result only if the
+// transaction fails.
 func (m *sentOp) sent() []redis.Cmder {
 	if len(m.op.Tx) > 0 {
 		return m.op.Tx
@@ -61,8 +62,9 @@ func (w *requests) fillHooked() {
 			w.op(part)
 		}
 	case len(w.parts) == 1 && w.divisible:
-		// Send one command per key. The client never splits a command whose keys share a slot. A combined command would
-		// therefore fail during a migration, when the keys are on two nodes.
+		// All keys of this round share a slot, but the call need not be atomic, so send one command per key. The
+		// client never splits a command whose keys share a slot. A combined command would therefore fail during a
+		// migration, when the keys are on two nodes.
 		for k := range w.parts[0].Keys {
 			w.op(w.parts[0].cut(k, k+1))
 		}
@@ -75,9 +77,10 @@ func (w *requests) fillHooked() {
 	}
 }
 
-// settleHooked gives err, the error from the hooks, to every op that was not sent.
+// settleHooked stores err, the error that the hooks returned, in every op that was not sent.
 //
-// If no command has failed, a hook itself must have produced err. In that case the sent ops get it too.
+// If no command has failed, err must come from a hook itself. In that case settleHooked also stores it in the ops that
+// were sent.
 func (w *requests) settleHooked(err error) {
 	failed := false
 	for _, m := range w.ops {

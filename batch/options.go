@@ -24,7 +24,7 @@ type options struct {
 
 func newOptions(opts []Option) options {
 	if len(opts) == 0 {
-		return options{} // returning before o is declared avoids a heap allocation
+		return options{} // return early: the variable o below is allocated on the heap, and a call without options does not need it
 	}
 	var o options
 	for _, opt := range opts {
@@ -74,7 +74,7 @@ func WithLimits(l Limits) Option {
 	return func(o *options) { o.limits = l }
 }
 
-// Progress has the number of keys that a call has finished so far.
+// Progress tells how many keys a call has finished so far.
 type Progress struct {
 	Done   int // keys that are finished, including those that failed
 	Failed int // keys that failed

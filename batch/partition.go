@@ -16,7 +16,7 @@ type keyStrings []string
 
 func (t keyStrings) slot(i int) uint16 { return hashtag.Slot(t[i]) }
 
-// subset contains some of the keys of cmd. The field `at` has the positions of these keys.
+// A subset is a slotSource for only some keys of cmd. The field `at` lists the positions of these keys.
 type subset struct {
 	cmd command
 	at  []int
@@ -89,7 +89,7 @@ func (mem *planMemory) partition(n int, keys slotSource) []Part {
 	mem.partOf, mem.positions = resize(mem.partOf, n), resize(mem.positions, n)
 	parts, partOf, positions := slices.Grow(mem.parts[:0], min(n, hashtag.Slots)), mem.partOf, mem.positions
 	clear(positions)
-	sizes := positions // borrow the slice `positions` to hold the part sizes for now
+	sizes := positions // reuse the memory of `positions` to count the keys of each part; the real positions are written later
 	for i := range n {
 		s := keys.slot(i)
 		if table[s] == 0 {

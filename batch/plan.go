@@ -90,8 +90,8 @@ func (p *Plan) Requests(s Strategy) (n int) {
 	return n
 }
 
-// requests returns the number of commands for the given parts. A pipeline may have at most l.Keys
-// keys.
+// The method `requests` returns the number of commands for the given parts. A pipeline holds at most l.Keys keys, so a
+// part that is divided between two pipelines counts as two commands.
 func (l Limits) requests(parts []Part) (n int) {
 	room := l.Keys
 	for _, part := range parts {
@@ -109,8 +109,8 @@ func (l Limits) requests(parts []Part) (n int) {
 	return n
 }
 
-// Waits returns the number of network round trips that strategy s makes sequentially. Redirects and
-// Limits.Bytes may cause more round trips.
+// Waits returns how many network round trips strategy s makes one after the other. Round trips that run in parallel
+// count as one. Redirects and Limits.Bytes may cause more round trips.
 func (p *Plan) Waits(s Strategy) (n int) {
 	groups := p.served()
 	if p.Native() || s == Serial || s == Native {
@@ -135,7 +135,7 @@ func (l Limits) pipelines(keys int) int {
 	return (keys + l.Keys - 1) / l.Keys
 }
 
-// nodes returns the number of groups that are sent at the same time.
+// The method `nodes` returns how many nodes receive a pipeline at the same time.
 func (l Limits) nodes(s Strategy, groups int) int {
 	switch {
 	case s == Pipelined:

@@ -9,14 +9,15 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// minPass is the shortest useful time limit for one pass of sendPostponed. Passes get shorter as the deadline
-// approaches. Once they are shorter than minPass, keys are not postponed again.
+// minPass is the shortest useful duration of one pass of sendPostponed. Passes get shorter as the deadline approaches.
+// After a pass that took less than minPass, the next pass is the last.
 const minPass = 100 * time.Millisecond
 
-// sendPostponed runs at the end of a call. It retries the keys whose master was unavailable.
+// sendPostponed runs at the end of a call. It retries the postponed keys: those that were put aside because their
+// master was unavailable.
 //
-// While keys remain for several masters, it retries in passes with a time limit, so that one master cannot use up all
-// the time. Only the last pass waits until the deadline.
+// If these keys belong to several masters, it retries them in several passes. Each pass has a time limit, so that one
+// master cannot use up all the time. Only the last pass waits until the deadline.
 func (o *Outcomes) sendPostponed(ctx context.Context, x Executor) {
 	doubts := make(map[int]failure)
 	for mayPostpone := true; ; {
@@ -64,7 +65,7 @@ func (o *Outcomes) sendPass(ctx context.Context, x Executor, positions []int, ma
 	return last
 }
 
-// The method `postponed` reports whether the key is sent again at the end of the call.
+// The method `postponed` reports whether the key will be sent again at the end of the call.
 func (f failure) postponed() bool {
 	return routing.IsPostponed(f.err) || errors.Is(f.err, errBehindPostponed)
 }

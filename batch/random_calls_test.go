@@ -134,7 +134,7 @@ func (g *randomCall) checkError(op string, keys []string, got keyOutcomes, err e
 func (g *randomCall) checkRequests(keys []string, s batch.Strategy, distinct bool) {
 	plan := batch.NewPlan(g.exec.slots, keys, batch.WithLimits(g.limits))
 	if distinct && s != batch.Serial && !plan.Native() && (g.limits.Keys > 0 || g.limits.Nodes > 0) {
-		return // overwritten pairs are not sent, so there may be fewer pipelines than planned
+		return // a pair is not sent if a later pair has the same key, so there may be fewer pipelines than planned
 	}
 	served := func(slot int) bool { return g.exec.slots.Master(uint16(slot)) != "" }
 	var runs [][]*routing.Op // only ops whose slot has a master, since a router does not send the others
@@ -166,8 +166,8 @@ func (g *randomCall) checkRequests(keys []string, s batch.Strategy, distinct boo
 			for _, name := range names {
 				require.EqualValues(g, op.Slot, hashtag.Slot(name))
 			}
-			// Check Cut only for failed requests. A successful request may have been sent without an Op, and then has
-			// no Cut.
+			// Check op.Cut only for failed requests. A successful request may have been sent without an Op. The fake
+			// executor then records a substitute Op, whose Cut is nil.
 			if op.Outcome != routing.Done {
 				require.Equal(g, len(names) > 1 && !plan.Native(), op.Cut != nil)
 			}

@@ -11,7 +11,7 @@ import (
 type requests struct {
 	name     string
 	cmd      command
-	outcomes *Outcomes // the outcomes of the call; nil for a Split
+	outcomes *Outcomes // the outcomes of the call; nil if the function Split created these requests
 	parts    []Part
 	// divisible is true if a part may be sent key by key. This is allowed when the call spans several slots, because
 	// the call is then not atomic anyway.

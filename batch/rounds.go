@@ -2,8 +2,8 @@ package batch
 
 import "slices"
 
-// rounds divides the requests of a call into rounds. All requests of a round are sent together. The
-// next round starts when all replies have arrived.
+// The type `rounds` divides the requests of a call into rounds. All requests of a round are sent together. The next
+// round starts when all replies have arrived.
 type rounds struct {
 	parts []Part // parts that are not sent yet
 	size  int    // number of parts in each round
@@ -83,7 +83,7 @@ type cutter struct {
 	limits Limits
 }
 
-// fit reports whether each group fits into one pipeline.
+// fit reports whether the keys of each group fit into a single pipeline.
 func (c *cutter) fit(groups []Group) bool {
 	for _, g := range groups {
 		if c.limits.Keys > 0 && g.Keys() > c.limits.Keys {

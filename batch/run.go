@@ -129,8 +129,8 @@ func (o *Outcomes) setCommandErr(i int) {
 // because waiting for them in every round would delay all other keys.
 type unreachableMasters map[string]*routing.Error
 
-// add records the masters that this round could not reach. A master counts only if it was unreachable for every one
-// of its keys in the round.
+// add records the masters that were unreachable in this round. It records a master only if all keys sent to that
+// master failed for this reason.
 func (l *unreachableMasters) add(o *Outcomes, x Executor, parts []Part) {
 	slots, answers, silent := x.SlotMap(), make(map[string]bool), make(unreachableMasters)
 	for _, part := range parts {

@@ -9,12 +9,13 @@ import (
 // Split divides a multi-slot command into one request per slot. It supports MGET, MSET, DEL, UNLINK, EXISTS, TOUCH,
 // JSON.MGET and JSON.MSET. `keys` lists the positions of the keys in cmd.Args().
 //
-// Run the requests, and then call `finish`. It merges their replies into cmd, as if one node had answered, and returns
-// the command's error. If some keys failed, the error is a *PartialError, and cmd still holds the other results.
+// Run the requests, and then call `finish`. That function merges the replies into cmd, as if one node had answered,
+// and returns the command's error. If some keys failed, the error is a *PartialError, and cmd still holds the other
+// results.
 //
-// `ok` is false if the command is not supported, or if the type of cmd cannot hold the reply.
+// `ok` is false if the command is not supported, or if the Go type of cmd cannot hold the reply.
 //
-// Split is a routing.Splitter. A client uses it for its own methods, for pipelines and for Do.
+// Split is a routing.Splitter. A slotmesh.Client uses it for methods such as MGet, for pipelines and for Client.Do.
 func Split(cmd redis.Cmder, keys []int) (many routing.Requests, finish func() error, ok bool) {
 	args := cmd.Args()
 	names := make(keyStrings, len(keys))

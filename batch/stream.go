@@ -73,7 +73,7 @@ func UnlinkSeq(ctx context.Context, x Executor, keys iter.Seq[string], opts ...O
 
 func length(key string) int { return len(key) }
 
-// streamErrors returns an iterator over the keys and errors of a stream that reads no values.
+// streamErrors implements MSetSeq and UnlinkSeq. It returns an iterator over each key and its error.
 func streamErrors[T any](ctx context.Context, x Executor, op string, items iter.Seq[T], size func(T) int, opts []Option, call func([]T) (*Results, command)) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
 		all, err := stream(ctx, x, op, items, size, opts, call)
@@ -115,7 +115,7 @@ func stream[T any, R result](ctx context.Context, x Executor, op string, items i
 // window holds the window size: how many keys a stream processes at a time. WithWindow sets it.
 type window struct {
 	keys     int
-	ofStream bool // whether the call is for one window of a stream
+	ofStream bool // whether this call sends one window of a stream, such as MGetSeq
 }
 
 // ofWindow returns the options for sending one window of a stream. It disables the progress callback, because the
@@ -214,8 +214,9 @@ func (l *loader[T, R]) next(window []T) (r R, ok bool) {
 func (l *loader[T, R]) record(r R) {
 	o := r.outcomes()
 	l.stopped = l.ctx.Err() != nil || o.closed()
-	// Double the window size, but allow only about four times the keys of the last window. That window may have
-	// reached windowBytes with far fewer keys than l.keys.
+	// Double the window size, up to the size set by WithWindow. Also allow at most four times the number of keys in
+	// the last window (but at least firstWindow). If the keys are large, that window reached windowBytes with far
+	// fewer keys than l.keys.
 	l.keys = min(2*l.keys, l.opts.window.keys, max(firstWindow, 4*o.n))
 	if n := r.valueBytes(); n > 0 { // fit the next window into windowBytes, assuming the same average value size
 		l.keys = min(l.keys, max(1, int(int64(o.n)*windowBytes/int64(n))))

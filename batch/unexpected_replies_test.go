@@ -24,8 +24,8 @@ func (a *fixedReply) RunMany(_ context.Context, many routing.Requests) {
 	a.accepted = many.Take(0, []byte(a.raw), false)
 }
 
-// If a reply has an unexpected type, the batch does not accept it and stores nothing. The router
-// then stores the reply in a routing.Op.
+// If a reply has an unexpected type, the batch refuses to decode it and stores nothing. A real router would then
+// decode the reply through a routing.Op instead.
 func TestReplyOfUnexpectedTypeIsNotAccepted(t *testing.T) {
 	mget := func(x batch.Executor, keys ...string) (*batch.Values, error) { return batch.MGet(t.Context(), x, keys) }
 	json := func(x batch.Executor, keys ...string) (*batch.Values, error) {

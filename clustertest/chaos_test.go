@@ -98,10 +98,10 @@ func repair(t *testing.T, c *clustertest.Cluster) {
 			_, _ = c.Do(t.Context(), addr, "cluster", "setslot", slot, "stable")
 		}
 	}
-	require.NoError(t, c.CatchUp(addrs[0])) // exchanges the announcements again, now that no slot is importing
+	require.NoError(t, c.CatchUp(addrs[0])) // CatchUp makes all nodes announce their slots again, now that no slot is importing
 }
 
-// openedSlots is the number of slots that randomFaults may open for migration.
+// openedSlots is the number of slots whose migration randomFaults may start.
 const openedSlots = 5
 
 // requireHealthy checks that all nodes know the same three masters, each with a replica, and

@@ -78,7 +78,8 @@ type Config struct {
 	// Without Elect, only Promote changes roles, and each write reaches the replicas before the client gets the reply.
 	Elect bool
 
-	// NodeTimeout is how long a node may be silent before the others suspect it. It needs Elect. Defaults to 15 s.
+	// NodeTimeout is how long a node may be silent before the others suspect that it has failed, like
+	// cluster-node-timeout. It requires Elect. Defaults to 15 s.
 	NodeTimeout time.Duration
 
 	// Spares is the number of extra nodes, which start empty and outside the cluster. Use CLUSTER MEET to add them.
@@ -138,7 +139,7 @@ type Cluster struct {
 	mu         sync.Mutex
 	nodeLinks  map[[2]*member]*transport.Gate // the links between nodes; the key is the pair of connected nodes
 	migrations map[uint16]migration           // the migrations in progress, by slot
-	gossipDue  bool                           // gossipLater has scheduled a gossip call that has not started yet
+	gossipDue  bool                           // whether gossipLater has scheduled a call of Cluster.gossip that has not started yet
 	closed     bool
 }
 
@@ -168,7 +169,7 @@ func New(cfg Config) (*Cluster, error) {
 	}
 	c := &Cluster{
 		cfg: cfg, network: transport.TCP(), topologyLock: make(chan struct{}, 1), gossipLock: make(chan struct{}, 1),
-		gossipDue: true, // blocks background gossip until c.start has called c.gossip
+		gossipDue: true, // keeps gossipLater from scheduling a call until c.start has called c.gossip
 		nodeLinks: map[[2]*member]*transport.Gate{}, migrations: map[uint16]migration{},
 	}
 	c.events.report = cfg.OnEvent

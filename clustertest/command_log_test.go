@@ -49,7 +49,7 @@ func TestCommandsListsReceivedRequests(t *testing.T) {
 	})
 }
 
-// The log also stays available after the node was killed.
+// The test kills the node before it reads the log, so it also checks that the log survives Kill.
 func TestCommandsKeepsTheLastThousand(t *testing.T) {
 	c := clustertest.Start(t, clustertest.Config{InMemory: true})
 	addr := c.Masters()[0]

@@ -90,7 +90,7 @@ func (m *member) dialMaster(ctx context.Context, addr string) (net.Conn, error) 
 	return to.connect(ctx, replicaAddr, (*refnode.Node).ServeConn, m.cluster.link(m, to))
 }
 
-// busNetwork is the network for the bus of one node. Cluster.Cut and Cluster.Lag affect its connections.
+// A busNetwork carries the cluster bus connections of one node. Cluster.Cut and Cluster.Lag affect these connections.
 type busNetwork struct{ from *member }
 
 func (n busNetwork) Listen(ctx context.Context, addr string) (net.Listener, error) {
@@ -107,7 +107,8 @@ func (n busNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return c.network.Dial(ctx, addr)
 }
 
-// connect returns a connection to m whose traffic flows only while all the given gates are open.
+// connect returns a connection to m. Data flows only while all the given gates are open. Cluster.Cut and Cluster.Lag
+// block a connection by shutting a gate.
 func (m *member) connect(ctx context.Context, from string, serve func(*refnode.Node, net.Conn), gates ...*transport.Gate) (net.Conn, error) {
 	for _, gate := range gates {
 		if err := gate.Wait(ctx); err != nil {

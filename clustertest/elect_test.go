@@ -19,7 +19,7 @@ import (
 // The key "b" is in this slot, which the first of three masters serves.
 const slotOfB = 3300
 
-// electing is a test cluster that runs in virtual time with Config.Elect, so its nodes hold elections.
+// The type `electing` is a test cluster that runs in virtual time with Config.Elect, so its nodes hold elections.
 type electing struct {
 	*clustertest.Cluster
 	t               *testing.T
@@ -37,7 +37,8 @@ func runElecting(t *testing.T, cfg clustertest.Config, test func(t *testing.T, c
 	})
 }
 
-// do returns the reply or the error as text, after the nodes have exchanged all resulting messages.
+// do sends a command to the node at addr, and returns the reply or the error as text. Before it returns, it waits
+// until the nodes have exchanged all messages that the command caused.
 func (c electing) do(addr string, args ...any) string {
 	defer synctest.Wait()
 	reply, err := c.Do(c.t.Context(), addr, args...)

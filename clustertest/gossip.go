@@ -6,10 +6,11 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode"
 )
 
-// gossip replaces the cluster bus. It sends each node's role, slots and config epoch to the other nodes. Then it
-// attaches replicas to their masters. With Config.Elect there is a real bus, so gossip does nothing.
+// gossip does the work of the cluster bus in a cluster that has none. It sends each node's role, slots and config
+// epoch to the other nodes. Then it attaches replicas to their masters. With Config.Elect there is a real bus, so
+// gossip does nothing.
 //
-// It skips nodes that are down, paused, cut off or lagging. A later call brings them up to date.
+// It skips nodes that are down or paused, or that Cut or Lag has isolated. A later call brings them up to date.
 //
 // gossip runs after each change to the cluster. Methods of Cluster call it directly. Nodes use gossipLater, for
 // example after CLUSTER SETSLOT.
@@ -52,8 +53,8 @@ func (c *Cluster) gossipLater() {
 	}
 }
 
-// announceAll sends the announcement of every node to all other nodes. It returns the nodes
-// that are up and not paused; the keys of the map are node IDs.
+// announceAll tells all nodes the role, slots and config epoch of every other node. It returns the nodes that are up
+// and not paused, by node ID.
 func (c *Cluster) announceAll() (running map[string]*member) {
 	running = map[string]*member{}
 	for _, from := range c.founders() {
@@ -76,8 +77,8 @@ func (c *Cluster) canHear(to, from *member) bool {
 	return to != from && !to.busLink.IsShut() && !from.busLink.IsShut() && !c.link(to, from).IsShut()
 }
 
-// followMaster attaches the replica m to its master, according to m's own view. It reports whether this changed
-// anything.
+// followMaster connects the replica m to the node that m regards as its master. It returns true if it made a new
+// connection.
 func (c *Cluster) followMaster(m *member, running map[string]*member) (attached bool) {
 	node, err := m.running()
 	if err != nil {

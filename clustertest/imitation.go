@@ -26,7 +26,8 @@ const (
 	// slots still fail. Config.Masters must be 0 or 1.
 	OneEndpoint
 
-	// PortZero is like OneEndpoint, but CLUSTER SLOTS reports the port 0. A client must keep the port that it has dialled.
+	// PortZero is like OneEndpoint, but CLUSTER SLOTS reports the port 0. A client must then keep using the port that
+	// it first connected to.
 	PortZero
 )
 
@@ -74,7 +75,7 @@ func parseVersion(name string) (dialect.Version, error) {
 	return dialect.Version{}, fmt.Errorf("clustertest: Version is %q: choose one of %s", name, strings.Join(names, ", "))
 }
 
-// personality returns the options of the node with the given index.
+// personality returns the settings of the node with the given index, such as its server version and its ACL users.
 func (cfg Config) personality(index int) refnode.Personality {
 	version, _ := parseVersion(cfg.Version) // checkImitation has checked it
 	users := map[string][]string{defaultUser: nil}

@@ -17,7 +17,7 @@ import (
 	"github.com/slotmesh/slotmesh/hashtag"
 )
 
-// withAndWithoutBus runs a test in a bubble, on one cluster with Elect and on one without.
+// withAndWithoutBus runs a test twice in virtual time: on a cluster with Config.Elect, and on a cluster without it.
 func withAndWithoutBus(t *testing.T, cfg clustertest.Config, test func(t *testing.T, c *clustertest.Cluster)) {
 	for _, elect := range []bool{false, true} {
 		t.Run(fmt.Sprint("Elect=", elect), func(t *testing.T) {

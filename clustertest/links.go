@@ -51,7 +51,8 @@ func (c *Cluster) setLink(a, b string, cut bool) error {
 	return nil
 }
 
-// link returns the gate between two nodes. The same gate is used for both directions.
+// link returns the gate that Cut shuts to block the traffic between two nodes. The same gate is used for both
+// directions.
 func (c *Cluster) link(a, b *member) *transport.Gate {
 	if a.addr > b.addr {
 		a, b = b, a

@@ -138,7 +138,8 @@ func TestPromoteLosesNoAcknowledgedWrite(t *testing.T) {
 				r.expectOK("READONLY")
 				for i := range load.acked {
 					n := load.check(t, w, i, name == "handed over")
-					// The master may still execute the INCR that load.stop has cancelled.
+					// Read the replica, and then check the master again. The master may still execute an INCR that
+					// load.stop has cancelled, so the replica's value may be greater than n.
 					var size, copied int
 					_, err := fmt.Sscanf(r.do("GET "+keyOf(0, fmt.Sprint(i))), "$%d %d", &size, &copied)
 					require.NoError(t, err)

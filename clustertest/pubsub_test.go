@@ -77,7 +77,8 @@ func TestPublishReachesSubscribersOfAllNodes(t *testing.T) {
 	})
 }
 
-// go-redis sends PING if it has received no message for 3 seconds. The reply depends on the protocol.
+// go-redis sends PING if it has received no message for 3 seconds. The reply to PING differs between RESP2 and RESP3,
+// so the test runs with both.
 func TestIdleChannelOfGoRedisStaysOpen(t *testing.T) {
 	for protocol := 2; protocol <= 3; protocol++ {
 		synctest.Test(t, func(t *testing.T) {

@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	// settleTimeout limits the wait for messages on the bus, in addition to the node timeout.
+	// settleTimeout limits how long a method waits for a change to spread over the cluster bus. Cluster.spread adds
+	// the node timeout to this limit.
 	settleTimeout = time.Minute
 	maxPollPause  = 20 * time.Millisecond
 )
@@ -119,10 +120,11 @@ func (c *Cluster) checkView(v *view.View, linked bool, reports map[string]selfRe
 
 func addrOf(n *view.Node) string { return fmt.Sprintf("%s:%d", n.IP, n.Port) }
 
-// spread waits until the other nodes have learned of a change on the node `from`. Nodes that cannot hear from it are
-// skipped.
+// spread waits until the other nodes have learned of a change on the node `from`. It skips nodes that cannot receive
+// messages from that node.
 //
-// The callback `knows` reports whether one node's view v shows the change. Its argument n is the entry for `from` in v.
+// The callback `knows` reports whether one node's view v shows the change. Its argument n is the entry for `from` in
+// v.
 func (c *Cluster) spread(ctx context.Context, from *member, knows func(v *view.View, n *view.Node) bool) error {
 	if !c.cfg.Elect {
 		c.gossip()

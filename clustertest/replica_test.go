@@ -42,8 +42,8 @@ func (s shard) requireSameData() {
 	}
 }
 
-// `writes` has a test case for every kind of write command. After the writes, the test sends `read` to the replica
-// and expects the reply `want`. {} stands for the hash tag.
+// `writes` has a test case for every kind of write command. Each case sends its write commands to the master. It then
+// sends the command `read` to the replica, and expects the reply `want`. {} stands for the hash tag.
 var writes = map[string]struct {
 	writes     []string
 	read, want string

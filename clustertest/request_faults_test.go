@@ -102,7 +102,8 @@ func TestFaultEndsPipeline(t *testing.T) {
 	}
 }
 
-// In a pipeline of PING and BLPOP, a fault for BLPOP affects only the delayed reply. The reply to PING arrives intact.
+// The test sends PING and BLPOP in one pipeline, with a fault for BLPOP. The reply to PING arrives intact. The fault
+// affects only the reply that BLPOP gets later, when it stops blocking.
 func TestFaultAppliesToReplyOfBlockedCommand(t *testing.T) {
 	for name, test := range map[string]struct {
 		kind clustertest.FaultKind

@@ -64,7 +64,7 @@ func TestVirtualTimeWithLatency(t *testing.T) {
 		}{{one, time.Second}, {hundred, time.Second}, {blocking, 2 * time.Second}} {
 			start := time.Now()
 			test.what()
-			// The client may open a new connection, which adds a few round trips.
+			// Allow up to four extra round trips, because the client may have to open a new connection.
 			took := time.Since(start)
 			require.Zero(t, took%time.Second, took)
 			require.GreaterOrEqual(t, took, test.least)

@@ -21,11 +21,11 @@ import (
 type Certificate int
 
 const (
-	// ValidCertificate names 127.0.0.1 and localhost.
+	// ValidCertificate is valid for the hosts 127.0.0.1 and localhost.
 	ValidCertificate Certificate = iota + 1
 	// ExpiredCertificate has expired, both in real time and in the virtual time of testing/synctest.
 	ExpiredCertificate
-	// WrongHostCertificate names only the host other.invalid.
+	// WrongHostCertificate is valid only for the host "other.invalid", so clients reject it.
 	WrongHostCertificate
 )
 

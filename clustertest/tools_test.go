@@ -161,7 +161,8 @@ func TestRedisCLIReshardMovesEveryType(t *testing.T) {
 					key := "{" + hashtag.ForSlot(slot) + "}" + strings.ReplaceAll(name, " ", "-")
 					to.expect(k.want, strings.ReplaceAll(k.read, "{}", key))
 					for _, node := range nodes {
-						// MIGRATE sends the remaining TTL, so the transfer time delays the expiry.
+						// Allow a small difference. MIGRATE sends the remaining TTL, so the key expires later by the
+						// time that the transfer took.
 						require.InDelta(t, []int{expiry, -1}[slot%2], integerReply(node, "EXPIRETIME "+key), 5, key)
 					}
 				}

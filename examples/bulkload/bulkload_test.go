@@ -40,8 +40,8 @@ func TestInterrupted(t *testing.T) {
 	requireEmpty(t, c)
 }
 
-// Most keys do not share their slot with another key, so the client sends SET and GET instead of
-// MSET and MGET.
+// The faults match SET and GET, not MSET and MGET. Most keys in a chunk are alone in their slot, and for a single key
+// the client sends SET or GET.
 func TestFailures(t *testing.T) {
 	const full = "-OOM command not allowed when used memory > 'maxmemory'.\r\n"
 	for name, tc := range map[string]struct {

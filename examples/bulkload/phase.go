@@ -19,7 +19,8 @@ import (
 	"github.com/slotmesh/slotmesh/batch"
 )
 
-// phase is one pass over all keys. It shows a progress bar, and prints a line at the end.
+// A phase is one pass over all keys: setting, reading or deleting them. It shows a progress bar, and prints a summary
+// line at the end.
 type phase struct {
 	name  string
 	out   io.Writer
@@ -102,7 +103,7 @@ func (p *phase) finish() {
 	}
 }
 
-// formatCount formats n with a comma after each group of three digits.
+// formatCount formats n with thousands separators, such as 1,000,000.
 func formatCount(n int) string {
 	if n < 1000 {
 		return fmt.Sprint(n)

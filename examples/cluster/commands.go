@@ -15,7 +15,7 @@ import (
 // commandTimeout limits how long a command waits for unresponsive nodes.
 const commandTimeout = 10 * time.Second
 
-// An action runs a command. The slice `words` holds what the user typed for each argument in the usage text.
+// An action runs a command. The slice `words` holds the arguments that the user typed, in the order of the usage text.
 type action func(ctx context.Context, c *clustertest.Cluster, words []string) error
 
 // commands are the commands that the user can type.

@@ -20,7 +20,7 @@ type display struct {
 
 	mu     sync.Mutex
 	owners [][]string      // for each shard, all masters that it has had so far
-	logged map[string]bool // texts that the client has reported since the last change of the slot map
+	logged map[string]bool // messages that logOnce has printed since the last change of the slot map
 }
 
 type event struct {
@@ -84,8 +84,8 @@ func (b *display) run(end <-chan struct{}) {
 	}
 }
 
-// printSecond prints the line of one second. The last line, "end", is not printed if it has no
-// calls.
+// printSecond prints the line for second i of the demo. The last line is labelled "end", and is skipped if it counts
+// no calls.
 func (b *display) printSecond(i int, name string) {
 	s, any := b.stats.finished(i)
 	if name == "end" && !any {
@@ -128,7 +128,7 @@ func (b *display) trace() *routing.Trace {
 			b.logOnce(fmt.Sprintf("%s redirects to %s with %s", r.From, r.To, kind))
 		},
 		Retry: func(r routing.Retry) {
-			if r.Fault != routing.FaultUnsent { // Do not report FaultUnsent. It is only the consequence of an earlier fault.
+			if r.Fault != routing.FaultUnsent { // Do not report FaultUnsent (the connection closed before the request was written). It only follows from an earlier fault.
 				b.logOnce(fmt.Sprintf("%s: %v, retrying", r.Addr, r.Fault))
 			}
 		},

@@ -48,7 +48,7 @@ func embedded(ctx context.Context, set settings, cfg clustertest.Config, out io.
 	return t.run(ctx, f.scenario)
 }
 
-// failover controls the cluster in this process.
+// The type `failover` causes the failover on a cluster that runs in this process.
 type failover struct {
 	*demo
 	cluster *clustertest.Cluster

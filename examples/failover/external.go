@@ -9,7 +9,7 @@ import (
 	"github.com/slotmesh/slotmesh"
 )
 
-// external makes calls to an existing cluster. The user causes the failover.
+// The function `external` runs the demo on an existing cluster. The user causes the failover.
 func external(ctx context.Context, set settings, opts slotmesh.Options, out io.Writer) error {
 	t, err := newDemo(ctx, set, opts, out)
 	if err != nil {

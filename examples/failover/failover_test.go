@@ -83,8 +83,8 @@ func TestInterruptionWithoutMasterStillPrintsSummary(t *testing.T) {
 	})
 }
 
-// rowPattern matches the line of one second: its number, and the number of calls to each of the
-// three shards.
+// rowPattern matches the output line for one second of the demo. It captures the second, and the number of calls to
+// each of the three shards.
 var rowPattern = regexp.MustCompile(`(?m)^ +(\d+) s +(\d+) +(\d+) +(\d+) .*$`)
 
 // requireFailover checks the output of a successful run.

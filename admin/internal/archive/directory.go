@@ -10,8 +10,9 @@ import (
 	"slices"
 )
 
-// draftName is the file name of the manifest while a backup is unfinished. This file marks the backup as safe to
-// overwrite. A missing manifest would not be proof enough, because a finished backup can lose its manifest.
+// draftName is the file name of the manifest while a backup is unfinished. Only a directory with this file may be
+// overwritten. It is not enough that the real manifest is missing, because somebody may have deleted it from a
+// finished backup.
 const draftName = manifestName + partSuffix
 
 // CheckTarget accepts a directory that is missing, empty, or has an unfinished backup.
@@ -100,7 +101,7 @@ func Remove(dir string) error {
 	return os.Remove(dir)
 }
 
-// A Stored is a finished backup.
+// A Stored describes a finished backup on disk.
 type Stored struct {
 	Dir string
 	*Manifest

@@ -49,7 +49,8 @@ func Source(c *survey.Cluster, master *survey.Node, attempt int) *survey.Node {
 // fetchAttempts limits the attempts to back up one shard, because every snapshot makes the server fork.
 const fetchAttempts = 4
 
-// Fetch saves the shard that serves the slots. It fails if the shard loses one of them before the file is complete.
+// Fetch saves the data of the shard that serves the given slots. It fails if one of these slots moves to another shard
+// before the file is complete.
 func (f *Fetcher) Fetch(ctx context.Context, name string, slots []uint16) (s Shard, err error) {
 	for attempt := range fetchAttempts {
 		var c *survey.Cluster
@@ -124,9 +125,10 @@ func (f *Fetcher) download(ctx context.Context, n *survey.Node, s *Shard) error 
 
 // requestSnapshot asks n for a snapshot, and reads from c up to the first byte of the RDB file.
 func requestSnapshot(ctx context.Context, c *link.Conn, n *survey.Node, s *Shard) error {
-	// With "rdb-only", the node buffers no writes for this connection. A node may refuse these options.
+	// With "rdb-only", the node sends only the snapshot and does not buffer later writes for this connection. If the
+	// node refuses one of these options, the error reply is ignored.
 	options := []link.Cmd{{"REPLCONF", "capa", "eof"}, {"REPLCONF", "rdb-only", 1}}
-	if n.Info.IsValkey() { // otherwise Valkey uses an old format, which lacks some types
+	if n.Info.IsValkey() { // without "REPLCONF version", Valkey sends an old RDB format, which lacks some data types
 		options = append(options, link.Cmd{"REPLCONF", "version", n.Info["valkey_version"]})
 	}
 	if _, err := c.Exchange(ctx, options...); err != nil {

@@ -44,11 +44,11 @@ func (m *Manifest) Verify(ctx context.Context, dir string) error {
 	return nil
 }
 
-// Each reads the shard's file and calls `visit` for every key that the shard served. It returns the function
-// libraries in the file.
+// Each reads the shard's file and calls `visit` for every key in the shard's slots. It returns the function libraries
+// in the file.
 //
-// The contents are checked against the manifest only after the whole file is read. If the file is damaged, `visit`
-// may therefore receive keys before the error is found.
+// The contents are checked against the manifest only after the whole file is read. If the file is damaged, `visit` may
+// therefore receive keys before the error is found.
 func (s Shard) Each(ctx context.Context, dir string, visit func(rdb.FileKey) error) (libraries []string, err error) {
 	if stat, err := os.Stat(filepath.Join(dir, s.File)); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
@@ -71,7 +71,7 @@ func (s Shard) invalid(dir string, reason error) error {
 	return retry.Finalf("%w: %s: %w", ErrInvalid, filepath.Join(dir, s.File), reason)
 }
 
-// scan reads the file, and sets its size, its checksum and its counts in s.
+// scan reads the shard's file. It stores the file's size, checksum and key counts in s.
 func (s *Shard) scan(ctx context.Context, dir string, visit func(rdb.FileKey) error) (libraries []string, err error) {
 	file, err := os.Open(filepath.Join(dir, s.File))
 	if err != nil {

@@ -45,11 +45,11 @@ type Shard struct {
 	Bytes  int64  `json:"bytes"`
 	SHA256 string `json:"sha256"`
 	Slots  string `json:"slots"`
-	Keys   int64  `json:"keys"` // keys of database 0 within Slots
+	Keys   int64  `json:"keys"` // number of keys in database 0 whose slot is in Slots
 
 	StrayKeys   int64 `json:"stray_keys,omitempty"`    // keys outside Slots
 	OtherDBKeys int64 `json:"other_db_keys,omitempty"` // keys in other databases
-	ModuleData  bool  `json:"module_data,omitempty"`   // data of modules that belongs to no key
+	ModuleData  bool  `json:"module_data,omitempty"`   // whether the file has module data that is not part of any key
 
 	Server        string `json:"server"`
 	MasterID      string `json:"master_id"`
@@ -59,8 +59,8 @@ type Shard struct {
 	Offset        int64  `json:"offset"`
 }
 
-// An envelope is the content of the manifest file. The checksum covers the JSON text of Backup without white
-// space.
+// An envelope is the content of the manifest file. The checksum is computed from the JSON text of the field Backup,
+// with all white space removed.
 type envelope struct {
 	Format int             `json:"format"`
 	SHA256 string          `json:"sha256"`

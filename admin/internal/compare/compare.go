@@ -28,7 +28,7 @@ func Equal(key string, a, b Reader) (bool, error) {
 	return err == nil && reflect.DeepEqual(first, second), err
 }
 
-// contents returns the type and the value in a form that does not depend on the server.
+// contents returns the type and the value of a key, in a form that is the same on every server.
 func contents(key string, reader Reader) (_ []any, err error) {
 	read := func(args ...any) (reply link.Reply) {
 		if err == nil {

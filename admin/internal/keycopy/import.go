@@ -62,7 +62,7 @@ func (s Store) read(ctx context.Context, keys []string) (states []state, size in
 		if ttl >= 0 {
 			states[i].expiresAt = time.UnixMilli(now.UnixMilli() + ttl)
 		}
-		if ttl >= -1 { // -2 means that the key has gone since DUMP
+		if ttl >= -1 { // a TTL of -2 means that the key was deleted or expired after DUMP
 			states[i].payload, size = []byte(payload), size+len(payload)
 			rdb.LowerVersion(states[i].payload)
 		}
@@ -134,7 +134,7 @@ func (d Difference) restore() link.Cmd {
 	return link.Cmd{"RESTORE", d.Key, ttl, d.source.payload, "REPLACE"}
 }
 
-// libraries returns the source code of the libraries of functions, by name.
+// libraries returns the source code of each function library, by library name.
 func (s Store) libraries(ctx context.Context) (map[string]string, error) {
 	reply, err := s.reader(ctx)("FUNCTION", "LIST", "WITHCODE")
 	if err != nil && !strings.Contains(err.Error(), "unknown command") {
@@ -186,7 +186,7 @@ func (im *Import) Extra(ctx context.Context, remove bool, report func(key string
 	})
 }
 
-// Count returns the number of keys in database db, and in the other databases.
+// Count returns two numbers: the keys in database db, and the keys in all other databases.
 func (s Store) Count(ctx context.Context, db int) (keys, others int64, err error) {
 	var selected, all atomic.Int64
 	err = s.Client.ForEachMaster(ctx, func(ctx context.Context, master *redis.Client) error {

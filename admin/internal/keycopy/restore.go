@@ -20,7 +20,7 @@ import (
 // a later run distinguish a partly restored backup from unrelated data.
 const markerKey = "slotmesh:restore"
 
-// CheckRestorable accepts an empty cluster, and one with an unfinished restore of the same backup.
+// CheckRestorable returns an error unless the cluster is empty or holds an unfinished restore of the same backup.
 func CheckRestorable(ctx context.Context, c *survey.Cluster, m *archive.Manifest) error {
 	if err := c.Covered(); err != nil {
 		return err

@@ -41,7 +41,7 @@ func Balance(masters []Master, cost []float64, tolerance float64) [][]uint16 {
 type balance struct {
 	masters []Master
 	cost    []float64
-	excess  []float64 // load above the share, for each master
+	excess  []float64 // for each master, its load minus its ideal load
 	// offers lists the slots that each overloaded master could still give away, highest cost first. Each slot is
 	// considered only once.
 	offers            [][]uint16
@@ -52,7 +52,8 @@ type balance struct {
 
 func (b *balance) byExcess(i, j int) int { return cmp.Compare(b.excess[i], b.excess[j]) }
 
-// measure divides the masters into donors and receivers, and reports whether they are balanced already.
+// measure divides the masters into donors (too much load) and receivers (too little load). It reports whether all
+// masters are already within the tolerance.
 func (b *balance) measure(tolerance float64) (balanced bool) {
 	var total, weights float64
 	for _, m := range b.masters {

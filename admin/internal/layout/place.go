@@ -12,7 +12,7 @@ import (
 // A Place says where a node runs. The zone may be empty.
 type Place struct{ Host, Zone string }
 
-// closeness is greater for nodes that are more likely to fail together.
+// closeness scores how likely two nodes are to fail together. A shared host or zone raises the score.
 func closeness(a, b Place) (n int) {
 	if a.Host == b.Host {
 		n += 1000

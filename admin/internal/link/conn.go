@@ -29,7 +29,7 @@ type Conn struct {
 
 	socket    net.Conn
 	idleSince time.Time
-	request   []byte // memory for the next request
+	request   []byte // buffer that is reused to encode requests
 }
 
 // maxKeptRequest limits the memory that a connection keeps between requests, in bytes.

@@ -21,8 +21,8 @@ func (p Peer) Within(timeout time.Duration) Peer {
 	return p
 }
 
-// Beside returns a copy of p that keeps its own idle connection. Both can work at the same time without dialling
-// again and again.
+// Beside returns a copy of p for which the pool keeps a separate idle connection. The pool keeps only one idle
+// connection per Peer, so two goroutines that shared p would often have to dial.
 func (p Peer) Beside() Peer {
 	p.beside = true
 	return p
@@ -88,7 +88,8 @@ func (p Peer) Transact(ctx context.Context, cmds ...Cmd) ([]Reply, error) {
 		return nil, err
 	}
 	defer c.Close()
-	// Wait for each reply. If the node refused MULTI, it would run the commands of a pipeline one by one.
+	// Send the commands one at a time, and stop at the first error reply. In a pipeline, a refused MULTI would not
+	// stop the later commands: they would run outside a transaction.
 	var replies []Reply
 	for _, cmd := range slices.Concat([]Cmd{{"MULTI"}}, cmds, []Cmd{{"EXEC"}}) {
 		if replies, err = c.Exchange(ctx, cmd); err != nil || replies[0].Err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
 )
 
-// Libraries returns the source code of the libraries of functions at n, by name.
+// Libraries returns the source code of each function library on node n, by library name.
 func Libraries(ctx context.Context, n *survey.Node) (map[string]string, error) {
 	reply, err := n.Do(ctx, "FUNCTION", "LIST", "WITHCODE")
 	if link.Unknown(err) {

@@ -19,7 +19,7 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// ErrNotEmpty means that a node or a cluster has keys, slots or neighbours that it must not have.
+// ErrNotEmpty means that a node or a cluster should be empty, but has keys, serves slots or knows other nodes.
 var ErrNotEmpty = errors.New("not empty")
 
 // Contact returns the state of the node at addr, which need not belong to a cluster. Later commands to n fail if a
@@ -57,16 +57,16 @@ func CheckNew(n *survey.Node, allowed []*survey.Node, slots []slotmap.Range) err
 	return nil
 }
 
-// WasRemoved reports whether n has left a cluster and has kept its ID, as after an interrupted Remove. A node with a
-// new ID has the epoch 0.
+// WasRemoved reports whether n was removed from a cluster but still has its old ID. An interrupted Remove can leave a
+// node in this state. The current epoch shows the difference: it is 0 for a node with a new ID.
 func WasRemoved(c *survey.Cluster, n *survey.Node) bool {
 	return c.ByID[n.ID] == nil && n.Alone() && n.Info.Int("cluster_current_epoch") > 0
 }
 
-// Renew gives an empty node a new ID. Newer servers tell each other for a minute which IDs they have forgotten. A
-// node that joins with such an ID is dropped again.
+// Renew gives an empty node a new ID, so that a removed node can join again at once. For a minute after CLUSTER
+// FORGET, newer servers pass the forgotten ID on to each other, and drop any node that joins with this ID.
 func Renew(ctx context.Context, s *survey.Surveyor, n *survey.Node) (*survey.Node, error) {
-	if err := n.Run(ctx, "CLUSTER", "RESET", "HARD"); err != nil { // a master with keys refuses this
+	if err := n.Run(ctx, "CLUSTER", "RESET", "HARD"); err != nil { // the server refuses the reset if it is a master with keys
 		return nil, err
 	}
 	return Contact(ctx, s, n.Dialed())

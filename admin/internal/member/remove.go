@@ -30,8 +30,8 @@ func CheckStranded(c *survey.Cluster, master *survey.Node) error {
 	return nil
 }
 
-// Failed reports whether the other nodes also consider n unreachable. If only this process cannot reach n, the node
-// has not failed.
+// Failed reports whether the cluster considers n failed: at least one other node flags it as "fail", "fail?" or
+// "noaddr". It is not enough that this process cannot reach n. A node that is loading its data has not failed.
 func Failed(c *survey.Cluster, n *survey.Node) bool {
 	return !n.Loading() && c.Flagged(n, "fail")+c.Flagged(n, "fail?")+c.Flagged(n, "noaddr") > 0
 }
@@ -52,8 +52,8 @@ func CheckRemoval(c *survey.Cluster, leaving []string) error {
 
 const replicaMigration = "cluster-allow-replica-migration"
 
-// KeepRoles stops the leaving nodes from becoming replicas of another master. By default that happens when their
-// shard loses its last slot. The other master would then have to fork and send them all its data.
+// KeepRoles keeps the leaving nodes from becoming replicas of another master. By default they become such replicas
+// when their shard loses its last slot. The other master would then have to fork and send them all its data.
 //
 // The returned function restores the old setting. Errors from CONFIG are ignored, because the removal works with
 // either setting.
@@ -149,7 +149,8 @@ func checkUnused(c *survey.Cluster, leaving []*survey.Node) error {
 // reassignReplicas finds a replica that stays in the cluster although its master is leaving. It attaches this replica
 // to the master with the fewest replicas.
 //
-// Even on success it returns an error, so that the caller tries again. A nil result means that no such replica is left.
+// It handles one replica per call, and then returns an error even on success, so that the caller calls it again. It
+// returns nil when no such replica is left.
 func reassignReplicas(ctx context.Context, c *survey.Cluster, ids []string) error {
 	for _, n := range c.Up() {
 		if slices.Contains(ids, n.MasterID) && !slices.Contains(ids, n.ID) {

@@ -51,7 +51,7 @@ func checkSynced(c *survey.Cluster, n, master *survey.Node) error {
 	return nil
 }
 
-// CheckReplicated returns an error if master has running replicas, but none of them has its data.
+// CheckReplicated returns an error if the master has running replicas, but none of them has finished syncing.
 func CheckReplicated(c *survey.Cluster, master *survey.Node) (err error) {
 	if len(c.SyncedReplicas(master)) > 0 {
 		return nil
@@ -92,7 +92,7 @@ func checkVoters(c *survey.Cluster, replica *survey.Node) error {
 // failoverTime is a little more than the 5 s after which the servers abandon a manual failover.
 const failoverTime = 6 * time.Second
 
-// Promote makes a replica the master of its shard. The old master pauses writes until the replica has all of them.
+// Promote makes a replica the master of its shard. The old master pauses new writes until the replica has caught up.
 func Promote(ctx context.Context, s *survey.Surveyor, id string) error {
 	var ordered time.Time
 	return UntilKnown(ctx, s, func(c *survey.Cluster) error {

@@ -22,14 +22,15 @@ const (
 	jobSlots = 1024
 	jobKeys  = 1_000_000
 
-	// jobAttempts is how often an atomic migration may fail.
+	// jobAttempts is the number of failures after which an atomic migration is given up.
 	jobAttempts = 3
 )
 
-// keysPerJob returns the limit for the keys of one atomic migration from a source.
+// keysPerJob returns the maximum number of keys in one atomic migration from the given source.
 //
-// Valkey blocks its clients for a time that grows with the keys of the migration, so it gets smaller ones. Their
-// size grows with the data of the source, because a fork of a large process is slow too.
+// Valkey gets a lower limit, because it blocks its clients for longer when a migration has more keys. Its limit is
+// 1/40 of the source's keys, but at least 25,000. A large source thus needs few migrations, which matters because each
+// migration forks, and forking a large process is slow too.
 func keysPerJob(source survey.Info) int64 {
 	const fewestKeys, parts = 25_000, 40
 	if !source.IsValkey() {

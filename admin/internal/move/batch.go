@@ -6,7 +6,7 @@ import (
 	"github.com/slotmesh/slotmesh/admin/internal/sample"
 )
 
-// The number of keys in one MIGRATE.
+// Limits on the number of keys in one MIGRATE.
 const (
 	minBatch = 10
 	maxBatch = 1000
@@ -15,8 +15,11 @@ const (
 // A batchSize is the limit for the number of keys in the next MIGRATE.
 type batchSize int
 
-// adapt changes the size, given how long the last batch of `sent` keys took. Near the limit it takes small steps,
-// because single timings are noisy, and the clients notice the largest batches.
+// adapt adjusts the batch size so that a batch takes about as long as `limit`. The last batch had `sent` keys, and its
+// duration was `took`.
+//
+// Close to the limit, adapt changes the size only slightly. A single timing is noisy, and one batch that is too large
+// causes a delay that clients notice.
 func (s *batchSize) adapt(sent int, took, limit time.Duration) {
 	size := int(*s)
 	switch {
@@ -24,7 +27,7 @@ func (s *batchSize) adapt(sent int, took, limit time.Duration) {
 		size = size * 3 / 4
 	case took > limit:
 		size -= size/32 + 1
-	case sent < size: // a short batch does not show how long a full one takes
+	case sent < size: // keep the size: the batch was not full, so its duration says nothing about a full batch
 	case took < limit*3/4:
 		size += size/8 + 1
 	default:
@@ -33,8 +36,8 @@ func (s *batchSize) adapt(sent int, took, limit time.Duration) {
 	*s = batchSize(max(minBatch, min(size, maxBatch)))
 }
 
-// measured returns how many keys to measure in one pipeline. That pipeline is much shorter than a MIGRATE, so it
-// adds little to the stall.
+// measured returns how many MEMORY USAGE commands to send in one pipeline. Such a pipeline takes much less time than a
+// MIGRATE, so it adds little to the time that clients wait.
 func (s batchSize) measured() int { return max(32, int(s)*3/2) }
 
 // cut returns how many of the keys go into the next MIGRATE. All keys of a batch are in the same slot, and a large

@@ -73,7 +73,7 @@ func (p *pair) checkHandover(ctx context.Context, slots []uint16) error {
 	return cmp.Or(err, p.checkDatabases())
 }
 
-// awaitReplicas waits until a replica of the target has the moved keys. Until then they exist on one node only.
+// awaitReplicas waits until a replica of the target has the moved keys. Until then, only the target has these keys.
 func (p *pair) awaitReplicas(ctx context.Context) error {
 	replicas := p.cluster.SyncedReplicas(p.to)
 	if len(replicas) == 0 {
@@ -171,7 +171,7 @@ func (p *pair) probe(ctx context.Context, keys []sample.Key) error {
 	if p.probed {
 		return nil
 	}
-	// For a key that has gone, MIGRATE does not connect.
+	// Skip keys that no longer exist (size 0). For such a key, MIGRATE would not connect to the target at all.
 	keys = slices.DeleteFunc(slices.Clone(keys), func(key sample.Key) bool { return key.Bytes == 0 })
 	if len(keys) == 0 {
 		return nil

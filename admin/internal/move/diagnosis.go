@@ -31,8 +31,8 @@ func (m *Mover) Diagnose(ctx context.Context, c *survey.Cluster) (repairs []Repa
 			return nil, err
 		}
 	}
-	// A master drops all its keys when it gives away its last slots. Run such moves last, so that the master's own
-	// imports finish first.
+	// A master drops all its keys when it gives away its last slots. So run such moves last: the same master may also
+	// be importing slots, and these imports must finish first.
 	left := func(t Transfer) int { return slotset.Count(t.From.Slots) - len(t.Slots) }
 	slices.SortStableFunc(d.found[finishMove], func(a, b Transfer) int { return left(b) - left(a) })
 	for kind, transfers := range d.found {
@@ -65,8 +65,8 @@ func (d *diagnosis) examine(ctx context.Context, slot uint16) error {
 	for _, n := range d.masters {
 		switch stray := n != target && slices.Contains(d.holders[slot], n); {
 		case stray && !d.ReturnStrays:
-			// The stray keys may be stale, even in an importing slot. After a restart from an old data file, a node
-			// marks its former slots as importing.
+			// Refuse to move the stray keys to the owner, because they may be stale. This is true even if n is
+			// importing the slot: a node that restarts from an old data file marks its former slots as importing.
 			return strayError(n, []uint16{slot})
 		case stray && n.Importing[slot] == "" && owner.Migrating[slot] != "":
 			add(markStrays, n, owner)
@@ -85,7 +85,7 @@ func (d *diagnosis) target(ctx context.Context, slot uint16) (*survey.Node, erro
 	c, owner := d.cluster, d.cluster.Owner[slot]
 	id := owner.Migrating[slot]
 	if id == "" && len(d.holders[slot]) > 0 && !d.ReturnStrays {
-		now, err := owner.Again(ctx) // refresh: the last command of a killed admin process may have arrived after d.cluster was read
+		now, err := owner.Again(ctx) // ask the owner again: a killed admin process may have sent a SETSLOT that arrived after d.cluster was read
 		if err != nil {
 			return nil, err
 		}
@@ -122,8 +122,8 @@ func (d *diagnosis) goalOf(slot uint16, migratingTo string) *survey.Node {
 	return nil
 }
 
-// successor returns the master that has replaced a dead target. The cluster does not record this, so there are only
-// two clues: the new master holds the moved keys, and has a higher config epoch than the dead node.
+// successor returns the master that took over from a failed migration target. The cluster does not record who took
+// over, so successor looks for a master that holds the moved keys and has a higher config epoch than the failed node.
 func (d *diagnosis) successor(ctx context.Context, slot uint16, dead *survey.Node) (*survey.Node, error) {
 	if err := member.CheckStranded(d.cluster, dead); err != nil {
 		return nil, err
@@ -135,7 +135,7 @@ func (d *diagnosis) successor(ctx context.Context, slot uint16, dead *survey.Nod
 		}
 	}
 	if len(found) == 0 && !survey.Locked(ctx) {
-		found, _ = Hiding(ctx, d.cluster) // this guess is enough for planning; Plan.Run later counts the keys of each slot
+		found, _ = Hiding(ctx, d.cluster) // while planning, guess that a master with hidden keys holds the moved keys; Plan.Run later checks each slot
 	}
 	found = slices.Compact(slices.DeleteFunc(found, func(n *survey.Node) bool { return n.Epoch <= dead.Epoch }))
 	if len(found) == 1 && len(d.cluster.Replicas(dead)) == 0 {

@@ -29,7 +29,8 @@ func (p *pair) sendDuplicates(ctx context.Context, keys []sample.Key) error {
 	return nil
 }
 
-// resolve handles a key that both nodes have. Clients see the copy at the owner of the slot, so that copy stays.
+// resolve handles a key that exists on both the source and the target. It keeps the copy on the slot's owner, because
+// clients see that copy.
 func (p *pair) resolve(ctx context.Context, key sample.Key) error {
 	owner, other := p.from, p.to
 	if p.returning {
@@ -65,7 +66,8 @@ func (p *pair) preserve(ctx context.Context, key sample.Key, owner, other *surve
 
 const asidePrefix = "slotmesh:conflict:"
 
-// renameStrays gives keys at the source new names. A later listing finds them under these names.
+// renameStrays renames stray keys on the source. It does not move them: the next CLUSTER GETKEYSINSLOT returns the new
+// names, and the keys move then.
 func (p *pair) renameStrays(ctx context.Context, keys []sample.Key) (err error) {
 	for _, key := range keys {
 		if err == nil && !strings.HasPrefix(key.Name, asidePrefix) {
@@ -94,7 +96,8 @@ func (p *pair) setAside(ctx context.Context, key sample.Key, other *survey.Node)
 	return nil
 }
 
-// asking returns a function that runs commands at n, even for a slot that n only imports.
+// asking returns a function that sends ASKING and then a command to n. With ASKING, n also accepts commands for a slot
+// that it is still importing.
 func asking(ctx context.Context, n *survey.Node) compare.Reader {
 	return func(args ...any) (link.Reply, error) {
 		replies, err := n.All(ctx, link.Cmd{"ASKING"}, args)

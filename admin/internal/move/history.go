@@ -12,16 +12,16 @@ import (
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
 )
 
-// A history records the slot migrations that this run has started. It is lost if the run is interrupted. The next run
-// can resume the work without it, but has to reject more situations as unsafe.
+// A history records the slot migrations that this run has started. It exists only in memory. After an interruption,
+// the next run can resume without the history. But that run knows less, so it must refuse more situations as unsafe.
 type history struct {
 	mu          sync.Mutex
 	opened      map[uint16]opening
-	unconfirmed map[string]bool // keys of a failed MIGRATE, which the target may have stored nevertheless
-	restarts    error           // names the targets that have restarted
+	unconfirmed map[string]bool // keys whose MIGRATE failed; the target may have stored them anyway
+	restarts    error           // one error for each target that restarted during a migration; Mover.Run returns them
 }
 
-// A process identifies one run of a server. A restart keeps id but changes runID.
+// A process identifies a server from its start to its exit. After a restart, `id` is the same but runID is different.
 type process struct{ id, runID string }
 
 func processOf(n *survey.Node) process { return process{n.ID, n.Info["run_id"]} }
@@ -94,8 +94,8 @@ func (h *history) sent(keys []sample.Key, confirmed bool) {
 	}
 }
 
-// isEarlierCopy reports whether the target's copy of the key is known to come from a failed MIGRATE in this run.
-// In that case clients have kept using the source's copy.
+// isEarlierCopy reports whether the target's copy of the key was certainly left by a failed MIGRATE of this run. If
+// so, the source's copy is the current one, because clients have kept using it.
 func (h *history) isEarlierCopy(key sample.Key) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -11,12 +11,14 @@ import (
 )
 
 const (
-	// These limit how many keys CLUSTER GETKEYSINSLOT returns, because a long reply blocks the node. The command has
-	// no cursor. In a very full slot, only the first keys can therefore be measured before the migration starts.
+	// firstListing and nextListing limit how many keys CLUSTER GETKEYSINSLOT returns, because a long reply blocks the
+	// node. The command has no cursor. So if a slot has more than firstListing keys, the sizes of the other keys
+	// cannot be checked before the migration starts.
 	firstListing = 20000
 	nextListing  = 2000
 
-	// If a round trip takes longer than this, the source has enough time for its clients between two batches.
+	// nearby is the round-trip time above which pair.yield does nothing. With a longer round trip, the gap between two
+	// batches already gives the source time to answer its clients.
 	nearby = 100 * time.Microsecond
 )
 
@@ -96,8 +98,11 @@ func (p *pair) migrateSmall(ctx context.Context, keys []sample.Key) error {
 	return err
 }
 
-// yield lets the source answer the clients that have waited for the last MIGRATE. A server writes its replies after
-// it has run all commands that have arrived. If the next MIGRATE is among them, the clients wait for two batches.
+// yield sends a PING between two batches, so that the source can answer the clients that waited during the last
+// MIGRATE.
+//
+// A server first runs all commands that have arrived, and only then writes the replies. If the next MIGRATE arrived at
+// once, the clients would have to wait for that batch too.
 func (p *pair) yield(ctx context.Context) error {
 	if p.roundTrip > nearby {
 		return nil
@@ -115,7 +120,8 @@ func (p *pair) migrate(ctx context.Context, keys []sample.Key, options ...any) e
 	return source.Run(ctx, cmd...)
 }
 
-// migration returns a MIGRATE command, and the source with a timeout that is long enough for this command.
+// migration builds a MIGRATE command. It also returns a Peer for the source, with a timeout that is long enough for
+// this command.
 func (p *pair) migration(ctx context.Context, keys []sample.Key, options ...any) (link.Cmd, link.Peer, error) {
 	login, err := p.to.Login(ctx)
 	if err != nil {
@@ -134,7 +140,7 @@ func (p *pair) migration(ctx context.Context, keys []sample.Key, options ...any)
 	}
 	cmd = append(append(slices.Grow(cmd, len(keys)+3), login...), "KEYS")
 	for i := range keys {
-		cmd = append(cmd, &keys[i].Name) // a pointer needs no allocation
+		cmd = append(cmd, &keys[i].Name) // storing a pointer in the Cmd does not allocate; storing the string would
 	}
 	return cmd, p.from.Within(p.from.Timeout + 2*timeout), nil
 }

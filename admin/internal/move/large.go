@@ -15,7 +15,7 @@ import (
 const (
 	compression = "rdbcompression"
 
-	// The parts of a large string that show whether compression makes it smaller.
+	// To test whether a large string can be compressed, compressesInVain reads this many samples of this size.
 	pieces    = 8
 	pieceSize = 8 << 10
 )
@@ -37,8 +37,9 @@ func (p *pair) migrateLarge(ctx context.Context, key sample.Key) (err error) {
 	return err
 }
 
-// compressesInVain reports whether MIGRATE would try to compress a string that cannot get smaller, such as an image
-// or encrypted data. This attempt takes about half of the stall. After any error the result is false.
+// compressesInVain reports whether MIGRATE would try to compress a string that cannot get smaller, such as an image or
+// encrypted data. The useless compression takes about half of the time for which MIGRATE blocks the source. On any
+// error, the result is false.
 func (p *pair) compressesInVain(ctx context.Context, key sample.Key) bool {
 	replies, err := p.from.All(ctx, link.Cmd{"CONFIG", "GET", compression}, link.Cmd{"TYPE", key.Name})
 	if err != nil || replies[0].Field(compression).Text != "yes" || replies[1].Text != "string" {
@@ -83,7 +84,7 @@ func (p *pair) migrateUncompressed(ctx context.Context, key sample.Key) (ran boo
 	if len(replies) == 0 {
 		return false, err
 	}
-	if replies[0].Field(compression).Text == "no" { // somebody has just switched it off
+	if replies[0].Field(compression).Text == "no" { // somebody else switched compression off just before the transaction, so restore that setting
 		err = source.Run(ctx, off...)
 	}
 	return true, errors.Join(replies[2].Err, replies[3].Err, err)

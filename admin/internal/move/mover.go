@@ -43,7 +43,7 @@ type Options struct {
 	SetAsideConflicts bool
 }
 
-// An Event reports finished work.
+// An Event is a progress report of a Mover: the number of slots that have just moved, or a note for the operator.
 type Event struct {
 	Slots int
 	Note  string
@@ -51,7 +51,7 @@ type Event struct {
 	Stall time.Duration
 }
 
-// A Goal says which shard shall own some slots.
+// A Goal names some slots and the shard that should own them.
 type Goal struct {
 	Slots []uint16 // ascending
 	To    survey.Shard
@@ -73,7 +73,7 @@ type Mover struct {
 	Fix
 	Report func(Event) // called from several goroutines
 
-	suspects []uint16 // stable slots that may have keys on a master other than their owner
+	suspects []uint16 // slots that are not migrating, but may have keys on a master other than their owner
 	searched bool     // all slots have been searched for stray keys; the result is in suspects
 
 	advanced   atomic.Bool  // keys or slots have moved in this round
@@ -81,7 +81,7 @@ type Mover struct {
 	history    history
 }
 
-// Run returns when the goals are reached, no slot is open, and all nodes agree.
+// Run moves slots until all goals are reached, no slot is migrating or importing, and all nodes agree on the owners.
 func (m *Mover) Run(ctx context.Context) error {
 	m.history.opened, m.history.unconfirmed = map[uint16]opening{}, map[string]bool{}
 	err := m.Surveyor.Until(ctx, func(c *survey.Cluster) error {
@@ -133,7 +133,7 @@ type Transfer struct {
 	Slots    []uint16
 }
 
-// Transfers returns the moves that the goals still need. All slots must have owners.
+// Transfers returns the moves that are still needed to reach the goals. All slots must have owners.
 func Transfers(c *survey.Cluster, goals []Goal) (transfers []Transfer, err error) {
 	for _, goal := range goals {
 		to, err := c.MasterOf(goal.To)
@@ -191,8 +191,8 @@ func (m *Mover) transfer(ctx context.Context, c *survey.Cluster, t Transfer) err
 		return err
 	}
 	if len(t.To.Slots) == 0 {
-		// Start with a single slot, the one with the fewest keys. Until the target owns a slot, no replica takes over
-		// if it fails, so the first keys to move are at risk.
+		// The target has no slots yet. If it fails, no replica takes over, and the keys that it has received are at
+		// risk. So first move only one slot, the one with the fewest keys.
 		counts, err := sample.Count(ctx, t.From, t.Slots)
 		if err != nil {
 			return err
@@ -202,7 +202,7 @@ func (m *Mover) transfer(ctx context.Context, c *survey.Cluster, t Transfer) err
 	return p.moveInGroups(ctx, t.Slots)
 }
 
-// Atomic reports whether the servers will move the slots themselves.
+// Atomic reports whether the move will use the servers' atomic slot migration instead of MIGRATE.
 func (o Options) Atomic(c *survey.Cluster) bool {
 	up := c.Up()
 	return !o.KeyByKey && !slices.ContainsFunc(up, func(n *survey.Node) bool {

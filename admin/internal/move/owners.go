@@ -84,7 +84,8 @@ func formerOwner(c *survey.Cluster, slot uint16) *survey.Node {
 	return nil
 }
 
-// Settle gives owners to the planned slots, and makes all nodes agree on the owners of all slots.
+// Settle assigns a master to each slot in `planned` that has no reachable owner. It also makes all nodes agree on the
+// owners of all slots.
 func Settle(ctx context.Context, s *survey.Surveyor, planned []uint16, giveUp []slotmap.Range) error {
 	var seen string
 	var since time.Time
@@ -138,7 +139,7 @@ func adopt(ctx context.Context, c *survey.Cluster, adoptions []Transfer, planned
 			return err
 		}
 		if slices.ContainsFunc(t.Slots, func(slot uint16) bool { return c.Owner[slot] == nil }) {
-			break // the next master may be a former owner of these slots, and must not raise its epoch yet
+			break // stop for this round: the next master may once have owned these slots, and with a raised epoch it could win them back
 		}
 	}
 	return nil
@@ -167,7 +168,7 @@ func convince(ctx context.Context, c *survey.Cluster) (acted bool, err error) {
 	return acted, nil
 }
 
-// inform tells n the owners of slots. It never takes a slot away from n.
+// inform tells n who owns the given slots, with CLUSTER SETSLOT NODE. It skips the slots that n itself claims.
 func inform(ctx context.Context, c *survey.Cluster, n *survey.Node, slots []uint16) (told bool, err error) {
 	var cmds []link.Cmd
 	for _, slot := range slots {

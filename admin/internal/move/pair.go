@@ -46,7 +46,7 @@ func (m *Mover) newPair(ctx context.Context, c *survey.Cluster, t Transfer) (*pa
 		return nil, err
 	}
 	p.roundTrip = time.Since(start)
-	// If CONFIG is not allowed, the default of the servers applies.
+	// If CONFIG GET is not allowed, assume that cluster-node-timeout has its default value.
 	if timeout, err := time.ParseDuration(replies[0].Field("cluster-node-timeout").Text + "ms"); err == nil {
 		p.nodeTimeout = timeout
 	}
@@ -82,8 +82,8 @@ func (p *pair) inGroups(ctx context.Context, slots []uint16, maxSlots int, maxKe
 	return err
 }
 
-// moveKeyByKey moves a group of stable slots with MIGRATE. All checks run before the slots are marked as importing
-// and migrating, so a failed check leaves the cluster unchanged.
+// moveKeyByKey uses MIGRATE to move a group of slots whose migration has not begun. All checks run before the slots
+// are marked as importing and migrating, so a failed check leaves the cluster unchanged.
 func (p *pair) moveKeyByKey(ctx context.Context, g group, keys []sample.Key) error {
 	p.fresh = true
 	if err := p.lookAgain(ctx, g.slots); err != nil {
@@ -139,9 +139,9 @@ func (p *pair) release(ctx context.Context, slots []uint16) error {
 		return err
 	})
 	if err != nil {
-		return errors.New(err.Error()) // drop the error's type, which would stop the retries: the next attempt may find a failover
+		return errors.New(err.Error()) // keep only the text, so that the error is not final: the next attempt may find that the source had a failover
 	}
-	if !from.IsMaster() || len(from.Migrating) == 0 { // a master that loses its last slot becomes a replica
+	if !from.IsMaster() || len(from.Migrating) == 0 { // nothing left to end; for example, the source lost its last slot and became a replica
 		return nil
 	}
 	return setSlots(ctx, from, slots, "STABLE")

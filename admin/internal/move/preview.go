@@ -7,7 +7,7 @@ import (
 	"github.com/slotmesh/slotmesh/admin/internal/sample"
 )
 
-// maxPreviewAge is how long the sizes of a preview stay valid. Keys can grow in the meantime.
+// maxPreviewAge is how long the key sizes in a preview may be used. Older sizes are unreliable, because keys can grow.
 const maxPreviewAge = 250 * time.Millisecond
 
 // A preview lists and measures the keys of the next group while the current group moves. The source does this work
@@ -22,10 +22,10 @@ type preview struct {
 	err  error
 }
 
-// moveInGroups moves stable slots with MIGRATE.
+// moveInGroups uses MIGRATE to move slots whose migration has not begun.
 func (p *pair) moveInGroups(ctx context.Context, slots []uint16) error {
 	var ahead *preview
-	quick := true // a preview would expire during a slow group
+	quick := true // whether the last group took less than maxPreviewAge; if not, a preview would be too old to use
 	defer func() { ahead.stop() }()
 	return p.inGroups(ctx, slots, openSlots, openKeys, func(ctx context.Context, g group) error {
 		keys, err := p.firstKeys(ctx, g.slots, ahead)

@@ -30,7 +30,7 @@ const (
 // Finishes reports whether the repair changes the owner of its slots.
 func (r Repair) Finishes() bool { return r.kind == finishMove }
 
-// Reveals reports whether the repair is about keys that clients cannot see.
+// Reveals reports whether the repair handles stray keys, which clients cannot see until they are back on their owner.
 func (r Repair) Reveals() bool { return r.kind == returnKeys || r.kind == markStrays }
 
 // String describes the repair as a step of a plan.

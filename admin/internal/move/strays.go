@@ -16,7 +16,10 @@ import (
 func allSlots() []uint16 { return slotset.Where(func(uint16) bool { return true }) }
 
 // Hiding returns the masters that have hidden keys. Since Redis 8.4, a master reports no keys for a slot unless it
-// owns or imports the slot. Only a running plan can find out which slots are affected: see countHidden.
+// owns or imports the slot.
+//
+// Hiding does not say which slots have the hidden keys. Finding these slots changes their state for a moment (see
+// countHidden), so only a running plan may do it.
 func Hiding(ctx context.Context, c *survey.Cluster) (found []*survey.Node, err error) {
 	for _, n := range c.Masters() {
 		if hides, err := hidesKeys(ctx, n); err != nil {

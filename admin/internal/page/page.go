@@ -108,7 +108,7 @@ func respond(w http.ResponseWriter, r *http.Request, load Loader) {
 // reused until it is older than maxAge.
 func Shared(maxAge time.Duration, load Loader) Loader {
 	var (
-		turn    = make(chan struct{}, 1) // guards the other variables
+		turn    = make(chan struct{}, 1) // a lock for the other variables
 		value   any
 		err     error
 		expires time.Time

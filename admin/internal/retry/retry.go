@@ -22,7 +22,7 @@ func (e finalError) Unwrap() error { return e.error }
 // Finalf is like fmt.Errorf, but marks the error as final, so that Do does not retry.
 func Finalf(format string, args ...any) error { return finalError{fmt.Errorf(format, args...)} }
 
-// IsFinal reports whether err wraps an error of Finalf.
+// IsFinal reports whether err wraps an error that Finalf created.
 func IsFinal(err error) bool {
 	_, final := errors.AsType[finalError](err)
 	return final

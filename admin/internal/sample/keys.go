@@ -53,14 +53,16 @@ func List(ctx context.Context, n *survey.Node, slots []uint16, limit int64) (key
 	return keys, err
 }
 
-// Measure sets the sizes of keys. A key that has gone has the size 0. If n imports the slots, `asking` must be true.
+// Measure sets the size of each key. A key that no longer exists gets the size 0. If n is importing the slots,
+// `asking` must be true.
 func Measure(ctx context.Context, n *survey.Node, keys []Key, asking bool) error {
 	return MeasureInParts(ctx, n, keys, asking, 250)
 }
 
 // MeasureInParts is like Measure, but the caller chooses the number of keys in one pipeline.
 func MeasureInParts(ctx context.Context, n *survey.Node, keys []Key, asking bool, atOnce int) error {
-	// All pipelines use the same commands. New ones for each key would keep the garbage collector busy.
+	// Reuse the same Cmd values for every pipeline, and change only the key. Allocating a Cmd for each key would keep
+	// the garbage collector busy.
 	questions := make([]link.Cmd, min(len(keys), atOnce))
 	for i := range questions {
 		questions[i] = link.Cmd{"MEMORY", "USAGE", nil, "SAMPLES", elements}
@@ -83,8 +85,8 @@ func MeasureInParts(ctx context.Context, n *survey.Node, keys []Key, asking bool
 	return nil
 }
 
-// read sends commands that read keys. It adds the commands that a replica or an importing master needs, and leaves
-// out their replies.
+// read sends commands that read keys, and returns their replies. It adds READONLY for a replica, or ASKING for an
+// importing master. The replies to these extra commands are not returned.
 func read(ctx context.Context, n *survey.Node, questions []link.Cmd, asking bool) ([]link.Reply, error) {
 	if !n.IsMaster() {
 		replies, err := n.Try(ctx, slices.Concat([]link.Cmd{{"READONLY"}}, questions, []link.Cmd{{"READWRITE"}})...)
@@ -107,8 +109,8 @@ func read(ctx context.Context, n *survey.Node, questions []link.Cmd, asking bool
 	return replies[:len(replies)/2], err
 }
 
-// Estimate extrapolates the total size of `count` keys from a sample. If only a few of the sampled keys are large,
-// they are treated as outliers and counted just once.
+// Estimate extrapolates the total size of `count` keys from a sample. If only one or two sampled keys are large, they
+// are treated as outliers: they are added to the total, but the other keys are assumed to be small.
 func Estimate(keys []Key, count int64) int64 {
 	var total, smallBytes, small int64
 	for _, key := range keys {

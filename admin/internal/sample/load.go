@@ -15,7 +15,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/sleep"
 )
 
-// maxListing limits the sample of one slot, because a long reply blocks the node.
+// maxListing limits how many keys of one slot are listed for the sample, because a long reply blocks the node.
 const maxListing = 20000
 
 // trafficInterval is how long MeasureTraffic watches the counters.
@@ -26,7 +26,7 @@ type Load struct {
 	Keys, Bytes []float64
 	Traffic     []float64 // fraction of the traffic of the cluster
 	Sampled     [][]Key
-	SlotStats   bool // the servers have counted the traffic by slot
+	SlotStats   bool // whether Traffic comes from CLUSTER SLOT-STATS instead of an estimate
 
 	cluster *survey.Cluster
 }

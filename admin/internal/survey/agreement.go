@@ -18,7 +18,7 @@ func (c *Cluster) Disputed(n *Node) []uint16 {
 	return slotset.Where(func(slot uint16) bool { return c.Owner[slot] != nil && named[slot] != c.Owner[slot] })
 }
 
-// repeatsClaims reports whether the slots that n lists for each node match the slots that the node itself reports.
+// repeatsClaims reports whether n agrees with every node about which slots that node owns.
 func (c *Cluster) repeatsClaims(n *Node) bool {
 	return !slices.ContainsFunc(c.Nodes, func(other *Node) bool {
 		e := n.View[other.ID]
@@ -26,7 +26,7 @@ func (c *Cluster) repeatsClaims(n *Node) bool {
 	})
 }
 
-// NamedBy returns the owner of each slot in the view of n.
+// NamedBy returns the owner of each slot, according to the CLUSTER NODES reply of n.
 func (c *Cluster) NamedBy(n *Node) []*Node {
 	named := make([]*Node, hashtag.Slots)
 	for id, e := range n.View {
@@ -38,7 +38,7 @@ func (c *Cluster) NamedBy(n *Node) []*Node {
 	return named
 }
 
-// Open returns the slots that a master is migrating or importing key by key.
+// Open returns the slots that some master has marked as MIGRATING or IMPORTING. Atomic migrations are not included.
 func (c *Cluster) Open() (slots []uint16) {
 	for _, n := range c.Masters() {
 		slots = slices.AppendSeq(slices.AppendSeq(slots, maps.Keys(n.Migrating)), maps.Keys(n.Importing))
@@ -93,7 +93,8 @@ func (c *Cluster) StateOK() error {
 	return nil
 }
 
-// DistinctEpochs returns an error if two masters have the same epoch. One of them will soon take a greater epoch.
+// DistinctEpochs returns an error if two masters have the same config epoch. Such a collision is temporary: one of the
+// two masters soon takes a higher epoch.
 func (c *Cluster) DistinctEpochs() error {
 	seen := map[uint64]*Node{}
 	for _, n := range c.Masters() {

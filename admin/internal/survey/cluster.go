@@ -15,8 +15,8 @@ import (
 // ErrUnknownNode means that no node of the cluster has the given ID or address.
 var ErrUnknownNode = errors.New("no such node in the cluster")
 
-// A Cluster is the result of a survey. The nodes answer at slightly different times, so a survey during a failover or
-// a handover can show a slot with two owners or with none.
+// A Cluster is the result of a survey. The nodes answer at slightly different times. So during a failover, or while a
+// slot changes its owner, a survey can show a slot with two owners or with none.
 type Cluster struct {
 	Nodes []*Node // sorted by address
 	ByID  map[string]*Node
@@ -74,7 +74,7 @@ func (c *Cluster) Serving() []*Node {
 	return c.Where(func(n *Node) bool { return n.Up() && n.IsMaster() && len(n.Slots) > 0 })
 }
 
-// Replicas returns the replicas of a master that are up.
+// Replicas returns the master's replicas, except those that are not up.
 func (c *Cluster) Replicas(master *Node) []*Node {
 	return c.Where(func(n *Node) bool { return n.Up() && n.MasterID == master.ID })
 }
@@ -91,7 +91,7 @@ func (c *Cluster) SlotsOf(n *Node) []uint16 {
 	return slotset.Where(func(slot uint16) bool { return c.Owner[slot] == n })
 }
 
-// Flagged returns how many nodes list n with a flag.
+// Flagged returns the number of nodes whose CLUSTER NODES reply shows n with the given flag, such as "fail".
 func (c *Cluster) Flagged(n *Node, flag string) int {
 	return len(c.Where(func(other *Node) bool { return other.View[n.ID] != nil && other.View[n.ID].Has(flag) }))
 }
@@ -126,7 +126,8 @@ func (c *Cluster) FindMaster(name string) (*Node, error) {
 	return n, nil
 }
 
-// A Shard has the IDs of a master and its replicas, master first. It identifies them across failovers.
+// A Shard lists the IDs of a master and its replicas, master first. After a failover, MasterOf uses these IDs to find
+// the new master.
 type Shard []string
 
 // ShardOf returns the shard of a master.

@@ -57,8 +57,8 @@ func (i Info) Keys() (n int64) {
 // UsesOtherDatabases reports whether the node has keys outside database 0. Valkey 9 allows this in a cluster.
 func (i Info) UsesOtherDatabases() bool { return i.Keys() > i.Parts("db0").Int("keys") }
 
-// FreeMemory returns how many bytes the node can take until it reaches 90 % of maxmemory. The rest is a reserve for
-// buffers and for wrong estimates.
+// FreeMemory returns how many more bytes the node can store before it reaches 90 % of maxmemory. The last 10 % is a
+// reserve for buffers and for errors in size estimates.
 func (i Info) FreeMemory() int64 {
 	if i.Int("maxmemory") == 0 {
 		return math.MaxInt64

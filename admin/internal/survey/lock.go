@@ -21,7 +21,7 @@ const lockChannel = "slotmesh:admin:lock"
 
 type lockedKey struct{}
 
-// Locked reports whether ctx comes from WithLock.
+// Locked reports whether ctx is the context that WithLock passed to its `work` function, or is derived from it.
 func Locked(ctx context.Context) bool { return ctx.Value(lockedKey{}) != nil }
 
 // WithLock calls `work` while holding a lock that excludes other admin operations. `list` returns the nodes to lock.

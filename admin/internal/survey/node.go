@@ -62,7 +62,7 @@ func Ask(ctx context.Context, peer link.Peer) (*Node, error) {
 	questions := []link.Cmd{{"CLUSTER", "NODES"}, {"CLUSTER", "INFO"}, {"INFO"}}
 	replies, err := peer.All(ctx, questions...)
 	if timeout, ok := errors.AsType[net.Error](err); err != nil && !retry.IsFinal(err) && !(ok && timeout.Timeout()) {
-		replies, err = peer.All(ctx, questions...) // the node may have closed the idle connection
+		replies, err = peer.All(ctx, questions...) // try once more: the node may have closed the idle connection that the first attempt used
 	}
 	if err != nil {
 		return nil, err

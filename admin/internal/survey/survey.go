@@ -99,8 +99,9 @@ func (w *walk) ask(ctx context.Context, nodes []*Node) {
 	}
 }
 
-// bestConnected returns the most widely known node, or nil. It is a safe place to start the survey. A less known node
-// may have moved to a different cluster since the previous survey.
+// bestConnected returns the reachable node that the most nodes list in CLUSTER NODES, or nil. This node is a safe
+// place to start the survey. A node that few others list may have joined a different cluster since the previous
+// survey.
 func (w *walk) bestConnected() (best *Node) {
 	listed := map[string]int{}
 	for _, n := range w.nodes {

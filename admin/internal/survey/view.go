@@ -14,7 +14,7 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// An Entry is a line of CLUSTER NODES: what one node believes about a node.
+// An Entry is one line of CLUSTER NODES. It holds what the replying node knows about itself or about another node.
 type Entry struct {
 	ID            string
 	IP            string // empty if the node does not know it

@@ -80,7 +80,8 @@ func (b *Bed) AwaitReplicas() {
 	})
 }
 
-// Open begins to move a slot as redis-cli does, and moves the given keys.
+// Open starts to migrate a slot in the same way as redis-cli, and moves only the given keys. The migration stays
+// unfinished.
 func (b *Bed) Open(slot int, from, to string, keys ...string) {
 	b.Do(to, "CLUSTER", "SETSLOT", slot, "IMPORTING", b.ID(from))
 	b.Do(from, "CLUSTER", "SETSLOT", slot, "MIGRATING", b.ID(to))

@@ -37,8 +37,8 @@ func (c tappedConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// tapped returns an Admin that shows each request to the function `tap` before sending it. The result of `tap` is
-// the number of bytes that reach the node.
+// tapped returns an Admin that passes each request to the function `tap` before sending it. `tap` returns how many
+// bytes of the request to send, so it can truncate or drop the request.
 func (b *Bed) tapped(tap func(request []byte) int) *admin.Admin {
 	o := b.Options
 	o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -98,7 +98,7 @@ func (b *Bed) runUntil(last int64, fraction float64, operation Operation) (kille
 	ctx, cancel := context.WithCancel(b.Context())
 	defer cancel()
 	var sent atomic.Int64
-	delay := 100 * time.Microsecond << b.random.IntN(8) // the Admin can still receive for this time
+	delay := 100 * time.Microsecond << b.random.IntN(8) // time between the last write and the cancellation of ctx; the Admin can still read replies meanwhile
 	a := b.tapped(func(request []byte) int {
 		if sent.Load() >= last {
 			return 0

@@ -10,8 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A load is light while the cluster waits, and dense while an interrupted Admin changes it. So many long tests can
-// run at the same time.
+// The background load pauses for loadPause between its calls. This saves CPU time, so that many long tests can run at
+// once. Whenever an Admin under Interrupt sends a modifying request, the load makes callsPerChange calls without a
+// pause.
 const (
 	loadPause      = 25 * time.Millisecond
 	callsPerChange = 3
@@ -44,8 +45,8 @@ func (b *Bed) Load(slots int) (stop func()) {
 	}
 }
 
-// Rewrite is a load that leaves the data as it is. It overwrites keys of Fill with the same values, if they exist.
-// The test fails if a call fails or finds another value.
+// Rewrite starts a background load that does not change the data. It overwrites each key that Fill stored with the
+// same value, but does not create missing keys. The test fails if a call fails or finds another value.
 func (b *Bed) Rewrite(keys []string) (stop func()) {
 	client := b.Client()
 	return b.repeat(func(ctx context.Context, i int) bool {
@@ -55,7 +56,8 @@ func (b *Bed) Rewrite(keys []string) (stop func()) {
 	})
 }
 
-// repeat makes calls in the background until one returns false, or until stop is called.
+// repeat calls the function `call` in the background, again and again. It ends when `call` returns false or `stop` is
+// called.
 func (b *Bed) repeat(call func(ctx context.Context, i int) bool) (stop func()) {
 	running, end := context.WithCancel(b.Context())
 	var wg sync.WaitGroup

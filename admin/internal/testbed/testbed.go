@@ -25,7 +25,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testseed"
 )
 
-// Password is the password of all nodes. So every test also checks that the operations log in.
+// Password is the password of all nodes. Because the nodes require it, every test also checks that the operations log
+// in.
 const Password = "s3cret"
 
 // Shape describes the nodes of a test. With 0 masters there is no cluster, only spare nodes.
@@ -58,7 +59,7 @@ type Bed struct {
 
 	servers    map[string]Servers
 	random     *rand.Rand
-	extraCalls chan struct{} // each element skips one pause of the load
+	extraCalls chan struct{} // each value in this channel lets the background load make one call without pausing first
 }
 
 // Soak reports whether the tests run in their long form.
@@ -104,7 +105,7 @@ func (b *Bed) Another(s Shape) *Bed {
 		start = s.Real
 	}
 	other := start(b.T)
-	other.random = b.random // with a fixed seed, a new generator would repeat the same crashes
+	other.random = b.random // share the generator: with a fixed seed, a new one would choose the same crash points again
 	return other
 }
 
@@ -159,10 +160,10 @@ func (b *Bed) NewAdmin(o admin.Options) *admin.Admin {
 	return a
 }
 
-// Server returns the controls of a node.
+// Server returns the Servers value that controls the node at addr.
 func (b *Bed) Server(addr string) Servers { return b.servers[addr] }
 
-// Kill ends nodes at once.
+// Kill stops the nodes immediately, as a crash would.
 func (b *Bed) Kill(addrs ...string) {
 	for _, addr := range addrs {
 		assert.NoError(b, b.servers[addr].Kill(addr))
@@ -180,7 +181,8 @@ func (b *Bed) Do(addr string, args ...any) any {
 // ID returns the ID of a node.
 func (b *Bed) ID(addr string) string { return b.Do(addr, "CLUSTER", "MYID").(string) }
 
-// Try runs a plan, and returns the error of planning or running.
+// Try takes the two results of a planning method, such as Admin.Reshard. It returns err if planning failed. Otherwise
+// it runs the plan and returns the error of Run.
 func (b *Bed) Try(plan *admin.Plan, err error) error {
 	if err != nil {
 		return err
@@ -239,7 +241,7 @@ func (b *Bed) RequireSettled() {
 	require.False(b, Finds(h, "open-slot", "uncovered", "disagreement", "master-down"), h.String())
 }
 
-// SlotCounts returns the number of slots of each master that has some.
+// SlotCounts returns the number of slots of each master. Masters without slots are left out.
 func (b *Bed) SlotCounts() map[string]int {
 	counts := map[string]int{}
 	for _, n := range b.Health().Nodes {
