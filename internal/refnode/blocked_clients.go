@@ -151,7 +151,8 @@ func (s *session) awaitReply(w *blockedClient, muted bool) bool {
 	return true
 }
 
-// redirectBlocked unblocks a client with an error if this node no longer serves the client's key.
+// redirectBlocked finds the blocked clients that wait for a key that this node no longer serves. It unblocks each of
+// them with an error such as MOVED.
 func (n *Node) redirectBlocked() {
 	for w := range n.blocked.all {
 		if w.waitsForReplicas() {

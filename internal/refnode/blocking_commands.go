@@ -137,7 +137,8 @@ func (r *request) readStreams() {
 	})
 }
 
-// retryStream runs the command for a blocked reader whose key has changed.
+// retryStream retries XREAD or XREADGROUP for a blocked client after one of its keys has changed. It returns false if
+// the client must keep waiting.
 func (r *request) retryStream(args []string) (served bool) {
 	isStream := r.node.keys.data.Type(r.changedKey) == "stream"
 	switch reply := r.runCommand(args[0], toBytes(args[1:]...)...); {

@@ -104,8 +104,8 @@ func (n *Node) BusPort() int { return portOf(n.bus.listener) }
 // ServeBusConn is like [Node.ServeConn], for the bus port. The node must have a bus.
 func (n *Node) ServeBusConn(conn net.Conn) { n.bus.driver.Serve(conn) }
 
-// Join makes the node serve clients and dial the other nodes without the usual startup delay. The caller
-// must already have added all nodes of the cluster to the node's view. The node must have a bus.
+// Join makes the node start serving clients and dialling the other nodes at once, without the usual startup delay. The
+// caller must already have added all nodes of the cluster to the node's view. The node must have a bus.
 func (n *Node) Join() {
 	n.stepBus(func(m *bus.Machine) {
 		m.SkipDelays()
@@ -113,7 +113,8 @@ func (n *Node) Join() {
 	})
 }
 
-// Failover is like CLUSTER FAILOVER, but accepts all modes. The node must have a bus.
+// Failover is like CLUSTER FAILOVER, but also accepts the mode [view.Handover], which the command does not offer. The
+// node must have a bus.
 func (n *Node) Failover(ctx context.Context, mode view.FailoverMode) error {
 	if !n.acquireUnlessPaused(ctx.Done()) {
 		return ErrUnavailable

@@ -46,7 +46,7 @@ func heldWithWrites(spec *command.Spec) bool {
 	return spec.Flags&(command.Write|command.MayReplicate) != 0
 }
 
-// heldWithWrites reports whether a pause of writes delays any command in the transaction. tx may be nil.
+// heldWithWrites reports whether the transaction contains a command that CLIENT PAUSE WRITE delays. tx may be nil.
 func (tx *transaction) heldWithWrites() bool {
 	if tx == nil {
 		return false

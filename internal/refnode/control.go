@@ -10,8 +10,9 @@ import (
 	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
-// Do runs one command as a new, authenticated client, and returns the reply in RESP2. It bypasses Config.Intercept,
-// SetLatency and any links that were cut. If the node is paused, Do waits until the node resumes.
+// Do runs one command as a new, authenticated client, and returns the reply in RESP2. It uses no connection, so
+// Config.Intercept, SetLatency and simulated network failures do not affect it. If the node is paused, Do waits until
+// the node resumes.
 //
 // A command that would block, such as BLPOP on an empty list, returns an error. A script stops when ctx ends.
 func (n *Node) Do(ctx context.Context, args ...any) (reply []byte, err error) {
@@ -74,10 +75,11 @@ func (n *Node) ServeConn(conn net.Conn) {
 	}
 }
 
-// Replicates returns this node's intended master and its actual master. The two can differ.
+// Replicates returns the master that this node should replicate, and the master that it actually replicates. The two
+// can differ.
 //
-// masterID names the intended master, according to the node's view. It is "" if the node is itself a master.
-// The second result is the actual master, or nil if the node is not attached to one.
+// The first result is the ID of the master according to the node's view, or "" if the node is itself a master. The
+// second result is the master to which the node is attached (see [Node.Attach]), or nil.
 func (n *Node) Replicates() (masterID string, master *Node, err error) {
 	if !n.acquireUnlessPaused(nil) {
 		return "", nil, ErrUnavailable

@@ -78,7 +78,8 @@ func toBytes(texts ...string) [][]byte {
 	return args
 }
 
-// record updates everything that depends on the changed keys, and replicates the effects.
+// record processes the result of a command. It updates everything that depends on the changed keys, and sends
+// result.Effects to the replicas.
 func (n *Node) record(result engine.Result, now time.Time) {
 	for _, key := range result.Changed {
 		n.keys.noteChange(key)

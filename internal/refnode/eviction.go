@@ -65,7 +65,7 @@ func (n *Node) evictionCandidate() (best string, ok bool) {
 	return slices.MinFunc(samples, func(a, b string) int { return cmp.Compare(n.worth(a, rule), n.worth(b, rule)) }), true
 }
 
-// worth scores a key under the given eviction rule. The key with the lowest score is evicted first.
+// worth rates how valuable a key is under the given eviction rule. The key with the lowest value is evicted first.
 func (n *Node) worth(key, rule string) int64 {
 	switch rule {
 	case "lru":

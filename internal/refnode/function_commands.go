@@ -116,7 +116,8 @@ func (n *Node) librarySources() (sources []string) {
 	return sources
 }
 
-// restoreLibraries loads all libraries or none. The policy is an option of FUNCTION RESTORE.
+// restoreLibraries loads the given libraries. If one of them fails, nothing changes. The policy is the option of
+// FUNCTION RESTORE: "flush", "append" or "replace".
 func (n *Node) restoreLibraries(sources []string, policy string) error {
 	var restored script.Libraries
 	for _, source := range sources {

@@ -22,7 +22,7 @@ type memoryReport struct {
 
 func (n *Node) memoryReport() memoryReport {
 	m := memoryReport{used: n.usedMemory(), dataset: n.keys.data.TotalSize(), scripts: n.scripts.Bytes(), backlog: n.history().Len()}
-	m.peak = n.stats.peakMemory // usedMemory has updated it
+	m.peak = n.stats.peakMemory // read the peak only now, because the call of usedMemory above may have raised it
 	for _, l := range n.libraries.All() {
 		m.functions += int64(len(l.Source))
 	}
@@ -77,7 +77,8 @@ func (m memoryReport) addTotals(i *info) {
 	i.size("total_system_memory", maxDataBytes)
 }
 
-// infoScriptMemory reports 0 for the Lua interpreters, which have no heap of their own.
+// infoScriptMemory writes the INFO fields about the memory of scripts and functions. It reports 0 bytes for the Lua
+// interpreters, because they have no heap of their own.
 func (n *Node) infoScriptMemory(i *info, m memoryReport) {
 	i.zeros("used_memory_lua", "used_memory_vm_eval")
 	i.add("used_memory_lua_human", "0B")
@@ -126,7 +127,7 @@ func (r *request) memoryOverheads(m memoryReport) {
 	if r.node.keys.count > 0 {
 		r.label("db.0").pairs(3)
 		for _, table := range []string{"main", "expires", "slot-to-keys"} {
-			r.label("overhead.hashtable." + table).int(0) // the size of each key includes its overhead
+			r.label("overhead.hashtable." + table).int(0) // always 0, because this overhead is already counted in the size of each key
 		}
 	}
 	r.label("overhead.total").int(baseMemory)

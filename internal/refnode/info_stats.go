@@ -50,9 +50,9 @@ func (n *Node) infoKeyStats(i *info) {
 	i.add("keyspace_misses", n.stats.misses)
 }
 
-// A stopwatch measures how long a condition holds.
+// A stopwatch measures the total time during which a condition is true.
 type stopwatch struct {
-	since   time.Time     // zero while the condition does not hold
+	since   time.Time     // when the condition became true; zero while it is false
 	earlier time.Duration // the sum of the finished periods
 }
 

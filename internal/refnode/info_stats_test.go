@@ -20,7 +20,7 @@ func requireInfo(t *testing.T, p *rawConn, lines ...string) {
 
 func TestInfoCountsTrafficAndRecentRates(t *testing.T) {
 	inBubble(t, func(t *testing.T, s server, _ *Node) {
-		const pings, requestSize = 159, len("*1\r\n$4\r\nPING\r\n") // INFO has the same size
+		const pings, requestSize = 159, len("*1\r\n$4\r\nPING\r\n") // an INFO request has the same size as a PING request
 		p := s.dial(t)
 		p.do("CONFIG", "RESETSTAT")
 		for range pings {

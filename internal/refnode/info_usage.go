@@ -33,7 +33,8 @@ func processMetric(name string) metrics.Value {
 	return sample[0].Value
 }
 
-// infoCPU reports what the Go runtime estimates for the whole process. Garbage collection counts as system time.
+// infoCPU writes the CPU times of the whole process, as the Go runtime estimates them. Garbage collection counts as
+// system time.
 func (n *Node) infoCPU(i *info) {
 	i.add("used_cpu_sys", fmt.Sprintf("%.6f", processMetric("/cpu/classes/gc/total:cpu-seconds").Float64()))
 	i.add("used_cpu_user", fmt.Sprintf("%.6f", processMetric("/cpu/classes/user:cpu-seconds").Float64()))

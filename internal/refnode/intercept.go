@@ -51,8 +51,8 @@ func (a Action) changesReply() bool { return a.Reset || a.Silent || a.Reply != n
 
 // changeReply applies the action to the reply. It returns false if the connection must be closed.
 //
-// Dropping or replacing the reply clears all of s.out.pending. So for these actions, s.out.pending must not contain
-// earlier replies.
+// An action that drops or replaces the reply clears all of s.out.pending. Before such an action, the caller must
+// therefore flush the replies to earlier requests.
 func (s *session) changeReply(a Action) bool {
 	switch {
 	case a.Reset:

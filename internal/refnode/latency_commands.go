@@ -9,7 +9,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/command"
 )
 
-// spikes is the history of one LATENCY event: the durations that reached latency-monitor-threshold.
+// A spikes value is the history of one LATENCY event. A spike is a duration of at least latency-monitor-threshold.
 type spikes struct {
 	samples []spike // at most one for each second; the newest is last
 	longest int64
@@ -61,8 +61,8 @@ func (r *request) latencyReset() {
 	r.int(int64(before - len(all)))
 }
 
-// selects reports whether a LATENCY subcommand asks for any of the given names. A subcommand without arguments
-// asks for all names.
+// selects reports whether the arguments of a LATENCY subcommand include any of the given names. A subcommand without
+// arguments selects all names.
 func (r *request) selects(names ...string) bool {
 	return len(r.args) == 2 || slices.ContainsFunc(r.args[2:], func(arg []byte) bool { return equalsAny(string(arg), names...) })
 }

@@ -21,7 +21,7 @@ type migration struct {
 	replace  bool
 	auth     bool // send AUTH, even if the password is empty
 	user, pw string
-	keys     [][]byte // the method `collect` removes missing keys
+	keys     [][]byte // the keys to move; request.collect removes those that do not exist
 	payloads [][]byte
 	ttls     []int64 // in ms; 0 means that the key does not expire
 }

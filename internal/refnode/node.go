@@ -131,7 +131,7 @@ type Node struct {
 	cancel     context.CancelFunc
 	closed     <-chan struct{}               // ctx.Done()
 	retired    atomic.Bool                   // true after the node is closed: no goroutine may take the lock any more
-	paused     atomic.Pointer[chan struct{}] // this channel is closed while the node is paused
+	paused     atomic.Pointer[chan struct{}] // points to a channel that is open while the node runs, and closed while the node is paused
 	goroutines sync.WaitGroup
 	closeOnce  sync.Once
 }

@@ -17,7 +17,7 @@ var objectHandlers = map[string]handler{
 	"object|help":     (*request).listSubcommands,
 	"memory|usage":    (*request).memoryUsage,
 	"memory|stats":    (*request).memoryStats,
-	"memory|purge":    (*request).ok, // Go returns free memory by itself
+	"memory|purge":    (*request).ok, // does nothing, because the Go runtime returns free memory to the operating system by itself
 	"memory|help":     (*request).listSubcommands,
 	"xinfo|help":      (*request).listSubcommands,
 	"xgroup|help":     (*request).listSubcommands,

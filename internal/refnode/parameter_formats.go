@@ -28,7 +28,8 @@ func memoryOrPercent(value string) (kept, problem string) {
 	return value, ""
 }
 
-// clamped returns a validator that moves a valid number into a range.
+// clamped returns a validator that first calls check. It then raises a number below `least` to `least`, and lowers a
+// number above `most` to `most`.
 func clamped(check validator, least, most int64) validator {
 	return func(value string) (kept, problem string) {
 		if kept, problem = check(value); problem != "" {
@@ -39,7 +40,8 @@ func clamped(check validator, least, most int64) validator {
 	}
 }
 
-// savePoints accepts pairs of seconds and changes.
+// savePoints validates the parameter "save", such as "3600 1 300 100". Each pair is a number of seconds and a number
+// of changes.
 func savePoints(value string) (kept, problem string) {
 	words := strings.Fields(value)
 	for i, word := range words {

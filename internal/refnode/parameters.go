@@ -17,7 +17,7 @@ type parameter struct {
 	fixed     bool      // Redis can change this parameter, but this node accepts only the current value
 	secret    bool      // CONFIG GET and SLOWLOG do not show the value
 	hidden    bool      // CONFIG GET needs the exact name; no pattern matches it
-	protected bool      // CONFIG SET refuses it, because enable-protected-configs is off
+	protected bool      // CONFIG SET refuses to change the parameter, because enable-protected-configs is off
 
 	load  func(*Node) string
 	store func(n *Node, value string)

@@ -10,7 +10,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/command"
 )
 
-// Personality has the options of a node that change what its clients see.
+// Personality holds the options that change how a node appears to its clients.
 type Personality struct {
 	// Version is the server that the node imitates: one of [dialect.Imitated]. Defaults to Redis 7.0.
 	Version dialect.Version

@@ -9,12 +9,12 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/replication"
 )
 
-// replicateExpiry is called before an expired key is removed. In two cases, the node keeps the value and only hides
-// the key from clients:
+// replicateExpiry is called before an expired key is removed. Normally it sends a DEL to the replicas. But in two
+// cases, a node with a bus keeps the value and only hides the key from clients:
 //
 //   - The node is a replica. It must wait for the master to delete the key, because a write that extends the TTL may
 //     still be on its way.
-//   - The node is a master in a manual failover. It may not add anything to the replication stream, not even a
+//   - The node is a master in a manual failover. It must not add anything to the replication stream, not even a
 //     deletion.
 func (n *Node) replicateExpiry(name string) {
 	if n.stream != nil && (n.stream.master != nil || n.bus.pausesWrites) {

@@ -23,7 +23,7 @@ type replicaSession struct {
 
 	online    bool
 	sendsAcks bool  // the replica sends REPLCONF ACK; false if it used SYNC instead of PSYNC
-	startSize int64 // the size of the reply to PSYNC, which does not count for maxReplicaBuffer
+	startSize int64 // size of the reply to PSYNC; these bytes do not count towards maxReplicaBuffer
 	acked     int64
 	ackedAt   time.Time
 }

@@ -36,7 +36,7 @@ type masterLink struct {
 type masterConn struct {
 	net.Conn
 	close    context.CancelCauseFunc
-	acks     chan int64 // holds the newest offset that is not sent yet
+	acks     chan int64 // holds the newest offset that has not yet been sent to the master with REPLCONF ACK
 	traffic  *traffic
 	received atomic.Bool
 
@@ -78,8 +78,8 @@ func (l *masterLink) run(ctx context.Context) {
 	}
 }
 
-// locked waits until no script is running, and then calls f while holding the node's lock. If ctx ends first, it
-// returns an error without calling f.
+// The method `locked` waits until no script is running, and then calls f while holding the node's lock. If ctx ends
+// first, it returns an error without calling f.
 func (l *masterLink) locked(ctx context.Context, f func() error) error {
 	n := l.node
 	for n.acquire() {

@@ -74,8 +74,8 @@ func (r *request) confirm(word string, kind subscriptionKind, name []byte) {
 	r.appendPush(func(dst []byte) []byte { return r.session.appendConfirmation(dst, word, kind, name) })
 }
 
-// appendPush appends a message for the client that has sent the current request. CLIENT REPLY
-// suppresses replies, but not messages.
+// appendPush appends a push message for the client that has sent the current request. CLIENT REPLY OFF and SKIP
+// suppress only replies, so in these modes the message goes into a separate buffer that is still sent.
 func (r *request) appendPush(add func(dst []byte) []byte) {
 	if s := r.session; s.replyMode.off || s.replyMode.skipThis {
 		s.ownPushes = add(s.ownPushes)

@@ -107,8 +107,8 @@ func (f *attachedReplica) isAttached() bool {
 // acquire takes the replica's lock. The caller must hold the master's lock. The result is false if the replica is
 // paused, closed, detached or busy with a script.
 //
-// acquire also gives up if the master is closed during the wait. The replica then misses some writes, but a closed
-// master never acknowledges them.
+// acquire also gives up if the master is closed during the wait. The replica then misses some writes. That is safe,
+// because a closed master never acknowledges those writes to its clients.
 func (f *attachedReplica) acquire(master *Node) bool {
 	select {
 	case f.node.lock <- struct{}{}:
@@ -151,7 +151,9 @@ func (f *attachedReplica) applyPending(master *Node) {
 // returns ErrNotReplica if the replica's view does not name n as the master.
 //
 // Attach first copies all keys. Keys that cannot be copied are skipped and listed in the error. From then on, every
-// write is replicated. Replication pauses while the given gate is shut.
+// write is replicated.
+//
+// The parameter `link` simulates the network between the two nodes: while that gate is shut, replication pauses.
 func (n *Node) Attach(replica *Node, link *transport.Gate) error {
 	if old := replica.master(); old != nil && old != n {
 		_ = old.Detach(replica)
@@ -181,10 +183,10 @@ func (n *Node) Attach(replica *Node, link *transport.Gate) error {
 	return err
 }
 
-// isReplicaOf reports whether n is a direct or indirect replica of the given node. If so, n must never wait for that
-// node's lock.
+// isReplicaOf reports whether n replicates the given node, either directly or through a chain of replicas. If so, n
+// must never wait for that node's lock, because the two nodes could deadlock.
 //
-// As a side effect, it detaches n from its old master if n has been promoted.
+// As a side effect, isReplicaOf detaches n from its old master if n has been promoted.
 func (n *Node) isReplicaOf(master *Node) bool {
 	if !n.isReplica() {
 		n.setMaster(nil)

@@ -33,7 +33,7 @@ type replyWriter struct {
 	held    []byte // messages that wait until releasePushes is called
 
 	unsent  atomic.Int64 // number of bytes that are queued, held or being written
-	holding atomic.Bool  // holding is true while new messages are held back instead of being queued. Lock mu to change it.
+	holding atomic.Bool  // true while holdPushes is in effect: new messages go to `held`, not to the queue; lock mu to change it
 }
 
 // A segment is a group of replies that are sent together.

@@ -41,7 +41,7 @@ type request struct {
 	blocked      *blockedClient
 
 	query     view.Query
-	queryKeys [][]byte // reused memory for query.Keys
+	queryKeys [][]byte // backing slice for query.Keys, reused between requests
 }
 
 // process handles one request from a client. It makes the same checks as Redis, in the same order. The caller must

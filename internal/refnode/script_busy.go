@@ -14,13 +14,13 @@ var errScriptKilled = errors.New("Script killed by user with SCRIPT KILL...")
 // With a virtual clock, as in testing/synctest, a script must pause from time to time. These constants control the
 // length of the pauses.
 //
-// Virtual time stands still while any goroutine runs, so a script that never paused would block all timers. The
-// pauses get longer and longer, so that even a virtual hour takes little real work.
+// Virtual time stands still while any goroutine runs, so no timer could fire during a script that never paused. The
+// pauses get longer and longer, so that a script needs little CPU time even to run for an hour of virtual time.
 const (
 	minScriptPause  = time.Millisecond
 	maxScriptPause  = time.Minute
 	shortPausesFor  = 200 * time.Millisecond
-	pausesPerLength = 16 // later pauses last (elapsed time - shortPausesFor) / pausesPerLength
+	pausesPerLength = 16 // once a script has run for shortPausesFor, each pause is 1/16 of the time that it has run since then
 )
 
 // afterSteps is called after each lua.StepsPerCheck steps of the script.
@@ -136,7 +136,8 @@ func (s *scriptRun) busyError() string {
 	return "BUSY Redis is busy running a script. You can only call " + kind + " KILL or SHUTDOWN NOSAVE."
 }
 
-// refuseWhileBusy replies with an error and returns true if a script prevents the command.
+// refuseWhileBusy replies with a BUSY error and returns true if a script has exceeded its time limit. Commands with
+// the flag AllowBusy, such as SCRIPT KILL, are not refused.
 func (r *request) refuseWhileBusy() (refused bool) {
 	if !r.node.isBusy() || r.spec.Flags.Has(command.AllowBusy) {
 		return false

@@ -91,8 +91,9 @@ func (s *scriptRun) Command(args [][]byte, proto resp.Protocol, replicate bool) 
 	// called the script.
 	inner.session = &session{node: inner.node, proto: proto, authed: true, user: inner.session.user, remote: scriptAddress}
 	if name := inner.spec.Name; name == "publish" || name == "spublish" {
-		// The client that runs the script may be subscribed to this channel. Publish through the client's own request, so
-		// that the message reaches the client. With the inner request, the script would get the message in its reply.
+		// The client that runs the script may be subscribed to this channel. Publish through the client's own request,
+		// so that the message reaches the client. If the inner request published it, the message would end up in the
+		// reply that the script receives.
 		inner.int(int64(s.request.publish(Message{Channel: args[1], Payload: args[2], Sharded: name == "spublish"})))
 		inner.node.stats.countRun(inner.spec, inner.out, inner.node.now(), 0)
 		inner.showToMonitors()
@@ -102,7 +103,9 @@ func (s *scriptRun) Command(args [][]byte, proto resp.Protocol, replicate bool) 
 	inner.run()
 	s.localOnly = false
 	inner.node.tracking.noteRead(s.request, inner.spec)
-	// These two commands may have waited, so record when the script continues. No other command can wait in a script.
+	// MIGRATE and DEBUG SLEEP wait, and a virtual clock may advance in the meantime. Record the time at which the
+	// script continues, so that afterSteps does not mistake the clock for a real one. No other command can wait in a
+	// script.
 	if inner.spec.Name == "migrate" || inner.spec.Name == "debug" {
 		s.resume()
 	}

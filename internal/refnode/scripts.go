@@ -83,7 +83,8 @@ func (r *request) evalDigest() {
 	r.fail("NOSCRIPT No matching script. Please use EVAL.")
 }
 
-// countScriptKeys returns the number of keys. If it is invalid, the method replies with an error.
+// countScriptKeys parses the numkeys argument of a command such as EVAL. If the argument is invalid, it replies with
+// an error.
 func (r *request) countScriptKeys(notANumber string) (keys int, ok bool) {
 	switch n, ok := decimal.Parse(r.args[2]); {
 	case !ok:

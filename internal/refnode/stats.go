@@ -20,7 +20,7 @@ type stats struct {
 
 	evicted, hits, misses int64     // numbers of keys evicted, found and not found
 	refused               int64     // connections above maxclients
-	full                  stopwatch // the time above maxmemory
+	full                  stopwatch // how long the memory usage has been above maxmemory
 	peakMemory            int64
 
 	// passedOn is true if a command failed inside the script that has just ended. The script may return the same error

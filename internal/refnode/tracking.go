@@ -12,11 +12,12 @@ import (
 )
 
 // The tracking type records which clients may have cached which keys. Invalidations are collected while the node's
-// lock is held, and sent just before the lock is released. So an invalidation never arrives in the middle of a
-// reply, or before the reply that it invalidates.
+// lock is held, and sent just before the lock is released. So an invalidation never arrives in the middle of a reply,
+// or before the reply that it invalidates.
 //
-// As in Redis, the table of readers holds client IDs. So it does not keep a closed client in memory. Clients are
-// notified in the order of their IDs, which is visible if several clients redirect to one connection.
+// As in Redis, the map `readers` holds client IDs rather than sessions, so it does not keep a closed client in memory.
+// Clients are notified in the order of their IDs. This order can be observed when several clients use REDIRECT to send
+// their invalidations to the same connection.
 type tracking struct {
 	clients map[int64]*session            // clients with CLIENT TRACKING ON, by ID
 	readers map[string]map[int64]struct{} // for each key, the clients that have read it since it last changed
@@ -77,7 +78,8 @@ func (t *tracking) noteFlush() {
 
 func (s *session) ignoresWritesOf(writer *session) bool { return s.tracker.noLoop && s == writer }
 
-// collectBroadcasts adds one invalidation for each client and each prefix with changed keys.
+// collectBroadcasts queues the invalidations for clients in BCAST mode. For each of its prefixes, a client gets one
+// invalidation that lists the changed keys with that prefix, if there are any.
 func (t *tracking) collectBroadcasts() {
 	if len(t.changed) == 0 {
 		return
@@ -137,7 +139,7 @@ func (i invalidation) append(dst []byte, proto resp.Protocol) []byte {
 		dst = resp.AppendBulk(resp.AppendBulk(proto.AppendPush(dst, 3), "message"), "__redis__:invalidate")
 	}
 	if i.keys == nil {
-		return i.to.proto.AppendNull(dst) // Redis uses the tracking client's RESP version here, not the receiver's
+		return i.to.proto.AppendNull(dst) // with REDIRECT, Redis encodes this null in the RESP version of the tracking client, not of the receiver
 	}
 	dst = resp.AppendArray(dst, len(i.keys))
 	for _, key := range i.keys {

@@ -13,7 +13,7 @@ const (
 	rateIntervalMillis = 100
 )
 
-// A meter sums amounts, and reports their recent rate. It needs no timer.
+// A meter adds up amounts, such as bytes or commands. It reports the total and the recent rate, and needs no timer.
 type meter struct {
 	total, events int64
 	recent        [rateIntervals]interval
@@ -33,7 +33,7 @@ func (m *meter) add(now time.Time, amount int64) {
 	m.events++
 }
 
-// window merges the recent intervals.
+// window returns the sum and the largest amount of the last rateIntervals intervals.
 func (m *meter) window(now time.Time) (all interval) {
 	for _, i := range m.recent {
 		if now.UnixMilli()/rateIntervalMillis-i.number < rateIntervals {
@@ -47,7 +47,8 @@ func (m *meter) perSecond(now time.Time) float64 {
 	return float64(m.window(now).sum) * 1000 / (rateIntervals * rateIntervalMillis)
 }
 
-// A flow is one kind of network traffic. The first two flows include the bytes of replication over the network.
+// A flow is one kind of network traffic. Replication over a network connection is counted twice: in replicationInput
+// or replicationOutput, and also in netInput or netOutput.
 type flow int
 
 const (
@@ -58,7 +59,8 @@ const (
 	flows
 )
 
-// traffic counts the bytes of a node. It has its own mutex, because connections work without the node's lock.
+// The type `traffic` counts the bytes that a node sends and receives. It has its own mutex, because connections read
+// and write without holding the node's lock.
 type traffic struct {
 	clock transport.Clock
 

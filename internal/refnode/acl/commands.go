@@ -82,7 +82,8 @@ func (s *Selector) Commands() string {
 	return strings.Join(append([]string{first}, s.commands.rules...), " ")
 }
 
-// allowFirstArg applies a rule such as +select|0. It returns false if the name has another form.
+// allowFirstArg applies a rule such as +select|0, which allows a command only with that first argument. It returns
+// false if name does not have the form command|argument.
 func (c *commandRules) allowFirstArg(table *command.Table, name string) bool {
 	name, arg, _ := strings.Cut(name, "|")
 	spec, _ := table.Find([][]byte{[]byte(name)})

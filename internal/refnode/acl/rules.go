@@ -23,7 +23,8 @@ var flagRules = map[string]func(*User){
 	"clearselectors":        func(u *User) { u.Selectors = nil },
 }
 
-// apply applies one rule of ACL SETUSER to the user. When a selector is created or reset, it becomes a copy of `blank`.
+// apply applies one rule of ACL SETUSER to the user. The parameter `blank` holds the initial permissions of a new
+// selector. The rule "reset" also returns the user to these permissions.
 func (u *User) apply(rule string, blank Selector) error {
 	if strings.EqualFold(rule, "reset") {
 		*u = User{Name: u.Name, sanitizing: "sanitize-payload", Selector: blank}

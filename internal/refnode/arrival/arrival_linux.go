@@ -9,11 +9,11 @@ import (
 	"time"
 )
 
-// InOrder returns a listener whose TCP connections take turns. Their Read calls return one at a time, in the order
-// in which the data arrived.
+// InOrder returns a listener whose TCP connections take turns: their Read calls return one at a time, in the order in
+// which the data arrived.
 //
-// A Read waits at most maxWait for its turn. Without this limit, a connection that runs a long script would block
-// all others.
+// A Read waits at most maxWait for its turn. Without this limit, a connection that runs a long script would block all
+// other connections.
 func InOrder(l net.Listener, maxWait time.Duration) net.Listener {
 	return &listener{Listener: l, maxWait: maxWait, conns: map[int32]*conn{}}
 }
@@ -31,7 +31,8 @@ type listener struct {
 
 // A turn is a connection's place in the queue for processing received data. The zero value means "not queued".
 //
-// The connection waits until `after` is closed, processes its data, and then closes `over`.
+// The connection waits until the previous connection closes the channel `after`. Then it processes its data, and
+// closes the channel `over` to let the next connection continue.
 type turn struct{ after, over chan struct{} }
 
 func (t *turn) end() {

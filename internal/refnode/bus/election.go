@@ -3,7 +3,7 @@ package bus
 const (
 	electionDelay   = 500  // ms to wait before an election, so that the Fail message reaches all masters first
 	electionJitter  = 500  // maximum random extra delay, so that two replicas rarely ask for votes at the same time
-	rankDelay       = 1000 // extra delay for each replica that has more data, so that the best replica asks for votes first
+	rankDelay       = 1000 // extra delay for each other replica that has more data, so that the most up-to-date replica asks for votes first
 	minElectionTime = 2000
 )
 
@@ -76,7 +76,8 @@ func (m *Machine) scheduleElection(manual bool) {
 	}
 }
 
-// rank returns how many other candidates have more data than this replica.
+// rank returns how many other candidates in the election have more data than this replica. The higher its rank, the
+// longer a replica waits before it asks for votes.
 func (m *Machine) rank() (rank int) {
 	for _, p := range m.peers {
 		if p.MasterID == m.me.MasterID && !p.NoFailover && p.Offset > m.data.Offset() {

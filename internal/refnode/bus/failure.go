@@ -26,8 +26,8 @@ func (m *Machine) Tick() {
 
 // watchAll checks the health of the peers. It skips peers that have answered recently.
 //
-// The loop runs over m.calmSince, so it never reads the struct of a skipped peer. This makes simulations of large
-// clusters much faster.
+// The loop finds the time of each peer's pong in the slice m.calmSince, so it can skip a peer without loading the
+// peer's struct from memory. This makes simulations of large clusters much faster.
 func (m *Machine) watchAll() {
 	var abandoned []*peer
 	m.suspects = m.suspects[:0]
@@ -66,7 +66,8 @@ func (m *Machine) pingRandomPeer() {
 	}
 }
 
-// watch keeps a link to p, and marks p as PFAIL if it does not answer within the node timeout.
+// watch checks the health of p. It dials p if there is no link, and pings p when a ping is due. It marks p as PFAIL if
+// p does not answer within the node timeout.
 func (m *Machine) watch(p *peer) {
 	timeout := m.Settings.NodeTimeout
 	if p.out == nil {

@@ -75,8 +75,8 @@ func (m *Machine) receiveGossip(sender *peer, g *Gossip) {
 	}
 	delete(p.reports, sender)
 
-	// If the gossip reports a newer pong from p, count that pong as our own. This postpones our next ping to p, which
-	// saves messages in a large cluster.
+	// The sender may have received a pong from p more recently than we have. If so, act as if we had received that
+	// pong too. This postpones our next ping to p, which saves messages in a large cluster.
 	if pong := 1000 * int64(g.PongReceived); pong > p.PongReceived && pong <= m.now+maxClockSkew &&
 		p.PingSent == 0 && m.countReports(p) == 0 {
 		p.PongReceived = pong

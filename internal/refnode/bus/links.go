@@ -2,8 +2,8 @@ package bus
 
 // A Link is a connection to another node. Each pair of nodes has two links, because both nodes dial.
 //
-// A node sends messages on its outbound link. The only exception is the answer to a Ping, which goes back the way
-// the Ping came.
+// A node sends messages on its outbound link, which is the link that it has dialled. The only exception is the answer
+// to a Ping, which is sent on the link on which the Ping arrived.
 type Link struct {
 	Conn    any // the driver's own state for this link; opaque to the Machine
 	Created int64
@@ -84,8 +84,8 @@ func (m *Machine) close(l *Link) {
 	}
 }
 
-// identify returns the sender of a message, or nil if the sender is unknown. If l is a new inbound link, it replaces
-// the sender's old inbound link, which is closed.
+// identify returns the sender of a message, or nil if the sender is unknown. If l is a new inbound link, identify
+// closes the sender's old inbound link and stores l in its place.
 func (m *Machine) identify(l *Link, msg *Message) *peer {
 	sender := m.byID[msg.Sender.ID]
 	if sender == nil || sender.Handshake {

@@ -35,7 +35,7 @@ func DefaultSettings() Settings {
 	return Settings{NodeTimeout: 15_000, ValidityFactor: 10, ReplPingPeriod: 10_000, MigrationBarrier: 1}
 }
 
-// Data tells a Machine about the keys of its node.
+// Data is the interface through which a Machine asks about the keys and the replication state of its node.
 type Data interface {
 	// HasKeys reports whether the node has keys in the slot.
 	HasKeys(slot uint16) bool
@@ -63,11 +63,11 @@ type Machine struct {
 	out  Output
 
 	peers []*peer // all other nodes; a slice, because map iteration would make runs nondeterministic
-	// calmSince[i] is a time at which a pong arrived from peers[i]. It is reset to 0 when that peer is pinged or
-	// disconnected.
+	// calmSince[i] is a cached copy of peers[i].PongReceived, which lets watchAll skip peers that have answered
+	// recently. It is reset to 0 when that peer is pinged or disconnected.
 	calmSince []int64
 	byID      map[string]*peer
-	banned    map[string]int64 // banned holds the nodes that CLUSTER FORGET has removed. Gossip must not add a node again before the stored time.
+	banned    map[string]int64 // the nodes removed by CLUSTER FORGET, each with the time until which gossip must not add it again
 	suspects  []*peer          // the peers that were PFAIL at the last tick
 	ticks     int
 	round     int // sequence number of the latest gossip message; see peer.gossipRound
@@ -131,8 +131,8 @@ func (m *Machine) Flush(changes view.Changes) Output {
 	return out
 }
 
-// After startup or a network partition, a master waits before it serves clients. A replica may have taken over in the
-// meantime, and that news needs time to reach the master.
+// After startup or a network partition, a master waits before it serves clients. A replica may have replaced it in the
+// meantime, and the master needs time to learn of that failover.
 const (
 	startDelay     = 2000
 	minRejoinDelay = 500

@@ -9,7 +9,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/view"
 )
 
-// banTime is how long gossip cannot add a node again after CLUSTER FORGET.
+// banTime is how many milliseconds a node stays banned after CLUSTER FORGET. During this time, gossip about the node
+// does not add it again.
 const banTime = 60_000
 
 // A peer is another node: its entry in the view, and the state that only the bus needs.
@@ -28,7 +29,7 @@ type peer struct {
 	orphanedAt    int64 // when this master was first seen without a working replica, or 0
 
 	meet          bool // the node was added with CLUSTER MEET, so send it Meet instead of Ping
-	wantsReplicas bool // replica migration may send a replica to this master
+	wantsReplicas bool // this master should have a replica; if it has none, replica migration may give it one
 }
 
 func (m *Machine) track(n *view.Node) *peer {

@@ -14,7 +14,7 @@ const (
 	Publish            // carries a message sent with PUBLISH
 	VoteRequest        // a replica wants to replace its master
 	Vote               // a master agrees to a VoteRequest
-	Update             // tells the receiver that Message.Subject owns some of the receiver's slots, with a higher epoch
+	Update             // corrects an outdated slot claim of the receiver: the node in Message.Subject owns the slots with a higher epoch
 	FailoverStart      // a replica asks its master to pause writes
 	Module             // belongs to a Redis module, and is ignored
 	PublishShard       // carries a message sent with SPUBLISH
@@ -80,7 +80,7 @@ type Message struct {
 	Channel, Payload []byte // in Publish and PublishShard
 }
 
-// A Claim says that a node owns slots with a config epoch.
+// A Claim is the statement that a node owns a set of slots. If two claims conflict, the higher config epoch wins.
 type Claim struct {
 	ID    string
 	Epoch uint64

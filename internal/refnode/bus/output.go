@@ -65,7 +65,8 @@ var eventTexts = [...]string{
 	Follows:       "replicates %[1]s",
 }
 
-// String describes the event as a sentence without a subject. The subject is the node that reports the event.
+// String describes the event as a sentence without a subject. To complete the sentence, put the name of the reporting
+// node in front.
 func (e Event) String() string {
 	return fmt.Sprintf(eventTexts[e.Kind], net.JoinHostPort(e.About.IP, strconv.Itoa(int(e.About.Port))), e.Epoch)
 }

@@ -41,8 +41,8 @@ func (m *Machine) learnAddresses(e *Endpoints, sender *peer, msg *Message) {
 
 func (m *Machine) receiveFrom(sender *peer, l *Link, msg *Message) {
 	sender.heardAt = m.now
-	// A Pong on the outbound link may raise the offset, but never lower it. The Pong could be outdated, because a newer
-	// message may already have arrived on the inbound link.
+	// A Pong on the outbound link may increase the stored replication offset of the sender, but never decrease it. The
+	// Pong could be outdated, because a newer message may already have arrived on the inbound link.
 	if l.Inbound || msg.Offset > sender.Offset {
 		sender.Offset = msg.Offset
 	}
@@ -93,8 +93,8 @@ func (m *Machine) receiveHeartbeat(sender *peer, l *Link, msg *Message) {
 	}
 }
 
-// isOvertaken reports whether msg is older than its sender's latest slot claim. Such a message could undo a failover
-// in this node's view.
+// isOvertaken reports whether msg is outdated: this node has already seen a newer slot claim from the same sender.
+// Applying such a message could undo a failover in this node's view.
 //
 // Messages can arrive out of order, because each pair of nodes has two connections.
 func (m *Machine) isOvertaken(sender *peer, msg *Message) bool {

@@ -21,14 +21,14 @@ func (m *Machine) followChain() {
 	}
 }
 
-// hasReplica reports whether any of the selected masters has a replica. The callback selects masters by their ID.
+// hasReplica reports whether there is a replica of any master for which of(masterID) returns true.
 func (m *Machine) hasReplica(of func(masterID string) bool) bool {
 	return m.me.IsReplica() && of(m.me.MasterID) ||
 		slices.ContainsFunc(m.peers, func(p *peer) bool { return p.IsReplica() && of(p.MasterID) })
 }
 
 // replicaLeft is called when a replica leaves its master on purpose. If it was the last replica, we assume that the
-// master should have none. Replica migration then gives this master no new replica.
+// operator wants this master to have no replicas. Replica migration then does not move another replica to it.
 func (m *Machine) replicaLeft(masterID string) {
 	if master := m.byID[masterID]; master != nil {
 		master.wantsReplicas = m.hasReplica(func(id string) bool { return id == masterID })

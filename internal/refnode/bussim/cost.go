@@ -17,7 +17,7 @@ type Cost struct {
 
 	Join    int64 // from CLUSTER MEET until all nodes know the new node
 	Fail    int64 // from the death of a master until all nodes have marked it FAIL
-	Promote int64 // from the death of a master until all nodes know its successor
+	Promote int64 // from the death of a master until all nodes know the new master
 }
 
 // Measure simulates a cluster in which each master has one replica. It must have at least 6 nodes.

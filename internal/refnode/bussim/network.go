@@ -10,10 +10,10 @@ import (
 // no ordering between connections.
 type end struct {
 	node    *Node
-	machine *bus.Machine // the Machine that has this end open, or nil
+	machine *bus.Machine // the Machine that uses this end; nil if the end is not open
 	link    *bus.Link
 	other   *end
-	lastAt  int64 // when the last packet for this end arrives
+	lastAt  int64 // arrival time of the last packet that was sent to this end
 }
 
 type packetKind int

@@ -61,7 +61,8 @@ func (n *Node) TakesWrites() bool {
 	return n.Runs() && n.View.Slots() > 0 && n.View.State() == view.OK && !n.Machine.PausesWrites()
 }
 
-// Do calls the given function and then sends the resulting messages. The function may use the Machine and the View.
+// Do calls the function `step`, which may use the Machine and n.View. Then it sends the messages that the Machine has
+// produced.
 func (n *Node) Do(step func(*bus.Machine)) {
 	n.Machine.SetTime(n.sim.now)
 	step(n.Machine)

@@ -145,8 +145,9 @@ func TestCandidateWithOutdatedSlotsGetsNoVotes(t *testing.T) {
 
 // This test shows a limitation of the protocol: failovers can undo a slot move.
 //
-// Only some masters, the witnesses, know about the move. Their replicas have missed it, and do not learn of it when
-// they are promoted. So the move is forgotten when those replicas take over.
+// A witness is a master that knows about the move. Here only some masters are witnesses, and their replicas have
+// missed the move. A replica does not learn of the move when it is promoted. So the cluster forgets the move when
+// these replicas replace the witnesses.
 func TestMoveIsUndoneIfItsWitnessesAreReplaced(t *testing.T) {
 	s := New(Config{Masters: 5, Replicas: 1, NodeTimeout: timeout})
 	witness, source, target := 2, 3, 4
@@ -233,11 +234,11 @@ func TestReturningMasterLearnsOfItsSuccessorFromOthers(t *testing.T) {
 	require.Positive(t, master.Machine.Received[bus.Update])
 }
 
-// requireEncodable checks that each sent message is unchanged after encoding and decoding. It also checks that
-// Size returns the encoded length.
+// requireEncodable checks that each sent message is unchanged after encoding and decoding. It also checks that Size
+// returns the encoded length.
 //
-// The simulation passes messages without encoding them. Without this check, it could rely on data that the wire
-// format cannot carry.
+// The simulation passes messages without encoding them. Without this check, the protocol code could rely on data that
+// the wire format cannot carry.
 func requireEncodable(t *testing.T, out bus.Output) {
 	for _, a := range out.Actions {
 		if a.Kind != bus.Send {

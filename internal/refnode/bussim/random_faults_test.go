@@ -27,7 +27,7 @@ type story struct {
 	choose *rand.Rand
 	log    []logEntry
 
-	writers map[uint64][]writer // by config epoch
+	writers map[uint64][]writer // the masters that have accepted writes in each config epoch
 	votes   map[vote]bool
 	shardOf map[uint16]int // for each slot, the Node.Shard that its owner must have
 	masters []*Node        // the newest master of each shard
@@ -107,8 +107,8 @@ func tell(t *testing.T, seed uint64) *story {
 	return s
 }
 
-// moveSlot moves a slot between two random masters. One replica of these masters is isolated, so it misses the move.
-// moveSlot returns as soon as a majority of the masters know the new owner.
+// moveSlot moves a slot between two random masters. It first isolates a replica of one of them, so that this replica
+// misses the move. moveSlot returns as soon as a majority of the masters know the new owner.
 func (s *story) moveSlot() {
 	order := s.choose.Perm(s.cfg.Masters)
 	from, to := s.Nodes[order[0]], s.Nodes[order[1]]
@@ -191,9 +191,9 @@ func (s *story) checkStep(n *Node, out bus.Output) {
 
 // replaceWitness records the given node as the new master of its shard.
 //
-// The new master may have missed a slot move between two other shards. A move is safe only while a majority of the
-// masters know about it. Without that majority, the test stops checking the slot. See
-// TestMoveIsUndoneIfItsWitnessesAreReplaced.
+// The old master may have known about a slot move between two other shards, which the new master has missed. A move is
+// safe only while a majority of the masters know about it. If that majority is lost, the test stops checking the owner
+// of the slot. See TestMoveIsUndoneIfItsWitnessesAreReplaced.
 func (s *story) replaceWitness(promoted *Node) {
 	s.masters[promoted.Shard] = promoted
 	for slot, shard := range s.shardOf {

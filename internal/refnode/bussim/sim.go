@@ -42,7 +42,7 @@ type Sim struct {
 	byID map[string]*Node
 
 	ticks    [bus.TickInterval][]*Node // ticks[i] holds the nodes that tick at millisecond i of each interval
-	inFlight [][]packet                // a ring, indexed by the time of arrival
+	inFlight [][]packet                // packets on their way, in a ring buffer that is indexed by arrival time
 	held     []packet                  // packets that wait for Heal or Resume
 	cut      map[[2]*Node]bool
 }

@@ -13,7 +13,8 @@ func NewList(elements []string) *List { return &List{buffer: elements, bytes: to
 // Len returns the number of elements.
 func (l *List) Len() int { return len(l.Elements()) }
 
-// Elements returns all elements. A caller that changes them must call Replace. The slice is valid until the list changes.
+// Elements returns all elements, without copying them. A caller that modifies the slice must pass it to Replace
+// afterwards. The slice is valid until the list changes.
 func (l *List) Elements() []string {
 	if l == nil {
 		return nil

@@ -8,7 +8,8 @@ import (
 	"slices"
 )
 
-// A Table maps names to values. Each name also has a position, for random picks and for cursors.
+// A Table maps names to values. Each name also has a position, like an index in a slice. Positions are used to pick
+// random names, and as cursors for Scan.
 type Table[V any] struct {
 	// Compact decides what happens when a name is deleted. If true, the other names keep their order, as in a Redis
 	// listpack. If false, the last name moves into the gap, which takes constant time.
@@ -16,9 +17,9 @@ type Table[V any] struct {
 
 	// The following fields are set by the code that uses the table, not by the table itself. Clone copies them.
 	Sorted bool  // the names are integers in ascending order
-	Due    int64 // no value expires before this time; 0 means that none expires
+	Due    int64 // no value expires before this time; 0 if the values have no expiry times
 
-	// SizeOf, if not nil, returns the bytes of a value.
+	// SizeOf, if not nil, returns the size of a value in bytes.
 	SizeOf func(V) int
 
 	bytes    int

@@ -42,12 +42,12 @@ func TestMayReplicateMatchesServer(t *testing.T) {
 	}
 }
 
-// endsTransaction reports whether the command s runs at once inside a transaction, instead of being queued.
+// endsTransaction reports whether the command s is executed immediately after MULTI, instead of being queued.
 func endsTransaction(s *Spec) bool {
 	return slices.Contains([]string{"exec", "discard", "multi", "watch", "quit", "reset"}, s.Name)
 }
 
-// Command names are looked up in buffers that have the length maxName.
+// The lookup copies a command name into a buffer of maxName bytes, so it could not find a longer name.
 func TestMaxNameFitsEveryCommand(t *testing.T) {
 	longest := ""
 	for _, s := range all() {

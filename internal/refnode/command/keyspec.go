@@ -55,7 +55,8 @@ const notFound = -1
 
 // begin returns the index of the argument at which to start looking for keys, or 0 if the index is unknown.
 //
-// As in Redis, the search for k.Keyword skips the last argument. A backward search also skips the first argument.
+// As in Redis, k.Keyword is not recognized in the last argument of the request. A backward search does not recognize
+// it in args[1] either.
 func (k *KeySpec) begin(args [][]byte) int {
 	if k.Keyword == "" {
 		return k.Index

@@ -95,7 +95,7 @@ func (c *cmd) bitRange(i int, text []byte) (from, to int64, err error) {
 		}
 	}
 	n := len(text) * 8 / int(unit)
-	if c.name == "bitpos" && start < 0 { // BITPOS clamps the start before it compares it with the end
+	if c.name == "bitpos" && start < 0 { // BITPOS limits a negative start to the beginning of the string before it compares start and end
 		start = max(start+int64(n), 0)
 	}
 	from, to = textRange(start, end, n)

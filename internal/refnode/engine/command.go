@@ -55,7 +55,7 @@ type cmd struct {
 	now   int64 // Unix time in ms
 	out   []byte
 
-	interruptible bool // see checkClosed
+	interruptible bool // true while the handler runs: checkClosed may then abort the command with a panic
 	noTouch       bool
 }
 
@@ -99,7 +99,8 @@ func (c *cmd) intFrom(i int, low int64, invalid replyError) (int64, error) {
 	return n, nil
 }
 
-// signed parses argument i as an integer that can be negated without overflow.
+// signed parses argument i as an integer. It rejects math.MinInt64, so that the result can be negated without
+// overflow.
 func (c *cmd) signed(i int) (int64, error) {
 	n, err := c.int(i)
 	if err == nil && n == math.MinInt64 {

@@ -20,7 +20,8 @@ func (d *digest) add(text string) {
 	}
 }
 
-// then returns a copy of the digest with the texts mixed in. Unlike with digest.add, their order matters.
+// The method `then` returns a copy of the digest with the texts mixed in. Unlike with digest.add, the result depends
+// on the order of the texts.
 func (d digest) then(texts ...string) digest {
 	for _, text := range texts {
 		d.add(text)

@@ -24,7 +24,7 @@ type Engine struct {
 	Limits  Limits
 	Random  *rand.Rand // source of randomness for SPOP and similar commands
 
-	// Closed may be nil. When it is closed, a long command ends early with an error.
+	// Closed may be nil. When this channel is closed, a long-running command ends early with an error.
 	Closed <-chan struct{}
 
 	entries map[string]*entry

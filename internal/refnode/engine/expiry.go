@@ -20,7 +20,8 @@ var expiryCommands = map[string]handler{
 	"pexpiretime": func(c *cmd) error { return c.replyExpiry(func(at int64) int64 { return at }) },
 }
 
-// nearestSecond rounds milliseconds. It does not overflow for the largest time.
+// nearestSecond converts milliseconds to seconds, rounding to the nearest second. It does not overflow, even for
+// math.MaxInt64.
 func nearestSecond(ms int64) int64 { return ms/1000 + ms%1000/500 }
 
 // An expiry is the format of an argument that contains an expiry time.

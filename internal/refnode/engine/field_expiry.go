@@ -31,8 +31,8 @@ const (
 // earlier returns the earlier of two deadlines. 0 means never.
 func earlier(a, b int64) int64 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
-// NextExpiry returns a lower bound for the next expiry of the key or of one of its hash fields. It returns the zero
-// Time if nothing expires.
+// NextExpiry returns when the key or one of its hash fields expires next. The result may be too early, but is never
+// too late. It is the zero Time if nothing expires.
 func (e *Engine) NextExpiry(key string) time.Time {
 	var at int64
 	if found := e.entries[key]; found != nil {
@@ -86,7 +86,8 @@ func (c *cmd) fieldList(i, width int, badCount replyError) ([]string, error) {
 	return nil, cmp.Or[error](err, replyError("ERR The `numfields` parameter must match the number of arguments"))
 }
 
-// fieldDeadline parses the time in argument i. The result is never 0.
+// fieldDeadline parses argument i as the expiry time of a hash field, and returns it as a Unix time in ms. The result
+// is at least 1, because 0 would mean that the field does not expire.
 func (c *cmd) fieldDeadline(i int, e expiry) (int64, error) {
 	const latest = 1<<46 - 1
 	n, err := c.intAtLeast(i, 0, "ERR invalid expire time, must be >= 0")

@@ -25,8 +25,8 @@ type geosearch struct {
 
 	source             *sortedSet
 	area               geohash.Area
-	from, by           string          // the options that have defined the center and the shape
-	unit               float64         // in meters
+	from, by           string          // the options that have set the center (such as FROMMEMBER) and the shape (such as BYRADIUS)
+	unit               float64         // length of the query's distance unit in meters, for example 1000 for km
 	with               map[string]bool // WITHDIST, WITHHASH and WITHCOORD
 	order              int             // 1 for ASC, -1 for DESC
 	count              int64           // 0 means all

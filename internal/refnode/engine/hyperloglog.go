@@ -17,10 +17,10 @@ var hyperLogLogCommands = map[string]handler{
 }
 
 // sketches returns the HyperLogLog of each key, or nil for a missing key. If a key holds something else, sketches
-// returns an error and the values found so far.
+// returns an error and the values of the keys before it.
 //
-// Before reporting that error, the caller must check the returned values for corruption, because Redis reports the
-// first bad key.
+// One of those earlier values may be corrupted. Redis reports the error of the first bad key, so the caller must check
+// the returned values before it reports the returned error.
 func (c *cmd) sketches(keys ...string) (values [][]byte, err error) {
 	for _, key := range keys {
 		value, found, err := c.str(key)

@@ -13,8 +13,8 @@ type sampling struct {
 	withValues bool // the reply also contains the values or scores of the elements
 }
 
-// sampling parses the count argument and the option after it. The parameter `more` is the name of that option, or ""
-// if the command has none.
+// sampling parses the count argument and the option after it. The parameter `more` is the name of that option, such as
+// WITHSCORES, or "" if the command has no option.
 func (c *cmd) sampling(more string) (d sampling, err error) {
 	if len(c.args) == 2 {
 		return d, nil

@@ -19,7 +19,8 @@ type page struct {
 	items         []string
 }
 
-// scanner returns the handler of a scan command. As in Redis, it checks the options only if the key exists.
+// scanner returns the handler for SSCAN, HSCAN or ZSCAN. As in Redis, the handler checks the options only if the key
+// exists.
 func scanner[T any](fill func(*cmd, *T, *page)) handler {
 	return func(c *cmd) error {
 		cursor, ok := ParseCursor(c.args[2])

@@ -37,7 +37,7 @@ func (c *cmd) intersect(sets []*set) []string {
 }
 
 func (c *cmd) unite(sets []*set) (names []string) {
-	seen := map[*set]bool{} // a short request can name a large set many times
+	seen := map[*set]bool{} // read each set only once, because a request can name the same large set many times
 	for _, s := range sets {
 		c.checkClosed()
 		if !seen[s] {

@@ -19,7 +19,8 @@ type sortOptions struct {
 	get                    []string // the GET patterns
 }
 
-// itself is the special pattern in "SORT ... GET #". It makes SORT return the element instead of looking up a key.
+// The constant `itself` is the special pattern in "SORT ... GET #". It makes SORT return the element instead of
+// looking up a key.
 const itself = "#"
 
 func (c *cmd) sortOptions() (o sortOptions, err error) {
@@ -68,8 +69,8 @@ func (c *cmd) sort() error {
 	return o.finish(c, elements)
 }
 
-// sortInput returns a copy of the elements to sort. If they come from a set, it may clear o.unsorted, because a set
-// has no order of its own.
+// sortInput returns a copy of the elements to sort. If they come from a set and the command has STORE, sortInput turns
+// sorting on by clearing o.unsorted, because a set has no order of its own.
 func (c *cmd) sortInput(o *sortOptions) ([]string, error) {
 	switch v := c.use(c.args[1]).(type) {
 	case nil:
@@ -108,7 +109,8 @@ func (o sortOptions) order(c *cmd, elements []string) error {
 	return nil
 }
 
-// weights returns the value by which each element is sorted, which is either a string or a number.
+// weights returns the sort key of each element: a string in the field Name with the option ALPHA, otherwise a number
+// in the field Score.
 func (o sortOptions) weights(c *cmd, elements []string) (map[string]member, error) {
 	weights := make(map[string]member, len(elements))
 	for _, element := range elements {

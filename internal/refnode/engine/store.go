@@ -92,7 +92,7 @@ func lookup[T any](c *cmd, key string) (*T, error) {
 	return typed, nil
 }
 
-// on returns a handler that looks up the key in argument 1 and passes its value to `run`.
+// The function `on` returns a handler that looks up the key in argument 1 and passes its value to `run`.
 func on[T any](run func(c *cmd, value *T) error) handler {
 	return func(c *cmd) error {
 		value, err := lookup[T](c, c.args[1])

@@ -15,7 +15,7 @@ type claim struct {
 	group  *stream.Group
 
 	minIdle, deliveredAt int64
-	deliveries           int64 // RETRYCOUNT; negative without that option
+	deliveries           int64 // the value of the option RETRYCOUNT; negative if the option is not given
 	force, onlyIDs       bool
 	lastID               stream.ID
 

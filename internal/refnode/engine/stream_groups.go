@@ -145,7 +145,7 @@ func (c *cmd) join(key string, g *stream.Group, name string) *stream.Consumer {
 	return consumer
 }
 
-// assign makes an entry pending for a consumer.
+// assign adds an entry to the pending entries list of the group, with p.Consumer as its owner.
 func (c *cmd) assign(key string, g *stream.Group, p stream.Pending) {
 	c.join(key, g, p.Consumer).ActiveAt = c.now
 	g.PutPending(p)

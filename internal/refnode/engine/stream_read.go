@@ -183,7 +183,7 @@ func (c *cmd) readHistory(o readOptions, r reading) (found []stream.Entry) {
 			continue
 		}
 		p.DeliveredAt, p.Deliveries = c.now, p.Deliveries+1
-		r.group.PutPending(p) // Redis does not replicate this delivery
+		r.group.PutPending(p) // not replicated: Redis does not send the new delivery time and count to replicas either
 		found = append(found, *e)
 	}
 	return found

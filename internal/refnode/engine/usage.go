@@ -9,11 +9,11 @@ import (
 
 // Usage says how recently and how often commands have used a key.
 type Usage struct {
-	At    int64 // Unix time in ms
+	At    int64 // time of the last access, as a Unix time in ms
 	Count int64
 }
 
-// Usage returns the usage of a key, or nil if the key is missing. The caller may change it.
+// Usage returns the usage of a key, or nil if the key is missing. The caller may change the usage through the pointer.
 func (e *Engine) Usage(key string) *Usage {
 	if found := e.entries[key]; found != nil {
 		return &found.usage
@@ -38,7 +38,7 @@ func usesFor(frequency int64) int64 {
 	return steps + logFactor*max(steps, 0)*(steps-1)/2
 }
 
-// Size estimates the bytes that Redis needs for a key. It is 0 for a missing key.
+// Size estimates how many bytes of memory Redis needs for a key and its value. It returns 0 for a missing key.
 func (e *Engine) Size(key string) int64 {
 	if found := e.entries[key]; found != nil {
 		return found.size

@@ -248,7 +248,7 @@ func (e *Engine) putMember(z *sortedSet, m member) {
 		z.Compact = z.Compact && z.Len() < e.Limits.ZSetEntries && len(m.Name) <= e.Limits.ZSetValue
 	}
 	if z.Compact && m.Score == 0 {
-		m.Score = 0 // a listpack stores -0 as the integer 0
+		m.Score = 0 // turns -0 into 0, because a listpack stores -0 as the integer 0
 	}
 	z.Put(m)
 }

@@ -15,7 +15,8 @@ func between(z *sortedSet, begun, ended func(member) bool) span {
 	return span{z, from, max(from, z.Search(ended))}
 }
 
-// part applies LIMIT. A negative offset selects nothing, and a negative count means no limit.
+// part returns the part of the span that the option "LIMIT offset count" selects. A negative offset selects nothing,
+// and a negative count means no limit.
 func (s span) part(offset, count int64, reverse bool) span {
 	left := int64(s.to-s.from) - offset
 	if offset < 0 || left <= 0 {

@@ -30,7 +30,8 @@ type ScoreRange struct{ From, To float64 }
 // center cell.
 var searchOrder = [][2]int{{0, 0}, {0, 1}, {0, -1}, {1, 0}, {-1, 0}, {1, 1}, {-1, 1}, {1, -1}, {-1, -1}}
 
-// Cover returns up to nine cells that cover the area. Their order decides the order of unsorted results.
+// Cover returns the score ranges of up to nine cells that together cover the area. If a search does not ask for
+// sorting, its results appear in the order of these cells.
 func (a Area) Cover() (ranges []ScoreRange) {
 	bits := a.gridBits()
 	x, y, shift := axis{maxLongitude, bits}, axis{maxLatitude, bits}, 2*(scoreBits-bits)
@@ -56,7 +57,8 @@ func (a axis) covers(center, reach float64) bool {
 	return a.edge(a.neighbor(center, -1)) <= center-reach && a.edge(a.neighbor(center, 1)+1) >= center+reach
 }
 
-// gridBits returns the resolution of the grid in which Redis searches the area.
+// gridBits returns the resolution of the grid in which Redis searches the area. The grid has 2^bits cells on each
+// axis.
 func (a Area) gridBits() int {
 	const halfEquator = 20037726.37
 	radius, latitude := a.North, math.Abs(a.Center.Latitude)

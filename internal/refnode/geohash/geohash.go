@@ -7,7 +7,7 @@ package geohash
 import "math"
 
 const (
-	scoreBits    = 26 // for each coordinate
+	scoreBits    = 26 // bits of a score for each of the two coordinates
 	maxLatitude  = 85.05112878
 	maxLongitude = 180
 	earthRadius  = 6372797.560856 // in meters, as Redis defines it
@@ -39,7 +39,8 @@ func (a axis) edge(cell uint64) float64 { return -a.most + float64(cell)/float64
 
 // center returns the coordinate of the middle of a cell. The cell number comes from bits 0, 2, 4, ... of the score.
 //
-// The result is capped at the end of the axis, because ZADD can store a score that lies outside the grid.
+// The result is at most a.most. This limit is needed because a client can use ZADD to store a score that lies outside
+// the grid.
 func (a axis) center(score uint64) float64 {
 	cell := uint64(0)
 	for i := range 32 {

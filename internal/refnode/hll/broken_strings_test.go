@@ -107,8 +107,8 @@ func TestAddToBrokenStrings(t *testing.T) {
 	}
 }
 
-// Add must not convert a corrupted HyperLogLog to the dense encoding, even if the new element falls into an intact
-// part.
+// Add must not convert a corrupted HyperLogLog to the dense encoding, even if the register of the new element is in an
+// intact part of the string.
 func TestCorruptedStringDoesNotBecomeDense(t *testing.T) {
 	for _, runs := range []string{allButOneZero, allButOneZero + "\x81"} {
 		out, changed, err := hll.Add([]byte(header+runs), []byte(elementOfHighRank))

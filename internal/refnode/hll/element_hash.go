@@ -11,9 +11,11 @@ const (
 	registerCount = 1 << indexBits
 )
 
-// registerFor hashes an element to a register index and a rank. A register stores the highest rank of its elements.
+// registerFor hashes an element to a register index and a rank. Each register stores the highest rank of all elements
+// that hash to it.
 //
-// The low 14 bits of the hash are the index. The rank (1 to 51) is the position of the lowest 1 in the other bits.
+// The low 14 bits of the hash are the index. The rank (1 to 51) is the position of the lowest 1 bit in the remaining
+// bits.
 func registerFor(element []byte) (index int, rank uint8) {
 	h := hash(element)
 	index = int(h % registerCount)

@@ -14,7 +14,7 @@ type Call struct {
 	Args []Value
 }
 
-// Fail raises an error with the position of the caller.
+// Fail raises a Lua error. The message starts with the source position of the Lua code that made the call.
 func (c Call) Fail(format string, args ...any) { c.failAt(1, fmt.Sprintf(format, args...)) }
 
 // Require raises an error about argument i unless ok is true.

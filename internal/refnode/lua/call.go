@@ -6,14 +6,15 @@ type frame struct {
 	function  *Function
 	name      origin // the name by which the caller referred to the function
 	line      int
-	tailCalls int     // number of earlier calls that were replaced by tail calls
-	locals    []Value // a variable that a closure captures is stored as a *Value
+	tailCalls int     // number of tail calls that have reused this frame
+	locals    []Value // the local variables; a variable that a closure captures is stored as a *Value
 	varargs   []Value
-	results   []Value   // the return values; after a tail call, the arguments for `next`
-	next      *Function // set by a tail call
+	results   []Value   // the return values; after a tail call, the arguments for the function in the field `next`
+	next      *Function // set by a tail call: the function that runs next in this frame
 }
 
-// An origin says where a value comes from, for error texts. It is empty for a temporary value.
+// An origin says where a value comes from, so that an error message can say, for example, "local 'x'". It is empty for
+// a temporary value.
 type origin struct{ kind, name string }
 
 // Call calls a function, or a value with the metamethod __call.
@@ -81,7 +82,8 @@ func (f *frame) run(args []Value) {
 	st.nesting -= code.depth
 }
 
-// The method `declare` creates a new instance of a local variable.
+// The method `declare` initializes a local variable. If a closure captures the variable, each call of declare
+// allocates new storage, so closures from different loop iterations do not share it.
 func (f *frame) declare(v *variable, value Value) {
 	if v.captured {
 		f.locals[v.slot] = new(value)

@@ -76,12 +76,12 @@ func (s *State) Allocate(n int) {
 	s.Step(n / bytesPerStep)
 }
 
-// exceeded reports whether allocating n more bytes would exceed the memory limit. If n alone is above the limit, the
-// result is true. For a smaller n, both of these numbers must be above the limit:
+// exceeded reports whether allocating n more bytes would exceed the memory limit. That is always the case if n alone
+// is above the limit. Otherwise, both of these numbers must be above the limit:
 //   - the total bytes that this run has allocated
 //   - the growth of the process's live heap
 //
-// The total alone is not enough, because it includes garbage.
+// Checking only the first number would stop scripts too early, because that number includes garbage.
 func (b *budget) exceeded(n int64) bool {
 	limit := int64(b.Memory)
 	if n > limit {

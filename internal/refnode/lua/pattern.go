@@ -166,7 +166,8 @@ func (m *matcher) backReference(i, n int) (end int, ok bool) {
 	return i + len(text), ok && strings.HasPrefix(m.text[i:], text)
 }
 
-// cutItem splits p after its first item. An item matches one byte.
+// cutItem splits the pattern p after its first item. An item is a part of a pattern that matches one byte, such as
+// "a", "%d" or "[a-z]".
 func (m *matcher) cutItem(p string) (item, rest string) {
 	end := 1
 	switch p[0] {

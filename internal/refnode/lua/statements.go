@@ -176,7 +176,7 @@ func (c *compiler) returnValues(all []ast.Expr) statement {
 	}
 }
 
-// tailCall compiles "return f()". A Lua function that is called in this way reuses the frame.
+// tailCall compiles "return f()". If f is a Lua function, it reuses the frame of its caller.
 func (c *compiler) tailCall(e *ast.FuncCallExpr) statement {
 	prepare, name := c.callOperands(e)
 	return func(f *frame) flow {

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// A directive is a part of a format, such as %-5.2f. The precision includes its dot.
+// A directive is one conversion in a format string, such as %-5.2f. The field `precision` includes the dot: ".2".
 type directive struct{ flags, width, precision, verb string }
 
 var quoter = strings.NewReplacer(`"`, `\"`, `\`, `\\`, "\n", "\\\n", "\r", `\r`, "\x00", `\000`)
@@ -94,7 +94,7 @@ func (d directive) formatText(text string) string {
 		n, _ := strconv.Atoi(d.precision[1:]) // a dot without digits means 0
 		text = text[:min(n, len(text))]
 	}
-	if len(text) >= 100 { // C's sprintf cuts a string at the first zero byte. Lua does not use sprintf for long strings, so they stay whole.
+	if len(text) >= 100 { // Lua copies such a long string unchanged. It passes shorter strings to C's sprintf, which stops at a zero byte.
 		return text
 	}
 	return d.pad(CString(text))

@@ -30,7 +30,8 @@ func (s *State) openString() {
 	s.stringMeta.ReadOnly = true
 }
 
-// own returns a copy of a substring. Without the copy, the substring would keep the whole original string in memory.
+// The method `own` returns a copy of a substring. Without the copy, the substring would keep the whole original string
+// in memory.
 func (s *State) own(part string) string {
 	s.Allocate(len(part))
 	return strings.Clone(part)

@@ -82,7 +82,8 @@ func (m *matcher) appendReplacement(out []byte, replacement Value) []byte {
 	return m.call.Append(out, text)
 }
 
-// The method `expand` appends a template, and replaces %0 to %9 in it.
+// The method `expand` appends the replacement string of string.gsub to out. It replaces %0 with the whole match, and
+// %1 to %9 with the captures.
 func (m *matcher) expand(out []byte, template string) []byte {
 	for {
 		literal, rest, found := strings.Cut(template, "%")

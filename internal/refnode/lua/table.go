@@ -17,10 +17,11 @@ type Table struct {
 	state   *State
 	array   []Value // the values of the keys 1 to len(array)
 	entries []entry // all other keys; the length is 0 or a power of two
-	free    int     // all entries from this index on have a key
+	free    int     // the search for a free entry goes down from here: entries[free:] are all in use
 }
 
-// NewTable returns a table with space for a number of list elements and of other keys.
+// NewTable returns an empty table. It reserves space for the given number of list elements and for the given number of
+// other keys.
 func (s *State) NewTable(elements, keys int) *Table {
 	t := &Table{object: s.newObject(), state: s}
 	t.resize(elements, keys)

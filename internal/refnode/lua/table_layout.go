@@ -13,7 +13,7 @@ import (
 // while it iterates over the table.
 type entry struct {
 	key, value Value
-	next       int // index of the next entry of the chain, or none
+	next       int // index of the next entry in the chain; the constant `none` ends the chain
 }
 
 const (
@@ -166,8 +166,8 @@ func (t *Table) resize(elements, keys int) {
 	t.array, t.entries, t.free = next.array, next.entries, next.free
 }
 
-// constructorSize rounds n up to four significant bits. Lua stores the sizes of a table
-// constructor with this precision.
+// constructorSize rounds n up to four significant bits, for example 17 to 18. Lua rounds in the same way when it
+// compiles a table constructor such as {1, 2, 3} and stores the size of the table.
 func constructorSize(n int) int {
 	unit := 1 << max(0, bits.Len(uint(n))-4)
 	return (n + unit - 1) / unit * unit

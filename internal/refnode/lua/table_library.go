@@ -138,7 +138,8 @@ func (s sorter) sort(first, last int) {
 		if last-first <= 2 {
 			return
 		}
-		// Only the smaller part needs recursion, so the depth is logarithmic.
+		// Recurse only into the smaller part, and let the loop sort the larger part. This keeps the recursion depth
+		// logarithmic.
 		if split := s.partition(first, middle, last); split-first < last-split {
 			s.sort(first, split-1)
 			first = split + 1

@@ -28,7 +28,8 @@ type Function struct {
 	globals  *Table
 }
 
-// An object gives a value an ID. The ID is used instead of a memory address, so that runs are deterministic.
+// An object is embedded in tables, functions and coroutines to give each an ID. The ID is used instead of a memory
+// address, so that runs are deterministic.
 type object struct{ id uint32 }
 
 func (o object) address() uint32 { return o.id }

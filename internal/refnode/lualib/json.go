@@ -38,8 +38,8 @@ func newJSON(s *lua.State) *lua.Table {
 	return library
 }
 
-// An option reads or changes one setting. If argument i is not nil, it becomes the new value. In both cases the
-// option returns the current value.
+// An option reads or changes one cjson setting. If argument i is not nil, that argument becomes the new value of the
+// setting. The option always returns the current value.
 type option func(c lua.Call, i int) lua.Value
 
 func configure(options ...option) lua.Native {

@@ -12,7 +12,7 @@ func Open(s *lua.State) {
 	s.Globals.Set("bit", newBit(s))
 }
 
-// maxDepth limits the recursion of the decoders and encoders, whatever a script has configured.
+// maxDepth limits the recursion depth of the decoders and encoders, even if a script has configured a higher limit.
 const maxDepth = lua.MaxResults / 2
 
 // appendBigEndian appends the lowest `size` bytes of n in big-endian order.

@@ -7,8 +7,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/lua"
 )
 
-// These are MessagePack type codes, which are the first byte of a value. The wider forms of a type have the next
-// higher codes: for example, uint16 is mpUint8+1.
+// These are MessagePack type codes. A type code is the first byte of an encoded value. The codes for the larger sizes
+// of a type follow the code for its smallest size: for example, the code for uint16 is mpUint8+1.
 const (
 	mpFixMap   = 0x80
 	mpFixArray = 0x90
@@ -73,8 +73,8 @@ func packValue(c lua.Call, out []byte, v lua.Value, depth int) []byte {
 	return append(out, mpNil)
 }
 
-// packUnsigned appends n in the shortest form that fits. It starts with the given type code and byte size, and moves
-// to wider forms as needed.
+// packUnsigned appends n in the smallest size that can hold it. The parameters code and size describe the smallest
+// size to try. While n does not fit, the size is doubled and the next type code is used.
 func packUnsigned(out []byte, code byte, size int, n uint64) []byte {
 	for n>>(8*size) != 0 {
 		code, size = code+1, 2*size
@@ -137,7 +137,8 @@ func unpackMessage(c lua.Call, limit, offset int) (values []lua.Value) {
 	}
 	u := unpacker{c, data[offset:]}
 	for u.rest != "" && (all || len(values) < limit) {
-		// The number of results and the nesting depth share one limit, so earlier results reduce the allowed depth.
+		// In Redis, the results and the nested values share the limited Lua stack. So the more results there are
+		// already, the less nesting is allowed.
 		values = append(values, u.value(len(values)/2))
 	}
 	switch {

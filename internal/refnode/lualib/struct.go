@@ -14,7 +14,8 @@ func newStruct(s *lua.State) *lua.Table {
 	return s.NewLibrary(map[string]lua.Native{"pack": packStruct, "unpack": unpackStruct, "size": structSize})
 }
 
-// A field is one item of a format. The defaults are those of a 64-bit little-endian machine.
+// A field is one item in the format string of struct.pack or struct.unpack. Sizes and byte order default to those of a
+// 64-bit little-endian machine.
 type field struct {
 	kind            byte
 	size, alignment int

@@ -53,7 +53,8 @@ type Key struct {
 	ExpiresAt time.Time // zero if the key does not expire
 }
 
-// Sync performs the handshake, and receives the data of the master if that is necessary.
+// Sync performs the replication handshake. If the master requires a full resynchronization, Sync also receives the
+// master's data.
 func (c *Client) Sync(r Request) (start Start, err error) {
 	var reply string
 	for _, command := range r.commands() {
@@ -138,8 +139,8 @@ func (c *Client) readSnapshot() (*Snapshot, error) {
 	}
 }
 
-// Next returns the next command of the stream, or the commands between the next MULTI and EXEC. It also
-// returns the raw bytes of these commands.
+// Next returns the next command of the replication stream. If that command is MULTI, it returns all commands of the
+// transaction instead, without MULTI and EXEC. It also returns the raw bytes, which include MULTI and EXEC.
 func (c *Client) Next() (commands []Command, encoded []byte, err error) {
 	for inTransaction := false; inTransaction || encoded == nil; {
 		command, err := c.readCommand()

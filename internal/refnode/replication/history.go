@@ -14,7 +14,8 @@ type Position struct {
 type History struct {
 	Position
 
-	// Previous is the point at which this stream branched from the stream of the previous master.
+	// Previous is the replication ID that was in use before the last call of Branch, with the offset at which that ID
+	// ended.
 	Previous Position
 
 	// Active is false until the node has had a replica or a master. Until then, writes are not recorded.

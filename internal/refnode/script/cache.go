@@ -19,7 +19,8 @@ const (
 	NoCluster
 	AllowCrossSlotKeys
 
-	// Undeclared marks a script without the line "#!lua". The rules of Redis 6 apply to it.
+	// Undeclared marks a script that does not start with a "#!lua" line, and so declares no flags. Redis runs such a
+	// script as Redis 6 did, before flags existed.
 	Undeclared
 )
 
@@ -56,7 +57,8 @@ func cutShebang(source string) (words []string, code string, ok bool) {
 	return strings.Fields(strings.NewReplacer(`"`, "", `'`, "").Replace(line)), source[len(line):], ok
 }
 
-// ParseFlags returns the flags and the Lua code of a script. After an error, the flags are Undeclared.
+// ParseFlags returns the flags and the Lua code of a script. If it returns an error, the flags have the value
+// Undeclared.
 func ParseFlags(source string) (flags Flags, code string, err error) {
 	if !strings.HasPrefix(source, "#!") {
 		return Undeclared, source, nil
@@ -95,7 +97,7 @@ func (c *Cache) Bytes() int64 { return c.bytes }
 // Len returns the number of scripts.
 func (c *Cache) Len() int { return len(c.byDigest) }
 
-// Find returns the script with a SHA1 digest, or nil.
+// Find returns the script with the given SHA1 digest, or nil.
 func (c *Cache) Find(digest string) *Program { return c.byDigest[strings.ToLower(digest)] }
 
 // Load compiles and stores a script, unless the cache already has it.

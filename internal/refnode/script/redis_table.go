@@ -12,8 +12,8 @@ const (
 	replicateToReplicas = 2
 	replicateToAll      = replicateToAOF | replicateToReplicas
 
-	// commandSize is how many bytes a script is charged for each command that it calls. Like any allocation, this
-	// estimate also adds to the script's step count.
+	// commandSize is the estimated memory, in bytes, for one command that a script calls. It is passed to
+	// lua.State.Allocate, so it counts towards both the memory limit and the step count of the script.
 	commandSize = 4 << 10
 )
 
@@ -39,7 +39,8 @@ func (in *interpreter) redisFunctions(forEval bool) map[string]lua.Native {
 	return functions
 }
 
-// redisTable builds the `redis` table from the given functions and the constants that belong to them.
+// redisTable builds the Lua table `redis` from the given functions. It adds the constants that these functions take,
+// such as LOG_DEBUG, and the Redis version.
 func (in *interpreter) redisTable(functions map[string]lua.Native) *lua.Table {
 	t := in.NewLibrary(functions)
 	t.Set("REDIS_VERSION", "7.0.15")

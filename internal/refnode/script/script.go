@@ -75,7 +75,7 @@ func (in *interpreter) protect(t *lua.Table) {
 	t.Freeze()
 }
 
-// setProtected changes a table that is read-only for scripts.
+// setProtected lets Go code set a key in a table that is read-only for scripts.
 func setProtected(t *lua.Table, key string, value lua.Value) {
 	t.ReadOnly = false
 	defer func() { t.ReadOnly = true }()

@@ -34,8 +34,9 @@ func (m *monitor) setDeadline(d *deadline, t time.Time) {
 
 // A deadline limits how long goroutines wait on a monitor. It is guarded by that monitor.
 //
-// Clients set a deadline for each command, so this must be cheap. The timer is therefore started only when a
-// goroutine waits. It is not reset when the deadline is extended: it just fires early and is started again.
+// Clients set a deadline for each command, so setting a deadline must be cheap. The timer is therefore started only
+// when a goroutine waits. Extending the deadline does not reset the timer: the timer just fires too early and is then
+// started again.
 type deadline struct {
 	at      time.Time // zero: no deadline
 	timer   *time.Timer

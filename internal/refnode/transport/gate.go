@@ -69,7 +69,8 @@ func (g *Gate) Wait(ctx context.Context) error {
 	return nil
 }
 
-// opening returns a channel that is closed as soon as the gate is open, which may be immediately.
+// The method `opening` returns a channel that is closed when the gate opens. If the gate is open now, the channel is
+// already closed.
 func (g *Gate) opening() <-chan struct{} {
 	g.mu.Lock()
 	defer g.mu.Unlock()

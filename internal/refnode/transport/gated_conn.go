@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// A gatedConn is a connection whose data passes the gates of a link. The embedded Conn is the
-// real connection to the peer.
+// A gatedConn is a connection whose data must pass through the gates of a [Link]. The embedded Conn is the real
+// connection to the peer.
 type gatedConn struct {
 	net.Conn
 	link Link

@@ -66,10 +66,10 @@ func (c *gatedConn) queuedWriteDone() {
 	c.changed.Broadcast()
 }
 
-// startFlush starts sending the backlog, if it has data and the gate is open.
+// startFlush starts sending the backlog, if the backlog has data and the gate is open.
 //
-// It does nothing during a direct write to c.Conn, which could end up in the middle of the backlog's data. No new
-// direct write can start during the flush, because c.holding is true.
+// It does nothing while a Write is writing directly to c.Conn, because the bytes of that Write could get mixed with
+// the bytes of the backlog. No new direct write can start during the flush, because c.holding is true.
 func (c *gatedConn) startFlush() {
 	if c.holding.Load() && c.directWrites.Load() == 0 && !c.flushing && !c.link.Out.IsShut() {
 		c.flushing = true
