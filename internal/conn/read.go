@@ -68,9 +68,11 @@ func (c *Conn) readOnce() {
 	}
 }
 
-// growBuffer enlarges c.buf to save system calls. It is called only when a read has filled the buffer, so idle
-// connections keep a small one. It does nothing if much of a large reply is still missing, because those bytes bypass
-// c.buf.
+// growBuffer enlarges c.buf to save system calls. It is called only when a read has filled the buffer, so the buffer
+// of an idle connection stays small.
+//
+// The buffer does not grow while much of a large reply is still missing. Those bytes are read directly into the memory
+// of the reply, not into c.buf.
 func (c *Conn) growBuffer() {
 	if len(c.buf) < c.opts.ReadBuffer && len(c.direct) < c.opts.ReadBuffer/2 {
 		c.buf = make([]byte, min(2*len(c.buf), c.opts.ReadBuffer))
@@ -105,8 +107,9 @@ func (c *Conn) handleRead(p []byte, err error) (notify func()) {
 	return c.checkLate(now)
 }
 
-// directMemory returns the memory reserved for the rest of a large reply. Reading directly into it saves a copy. The
-// result is nil if a read into c.buf could get more bytes. c.mu must be locked.
+// directMemory returns the memory that is reserved for the rest of a large reply. Reading directly into that memory
+// saves a copy. The result is nil if that memory is smaller than c.buf, because a read into c.buf then gets more bytes
+// at once. c.mu must be locked.
 func (c *Conn) directMemory() []byte {
 	x := c.pending.front()
 	if x == nil || x.abandoned || !x.replies.ownMemory {
@@ -176,7 +179,7 @@ func (c *Conn) errFor(x *Exchange) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if x == c.tooLarge {
-		c.tooLarge = nil // the connection must not keep the replies of x in memory
+		c.tooLarge = nil // otherwise this pointer would keep x and its replies from being garbage collected
 		return c.tooLargeErr
 	}
 	return c.closeErr
@@ -191,20 +194,20 @@ func (c *Conn) expectsReply() bool {
 	return x != nil && x.end(x.received) <= c.written
 }
 
-// dropAttributes discards the RESP3 attributes of a push message. They were stored as the start of a reply, because it
-// was not yet clear that a push would follow. c.mu must be locked.
+// dropAttributes discards the RESP3 attributes that came before a push message. When they arrived, the reader could
+// not know that they belong to a push, so it stored them as the start of a reply. c.mu must be locked.
 func (c *Conn) dropAttributes() {
 	if x := c.pending.front(); c.expected && !x.abandoned {
 		x.replies.dropPartial()
 	}
 }
 
-// hugeReply is the maximum number of bytes that are read to finish an abandoned reply. If the rest of the reply is
-// larger, the connection is retired instead.
+// hugeReply limits how many bytes are read and discarded for a reply whose caller has given up. If more bytes of that
+// reply are missing, the connection is retired: it accepts no new exchanges, and closes as soon as no caller waits.
 const hugeReply = 1 << 20
 
-// addPiece adds a piece of a reply to x, the first pending exchange. x cannot be withdrawn between two pieces, because
-// its request is already written.
+// addPiece adds a piece of a reply to x, the first pending exchange. All pieces of one reply go to the same x: an
+// exchange can be withdrawn from the queue only before its request is written.
 func (c *Conn) addPiece(x *Exchange, piece []byte, complete bool) {
 	missing := c.scan.Missing()
 	if !x.abandoned {

@@ -14,7 +14,7 @@ var past = time.Unix(1, 0)
 type deadline struct {
 	at      time.Time // zero: no deadline
 	expired bool      // the deadline has passed, so a new deadline must be set before the next read
-	turn    int64     // value of readerTurns when the deadline was set
+	turn    int64     // value of Conn.readerTurns when the deadline was set; identifies the reader that set it
 }
 
 // setReadDeadline sets the deadline for the next read. The read ends as soon as one of these happens:
@@ -31,8 +31,8 @@ func (c *Conn) setReadDeadline() {
 	c.endReadsBy(limit)
 }
 
-// endReadsBy makes reads end at t or earlier. If t is the zero time, there is
-// no deadline. c.mu must be locked.
+// endReadsBy sets the read deadline to t, unless an earlier deadline is already set and has not expired. The zero time
+// means that the caller needs no deadline. c.mu must be locked.
 func (c *Conn) endReadsBy(t time.Time) {
 	d := &c.readDeadline
 	if !d.expired && (t.IsZero() || !d.at.IsZero() && !d.at.After(t)) {
@@ -49,9 +49,11 @@ func (c *Conn) interruptRead() {
 	_ = c.nc.SetReadDeadline(past)
 }
 
-// noteExpiredRead records that a read has reached its deadline. It reports whether the current reader set that
-// deadline. Only then is the timeout a sign of a silent node. A deadline from an earlier reader or from interruptRead
-// may have been too short. c.mu must be locked.
+// noteExpiredRead records that a read has reached its deadline. It returns true if the current reader set that
+// deadline itself.
+//
+// Only such a timeout can show that the node is silent. A deadline that an earlier reader or interruptRead has set may
+// have been too short. c.mu must be locked.
 func (c *Conn) noteExpiredRead() (conclusive bool) {
 	c.readDeadline.expired = true
 	return c.readDeadline.turn == c.readerTurns
@@ -86,8 +88,9 @@ func (c *Conn) timeoutAt() time.Time {
 	return c.awaitedSince(front, c.lastRead).Add(timeout)
 }
 
-// minAfterBlock is the minimum time added to the timeout of a command such as BLPOP. An idle server checks these
-// timeouts only periodically, so it can reply 100 ms late with the default setting of "hz".
+// minAfterBlock is the minimum time that the client waits for a reply after the timeout of a command such as BLPOP has
+// passed. An idle server checks these timeouts only periodically, so it can reply 100 ms late with the default setting
+// of "hz".
 const minAfterBlock = time.Second
 
 // maxRechecks is the maximum number of additional reads after the read timeout has passed.
@@ -99,7 +102,8 @@ func (c *Conn) isSilent(now time.Time) bool {
 	if c.peeker != nil && c.peeker.state() == bytesToRead {
 		return false
 	}
-	// With TLS or without a socket, the only way to detect buffered bytes is to read again.
+	// A peek at the socket does not see bytes that TLS has buffered, and some connections have no socket. The only way
+	// to find such bytes is to read again.
 	c.rechecks++
 	return c.rechecks > maxRechecks || !now.After(c.readDeadline.at)
 }

@@ -48,7 +48,7 @@ func (s *recordingPeer) hasEnded() bool {
 	return len(s.executed) > s.last
 }
 
-// endless prevents the peer from ending the connection.
+// The method `endless` prevents the peer from ending the connection.
 func (s *recordingPeer) endless() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -115,7 +115,7 @@ func (s *recordingPeer) inParts(text string) {
 	}
 }
 
-// pauseLong sometimes sleeps long enough for watchIdle to start reading.
+// pauseLong sometimes delays a reply for so long that the client's watchIdle goroutine starts to read.
 func (s *recordingPeer) pauseLong() {
 	if s.r.IntN(1000) < s.slowReplies {
 		time.Sleep(time.Duration(s.r.Int64N(int64(300 * time.Millisecond))))

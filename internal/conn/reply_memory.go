@@ -16,11 +16,13 @@ type replies struct {
 	ownMemory bool   // the bytes in `partial` have memory of their own
 	chunk     []byte // free memory for the next small replies
 
-	// These sizes include announced bytes that have not arrived yet. Replies smaller than minOwnMemory are ignored.
+	// The next two sizes include bytes that a length header has announced but that have not arrived yet. Replies
+	// smaller than minOwnMemory are not recorded here.
 	largest   int // size of the largest reply
 	announced int // size of the incomplete reply; not reset by dropPartial
 
-	// Memory for the reply to a single request, reused for each exchange.
+	// An exchange with only one request stores its reply in these fields. The memory is reused when the Exchange is
+	// reused.
 	single  [1][]byte
 	tinyBuf [maxTiny]byte
 	scratch []byte // for a reply that is larger than tinyBuf
@@ -31,7 +33,7 @@ const (
 	// chunk stays in memory.
 	maxChunk = 64 << 10
 
-	// maxTiny is the maximum size of a single reply that is stored in the exchange itself.
+	// maxTiny is the size of tinyBuf. If an exchange has only one request, a reply up to this size is stored there.
 	maxTiny = 128
 
 	// minOwnMemory is the minimum size of a reply that gets memory of its own.
@@ -122,7 +124,7 @@ func (r *replies) growOwn(have, missing int) {
 	for size > maxTrusted && size/maxGrowth >= have {
 		size /= maxGrowth
 	}
-	size = max(size, 2*len(r.partial)) // at least double, because the total size of an array is not known in advance
+	size = max(size, 2*len(r.partial)) // at least double the buffer: the header of a RESP array does not give its size in bytes
 	r.partial = append(uncleared(size), r.partial...)
 	r.ownMemory = true
 }
@@ -132,7 +134,7 @@ func (r *replies) growOwn(have, missing int) {
 func uncleared(n int) []byte {
 	var b strings.Builder
 	b.Grow(n)
-	b.WriteByte(0) // an empty string need not point to the memory
+	b.WriteByte(0) // without this byte, b.String() would be empty, and its pointer might not point to the builder's memory
 	return unsafe.Slice(unsafe.StringData(b.String()), n)[:0]
 }
 

@@ -36,7 +36,8 @@ type transfer struct {
 // maxRaw is the maximum size of a Write with a raw system call. Raw calls must be short, because the garbage collector
 // has to wait for them.
 //
-// Normal reads are limited by Options.ReadBuffer instead. Large values are limited by maxSlice or maxLargeByCaller.
+// Other raw calls have their own limits: Options.ReadBuffer for normal reads, and maxSlice or maxLargeByCaller for
+// large values.
 const maxRaw = 64 << 10
 
 // newStream converts a *net.TCPConn to a socket. It returns any other type unchanged, because that type may be a

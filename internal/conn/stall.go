@@ -5,10 +5,11 @@ import (
 	"time"
 )
 
-// ErrStalled means that an exchange was given up to avoid waiting behind a late reply. The node may still execute the
-// requests, unless Unsent returns true for them.
+// ErrStalled means that an exchange was given up so that it does not have to wait behind a late reply. The node may
+// still execute the requests, unless Unsent returns true for them.
 //
-// The node still answers on other connections. The late reply may be huge, or the node may be delaying a write.
+// Usually only this connection is affected, for example because the late reply is huge, or because the node is
+// delaying a write command. Wait also returns ErrStalled when the connection is suspended: see SetSuspended.
 var ErrStalled = errors.New("held up behind another request on the same connection")
 
 // LateAfter is how long the next reply may take before it is considered late.
@@ -26,8 +27,8 @@ func (c *Conn) lateAt() time.Time {
 }
 
 // awaitedSince returns when the wait for the next reply began. This is the later of two times:
-//   - when `front`, the oldest pending exchange, was written
-//   - lastSign, when the node last sent something
+//   - the time when `front`, the oldest pending exchange, was written
+//   - the argument lastSign, which is the time of the last read or of the last complete reply
 //
 // The caller must hold c.mu.
 func (c *Conn) awaitedSince(front *Exchange, lastSign time.Time) time.Time {
@@ -68,15 +69,15 @@ func (c *Conn) isLate(reply int64) bool {
 	return c.lateReported && c.closeErr == nil && c.activity.replies == reply
 }
 
-// MarkStalled moves exchanges to other connections until a late reply arrives. Call it after OnLate, if the node
+// MarkStalled tells callers to use other connections until a late reply has arrived. Call it after OnLate, if the node
 // answers on another connection but the reply is still missing.
 //
-//   - The late exchange itself keeps waiting, because resending it would only make it slower.
-//   - All other repeatable exchanges move. Pending ones get ErrStalled from Wait, and new ones are rejected.
-//   - New non-repeatable exchanges should move only if the late exchange is repeatable.
+//   - The exchange whose reply is late keeps waiting, because resending it would only make it slower.
+//   - All other Repeatable exchanges get ErrStalled: pending ones from Wait, and new ones from Submit.
+//   - For new exchanges that are not Repeatable, Accepts returns false only if the late exchange is Repeatable.
 //
-// The reason for the last rule: if a write is late, the node may be delaying all writes. Another connection would not
-// help then.
+// The reason for the last rule: if the late exchange is a write command, the node may be delaying all writes. Another
+// connection would not help then.
 func (c *Conn) MarkStalled(reply int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -134,8 +135,8 @@ var errSuspended = errors.New("the node does not answer")
 
 // SetSuspended suspends or resumes the connection. A suspended connection rejects all new exchanges.
 //
-// A pending exchange gets ErrStalled from Wait if none of its bytes was written yet, or if another node can answer
-// it. All other pending exchanges keep waiting for their replies.
+// Wait returns ErrStalled for a pending exchange if none of its bytes was written yet, or if another node can answer
+// the exchange (see Exchange.AnyNode). All other pending exchanges keep waiting for their replies.
 func (c *Conn) SetSuspended(suspend bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -155,7 +155,7 @@ func TestAnyReplyEndsStall(t *testing.T) {
 	})
 }
 
-// If the reader must return ErrStalled, another caller becomes the reader.
+// The caller that is reading for all callers gets ErrStalled. Another caller must then take over the reading.
 func TestStalledConnectionSendsReaderAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p, reports := connectReportingLate(t, Options{ReadTimeout: time.Minute})

@@ -12,14 +12,14 @@ const MaxCopied = 64 << 10
 // A segment is a buffer that waits to be written. It contains either many small requests or one large request.
 type segment struct {
 	bytes      []byte
-	size       int    // number of bytes, including withdrawn requests
+	size       int    // size in bytes, including requests that were withdrawn because their callers gave up
 	appendable bool   // more requests may be appended
 	removed    []span // withdrawn requests that are still in the field `bytes`
 
 	removedBytes int // size of the withdrawn requests
 
-	loan  *loan // if not nil, it holds the request, and the field `bytes` is not used
-	later int   // number of bytes of the loan that follow this segment
+	loan  *loan // if not nil, the request is written from the caller's memory (see loan), and the field `bytes` is not used
+	later int   // if the loan is split into several segments: its number of bytes in the later segments
 }
 
 // length returns an upper bound for the number of bytes that are sent when the segment is written.
@@ -113,7 +113,7 @@ func (c *Conn) HasWritten(x *Exchange) bool {
 	return c.flushed >= c.requestEnd(x)
 }
 
-// requestEnd returns the offset at which the requests of x end.
+// requestEnd returns the offset at which the requests of x end in the connection's stream of requests.
 func (c *Conn) requestEnd(x *Exchange) int64 { return x.start + int64(x.Size()) }
 
 // queueRequest appends the request to the queue for the writer. c.mu must be

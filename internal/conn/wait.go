@@ -56,8 +56,8 @@ func (x *Exchange) sleep(done <-chan struct{}) bool {
 	}
 }
 
-// wait is the slow path of Wait. It either sleeps or reads everyone's replies. It returns when x is complete or the
-// caller gives up.
+// wait is the slow path of Wait. The caller reads the replies for all callers, or sleeps while another goroutine reads
+// them. wait returns when x is complete or the caller gives up.
 func (c *Conn) wait(ctx context.Context, x *Exchange) error {
 	for {
 		var err error
@@ -204,7 +204,7 @@ func (c *Conn) WaitFor(ctx context.Context, x *Exchange, d time.Duration) (finis
 		err = c.Wait(ctx, x)
 	}
 	if err == context.DeadlineExceeded && ctx.Err() == nil {
-		err = ErrStalled // Wait gave up because of a stall, but reported the timeout d, which had also just expired
+		err = ErrStalled // Wait gave up because of a stall. It returned DeadlineExceeded only because d expired at the same moment.
 	}
 	return err != errNotYet, err
 }

@@ -8,14 +8,14 @@ import (
 // A yield decides whether the writer or the reader should let other goroutines run first.
 //
 // Yielding gives other callers time to submit, so that one Write or Read serves more requests. With 64 callers, a GET
-// would take 2.3 times as much CPU time without it.
+// would take 2.3 times as much CPU time without yielding.
 //
-// But on a busy CPU, yielding may cost a whole time slice. So it is paused when it does not help:
-//   - after a slow yield that collected too few exchanges
-//   - after many yields in a row that collected nothing
+// But on a busy CPU, one yield may cost a whole time slice. So yielding is paused when it does not help:
+//   - after a slow yield during which too few exchanges were submitted
+//   - after many yields in a row during which nothing was submitted
 //
-// Each pause skips twice as many yields as the previous one. With a single caller, a GET would take 1.3 times as much
-// CPU time without the pauses.
+// Each pause skips twice as many yields as the previous pause. With a single caller, a GET would take 1.3 times as
+// much CPU time without the pauses.
 type yield struct {
 	skip      int // number of yields that will be skipped
 	penalty   int
@@ -64,8 +64,8 @@ func (y *yield) learn(gained int64, took time.Duration) {
 // yield.
 func (c *Conn) letOthersSubmit(y *yield) (took time.Duration) {
 	before := c.activity
-	// Also count the replies that have arrived since the previous yield. Callers may still be decoding them during
-	// this one.
+	// Count the replies since the previous yield, not only those that arrive during this yield. Their callers may
+	// still be decoding them now.
 	before.replies, y.replies = y.replies, before.replies
 	if !y.due() {
 		return 0

@@ -38,9 +38,12 @@ func (p *PerCPU) Current() *Set {
 	return c
 }
 
-// OfGoroutine picks a set of counters by the goroutine's stack address. This is cheaper than p.Current, but two
-// CPUs are more likely to get the same set. Cache hits use OfGoroutine, because p.Current would take 5 % of their
-// time. Commands would gain nothing measurable (see BenchmarkChoiceOfCounters), and many CPUs would share cache lines.
+// OfGoroutine picks a Set by the stack address of the calling goroutine. This is cheaper than p.Current, but two CPUs
+// are more likely to get the same Set.
+//
+// Hits of the client-side cache are counted with OfGoroutine, because p.Current would take 5 % of the time of a hit.
+// Commands are counted with p.Current. For them, OfGoroutine would save no measurable time (see
+// BenchmarkChoiceOfCounters), and it would make many CPUs share cache lines.
 func (p *PerCPU) OfGoroutine() *Set {
 	var onStack byte
 	const minStack = 2 << 10
@@ -64,12 +67,12 @@ func (p *PerCPU) Running() int64 {
 	return p.sum(func(c *Set) int64 { return c.Fast.Load() + c.Calls.Load() }) - ended
 }
 
-// Commands returns the number of commands on both paths.
+// Commands returns the number of all commands, including those on the fast path.
 func (p *PerCPU) Commands() int64 {
 	return p.sum(func(c *Set) int64 { return c.Fast.Load() + c.Commands.Load() })
 }
 
-// Exchanges returns the number of exchanges on both paths.
+// Exchanges returns the number of all exchanges, including those on the fast path.
 func (p *PerCPU) Exchanges() int64 {
 	return p.sum(func(c *Set) int64 { return c.Fast.Load() + c.Exchanges.Load() })
 }

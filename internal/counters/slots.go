@@ -6,14 +6,15 @@ import (
 	"github.com/slotmesh/slotmesh/hashtag"
 )
 
-// Slots counts the commands for each slot. Only commands in measured exchanges are counted.
+// Slots counts the commands for each slot. The counts are a sample: package routing measures only one in 16 exchanges
+// with a node.
 type Slots [hashtag.Slots]atomic.Uint32
 
 // SlotLoad is the number of commands for one slot.
 type SlotLoad struct {
 	Slot    uint16
 	Samples int64
-	Share   float64 // fraction of the commands for all slots
+	Share   float64 // this slot's fraction of all counted commands
 }
 
 // Hottest returns the ten slots with the most commands, in descending order.

@@ -24,7 +24,7 @@ func (d *Decoder) Reply(cmd redis.Cmder, raw []byte, keep bool) error {
 			cmd.SetErr(nil)
 			return nil
 		}
-		if text, size := resp.ReadBulk(raw, keep); size > 0 { // the old value of SET with GET: see resp.CopyText
+		if text, size := resp.ReadBulk(raw, keep); size > 0 { // SET with the option GET returns the old value; see resp.CopyText
 			cmd.SetVal(text)
 			cmd.SetErr(nil)
 			return nil
@@ -99,7 +99,7 @@ func decodeCommon(cmd redis.Cmder, raw []byte, keep bool) (err error, ok bool) {
 	return nil, ok
 }
 
-// decodeNull does the same as decodeCommon for a null reply.
+// decodeNull is like decodeCommon, but handles only null replies.
 func decodeNull(cmd redis.Cmder) (err error, ok bool) {
 	switch cmd := cmd.(type) {
 	case *redis.StringCmd:

@@ -1,6 +1,6 @@
-// Package dialect describes how the cluster protocol differs between the versions of Redis and Valkey.
-// It contains only data, and imports only the standard library. The conformance suite takes its
-// expectations from this data, so a run of the suite on a real server checks the data.
+// Package dialect describes how the cluster protocol differs between the versions of Redis and Valkey. It contains
+// only data, and imports only the standard library. The conformance tests take their expected results from this data.
+// So running them on a real server checks that the data is correct.
 //
 // The client does not use this package. It must work with every dialect without knowing the version.
 package dialect

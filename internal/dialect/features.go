@@ -8,14 +8,14 @@ func Imitated() []Version {
 	}
 }
 
-// A Feature is a behaviour that Redis 7.0 does not have. For each product, it lists the first version known to behave
-// this way. The differential test checks this on real servers.
+// A Feature is a behaviour that Redis 7.0 does not have. Its elements are the first versions of Redis and of Valkey
+// that are known to behave this way. Package difftest checks these versions against real servers.
 type Feature []Version
 
 // Has reports whether a version has a feature.
 func (v Version) Has(f Feature) bool { return v.AtLeast(f...) }
 
-// Valkey began as a copy of Redis 7.2.
+// Valkey began as a copy of Redis 7.2, so it has all features of that version.
 var (
 	since72      = Feature{Redis(7, 2), Valkey(8, 1)}
 	since74      = Feature{Redis(7, 4), Valkey(8, 1)}
@@ -30,8 +30,8 @@ var (
 	ClientInfo    = since72                            // CLIENT SETINFO and NO-TOUCH
 	RankWithScore = since72                            // ZRANK WITHSCORE
 	ScanNoValues  = since74                            // HSCAN NOVALUES
-	SortPatterns  = since74                            // BY and GET of SORT, for keys in the same slot
-	ReadLastEntry = since74                            // the ID + in XREAD
+	SortPatterns  = since74                            // the options BY and GET of SORT, if their patterns refer to keys in the same slot
+	ReadLastEntry = since74                            // XREAD accepts "+" as the ID of the last entry
 	FieldExpiry   = Feature{Redis(7, 4), Valkey(9, 1)} // HEXPIRE and related commands
 	FieldCommands = Feature{Redis(8, 0), Valkey(9, 1)} // HGETEX, HSETEX and HGETDEL
 	ValkeyOptions = sinceValkey8                       // SET IFEQ, ZSCAN NOSCORES, BITCOUNT without an end, CLIENT CAPA

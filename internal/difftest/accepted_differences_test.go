@@ -52,7 +52,8 @@ func (t acceptedDifferenceList) find(c command, a, b string) (name string, ok bo
 	return "", false
 }
 
-// reasons returns the reason for each difference that occurred. The argument counts how often each one occurred.
+// reasons returns the reason for each accepted difference that occurred. `met` maps the name of a difference to the
+// number of times that it occurred.
 func (t acceptedDifferenceList) reasons(met map[string]int) map[string]string {
 	reasons := map[string]string{}
 	for _, d := range t {
@@ -65,7 +66,8 @@ func (t acceptedDifferenceList) reasons(met map[string]int) map[string]string {
 
 var groupProgress = regexp.MustCompile(`"entries-read" \S+ \$"lag" [^ \]]+`)
 
-// acceptedInNewerVersions applies if the nodes imitate a version after Redis 7.0. The reply `b` is the real one.
+// acceptedInNewerVersions lists more accepted differences, for embedded nodes that imitate a version after Redis 7.0.
+// In the match functions, `b` is the reply of the real server.
 var acceptedInNewerVersions = acceptedDifferenceList{
 	{
 		name: "encodings, and the order of hashes and sets",

@@ -17,7 +17,8 @@ type unblock struct {
 func (w unblock) run(d *comparer) error {
 	sleeper, waker := connID{w.node, cleanConn}, connID{w.node, secondConn}
 	replies, err := d.exchange(waker, w.prepare...)
-	// The blocking command waits only if the node accepts writes for the key.
+	// The last command in w.prepare is a DEL. If it did not return an integer, the node does not accept writes for the
+	// key. The blocking command would then not wait, so skip the step.
 	if err != nil || class(replies[len(replies)-1]) != "integer" {
 		return err
 	}
@@ -49,8 +50,8 @@ func (g *generator) unblock(node int) step {
 	case strings.HasPrefix(block, "X"):
 		push = "XADD " + from + " 1-1 f v"
 	}
-	// The slot must not be in migration. Otherwise the result would depend on which of the two
-	// keys exists first.
+	// SETSLOT STABLE ends any migration of the slot. During a migration, the reply would depend on which of the two
+	// keys is created first.
 	prepare := []command{setSlot(hashtag.Slot(from), "STABLE", -1), newCommand(exact, "DEL "+from+" "+to)}
 	return unblock{node, prepare, newCommand(exact, block), newCommand(exact, push)}
 }
@@ -66,7 +67,7 @@ func (e moveWhileBlocked) run(d *comparer) error {
 	if err != nil {
 		return err
 	}
-	// If the node does not serve the slot, the blocking command would not wait.
+	// DEL returns an integer only if the node serves the slot. On any other node, the blocking command would not wait.
 	if class(replies[1]) == "integer" {
 		if err := e.moveSlot(d); err != nil {
 			return err

@@ -20,7 +20,8 @@ import (
 
 var commandsFlag = flag.Int("commands", 0, "number of random data commands, and of random server commands; the soak runs 1,000,000")
 
-// commandCount returns the length of a random test. The parameter `short` is its default.
+// commandCount returns the number of commands that a random test sends. `short` is the default, which the flag
+// -commands and SLOTMESH_SOAK override.
 func commandCount(short int) int {
 	if os.Getenv("SLOTMESH_SOAK") == "1" {
 		return max(*commandsFlag, 1_000_000)
@@ -118,7 +119,8 @@ func (s dataSide) next(c *conn) value {
 }
 
 // dataRound returns one round of random commands. The round first empties the node, and finally asks for a checksum of
-// the data. Most commands come from neighbouring templates, so that they often change the same values.
+// the data. Most commands come from templates that are close together in the list, so that they often change the same
+// values.
 func (g *generator) dataRound(all []dataTemplate) []command {
 	const length, neighbours = 250, 22
 	commands := g.fill(template{mode: kindOnly, text: "CONFIG SET stream-node-max-entries 3|100 " +
@@ -172,7 +174,7 @@ func (t acceptedDifferenceList) firstDifference(commands []command, real, embedd
 		}
 		if _, ok := t.find(c, c.mode.reduce(a.reply).String(), c.mode.reduce(b.reply).String()); ok {
 			if !slices.Equal(a.events, b.events) {
-				break // the data differs for the rest of the round
+				break // the two nodes now have different data, so the rest of the round cannot be compared
 			}
 			continue
 		}
@@ -189,7 +191,8 @@ func (t acceptedDifferenceList) firstDifference(commands []command, real, embedd
 	return "", ""
 }
 
-// imitatedVersion returns the Config.Version for the real server. It skips the test if nodes cannot imitate that server.
+// imitatedVersion returns the clustertest.Config.Version that makes embedded nodes imitate the real server. It skips
+// the test if they cannot imitate that server.
 func imitatedVersion(t *testing.T) string {
 	v := realcluster.ServerVersion(t)
 	if !slices.Contains(dialect.Imitated(), v) || runtime.GOARCH != "amd64" { // other processors round floats differently

@@ -65,8 +65,8 @@ func withoutOmitted(s step) step {
 
 var mayBlock = []string{"WAIT", "BLPOP", "BRPOP", "BLMOVE", "BRPOPLPUSH", "BLMPOP", "BZPOPMIN", "BZPOPMAX", "BZMPOP"}
 
-// afterBlockingCommand returns a filter that matches CLUSTER commands after a blocking command. Call the filter for
-// each command of a pipeline, in order.
+// afterBlockingCommand returns a filter that is true for each CLUSTER command that follows a blocking command in the
+// same pipeline. Call the filter for each command of the pipeline, in order.
 //
 // After such a sequence, a real server does not update its cluster state until some client sends another command. This
 // makes later replies unpredictable.

@@ -30,7 +30,8 @@ type generator struct {
 	moves  [len(slots)]bool // the slot is being moved
 	multi  map[connID]bool  // the connection may have an open transaction
 
-	// planned holds the remaining steps of the current plan. Unplanned steps run in between.
+	// planned holds the remaining steps of the current slot move or outage (see planSteps). Other random steps run
+	// between them.
 	planned []func() step
 
 	// The following fields describe the commands that are being created.

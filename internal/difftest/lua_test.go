@@ -31,7 +31,8 @@ func dialPair(t *testing.T, embedded deployment, proto string) nodePair {
 	return p
 }
 
-// startReset returns an embedded cluster, and gives the real cluster the same slots and no data.
+// startReset starts an embedded cluster and returns it. It resets this cluster and the real cluster (thirdReal), so
+// that both have the same slot owners and no data.
 func startReset(t *testing.T) deployment {
 	embedded := startEmbedded(t)
 	d, err := newComparer(embedded, thirdReal(t))

@@ -24,8 +24,8 @@ const (
 	millis
 	nodesText // CLUSTER NODES without times, in any order
 	infoText  // CLUSTER INFO without message counters
-	timeless  // a reply about streams, without the times of deliveries
-	timeList  // several times, without their values
+	timeless  // a reply about streams; the delivery times in it are ignored
+	timeList  // an array of TTLs or expiry times; only negative elements, such as -1 for no expiry, are compared exactly
 )
 
 // clockTolerance is the maximum difference, in seconds, between the times that the two sides

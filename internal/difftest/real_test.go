@@ -27,8 +27,8 @@ func realPair(tb testing.TB) (a, b *realcluster.Cluster) {
 	return all[0], all[1]
 }
 
-// thirdReal returns the real cluster for comparisons with embedded nodes. It is separate from realPair, so that tests
-// on that pair cannot affect its epochs.
+// thirdReal returns the real cluster for comparisons with embedded nodes. It is not one of the two clusters of
+// realPair, so that tests on those two cannot change its epochs.
 func thirdReal(tb testing.TB) *realcluster.Cluster {
 	tb.Helper()
 	return startedReal(tb)[2]
@@ -93,8 +93,8 @@ const pollEvery = 5 * time.Millisecond
 // silenceBus ensures that only commands change the nodes. It stops the messages between nodes, and the background
 // deletion of expired keys.
 //
-// The messages stop because all nodes are told to ignore pongs. After each ping, a node then waits half the node
-// timeout before it pings that peer again.
+// To stop the messages, it tells all nodes to ignore pongs. A node that gets no pong from a peer waits half the node
+// timeout, here 12 hours, before it pings that peer again.
 func silenceBus(ctx context.Context, c *realcluster.Cluster) error {
 	const pong = 1
 	if err := poll(ctx, func() error { return sameEpoch(ctx, c) }); err != nil {

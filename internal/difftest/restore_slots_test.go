@@ -99,8 +99,8 @@ func (s *side) learnEpoch(node int) error {
 	return err
 }
 
-// bumpEpochs sends CLUSTER BUMPEPOCH to each node. A node replies STILL or BUMPED depending on earlier runs, so only
-// the types of the replies are compared.
+// bumpEpochs sends CLUSTER BUMPEPOCH to each node. Only the types of the replies are compared, because earlier runs
+// determine whether a node replies STILL or BUMPED.
 func (d *comparer) bumpEpochs() error {
 	for node := range nodes {
 		if _, err := d.exchange(connID{node, cleanConn}, newCommand(kindOnly, "CLUSTER BUMPEPOCH")); err != nil {

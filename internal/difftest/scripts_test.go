@@ -17,7 +17,8 @@ var scripts = map[string]string{
 	// Commands for lexicographic ranges need a sorted set in which all scores are equal. The script creates one first.
 	"lex": `redis.call('DEL',KEYS[1]) redis.call('ZADD',KEYS[1],0,'m1',0,'m3',0,'m5') ` +
 		`return redis.call(ARGV[1],KEYS[1],ARGV[2],ARGV[3])`,
-	// This script compares the order of elements, which is predictable only in compact encodings.
+	// This script lets the test compare the order of elements. That order is predictable only in compact encodings, so
+	// the script returns nothing for a hash table.
 	"ordered":   `if redis.call('OBJECT','ENCODING',KEYS[1])~='hashtable' then return redis.call(ARGV[1],KEYS[1]) end`,
 	"call":      `return redis.pcall(unpack(ARGV))`,
 	"nocluster": "#!lua flags=no-cluster\nreturn 1",

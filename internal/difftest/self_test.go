@@ -99,7 +99,7 @@ func (d *comparer) understands(t *testing.T, g *generator, s template) bool {
 		at := connID{0, 0}
 		replies, err := d.exchange(at, g.fill(s)...)
 		require.NoError(t, err)
-		d.drop(at) // if the template has sent MULTI, later commands would be queued
+		d.drop(at) // the template may have sent MULTI; a new connection keeps later commands out of that transaction
 		text := string(replies[0])
 		if !strings.Contains(text, "syntax error") && !strings.Contains(text, "unknown ") &&
 			!strings.Contains(text, "wrong number of arguments") {

@@ -41,7 +41,7 @@ func serverTemplates(tb testing.TB) (all []serverTemplate) {
 
 // A serverStep has the commands that one client sends in one write.
 type serverStep struct {
-	name     string // the test reports one difference for each name
+	name     string // the test reports only the first difference among the steps with this name
 	client   int
 	commands []command
 	mask     mask
@@ -58,18 +58,19 @@ func (g *generator) serverStep(s serverTemplate) serverStep {
 		c := &step.commands[0]
 		g.makeInvalid(c)
 		for i, arg := range c.args {
-			c.args[i] = strings.ReplaceAll(arg, "\x00", "") // only Redis cuts a name at a null byte
+			c.args[i] = strings.ReplaceAll(arg, "\x00", "") // remove null bytes: Redis cuts a name off at a null byte, but an embedded node does not
 		}
 	}
-	// Redis 7.0.15 can crash if a subscriber changes its own user, so the default user sends ACL SETUSER.
+	// Redis 7.0.15 can crash if a subscribed client changes its own ACL user. So RESET comes before ACL SETUSER: it
+	// ends the subscriptions and switches to the default user.
 	if s.admin || strings.HasPrefix(s.text, "ACL SETUSER") || g.chance(10) {
 		step.commands = append(g.fill(template{text: resetConnection}), step.commands...)
 	}
 	return step
 }
 
-// serverRound returns one round of random steps, starting with a reset of the node. Most commands come from
-// neighbouring templates, so that they affect each other.
+// serverRound returns one round of random steps, starting with a reset of the node. Most commands come from templates
+// that are close together in the list, so that the commands affect each other.
 func (g *generator) serverRound(all []serverTemplate, parameters []parameter) []serverStep {
 	const length, neighbours = 100, 16
 	steps := []serverStep{g.serverStep(serverTemplate{text: resetServer, admin: true})}
@@ -106,7 +107,7 @@ func TestServerCommandsReplyLikeRedis(t *testing.T) {
 				t.Errorf("%v\n%s\nafter: %v", step, showDifference(want, got), steps[max(0, i-10):i])
 			}
 			reported[step.name] = true
-			break // the states may differ for the rest of the round
+			break // the two nodes may now be in different states, so the rest of the round cannot be compared
 		}
 	}
 }
@@ -126,7 +127,7 @@ func showDifference(real, embedded string) string {
 	return "real:     " + part(real) + "\nembedded: " + part(embedded)
 }
 
-// A parameter is a parameter of the real server, with its initial value.
+// A parameter is a configuration parameter of the real server, with its initial value.
 type parameter struct{ name, initial string }
 
 var excludedParameters = exclusions{
@@ -137,7 +138,8 @@ var excludedParameters = exclusions{
 	{"maxmemory maxmemory-clients latency-monitor-threshold", "with small values, later replies depend on memory or on time"},
 }
 
-// parametersOf also leaves out the parameters for TLS, which only some builds of Redis have.
+// parametersOf returns the configuration parameters of the real server, sorted by name. It leaves out
+// excludedParameters, and the TLS parameters, which only some builds of Redis have.
 func parametersOf(real *serverSide) (all []parameter) {
 	real.do(0, "CONFIG SET slowlog-log-slower-than -1")
 	for pair := range slices.Chunk(real.do(0, "CONFIG GET *").elems, 2) {
@@ -152,7 +154,8 @@ func parametersOf(real *serverSide) (all []parameter) {
 var parameterValues = strings.Split("|yes|NO|x|0|1|-1|100|1000|65536|2147483648|9223372036854775807|1.5|2mb|1G|1 2|1 2 3|"+
 	"KEA|Eg$|allkeys-lru|always|hostname|nosave now|save nosave|{x}|{port}|1 2 3000|pubsub 1mb 1mb 10", "|")
 
-// parameterStep sets a parameter, reads it and restores it. A transaction ensures that no timer sees the value.
+// parameterStep returns a step that sets a parameter to a random value, reads it, and restores it. The commands run in
+// a transaction, so that the server's periodic tasks never use the random value.
 func (g *generator) parameterStep(p parameter) serverStep {
 	set := func(text string) command { return command{args: []string{"CONFIG", "SET", p.name, text}} }
 	commands := append(g.fill(template{text: resetConnection + " ; MULTI"}),

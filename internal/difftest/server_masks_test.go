@@ -19,17 +19,19 @@ var masks = map[string]mask{
 	"pairs":     pairs.reduce,
 	"unordered": everywhere(sorted.reduce),
 
-	// The content is random, or is a time. For FUNCTION DUMP, only Redis compresses it.
+	// These masks ignore the content, because it is random or is a time. The payload of FUNCTION DUMP differs too,
+	// because only Redis compresses it.
 	"types":  everywhere(func(v value) value { v.text = ""; return v }),
 	"length": func(v value) value { v.text = strconv.Itoa(len(v.text)); return v },
 
-	// Addresses, ages and buffers differ between any two servers. The lone number is the age in ACL LOG.
+	// Addresses, ages and buffers differ between any two servers. The last alternative of the pattern matches a value
+	// that is only a number: the age in ACL LOG.
 	"clients": without(`\b(l?addr|fd|age|idle|qbuf|qbuf-free|\w+-mem|rbs|rbp|obl|oll|omem|events)=\S*|^[\d.]+$`),
 	"monitor": without(`^[\d.]+ \[0 \S+\]`),
 	"slowlog": everywhere(withoutSlowlogTimes),
 
-	// Ignore the text of command rules. An embedded node shows them as given, but Redis rewrites them in an equivalent
-	// form. Their effect is compared with ACL DRYRUN.
+	// Ignore the text of ACL rules for commands, such as "+get". An embedded node shows these rules as they were
+	// given, but Redis rewrites them in an equivalent form. The test uses ACL DRYRUN to compare their effect instead.
 	"rules": without(`(^| )[+-][^ )]+`),
 
 	// These replies contain durations, amounts of memory, and facts about the process.
@@ -67,7 +69,7 @@ func withoutNumber(v value) value {
 	return v
 }
 
-// withoutSlowlogTimes keeps the arguments and the client name of an entry.
+// withoutSlowlogTimes reduces a SLOWLOG entry to the command's arguments and the client name.
 func withoutSlowlogTimes(v value) value {
 	if len(v.elems) == 6 && v.elems[0].kind == resp.Int {
 		v.elems = []value{v.elems[3], v.elems[5]}

@@ -15,11 +15,12 @@ import (
 	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
-// endMark is an unknown command that marks the end of a step's replies. A node answers it in every connection state.
-// The mark is needed because other commands may have no reply, or several.
+// endMark is sent as a command after each step. No node knows this command, so every node replies with an error, in
+// every connection state. That error marks the end of the step's replies. Counting the replies would not work, because
+// some commands have no reply, or several.
 const endMark = "end-of-step"
 
-// connectionClosed follows the last reply of a connection that the node has closed.
+// connectionClosed is a placeholder that the test appends to the replies when the node has closed the connection.
 var connectionClosed = value{kind: resp.Error, text: "<closed>"}
 
 // A serverSide is one node with two clients.
@@ -35,7 +36,7 @@ func newServerSide(t *testing.T, addr string) *serverSide {
 	t.Cleanup(func() { s.drop(0); s.drop(1) })
 	s.connect(0)
 	s.do(0, "CLIENT KILL TYPE normal") // CLIENT LIST must show only the clients of the test
-	s.do(0, "CLUSTER BUMPEPOCH")       // SET-CONFIG-EPOCH depends on whether the node has an epoch
+	s.do(0, "CLUSTER BUMPEPOCH")       // give the node an epoch, because the reply to SET-CONFIG-EPOCH depends on whether it has one
 	s.nodeID = s.do(0, "CLUSTER MYID").text
 	return s
 }
@@ -105,7 +106,8 @@ func (s *serverSide) exchange(client int, requests []byte) (received []value) {
 	return append(received, connectionClosed)
 }
 
-// run returns the masked replies to a step, and then the messages that the other client has received.
+// run sends a step and returns its replies, with the step's mask applied. The result ends with the messages that the
+// other client has received.
 func (s *serverSide) run(step serverStep) string {
 	me, other := step.client, 1-step.client
 	placeholders := map[string]string{

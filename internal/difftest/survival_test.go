@@ -23,7 +23,7 @@ import (
 
 var surviveFlag = flag.Duration("survive", 0, "additional duration of TestNodesSurviveRandomRequests")
 
-// turnMark splits the input of survive. A new client sends each part.
+// turnMark separates the parts of the input of the function `survive`. Each part is sent by a new client.
 const turnMark = "\x01\x01"
 
 // survive checks that a master and its replica survive the input. Several clients send their parts of the input,
@@ -123,7 +123,7 @@ func FuzzRequests(f *testing.F) {
 	m := newMutator(f, 1)
 	f.Add(m.input())
 	f.Add([]byte("MONITOR\n" + turnMark + "XREAD BLOCK 0 STREAMS k $\n" + turnMark + "EVAL 'while true do end' 0\n" + turnMark + "GET k\n"))
-	for range 4 { // the fuzzer changes short inputs faster
+	for range 4 { // also add short inputs, which the fuzzer can mutate faster
 		var input []byte
 		for _, step := range m.serverRound(serverTemplates(f), []parameter{{"timeout", "0"}})[:20] {
 			for _, c := range step.commands {

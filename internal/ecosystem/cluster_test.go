@@ -22,8 +22,9 @@ const (
 	pollEvery = 5 * time.Millisecond
 	callers   = 4 // number of goroutines that use a library at the same time
 
-	// electionInterval is the minimum time between two promotions of the same real node. It lets the votes from the first
-	// election expire, which takes 4 * NodeTimeout. If the node reused old votes, the other masters would reject it.
+	// electionInterval is the minimum time between two promotions of the same real node. The votes from the first
+	// election must expire first, which takes 4 * NodeTimeout. If the node won the second election with those old
+	// votes, the other masters would not accept it as a master.
 	electionInterval = 5 * time.Second
 )
 
@@ -109,10 +110,10 @@ func callDuring(t *testing.T, work func(n int) error, changes ...change) {
 	require.NoError(t, group.Wait())
 }
 
-// moveSlot returns a change that moves the key's slot to another master. The migration stays open until the client has
-// received a redirection or an error.
+// moveSlot returns a change that moves the key's slot to another master. The change does not finish the migration
+// until the client has received a redirection or an error.
 //
-// The test must therefore keep creating new keys in the slot. Commands for existing keys are not redirected.
+// So the test must keep creating new keys in the slot, because commands for existing keys are not redirected.
 func (c *cluster) moveSlot(client *slotmesh.Client, key string) change {
 	return func(ctx context.Context) error {
 		slot := hashtag.Slot(key)

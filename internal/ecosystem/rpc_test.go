@@ -24,7 +24,7 @@ type text = wrapperspb.StringValue
 func usePsrpc(t *testing.T, c *cluster, client *slotmesh.Client) {
 	service := func() *info.ServiceDefinition {
 		s := &info.ServiceDefinition{Name: "greeter", ID: rand.NewString()}
-		s.RegisterMethod("greet", false, false, true, false) // a server claims a request before it answers
+		s.RegisterMethod("greet", false, false, true, false) // `true` means that a server must claim a request before it answers, so only one server answers
 		return s
 	}
 	for range 2 {

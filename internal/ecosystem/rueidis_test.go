@@ -13,7 +13,7 @@ import (
 
 // By default, rueidis needs RESP3 and CLIENT TRACKING.
 func TestRueidisCachesOnEmbeddedNodes(t *testing.T) {
-	const key = "{b}" // at the first master
+	const key = "{b}" // the first master serves this key
 	ctx, c := t.Context(), clustertest.Start(t, clustertest.Config{Replicas: 1})
 	client, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: c.Addrs()})
 	require.NoError(t, err)

@@ -32,10 +32,14 @@ func New(ctx context.Context, key string) *redis.StringCmd {
 }
 
 // Answered returns a GET whose result is a copy of value. The copy is necessary, because StringCmd.Bytes lets the user
-// modify the result. It has its own allocation, so that a user who keeps it does not keep the command and ctx too.
+// modify the result.
+//
+// The copy is allocated separately from the command. So a user who keeps only the result does not keep the command and
+// ctx in memory too.
 func Answered(ctx context.Context, key string, value []byte) *redis.StringCmd {
 	c, text := newCommand(key), ""
-	// One statement lets the CPU copy the value while it completes the writes of NewStringCmd.
+	// Both assignments are in one statement for speed: the CPU can copy the value while it is still storing the result
+	// of NewStringCmd.
 	c.cmd, text = *redis.NewStringCmd(ctx, c.args[:]...), resp.CopyText(value)
 	c.cmd.SetVal(text)
 	return &c.cmd

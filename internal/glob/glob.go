@@ -22,8 +22,8 @@ func lower(c byte) byte {
 // match implements Match and MatchFold. It applies the function `fold` to each byte of the pattern
 // before it compares the byte.
 func match(pattern, name []byte, fold func(byte) byte) bool {
-	// After a mismatch, the last star consumes one more byte. Matching then restarts from these positions in the pattern
-	// and in the name.
+	// afterStar is the pattern after the last "*", and resume is the part of the name that this "*" has not consumed.
+	// After a mismatch, the "*" consumes one more byte, and matching restarts from these two positions.
 	var afterStar, resume []byte
 	for len(name) > 0 {
 		if bytes.HasPrefix(pattern, []byte("*")) {

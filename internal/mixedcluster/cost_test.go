@@ -14,8 +14,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/bussim"
 )
 
-// A stalled server sends fewer gossip messages than predicted. The test therefore repeats the measurement until one
-// result matches the simulation.
+// On a busy machine, a real server may be delayed and send fewer gossip messages than predicted. The test therefore
+// repeats the measurement until one result matches the simulation.
 func TestSimulationPredictsTheGossipOfRealServers(t *testing.T) {
 	t.Parallel()
 	const timeout = 5 * time.Second

@@ -101,8 +101,8 @@ func TestManualFailoversInBothDirectionsNeedNoCopy(t *testing.T) {
 			}
 			return !master.isMaster()
 		})
-		// After a slow failover, accept a full resync too. The old master may have continued its own replication stream
-		// in the meantime, which rules out a partial resync.
+		// The test expects a partial resync, unless the failover was slow. During a slow failover, the old master may
+		// have added more bytes to its own replication stream. It then needs a full resync.
 		stalled := time.Since(start) > 4*time.Second
 		master, replica = replica, master
 		replica.awaitFollowing(master, master)

@@ -56,8 +56,8 @@ func TestRedisCLIManagesEmbeddedNodesUnderLoad(t *testing.T) {
 	require.Equal(t, "0", added.do("dbsize"))
 	cli("del-node %s %s", first.addr, added.id)
 
-	// Stop this node, because it forms a separate cluster. It would be a second owner of the slot that is migrated
-	// below.
+	// Stop the master that clustertest has started. It is not part of the cluster that redis-cli has created, so it
+	// would be a second owner of the slot that is migrated below.
 	require.NoError(t, c.Kill(c.Addrs()[0]))
 
 	// Use a slot that the background writer does not touch. Writes after an ASK redirect can get lost while redis-cli

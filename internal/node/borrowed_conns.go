@@ -82,8 +82,8 @@ func (p *Pool) takeIdle(from permits) *conn.Conn {
 
 // openBorrowed opens a connection for one borrower. The caller must hold p.mu.
 //
-// If the borrower gives up, the dial continues for the benefit of a later borrower. At most maxUnclaimed dials continue
-// in this way; any others are cancelled.
+// If the borrower gives up, the dial continues, so that a later borrower can use the connection. But if maxUnclaimed
+// such dials are already running, the dial is cancelled.
 func (p *Pool) openBorrowed(ctx context.Context, from permits, hasPermit bool) *Opening {
 	if p.closed {
 		return p.failedOpening(conn.ErrClosed)
@@ -124,8 +124,8 @@ func (p *Pool) openBorrowed(ctx context.Context, from permits, hasPermit bool) *
 	return o
 }
 
-// openWithPermit opens a connection. If hasPermit is false, it first waits for a permit. After such a wait, it reuses
-// an idle connection if there is one.
+// openWithPermit opens a connection. If hasPermit is false, it first waits for a permit. If a connection is idle after
+// that wait, it returns this connection instead of opening a new one.
 func (p *Pool) openWithPermit(ctx context.Context, from permits, hasPermit bool) (*conn.Conn, error) {
 	if !hasPermit {
 		if err := p.waitForPermit(ctx); err != nil {

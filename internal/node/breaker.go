@@ -30,8 +30,8 @@ const (
 	BreakerHalfOpen                     // allows one attempt as a trial
 )
 
-// trialEvery is how long an open breaker waits before it allows a trial attempt. It is shorter than the pause between
-// health probes, so every probe is allowed and serves as a trial.
+// trialEvery is how long an open breaker waits before it allows one attempt as a trial. This time is shorter than the
+// pause between health probes, so the breaker allows every probe as its next trial.
 const trialEvery = 50 * time.Millisecond
 
 // A CircuitBreaker is a Breaker that opens after several failed probes or connection attempts in a row.

@@ -9,10 +9,10 @@ import (
 // reconnectEvery limits Reconnect to once per interval. Further calls within the interval do nothing.
 const reconnectEvery = time.Second
 
-// Reconnect replaces all connections, in case the node's host name now resolves to a new IP address. An old connection
-// accepts no more requests, and closes when no caller is waiting for a reply.
+// Reconnect replaces all connections, in case the node's host name now resolves to a new IP address. The old
+// connections accept no more requests, and each of them closes when no caller is waiting for a reply.
 //
-// Reconnect takes effect at most once per reconnectEvery.
+// Reconnect does nothing if it has already replaced the connections within the last reconnectEvery.
 func (p *Pool) Reconnect() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -31,7 +31,8 @@ func (p *Pool) ReconnectNow() {
 	p.retireAll()
 }
 
-// retireAll retires all connections, including those that are being opened. The caller must hold p.mu.
+// retireAll retires all connections, including those that are being opened. A retired connection accepts no more
+// requests, and closes when no caller is waiting for a reply. The caller must hold p.mu.
 func (p *Pool) retireAll() {
 	p.generation++
 	for _, c := range p.allConns() {

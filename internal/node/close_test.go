@@ -42,8 +42,8 @@ func TestCloseEndsAllExchangesAndWaits(t *testing.T) {
 	})
 }
 
-// allConns must include idle connections, because one may be borrowed just after allConns has returned. If it were
-// missing from the list, it would never be closed.
+// Pool.allConns must include idle connections, because an idle connection may be borrowed just after allConns has
+// returned. If that connection were missing from the list, it would never be closed.
 func TestBorrowedConnectionIsClosedToo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, p := newFakeNode(t, PoolOptions{})

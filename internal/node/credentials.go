@@ -64,10 +64,10 @@ func (p *Pool) renewLogin(ctx context.Context, c *conn.Conn) {
 	}
 }
 
-// connsWithOtherLogin records new credentials and returns the shared connections that do not use them yet. It also
-// starts to reauthenticate the idle connections.
+// connsWithOtherLogin stores the new credentials `as` in the pool, and returns the shared connections that do not use
+// them yet. It also starts to authenticate the idle connections with them.
 //
-// The caller must read p.renewals before fetching the credentials, and pass that value.
+// The argument `renewals` must be the value that p.renewals had before the caller fetched the credentials.
 func (p *Pool) connsWithOtherLogin(as conn.Login, renewals uint64) (shared []*conn.Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -87,8 +87,8 @@ func (p *Pool) connsWithOtherLogin(as conn.Login, renewals uint64) (shared []*co
 
 // makeIdle keeps c for the next borrower, or closes c if it is unusable or not needed. The caller must hold p.mu.
 //
-// If the credentials have changed, c first authenticates again. Replacing c would cost more, because the credential
-// provider may sign a new token for each new connection.
+// If the credentials have changed, c first authenticates again. Opening a new connection instead would cost more,
+// because Handshake.Credentials may sign a new token for each new connection.
 func (p *Pool) makeIdle(c *conn.Conn) {
 	switch {
 	case p.closed || c.Closing() || c.Unanswered() > 0 || len(p.idle) >= maxIdle:
@@ -117,8 +117,8 @@ func (p *Pool) authenticateIdle(c *conn.Conn, as conn.Login) {
 
 // hasOldLogin reports whether the credentials have changed since c was opened. The caller must hold p.mu.
 //
-// Comparing the logins is not enough, because Handshake.Credentials may give each connection its own token. So there
-// must also have been a renewal.
+// A different login alone does not prove a change, because Handshake.Credentials may give each connection its own
+// token. So the result is true only if the pool has also renewed its credentials since c was opened.
 func (p *Pool) hasOldLogin(c *conn.Conn) bool {
 	return c.Renewals < p.loginRenewals && c.Login() != p.login
 }

@@ -111,7 +111,7 @@ func (e *callbackError) Unwrap() error { return e.err }
 // has rejected a step. No error contains the credentials.
 func Open(ctx context.Context, nc net.Conn, h Handshake, opts conn.Options) (*conn.Conn, resp.Protocol, error) {
 	onLate := opts.OnLate
-	opts.OnLate = nil // during the handshake no caller waits for a reply, so late replies are not reported
+	opts.OnLate = nil // do not report late replies during the handshake: no caller has sent a request on this connection yet
 	c := conn.New(nc, opts)
 	protocol, err := h.run(ctx, c)
 	if err == nil && opts.Listener != nil {
@@ -141,8 +141,9 @@ func (h *Handshake) run(ctx context.Context, c *conn.Conn) (protocol resp.Protoc
 	if protocol, err = h.logIn(ctx, c, login, append(h.settings(), h.askIdentity(&node)...)); err != nil {
 		return 0, err
 	}
-	// Check the node before OnConnect, which must not run on a node of another cluster. After a NOAUTH reply, the order
-	// is reversed: the check needs a login, and OnConnect may provide it.
+	// Check the node before OnConnect, because OnConnect must not run on a node of another cluster. The exception is a
+	// node that has replied NOAUTH to CLUSTER MYID. The check needs a login, and OnConnect may send AUTH, so such a
+	// node is checked after OnConnect.
 	if !node.needsAuth {
 		err = h.checkNode(ctx, c, node.id)
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/conn"
 )
 
-// checkStep is the name of all handshake steps that identify the node's cluster.
+// checkStep is the value of HandshakeError.Step for all commands that check which cluster the node belongs to.
 const checkStep = "CLUSTER"
 
 // A Send sends one command during the handshake and returns its reply in the wire format. This may be an error reply.

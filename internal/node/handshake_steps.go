@@ -195,8 +195,9 @@ func refusal(reply []byte) (answer string, refused bool) {
 // withoutSecret cuts off an error reply just before the secret. A reply can contain the secret because a proxy may
 // quote all or part of the command.
 //
-// Known Redis messages quote nothing, and stay unchanged. Cutting them could even reveal the secret: if a well-known
-// message ended just before the word "password", anyone could guess that this word is the secret.
+// Well-known Redis messages never quote the command, so they stay unchanged. Cutting them could even reveal the
+// secret. Suppose that the password is "password": the reply would become "WRONGPASS invalid username-...", and anyone
+// could guess the missing word.
 func withoutSecret(answer, secret string) string {
 	const beginning = 8 // length of the secret's prefix to search for, in bytes
 	before, _, found := strings.Cut(answer, secret[:min(len(secret), beginning)])

@@ -15,8 +15,8 @@ const (
 	Down                  // the breaker is open: several attempts to connect have failed in a row
 )
 
-// String returns "up", "suspect" or "away". Down is called "away" for compatibility with data that users may have
-// stored.
+// String returns "up", "suspect" or "away". The text for Down is "away", because users may have stored data that
+// contains this text.
 func (h Health) String() string {
 	switch h {
 	case Up:
@@ -71,8 +71,8 @@ func (c *healthState) current() Health {
 // Health returns the health of the node.
 func (p *Pool) Health() Health { return p.health.current() }
 
-// maxSlowTime is how long the pool assumes that a Suspect node is only slow. A node that stays Suspect for longer
-// is treated like a node that is Down.
+// maxSlowTime is how long the pool assumes that a Suspect node is slow but has not failed. A node that stays Suspect
+// for longer is treated like a node that is Down.
 const maxSlowTime = time.Second
 
 // LongUnavailable reports whether the node is Down, or has been Suspect for at least
@@ -161,7 +161,7 @@ func (p *Pool) applyHealth(next func(was Health) Health, cause error) HealthChan
 		p.suspendShared(nil)
 	case was == Up:
 		select {
-		case <-p.signsOfLife: // discard a signal that came before the node became unavailable
+		case <-p.signsOfLife: // discard an old signal, so that only data or a connection from now on counts as a sign of life
 		default:
 		}
 		p.health.unavailable.Store(err)

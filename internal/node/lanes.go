@@ -14,15 +14,15 @@ import (
 type Lane uint8
 
 const (
-	MainLane       Lane = iota // carries reads and writes; the writes move to other lanes once one of them gets conn.ErrRisky
+	MainLane       Lane = iota // reads and writes; after a write has got conn.ErrRisky here, writes use the lanes below
 	ShortWriteLane             // writes that return a number or a status, and reads whose reply was recently small
 	OtherWriteLane             // other writes, such as LPOP and scripts
 	LargeWriteLane             // writes with a large request or reply
 	LargeReadLane              // reads with a large reply
 	HugeReadLane               // read commands whose reply occupies a connection for a long time
 
-	// The tracked lanes have CLIENT TRACKING enabled. There is one each for Small, Large and Huge replies. Only reads for
-	// the client-side cache use them, so that the node tracks no other keys.
+	// The connections of the tracked lanes have CLIENT TRACKING enabled. There is one lane for each reply Size: Small,
+	// Large and Huge. Only reads for the client-side cache use these lanes, so that the node tracks no other keys.
 	TrackedLane
 	TrackedLargeLane
 	TrackedHugeLane
@@ -34,8 +34,9 @@ const (
 func (l Lane) IsHuge() bool { return l == HugeReadLane || l == TrackedHugeLane }
 
 const (
-	// maxLaneWait is how long callers wait for a lane to connect before they fall back to MainLane. It is longer than
-	// conn.LateAfter, which gives the pool time to notice if a large reply is blocking MainLane.
+	// maxLaneWait is how long callers wait for the connection of an optional lane to open. After that, they use
+	// MainLane instead. The wait is longer than conn.LateAfter, so that the pool can first notice whether a large
+	// reply is blocking MainLane.
 	maxLaneWait = 2 * conn.LateAfter
 
 	// laneRetryPause is how long the pool waits before it dials again after a failed dial for an optional lane.
@@ -89,7 +90,7 @@ func (p *Pool) InLane(l Lane, repeatable bool) (*conn.Conn, *Opening) {
 			return best, nil
 		case c.Accepts(repeatable) && (!l.IsHuge() || c.Unanswered() == 0):
 			return c, nil
-		case l < LargeWriteLane: // c is stalled, so skip it; small writes can use MainLane instead
+		case l < LargeWriteLane: // skip the stalled c: if this lane has no other connection, small writes use MainLane
 		case best == nil || c.Unanswered() < best.Unanswered():
 			best = c
 		}
@@ -97,8 +98,9 @@ func (p *Pool) InLane(l Lane, repeatable bool) (*conn.Conn, *Opening) {
 	return best, nil
 }
 
-// openOptional starts a dial for s in an optional lane, unless one is already running. It returns nil if waiting is not
-// worthwhile, because the dial is too slow or a recent dial has failed. The caller must hold p.mu.
+// openOptional starts a dial for s in an optional lane, unless a dial is already running. It returns nil if the caller
+// should not wait: the dial has already taken longer than maxLaneWait, or a recent dial has failed. The caller must
+// hold p.mu.
 func (p *Pool) openOptional(l Lane, s *sharedConn) *Opening {
 	if s.dialing || time.Now().Before(s.retryAt) {
 		return s.opening

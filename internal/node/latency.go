@@ -31,8 +31,8 @@ func (l *Latency) AddSingle(took time.Duration) {
 	l.add(took)
 }
 
-// AddGivenUp records how long a caller waited before it gave up on a command. This is only a lower bound of the real
-// latency, so it is ignored unless it exceeds the average.
+// AddGivenUp records how long a caller waited before it gave up on a command. The real latency is unknown, but is at
+// least that long. So the time is recorded only if it is above the average latency.
 func (l *Latency) AddGivenUp(after time.Duration) {
 	if int64(after) > l.single.Load() {
 		l.add(after)
@@ -67,9 +67,9 @@ func (l *Latency) Single() float64 { return float64(l.single.Load()) }
 // Batch returns the recent average latency of a whole batch in nanoseconds, or 0 if it is unknown.
 func (l *Latency) Batch() float64 { return float64(l.batch.Load()) }
 
-// adjustUsual estimates the 95th percentile (see usualShare) without storing any measurements. If a command takes
-// longer than the estimate, the estimate rises by a large step. If not, it falls by a small step. The steps cancel out
-// when 5% of the commands take longer.
+// adjustUsual updates the estimate of the 95th percentile (see usualShare) without storing any measurements. If a
+// command takes longer than the estimate, the estimate rises by a large step. If not, it falls by a small step. So the
+// estimate is stable when 5% of the commands take longer than it.
 func (l *Latency) adjustUsual(took int64) {
 	usual := l.usual.Load()
 	switch step := usual / 16; {

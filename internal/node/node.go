@@ -100,7 +100,8 @@ func (n *Node) noteReadOnly(known bool) {
 
 // TakesReads reports whether the client may choose this node for a read that several nodes could serve.
 //
-// If the node is unavailable and the pool has stopped probing it, calling TakesReads starts the probes again.
+// It has a side effect: if the node is unavailable and the pool has stopped probing it, the pool starts to probe it
+// again.
 func (n *Node) TakesReads() bool { return n.Pool.Unavailable() == nil && !n.isAvoided() }
 
 func (n *Node) isAvoided() bool {

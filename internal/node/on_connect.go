@@ -43,7 +43,7 @@ func (h *Handshake) runOnConnect(ctx context.Context, c *conn.Conn, protocol res
 		Protocol: int(protocol),
 		Dialer: func(context.Context, string, string) (net.Conn, error) {
 			if dialed {
-				return nil, net.ErrClosed // c has failed, and the handshake cannot continue on another connection
+				return nil, net.ErrClosed // go-redis dials again only if c has failed, and the handshake cannot continue on another connection
 			}
 			dialed = true
 			return &clientConn{ctx: ctx, c: c}, nil

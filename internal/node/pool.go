@@ -45,8 +45,8 @@ type Pool struct {
 	Sizes ReplySizes
 	// SmallReads remembers the reads that may share a connection with writes.
 	//
-	// It is a pointer because a running timer refers to it. If it were stored inside the Pool, the timer would keep the
-	// whole Pool from being garbage collected.
+	// The field is a pointer because a running timer refers to the SmallReads. If the SmallReads were stored inside
+	// the Pool, the timer would keep the whole Pool from being garbage collected.
 	SmallReads *SmallReads
 
 	signsOfLife chan struct{} // signals that an unavailable node has sent data or accepted a connection; capacity 1
@@ -72,8 +72,8 @@ const (
 
 	// maxUnclaimed limits how many dials may continue after their borrowers have given up.
 	//
-	// Some must continue, because a dial may take longer than any borrower waits. With a limit of 0, these borrowers
-	// would never get a connection.
+	// The limit must not be 0. If dialling takes longer than the borrowers are willing to wait, every dial would be
+	// cancelled, and no borrower would ever get a connection.
 	maxUnclaimed = 4
 
 	// borrowedBuffer is the size of the read buffer of a borrowed connection, in bytes.

@@ -10,11 +10,13 @@ import (
 const (
 	// probeTimeout is the time limit for a probe, including the time to connect.
 	//
-	// The limit is short because a new probe reaches a recovered node at once. An old probe would have to wait for a TCP
-	// retransmission, whose delay doubles each time.
+	// The limit is short so that the pool soon sends a new probe, which reaches a recovered node at once. An old probe
+	// would reach the node only with the next TCP retransmission, and the delay between retransmissions doubles each
+	// time.
 	probeTimeout = 750 * time.Millisecond
 
-	// longProbeEvery gives slow nodes a chance to answer: every fourth probe may take as long as PoolOptions.DialTimeout.
+	// longProbeEvery is the interval between probes with a longer time limit. Every fourth probe may take as long as
+	// PoolOptions.DialTimeout, so that a slow node can answer too.
 	longProbeEvery = 4
 )
 
@@ -24,7 +26,8 @@ const (
 // n is the number of earlier probes.
 func (p *Pool) probe(n int) error {
 	select {
-	// Discard the result of an old PING. An earlier probe may have left it unread after seeing another sign of life.
+	// Discard the result of an old PING. An earlier call of `probe` may have returned without reading that result,
+	// because the node had shown another sign of life first.
 	case <-p.health.probeResult:
 		p.health.probeResult = nil
 	default:

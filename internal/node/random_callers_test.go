@@ -75,7 +75,7 @@ func newModel(t *testing.T, seed uint64) *model {
 	return m
 }
 
-// `changed` checks that each health change starts in the state where the previous one ended.
+// The method `changed` checks that the From of each health change equals the To of the previous change.
 func (m *model) changed(c HealthChange) {
 	if c.From != m.health || c.To == c.From || c.To == Up && c.Cause != nil || (c.Down > 0) != (c.To == Up) && c.To != Up {
 		m.t.Errorf("%v follows %v", c, m.health)

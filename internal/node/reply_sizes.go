@@ -12,8 +12,8 @@ const (
 )
 
 const (
-	// LargeBytes is the minimum size of a large value. From this size on, sending several values in one system call
-	// saves little time.
+	// LargeBytes is the minimum size of a large value. For values of this size or more, combining several of them in
+	// one system call saves little time.
 	LargeBytes = 32 << 10
 
 	// HugeBytes is the minimum size of a Huge reply. At 100 Mbit/s, a reply of this size takes so long to arrive that
@@ -44,7 +44,7 @@ type ReplySizes struct{ table atomic.Pointer[sizeTable] }
 
 type sizeTable struct {
 	slots [16384 / 32]atomic.Uint32 // one bit for each slot that has had a large reply
-	sets  [4096]sizeSet             // the low half of a hash selects the set
+	sets  [4096]sizeSet             // the low bits of a request's hash select the set
 }
 
 // A sizeSet is one bucket of a sizeTable. Each entry has two parts:
@@ -88,8 +88,8 @@ func (r *ReplySizes) Note(slot uint16, hash uint64, size Size) {
 	t.slots[slot/32].Or(1 << (slot % 32))
 }
 
-// find returns a request's entry and the reply size stored there. For an unknown request, the size is Small, and the
-// caller may overwrite the returned entry.
+// find returns the entry of the request with the given hash, and the reply size stored there. If the request has no
+// entry, find returns the size Small, and an entry that the caller may overwrite.
 func (t *sizeTable) find(hash uint64) (entry *atomic.Uint32, size Size) {
 	set, high := &t.sets[hash%uint64(len(t.sets))], uint32(hash>>32)
 	entry = &set[high%uint32(len(set))]

@@ -5,14 +5,15 @@ import (
 	"time"
 )
 
-// A RetryBudget limits how many retries per second all callers together may send to one node. Without a limit,
-// retries could keep the node overloaded. Each node has its own budget, so calls to other nodes are not affected.
+// A RetryBudget limits how many retries per second all callers together may send to one node. Without a limit, retries
+// could keep the node overloaded. Each node has its own budget, so calls to other nodes are not affected.
 //
 // The budget is a token bucket with enough tokens for one second. Each retry takes a token. If the bucket is empty,
 // the retry reserves a future token and waits for it.
 //
-// The Limiter of golang.org/x/time/rate does not fit, because it loses a returned token if another caller has reserved
-// a later one. TestUnusedTokensAreNotLost shows this case, in which that Limiter loses 100 of 200 tokens.
+// The Limiter of golang.org/x/time/rate is not suitable here. When a caller gives back an unused token, that Limiter
+// loses the token if another caller has reserved a later one. In the scenario of TestUnusedTokensAreNotLost, it loses
+// 100 of 200 tokens.
 //
 // A nil RetryBudget has no limit. A RetryBudget is safe for concurrent use.
 type RetryBudget struct {

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// keepUnlisted is the minimum time that the client keeps a node after being redirected to it. Such a node may be
-// missing from the slot map. For example, the target of an ASK may not serve any slot yet.
+// keepUnlisted is the minimum time that the client keeps a node after a redirection to that node, even if the slot map
+// does not list the node. For example, the target of an ASK may not serve any slot yet.
 const keepUnlisted = time.Minute
 
 // maxDrain limits how long the client stays connected to a removed node to receive outstanding replies.
@@ -91,10 +91,10 @@ func (s *Set) member(at Endpoint) *member {
 	return m
 }
 
-// Update tells the set the addresses in a new slot map. Nodes with other addresses stay until the next Sweep.
+// Update stores the addresses of a new slot map in the set. Nodes with other addresses stay until the next Sweep.
 //
-// The callback runs once, and can call serving(endpoint) to get each Node of the new map. If the set is closed, Update
-// skips the callback and returns false.
+// Update calls the function `use` once. Inside `use`, serving(endpoint) returns the Node for an endpoint of the new
+// map. If the set is closed, Update returns false without calling `use`.
 func (s *Set) Update(addrs map[string]bool, use func(serving func(Endpoint) *Node)) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

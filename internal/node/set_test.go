@@ -89,8 +89,8 @@ func TestNodeIsUpInBothRoles(t *testing.T) {
 	})
 }
 
-// A replica's address can have a second Node, because internal queries always use Set.Master. Sweep must keep that Node
-// too, because the address is in the slot map.
+// Internal queries always use Set.Master, even for the address of a replica. So that address can have a second Node,
+// in the role of a master. Sweep must keep this Node too, because its address is in the slot map.
 func TestSetKeepsAListedNodeThatWasCreatedAfterTheUpdate(t *testing.T) {
 	s := newTestSet(t)
 	s.Update(map[string]bool{"a": true}, func(serving func(Endpoint) *Node) { serving(Endpoint{Addr: "a", Replica: true}) })

@@ -10,13 +10,14 @@ import (
 // writes, which saves system calls. The zero value is ready for use. SmallReads is safe for concurrent use.
 type SmallReads struct {
 	table      atomic.Pointer[smallTable] // nil while nothing is remembered; written under mu
-	distrusted atomic.Bool                // written under mu
+	distrusted atomic.Bool                // Distrust was called within the last distrustFor; written under mu
 
 	mu     sync.Mutex
 	expiry *time.Timer // clears the fields `table` and `distrusted` when it fires
 }
 
-// Each element of a smallTable has the fingerprints of four reads. A new read replaces the oldest one.
+// A smallTable is a hash table of reads. Each element holds four 16-bit fingerprints, each taken from the hash of one
+// read. A new fingerprint replaces the oldest one in its element.
 type smallTable [1 << 15]atomic.Uint64
 
 const (
@@ -64,8 +65,8 @@ func (s *SmallReads) allocate() {
 
 // Distrust makes Has return false for all reads until distrustFor has passed.
 //
-// It is called when the node has sent or received a huge value. On such a node, a small reply is no proof that the
-// next reply to the same read will be small.
+// It is called when the node has sent or received a huge value. On a node that stores huge values, a read that had a
+// small reply last time may get a huge reply next time.
 func (s *SmallReads) Distrust() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -16,8 +16,8 @@ func stopProcess(t *testing.T) {
 	require.NoError(t, exec.Command("/bin/sh", "-c", "kill -STOP $PPID; /bin/sleep 0.6; kill -CONT $PPID").Run())
 }
 
-// If a probe times out while the client process is stopped, the node must not become Suspect. The client could not have
-// read the reply. The node becomes Suspect only if it stays silent after the process resumes.
+// A probe times out while the client process is stopped. The node must not become Suspect, because the stopped client
+// was unable to read a reply. The node becomes Suspect only if it stays silent after the process resumes.
 func TestStoppedProcessDoesNotMakeNodeSuspect(t *testing.T) {
 	const doubt = 300 * time.Millisecond
 	for _, answers := range []bool{true, false} {

@@ -14,7 +14,8 @@ import (
 type Tracker interface {
 	conn.Listener
 
-	// KeepConfirmed runs in a goroutine of the pool. It must return when ctx ends, and soon after c has closed.
+	// KeepConfirmed keeps checking that c still delivers invalidations, for example with PING. It runs in a goroutine
+	// of the pool. It must return when ctx ends, and soon after c has closed.
 	KeepConfirmed(ctx context.Context, c *conn.Conn)
 
 	// Refused is called if the node cannot track keys.
@@ -56,8 +57,8 @@ func (e *HandshakeError) forbidsTracking() bool {
 
 // startTracking enables CLIENT TRACKING on c.
 //
-// It also tests whether the ACL user may run PTTL, which the cache needs. An empty key is enough for the test, because
-// the node checks the command's permission before the key and slot.
+// It also tests whether the ACL user may run PTTL, which the cache needs. The test can use the empty key on any node,
+// because a node checks the permission for the command before it checks the key and its slot.
 func startTracking(ctx context.Context, c *conn.Conn, protocol resp.Protocol) error {
 	if protocol != resp.RESP3 {
 		return &HandshakeError{Step: trackingStep, Answer: "invalidations need RESP3, but the node has refused HELLO 3"}

@@ -8,8 +8,9 @@ import (
 // A WaitLimit limits how many calls may wait for unavailable nodes. Without it, all callers would soon be stuck
 // waiting for one failed node, and the healthy nodes would get no requests.
 //
-// During a long outage, only a fraction of the running calls may wait. This rule does not apply to a node that has just
-// become Suspect, because that node may only be slow.
+// There is a fixed maximum of waiting calls. In addition, during a long outage only a fraction of the running calls
+// may wait. This second limit does not apply to a node that has just become Suspect, because that node may only be
+// slow.
 //
 // One WaitLimit serves all nodes of a client. It is safe for concurrent use.
 type WaitLimit struct {
@@ -20,18 +21,21 @@ type WaitLimit struct {
 }
 
 // These constants limit how many calls may wait for a node that has been unavailable for a long time:
-//   - The normal limit is half of the running calls, or 16 if that is more.
-//   - The strict limit is an eighth of the running calls, or 4 if that is more.
+//   - The normal limit is half of the running calls, but at least 16.
+//   - The strict limit is an eighth of the running calls, but at least 4.
 //
-// After a call was rejected, the strict limit applies for the duration strictFor. A rejection shows that callers
-// who also use other nodes are getting stuck on this one. The strict limit frees more of them.
+// After a call was rejected, the strict limit applies for the duration strictFor. A rejection shows that callers who
+// also use other nodes are getting stuck on the unavailable node. With the strict limit, more of these callers can go
+// on using the other nodes.
 //
-// Each constant has an effect. These figures are for one dead master of three, in virtual time:
-//   - With 48 callers that use all nodes, the healthy nodes get 131 % of their usual calls. Without the strict limit
-//     they get 75 %, and without any limit 6 %.
-//   - While 64 calls use other nodes, 32 calls outlast an outage of 2 s. With an eighth instead of half, 23 fail.
-//   - If no other calls run, 16 calls outlast it. With only the strict limit, 12 fail.
-//   - Of 17 such calls, 4 outlast it. Without the strict minimum, all fail.
+// These measurements show why each constant is needed. They were made in virtual time, with one of three masters down:
+//   - 48 callers use all nodes. The healthy nodes get 131% of their usual calls. Without the strict limit they get
+//     75%, and without any limit 6%.
+//   - 32 calls wait during an outage of 2 s, while 64 calls use other nodes. All 32 succeed. If the normal limit were
+//     an eighth instead of half, 23 would fail.
+//   - 16 calls wait during that outage, and no other calls run. All 16 succeed. With only the strict limit, 12 would
+//     fail.
+//   - 17 calls wait during that outage, and no other calls run. 4 succeed. Without the minimum of 4, all would fail.
 const (
 	share, minWaiting             = 2, 16
 	strictShare, strictMinWaiting = 8, 4
@@ -51,7 +55,8 @@ func NewWaitLimit(max int) *WaitLimit {
 
 // Enter reports whether one more call may wait. If so, Leave must be called when the wait ends.
 //
-// The arguments are the result of Pool.LongUnavailable, and a function that counts the running calls.
+// longUnavailable is the result of Pool.LongUnavailable for the node. The function `running` returns the number of
+// running calls.
 func (l *WaitLimit) Enter(longUnavailable bool, running func() int64) bool {
 	if n := l.waiting.Add(1); l.allows(n, longUnavailable, running) {
 		return true

@@ -12,8 +12,9 @@ const (
 	// probedAfterUse is how long the pool keeps probing an unavailable node after the last attempt to use it.
 	probedAfterUse = 5 * time.Second
 
-	// maxTimerDelay is the longest normal delay of a probe's timer. If the timer fires even later, this process was not
-	// running and could not read replies. A missing reply then says nothing about the node.
+	// maxTimerDelay is how late the timer of a probe may fire in normal operation. If it fires even later, the pool
+	// assumes that this process was not running and could not read replies. A missing reply then says nothing about
+	// the node.
 	maxTimerDelay = 50 * time.Millisecond
 
 	// The pause between probes starts at minProbePause and doubles each time, up to maxProbePause. A successful
@@ -88,8 +89,8 @@ func (p *Pool) somethingIsLateLocked() bool {
 	return false
 }
 
-// noteAnswer marks the node as available because it has answered. If a reply is still late, the problem must be a
-// stalled connection and not the node.
+// noteAnswer marks the node as Up because it has answered. If a reply is still late, the cause must be its connection
+// and not the node. So noteAnswer marks that connection as stalled.
 func (p *Pool) noteAnswer() {
 	p.health.silentSince = time.Time{}
 	p.setHealth(Up, nil)

@@ -38,7 +38,7 @@ func (h *HedgeBudget) Take() bool {
 	}
 }
 
-// Second chooses the second node for a hedged read. It returns nil if only the first node can serve the read.
+// Second chooses the second node for a hedged read. It returns nil if no node except `first` can serve the read.
 func (s *Snapshot) Second(shard int, from ReadFrom, first *node.Node, turn uint) *node.Node {
 	of := s.Shards[shard]
 	if from == ReadReplica {

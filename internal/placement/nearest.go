@@ -8,7 +8,8 @@ import (
 )
 
 const (
-	// explore makes one in 64 reads go to an arbitrary node, so that the latencies of all nodes are measured.
+	// explore is the interval between reads that measure latency. Every 64th read goes to an arbitrary node instead of
+	// the fastest one, so that the latencies of all nodes are known.
 	explore = 64
 
 	// decideEvery is the interval between two selections of the fastest node.
@@ -40,8 +41,8 @@ func (s *Snapshot) nearest(shard int, failed *node.Node, turn uint) int {
 	return s.position(shard, at)
 }
 
-// nearby selects a node whose latency is within s.near of the fastest node. If several nodes qualify, `turn` picks one.
-// Both `fastest` and the result are indexes within the shard.
+// nearby selects a node that is at most s.near slower than the fastest node. If several nodes qualify, `turn` picks
+// one. The argument `fastest` and the result are indexes within the shard.
 func (s *Snapshot) nearby(shard, fastest int, failed *node.Node, turn uint) int {
 	cost := s.costs(shard, failed)
 	limit := cost(fastest) + float64(s.near)
@@ -78,9 +79,10 @@ func (s *Snapshot) fastest(shard, at int, failed *node.Node) int {
 	return best
 }
 
-// costs returns a function for ranking the nodes of a shard: cost(i) is the read latency of node i, in nanoseconds.
+// costs returns a function for ranking the nodes of a shard: cost(i) is the read latency of node i, in nanoseconds. If
+// the callers have a zone, the latency of a node outside that zone counts double.
 //
-// Normally this is the latency of single commands. If any node was measured only with pipelines, all nodes are ranked
+// Normally the latency of single commands is used. If any node was measured only with pipelines, all nodes are ranked
 // by pipeline latency instead, to keep the values comparable.
 func (s *Snapshot) costs(shard int, failed *node.Node) (cost func(i int) float64) {
 	of := s.Shards[shard]
@@ -103,7 +105,8 @@ func (s *Snapshot) costs(shard int, failed *node.Node) (cost func(i int) float64
 	}
 }
 
-// Costs of nodes without a known latency, in nanoseconds. They are higher than the cost of any measured node.
+// These are the costs of a node that was never measured, and of a node that cannot serve the read. Both are higher
+// than any real latency in nanoseconds.
 const (
 	unmeasured  = 1e18
 	unavailable = 1e20

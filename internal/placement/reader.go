@@ -27,7 +27,8 @@ type Tried struct {
 }
 
 // Reader chooses the node that gets a read. It returns the position of this node in s.Nodes, or -1 if there is none.
-// The parameter `turn` distributes the reads over replicas that are equally good.
+//
+// If several replicas are equally good, the counter value `turn` picks one of them, round-robin. See Turns.
 func (s *Snapshot) Reader(shard int, from ReadFrom, tried Tried, turn uint) int {
 	replicas := s.replicas[shard]
 	failed := tried.Failed
@@ -56,7 +57,7 @@ func (s *Snapshot) Reader(shard int, from ReadFrom, tried Tried, turn uint) int 
 // serves reports whether a read may go to n. The result is false if n is unavailable, has recently refused a read, or
 // has failed in the previous attempt.
 //
-// As a side effect, an unavailable node is marked as wanted, so that the client probes it.
+// As a side effect, the client keeps probing n if n is unavailable.
 func serves(n, failed *node.Node) bool { return n.TakesReads() && n != failed }
 
 // best returns the index of a node that can serve the read, or -1. It prefers nodes in the given zone. If several nodes

@@ -14,8 +14,9 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// A Snapshot contains a slot map and the nodes of each shard, in the order of Map.Shards. Each round uses one snapshot.
-// Only the fields `choices` and `turns` change after the snapshot was created.
+// A Snapshot contains a slot map and the nodes of each shard, in the order of Map.Shards. Package routing uses one
+// snapshot for all requests that a call sends at the same time. Only the fields `choices` and `turns` change after the
+// snapshot was created.
 type Snapshot struct {
 	Slots    *slotmap.Map
 	Masters  []*node.Node

@@ -23,14 +23,15 @@ func newTurnCounters(shards int) []turnCounter {
 	return counters
 }
 
-// Turns holds the turns of one call. A turn is the number that selects among equally good nodes. A call takes one turn
-// for each shard that it reads. So its reads of one shard go to the same node, in one write and in order.
+// Turns holds the turns of one call. A turn is a value of a shard's round-robin counter, and selects one of several
+// equally good nodes. A call takes only one turn for each shard that it reads. So all its reads of that shard go to
+// the same node, in one write and in order.
 //
 // The zero value has no turns. A Turns is not safe for concurrent use.
 type Turns struct {
-	last    turn   // most calls read only one shard, and need only this field
+	last    turn   // turn for the shard that was read last; most calls read only one shard, and need no other turn
 	shard   int    // shard of the field `last`
-	earlier []turn // indexed by shard
+	earlier []turn // turns for the other shards that the call has read, indexed by shard
 }
 
 type turn struct {
@@ -38,7 +39,7 @@ type turn struct {
 	taken bool
 }
 
-// Of returns the turn of the call for a shard of s.
+// Of returns the call's turn for the given shard of s. The first call of Of for a shard advances that shard's counter.
 func (t *Turns) Of(s *Snapshot, shard int) uint {
 	if t.last.taken && t.shard != shard {
 		if missing := max(len(s.turns), t.shard+1) - len(t.earlier); missing > 0 {
@@ -52,7 +53,8 @@ func (t *Turns) Of(s *Snapshot, shard int) uint {
 	return uint(t.last.n)
 }
 
-// Explores reports whether ReadNearest uses the last result of Of to measure the latency of an arbitrary node.
+// Explores reports whether the turn that Of returned last is a turn for measuring latency. With such a turn,
+// ReadNearest sends the read to an arbitrary node instead of the fastest one.
 func (t *Turns) Explores() bool { return t.last.taken && t.last.n%explore == 0 }
 
 // Reset prepares t for another call.

@@ -22,7 +22,7 @@ type core struct {
 	members    map[string]bool // addresses in the slot map; the value is true for masters
 	topics     map[Topic]*subscription
 	nodes      map[string]*node // keyed by address
-	home       string           // address of the node for subscriptions that any node can serve
+	home       string           // address of the home node, which gets the subscriptions that any node can serve (SUBSCRIBE and PSUBSCRIBE)
 	seq        uint64           // sequence number of the last request sent to any node
 	placements int              // counter for placement.number
 
@@ -47,8 +47,8 @@ type network interface {
 	disconnect(n *node)
 	// refresh requests a new slot map, but does not wait for it.
 	refresh()
-	// storeMoved records in the slot map that the slot has moved to addr. `from` is the map that sent the request to the
-	// wrong node.
+	// storeMoved records in the slot map that the slot has moved to addr. `from` is the outdated slot map that was
+	// used to choose the wrong node.
 	storeMoved(slot uint16, addr string, from *slotmap.Map)
 	// schedule makes sure that core.tick is called at the time core.due.
 	schedule()
@@ -66,7 +66,7 @@ type subscription struct {
 	unusedAt time.Time // when the last Subscriber left
 	reason   string    // why the last attempt failed
 	told     string    // the last error sent to the Subscribers during this interruption
-	toldBy   string    // details for the error in `told`: the command, the node and the ACL user; see refuser
+	toldBy   string    // the command, node and ACL user to which the error in `told` refers; see the function `refuser`
 	refused  bool      // a node has refused the subscription, for example because a permission is missing
 }
 
@@ -141,8 +141,8 @@ func (c *core) unsubscribe(s *Subscriber, topics []Topic, now time.Time) {
 
 // leave removes s from the subscription.
 //
-// A subscription is kept for a moment after its last Subscriber has left. This helps when a redis.PubSub reconnects,
-// because it leaves and immediately subscribes again.
+// A subscription is kept for a moment after its last Subscriber has left. A redis.PubSub that reconnects leaves and
+// immediately subscribes again, and can then reuse the subscription.
 func (c *core) leave(sub *subscription, s *Subscriber, now time.Time) {
 	for i, user := range sub.users {
 		if user == s {
@@ -179,10 +179,10 @@ func (c *core) drop(p *placement) {
 	c.withdraw(p)
 }
 
-// plan creates the placements of a subscription, one for each node involved.
+// plan creates the placements of a subscription, one for each node on which it must subscribe.
 //
-// Keyspace notifications involve every master. If no master is known yet, plan creates one placement without a node,
-// which makes c.settle request the slot map.
+// Keyspace notifications need a placement on every master. If no master is known yet, plan creates one placement
+// without a node. When c.settle finds that placement, it requests the slot map.
 func (c *core) plan(sub *subscription) {
 	shards := c.slots.Shards()
 	if !sub.topic.wantsKeyEvents() || len(shards) == 0 {
@@ -238,8 +238,8 @@ func (c *core) setSlots(slots *slotmap.Map, now time.Time) {
 			c.judge(sub, now)
 			continue
 		}
-		// After a failover, shard subscriptions must follow the new master. They could miss messages on the old master,
-		// which is now a replica. The new master forwards nothing to that replica until it has learned about it.
+		// After a failover, shard subscriptions must move to the new master. On the old master, which is now a
+		// replica, they could miss messages: the new master forwards messages only to replicas that it already knows.
 		if p := sub.placements[0]; sub.topic.Kind == Shard && !sub.refused && !p.isAt(slots.Master(p.slot)) {
 			p.target = ""
 			c.check(p)
@@ -256,7 +256,7 @@ func (p *placement) isAt(addr string) bool {
 	return p.node != nil && p.node.addr == addr
 }
 
-// judge updates sub.live after one of the placements of sub has changed.
+// The method `judge` updates sub.live after one of the placements of sub has changed.
 func (c *core) judge(sub *subscription, now time.Time) {
 	for _, p := range sub.placements {
 		if !p.confirmed {
@@ -277,7 +277,7 @@ func (c *core) judge(sub *subscription, now time.Time) {
 	}
 }
 
-// interrupt marks sub as interrupted, which means that at least one node has yet to confirm it.
+// interrupt marks sub as interrupted, which means that at least one node has not confirmed it.
 func (c *core) interrupt(sub *subscription, now time.Time) {
 	if _, ok := c.interrupted[sub]; ok {
 		return

@@ -206,7 +206,7 @@ func TestMessagesOfTheOldNodeAreIgnored(t *testing.T) {
 	s.accept()
 	s.reply(one, "ssubscribe b 1", "PONG", "smessage b 1")
 	s.core.setSlots(twoNodes(t).WithMoved(3300, two), s.now)
-	s.reply(one, "smessage b 2") // the connection to the new node is not open yet
+	s.reply(one, "smessage b 2") // still from the old node; the connection to the new node is not open yet
 	s.accept()
 	require.Equal(t, []string{"ssubscribe b", "sunsubscribe b"}, s.take(one))
 	received(user)

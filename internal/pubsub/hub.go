@@ -81,8 +81,8 @@ func (h *Hub) Stats() Stats {
 	return s
 }
 
-// Close closes all Subscribers and the connections to all nodes. The Hub's goroutines end when the client cancels the
-// context from Options.Go.
+// Close closes all Subscribers and the connections to all nodes. The Hub's goroutines end later, when the client
+// cancels the context that Options.Go has passed to them.
 func (h *Hub) Close() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -151,7 +151,7 @@ func (h *Hub) step() (next time.Time, ok bool) {
 	h.running = len(h.core.topics)+len(h.links) > 0
 	ok = h.running
 	h.mu.Unlock()
-	for _, m := range replies { // call Options.Moved without holding h.mu, because it calls back into SetSlots
+	for _, m := range replies { // call Options.Moved without holding h.mu, because Options.Moved calls SetSlots
 		h.opts.Moved(m.slot, m.addr, m.from)
 	}
 	return next, ok

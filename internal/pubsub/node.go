@@ -19,7 +19,7 @@ const (
 	maxPause = time.Second
 
 	// maxRefusedPause replaces maxPause when the node has refused the subscription or the password. Frequent retries
-	// would be useless, because they all fail until somebody changes the configuration.
+	// would be useless, because every retry fails until somebody changes the configuration.
 	maxRefusedPause = 15 * time.Second
 )
 
@@ -170,8 +170,8 @@ func (c *core) setHome(addr string) {
 	}
 }
 
-// bestHome returns a random working master, or else a working replica. If no node works, it returns the one with the
-// oldest failure, which has had the most time to recover.
+// bestHome returns a random working master, or else a working replica. If no node works, it returns the node whose
+// last failure is the oldest, because that node has had the most time to recover.
 func (c *core) bestHome(now time.Time) string {
 	var masters, replicas []string
 	best := ""

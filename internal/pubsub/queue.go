@@ -29,8 +29,8 @@ type queue struct {
 	head    int
 	offset  int // number of bytes of frames[head] that were read
 	size    int // size of the unread frames in bytes, with frameOverhead for each
-	// owed holds the confirmations that are waiting for space in the queue. Each value is the subscription count to
-	// report.
+	// owed holds the topics whose confirmations must still be queued as soon as there is space. The value is the
+	// number of subscriptions that the confirmation will report.
 	owed map[Topic]int
 
 	deadline time.Time   // deadline of Read; zero means no deadline
@@ -44,8 +44,8 @@ func newQueue(limit int, dropped *atomic.Int64) *queue {
 	return q
 }
 
-// message queues a message for the topic t. A full queue drops the message, and later signals the loss by confirming
-// the subscription again. `count` is the subscription count for that confirmation.
+// message queues a message for the topic t. If the queue is full, it drops the message, and later signals the loss by
+// confirming the subscription again. `count` is the number of subscriptions that this confirmation will report.
 func (q *queue) message(t Topic, count int, f frame) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

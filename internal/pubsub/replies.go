@@ -11,13 +11,14 @@ import (
 // maxRedirects is the number of MOVED replies in a row that a subscription follows without a pause.
 const maxRedirects = 5
 
-// received processes a frame from n. It ignores frames from an earlier session (connection).
+// received processes a frame from n. It ignores frames from an earlier connection to n, which have another session
+// number.
 //
-// The caller must call c.settle afterwards. One call per batch of frames is best, because several subscriptions can
-// then share a command.
+// The caller must call c.settle afterwards. It is best to call c.settle only once after a batch of frames, because
+// several subscriptions can then share a command.
 //
-// Replies are matched by channel and kind, not by order. The order is unreliable because a node may send an unrequested
-// "sunsubscribe" at any time, which looks just like a reply.
+// Replies are matched to commands by channel and kind, not by order. The order is unreliable because a node may send
+// an unrequested "sunsubscribe" at any time, which looks just like a reply.
 func (c *core) received(n *node, session uint64, f frame, now time.Time) {
 	if n.session != session || n.state != connected {
 		return
@@ -67,12 +68,12 @@ func (c *core) deliver(n *node, t Topic, channel string, f frame) {
 		return // the subscription has moved to another node
 	}
 	if p.master != "" && p != p.sub.placements[0] && !isKeyEvent(channel) {
-		return // every master delivers a copy of a published message, so keep only the first master's copy
+		return // a message from PUBLISH arrives from every master, so deliver only the copy from the first master
 	}
 	for _, s := range p.sub.users {
 		if !p.sub.live && !s.topics[p.sub.topic] && p.sub.told == "" {
-			// This Subscriber must not get messages yet. It first needs its confirmation, or an error about an unavailable
-			// master.
+			// Not every master has confirmed the subscription yet. This Subscriber must not get messages before it has
+			// received either its confirmation or an error, such as one about an unavailable master.
 			continue
 		}
 		s.message(p.sub.topic, s.count(p.sub.topic.Kind), f)
@@ -91,8 +92,9 @@ func (c *core) confirmed(n *node, t Topic, now time.Time) {
 
 // ended handles a "sunsubscribe" message from n for the shard channel t.
 //
-// The message may simply be the reply to our SUNSUBSCRIBE. But a node also sends it unrequested, after losing the slot
-// or after a failover. In that case, the placement is still marked as confirmed.
+// If the message is the reply to our SUNSUBSCRIBE, there is nothing to do. But a node also sends the message
+// unrequested, after losing the slot or after a failover. The core recognizes this case because the placement is still
+// marked as confirmed, and then subscribes again.
 func (c *core) ended(n *node, t Topic, now time.Time) {
 	p := n.placements[t]
 	if p == nil || !p.confirmed {
@@ -116,8 +118,9 @@ func (c *core) failed(n *node, text string, now time.Time) {
 	r, reply := &n.requests[0], c.opts.Parse(text, n.addr)
 	pinged := r.word == "" || r.replied
 	if r.word == kinds[Shard].unsubscribe {
-		// If the command already has a reply, the error belongs to the PING. But MOVED and CLUSTERDOWN always belong to
-		// SUNSUBSCRIBE. In that case the earlier "reply" was only a notice that the node had lost the slot.
+		// Normally, an error that follows a reply to the command belongs to the PING. But PING never gets MOVED or
+		// CLUSTERDOWN, so these errors belong to SUNSUBSCRIBE. What looked like its reply was then an unrequested
+		// "sunsubscribe", which the node sent because it had lost the slot.
 		pinged = r.replied && !reply.Moved && !strings.HasPrefix(text, "CLUSTERDOWN")
 	}
 	if pinged || r.failed {
@@ -189,8 +192,8 @@ func refuser(n *node, t Topic, reply Reply) string {
 	return fmt.Sprintf(", %s at %s, user %q", kinds[t.Kind].subscribe, n.addr, n.user)
 }
 
-// refuse tells the Subscribers that a node has refused their subscription, unless they already got this error. `by` is
-// the result of refuser.
+// refuse tells the Subscribers that a node has refused their subscription, unless they already got this error. `by`
+// names the command, the node and the ACL user: see the function `refuser`.
 //
 // The core keeps trying to subscribe, because the node's configuration may change.
 func (c *core) refuse(sub *subscription, text, by string) {
@@ -200,8 +203,8 @@ func (c *core) refuse(sub *subscription, text, by string) {
 	}
 }
 
-// tell sends an error to the Subscribers of sub, unless the previous error had the same text. The details in `by` are
-// not compared, so the same refusal from two nodes is reported only once.
+// tell sends an error to the Subscribers of sub, unless the previous error had the same text. The argument `by`, which
+// names the node, is not part of this comparison. So the same refusal from two nodes is reported only once.
 func (c *core) tell(sub *subscription, text, by string) {
 	if sub.live || sub.told == text {
 		return

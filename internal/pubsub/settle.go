@@ -54,8 +54,8 @@ func (b *commandList) add(key commandKey, p *placement) {
 // settle unsubscribes on the old node first, so that two nodes cannot deliver the same message.
 func (c *core) settle(now time.Time) {
 	c.chooseHome(now)
-	// Sort the placements, because Subscribers expect confirmations in the order in which they subscribed. Most callers
-	// fill c.todo from a map, which gives a random order.
+	// Sort the placements, because Subscribers expect confirmations in the order in which they subscribed. c.todo is
+	// often in random order, because it was filled by iterating over a map.
 	slices.SortFunc(c.todo, func(a, b *placement) int { return a.number - b.number })
 	var list commandList
 	for _, p := range c.todo {

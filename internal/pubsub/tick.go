@@ -15,7 +15,7 @@ const (
 	refreshEvery    = 250 * time.Millisecond
 	maxRefreshEvery = time.Second
 
-	// patience is how long a subscription may stay interrupted before its Subscribers receive an error.
+	// The constant `patience` is how long a subscription may stay interrupted before its Subscribers receive an error.
 	patience = 5 * time.Second
 )
 
@@ -48,8 +48,8 @@ func (c *core) tick(now time.Time) {
 	}
 }
 
-// watchInterrupted requests a new slot map while a subscription is interrupted. If the interruption lasts too long (see
-// patience), the Subscribers get an error.
+// watchInterrupted requests a new slot map while a subscription is interrupted. If the interruption lasts longer than
+// the constant `patience`, the Subscribers get an error.
 func (c *core) watchInterrupted(now time.Time) {
 	var every time.Duration
 	for sub := range c.interrupted {
@@ -119,7 +119,7 @@ func (c *core) tidy(n *node) {
 		return
 	}
 	if n.state == connecting && len(c.topics) > 0 {
-		return // let the dial finish: if all nodes are slow, the first node that connects is used
+		return // let the dial finish: if all nodes are slow to connect, the first master that connects becomes the home node
 	}
 	if n.state != disconnected {
 		c.net.disconnect(n)

@@ -53,7 +53,9 @@ func appendGroup(dst []byte, g *stream.Group) []byte {
 // blockItems returns the listpack items that encode b: a header, followed by the entries.
 //
 //	header: number of live entries, number of deleted entries, field names of the first entry
-//	entry:  flags, ID relative to the first entry, content, number of preceding items in this entry
+//	entry:  flags, ID relative to the first entry, content, item count
+//
+// The item count is the number of items in the entry, not including the count itself.
 func blockItems(b *stream.Block) []string {
 	first, live := b.Entries[0], int(b.Live())
 	items := []string{strconv.Itoa(live), strconv.Itoa(len(b.Entries) - live), strconv.Itoa(len(first.Pairs) / 2)}

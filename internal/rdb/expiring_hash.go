@@ -9,7 +9,8 @@ import (
 )
 
 // appendHash appends the hash v to dst. If any field has a TTL, the encoding of Redis 7.4 is used. This encoding
-// begins with the earliest expiry time. For each field it stores expiry - earliest + 1, or 0 if there is no TTL.
+// begins with the earliest expiry time of all fields. Each field then stores its own expiry time as (expiry - earliest
+// + 1), or 0 if it has no TTL.
 func appendHash(dst []byte, v Value) []byte {
 	if v.Deadlines == nil {
 		return appendStrings(append(dst, typeHash), len(v.Items)/2, v.Items)

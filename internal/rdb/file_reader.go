@@ -72,11 +72,11 @@ func NewFileReader(src *bufio.Reader) *FileReader {
 	return f
 }
 
-// Next returns the next key. After the last key, it verifies the checksum and returns io.EOF. Until that point, any
-// key that it has returned could be corrupt.
+// Next returns the next key. After the last key, it verifies the checksum and returns io.EOF. The checksum covers the
+// whole file, so the keys are known to be intact only after io.EOF.
 //
-// Errors other than io.EOF wrap [ErrFileChecksum], [ErrFormat], [errors.ErrUnsupported], [io.ErrUnexpectedEOF] or
-// the error of the underlying reader.
+// Errors other than io.EOF wrap [ErrFileChecksum], [ErrFormat], [errors.ErrUnsupported], [io.ErrUnexpectedEOF] or the
+// error of the underlying reader.
 func (f *FileReader) Next() (FileKey, error) {
 	var key FileKey
 	for in := &f.in; in.err == nil; {
@@ -134,7 +134,8 @@ func (f *FileReader) metadata(code byte, next *FileKey) bool {
 	return true
 }
 
-// end verifies the checksum. Files before version 5 have none, and a server with "rdbchecksum no" writes 0.
+// The method `end` verifies the checksum at the end of the file. Files before version 5 have no checksum, and a server
+// with "rdbchecksum no" writes 0 in its place.
 func (f *FileReader) end() {
 	f.in.discard()
 	if f.Version >= 5 {

@@ -25,15 +25,15 @@ func (in *fileInput) fail(err error) {
 	}
 }
 
-// discard ends the current record.
+// discard ends the current record: it adds the record's bytes to the checksum and then drops them.
 func (in *fileInput) discard() {
 	in.sum = ^crc64.Update(^in.sum, jones, in.record)
 	in.offset += int64(len(in.record))
 	in.record = in.record[:0]
 }
 
-// take reads n bytes. It reads in pieces, because n may be huge in a damaged file. So it never allocates much more than
-// the size of the file.
+// take reads n bytes. It reads them in pieces, because n may be huge in a damaged file. This way, take never allocates
+// much more memory than the size of the file.
 func (in *fileInput) take(n uint64) []byte {
 	start := len(in.record)
 	for n > 0 && in.err == nil {

@@ -28,7 +28,8 @@ func splitFile(file []byte) (f *rdb.FileReader, keys []rdb.FileKey, rest []byte,
 	}
 }
 
-// With SLOTMESH_RECORD=name, the test also stores the file in testdata/files.
+// If the environment variable SLOTMESH_RECORD is set to a name, the test also stores the server's RDB file as
+// testdata/files/<name>.rdb.
 func TestFileReaderReturnsDumpsOfServer(t *testing.T) {
 	s := startServer(t)
 	long := strings.Repeat("x", 100)

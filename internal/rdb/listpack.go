@@ -38,7 +38,7 @@ func (r *reader) entries(declared uint64, got int) {
 	}
 }
 
-// listpackEntry reads one entry, which contains a value and then the size of this value.
+// listpackEntry reads one entry, which consists of an encoded value followed by the size of that encoding in bytes.
 func (r *reader) listpackEntry() string {
 	before := len(r.rest)
 	s := r.listpackValue()
@@ -85,8 +85,8 @@ func (r *reader) backLength(n int) {
 	}
 }
 
-// backLengthSize returns the number of bytes that encode the size n. As in Redis, the limits for two or more bytes are
-// off by one. For example, 16383 would fit in two bytes, but takes three.
+// backLengthSize returns the number of bytes that encode the size n. As in Redis, the largest size that would fit in
+// two or more bytes takes one byte more than necessary. For example, 16383 would fit in two bytes, but takes three.
 func backLengthSize(n int) uint64 {
 	switch {
 	case n < 1<<7:

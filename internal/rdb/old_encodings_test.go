@@ -101,7 +101,7 @@ func listpack(entries ...string) string {
 	return string(head) + body + "\xff"
 }
 
-// uncounted sets the entry count to "unknown". The count is stored at the given offset.
+// uncounted returns a copy of `packed` in which the entry count at the given offset is 0xffff, which means "unknown".
 func uncounted(offset int, packed string) string {
 	return packed[:offset] + "\xff\xff" + packed[offset+2:]
 }

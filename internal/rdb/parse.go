@@ -16,7 +16,7 @@ import (
 // Memory use is proportional to len(p). The result shares no memory with p.
 func ParsePayload(p []byte) (Value, error) { return ParseUpTo(p, version) }
 
-// ParseUpTo is like ParsePayload for a server with the given RDB version.
+// ParseUpTo is like ParsePayload, but accepts payloads with an RDB version up to maxVersion.
 func ParseUpTo(p []byte, maxVersion uint16) (Value, error) {
 	body, err := cutFooter(p, maxVersion)
 	if err != nil {
@@ -137,8 +137,8 @@ func (r *reader) parseScore(text string) float64 {
 	return score
 }
 
-// packed returns a decoder for items that are packed into one string. The given function decodes the contents of that
-// string.
+// The function `packed` returns a decoder for items that are packed into one string, such as a listpack. The function
+// `read` decodes the contents of that string.
 func packed(read func(*reader, []string) []string) func(*reader) []string {
 	return func(r *reader) []string { return r.decodeInner(r.bytes(), nil, read) }
 }

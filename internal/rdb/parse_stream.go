@@ -50,7 +50,7 @@ func (r *reader) block(s *stream.Stream) {
 	in := blockReader{r, r.decodeInner(r.bytes(), nil, (*reader).listpack)}
 	live, deleted := in.number(), in.number()
 	fields := in.take(in.number())
-	in.number() // the end of the header
+	in.number() // skip the 0 that ends the header
 	b := &stream.Block{}
 	for len(in.items) > 0 && r.err == nil {
 		e := in.entry(base, fields)
@@ -67,7 +67,7 @@ func (r *reader) block(s *stream.Stream) {
 	s.Blocks, s.Length = append(s.Blocks, b), s.Length+live
 }
 
-// A blockReader reads the items of a block, and reports errors to the reader of the payload.
+// A blockReader reads the items of a block. It stores its errors in the reader of the whole payload.
 type blockReader struct {
 	payload *reader
 	items   []string

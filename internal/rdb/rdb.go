@@ -73,8 +73,8 @@ type Value struct {
 	//   - Hash: field, value, field, value, ...
 	Items []string
 
-	// Deadlines has a Unix time in ms for each field of a Hash, or 0 for a field that does not expire.
-	// It is nil if no field expires.
+	// Deadlines has the expiry time of each field of a Hash, as a Unix time in ms, or 0 for a field that does not
+	// expire. It is nil if no field expires.
 	Deadlines []int64
 
 	// Members contains the members of a ZSet in any order.

@@ -123,8 +123,8 @@ func (r *reader) bigEndian(width int) uint64 {
 	return binary.BigEndian.Uint64(b[:])
 }
 
-// count reads the number of elements that follow. Each element needs at least `size` bytes, and count fails if the
-// remaining input is too short for that. So a corrupted number cannot cause a huge allocation.
+// count reads the number of elements that follow. Each element needs at least `size` bytes. If the remaining input is
+// too short for that many elements, the reader fails. So a corrupted number cannot cause a huge allocation.
 func (r *reader) count(size int) int {
 	n := r.length()
 	if n > uint64(len(r.rest)/size) {

@@ -98,8 +98,8 @@ func isReply(err error) bool {
 	return errors.As(err, &reply)
 }
 
-// commandName returns the name of a command for an error message. It omits the arguments, because one could be a
-// password. Only CLUSTER commands keep their first arguments.
+// commandName returns the name of a command for an error message. It omits the arguments, because an argument could be
+// a password. The exception is CLUSTER, whose first three arguments are included.
 func commandName(args []any) string {
 	if len(args) == 0 {
 		return "an empty command"
@@ -137,8 +137,8 @@ func fields(reply any) (map[string]string, error) {
 
 const pollInterval = 20 * time.Millisecond
 
-// poll repeats try(ctx) until it reports done, and returns the error of that last attempt. If ctx ends first, the
-// result wraps both ctx.Err() and the last error.
+// poll calls the function `try` repeatedly until `try` returns done == true. It then returns the error of that last
+// call. If ctx ends first, the result wraps both ctx.Err() and the last error.
 func poll(ctx context.Context, try func(context.Context) (done bool, why error)) error {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()

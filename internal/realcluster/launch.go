@@ -68,8 +68,9 @@ func (c *Cluster) configFor(n *node) string {
 		// By default, a master waits 5 s before it sends its data to a new replica, because
 		// more replicas may connect in that time.
 		"repl-diskless-sync-delay 0",
-		// Ping replicas every second instead of every 10 s, so that they appear in CLUSTER SLOTS sooner. A replica is
-		// listed only once its replication offset is above 0. Without writes, only pings increase the offset.
+		// Make masters ping their replicas every second instead of every 10 s, so that the replicas appear in CLUSTER
+		// SLOTS sooner. A replica is listed only when its replication offset is above 0. Without writes, only these
+		// pings increase the offset.
 		"repl-ping-replica-period 1",
 	}
 	lines = append(lines, c.cfg.TLS.portLines(n.port)...)

@@ -156,7 +156,8 @@ func (c *Cluster) finish(ctx context.Context, m migration) error {
 	if err != nil {
 		return err
 	}
-	// Tell the new owner first. If another node knew earlier, the two would redirect clients back and forth.
+	// Tell the new owner first. If another node learned of the change before the new owner, these two nodes would
+	// redirect clients to each other.
 	if err := c.setSlot(ctx, m.to, m.slot, "NODE", id); err != nil {
 		return err
 	}
@@ -176,10 +177,10 @@ func (c *Cluster) finish(ctx context.Context, m migration) error {
 	return nil
 }
 
-// awaitEpoch waits until all live nodes know the current config epoch of n, whose node ID is id.
+// awaitEpoch waits until all live nodes know the current config epoch of n. The argument `id` is the node ID of n.
 //
-// Suppose that a slot moves from n to node B next. Without this wait, B could choose a lower epoch than n. A delayed
-// message from n could then take the slot away from B again.
+// Suppose that the next migration moves a slot from n to node B. Without this wait, B could choose a lower epoch than
+// that of n. A delayed message from n could then take the slot away from B again.
 func (c *Cluster) awaitEpoch(ctx context.Context, n *node, id string) error {
 	return poll(ctx, func(ctx context.Context) (done bool, why error) {
 		want, err := c.epoch(ctx, n, id)
@@ -218,7 +219,7 @@ func (c *Cluster) epoch(ctx context.Context, at *node, id string) (string, error
 // assignSlot tells n the new owner of the slot.
 //
 // If n is a replica, it rejects the command. This is harmless, because a replica learns the owner from other nodes.
-// Even the old owner may be a replica by now, if this was its last slot.
+// Even the old owner may be a replica by now, because a master that loses its last slot becomes a replica.
 func (c *Cluster) assignSlot(ctx context.Context, n *node, slot uint16, id string) error {
 	err := c.setSlot(ctx, n, slot, "NODE", id)
 	if err != nil && strings.Contains(err.Error(), "SETSLOT only with ") {
@@ -229,8 +230,8 @@ func (c *Cluster) assignSlot(ctx context.Context, n *node, slot uint16, id strin
 
 // AbortMigration cancels a migration, so the slot stays with its owner. Only live nodes are updated.
 //
-// It fails and changes nothing if the target already has keys in the slot, because they would become unreachable. Such
-// keys were either migrated, or created by clients after an ASK.
+// If the target already has keys in the slot, AbortMigration fails and changes nothing, because those keys would
+// become unreachable. They were either migrated, or created by clients after an ASK.
 func (c *Cluster) AbortMigration(ctx context.Context, slot uint16) error {
 	m, err := c.migration(slot)
 	if err == nil {

@@ -57,7 +57,7 @@ func (c *Cluster) migrateAtomically(ctx context.Context, addr string, slots []ui
 	if _, err := c.call(ctx, starter, start...); err != nil {
 		return err
 	}
-	// Wait until each node has finished its migration job, or it would refuse the next migration.
+	// Wait until each node has finished its migration job. A node with a running job would refuse the next migration.
 	for _, n := range []*node{starter, from, to} {
 		if err := c.awaitJobs(ctx, n, status); err != nil {
 			return err

@@ -50,8 +50,8 @@ func newNetwork(ctx context.Context) (*network, error) {
 
 // connect creates the link to the new namespace.
 //
-// It also adds a permanent ARP entry for the far end. So the kernel keeps sending packets even if that end does not
-// answer, as it would for a node behind a router.
+// It also adds a permanent ARP entry for the link's end in the new namespace. So the kernel keeps sending packets even
+// if that end does not answer, just as it would if the node were behind a router.
 func (w *network) connect(ctx context.Context, namespace string) error {
 	const mac = "02:00:00:00:00:02"
 	for _, step := range []struct {

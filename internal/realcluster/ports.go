@@ -8,8 +8,8 @@ import (
 	"strconv"
 )
 
-// Nodes use ports below the kernel's range of source ports, which begins at 32768 on Linux and at 49152 on macOS.
-// Inside that range, two things could go wrong while a node is down:
+// Nodes use ports below the kernel's range of source ports, which begins at 32768 on Linux and at 49152 on macOS. If a
+// node's port were inside that range, two things could go wrong while the node is down:
 //   - An outgoing connection could take the node's port.
 //   - A dial to the node could use the same port as source and destination, and connect to itself.
 const (
@@ -21,8 +21,8 @@ const (
 // reservePort finds a free port whose cluster bus port is free too. Other test clusters avoid the port until the
 // reservation is closed, even while the node is down.
 //
-// The reservation is only a UDP socket with the same port number. So an unrelated program may still take either TCP
-// port before the server starts. The caller must then try again.
+// The reservation is only a UDP socket with the same port number. So an unrelated program may still take the TCP port
+// or the bus port before the server starts. The caller must then try again.
 func reservePort() (port int, reservation io.Closer, err error) {
 	for range 1000 {
 		port = minPort + rand.IntN(maxPort-minPort)

@@ -99,7 +99,8 @@ func (c *Cluster) stateOK(ctx context.Context, n *node) error {
 	return nil
 }
 
-// whyReplicaNotReady returns nil if n is a master or meets the conditions for replicas.
+// whyReplicaNotReady returns the first of WaitReady's conditions for replicas that n does not meet. It returns nil if
+// n meets them all, or is a master.
 func (c *Cluster) whyReplicaNotReady(ctx context.Context, n *node, agreed view, isLive func(string) bool) error {
 	info, err := c.info(ctx, n, "replication")
 	if err != nil {

@@ -60,8 +60,9 @@ func parseView(reply any, addrAt func(port int) string) (view, error) {
 	return v, nil
 }
 
-// parseRange parses one entry of a CLUSTER SLOTS reply. It identifies nodes by port only, because hosts are unreliable:
-//   - They depend on the setting cluster-preferred-endpoint-type.
+// parseRange parses one entry of a CLUSTER SLOTS reply. It identifies nodes by port only, because the host in the
+// reply is unreliable:
+//   - The host depends on the setting cluster-preferred-endpoint-type.
 //   - A node does not know its own host until it has met another node.
 func parseRange(entry any, addrAt func(port int) string) (r shardRange, err error) {
 	parts, ok := entry.([]any)

@@ -30,8 +30,9 @@ type Denial struct {
 
 // Check decides whether the user may run the command in args. The spec must come from command.Find.
 //
-// It is enough if one of the user's selectors (sets of rules) allows the command. If all deny it, Check returns the
-// Denial of the selector that came closest to allowing it.
+// The command is allowed if at least one of the user's selectors (sets of rules) allows it. If all selectors deny it,
+// Check returns the Denial of the selector that passed the most checks. The command is checked first, then its keys,
+// then its channels.
 func (u *User) Check(spec *command.Spec, args [][]byte) Denial {
 	denial, passed := u.check(spec, args)
 	for i := 0; i < len(u.Selectors) && denial.Reason != Allowed; i++ {
