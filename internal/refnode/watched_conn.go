@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// maxAhead is the read-ahead limit, in bytes, while a client waits for a reply.
+// maxAhead is the maximum number of bytes that a watchedConn reads ahead while its client waits for a reply.
 const maxAhead = 4 << 20
 
 // A watchedConn reads requests from a connection. While the session is busy, it reads ahead in the background

@@ -107,7 +107,7 @@ func (p *parser) value(depth int) (resp.Kind, error) {
 		if err := p.elements(2*n, depth); err != nil {
 			return 0, err
 		}
-		return p.value(depth + 1) // like the Scanner, count the value after an attribute as nested inside the attribute
+		return p.value(depth + 1) // the value after an attribute counts as one level deeper, as in the Scanner
 	default:
 		return kind, p.elements(n, depth)
 	}

@@ -10,21 +10,21 @@ import (
 //	for {
 //		args, ok, err := r.Next()
 //		switch {
-//		case err != nil: // send it to the client and close the connection
+//		case err != nil: // send err to the client and close the connection
 //		case ok: // run args and append the reply
 //		default: // send the replies, then call r.Fill()
 //		}
 //	}
 //
-// A Reader accepts the same requests as redis-server, except that it always rejects lines longer than [MaxInline].
-// In redis-server, that depends on how the line is split into reads.
+// A Reader accepts the same requests as redis-server, with one exception: it always rejects a line longer than
+// [MaxInline]. redis-server sometimes accepts such a line, depending on how the line is split into reads.
 type Reader struct {
 	// NoAuth must be true while the client still has to authenticate. The Reader then accepts only
 	// small requests. The caller may change NoAuth between any two calls.
 	NoAuth bool
 
 	src io.Reader
-	max int // MaxRequest, except in tests
+	max int // maximum size of an incomplete request: MaxRequest, unless a test changes it
 
 	// buf holds the bytes that were read from src. The current request begins at buf[start], and
 	// parsing continues at buf[pos].
@@ -34,7 +34,7 @@ type Reader struct {
 
 	left  int    // number of arguments that are still missing in the request
 	want  int    // length of the current argument, including its line end; 0 if unknown
-	spans []span // the complete arguments
+	spans []span // positions of the arguments that have been read completely
 	args  [][]byte
 	err   error
 }
@@ -95,7 +95,7 @@ func (r *Reader) Fill() error {
 		n, err := r.src.Read(r.buf[len(r.buf):cap(r.buf)])
 		r.buf = r.buf[:len(r.buf)+n]
 		if n > 0 {
-			return nil // if there was an error, the next Read returns it again
+			return nil // err can be ignored here, because the next Read will return it again
 		}
 		if err != nil {
 			return err
@@ -124,8 +124,8 @@ func (r *Reader) makeRoom() {
 	r.start = 0
 }
 
-// nextSize returns the next size of the buffer, which is normally twice the current size. If the
-// current argument needs most of the buffer, the buffer grows only to the end of this argument.
+// nextSize returns the size to which the buffer grows, normally twice its current size. If the current argument is
+// larger than half of the buffer, the buffer grows no further than `end`, where that argument ends.
 func (r *Reader) nextSize(end int) int {
 	size := max(2*cap(r.buf), readSize)
 	if end > cap(r.buf) && r.want > cap(r.buf)/2 {

@@ -102,8 +102,8 @@ func (p Protocol) AppendBool(dst []byte, b bool) []byte {
 	return append(dst, byte(kind), text, '\r', '\n')
 }
 
-// AppendDouble appends a double to dst with up to 17 digits, such as "1.1000000000000001". In RESP2
-// the double is a bulk.
+// AppendDouble appends a double to dst with up to 17 digits, such as "1.1000000000000001". In RESP2 the double is a
+// bulk string.
 func (p Protocol) AppendDouble(dst []byte, f float64) []byte {
 	start := len(dst)
 	if p == RESP3 {
@@ -125,8 +125,8 @@ func (p Protocol) AppendDouble(dst []byte, f float64) []byte {
 	return toBulk(dst, start)
 }
 
-// AppendVerbatim appends a verbatim string to dst: a text and its format, "txt" or "mkd". In RESP2
-// this is a bulk without the format.
+// AppendVerbatim appends a verbatim string to dst: a text and its format, "txt" or "mkd". In RESP2 it appends only the
+// text, as a bulk string.
 func (p Protocol) AppendVerbatim(dst []byte, format [3]byte, text string) []byte {
 	if p != RESP3 {
 		return AppendBulk(dst, text)
@@ -138,8 +138,8 @@ func (p Protocol) AppendVerbatim(dst []byte, format [3]byte, text string) []byte
 	return append(dst, "\r\n"...)
 }
 
-// AppendBigNumber appends an integer of any size to dst. The parameter `digits` is its decimal form.
-// In RESP2 the integer is a bulk.
+// AppendBigNumber appends an integer of any size to dst. The parameter `digits` is its decimal form. In RESP2 the
+// integer is a bulk string.
 func (p Protocol) AppendBigNumber(dst []byte, digits string) []byte {
 	if p != RESP3 {
 		return AppendBulk(dst, digits)

@@ -25,8 +25,8 @@ func AppendRequest(dst []byte, args []any) ([]byte, error) {
 	return dst, nil
 }
 
-// AppendArg appends one argument of a request to dst, as a bulk. [AppendText] describes the text of
-// the bulk. If there is an error, AppendArg returns dst unchanged.
+// AppendArg appends one argument of a request to dst, as a bulk string. See [AppendText] for how the argument is
+// converted to text. If there is an error, AppendArg returns dst unchanged.
 func AppendArg(dst []byte, arg any) ([]byte, error) {
 	switch arg := arg.(type) {
 	case string:
@@ -89,9 +89,9 @@ func toBulk(dst []byte, start int) []byte {
 	return append(slices.Insert(dst, start, header...), "\r\n"...)
 }
 
-// AppendBulk appends a bulk with the given text to dst.
+// AppendBulk appends text to dst as a RESP bulk string.
 func AppendBulk[T ~string | ~[]byte](dst []byte, text T) []byte {
-	const most = 5 + 2 // maximum size of the header plus the final CRLF, for a text under 100 bytes
+	const most = 5 + 2 // a text under 100 bytes needs at most 5 bytes for the header ("$99\r\n") and 2 for the final CRLF
 	n := len(text)
 	if n >= 100 || cap(dst)-len(dst) < n+most {
 		dst = AppendBulkHeader(dst, n)
@@ -115,8 +115,7 @@ func AppendBulk[T ~string | ~[]byte](dst []byte, text T) []byte {
 	return dst[:at+i+2]
 }
 
-// AppendBulkHeader appends the header of a bulk with n bytes to dst. The caller appends the text
-// and "\r\n".
+// AppendBulkHeader appends the header for a bulk string of n bytes to dst. The caller appends the text and "\r\n".
 func AppendBulkHeader(dst []byte, n int) []byte { return appendHeader(dst, Bulk, n) }
 
 // AppendArray appends the header of an array to dst. The caller appends its n elements.

@@ -31,9 +31,9 @@ type Scanner struct {
 
 	size       int // bytes scanned in this reply
 	line       int // bytes scanned in the current line
-	num        int // the length parsed so far; inside a bulk, the number of bytes still missing
+	num        int // in a length header: the value of the digits so far; in a bulk string: the bytes still missing
 	depth      int
-	attributes int // number of attributes before the value of the reply; each adds a nesting level
+	attributes int // number of RESP3 attributes that precede the reply's value; each adds a nesting level
 	state      state
 	head       Kind // kind of the current element
 	kind       Kind // kind of the reply itself, not of its attributes; 0 if not known yet
@@ -46,7 +46,7 @@ type Scanner struct {
 	left [MaxDepth]int
 }
 
-// state is the part of the reply to which the next byte belongs.
+// state says which part of a reply the Scanner expects next.
 type state uint8
 
 const (
@@ -54,7 +54,7 @@ const (
 	inLine                 // the next byte is in the text of a line
 	inLength               // the next byte is part of a length header, or the '\r' after it
 	lengthLF
-	inBulk // the next byte is in the text of a bulk
+	inBulk // the next byte is in the text of a bulk string
 	bulkCR
 	bulkLF
 )
@@ -195,7 +195,7 @@ func (s *Scanner) endHeader() {
 	case Map:
 		perElement = 2
 	case Attribute:
-		perElement, atEnd = 2, 1 // the value that follows an attribute is scanned as the attribute's last element
+		perElement, atEnd = 2, 1 // an attribute holds key-value pairs; the value after the attribute counts as one extra element
 	}
 	switch {
 	case s.neg && s.num == 1 && (s.head == Bulk || s.head == Array):

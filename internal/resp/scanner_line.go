@@ -48,7 +48,8 @@ func (s *Scanner) readLine(p []byte) int {
 }
 
 // isInt checks the line of an integer reply. The line may contain only an optional sign, digits and a final '\r'.
-// It ends at p[end]. If the line continues beyond p, `end` is negative and all of p is checked.
+// `end` is the index in p at which the line ends. It is negative if the line continues beyond p; isInt then checks all
+// of p.
 func (s *Scanner) isInt(p []byte, end int) bool {
 	if end < 0 {
 		end = len(p)
@@ -96,7 +97,8 @@ func (s *Scanner) digit(d int) {
 	s.checkLine()
 }
 
-// checkLine fails if the line, including the '\n' still to come, would be longer than MaxLine.
+// checkLine sets s.err and returns false if the current line is too long. MaxLine includes the final '\n', which has
+// not been scanned yet.
 func (s *Scanner) checkLine() bool {
 	if s.line >= MaxLine {
 		s.fail("line longer than %d bytes", MaxLine)

@@ -14,8 +14,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testseed"
 )
 
-// scanResult is the result of scanning a stream: the complete replies, and the error or the missing
-// bytes at the end.
+// scanResult is the result of scanning a stream. It holds the complete replies. If the stream does not end cleanly, it
+// also holds the error, or the number of bytes that the last reply lacks.
 type scanResult struct {
 	replies []string
 	kinds   []resp.Kind

@@ -64,8 +64,9 @@ func ReadBulk(raw []byte, keep bool) (text string, size int) {
 	return CopyText(bytes), size
 }
 
-// CopyText copies b into a new string on the heap. StringCmd.Bytes lets users write to the memory of this string.
-// A plain string(b) would use read-only memory if b is one byte long.
+// CopyText copies b into a new string whose memory is on the heap. The memory must be writable, because
+// StringCmd.Bytes returns it to users as a []byte. A plain string(b) is not enough: for a single byte, Go returns a
+// string in read-only memory.
 func CopyText(b []byte) string {
 	text := make([]byte, len(b))
 	copy(text, b)
@@ -138,7 +139,7 @@ func lineEnd(raw []byte) (end int, ok bool) {
 	return end, end > 0 && end+1 < len(raw) && raw[end+1] == '\n'
 }
 
-// nullBulk returns a null if line is "-1", which is the length of a null in RESP2.
+// nullBulk returns a Null value if line is "-1". RESP2 encodes null as the length -1.
 func nullBulk(line []byte, size int) (v Value) {
 	if string(line) == "-1" {
 		return Value{Kind: Null, Size: size}

@@ -8,7 +8,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
-// ReadValue must return the encoded value, and the position of the next value.
+// ReadValue must return the decoded value and its encoded size, which is where the next value begins.
 func TestReadValue(t *testing.T) {
 	for raw, want := range map[string]struct {
 		kind resp.Kind

@@ -34,7 +34,8 @@ type loadedScript struct {
 	request []byte
 }
 
-// Note updates the remembered scripts and libraries. It is called when all masters have run cmd, such as SCRIPT LOAD.
+// Note updates the remembered scripts and libraries after all masters have run cmd. For example, SCRIPT LOAD adds a
+// script, and SCRIPT FLUSH removes all scripts. `name` is the command's name, in the form "script|load".
 func (l *Loaded) Note(name string, cmd redis.Cmder) {
 	switch name {
 	case "script|load":
@@ -42,7 +43,8 @@ func (l *Loaded) Note(name string, cmd redis.Cmder) {
 	case "function|load":
 		code := command.Text(cmd.Args()[len(cmd.Args())-1])
 		header, _, _ := strings.Cut(code, "\n")
-		// The request does not contain REPLACE, so that it never overwrites a newer version of the library.
+		// Store the request without REPLACE. When it is sent later, it must not overwrite a newer version of the
+		// library.
 		l.add(&l.libraries, maxLibraries, header, []any{"function", "load", code})
 	case "script|flush":
 		l.clear(&l.scripts)
@@ -93,10 +95,10 @@ const (
 	noFunction = "ERR Function not found"
 )
 
-// Missing returns the requests that load a missing script or function. Pass the arguments of the failed command and
-// the text of its error reply.
+// Missing returns the requests that load a script or function that a node lacks. Pass the arguments of the failed
+// command and the text of its error reply.
 //
-// The result is nil if the command failed for another reason, or if l does not have the script or function either.
+// The result is nil if the command failed for another reason, or if l has not remembered the script or function.
 func (l *Loaded) Missing(args []any, text string) (requests [][]byte) {
 	wantsScript := strings.HasPrefix(text, noScript)
 	if !wantsScript && text != noFunction {

@@ -46,12 +46,14 @@ func (s *Scanner) Slot(ctx context.Context, slot uint16) ([]string, error) {
 // errMoved means that a slot has moved while it was read, so some keys may be missing.
 var errMoved = errors.New("the slot has moved")
 
-// trySlot makes one attempt to read a slot. If the slot is migrating, it reads three times:
-//  1. The old master.
-//  2. The new master. Keys missed in step 1 must be here, because a migration copies a key before deleting it.
-//  3. The old master again, in case keys have moved back.
+// trySlot makes one attempt to read the keys of a slot. If the slot is migrating, it reads three times:
+//   - First from the old master.
+//   - Then from the new master. A key that had already left the old master must be there, because a migration copies a
+//     key before deleting it.
+//   - Then from the old master again, in case keys have moved back.
 //
-// The new master must be IMPORTING the slot, unless the caller passes stuck = true.
+// If the new master is not IMPORTING the slot, trySlot returns errMoved. Set `stuck` to accept such a node, as long as
+// it does not own the slot yet.
 func (s *Scanner) trySlot(ctx context.Context, slot uint16, stuck bool) ([]string, error) {
 	first, err := s.snapshot(ctx, Transaction{Slot: slot})
 	switch {
@@ -85,8 +87,8 @@ type snapshot struct {
 	keys []string
 }
 
-// snapshot reads one slot on one node. The given Transaction selects the slot and the node. If the Transaction
-// already contains commands, they run after the read.
+// snapshot reads the keys of one slot from one node, in one transaction. to.Slot and to.Addr select the slot and the
+// node. Any commands in to.Cmds run at the end of the same transaction.
 func (s *Scanner) snapshot(ctx context.Context, to Transaction) (snapshot, error) {
 	slot, last := to.Slot, to.Cmds
 	for n := 0; ; {
@@ -105,11 +107,11 @@ func (s *Scanner) snapshot(ctx context.Context, to Transaction) (snapshot, error
 	}
 }
 
-// toReceiver returns a Transaction for the new master of a migrating slot. Pass the new master's ID.
+// toReceiver returns a Transaction that will run on the new master of a migrating slot. `id` is that master's node ID.
 //
-// If the ID is not in the slot map, the address is unknown. The transaction then goes to the old master, with an
-// EXISTS for a missing key. The old master replies with ASK, which redirects the transaction to the new master.
-// This EXISTS requires the ACL permission to read all keys.
+// If the slot map does not contain the ID, the new master's address is unknown. The Transaction then reaches it
+// through a redirect: it goes to the old master, and contains an EXISTS for a key that does not exist. The old master
+// replies with ASK. This EXISTS requires the ACL permission to read all keys.
 func (s *Scanner) toReceiver(ctx context.Context, slot uint16, id string) Transaction {
 	for _, n := range s.SlotMap().Nodes() {
 		if n.ID == id && id != "" {

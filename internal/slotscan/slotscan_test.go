@@ -18,7 +18,7 @@ func TestSlotOfPattern(t *testing.T) {
 		"a{b}*":          "b",
 		"a{b}{c*}":       "b",
 		"{a*}b":          "",
-		"*{a}":           "", // the star may match another hash tag, such as {b}
+		"*{a}":           "", // keys such as "{b}{a}" match too, and their hash tag is {b}
 		"user:*":         "",
 		"{}a*":           "",
 		"{a*":            "",
@@ -45,7 +45,7 @@ func TestPositionsCoverEachSlotOnce(t *testing.T) {
 	require.Len(t, seen, hashtag.Slots)
 }
 
-// Callers of Scan may pass a huge COUNT.
+// Callers of Scan may pass a huge COUNT. The Scanner must still read at most maxWindow slots at once.
 func TestNumberOfKeysIsHuge(t *testing.T) {
 	var s Scanner
 	s.density.Store(1)

@@ -2,8 +2,9 @@ package stream
 
 import "sort"
 
-// A Block is a group of consecutive stream entries, which Redis stores in one listpack. A stream has no empty blocks.
-// Clients can observe the block boundaries, because approximate trimming removes only whole blocks.
+// A Block is a group of consecutive stream entries. It corresponds to one listpack in Redis. A stream has no empty
+// blocks. Blocks are modeled because clients can observe them: approximate trimming (MAXLEN ~) removes only whole
+// blocks.
 type Block struct {
 	Entries []Entry
 	size    int // estimated bytes of the listpack
@@ -55,7 +56,8 @@ func (b *Block) fits(e Entry, maxEntries, maxBytes int) bool {
 	return (maxEntries == 0 || len(b.Entries) < maxEntries) && (maxBytes == 0 || size < maxBytes)
 }
 
-// RadixNodes returns the number of nodes in a radix tree of the blocks. XINFO STREAM reports it.
+// RadixNodes returns the number of nodes in the radix tree that Redis would use to index the blocks. XINFO STREAM
+// reports this number.
 func (s *Stream) RadixNodes() int {
 	keys := make([][]byte, len(s.Blocks))
 	for i, b := range s.Blocks {

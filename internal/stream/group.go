@@ -12,7 +12,7 @@ const Unknown = -1
 type Group struct {
 	Name        string
 	LastID      ID         // the last entry that was delivered
-	EntriesRead int64      // entries up to LastID, or Unknown
+	EntriesRead int64      // number of entries ever added up to and including LastID, or Unknown
 	Pending     []Pending  // sorted by ID
 	Consumers   []Consumer // sorted by name
 }
@@ -75,7 +75,8 @@ func (s *Stream) Advance(g *Group, id ID) {
 	g.LastID = id
 }
 
-// Lag returns the number of entries that the group has not received. Deleted entries can make it unknown.
+// Lag returns the number of entries that the group has not received yet. If entries were deleted, the number sometimes
+// cannot be computed; `known` is then false.
 func (s *Stream) Lag(g *Group) (lag int64, known bool) {
 	read := g.EntriesRead
 	if s.Added == 0 || read == Unknown || s.hasGapFrom(g.LastID) {
@@ -84,7 +85,8 @@ func (s *Stream) Lag(g *Group) (lag int64, known bool) {
 	return s.Added - read, read != Unknown
 }
 
-// hasGapFrom reports whether an entry at or after id was deleted from the inside of the stream.
+// hasGapFrom reports whether deleting an entry has left a gap in the stream at or after id. Entries that were deleted
+// before the stream's first entry leave no gap.
 func (s *Stream) hasGapFrom(id ID) bool {
 	return s.Length > 0 && !s.MaxDeletedID.IsZero() && !s.MaxDeletedID.Before(id) && !s.MaxDeletedID.Before(s.FirstID())
 }

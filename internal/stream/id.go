@@ -24,7 +24,8 @@ func ParseID(text string, defaultSeq uint64) (id ID, ok bool) {
 	return id, ok
 }
 
-// parsePart accepts leading spaces and a plus sign, as the C library of Redis does.
+// parsePart parses one of the two numbers of an ID. Like the C library function that Redis uses, it accepts leading
+// white space and a plus sign.
 func parsePart(text string) (uint64, bool) {
 	n, err := strconv.ParseUint(strings.TrimPrefix(strings.TrimLeft(text, " \t\n\v\f\r"), "+"), 10, 64)
 	return n, err == nil
@@ -50,7 +51,7 @@ func (id ID) Compare(other ID) int {
 // Before reports whether id is less than other.
 func (id ID) Before(other ID) bool { return id.Compare(other) < 0 }
 
-// Next returns the following ID. The zero ID follows MaxID.
+// Next returns the smallest ID that is greater than id. For MaxID, it wraps around to the zero ID.
 func (id ID) Next() ID {
 	if id.Seq++; id.Seq == 0 {
 		id.Millis++

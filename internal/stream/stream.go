@@ -26,8 +26,8 @@ type Entry struct {
 	Deleted bool     // a deleted entry stays until its whole block is removed
 }
 
-// Add appends an entry, whose ID must be greater than LastID. It starts a new block if the last one
-// has reached maxEntries or maxBytes. 0 means no limit.
+// Add appends an entry, whose ID must be greater than LastID. It starts a new block if the last block has reached
+// maxEntries or maxBytes. Pass 0 to disable either limit.
 func (s *Stream) Add(e Entry, maxEntries, maxBytes int) {
 	if len(s.Blocks) == 0 || !s.Blocks[len(s.Blocks)-1].fits(e, maxEntries, maxBytes) {
 		s.Blocks = append(s.Blocks, &Block{})
@@ -113,7 +113,8 @@ func (s *Stream) Delete(id ID) bool {
 	return true
 }
 
-// A Trim says which old entries to remove. It keeps at most MaxLength entries, and none with an ID below MinID.
+// A Trim says which old entries to remove. After trimming, at most MaxLength entries remain, and no entry has an ID
+// below MinID.
 type Trim struct {
 	MaxLength   int64
 	MinID       ID

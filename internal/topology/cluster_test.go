@@ -23,11 +23,11 @@ import (
 type cluster struct {
 	mu       sync.Mutex
 	addrs    []string
-	replicas map[int][]string                   // replicas of the i-th master, which are in all slot maps
+	replicas map[int][]string                   // maps a master's index to its replicas; every node lists them in its slot map
 	answers  map[string]func(redis.Cmder) error // maps an address to the function that replies for this node, if any
 	received []string                           // received commands, each in the form "address command"
-	// reports holds the slot map that each node reports, by address. A slot map is written as a list of masters.
-	// If the list is nil, the node replies with an error.
+	// reports maps a node's address to the slot map that the node reports. The slot map is a list of node indexes:
+	// element i is the master of part i. If the list is nil, the node replies with an error.
 	reports   map[string][]int
 	claims    map[string]string // maps an address to this node's reply to CLUSTER NODES
 	roles     map[string]string // maps an address to the role that this node reports
@@ -192,8 +192,8 @@ func id(addr string) string {
 	return fmt.Sprintf("%040s", strings.NewReplacer(".", "", ":", "").Replace(addr))
 }
 
-// report sets the slot map that each node reports. Node i reports maps[i], which is written as a list of masters.
-// Nodes without an entry reply with LOADING.
+// report sets the slot map that each node reports. Node i reports maps[i], in the format of cluster.reports. Nodes
+// without an entry reply with LOADING.
 func (c *cluster) report(maps map[int][]int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

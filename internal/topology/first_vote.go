@@ -7,8 +7,8 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// maxTimeForSeeds limits how long the first vote waits for a majority of the seeds, measured from the first answer.
-// After this time, the vote uses the answers received so far.
+// maxTimeForSeeds is how long the first load of the slot map waits for a majority of the seeds to answer. The time
+// starts at the first answer. When it is over, the vote decides with the answers that it has.
 const maxTimeForSeeds = time.Second
 
 // choosesCluster reports whether this vote decides which cluster the client uses.
@@ -31,18 +31,19 @@ func (v *vote) countSeed(addr string, slots *slotmap.Map) {
 	}
 }
 
-// clusterIsUndecided reports whether the client needs more answers to choose a cluster. It can choose in two cases:
-//   - A majority of the seeds belong to one cluster. Seeds whose query has failed are not counted.
-//   - maxVoters seeds have answered, and all of them belong to the same cluster.
+// clusterIsUndecided reports whether the client needs more answers to choose a cluster. It has enough answers in
+// either of these cases:
+//   - More than half of the seeds belong to one cluster. Seeds whose query has failed are left out of the total.
+//   - At least maxVoters seeds have answered, and all of them belong to the same cluster.
 func (v *vote) clusterIsUndecided() bool {
 	unanimous := len(v.groups) == 1 && v.poll.Len() >= maxVoters
 	return v.choosesCluster() && !unanimous && !v.groups.hasMajority(len(v.addrs)-v.failed)
 }
 
-// mayBeOutvoted reports whether fewer than half of the seeds support the chosen cluster. If so, the remaining seeds
-// could form a majority for another cluster.
+// mayBeOutvoted reports whether fewer than half of the seeds are known to belong to the chosen cluster. If so, the
+// other seeds could still turn out to be a majority for another cluster.
 //
-// A seed supports a cluster if it has voted for the cluster or appears in the cluster's slot map.
+// A seed is known to belong to the cluster if it has sent a slot map of that cluster, or if it is listed in `slots`.
 func (v *vote) mayBeOutvoted(slots *slotmap.Map) bool {
 	supporters := 0
 	for _, addr := range v.addrs {

@@ -51,14 +51,15 @@ type membership struct {
 // All fields except the channel are guarded by membership.mu.
 type server struct {
 	checking  chan struct{} // has capacity 1; lets one connection at a time query the server
-	unchecked nodeIDs       // node IDs seen on connections that were opened before the cluster was known
+	unchecked nodeIDs       // node IDs that the server reported before the Tracker knew its cluster; checked later, in membership.replace
 	foreign   bool          // the last check has failed
 	passed    time.Time     // when a new connection last passed the membership check
 	passedID  string        // node ID reported on the connection that last passed the check
 }
 
 // checkLasts is how long a server is trusted after it has passed the membership check. During this time, new
-// connections skip the check. This keeps hundreds of simultaneous connections from each loading a large slot map.
+// connections to it skip the check. Otherwise, hundreds of connections that open at once would each load a large slot
+// map.
 const checkLasts = time.Second
 
 // ChecksNodes reports whether new connections must call CheckNode.
@@ -80,7 +81,7 @@ func (t *Tracker) CheckNode(ctx context.Context, addr, id string, ask Ask) error
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	if _, accepted := t.members.accepts(addr, id); accepted { // another connection has just done the check
+	if _, accepted := t.members.accepts(addr, id); accepted { // another connection may have finished the check while we waited
 		return nil
 	}
 	cmd := redis.NewSliceCmd(ctx, "cluster", "slots")
@@ -100,8 +101,9 @@ func (t *Tracker) CheckNode(ctx context.Context, addr, id string, ask Ask) error
 	return nil
 }
 
-// checkMap checks that the server at addr belongs to the client's cluster. To pass, the server must know at least one
-// node of the cluster. checkMap first looks for such a node in the given slot map, which came from the server.
+// checkMap checks that the server at addr belongs to the client's cluster. The server passes if it knows at least one
+// node of that cluster. `slots` is the slot map that the server has sent. checkMap looks for a common node there
+// first, and then in CLUSTER NODES.
 func (t *Tracker) checkMap(ctx context.Context, addr, id string, slots *slotmap.Map, ask Ask) error {
 	ours, theirs := t.members.known(), idsInMap(slots)
 	if len(ours) == 0 {

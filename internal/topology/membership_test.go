@@ -63,7 +63,7 @@ func TestManyConnectionsWithoutNodeIDShareOneQuery(t *testing.T) {
 			require.NoError(t, tracker.CheckNode(t.Context(), c.addrs[0], "", server.ask))
 		}
 		require.Equal(t, 1, server.queries)
-		time.Sleep(checkLasts) // virtual time
+		time.Sleep(checkLasts) // does not really wait: the test runs in virtual time
 		server.master = "other"
 		require.ErrorIs(t, tracker.CheckNode(t.Context(), c.addrs[0], "", server.ask), ErrForeignNode)
 	})

@@ -18,9 +18,9 @@ const (
 	// seedPause is the pause between two checks of the seeds.
 	seedPause = time.Second
 
-	// confirmFor is how long after startup the client keeps querying silent seeds. A late answer could show that the
-	// client has chosen the wrong cluster. The time is limited because an unrelated cluster may later take over the
-	// addresses of dead seeds.
+	// confirmFor is how long after startup the client keeps querying the seeds, if most of them did not answer at
+	// first. A late answer could show that the client has chosen the wrong cluster. The client does not keep querying
+	// forever, because an unrelated cluster may later reuse the addresses of dead seeds.
 	confirmFor = 5 * time.Minute
 
 	// maxFollowLoads limits the attempts to load the first slot map of a new cluster.
@@ -43,13 +43,14 @@ func (t *Tracker) watchSeeds() {
 	})
 }
 
-// awaitNewCluster confirms that a new cluster has replaced the old one, and returns the new cluster's seeds.
-// The check takes as long as Options.NewClusterAfter. It stops early and returns false in these cases:
-//   - The old cluster answers.
+// awaitNewCluster confirms that a new cluster has replaced the old one, and returns the new cluster's seeds. It checks
+// the seeds repeatedly until Options.NewClusterAfter has passed. It stops early and returns false in these cases:
+//   - A node of the old cluster sends a slot map.
 //   - The new cluster does not have a majority of the seeds.
 //
-// Seeds that do not answer count against the new cluster. Suppose all nodes restart at once, and a foreign node takes
-// over one address. The client must not follow that node just because it is the only one to answer.
+// The majority must be a majority of all seeds, including those that do not answer. Suppose all nodes restart at once,
+// and a node of another cluster gets one of their addresses. The client must not switch to that cluster just because
+// this node is the only one to answer.
 func (t *Tracker) awaitNewCluster(ctx context.Context) (seedGroup, bool) {
 	var first nodeIDs
 	for due := time.Now().Add(cmp.Or(t.opts.NewClusterAfter, defaultNewClusterAfter)); ; {
@@ -70,8 +71,8 @@ func (t *Tracker) awaitNewCluster(ctx context.Context) (seedGroup, bool) {
 	}
 }
 
-// confirmCluster rechecks the Tracker's choice of cluster. It runs if most seeds were silent at the time of the choice.
-// If a majority of the seeds turn out to belong to another cluster, the Tracker switches to that cluster.
+// confirmCluster checks whether the Tracker chose the right cluster at startup. It runs if most seeds had not answered
+// by then. If a majority of the seeds turn out to belong to another cluster, the Tracker switches to that cluster.
 func (t *Tracker) confirmCluster(ctx context.Context) {
 	end := time.Now().Add(confirmFor)
 	for t.opts.NewClusterAfter >= 0 && sleep.For(ctx, seedPause) == nil && time.Now().Before(end) {
@@ -90,7 +91,8 @@ func (t *Tracker) confirmCluster(ctx context.Context) {
 // map, so that a load already in progress cannot bring back the old cluster.
 func (t *Tracker) follow(ctx context.Context, seeds seedGroup) {
 	t.nextCluster.Store(&seeds)
-	// The first loads may fail, because the new nodes are marked as down until their next probe.
+	// Try several times. The new nodes use the addresses of the old ones, and the client considers these addresses
+	// down until it probes them again.
 	for range maxFollowLoads {
 		if t.Refresh(ctx) == nil || sleep.For(ctx, nextQuery) != nil {
 			return
@@ -106,7 +108,8 @@ func (t *Tracker) changeCluster() {
 	}
 }
 
-// checkSeeds connects to all seeds. It returns the seeds of other clusters, and the number of seeds in the known cluster.
+// checkSeeds connects to all seeds. It returns the seeds that belong to other clusters, grouped by cluster. `own` is
+// the number of seeds that belong to the Tracker's cluster.
 func (t *Tracker) checkSeeds(ctx context.Context) (groups seedGroups, own int) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()

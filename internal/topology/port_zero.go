@@ -7,13 +7,14 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// parseSlots converts a CLUSTER SLOTS reply from the node at origin to a slot map. It may modify the reply.
+// parseSlots converts a CLUSTER SLOTS reply to a slot map. `origin` is the address of the node that sent the reply.
+// parseSlots may modify the reply.
 //
-// Some servers configured with `port 0` and `tls-port N` report port 0 for all nodes. parseSlots replaces these
-// ports with the port of origin.
+// Some servers configured with `port 0` and `tls-port N` report port 0 for all nodes. parseSlots then gives each node
+// the port of `origin`.
 //
-// A node keeps port 0 if it has no host, or if other nodes have a real port. In these cases, 0 means that the cluster
-// has lost the node's address.
+// The port is not replaced if the node has no host, or if other nodes have a real port. In these cases, port 0 means
+// that the cluster has lost the node's address.
 func parseSlots(reply []any, origin string) (*slotmap.Map, error) {
 	_, service, _ := net.SplitHostPort(origin)
 	if port, err := strconv.ParseInt(service, 10, 64); err == nil {

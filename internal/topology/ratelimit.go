@@ -12,14 +12,15 @@ const (
 	queryWindow = time.Second
 )
 
-// rateLimit limits the number of queries for the slot map. Without a limit, all clients would increase the load of the
-// cluster just when the cluster has problems. Queries without a reply are not counted. The zero value is ready for use.
+// rateLimit limits how many queries for the slot map the client sends. Without it, all clients would send extra
+// queries just when the cluster already has problems. Queries that get no reply are not counted. The zero value is
+// ready for use.
 //
-// There is a second limit, slotmap.CacheOptions.MinInterval. Neither can replace the other:
-//   - MinInterval counts loads, but one load queries several nodes if they disagree. Without rateLimit,
-//     TestDisagreementCausesFewSlotMapQueries counts 9 queries in the first second, where 5 are allowed.
-//   - rateLimit does not count the first load, unanswered queries and Options.Load. Without MinInterval, each request
-//     for a refresh causes such a load: see TestMinIntervalLimitsLoadsThatAreNotCountedAsQueries.
+// A second limit, slotmap.CacheOptions.MinInterval, applies to whole loads of the slot map. Both limits are needed:
+//   - MinInterval alone is not enough, because one load queries several nodes if they disagree. Without rateLimit,
+//     TestDisagreementCausesFewSlotMapQueries sees 9 queries in the first second, but only 5 are allowed.
+//   - rateLimit alone is not enough, because it ignores the first load, unanswered queries and calls of Options.Load.
+//     Without MinInterval, nothing would limit these: see TestMinIntervalLimitsLoadsThatAreNotCountedAsQueries.
 type rateLimit struct {
 	unlimited bool
 

@@ -19,7 +19,7 @@ func TestRateLimitAllowsFiveQueriesPerSecond(t *testing.T) {
 		for range 5 {
 			require.Zero(t, l.delay())
 			l.add()
-			time.Sleep(100 * time.Millisecond) // virtual time
+			time.Sleep(100 * time.Millisecond) // does not really wait: the test runs in virtual time
 		}
 		require.Equal(t, 500*time.Millisecond, l.delay())
 		l.undo()

@@ -36,8 +36,8 @@ func (gs *seedGroups) add(addr string, ids nodeIDs) {
 // hasMajority reports whether the largest group contains more than half of the given number of seeds.
 func (gs seedGroups) hasMajority(seeds int) bool { return len(gs) > 0 && len(gs[0].addrs) > seeds/2 }
 
-// checkTie returns an error if the two largest groups have the same size.
-// The client must not guess between them, because it could end up writing to the wrong cluster.
+// checkTie returns an error if the two largest groups have the same size. The client must not pick one of them
+// arbitrarily, because it could then write to the wrong cluster.
 func (gs seedGroups) checkTie() error {
 	if len(gs) < 2 || len(gs[0].addrs) > len(gs[1].addrs) {
 		return nil

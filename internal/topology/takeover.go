@@ -15,8 +15,9 @@ const (
 	// roleTimeout is the time limit for the reply of a replica to ROLE.
 	roleTimeout = 200 * time.Millisecond
 
-	// The shortest and longest pause between two checks of the replicas. The pause is 1/60 of the master's downtime, for
-	// example 100 ms after 6 s. Checks are thus most frequent early on, when a failover is most likely.
+	// The pause between two checks of the replicas is 1/60 of the time for which the master has been down, for example
+	// 100 ms after 6 s. So checks are most frequent at the start, when a failover is most likely. These constants are
+	// the lower and the upper limit of the pause.
 	minRolePause = 40 * time.Millisecond
 	maxRolePause = 250 * time.Millisecond
 
@@ -24,12 +25,13 @@ const (
 	refreshPause = time.Second
 )
 
-// WatchTakeover watches the replicas of a master in the background. The watch ends when a replica takes over, or
-// when Options.NeedsTakeover returns false. If the master is already being watched, the call does nothing.
+// WatchTakeover starts a goroutine that checks repeatedly whether a replica has replaced the given master. The
+// goroutine ends when that happens, or when Options.NeedsTakeover returns false. If the master is already being
+// watched, the call does nothing.
 //
-// The watch sends ROLE to the replicas. ROLE is cheaper than CLUSTER SLOTS, so the watch can ask often and notice a
-// failover quickly. In TestCallsSucceedSoonAfterAPromotion, calls continue about 30 ms after the promotion. With only
-// refreshes of the slot map, they need about 200 ms.
+// The goroutine sends ROLE to the replicas. ROLE is cheaper than CLUSTER SLOTS, so it can be sent often, and the
+// client notices a failover quickly. In TestCallsSucceedSoonAfterAPromotion, calls continue about 30 ms after the
+// promotion. If the client only refreshed the slot map, the delay would be about 200 ms.
 func (t *Tracker) WatchTakeover(master string) {
 	if !t.startWatch(master) {
 		return
@@ -38,7 +40,7 @@ func (t *Tracker) WatchTakeover(master string) {
 		w := takeoverWatch{t: t, master: master, begun: time.Now()}
 		defer func() {
 			if t.endWatch(master); t.opts.NeedsTakeover(master) {
-				t.WatchTakeover(master) // the master became unavailable again before endWatch was called
+				t.WatchTakeover(master) // the master failed again just as this watch was ending, so start a new watch
 			}
 		}()
 		for t.opts.NeedsTakeover(master) {
@@ -93,7 +95,7 @@ func (w *takeoverWatch) check(ctx context.Context) {
 	case newMaster != "" && now.Sub(w.refreshed) >= maxRolePause:
 		w.refreshed = now
 		w.t.newMaster.Store(&newMaster)
-		_ = w.t.Refresh(ctx) // the callback OnRefresh receives the error
+		_ = w.t.Refresh(ctx) // the error can be ignored here, because the callback OnRefresh reports it
 	case w.noRole, now.Sub(w.refreshed) >= refreshPause:
 		w.refreshed = now
 		w.t.RefreshSoon()

@@ -26,7 +26,8 @@ func failover(after time.Duration) *cluster {
 	return c
 }
 
-// Without the watch, the Tracker might notice the takeover only after Options.Refresh.Period.
+// The test checks that WatchTakeover notices a failover quickly. Without it, the Tracker might notice the failover
+// only at the next periodic refresh (Options.Refresh.Period).
 func TestTakeoverIsNoticedSoon(t *testing.T) {
 	for _, after := range []time.Duration{100 * time.Millisecond, time.Second, 10 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
@@ -52,9 +53,9 @@ func TestTakeoverIsNoticedSoon(t *testing.T) {
 				require.GreaterOrEqual(t, took, after)
 				require.LessOrEqual(t, took, after+maxRolePause+max(after/60, minRolePause))
 				require.LessOrEqual(t, c.count("role"), int(took/minRolePause)+1)
-				time.Sleep(time.Minute) // virtual time
+				time.Sleep(time.Minute) // does not really wait: the test runs in virtual time
 				roles := c.count("role")
-				time.Sleep(time.Minute) // virtual time
+				time.Sleep(time.Minute) // does not really wait: the test runs in virtual time
 				require.Equal(t, roles, c.count("role"), "the watch has ended")
 			})
 		})
@@ -68,7 +69,7 @@ func TestMapIsRefreshedWhileNoReplicaAnswers(t *testing.T) {
 		c.set(c.takeovers, c.addrs[0], true)
 		before := c.count("slots")
 		tracker.WatchTakeover(c.addrs[0])
-		time.Sleep(10 * time.Second) // virtual time
+		time.Sleep(10 * time.Second) // does not really wait: the test runs in virtual time
 		require.GreaterOrEqual(t, c.count("slots")-before, 10)
 	})
 }

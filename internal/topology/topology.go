@@ -45,7 +45,8 @@ type Options struct {
 	// With a negative value, the Tracker never switches.
 	NewClusterAfter time.Duration
 
-	// TryConnect opens a new connection to addr and closes it again. Its error wraps the error of Tracker.CheckNode.
+	// TryConnect opens a new connection to addr and closes it again. If Tracker.CheckNode rejects the connection, the
+	// returned error must wrap the error of CheckNode.
 	TryConnect func(ctx context.Context, addr string) error
 
 	// Reconnect replaces the open connections to addr, so that Tracker.CheckNode is called again.
@@ -88,11 +89,11 @@ type Tracker struct {
 	*slotmap.Cache
 	opts Options
 
-	// known mirrors the current slot map of t.Cache, through a subscription. It exists because a load may start before
-	// New has set t.Cache.
+	// The field `known` holds the same slot map as t.Cache; a subscription to the Cache keeps it up to date. Loads
+	// read this field instead of t.Cache, because a load may start before New has set t.Cache.
 	known atomic.Pointer[slotmap.Map]
-	// first holds the slot map from LoadFirst until the Cache fetches it
-	// by calling Tracker.source.
+	// The field `first` passes the initial slot map to the Cache. LoadFirst stores the map here, and the next call of
+	// Tracker.source takes it.
 	first atomic.Pointer[slotmap.Map]
 
 	members        membership
@@ -118,8 +119,8 @@ func New(opts Options) *Tracker {
 	return t
 }
 
-// LoadFirst loads the first slot map. Unlike Refresh, it can report what went wrong with each seed even if ctx ends.
-// This works because it passes ctx directly to the queries, so each query fails with its own error.
+// LoadFirst loads the first slot map. If ctx ends, the error still says what went wrong with each seed. Refresh could
+// not report these details. LoadFirst can, because it passes ctx directly to the queries and collects their errors.
 func (t *Tracker) LoadFirst(ctx context.Context) error {
 	slots, err := t.load(ctx)
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// firstQueries is the minimum number of seeds to query at once for the first slot map. Later refreshes begin with
-	// only one node. This keeps the load low when several clients refresh at the same time.
+	// firstQueries is the minimum number of seeds that the first load of the slot map queries at once. Later refreshes
+	// begin by querying only one node, so that many clients refreshing at the same time do not overload the cluster.
 	firstQueries = 3
 
 	// maxVoters is the maximum number of nodes to query when their answers differ. Failed queries are excluded
@@ -24,8 +24,9 @@ const (
 	// nextQuery is how long an undecided vote waits before it queries one more node.
 	nextQuery = 250 * time.Millisecond
 
-	// These constants limit how long a vote continues after its first answer. The normal limit is voteTime. The first load
-	// and loads after a takeover use firstVoteTime, because calls are waiting for the map.
+	// A vote waits only a limited time for more answers after its first answer. Normally it waits for voteTime. It
+	// waits only for the shorter firstVoteTime when calls are blocked until the map arrives: in the first load, and
+	// after a failover.
 	firstVoteTime = 50 * time.Millisecond
 	voteTime      = 1500 * time.Millisecond
 )
@@ -42,7 +43,7 @@ type vote struct {
 	t             *Tracker
 	ctx           context.Context
 	known         *slotmap.Map // the current slot map; nil if this is the first load
-	newMaster     bool         // addrs[0] is a replica that has become a master
+	newMaster     bool         // true if addrs[0] is a replica that has just become a master
 	firstAnswered bool         // addrs[0] has answered or failed
 	addrs         []string     // addresses of the nodes, in the order of the queries
 	queried       int
@@ -123,7 +124,7 @@ func (v *vote) atOnce() int {
 	case v.known == nil:
 		return max(firstQueries, min(len(v.addrs)/2+1, maxVoters))
 	case v.newMaster:
-		return 2 // the new master, and another node that confirms it
+		return 2 // the new master, plus one other node to confirm the failover
 	default:
 		return 1
 	}
@@ -226,8 +227,8 @@ func (v *vote) result() (*slotmap.Map, error) {
 		return nil, err
 	}
 	if v.poll.Len() == 1 && v.known != nil {
-		// Only one node has answered, and parts of its map may be older than the current map.
-		// Count the current map as a second vote, so that this node cannot overrule it alone.
+		// Only one node has answered, and parts of its map may be older than the current map. Add the current map as a
+		// second answer. A difference is then a tie, which the config epochs decide.
 		v.poll.Add(v.known)
 	}
 	undecided := v.poll.Undecided()

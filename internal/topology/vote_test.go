@@ -40,7 +40,7 @@ func TestMajorityChangesTheMap(t *testing.T) {
 	inBubble(t, 5, func(t *testing.T, c *cluster, tracker *Tracker) {
 		changed := []int{1, 1, 2, 3, 4}
 		c.report(map[int][]int{0: {0, 1, 2, 3, 4}, 1: changed, 2: changed, 3: {0, 1, 2, 3, 4}, 4: changed})
-		for range 100 { // a refresh changes nothing if the first node that it queries has old information
+		for range 100 { // repeat, because a refresh ends without a change if it happens to query an outdated node first
 			require.NoError(t, tracker.Refresh(t.Context()))
 			if c.masters(tracker.Load())[0] == 1 {
 				break
@@ -50,12 +50,13 @@ func TestMajorityChangesTheMap(t *testing.T) {
 	})
 }
 
-// If the only node that answers contradicts a MOVED reply, the vote is tied. The master with the higher config epoch
-// then gets the slot.
+// A MOVED reply names a new master for a slot, but the only node that answers the refresh names the old master. That
+// is a tie, so the master with the higher config epoch gets the slot.
 func TestGreaterConfigEpochWinsWithoutMajority(t *testing.T) {
 	for _, tc := range []struct {
 		name string
-		// The config epochs of the slot's new master (moved) and old master (opponent). 0 means that the node claims no slot.
+		// `moved` is the config epoch of the master that the MOVED reply names, and `opponent` is that of the old
+		// master. 0 means that the node claims no slot.
 		moved, opponent int
 		want            int
 	}{
@@ -84,8 +85,8 @@ func TestGreaterConfigEpochWinsWithoutMajority(t *testing.T) {
 	}
 }
 
-// Just after a slot has moved, most nodes still report its old master. Their votes must not undo a MOVED reply.
-// The old and the new master took part in the move, so they know better than the majority.
+// Just after a slot has moved, most nodes still report its old master. This majority must not undo a MOVED reply. The
+// Tracker must believe the old and the new master instead, because they took part in the move.
 func TestMajorityDoesNotUndoARecentMoved(t *testing.T) {
 	for range 10 {
 		inBubble(t, 10, func(t *testing.T, c *cluster, tracker *Tracker) {

@@ -35,7 +35,7 @@ func TestQueryZones(t *testing.T) {
 	for name, tc := range map[string]struct {
 		shards func(c *cluster) any // reply of every node to CLUSTER SHARDS
 		hello  []any                // reply of each node to HELLO
-		want   map[int]string       // expected zone by node; a node without an entry may reply later
+		want   map[int]string       // expected zone, by node index; a node has no entry if its query fails temporarily
 	}{
 		"one node knows all, RESP3": {
 			shards: func(c *cluster) any {

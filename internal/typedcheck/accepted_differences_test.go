@@ -11,8 +11,9 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// An acceptedDifference is a known difference between go-redis and slotmesh that does not fail the test.
-// Its match function reports whether it explains a mismatch between want[i] (go-redis) and got[i] (slotmesh).
+// An acceptedDifference is a known difference between go-redis and slotmesh that does not fail the test. Its function
+// `match` is called when want[i] (from go-redis) differs from got[i] (from slotmesh). It returns true if the mismatch
+// is this known difference.
 type acceptedDifference struct {
 	name   string
 	match  func(i int, want, got []outcome) bool

@@ -26,7 +26,7 @@ const (
 func variantsOf(f family, e example) []variant {
 	variants := []variant{matchingData}
 	if e.data != "" && !blockingMethods[e.method] {
-		variants = append(variants, noData) // blockingMethods are tested separately without data
+		variants = append(variants, noData) // not for blockingMethods: without data they block, so they have a separate test
 	}
 	if f.wrong != "" {
 		variants = append(variants, wrongType)
@@ -109,7 +109,7 @@ func (d comparer) compare(t *testing.T, r testCase) (want []outcome) {
 	return want
 }
 
-// parts names the outcomes that comparer.results returns, by index.
+// parts has a name for each position in the slice that comparer.results returns.
 var parts = []string{ofCommand: "the command", ofPipeline: "the pipeline", before: "the command before", after: "the command after"}
 
 const (
@@ -131,9 +131,9 @@ func (d comparer) goRedisFor(t *testing.T, r testCase) client {
 	return node
 }
 
-// results sets up the data of a test case, runs its command, and returns the command's outcome.
-// In a pipeline or transaction, it also returns the outcomes of the whole pipeline, the previous command and the
-// next command.
+// results sets up the data of a test case, runs its command, and returns the command's outcome. In a pipeline or
+// transaction, it surrounds the command with two other commands. It then also returns their outcomes, and the outcome
+// of the whole pipeline.
 func (d comparer) results(t *testing.T, client client, r testCase) []outcome {
 	args, keys := r.keys.resolve(r.example.args)
 	d.prepareData(t, r, keys)

@@ -11,8 +11,8 @@ import (
 // example is a call of a method, together with the data that the call needs.
 type example struct {
 	method string
-	args   []any  // arguments after the context; "@x" and "=x" are keys, see keyPrefix
-	data   string // commands that create the data, separated by "; "; their words contain no spaces
+	args   []any  // the method's arguments, without the context; "@x" and "=x" stand for keys (see keyPrefix)
+	data   string // commands that create the data, separated by "; "; an argument must not contain spaces
 
 	fails     bool                      // the call returns an error or redis.Nil, even if the data have the right type
 	normalize func(values []any)        // removes differences that are allowed, such as the order of elements
@@ -26,7 +26,7 @@ type family struct {
 	examples []example
 }
 
-// Keys of the examples.
+// Placeholders for the keys that the examples use. See keyPrefix.
 const (
 	a = "@a"
 	b = "@b"
@@ -59,7 +59,8 @@ func (p keyPrefix) key(text string) (key string, ok bool) {
 	}
 }
 
-// The method `lines` returns the commands in the text `data`, and their keys.
+// The method `lines` splits `data` into commands at each semicolon, and expands the key placeholders. It returns the
+// commands and the keys that they use.
 func (p keyPrefix) lines(data string) (commands [][]any, keys []string) {
 	for line := range strings.SplitSeq(data, ";") {
 		var words []any

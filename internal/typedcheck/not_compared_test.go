@@ -14,8 +14,8 @@ import (
 	"github.com/slotmesh/slotmesh"
 )
 
-// notCompared lists the methods that this package skips. Do not list a method here just because it has no keys: add
-// it to clusterRows instead.
+// notCompared lists the methods that this package skips. Having no keys is not a reason to skip a method: test such a
+// method in clusterRows.
 var notCompared = []struct {
 	reason      string
 	unsupported bool // slotmesh returns ErrUnsupported for these methods
@@ -33,8 +33,8 @@ var notCompared = []struct {
 	`},
 }
 
-// unsupportedMethods checks that slotmesh still rejects the methods listed as unsupported. If
-// slotmesh supports such a method now, the method needs an example.
+// unsupportedMethods checks that slotmesh still rejects the methods that notCompared marks as unsupported. If the
+// check fails because slotmesh now supports a method, add an example for that method.
 func (d comparer) unsupportedMethods(t *testing.T) {
 	for _, w := range notCompared {
 		for method := range strings.FieldsSeq(w.methods) {

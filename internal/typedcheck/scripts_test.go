@@ -40,7 +40,7 @@ func sha(script string) string {
 
 var key = []string{a}
 
-// script returns an example for EVAL with the key a.
+// script returns an example that runs the given script with EVAL, on the key "@a".
 func script(body string) example { return example{method: "Eval", args: args(body, key, "arg", 5)} }
 
 var ofScripts = family{name: "scripts", wrong: "RPUSH", examples: []example{
@@ -98,7 +98,7 @@ var ofScripts = family{name: "scripts", wrong: "RPUSH", examples: []example{
 	{method: "Eval", args: args(getall, key), data: "HSET @a f v g 2"},
 	{method: "Eval", args: args(getall, []string{a, b}, []byte("x"), 1.5, true, nil), data: "HSET @a f v g 2"},
 
-	// These scripts return errors that a node also uses to reject a command.
+	// These scripts return errors that look like those with which a node refuses a command.
 	fails(script("return redis.error_reply('BUSY of mine')")),
 	fails(script("return redis.error_reply('OOM of mine')")),
 	fails(script("return redis.error_reply('NOPERM of mine')")),

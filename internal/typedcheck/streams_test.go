@@ -13,7 +13,8 @@ const (
 	goneData   = groupData + "; XDEL @a 1-1"
 )
 
-// claim holds the arguments for XAUTOCLAIM. The consumer carol claims alice's pending messages, from the first one on.
+// claim holds arguments for XAUTOCLAIM: the consumer "carol" takes over the pending messages of "alice", starting with
+// the oldest.
 var claim = redis.XAutoClaimArgs{Stream: a, Group: "g", Consumer: "carol", Start: "0", Count: 10}
 
 var ofStreams = family{name: "streams", wrong: "SET", examples: []example{

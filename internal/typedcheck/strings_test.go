@@ -146,8 +146,8 @@ type scanTarget struct {
 	Three float64 `redis:"f3"`
 }
 
-// scanInto returns a function that scans a reply into a new value, created by to(). That function returns the value
-// and the error.
+// scanInto returns a function that calls to() to create a destination, and scans the reply of a command into it. The
+// returned function's result is the destination together with the error of Scan.
 func scanInto(to func() any) func(redis.Cmder) any {
 	return func(cmd redis.Cmder) any {
 		dst := to()

@@ -77,7 +77,8 @@ var specialArgs = map[string][]any{
 }
 
 // unknownWithoutKey lists the unsupported methods that take no key. They are not compared in pipelines or
-// transactions. ClusterClient mistakes one of the arguments for a key, so the result would depend on that key's slot.
+// transactions. There, go-redis mistakes one of their arguments for a key, so its result would depend on the slot of
+// that argument.
 var unknownWithoutKey = strings.Fields(`
 	FTAggregate FTAggregateWithArgs FTConfigGet FT_List TSMGet TSMGetWithArgs TSMRange
 	TSMRangeWithArgs TSMRevRange TSMRevRangeWithArgs TSQueryIndex TSQueryLabelValues

@@ -126,8 +126,8 @@ var logRows = []clusterRow{
 		ours: "OK on all nodes", theirs: "OK on one node", reason: changesOneNode},
 }
 
-// topologyRows covers commands that any single node can answer. The cases check only the parts of the reply that are
-// the same on all nodes.
+// topologyRows tests commands that describe the cluster's topology. Any node can answer them, so the cases check only
+// the parts of the reply that are the same on all nodes.
 var topologyRows = []clusterRow{
 	{method: "ClusterInfo", show: occurrences("cluster_known_nodes:6\r"), ours: "1"},
 	{method: "ClusterNodes", show: nodesNamed, ours: "all nodes"},

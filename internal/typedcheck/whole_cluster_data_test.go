@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Explanations for clusterRow.reason that several test cases share.
+// Values for clusterRow.reason, which says why slotmesh and go-redis differ. Several test cases share them.
 const (
 	asksOneNode    = "go-redis asks one node, which knows only its own part"
 	changesOneNode = "go-redis sends it to one node, and the others stay unchanged"
@@ -129,7 +129,7 @@ func spin(kind string, command ...any) func(*servers) {
 		caller, ended := s.connect(s.Masters()[1]), make(chan error, 1)
 		go func() { ended <- caller.Do(context.Background(), command...).Err() }()
 		s.t.Cleanup(func() {
-			s.masters[1].Do(context.Background(), kind, "kill") // stop the script, in case the KILL under test went to another node
+			s.masters[1].Do(context.Background(), kind, "kill") // cleanup: the script still runs if the test's own KILL went to another node
 			require.ErrorContains(s.t, <-ended, "killed by user")
 		})
 		s.await("the master is busy", func() bool { return s.isBusy(s.masters[1]) })
@@ -175,7 +175,8 @@ func subscribeEverywhere(s *servers) {
 	}
 }
 
-// untypedRows send commands with Do, so slotmesh must merge the nodes' replies without a typed command to guide it.
+// untypedRows lists cases that send their command with Do. slotmesh must merge the replies of the nodes, although the
+// Go type of the command does not say what form the reply has.
 var untypedRows = []clusterRow{
 	{method: "Do", args: wordsOf("pubsub numsub"), ours: "[]"},
 	{method: "Do", args: wordsOf("pubsub numsub news news"), setup: subscribeEverywhere,

@@ -59,8 +59,8 @@ func TestWriteDeadlineDoesNotAffectEarlierWrites(t *testing.T) {
 		require.NoError(t, err)
 		requireRead(t, client, "held")
 
-		// This Write must return an error even if all earlier data was sent. None of its data
-		// may arrive.
+		// The deadline has passed, so this Write must fail, although all earlier data was sent. The peer must never
+		// receive "late".
 		_, err = server.Write([]byte("late"))
 		requireTimeout(t, err, "write")
 		require.NoError(t, server.SetWriteDeadline(time.Time{}))
@@ -176,8 +176,8 @@ func (c slow) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// No other data may get between the chunks of the backlog. So the backlog must wait for Writes in progress, and new
-// Writes must wait for the backlog.
+// The backlog is the data that was buffered while the gate was shut. When the gate opens, the backlog must not mix
+// with other data. So it is sent only after the Writes in progress, and new Writes are sent after it.
 func TestBacklogIsNotMixedWithOtherWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, inner := connect(t, transport.NewMemory())

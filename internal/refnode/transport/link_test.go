@@ -146,7 +146,7 @@ func TestCloseInterruptsCallsInConnAtShutGate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, server, gate := connectGated(t, transport.NewMemory())
 		read, written := reading(server), writing(server)
-		synctest.Wait() // both calls have passed the open gate and are now blocked in Conn
+		synctest.Wait() // both calls have passed the open gate, and now block in the underlying connection
 		gate.Shut()
 		require.NoError(t, server.Close())
 		requireOpError(t, <-read, "read", net.ErrClosed)

@@ -23,7 +23,7 @@ func (m *Manual) Now() time.Time {
 	return m.now
 }
 
-// AfterFunc calls f when Advance reaches the current time plus d. If d is 0 or negative, the
+// AfterFunc schedules f to run after d. Advance calls f when it moves the clock that far. If d is 0 or negative, the
 // next call of Advance calls f, even Advance(0).
 func (m *Manual) AfterFunc(d time.Duration, f func()) Timer {
 	t := &manualTimer{clock: m, call: f}

@@ -14,7 +14,7 @@ type memoryConn struct {
 	in, out       *stream
 	local, remote *net.TCPAddr
 
-	abort  atomic.Bool // set by SetLinger: Close resets the connection
+	abort  atomic.Bool // set by SetLinger(0); if true, Close resets the connection
 	closed atomic.Bool
 }
 

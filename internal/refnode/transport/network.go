@@ -1,7 +1,9 @@
-// Package transport has the networks and clocks that a node can use. The network is either
-// loopback TCP, or a network in memory that works inside a testing/synctest bubble. On both
-// networks, tests can delay data with a [Gate] and reset connections with [Reset]. The [Clock]
-// is either the system clock, or a clock that a test controls.
+// Package transport provides the networks and clocks that a node can use.
+//
+// There are two networks: loopback TCP, and an in-memory network that works inside a testing/synctest bubble. On both,
+// tests can delay data with a [Gate] and reset connections with [Reset].
+//
+// A [Clock] is either the system clock, or a clock that a test controls.
 package transport
 
 import (

@@ -116,8 +116,8 @@ func (s *stream) closeReader(reset bool) (unread bool) {
 	return unread
 }
 
-// closeWriter closes the writing end. The parameter `local` is the error that later Writes
-// return. The reader gets the remaining data, and then io.EOF or a reset.
+// closeWriter closes the writing end. Later Writes on this end return the error `local`. The reader gets the remaining
+// data, and then io.EOF, or a connection reset if `reset` is true.
 func (s *stream) closeWriter(local error, reset bool) {
 	s.Lock()
 	defer s.Unlock()

@@ -20,8 +20,8 @@ type Changes struct {
 	// nodes should be informed at once.
 	Announce bool
 
-	// Left lists the slots that have left this node's shard. A slot stays in the list even if it has come back since.
-	// The node must end the subscriptions to shard channels in these slots.
+	// Left lists the slots that this node's shard has lost. The node must end the subscriptions to shard channels in
+	// these slots. A slot is listed even if the shard has got it back in the meantime.
 	Left []uint16
 
 	// Dirty lists the slots that this node has lost to a master with a higher config epoch. It includes only slots that

@@ -1,15 +1,16 @@
 package view
 
-// Claim handles a master's announcement that it owns the given slots. Pass that master's ID and config epoch.
-// Claims from this node or from an unknown node are ignored.
+// Claim handles a master's announcement that it owns the given slots. Pass that master's ID and config epoch. Claims
+// from this node or from an unknown node are ignored.
 //
-// The master gets a slot in any of these cases, unless this node is importing the slot:
+// A slot that this node is importing keeps its owner. Any other slot goes to the announcing master in these cases:
 //   - The slot has no owner.
 //   - The owner no longer claims the slot.
 //   - The owner has a lower config epoch.
 //
-// If this node loses a slot, it must delete the slot's keys: see [Changes]. hasKeys reports whether there are any.
-// If this node's shard loses all slots, the node normally becomes a replica of the new owner instead: see finishClaim.
+// hasKeys reports whether this node has keys in a slot. If this node loses such a slot, it must delete the keys: see
+// [Changes]. But if this node's shard loses all its slots, the node normally becomes a replica of the new owner
+// instead: see finishClaim.
 func (v *View) Claim(id string, epoch uint64, slots *SlotSet, hasKeys func(slot uint16) bool) {
 	claimant, ok := v.byID[id]
 	if !ok || claimant == v.me {
@@ -45,7 +46,8 @@ func (v *View) losesSlot(slot uint16, epoch uint64) bool {
 	return owner == nil || v.unclaimed.Has(slot) || owner.ConfigEpoch < epoch
 }
 
-// markUnclaimed marks the slots that a node still owns in this view but no longer claims.
+// markUnclaimed updates v.unclaimed for one owner. A slot is unclaimed if this view assigns it to the owner, but the
+// owner's latest announcement does not list it.
 func (v *View) markUnclaimed(owner *Node, owned, claimed *SlotSet) {
 	if owner.disowns {
 		for slot := range owned.All() {
@@ -69,10 +71,10 @@ func (v *View) NewerOwner(slots *SlotSet, epoch uint64) *Node {
 	return nil
 }
 
-// finishClaim updates the role of this node after a claim.
-//   - loser is the master of this node's shard.
-//   - taken is the number of slots that this master has lost.
-//   - claimed is the number of slots in the claim.
+// finishClaim updates the role of this node after the node `claimant` has claimed slots.
+//   - `loser` is the master of this node's shard.
+//   - `taken` is the number of slots that `loser` has lost to `claimant`.
+//   - `claimed` is the total number of slots in the claim.
 func (v *View) finishClaim(claimant, loser *Node, taken, claimed int, dirty []uint16) {
 	deposed := taken > 0 && loser.slots == 0 && (v.settings.AllowReplicaMigration || claimed == taken)
 	switch grand := v.grandMaster(); {

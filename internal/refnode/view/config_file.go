@@ -96,7 +96,7 @@ func (l *configLine) parse(fields []string) (err error) {
 	has := func(flag string) bool { return slices.Contains(strings.Split(fields[2], ","), flag) }
 	l.myself, l.Fail, l.NoAddr, l.NoFailover = has("myself"), has("fail"), has("noaddr"), has("nofailover")
 	if has("slave") {
-		l.MasterID = fields[3] // a replica's line shows its master's config epoch, not its own
+		l.MasterID = fields[3] // the config epoch is not read, because a replica's line shows the epoch of its master
 	} else if l.ConfigEpoch, err = strconv.ParseUint(fields[6], 10, 64); err != nil {
 		return fmt.Errorf("config epoch: %w", err)
 	}

@@ -112,9 +112,9 @@ type keyState struct {
 	slot    uint16
 	owner   *Node
 	phase   phase
-	several bool // the command has at least two different keys
-	// These fields count the keys that this node lacks and the keys that it has. Keys are counted only if the slot is
-	// migrating or importing. Channels are never counted.
+	several bool // true if the command has at least two different keys
+	// The number of the command's keys that are missing on this node, and the number that exist here. Keys are counted
+	// only if the slot is migrating or importing. Pub/sub channels are never counted.
 	missing, existing int
 }
 

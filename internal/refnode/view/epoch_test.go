@@ -17,7 +17,7 @@ func TestBumpEpochOnlyIfNotHighest(t *testing.T) {
 		require.Equal(t, wantEpoch, v.Myself().ConfigEpoch)
 		require.Equal(t, wantEpoch, v.CurrentEpoch())
 	}
-	bump(clusterOf(nodeB), 2, false) // node B already has the highest epoch
+	bump(clusterOf(nodeB), 2, false) // no change, because node B already has the highest epoch
 
 	v := clusterOf(nodeA)
 	bump(v, 3, true)

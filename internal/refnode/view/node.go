@@ -3,7 +3,7 @@ package view
 // A Node contains what this node knows about one member of the cluster.
 type Node struct {
 	ID       string // 40 characters 0-9 and a-z
-	IP       string // IP is the node's IP address. A node's own IP is empty until another node tells it the address.
+	IP       string // a node does not know its own IP until another node reports it; until then, IP is empty
 	Hostname string // empty if the node has no hostname
 	Port     int    // port for clients
 	BusPort  int
@@ -22,14 +22,14 @@ type Node struct {
 	Offset int64
 
 	Fail       bool // the cluster agrees that the node is down
-	PFail      bool // this node cannot reach the member
+	PFail      bool // possible failure: the node that owns the View cannot reach this member
 	NoFailover bool // the node is a replica that must not be promoted
 	Handshake  bool // the node was just met, and its real ID is not known; it is neither master nor replica
 	NoAddr     bool // the address is unknown: IP is empty, and the ports are 0
 
 	PingSent     int64 // Unix time in ms of the last ping without an answer; 0 if there is none
 	PongReceived int64 // Unix time in ms of the last pong; 0 if there was none
-	Connected    bool  // there is a bus link to the node; not used for this node itself
+	Connected    bool  // true if there is a cluster bus connection to this member; unused for the View's own node
 
 	ownership
 }
@@ -40,7 +40,7 @@ type ownership struct {
 	// set caches the slots of the node. It is nil when it must be rebuilt.
 	// A cached set is never modified, only replaced.
 	set     *SlotSet
-	disowns bool // the node's last announcement omitted some slots that the view still assigns to it
+	disowns bool // true if the node's last announcement left out some slots that it still owns in this view
 }
 
 // UnknownMaster is the MasterID of a replica that has not named its master yet.

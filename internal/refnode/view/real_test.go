@@ -70,7 +70,7 @@ func viewOf(t *testing.T, c rawConn) (v *view.View, nodes string) {
 		}
 		v.Meet(n)
 	}
-	for _, open := range []bool{false, true} { // assign the owners first, because assigning a slot ends its migration
+	for _, open := range []bool{false, true} { // two passes: first the owners, then the migrations, because setting an owner ends a migration
 		for _, line := range lines {
 			fields := strings.Fields(line)
 			assign(t, v, fields[0], fields[8:], open)
@@ -133,8 +133,8 @@ func parseNode(t *testing.T, fields []string) view.Node {
 	return n
 }
 
-// assign adds slots from a line of CLUSTER NODES to the view. It adds either the node's own slots or, if `open` is
-// true, the migrating and importing slots.
+// assign adds the slots from one line of CLUSTER NODES to the view. If `open` is false, it adds the slots that the
+// node owns. If `open` is true, it adds the migrating and importing slots.
 func assign(t *testing.T, v *view.View, id string, slots []string, open bool) {
 	t.Helper()
 	for _, word := range slots {
@@ -262,9 +262,9 @@ func withoutTimes(line string) string {
 	return strings.Join(fields, " ")
 }
 
-// compareRedirections compares the error replies of a redis-server with the decisions of the view.
-// All keys are in one migrating slot, and none of them has reached the target yet. The given connection leads to
-// the source of the migration.
+// compareRedirections checks that the view redirects or refuses the same commands as the redis-server at addr. The
+// slot of the key "bar" must be migrating, with all its keys still on the source node. The parameter `source` is a
+// connection to that node.
 func compareRedirections(t *testing.T, addr string, source rawConn) {
 	plain, readOnly := dial(t, addr), dial(t, addr)
 	readOnly.do("READONLY")

@@ -209,7 +209,7 @@ func TestClusterSlotsHasNullForUnknownEndpointInRESP3(t *testing.T) {
 func TestClusterShardsUsesPreferredEndpoint(t *testing.T) {
 	self := firstA
 	self.Hostname, self.Offset = "h.example", 189
-	self.PongReceived = firstNow / 1000 * 1000 // left over from the time when the node still knew other nodes
+	self.PongReceived = firstNow / 1000 * 1000 // the recorded node had known other nodes earlier, and still shows a pong time from then
 	v := view.New(self)
 	captured := captures(t)
 	require.Equal(t, text(t, captured["lone hostname NODES"]), v.NodesText(firstNow))

@@ -82,10 +82,11 @@ func (v *View) ClaimedBy(n *Node) *SlotSet {
 	return claimed
 }
 
-// Agrees reports whether n owns and claims exactly the given slots.
+// Agrees reports whether the given slots are exactly the slots that n owns in this view, and n still claims all of
+// them.
 //
-// The caller must never modify the set afterwards, because the view may keep a pointer to it. This saves memory:
-// a simulation has thousands of views, and they can all share one set per master.
+// The caller must never modify the set afterwards, because the view may keep a pointer to it. This saves memory: a
+// simulation has thousands of views, and they can all share one set per master.
 func (v *View) Agrees(n *Node, slots *SlotSet) bool {
 	switch {
 	case n.disowns:

@@ -26,8 +26,8 @@ func TestStateNeedsFullCoverage(t *testing.T) {
 	require.Equal(t, view.OK, v.State())
 }
 
-// threeMasters returns the view of a cluster with three masters. One master may fail, because
-// the other two are still a majority.
+// threeMasters returns the view of a cluster with three masters. If one master fails, the other two are still a
+// majority.
 func threeMasters() *view.View {
 	v := view.New(nodeA)
 	v.Meet(nodeB)
@@ -89,7 +89,7 @@ func TestStateChangesWithHealthOfNodes(t *testing.T) {
 	require.Equal(t, view.Fail, v.State())
 }
 
-// With a wrong configuration, a replica can own slots.
+// A misconfigured replica can own slots. It must not count toward the majority until it becomes a master.
 func TestOnlyMastersCountForTheMajority(t *testing.T) {
 	v := view.New(nodeR)
 	v.Meet(nodeA)

@@ -10,8 +10,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/scenarios/harness"
 )
 
-// Every argument of MGET is a key, but only every second argument of MSET is. If the client confused the two layouts,
-// a command would read or write the wrong keys.
+// In MGET every argument is a key, but in MSET keys and values alternate. If the client confused the two layouts
+// within a pipeline, a command would read or write the wrong keys.
 func TestCrossSlotCommandsOfOnePipelineKeepTheirOwnKeys(t *testing.T) {
 	harness.Run(t, func(c *harness.Cluster) {
 		pipe := c.Client.Pipeline()

@@ -28,7 +28,7 @@ type request struct {
 type report struct {
 	request
 	outcome routing.Outcome
-	reply   string // empty if the call returns only a total for all its keys
+	reply   string // empty if the call has no reply per key, but only one count for all keys
 	twice   bool   // the request may run more than once
 	at      time.Time
 }
@@ -41,8 +41,8 @@ func (t report) String() string {
 type possibleState struct {
 	contents
 	ran uint // bit i is set if the write trackedKey.open[i] has run
-	// counted is the sum of the integer replies so far in one call.
-	// It is used to check calls that return only this sum.
+	// counted is the sum of this key's integer replies during the current call. It is needed to check calls that
+	// return only one count for all keys.
 	counted int
 }
 
@@ -63,10 +63,10 @@ func newTrackedKey(name string) *trackedKey {
 
 func (k *trackedKey) String() string { return k.name }
 
-// learn updates the key's possible states with the results of one call. It returns an error if no state can explain
-// the results. Set inOrder if the requests ran in the given order.
+// learn updates the key's possible states with the results of one call. It returns an error if the results are
+// impossible in every state. Set inOrder if the requests ran in the given order.
 //
-// least and most are the bounds for the sum of the integer replies.
+// It also returns the smallest and the largest possible sum of the requests' integer replies.
 func (k *trackedKey) learn(all []report, inOrder bool) (least, most int, err error) {
 	var done []report
 	for _, t := range all {
@@ -116,7 +116,8 @@ func (k *trackedKey) contradiction(what string) error {
 	return fmt.Errorf("%v: %s; all reports:%s", k, what, &b)
 }
 
-// The method `after` returns all states that the key can reach from the given states when the given requests run.
+// The method `after` returns all states that the key can be in after the requests in `left` have run. The key starts
+// in one of the states in `before`.
 func (k *trackedKey) after(before possibleStates, left []report, inOrder bool) possibleStates {
 	before = k.drift(before)
 	if len(left) == 0 {
@@ -134,8 +135,8 @@ func (k *trackedKey) after(before possibleStates, left []report, inOrder bool) p
 	return all
 }
 
-// drift returns the given states, plus all states that delayed writes could produce. These are the writes with an
-// unknown outcome, which the server may still run at any time.
+// drift returns the given states, plus all states that can result if some writes in k.open run now. The outcome of
+// those writes is unknown, so the server may still run them at any time.
 func (k *trackedKey) drift(from possibleStates) possibleStates {
 	all := maps.Clone(from)
 	for next := slices.Collect(maps.Keys(from)); len(next) > 0; {
@@ -159,8 +160,8 @@ func (k *trackedKey) drift(from possibleStates) possibleStates {
 	return all
 }
 
-// in applies the request to each of the given states and returns the new states. It drops states that do not fit the
-// reported reply.
+// The method `in` applies t's request to each of the given states, and returns the resulting states. It drops a state
+// if the request would have got a different reply there than t.reply.
 func (t report) in(before possibleStates) possibleStates {
 	after := make(possibleStates)
 	for w := range before {

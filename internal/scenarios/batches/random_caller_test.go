@@ -27,7 +27,7 @@ type caller struct {
 	groups  [][]*trackedKey
 	old     []*trackedKey // keys that are no longer used
 	texts   int           // number of values that c.text has generated
-	hasTime bool          // the running call has a long deadline
+	hasTime bool          // true if the current call has a long deadline, so it should not time out
 }
 
 const (
@@ -128,7 +128,7 @@ func (c *caller) text() string {
 // madeCall describes a call that has returned.
 type madeCall struct {
 	keys     []*trackedKey
-	requests []request // one request for each key; an empty request is not sent
+	requests []request // one request per key; a zero request means that nothing is sent for the key
 	outcomes *batch.Outcomes
 	reply    func(i int) string // returns the reply to the i-th request
 	count    func() int64       // used if reply is nil: returns the sum of all replies
@@ -136,8 +136,8 @@ type madeCall struct {
 	once     bool               // requests must not run twice
 }
 
-// check compares the results of a call with the possible states. In half of the cases it retries the failed
-// requests.
+// check verifies that the results of a call are possible, given the states of its keys. If the call has failed, there
+// is a 50% chance that check retries the failed requests.
 func (c *caller) check(call *madeCall, err error) {
 	c.checkError(err, call.outcomes)
 	all := make([]int, len(call.keys))
@@ -150,8 +150,8 @@ func (c *caller) check(call *madeCall, err error) {
 	}
 	ctx, cancel := c.deadline()
 	defer cancel()
-	// If requests must not run twice, Retry can fail even with plenty of time. For example, after two writes to one key,
-	// it skips the first write if the second may already have run.
+	// If requests must not run twice, Retry can fail even with a long deadline. For example, a call has two writes to
+	// one key, and the second write may have run. Retry then does not send the first write.
 	c.hasTime = c.hasTime && !call.once
 	twice := !call.once && c.random.IntN(2) == 0
 	if twice {
@@ -193,7 +193,8 @@ func (c *caller) checkError(err error, o *batch.Outcomes) {
 }
 
 // learn checks the results of a call against the possible states of its keys. It checks only the requests whose
-// indexes are in `at`. After a retry, `counted` is the sum of the replies from the first attempt.
+// indexes are in `at`. After a retry, the call's count includes the first attempt. Pass the count of that attempt as
+// `counted`, so that learn can subtract it.
 func (c *caller) learn(call *madeCall, at []int, counted int, twice bool) {
 	byKey := make(map[*trackedKey][]report)
 	for _, i := range at {

@@ -69,7 +69,7 @@ var (
 
 func setRequest(value string, expires bool) request {
 	return request{"set " + value, false, func(contents) (contents, string) {
-		return contents{value: value, there: true, expires: expires}, "1" // each key that was set adds 1 to the result of MSet
+		return contents{value: value, there: true, expires: expires}, "1" // MSet returns the number of keys that it has set, so each key counts as 1
 	}}
 }
 
@@ -102,8 +102,8 @@ func (c *caller) mget(ctx context.Context, keys []*trackedKey, opts []batch.Opti
 	}, err)
 }
 
-// countingCall returns a makeCall for a batch function f that reports only a count.
-// The count says how many of the keys existed when f was called.
+// countingCall returns a makeCall for the batch function f. f has no reply per key: it only reports how many of the
+// keys existed.
 func countingCall(f func(context.Context, batch.Executor, []string, ...batch.Option) (*batch.Results, error), r request) makeCall {
 	return func(c *caller, ctx context.Context, keys []*trackedKey, opts []batch.Option) {
 		results, err := f(ctx, c.client, names(keys), opts...)

@@ -55,8 +55,8 @@ func (m *round) migrate(slot uint16, to string, random *rand.Rand, halfWay func(
 	m.letCall()
 }
 
-// letCall waits until the callers have made a few more calls. It gives up after a short time, because the callers may
-// be blocked until the migration ends.
+// letCall waits until the callers have made a few more calls. It waits at most 200 ms, because the callers may be
+// blocked until the migration ends.
 func (m *round) letCall() {
 	enough := m.calls.Load() + 4*callersPerRound
 	for end := time.Now().Add(200 * time.Millisecond); m.calls.Load() < enough && time.Now().Before(end); {

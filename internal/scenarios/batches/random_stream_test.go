@@ -18,7 +18,7 @@ type stream struct {
 	requests []request // one request for each key
 	taken    int       // number of keys that the call has read from its input
 	yielded  int       // number of keys that the call has returned
-	left     bool      // the caller has left the loop over the results
+	left     bool      // true if the caller has stopped iterating over the results early
 	byKey    map[*trackedKey][]report
 }
 
@@ -92,8 +92,8 @@ func (s *stream) note(t report, err error) {
 	s.yielded++
 }
 
-// end compares all reports with the possible states of the keys. If the caller has left
-// the loop early, the outcome of some keys is unknown.
+// The method `end` checks the results of the stream against the possible states of the keys. If the caller has stopped
+// iterating early, some keys have no result. Their outcome counts as unknown.
 func (s *stream) end(inOrder bool) {
 	if !s.left && s.yielded < s.taken {
 		s.errorf("a stream ends after %d of %d", s.yielded, s.taken)

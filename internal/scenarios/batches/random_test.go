@@ -35,8 +35,8 @@ func TestRandomBatchesReportTrueOutcomes(t *testing.T) {
 		})
 	})
 	t.Run("real", func(t *testing.T) {
-		// Without a real cluster, skip the whole subtest. If only the rounds were skipped, runRounds would fail because the
-		// expected events never happened.
+		// If no real cluster is available, skip the subtest here. If each round skipped itself instead, runRounds
+		// would fail, because it requires certain events to have happened.
 		realcluster.Require(t)
 		// Disable automatic failovers. On a busy machine, an unplanned failover could start and lose writes.
 		cfg := harness.Config{Replicas: 1, Lines: []string{"cluster-replica-no-failover yes", fmt.Sprint("cluster-node-timeout ", nodeTimeout.Milliseconds())}}
@@ -46,8 +46,8 @@ func TestRandomBatchesReportTrueOutcomes(t *testing.T) {
 	})
 }
 
-// spareRounds limits the number of extra rounds. They run only if, by chance, some kind of event has not occurred in
-// the regular rounds.
+// spareRounds is the maximum number of extra rounds. An extra round runs only if one of the required events has not
+// occurred yet, which can happen by chance.
 const spareRounds = 3
 
 // runRounds runs rounds, and checks that each important event has happened in at least one of them.
@@ -171,8 +171,8 @@ func (m *round) sum() {
 	}
 }
 
-// settle checks the final value of each key against its possible states. A write with an unknown outcome can still
-// run as long as its connection is open. So settle first waits until no node has a connection to the client.
+// settle checks the final value of each key against the key's possible states. It first closes the client and waits
+// until the nodes have dropped its connections. Until then, a write with an unknown outcome could still run.
 func (m *round) settle(callers []*caller) {
 	require.NoError(m.T, m.client.Close())
 	for _, addr := range m.Addrs() {

@@ -14,8 +14,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/scenarios/harness"
 )
 
-// onBothPaths runs a test twice. In the second run, the tracked connection for the key is already open. Only then does
-// a miss take the fast path.
+// onBothPaths runs a test twice, so that a cache miss takes the general path once and the fast path once. The fast
+// path needs an open connection with CLIENT TRACKING to the key's node. The second run opens that connection first.
 func onBothPaths(t *testing.T, key string, test func(f *fixture)) {
 	embedded(t, test)
 	embedded(t, func(f *fixture) {
@@ -91,7 +91,8 @@ func TestGetUsesAReplacedCmdable(t *testing.T) {
 	})
 }
 
-// While callers read from a connection, its idle reader sleeps. It must take over in time when they stop.
+// Callers read their own replies from a connection, and also any invalidations that arrive. When the calls stop, a
+// background goroutine must start reading soon enough that the next invalidation is not late.
 func TestInvalidationAfterManyMissesIsSeenInTime(t *testing.T) {
 	embedded(t, func(f *fixture) {
 		key, other := harness.KeyIn(1, "k"), harness.KeyIn(1, "other")

@@ -14,8 +14,8 @@ type history struct {
 
 	mu     sync.Mutex
 	writes []write
-	// certain is the index of the oldest write that a read may return. There is one exception: shortly after a migration,
-	// a read may return an older "key is missing".
+	// The field `certain` is the index of the oldest write whose value a read may still return. There is one
+	// exception: shortly after a migration, a read may report the key as missing because of an even older deletion.
 	certain  int
 	own      int       // index of the last write made by the caching client itself
 	migrates time.Time // end time of the slot's last migration; set to a future time while a migration runs
@@ -41,8 +41,8 @@ func (h *history) doneBefore(t time.Time) int {
 	return n
 }
 
-// expect is called before a read, and returns a function that checks whether the value read is fresh enough. The check
-// allows writes of other clients to be delayed by up to `late`.
+// expect must be called before a read. It returns a function that checks whether the result of the read is fresh
+// enough. The result may ignore a write of another client if that write ended at most `late` before the read began.
 func (h *history) expect() func(value string, late time.Duration) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()

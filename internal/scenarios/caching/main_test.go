@@ -26,8 +26,8 @@ const (
 // missing stands for the value of a key that does not exist.
 const missing = "(nil)"
 
-// A fixture holds the caching client under test. Cluster.Client has no cache; tests use it to simulate other
-// processes.
+// A fixture holds the caching client under test, in the field `cached`. The embedded Cluster has a second client,
+// Cluster.Client, without a cache. Tests use that second client to simulate other processes.
 type fixture struct {
 	*harness.Cluster
 	ctx    context.Context
@@ -51,8 +51,8 @@ func embedded(t *testing.T, test func(f *fixture), change ...func(*slotmesh.Opti
 	harness.Embedded(t, func(c *harness.Cluster) { test(newFixture(c, change...)) })
 }
 
-// everywhere runs a test on both embedded nodes and real servers. With real servers, a stall of the machine can turn
-// any cache hit into a miss.
+// everywhere runs a test on both embedded nodes and real servers. Real servers run in real time, so the test cannot
+// rely on cache hits: if the machine stalls, any hit can become a miss.
 func everywhere(t *testing.T, test func(f *fixture)) {
 	harness.Run(t, func(c *harness.Cluster) { test(newFixture(c, harness.RetryForever)) })
 }

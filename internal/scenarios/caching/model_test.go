@@ -46,8 +46,8 @@ type model struct {
 	random  *rand.Rand
 	keys    []*history
 	readers errgroup.Group
-	// oldMap means that the client's slot map may still name an old master. The client cannot rely on invalidations
-	// from that node. This field is used only with real servers.
+	// oldMap is true if the client's slot map may still name a master that has been replaced. That node may no longer
+	// send invalidations. This field is used only with real servers.
 	oldMap bool
 }
 
@@ -167,8 +167,8 @@ func (m *model) values(mget []any) ([]any, error) {
 
 // catchUp brings the cache up to date, so that later reads must see all writes made so far.
 //
-// It does this by running a script without keys. After such a script, the cache waits for pending invalidations
-// before it serves an entry.
+// It runs a script without keys. The client cannot know what such a script has changed, so it waits for all pending
+// invalidations before it uses the cache again.
 func (m *model) catchUp() {
 	if m.oldMap {
 		require.NoError(m.T, m.WaitReady())

@@ -77,7 +77,8 @@ func TestOptionsOfGoRedis(t *testing.T) {
 	embedded(t, func(f *fixture) {
 		for name, tc := range map[string]struct {
 			opts redis.ClusterOptions
-			// These fields say whether a read is cached: `plain` for an ordinary read, `asked` for one with redis.WithCache.
+			// Whether the client caches a read: `plain` is for an ordinary read, and `asked` is for a read with
+			// redis.WithCache.
 			plain, asked bool
 		}{
 			"default":   {redis.ClusterOptions{}, true, true},

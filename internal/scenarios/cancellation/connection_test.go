@@ -64,7 +64,7 @@ func TestCancelledDialsTakeNoConnections(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		synctest.Wait()
-		c.Network.LetNewDials() // new dials may continue, but the cancelled dials still wait
+		c.Network.LetNewDials() // only new dials proceed; the dials of the cancelled calls stay blocked
 		start, full := time.Now(), harness.KeyOn(0, "full")
 		require.NoError(c.T, c.Client.RPush(c.T.Context(), full, "x").Err())
 		require.NoError(c.T, c.Client.BLPop(c.T.Context(), 0, full).Err())
@@ -82,10 +82,11 @@ func useOpenConnections(c *harness.Cluster) (blocked int) {
 	return blocked
 }
 
-// Two calls share a connection. Call A reads the replies for both, while call B waits.
+// Two calls share a connection. Call A reads from the connection for both calls, while call B waits for A to deliver
+// its reply.
 //
-// B returns as soon as its context ends. A ignores its context for the first 10 ms, because watching a context costs
-// more than a short read.
+// B returns as soon as its context ends. A does not check its context during the first 10 ms. Most reads are short,
+// and for them, watching the context would cost more than the read itself.
 func TestContextOfAShortReadIsNotWatched(t *testing.T) {
 	const unwatched = 10 * time.Millisecond
 	for limit := time.Millisecond; limit <= 2*unwatched; limit += time.Millisecond / 2 {

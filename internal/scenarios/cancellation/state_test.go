@@ -24,7 +24,8 @@ func TestContextEndsACallInAnyState(t *testing.T) {
 			})
 		})
 		if st.slowRetries {
-			// There is no deadline variant of this test. The client starts a backoff only if it will end before the deadline.
+			// Skip the deadline test for this state. A deadline never interrupts a backoff, because the client does
+			// not start a backoff that would last beyond the deadline.
 			continue
 		}
 		t.Run(name+", deadline", func(t *testing.T) {

@@ -21,7 +21,7 @@ type state struct {
 	cold        bool                                                  // the client has no open connection yet
 	before      func(c *harness.Cluster)                              // runs before the call
 	call        func(ctx context.Context, c *harness.Cluster) []error // makes the call under test and returns its errors, which must be context errors
-	after       func(c *harness.Cluster)                              // starts other calls that wait behind this call
+	after       func(c *harness.Cluster)                              // starts other calls, which queue up behind the call under test
 	end         func(c *harness.Cluster)                              // lets the other calls continue
 	check       func(c *harness.Cluster)                              // checks the result when all other calls have succeeded
 	want        routing.Outcome
@@ -144,7 +144,8 @@ func transaction(ctx context.Context, c *harness.Cluster) []error {
 	return errs(cmds)
 }
 
-// wide sends a pipeline that spans all nodes. It expects replies from all of them except the first.
+// wide sends a pipeline to all three nodes. It checks that the second and the third node reply. It returns the errors
+// of the commands for the first node, and the error of the pipeline.
 func wide(ctx context.Context, c *harness.Cluster) []error {
 	cmds, err := c.Client.Pipelined(ctx, incrs(2, 0, 1))
 	for _, i := range []int{0, 1, 4, 5} {
@@ -201,7 +202,7 @@ func answer(command, text string) func(c *harness.Cluster) {
 	}
 }
 
-var held *clustertest.ActiveHold // used by the states that delay replies
+var held *clustertest.ActiveHold // shared by those entries of `states` that delay replies
 
 var states = map[string]state{
 	"queued":               {before: pauseAndFillBuffers, call: incr, after: readFirst, end: resumeFirst, check: isUnset("n"), want: routing.NotExecuted},

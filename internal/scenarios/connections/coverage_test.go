@@ -16,7 +16,7 @@ func TestClientWorksWithoutFullCoverage(t *testing.T) {
 		c.Discard() // later tests must not use this cluster, because the slot may stay unassigned
 		const slot = 16000
 		ctx, old := c.Context(), c.Connect(c.Direct, harness.NoRetries)
-		for range 3 { // repeated, because a late cluster bus message may assign the slot again
+		for range 3 { // delete the slot several times, because a late cluster bus message may restore its owner
 			for i := len(c.Addrs()) - 1; i >= 0; i-- {
 				_, _ = c.Do(ctx, c.Addrs()[i], "cluster", "delslots", slot)
 			}

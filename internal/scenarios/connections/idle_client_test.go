@@ -76,8 +76,8 @@ func (i *idleClient) survive(what string, happen func()) {
 
 const incrementsPerBurst = 20
 
-// burst increments a key in every way that the client offers: as a single command, in a pipeline, in a transaction and
-// so on. n selects which way comes first. burst also pushes elements to a list and pops them again.
+// burst uses a key with every kind of call: a single INCR, a pipeline, a transaction and so on. It also pushes an
+// element to a list and pops it again. n selects which kind of call comes first.
 func (i *idleClient) burst(ctx context.Context, key string, n int) (err error) {
 	list := key + "list"
 	pair := func(p redis.Pipeliner) error {
@@ -128,7 +128,7 @@ func (i *idleClient) timeOut() {
 	for _, addr := range i.Addrs() {
 		i.Eventually("all connections are closed", func() bool {
 			list, err := i.Do(i.Context(), addr, "client", "list", "type", "normal")
-			return err == nil && strings.Count(fmt.Sprint(list), "\n") == 1 // only the connection that sent this command is left
+			return err == nil && strings.Count(fmt.Sprint(list), "\n") == 1 // CLIENT LIST shows only the connection that asked for the list
 		})
 		i.MustDo(addr, "config", "set", "timeout", 0)
 	}

@@ -84,8 +84,8 @@ func TestNothingIsSentAfterTheEndOfTLS(t *testing.T) {
 	})
 }
 
-// afterAnHour wraps an action so that it runs after an hour of virtual time. The wrapper then waits until the client
-// has noticed the effect. On real servers, both waits are skipped.
+// afterAnHour returns a function that sleeps for an hour of virtual time, calls happen, and then waits until the
+// client has noticed the effect. On real servers, the function only calls happen.
 func afterAnHour(c *harness.Cluster, happen func()) func() {
 	return func() {
 		if c.Faults == nil {
@@ -142,8 +142,9 @@ func TestLostConnectionCostsNoRefreshAnError(t *testing.T) {
 	})
 }
 
-// If a net.Conn hides its socket, the client cannot check whether the connection is still open. So it may send a
-// write on a closed connection. If the client cannot tell whether the write ran, it must report an unknown outcome.
+// If a net.Conn does not expose its socket, the client cannot check whether the connection is still open. So it may
+// send a write command on a closed connection. It then cannot tell whether the command ran, and must report an unknown
+// outcome.
 func TestWriteToALostConnectionIsReportedTruly(t *testing.T) {
 	harness.Real(t, func(c *harness.Cluster) {
 		client, ctx := c.Connect(func(o *slotmesh.Options) { o.RefreshInterval = 0 }), c.Context()

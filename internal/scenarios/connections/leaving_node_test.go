@@ -128,8 +128,9 @@ func TestSilentCommandOnALeavingNodeEndsWithTheReadTimeout(t *testing.T) {
 	})
 }
 
-// A node that has left the slot map has one minute to send its last replies. Without a read timeout, this limit is
-// checked only at each refresh of the slot map, every one to two minutes.
+// When a node leaves the slot map, the client waits one more minute for its outstanding replies. For a command without
+// a read timeout, the client checks that minute only when it refreshes the slot map. A refresh happens every one to
+// two minutes.
 func TestEndlessCommandOnALeavingNodeEndsAfterAMinute(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		const drain, refresh = time.Minute, 2 * time.Minute

@@ -121,7 +121,8 @@ func TestIncrementsAreCountedRightDuringAnElection(t *testing.T) {
 		shards := incrementDuring(c, func() {
 			require.NoError(c.T, outage.Begin(c, c.Masters()[0]))
 			awaitElection(c)
-			// Wait until all calls to the old master have ended, so that it cannot acknowledge a write when it comes back.
+			// Wait until all calls to the old master have ended. Otherwise the old master could acknowledge a write
+			// when it comes back.
 			time.Sleep(5 * time.Second)
 			require.NoError(c.T, outage.End(c, c.Masters()[0]))
 			require.NoError(c.T, c.Faults.WaitReady(c.Context()))

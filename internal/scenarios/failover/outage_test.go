@@ -80,8 +80,8 @@ func TestWaitingCallsSucceedWithinASecondAfterAnOutage(t *testing.T) {
 	})
 }
 
-// endOutages starts and ends an outage in each round. The outages have random lengths, so they end at different
-// points in the client's cycle of retries and probes.
+// endOutages starts and ends one outage per round. Each outage has a random length. This varies how long before the
+// client's next retry or probe the node comes back.
 func endOutages(c *harness.Cluster, outage harness.Outage, rounds int) {
 	addr := c.Masters()[0]
 	client, _ := c.Watch(harness.RetryForever, harness.NoReadTimeout)

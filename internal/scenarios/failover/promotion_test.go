@@ -23,7 +23,7 @@ var withReplicas = harness.Config{Replicas: 1}
 
 const (
 	roundTrip     = 5 * time.Millisecond
-	longRoundTrip = 25 * time.Millisecond // slows down tests with a thousand callers, which would otherwise make too many calls
+	longRoundTrip = 25 * time.Millisecond // used in tests with a thousand callers, to limit the number of calls that they make
 	halfASecond   = 500 * time.Millisecond
 
 	// soon is how long waiting calls may take to finish after a promotion. Most need less than half of this time.
@@ -38,8 +38,8 @@ func promote(c *harness.Cluster) {
 	require.NoError(c.T, c.Faults.Promote(c.T.Context(), firstReplica(c)))
 }
 
-// For each kind of outage, the test makes a master fail and promotes its replica. The time of the promotion
-// varies, so that it falls at different points in the client's cycle of retries and probes.
+// For each kind of outage, the test makes a master fail and promotes its replica. The delay before the promotion
+// differs in each round, because the result depends on when the client next retries or probes.
 func TestCallsSucceedSoonAfterAPromotion(t *testing.T) {
 	rounds := 7
 	if harness.Soaks() {

@@ -74,7 +74,8 @@ func TestDialTimeoutRefreshesTheMap(t *testing.T) {
 	}, func(o *slotmesh.Options) { o.Breaker.SuspectAfter = -1 })
 }
 
-// suspectAfter is how long a node may leave a command unanswered before it becomes suspect.
+// suspectAfter is how long a node may leave a command unanswered before the client marks the node as suspect (possibly
+// down).
 const suspectAfter = 400 * time.Millisecond
 
 func TestSuspicionRefreshesTheMap(t *testing.T) {
@@ -101,7 +102,7 @@ func TestOpeningBreakerRefreshesTheMap(t *testing.T) {
 		time.Sleep(time.Hour)
 		events.Forget()
 		require.NoError(c.T, c.Kill(c.Masters()[0]))
-		synctest.Wait() // the client notices that its connection is closed, and sends nothing over it
+		synctest.Wait() // let the client notice that the connection is closed, so that it does not send the INCR there
 		require.ErrorIs(c.T, client.Incr(c.Within(3*time.Second), harness.KeyOn(0, "n")).Err(), routing.ErrCircuitOpen)
 		down := events.Of(harness.Down)
 		require.Len(c.T, down, 1)
@@ -127,7 +128,7 @@ func TestErrorsOfCommandsDoNotRefreshTheMap(t *testing.T) {
 		require.Error(c.T, client.Incr(ctx, harness.KeyOn(0, "text")).Err())
 		held := c.Faults.Hold(clustertest.Selector{Command: "incr"})
 		require.Error(c.T, client.Incr(c.Within(50*time.Millisecond), harness.KeyOn(0, "n")).Err(), "its own short deadline")
-		time.Sleep(time.Minute) // meanwhile the node answers on other connections
+		time.Sleep(time.Minute) // the INCR stays unanswered, but the node still answers on other connections
 		held.Release()
 		for range 20 {
 			require.NoError(c.T, client.Exists(ctx, harness.KeyOn(0, "text")).Err())

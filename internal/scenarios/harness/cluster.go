@@ -18,7 +18,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testseed"
 )
 
-// Timeout limits each wait of a test, so that a test that hangs fails with a stack trace.
+// Timeout is the longest that a test waits for anything. A test that hangs then fails with a stack trace.
 const Timeout = time.Minute
 
 // pollEvery is the interval between two checks of a condition.
@@ -171,7 +171,8 @@ func (c *Cluster) Context() context.Context {
 	return ctx
 }
 
-// Connect returns a client that loads the slot map only when a call needs it, not at intervals.
+// Connect returns a new client of the cluster. Periodic refreshes are off, so the client loads the slot map only when
+// a call needs it.
 func (c *Cluster) Connect(change ...func(*slotmesh.Options)) *slotmesh.Client {
 	c.T.Helper()
 	client, _ := c.Watch(change...)
@@ -192,8 +193,8 @@ func (c *Cluster) Watch(change ...func(*slotmesh.Options)) (*slotmesh.Client, *E
 	client, err := slotmesh.New(c.Context(), o)
 	require.NoError(c.T, err)
 	c.T.Cleanup(func() { require.NoError(c.T, client.Close()) })
-	// New can return while its queries to some seeds are still running. Let these queries finish, so that they are not
-	// hit by the next fault that the test injects.
+	// slotmesh.New can return while its queries to some seeds are still running. Wait for these queries. Otherwise the
+	// next fault that the test injects could hit one of them.
 	c.settle()
 	return client, events
 }

@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-// A Disturbance is an injected network fault with a trigger text. The fault starts on a connection when the client
-// sends that text over the connection.
+// A Disturbance is a network fault that a test injects. It has a trigger text, and starts on a connection when the
+// client writes that text to the connection.
 type Disturbance struct {
 	text    string        // the trigger text, in lower case
 	arrived chan struct{} // receives an element for each reply that arrives
 	release chan struct{} // replies wait until this channel is closed; nil if replies do not wait
-	cut     int           // if not 0, the next Write breaks the connection once this many bytes have been sent
+	cut     int           // if not 0: after this many bytes have been sent, the next Write breaks the connection
 }
 
 // HoldReplies delays replies until Release is called. It affects each connection on which the client later
@@ -89,8 +89,8 @@ func (n *Network) heldWrites(p []byte) chan struct{} {
 // Throttle makes clients wait a millisecond for every 64 KiB that they read.
 func (n *Network) Throttle() { n.throttled.Store(true) }
 
-// conn is a connection of a client. It does not implement syscall.Conn, so the client must use Read and
-// Write.
+// conn wraps a client's connection. It does not implement syscall.Conn, so the client cannot access the socket
+// directly and bypass Read and Write.
 type conn struct {
 	net.Conn
 	network *Network

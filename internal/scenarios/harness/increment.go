@@ -11,8 +11,8 @@ import (
 // IncrementScript adds one to the value of its key.
 const IncrementScript = "return redis.call('incr', KEYS[1])"
 
-// Increments lists the ways to increment a key. They are not idempotent, so the client must never execute such a call
-// twice.
+// Increments lists the ways to increment a key. An increment is not idempotent, so the client must never execute one
+// of these calls twice.
 var Increments = map[string]func(ctx context.Context, client *slotmesh.Client, key string) error{
 	"incr": func(ctx context.Context, client *slotmesh.Client, key string) error {
 		return client.Incr(ctx, key).Err()

@@ -46,8 +46,8 @@ func (c *Cluster) HasBlockedClient(addr string) bool {
 	return !strings.Contains(c.MustDo(addr, "info", "clients").(string), "blocked_clients:0\r")
 }
 
-// These error replies have exactly the text that redis-server sends. The client recognizes a refused command only by
-// the exact text, because a script could return a similar error.
+// These are error replies with which a node refuses to run a command. They must match the text of redis-server
+// exactly. The client compares the whole text, because a script that did run could return a similar error.
 const (
 	TryAgain    = "TRYAGAIN Multiple keys request during rehashing of slot"
 	Loading     = "LOADING Redis is loading the dataset in memory"

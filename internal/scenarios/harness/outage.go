@@ -65,7 +65,8 @@ func (c *Cluster) OpenConnections(client *slotmesh.Client) {
 	c.settle()
 }
 
-// CountRequests counts the matching requests to embedded nodes.
+// CountRequests starts to count the matching requests to embedded nodes. It returns a fault that does not change the
+// requests, but holds the count.
 func (c *Cluster) CountRequests(match clustertest.Selector) *clustertest.ActiveFault {
 	return c.Faults.Fault(clustertest.Fault{Match: match, Count: -1, Kind: clustertest.Pass})
 }

@@ -15,8 +15,8 @@ import (
 // Soaks reports whether tests should run at full length and size. SLOTMESH_SOAK=1 switches this on.
 func Soaks() bool { return os.Getenv("SLOTMESH_SOAK") == "1" }
 
-// RequireEmbedded skips the test if SLOTMESH_EMBEDDED is "skip". This saves time when the tests are repeated with
-// several server versions, which make no difference to embedded nodes.
+// RequireEmbedded skips the test if SLOTMESH_EMBEDDED is "skip". Use that setting to save time when you run the tests
+// once per server version: tests on embedded nodes do not depend on the version.
 func RequireEmbedded(t *testing.T) {
 	t.Helper()
 	if os.Getenv("SLOTMESH_EMBEDDED") == "skip" {

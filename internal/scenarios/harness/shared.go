@@ -26,7 +26,7 @@ type sharedCluster struct {
 var shared struct {
 	sync.Mutex
 	open     bool                      // true while Main runs
-	clusters map[string]*sharedCluster // keyed by the text form of the Config
+	clusters map[string]*sharedCluster // the key is the cluster's configuration, formatted as a string
 }
 
 // Main runs the tests of a package, stops their real clusters and exits.
@@ -48,9 +48,9 @@ func (s *sharedCluster) stop() {
 // startReal starts the real cluster of this Config, unless it is already running. It does not wait until
 // the cluster is ready.
 func (cfg Config) startReal() *sharedCluster {
-	// Some tests leave a slot without a master. All other slots must still be served.
+	// Some tests leave one slot without a master. This setting makes the cluster keep serving the other slots.
 	lines := append([]string{"cluster-require-full-coverage no"}, cfg.Lines...)
-	// A busy machine or a paused node must not cause a failover.
+	// The node timeout is long enough that a busy machine or a paused node does not cause a failover.
 	real := realcluster.Config{Masters: cfg.Masters, Replicas: cfg.Replicas, ConfigLines: lines, Password: cfg.Password, NodeTimeout: 5 * time.Second}
 	key := fmt.Sprintf("%+v", real)
 	shared.Lock()

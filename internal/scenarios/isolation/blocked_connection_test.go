@@ -13,8 +13,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/scenarios/harness"
 )
 
-// When replies on the shared connection are late, the client tries a second connection. If the node answers there,
-// new commands use the second connection.
+// Normally, all calls to a node share one connection. When its replies are late, the client tries a second connection.
+// If the node answers there, new commands use the second connection.
 const (
 	detected  = 100 * time.Millisecond // time after which the client notices that replies are late
 	elsewhere = 150 * time.Millisecond // time after which other commands use another connection

@@ -19,8 +19,8 @@ const (
 	outageLasts = 2 * time.Second
 	halfASecond = 500 * time.Millisecond
 
-	// suspicionLasts is how long the client treats a hanging node as slow rather than down. All callers wait for
-	// the node during this time.
+	// suspicionLasts is how long it takes the client to conclude that an unresponsive node is down and not just slow.
+	// Until then, every call to that node waits.
 	suspicionLasts = 1500 * time.Millisecond
 )
 
@@ -70,8 +70,8 @@ func TestFailedNodeDoesNotSlowCallsToOthers(t *testing.T) {
 	})
 }
 
-// This test counts calls instead of timing them, because other processes can slow down any single call. A caller that
-// is stuck until its deadline would make only one call per second.
+// This test counts calls instead of timing them, because other processes can slow down any single call. The count
+// still reveals a stuck caller: if each call lasts until its deadline, the caller makes only one call per second.
 func TestCallsToOtherRealNodesGoOn(t *testing.T) {
 	harness.Real(t, func(c *harness.Cluster) {
 		addr := c.Masters()[0]

@@ -18,7 +18,7 @@ import (
 type slowness struct {
 	name    string
 	lasts   time.Duration
-	suspect bool // the client marks the node as suspect until the node answers
+	suspect bool // true if the client is expected to mark the node as suspect while it is slow
 	begin   func(c *harness.Cluster, addr string)
 	end     func(c *harness.Cluster, addr string) // ends the slowness; nil if the slowness ends by itself
 }
@@ -54,7 +54,7 @@ func TestSlowNodeCausesNoError(t *testing.T) {
 	}
 }
 
-// longestPause is the maximum time between the last refusal of a command and its next attempt.
+// longestPause is the longest time that the client waits before it retries a command that the node has refused.
 const longestPause = 600 * time.Millisecond
 
 func testSlow(c *harness.Cluster, slow slowness) {
@@ -112,8 +112,8 @@ local now
 repeat now = redis.call('time') until (now[1]-t0[1])*1000000 + now[2]-t0[2] > ARGV[1]*1000
 return 1`
 
-// keepBusy blocks a real node with one command that runs for d. Older servers run a Lua loop that watches the clock.
-// Newer servers freeze the clock during a script, so they run DEBUG SLEEP instead.
+// keepBusy returns a function that blocks a real node for d. On older servers, it runs a Lua loop until the server's
+// clock has advanced by d. Newer servers freeze that clock during a script, so there it uses DEBUG SLEEP.
 func keepBusy(d time.Duration) func(c *harness.Cluster, addr string) {
 	return func(c *harness.Cluster, addr string) {
 		if c.Nodes.(*realcluster.Cluster).Version().AtLeast(realcluster.Redis(7, 2), realcluster.Valkey(7, 2)) {
@@ -161,7 +161,8 @@ func testSlowReal(c *harness.Cluster, slow slowness) {
 	c.RequireEachWriteOnce(client, calls)
 	c.T.Logf("suspect %d times", len(events.Of(harness.Suspect)))
 	require.Empty(c.T, events.Of(harness.BreakerOpened, harness.Down, harness.MapChanged))
-	// On a busy machine, any node can reply so late that the client correctly marks it as suspect.
+	// On a busy machine, any node can reply so late that the client is right to mark it as suspect. So require that no
+	// node was suspect only if all calls were fast enough.
 	var slowest time.Duration
 	for i := range 6 {
 		longest, _ := calls.Longest(i/2, i%2 == 0, time.Time{}, time.Time{})

@@ -21,8 +21,8 @@ import (
 // big is the key of the large value. All keys of these tests are in its slot.
 var big = harness.KeyOn(0, "big")
 
-// undisturbed is how long a small call may take, in virtual time. The limit applies while another connection
-// transfers a large value over the same network link.
+// undisturbed is the longest that a small call may take while another connection transfers a large value over the same
+// network link. It is measured in virtual time.
 const undisturbed = 25 * time.Millisecond
 
 // store sets a value without using the client under test.
@@ -47,7 +47,7 @@ var fetches = map[string]func(context.Context, *slotmesh.Client) string{
 func getAndExpire(ctx context.Context, p redis.Pipeliner) string {
 	get := p.Get(ctx, big)
 	p.Expire(ctx, big, time.Hour)
-	_, _ = p.Exec(ctx) // an error shows up as an empty value below
+	_, _ = p.Exec(ctx) // the error can be ignored: a failed read returns "", which fails the test
 	return get.Val()
 }
 
@@ -96,7 +96,7 @@ func TestSmallCallsDoNotWaitForManyLargeValues(t *testing.T) {
 				callers.Go(func() { assert.NoError(c.T, client.Do(ctx, args...).Err()) })
 				synctest.Wait()
 			}
-			time.Sleep(500 * time.Millisecond) // wait for the first 2 MiB of writes, which are still sent on the first connection
+			time.Sleep(500 * time.Millisecond) // the first 2 MiB of large requests still use the same connection as small calls; wait until they are sent
 			stopReads, stopWrites := startReads(c, client), startIncrements(c, client, 2)
 			callers.Wait()
 			require.Less(c.T, max(stopReads(), stopWrites()), undisturbed, args[0])
@@ -104,7 +104,8 @@ func TestSmallCallsDoNotWaitForManyLargeValues(t *testing.T) {
 	}
 }
 
-// overlap sends a write with the given time limit while a read is unanswered.
+// overlap makes two calls overlap: it starts a read, and sends a write before the read is answered. `limit` is the
+// timeout of the write.
 func overlap(c *harness.Cluster, client *slotmesh.Client, limit time.Duration) {
 	c.StartCall(func(ctx context.Context) error { return client.Exists(ctx, harness.KeyOn(0, "absent")).Err() })
 	require.NoError(c.T, client.Incr(c.Within(limit), harness.KeyOn(0, "overlaps")).Err())
@@ -220,7 +221,7 @@ func TestWritesDoNotWaitForManyMediumReplies(t *testing.T) {
 		for range 100 {
 			c.Callers.Go(func() { assert.NoError(c.T, client.Get(ctx, big).Err()) })
 		}
-		time.Sleep(time.Second) // virtual time
+		time.Sleep(time.Second) // does not really wait: the test runs in virtual time
 		require.Less(c.T, stop(), undisturbed)
 	})
 }

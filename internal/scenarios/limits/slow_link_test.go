@@ -17,7 +17,7 @@ import (
 
 const (
 	perByte = 80 * time.Nanosecond // 100 Mbit/s
-	packet  = 16 << 10             // number of bytes after which another connection may use the link
+	packet  = 16 << 10             // connections take turns on the link, and send this many bytes per turn
 )
 
 // A link simulates one direction of a slow network. All connections of a client share its bandwidth.

@@ -34,7 +34,8 @@ type host struct {
 
 func newNetwork(t *testing.T) *network { return &network{t: t, hosts: make(map[string]host)} }
 
-// start starts a cluster. Its nodes take over the ports that begin at cfg.Port.
+// start starts a cluster whose nodes use the ports from cfg.Port upward. If an earlier cluster has used these ports,
+// new connections now reach the new nodes.
 func (n *network) start(cfg clustertest.Config) *clustertest.Cluster {
 	cfg.InMemory = true
 	c := clustertest.Start(n.t, cfg)
@@ -66,7 +67,7 @@ func (n *network) connect(o slotmesh.Options) *slotmesh.Client {
 	client, err := slotmesh.New(within(n.t, time.Minute), o)
 	require.NoError(n.t, err)
 	n.t.Cleanup(func() { _ = client.Close() })
-	synctest.Wait() // New does not wait for all seeds
+	synctest.Wait() // slotmesh.New returns before all seeds have answered, so wait for the remaining queries
 	return client
 }
 

@@ -109,7 +109,7 @@ func startCounters(t *testing.T, client *slotmesh.Client) *counters {
 					c.acknowledged[i]++
 				}
 				cancel()
-				time.Sleep(40 * time.Millisecond) // virtual time
+				time.Sleep(40 * time.Millisecond) // does not really wait: the test runs in virtual time
 			}
 		})
 	}

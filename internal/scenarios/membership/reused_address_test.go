@@ -125,11 +125,12 @@ func TestForeignNodeWithAnotherPasswordIsLeft(t *testing.T) {
 		client := n.connect(slotmesh.Options{Addrs: ours.Masters(), Password: "ours", RefreshInterval: -1})
 		n.reuseAddress(ours, n.start(clustertest.Config{Port: 8000, Password: "theirs"}))
 		require.NoError(t, ours.Promote(t.Context(), ours.Addrs()[3]))
-		// The refusal starts a refresh. If the refresh finishes first, even this call reaches the new master.
+		// If the call reaches the foreign node, it gets WRONGPASS, and the client refreshes its slot map. The call may
+		// also succeed, if a refresh finishes first and sends it to the new master.
 		if err := client.Incr(t.Context(), key).Err(); err != nil {
 			require.ErrorContains(t, err, "WRONGPASS")
 		}
-		time.Sleep(time.Second) // virtual time
+		time.Sleep(time.Second) // does not really wait: the test runs in virtual time
 		require.NoError(t, client.Incr(t.Context(), key).Err())
 	})
 }

@@ -127,9 +127,9 @@ func TestLateSeedsOutvoteTheClusterOfAMinority(t *testing.T) {
 			Reply: "-LOADING Redis is loading the dataset in memory\r\n",
 		})
 		client := n.connect(slotmesh.Options{Addrs: append(ours.Addrs(), theirs.Addrs()[0])})
-		time.Sleep(10 * time.Second) // virtual time
+		time.Sleep(10 * time.Second) // does not really wait: the test runs in virtual time
 		loading.Remove()
-		time.Sleep(3 * time.Second) // virtual time
+		time.Sleep(3 * time.Second) // does not really wait: the test runs in virtual time
 		require.NoError(t, client.Incr(t.Context(), key).Err())
 		requireOnlyHandshakes(t, theirs)
 		_, newClusters := n.events()
@@ -153,7 +153,7 @@ func TestOldClusterThatAnswersAgainGetsNoWrite(t *testing.T) {
 		n.start(clustertest.Config{Port: 7000, Masters: 1})
 		require.NoError(t, client.Exists(within(t, time.Minute), key).Err())
 		require.NoError(t, old.Resume(old.Addrs()[0]))
-		time.Sleep(2 * time.Second) // virtual time
+		time.Sleep(2 * time.Second) // does not really wait: the test runs in virtual time
 		write()
 		require.Equal(t, "2", client.Get(t.Context(), key).Val())
 	})

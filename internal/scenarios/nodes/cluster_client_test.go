@@ -19,7 +19,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/scenarios/harness"
 )
 
-// methods holds test cases for methods of *redis.ClusterClient. It covers those that package typedcheck leaves out.
+// The table `methods` has test cases for those methods of *redis.ClusterClient that package typedcheck does not test.
 // Before each case, the key "k" has the value "stored".
 //
 // Each case calls one method and returns what a caller can observe. If slotmesh and go-redis behave differently, the
@@ -29,8 +29,8 @@ var methods = []struct {
 	run     func(ctx context.Context, client clusterClient) any
 	change  func(c *harness.Cluster, client clusterClient) any // used instead of run if the test case modifies the cluster
 	differs string
-	ours    any // result of slotmesh; optional if the results are equal
-	theirs  any // result of go-redis, if it differs
+	ours    any // expected result with slotmesh; may be omitted if both clients return the same result
+	theirs  any // expected result with go-redis; set only if it differs from the slotmesh result
 }{
 	{name: "AddHook", run: func(ctx context.Context, client clusterClient) any {
 		var n atomic.Int32
@@ -217,8 +217,9 @@ func TestClusterClientSideBySide(t *testing.T) {
 	})
 }
 
-// fateOf uses err to tell whether the client sent a command or rejected it locally.
-// An "unknown command" error from an old server counts as sent.
+// fateOf returns "sent" if err shows that the client sent the command, and "refused" if the client rejected it without
+// sending it. An "unknown command" error from an old server counts as sent. For any other error, it returns the error
+// text.
 func fateOf(err error) string {
 	switch {
 	case errors.Is(err, slotmesh.ErrUnsupported):

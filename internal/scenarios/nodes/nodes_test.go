@@ -21,7 +21,7 @@ func TestMain(m *testing.M) { harness.Main(m) }
 // withReplicas is a cluster in which each master has a replica.
 var withReplicas = harness.Config{Replicas: 1}
 
-// addrOf returns the address of a node, as the node itself reports it.
+// addrOf pings the node of the given client, and returns the address in the client's options.
 func addrOf(ctx context.Context, client *redis.Client) (string, error) {
 	return client.Options().Addr, client.Ping(ctx).Err()
 }
@@ -117,8 +117,8 @@ func TestNodeClientUsesOptions(t *testing.T) {
 	})
 }
 
-// If a node leaves the cluster or changes its role, the redis.Client for this node stays open for a minute. Close
-// closes the redis.Client of every node.
+// If a node leaves the cluster or changes its role, its redis.Client stays open for one more minute. Closing the
+// slotmesh client closes the redis.Client of every node.
 func TestNodeClientCloses(t *testing.T) {
 	withReplicas.Embedded(t, func(c *harness.Cluster) {
 		t, ctx, key := c.T, c.T.Context(), harness.KeyOn(0, "k")

@@ -29,8 +29,8 @@ type errorCase struct {
 	differs map[string]string
 }
 
-// Reasons for differences from go-redis, shared by several cases. Each reason also says which check to use
-// instead.
+// These texts explain why an error check gives different results with slotmesh and go-redis. Several cases share them.
+// The part after the colon names the check to use instead.
 const (
 	carriesOutcome = "the error also says whether the command ran: errors.Is"
 	wrapsReply     = "the error also says whether the command ran: errors.As, redis.HasErrorPrefix or redis.IsMovedError and the like"
@@ -39,7 +39,8 @@ const (
 	noOpError      = "no system call has timed out, as callers share the connection: net.Error, which says Timeout"
 )
 
-// wrappedReply is the value of errorCase.differs for an error reply that is wrapped in a *slotmesh.Error.
+// wrappedReply is the errorCase.differs for cases in which slotmesh wraps the server's error reply in a
+// *slotmesh.Error.
 var wrappedReply = map[string]string{
 	"err.(net.Error)": isNetError, "err.(redis.Error)": wrapsReply, "err.Error() of a reply": wrapsReply,
 }

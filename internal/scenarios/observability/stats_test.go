@@ -82,7 +82,8 @@ func TestDialsAndTheirFailuresAreCounted(t *testing.T) {
 		}
 		check()
 		require.NoError(c.T, c.Kill(c.Masters()[0]))
-		// Use a read to force a failed dial. A write could fail on the old connection without dialing again.
+		// Make the client dial the dead node. Use a read, because a read is retried on a new connection. A write could
+		// fail on the old connection and never dial.
 		require.Error(c.T, c.Client.Get(c.Within(time.Second), harness.KeyOn(0, "")).Err())
 		check()
 		require.Positive(c.T, statsOf(c, 0).Failures)

@@ -28,7 +28,7 @@ const (
 var withReplicas = harness.Config{Replicas: 1}
 
 // The test publishes numbered messages to 220 channels while it moves their slots and fails over masters. It checks:
-//   - If messages are lost, the subscriber is warned by a new subscription confirmation.
+//   - Whenever messages are lost, the subscriber receives a new subscription confirmation, which serves as a warning.
 //   - No message arrives twice.
 //   - Once the cluster has been stable for one second, every new message arrives.
 func TestNothingIsLostInSilenceWhileTheClusterChanges(t *testing.T) {
@@ -42,7 +42,7 @@ func TestNothingIsLostInSilenceWhileTheClusterChanges(t *testing.T) {
 }
 
 func changeEverything(c *harness.Cluster, interval time.Duration, random *rand.Rand) {
-	ctx, stop := context.WithCancel(c.T.Context()) // the changes take longer than the timeout of c.Context
+	ctx, stop := context.WithCancel(c.T.Context()) // do not use c.Context(), because its timeout would end before the test does
 	defer stop()
 	c.SetLatency(time.Millisecond)
 	var shard, classic []string
@@ -134,8 +134,9 @@ func failOver(c *harness.Cluster, random *rand.Rand) {
 		return
 	}
 	require.NoError(c.T, harness.Outages[outage].Begin(c, master))
-	// An embedded node loses the messages that other nodes send to it during a short pause. A real node does not.
-	// Wait until the client has detected the outage, because only then does it warn the subscriber about lost messages.
+	// Make the outage last until the client has detected it. An embedded node, unlike a real one, loses the messages
+	// that other nodes send to it while it is paused. The client can warn the subscriber about this loss only if it
+	// has noticed the outage.
 	time.Sleep(noticed + time.Duration(random.IntN(2000))*time.Millisecond)
 	require.NoError(c.T, c.Faults.Promote(ctx, replica))
 	time.Sleep(time.Duration(random.IntN(1000)) * time.Millisecond)

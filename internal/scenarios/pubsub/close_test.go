@@ -48,6 +48,6 @@ func TestClientClosesWhileSubscribersAreBusy(t *testing.T) {
 			wg.Wait()
 			require.Zero(t, client.Stats().PubSub.Conns)
 		}
-		time.Sleep(2 * time.Minute) // a goroutine of go-redis waits up to a minute for a reader of the channel, even after Close
+		time.Sleep(2 * time.Minute) // let a goroutine of go-redis end: even after Close, it tries for up to a minute to deliver a message
 	})
 }

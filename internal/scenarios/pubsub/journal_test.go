@@ -22,7 +22,7 @@ type journal struct {
 	mu       sync.Mutex
 	channels map[string]*record
 	errors   []string
-	silent   []gap // messages lost without a new confirmation of the subscription
+	silent   []gap // messages that were lost although no new subscription confirmation warned about it
 	late     []gap // messages that arrived after a message with a higher number
 }
 
@@ -35,7 +35,7 @@ type gap struct {
 // A record contains what the journal knows about one channel.
 type record struct {
 	last          int  // number of the last message
-	told          bool // the subscription was confirmed again after the last message
+	told          bool // true if a new subscription confirmation has arrived since the last message
 	confirmations int
 	// seen[n] is how many times the subscription had been confirmed when message n arrived.
 	// A message that has not arrived has no entry.
@@ -117,8 +117,9 @@ func (j *journal) of(channel string) record {
 	return *j.record(channel)
 }
 
-// requireComplete fails the test if the journal has found a problem. A message may be late or missing if p got an
-// error while publishing it. In that case nobody knows whether or when the message was published.
+// requireComplete fails the test if the journal has found a problem, such as a late message or a loss without warning.
+// It ignores messages for which the publisher p got an error, because it is unknown whether or when they were
+// published.
 func (j *journal) requireComplete(c *harness.Cluster, p *publisher) {
 	c.T.Helper()
 	j.mu.Lock()
@@ -148,7 +149,7 @@ func (j *journal) requireComplete(c *harness.Cluster, p *publisher) {
 // A publisher sends numbered messages to channels.
 type publisher struct {
 	mu     sync.Mutex
-	sent   map[string]int // number of the last message
+	sent   map[string]int // for each channel, the number of the last message sent
 	failed map[string]map[int]bool
 }
 

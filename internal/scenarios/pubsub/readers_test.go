@@ -67,8 +67,8 @@ func TestUnsubscribeAndPing(t *testing.T) {
 	})
 }
 
-// If the context of Receive ends, go-redis closes its connection and opens a
-// new one. The subscription at the node must survive this.
+// If the context of Receive ends, the PubSub of go-redis closes its connection and opens a new one. The client must
+// stay subscribed on the node while that happens.
 func TestReceiveWithADeadlineKeepsTheSubscription(t *testing.T) {
 	harness.Run(t, func(c *harness.Cluster) {
 		ps := c.Client.Subscribe(c.Context(), "a")

@@ -68,7 +68,7 @@ func TestRedirectsAndRetriesAreCountedSeparately(t *testing.T) {
 		there, back := fmt.Sprintf("MOVED %d %s", slot, b), fmt.Sprintf("MOVED %d %s", slot, a)
 		const wait = harness.Loading
 		c.AnswerErrors(clustertest.Selector{Command: "incr"}, wait, there, wait, back, wait, there, wait, back, wait, there)
-		c.AnswerErrors(clustertest.Selector{Command: "incr", Addr: b}, there) // the master `a` serves the slot
+		c.AnswerErrors(clustertest.Selector{Command: "incr", Addr: b}, there) // b redirects to itself; a is the real owner of the slot
 		err := client.Incr(c.Context(), harness.KeyIn(slot, "n")).Err()
 		require.ErrorIs(c.T, err, slotmesh.ErrTooManyRedirects)
 		require.Len(c.T, c.Events.TakeRedirects(), 5)

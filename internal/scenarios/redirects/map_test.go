@@ -10,8 +10,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/scenarios/harness"
 )
 
-// A refresh that began before a MOVED returns the old master of the slot. This stale result must not
-// overwrite the new master in the map.
+// A refresh starts, then a MOVED reply names the slot's new master, and then the refresh returns the old master. This
+// stale result must not overwrite the new master in the slot map.
 func TestOlderRefreshDoesNotUndoMoved(t *testing.T) {
 	harness.Run(t, func(c *harness.Cluster) {
 		slot := c.NewSlot()
@@ -68,7 +68,7 @@ func TestWrongMapEntryCostsOneRedirect(t *testing.T) {
 		clients := []*slotmesh.Client{c.Client, c.Connect(), c.Connect()}
 		for i, to := range []string{second, third, from, second, from} {
 			c.MoveSlot(slot, to)
-			client := clients[i%len(clients)] // alternate between the clients, so that each has missed some earlier moves
+			client := clients[i%len(clients)] // the clients take turns, so each client has missed some of the earlier moves
 			require.EqualValues(c.T, i+2, client.Incr(ctx, key).Val())
 			require.LessOrEqual(c.T, len(c.Events.TakeRedirects()), 1, "move %d", i+1)
 		}

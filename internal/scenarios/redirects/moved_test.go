@@ -12,7 +12,7 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-const mapQuery = "\r\nslots\r\n" // a part of CLUSTER SLOTS in the wire format
+const mapQuery = "\r\nslots\r\n" // identifies a CLUSTER SLOTS request in the bytes that the client writes
 
 // The client follows a MOVED without a pause, corrects the slot in its map, and starts a refresh in the
 // background.
@@ -67,8 +67,8 @@ func TestEmptyHostMeansTheNodeThatAnswered(t *testing.T) {
 	})
 }
 
-// If a node is configured to announce its hostname but has none, it redirects to "?". The client cannot
-// follow such a redirect, so it loads the slot map.
+// If a node is configured to announce hostnames but the target has none, the redirect names the host "?". The client
+// cannot follow such a redirect, so it reloads the slot map to find the target.
 func TestUnknownHostIsLookedUpInTheMap(t *testing.T) {
 	harness.Run(t, func(c *harness.Cluster) {
 		slot := c.NewSlot()

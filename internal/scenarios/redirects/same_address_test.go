@@ -15,8 +15,9 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// A node redirects the client to the same address that the client has just used. This means that the hostname in
-// the address now points to another node. The client must therefore resolve the hostname again.
+// A node redirects the client to the very address that the client has just used. So the address must now lead to a
+// different node than the open connection does, as after a DNS change. The client must dial again, which resolves the
+// hostname again.
 func TestMovedToTheSameAddressDialsAgain(t *testing.T) {
 	harness.Run(t, func(c *harness.Cluster) {
 		slot := c.NewSlot()

@@ -20,10 +20,11 @@ import (
 // usual is the normal latency of each node in the hedging tests.
 const usual = 2 * time.Millisecond
 
-// hedged runs a test with hedging enabled, on a shard with two replicas. The client already knows the latencies of
-// the nodes when the test begins.
+// hedged runs a test on a shard with two replicas, with hedging enabled: the client sends a slow read to a second node
+// as well. When the test begins, the client already knows the latencies of the nodes.
 //
-// Every read goes to the first replica, the only node in the client's zone. The other nodes get only hedged reads.
+// Every read goes first to the first replica, the only node in the client's zone. The other nodes get a read only when
+// it is hedged.
 func hedged(t *testing.T, share float64, test func(c *cluster)) {
 	t.Helper()
 	change := []func(*slotmesh.Options){zoned("here", routing.PreferReplica), func(o *slotmesh.Options) { o.Hedge = share }}
@@ -31,7 +32,7 @@ func hedged(t *testing.T, share float64, test func(c *cluster)) {
 	embedded(t, cfg, func(c *cluster) {
 		c.setLatencies(usual, usual, usual)
 		c.reads(c.T.Context(), 0, 700)
-		for share > 0 && !c.connectedToAll() { // the client hedges a read only if the other node has an open connection
+		for share > 0 && !c.connectedToAll() { // a read is hedged only to a node with an open connection, so cause slow reads until all nodes have one
 			c.faultNextRead(c.replicas(0)[0], clustertest.Pass, 20*time.Millisecond)
 			c.reads(c.T.Context(), 0, 1)
 			time.Sleep(time.Second)
@@ -40,8 +41,8 @@ func hedged(t *testing.T, share float64, test func(c *cluster)) {
 	}, change...)
 }
 
-// connectedToAll reports whether every node in the client's statistics has an open connection. It ignores entries
-// with the wrong role, such as a replica that is listed as a master.
+// connectedToAll reports whether the client has an open connection to every node, according to its statistics. It
+// ignores outdated entries that show a node in the wrong role, such as a replica listed as a master.
 func (c *cluster) connectedToAll() bool {
 	return !slices.ContainsFunc(c.Client.Stats().Nodes, func(n routing.NodeStats) bool {
 		return n.Conns == 0 && n.Replica == slices.Contains(c.replicas(0), n.Addr)
@@ -55,8 +56,8 @@ func (c *cluster) faultNextRead(addr string, kind clustertest.FaultKind, delay t
 	})
 }
 
-// One node is sometimes slow. Hedging reduces the 99th percentile to almost the usual latency. The fraction
-// of hedged reads must not exceed the configured share.
+// One node is sometimes slow. With hedging, the 99th percentile of the read latency must stay close to the usual
+// latency. The fraction of reads that are hedged must not exceed Options.Hedge.
 func TestHedgingShortensTheTail(t *testing.T) {
 	const stall = 12 * time.Millisecond
 	tail := func(share float64) (p99 time.Duration) {
@@ -86,7 +87,8 @@ func TestHedgingShortensTheTail(t *testing.T) {
 	require.LessOrEqual(t, tail(0.1), 4*usual)
 }
 
-// The limit for hedged reads must also hold when a node stays slow and callers already wait for it.
+// The fraction of reads that are hedged must not exceed Options.Hedge, even if a node stays slow and many callers are
+// waiting for it.
 func TestNoMoreReadsAreHedgedThanTheShare(t *testing.T) {
 	for _, share := range []float64{0, 0.01, 0.05, 0.5} {
 		hedged(t, share, func(c *cluster) {
@@ -249,8 +251,8 @@ func TestContextEndsAHedgedRead(t *testing.T) {
 	})
 }
 
-// A hedged read sends the same request to two nodes. The slower request must not block its connection. Later reads on
-// that connection must return as soon as the node replies.
+// A hedged read sends the same request to two nodes, and returns the first reply. The other request is then still in
+// flight. Later reads on that connection must return as soon as the slow node replies, without any extra delay.
 func TestSlowerOfTwoReadsDelaysNobody(t *testing.T) {
 	hedged(t, 1, func(c *cluster) {
 		const slow = 90 * time.Millisecond

@@ -102,7 +102,8 @@ func (c *cluster) readRandomly(rnd *rand.Rand, n int) {
 	}
 }
 
-// endOf returns the error of ctx if ctx has ended, or if it will end before the next attempt of a call.
+// endOf returns ctx.Err(). But if the deadline is less than 30 ms away, it already returns DeadlineExceeded, because a
+// call gives up early when there is no time for another attempt.
 func endOf(ctx context.Context) error {
 	if end, ok := ctx.Deadline(); ok && ctx.Err() == nil && time.Until(end) < 30*time.Millisecond {
 		return context.DeadlineExceeded

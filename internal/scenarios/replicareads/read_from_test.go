@@ -23,7 +23,8 @@ func TestReadsGoWhereOptionsAndContextsSay(t *testing.T) {
 	}
 }
 
-// readKinds lists the ways to read keys of all shards, each with the command that the nodes receive.
+// readKinds lists the kinds of calls that read keys from all shards. Each entry also names the command that the nodes
+// receive.
 var readKinds = []struct {
 	says, name string
 	read       func(ctx context.Context, c *slotmesh.Client, keys []string) (values []any, err error)
@@ -160,8 +161,8 @@ func readWithContexts(c *cluster) {
 	c.requireOnly(byReplicas, "get")
 }
 
-// The test first makes many calls, because the client hedges reads only when it knows the latencies
-// of the nodes.
+// A command without keys must go to a master, even when hedging is on. The test makes many calls, because the client
+// starts hedging only after it has measured the latencies of the nodes.
 func TestCommandsWithoutKeysGoToMasters(t *testing.T) { both(t, readWithoutKeys) }
 
 func readWithoutKeys(c *cluster) {

@@ -9,8 +9,9 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// The caller alternates between two shards with two replicas each. If all shards had one turn counter, each shard would
-// see only odd turns or only even turns.
+// The client uses the replicas of a shard round-robin, with a separate counter for each shard. Here the caller
+// alternates between two shards with two replicas each. With a single counter, one shard would get all even values and
+// the other all odd values, so each shard would use only one replica.
 func TestPeriodicCallerUsesAllReplicas(t *testing.T) {
 	embedded(t, harness.Config{Replicas: 2}, func(c *cluster) {
 		for range 20 {

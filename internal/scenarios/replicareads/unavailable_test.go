@@ -131,7 +131,7 @@ func killOnlyReplica(c *cluster) {
 	require.True(c.T, slotmesh.SafeToRetry(err), "%v", err)
 	cancelFirst()
 	require.ErrorIs(c.T, <-first, context.Canceled)
-	c.reads(c.T.Context(), 1, 10) // the replicas of other shards are up
+	c.reads(c.T.Context(), 1, 10) // reads of another shard still work, because its replicas are up
 
 	require.NoError(c.T, c.Restart(c.T.Context(), c.replicas(0)[0]))
 	begun = time.Now()

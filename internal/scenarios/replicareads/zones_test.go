@@ -169,7 +169,7 @@ func TestZonesAreLearnedDespiteErrors(t *testing.T) {
 	}
 }
 
-// Redis servers do not report zones.
+// Redis servers, unlike Valkey, do not report zones. A client with a Zone must still read from the replicas.
 func TestReadsAreSpreadOverReplicasWithoutZones(t *testing.T) {
 	real(t, func(c *cluster) {
 		for i := range c.Masters() {

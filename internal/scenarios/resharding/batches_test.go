@@ -15,7 +15,7 @@ import (
 // Slots of one master move to the others, while callers read and write 100 keys in each call. No call may
 // fail, and every value must be right.
 func TestReshardingCostsBatchesNoError(t *testing.T) {
-	slots := 128 // per master; each worker needs at least 20 slots, because it writes to 20 in one call
+	slots := 128 // slots per master; each worker must own at least 20 slots, because one call writes to 20 slots
 	if harness.Soaks() {
 		slots = 1_800
 	}

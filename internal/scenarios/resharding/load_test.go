@@ -57,7 +57,7 @@ func (w *worker) work(ctx context.Context) error {
 	return nil
 }
 
-// The method `any` returns a random slot. During a migration, it picks a migrating slot one time in thirty.
+// The method `any` returns a random slot. During a migration, one call in thirty picks only among the migrating slots.
 func (w *worker) any() *movingSlot {
 	if s := w.current.Load(); s != nil && w.random.IntN(30) == 0 {
 		return s.slots[w.random.IntN(len(s.slots))]
@@ -65,8 +65,8 @@ func (w *worker) any() *movingSlot {
 	return w.slots[w.random.IntN(len(w.slots))]
 }
 
-// mine returns n slots that belong to the worker. One time in eight it includes a migrating slot, if the
-// worker has one.
+// The method `mine` returns n random slots that belong to the worker. If one of the worker's slots is migrating, one
+// call in eight makes sure that the result includes that slot.
 func (w *worker) mine(n int) (slots []*movingSlot) {
 	if s := w.current.Load(); s != nil && w.random.IntN(8) == 0 {
 		for _, slot := range s.slots {
@@ -89,7 +89,8 @@ func (w *worker) get(ctx context.Context) error {
 	return wantValue(w.client.Get(ctx, key), there)
 }
 
-// wantValue checks a GET reply. The expected value is the name of the key.
+// wantValue checks the reply to a GET. In this test, the value of a key is the key's own name. If `there` is false,
+// the key may be missing.
 func wantValue(cmd *redis.StringCmd, there bool) error {
 	got, err := cmd.Result()
 	if err == redis.Nil && !there {

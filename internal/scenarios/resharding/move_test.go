@@ -24,13 +24,13 @@ import (
 // Each slot belongs to one worker, and only that worker writes to its keys.
 type movingSlot struct {
 	slot uint16
-	// values is the number of keys that store their own name, as after SET k k.
-	// If it is 0, the workers read a missing key instead.
+	// values is how many keys of the slot the test creates for reading. Each has its own name as its value, as after
+	// SET k k. If the number is 0, the workers read a missing key instead.
 	values int
 	owner  *worker
 
-	// The expected values of the slot's three counters. One counter must equal n. The other two are always incremented
-	// together, and both must equal pair.
+	// The slot has three counter keys. n is the expected value of the first. `pair` is the expected value of the other
+	// two, which are always incremented together.
 	n, pair int
 	text    string // value that the last MSET stored; "" if there was none
 }
@@ -65,7 +65,7 @@ type resharding struct {
 	slots []*movingSlot
 
 	current atomic.Pointer[shift]
-	goal    [hashtag.Slots]atomic.Pointer[string] // the master that serves the slot, or will serve it next
+	goal    [hashtag.Slots]atomic.Pointer[string] // for each slot, the target of its current or latest move; nil if the slot has not moved
 	calls   atomic.Int64
 	stop    atomic.Bool
 }
@@ -94,7 +94,7 @@ func newResharding(c *harness.Cluster, n int) *resharding {
 	return r
 }
 
-// fill writes the keys that store their own name as the value.
+// fill creates the keys that the workers read. The value of each key is its own name.
 func (r *resharding) fill(ctx context.Context, client *slotmesh.Client) error {
 	var pairs []batch.Pair
 	for _, s := range r.slots {
@@ -203,8 +203,7 @@ func (r *resharding) setSlots(ctx context.Context, node int, s *shift, state str
 	return err
 }
 
-// moveKeys moves a part of the keys in each slot, for example half of them if oneOf is 2. It returns the number of
-// keys moved.
+// moveKeys moves the fraction 1/oneOf of the keys in each slot of s. It returns the number of keys moved.
 func (r *resharding) moveKeys(ctx context.Context, s *shift, oneOf int) (moved int, err error) {
 	lists, err := r.nodes[s.from].Pipelined(ctx, func(p redis.Pipeliner) error {
 		for _, slot := range s.slots {

@@ -15,8 +15,8 @@ type redirects struct {
 
 	mu sync.Mutex
 	to map[hop]int
-	// known holds a snapshot of the workers' call counts for each slot move. The snapshot is taken when the client
-	// corrects its slot map.
+	// The field `known` records, for each slot move, how many calls each worker had made when the client corrected its
+	// slot map. It is used to recognize calls that began after the correction.
 	known  map[hop][]int64
 	late   int // redirects of calls that began after the slot map was corrected
 	wrong  int // redirects to a node that does not serve the slot
@@ -44,8 +44,8 @@ func (h *redirects) redirect(m routing.Redirect) {
 	}
 }
 
-// allSince takes the workers' call counts from an earlier moment.
-// It reports whether every worker has completed a call since that moment.
+// allSince reports whether every worker has completed a call since an earlier moment. made[i] is the number of calls
+// that worker i had made at that moment.
 func (h *redirects) allSince(made []int64) bool {
 	for i, w := range h.workers {
 		if w.calls.Load() == made[i] {

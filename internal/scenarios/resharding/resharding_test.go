@@ -22,18 +22,19 @@ const (
 	writtenKeys  = 5  // number of keys in each slot that are written together
 	slotsAtATime = 16 // number of slots that move at the same time
 
-	// maxRedirects limits a client's average number of MOVED redirects per slot move. Unnoticed moves do not count.
+	// maxRedirects is the highest allowed average of MOVED redirects per slot move, for one client. Moves that the
+	// client never noticed are left out of the average.
 	//
-	// The usual average is 1.2 to 1.7. One redirect is enough to correct the slot map, but commands already in flight are
-	// redirected too. Such commands are rare, because the client's 8 workers seldom use the same slot at once.
-	// If the client corrected its map 20 ms late, the average would be 6.
+	// The usual average is 1.2 to 1.7. One redirect is enough to correct the slot map, but commands already in flight
+	// are redirected too. Such commands are rare, because the client's 8 workers seldom use the same slot at once. If
+	// the client corrected its map 20 ms late, the average would be 6.
 	maxRedirects = 2.5
 )
 
 // Slots move to another master and back, while callers read and write. In a soak run, all slots move. No call
 // may fail, no write may be lost or run twice, and a client follows about one redirect for each move.
 func TestReshardingCostsNoError(t *testing.T) {
-	slots := 384 // each worker needs at least 20 slots, because it writes to 20 in one call
+	slots := 384 // each worker must own at least 20 slots, because one call writes to 20 slots
 	if harness.Soaks() {
 		slots = hashtag.Slots
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// temporary lists the error replies that mean "try again later". The value is true if the cause may be an outdated
-// slot map.
+// The keys of `temporary` are the error replies that mean "try again later". The value is true if an outdated slot map
+// can cause the error.
 var temporary = map[string]bool{
 	harness.TryAgain:                   false,
 	"CLUSTERDOWN Hash slot not served": true,

@@ -68,7 +68,8 @@ func TestScriptsFollowRedirects(t *testing.T) {
 // fakeRefusals returns errors that a script can use to imitate a refusal by the server. The client must not be fooled
 // into running the script again.
 //
-// Each fake differs from a real refusal: either its text is not exactly the server's, or it redirects the wrong slot.
+// The client can recognize each fake. Either the text is not exactly what the server sends, or the error is a redirect
+// for a different slot than the script's.
 func fakeRefusals(c *harness.Cluster, slot uint16) []string {
 	_, other, _ := c.OwnerAndOthers(slot)
 	return []string{
@@ -77,7 +78,8 @@ func fakeRefusals(c *harness.Cluster, slot uint16) []string {
 	}
 }
 
-// requireRanOnce checks that the i-th call incremented the key exactly once and was not retried.
+// requireRanOnce checks that call number i returned the error `text`, and ran exactly once. Each call increments the
+// key, so the value must now be i+1.
 func requireRanOnce(c *harness.Cluster, i int, key, text string, err error) {
 	c.T.Helper()
 	require.EqualError(c.T, err, text)

@@ -12,7 +12,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/realcluster"
 )
 
-// The slot map contains IP addresses, but the URL contains a host name.
+// The URL contains a host name, but the slot map contains IP addresses. The client must accept a node's certificate if
+// it is valid for either the host name in the URL or the node's own address.
 func TestCertificateMayNameTheSeedOrTheNode(t *testing.T) {
 	t.Parallel()
 	ca := newAuthority(t)

@@ -80,8 +80,8 @@ func TestMissingPermissionNamesUserCommandAndNode(t *testing.T) {
 	t.Run("scan", func(t *testing.T) { testScanPermissions(t, c, client) })
 }
 
-// The client implements a scan with other commands. If the ACL forbids one of them, the error names both that command
-// and SCAN.
+// The client does not send SCAN, but emulates it with other commands. If the ACL forbids one of them, the error must
+// name both the forbidden command and SCAN.
 func testScanPermissions(t *testing.T, c *realcluster.Cluster, client *slotmesh.Client) {
 	setUser := func(t *testing.T, rule string) {
 		for _, addr := range c.Addrs() {

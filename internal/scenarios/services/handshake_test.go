@@ -90,10 +90,10 @@ func TestTokensThatAlwaysChangeCloseNoConnection(t *testing.T) {
 		})
 		work := func() {
 			c.Callers.Go(func() { _ = client.BLPop(c.Context(), time.Second, "jobs") })
-			time.Sleep(100 * time.Millisecond) // virtual time
+			time.Sleep(100 * time.Millisecond) // does not really wait: the test runs in virtual time
 			c.RequireWorks(client)
 			require.NoError(c.T, client.Refresh(c.Context()))
-			time.Sleep(2 * time.Second) // virtual time
+			time.Sleep(2 * time.Second) // does not really wait: the test runs in virtual time
 		}
 		work()
 		dials, logins := c.Network.Dials(addr), c.CountRequests(clustertest.Selector{Command: "auth"})
@@ -121,7 +121,7 @@ func TestReplicaWithoutReadOnlyLeavesReadsToTheMaster(t *testing.T) {
 		require.NoError(c.T, client.ForEachSlave(c.Context(), ping))
 
 		refusal.Remove()
-		time.Sleep(2 * time.Minute) // virtual time
+		time.Sleep(2 * time.Minute) // does not really wait: the test runs in virtual time
 		read()
 		require.Equal(c.T, 11, atReplica.Hits())
 		require.Len(c.T, c.Events.TakeRedirects(), 1)

@@ -101,7 +101,7 @@ func TestCountersWhileSlotsMove(t *testing.T) {
 func count(c *harness.Cluster, slots []uint16, rounds int, disturb func(round int)) {
 	c.T.Helper()
 	if c.Faults != nil {
-		c.SetLatency(time.Millisecond) // virtual time passes only if the nodes have a latency
+		c.SetLatency(time.Millisecond) // without latency, the busy callers would keep virtual time from advancing
 	}
 	ctx := c.Context()
 	client := c.Connect(harness.RetryForever, func(o *slotmesh.Options) { o.Retry.MaxRedirects = 100 })

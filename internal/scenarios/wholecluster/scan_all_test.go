@@ -73,7 +73,7 @@ func TestScanRateIsLimited(t *testing.T) {
 func TestScanAllMissesNoKeyWhileSlotsMove(t *testing.T) {
 	slots, runs := 48, 1
 	if harness.Soaks() {
-		slots, runs = hashtag.Slots, 10 // each run moves the slots twice: 20 moves of all slots
+		slots, runs = hashtag.Slots, 10 // each run moves all slots there and back, so every slot moves 20 times
 	}
 	harness.Run(t, func(c *harness.Cluster) {
 		ctx, cancel := context.WithTimeout(c.T.Context(), time.Hour)
@@ -92,7 +92,7 @@ func TestScanAllMissesNoKeyWhileSlotsMove(t *testing.T) {
 			for done := false; !done; scans++ {
 				select {
 				case <-moved:
-					done = true // the last scan runs after all moves
+					done = true // all moves are finished; scan one last time
 				default:
 				}
 				found := scanAll(c, ctx, "", slotmesh.WithScanCount(100))
@@ -127,7 +127,7 @@ func moveThereAndBack(ctx context.Context, c *harness.Cluster, slots int) <-chan
 			movers.SetLimit(8)
 			for i := range slots {
 				if i%(slots/len(masters)) < 2 {
-					continue // this slot stays, because Redis turns a master without slots into a replica
+					continue // do not move this slot: Redis turns a master into a replica when it loses its last slot
 				}
 				if slot := uint16(i * hashtag.Slots / slots); int(slot)*len(masters)/hashtag.Slots == home {
 					movers.Go(func() error { return c.Migrate(ctx, slot, to) })
@@ -292,7 +292,8 @@ func TestScanOfAStuckSlot(t *testing.T) {
 		}
 		from, to := c.OpenSlot(slot, 2)
 		c.MustDo(to, "cluster", "setslot", slot, "stable")
-		// Some servers hide the keys of a slot that they neither serve nor import. No client can read them.
+		// The new master now has keys of a slot that it neither serves nor imports. Some server versions hide such
+		// keys from all clients. So expect only the keys that the two nodes themselves list.
 		listed := map[string]int{}
 		for _, addr := range []string{from, to} {
 			for _, key := range c.MustDo(addr, "cluster", "getkeysinslot", slot, len(want)).([]any) {

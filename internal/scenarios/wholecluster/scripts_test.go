@@ -10,8 +10,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/scenarios/harness"
 )
 
-// A master that joins the cluster later does not have the scripts that were
-// loaded before.
+// A master that joins the cluster later lacks the scripts that were loaded before. The client must load a missing
+// script there and repeat the command. The test simulates a new master with SCRIPT FLUSH.
 func TestScriptThatOneMasterMissesIsLoadedThere(t *testing.T) {
 	harness.Run(t, func(c *harness.Cluster) {
 		ctx := c.Context()

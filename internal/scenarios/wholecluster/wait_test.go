@@ -78,8 +78,8 @@ func TestWaitForWritesToSeveralSlotsIsRefused(t *testing.T) {
 	})
 }
 
-// If one command of a transaction fails, the other commands still run, and each
-// has its own reply.
+// A pipeline contains a command that fails, followed by WAIT. The other commands, including WAIT, must still run and
+// get their own replies.
 func TestWaitBehindAFailedCommandHasItsOwnReply(t *testing.T) {
 	harness.Run(t, func(c *harness.Cluster) {
 		ctx, key := c.Context(), harness.KeyIn(c.NewSlot(), "k")

@@ -124,8 +124,8 @@ func TestErrorNamesTheMasterThatFailed(t *testing.T) {
 	})
 }
 
-// A command for all masters must also reach a new master that the client does not know yet. Here the new master gets
-// its first slots after the slot map was loaded, and no reply reveals the change.
+// A command for all masters must also reach a new master that the client does not know yet. In this test, the new
+// master gets its first slots after the client has loaded the slot map, and no redirect tells the client about it.
 func TestMasterThatHasJoinedIsReached(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		ctx, joined := c.Context(), false
