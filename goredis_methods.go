@@ -53,10 +53,11 @@ func (c *Client) CSCStats() redis.CSCStats {
 	return redis.CSCStats{Hits: uint64(s.Hits), Misses: uint64(s.Misses), Entries: int(s.Entries), MemoryUsageBytes: s.Bytes}
 }
 
-// CSCRefreshStats returns the number of invalidated cache entries in the fields Invalidations and Deletions.
+// CSCRefreshStats returns the number of invalidated cache entries. The fields Invalidations and Deletions both hold
+// this number.
 //
-// The other fields are always 0, for two reasons. The client does not count invalidations of keys that are not
-// cached, and it does not refresh entries in the background.
+// The other fields are always 0, for two reasons. The client does not count invalidations of keys that are not cached,
+// and it does not refresh entries in the background.
 func (c *Client) CSCRefreshStats() redis.CSCRefreshStats {
 	n := uint64(c.Stats().Cache.Invalidations)
 	return redis.CSCRefreshStats{Invalidations: n, Deletions: n}
@@ -96,7 +97,7 @@ func (c *Client) Options() *redis.ClusterOptions {
 		ClusterStateReloadInterval: o.RefreshInterval,
 
 		MaxRedirects:    o.Retry.MaxRedirects,
-		MaxRetries:      -1, // go-redis's own retries are switched off: see Retry
+		MaxRetries:      -1, // switches off the retries of go-redis; this client retries according to Options.Retry
 		MinRetryBackoff: o.Retry.MinBackoff,
 		MaxRetryBackoff: o.Retry.MaxBackoff,
 

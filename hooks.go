@@ -11,11 +11,11 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// hooks intercepts the commands of Client.facade, a go-redis client without connections. It passes each command
-// through the user's hooks and then to the router.
+// hooks intercepts the commands of Client.facade, which is a go-redis client that only builds commands and does not
+// send them. It passes each command through the user's hooks and then to the router.
 //
-// Commands leave go-redis at this point, so a hook added to the facade later would never run. That is why this type
-// keeps its own list of the user's hooks.
+// A command never returns to the hook chain of go-redis, so a hook that is added to the facade after this one would
+// never run. That is why this type keeps its own list of the user's hooks.
 type hooks struct {
 	base  chain
 	mu    sync.Mutex
@@ -23,7 +23,7 @@ type hooks struct {
 	chain atomic.Pointer[chain]
 
 	router *routing.Router // set before the first command
-	added  bool            // the hook was added to Client.facade
+	added  bool            // true after facade.AddHook(h) has returned; see ProcessHook
 }
 
 type chain struct {
@@ -39,8 +39,8 @@ func (h *hooks) init(process redis.ProcessHook, pipeline redis.ProcessPipelineHo
 	h.chain.Store(&h.base)
 }
 
-// add adds a hook that is called after all existing hooks. If a method of the hook returns nil, this method is ignored,
-// as in go-redis.
+// add adds a hook that is called after all existing hooks. As in go-redis, the hook's ProcessHook, ProcessPipelineHook
+// or DialHook may return nil, and is then skipped.
 func (h *hooks) add(hook redis.Hook) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -49,7 +49,8 @@ func (h *hooks) add(hook redis.Hook) {
 	h.chain.Store(&c)
 }
 
-// around returns the chain that calls the user's hooks and then the given functions.
+// around returns a chain that calls the user's hooks first, and then `process` for a command or `pipeline` for a
+// pipeline.
 func (h *hooks) around(process redis.ProcessHook, pipeline redis.ProcessPipelineHook) chain {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -76,11 +77,11 @@ func (h *hooks) dial(ctx context.Context, network, addr string) (net.Conn, error
 	return h.chain.Load().dial(ctx, network, addr)
 }
 
-// ProcessHook passes commands to the user's hooks and then to the router. It bypasses `next`, which would make go-redis
-// open a connection. The only exception is the HELLO on a new pub/sub connection.
+// ProcessHook passes commands to the user's hooks and then to the router. It does not call `next`, because go-redis
+// would then open a connection and send the command itself. Only the HELLO on a new pub/sub connection goes to `next`.
 func (h *hooks) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
-	// This branch is for a new connection, so it must handle HELLO. go-redis calls ProcessHook once in AddHook, and
-	// again for each new connection.
+	// go-redis calls ProcessHook once during AddHook, and again for each new pub/sub connection. In the second case
+	// h.added is true, and go-redis itself must send HELLO on that connection.
 	if h.added {
 		return func(ctx context.Context, cmd redis.Cmder) error {
 			if cmd.Name() == "hello" {
@@ -93,8 +94,8 @@ func (h *hooks) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 		if c := h.chain.Load(); c != &h.base {
 			return c.process(ctx, cmd)
 		}
-		// The user has added no hooks. Calling the router directly saves two stack frames.
-		// See Router.Process.
+		// The user has added no hooks. Calling the router directly saves two stack frames. The comment of
+		// Router.process explains why a small stack matters.
 		return h.router.Process(ctx, cmd)
 	}
 }
@@ -104,6 +105,6 @@ func (h *hooks) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipe
 	return func(ctx context.Context, cmds []redis.Cmder) error { return h.chain.Load().pipeline(ctx, cmds) }
 }
 
-// DialHook leaves the dialer of Client.facade unchanged. The facade dials only for pub/sub, and never dials a node
-// itself. The user's dial hooks run when the router connects to a node.
+// DialHook leaves the dialer of Client.facade unchanged. The facade dials only for pub/sub, and gets these connections
+// from the router. The user's dial hooks run when the router connects to a node.
 func (h *hooks) DialHook(next redis.DialHook) redis.DialHook { return next }

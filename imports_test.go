@@ -67,7 +67,8 @@ var mayImport = map[string][]string{
 	"internal/conn/conntest": {"internal/resp", "internal/refnode/transport"},
 	"internal/node":          {"internal/resp", "internal/conn"},
 
-	// The reference node (the embedded server) is used to test the client, so it must not depend on the client.
+	// The reference node (refnode) is this module's own imitation of a Redis server. It is used to test the client, so
+	// it must not depend on the client.
 	"internal/refnode":           {"hashtag", "internal/dialect", "internal/decimal", "internal/glob", "internal/rdb", "internal/resp", "internal/refnode/..."},
 	"internal/refnode/view":      {"hashtag", "internal/resp", "internal/decimal"},
 	"internal/refnode/command":   {"internal/dialect", "internal/resp", "internal/glob"},
@@ -162,7 +163,7 @@ func TestServiceLinksNoTestCode(t *testing.T) {
 	require.Contains(t, packages, "github.com/redis/go-redis/v9")
 	for pkg, imports := range packages {
 		if matchesAny(unwanted, pkg) {
-			continue // the error is reported for the packages that import pkg
+			continue // pkg is itself unwanted; the test reports the package that imports it
 		}
 		for _, imported := range imports {
 			if matchesAny(unwanted, imported) {

@@ -15,7 +15,7 @@ type call struct {
 	err   error
 }
 
-// A second holds the call counts for a one-second interval. Calls are counted when they end.
+// The type `second` holds the call counts for a one-second interval. A call belongs to the interval in which it ends.
 type second struct {
 	ok      []int         // successful calls by shard
 	slowest time.Duration // slowest successful call
@@ -57,8 +57,8 @@ func newStats(c clock, shards int) *stats {
 	return &stats{clock: c, shards: make([]shardStats, shards), outcomes: make(map[routing.Outcome]*failedCalls)}
 }
 
-// add counts a call that has just ended. It reads the clock under the lock, so that the call is never added to a
-// second that is already over.
+// add counts a call that has just ended. It reads the clock while it holds the lock. Otherwise the call could be added
+// to a one-second interval that is already over.
 func (t *stats) add(c call) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -108,8 +108,8 @@ func (t *stats) endPause(s *shardStats, now time.Duration) {
 	s.last = now
 }
 
-// stop ends the measurement of outages, including any outage still in progress. Calls that succeed later do
-// not change the measured outages.
+// stop ends the measurement of pauses (periods without a successful call). A pause that is still in progress ends now.
+// Calls that succeed later do not change the result.
 func (t *stats) stop() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -119,7 +119,8 @@ func (t *stats) stop() {
 	}
 }
 
-// finished returns the counts for second i, which must be over. The bool is false if no call ended in that second.
+// finished returns the counts for the one-second interval with the index i. That interval must be over. The bool is
+// false if no call ended in it.
 func (t *stats) finished(i int) (s second, any bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -120,7 +120,7 @@ func (t *demo) printOutcomes() {
 type auditResult struct {
 	acknowledged, unknown, refused int64
 	ran                            int64 // number of INCRs that ran, although their calls ended with an unknown outcome
-	extra                          int64 // number of INCRs that ran although they should not have run
+	extra                          int64 // number of INCRs that ran twice, or ran although their calls were refused
 	lost                           int64 // number of INCRs that are lost because the new master did not have them yet
 	unexplained                    int64 // number of INCRs that are lost without a known reason
 }
@@ -179,7 +179,7 @@ func orNone(n int64) string {
 	return fmt.Sprint(n)
 }
 
-// formatDuration formats a duration for a sentence.
+// formatDuration formats a duration in a short form, for the text of the summary.
 func formatDuration(d time.Duration) string {
 	if d < time.Second {
 		return fmt.Sprintf("%d ms", d.Round(time.Millisecond).Milliseconds())

@@ -12,8 +12,8 @@ const (
 	maxAge = time.Minute
 )
 
-// cache maps page names to their texts. It stays empty until the first call of cache.reset. Until then, no
-// invalidations arrive, so a cached page could become stale unnoticed.
+// cache maps page names to their texts. It stores nothing until the instance has subscribed to invalidations and has
+// called cache.reset. Without the subscription, the instance would not notice that a cached page has changed.
 type cache struct {
 	mu      sync.Mutex
 	entries map[string]*cacheEntry // guarded by mu
@@ -34,7 +34,7 @@ func (c *cache) get(name string) (text string, reserved *cacheEntry, ok bool) {
 	entry := c.entries[name]
 	switch {
 	case entry != nil && entry.expires.IsZero():
-		return "", entry, false // another request is already reading the page; this one reads it too
+		return "", entry, false // another request is already reading the page; read it too instead of waiting
 	case entry != nil && time.Now().Before(entry.expires):
 		return entry.text, nil, true
 	}

@@ -87,7 +87,7 @@ func (p *pages) invalidate(subscription *redis.PubSub) {
 	for event := range subscription.ChannelWithSubscriptions() {
 		switch event := event.(type) {
 		case *redis.Subscription:
-			p.cache.reset() // invalidations may have been missed while the subscription was not active
+			p.cache.reset() // the subscription has just started or restarted, so invalidations may have been missed
 		case *redis.Message:
 			p.cache.remove(event.Payload)
 		}
@@ -96,7 +96,7 @@ func (p *pages) invalidate(subscription *redis.PubSub) {
 
 func pageKey(name string) string { return "page:" + name }
 
-// showPages answers with all pages that it could read. So a shard that is down affects only its own pages.
+// showPages responds with all pages that it could read. If a shard is down, only the pages on that shard are missing.
 func (s *service) showPages(w http.ResponseWriter, r *http.Request) error {
 	names := r.URL.Query()["name"]
 	if len(names) == 0 || len(names) > maxPages {

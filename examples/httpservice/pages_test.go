@@ -31,7 +31,8 @@ func TestInstancesSeeEachOthersChanges(t *testing.T) {
 			require.JSONEq(t, want, read(a))
 			require.JSONEq(t, want, read(b))
 
-			// This write sends no invalidation. Both instances still return the old text, so they have cached the page.
+			// Write directly to the node, so that no invalidation is published. If both instances still return the old
+			// text, this proves that they have cached the page.
 			owner, err := cluster.Owner(t.Context(), hashtag.Slot(pageKey("home")))
 			require.NoError(t, err)
 			_, err = cluster.Do(t.Context(), owner, "set", pageKey("home"), "unnoticed")
@@ -121,8 +122,7 @@ func TestBadRequestsForPages(t *testing.T) {
 	})
 }
 
-// pageOn returns the name of a page that belongs to a suitable master. The callback decides which masters are
-// suitable.
+// pageOn returns the name of a page that is stored on a master for whose address `wanted` returns true.
 func pageOn(t *testing.T, cluster *clustertest.Cluster, wanted func(addr string) bool) string {
 	for i := range 100 {
 		name := fmt.Sprint("page", i)

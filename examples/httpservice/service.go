@@ -64,7 +64,7 @@ func (s *service) handler() http.Handler {
 // cluster client may repeat a command. The existing handlers are safe because they set values and never increment them.
 type handlerFunc func(w http.ResponseWriter, r *http.Request) error
 
-// limited adds the per-caller rate limit and the deadline to a handler. It also turns errors into responses.
+// limited wraps a handler: it applies the per-caller rate limit and the deadline, and turns errors into responses.
 func (s *service) limited(handle handlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		err := s.checkLimit(w, r)

@@ -54,7 +54,7 @@ func clusterOptions(addrs string) (opts slotmesh.Options, closeCluster func() er
 	default:
 		opts.Addrs = strings.Split(addrs, ",")
 	}
-	opts.AllowStandalone = true // one plain redis-server is enough on a laptop
+	opts.AllowStandalone = true // also accept a single redis-server without cluster mode, for local development
 	return opts, func() error { return nil }, err
 }
 

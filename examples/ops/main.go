@@ -43,8 +43,8 @@ type exitCode int
 
 func (c exitCode) Error() string { return "exit code " + strconv.Itoa(int(c)) }
 
-// A command is a subcommand of ops. Its function `prepare` declares the flags and returns the function that does
-// the work.
+// A command is a subcommand of ops. Its field `prepare` is a function that declares the flags of the subcommand, and
+// returns another function that runs it.
 type command struct {
 	name, args, summary string
 	prepare             func(*session) work

@@ -67,8 +67,8 @@ func (t *demo) migration(ctx context.Context) error {
 	return nil
 }
 
-// move moves the slot and its keys. It pauses halfway and at the end, to read the hash-tagged keys. Each pause lasts
-// until the background load has read all keys.
+// move moves the slot and its keys. It pauses twice: when half of the keys have moved, and at the end. In each pause
+// it reads the hash-tagged keys, and waits until the background reader `load` has read all keys once.
 func (t *demo) move(ctx context.Context, load *load, slot uint16, direction, from, to string) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
@@ -110,11 +110,11 @@ type observer struct {
 	redirects redirectLog
 }
 
-// newObserver returns an observer with the slot map of the node at addr. The observer learns of a move only through
-// redirects.
+// newObserver returns an observer whose client loads the slot map from the node at addr. The client does not reload
+// the map periodically, so only redirects tell it that a slot has moved.
 //
-// Use a new observer for each move. A MOVED reply triggers a delayed reload of the slot map, which could hide the
-// redirects of the next move.
+// Use a new observer for each move. After a MOVED reply, the client reloads the slot map with a delay. If that
+// happened during the next move, the client might already know the new owner and get no redirect.
 func (t *demo) newObserver(ctx context.Context, addr string) (*observer, error) {
 	w := &observer{demo: t}
 	opts := t.opts
@@ -160,7 +160,7 @@ func (w *observer) read(ctx context.Context, direction, step string) error {
 // A load reads all keys in the background until it is stopped.
 type load struct {
 	cancel context.CancelFunc
-	round  chan struct{} // receives a value at the end of each round if waitForRound is waiting
+	round  chan struct{} // signals that all keys were read once more; the signal is dropped unless waitForRound is waiting
 	done   chan struct{}
 	rounds int   // valid after the channel `done` is closed
 	err    error // valid after the channel `done` is closed

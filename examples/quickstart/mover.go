@@ -97,8 +97,8 @@ func (m *mover) moveRemaining(ctx context.Context) error {
 	}
 }
 
-// closeSlot tells all masters the slot's new owner, and waits until they know the owner's config epoch. Without that
-// epoch, a master could still accept an outdated claim from the old owner.
+// closeSlot tells all masters the slot's new owner, and waits until they know the config epoch of the new owner. A
+// master that does not know this epoch could accept an outdated message in which the old owner still claims the slot.
 func (m *mover) closeSlot(ctx context.Context) error {
 	nodes := append([]*redis.Client{m.to, m.from}, m.masters...)
 	for _, node := range nodes {

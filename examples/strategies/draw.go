@@ -96,7 +96,7 @@ func panel(p *plot.Plot, t times, left float64, last bool) error {
 			return err
 		}
 		largest := t.medians[w][len(counts)-1]
-		at = max(milliseconds(largest), at*1.55) // keeps a distance from the label below
+		at = max(milliseconds(largest), at*1.55) // move the label up if it would overlap the label below
 		name := formatDuration(largest)
 		if last {
 			name += "  " + strategies[w].name

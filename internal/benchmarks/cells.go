@@ -11,7 +11,8 @@ const megabyte = 1 << 20
 
 var manyKeysCallers = []int{1, 32}
 
-// quickCells returns the cells that run by default. The function `combine` sets Spin, Procs and MaxKeys later.
+// quickCells returns the cells (workloads) that run by default. Their fields Spin, Procs and MaxKeys are set later, by
+// the function `combine`.
 func quickCells() []worker.Cell {
 	return slices.Concat(
 		cellsOf([]int{64}, []int{1, 16, 64, 256, 1024}, []int{10, 100, 1000}),
@@ -53,8 +54,8 @@ func fullCells() []worker.Cell {
 	return append(cells, manyKeysCells("pipeline", 1000, 64)...)
 }
 
-// cellsOf returns the benchmark cells. For each value size, GET and SET vary the number of callers, while MGET and MSET
-// vary the number of keys.
+// cellsOf returns cells for each value size: a GET and a SET cell for each number in `callers`, and MGET and MSET
+// cells for each number in `keys`.
 //
 // Cells above 16 MB per call are skipped, because they would measure memory speed instead of the client.
 func cellsOf(sizes, callers, keys []int) []worker.Cell {

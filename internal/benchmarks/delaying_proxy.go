@@ -63,6 +63,6 @@ func copyDelayed(to io.Writer, from io.Reader) {
 	}()
 	for p := range packets {
 		time.Sleep(time.Until(p.due))
-		_, _ = to.Write(p.data) // serveDelayed notices a broken connection when it reads
+		_, _ = to.Write(p.data) // the error can be ignored: serveDelayed notices a broken connection when it reads
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/benchmarks/worker"
 )
 
-// driver runs one cell in rounds. In each round every client runs for one time slice, while the other clients are
-// idle. Each cell has its own processes, so their peak memory belongs to this cell.
+// driver runs one cell (workload) in rounds. In each round, the clients run one after the other, each for one time
+// slice. Each cell starts new client processes, so that earlier cells do not affect the measured peak memory.
 type driver struct {
 	settings  *settings
 	result    *result
@@ -61,7 +61,8 @@ func (d *driver) runRounds(ctx context.Context) {
 	defer d.closeProcesses()
 	c := d.result.Cell
 	window := c.Window(d.settings.slice)
-	// With Spin, warm up for longer. The processors are busy, so a client needs more time to connect and to adapt.
+	// With Spin, other goroutines keep all processors busy. A client then needs more time to connect and to adapt, so
+	// the warm-up is longer.
 	warmUp := choose(c.Spin, 3*window, window/4)
 	request := worker.MeasureRequest{Cell: c, Ramp: window / 8, Window: window, Rate: d.result.Rate, Profile: d.settings.profile}
 	for round := range d.settings.rounds {
@@ -80,8 +81,9 @@ func (d *driver) runRounds(ctx context.Context) {
 	}
 }
 
-// restartsBefore returns the number of process restarts before the given round. Restarts are spread evenly over the
-// rounds. Huge and Spin cells have none, because warming up a new process would take too long.
+// restartsBefore returns how often the client processes are restarted before the given round. Restarts are spread
+// evenly over the rounds. There are none if the cell has huge calls or Spin is set, because warming up a new process
+// would take too long.
 func (d *driver) restartsBefore(round int) int {
 	if c := d.result.Cell; c.IsHuge() || c.Spin {
 		return 0

@@ -135,7 +135,7 @@ func (s *settings) defaultClients(spin string) string {
 	return clientsExcept(worker.Floor)
 }
 
-// clientsExcept returns the names of all other clients, separated by commas.
+// clientsExcept returns the names of all clients except the given one, separated by commas.
 func clientsExcept(name string) string {
 	return strings.Join(slices.DeleteFunc(worker.ClientNames(), func(n string) bool { return n == name }), ",")
 }

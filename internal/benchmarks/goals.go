@@ -7,8 +7,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/benchmarks/worker"
 )
 
-// goal says how well slotmesh must perform. Each limit applies to a ratio: the figure of slotmesh divided by the
-// figure of the best peer in the same run. A limit of 0 means no limit.
+// goal says how well slotmesh must perform. Each limit applies to a ratio: the result of slotmesh divided by the
+// result of the best peer (a client of another project) in the same run. A limit of 0 means no limit.
 type goal struct {
 	cpu        float64 // maximum for the processor time of the client per call
 	throughput float64 // minimum for the calls per second

@@ -28,7 +28,7 @@ type hugeReport struct {
 	gets   []time.Duration
 
 	mu     sync.Mutex
-	writes []time.Duration // includes failed calls
+	writes []time.Duration // latencies of the INCR calls, including failed calls
 	failed int
 }
 
@@ -73,7 +73,8 @@ func (r *hugeReport) connect(ctx context.Context, addrs []string) (redis.Univers
 	}), nil
 }
 
-// addRound reads the huge value once. The client is new, so it knows nothing about this value.
+// addRound runs one round, in which it reads the huge value once. It uses a new client, so that the client cannot know
+// from earlier reads that the value is large.
 func (r *hugeReport) addRound(ctx context.Context, addrs []string) error {
 	client, err := r.connect(ctx, addrs)
 	if err != nil {

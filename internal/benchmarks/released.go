@@ -21,8 +21,8 @@ const releasedCommit = "f819ac1"
 
 // benchmarkFolders lists the folders with the code of this program, without slotmesh itself.
 //
-// The code in these folders must also compile against the last release of all other folders. That build measures the
-// released slotmesh with the current benchmarks.
+// To measure the last release, the program is built again. That build takes these folders from the working tree, and
+// all other folders from the released commit. So the code in these folders must also compile with that commit.
 var benchmarkFolders = []string{"internal/benchmarks", "internal/dialect", "internal/realcluster"}
 
 // buildReleased builds a separate program for the client worker.Released, if that client is selected. A single

@@ -15,7 +15,7 @@ type releasedRatio struct {
 	cpu               ratio // ratio of the processor times; zero if they are unknown
 }
 
-// releasedRatio compares slotmesh with its last release. It returns false if either did not run the cell.
+// releasedRatio compares slotmesh with its last release. It returns false unless both have run the cell.
 func (r *result) releasedRatio() (releasedRatio, bool) {
 	c := releasedRatio{current: r.client(worker.Slotmesh), released: r.client(worker.Released)}
 	if c.current == nil || c.released == nil {

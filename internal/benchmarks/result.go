@@ -63,8 +63,9 @@ func (r *result) median(name string) worker.Sample {
 	return worker.Sample{}
 }
 
-// bestOfPeers returns the best value of each figure that has a goal. The values may come from different peers. A peer
-// counts only if its name has the given prefix. If there is no such peer, all values are zero.
+// bestOfPeers returns the best value of each measurement that has a goal, among the peers (clients of other projects)
+// whose names have the given prefix. The values may come from different peers. If there is no such peer, all values
+// are zero.
 func (r *result) bestOfPeers(prefix string) (best worker.Sample) {
 	for _, c := range r.Clients {
 		if !c.client.Peer || c.Error != "" || !strings.HasPrefix(c.Client, prefix) {
@@ -82,7 +83,8 @@ func (r *result) bestOfPeers(prefix string) (best worker.Sample) {
 	return best
 }
 
-// toBestPeer compares slotmesh with the peers that the goal of the cell refers to.
+// toBestPeer compares slotmesh with the best results of the peers. The goal of the cell selects which peers count: see
+// goal.peers.
 func (r *result) toBestPeer() comparison {
 	return compareSamples(r.median(worker.Slotmesh), r.bestOfPeers(goalOf(r.Cell).peers), r.Cell.Size)
 }

@@ -10,8 +10,8 @@ import (
 const (
 	linkPerByte = 80 * time.Nanosecond // 100 Mbit/s
 	linkPacket  = 16 << 10             // number of bytes after which another connection may use the link
-	// linkBurst limits how much lost time the link may recover by sending faster. Time is lost because sleeps last
-	// longer than requested.
+	// Sleeps last longer than requested, so the link falls behind its schedule. It then sends faster to catch up, but
+	// it makes up for a delay of at most linkBurst.
 	linkBurst = 2 * time.Millisecond
 )
 

@@ -67,8 +67,9 @@ func spread(samples []worker.Sample) float64 {
 type ratio struct {
 	ofMedians float64
 	perRound  float64 // median of the per-round ratios
-	// ofLowest averages the lowest 25% of each client's values, and divides the averages. On a busy machine this is
-	// the most reliable comparison of processor times, because interference can only raise a value.
+	// ofLowest takes the average of the lowest 25% of each client's values, and divides one average by the other. On a
+	// busy machine this is the most reliable comparison of processor times, because other programs can only raise
+	// these times.
 	ofLowest float64
 }
 

@@ -2,9 +2,9 @@ package cache
 
 import "sync/atomic"
 
-// admits reports whether the reply to a read should be cached. A nearly full cache admits a read only on its second
-// miss within a short time. This way, keys that are read only once do not evict popular keys, and the server need not
-// track them.
+// admits reports whether the reply to a read should be cached. If the cache is nearly full, the reply is cached only
+// if the same read has already missed the cache a short time ago. This way, keys that are read only once do not evict
+// popular keys, and the server need not track them.
 func (s *Store) admits(hash uint32) bool {
 	if !s.bytes.isNearlyUsed() && !s.entries.isNearlyUsed() {
 		return true
@@ -14,12 +14,13 @@ func (s *Store) admits(hash uint32) bool {
 }
 
 // recentMisses is an approximate set of the reads that have recently missed the cache. A read is stored as a 16-bit
-// fingerprint. Each element of the table holds four fingerprints, and a new one replaces the oldest.
+// fingerprint. Each element of the table holds four fingerprints, and a new fingerprint replaces the oldest of the
+// four.
 //
-// Concurrent updates may overwrite each other. This is harmless: the forgotten read only misses the cache once
-// more.
+// Concurrent updates may overwrite each other, so a read may be forgotten. This is harmless: that read only misses the
+// cache once more.
 type recentMisses struct {
-	table atomic.Pointer[[]atomic.Uint64] // nil until the cache is full for the first time
+	table atomic.Pointer[[]atomic.Uint64] // nil until the cache is nearly full for the first time
 }
 
 // resize adjusts the table to hold about n hashes. If it has to replace the table, the recorded hashes are lost.

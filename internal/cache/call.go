@@ -14,10 +14,11 @@ type Read struct {
 	keys    []string // empty if the read bypasses the cache
 	variant []byte
 	isList  bool // the reply is an array with one element for each key
-	// entries has one element per key. After the verdict Fetch, an element is nil unless this read has reserved it.
+	// entries has one element per key. If Lookup has returned Fetch, it holds only the entries that this read has
+	// reserved and must fill. The other elements are nil.
 	entries []*entry
 	fetches bool
-	shared  *entry // the entry that another caller has fetched for this read, or nil
+	shared  *entry // the result of another caller's fetch, which this read has waited for; or nil
 
 	// Age is the age of the oldest cached value in the reply. It is set when Lookup returns Hit.
 	Age time.Duration
@@ -33,7 +34,7 @@ type Call struct {
 	Reads []Read
 
 	fetchBytes  int           // upper bound for the size of the requests that fill entries
-	patienceEnd time.Duration // deadline for waiting on other callers' batches (see batchPatience); 0 if not set yet
+	patienceEnd time.Duration // when this call stops waiting for entries that other callers' batches fill (see batchPatience); 0 if not set yet
 
 	// These buffers are reused by the next call, to avoid allocations.
 	keys    []string
@@ -63,8 +64,8 @@ func (c *Call) AddCommand(info *command.Info, args []any) {
 // not be modified before Close.
 func (c *Call) AddEncoded(request []byte) {
 	if c.store.opts.Cacheable != nil {
-		// Copy the request, because the keys point into its memory. The callback Options.Cacheable
-		// receives these keys and may keep them.
+		// The parsed keys point into the memory of the request. The user's callback Options.Cacheable receives these
+		// keys and may keep them, so parse a copy.
 		request = slices.Clone(request)
 	}
 	first := len(c.keys)
@@ -88,8 +89,8 @@ func (c *Call) add(command string, q Read) {
 	c.Reads = append(c.Reads, q)
 }
 
-// Lookup searches the cache for q. The verdict tells the caller what to do next; it is Fetch only if mayFetch is true.
-// The reply is valid until the next Lookup.
+// Lookup searches the cache for q. The verdict tells the caller what to do next. Lookup never returns Fetch if
+// mayFetch is false. The reply is valid until the next Lookup.
 //
 // A single-slot MGET must be atomic, so it is a hit only if all its keys are cached.
 func (c *Call) Lookup(q *Read, mayFetch bool) (reply []byte, verdict Verdict) {
@@ -118,8 +119,8 @@ func (c *Call) Lookup(q *Read, mayFetch bool) (reply []byte, verdict Verdict) {
 	}
 }
 
-// maxFetchBytes limits how many request bytes one call may send to fill the cache. The router sends larger amounts on
-// a connection without CLIENT TRACKING, whose replies cannot be cached.
+// maxFetchBytes limits how many request bytes one call may send to fill the cache. If a call sent more, the router
+// would use a connection without CLIENT TRACKING, and replies from such a connection cannot be cached.
 //
 // Keys beyond the limit are cached by later calls. A single-slot MGET that exceeds the limit is never cached.
 const maxFetchBytes = 1 << 20
@@ -138,11 +139,11 @@ func (c *Call) hasRoomFor(q *Read) bool {
 	return true
 }
 
-// isConsistent reports whether the cached values of q's keys form an atomic snapshot. They do if all entries came
+// isConsistent reports whether the cached values of q's keys form an atomic snapshot. This is true if all entries came
 // from one connection and are still valid.
 //
-// For example, after an MSET of keys a and b, a connection delivers both invalidations before any new value. So the old
-// value of b is gone before the new value of a arrives.
+// For example, after an MSET of keys a and b, a connection delivers both invalidations before any new value. So the
+// cache never holds the new value of a together with the old value of b from the same connection.
 func (q *Read) isConsistent() bool {
 	from := q.entries[0].source.Load()
 	return !slices.ContainsFunc(q.entries, func(e *entry) bool { return e.source.Load() != from || e.state.Load() != ready })
@@ -162,8 +163,9 @@ func (c *Call) replyTo(q *Read) []byte {
 	return c.reply
 }
 
-// reserve reserves entries for the keys of q. Keys with a usable entry are skipped, unless `all` is true. It returns
-// false if it reserved nothing, because other callers were faster.
+// reserve inserts empty entries for the keys of q, which this call must then fill. Unless `all` is true, it skips keys
+// that are already cached or being fetched. It returns false if it reserved nothing, because other callers have
+// reserved the entries first.
 func (c *Call) reserve(q *Read, all bool) bool {
 	for i, old := range q.entries {
 		if q.entries[i] = nil; all || !c.keeps(old) {

@@ -10,8 +10,9 @@ import (
 // maxNameBytes limits the size of a key, and the size of the other arguments of a read.
 const maxNameBytes = 4 << 10
 
-// Answers reports whether a command is cacheable. The reply to a cacheable command depends only on its arguments and
-// on the value of the key in args[1], not on time or randomness. MGET is the only cacheable command with several keys.
+// Answers reports whether the cache may answer a command, that is, whether the command is cacheable. The reply to a
+// cacheable command depends only on its arguments and on the value of the key in args[1], not on time or randomness.
+// MGET is the only cacheable command with several keys.
 func Answers(info *command.Info, args []any) bool {
 	switch info.Name {
 	case "get", "exists":
@@ -54,10 +55,10 @@ func appendArgs(dst []string, raw []byte) (args []string, rest []byte) {
 	return dst, raw[at:]
 }
 
-// Wrote removes the entries that a command of this client may have made stale. If the slot is unknown, pass a negative
-// number.
+// Wrote tells the cache that this client has sent the command in args. It removes the entries that the command may
+// have made stale. If the command's slot is unknown, pass a negative number.
 //
-// Call Wrote only when the wait for the reply is over, whether or not a reply came.
+// Call Wrote only after the reply has arrived, or after the caller has stopped waiting for it.
 func (s *Store) Wrote(args []any, slot int) {
 	info, known := command.LookupArgs(args)
 	switch {
@@ -66,7 +67,7 @@ func (s *Store) Wrote(args []any, slot int) {
 		return
 	case info.Name == "swapdb": // Redis sends no invalidations for SWAPDB, so drop all entries
 		s.dropSlots([]slotmap.Move{{Range: slotmap.Range{Last: hashtag.Slots - 1}}})
-	case info.Name == "watch": // the transaction must not depend on a value from before WATCH
+	case info.Name == "watch": // reads after WATCH must reach the node, because WATCH does not detect that a cached value was already stale
 		for _, key := range args[1:] {
 			s.invalidate(command.Text(key), nil)
 		}

@@ -11,7 +11,8 @@ import (
 
 type maxAgeKey struct{}
 
-// maxAgeUsed is set by the first WithMaxAge of the process. Until then, a read need not search its context for the key.
+// maxAgeUsed becomes true when the process first calls WithMaxAge. Until then, reads skip the call of ctx.Value that
+// looks for a maximum age.
 var maxAgeUsed atomic.Bool
 
 // WithMaxAge returns a context whose reads use only entries that are younger than d.
@@ -24,8 +25,9 @@ func WithMaxAge(ctx context.Context, d time.Duration) context.Context {
 
 type batchKey struct{}
 
-// AsBatch returns a context that lets a pipeline use the cache. Package batch needs this when it sends through the
-// user's hooks. Ordinary pipelines bypass the cache, because their commands may have different contexts.
+// AsBatch returns a context that lets a pipeline use the cache. Package batch needs this when it sends its commands as
+// a pipeline, so that the user's hooks see them. Ordinary pipelines bypass the cache, because their commands may have
+// different contexts.
 func AsBatch(ctx context.Context) context.Context { return context.WithValue(ctx, batchKey{}, true) }
 
 // IsBatch reports whether ctx comes from AsBatch.

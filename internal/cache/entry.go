@@ -15,32 +15,32 @@ import (
 // so readers need no lock.
 type entry struct {
 	// shard.mu guards these fields.
-	keyNext, keyPrev *entry        // neighbours in the list of the key: see shard.byKey
+	keyNext, keyPrev *entry        // neighbours in the linked list of entries for the same key: see shard.byKey
 	settled          chan struct{} // closed when the fetch has finished or failed; nil if no caller is waiting
 
 	hash, keyHash uint32
 
-	// A hit reads only the following fields. They are adjacent, so that it loads few CPU cache lines.
+	// A cache hit reads only the following fields. They are adjacent, so that few CPU cache lines must be loaded.
 	id      string        // the key, followed by the rest of the command (see appendVariant)
 	state   atomic.Uint32 // written under shard.mu
 	uses    atomic.Uint32 // recent hits, up to maxUses
 	source  atomic.Pointer[source]
-	readAt  time.Duration // when the entry was reserved, which is before the node executed the read
+	readAt  time.Duration // when the entry was reserved; the node executed the read later, so the value is no older than this
 	epoch   uint64        // value of marks.epoch when the entry was reserved
 	keyLen  uint16
 	slot    uint16
 	inBatch bool // reserved by a batch, which may wait for other nodes before it fills the entry
 
 	// These fields are set before the state changes from `reserved` to `ready` or `tooLarge`.
-	textAt  uint8 // size of the header if the reply is a bulk string, otherwise 0
+	textAt  uint8 // offset of the text in `reply` if the reply is a bulk string, otherwise 0
 	reply   []byte
 	expires time.Duration
 }
 
-// shortID is the size of the longest id that shares the allocation of its entry.
+// If an entry's id has at most shortID bytes, the entry and its id are stored in a single allocation.
 const shortID = 24
 
-// newEntry returns an entry that has only its name.
+// newEntry returns an entry for the read that n identifies. The entry has no reply yet.
 func newEntry(n *name) (e *entry) {
 	var id []byte
 	if size := len(n.key) + len(n.variant); size > shortID {
@@ -62,13 +62,13 @@ func newEntry(n *name) (e *entry) {
 const (
 	reserved uint32 = iota
 	ready
-	tooLarge // the reply was too large to cache; later reads skip the connections with CLIENT TRACKING
+	tooLarge // the reply was too large to cache; later reads of it use a connection without CLIENT TRACKING
 	removed
 )
 
 func (e *entry) key() string { return e.id[:e.keyLen] }
 
-// isGet reports whether e is the entry of GET and MGET.
+// isGet reports whether e holds the reply to a GET. MGET uses the same entries.
 func (e *entry) isGet() bool { return len(e.id) == int(e.keyLen) }
 
 // isStored reports whether e has been filled and not removed. Only such entries count towards the size limits.
@@ -102,7 +102,7 @@ type name struct {
 	hash, keyHash uint32
 }
 
-// hashOf returns the hash of a key. It is never 0: see table.
+// hashOf returns the hash of a key. It is never 0, because 0 marks a free cell in a table.
 func (s *Store) hashOf(key string) uint32 { return max(1, uint32(maphash.Comparable(s.seed, key))) }
 
 func (s *Store) nameOf(key string, variant []byte) name {
@@ -215,8 +215,8 @@ func (s *Store) invalidateEntry(sh *shard, e *entry, from *source) (found bool) 
 		s.invalidated.Add(1)
 	}
 	if e.uses.Load() > 0 {
-		// This entry was popular, so the next read should cache it again. Record a miss now, because a full cache
-		// admits a read only on its second miss.
+		// This entry had hits, so the next read should cache it again. A nearly full cache stores a reply only on the
+		// second miss (see admits), so record the first miss now.
 		s.recent.add(e.hash)
 	}
 	s.remove(sh, e)

@@ -73,7 +73,8 @@ func (s *Store) trim() {
 	}
 }
 
-// A position identifies one cell of shard.byRead in one shard: see table.scattered.
+// A position is the cursor of the eviction scan: a shard, and a cell of that shard's table byRead. Cells are numbered
+// in the shuffled order of table.scattered.
 type position struct{ shard, cell int }
 
 // evict removes one entry, or returns false if it finds none to remove. It uses the CLOCK algorithm. A cursor

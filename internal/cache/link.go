@@ -16,8 +16,8 @@ type source struct {
 	replica bool
 	ended   atomic.Bool
 
-	// confirmedAt is the send time of the last request that got a reply. All earlier invalidations have arrived,
-	// because a node sends replies and invalidations in order.
+	// confirmedAt is the send time of the last request that got a reply. The invalidations for all writes before that
+	// time have arrived, because a node sends replies and invalidations in order.
 	//
 	// confirmedEpoch is the value of marks.epoch at that time.
 	confirmedAt, confirmedEpoch atomic.Uint64
@@ -25,7 +25,8 @@ type source struct {
 	entries atomic.Int64 // number of stored entries
 }
 
-// confirm records the reply to a request that was sent at the given time and epoch, or later.
+// confirm records that a request has got its reply. The request must not have been sent before the given time and
+// epoch.
 func (s *source) confirm(at time.Duration, epoch uint64) {
 	raise(&s.confirmedAt, uint64(at))
 	raise(&s.confirmedEpoch, epoch)
@@ -45,9 +46,10 @@ func (s *Store) NewLink(addr string, replica bool) *Link {
 	return l
 }
 
-// Answered binds reserved entries to this connection, so that its invalidations remove them from now on. It is called
-// when the first reply of an exchange arrives. `tag` identifies the entries: it is a *Ticket, or a single entry from
-// View.Reserve.
+// Answered is called when the first reply of an exchange arrives. It records that the exchange's reserved entries come
+// from this connection. From now on, invalidations on this connection remove these entries.
+//
+// `tag` identifies the entries: it is a *Ticket, or a single entry from View.Reserve.
 func (l *Link) Answered(tag any) {
 	from := l.source.Load()
 	switch tag := tag.(type) {
@@ -58,7 +60,7 @@ func (l *Link) Answered(tag any) {
 		from.confirm(tag.sentAt, tag.epoch)
 		tag.source = from
 		for _, e := range tag.entries {
-			e.source.CompareAndSwap(nil, from) // a hedged read goes to two nodes; keep the source that answered first
+			e.source.CompareAndSwap(nil, from) // a slow read may be sent to a second node as well; keep the source that answered first
 		}
 	}
 }
@@ -111,8 +113,8 @@ func (l *Link) Refused(cause error) {
 
 const pingEvery = Lease / 4
 
-// KeepConfirmed keeps the entries from connection c usable, by sending PING while c is idle. Each reply proves that c
-// still delivers invalidations: see Lease. A connection without entries gets no PING.
+// KeepConfirmed sends PING while the connection c is idle, so that the entries from c stay usable. Each reply proves
+// that c still delivers invalidations: see Lease. No PING is sent while the cache has no entries from c.
 //
 // KeepConfirmed returns when ctx ends or c closes.
 func (l *Link) KeepConfirmed(ctx context.Context, c *conn.Conn) {

@@ -20,8 +20,8 @@ type marks struct {
 	// Some commands, such as scripts, may write keys that the client does not know. For each slot, `written` holds the
 	// epoch of the last such command from this client.
 	//
-	// The invalidations for that command may still be on their way. An entry of the slot is therefore not used until
-	// its connection has answered a later request.
+	// The invalidations for that command may not have arrived yet. So an entry of the slot is not used until the
+	// entry's connection has received the reply to a request that was sent after the command.
 	written    [hashtag.Slots]atomic.Uint64
 	allWritten atomic.Uint64 // like written, but for commands that may have changed keys in any slot
 }
@@ -73,8 +73,10 @@ func (s *Store) hasMoved(e *entry) bool {
 // slot has moved.
 func (s *Store) isOrphan(e *entry) bool { return e.source.Load().ended.Load() || s.hasMoved(e) }
 
-// isConfirmed reports whether the invalidations on e's connection are up to date. They must lag by less than Lease,
-// and must cover all of this client's own writes.
+// isConfirmed reports whether e's connection has delivered its invalidations recently enough to trust e. The
+// connection must have answered a request that meets two conditions:
+//   - It was sent less than Lease ago.
+//   - It was sent after this client last wrote unknown keys in e's slot: see wroteUnknownKeys.
 func (s *Store) isConfirmed(e *entry, now time.Duration) bool {
 	from := e.source.Load()
 	if now >= time.Duration(from.confirmedAt.Load())+Lease {
@@ -83,8 +85,8 @@ func (s *Store) isConfirmed(e *entry, now time.Duration) bool {
 	return s.followsOwnWrites(from.confirmedEpoch.Load(), e.slot)
 }
 
-// followsOwnWrites returns false if this client has written unknown keys in the slot since the given epoch. For
-// example, a script may write unknown keys: see wroteUnknownKeys.
+// followsOwnWrites reports whether the given epoch is at least as new as this client's last write to unknown keys in
+// the slot. For example, a script may write unknown keys: see wroteUnknownKeys.
 func (s *Store) followsOwnWrites(epoch uint64, slot uint16) bool {
 	return epoch == s.marks.epoch.Load() || epoch >= max(s.marks.allWritten.Load(), s.marks.written[slot].Load())
 }

@@ -9,15 +9,15 @@ const shardBits = 6
 
 // A shard is one partition of the cache. The hash of a key selects its shard.
 type shard struct {
-	byRead *atomic.Pointer[table] // all entries, by key and command; an element of Store.tables, written under mu
+	byRead *atomic.Pointer[table] // all entries, by key and command; points to an element of Store.tables; written under mu
 
 	mu sync.Mutex
-	// byKey maps each key to a linked list of its entries, such as one per HGET field. The entry for GET is not in the
-	// list, because it can be looked up directly in byRead.
+	// byKey maps each key to a linked list of its entries. For example, HGET creates one entry for each field that is
+	// read. The entry for GET is not in the list, because it can be looked up directly in byRead.
 	byKey     *table
 	lists     int     // number of entries in byKey
 	linked    int     // number of entries in byRead, including reserved ones
-	stored    int64   // number of entries that are stored
+	stored    int64   // number of entries that have been filled: see entry.isStored
 	readTimes int64   // sum of readAt over the stored entries, in milliseconds
 	_         [8]byte // padding to the size of a CPU cache line
 }
@@ -43,7 +43,7 @@ func (sh *shard) listOf(key string, keyHash uint32) *entry {
 	return sh.byKey.find(keyHash, func(e *entry) bool { return e.key() == key })
 }
 
-// add inserts e. Call unlock before the next add, so that the tables can grow.
+// add inserts e. Only sh.unlock grows the tables, so call it before the next add.
 func (sh *shard) add(e *entry) {
 	sh.byRead.Load().add(e.hash, e)
 	if sh.linked++; e.isGet() {

@@ -8,7 +8,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
-// The methods in this file serve the most common call, a command with one key, without the cost of a Call.
+// The methods in this file handle the most common case, a command with one key. They are cheaper than the general
+// methods of the type Call.
 
 // Peek looks up a cacheable command (see Answers) with one key. The verdict says how to continue:
 //
@@ -22,7 +23,7 @@ func (v *View) Peek(info *command.Info, args []any) (verdict Verdict) {
 	if err != nil || !ok || !v.wants(info.Name, key) {
 		return Skip
 	}
-	v.anyKey = true // the key is accepted, so a following Call must not run Options.Cacheable again
+	v.anyKey = true // the key has passed the user's filters; if a Call follows, it must not run Options.Cacheable again
 	n := v.store.nameOf(key, variant)
 	v.peeked, verdict = v.judge(&n)
 	return verdict
@@ -39,7 +40,8 @@ func (v *View) PeekGet(key string) Verdict {
 	return v.verdictOn(v.peeked, hash)
 }
 
-// AllowReplicas lets the call use entries that were read from replicas. It revises the verdict of Peek.
+// AllowReplicas lets the call use entries that were read from replicas. It takes the verdict that Peek has returned,
+// and returns the verdict that applies now.
 func (v *View) AllowReplicas(verdict Verdict) Verdict {
 	if v.replicas = true; v.peeked == nil {
 		return verdict
@@ -59,7 +61,8 @@ func (v *View) Text() (text []byte, ok bool) {
 // Age returns the age of a hit.
 func (v *View) Age() time.Duration { return max(0, v.now-v.peeked.readAt) }
 
-// Reserve reserves an entry after the verdict Fetch from Peek. It returns false if another caller was faster.
+// Reserve reserves an entry after Peek has returned Fetch. It returns false if another caller has reserved the entry
+// first.
 //
 // On success, it writes a PTTL command for the key to the empty exchange x (see Ticket). The caller must then append
 // the read to x. The caller must also call Finish, even if x is never sent.
@@ -76,7 +79,8 @@ func (v *View) Reserve(info *command.Info, args []any, x *conn.Exchange) bool {
 	return true
 }
 
-// Finish fills the entry of Reserve, or releases it if x has no usable reply. The wait for x must have ended.
+// Finish stores the reply of x in the entry that Reserve has reserved. If x has no usable reply, it releases the
+// entry. Call it only after the caller has stopped waiting for x.
 func (v *View) Finish(x *conn.Exchange) {
 	e := x.Tag.(*entry)
 	if x.Answered() == 2 && e.source.Load() != nil && isStorable(x.Reply(1)) {

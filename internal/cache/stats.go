@@ -34,7 +34,8 @@ func (s *Store) meanAge() time.Duration {
 	return time.Duration(ages/max(1, stored)) * time.Millisecond
 }
 
-// A Change is an event that makes entries unusable, or prevents new ones. routing.CacheChange has the same fields.
+// A Change is an event that makes entries unusable, or that keeps new replies from being cached. routing.CacheChange
+// has the same fields.
 type Change struct {
 	Cause string
 	Addr  string

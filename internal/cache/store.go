@@ -23,7 +23,8 @@ import (
 
 // These durations are promises to users: see docs/client-side-caching.md.
 const (
-	// Lease is how long entries remain usable without new proof that their connection still delivers invalidations.
+	// Lease limits how long entries stay usable after the last proof that their connection still delivers
+	// invalidations. The reply to a cached read or to a PING is such a proof: see Link.KeepConfirmed.
 	Lease = 2 * time.Second
 
 	// MaxMissingAge limits how long the cache remembers that a key does not exist. During a slot migration, the key
@@ -34,8 +35,8 @@ const (
 	// so the client cannot rely on MOVED replies to learn that a slot has moved.
 	RefreshEvery = 5 * time.Second
 
-	// maxFillWait limits the wait for another caller that is reading the same key. It counts from the start of that
-	// read.
+	// maxFillWait limits how long a caller waits while another caller reads the same key from the node. The time is
+	// measured from the start of the other caller's read.
 	maxFillWait = 500 * time.Millisecond
 )
 
@@ -71,7 +72,7 @@ type Store struct {
 	onChange func(Change) // may be nil
 	seed     maphash.Seed
 	start    time.Time                             // all timestamps in this package are durations since start
-	tables   [1 << shardBits]atomic.Pointer[table] // apart from the shards, whose locks change often
+	tables   [1 << shardBits]atomic.Pointer[table] // stored outside the shards, so that hits do not load the CPU cache lines of the locks
 	shards   [1 << shardBits]shard
 	marks    marks
 

@@ -58,7 +58,8 @@ func (t *table) set(cell, hash uint32, e *entry) {
 	t.hashes[cell].Store(hash)
 }
 
-// remove removes e, which must be in the table. A search stops at a free cell, so later entries move up into the gap.
+// remove removes e, which must be in the table. A search stops at the first free cell, so the gap that e leaves could
+// hide the entries after it. Such entries are moved back to close the gap.
 func (t *table) remove(hash uint32, e *entry) {
 	mask := t.mask()
 	gap := hash & mask
@@ -66,7 +67,7 @@ func (t *table) remove(hash uint32, e *entry) {
 		gap = (gap + 1) & mask
 	}
 	for i := (gap + 1) & mask; t.hashes[i].Load() != 0; i = (i + 1) & mask {
-		if h := t.hashes[i].Load(); (i-h)&mask >= (i-gap)&mask { // the gap would end a search for h too early, so move the entry into it
+		if h := t.hashes[i].Load(); (i-h)&mask >= (i-gap)&mask { // a search for h would stop at the gap before it reaches cell i
 			t.set(gap, h, t.entries[i].Load())
 			gap = i
 		}
@@ -74,7 +75,8 @@ func (t *table) remove(hash uint32, e *entry) {
 	t.set(gap, 0, nil)
 }
 
-// all yields each entry. The loop may remove the current entry, and may then see other entries twice.
+// The method `all` yields each entry. The loop body may remove the current entry. If it does, other entries may be
+// yielded twice.
 func (t *table) all(yield func(*entry) bool) {
 	for i := 0; i < len(t.entries); {
 		e := t.entries[i].Load()
@@ -87,10 +89,11 @@ func (t *table) all(yield func(*entry) bool) {
 	}
 }
 
-// scattered returns the entry in the nth cell of a shuffled order, or nil. Evicting in the natural order would leave
-// one part of the table full, and searches there would be slow.
+// scattered visits the cells in a fixed shuffled order, and returns the entry in the nth cell of that order, or nil.
+// Eviction uses this order. If it went from the first cell to the last, it would empty one part of the table and leave
+// the rest crowded, and searches there would be slow.
 func (t *table) scattered(n int) *entry {
-	const goldenRatio = 0x9e3779b9                               // as a fraction of 1<<32
+	const goldenRatio = 0x9e3779b9                               // 0.618 * (1<<32)
 	stride := uint32(uint64(len(t.entries))*goldenRatio>>32) | 1 // an odd stride reaches every cell
 	return t.entries[uint32(n)*stride&t.mask()].Load()
 }

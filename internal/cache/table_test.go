@@ -11,7 +11,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testseed"
 )
 
-// The hashes collide, and their entries wrap around the end of the table.
+// The test chooses hashes that collide, and that make the linear probing wrap around the end of the table.
 func TestTableFindsExactlyItsEntries(t *testing.T) {
 	random, tab, present := rand.New(rand.NewPCG(testseed.First(t), 0)), newTable(minCells), map[*entry]bool{}
 	entries := make([]*entry, 60)
@@ -54,7 +54,7 @@ func TestInvalidationFindsAllReadsOfAKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, variants := New(Options{}, nil), []string{"", "a", "b", "c", "d"}
 		links := []*Link{s.NewLink("", false), s.NewLink("", false)}
-		for choice := range 1 << len(variants) { // each bit selects the connection of one read
+		for choice := range 1 << len(variants) { // bit i of `choice` selects the connection for variants[i]
 			key := strconv.Itoa(choice)
 			for i, variant := range variants {
 				put(links[choice>>i&1], key, variant, []byte("_\r\n"))
@@ -69,7 +69,7 @@ func TestInvalidationFindsAllReadsOfAKey(t *testing.T) {
 	})
 }
 
-// A search takes as long as the run of used cells that it starts in.
+// A search scans adjacent used cells until it reaches a free cell. So a long run of used cells makes searches slow.
 func TestEvictionLeavesNoLongRunsOfUsedCells(t *testing.T) {
 	const cells = 1 << 13
 	s := New(Options{}, nil)

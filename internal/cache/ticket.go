@@ -7,10 +7,11 @@ import (
 	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
-// A Ticket links an exchange to the cache entries that its replies will fill.
+// A Ticket links an exchange (requests that are sent together, and their replies) to the cache entries that the
+// replies will fill.
 //
-// The cache must know when each key expires, because Redis may send the invalidation for an expired key late. So
-// the exchange includes a PTTL command for each entry.
+// The cache must know when each key expires, because Redis may send the invalidation for an expired key late. So the
+// exchange includes a PTTL command for each entry.
 //
 // The PTTL commands are sent before the reads. In the opposite order, a key could expire between its read and its
 // PTTL. The cache would then store the value without knowing that it has expired.
@@ -21,7 +22,7 @@ type Ticket struct {
 	epoch   uint64
 	source  *source // set at the first reply; stays nil on a connection without tracking
 
-	// Replies has the position of each read among the replies of the exchange.
+	// Replies[i] is the index of the reply to the ith read, among all replies of the exchange.
 	Replies []int
 }
 

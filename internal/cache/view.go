@@ -84,8 +84,9 @@ func (v *View) verdictOn(e *entry, hash uint32) Verdict {
 	}
 	switch e.state.Load() {
 	case ready:
-		// Check the state again after v.accepts. In the meantime, e may have been invalidated. v.accepts could still
-		// return true, if a reply has arrived after the invalidation.
+		// Check the state again after v.accepts, because e may have been invalidated since the first check. v.accepts
+		// would not notice this: it only sees that the connection is up to date, which may be due to a reply that
+		// arrived after the invalidation.
 		if v.accepts(e) && e.state.Load() == ready {
 			e.noteUse()
 			return Hit

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// WaitLimit returns the deadline for waiting on other callers' fetches. It allows at most a quarter of the time left
-// in ctx, so that the call can still read the keys from the node itself.
+// WaitLimit returns the time until which a call may wait for keys that other callers are fetching. The wait takes at
+// most a quarter of the time left in ctx, so that the call can still read the keys from the node itself.
 func WaitLimit(ctx context.Context) time.Time {
 	now, wait := time.Now(), maxFillWait
 	if deadline, ok := ctx.Deadline(); ok {
@@ -35,8 +35,9 @@ func (c *Call) Await(ctx context.Context, q *Read, until time.Time) {
 	c.now = c.store.now()
 }
 
-// batchPatience is how long to wait for another caller's batch to fill an entry, once the reply has arrived. The batch
-// may be held up by a different, slow node, and that must not delay other callers.
+// batchPatience limits the wait for an entry that another caller's batch has reserved. The batch may wait for a
+// different, slow node before it fills the entry, and that must not delay other callers. The limit applies from the
+// time when the entry's own node has replied.
 const batchPatience = 5 * time.Millisecond
 
 // awaitEntry waits for another caller to finish fetching e. It returns false if the wait times out or ctx ends.
@@ -61,10 +62,11 @@ func (c *Call) awaitEntry(ctx context.Context, e *entry, settled <-chan struct{}
 	return false
 }
 
-// mayShare reports whether a caller may use the reply in e after waiting for it.
+// mayShare reports whether a caller that has waited for another caller's fetch may use the resulting reply in e.
 //
-// An invalidation during the wait does not prevent this. The write was concurrent with the call, so the old value is
-// still a correct result. A stricter rule would make waiting useless for keys that are written often.
+// The reply may be used even if e was invalidated during the wait. The write that caused this was concurrent with the
+// call, so the old value is still a correct result. A stricter rule would make waiting useless for keys that are
+// written often.
 func (c *Call) mayShare(e *entry) bool {
 	return e.reply != nil && c.accepts(e) && c.store.followsOwnWrites(e.epoch, e.slot)
 }

@@ -20,7 +20,7 @@ import (
 type Client interface {
 	Get(ctx context.Context, key string) (string, error)
 
-	// Eval runs a script. If `repeatable` is true, the script may run twice.
+	// Eval runs a script. If `repeatable` is true, the script is safe to run twice, so the client may retry it.
 	Eval(ctx context.Context, repeatable bool, script, key string, args ...any) (any, error)
 
 	// NotExecuted reports whether the script that returned err has certainly not run.
@@ -59,8 +59,8 @@ func (g *Group) Get(ctx context.Context, c Client, key string, ttl time.Duration
 		}
 		revoked := f.revoked
 		if waited {
-			// Keep waiting even if the flight f loses its lock. The flight started later than this call, so its result is
-			// fresh enough.
+			// Keep waiting even if the leader of f loses its lock. This is not the first load that this call waits
+			// for, so the load began after the call did, and its result is fresh enough.
 			revoked = nil
 		}
 		select {
@@ -71,8 +71,9 @@ func (g *Group) Get(ctx context.Context, c Client, key string, ttl time.Duration
 		case <-ctx.Done():
 			return "", waitError(ctx)
 		}
-		// Ignore the result of the first flight (shared load) that this call waits for. It may have read the source
-		// data before the caller's latest update. Any later flight started after this call, so its result is fresh.
+		// Ignore the result of the first load that this call waits for. That load may have begun before the call, and
+		// may have read the source data before the caller last updated it. Any later load began after the call, so its
+		// result is fresh.
 		if f.valid && waited {
 			return f.value, f.err
 		}
@@ -86,8 +87,9 @@ func (g *Group) lead(ctx context.Context, f *flight, l *lock, ttl time.Duration,
 	if f.value, locked, f.err = l.acquire(ctx); locked {
 		f.value, f.err = l.load(ctx, ttl, load)
 	}
-	// Do not pass the leader's timeout on to the waiting callers. Checking ctx.Err is not enough: the client returns
-	// DeadlineExceeded early if there is no time left for a retry.
+	// If the leader has run out of time, the waiting callers must not get its error, because they may have more time.
+	// Checking ctx.Err is not enough: if there is no time left for a retry, the client returns DeadlineExceeded before
+	// ctx ends.
 	ownDeadline := !locked && errors.Is(f.err, context.DeadlineExceeded)
 	f.valid = f.err == nil || ctx.Err() == nil && !ownDeadline
 	return f.value, f.err

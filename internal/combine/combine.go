@@ -69,8 +69,8 @@ func addNumbers(cmd redis.Cmder, parts []redis.Cmder) error {
 		each(parts, func(part *redis.IntCmd) { sum += part.Val() })
 		cmd.SetVal(sum)
 	case *redis.StatusCmd:
-		// Treat a StatusCmd as a number only for LATENCY RESET, because go-redis stores its integer reply in that type.
-		// Other status replies, such as the reply to CLIENT KILL, are not numbers.
+		// go-redis stores the integer reply to LATENCY RESET in a StatusCmd, so these replies can be added up. Other
+		// status replies, such as the reply to CLIENT KILL, are not numbers.
 		if cmd.Name() != "latency" {
 			return errCannotCombine
 		}

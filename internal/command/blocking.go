@@ -31,7 +31,7 @@ type blockRule struct {
 	// find returns the position of the timeout, or 0 if the call does not block.
 	// If this function is set, the field `arg` is ignored.
 	find func(args []any) int
-	zero time.Duration // timeout that the server applies if the argument is 0; by default there is none
+	zero time.Duration // timeout that the server applies if the argument is 0; if this field is not set, the argument 0 means no limit
 }
 
 // BlockTimeout reports whether the command may block on the server, and for how long at most. A duration of 0 means
@@ -42,8 +42,9 @@ type blockRule struct {
 func (c *Info) BlockTimeout(args []any) (d time.Duration, blocks bool) {
 	rule := c.block
 	if rule == nil {
-		// Without a rule, assume that a Blocking command may block forever. This applies to commands discovered with
-		// COMMAND INFO, which does not say where the timeout is.
+		// The position of the timeout is unknown, so assume that a Blocking command may block forever. This happens
+		// for commands that the client has learned from COMMAND INFO, because that reply does not say where the
+		// timeout is.
 		return 0, c.Flags&Blocking != 0
 	}
 	pos := rule.position(args)

@@ -50,8 +50,9 @@ func newIndex() *commandIndex {
 	return x
 }
 
-// markContainers sets the flag NodeLocal on keyless commands that have subcommands, such as CONFIG. The flag matters
-// only if the subcommand is missing or unknown, because known subcommands have their own entries.
+// markContainers sets the flag NodeLocal on keyless commands that have subcommands, such as CONFIG. Each known
+// subcommand has its own entry with its own flags. So this flag is used only if a call has no subcommand or an unknown
+// one.
 func (x *commandIndex) markContainers() {
 	for _, c := range x {
 		if c != nil && c.Flags&(Keyless|AnyNode|Connection|Container) == Keyless|Container && c.Request == RequestNone {

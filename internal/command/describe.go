@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// describe builds an Info from a COMMAND INFO reply, for a command that is not in the table. Such a command may run any
-// code, so it is always Opaque and never Shared.
+// describe builds an Info from a COMMAND INFO reply, for a command that is not in the table. Such a command may run
+// any code, so it always gets the flag Opaque and never the flag Shared.
 //
 // describe returns false for an empty reply, which means that the server does not know the command or has refused the
 // query.
@@ -71,8 +71,9 @@ func listAt(entry []any, at int) (list []any) {
 	return list
 }
 
-// concernsOneNode reports whether the choice of node matters for a keyless command. This is normally true for a write.
-// Module commands are an exception, because modules such as the search module forward writes to the other nodes.
+// concernsOneNode reports whether it matters which node runs a keyless command. It matters for administrative
+// commands, for commands with a request policy in their tips, and for writes. Writes of modules are an exception,
+// because modules such as the search module forward them to the other nodes.
 func concernsOneNode(name string, entry []any) bool {
 	flags := listAt(entry, flagsAt)
 	ofModule := slices.Contains(flags, "module") || strings.Contains(name, ".")

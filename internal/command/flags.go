@@ -14,7 +14,7 @@ const (
 	Keyless                      // the command never has keys
 	AnyNode                      // the command is keyless, and the reply of any single node is complete
 	NodeLocal                    // the command is keyless, and concerns only the node that runs it
-	Opaque                       // the command runs code that is not part of the server
+	Opaque                       // the command runs code that the client knows nothing about, such as a script
 	Connection                   // the command changes the state of its connection: see Info.Refusal
 	Module                       // the command belongs, or used to belong, to a module
 	Container                    // the command has subcommands, which have their own entries

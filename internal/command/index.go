@@ -6,8 +6,8 @@ type commandIndex [2048]*Info // a power of two, at least twice the number of co
 
 var index = newIndex()
 
-// find returns the command with the given name, or nil if there is none. The container is empty except for a
-// subcommand, as in find("config", "get").
+// find returns the command with the given name, or nil if there is none. For a subcommand, `container` is the name of
+// its parent command, as in find("config", "get"). Otherwise it is empty.
 func find(container, name string) *Info { return *index.slot(container, name) }
 
 // slot returns a pointer to the command's element in the hash table. If the command is missing, it returns a
@@ -25,8 +25,8 @@ func (x *commandIndex) slot(container, name string) **Info {
 	}
 }
 
-// named reports whether c has the given name. The container is empty except for a subcommand, as in
-// c.named("config", "get").
+// named reports whether c has the given name. For a subcommand, `container` is the name of its parent command, as in
+// c.named("config", "get"). Otherwise it is empty.
 func (c *Info) named(container, name string) bool {
 	n := len(container)
 	if n == 0 {

@@ -58,14 +58,14 @@ type Info struct {
 func (c *Info) Refusal() string { return c.refusal }
 
 // Lookup returns the entry of a command. The name may be in upper or lower case. The name of a subcommand includes its
-// container: "xinfo|stream".
+// parent command: "xinfo|stream".
 func Lookup(name string) (*Info, bool) {
 	c := find("", name)
 	return c, c != nil
 }
 
-// LookupArgs returns the entry for the command named by args[0]. For a container such as CONFIG, it looks up the
-// subcommand in args[1], and returns false if that subcommand is unknown.
+// LookupArgs returns the entry for the command named by args[0]. For a command with subcommands, such as CONFIG, it
+// looks up the subcommand in args[1], and returns false if that subcommand is unknown.
 func LookupArgs(args []any) (*Info, bool) {
 	if len(args) == 0 {
 		return nil, false

@@ -58,8 +58,9 @@ type keySpec struct {
 
 	step int // distance from one key to the next
 
-	// counted is true if an argument gives the number of keys, like numkeys in EVAL. That argument is at position
-	// begin+count, and the first key is at begin+first. Here, begin is the result of keySpec.begin.
+	// counted is true if an argument gives the number of keys, like numkeys in EVAL. The fields `count` and `first`
+	// then say where that argument and the first key are. Both are offsets from the position that keySpec.begin
+	// returns.
 	counted      bool
 	optional     bool // the number of keys may be 0
 	count, first int

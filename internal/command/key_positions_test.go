@@ -145,7 +145,7 @@ func TestKeysOfMalformedArguments(t *testing.T) {
 	}
 }
 
-// The test covers those kinds of key specifications that no command in the table has.
+// The test covers the kinds of key specifications that Redis allows, but that no command in the table uses.
 func TestKeySpecOfEveryKind(t *testing.T) {
 	c := &Info{Name: "test"}
 	for _, test := range []struct {

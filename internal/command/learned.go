@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sync/singleflight"
 )
 
-// Learned contains the commands that are not in the command table, such as those of new servers and modules. It asks
-// the cluster about each of these commands once, and stores the answer. The zero value is ready for use. Learned is
-// safe for concurrent use.
+// Learned holds information about commands that are not in the command table, such as commands of newer servers and of
+// modules. It asks the cluster about each of these commands once, and stores the answer. The zero value is ready for
+// use. Learned is safe for concurrent use.
 type Learned struct {
 	queries singleflight.Group // running queries, by command name
 

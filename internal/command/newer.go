@@ -1,7 +1,8 @@
 package command
 
-// newer lists commands that were added to Redis or Valkey after the version from which table.go was generated.
-// Arity is negative, because future servers may accept more arguments.
+// The list `newer` has the commands that were added to Redis or Valkey after the version from which table.go was
+// generated. Their Arity is negative, which means "at least this many arguments", because future servers may accept
+// more.
 var newer = []Info{
 	{Name: "arcount", Arity: -2, Flags: ReadOnly, Key: 1},
 	{Name: "ardel", Arity: -3, Flags: Write, Key: 1},

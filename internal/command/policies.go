@@ -4,7 +4,7 @@ package command
 type RequestPolicy uint8
 
 const (
-	RequestNone    RequestPolicy = iota // the node that serves the keys; without keys, see AnyNode and NodeLocal
+	RequestNone    RequestPolicy = iota // the node that serves the keys; for a keyless command, the flags AnyNode and NodeLocal decide
 	AllNodes                            // every master and every replica
 	AllShards                           // every master
 	MultiShard                          // the nodes that serve the keys; each node gets only its own keys
@@ -21,7 +21,7 @@ func (p RequestPolicy) String() string {
 type ResponsePolicy uint8
 
 const (
-	ResponseNone    ResponsePolicy = iota // one list of all elements, in the order of the keys if there are keys
+	ResponseNone    ResponsePolicy = iota // the replies are joined into one list; if the command has keys, the list follows their order
 	OneSucceeded                          // the first reply that is not an error
 	AllSucceeded                          // any of the replies, if none is an error
 	AggLogicalAnd                         // logical AND, element by element
@@ -62,8 +62,8 @@ const anyNode = `
 	xgroup|help xinfo|help
 ` + searchReads + searchWrites
 
-// oneNode lists the keyless commands for which the user must choose a node. Some of them must not run on all nodes.
-// The others have replies that cannot be combined.
+// oneNode lists the keyless commands for which the user must choose a node. The client cannot send them to all nodes,
+// either because that would be harmful or because the replies cannot be combined.
 const oneNode = `
 	backup|abort backup|cleanup backup|list backup|seal backup|start backup|status
 	bless|scan client|getredir client|id client|info client|trackinginfo client|unblock
@@ -91,7 +91,7 @@ var policies = []struct {
 	// their command tips.
 	{"acl|load acl|save acl|setuser config|resetstat config|rewrite", AllNodes, AllSucceeded},
 	{"acl|deluser", AllNodes, AggMax},
-	// The client returns one reply for the whole cluster. This is only possible if all nodes give the same reply.
+	// These commands return a single reply for the whole cluster, so they fail if the replies of the nodes differ.
 	{"config|get module|list", AllNodes, AllEqual},
 	{"function|list", AllShards, AllEqual},
 	// This client loads functions on all masters, so the reply of one master is enough.
@@ -114,8 +114,8 @@ var policies = []struct {
 	// their counts. As a result, NUMPAT counts a pattern twice if it has subscribers on two nodes.
 	{"pubsub|channels pubsub|shardchannels", AllNodes, AggLogicalOr},
 	{"pubsub|numsub pubsub|shardnumsub pubsub|numpat", AllNodes, AggSum},
-	// A script may exist on only one shard, so ask all shards and take the first success. SCRIPT LOAD stores a script
-	// everywhere, but EVAL stores it only on the shard that runs it.
+	// SCRIPT LOAD stores a script on all shards, but EVAL stores it only on the shard that runs it. So ask all shards,
+	// and use the first reply that is not an error.
 	{"script|show", AllShards, OneSucceeded},
 	{"ft.config|set", AllNodes, AllSucceeded},
 	// A cursor exists only on the node that created it.

@@ -13,7 +13,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testseed"
 )
 
-// invocations contains commands in which the server finds the same keys as the client.
+// invocations contains sample command lines. For each of them, the server and the client must find the same keys.
 var invocations = []string{
 	"GET k", "SET k v EX 10", "MGET a b c", "MSET a 1 b 2", "MSETNX a 1 b 2", "DEL a", "DEL a b c",
 	"BITOP AND dest a b", "BITOP NOT dest a", "LCS a b LEN", "COPY a b DB 1 REPLACE",
@@ -49,7 +49,7 @@ func TestKeysMatchServer(t *testing.T) {
 	}
 }
 
-// For every command with keys, the client must find the same keys in random arguments as the server does.
+// The test gives each command with keys random arguments. The client and the server must find the same keys in them.
 func TestRandomKeysMatchServer(t *testing.T) {
 	client := realServer(t)
 	seed := testseed.First(t)
@@ -127,7 +127,7 @@ func words(args []any, words ...string) (at []int) {
 	return at
 }
 
-// vocabulary contains names of options, and numbers.
+// vocabulary contains the option names and numbers from which random arguments are picked.
 var vocabulary = []string{
 	"", "0", "1", "2", "3", "AUTH2", "BY", "COUNT", "KEYS", "STOREDIST", "STREAMS",
 	"auth", "block", "copy", "get", "group", "keys", "limit", "noack", "store",

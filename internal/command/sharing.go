@@ -3,7 +3,7 @@ package command
 // Most commands use a connection that many callers share. The lists in this file say which commands may do this, and
 // which commands the client does not send at all.
 
-// shared lists the commands that may run on a shared connection. Each command meets two conditions:
+// The constant `shared` lists the commands that may run on a shared connection. Each command meets two conditions:
 //   - The server replies at once, in order, and with exactly one reply.
 //   - The command does not change the state of the connection.
 //

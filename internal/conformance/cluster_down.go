@@ -2,7 +2,7 @@ package conformance
 
 import "testing"
 
-// testClusterDown checks how a node replies while its cluster state is "fail". See Protocol, rule 2.
+// testClusterDown checks how a node replies while its cluster state is "fail". See rule 2 in the comment of Protocol.
 func testClusterDown(t *testing.T, c Cluster) {
 	t.Run("commands with keys are rejected", withSlots(c, func(s *fixture) {
 		w, queued := s.dial(s.owner), s.dial(s.owner)

@@ -39,7 +39,7 @@ type Cluster interface {
 	FinishMigration(ctx context.Context, slot uint16) error
 	// Migrate moves slot and all its keys to the master with the given address.
 	Migrate(ctx context.Context, slot uint16, to string) error
-	// Pause stops a node without ending its process, and Resume lets the node continue.
+	// Pause freezes a node without ending its process, as SIGSTOP does. Resume lets the node continue.
 	Pause(addr string) error
 	Resume(addr string) error
 }
@@ -55,9 +55,8 @@ func Run(t *testing.T, c Cluster) {
 	t.Run("InvalidInput", func(t *testing.T) { testInvalidInput(t, c) })
 }
 
-// suiteTimeout is the time limit for a single test. A test that hangs then fails with a stack
-// trace. The limit is high, because with the race detector on a busy machine a test may take
-// minutes.
+// suiteTimeout is the time limit for a single test, so that a test that hangs fails with a stack trace. The limit is
+// high, because with the race detector on a busy machine a test may take minutes.
 const suiteTimeout = 15 * time.Minute
 
 // pollEvery is the interval at which the tests check a condition.

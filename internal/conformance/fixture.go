@@ -19,10 +19,12 @@ const (
 	secondSlot = 4101
 )
 
-// fixture is the environment of one protocol test. It restores the slots when the test ends.
+// fixture is the environment of one protocol test. When the test ends, it restores testSlot and secondSlot to their
+// original state.
 //
-// Restoring is safe only for changes that do not spread through gossip. So a test may start a migration, or change a
-// master's view of its own slots. It must never make a node claim another node's slots, because that would spread.
+// The fixture cannot safely undo a change that has spread to other nodes through gossip. So a test may start a
+// migration, or make a master believe that it has lost one of its own slots. A test must never make a node claim the
+// slots of another node, because gossip would spread that claim.
 //
 // After a failover, the test waits until all nodes know the new master.
 type fixture struct {
@@ -67,8 +69,8 @@ func (s *fixture) dial(addr string) *rawConn {
 
 // openSlot starts to migrate testSlot from s.owner to s.other.
 //
-// A test must end the import on s.other before it makes s.owner give up the slot. If s.other were a Valkey node and
-// still importing, it would claim the slot after the next cluster bus ping.
+// If the test later makes s.owner give up the slot, it must first end the import on s.other. Otherwise s.other, if it
+// is a Valkey node, would claim the slot after the next cluster bus ping.
 func (s *fixture) openSlot() {
 	s.t.Helper()
 	s.setSlot(s.other, testSlot, "IMPORTING "+s.id[s.owner])

@@ -2,10 +2,10 @@ package conformance
 
 import "testing"
 
-// testSlotOfKeys checks how a node determines the slot of a command. The node does this before it applies the
-// rules listed at Protocol.
+// testSlotOfKeys checks how a node determines the slot of a command. The node does this before it applies the rules in
+// the comment of Protocol.
 func testSlotOfKeys(t *testing.T, c Cluster) {
-	firstKeyNotServed := notServed // the reply for keys of two slots, if the first slot has no owner
+	firstKeyNotServed := notServed // expected reply if a command has keys in two slots, and the first slot has no owner
 	if dialectOf(t, c).CrossSlotFirst {
 		firstKeyNotServed = crossSlot
 	}

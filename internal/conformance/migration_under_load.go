@@ -55,8 +55,8 @@ func testMigrationUnderLoad(t *testing.T, c Cluster) {
 	_, err = batch.Del(ctx, client, counter)
 	require.NoError(t, err)
 
-	// Wait for a number of client calls between two migrations. Back-to-back migrations on a fast cluster would slow
-	// the clients down too much.
+	// Move one slot after every `share` INCR calls. Without this pause, a fast cluster would move slots all the time,
+	// and the clients would be slowed down too much.
 	share := incrs / (4 * slots)
 	var moves atomic.Int64
 	moved := make(chan error, 1)

@@ -22,7 +22,8 @@ func testMigrateCommandIsServed(t *testing.T, c Cluster) {
 	}))
 }
 
-// testMigratingSlot checks how the old owner of a slot replies during a migration. See Protocol, rule 4.
+// testMigratingSlot checks how the old owner of a slot replies during a migration. See rule 4 in the comment of
+// Protocol.
 func testMigratingSlot(t *testing.T, c Cluster) {
 	t.Run("ASK for missing keys", withSlots(c, func(s *fixture) {
 		s.openSlot()
@@ -67,7 +68,8 @@ func testMigratingSlot(t *testing.T, c Cluster) {
 	}))
 }
 
-// testImportingSlot checks how the new owner of a slot replies during a migration. See Protocol, rule 5.
+// testImportingSlot checks how the new owner of a slot replies during a migration. See rule 5 in the comment of
+// Protocol.
 func testImportingSlot(t *testing.T, c Cluster) {
 	t.Run("MOVED without ASKING", withSlots(c, func(s *fixture) {
 		s.openSlot()

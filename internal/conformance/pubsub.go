@@ -6,7 +6,7 @@ import (
 )
 
 // testPubSub checks which nodes deliver a message, and what happens to a shard subscription when its node loses the
-// slot. Other tests check which nodes accept a shard subscription; see the rules at Protocol.
+// slot. Other tests check which nodes accept a shard subscription; see the rules in the comment of Protocol.
 func testPubSub(t *testing.T, c Cluster) {
 	t.Run("PUBLISH reaches the subscribers of all nodes", withSlots(c, func(s *fixture) {
 		var subscribers []*rawConn
@@ -54,7 +54,7 @@ func testPubSub(t *testing.T, c Cluster) {
 		w.do("SSUBSCRIBE", s.k1).mustEqual(confirmation("ssubscribe", s.k1, 1))
 		s.unassign(testSlot)
 		w.receive().mustEqual(confirmation("sunsubscribe", s.k1, 0))
-		w.do("PING").mustEqual("+PONG") // proves that no subscription is left: a subscribed connection would get an array
+		w.do("PING").mustEqual("+PONG") // no subscription is left: on a subscribed connection, the reply to PING would be an array
 	}))
 
 	t.Run("ASKING opens a channel of a slot that is imported", withSlots(c, func(s *fixture) {
@@ -85,10 +85,10 @@ func testShardMessages(s *fixture) {
 	}
 }
 
-// failoverEndsSubscriptions prepares a check. It subscribes to a shard channel on the old and the new master.
+// failoverEndsSubscriptions subscribes to a shard channel on s.owner and on newMaster. Call it before the failover.
 //
-// Call the returned function after the failover. It checks that the old master has ended the subscription but accepts
-// another SSUBSCRIBE. In some server versions, newMaster ends its subscription too.
+// Call the returned function after the failover. It checks that the old master has ended the subscription, and that it
+// accepts a new SSUBSCRIBE. In some server versions, newMaster ends its subscription too.
 func (s *fixture) failoverEndsSubscriptions(newMaster string) (check func()) {
 	old, promoted := s.dial(s.owner), s.dial(newMaster)
 	for _, w := range []*rawConn{old, promoted} {

@@ -103,8 +103,8 @@ func testRedirects(t *testing.T, c Cluster) {
 
 	t.Run("a native command that waits until its deadline has not run", func(t *testing.T) {
 		const slot = 1005
-		// Use a long backoff. With a short one, the last attempt could start so close to the deadline that its reply would
-		// arrive too late.
+		// Use a long backoff. With a short backoff, the last attempt could start just before the deadline and get no
+		// reply in time. The client could then not know that the command has not run.
 		client, _ := connect(t, c, func(o *slotmesh.Options) { o.Retry.MinBackoff = 2 * time.Second })
 		keys := keysIn(t, slot, 2)
 		setKeys(t, client, keys...)

@@ -78,8 +78,8 @@ func testReplicaReads(t *testing.T, c Cluster) {
 
 	t.Run("a blocked reader is not redirected", withSlots(c, func(s *fixture) {
 		w := replicaWithKey(s)
-		// The wait must be longer than a second, because a node checks its blocked clients at least
-		// once per second.
+		// A node checks at least once per second whether it must redirect a blocked client. Block for longer than a
+		// second, so that this check runs.
 		w.do("XREAD", "BLOCK", "1200", "STREAMS", s.k2, "$").mustEqual("*-1")
 	}))
 
@@ -190,7 +190,8 @@ type promoter interface {
 // promote makes the replica at addr replace the given master. It waits until the old master is a replica and all nodes
 // know the new roles.
 //
-// The wait is needed because the test later undoes the failover. A node with an outdated view would vote against that.
+// The wait is needed because the test later restores the old roles with a second failover. A node that did not yet
+// know of the first failover would refuse to vote for the second.
 func (s *fixture) promote(addr, master string) {
 	if p, ok := s.c.(promoter); ok {
 		require.NoError(s.t, p.Promote(context.Background(), addr))
@@ -210,8 +211,8 @@ func (s *fixture) promote(addr, master string) {
 	})
 }
 
-// masterIDSeenBy asks over w: "Who is the master of the node at addr?" It returns the master's ID, or "-" if that node
-// is itself a master.
+// masterIDSeenBy returns the ID of the master of the node at addr, according to the node that w is connected to. It
+// returns "-" if the node at addr is itself a master.
 func (s *fixture) masterIDSeenBy(w *rawConn, addr string) string {
 	for line := range strings.Lines(w.do("CLUSTER", "NODES").value()) {
 		// line of CLUSTER NODES: <id> <addr> <flags> <master> ...

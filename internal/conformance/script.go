@@ -9,7 +9,7 @@ const (
 	setArgs = "redis.call('SET', ARGV[1], 'v') return redis.call('SET', ARGV[2], 'v')"
 )
 
-// scriptError returns the reply to a script whose command fails in the given line.
+// scriptError returns the error reply that a node sends if `command` fails in the given line of a script.
 func (s *fixture) scriptError(text, command, script string, line int) string {
 	return "-" + s.dialect.Script.Reply(text, command, script, line)
 }

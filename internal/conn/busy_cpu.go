@@ -6,14 +6,15 @@ import (
 	"time"
 )
 
-// A BusyCPU detects whether other goroutines of this process keep all CPUs busy. All connections of a client share
-// one BusyCPU. The zero value is ready for use.
+// A BusyCPU detects whether other goroutines of this process keep all CPUs busy. All connections of a client share one
+// BusyCPU. The zero value is ready for use.
 //
-// If a goroutine gives up a busy CPU, it must wait several time slices of 10 ms to run again. So on a busy CPU, the
-// connections never yield (call runtime.Gosched), and a reader polls its socket before it sleeps.
+// When the CPUs are busy, a goroutine that yields (calls runtime.Gosched) or sleeps must wait several time slices of
+// 10 ms to run again. So the connections then never yield, and the goroutine that reads replies polls the socket
+// before it sleeps.
 //
-// The sign of a busy CPU is that yields are slow. They are timed in letOthersSubmit and, after a slow reply, in
-// checkBusyCPU.
+// To detect busy CPUs, the connections measure how long their yields take. They do this in letOthersSubmit and, after
+// a slow reply, in checkBusyCPU.
 type BusyCPU struct {
 	until atomic.Int64 // end of the busy period, as Unix time in nanoseconds; 0: the CPU was never busy
 	slow  atomic.Int32 // number of slow yields in a row
@@ -25,14 +26,15 @@ const (
 	slowYield        = 5 * time.Millisecond
 	slowYieldsInARow = 4
 
-	// Fewer slow yields are required soon after a busy period, because many programs compute in bursts.
+	// Shortly after a busy period, this smaller number of slow yields is enough, because many programs compute in
+	// bursts.
 	slowYieldsAgain = 2
 
-	// These constants estimate the CPU time that the connection's own callers use. If this time explains a slow yield,
-	// the yield is no sign of a busy CPU.
+	// A yield may also be slow because the connection's own callers are working. Such a yield must not count as a sign
+	// of a busy CPU. These constants estimate the CPU time of that work.
 	//
-	// perSubmit is the cost of an exchange, and perRequest is the cost of each request or reply in it. Both are needed,
-	// because one command may have thousands of keys to hash or values to decode.
+	// perSubmit is the cost of one Exchange, and perRequest is the cost of each request or reply in it. Both are
+	// needed, because one command may have thousands of keys to hash or values to decode.
 	perSubmit  = 250 * time.Microsecond
 	perRequest = 5 * time.Microsecond
 
@@ -43,7 +45,8 @@ const (
 	// On a busy CPU, the reader polls its socket for up to maxPollTime before it sleeps. Sleeping would delay all
 	// waiting callers by several time slices.
 	//
-	// Polling is useless if replies are slow. So after 8 failed polls in a row, only every 64th reader polls.
+	// Polling is useless if replies take longer than maxPollTime. So after 8 polls in a row have found no data, only
+	// every 64th reader polls.
 	maxPollTime     = 4 * time.Millisecond
 	maxFailedPolls  = 8
 	retryPollsEvery = 64
@@ -71,7 +74,7 @@ func (a activity) since(before activity) activity {
 }
 
 // learn updates the busy state after a yield of the given duration. `gained` is the work that callers did during the
-// yield. If this work explains the duration, the yield does not count as slow.
+// yield. The yield does not count as slow if it took less than the estimated CPU time of this work.
 func (b *BusyCPU) learn(took time.Duration, gained activity) {
 	allowed := time.Duration(gained.exchanges)*perSubmit + time.Duration(gained.requests+gained.replies)*perRequest
 	if took < slowYield || took < allowed {
@@ -87,8 +90,8 @@ func (b *BusyCPU) learn(took time.Duration, gained activity) {
 	}
 }
 
-// checkBusyCPU tests whether the CPU is busy, by timing a yield to the Go scheduler. The test runs only if the reply to
-// x was slow, or if the previous yield was slow.
+// checkBusyCPU tests whether the CPU is busy, by measuring how long runtime.Gosched takes. The test runs only if the
+// reply to x was slow, or if the previous yield was slow.
 //
 // The exchange x must have been submitted to an idle connection.
 func (c *Conn) checkBusyCPU(x *Exchange) {
@@ -106,8 +109,7 @@ func (c *Conn) checkBusyCPU(x *Exchange) {
 	c.mu.Unlock()
 }
 
-// shouldPoll reports whether the reader polls the socket before it parks. c.mu
-// must be locked.
+// shouldPoll reports whether the reader should poll the socket before it blocks in Read. c.mu must be locked.
 func (c *Conn) shouldPoll() bool {
 	return c.poller != nil && c.opts.BusyCPU.until.Load() != 0 && c.opts.BusyCPU.busyAt(time.Now()) &&
 		(c.failedPolls < maxFailedPolls || c.readerTurns%retryPollsEvery == 0)

@@ -72,7 +72,7 @@ func TestCPUStaysRecentlyBusy(t *testing.T) {
 	})
 }
 
-// A yield that is slow because many callers submit requests during it must not count as a sign of a busy CPU.
+// A yield can be slow because many callers submit requests during it. This must not count as a sign of a busy CPU.
 func TestSubmittingCallersAreNoBusyCPU(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var c BusyCPU
@@ -85,8 +85,9 @@ func TestSubmittingCallersAreNoBusyCPU(t *testing.T) {
 	})
 }
 
-// A yield can be slow because many callers are decoding replies. This is no sign of a busy CPU. Only recent replies can
-// explain the delay, so their count restarts at every yield, even at a skipped one.
+// A yield can be slow because many callers are decoding replies. This must not count as a sign of a busy CPU. Only
+// recent replies may still be decoded, so each call of letOthersSubmit restarts the count of replies, even if it does
+// not yield.
 func TestDecodingCallersAreNoBusyCPU(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var busy BusyCPU
@@ -106,8 +107,9 @@ func TestDecodingCallersAreNoBusyCPU(t *testing.T) {
 	})
 }
 
-// On a busy CPU, a goroutine may wait a long time to be scheduled again. So no goroutine may yield. Also, watchIdle
-// must not become the reader, because callers would have to wait for it.
+// On a busy CPU, a goroutine may wait a long time to be scheduled again. So no goroutine may call runtime.Gosched.
+// Also, the background goroutine watchIdle must not start to read, because callers would then have to wait until it is
+// scheduled.
 func TestBusyCPUStopsIdleReaderAndYields(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		busy := new(BusyCPU)
@@ -136,8 +138,8 @@ func TestBusyCPUStopsIdleReaderAndYields(t *testing.T) {
 	})
 }
 
-// On a busy CPU, the read timeout must close a connection even while no caller is waiting. If the connection stayed
-// open, the next caller would have to wait for the timeout.
+// On a busy CPU, the read timeout must close a connection to a silent node even while no caller is waiting. If the
+// connection stayed open, the next caller would use it and would have to wait for the timeout.
 func TestReadTimeoutAppliesOnBusyCPU(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		busy := new(BusyCPU)

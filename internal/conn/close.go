@@ -8,7 +8,7 @@ import (
 // ErrClosed is the error of exchanges on a connection that the client has closed.
 var ErrClosed = errors.New("the connection is closed")
 
-// Retire stops accepting new exchanges. The connection closes as soon as no caller is waiting for a reply.
+// Retire makes the connection refuse new exchanges. The connection closes as soon as no caller is waiting for a reply.
 func (c *Conn) Retire() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -23,8 +23,7 @@ func (c *Conn) retireLocked() {
 	c.closeIfUnused()
 }
 
-// closeIfUnused closes a retiring connection if no caller waits for a reply.
-// c.mu must be locked.
+// closeIfUnused closes the connection after Retire, unless a caller still waits for a reply. c.mu must be locked.
 func (c *Conn) closeIfUnused() {
 	if !c.hasWaitingCallersLocked() {
 		c.abortLocked(ErrClosed)

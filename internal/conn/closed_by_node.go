@@ -6,18 +6,19 @@ import (
 	"time"
 )
 
-// checkAfter is how long a connection may be idle before Submit checks that the node has not closed it. A request on a
-// closed connection would get no reply, and the caller could not know whether it was executed.
+// If a connection has been idle for longer than checkAfter, Submit first checks whether the node has closed it. A
+// request on a closed connection would get no reply, and the caller could not know whether the request was executed.
 const checkAfter = 100 * time.Microsecond
 
 // mayBeClosed reports whether the connection has been idle for so long that the node may have closed it. If so, Submit
-// must check. c.mu must be locked, and no exchange may be pending.
+// must call checkClosedByNode. c.mu must be locked, and no exchange may be pending.
 func (c *Conn) mayBeClosed(now time.Time) bool {
 	return c.peeker != nil && c.closeErr == nil && now.Sub(c.lastRead) > checkAfter && c.opts.Listener == nil
 }
 
-// checkClosedByNode closes our end of the connection if the node has closed its end. Unread bytes can hide the end
-// of the stream, so they are read first. The caller must hold c.mu, which is released during a read.
+// checkClosedByNode closes our end of the connection if the node has closed its end. A socket reports EOF only after
+// all earlier bytes were read, so any unread bytes are read first. The caller must hold c.mu, which is released during
+// a read.
 func (c *Conn) checkClosedByNode() {
 	for start := time.Now(); c.closeErr == nil; {
 		switch c.peeker.state() {
@@ -45,7 +46,7 @@ func (c *Conn) checkClosedByNode() {
 	}
 }
 
-// maxCheckTime is the time limit for checking a connection that receives unrequested data.
+// maxCheckTime limits how long checkClosedByNode and readAvailable keep reading if more and more data arrives.
 const maxCheckTime = 10 * time.Millisecond
 
 // readBriefly makes this goroutine the connection's reader for a single read. The caller must hold c.mu, which is
@@ -61,8 +62,8 @@ func (c *Conn) readBriefly() {
 
 // readAvailable reads the bytes that have already arrived. It does nothing if another goroutine is reading.
 //
-// It gives x a last chance after the context has ended, because the replies may already be waiting in the socket.
-// c.mu must be locked. It is unlocked during a read.
+// It is called after the context of x's caller has ended. If the replies to x are already in the socket, the call can
+// still succeed. c.mu must be locked. It is unlocked during a read.
 func (c *Conn) readAvailable(x *Exchange) {
 	if c.reading || c.peeker == nil {
 		return

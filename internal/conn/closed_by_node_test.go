@@ -27,8 +27,7 @@ type socketPair struct {
 	ownSocket  *net.TCPConn // socket of the Conn
 }
 
-// connectTCP returns a socketPair. If the parameter `over` is true, the
-// connection uses TLS.
+// connectTCP returns a socketPair. If `over` is true, the connection uses TLS over TCP.
 func connectTCP(t *testing.T, over bool) *socketPair {
 	t.Helper()
 	nc, accepted := loopback(t)

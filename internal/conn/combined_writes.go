@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// maxCallerWrite decides who writes to the socket. It is compared with the total size of all unanswered requests.
+// maxCallerWrite decides which goroutine writes to the socket. It is a limit for the total size of all unanswered
+// requests.
 //
 // Up to this size, a caller does the Write. The requests fit into the socket buffers, so Write does not block.
 //
@@ -24,10 +25,11 @@ const maxSlice = 256 << 10
 // others are being written.
 const maxFreeBuffers = 8
 
-// writeQueued writes queued requests until x is written. With x.WaitsAtOnce, the caller has nothing else to do, so it
-// continues until x is answered.
+// writeQueued writes queued requests on the caller's goroutine, until x is written. If x.WaitsAtOnce is set, the
+// caller has nothing else to do, so it keeps writing the requests of other callers until x is answered.
 //
-// In both cases, it stops early if a Write might block. A background goroutine writes the rest of the queue.
+// writeQueued stops earlier if a Write might block. In all cases, a background goroutine writes any requests that
+// remain in the queue.
 //
 // The caller must have submitted x and must be the current writer. c.mu must be locked. It is unlocked during a Write.
 func (c *Conn) writeQueued(x *Exchange) {
@@ -125,7 +127,7 @@ func (c *Conn) writeInBackground() {
 		if c.shouldPause() {
 			c.pause()
 		}
-		if len(c.queued) > 0 && c.queued[0].loan == nil { // a loan is never combined with other requests
+		if len(c.queued) > 0 && c.queued[0].loan == nil { // a request with lent values gets its own Write, so waiting for more requests is useless
 			c.letOthersSubmit(&c.writeYield)
 		}
 		if len(c.queued) == 0 {
@@ -148,9 +150,9 @@ func (c *Conn) write(batch []segment) {
 }
 
 // noteProgress records the current time if the last Write sent part of the oldest unanswered request. The wait for the
-// reply counts from this time, because the node could not have answered earlier.
+// reply is measured from this time, because the node could not have answered earlier.
 //
-// `begin` is the start offset of the Write. c.mu must be locked.
+// `begin` is the offset of the first byte of that Write. c.mu must be locked.
 func (c *Conn) noteProgress(begin int64) {
 	if front := c.pending.front(); front != nil && c.requestEnd(front) > begin {
 		c.writeProgress = time.Now()
@@ -204,8 +206,8 @@ func countsWrites(nc net.Conn, system string) bool {
 	return counts && system != "windows"
 }
 
-// writingSince returns the start time of the running Write, or the current time if there is none. The time between
-// writes does not count, because the writer is then waiting for the CPU and not for the node.
+// writingSince returns the start time of the running Write, or the current time if there is none. So the time between
+// two writes is never blamed on the node: during that time, the writer waits for the CPU.
 func (c *Conn) writingSince() time.Time {
 	if began := c.writeBegan.Load(); began != 0 {
 		return c.opened.Add(time.Duration(began - 1))

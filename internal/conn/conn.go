@@ -24,7 +24,8 @@ type Conn struct {
 
 	beforeSuspend uint32 // state before the connection was suspended; guarded by mu
 
-	// Generation belongs to the owner of the connection. This package does not use it.
+	// Generation is stored here for package node, which uses it to recognize connections from before a reconnect. This
+	// package does not use it.
 	Generation uint64
 
 	peeker *peeker // looks at the socket without reading; nil if nc has no socket; guarded by mu
@@ -37,8 +38,8 @@ type Conn struct {
 	tooLarge    *Exchange // the exchange whose reply has exceeded Options.ReplyLimits
 	tooLargeErr error     // the error of that exchange
 
-	// These fields are for writing. Offsets count the bytes of all requests
-	// since the connection was opened.
+	// These fields are for writing. An offset is a position in the stream of all request bytes since the connection
+	// was opened.
 	queued        []segment // requests between the offsets `written` and `appended`
 	freeBuffers   [][]byte  // buffers whose requests were written; new requests can use them
 	freeQueue     []segment // spare slice that is reused as the next value of `queued`
@@ -55,11 +56,11 @@ type Conn struct {
 	writeBegan atomic.Int64
 	opened     time.Time
 
-	// riskierEnd[r] is the end offset of the newest exchange with Risk > r.
+	// riskierEnd[r] is the offset after the newest exchange whose Risk is higher than r.
 	riskierEnd [HighRisk + 1]int64
 
 	writeYield, readYield yield
-	pacing                *pacing // nil without TLS
+	pacing                *pacing // delays writes to a busy TLS node; nil without TLS
 
 	// These fields are for reading.
 	pending      queue // exchanges that wait for replies, in the order of their requests
@@ -69,7 +70,7 @@ type Conn struct {
 	readerTurns  int64 // how often a goroutine has become the reader
 	lastRead     time.Time
 	lastReply    time.Time // time at which the last reply was complete
-	lateReported bool      // the awaited reply has already been reported to OnLate
+	lateReported bool      // OnLate has already been called for the reply that is due next
 	waiters      int       // number of callers that sleep until another goroutine wakes them
 	idleParked   bool      // watchIdle sleeps until it receives from the channel unparkIdle
 	unparkIdle   chan struct{}
@@ -80,12 +81,12 @@ type Conn struct {
 	ctxWatch       contextWatch    // interrupts the read when readerCtx ends
 	ticker         *time.Timer
 	ticking        bool
-	lastTickEnd    int64 // value of the field `appended` at the last tick
-	// dozingEnd is the request offset that wakeDozing has reached. Callers with earlier requests are already watching
-	// their contexts.
+	lastTickEnd    int64 // value of the field `appended` when Conn.tick last ran
+	// dozingEnd is the offset up to which wakeDozing has handled the pending exchanges. The callers of the exchanges
+	// before this offset already watch their contexts.
 	dozingEnd int64
 	slowRead  bool  // the last reader waited long for its replies
-	tickTurn  int64 // value of readerTurns at the last tick
+	tickTurn  int64 // value of readerTurns when Conn.tick last ran
 
 	// Only the reader uses these fields.
 	failedPolls int // number of failed polls in a row; see pollSocket
@@ -95,13 +96,13 @@ type Conn struct {
 	completed   []chan signal // channels that wake the callers whose replies have just arrived
 	scan        resp.Scanner
 	inReply     bool // the last read ended in the middle of a reply
-	expected    bool // the current reply belongs to the first pending exchange, unless it is a push
+	expected    bool // the message being read is the reply that the first pending exchange waits for, unless it turns out to be a push
 
 	closed     chan struct{} // closed when the connection is closed
 	goroutines sync.WaitGroup
 
-	// Renewals is for the owner of the connection. This package does not use it. The field is at the end of the struct
-	// because it is rarely used.
+	// Renewals is stored here for package node, which uses it to recognize connections with outdated credentials. This
+	// package does not use it. The field is at the end of the struct because it is rarely used.
 	Renewals uint64
 
 	push []byte // the beginning of an incomplete push, for Options.Listener; guarded by mu
@@ -141,7 +142,7 @@ func New(nc net.Conn, opts Options) *Conn {
 // The states of a connection. The order matters: see Usable and Closing.
 const (
 	free      uint32 = iota // the connection accepts all exchanges
-	stalled                 // a reply is late; repeatable exchanges must use another connection
+	stalled                 // a reply is late; exchanges that are safe to send twice (Repeatable) must use another connection
 	blocked                 // a reply is late; all exchanges should use another connection
 	suspended               // the node does not answer; the connection accepts no exchanges until the node answers again
 	retiring                // the connection accepts no exchanges, and closes as soon as no caller waits for a reply
@@ -173,8 +174,8 @@ func (c *Conn) UnansweredBytes() int64 {
 	return 0
 }
 
-// Accepts reports whether the connection can take a new exchange. The connection must be open, and the exchange must
-// not have to wait behind a late reply. Pass Exchange.Repeatable as the argument.
+// Accepts reports whether the connection can take a new exchange. It returns false if the connection is not open, or
+// if the exchange should use another connection because a reply is late. Pass Exchange.Repeatable as the argument.
 func (c *Conn) Accepts(repeatable bool) bool {
 	s := c.state.Load()
 	return s == free || s == stalled && !repeatable

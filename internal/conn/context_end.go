@@ -6,15 +6,16 @@ import (
 	"time"
 )
 
-// A read must be interrupted when the reader's context ends. But watching a context costs more than a short read.
+// A read must be interrupted when the reader's context ends. But watching a context with context.AfterFunc costs more
+// than a short read.
 //
-// So only long reads are normally watched. A timer looks for them every ContextCheckInterval. As a result, the reader
-// may notice the end of its context up to two intervals late.
+// So normally the context is watched only if the read takes long. A timer checks for such a read every
+// ContextCheckInterval. As a result, the reader may notice the end of its context up to two intervals late.
 //
-// In two cases, the context is watched from the start:
+// In two cases, the context is watched from the start of the read:
 //   - Replies are slow.
-//   - No other caller is waiting. The timer would then cost more than it saves, because an idle CPU has to program its
-//     clock for each timer.
+//   - No other caller is waiting. The timer would then cost more than watching the context, because an idle CPU must
+//     set a hardware timer for each Go timer.
 const (
 	ContextCheckInterval = 5 * time.Millisecond
 	slowReadTime         = time.Millisecond
@@ -54,10 +55,11 @@ type contextWatch struct {
 }
 
 // cancelled and timed are the types returned by context.WithCancel and context.WithTimeout. Only contexts of these
-// types are safe to use after the caller has returned.
+// types are safe to use after the caller has returned. A context of another type may have been reused for a different
+// call by then.
 //
-// Even stopping a contextWatch uses the context. So for any other type, the watch must be stopped as soon as the read
-// ends.
+// Stopping a contextWatch calls methods of the context. So for any other type, the watch must be stopped as soon as
+// the read ends.
 var cancelled, timed = func() (cancelled, timed reflect.Type) {
 	a, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -66,8 +68,8 @@ var cancelled, timed = func() (cancelled, timed reflect.Type) {
 	return reflect.TypeOf(a), reflect.TypeOf(b)
 }()
 
-// watchReaderContext interrupts the read when the context of the current reader
-// ends. It does not interrupt a later reader. c.mu must be locked.
+// watchReaderContext arranges for the read to be interrupted when the context of the current reader ends. A later
+// reader with a different context is not interrupted. c.mu must be locked.
 func (c *Conn) watchReaderContext() {
 	done := c.readerCtx.Done()
 	if c.watchesReaderContext() {
@@ -110,8 +112,8 @@ func (c *Conn) startTicker() {
 	}
 }
 
-// tick makes callers watch ctx.Done once they have waited for a whole ContextCheckInterval. Until then they ignore
-// ctx.Done, which keeps short waits cheap. tick runs once per interval while any caller waits for a reply.
+// tick runs once per ContextCheckInterval while any caller waits for a reply. A waiting caller ignores ctx.Done at
+// first, which keeps short waits cheap. When the caller has waited for a whole interval, tick makes it watch ctx.Done.
 func (c *Conn) tick() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -125,8 +127,9 @@ func (c *Conn) tick() {
 	}
 }
 
-// wakeDozing wakes the callers that have been asleep since the previous tick, so that they start watching ctx.Done.
-// It reports whether there are newer callers, which are left for the next tick. c.mu must be locked.
+// wakeDozing wakes the callers that have been asleep since before the previous tick, so that they start watching
+// ctx.Done. It reports whether other callers may have fallen asleep since then; the next tick wakes those. c.mu must
+// be locked.
 func (c *Conn) wakeDozing() (others bool) {
 	from, to := c.dozingEnd, c.lastTickEnd
 	c.dozingEnd, c.lastTickEnd = to, c.appended

@@ -18,8 +18,8 @@ type Exchange struct {
 	Request []byte
 	Ends    []int
 
-	// loan holds the values that were added with Lend. It is nil if there are none. If there is a loan, Request is
-	// never copied, and the offsets in Ends include the sizes of the lent values.
+	// loan holds the large values that Lend has added to the request without copying them. It is nil if there are
+	// none. If it is not nil, Submit never copies Request, and the offsets in Ends include the sizes of these values.
 	loan *loan
 
 	// Block is added to the read timeout, for commands such as BLPOP that the node answers
@@ -30,20 +30,21 @@ type Exchange struct {
 	// Wait returns ErrStalled instead.
 	Repeatable bool
 
-	// AnyNode means that another node can answer the requests too. Wait returns ErrStalled as
-	// soon as the connection is suspended.
+	// AnyNode means that another node can answer the requests too. If this node stops answering and the connection is
+	// therefore suspended, Wait returns ErrStalled at once.
 	AnyNode bool
 
-	// Deadline, if set, keeps an urgent exchange from waiting behind a large reply. "Urgent" means that Deadline is at
-	// most nearDeadline away. In that case, Submit returns ErrRisky if any pending exchange has a higher Risk.
+	// Deadline, if set, keeps an urgent exchange from waiting behind a large reply. An exchange is urgent if the time
+	// until Deadline is at most nearDeadline. Submit refuses an urgent exchange with ErrRisky if a pending exchange is
+	// more likely to get a large reply, that is, has a higher Risk.
 	Deadline time.Time
 	Risk     Risk
 
 	// WaitsAtOnce promises that the caller calls Wait directly after Submit.
 	WaitsAtOnce bool
 
-	// The following fields are the connection's bookkeeping. They are used together with `replies`, so they are placed
-	// next to it for CPU cache locality.
+	// Only the connection uses the following fields. It uses them together with `replies`, so they are placed next to
+	// that field for CPU cache locality.
 	start        int64       // offset of Request among all submitted bytes
 	received     int         // number of replies that have arrived, including those dropped after the caller gave up
 	wake         chan signal // created when the caller sleeps for the first time
@@ -53,7 +54,7 @@ type Exchange struct {
 	isReader     bool        // the caller has become the reader
 	waitsBriefly bool        // the caller is in WaitFor, and may call Wait again later
 	abandoned    bool        // the caller has given up
-	unsent       bool        // the exchange was withdrawn before any of its bytes was written
+	unsent       bool        // the caller gave up before any byte was written, so the requests are never sent
 	mustLeave    atomic.Bool // tells the caller to stop waiting and return ErrStalled
 	submittedAt  time.Time   // time of Submit; zero if other exchanges were pending then
 
@@ -74,7 +75,8 @@ const (
 	finished signal = true  // all replies have arrived, and the connection no longer uses the exchange
 )
 
-// Reset prepares x for the next use. An old reply may then be overwritten, unless CanKeep returned true for it.
+// Reset prepares x for the next use. The memory of the old replies may then be overwritten, except for those for which
+// CanKeep returned true.
 func (x *Exchange) Reset() {
 	x.Request, x.Ends, x.loan = x.Request[:0], x.Ends[:0], nil
 	x.Block, x.Repeatable, x.AnyNode, x.WaitsAtOnce = 0, false, false, false

@@ -14,8 +14,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
-// FuzzReplies sends arbitrary bytes as replies, split into arbitrary pieces. The result must match that of a Scanner on
-// the unsplit bytes: the same replies, and a failure at the same point.
+// FuzzReplies sends arbitrary bytes as replies, split into arbitrary pieces. It also parses the same bytes in one
+// piece with a resp.Scanner. Both must find the same replies, and must fail at the same point.
 func FuzzReplies(f *testing.F) {
 	push := ">1\r\n+p\r\n"
 	for i, stream := range []string{

@@ -36,8 +36,9 @@ func (c *Conn) watchIdle() {
 	}
 }
 
-// becomeIdleReader makes watchIdle the reader if nobody has read since the previous attempt. If a caller is reading
-// right now, watchIdle must sleep until that caller has finished.
+// becomeIdleReader makes watchIdle the reader if no goroutine has begun to read since the previous call. It then
+// returns took = true. If a caller is reading right now, it returns parked = true, and watchIdle must sleep until that
+// caller has finished.
 func (c *Conn) becomeIdleReader(turns *int64) (took, parked bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -49,7 +50,8 @@ func (c *Conn) becomeIdleReader(turns *int64) (took, parked bool) {
 	}
 	if !unchanged || c.closeErr != nil {
 		if len(c.freeBuffers) > 0 {
-			// Free the least recently used buffer, because there may be fewer callers now.
+			// Drop one spare write buffer, the least recently used one. This way the buffers shrink gradually when
+			// there are fewer callers.
 			c.freeBuffers = slices.Delete(c.freeBuffers, 0, 1)
 		}
 		return false, false
@@ -109,8 +111,8 @@ func (c *Conn) stopIdleReading(before int64) bool {
 	return true
 }
 
-// armTimeout starts the read timeout while watchIdle is reading. The read began without a timeout, because no reply was
-// expected then.
+// armTimeout applies the read timeout to the read that watchIdle is blocked in. That read began without a timeout,
+// because no reply was expected then.
 //
 // Only the first call per read has an effect, so new exchanges cannot postpone the timeout. c.mu must be locked.
 func (c *Conn) armTimeout() {

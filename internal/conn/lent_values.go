@@ -8,14 +8,16 @@ import (
 	"sync"
 )
 
-// MinLent is the size from which a value should be passed to Exchange.Lend instead of being copied into the request.
+// MinLent is a size in bytes. A value of at least this size should be passed to Exchange.Lend instead of being copied
+// into the request.
 const MinLent = 32 << 10
 
 // maxLargeByCaller limits the size of a request that a caller tries to write on its own goroutine. The caller does not
 // watch its context while it writes, so a larger request would delay cancellation.
 const maxLargeByCaller = 2 << 20
 
-// A loan is a request that is written directly from the application's memory.
+// A loan is a request whose large values are not copied. The application lends their memory to the connection (see
+// Exchange.Lend), and the connection writes directly from that memory.
 //
 // The application may change that memory as soon as the call returns. So the writer follows two rules:
 //   - It reads the memory only while it holds mu.
@@ -82,7 +84,8 @@ func (c *Conn) Reclaim(x *Exchange) {
 	clear(l.fewParts[:])
 }
 
-// consume passes the unwritten bytes to the callback. The last `later` bytes are left for another call.
+// consume passes the unwritten bytes to the callback `take`, and removes the bytes that the callback has processed.
+// The parameter `later` is the number of bytes at the end that must be left for a later call.
 //
 // The callback processes at most `limit` bytes and returns their number. It must not block.
 func (l *loan) consume(later int, take func(parts [][]byte, limit int) (int, error)) error {
@@ -105,14 +108,15 @@ func (l *loan) consume(later int, take func(parts [][]byte, limit int) (int, err
 
 // A loanWriter is a stream that can write a loan without copying it.
 type loanWriter interface {
-	// writeLoan writes the loan, except for its last `later` bytes. If `wait` is false, it stops when the socket buffers
-	// are full.
+	// writeLoan writes the loan, except for the number of bytes at its end that is given by `later`. If `wait` is
+	// false, it stops when the socket buffers are full.
 	writeLoan(l *loan, later int, wait bool) error
 }
 
 var copyBuffers = sync.Pool{New: func() any { return new([maxSlice]byte) }}
 
-// copyTo writes the loan to w, except for its last `later` bytes. The part to write must not exceed maxSlice.
+// copyTo writes the loan to w, except for the number of bytes at its end that is given by `later`. The part to write
+// must not exceed maxSlice.
 //
 // The bytes are copied first, because w.Write may block. Blocking is not allowed while the lent memory is in use.
 func (l *loan) copyTo(w io.Writer, later int) (int, error) {
@@ -134,10 +138,11 @@ func (l *loan) copyTo(w io.Writer, later int) (int, error) {
 // writeLarge writes as much of x as the socket accepts without blocking. This usually avoids a switch to a background
 // goroutine. It does nothing if other requests are queued before x.
 //
-// The request is not split into pieces of maxSlice bytes. For 1 MB, this saves 20% of the CPU time.
+// Unlike writeInBackground, it does not split the request into pieces of maxSlice bytes. For 1 MB, this saves 20% of
+// the CPU time.
 //
-// The request must have a segment of its own, and the goroutine that submitted it must be the current writer.
-// c.mu must be locked. It is unlocked during the write.
+// The request must be alone in its segment (its element of c.queued), and the goroutine that submitted it must be the
+// current writer. c.mu must be locked. It is unlocked during the write.
 func (c *Conn) writeLarge(x *Exchange) (socketFull bool) {
 	w, ok := c.stream.(loanWriter)
 	if !ok || x.Size() > maxLargeByCaller || len(c.queued) > 1 {

@@ -31,7 +31,8 @@ func randomBytes(n int) []byte {
 	return value
 }
 
-// overTCPAndTLS runs a test twice, because a plain socket reads lent values directly and TLS gets copies.
+// overTCPAndTLS runs a test over plain TCP and over TLS. Both are needed: lent values are written directly to a plain
+// socket, but are copied for TLS.
 func overTCPAndTLS(t *testing.T, test func(t *testing.T, s *socketPair)) {
 	t.Run("TCP", func(t *testing.T) { test(t, connectTCP(t, false)) })
 	t.Run("TLS", func(t *testing.T) { test(t, connectTCP(t, true)) })

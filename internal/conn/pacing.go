@@ -5,16 +5,19 @@ import "time"
 // pacing delays writes to a TLS node that cannot keep up, so that more requests share one TLS record.
 //
 // Without TLS, a busy node reads all waiting requests at once. With TLS, it reads and answers each record separately.
-// So small writes cause small replies, which wake few callers, whose next write is small again.
+// A small write therefore gets a small batch of replies. These replies wake only a few callers, so the next write is
+// small again.
 //
-// The node counts as busy if several round trips in a row took much longer than the fastest one. A write then waits
-// for the replies to the previous write. Its requests would otherwise spend most of that time in the node's queue.
-// With 64 callers, this almost doubles the calls per second. All fields are guarded by Conn.mu.
+// The node counts as busy if several round trips in a row took much longer than the fastest one. Each write then waits
+// for the replies to the previous write. This costs little, because the requests would otherwise wait almost as long
+// in the node's queue. With 64 callers, pacing almost doubles the calls per second.
+//
+// All fields are guarded by Conn.mu.
 type pacing struct {
 	fastest time.Duration // shortest time from a write until its first exchange was answered
 	slow    int           // number of slow round trips in a row
 
-	// One write at a time is measured.
+	// These fields describe the write whose round trip is being measured. There is at most one such write at a time.
 	sampleStart int64     // offset at which that write begins
 	sampleTime  time.Time // zero if no write is being measured
 
@@ -25,7 +28,7 @@ type pacing struct {
 
 const (
 	slowFactor = 3 // a round trip is slow if it takes more than this multiple of the fastest one
-	slowInARow = 3 // one slow round trip may just have had a large value
+	slowInARow = 3 // slow round trips in a row that mark the node as busy; a single one may be due to a large value
 
 	// maxPause limits the delay of a write.
 	maxPause = time.Millisecond
@@ -39,8 +42,9 @@ func newPacing(p *peeker) *pacing {
 	return &pacing{fastest: maxTimeout, resume: make(chan struct{}, 1), timer: time.NewTimer(maxTimeout)}
 }
 
-// noteWrite is called before the segment s is written at the given offset. A segment with withdrawn requests is not
-// measured, because they get no reply.
+// noteWrite is called before the segment s is written at the given offset. It starts to measure a round trip, unless a
+// measurement is already running. It skips a segment from which cancelled requests were removed, because those
+// requests get no reply.
 func (p *pacing) noteWrite(s *segment, offset int64) {
 	if p.sampleTime.IsZero() && s.removedBytes == 0 {
 		p.sampleStart, p.sampleTime = offset, time.Now()

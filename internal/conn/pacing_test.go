@@ -13,7 +13,8 @@ import (
 
 var busyNode = []time.Duration{time.Millisecond, 4 * time.Millisecond, 4 * time.Millisecond, 4 * time.Millisecond}
 
-// connectPaced returns a paced connection that has seen the given round trips. One more request is unanswered.
+// connectPaced returns a connection with pacing, on which round trips of the given durations have already happened.
+// One further request has been sent and is not answered yet.
 func connectPaced(t *testing.T, roundTrips ...time.Duration) (*Conn, *conntest.Peer) {
 	c, p := connect(t, Options{})
 	c.pacing = newPacing(&peeker{tls: true})
@@ -65,7 +66,7 @@ func TestOnlySmallWritesToABusyNodeWait(t *testing.T) {
 func TestReplyEndsThePause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := connectPaced(t, busyNode...)
-		time.Sleep(busyNode[1]) // the node stays busy
+		time.Sleep(busyNode[1]) // make this round trip slow too, so that the node still counts as busy
 		start := time.Now()
 		a, b := submitAndWait(t, c, exchange("a")), submitAndWait(t, c, exchange("b"))
 		require.False(t, c.HasWritten(a.x))

@@ -14,8 +14,8 @@ const (
 	closedByNode
 )
 
-// A peeker looks at the socket of a connection without reading from it. It must not be used
-// concurrently.
+// A peeker checks whether a socket has unread bytes or was closed by the node, without consuming any bytes. It must
+// not be used concurrently.
 type peeker struct {
 	tls   bool // TLS is used: its buffers may hold bytes that are no longer in the socket
 	raw   syscall.RawConn
@@ -38,8 +38,8 @@ func newPeeker(nc net.Conn) *peeker {
 	return nil
 }
 
-// HasSocket reports whether nc has a socket, or is a TLS connection over a socket. The buffers
-// of a socket accept a small Write before the node reads.
+// HasSocket reports whether nc has a socket, or is a TLS connection over a socket. If so, a small Write does not
+// block, because the socket buffers it until the node reads.
 func HasSocket(nc net.Conn) bool { return newPeeker(nc) != nil }
 
 func peekerAt(raw syscall.RawConn, tls bool) *peeker {

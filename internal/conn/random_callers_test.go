@@ -188,7 +188,7 @@ func (m *model) checkPeer() {
 		}
 	}
 	slices.SortFunc(ran, func(a, b *attempt) int { return at[a.ids[0]] - at[b.ids[0]] })
-	earliest := math.MaxInt // earliest end of Submit, among the requests that were executed later
+	earliest := math.MaxInt // smallest value of `ended` among the attempts that the peer executed after `a`
 	for _, a := range slices.Backward(ran) {
 		require.Less(m.t, a.began, earliest, "%s was executed out of order", a.ids[0])
 		earliest = min(earliest, a.ended)
@@ -271,7 +271,7 @@ func (c *caller) waitLater() {
 	}
 }
 
-// size returns a random length. Most lengths are tiny, but a few lengths may be up to the parameter `large`.
+// size returns a random length. Most lengths are tiny, but a few are large. The parameter `large` is the upper limit.
 func (c *caller) size(large int) int {
 	switch n := c.r.IntN(100); {
 	case n < 85:

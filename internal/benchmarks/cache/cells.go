@@ -13,7 +13,7 @@ const (
 	roomy, tight = 2000, 10
 )
 
-// A cell is one workload.
+// A cell is one benchmark workload, such as "hit" or "zipf" in the package comment.
 type cell struct {
 	name       string
 	callers    int
@@ -79,12 +79,12 @@ func memory(b *bench, c client, callers int) (result, error) {
 func heap() float64 {
 	var m runtime.MemStats
 	runtime.GC()
-	runtime.GC() // empties each sync.Pool
+	runtime.GC() // a sync.Pool releases its objects only in the second collection
 	runtime.ReadMemStats(&m)
 	return float64(m.HeapAlloc)
 }
 
-// zipf returns a workload in which the given percentage of the calls are writes.
+// zipf returns a workload that picks keys with a Zipf distribution. The given percentage of the calls are writes.
 func zipf(percent int) func(*bench, client, int) (result, error) {
 	return func(b *bench, c client, callers int) (result, error) { return mixed(b, c, callers, percent) }
 }

@@ -17,7 +17,8 @@ type client struct {
 	close func()
 }
 
-// A kind opens the clients of one library. The cache size is the total for all masters, or 0 for no cache.
+// A kind is one of the compared client libraries. Its function `open` returns a new client. The parameter `bytes` is
+// the total cache size for all masters, or 0 for no cache.
 type kind struct {
 	name string
 	open func(ctx context.Context, masters []string, bytes int) (client, error)

@@ -39,8 +39,8 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	// Simulate the other data of a service. Without it, a client that wastes memory would have an unfair advantage,
-	// because a larger heap is garbage-collected less often.
+	// Allocate 64 MiB to simulate the other data of a real service. Without this memory, a client that wastes memory
+	// would have an unfair advantage, because a larger heap is garbage-collected less often.
 	otherData := make([]byte, 64<<20)
 	if err := run(ctx, os.Stdout, *rounds, *keys, only); err != nil {
 		log.Fatal(err)
@@ -81,8 +81,8 @@ func run(ctx context.Context, out io.Writer, rounds, keys int, only *regexp.Rege
 	return nil
 }
 
-// overhead compares the processor time with and without the cache in each round. It returns the median and the
-// quartiles of the differences.
+// overhead computes, for each round, by how many percent the cache raises the client's processor time. It returns the
+// median and the quartiles of these percentages as text.
 func overhead(with, without []result) string {
 	if len(without) == 0 {
 		return ""

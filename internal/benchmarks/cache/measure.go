@@ -61,7 +61,7 @@ func (b *bench) run(c cell, k kind) (result, error) {
 	return c.run(b, opened, c.callers)
 }
 
-// reset writes all keys. This also makes the servers forget which keys earlier clients have read.
+// reset writes all keys. The writes also end the tracking (CLIENT TRACKING) of these keys for earlier clients.
 func (b *bench) reset() error {
 	c, err := slotmesh.New(b.whole, slotmesh.Options{Addrs: b.cluster.Masters()})
 	if err != nil {

@@ -115,8 +115,8 @@ func addToPipeline(ctx context.Context, pipe redis.Pipeliner, c PipelineCommand,
 	}
 }
 
-// valueSize returns the size of the value in a reply. For a reply without a value it returns the expected size
-// `want`, so that the size check passes.
+// valueSize returns the size of the value in a reply to GET or HGETALL. Other replies have no value to check. For them
+// it returns `want`, the expected size, so that the caller's comparison succeeds.
 func valueSize(reply redis.Cmder, want int) int {
 	switch reply := reply.(type) {
 	case *redis.StringCmd:

@@ -47,8 +47,8 @@ func newCounters(callers int) []countersByShard {
 	return counters
 }
 
-// observedKey returns the key to which the observer writes. It is in the last slot of the shard.
-// This slot has no counter and never moves.
+// observedKey returns the key to which the observer writes, to test whether a shard accepts writes. The key is in the
+// last slot of the shard. This slot has no counter and never moves.
 func observedKey(shard int) string {
 	return fmt.Sprintf("{%s}:faults:observed", hashtag.ForSlot(uint16(firstSlot(shard+1)-1)))
 }

@@ -18,8 +18,8 @@ import (
 // kindOf classifies an error for the statistics. It returns the cause if known, or else the error text without
 // numbers. For a timeout it returns "deadline" or "deadline after <cause>".
 //
-// A circuit breaker error counts as a timeout only if the call's own context has expired. A timeout inside that error
-// may come from an earlier probe.
+// The error of an open circuit breaker may wrap the timeout of an earlier health check. So this error counts as a
+// timeout only if `expired` is true, which means that the call's own context has ended.
 func kindOf(err error, expired bool) string {
 	text := err.Error()
 	cause := causeOf(err, text)

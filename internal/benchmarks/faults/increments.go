@@ -27,9 +27,9 @@ type incrementHistory struct {
 	rollbacks  []rollback
 }
 
-// rollback describes a decrease of the counter: a later value was lower than an acknowledged value.
+// rollback records that a counter went backwards: it was seen with a lower value than an earlier INCR had returned.
 type rollback struct {
-	value int64 // the acknowledged value
+	value int64 // the value that the earlier INCR had returned
 	lost  int64 // number of increments that were missing afterwards
 }
 
@@ -50,8 +50,8 @@ func (h *incrementHistory) addUnknown() {
 	h.unresolved++
 }
 
-// observe checks a new value of the counter against the last known value. Only increments with an unknown outcome can
-// justify a difference.
+// observe compares a new value of the counter with the last known value. A decrease is recorded as a rollback. An
+// increase is explained by increments with an unknown outcome as far as possible, and the rest counts as doubled.
 func (h *incrementHistory) observe(value int64) {
 	added := value - h.value
 	if added < 0 {

@@ -16,7 +16,7 @@ func printMarkdown(w io.Writer, results []*result) {
 	printFullTable(w, results)
 }
 
-// shortRows are the rows of the short table. A row with several test cases has several values.
+// shortRows are the rows of the short table. If a row lists several test cases, it shows one value for each of them.
 var shortRows = []struct {
 	title     string
 	testCases []string

@@ -33,7 +33,7 @@ func runInNamespace(ctx context.Context, args []string, stdout, stderr io.Writer
 		UidMappings: []syscall.SysProcIDMap{{HostID: os.Getuid(), Size: 1}},
 		GidMappings: []syscall.SysProcIDMap{{HostID: os.Getgid(), Size: 1}},
 		Pdeathsig:   syscall.SIGKILL,
-		Setpgid:     true, // otherwise ^C would reach the child twice: directly and by cmd.Cancel
+		Setpgid:     true, // otherwise ^C would reach the child twice: from the terminal and through cmd.Cancel
 	}
 	if err := cmd.Start(); err != nil {
 		return 0, err

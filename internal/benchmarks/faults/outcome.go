@@ -52,8 +52,9 @@ func (t *trial) outcome(n increments) outcome {
 	return o
 }
 
-// lastErrorIn returns the time from the recovery of the affected shard to the end of its last failed call. The result
-// is negative if the call ended before the shard was writable again.
+// lastErrorIn returns when the last failed call to the affected shard ended, in seconds after the shard became
+// writable again. The result is negative if the call ended before that. It may also be the special value noError or
+// stillFailing.
 func (l *callLog) lastErrorIn(p phase) float64 {
 	last := noError
 	for _, f := range l.failures {

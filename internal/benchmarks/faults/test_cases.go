@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// testCase is a scenario with pinned or unpinned callers.
+// testCase combines a scenario with one kind of callers: pinned (each caller uses only one shard) or unpinned.
 type testCase struct {
 	scenario scenario
 	pinned   bool

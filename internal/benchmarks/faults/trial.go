@@ -104,17 +104,18 @@ func (t *trial) nodes() (nodes [shards][]string) {
 	return nodes
 }
 
-// fault describes a fault and the shard that it affects, the victim.
+// fault describes a fault, and says which shard it affects.
 type fault struct {
 	shard int
 	// excluded is the address of the node that the scenario removes. Writes to this node are ignored when the trial
 	// checks whether the shard is writable again.
 	excluded string
 	quiet    time.Duration // the phase ends after this time without failed calls; 0: defaultQuiet
-	// do causes the fault. By default, the outage is measured until the first successful write after `do` starts.
+	// The function `do` causes the fault. By default, the outage ends with the first successful write that began after
+	// `do` was called.
 	//
-	// If the fault is delayed, writes still succeed at first. `do` must then call inEffect when the fault begins, so
-	// that earlier writes are ignored.
+	// Some faults take effect with a delay, so writes still succeed at first. In that case, `do` must call inEffect
+	// when the fault takes effect. Earlier writes are then ignored.
 	do func(ctx context.Context, inEffect func()) error
 }
 
@@ -152,8 +153,8 @@ func (t *trial) waitWritable(ctx context.Context, f fault, since time.Duration) 
 	return 0, fmt.Errorf("nobody could write to shard %d for %v", f.shard, maxOutage)
 }
 
-// waitQuiet waits for a period of length `quiet` without failed or hanging calls. The time limit is the flag -after,
-// multiplied by quiet/defaultQuiet.
+// waitQuiet waits until no call has failed for the duration `quiet`, and no call hangs. It gives up after the time set
+// by the flag -after. If `quiet` differs from defaultQuiet, this time limit is scaled by the same factor.
 func (t *trial) waitQuiet(ctx context.Context, from, quiet time.Duration) error {
 	limit := time.Duration(float64(t.after) * quiet.Seconds() / defaultQuiet.Seconds())
 	for now := t.now(); now < from+limit; now = t.now() {

@@ -9,7 +9,7 @@ import (
 // caller makes the calls of one goroutine during one time slice.
 type caller func(counter *counter) error
 
-// calls is a set of n prepared calls. The function `do` makes the call with the index i.
+// The type `calls` is a set of n prepared calls. Its function `do` makes the call with the index i.
 type calls struct {
 	n  int
 	do func(ctx context.Context, i int) error
@@ -18,8 +18,8 @@ type calls struct {
 // callTimeout is so long that no call reaches it. Callers still set a deadline, because real programs do.
 const callTimeout = time.Minute
 
-// closedLoop returns a caller that starts a random call as soon as the previous call has returned. It makes at least
-// one call.
+// closedLoop returns a caller that makes randomly chosen calls, one after the other without a pause. The caller makes
+// at least one call.
 func (p calls) closedLoop(c Cell) caller {
 	return func(counter *counter) error {
 		timeEvery := c.latencyInterval()

@@ -91,7 +91,7 @@ func (c Cell) latencyInterval() int {
 }
 
 // Window returns how long to measure the cell in each round. Normally this is the duration `base`. Some cells would
-// make too few calls in that time for useful statistics, so they get a multiple of it.
+// make too few calls in that time for useful statistics, so they get a multiple of `base`.
 func (c Cell) Window(base time.Duration) time.Duration {
 	switch {
 	case c.bytesInFlight() > 8*megabyte || c.OpenLoop:

@@ -8,12 +8,12 @@ import (
 	"github.com/slotmesh/slotmesh/internal/benchmarks/clients"
 )
 
-// Client is a client in one configuration.
+// Client is one of the compared client libraries, with a fixed set of options.
 type Client struct {
 	Name string
 	// Peer is set for the clients of other projects.
 	Peer bool
-	// Runs reports whether the configuration makes sense in a cell.
+	// Runs reports whether this client takes part in the given cell.
 	Runs func(Cell) bool
 
 	open func(ctx context.Context, config clients.Config) (runner, error)
@@ -21,7 +21,7 @@ type Client struct {
 
 // Names of clients that the reports treat in a special way.
 const (
-	// Slotmesh is the client of the working tree.
+	// Slotmesh is slotmesh as it is in the git working tree.
 	Slotmesh = "slotmesh"
 	// Released is the last release of slotmesh. Its worker must be built from the released commit, or it would measure
 	// the current code.
@@ -45,8 +45,8 @@ var Clients = []Client{
 
 func always(Cell) bool { return true }
 
-// suitsRueidis reports whether rueidis should run the cell. It need not run transactions and huge pipelines,
-// because there slotmesh is compared only with go-redis.
+// suitsRueidis reports whether rueidis should run the cell. It skips transactions and huge pipelines, because in those
+// cells slotmesh is compared only with go-redis.
 func suitsRueidis(c Cell) bool { return c.Command != "tx" && !(c.IsPipeline() && c.IsHuge()) }
 
 // hasCallsToCombine reports whether a client can gain from sending the calls of several callers together.

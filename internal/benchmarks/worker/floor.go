@@ -54,8 +54,8 @@ func (f *floor) close() {
 	}
 }
 
-// prepare returns one caller per node, each with several calls in flight. For a single-caller cell, it returns one
-// caller that uses all nodes.
+// prepare returns one caller for each node. Each of them simulates several of the cell's callers, by keeping several
+// calls in flight. If the cell has only one caller, prepare returns one caller that uses all nodes.
 func (f *floor) prepare(c Cell) ([]caller, error) {
 	names := c.Dataset().names()
 	for _, n := range f.nodes {

@@ -115,7 +115,7 @@ func (r *clientRunner) preparePipelines(c Cell, names []string, n int) (calls, e
 	if client, ok := r.client.(clients.PipelineClient); ok && c.Command == "pipeline" {
 		prepare = client.PreparePipeline
 	} else if client, ok := r.client.(clients.TransactionClient); ok {
-		prepare, keys = client.PrepareTransaction, 1 // a transaction must stay in one slot
+		prepare, keys = client.PrepareTransaction, 1 // derive all keys from one key, because a transaction must stay in one slot
 	} else {
 		return calls{}, cannotRun(c)
 	}

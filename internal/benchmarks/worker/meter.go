@@ -10,12 +10,12 @@ import (
 // Sample has the measurements of one time slice, or the medians of several time slices.
 type Sample struct {
 	Calls    float64       // number of calls that ended in the measurement window
-	Elapsed  time.Duration // length of the measurement window
+	Elapsed  time.Duration // length of the measurement window, the part of a time slice that is measured
 	PerSec   float64       // calls per second
 	P50, P99 time.Duration // median and 99th percentile of the latency
 	P999     time.Duration // 99.9th percentile of the latency
 	Memory   float64       // peak resident memory of the process since its start, in bytes; 0 if unknown
-	CPU      time.Duration // processor time for each call; 0 if unknown, or if goroutines spin
+	CPU      time.Duration // processor time for each call; 0 if unknown, or if Cell.Spin is set
 	Allocs   float64       // allocations for each call
 	Bytes    float64       // allocated bytes for each call
 }
@@ -27,8 +27,8 @@ type counter struct {
 	_     [48]byte // padding, so that the counters of two callers are in different cache lines
 }
 
-// addKeys records that n more keys are done. It counts keys instead of calls, because the baseline client "floor"
-// receives the replies to one call in several parts.
+// addKeys records that the replies for n more keys have arrived. It counts keys instead of calls, because the baseline
+// client "floor" receives the replies to one call in several parts.
 func (c *counter) addKeys(n int) { c.keys.Add(int64(n)) }
 
 // running reports whether the caller must continue.
@@ -94,8 +94,9 @@ func (m *meter) measureWindow(callers []caller) (Sample, error) {
 	}
 }
 
-// measureAllCalls measures from the start of the first call to the end of the last call. A fixed window would cut
-// through running calls, and would measure only a part of their work.
+// measureAllCalls measures from the start of the first call to the end of the last call. It is used for long calls.
+// With a fixed window, some calls would be only partly inside the window, and only a part of their work would be
+// measured.
 func (m *meter) measureAllCalls(callers []caller) (Sample, error) {
 	before := m.snapshot()
 	m.counting.Store(true)

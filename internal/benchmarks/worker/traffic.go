@@ -32,8 +32,8 @@ type TrafficReport struct {
 	Wrong        int64            // number of values that belong to another key or are too old
 }
 
-// traffic runs callers that write many keys and read many keys, in turn. Only one caller writes
-// each key, with increasing values. So every caller can check every value that it reads.
+// traffic runs callers that alternate between a multi-key write and a multi-key read. Each key is written by only one
+// caller, with increasing values. So every caller can check every value that it reads.
 type traffic struct {
 	client  clients.Client
 	written map[string]*atomic.Int64 // for each key, the number in the latest acknowledged value

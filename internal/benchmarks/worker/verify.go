@@ -8,8 +8,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/benchmarks/clients"
 )
 
-// verify writes a different value to each key and reads the values back. The first pass writes the keys one by
-// one, and the second writes them in one call. Each pass reads the keys in both ways.
+// verify writes a different value to each key and reads the values back. The first pass writes the keys one by one,
+// and the second writes them in one call. Each pass reads the keys both one by one and in one call.
 func verify(ctx context.Context, client clients.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

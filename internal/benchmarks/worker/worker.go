@@ -25,7 +25,7 @@ func IsWorker() bool { return os.Getenv(Env) != "" }
 // The end of standard input means that the parent process has ended or has closed this worker. Main then exits at
 // once, even during a request.
 func Main() {
-	signal.Ignore(os.Interrupt, syscall.SIGTERM) // the benchmarks receive these signals too, and then close the worker
+	signal.Ignore(os.Interrupt, syscall.SIGTERM) // the parent process receives these signals too, and then closes the worker
 	lines := make(chan []byte)
 	go func() {
 		in := bufio.NewScanner(os.Stdin)
@@ -98,7 +98,7 @@ func (w *worker) measure(r *MeasureRequest) (_ Response, err error) {
 		return err
 	})
 	if r.Cell.IsHuge() {
-		runtime.GC() // otherwise a long collection could run during the slice of the next client
+		runtime.GC() // collect now, or a long collection could disturb the measurement of the next client
 	}
 	return Response{Sample: &s}, err
 }

@@ -58,7 +58,7 @@ func run(args []string, out io.Writer) (err error) {
 	return os.WriteFile(*picture, draw(rows), 0o644)
 }
 
-// numbers returns the parser of a flag with a list of numbers.
+// numbers returns a function that parses a flag value such as "10,100" into *list.
 func numbers(list *[]int, least, most int) func(string) error {
 	return func(text string) error {
 		*list = nil

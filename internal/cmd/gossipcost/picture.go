@@ -14,7 +14,7 @@ const (
 	plotTop, plotHeight       = 40, 200
 )
 
-// colors can be told apart with the common kinds of colour blindness.
+// People with the common kinds of colour blindness can distinguish these colours.
 var colors = []string{"#d55e00", "#0072b2", "#009e73", "#cc79a7", "#e69f00"}
 
 // A panel plots one column of the table against the number of nodes.

@@ -22,8 +22,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/view"
 )
 
-// answers holds the output of --version and other flags that only print a text. Scripts depend on the version text
-// when they start a server.
+// answers maps flags such as --version to the text that the program prints for them. Scripts that start a server parse
+// the version text.
 var answers = map[string]string{
 	"--version": "Redis server v=7.0.15 (imitated by the refnode of slotmesh)",
 	"--help":    "Usage: refnode [redis.conf | -] [--option value]...",
@@ -95,8 +95,8 @@ func serve(ctx context.Context, cfg refnode.Config, logger *log.Logger) error {
 	return nil
 }
 
-// lockView keeps two processes from using the same nodes.conf, and thus the same node ID. It locks a separate
-// file, because nodes.conf is replaced on each change.
+// lockView takes a file lock, so that two processes cannot use the same nodes.conf, and thus the same node ID. It
+// locks a separate file, because nodes.conf is replaced on each change.
 func lockView(path string) (io.Closer, error) {
 	file, err := os.Create(path + ".lock")
 	if err != nil {
@@ -109,7 +109,7 @@ func lockView(path string) (io.Closer, error) {
 	return file, nil
 }
 
-// keepView makes the node read and write its nodes.conf.
+// keepView makes the node load its view of the cluster from nodes.conf, and save each change there.
 func keepView(cfg *refnode.Config, path string) error {
 	cfg.Bus.Save = func(text string) error { return replaceFile(path, text) }
 	text, err := os.ReadFile(path)

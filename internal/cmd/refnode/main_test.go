@@ -34,7 +34,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// Package realcluster, which was written for redis-server, starts and controls the program.
+// The test starts and controls the program with package realcluster, which was written for redis-server.
 func TestProgramStandsInForRedisServer(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("the test sends SIGTERM")

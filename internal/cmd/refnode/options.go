@@ -17,7 +17,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
-// ownDefaults has the options that the program handles itself. It passes all others to the node.
+// ownDefaults lists the options that this program handles itself, with their default values. All other options are
+// passed to the embedded node.
 var ownDefaults = map[string]string{
 	"port": "6379", "bind": "127.0.0.1", "dir": ".", "logfile": "", "requirepass": "",
 	"cluster-config-file": "nodes.conf", "cluster-port": "0",

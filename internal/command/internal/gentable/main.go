@@ -138,7 +138,7 @@ func texts(v any) []string {
 	return list
 }
 
-// fields converts a map in a RESP2 reply, which is a list of names and values.
+// fields converts a RESP2 list of alternating names and values to a Go map.
 func fields(v any) map[string]any {
 	list, m := v.([]any), map[string]any{}
 	for i := 0; i+1 < len(list); i += 2 {
