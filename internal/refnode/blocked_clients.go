@@ -31,7 +31,7 @@ type attempt func(r *request) (served bool)
 // served in the order in which they were blocked.
 type blockedClients struct {
 	byKey       map[string][]*blockedClient
-	changedKeys []string // keys that have changed since serveBlocked last ran; only keys with waiting clients
+	changedKeys []string // keys that clients wait for and that have changed since serveBlocked last ran
 	all         map[*blockedClient]struct{}
 }
 
@@ -105,7 +105,7 @@ func (n *Node) serveBlocked(now time.Time) {
 		n.blocked.changedKeys = n.blocked.changedKeys[1:]
 		for _, w := range slices.Clone(n.blocked.byKey[key]) {
 			if w.session.isGone() {
-				continue // the client has disconnected, so an element popped for it would be lost
+				continue // skip a disconnected client: its command would pop an element that nobody receives
 			}
 			r := request{node: n, session: w.session, args: w.args, spec: w.spec, keys: w.keys, now: now, mustNotBlock: true, isRetry: true, changedKey: key}
 			if w.attempt(&r) {
@@ -128,7 +128,7 @@ func (n *Node) unblock(w *blockedClient, reply []byte) bool {
 	}
 	w.session.blocked, w.session.lastAt = nil, n.now()
 	if w.session.getsPushes() {
-		w.session.out.holdPushes() // messages that are published from now on must be sent after the reply
+		w.session.out.holdPushes() // hold back new push messages, so that the client gets this reply first
 	}
 	close(w.done)
 	return true

@@ -24,7 +24,7 @@ var blockingHandlers = map[string]handler{
 	"xgroup|destroy": (*request).destroyGroup,
 }
 
-// popFirst runs a command like BLPOP: it pops an element from the first key that is not empty.
+// popFirst runs a command like BLPOP. It checks the keys in order, and pops an element from the first non-empty key.
 func (r *request) popFirst(kind, pop string) {
 	timeout, ok := r.timeout(len(r.args) - 1)
 	if !ok {

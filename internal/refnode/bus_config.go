@@ -64,8 +64,10 @@ func (cfg *Config) listen(ctx context.Context) (clients, peers net.Listener, err
 			return nil, nil, fmt.Errorf("open port %d for the cluster bus: %w", busPort, err)
 		}
 	}
-	// No suitable pair of ports was found, so use any two free ports. Some systems assign ports in ascending order, so
-	// every attempt may get a port above 55535. Such a port is too high to add BusPortOffset to it.
+	// No suitable pair of ports was found, so use any two free ports.
+	//
+	// This can happen on systems that assign ports in ascending order. There, every attempt may get a client port
+	// above 55535, and adding BusPortOffset to such a port exceeds 65535.
 	if peers, err = cfg.Bus.Network.Listen(ctx, cfg.Addr); err != nil {
 		return nil, nil, err
 	}
@@ -104,8 +106,9 @@ func (n *Node) BusPort() int { return portOf(n.bus.listener) }
 // ServeBusConn is like [Node.ServeConn], for the bus port. The node must have a bus.
 func (n *Node) ServeBusConn(conn net.Conn) { n.bus.driver.Serve(conn) }
 
-// Join makes the node start serving clients and dialling the other nodes at once, without the usual startup delay. The
-// caller must already have added all nodes of the cluster to the node's view. The node must have a bus.
+// Join skips the usual startup delay: the node immediately starts to serve clients and to dial the other nodes.
+//
+// Before calling Join, add all nodes of the cluster to the node's view. The node must have a bus.
 func (n *Node) Join() {
 	n.stepBus(func(m *bus.Machine) {
 		m.SkipDelays()
@@ -113,8 +116,8 @@ func (n *Node) Join() {
 	})
 }
 
-// Failover is like CLUSTER FAILOVER, but also accepts the mode [view.Handover], which the command does not offer. The
-// node must have a bus.
+// Failover is like CLUSTER FAILOVER. In addition to the modes of that command, it accepts [view.Handover]. The node
+// must have a bus.
 func (n *Node) Failover(ctx context.Context, mode view.FailoverMode) error {
 	if !n.acquireUnlessPaused(ctx.Done()) {
 		return ErrUnavailable

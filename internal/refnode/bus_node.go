@@ -95,8 +95,8 @@ func (n *Node) flushBus(changes view.Changes) {
 	out := n.machine().Flush(changes)
 	n.pauseForFailover(n.bus.machine.PausesWrites())
 	if err := n.saveView(); err != nil {
-		// Stop the node before other nodes learn of the unsaved change. If it kept running, it could send a vote, forget that
-		// vote in a restart, and vote again in the same epoch.
+		// Stop the node before other nodes learn of the unsaved change, because a restart would undo the change. For
+		// example, the node could send a vote, restart, and then vote a second time in the same epoch.
 		n.logEvent("stops, because it cannot save its cluster state: " + err.Error())
 		n.cancel()
 		n.cfg.OnShutdown(err)

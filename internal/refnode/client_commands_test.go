@@ -143,7 +143,7 @@ func TestClientKillByLocalAddress(t *testing.T) {
 	b.closed()
 }
 
-// An element that is pushed after the client was killed stays in the list.
+// A blocked client that was killed must not pop an element. If an element is pushed later, it must stay in the list.
 func TestKilledClientTakesNoElement(t *testing.T) {
 	inBubble(t, func(t *testing.T, s server, _ *Node) {
 		admin, p := s.dial(t), s.dial(t)

@@ -14,7 +14,7 @@ type killFilter struct {
 	user         *string
 	kind         string // type of the clients, such as "pubsub"
 	skipMe       bool
-	repliesCount bool // the reply is the number of killed clients; set if CLIENT KILL was called with options
+	repliesCount bool // reply with the number of killed clients instead of OK; set if CLIENT KILL has options
 }
 
 func (r *request) clientKill() {

@@ -10,7 +10,7 @@ import (
 var libraryHandlers = map[string]handler{
 	"client|setinfo":  (*request).clientSetInfo,
 	"client|no-touch": func(r *request) { r.switchFlag(&r.session.noTouch) },
-	"client|capa":     (*request).ok, // ignored: none of the capabilities that a client can announce has an effect in cluster mode
+	"client|capa":     (*request).ok, // only replies OK, because client capabilities have no effect in cluster mode
 }
 
 // A library holds the name and version of the client library, as set with CLIENT SETINFO.

@@ -17,8 +17,9 @@ func (s *session) skipsReply() bool {
 	return drop
 }
 
-// reset ends the effect of CLIENT REPLY OFF and SKIP, as RESET does. It does not cancel a SKIP for the current
-// command. So a RESET directly after CLIENT REPLY SKIP gets no reply.
+// reset does the part of RESET that concerns CLIENT REPLY: it turns replies on again.
+//
+// It leaves skipThis unchanged. So if RESET directly follows CLIENT REPLY SKIP, the reply to RESET is still skipped.
 func (s *replyMode) reset() { s.off, s.skipNext = false, false }
 
 // clientReply runs CLIENT REPLY. The commands CLIENT REPLY OFF and CLIENT REPLY SKIP have no

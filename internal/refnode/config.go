@@ -56,8 +56,8 @@ func (r *request) configGet() {
 	}
 }
 
-// matching returns the parameter names that match a pattern, ignoring case. If the pattern has no wildcards, the name
-// is spelled as in the pattern: for "MaxMemory" the result is "MaxMemory", not "maxmemory".
+// matching returns the parameter names that match a pattern, ignoring case. A pattern without wildcards keeps its own
+// spelling in the result: "MaxMemory" gives "MaxMemory", not "maxmemory".
 func matching(pattern string) []string {
 	lower := strings.ToLower(pattern)
 	if !strings.ContainsAny(pattern, "[*?") {

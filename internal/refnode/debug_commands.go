@@ -103,8 +103,8 @@ func (r *request) debugPopulate() {
 	r.ok()
 }
 
-// debugReload runs DEBUG RELOAD: it encodes every value in the RDB format and decodes it again. Values that
-// have become small enough return to their compact encoding.
+// debugReload runs DEBUG RELOAD: it encodes every value in the RDB format and decodes it again. As a side effect, a
+// collection that has shrunk enough gets its compact encoding (listpack or intset) back.
 func (r *request) debugReload() {
 	for _, key := range slices.Collect(r.node.keys.data.Keys()) {
 		payload, _ := r.node.dumpPayload(key)

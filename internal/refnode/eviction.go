@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// baseMemory is the memory usage that an empty node reports. If maxmemory is lower than this, the node is full even
-// without any keys. A real Redis server behaves the same way.
+// baseMemory is the memory usage that an empty node reports. As with a real Redis server, a maxmemory below this value
+// makes the node full even if it has no keys.
 const baseMemory = 1 << 20
 
 // usedMemory estimates the bytes that Redis would need for the data of this node.

@@ -161,8 +161,8 @@ func (n *Node) infoErrors(i *info) {
 	}
 }
 
-// infoKeyspace writes nothing if there are no keys: redis-cli uses this to recognize an empty
-// node.
+// infoKeyspace writes the Keyspace section of INFO. If there are no keys, the section must stay empty, because that is
+// how redis-cli recognizes an empty node.
 func (n *Node) infoKeyspace(i *info) {
 	if n.keys.count == 0 {
 		return

@@ -51,8 +51,8 @@ func (a Action) changesReply() bool { return a.Reset || a.Silent || a.Reply != n
 
 // changeReply applies the action to the reply. It returns false if the connection must be closed.
 //
-// An action that drops or replaces the reply clears all of s.out.pending. Before such an action, the caller must
-// therefore flush the replies to earlier requests.
+// If the action drops or replaces the reply, the caller must first flush the replies to earlier requests. Otherwise
+// those replies would be lost, because changeReply clears all of s.out.pending.
 func (s *session) changeReply(a Action) bool {
 	switch {
 	case a.Reset:

@@ -59,7 +59,8 @@ func TestExpiryTimeStaysWithKey(t *testing.T) {
 	})
 }
 
-// While the scan is running, other keys are added and removed.
+// SCAN must return every key that exists during the whole iteration, even if other keys are added and removed
+// meanwhile.
 func TestScanFindsEveryKeyThatStays(t *testing.T) {
 	s, _ := startNode(t, Config{})
 	p := s.dial(t)

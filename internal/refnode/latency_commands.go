@@ -61,8 +61,8 @@ func (r *request) latencyReset() {
 	r.int(int64(before - len(all)))
 }
 
-// selects reports whether the arguments of a LATENCY subcommand include any of the given names. A subcommand without
-// arguments selects all names.
+// selects reports whether a LATENCY subcommand asks for any of the given names. That is the case if one of the names
+// is an argument of the subcommand, or if the subcommand has no arguments.
 func (r *request) selects(names ...string) bool {
 	return len(r.args) == 2 || slices.ContainsFunc(r.args[2:], func(arg []byte) bool { return equalsAny(string(arg), names...) })
 }

@@ -37,7 +37,7 @@ func (r *request) refuseByLimits() (refusal string) {
 	n, tx := r.node, r.session.tx
 	if n.isFull() && !n.isBusy() {
 		n.evict()
-		if r.session.tracker == nil || len(r.out) == 0 { // do not send an invalidation ahead of a reply that is still buffered in r.out
+		if r.session.tracker == nil || len(r.out) == 0 { // if this client uses tracking and r.out still holds a reply, send the invalidations later, so that they do not overtake that reply
 			n.sendInvalidations()
 		}
 	}
@@ -64,7 +64,7 @@ func (r *request) needsMemory() bool {
 	return r.spec.Flags.Has(command.DenyOOM)
 }
 
-// These limits keep the node from using up the memory of the test, which runs in the same process. Redis has no
+// These limits protect the test process, in which the node runs, from running out of memory. Redis has no
 // corresponding parameters.
 const (
 	maxDataBytes   = 2 << 30

@@ -28,8 +28,8 @@ type migration struct {
 
 // migrate runs MIGRATE. It holds the node's lock the whole time, just as MIGRATE blocks the single thread of Redis.
 //
-// No other command can run in between, so clients of this node see all keys move at once. If the target does not
-// answer, the whole node is blocked until the timeout.
+// So the move is atomic for the clients of this node. But if the target does not answer, the whole node is blocked
+// until the timeout.
 func (r *request) migrate() {
 	m, refusal := r.migration()
 	if refusal != "" {
@@ -144,7 +144,7 @@ func (n *Node) sendKeys(m *migration) (replies []string, err error) {
 	conn, err := n.cfg.Network.Dial(ctx, m.addr)
 	switch {
 	case err != nil && ctx.Err() == nil:
-		return nil, errWriting // Redis connects asynchronously, so it reports a failed dial as a write error
+		return nil, errWriting // Redis reports a failed dial as a write error, because it notices the failure only at the first write
 	case err != nil:
 		return nil, errors.New("error or timeout connecting to the client")
 	}

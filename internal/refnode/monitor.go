@@ -21,7 +21,8 @@ func (r *request) monitor() {
 	}
 }
 
-// refuseMonitor rejects a data command from a monitor or a replica. Redis treats a monitor as a replica.
+// refuseMonitor rejects a data command if the client is a replica or has sent MONITOR. Both get the same error,
+// because Redis treats a MONITOR client as a replica.
 func (r *request) refuseMonitor() (refused bool) {
 	refused = (r.session.monitors || r.session.replica.online) && (r.spec.Flags.Has(command.ReadOnly) || heldWithWrites(r.spec))
 	if refused {

@@ -54,8 +54,8 @@ type Config struct {
 	// It must not block: to delay a request, set Delay or Until in the Action.
 	Intercept func(Request) Action
 
-	// OnTopologyChange is called when the node has changed its slots or its role by itself.
-	// The caller of Start should then send the new [Announcement] to the other nodes.
+	// OnTopologyChange is called when this node has won a failover, has started to follow a master, or has finished
+	// importing a slot. The code that started the node should then send the new [Announcement] to the other nodes.
 	// OnTopologyChange must not call methods of the node.
 	OnTopologyChange func()
 
@@ -228,8 +228,8 @@ func (n *Node) Close() error {
 		if n.bus != nil {
 			_ = n.bus.listener.Close()
 		}
-		// Close the client connections first. Once the context is canceled, writes no longer wait for replicas. If a client
-		// were still connected, it could get OK for a write that was never replicated.
+		// Close the client connections before canceling the context. After the cancellation, writes no longer wait for
+		// replicas. So a client that was still connected could get OK for a write that was never replicated.
 		n.sessions.close()
 		n.cancel()
 		n.goroutines.Wait()

@@ -32,8 +32,8 @@ func (n *Node) release() {
 	<-n.lock
 }
 
-// lockForever takes the lock of a closed node and never releases it, so that nothing can
-// change the node any more. A paused node is already locked.
+// lockForever takes the lock of a closed node and never releases it, so that nothing can change the node any more. If
+// the node is paused, Pause already holds the lock, so lockForever returns without waiting for it.
 func (n *Node) lockForever() {
 	n.retired.Store(true)
 	select {

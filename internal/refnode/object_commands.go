@@ -35,8 +35,11 @@ func onObject(run func(r *request, key string)) handler {
 	}
 }
 
-// objectRefCount runs OBJECT REFCOUNT. Like Redis, it reports small integers as shared objects, unless the
-// eviction policy tracks the usage of each key (LRU or LFU).
+// objectRefCount runs OBJECT REFCOUNT. The reply is normally 1.
+//
+// For a small integer the reply is math.MaxInt32, because Redis shares one object among all keys with that value. But
+// Redis does not share objects if maxmemory is set with an LRU or LFU policy, because each key then needs its own
+// usage data.
 func (r *request) objectRefCount(key string) {
 	const sharedIntegers = 10000
 	n, count := r.node, int64(1)

@@ -28,8 +28,8 @@ func memoryOrPercent(value string) (kept, problem string) {
 	return value, ""
 }
 
-// clamped returns a validator that first calls check. It then raises a number below `least` to `least`, and lowers a
-// number above `most` to `most`.
+// clamped returns a validator that validates a number with `check`, and then clamps the number to the range [least,
+// most].
 func clamped(check validator, least, most int64) validator {
 	return func(value string) (kept, problem string) {
 		if kept, problem = check(value); problem != "" {

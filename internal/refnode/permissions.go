@@ -74,8 +74,8 @@ func (r *request) refuseInScript() (refusal string) {
 	return ""
 }
 
-// namedDenial returns the error text for d, in the wording of versions newer than Redis 7.0. It returns "" if the node
-// uses the wording of Redis 7.0, or if the command is allowed.
+// namedDenial returns the error text for d as versions after Redis 7.0 phrase it. It returns "" if the command is
+// allowed, or if the node imitates Redis 7.0.
 func (r *request) namedDenial(d acl.Denial) string {
 	switch {
 	case d.Reason == acl.Allowed || !r.node.has(dialect.NamedDenials):

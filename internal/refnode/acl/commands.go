@@ -72,8 +72,8 @@ func (c *commandRules) set(spec *command.Spec, allowed bool) {
 
 // Commands returns the command rules as ACL GETUSER shows them.
 //
-// Redis 7.0 may show different rules with the same meaning. It does not keep the original rules, but rebuilds them
-// from the set of allowed commands.
+// The text can differ from that of Redis 7.0, although it has the same meaning. Commands returns the original rules,
+// whereas Redis 7.0 rebuilds the rules from the set of allowed commands.
 func (s *Selector) Commands() string {
 	first := "-@all"
 	if s.commands.all {

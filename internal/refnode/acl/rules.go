@@ -23,8 +23,10 @@ var flagRules = map[string]func(*User){
 	"clearselectors":        func(u *User) { u.Selectors = nil },
 }
 
-// apply applies one rule of ACL SETUSER to the user. The parameter `blank` holds the initial permissions of a new
-// selector. The rule "reset" also returns the user to these permissions.
+// apply applies one rule of ACL SETUSER to the user.
+//
+// The parameter `blank` holds the default permissions. A newly added selector starts with them, and the rule "reset"
+// restores them for the user.
 func (u *User) apply(rule string, blank Selector) error {
 	if strings.EqualFold(rule, "reset") {
 		*u = User{Name: u.Name, sanitizing: "sanitize-payload", Selector: blank}

@@ -129,10 +129,11 @@ func (c *conn) Read(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// tryRead reads without blocking.
+// tryRead reads without blocking. If it gets data, the caller must wait until the channel `after` is closed before it
+// processes the data.
 //
-// Once data has been read, epoll no longer reports it. So tryRead first records the arrival and then reads. It holds
-// the listener's lock during both steps.
+// The order of arrival must be recorded before the read, because epoll reports only unread data. tryRead holds the
+// listener's lock during both steps.
 func (c *conn) tryRead(p []byte) (n int, after <-chan struct{}, err error) {
 	l := c.listener
 	l.mu.Lock()
@@ -175,7 +176,7 @@ func (c *conn) Close() error {
 	return c.Conn.Close()
 }
 
-// SetLinger lets a caller reset the connection.
+// SetLinger calls [net.TCPConn.SetLinger]. Callers need this method to close the connection with a TCP reset.
 func (c *conn) SetLinger(seconds int) error { return c.Conn.(*net.TCPConn).SetLinger(seconds) }
 
 // NetConn returns the TCP connection.

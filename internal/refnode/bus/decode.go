@@ -108,7 +108,7 @@ func (d *decoder) require(valid bool) { d.invalid = d.invalid || !valid }
 func (d *decoder) take(n int) (field []byte) {
 	if n < 0 || n > len(d.rest) {
 		d.invalid = true
-		return make([]byte, slotsSize) // enough zeros for any fixed-size field; the slot bitmap is the largest
+		return make([]byte, slotsSize) // return zeros instead; slotsSize is enough, because no fixed-size field is larger
 	}
 	field, d.rest = d.rest[:n], d.rest[n:]
 	return field

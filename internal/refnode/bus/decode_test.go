@@ -12,7 +12,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/view"
 )
 
-// Package bussim tests the protocol, and package mixedcluster tests the wire format against real servers.
+// The tests in this file cover encoding, decoding and malformed packets. Package bussim tests the protocol, and
+// package mixedcluster tests the wire format against real servers.
 
 var idA, idB, idC = strings.Repeat("a", 40), strings.Repeat("b", 40), strings.Repeat("c", 40)
 

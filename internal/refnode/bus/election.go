@@ -3,7 +3,7 @@ package bus
 const (
 	electionDelay   = 500  // ms to wait before an election, so that the Fail message reaches all masters first
 	electionJitter  = 500  // maximum random extra delay, so that two replicas rarely ask for votes at the same time
-	rankDelay       = 1000 // extra delay for each other replica that has more data, so that the most up-to-date replica asks for votes first
+	rankDelay       = 1000 // extra delay for each replica that has more data than this node, so that the replica with the most data asks first
 	minElectionTime = 2000
 )
 
@@ -32,8 +32,9 @@ func (m *Machine) advanceFailover() {
 
 func (m *Machine) hasRecentData() bool {
 	s, contact := m.Settings, m.data.MasterContact()
-	// Subtract NodeTimeout from the age of the data. Detecting a failed master always takes that long, so this time
-	// must not count against the replica.
+	// The age of the data is the time since the last contact with the master, minus NodeTimeout. NodeTimeout is
+	// subtracted because it always takes that long to detect a failed master. Even a fully synchronized replica has
+	// had no contact for that long.
 	age := m.since(contact) - s.NodeTimeout
 	return s.ValidityFactor == 0 || contact != 0 && age <= s.ReplPingPeriod+s.NodeTimeout*s.ValidityFactor
 }
@@ -106,7 +107,7 @@ func (m *Machine) vote(candidate *peer, request *Message) {
 	case !m.me.IsMaster() || m.me.Slots() == 0:
 	case request.CurrentEpoch < m.view.CurrentEpoch():
 	case !known || !master.Fail && !request.Forced:
-	case !request.Forced && m.since(*votedAt) < 2*m.Settings.NodeTimeout: // refuse: a replica of this master recently got our vote and may have won
+	case !request.Forced && m.since(*votedAt) < 2*m.Settings.NodeTimeout: // refuse: we recently voted for a replica of this master, and that replica may have won
 	case m.view.NewerOwner(request.Sender.Slots, request.Sender.Epoch) != nil: // refuse: some of the slots have an owner with a higher epoch
 	case m.view.UseVote():
 		*votedAt = m.now

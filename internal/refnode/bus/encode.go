@@ -22,7 +22,7 @@ const (
 	idSize        = 40
 	ipSize        = 46
 	slotsSize     = len(view.SlotSet{})
-	unusedSize    = 32 // reserved header bytes, plus the field for a second client port, which embedded nodes do not use
+	unusedSize    = 32 // header bytes that embedded nodes do not use: the reserved bytes and the second client port
 )
 
 // These are the bits of the first byte of the message flags.

@@ -26,8 +26,8 @@ func (m *Machine) Tick() {
 
 // watchAll checks the health of the peers. It skips peers that have answered recently.
 //
-// The loop finds the time of each peer's pong in the slice m.calmSince, so it can skip a peer without loading the
-// peer's struct from memory. This makes simulations of large clusters much faster.
+// To decide which peers to skip, the loop reads only the slice m.calmSince. This is faster than loading each peer's
+// struct from memory, and it speeds up simulations of large clusters a lot.
 func (m *Machine) watchAll() {
 	var abandoned []*peer
 	m.suspects = m.suspects[:0]
@@ -89,8 +89,10 @@ func (m *Machine) watch(p *peer) {
 	}
 }
 
-// receivePong handles a Pong from p by clearing its PFAIL and FAIL flags. There is one exception: a master that has
-// slots keeps the FAIL flag for two node timeouts. This gives its replica time to finish the election.
+// receivePong handles a Pong from p by clearing the PFAIL and FAIL flags of p.
+//
+// There is one exception. If p is a master with slots, its FAIL flag is not cleared until the flag is two node
+// timeouts old. This gives a replica of p time to finish its election.
 func (m *Machine) receivePong(p *peer) {
 	p.PongReceived, p.PingSent = m.now, 0
 	if p.PFail || p.Fail && (p.Slots() == 0 || m.since(p.failedAt) > 2*m.Settings.NodeTimeout) {

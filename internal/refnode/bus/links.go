@@ -40,8 +40,8 @@ func (m *Machine) Accept(e *Endpoints) *Link {
 	return &Link{Created: m.now, Inbound: true, endpoints: e}
 }
 
-// Adopt creates the outbound link to a known node without dialling. The driver must already have the connection.
-// Simulations use Adopt to start with nodes that are already connected.
+// Adopt is for simulations that start with nodes that are already connected. It creates the outbound link to the known
+// node with the given ID, but produces no Dial action. The driver must provide the connection.
 func (m *Machine) Adopt(id string) *Link { return m.newLink(m.byID[id]) }
 
 func (m *Machine) newLink(p *peer) *Link {

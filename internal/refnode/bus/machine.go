@@ -50,8 +50,9 @@ type Data interface {
 // A Machine is one node's side of the cluster bus. It is not safe for concurrent use.
 type Machine struct {
 	Settings Settings // the driver may change them at any time
-	// Writing is set by the driver while a script runs. During that time, the replication offset is not final, because
-	// it does not include the script's writes yet.
+	// Writing must be set to true by the driver while a script runs. The replication offset does not include the
+	// script's writes yet. So while Writing is true, the node does not tell its replica that the offset is final (see
+	// Message.Paused).
 	Writing        bool
 	Sent, Received view.Messages // counters for CLUSTER INFO
 
@@ -67,7 +68,7 @@ type Machine struct {
 	// recently. It is reset to 0 when that peer is pinged or disconnected.
 	calmSince []int64
 	byID      map[string]*peer
-	banned    map[string]int64 // the nodes removed by CLUSTER FORGET, each with the time until which gossip must not add it again
+	banned    map[string]int64 // for each node removed by CLUSTER FORGET, when its ban ends; see banTime
 	suspects  []*peer          // the peers that were PFAIL at the last tick
 	ticks     int
 	round     int // sequence number of the latest gossip message; see peer.gossipRound
@@ -76,7 +77,7 @@ type Machine struct {
 	startedAt   int64 // when the node started; SkipDelays sets it to 0
 	minorityAt  int64 // when this node was last cut off from the majority
 	nextOrphans int64 // when to look for masters without replicas again
-	votedAt     int64 // when this node last voted for one of its own replicas
+	votedAt     int64 // when this node last voted for a replica that wants to replace this node
 	election    election
 	manual      manualFailover
 }
@@ -139,7 +140,8 @@ const (
 	maxRejoinDelay = 5000
 )
 
-// SkipDelays lets a master serve clients at once. The driver may call it if the view is certainly up to date.
+// SkipDelays cancels the time that a master waits before it serves clients, after startup or a network partition. The
+// driver may call it only if the view is known to be up to date.
 func (m *Machine) SkipDelays() { m.startedAt, m.minorityAt = 0, 0 }
 
 func (m *Machine) updateState() {

@@ -66,7 +66,7 @@ func (m *Machine) masterHasPaused(offset int64) {
 func (m *Machine) manualFailoverIsReady() bool {
 	f := &m.manual
 	f.ready = f.ready || f.masterPaused && f.masterOffset == m.data.Offset() && m.data.MasterContact() != 0
-	return f.ready && m.now <= f.endsAt // after endsAt the master accepts writes again, and a failover could lose those writes
+	return f.ready && m.now <= f.endsAt // a failover after endsAt could lose writes, because the master accepts writes again from then on
 }
 
 func (m *Machine) tickManualFailover() {

@@ -29,7 +29,7 @@ type peer struct {
 	orphanedAt    int64 // when this master was first seen without a working replica, or 0
 
 	meet          bool // the node was added with CLUSTER MEET, so send it Meet instead of Ping
-	wantsReplicas bool // this master should have a replica; if it has none, replica migration may give it one
+	wantsReplicas bool // this master is expected to have replicas, so replica migration may move a replica to it
 }
 
 func (m *Machine) track(n *view.Node) *peer {

@@ -14,7 +14,7 @@ const (
 	Publish            // carries a message sent with PUBLISH
 	VoteRequest        // a replica wants to replace its master
 	Vote               // a master agrees to a VoteRequest
-	Update             // corrects an outdated slot claim of the receiver: the node in Message.Subject owns the slots with a higher epoch
+	Update             // answers an outdated slot claim: the node in Message.Subject now owns the slots, with a higher epoch
 	FailoverStart      // a replica asks its master to pause writes
 	Module             // belongs to a Redis module, and is ignored
 	PublishShard       // carries a message sent with SPUBLISH
@@ -61,7 +61,8 @@ func addressOf(n *view.Node) Address { return Address{n.IP, uint16(n.Port), uint
 type Message struct {
 	Type Type
 
-	// Each message describes its sender. A replica sends the config epoch and the slots of its master.
+	// Sender describes the node that sent the message. If that node is a replica, the config epoch and the slots are
+	// those of its master.
 	Sender       Claim
 	Address      Address // if the IP is empty, the receiver uses the remote IP of the connection
 	Flags        Flags

@@ -65,8 +65,8 @@ var eventTexts = [...]string{
 	Follows:       "replicates %[1]s",
 }
 
-// String describes the event as a sentence without a subject. To complete the sentence, put the name of the reporting
-// node in front.
+// String describes the event. The text has no subject: to get a full sentence, put the name of the node that reported
+// the event in front.
 func (e Event) String() string {
 	return fmt.Sprintf(eventTexts[e.Kind], net.JoinHostPort(e.About.IP, strconv.Itoa(int(e.About.Port))), e.Epoch)
 }

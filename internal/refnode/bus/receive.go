@@ -41,8 +41,9 @@ func (m *Machine) learnAddresses(e *Endpoints, sender *peer, msg *Message) {
 
 func (m *Machine) receiveFrom(sender *peer, l *Link, msg *Message) {
 	sender.heardAt = m.now
-	// A Pong on the outbound link may increase the stored replication offset of the sender, but never decrease it. The
-	// Pong could be outdated, because a newer message may already have arrived on the inbound link.
+	// Store the sender's replication offset, unless it may be outdated. A message on the outbound link is a Pong, and
+	// a newer message on the inbound link may have overtaken that Pong. So accept the offset from the outbound link
+	// only if it is higher than the stored offset.
 	if l.Inbound || msg.Offset > sender.Offset {
 		sender.Offset = msg.Offset
 	}
@@ -74,8 +75,8 @@ func (m *Machine) receiveHeartbeat(sender *peer, l *Link, msg *Message) {
 	sender.NoFailover, sender.Hostname = msg.Flags.hasAny(flagNoFailover), msg.Hostname
 	if !m.isOvertaken(sender, msg) {
 		if sender.Slots() > 0 && msg.MasterID != "" {
-			// After a failover, the demoted master's message may arrive before any message from the new master. Give
-			// the slots to the new master now, so that they are not unassigned in the meantime.
+			// The sender was a master and is now a replica, so a failover has happened. Assign the sender's slots to
+			// its new master now. Otherwise the slots would have no owner until a message from the new master arrives.
 			m.receiveUpdate(Claim{msg.MasterID, msg.Sender.Epoch, msg.Sender.Slots})
 		}
 		m.view.RaiseConfigEpoch(sender.Node, msg.Sender.Epoch)

@@ -6,13 +6,15 @@ import (
 )
 
 const (
-	// orphanDelay is how many milliseconds a master must be without replicas before it counts as orphaned. The delay is
-	// needed after a failover, when the replicas have not yet switched to the new master.
+	// orphanDelay is how many milliseconds a master must be without replicas before it counts as orphaned. Without the
+	// delay, a newly promoted master would count as orphaned, because the other replicas need some time to switch to
+	// it.
 	orphanDelay    = 5000
 	orphanInterval = 1000
 )
 
-// followChain makes this replica follow its master's master, if its master has become a replica.
+// followChain avoids chains of replicas. If this node's master A has become a replica of B, this node also becomes a
+// replica of B.
 func (m *Machine) followChain() {
 	if master := m.master(); master != nil && master.IsReplica() {
 		if next := m.byID[master.MasterID]; next != nil && next.IsMaster() {
@@ -21,7 +23,7 @@ func (m *Machine) followChain() {
 	}
 }
 
-// hasReplica reports whether there is a replica of any master for which of(masterID) returns true.
+// hasReplica reports whether any of the selected masters has a replica. The function `of` selects masters by their ID.
 func (m *Machine) hasReplica(of func(masterID string) bool) bool {
 	return m.me.IsReplica() && of(m.me.MasterID) ||
 		slices.ContainsFunc(m.peers, func(p *peer) bool { return p.IsReplica() && of(p.MasterID) })
@@ -60,7 +62,8 @@ func (m *Machine) migrateToOrphan() {
 	}
 }
 
-// isSpare reports whether the master of this node has enough reachable replicas without this node.
+// isSpare reports whether this replica could leave its master. That is the case if the master has enough other
+// reachable replicas.
 func (m *Machine) isSpare() bool {
 	others := 0
 	for _, p := range m.peers {

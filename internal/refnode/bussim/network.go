@@ -93,8 +93,8 @@ func (s *Sim) deliverDue() {
 	}
 }
 
-// deliverHeld delivers the packets that were held back by Cut or Pause. If the sender has closed the connection in
-// the meantime, the packets are dropped about half of the time.
+// deliverHeld delivers the packets that were held back by Cut or Pause. If the sender of a packet has closed the
+// connection in the meantime, that packet is dropped with a probability of about 50%.
 func (s *Sim) deliverHeld() {
 	held := s.held
 	s.held = nil

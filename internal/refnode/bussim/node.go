@@ -19,8 +19,8 @@ type Node struct {
 	Machine *bus.Machine // nil while the node is down
 	Address bus.Address
 
-	// Shard says whose data the node holds. For example, 2 means the data that master 2 held at the start of the
-	// simulation. Shard is -1 if the node does not hold the data of any original master.
+	// Shard identifies the shard whose data the node holds, or is -1 if the node holds the data of no shard. Shard i
+	// is the shard whose master was Sim.Nodes[i] at the start of the simulation.
 	Shard int
 
 	sim       *Sim

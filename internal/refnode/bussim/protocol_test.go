@@ -145,9 +145,9 @@ func TestCandidateWithOutdatedSlotsGetsNoVotes(t *testing.T) {
 
 // This test shows a limitation of the protocol: failovers can undo a slot move.
 //
-// A witness is a master that knows about the move. Here only some masters are witnesses, and their replicas have
-// missed the move. A replica does not learn of the move when it is promoted. So the cluster forgets the move when
-// these replicas replace the witnesses.
+// Some masters know about the move. The test calls them witnesses. Their replicas have missed the move, and a replica
+// does not learn of the move by being promoted. So when these replicas replace the witnesses, the cluster forgets the
+// move.
 func TestMoveIsUndoneIfItsWitnessesAreReplaced(t *testing.T) {
 	s := New(Config{Masters: 5, Replicas: 1, NodeTimeout: timeout})
 	witness, source, target := 2, 3, 4

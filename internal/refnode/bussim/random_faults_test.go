@@ -29,7 +29,7 @@ type story struct {
 
 	writers map[uint64][]writer // the masters that have accepted writes in each config epoch
 	votes   map[vote]bool
-	shardOf map[uint16]int // for each slot, the Node.Shard that its owner must have
+	shardOf map[uint16]int // for each slot, the shard that is expected to own it; see Node.Shard
 	masters []*Node        // the newest master of each shard
 
 	promotions  int
@@ -107,8 +107,10 @@ func tell(t *testing.T, seed uint64) *story {
 	return s
 }
 
-// moveSlot moves a slot between two random masters. It first isolates a replica of one of them, so that this replica
-// misses the move. moveSlot returns as soon as a majority of the masters know the new owner.
+// moveSlot moves a slot between two random masters, and returns as soon as a majority of the masters know the new
+// owner.
+//
+// Before the move, it isolates a replica of the source or of the target, so that this replica misses the move.
 func (s *story) moveSlot() {
 	order := s.choose.Perm(s.cfg.Masters)
 	from, to := s.Nodes[order[0]], s.Nodes[order[1]]
@@ -189,11 +191,11 @@ func (s *story) checkStep(n *Node, out bus.Output) {
 	}
 }
 
-// replaceWitness records the given node as the new master of its shard.
+// replaceWitness records the given node as the new master of its shard. It also stops checking the owner of a slot if
+// this failover may undo the slot's move.
 //
-// The old master may have known about a slot move between two other shards, which the new master has missed. A move is
-// safe only while a majority of the masters know about it. If that majority is lost, the test stops checking the owner
-// of the slot. See TestMoveIsUndoneIfItsWitnessesAreReplaced.
+// A slot move is safe only while a majority of the masters know about it. A failover can break that majority, because
+// the new master may have missed a move that the old master knew about. See TestMoveIsUndoneIfItsWitnessesAreReplaced.
 func (s *story) replaceWitness(promoted *Node) {
 	s.masters[promoted.Shard] = promoted
 	for slot, shard := range s.shardOf {

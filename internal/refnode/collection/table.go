@@ -17,7 +17,7 @@ type Table[V any] struct {
 
 	// The following fields are set by the code that uses the table, not by the table itself. Clone copies them.
 	Sorted bool  // the names are integers in ascending order
-	Due    int64 // no value expires before this time; 0 if the values have no expiry times
+	Due    int64 // a lower bound for the expiry times of the values; 0 if no value expires
 
 	// SizeOf, if not nil, returns the size of a value in bytes.
 	SizeOf func(V) int
@@ -124,10 +124,10 @@ func (t *Table[V]) renumber(from int) {
 }
 
 // Scan returns up to `count` names and the next cursor. As with SCAN, an iteration starts and ends with cursor 0. A
-// compact table returns all names at once.
+// compact table returns all names in one call.
 //
-// Deleting a name during an iteration never causes another name to be missed. The cursor moves from high positions
-// to low ones, and Delete only moves names to lower positions.
+// It is safe to delete names during an iteration: no other name will be missed. Scan visits the positions from high to
+// low, and Delete moves names only to lower positions. So an unvisited name never moves into the visited part.
 func (t *Table[V]) Scan(cursor, count uint64) (names []string, next uint64) {
 	if t == nil || t.Compact {
 		return t.Names(), 0

@@ -9,7 +9,7 @@ import (
 // UsedKeys returns the keys of a request, for the permission check. Channels are not included. Call it on the Spec
 // that Find returned for the request.
 //
-// For a malformed request, UsedKeys and [Spec.Keys] can return different keys.
+// If the request is malformed, the result can differ from that of [Spec.Keys].
 func (s *Spec) UsedKeys(args [][]byte) []Key {
 	return slices.DeleteFunc(s.listKeys(args), func(k Key) bool { return k.flags.has(NotKey) })
 }

@@ -11,8 +11,8 @@ func sortKeys(args [][]byte, dst []Key) []Key {
 		case equalFold(args[i], "get"), equalFold(args[i], "by"):
 			i++
 		case equalFold(args[i], "store") && i+1 < len(args):
-			// As in Redis, the loop does not skip the destination key. If the key is named like an option, such as "limit",
-			// the next iteration parses it as that option.
+			// The destination key is deliberately not skipped, to match Redis. So in "STORE limit", the next iteration
+			// also parses the key "limit" as the option LIMIT.
 			store = i + 1
 		}
 	}

@@ -55,8 +55,8 @@ func (t *Table) unknown(args [][]byte) error {
 	return requestErrorf("unknown command '%s', with args beginning with: %s", truncate(args[0], maxShown), list)
 }
 
-// maxShown limits how many bytes of a request are quoted in an error message. A command name is cut at exactly this
-// length. The quoted arguments together may be slightly longer.
+// maxShown limits how many bytes of a request are quoted in an error message. It applies separately to the command
+// name and to the list of arguments. The list can exceed the limit by a few bytes, because of its quotation marks.
 const maxShown = 128
 
 // truncate limits arg to the given number of bytes, for use in an error message. It also cuts arg at the first

@@ -64,7 +64,7 @@ func TestErrorsMatchServer(t *testing.T) {
 		line("cluster|slots"), line("CLUSTER|SLOTS x"), line("cluster slots|x"), line("get|"), line("|"),
 		request(long, long), request(long), request("cluster", long), request(long[:128], "a"), request("get "), request(" get", "k"),
 		request("nope", long[:100], long[:100], "a"), request("nope", "a\r\nb", "\n"), request("no\r\npe"), request("\r\n", "\r\n"),
-		request("a\x00b", "c\x00d"), // "get\x00" is not tested: its result depends on the server's hash table
+		request("a\x00b", "c\x00d"), // "get\x00" is not tested, because the reply of Redis would depend on the layout of its command hash table
 		request("cluster", "\r\nx\x00y"), request("nope", "\x80\xff", "é"), request("GÉT", "k"), request("\u212a"+"EYS", "*"),
 	}
 	for n := 120; n < 132; n++ { // lengths near the limit at which the error text truncates the arguments

@@ -2,11 +2,13 @@ package command
 
 import "github.com/slotmesh/slotmesh/internal/resp"
 
-// AppendGetKeys appends the reply to COMMAND GETKEYS: the keys of the given request, or an error. The request must
-// not be empty; the arity check of GETKEYS ensures this.
+// AppendGetKeys appends the reply to COMMAND GETKEYS: the keys of the given request, or an error. The request must not
+// be empty; the arity check of GETKEYS ensures this.
 //
-// As in Redis, these are not always the keys used for redirections. Unlike [Spec.Keys], GETKEYS omits channels and
-// follows the order of the KeySpecs. The two also treat malformed requests differently.
+// As in Redis, the keys can differ from those that [Spec.Keys] returns for redirections:
+//   - GETKEYS omits channels.
+//   - GETKEYS lists the keys in the order of the KeySpecs.
+//   - GETKEYS can find different keys in a malformed request.
 func (t *Table) AppendGetKeys(dst []byte, request [][]byte) []byte {
 	keys, problem := t.getKeys(request)
 	if problem != "" {

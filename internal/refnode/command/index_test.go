@@ -8,8 +8,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The test pauses writes and checks which commands the server delays. It must delay only writes and other commands
-// that may be replicated. Nothing is executed, because the commands are only queued in a transaction.
+// The test checks the flag MayReplicate against a real server, using CLIENT PAUSE WRITE. Of the commands that are not
+// writes, the server must delay exactly those that have the flag.
+//
+// The commands are only queued in a transaction, so none of them is executed.
 func TestMayReplicateMatchesServer(t *testing.T) {
 	s := startServer(t)
 	addr := s.conn.RemoteAddr().String()
@@ -47,7 +49,8 @@ func endsTransaction(s *Spec) bool {
 	return slices.Contains([]string{"exec", "discard", "multi", "watch", "quit", "reset"}, s.Name)
 }
 
-// The lookup copies a command name into a buffer of maxName bytes, so it could not find a longer name.
+// Table.lookup copies a command name into a buffer of maxName bytes. A command with a longer name would never be
+// found.
 func TestMaxNameFitsEveryCommand(t *testing.T) {
 	longest := ""
 	for _, s := range all() {

@@ -75,8 +75,8 @@ func keyFinderOf(s *Spec) keyFinder {
 	return keyFinders[s.Name]
 }
 
-// rangeKeys returns the keys at the positions given by s.First, s.Last and s.Step. Each key gets its flags from the
-// last KeySpec whose Index is not greater than the position of the key.
+// rangeKeys returns the keys at the positions given by s.First, s.Last and s.Step. The flags of a key come from the
+// nearest KeySpec that starts at or before the key.
 func (s *Spec) rangeKeys(args [][]byte, dst []Key) []Key {
 	if s.First == 0 {
 		return dst

@@ -102,8 +102,8 @@ func markedKeys(args [][]byte, keys []Key) []string {
 	return list
 }
 
-// If Find accepts a request, the request must be long enough to contain all fixed key positions. In a shorter
-// request, the index of a key would be out of range.
+// The shortest request that Find accepts must contain every key that has a fixed position. Otherwise Spec.Keys would
+// return an index that is out of range.
 func TestShortestRequestsContainTheirKeys(t *testing.T) {
 	for _, s := range all() {
 		if len(s.Subcommands) > 0 {
@@ -180,8 +180,9 @@ func wantReply(proto resp.Protocol, args [][]byte) string {
 	return string(Default().AppendReply(nil, proto, args))
 }
 
-// The test sends random requests to a server that has only half of the slots. The server's errors show which keys it
-// has found, and in which order.
+// The test sends random requests to a server that owns only half of the slots. The server's error for a request
+// depends on the slots of the keys and on their order. So the error shows whether the server has found the same keys
+// as Spec.Keys.
 //
 // Nothing is executed: the requests are queued in a transaction, which is then discarded.
 func TestKeysMatchServer(t *testing.T) {
@@ -241,8 +242,8 @@ func redirection(args [][]byte, s *Spec) string {
 
 func slotOf(key []byte) uint16 { return hashtag.Slot(string(key)) }
 
-// vocabulary contains numbers and command keywords. In [TestKeysMatchServer], about half of them hash to a slot that
-// the server owns.
+// vocabulary contains the words from which random requests are built: numbers and command keywords. The words also
+// serve as keys. About half of them hash to a slot that the server in [TestKeysMatchServer] owns.
 var vocabulary = []string{
 	"", "0", "1", "2", "3", "4", "-1", "+2", " 2", "2x", "02", "\t3", "99", "4294967298", "99999999999999999999", "-99999999999999999999", "9223372036854775809",
 	"AUTH2", "BY", "COUNT", "KEYS", "STOREDIST", "STREAMS", "Store", "OVERFLOW", "U8",

@@ -53,10 +53,11 @@ func (s *Spec) specifiedKeys(args [][]byte) (keys []Key, ok bool) {
 // notFound is the result of the method `begin` if the request does not contain the keyword.
 const notFound = -1
 
-// begin returns the index of the argument at which to start looking for keys, or 0 if the index is unknown.
+// begin returns the index of the argument at which to start looking for keys. It returns 0 if the index is unknown,
+// and notFound if the request does not contain k.Keyword.
 //
-// As in Redis, k.Keyword is not recognized in the last argument of the request. A backward search does not recognize
-// it in args[1] either.
+// As in Redis, the search for k.Keyword stops one argument early. A forward search ignores the last argument, and a
+// backward search ignores args[1].
 func (k *KeySpec) begin(args [][]byte) int {
 	if k.Keyword == "" {
 		return k.Index

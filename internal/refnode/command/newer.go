@@ -7,7 +7,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/dialect"
 )
 
-// additions are the commands that newer versions add or change. Most commands that the node cannot run are left out.
+// additions lists the commands that are new or changed in versions after Redis 7.0. The list is not complete: it omits
+// most of the commands that the node does not implement.
 var additions = []struct {
 	feature dialect.Feature
 	specs   []Spec

@@ -146,9 +146,8 @@ func (k *KeySpec) appendFind(dst []byte, proto resp.Protocol) []byte {
 	}
 }
 
-// appendSearch appends the beginning of a begin_search or find_keys field, which are parts of a key specification in
-// the reply to COMMAND. The caller must complete the field with name-value pairs. The parameter `bounds` is the number
-// of these pairs.
+// appendSearch starts a begin_search or find_keys field of a key specification, for the reply to COMMAND. Afterwards
+// the caller must append the name-value pairs of the field. The parameter `bounds` is the number of these pairs.
 func appendSearch(dst []byte, proto resp.Protocol, kind string, bounds int) []byte {
 	dst = proto.AppendMap(dst, 2)
 	dst = resp.AppendBulk(dst, "type")

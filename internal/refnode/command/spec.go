@@ -61,12 +61,18 @@ type KeySpec struct {
 	Keyword string
 	From    int
 
-	// Last is the position of the last key, counted from the first key. A negative Last counts from the end of the
-	// request. If Limit is 2, only the first half of the remaining arguments are keys.
+	// Last, Step and Limit describe a range of keys. Step is the distance between two keys.
+	//
+	// If Last >= 0, it is the offset from the first key to the last key. For example, 0 means that there is one key.
+	//
+	// If Last is -1, the keys extend to the last argument. With -2 they end one argument earlier, and so on.
+	//
+	// Limit shortens a range with a negative Last. If Limit is n > 0, only the first 1/n of the range are keys. For
+	// example, XREAD has Limit 2, because its keys are followed by the same number of IDs.
 	Last, Step, Limit int
 
-	// Count is the position of the argument that contains the number of keys. FirstKey is the
-	// position of the first key. Both are relative to the position where the search begins.
+	// If Counted is true, an argument contains the number of keys. Count is the position of that argument, and
+	// FirstKey is the position of the first key. Both positions are relative to the start of the group (see KeySpec).
 	Counted         bool
 	Count, FirstKey int
 }

@@ -140,7 +140,7 @@ func (o bitOperation) result(old int64) (value int64, ok bool) {
 		return o.wrap(sum), true
 	}
 	most := int64(1)<<choose(o.signed, o.width-1, o.width) - 1
-	if o.operand > 0 || o.verb == "set" && !o.signed { // for an unsigned field, SET treats a negative value as a very large number
+	if o.operand > 0 || o.verb == "set" && !o.signed { // the value is too high; this includes a negative value in SET, which an unsigned field treats as a very large number
 		return most, o.overflow == "sat"
 	}
 	return choose(o.signed, -most-1, 0), o.overflow == "sat"

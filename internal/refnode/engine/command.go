@@ -209,8 +209,11 @@ func (c *cmd) doubleText(text string) error {
 	return nil
 }
 
-// addBulk appends a bulk string to the reply, unless the reply already exceeds Limits.ReplyBytes. Without
-// the limit, a short request could produce a huge reply by asking for a large value many times.
+// addBulk appends a bulk string to the reply. It does nothing if the reply already exceeds Limits.ReplyBytes; Exec
+// then replaces the reply with an error.
+//
+// The limit is needed because a short request can ask for the same large value many times, which would produce a huge
+// reply.
 func addBulk[T string | []byte](c *cmd, text T) {
 	if !c.isOverfull() {
 		c.out = resp.AppendBulk(c.out, text)
@@ -219,8 +222,8 @@ func addBulk[T string | []byte](c *cmd, text T) {
 
 func (c *cmd) isOverfull() bool { return len(c.out) > c.Limits.ReplyBytes }
 
-// lower converts an option name to lower case. As in Redis, a non-ASCII letter such as the Kelvin sign
-// never becomes an ASCII letter.
+// lower converts an option name to lower case. Unlike strings.ToLower, it never turns a non-ASCII letter into an ASCII
+// letter (for example, the Kelvin sign into "k"), because Redis does not do that.
 func lower(word string) string {
 	folded := strings.ToLower(word)
 	return choose(len(folded) == len(word), folded, word)

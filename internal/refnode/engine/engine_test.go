@@ -123,8 +123,8 @@ func run(e *Engine, c Call) (string, Result) {
 	return string(reply), result
 }
 
-// The engine updates the size of a value incrementally with each change. The result must equal the size of
-// the same value created from scratch.
+// The engine does not recompute the size of a value, but adjusts it after each change. After many changes, the size
+// must still equal the size of a newly created value with the same contents.
 func TestSizesDoNotDrift(t *testing.T) {
 	e := New()
 	for line := range strings.SplitSeq("RPUSH l a bb ccc dddd;LPUSH l eeeee;LSET l 1 long;LREM l 0 bb;LINSERT l AFTER ccc x;LPOP l;LTRIM l 0 1;"+

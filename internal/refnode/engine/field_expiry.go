@@ -31,8 +31,10 @@ const (
 // earlier returns the earlier of two deadlines. 0 means never.
 func earlier(a, b int64) int64 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
-// NextExpiry returns when the key or one of its hash fields expires next. The result may be too early, but is never
-// too late. It is the zero Time if nothing expires.
+// NextExpiry returns the next time at which the key or one of its hash fields expires. It returns the zero Time if
+// nothing expires.
+//
+// For hash fields the result is only a lower bound: the first field may expire later, but not earlier.
 func (e *Engine) NextExpiry(key string) time.Time {
 	var at int64
 	if found := e.entries[key]; found != nil {
@@ -144,8 +146,8 @@ func (c *cmd) setFieldDeadline(h *hash, name string, at int64) int {
 	return fieldUpdated
 }
 
-// announceDeadline records a single keyspace event for a command that has called setFieldDeadline. It does
-// nothing if no field has changed.
+// announceDeadline records the keyspace event for a command that has changed the expiry times of hash fields. Call it
+// once, after all calls of setFieldDeadline. It does nothing if no field has changed.
 func (c *cmd) announceDeadline(at int64) {
 	switch {
 	case len(c.Effects) == 0:

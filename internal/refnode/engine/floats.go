@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// parseFloat parses a float in the same way as Redis. It accepts the same numbers as the C
-// function strtod, except spaces and NaN.
+// parseFloat parses a float in the same way as Redis. It follows the C function strtod, but rejects NaN and text that
+// contains spaces.
 func parseFloat(text string) (f float64, ok bool) {
 	f, err := strconv.ParseFloat(text, 64)
 	return f, err == nil && !math.IsNaN(f) && !strings.Contains(text, "_")

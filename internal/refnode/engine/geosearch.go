@@ -25,7 +25,7 @@ type geosearch struct {
 
 	source             *sortedSet
 	area               geohash.Area
-	from, by           string          // the options that have set the center (such as FROMMEMBER) and the shape (such as BYRADIUS)
+	from, by           string          // the names of the options that gave the center and the shape, for example FROMMEMBER and BYRADIUS
 	unit               float64         // length of the query's distance unit in meters, for example 1000 for km
 	with               map[string]bool // WITHDIST, WITHHASH and WITHCOORD
 	order              int             // 1 for ASC, -1 for DESC

@@ -16,11 +16,12 @@ var hyperLogLogCommands = map[string]handler{
 	"pfdebug": (*cmd).pfdebug,
 }
 
-// sketches returns the HyperLogLog of each key, or nil for a missing key. If a key holds something else, sketches
-// returns an error and the values of the keys before it.
+// sketches returns the HyperLogLog of each key, or nil for a missing key. It stops at the first key that does not hold
+// a HyperLogLog, and returns an error together with the values read so far.
 //
-// One of those earlier values may be corrupted. Redis reports the error of the first bad key, so the caller must check
-// the returned values before it reports the returned error.
+// Redis reports the error of the first bad key. sketches does not detect corrupted HyperLogLogs, so an earlier key may
+// be bad too. The caller must therefore check the returned values first. If one of them is corrupted, that error takes
+// priority over err.
 func (c *cmd) sketches(keys ...string) (values [][]byte, err error) {
 	for _, key := range keys {
 		value, found, err := c.str(key)
@@ -41,8 +42,8 @@ func (c *cmd) storeSketch(key string, value []byte) {
 	c.store(key, &str{bytes: value, edited: true})
 }
 
-// pfadd runs PFADD. The command can fail halfway if the value is corrupted. As in Redis, the elements added so far
-// are then kept, but not replicated.
+// pfadd runs PFADD. If the value is corrupted, the command can fail after it has added some of the elements. As in
+// Redis, these elements stay in the value, but replicas do not receive them.
 func (c *cmd) pfadd() error {
 	values, err := c.sketches(c.args[1])
 	if err != nil {
@@ -66,8 +67,8 @@ func (c *cmd) pfadd() error {
 	return cmp.Or(err, c.bool(changed))
 }
 
-// pfcount runs PFCOUNT. With a single key, it caches the estimate inside the value, so it can modify the
-// key even though PFCOUNT is not a write command.
+// pfcount runs PFCOUNT. Although PFCOUNT is not a write command, it can modify a key: when called with a single key,
+// it caches the estimate inside the value.
 func (c *cmd) pfcount() error {
 	values, invalid := c.sketches(c.args[1:]...)
 	if invalid != nil || len(values) > 1 || values[0] == nil {

@@ -69,8 +69,8 @@ func (c *cmd) sort() error {
 	return o.finish(c, elements)
 }
 
-// sortInput returns a copy of the elements to sort. If they come from a set and the command has STORE, sortInput turns
-// sorting on by clearing o.unsorted, because a set has no order of its own.
+// sortInput returns a copy of the elements to sort. It may also change o: if the source is a set and the command has
+// STORE, it turns sorting on.
 func (c *cmd) sortInput(o *sortOptions) ([]string, error) {
 	switch v := c.use(c.args[1]).(type) {
 	case nil:
@@ -81,8 +81,8 @@ func (c *cmd) sortInput(o *sortOptions) ([]string, error) {
 		v.Compact = false // in Redis, SORT converts a sorted set from listpack to skiplist encoding
 		return namesOf(v.Members()), nil
 	case *set:
-		// STORE must produce the same list on the master and on its replicas. A set has no defined order, so sort it even
-		// though the command did not ask for sorting.
+		// Sort the elements, although the command did not ask for sorting. A set has no defined order, so without
+		// sorting, STORE could produce different lists on the master and on its replicas.
 		if o.unsorted && o.target != nil {
 			o.unsorted, o.alphabetic = false, true
 		}
@@ -109,8 +109,8 @@ func (o sortOptions) order(c *cmd, elements []string) error {
 	return nil
 }
 
-// weights returns the sort key of each element: a string in the field Name with the option ALPHA, otherwise a number
-// in the field Score.
+// weights maps each element to the value by which it is sorted. With the option ALPHA, that value is a string and is
+// stored in member.Name. Otherwise it is a number and is stored in member.Score.
 func (o sortOptions) weights(c *cmd, elements []string) (map[string]member, error) {
 	weights := make(map[string]member, len(elements))
 	for _, element := range elements {

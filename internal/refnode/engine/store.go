@@ -108,8 +108,8 @@ func (c *cmd) store(key string, value any) *entry {
 	found := c.entries[key]
 	if found == nil {
 		found = &entry{}
-		// Copy the key, because it shares one allocation with the other arguments. Storing the original would keep them
-		// all in memory.
+		// Copy the key. All arguments of the command share one allocation, so storing the original key would keep all
+		// arguments in memory.
 		c.entries[strings.Clone(key)] = found
 		c.notify(NewKeyEvent, "new", key)
 	}
@@ -150,7 +150,8 @@ func (c *cmd) changed(class byte, event, key string) {
 	}
 }
 
-// shrunk records that elements were removed from a key (see cmd.changed). If none is left, it deletes the key.
+// shrunk is like cmd.changed, for a command that has removed elements from a key. It also deletes the key if no
+// element is left.
 func (c *cmd) shrunk(class byte, event, key string) {
 	c.changed(class, event, key)
 	if c.peek(key).(interface{ Len() int }).Len() == 0 {

@@ -66,8 +66,8 @@ func (o addOptions) check(c *cmd) error {
 	return nil
 }
 
-// newID parses the ID argument of XADD, and generates any part that is given as "*". The caller passes the last
-// ID of the stream.
+// newID parses the ID argument of XADD. For "*" it generates the whole ID, and for "123-*" it generates the sequence
+// number. The parameter `last` is the last ID of the stream.
 func (c *cmd) newID(text string, last stream.ID) (stream.ID, error) {
 	if text == "*" {
 		return choose(uint64(c.now) > last.Millis, stream.ID{Millis: uint64(c.now)}, last.Next()), nil
@@ -140,8 +140,9 @@ func (c *cmd) trim(s *stream.Stream, o addOptions) (removed int64) {
 	}
 	if removed = s.Trim(o.trim); removed > 0 {
 		c.changed(streamEvent, "xtrim", c.args[1])
-		// Send replicas the exact length. Approximate trimming could give a different result there, because a replica may
-		// have split the stream into different blocks.
+		// Tell the replicas to trim to the exact resulting length. If they repeated an approximate trim (~), they
+		// could keep different entries. Such a trim removes whole blocks, and a replica may have split the stream into
+		// different blocks.
 		c.replicate("xtrim", c.args[1], "MAXLEN", itoa(s.Length))
 	}
 	return removed

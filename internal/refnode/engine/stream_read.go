@@ -183,7 +183,7 @@ func (c *cmd) readHistory(o readOptions, r reading) (found []stream.Entry) {
 			continue
 		}
 		p.DeliveredAt, p.Deliveries = c.now, p.Deliveries+1
-		r.group.PutPending(p) // not replicated: Redis does not send the new delivery time and count to replicas either
+		r.group.PutPending(p) // as in Redis, the new delivery time and delivery count are not replicated
 		found = append(found, *e)
 	}
 	return found
@@ -200,7 +200,7 @@ func (o readOptions) wait(readings []reading) *Wait {
 	}
 	command = append(command, "count", itoa(choose(o.count > 0, o.count, defaultCount)), "streams")
 	w := &Wait{Millis: o.timeout, Retry: map[string][]string{}}
-	for _, r := range slices.Backward(readings) { // iterate backwards, so that the first ID wins if a key is listed twice
+	for _, r := range slices.Backward(readings) { // iterate backwards: if a key is listed twice, its first ID overwrites its second ID
 		w.Retry[r.key] = append(slices.Clone(command), r.key, choose(o.inGroup, ">", r.after.String()))
 	}
 	return w

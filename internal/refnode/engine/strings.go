@@ -45,8 +45,8 @@ var expiryWords = map[string]expiry{
 	"exat": {unit: 1000}, "pxat": {unit: 1},
 }
 
-// conflicts lists the options that cannot be combined, such as NX and XX. As in Redis, an expiry option such as EX
-// may appear twice.
+// conflicts maps each option to the options that cannot be combined with it, such as NX to XX. An expiry option such
+// as EX does not conflict with itself, because Redis allows it to appear twice.
 var conflicts = map[string][]string{
 	"nx":      {"xx", "ifeq"},
 	"xx":      {"nx", "ifeq"},

@@ -39,9 +39,10 @@ func goRange(start, end int64, n int) (from, to int64) {
 	return start, end + 1
 }
 
-// textRange converts a Redis range of bytes or bits to half-open Go slice bounds. If a negative end points before the
-// beginning of the string, it counts as 0. For example, the range 0 to -100 of "abc" selects "a". For lists, use
-// goRange, which selects nothing in that case.
+// textRange converts a Redis range of bytes or bits to half-open Go slice bounds.
+//
+// It differs from goRange, which is for lists, when a negative end points before the first element. For example, for
+// the range 0 to -100 of "abc", textRange treats the end as 0 and selects "a". goRange would select nothing.
 func textRange(start, end int64, n int) (from, to int64) {
 	if start < 0 && end < 0 && start > end {
 		return 0, 0

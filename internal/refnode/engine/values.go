@@ -36,7 +36,8 @@ func (e *Engine) Type(key string) string {
 // maxPackedList is the size in bytes up to which newer versions store a list as one listpack.
 const maxPackedList = 8 << 10
 
-// Encoding returns the encoding that Redis would use for an existing key after the same commands.
+// Encoding returns the encoding of a key, which must exist. The result is what OBJECT ENCODING would report in Redis
+// after the same commands.
 func (e *Engine) Encoding(key string) string {
 	switch v := e.peek(key).(type) {
 	case *str:

@@ -30,7 +30,7 @@ const (
 type zsetRange struct {
 	first   int // index of the key in the arguments; the bounds follow the key
 	store   bool
-	fixed   bool // The command name already decides the type of the bounds and the direction, as in ZREVRANGEBYSCORE.
+	fixed   bool // the command name implies the fields `by` and `reverse`, as in ZREVRANGEBYSCORE
 	by      rangeBy
 	reverse bool
 

@@ -39,8 +39,7 @@ func (a axis) edge(cell uint64) float64 { return -a.most + float64(cell)/float64
 
 // center returns the coordinate of the middle of a cell. The cell number comes from bits 0, 2, 4, ... of the score.
 //
-// The result is at most a.most. This limit is needed because a client can use ZADD to store a score that lies outside
-// the grid.
+// The result is capped at a.most, because the score may lie outside the grid: a client can store any score with ZADD.
 func (a axis) center(score uint64) float64 {
 	cell := uint64(0)
 	for i := range 32 {

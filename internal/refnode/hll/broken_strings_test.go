@@ -34,8 +34,8 @@ func dense(register func(i int) byte) []byte {
 	return s
 }
 
-// errDiffers marks test cases that cannot be compared with redis-server. In these cases, the server reads invalid
-// memory instead of returning an error.
+// errDiffers marks test cases in which this package returns ErrCorrupted, but redis-server reads invalid memory. These
+// cases are not run against the server.
 var errDiffers = errors.New("no error of the server")
 
 // brokenStrings are slightly corrupted HyperLogLogs. Each has three expected results:
@@ -107,8 +107,8 @@ func TestAddToBrokenStrings(t *testing.T) {
 	}
 }
 
-// Add must not convert a corrupted HyperLogLog to the dense encoding, even if the register of the new element is in an
-// intact part of the string.
+// Adding an element with a high rank normally converts a sparse HyperLogLog to the dense encoding. If the HyperLogLog
+// is corrupted, Add must fail instead, even if the corruption is far from the element's register.
 func TestCorruptedStringDoesNotBecomeDense(t *testing.T) {
 	for _, runs := range []string{allButOneZero, allButOneZero + "\x81"} {
 		out, changed, err := hll.Add([]byte(header+runs), []byte(elementOfHighRank))

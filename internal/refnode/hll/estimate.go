@@ -6,8 +6,10 @@ import "math"
 // are 0.
 const maxRank = rankBits + 1
 
-// A histogram counts registers by value: h[3] is the number of registers that hold 3. In a dense string, a register
-// can hold a value above maxRank. The estimate ignores those registers.
+// A histogram counts registers by value: h[3] is the number of registers that hold 3.
+//
+// It has 64 entries because a dense register has six bits, and so can hold a value above maxRank. The estimate ignores
+// the entries above maxRank.
 type histogram [64]int
 
 // histogramOf returns the histogram of s.

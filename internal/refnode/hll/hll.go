@@ -74,11 +74,13 @@ func Add(s, element []byte) (out []byte, changed bool, err error) {
 	return out, changed, err
 }
 
-// Count estimates the number of distinct elements in s. It also returns a copy of s with the estimate cached. If the
-// cache was already up to date, it returns s itself.
+// Count estimates the number of distinct elements in s.
 //
-// If a client has edited the registers directly, the estimate can overflow to 1<<63. Redis reports this as a negative
-// number.
+// The result `out` is the value to store: a copy of s whose header caches the estimate. If s already has an up-to-date
+// cached estimate, `out` is s itself.
+//
+// The estimate can overflow to 1<<63, but only if a client has edited the registers directly. Redis reports that
+// estimate as a negative number.
 func Count(s []byte) (n uint64, out []byte, err error) {
 	if !Valid(s) {
 		return 0, s, ErrInvalid
@@ -109,8 +111,8 @@ func CountUnion(ss ...[]byte) (uint64, error) {
 
 // Merge returns the union of the given HyperLogLogs. Pass nil for a missing key.
 //
-// The result takes its header from the first input. It is sparse only if it is small enough and all inputs are
-// sparse. If several inputs are invalid, the error is about the first of them.
+// The result takes its header from the first input. The result uses the sparse encoding only if all inputs are sparse
+// and the union is small enough. If several inputs are invalid, Merge returns the error for the first invalid input.
 func Merge(ss ...[]byte) (out []byte, err error) {
 	all, dense, err := union(ss)
 	if err != nil {

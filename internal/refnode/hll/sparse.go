@@ -25,8 +25,10 @@ type run struct {
 	size   int // number of bytes of the opcode
 }
 
-// readRun decodes the first opcode in ops. If the string ends in the middle of an XZERO, the missing byte counts as
-// 0. Redis gets the same result, because it reads the zero byte that terminates the string.
+// readRun decodes the first opcode in ops.
+//
+// An XZERO opcode has two bytes. If the string ends after the first byte, readRun uses 0 as the second byte. This
+// matches Redis, which reads the zero byte that terminates the string.
 func readRun(ops []byte) run {
 	op := ops[0]
 	if op >= 0x80 {
@@ -58,8 +60,8 @@ func appendRun(ops []byte, value uint8, length int) []byte {
 
 // runs iterates over the runs in s. It yields each run with the index of its first register.
 //
-// If a corrupted string has too many registers, the iteration ends after the run that crosses the limit. This keeps
-// the index from overflowing.
+// A corrupted string can describe more than registerCount registers. The iteration then stops after the first run that
+// goes beyond registerCount, so that the index cannot overflow.
 func runs(s []byte) iter.Seq2[int, run] {
 	return func(yield func(int, run) bool) {
 		first := 0

@@ -58,8 +58,8 @@ func (c Call) Number(i int) float64 {
 	return f
 }
 
-// Int returns argument i as an integer, clamped to ±2^30 so that index calculations cannot overflow. This limit is
-// larger than any possible length.
+// Int returns argument i as an integer, clamped to ±2^30 so that index calculations cannot overflow. Clamping does not
+// change a valid index, because no string or table can be that long.
 func (c Call) Int(i int) int { return int(max(-1<<30, min(Truncate(c.Number(i)), 1<<30))) }
 
 // IntOr is like Int, but returns the given default if argument i is nil.

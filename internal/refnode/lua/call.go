@@ -82,8 +82,10 @@ func (f *frame) run(args []Value) {
 	st.nesting -= code.depth
 }
 
-// The method `declare` initializes a local variable. If a closure captures the variable, each call of declare
-// allocates new storage, so closures from different loop iterations do not share it.
+// The method `declare` initializes a local variable.
+//
+// A variable that a closure captures gets new storage each time it is declared. As a result, closures that are created
+// in different iterations of a loop each have their own variable.
 func (f *frame) declare(v *variable, value Value) {
 	if v.captured {
 		f.locals[v.slot] = new(value)

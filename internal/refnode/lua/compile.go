@@ -21,8 +21,8 @@ type Code struct {
 	source string
 	line   int
 	params []*variable
-	// arg is Lua's implicit table "arg". A function that declares "..." but never uses it receives its extra arguments
-	// in this table.
+	// arg is the local variable "arg", which Lua 5.1 adds to a function with the parameter "...". If the body of the
+	// function never uses "...", this variable holds a table of the extra arguments.
 	arg         *variable
 	usesVarargs bool
 	slots       int // maximum number of local variables
@@ -35,8 +35,8 @@ type variable struct {
 	name  string
 	owner *compiler
 	slot  int
-	// captured is true if a closure refers to this variable. The flag can change until the compiler reaches the end of
-	// the variable's scope.
+	// captured is true if a closure refers to this variable. The flag is final only after the variable's whole scope
+	// has been compiled, because such a closure can appear anywhere in the scope.
 	captured bool
 }
 

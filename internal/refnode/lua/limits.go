@@ -13,8 +13,8 @@ const StepsPerCheck = 100_000
 const (
 	maxCalls       = 20_000 // nested calls, as in Lua
 	maxNativeCalls = 200    // nested calls made from Go code; Lua has the same limit for C code
-	// maxNesting protects the Go stack, which grows with each level of nested Lua syntax. The limit applies to the total
-	// depth of all active calls.
+	// maxNesting limits the syntax nesting depth, summed over all active calls. It prevents an overflow of the Go
+	// stack, which grows with each level of nested Lua syntax.
 	maxNesting     = 300_000
 	maxSyntaxDepth = 1000    // syntax nesting depth in one chunk
 	maxCoroutines  = 1000    // coroutines that have started but not finished; each uses a goroutine
@@ -76,12 +76,13 @@ func (s *State) Allocate(n int) {
 	s.Step(n / bytesPerStep)
 }
 
-// exceeded reports whether allocating n more bytes would exceed the memory limit. That is always the case if n alone
-// is above the limit. Otherwise, both of these numbers must be above the limit:
-//   - the total bytes that this run has allocated
-//   - the growth of the process's live heap
+// exceeded reports whether allocating n more bytes would exceed the memory limit. It returns true in two cases:
+//   - n alone is above the limit.
+//   - This run has allocated more than the limit in total, and the live heap of the process would also have grown by
+//     more than the limit.
 //
-// Checking only the first number would stop scripts too early, because that number includes garbage.
+// The second case checks the heap because the total includes garbage. The total alone could stop a script that holds
+// little memory.
 func (b *budget) exceeded(n int64) bool {
 	limit := int64(b.Memory)
 	if n > limit {

@@ -27,7 +27,8 @@ func (c *compiler) loop(s ast.Stmt) statement {
 	}
 }
 
-// condition compiles a loop condition. The compiled code calls Step each time it is evaluated.
+// condition compiles a loop condition. Each evaluation of the condition calls Step, so that the limits can stop an
+// endless loop.
 func (c *compiler) condition(e ast.Expr) func(*frame) bool {
 	before := c.nodes
 	value := c.expression(e)
@@ -68,7 +69,7 @@ func (c *compiler) numericFor(s *ast.NumberForStmt) statement {
 	return func(f *frame) (next flow) {
 		a, b, c := from(f), to(f), by(f)
 		i, limit, step := f.loopNumber(a, "initial value"), f.loopNumber(b, "limit"), f.loopNumber(c, "step")
-		i -= step // Lua subtracts the step and adds it again, which can round the first value
+		i -= step // like Lua, subtract the step here and add it again below; floating-point rounding can then change the first value
 		for i += step; next == goOn && (step > 0 && i <= limit || step <= 0 && i >= limit); i += step {
 			f.declare(counter, i)
 			next = body(f)

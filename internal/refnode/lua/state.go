@@ -97,8 +97,8 @@ func (s *State) Raise(v Value) { panic(s.newError(v, nil)) }
 // Abort stops the running script with an error that pcall cannot catch.
 func (s *State) Abort(cause error) { panic(s.newError(cause.Error(), cause)) }
 
-// newError returns an Error with the source position that Redis would report. That is the position in the running
-// function, or in its caller if the running function is native.
+// newError returns an Error with the source position that Redis would report. Normally that is the current line of the
+// running function. If the running function is written in Go, the position of its caller is used instead.
 func (s *State) newError(v Value, cause error) *Error {
 	err := &Error{Value: v, Cause: cause}
 	f := s.frameAt(0)

@@ -87,7 +87,8 @@ func (c *compiler) branch(s *ast.IfStmt) statement {
 }
 
 func (c *compiler) local(s *ast.LocalAssignStmt) statement {
-	// The parser sets LastLine only for "local function f". In that form, f is in scope in its own body.
+	// Handle "local function f", which differs from "local f = function" because f can call itself. The parser marks
+	// this form by setting LastLine, which is 0 for all other local statements.
 	if s.LastLine() != 0 {
 		v := c.declare(s.Line(), s.Names...)[0]
 		place, function := c.place(v), c.expression(s.Exprs[0])
@@ -176,7 +177,8 @@ func (c *compiler) returnValues(all []ast.Expr) statement {
 	}
 }
 
-// tailCall compiles "return f()". If f is a Lua function, it reuses the frame of its caller.
+// tailCall compiles "return f()". If f is a Lua function, f runs in the current frame, so the call stack does not
+// grow.
 func (c *compiler) tailCall(e *ast.FuncCallExpr) statement {
 	prepare, name := c.callOperands(e)
 	return func(f *frame) flow {

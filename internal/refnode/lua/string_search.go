@@ -92,7 +92,7 @@ func (m *matcher) expand(out []byte, template string) []byte {
 		case !found:
 			return out
 		case rest == "":
-			return m.call.Append(out, "\x00") // Lua reads the terminating zero byte of the C string here
+			return m.call.Append(out, "\x00") // the template ends with "%"; Lua then copies the zero byte that terminates the C string
 		case rest[0] == '0':
 			out = m.call.Append(out, m.text[m.start:m.end])
 		case inClass(rest[0], 'd'):
@@ -104,7 +104,8 @@ func (m *matcher) expand(out []byte, template string) []byte {
 	}
 }
 
-// The method `value` returns capture i. Without captures, the whole match is capture 0.
+// The method `value` returns capture i, counted from 0. If the pattern has no captures, value(0) returns the whole
+// match.
 func (m *matcher) value(i int) Value {
 	switch {
 	case i == 0 && len(m.captures) == 0:

@@ -17,7 +17,7 @@ type Table struct {
 	state   *State
 	array   []Value // the values of the keys 1 to len(array)
 	entries []entry // all other keys; the length is 0 or a power of two
-	free    int     // the search for a free entry goes down from here: entries[free:] are all in use
+	free    int     // all of entries[free:] are in use, so the search for an unused entry starts at free-1 and goes down
 }
 
 // NewTable returns an empty table. It reserves space for the given number of list elements and for the given number of

@@ -142,8 +142,10 @@ func (t *Table) sizesWith(added Value) (elements, keys int) {
 	return elements, keys
 }
 
-// resize changes the sizes of the array part and the hash part. It works on a temporary table, so that t stays valid
-// if the script is aborted.
+// resize changes the sizes of the array part and the hash part.
+//
+// The script can be aborted in the middle of a resize. To keep t valid in that case, resize fills a temporary table
+// and changes t only at the end.
 func (t *Table) resize(elements, keys int) {
 	if keys > 0 {
 		keys = 1 << bits.Len(uint(keys-1))
@@ -166,8 +168,8 @@ func (t *Table) resize(elements, keys int) {
 	t.array, t.entries, t.free = next.array, next.entries, next.free
 }
 
-// constructorSize rounds n up to four significant bits, for example 17 to 18. Lua rounds in the same way when it
-// compiles a table constructor such as {1, 2, 3} and stores the size of the table.
+// constructorSize returns the size that Lua reserves for a table constructor, such as {1, 2, 3}, with n elements. Lua
+// stores this size with only four significant bits, and rounds up. For example, 17 becomes 18.
 func constructorSize(n int) int {
 	unit := 1 << max(0, bits.Len(uint(n))-4)
 	return (n + unit - 1) / unit * unit

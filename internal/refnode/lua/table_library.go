@@ -90,8 +90,8 @@ func tableRemove(c Call) []Value {
 	return Values(removed)
 }
 
-// A sorter is a quicksort whose pivot is the median of three elements. With this algorithm, equal
-// elements get the same order as in Lua.
+// A sorter implements table.sort with the same algorithm as Lua: a quicksort whose pivot is the median of three
+// elements. The algorithm must be the same so that equal elements end up in the same order as in Lua.
 type sorter struct {
 	call  Call
 	list  *Table

@@ -28,8 +28,8 @@ type Function struct {
 	globals  *Table
 }
 
-// An object is embedded in tables, functions and coroutines to give each an ID. The ID is used instead of a memory
-// address, so that runs are deterministic.
+// An object is embedded in tables, functions and coroutines to give each an ID. Where Lua would use a memory address,
+// this package uses the ID, so that a script behaves the same in every run.
 type object struct{ id uint32 }
 
 func (o object) address() uint32 { return o.id }

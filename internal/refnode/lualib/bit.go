@@ -25,8 +25,10 @@ func newBit(s *lua.State) *lua.Table {
 	})
 }
 
-// bitArg rounds argument i to an integer and returns its low 32 bits. Adding 3<<51 moves the integer into the low
-// bits of the mantissa.
+// bitArg rounds argument i to an integer and returns its low 32 bits.
+//
+// It does this by adding 3<<51. A float64 of that size has no bits left for a fraction. So the addition rounds the
+// argument, and the integer ends up in the low bits of the mantissa.
 func bitArg(c lua.Call, i int) uint32 { return uint32(math.Float64bits(c.Number(i) + 3<<51)) }
 
 func bitResult(n uint32) []lua.Value { return lua.Values(float64(int32(n))) }

@@ -38,8 +38,8 @@ func newJSON(s *lua.State) *lua.Table {
 	return library
 }
 
-// An option reads or changes one cjson setting. If argument i is not nil, that argument becomes the new value of the
-// setting. The option always returns the current value.
+// An option is a function that reads or changes one cjson setting. If argument i is not nil, the function stores that
+// argument as the new value. In any case, it then returns the value of the setting.
 type option func(c lua.Call, i int) lua.Value
 
 func configure(options ...option) lua.Native {

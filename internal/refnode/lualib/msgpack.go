@@ -73,8 +73,10 @@ func packValue(c lua.Call, out []byte, v lua.Value, depth int) []byte {
 	return append(out, mpNil)
 }
 
-// packUnsigned appends n in the smallest size that can hold it. The parameters code and size describe the smallest
-// size to try. While n does not fit, the size is doubled and the next type code is used.
+// packUnsigned appends a type code and n, using as few bytes for n as possible.
+//
+// The parameters `code` and `size` give the first encoding to try, for example mpUint8 and 1 byte. While n does not
+// fit, packUnsigned doubles the size and uses the next type code.
 func packUnsigned(out []byte, code byte, size int, n uint64) []byte {
 	for n>>(8*size) != 0 {
 		code, size = code+1, 2*size
@@ -137,8 +139,9 @@ func unpackMessage(c lua.Call, limit, offset int) (values []lua.Value) {
 	}
 	u := unpacker{c, data[offset:]}
 	for u.rest != "" && (all || len(values) < limit) {
-		// In Redis, the results and the nested values share the limited Lua stack. So the more results there are
-		// already, the less nesting is allowed.
+		// Count the results so far towards the nesting depth, so that many results leave less room for nesting. Redis
+		// behaves this way because it keeps both the results and the nested values on the Lua stack, whose size is
+		// limited.
 		values = append(values, u.value(len(values)/2))
 	}
 	switch {

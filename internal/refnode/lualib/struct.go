@@ -83,7 +83,7 @@ func (f field) reorder(data []byte) string {
 
 func packStruct(c lua.Call) []lua.Value {
 	c.Text(1)
-	c.Args = append(slices.Clip(c.Args), nil) // append nil, so that the error for the first missing argument says "nil" rather than "no value"
+	c.Args = append(slices.Clip(c.Args), nil) // with this extra nil, the error for a missing argument says "nil" rather than "no value", as in Redis
 	var out []byte
 	arg := 1
 	for f := range fields(c) {
@@ -145,8 +145,8 @@ func unpackStruct(c lua.Call) (values []lua.Value) {
 	return append(values, float64(at+1))
 }
 
-// popSize removes the last value and returns it as a size. The format "c0" takes its size from the preceding
-// value.
+// popSize implements the format "c0" of struct.unpack: a string whose size is the previously unpacked value. It
+// removes that last value from `values` and returns it as a size.
 func popSize(c lua.Call, values []lua.Value) (size int, rest []lua.Value) {
 	last := max(0, len(values)-1)
 	n, ok := c.ToNumber(lua.First(values[last:]))
