@@ -25,8 +25,8 @@ type Personality struct {
 	Seed uint64
 }
 
-// These IDs select separate random number streams from the same Seed, so that drawing numbers for one
-// purpose does not change the numbers for another.
+// These IDs give each purpose its own stream of random numbers. All streams come from the same Seed, but taking
+// numbers from one stream does not affect the others.
 const (
 	idSequence = iota + 1
 	engineSequence

@@ -9,13 +9,15 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/replication"
 )
 
-// replicateExpiry is called before an expired key is removed. Normally it sends a DEL to the replicas. But in two
-// cases, a node with a bus keeps the value and only hides the key from clients:
+// replicateExpiry is called before an expired key is removed. Normally it sends a DEL to the replicas.
 //
-//   - The node is a replica. It must wait for the master to delete the key, because a write that extends the TTL may
-//     still be on its way.
-//   - The node is a master in a manual failover. It must not add anything to the replication stream, not even a
-//     deletion.
+// A node that uses the cluster bus postpones the deletion in two cases. It then keeps the value in n.stream.hidden,
+// where clients cannot see it:
+//
+//   - The node is a replica. Only the master decides about the deletion, because the master may already have extended
+//     the TTL.
+//   - The node is a master in a manual failover. During the failover, it must add nothing to the replication stream,
+//     not even a DEL.
 func (n *Node) replicateExpiry(name string) {
 	if n.stream != nil && (n.stream.master != nil || n.bus.pausesWrites) {
 		if key, err := n.exportKey(name); err == nil {
@@ -29,8 +31,8 @@ func (n *Node) replicateExpiry(name string) {
 	n.propagateDelete(name)
 }
 
-// deleteHiddenKeys tells the replicas to delete this master's hidden keys. A hidden key has expired, but its deletion
-// was postponed: see replicateExpiry.
+// deleteHiddenKeys sends the replicas a DEL for each expired key whose deletion replicateExpiry has postponed. It does
+// nothing on a replica.
 func (n *Node) deleteHiddenKeys() {
 	if n.stream.master == nil {
 		for name := range n.stream.hidden {

@@ -16,7 +16,7 @@ import (
 type replicaSession struct {
 	ip            string
 	port          int64
-	fileOnly      bool // the client wants the RDB file, but no stream
+	fileOnly      bool // the replica wants only the RDB file, not the replication stream
 	withoutKeys   bool
 	withoutCode   bool // omit function libraries from the RDB file
 	understandsID bool // the replica accepts a new replication ID in the +CONTINUE reply

@@ -26,7 +26,7 @@ type masterLink struct {
 
 	// The node's lock guards these fields.
 	conn      *masterConn // nil between connection attempts
-	up        bool        // the replica has the data and follows the stream
+	up        bool        // the replica is synchronized and is receiving the replication stream
 	contactAt time.Time   // when data last arrived from the master; zero if the link has never been up
 	downAt    time.Time
 }
@@ -164,8 +164,8 @@ func (l *masterLink) begin(start replication.Start) error {
 	return nil
 }
 
-// apply runs commands from the master. It stops at the first command that fails. After a failure, the replica's
-// data differs from the master's. To repair this, apply forces a full resynchronization on the next connection.
+// apply runs commands from the master. If a command fails, the replica's data no longer matches the master's data. In
+// that case, apply stops and forces a full resynchronization on the next connection.
 func (l *masterLink) apply(commands []replication.Command, encoded []byte) error {
 	n := l.node
 	wasEmpty, wantsAck := n.offset == 0, false
@@ -186,8 +186,8 @@ func (l *masterLink) apply(commands []replication.Command, encoded []byte) error
 	return nil
 }
 
-// announceOffset sends this replica's offset to the other nodes now, instead of with the next ping. A node lists the
-// replica in CLUSTER SLOTS only after it has seen an offset above 0.
+// announceOffset sends this replica's offset to the other nodes without waiting for the next ping. This makes the
+// replica appear in their CLUSTER SLOTS sooner, because that reply omits replicas with offset 0.
 func (l *masterLink) announceOffset() {
 	l.ack()
 	l.node.machine().Announce()

@@ -12,8 +12,8 @@ import (
 // has the same limit.
 const maxReplicaBuffer = 256 << 20
 
-// A replicationStream holds the state of replication over the network. Only nodes with a bus have one. It is
-// guarded by the node's lock.
+// A replicationStream holds the state of replication over the network. A node has a replicationStream only if it uses
+// the cluster bus. The node's lock guards all fields.
 type replicationStream struct {
 	history   replication.History
 	batch     replication.Batch // the writes of the running command
@@ -30,8 +30,8 @@ func newStream() *replicationStream {
 	return s
 }
 
-// addToStream adds a write command to the replication stream. It does nothing on a replica, which forwards
-// its master's stream unchanged.
+// addToStream adds a write command to the replication stream. It does nothing on a replica, because a replica only
+// forwards the stream that it receives from its master.
 func (n *Node) addToStream(args [][]byte) {
 	if s := n.stream; s.history.Active && s.master == nil {
 		s.batch.Add(args)
@@ -48,7 +48,8 @@ func (n *Node) commitBatch() {
 
 // propagateDelete replicates a deletion that no client asked for, such as an expiry.
 //
-// The DEL is sent on its own, not in a transaction with the next command, which may use a different slot.
+// The DEL is sent immediately, unless the running command has already made writes. A delayed DEL would end up in one
+// transaction with the next command, whose keys may be in a different slot.
 func (n *Node) propagateDelete(key string) {
 	alone := n.stream != nil && n.stream.batch.IsEmpty()
 	n.propagate(n.now(), replication.NewCommand("del", key))
@@ -103,7 +104,7 @@ func (n *Node) tickReplication() {
 	}
 }
 
-// updateRole starts or stops the link to a master, so that it matches the view.
+// updateRole starts or stops replication from a master, according to this node's role in n.view.
 func (n *Node) updateRole(changes view.Changes) {
 	s, id := n.stream, n.view.Myself().MasterID
 	old := s.master

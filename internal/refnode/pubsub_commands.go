@@ -35,8 +35,8 @@ func allowedForSubscribers(name string) bool {
 	return false
 }
 
-// expectsOneReply reports whether the session belongs to Node.Do. Such a session needs exactly one reply per command,
-// and cannot receive messages.
+// expectsOneReply reports whether the session was created by Node.Do. Such a session has no connection. It needs
+// exactly one reply per command, and cannot receive pub/sub messages.
 func (s *session) expectsOneReply() bool { return s.conn == nil }
 
 // subscribe adds a subscription for each argument and confirms it. As in Redis, a transaction may contain SUBSCRIBE
@@ -74,8 +74,10 @@ func (r *request) confirm(word string, kind subscriptionKind, name []byte) {
 	r.appendPush(func(dst []byte) []byte { return r.session.appendConfirmation(dst, word, kind, name) })
 }
 
-// appendPush appends a push message for the client that has sent the current request. CLIENT REPLY OFF and SKIP
-// suppress only replies, so in these modes the message goes into a separate buffer that is still sent.
+// appendPush appends a push message for the client that sent the current request.
+//
+// After CLIENT REPLY OFF or SKIP, the normal output is discarded, but push messages must still be sent. In these
+// modes, the message therefore goes into the separate buffer ownPushes.
 func (r *request) appendPush(add func(dst []byte) []byte) {
 	if s := r.session; s.replyMode.off || s.replyMode.skipThis {
 		s.ownPushes = add(s.ownPushes)

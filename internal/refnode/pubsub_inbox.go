@@ -35,8 +35,8 @@ func (n *Node) deliverInbox() {
 	}
 }
 
-// take removes all messages from the inbox and returns them. It returns nil if the inbox is empty. After a nil
-// result, the delivering goroutine must exit.
+// take removes all messages from the inbox and returns them. If the inbox is empty, take returns nil and clears
+// i.delivering. The calling goroutine must then exit.
 func (i *inbox) take() []Message {
 	i.mu.Lock()
 	defer i.mu.Unlock()

@@ -95,8 +95,8 @@ func TestMessageFollowsEarlierReply(t *testing.T) {
 	})
 }
 
-// A pub/sub message must wait until the current reply is complete. This matters, for example, when Config.Intercept
-// replaces the reply.
+// A pub/sub message that arrives while a reply is being prepared must be sent after that reply. This can happen, for
+// example, while Config.Intercept replaces the reply.
 func TestHeldMessagesFollowTheReply(t *testing.T) {
 	o := newReplyWriter(nil, transport.System(), &shaper{}, nil, nil)
 	o.holdPushes()

@@ -9,9 +9,9 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/transport"
 )
 
-// An attachedReplica is a master's record of one replica, in a cluster without a bus. Replication does not
-// use the network: the master runs its writes on the replica directly, before the client receives the
-// reply.
+// An attachedReplica is a master's record of one replica. It is used in clusters that run without the cluster bus.
+// There, replication does not use the network: the master runs each write directly on the replica, before it replies
+// to the client.
 type attachedReplica struct {
 	node     *Node
 	link     *transport.Gate
@@ -19,10 +19,10 @@ type attachedReplica struct {
 	pending  []replicatedCommand // writes that the replica has not applied yet; guarded by the lock of the master
 }
 
-// An attachment connects a replica to its master. Hold the replica's lock to change it.
+// An attachment records which master a replica has. Hold the replica's lock to change it.
 //
-// When the attachment ends, the master stops waiting for the replica's lock. If it kept waiting, the two nodes could
-// deadlock, because the former replica may now wait for the master's lock.
+// A master that waits for the replica's lock must give up when the attachment ends. The reason is that the former
+// replica may now wait for the master's lock, which would be a deadlock.
 type attachment struct {
 	master *Node
 	ended  chan struct{} // closed when the attachment ends
@@ -107,8 +107,8 @@ func (f *attachedReplica) isAttached() bool {
 // acquire takes the replica's lock. The caller must hold the master's lock. The result is false if the replica is
 // paused, closed, detached or busy with a script.
 //
-// acquire also gives up if the master is closed during the wait. The replica then misses some writes. That is safe,
-// because a closed master never acknowledges those writes to its clients.
+// The result is also false if the master is closed while acquire waits. The replica then misses the pending writes.
+// This is safe, because the closed master never acknowledges these writes to its clients.
 func (f *attachedReplica) acquire(master *Node) bool {
 	select {
 	case f.node.lock <- struct{}{}:
@@ -130,8 +130,8 @@ func (f *attachedReplica) acquire(master *Node) bool {
 
 // applyPending runs the pending writes on the replica. The caller must hold the locks of both nodes.
 //
-// It also restores keys that expired too early on the replica. This can happen if the master extends a key's TTL
-// while the replica is unreachable.
+// It also restores keys that have expired on the replica but still exist on the master. A key expires too early in
+// this way if the master extends its TTL while the replica is unreachable.
 func (f *attachedReplica) applyPending(master *Node) {
 	size := int(f.lag())
 	master.traffic.add(replicationOutput, size)
@@ -183,8 +183,9 @@ func (n *Node) Attach(replica *Node, link *transport.Gate) error {
 	return err
 }
 
-// isReplicaOf reports whether n replicates the given node, either directly or through a chain of replicas. If so, n
-// must never wait for that node's lock, because the two nodes could deadlock.
+// isReplicaOf reports whether n replicates the given node, either directly or through a chain of replicas. Check this
+// before n waits for the lock of another node. A master waits for the locks of its replicas, so a replica that waited
+// for its master's lock could deadlock.
 //
 // As a side effect, isReplicaOf detaches n from its old master if n has been promoted.
 func (n *Node) isReplicaOf(master *Node) bool {

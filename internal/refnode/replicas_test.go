@@ -19,9 +19,8 @@ func withPair(t *testing.T, test func(t *testing.T, m, r *Node, link *transport.
 	})
 }
 
-// The master holds its own lock while it waits for the lock of the replica. When the replica
-// is promoted, the master must stop waiting. Otherwise there could be a deadlock between the
-// two nodes.
+// The master holds its own lock while it waits for the replica's lock. When the replica is promoted, the master must
+// stop waiting. Otherwise the two nodes could deadlock, each waiting for the other's lock.
 func TestMasterDoesNotWaitForPromotedReplica(t *testing.T) {
 	withPair(t, func(t *testing.T, m, r *Node, link *transport.Gate, master, _ *rawConn) {
 		require.True(t, r.acquire())
@@ -61,8 +60,8 @@ func TestCloseDoesNotWaitForBusyReplica(t *testing.T) {
 	})
 }
 
-// While the link was cut, the master has set a later expiry time. So the key has expired only
-// on the replica.
+// The master extends the TTL of a key while the link to the replica is cut. The key therefore expires on the replica,
+// but not on the master.
 func TestReplicaRestoresKeyThatExpiredTooEarly(t *testing.T) {
 	withPair(t, func(t *testing.T, m, _ *Node, link *transport.Gate, master, replica *rawConn) {
 		require.Equal(t, "+OK\r\n", master.do("SET", "k", "v", "EX", "10"))
@@ -89,7 +88,8 @@ func TestReplicaOffsetFollowsMaster(t *testing.T) {
 	})
 }
 
-// The deletion of the expired key must reach the replica before WAIT counts the replicas.
+// When a key expires, the master has a DEL to replicate. It must send this DEL before WAIT counts the replicas that
+// are up to date. Otherwise WAIT would block.
 func TestWaitDoesNotBlockAfterExpiry(t *testing.T) {
 	withPair(t, func(t *testing.T, _, _ *Node, _ *transport.Gate, master, _ *rawConn) {
 		require.Equal(t, "+OK\r\n", master.do("SET", "k", "v", "PX", "100"))

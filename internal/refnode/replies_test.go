@@ -125,8 +125,8 @@ var ownID = regexp.MustCompile(`\r\nid\r\n:\d+`)
 //
 //	connection: command -> reply
 //
-// If the command is missing, the server must send the reply without being asked. If the line ends with "closed", the
-// server must then close the connection.
+// A line without a command expects a message that the server sends on its own. If a line ends with "closed", the
+// server must close the connection after the reply.
 func (s server) replay(t *testing.T, file string) {
 	text, err := os.ReadFile(filepath.Join("testdata", "replies", file))
 	require.NoError(t, err)
@@ -222,7 +222,7 @@ func TestNodeReplies(t *testing.T) {
 	})
 }
 
-// The expectations of these tests must also be correct for a real server.
+// This test runs the reply tests against a real redis-server, to prove that their expected replies are right.
 func TestRedisReplies(t *testing.T) {
 	s := startRedis(t)
 	for _, c := range sharedTests {

@@ -154,8 +154,8 @@ func (o *replyWriter) written(buf []byte) {
 // garbage collector.
 const maxKept = 256 << 10
 
-// maxWrite is the maximum size of one Write. Writing in pieces keeps replyWriter.unsent up to date while a slow
-// client reads a large reply.
+// maxWrite is the maximum size of one Write. replyWriter.unsent is updated after each Write. With this limit, the
+// counter shows the progress of a slow client even in the middle of a large reply.
 const maxWrite = 1 << 20
 
 // sleep waits until the time `due`, or until the method `close` is called.

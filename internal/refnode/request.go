@@ -37,7 +37,7 @@ type request struct {
 	mustNotBlock bool
 	slot         int    // for scripts and EXEC: the slot of all keys so far, or -1 if there was no key
 	isRetry      bool   // the command is tried again for a blocked client
-	changedKey   string // in a retry: the key that has changed
+	changedKey   string // if isRetry is true: the key whose change caused the retry
 	blocked      *blockedClient
 
 	query     view.Query
@@ -191,7 +191,7 @@ func (r *request) redirectExec() (refused bool) {
 	return true
 }
 
-// The method `decide` asks the view whether this node serves the keys in the field queryKeys.
+// The method `decide` asks the node's view of the cluster whether this node serves the keys in r.queryKeys.
 func (r *request) decide(write, queuedWrite bool) view.Decision {
 	r.query = view.Query{
 		Keys:        r.queryKeys,
@@ -211,8 +211,8 @@ func (r *request) decide(write, queuedWrite bool) view.Decision {
 	return d
 }
 
-// isWrite reports whether the node must treat the command as a write when it
-// checks the keys. For a script, this depends on the flags of the script.
+// isWrite reports whether the command counts as a write when the node decides whether to redirect it. For a script,
+// the result depends on the script's flags.
 func (r *request) isWrite() bool {
 	if isScript(r.spec.Name) {
 		return declaresWrites(r.scriptFlags())
@@ -224,8 +224,8 @@ func isShardPubSub(name string) bool {
 	return name == "ssubscribe" || name == "sunsubscribe" || name == "spublish"
 }
 
-// mustNotWrite reports whether r is a write command on a replica. Most writes never reach this check, because
-// those with keys have already been redirected to the master.
+// mustNotWrite reports whether r is a write command and this node is a replica. This check mainly catches writes
+// without keys, such as FLUSHALL. Writes with keys are redirected to the master before the check.
 func (n *Node) mustNotWrite(r *request) bool {
 	return n.isReplica() && r.isWrite()
 }

@@ -11,16 +11,17 @@ import (
 //lint:ignore ST1005 the text is the server's
 var errScriptKilled = errors.New("Script killed by user with SCRIPT KILL...")
 
-// With a virtual clock, as in testing/synctest, a script must pause from time to time. These constants control the
-// length of the pauses.
+// These constants control how long a running script pauses when the clock is virtual, as in testing/synctest.
 //
-// Virtual time stands still while any goroutine runs, so no timer could fire during a script that never paused. The
-// pauses get longer and longer, so that a script needs little CPU time even to run for an hour of virtual time.
+// Virtual time advances only while all goroutines are blocked. If a script never paused, no timer could fire until the
+// script ended.
+//
+// The longer a script runs, the longer its pauses become. This way, an hour of virtual time costs little CPU time.
 const (
 	minScriptPause  = time.Millisecond
 	maxScriptPause  = time.Minute
 	shortPausesFor  = 200 * time.Millisecond
-	pausesPerLength = 16 // once a script has run for shortPausesFor, each pause is 1/16 of the time that it has run since then
+	pausesPerLength = 16 // after shortPausesFor, a pause lasts (time since the script started - shortPausesFor) / 16
 )
 
 // afterSteps is called after each lua.StepsPerCheck steps of the script.
@@ -39,8 +40,8 @@ func (s *scriptRun) afterSteps() error {
 
 // resume records the time at which the script continues after a wait.
 //
-// The method afterSteps checks whether the clock has moved since this time. If so, the clock is real, because a
-// virtual clock moves only during waits.
+// afterSteps uses this time to find out whether the clock is real or virtual. A virtual clock stands still while the
+// script computes. So if the clock has moved since the last wait, it is real.
 func (s *scriptRun) resume() { s.resumedAt = s.request.node.cfg.Clock.Now() }
 
 // timeLimit returns how long a script may run before other clients get BUSY. 0 means no limit.
@@ -49,8 +50,8 @@ func (s *scriptRun) timeLimit() time.Duration {
 	return time.Duration(min(ms, maxPause)) * time.Millisecond
 }
 
-// poll sleeps for the given time, and returns an error if the script must end. If the script is over its time limit,
-// poll also releases the node's lock briefly, so that other clients can get a reply.
+// poll sleeps for the given time, and returns an error if the script must end. If the script has exceeded its time
+// limit, poll releases the node's lock during the sleep, so that the node can answer other clients.
 func (s *scriptRun) poll(pause time.Duration) error {
 	n, limit := s.request.node, s.timeLimit()
 	s.busy = s.busy || n.ctx.Err() != nil || limit > 0 && n.cfg.Clock.Now().Sub(s.started) >= limit
@@ -95,8 +96,9 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// lockLost is the panic value used when the node is closed during a script. The panic skips the rest of the request,
-// which must not touch the node again. It is recovered in processUnlessClosed.
+// lockLost is the value with which a script panics if the node is closed while the script runs. The request no longer
+// holds the node's lock then, so it must not touch the node. The panic skips the rest of the request, and
+// processUnlessClosed recovers from it.
 type lockLost struct{}
 
 // The method `finish` is called after the script has ended.
@@ -107,8 +109,8 @@ func (s *scriptRun) finish() {
 	n := s.request.node
 	n.script = nil
 	if master := n.master(); s.busy && master != nil {
-		// Ask the master for the writes that this replica missed during the script. Use a new goroutine, because a replica
-		// must not wait for its master's lock.
+		// Ask the master for the writes that this replica missed during the script. This needs the master's lock. Use
+		// a new goroutine, because waiting for the master's lock while holding the replica's lock could deadlock.
 		n.sessions.unlessClosed(func() { n.goroutines.Go(func() { master.updateReplicasUnless(n.closed) }) })
 	}
 }
@@ -124,8 +126,10 @@ func (n *Node) processUnlessClosed(s *session, args [][]byte) (v outcome, ok boo
 	return n.process(s, args), true
 }
 
-// isBusy reports whether a running script has exceeded its time limit. Until the script ends, nothing else may
-// change the data, and neither clients nor replicas may see the script's writes.
+// isBusy reports whether a running script has exceeded its time limit.
+//
+// Such a script lets other requests take the node's lock, but it must still be atomic. So until it ends, only the
+// script may change data, and its writes must stay hidden from clients and replicas.
 func (n *Node) isBusy() bool { return n.script != nil && n.script.busy }
 
 func (s *scriptRun) busyError() string {

@@ -21,8 +21,8 @@ type scriptRun struct {
 	program  *script.Program
 	readOnly bool // write commands return an error
 	oneSlot  bool // all keys must be in the same slot
-	// nodeFull is true if the node was over maxmemory when the script started. It is always false for a script that is
-	// exempt from that limit.
+	// nodeFull is true if the node was over maxmemory when the script started. It is always false for a script with
+	// the flag allow-oom.
 	nodeFull bool
 	started  time.Time
 
@@ -78,7 +78,7 @@ func (s *scriptRun) newRequest(args [][]byte) *request {
 
 // Command runs a command for the script.
 func (s *scriptRun) Command(args [][]byte, proto resp.Protocol, replicate bool) (reply []byte, err error) {
-	if err := s.poll(0); err != nil { // Poll for every command. Polling only by step count is not enough, because a slow command may cost few steps.
+	if err := s.poll(0); err != nil { // afterSteps alone would poll too rarely, because a slow command may count as only a few Lua steps
 		return nil, err
 	}
 	inner := s.newRequest(args)
@@ -91,9 +91,9 @@ func (s *scriptRun) Command(args [][]byte, proto resp.Protocol, replicate bool) 
 	// called the script.
 	inner.session = &session{node: inner.node, proto: proto, authed: true, user: inner.session.user, remote: scriptAddress}
 	if name := inner.spec.Name; name == "publish" || name == "spublish" {
-		// The client that runs the script may be subscribed to this channel. Publish through the client's own request,
-		// so that the message reaches the client. If the inner request published it, the message would end up in the
-		// reply that the script receives.
+		// Publish through s.request, not through `inner`, because the client that runs the script may be subscribed to
+		// this channel. A message for the publishing client is appended to the output of the publishing request. The
+		// output of s.request goes to the client, but the output of `inner` goes to the script.
 		inner.int(int64(s.request.publish(Message{Channel: args[1], Payload: args[2], Sharded: name == "spublish"})))
 		inner.node.stats.countRun(inner.spec, inner.out, inner.node.now(), 0)
 		inner.showToMonitors()
@@ -103,9 +103,8 @@ func (s *scriptRun) Command(args [][]byte, proto resp.Protocol, replicate bool) 
 	inner.run()
 	s.localOnly = false
 	inner.node.tracking.noteRead(s.request, inner.spec)
-	// MIGRATE and DEBUG SLEEP wait, and a virtual clock may advance in the meantime. Record the time at which the
-	// script continues, so that afterSteps does not mistake the clock for a real one. No other command can wait in a
-	// script.
+	// MIGRATE and DEBUG SLEEP are the only commands that can wait inside a script. A virtual clock may advance during
+	// such a wait. Call resume, or afterSteps would see that the clock has moved and conclude that it is real.
 	if inner.spec.Name == "migrate" || inner.spec.Name == "debug" {
 		s.resume()
 	}

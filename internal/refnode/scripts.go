@@ -46,10 +46,11 @@ func (r *request) scriptFlags() script.Flags {
 	return p.Flags
 }
 
-// declaresWrites reports whether the flags make the whole script count as a write.
+// declaresWrites reports whether a script with these flags counts as a write command. This is the case if the script
+// has a "#!lua" line without the flag no-writes.
 //
-// It returns false for a script without a "#!lua" line. Such a script may run on a replica, but any write that it
-// attempts there fails.
+// A script without a "#!lua" line does not count as a write, so it can start on a replica. If it then calls a write
+// command, that call fails.
 func declaresWrites(flags script.Flags) bool {
 	return !flags.HasAny(script.Undeclared | script.NoWrites)
 }

@@ -29,8 +29,8 @@ type session struct {
 	ctx     context.Context // canceled when the connection ends
 	cancel  context.CancelFunc
 
-	// abandoned is closed when the context passed to Node.Do ends. This aborts a running script. Sessions that do not
-	// come from Node.Do leave the field nil.
+	// abandoned is the Done channel of the context that was passed to Node.Do. A running script is aborted when the
+	// channel is closed. The field is nil if the session was not created by Node.Do.
 	abandoned <-chan struct{}
 
 	// These fields are guarded by the node's lock.
@@ -52,8 +52,8 @@ type session struct {
 	tracker       *tracker
 	replica       replicaSession
 	slowSince     time.Time // when the number of unread bytes exceeded the soft limit; zero if it is not exceeded now
-	// ownPushes holds push messages caused by the client's own requests. They need a separate buffer, because
-	// CLIENT REPLY suppresses only replies. See appendPush.
+	// ownPushes holds push messages that the client's own requests have caused during CLIENT REPLY OFF or SKIP. These
+	// modes discard the normal output, but push messages must still be sent. See appendPush.
 	ownPushes []byte
 	blocked   *blockedClient
 	last      *command.Spec
@@ -75,9 +75,10 @@ func (n *Node) serve(conn net.Conn) {
 	} else {
 		s.run()
 	}
-	// After QUIT, remove the session before disconnecting, so that CLIENT LIST never shows the closed connection.
+	// After QUIT, disconnect only after removeSession. Otherwise CLIENT LIST could still show the closed connection.
 	//
-	// Check s.ctx first: if a blocked client has disconnected, another goroutine may still write s.quit.
+	// The order of the two conditions avoids a data race. If a blocked client has disconnected, another goroutine may
+	// still set s.quit. In that case s.ctx has ended, so s.quit is not read.
 	if s.ctx.Err() == nil && s.quit {
 		defer s.disconnect()
 	} else {
@@ -175,7 +176,7 @@ func (s *session) run() {
 // replyProtocolError replies to input that is not a valid request. The caller then closes the
 // connection.
 func (s *session) replyProtocolError(err error) {
-	s.out.holdPushes() // the error must be the last thing that the client receives
+	s.out.holdPushes() // stop sending push messages, because the error must be the last thing that the client receives
 	if !errors.Is(err, resp.ErrRequestTooLarge) {
 		s.out.pending = resp.AppendError(s.out.pending, "ERR "+err.Error())
 	}
@@ -229,7 +230,8 @@ func (s *session) runRequest(args [][]byte) bool {
 		if s.getsPushes() && !s.out.holdsPushes() {
 			s.out.flush() // Queue the reply while the node is still locked. Otherwise a message that is published later could overtake it.
 		}
-		// Read both fields while the lock is still held. Once it is released, another client may unblock this client.
+		// Read both fields before releasing the lock. After the release, another client could unblock this client and
+		// so change them.
 		waiter, pause := s.req.blocked, s.node.pause.over
 		s.node.release()
 		switch verdict {
@@ -247,8 +249,8 @@ func (s *session) runRequest(args [][]byte) bool {
 
 // waitFor waits until `done` is closed or d has passed. If d is 0, there is no time limit.
 //
-// It returns false if the client disconnects. To detect this, it keeps reading from the connection, and buffers any
-// data that arrives.
+// It returns false if the client disconnects. To notice a disconnect, waitFor keeps reading from the connection. Any
+// data that arrives is buffered for later.
 func (s *session) waitFor(done <-chan struct{}, d time.Duration) bool {
 	s.out.flush()
 	stop := s.input.watch()

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// sessions holds the open connections of a node. It has its own mutex, so that Close does not need the node's lock.
-// That lock can be held for a long time.
+// sessions holds the open connections of a node. It has its own mutex, so that Node.Close can close the connections
+// without the node's lock. A command can hold the node's lock for a long time.
 type sessions struct {
 	mu     sync.Mutex
 	byID   map[int64]*session

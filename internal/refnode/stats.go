@@ -23,8 +23,9 @@ type stats struct {
 	full                  stopwatch // how long the memory usage has been above maxmemory
 	peakMemory            int64
 
-	// passedOn is true if a command failed inside the script that has just ended. The script may return the same error
-	// to the client, and the error must not be counted twice.
+	// passedOn prevents an error from being counted twice. It is true if the script that has just ended called a
+	// command that failed. That error is already counted, so countRun does not count an error reply of the script
+	// itself.
 	passedOn bool
 	failures int64             // number of error replies
 	byCode   map[string]*int64 // number of error replies for each error code, the first word of the reply

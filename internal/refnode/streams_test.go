@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Two clients read for the same group. An entry goes only to the client that was blocked
-// first. The second client stays blocked until the next entry. Other clients are not blocked.
+// Two clients are blocked in XREADGROUP for the same group. A new entry goes only to the client that blocked first.
+// The second client waits for the next entry. Meanwhile the node keeps serving other clients.
 func TestNewEntryGoesToOneReaderOfAGroup(t *testing.T) {
 	inBubble(t, func(t *testing.T, s server, _ *Node) {
 		writer := s.dial(t)

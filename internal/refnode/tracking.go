@@ -11,13 +11,15 @@ import (
 	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
-// The tracking type records which clients may have cached which keys. Invalidations are collected while the node's
-// lock is held, and sent just before the lock is released. So an invalidation never arrives in the middle of a reply,
-// or before the reply that it invalidates.
+// The type `tracking` records which clients may have cached which keys.
 //
-// As in Redis, the map `readers` holds client IDs rather than sessions, so it does not keep a closed client in memory.
-// Clients are notified in the order of their IDs. This order can be observed when several clients use REDIRECT to send
-// their invalidations to the same connection.
+// Invalidations are collected while the node's lock is held, and are sent just before the lock is released. This
+// guarantees that a client first gets the complete reply to a read, and only then the invalidation for it.
+//
+// As in Redis, the map `readers` holds client IDs. Pointers to sessions would keep closed clients in memory.
+//
+// Clients are notified in the order of their IDs. The order is visible if several clients REDIRECT their invalidations
+// to the same connection.
 type tracking struct {
 	clients map[int64]*session            // clients with CLIENT TRACKING ON, by ID
 	readers map[string]map[int64]struct{} // for each key, the clients that have read it since it last changed
@@ -47,8 +49,8 @@ func (t *tracking) stop(s *session) {
 // noteRead records that the client has read the keys of r, if the client has tracking on. `ran` is the command that
 // has just run.
 //
-// Inside a script, r must be the request that started the script. As in Redis 7.0, any read then tracks all declared
-// keys of the script.
+// For a command inside a script, pass the script's own request, such as EVAL, as r. All keys that the script declares
+// are then tracked, no matter which of them the command has read. Redis 7.0 does the same.
 func (t *tracking) noteRead(r *request, ran *command.Spec) {
 	s := r.session
 	if !s.tracker.remembersReads() || !ran.Flags.Has(command.ReadOnly) || isScript(ran.Name) {
@@ -78,8 +80,8 @@ func (t *tracking) noteFlush() {
 
 func (s *session) ignoresWritesOf(writer *session) bool { return s.tracker.noLoop && s == writer }
 
-// collectBroadcasts queues the invalidations for clients in BCAST mode. For each of its prefixes, a client gets one
-// invalidation that lists the changed keys with that prefix, if there are any.
+// collectBroadcasts queues the invalidations for clients in BCAST mode. A client gets one invalidation per prefix,
+// which lists the changed keys with that prefix. Prefixes without changed keys are skipped.
 func (t *tracking) collectBroadcasts() {
 	if len(t.changed) == 0 {
 		return
@@ -139,7 +141,7 @@ func (i invalidation) append(dst []byte, proto resp.Protocol) []byte {
 		dst = resp.AppendBulk(resp.AppendBulk(proto.AppendPush(dst, 3), "message"), "__redis__:invalidate")
 	}
 	if i.keys == nil {
-		return i.to.proto.AppendNull(dst) // with REDIRECT, Redis encodes this null in the RESP version of the tracking client, not of the receiver
+		return i.to.proto.AppendNull(dst) // as in Redis, use the RESP version of the tracking client, even if REDIRECT sends the message to a client with another version
 	}
 	dst = resp.AppendArray(dst, len(i.keys))
 	for _, key := range i.keys {

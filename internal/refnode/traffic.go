@@ -47,8 +47,8 @@ func (m *meter) perSecond(now time.Time) float64 {
 	return float64(m.window(now).sum) * 1000 / (rateIntervals * rateIntervalMillis)
 }
 
-// A flow is one kind of network traffic. Replication over a network connection is counted twice: in replicationInput
-// or replicationOutput, and also in netInput or netOutput.
+// A flow is one kind of network traffic. The flows overlap: bytes that are replicated over a network connection count
+// as replicationInput or replicationOutput, and also as netInput or netOutput.
 type flow int
 
 const (

@@ -36,8 +36,8 @@ func (tx *transaction) keys(dst [][]byte) [][]byte {
 	return dst
 }
 
-// endsTransaction reports whether a command runs at once, even inside a
-// transaction. All other commands are queued.
+// endsTransaction reports whether a command runs immediately even inside a transaction, as EXEC and DISCARD do. All
+// other commands are queued.
 func endsTransaction(name string) bool {
 	switch name {
 	case "exec", "discard", "multi", "watch", "quit", "reset":

@@ -10,8 +10,8 @@ import (
 // maxAhead is the maximum number of bytes that a watchedConn reads ahead while its client waits for a reply.
 const maxAhead = 4 << 20
 
-// A watchedConn reads requests from a connection. While the session is busy, it reads ahead in the background
-// (see watch), so that the node notices when the client disconnects.
+// A watchedConn reads requests from a connection. A disconnect can be noticed only by reading. So while the session is
+// waiting and does not read, the watchedConn reads ahead in the background: see the method `watch`.
 type watchedConn struct {
 	conn    net.Conn
 	onClose func() // called if the connection ends while the method `watch` reads

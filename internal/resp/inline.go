@@ -1,14 +1,14 @@
 package resp
 
-// splitInline splits an inline request, such as `SET k "a b"`, and appends the arguments to dst. It returns false if
-// a closing quote is missing, or is followed by something other than a space.
+// splitInline splits an inline request, such as `SET k "a b"`, and appends the arguments to dst. It returns false if a
+// closing quote is missing, or is followed by something other than a space.
 //
 // Any part of an argument may be in quotes:
 //   - Double quotes support the escapes \n \r \t \b \a and \xhh. Before any other byte, a backslash is dropped.
 //   - Single quotes support only \'.
 //
-// The arguments are unquoted in place, which works because they never get longer. So line is overwritten, and the
-// results point into it.
+// splitInline overwrites `line` with the unquoted arguments, and the results point into `line`. They always fit,
+// because unquoting never makes an argument longer.
 func splitInline(dst [][]byte, line []byte) (args [][]byte, ok bool) {
 	end := 0 // line[:end] holds the arguments that have been unquoted so far
 	for i := 0; ; {

@@ -19,12 +19,13 @@ const (
 	MaxRequest = 1 << 30
 )
 
-// ProtocolError means that a client sent an invalid request. The text is the same as in
-// redis-server. The server sends it to the client with the code ERR, and closes the connection:
+// ProtocolError means that a client sent an invalid request. The text is the same as in redis-server. The server sends
+// it to the client with the code ERR, and closes the connection:
 //
 //	AppendError(dst, "ERR "+err.Error())
 //
-// The text may quote one byte of the invalid request. If that byte is CR or LF, AppendError replaces it.
+// The text may quote one byte of the invalid request, even a CR or LF. This cannot break the reply, because
+// AppendError removes line breaks.
 type ProtocolError string
 
 func (e ProtocolError) Error() string { return "Protocol error: " + string(e) }

@@ -124,8 +124,10 @@ func (r *Reader) makeRoom() {
 	r.start = 0
 }
 
-// nextSize returns the size to which the buffer grows, normally twice its current size. If the current argument is
-// larger than half of the buffer, the buffer grows no further than `end`, where that argument ends.
+// nextSize returns the size to which the buffer grows. Normally the size doubles.
+//
+// Doubling would waste memory for a large argument, one that needs more than half of the buffer. In that case, the
+// buffer grows only up to `end`, the offset at which the argument ends.
 func (r *Reader) nextSize(end int) int {
 	size := max(2*cap(r.buf), readSize)
 	if end > cap(r.buf) && r.want > cap(r.buf)/2 {

@@ -26,9 +26,9 @@ func TestLimitsAreExactHoweverAReplyIsCut(t *testing.T) {
 	} {
 		for size := 1; size <= len(reply); size++ {
 			s := Scanner{Limits: ReplyLimits{Bulk: 4, Reply: 22}}
-			// Scan the same reply twice, and expect the same result. A valid reply passes again, because the limits
-			// apply to each reply separately. A reply that is too large fails again, because a Scanner keeps its
-			// error.
+			// Scan the same reply twice, and expect the same result both times:
+			//   - A valid reply passes again, because the limits apply to each reply separately.
+			//   - A reply that is too large fails again, because a Scanner keeps its error.
 			for range 2 {
 				var complete bool
 				var err error

@@ -8,8 +8,8 @@ import (
 // Limits of the [Scanner]. They bound the memory and time spent on invalid data. Real Redis replies stay far
 // below them.
 const (
-	// MaxDepth is the maximum nesting depth of aggregates such as arrays and maps. A value that follows a RESP3
-	// attribute counts as nested inside the attribute. Recursive decoders rely on this limit.
+	// MaxDepth is the maximum nesting depth of aggregates such as arrays and maps. The limit protects recursive
+	// decoders from unbounded recursion. A RESP3 attribute adds one level to the value that follows it.
 	MaxDepth = 256
 
 	// MaxLine is the maximum length of a line, including its type byte and its line end. It limits
@@ -94,8 +94,11 @@ func (s *Scanner) Len() int { return s.size }
 // attributes, Kind returns the type of the value after them.
 func (s *Scanner) Kind() Kind { return s.kind }
 
-// Missing returns a lower bound for the number of bytes that the reply still needs. Inside a bulk string, this is the
-// rest of that string, which is useful for sizing a buffer. Elsewhere in an incomplete reply, it is 1.
+// Missing returns the minimum number of bytes that the reply still needs. Callers can use it to choose the size of a
+// buffer.
+//
+// Inside a bulk string, the result is the size of the rest of that string. Anywhere else in an incomplete reply, the
+// result is 1.
 func (s *Scanner) Missing() int {
 	switch {
 	case s.done:
@@ -183,7 +186,8 @@ func (s *Scanner) beginElement(p []byte) int {
 	return 1
 }
 
-// atValue reports whether the next element is the reply itself, not a part of its attributes.
+// atValue reports whether the next element starts the actual value of the reply. It returns false inside the RESP3
+// attributes that precede the value.
 func (s *Scanner) atValue() bool {
 	return s.depth == s.attributes && (s.depth == 0 || s.left[s.depth-1] == 1)
 }

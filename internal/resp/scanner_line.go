@@ -47,9 +47,8 @@ func (s *Scanner) readLine(p []byte) int {
 	return n + 1
 }
 
-// isInt checks the line of an integer reply. The line may contain only an optional sign, digits and a final '\r'.
-// `end` is the index in p at which the line ends. It is negative if the line continues beyond p; isInt then checks all
-// of p.
+// isInt reports whether p[:end] is valid in the line of an integer reply. Such a line may contain only an optional
+// sign, digits and a final '\r'. If the line continues beyond p, pass a negative `end` to check all of p.
 func (s *Scanner) isInt(p []byte, end int) bool {
 	if end < 0 {
 		end = len(p)
@@ -97,8 +96,8 @@ func (s *Scanner) digit(d int) {
 	s.checkLine()
 }
 
-// checkLine sets s.err and returns false if the current line is too long. MaxLine includes the final '\n', which has
-// not been scanned yet.
+// checkLine sets s.err and returns false if the current line is too long. It compares with >=, because MaxLine counts
+// the final '\n' and s.line does not count it yet.
 func (s *Scanner) checkLine() bool {
 	if s.line >= MaxLine {
 		s.fail("line longer than %d bytes", MaxLine)

@@ -45,10 +45,10 @@ func ReadValue(raw []byte) (v Value) {
 // OK is the most common reply.
 const OK = "+OK\r\n"
 
-// ReadBulk reads the bulk string at the beginning of the input. It is faster than ReadValue. It returns the text
-// and the encoded size. The size is 0 if the value is not a bulk string, or has 100 MB or more.
+// ReadBulk reads the bulk string at the beginning of raw. It is faster than ReadValue. It returns the text and the
+// encoded size. The size is 0 if the value is not a bulk string, or if the string is 100 MB or longer.
 //
-// If `keep` is true, the text is not copied and shares its memory with the input.
+// If `keep` is true, the text is not copied: it shares its memory with raw.
 func ReadBulk(raw []byte, keep bool) (text string, size int) {
 	if len(raw) == 0 || Kind(raw[0]) != Bulk {
 		return "", 0
@@ -64,9 +64,9 @@ func ReadBulk(raw []byte, keep bool) (text string, size int) {
 	return CopyText(bytes), size
 }
 
-// CopyText copies b into a new string whose memory is on the heap. The memory must be writable, because
-// StringCmd.Bytes returns it to users as a []byte. A plain string(b) is not enough: for a single byte, Go returns a
-// string in read-only memory.
+// CopyText copies b into a new string whose memory is writable. This is needed because StringCmd.Bytes returns the
+// string's memory as a []byte, which users may modify. A plain string(b) would not be safe: if b has one byte, Go
+// returns a string in read-only memory.
 func CopyText(b []byte) string {
 	text := make([]byte, len(b))
 	copy(text, b)

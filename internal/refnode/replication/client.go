@@ -77,8 +77,8 @@ func (c *Client) Sync(r Request) (start Start, err error) {
 
 // commands returns the commands of the replication handshake.
 //
-// It omits "capa eof" on purpose. The master then sends its RDB file with a length prefix, and does not wait for
-// other replicas to connect first.
+// The handshake omits "capa eof" on purpose. Without this capability, the master sends its RDB file with a length
+// prefix. The master also starts the transfer without waiting for more replicas to connect.
 func (r Request) commands() (all []Command) {
 	if r.User != "" {
 		all = append(all, NewCommand("AUTH", r.User, r.Password))
@@ -116,7 +116,7 @@ func (c *Client) readLine() (string, error) {
 }
 
 func (c *Client) readSnapshot() (*Snapshot, error) {
-	if _, err := c.readLine(); err != nil { // skip the length prefix: an RDB file has its own end marker
+	if _, err := c.readLine(); err != nil { // the length prefix is not needed, because an RDB file has its own end marker
 		return nil, err
 	}
 	file := rdb.NewFileReader(c.in)
@@ -139,8 +139,10 @@ func (c *Client) readSnapshot() (*Snapshot, error) {
 	}
 }
 
-// Next returns the next command of the replication stream. If that command is MULTI, it returns all commands of the
-// transaction instead, without MULTI and EXEC. It also returns the raw bytes, which include MULTI and EXEC.
+// Next returns the next command of the replication stream. For a transaction, it returns all commands between MULTI
+// and EXEC.
+//
+// `encoded` holds the bytes as they were received, including any MULTI and EXEC.
 func (c *Client) Next() (commands []Command, encoded []byte, err error) {
 	for inTransaction := false; inTransaction || encoded == nil; {
 		command, err := c.readCommand()

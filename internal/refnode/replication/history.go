@@ -8,9 +8,9 @@ type Position struct {
 	Offset int64
 }
 
-// A History holds a node's replication position and its backlog, the most recent bytes of the replication
-// stream. The backlog lets a replica resume after a broken connection or a failover without a full
-// resynchronization.
+// A History holds a node's replication position and its backlog. The backlog is the most recent part of the
+// replication stream. After a broken connection or a failover, a replica can catch up from the backlog and so avoid a
+// full resynchronization.
 type History struct {
 	Position
 
@@ -18,7 +18,7 @@ type History struct {
 	// ended.
 	Previous Position
 
-	// Active is false until the node has had a replica or a master. Until then, writes are not recorded.
+	// Active becomes true when the node first gets a replica or a master. Writes are recorded only from then on.
 	Active bool
 
 	backlog []byte
@@ -36,8 +36,8 @@ func (h *History) Len() int64 { return int64(len(h.backlog)) }
 
 // Branch continues the stream under a new replication ID. A newly promoted master must call it.
 //
-// The old master may have accepted writes that this node never received. If both nodes used the same ID, the same
-// position could stand for different data.
+// The new ID is needed because the old master may have accepted writes that this node never received. From here on,
+// the same offset can therefore mean different data on the two nodes.
 func (h *History) Branch(id string) {
 	if id != h.ID {
 		h.Previous, h.ID = h.Position, id

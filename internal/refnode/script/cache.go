@@ -19,8 +19,8 @@ const (
 	NoCluster
 	AllowCrossSlotKeys
 
-	// Undeclared marks a script that does not start with a "#!lua" line, and so declares no flags. Redis runs such a
-	// script as Redis 6 did, before flags existed.
+	// Undeclared marks a script that declares no flags, because it has no "#!lua" line. Redis runs such a script by
+	// the rules of Redis 6, which had no script flags.
 	Undeclared
 )
 
@@ -47,8 +47,8 @@ func (f *Flags) add(name string) (known bool) {
 	return i >= 0
 }
 
-// cutShebang splits a script into the words of its "#!" line and the remaining code. The code keeps the leading line
-// break, so that line numbers stay correct.
+// cutShebang splits a script into the words of its "#!" line and the remaining code. The returned code starts with the
+// line break that ended the "#!" line, so that its line numbers match the original script.
 func cutShebang(source string) (words []string, code string, ok bool) {
 	line, _, ok := strings.Cut(source, "\n")
 	for _, quote := range []string{`"`, `'`} {

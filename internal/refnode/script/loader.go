@@ -6,11 +6,12 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/lua"
 )
 
-// A loader runs the code of libraries. While a library loads, it sees only a reduced `redis` table. When its
-// functions run later, they see all globals.
+// A loader runs the code of libraries. That code sees different globals at different times:
+//   - While a library loads, the globals are whileLoading, which contains only a reduced `redis` table.
+//   - When a function of the library is called later, the globals are whileRunning, which contains everything.
 //
-// To allow this switch, the real table of globals is empty. It uses __index to forward each lookup to either
-// whileLoading or whileRunning.
+// To make this switch possible, Lua's actual table of globals is empty. Its __index metamethod forwards each lookup to
+// one of the two tables.
 type loader struct {
 	*interpreter
 	whileLoading, whileRunning *lua.Table

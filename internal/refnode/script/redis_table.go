@@ -12,8 +12,9 @@ const (
 	replicateToReplicas = 2
 	replicateToAll      = replicateToAOF | replicateToReplicas
 
-	// commandSize is the estimated memory, in bytes, for one command that a script calls. It is passed to
-	// lua.State.Allocate, so it counts towards both the memory limit and the step count of the script.
+	// commandSize is the estimated memory, in bytes, for one command that a script calls. It counts towards the
+	// script's memory limit. It also adds to the script's step count, because lua.State.Allocate charges steps for
+	// each allocation.
 	commandSize = 4 << 10
 )
 

@@ -78,8 +78,9 @@ func (r *replyReader) aggregate(kind resp.Kind, n int) lua.Value {
 	return t
 }
 
-// maxReplyDepth limits the nesting of a reply, measured in entries of the Lua stack. Each nested array takes one
-// entry, and each map or set takes three. When the stack is full, Redis sends an error instead of the value.
+// maxReplyDepth limits how deeply the result of a script can be nested. A nested array adds 1 to the depth, and a map
+// or set adds 3. These are the numbers of Lua stack entries that Redis needs to convert them. When its stack is full,
+// Redis replies with an error in place of the nested value.
 const maxReplyDepth = lua.MaxResults - 5
 
 // A replyWriter converts the result of a script to a reply. It calls no metamethods.

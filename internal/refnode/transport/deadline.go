@@ -32,11 +32,11 @@ func (m *monitor) setDeadline(d *deadline, t time.Time) {
 	m.changed.Broadcast()
 }
 
-// A deadline limits how long goroutines wait on a monitor. It is guarded by that monitor.
+// A deadline limits how long goroutines wait on a monitor. The monitor's mutex guards the deadline.
 //
-// Clients set a deadline for each command, so setting a deadline must be cheap. The timer is therefore started only
-// when a goroutine waits. Extending the deadline does not reset the timer: the timer just fires too early and is then
-// started again.
+// Setting a deadline must be cheap, because clients set one for each command. So setting a deadline never touches the
+// timer. The timer is started only when a goroutine has to wait. If the deadline is extended later, the timer fires
+// too early, and the waiting goroutine starts it again.
 type deadline struct {
 	at      time.Time // zero: no deadline
 	timer   *time.Timer

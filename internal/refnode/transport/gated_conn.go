@@ -90,8 +90,9 @@ func (c *gatedConn) storeLate(p []byte, err error) {
 	c.hasLate.Store(len(c.late) > 0 || err != nil)
 }
 
-// timedOut returns the error to report for a timeout on c.Conn. After Close, this is net.ErrClosed, because Close
-// uses a timeout to interrupt Read and Write.
+// timedOut returns the error to report when c.Conn has timed out. If c is closed, the result is net.ErrClosed instead
+// of err. In that case the timeout is not a real one: Close has set a deadline in the past to interrupt Read and
+// Write.
 func (c *gatedConn) timedOut(op string, err error) error {
 	c.Lock()
 	defer c.Unlock()

@@ -24,7 +24,8 @@ func (c *gatedConn) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// directWriteDone is called after each Write that bypassed the backlog. A flush may be waiting for that Write to end.
+// directWriteDone is called after each Write that wrote directly to c.Conn. The backlog cannot be sent during such a
+// Write, so the last one to finish starts the flush.
 func (c *gatedConn) directWriteDone() {
 	if c.directWrites.Add(-1) == 0 && c.holding.Load() {
 		c.Lock()
@@ -68,8 +69,9 @@ func (c *gatedConn) queuedWriteDone() {
 
 // startFlush starts sending the backlog, if the backlog has data and the gate is open.
 //
-// It does nothing while a Write is writing directly to c.Conn, because the bytes of that Write could get mixed with
-// the bytes of the backlog. No new direct write can start during the flush, because c.holding is true.
+// The bytes of the backlog must not mix with those of a Write that writes directly to c.Conn. So startFlush does
+// nothing while such a Write is in progress. Once the flush has started, c.holding makes new Writes add to the
+// backlog.
 func (c *gatedConn) startFlush() {
 	if c.holding.Load() && c.directWrites.Load() == 0 && !c.flushing && !c.link.Out.IsShut() {
 		c.flushing = true

@@ -59,8 +59,8 @@ func TestWriteDeadlineDoesNotAffectEarlierWrites(t *testing.T) {
 		require.NoError(t, err)
 		requireRead(t, client, "held")
 
-		// The deadline has passed, so this Write must fail, although all earlier data was sent. The peer must never
-		// receive "late".
+		// The deadline has passed, so this Write must fail, even though the connection has room for the data again.
+		// The peer must never receive "late".
 		_, err = server.Write([]byte("late"))
 		requireTimeout(t, err, "write")
 		require.NoError(t, server.SetWriteDeadline(time.Time{}))
@@ -176,8 +176,8 @@ func (c slow) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// The backlog is the data that was buffered while the gate was shut. When the gate opens, the backlog must not mix
-// with other data. So it is sent only after the Writes in progress, and new Writes are sent after it.
+// The backlog is the data that was written while the gate was shut. When the gate opens, the data must be sent in this
+// order: first the Writes that were already in progress, then the backlog, then new Writes.
 func TestBacklogIsNotMixedWithOtherWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, inner := connect(t, transport.NewMemory())

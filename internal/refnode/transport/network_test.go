@@ -20,7 +20,7 @@ import (
 )
 
 // onEach runs a test three times: over TCP, over in-memory connections, and over in-memory connections in virtual
-// time. The third run also proves that a blocked call, such as Read, does not stop the virtual clock.
+// time. The third run also proves that virtual time can advance while a call such as Read is blocked.
 func onEach(t *testing.T, test func(t *testing.T, network transport.Network)) {
 	t.Helper()
 	t.Run("tcp", func(t *testing.T) { test(t, transport.TCP()) })

@@ -2,8 +2,8 @@ package transport
 
 import "net"
 
-// PeerClosed reports whether the peer is known to have closed conn. If in doubt, it returns false. It does
-// not block or consume data, and another goroutine may read at the same time.
+// PeerClosed reports whether the peer has closed conn. It returns false if it cannot tell. PeerClosed does not block
+// and does not consume data. Another goroutine may read from conn at the same time.
 func PeerClosed(conn net.Conn) bool {
 	switch c := conn.(type) {
 	case *gatedConn:

@@ -97,8 +97,8 @@ func (s *stream) written() {
 	s.changed.Broadcast()
 }
 
-// closeReader closes the reading end, so later Writes of the peer fail. It reports whether there was unread data.
-// As in TCP, a connection that is closed with unread data must be reset.
+// closeReader closes the reading end, so later Writes of the peer fail. They fail with ECONNRESET if `reset` is true
+// or if there was unread data, as in TCP. The result reports whether there was unread data.
 func (s *stream) closeReader(reset bool) (unread bool) {
 	s.Lock()
 	defer s.Unlock()
@@ -116,8 +116,8 @@ func (s *stream) closeReader(reset bool) (unread bool) {
 	return unread
 }
 
-// closeWriter closes the writing end. Later Writes on this end return the error `local`. The reader gets the remaining
-// data, and then io.EOF, or a connection reset if `reset` is true.
+// closeWriter closes the writing end. Later Writes on this end return the error `local`. The reader still gets the
+// remaining data. After that, it gets io.EOF, or ECONNRESET if `reset` is true.
 func (s *stream) closeWriter(local error, reset bool) {
 	s.Lock()
 	defer s.Unlock()

@@ -20,8 +20,8 @@ type Changes struct {
 	// nodes should be informed at once.
 	Announce bool
 
-	// Left lists the slots that this node's shard has lost. The node must end the subscriptions to shard channels in
-	// these slots. A slot is listed even if the shard has got it back in the meantime.
+	// Left lists the slots that have left this node's shard. The node must end the subscriptions to shard channels in
+	// these slots. A slot stays in the list even if it has returned to the shard since then.
 	Left []uint16
 
 	// Dirty lists the slots that this node has lost to a master with a higher config epoch. It includes only slots that

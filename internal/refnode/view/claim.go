@@ -3,14 +3,18 @@ package view
 // Claim handles a master's announcement that it owns the given slots. Pass that master's ID and config epoch. Claims
 // from this node or from an unknown node are ignored.
 //
-// A slot that this node is importing keeps its owner. Any other slot goes to the announcing master in these cases:
+// A claimed slot goes to the announcing master in each of these cases:
 //   - The slot has no owner.
-//   - The owner no longer claims the slot.
-//   - The owner has a lower config epoch.
+//   - The current owner no longer claims the slot.
+//   - The current owner has a lower config epoch.
 //
-// hasKeys reports whether this node has keys in a slot. If this node loses such a slot, it must delete the keys: see
-// [Changes]. But if this node's shard loses all its slots, the node normally becomes a replica of the new owner
-// instead: see finishClaim.
+// The exception is a slot that this node is importing: its owner does not change.
+//
+// hasKeys reports whether this node has keys in a slot. If this node loses a slot with keys, the slot is added to
+// Changes.Dirty, so that the node deletes the keys.
+//
+// If this node's shard loses its last slot, this node normally becomes a replica of the announcing master.
+// Changes.Dirty is not needed then. See finishClaim.
 func (v *View) Claim(id string, epoch uint64, slots *SlotSet, hasKeys func(slot uint16) bool) {
 	claimant, ok := v.byID[id]
 	if !ok || claimant == v.me {
@@ -46,8 +50,8 @@ func (v *View) losesSlot(slot uint16, epoch uint64) bool {
 	return owner == nil || v.unclaimed.Has(slot) || owner.ConfigEpoch < epoch
 }
 
-// markUnclaimed updates v.unclaimed for one owner. A slot is unclaimed if this view assigns it to the owner, but the
-// owner's latest announcement does not list it.
+// markUnclaimed updates v.unclaimed for the slots of one node. A slot is unclaimed if the node owns it in this view,
+// but has left it out of its latest announcement.
 func (v *View) markUnclaimed(owner *Node, owned, claimed *SlotSet) {
 	if owner.disowns {
 		for slot := range owned.All() {
@@ -89,7 +93,7 @@ func (v *View) finishClaim(claimant, loser *Node, taken, claimed int, dirty []ui
 
 // grandMaster returns the master of this node's master, or nil if there is none.
 //
-// It also returns nil if the two nodes are replicas of each other. An operator has to repair such a cycle.
+// It also returns nil if this node and its master are replicas of each other. An operator has to repair such a cycle.
 func (v *View) grandMaster() *Node {
 	master := v.byID[v.me.MasterID]
 	if master == nil {

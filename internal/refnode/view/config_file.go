@@ -10,8 +10,9 @@ import (
 
 const varsFormat = "vars currentEpoch %d lastVoteEpoch %d"
 
-// ConfigText returns the contents of nodes.conf. It leaves out ping times and link states, which change often.
-// A change in the text therefore means that the file must be written again.
+// ConfigText returns the contents of nodes.conf. The caller can compare the text with the previous one to find out
+// whether the file must be written again. To make this comparison useful, the text leaves out ping times and link
+// states, which change often.
 func (v *View) ConfigText() string {
 	ranges := v.rangesByOwner()
 	var text []byte
@@ -96,7 +97,7 @@ func (l *configLine) parse(fields []string) (err error) {
 	has := func(flag string) bool { return slices.Contains(strings.Split(fields[2], ","), flag) }
 	l.myself, l.Fail, l.NoAddr, l.NoFailover = has("myself"), has("fail"), has("noaddr"), has("nofailover")
 	if has("slave") {
-		l.MasterID = fields[3] // the config epoch is not read, because a replica's line shows the epoch of its master
+		l.MasterID = fields[3] // ignore the config epoch: on a replica's line, that field shows the epoch of the master
 	} else if l.ConfigEpoch, err = strconv.ParseUint(fields[6], 10, 64); err != nil {
 		return fmt.Errorf("config epoch: %w", err)
 	}

@@ -19,7 +19,7 @@ type Query struct {
 	ShardPubSub bool // the command is SSUBSCRIBE, SUNSUBSCRIBE or SPUBLISH; false for EXEC
 	Migrate     bool // the command is MIGRATE
 
-	Asking   bool // the connection has sent ASKING, or the command has the same effect
+	Asking   bool // the connection has sent ASKING, or the command is RESTORE-ASKING, which implies ASKING
 	ReadOnly bool // the connection has sent READONLY
 
 	// Exists reports whether this node has the key. An expired key counts as missing. Exists must not change anything.
@@ -50,8 +50,8 @@ type Decision struct {
 
 // Decide decides whether this node serves a command. It does not allocate memory.
 //
-// All keys must be in one slot, and the slot must have an owner. After this check, the numbered rules apply, in the
-// same order as in Redis.
+// It first checks that all keys are in one slot, and that the slot has an owner. Then it applies the numbered rules
+// below, in the same order as Redis.
 func (v *View) Decide(q *Query) Decision {
 	k, refusal := v.scan(q)
 	if refusal != Serve {
@@ -74,8 +74,10 @@ func (v *View) Decide(q *Query) Decision {
 		return Decision{Kind: Serve}
 	}
 
-	// Rule 4: the slot is migrating, and keys are missing on this node. If only some are missing, the client must try
-	// again. If all are missing, the target of the migration serves the command. The target can be this node itself.
+	// Rule 4: the slot is migrating, and keys are missing on this node.
+	//   - If only some keys are missing, the reply is TRYAGAIN.
+	//   - If all keys are missing, the reply is ASK, which sends the client to the target of the migration. In the
+	//     special case that the target is this node itself, the command is served.
 	if k.phase == migrating && k.missing > 0 {
 		if k.existing > 0 {
 			return Decision{Kind: TryAgain}

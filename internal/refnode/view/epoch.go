@@ -36,9 +36,9 @@ func (v *View) newEpoch() uint64 {
 	return v.epoch
 }
 
-// ResolveCollision handles the case that this node and the master with the given id have the same config epoch. If
-// this node has the smaller ID, it takes a new epoch. Every master follows this rule, so all masters end up with
-// different epochs.
+// ResolveCollision checks whether this node and the master with the given id have the same config epoch. If so, the
+// node with the smaller ID must take a new epoch. ResolveCollision reports whether this node has done so. Every master
+// follows this rule, so all masters end up with different epochs.
 func (v *View) ResolveCollision(id string) (bumped bool) {
 	n, ok := v.byID[id]
 	if !ok || !n.IsMaster() || !v.me.IsMaster() || n.ConfigEpoch != v.me.ConfigEpoch || n.ID <= v.me.ID {

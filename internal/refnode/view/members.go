@@ -1,7 +1,7 @@
 package view
 
-// Meet adds n to the view, or updates its entry. A known node keeps its slots unless it has become a replica. The
-// current epoch is raised to at least n.ConfigEpoch.
+// Meet adds n to the view. If the view already has a node with that ID, Meet updates that node. The node keeps its
+// slots, unless n is a replica. Meet also raises the current epoch to at least n.ConfigEpoch.
 //
 // Meet does nothing if n is this node, because a node has the best information about itself.
 func (v *View) Meet(n Node) {

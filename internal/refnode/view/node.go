@@ -3,7 +3,7 @@ package view
 // A Node contains what this node knows about one member of the cluster.
 type Node struct {
 	ID       string // 40 characters 0-9 and a-z
-	IP       string // a node does not know its own IP until another node reports it; until then, IP is empty
+	IP       string // the View's own node has an empty IP until it learns its address from another node
 	Hostname string // empty if the node has no hostname
 	Port     int    // port for clients
 	BusPort  int
@@ -24,7 +24,7 @@ type Node struct {
 	Fail       bool // the cluster agrees that the node is down
 	PFail      bool // possible failure: the node that owns the View cannot reach this member
 	NoFailover bool // the node is a replica that must not be promoted
-	Handshake  bool // the node was just met, and its real ID is not known; it is neither master nor replica
+	Handshake  bool // the first contact with the node is still in progress, so its real ID is unknown; it is neither master nor replica
 	NoAddr     bool // the address is unknown: IP is empty, and the ports are 0
 
 	PingSent     int64 // Unix time in ms of the last ping without an answer; 0 if there is none
@@ -40,7 +40,7 @@ type ownership struct {
 	// set caches the slots of the node. It is nil when it must be rebuilt.
 	// A cached set is never modified, only replaced.
 	set     *SlotSet
-	disowns bool // true if the node's last announcement left out some slots that it still owns in this view
+	disowns bool // true if the node's last announcement left out slots that this view still assigns to the node
 }
 
 // UnknownMaster is the MasterID of a replica that has not named its master yet.

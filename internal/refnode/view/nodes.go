@@ -90,8 +90,8 @@ func (v *View) shownMaster(n *Node) string {
 	return "-"
 }
 
-// shownPong returns the time of the last pong from n, as CLUSTER NODES shows it. A node's own line is special:
-// once the node knows other nodes, Redis shows the current time there, in whole seconds.
+// shownPong returns the time of the last pong from n, as CLUSTER NODES shows it. If n is this node and the view
+// contains other nodes too, the result is the current time, rounded down to a second. Redis does the same.
 func (v *View) shownPong(n *Node, nowMs int64) int64 {
 	if n == v.me && len(v.nodes) > 1 {
 		return nowMs / 1000 * 1000

@@ -32,13 +32,14 @@ func ParseSlots(args [][]byte) ([]uint16, error) {
 	return slots, nil
 }
 
-// ParseRanges parses the arguments of CLUSTER ADDSLOTSRANGE and DELSLOTSRANGE, and returns all slots in the ranges.
-// It returns [ErrArity] for an odd number of arguments.
+// ParseRanges parses the arguments of CLUSTER ADDSLOTSRANGE and DELSLOTSRANGE, and returns all slots in the ranges. It
+// returns [ErrArity] for an odd number of arguments.
 //
-// It stops at the first duplicate slot, because [View.AddSlots] and [View.DelSlots] will refuse the list anyway.
+// If a slot occurs twice, the returned list ends with its second occurrence. The rest is not needed, because
+// [View.AddSlots] and [View.DelSlots] refuse a list with a duplicate.
 //
-// Unlike Redis, this package parses all ranges before it checks which slots are assigned. So if a command has several
-// mistakes, Redis may report a different one.
+// If a command has several mistakes, this package and Redis may report different ones. The reason is that this package
+// parses all ranges before it checks which slots are assigned, and Redis does not.
 func ParseRanges(args [][]byte) ([]uint16, error) {
 	if len(args) == 0 || len(args)%2 != 0 {
 		return nil, ErrArity
@@ -123,7 +124,7 @@ const (
 	Coordinated FailoverMode = iota // the master stops writes before the failover, so no write is lost
 	Force                           // the replica does not wait for its master, but asks for votes
 	Takeover                        // the replica neither waits for its master nor asks for votes
-	Handover                        // like Coordinated, but without votes; only tests can request it, CLUSTER FAILOVER cannot
+	Handover                        // like Coordinated, but without votes; available only to tests, not as an option of CLUSTER FAILOVER
 )
 
 // ParseFailover parses the arguments of CLUSTER FAILOVER.

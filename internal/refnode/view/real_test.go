@@ -172,7 +172,8 @@ func TestViewAgreesWithRealCluster(t *testing.T) {
 		t.Run("redirections of node "+strconv.Itoa(i), func(t *testing.T) { compareRedirections(t, addr, source) })
 	}
 
-	// Other nodes learn a new hostname with a delay, so compare only the replies of the renamed node.
+	// Compare only the replies of the node that gets the hostname, because the other nodes learn the hostname with a
+	// delay.
 	require.Equal(t, "+OK\r\n", source.do("CONFIG", "SET", "cluster-announce-hostname", "source.example"))
 	t.Run("replies of a node with a hostname", func(t *testing.T) { compareReplies(t, c.Masters()[0]) })
 }

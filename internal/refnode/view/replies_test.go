@@ -127,8 +127,8 @@ func TestRepliesOfNewNode(t *testing.T) {
 	require.Equal(t, captured["fresh SLOTS"], string(v.AppendSlots(nil, resp.RESP2)))
 	require.Equal(t, captured["fresh SHARDS"], string(v.AppendShards(nil, resp.RESP2)))
 
-	// A newly started Redis reports cluster_size:1, because it does not count the masters until two seconds
-	// after startup.
+	// The recorded reply has cluster_size:1, but the correct value is 0. Redis reports 1 during the first two seconds
+	// after startup, because it has not counted the masters yet.
 	want := strings.Replace(text(t, captured["fresh INFO"]), "cluster_size:1", "cluster_size:0", 1)
 	require.Equal(t, want, v.InfoText(view.Messages{}, view.Messages{}, 0))
 }
@@ -209,7 +209,7 @@ func TestClusterSlotsHasNullForUnknownEndpointInRESP3(t *testing.T) {
 func TestClusterShardsUsesPreferredEndpoint(t *testing.T) {
 	self := firstA
 	self.Hostname, self.Offset = "h.example", 189
-	self.PongReceived = firstNow / 1000 * 1000 // the recorded node had known other nodes earlier, and still shows a pong time from then
+	self.PongReceived = firstNow / 1000 * 1000 // match the recording: the node is alone in it, but still shows a pong time from when it knew other nodes
 	v := view.New(self)
 	captured := captures(t)
 	require.Equal(t, text(t, captured["lone hostname NODES"]), v.NodesText(firstNow))

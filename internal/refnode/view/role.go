@@ -20,10 +20,10 @@ func (v *View) Replicate(id string, hasKeys bool) error {
 	return nil
 }
 
-// BecomeReplica makes this node a replica of the given node, without the checks of [View.Replicate]. This node's
-// slots become unassigned.
+// BecomeReplica makes this node a replica of the given node, without the checks of [View.Replicate]. This node's slots
+// become unassigned.
 //
-// Nothing happens if the given node is unknown, is this node, or is already the master.
+// Nothing happens if the given node is unknown, is this node itself, or is already this node's master.
 func (v *View) BecomeReplica(id string) {
 	n, ok := v.byID[id]
 	if !ok || n == v.me || v.replicates(n) {

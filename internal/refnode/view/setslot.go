@@ -100,10 +100,11 @@ func (v *View) closeSlot(slot uint16) {
 
 // SetNode assigns the slot to the master with the given id. Set hasKeys if this node has keys in the slot.
 //
-// If this node loses its last slot, it becomes a replica of the new owner. The settings can turn off this rule.
+// If this node loses its last slot, it becomes a replica of the new owner, unless Settings.AllowReplicaMigration is
+// false.
 //
-// If this node receives a slot that it was importing, it gets a new config epoch. The node must announce the new
-// epoch to the cluster.
+// If this node receives a slot that it was importing, it gets a new config epoch. The node must announce the new epoch
+// to the cluster.
 func (v *View) SetNode(slot uint16, id string, hasKeys bool) error {
 	if err := v.checkSetSlot(); err != nil {
 		return err

@@ -42,8 +42,11 @@ func (v *View) appendRun(dst []byte, proto resp.Protocol, r Range, owner *Node, 
 	return dst
 }
 
-// appendAddress appends the address of n. It contains the preferred name, the port, the node
-// ID and the metadata. The metadata has the other names and the zone.
+// appendAddress appends the entry for n in the reply to CLUSTER SLOTS: the endpoint, the port, the node ID and a
+// metadata map.
+//
+// The endpoint is the IP address, the hostname or null, depending on Settings.Endpoint. The metadata has the zone. It
+// also has the IP address and the hostname, except for the one that is used as the endpoint.
 func (v *View) appendAddress(dst []byte, proto resp.Protocol, n *Node) []byte {
 	preferred := v.settings.Endpoint
 	dst = resp.AppendArray(dst, 4)

@@ -82,11 +82,11 @@ func (v *View) ClaimedBy(n *Node) *SlotSet {
 	return claimed
 }
 
-// Agrees reports whether the given slots are exactly the slots that n owns in this view, and n still claims all of
-// them.
+// Agrees reports whether `slots` is exactly the set of slots that n owns in this view. It returns false if n no longer
+// claims one of its slots.
 //
-// The caller must never modify the set afterwards, because the view may keep a pointer to it. This saves memory: a
-// simulation has thousands of views, and they can all share one set per master.
+// The view may keep the pointer `slots`, so the caller must never modify the set afterwards. Keeping the pointer saves
+// memory in simulations, where thousands of views can share one set per master.
 func (v *View) Agrees(n *Node, slots *SlotSet) bool {
 	switch {
 	case n.disowns:

@@ -37,8 +37,8 @@ func (v *View) InMinority() bool {
 
 // HoldDown(true) makes State return Fail until HoldDown(false) is called.
 //
-// A master needs this after it starts, or after it was cut off from the cluster. Another node may have replaced
-// it in the meantime, so it must wait before it serves clients. The view has no clock, so the caller ends the wait.
+// A master uses HoldDown to refuse clients for a while after it starts or rejoins the cluster. It needs this time to
+// find out whether another node has replaced it. The caller must measure the time, because the view has no clock.
 func (v *View) HoldDown(hold bool) { v.heldDown = hold }
 
 // stateChanged must be called after every change that affects the result of updateState.

@@ -64,8 +64,9 @@ func (v *View) MyID() string { return v.me.ID }
 
 // Node returns the node with the given ID. The pointer is valid as long as the node is in the view.
 //
-// The caller may change addresses, offset, times and links directly. Role, epoch and health affect the view's
-// decisions, so change them only through methods of View.
+// The caller may directly change the node's addresses, replication offset, ping and pong times, and Connected flag.
+// Change the role, the epoch and the failure flags only through methods of View, because the view's decisions depend
+// on them.
 func (v *View) Node(id string) (n *Node, ok bool) {
 	n, ok = v.byID[id]
 	return n, ok

@@ -44,9 +44,10 @@ func memoryKey(i int) string { return fmt.Sprintf("memory:%07d", i) }
 // memoryValue returns the 64-byte value to store under key.
 func memoryValue(key string) string { return key + strings.Repeat(".", 64-len(key)) }
 
-// A batch takes less than twice the memory of its keys and values. A stream takes the same memory
-// for any number of keys. With SLOTMESH_SOAK=1, the batch has a million keys and the stream has ten
-// million.
+// A batch must use less memory than twice the size of its keys and values. A streaming call, which takes and returns
+// iterators, must use a constant amount of memory, whatever the number of keys.
+//
+// With SLOTMESH_SOAK=1, the batch has a million keys and the streaming call has ten million.
 func TestBatchMemory(t *testing.T) {
 	n, rounds := 50_000, 3
 	if harness.Soaks() {

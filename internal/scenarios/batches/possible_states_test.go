@@ -28,7 +28,7 @@ type request struct {
 type report struct {
 	request
 	outcome routing.Outcome
-	reply   string // empty if the call has no reply per key, but only one count for all keys
+	reply   string // empty if the call returns only a total count, not a reply per key
 	twice   bool   // the request may run more than once
 	at      time.Time
 }
@@ -41,8 +41,8 @@ func (t report) String() string {
 type possibleState struct {
 	contents
 	ran uint // bit i is set if the write trackedKey.open[i] has run
-	// counted is the sum of this key's integer replies during the current call. It is needed to check calls that
-	// return only one count for all keys.
+	// counted is the sum of this key's integer replies during the current call. Some calls, such as batch.Del, return
+	// only a total count. The test checks that total against the sums of all keys.
 	counted int
 }
 
@@ -63,10 +63,10 @@ func newTrackedKey(name string) *trackedKey {
 
 func (k *trackedKey) String() string { return k.name }
 
-// learn updates the key's possible states with the results of one call. It returns an error if the results are
-// impossible in every state. Set inOrder if the requests ran in the given order.
+// learn updates the key's possible states with the results of one call. It returns an error if none of the possible
+// states can explain the results. Set inOrder if the requests ran in the given order.
 //
-// It also returns the smallest and the largest possible sum of the requests' integer replies.
+// least and most are the bounds for the sum of the requests' integer replies.
 func (k *trackedKey) learn(all []report, inOrder bool) (least, most int, err error) {
 	var done []report
 	for _, t := range all {
@@ -160,8 +160,9 @@ func (k *trackedKey) drift(from possibleStates) possibleStates {
 	return all
 }
 
-// The method `in` applies t's request to each of the given states, and returns the resulting states. It drops a state
-// if the request would have got a different reply there than t.reply.
+// The method `in` applies t's request to each state in `before`, and returns the resulting states. If the request
+// would get a reply other than t.reply in some state, the key cannot have been in that state. Such a state is left
+// out.
 func (t report) in(before possibleStates) possibleStates {
 	after := make(possibleStates)
 	for w := range before {

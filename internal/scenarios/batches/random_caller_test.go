@@ -22,8 +22,8 @@ type caller struct {
 	*round
 	going  context.Context // done when the test round ends
 	random *rand.Rand
-	// In the first group, the keys can be in any slots.
-	// In every other group, all keys are in the same slot.
+	// groups holds the caller's keys. The keys in groups[0] can be in any slots. Each of the remaining groups has keys
+	// of a single slot.
 	groups  [][]*trackedKey
 	old     []*trackedKey // keys that are no longer used
 	texts   int           // number of values that c.text has generated
@@ -150,8 +150,9 @@ func (c *caller) check(call *madeCall, err error) {
 	}
 	ctx, cancel := c.deadline()
 	defer cancel()
-	// If requests must not run twice, Retry can fail even with a long deadline. For example, a call has two writes to
-	// one key, and the second write may have run. Retry then does not send the first write.
+	// Even with a long deadline, Retry can fail for a call whose requests must not run twice. For example, a call has
+	// two writes to one key. The first write has failed, and the second may have run. Retry refuses to send the first
+	// write again, because it could undo the second.
 	c.hasTime = c.hasTime && !call.once
 	twice := !call.once && c.random.IntN(2) == 0
 	if twice {
@@ -193,8 +194,10 @@ func (c *caller) checkError(err error, o *batch.Outcomes) {
 }
 
 // learn checks the results of a call against the possible states of its keys. It checks only the requests whose
-// indexes are in `at`. After a retry, the call's count includes the first attempt. Pass the count of that attempt as
-// `counted`, so that learn can subtract it.
+// indexes are in `at`.
+//
+// `counted` is the value of call.count() before a retry, or 0 for the first attempt. call.count() adds up all
+// attempts, so learn subtracts `counted` to get the count of this attempt.
 func (c *caller) learn(call *madeCall, at []int, counted int, twice bool) {
 	byKey := make(map[*trackedKey][]report)
 	for _, i := range at {
@@ -230,8 +233,10 @@ func (c *caller) teach(byKey map[*trackedKey][]report, inOrder bool) (least, mos
 	return least, most
 }
 
-// countReport counts the outcome of a request. If the call had a long deadline, only two failures are acceptable: a
-// write with an unknown outcome, and a read that got no reply in two attempts.
+// countReport counts the outcome of a request. If the call had a long deadline, the request must have succeeded, with
+// two exceptions:
+//   - A write may have an unknown outcome.
+//   - A read may time out, if neither of its two attempts got a reply.
 func (c *caller) countReport(t report, err error) {
 	c.met.add(t.outcome.String(), 1)
 	var silence net.Error

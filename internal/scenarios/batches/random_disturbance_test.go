@@ -13,10 +13,11 @@ import (
 	"github.com/slotmesh/slotmesh/internal/scenarios/harness"
 )
 
-// electionPause is the minimum time between two promotions of the same real replica. A second election within
-// 4 * cluster-node-timeout can fail in two ways:
+// electionPause is the minimum time between two promotions of the same replica on real servers. In Redis, a second
+// election within 4 * cluster-node-timeout can fail in two ways:
 //   - The replica does not start the election.
-//   - The replica counts the votes of the first election again, and the other nodes reject it as a master.
+//   - The replica wrongly counts the votes from the first election and promotes itself. The other nodes then do not
+//     accept it as a master.
 const electionPause = 4*nodeTimeout + time.Second
 
 // disturb moves slots and promotes replicas. It never fails over the source or the target of the current
@@ -55,7 +56,7 @@ func (m *round) migrate(slot uint16, to string, random *rand.Rand, halfWay func(
 	m.letCall()
 }
 
-// letCall waits until the callers have made a few more calls. It waits at most 200 ms, because the callers may be
+// letCall waits until the callers have made a few more calls. It gives up after 200 ms, because the callers may be
 // blocked until the migration ends.
 func (m *round) letCall() {
 	enough := m.calls.Load() + 4*callersPerRound

@@ -35,8 +35,8 @@ func TestRandomBatchesReportTrueOutcomes(t *testing.T) {
 		})
 	})
 	t.Run("real", func(t *testing.T) {
-		// If no real cluster is available, skip the subtest here. If each round skipped itself instead, runRounds
-		// would fail, because it requires certain events to have happened.
+		// Skip the whole subtest if no real cluster is available. Skipping only the rounds would make runRounds fail,
+		// because it checks that the rounds have produced certain events.
 		realcluster.Require(t)
 		// Disable automatic failovers. On a busy machine, an unplanned failover could start and lose writes.
 		cfg := harness.Config{Replicas: 1, Lines: []string{"cluster-replica-no-failover yes", fmt.Sprint("cluster-node-timeout ", nodeTimeout.Milliseconds())}}
@@ -171,8 +171,10 @@ func (m *round) sum() {
 	}
 }
 
-// settle checks the final value of each key against the key's possible states. It first closes the client and waits
-// until the nodes have dropped its connections. Until then, a write with an unknown outcome could still run.
+// settle checks the final value of each key against the key's possible states.
+//
+// A write with an unknown outcome can still run as long as its connection is open. So settle first closes the client,
+// and waits until the nodes have dropped the client's connections.
 func (m *round) settle(callers []*caller) {
 	require.NoError(m.T, m.client.Close())
 	for _, addr := range m.Addrs() {

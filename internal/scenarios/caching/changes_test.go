@@ -136,8 +136,9 @@ func TestKeyThatIsCreatedDuringAMigrationAppears(t *testing.T) {
 	})
 }
 
-// After the failover, the old master still answers pings but receives no more writes. The client can therefore detect
-// the failover only from the slot map.
+// After the failover, the old master still answers pings, so the client's connection to it looks healthy. But the old
+// master receives no more writes, so it sends no invalidations. Only a refresh of the slot map can reveal the
+// failover.
 func TestClientWithOnlyHitsNoticesAFailover(t *testing.T) {
 	harness.Config{Replicas: 1}.Embedded(t, func(c *harness.Cluster) {
 		f := newFixture(c)

@@ -14,8 +14,10 @@ import (
 	"github.com/slotmesh/slotmesh/internal/scenarios/harness"
 )
 
-// onBothPaths runs a test twice, so that a cache miss takes the general path once and the fast path once. The fast
-// path needs an open connection with CLIENT TRACKING to the key's node. The second run opens that connection first.
+// onBothPaths runs a test twice, to cover both ways in which the client handles a cache miss:
+//   - In the first run, the miss takes the general path.
+//   - In the second run, a connection with CLIENT TRACKING to the key's node is opened beforehand. This lets the miss
+//     take the fast path.
 func onBothPaths(t *testing.T, key string, test func(f *fixture)) {
 	embedded(t, test)
 	embedded(t, func(f *fixture) {
@@ -91,8 +93,10 @@ func TestGetUsesAReplacedCmdable(t *testing.T) {
 	})
 }
 
-// Callers read their own replies from a connection, and also any invalidations that arrive. When the calls stop, a
-// background goroutine must start reading soon enough that the next invalidation is not late.
+// An invalidation must be processed in time even if it arrives just after a series of calls has ended.
+//
+// While calls are running, the callers read from the connection, so they also receive the invalidations. After the
+// last call, a background goroutine must take over the reading quickly.
 func TestInvalidationAfterManyMissesIsSeenInTime(t *testing.T) {
 	embedded(t, func(f *fixture) {
 		key, other := harness.KeyIn(1, "k"), harness.KeyIn(1, "other")

@@ -14,8 +14,9 @@ type history struct {
 
 	mu     sync.Mutex
 	writes []write
-	// The field `certain` is the index of the oldest write whose value a read may still return. There is one
-	// exception: shortly after a migration, a read may report the key as missing because of an even older deletion.
+	// The field `certain` is the index of the last write that the client is known to have seen. A read must not return
+	// the result of an earlier write. The only exception: shortly after a migration, a read may still report the key
+	// as missing after an earlier deletion.
 	certain  int
 	own      int       // index of the last write made by the caching client itself
 	migrates time.Time // end time of the slot's last migration; set to a future time while a migration runs
@@ -42,7 +43,10 @@ func (h *history) doneBefore(t time.Time) int {
 }
 
 // expect must be called before a read. It returns a function that checks whether the result of the read is fresh
-// enough. The result may ignore a write of another client if that write ended at most `late` before the read began.
+// enough.
+//
+// `late` is the allowed delay. The read must see every write that ended more than `late` before the read began. It
+// must also see every earlier write of the caching client itself.
 func (h *history) expect() func(value string, late time.Duration) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()

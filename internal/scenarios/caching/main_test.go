@@ -51,8 +51,8 @@ func embedded(t *testing.T, test func(f *fixture), change ...func(*slotmesh.Opti
 	harness.Embedded(t, func(c *harness.Cluster) { test(newFixture(c, change...)) })
 }
 
-// everywhere runs a test on both embedded nodes and real servers. Real servers run in real time, so the test cannot
-// rely on cache hits: if the machine stalls, any hit can become a miss.
+// everywhere runs a test on both embedded nodes and real servers. The test must not require cache hits. Real servers
+// run in real time, where a stall of the machine can turn any hit into a miss.
 func everywhere(t *testing.T, test func(f *fixture)) {
 	harness.Run(t, func(c *harness.Cluster) { test(newFixture(c, harness.RetryForever)) })
 }

@@ -33,7 +33,7 @@ func TestNoValueIsOlderThanPromisedOnRealServers(t *testing.T) {
 	if harness.Soaks() {
 		steps = 30_000
 	}
-	// A stall of the machine must not cause an automatic failover, which may lose writes.
+	// Disable automatic failovers. Otherwise a stall of the machine could cause a failover, which may lose writes.
 	harness.Config{Replicas: 1, Lines: []string{"cluster-replica-no-failover yes"}}.Real(t, func(c *harness.Cluster) {
 		c.Discard()
 		newModel(c, testseed.First(t)).run(steps)
@@ -165,10 +165,10 @@ func (m *model) values(mget []any) ([]any, error) {
 	return m.cached.Do(ctx, mget...).Slice()
 }
 
-// catchUp brings the cache up to date, so that later reads must see all writes made so far.
+// catchUp brings the cache up to date. Later reads must see all writes made so far.
 //
-// It runs a script without keys. The client cannot know what such a script has changed, so it waits for all pending
-// invalidations before it uses the cache again.
+// To achieve this, catchUp runs a script without keys. The client cannot know which keys such a script has changed. It
+// therefore waits for all pending invalidations before it uses the cache again.
 func (m *model) catchUp() {
 	if m.oldMap {
 		require.NoError(m.T, m.WaitReady())

@@ -111,7 +111,7 @@ func TestReplyFromBeforeOwnWriteIsNotShared(t *testing.T) {
 			f.wire.delayNext(50 * time.Millisecond)
 			f.set("{t}other", "holds up the connection")
 			allowed := []string{"old"}
-			if name != "set" { // a script or EXEC does not tell the cache which keys changed, so the earlier reads may get the new value too
+			if name != "set" { // after some writes, such as a script or EXEC, the cache does not know which key changed; the reads below may then return the new value too
 				allowed = append(allowed, name)
 			}
 			for range 5 { // these calls begin before the write, and share one reply

@@ -43,7 +43,8 @@ func TestReadOnAnotherConnectionIsCancelled(t *testing.T) {
 	}
 }
 
-// A cancelled dial must not count toward the connection limit. The test cancels enough dials to exceed that limit.
+// A cancelled dial must not count toward the connection limit. The test cancels so many dials that, if they did count,
+// no new connection could be opened.
 func TestCancelledDialsTakeNoConnections(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		blocked := useOpenConnections(c)
@@ -73,8 +74,8 @@ func TestCancelledDialsTakeNoConnections(t *testing.T) {
 	})
 }
 
-// useOpenConnections occupies every open connection to the first node with a blocking call. This includes any
-// unused connection that slotmesh.New has left open. It returns the number of calls that it has started.
+// useOpenConnections starts blocking calls until all open connections to the first node are in use, including any that
+// slotmesh.New has left open. It returns the number of calls that it has started.
 func useOpenConnections(c *harness.Cluster) (blocked int) {
 	for ; blocked == 0 || blocked < c.Network.Open(c.Masters()[0]); blocked++ {
 		poppers(1)(c)
@@ -82,11 +83,10 @@ func useOpenConnections(c *harness.Cluster) (blocked int) {
 	return blocked
 }
 
-// Two calls share a connection. Call A reads from the connection for both calls, while call B waits for A to deliver
-// its reply.
-//
-// B returns as soon as its context ends. A does not check its context during the first 10 ms. Most reads are short,
-// and for them, watching the context would cost more than the read itself.
+// Two calls share a connection, and the contexts of both end:
+//   - Call A reads from the connection for both calls. A may return late, because it does not watch its context during
+//     the first 10 ms. Watching a context costs more than a short read, and most reads are short.
+//   - Call B only waits for A to deliver B's reply. B must return as soon as its context ends.
 func TestContextOfAShortReadIsNotWatched(t *testing.T) {
 	const unwatched = 10 * time.Millisecond
 	for limit := time.Millisecond; limit <= 2*unwatched; limit += time.Millisecond / 2 {

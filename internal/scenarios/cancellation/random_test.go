@@ -26,7 +26,7 @@ func TestOutcomesAreTrueWheneverCallsAreCancelled(t *testing.T) {
 		}
 		r := &randomCalls{Cluster: c, longest: 30 * time.Millisecond, late: 10 * time.Millisecond}
 		r.start(50, 40)
-		for range 20 { // repeat, so that cancellations coincide with every state of the node
+		for range 20 { // pause and resume the node repeatedly, so that calls are cancelled in each of its states
 			time.Sleep(30 * time.Millisecond)
 			pause(c, 0)
 			time.Sleep(30 * time.Millisecond)
@@ -36,7 +36,8 @@ func TestOutcomesAreTrueWheneverCallsAreCancelled(t *testing.T) {
 	})
 }
 
-// With sockets and in real time, simultaneous events can happen in any order.
+// Unlike the test in virtual time, this test uses sockets and real time. Events that happen at about the same time can
+// therefore occur in any order.
 func TestOutcomesAreTrueWheneverCallsAreCancelledOverTCP(t *testing.T) {
 	direct := harness.Config{Client: func(o *slotmesh.Options) { o.Dialer = nil }}
 	direct.Sockets(t, func(c *harness.Cluster) {

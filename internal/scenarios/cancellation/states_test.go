@@ -185,8 +185,8 @@ func isUnset(names ...string) func(c *harness.Cluster) {
 	}
 }
 
-// isSet checks that a cancelled call has still set its key to the wanted value. Once the client has sent part of a
-// request, it also sends the rest, even if the caller has given up.
+// isSet checks that a key has the wanted value, although the call that wrote it was cancelled. The write still runs,
+// because the client always finishes sending a request that it has begun to send.
 func isSet(name, want string) func(c *harness.Cluster) {
 	return func(c *harness.Cluster) {
 		got, err := c.Client.Get(c.T.Context(), harness.KeyOn(0, name)).Result()

@@ -63,7 +63,8 @@ func returnedAt(c *harness.Cluster, end time.Time, got chan error) error {
 	}
 }
 
-// requireEnds is like endByContext, and checks that the calls return the errors of their contexts.
+// requireEnds runs endByContext. It also checks that each call returns the error of its context, with the outcome
+// `want`.
 func requireEnds(c *harness.Cluster, want routing.Outcome, call func(ctx context.Context) error, waits func() bool) {
 	c.T.Helper()
 	cancelled, expired := endByContext(c, call, waits)
@@ -125,7 +126,7 @@ func TestContextEndsACallThatIsBeingWritten(t *testing.T) {
 		key := harness.KeyIn(slot, "mine")
 		cancelled, expired := endByContext(c, func(ctx context.Context) error { return client.Append(ctx, key, harness.LargeValue).Err() }, c.Network.HasWritten("mine"))
 		harness.RequireOutcome(c.T, cancelled, context.Canceled, routing.Unknown)
-		harness.RequireOutcome(c.T, expired, context.DeadlineExceeded, routing.NotExecuted) // not sent: it was queued behind the first call
+		harness.RequireOutcome(c.T, expired, context.DeadlineExceeded, routing.NotExecuted) // the second call was never sent, because it was queued behind the first call
 		resume()
 		require.NoError(c.T, client.Append(c.Context(), key, "x").Err())
 		require.True(c.T, c.Value(key) == harness.LargeValue+"x", "the request is completed, so that the connection can be used")

@@ -142,8 +142,8 @@ func TestLostConnectionCostsNoRefreshAnError(t *testing.T) {
 	})
 }
 
-// If a net.Conn does not expose its socket, the client cannot check whether the connection is still open. So it may
-// send a write command on a closed connection. It then cannot tell whether the command ran, and must report an unknown
+// The client cannot check whether a connection is still open if the net.Conn hides its socket. The client may then
+// send a write command on a closed connection. It cannot tell whether that command ran, so it must report an unknown
 // outcome.
 func TestWriteToALostConnectionIsReportedTruly(t *testing.T) {
 	harness.Real(t, func(c *harness.Cluster) {

@@ -128,9 +128,11 @@ func TestSilentCommandOnALeavingNodeEndsWithTheReadTimeout(t *testing.T) {
 	})
 }
 
-// When a node leaves the slot map, the client waits one more minute for its outstanding replies. For a command without
-// a read timeout, the client checks that minute only when it refreshes the slot map. A refresh happens every one to
-// two minutes.
+// A command without a read timeout waits on a node that has left the slot map. The command must fail after one to
+// three minutes.
+//
+// The client waits at least one minute for replies from such a node. It notices that the minute is over only at the
+// next refresh of the slot map, which can take up to two more minutes.
 func TestEndlessCommandOnALeavingNodeEndsAfterAMinute(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		const drain, refresh = time.Minute, 2 * time.Minute

@@ -121,8 +121,8 @@ func TestIncrementsAreCountedRightDuringAnElection(t *testing.T) {
 		shards := incrementDuring(c, func() {
 			require.NoError(c.T, outage.Begin(c, c.Masters()[0]))
 			awaitElection(c)
-			// Wait until all calls to the old master have ended. Otherwise the old master could acknowledge a write
-			// when it comes back.
+			// Wait until all calls to the old master have ended. Otherwise the old master could come back and
+			// acknowledge a write that the new master never gets.
 			time.Sleep(5 * time.Second)
 			require.NoError(c.T, outage.End(c, c.Masters()[0]))
 			require.NoError(c.T, c.Faults.WaitReady(c.Context()))
@@ -148,8 +148,8 @@ func TestNoCallFailsDuringClusterFailover(t *testing.T) {
 	})
 }
 
-// The old master is cut off from the other nodes but not from the client. It never learns that it was replaced, so it
-// never replies MOVED.
+// The old master is cut off from the other nodes, but the client can still reach it. The old master never learns that
+// it was replaced, so it never replies MOVED. The client must find the new master anyway.
 func TestClientLeavesAMasterInTheMinority(t *testing.T) {
 	electing.Embedded(t, func(c *harness.Cluster) {
 		client, _ := c.WatchConnected(harness.RetryForever)

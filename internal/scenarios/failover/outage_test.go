@@ -80,8 +80,8 @@ func TestWaitingCallsSucceedWithinASecondAfterAnOutage(t *testing.T) {
 	})
 }
 
-// endOutages starts and ends one outage per round. Each outage has a random length. This varies how long before the
-// client's next retry or probe the node comes back.
+// endOutages starts and ends one outage per round. The recovery time depends on how soon after the outage the client
+// retries or probes the node. To cover different timings, each outage has a random length.
 func endOutages(c *harness.Cluster, outage harness.Outage, rounds int) {
 	addr := c.Masters()[0]
 	client, _ := c.Watch(harness.RetryForever, harness.NoReadTimeout)
@@ -95,7 +95,7 @@ func endOutages(c *harness.Cluster, outage harness.Outage, rounds int) {
 		var last time.Time
 		for i := range 3 { // a single command, a pipeline and a transaction
 			waiting.Go(func() {
-				time.Sleep(100*time.Millisecond + rand.N(time.Second)) // let the client notice the outage first, or it may still send the write to the failed node
+				time.Sleep(100*time.Millisecond + rand.N(time.Second)) // wait until the client has noticed the outage; before that, it could send the write to the failed node
 				if err := harness.Increments[[]string{"incr", "pipeline", "transaction"}[i]](ctx, client, harness.KeyOn(0, "n")); err != nil {
 					c.T.Errorf("a waiting call: %v", err)
 				}

@@ -38,8 +38,9 @@ func promote(c *harness.Cluster) {
 	require.NoError(c.T, c.Faults.Promote(c.T.Context(), firstReplica(c)))
 }
 
-// For each kind of outage, the test makes a master fail and promotes its replica. The delay before the promotion
-// differs in each round, because the result depends on when the client next retries or probes.
+// For each kind of outage, the test makes a master fail and promotes its replica. The recovery time depends on how
+// soon after the promotion the client retries or probes. To cover different timings, each round waits for a different
+// time before the promotion.
 func TestCallsSucceedSoonAfterAPromotion(t *testing.T) {
 	rounds := 7
 	if harness.Soaks() {

@@ -31,8 +31,8 @@ func (c *Cluster) Read(ctx context.Context, i, n int) error {
 	return err
 }
 
-// StartCall makes a call in the background. The call must succeed before the test ends. In virtual
-// time, StartCall returns when the call is blocked or has ended.
+// StartCall makes a call in the background. The call must succeed before the test ends. If the test runs in virtual
+// time, StartCall waits until the call is blocked or has ended.
 func (c *Cluster) StartCall(call func(ctx context.Context) error) {
 	c.Callers.Go(func() {
 		if err := call(c.T.Context()); err != nil {

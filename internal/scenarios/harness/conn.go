@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-// A Disturbance is a network fault that a test injects. It has a trigger text, and starts on a connection when the
-// client writes that text to the connection.
+// A Disturbance is a network fault that a test injects. The fault is triggered by a text: it starts on a connection
+// when the client writes that text there.
 type Disturbance struct {
 	text    string        // the trigger text, in lower case
 	arrived chan struct{} // receives an element for each reply that arrives
 	release chan struct{} // replies wait until this channel is closed; nil if replies do not wait
-	cut     int           // if not 0: after this many bytes have been sent, the next Write breaks the connection
+	cut     int           // if not 0: a Write breaks the connection once at least this many bytes have been sent on it
 }
 
 // HoldReplies delays replies until Release is called. It affects each connection on which the client later

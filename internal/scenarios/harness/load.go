@@ -33,9 +33,9 @@ func (l *CallLog) add(c Call) {
 	l.all = append(l.all, c)
 }
 
-// Longest returns the duration of the slowest successful call to a node, and the number of successful calls. It
-// considers either the writes or the reads, and only those that began between `from` and `to`. A zero Time means no
-// limit.
+// Longest returns the duration of the slowest successful call to a node, and the number of successful calls. If
+// `write` is true, it looks only at writes, otherwise only at reads. It ignores calls that began before `from` or
+// after `to`. A zero Time means no limit.
 func (l *CallLog) Longest(node int, write bool, from, to time.Time) (longest time.Duration, n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -148,8 +148,9 @@ func (c *Cluster) RequireEachWriteOnce(client *slotmesh.Client, log *CallLog) {
 	}
 }
 
-// StartLoops starts callers that write in a loop, without a pause. next(i, turn) returns the node for write number
-// `turn` of caller i. Each write has the given deadline. The returned function stops the callers and waits for them.
+// StartLoops starts callers that write in a loop, without a pause. Before each write, `next` chooses the node: i is
+// the number of the caller, and `turn` is how many writes that caller has made. Each write has the given deadline. The
+// returned function stops the callers and waits for them.
 func (c *Cluster) StartLoops(client *slotmesh.Client, callers int, deadline time.Duration, next func(i, turn int) (node int)) (log *CallLog, stop func()) {
 	log = new(CallLog)
 	going, end := context.WithCancel(context.Background())

@@ -181,8 +181,8 @@ func (n *Network) SmallBuffers() {
 	n.smallBuffers = true
 }
 
-// Unwrap makes Dial return unwrapped connections, so that clients can inspect their sockets. Afterwards the Network
-// can only count dials and reset connections.
+// Unwrap makes Dial return the underlying connections without a wrapper, so that clients can inspect their sockets.
+// The Network then no longer sees the data. It can only count dials and reset connections.
 func (n *Network) Unwrap() {
 	n.mu.Lock()
 	defer n.mu.Unlock()

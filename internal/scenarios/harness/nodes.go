@@ -47,7 +47,10 @@ func (c *Cluster) HasBlockedClient(addr string) bool {
 }
 
 // These are error replies with which a node refuses to run a command. They must match the text of redis-server
-// exactly. The client compares the whole text, because a script that did run could return a similar error.
+// exactly.
+//
+// The client treats an error as a refusal only if the whole text matches. An error that is merely similar could come
+// from a script, which means that the command did run.
 const (
 	TryAgain    = "TRYAGAIN Multiple keys request during rehashing of slot"
 	Loading     = "LOADING Redis is loading the dataset in memory"

@@ -20,8 +20,8 @@ func NoRetries(o *slotmesh.Options) { o.Retry.MaxRetries, o.Breaker.SuspectAfter
 // NoReadTimeout is an option for Connect: the client waits for replies without a time limit.
 func NoReadTimeout(o *slotmesh.Options) { o.ReadTimeout = -1 }
 
-// LargeValue is almost the largest value that the client still sends on a connection that calls share. It is several
-// times larger than the network buffers between client and node.
+// LargeValue has 900 KiB. It is just small enough to be sent on a shared connection: a request above 1 MiB gets a
+// connection of its own. The value is still several times larger than the network buffers between client and node.
 var LargeValue = strings.Repeat("x", 900<<10)
 
 // Within returns a context with the timeout d.
