@@ -33,8 +33,8 @@ var converted = map[string]bool{
 	"UnstableResp3":                 true, // go-redis ignores this field too
 }
 
-// FromClusterOptions converts the options of go-redis's ClusterClient. Defaults that go-redis has filled in are
-// treated as unset.
+// FromClusterOptions converts the options of go-redis's ClusterClient. If go-redis has already written its default
+// into a field, that field counts as unset, and the default of slotmesh applies.
 //
 // Some fields have no equivalent in Options. If any of them are set, the error lists them. The returned Options are
 // still valid, so you may ignore the error if you do not need these fields.
@@ -49,7 +49,7 @@ func FromClusterOptions(from *redis.ClusterOptions) (Options, error) {
 	for i := range v.NumField() {
 		name := v.Type().Field(i).Name
 		if name == "MaxRetries" && own.MaxRetries < 0 {
-			continue // do not report this field: the user may not have set it, because go-redis replaces 0 with -1
+			continue // not an error: go-redis itself changes an unset MaxRetries to -1
 		}
 		if v.Type().Field(i).IsExported() && !converted[name] && !v.Field(i).IsZero() {
 			lost = append(lost, name)
@@ -61,8 +61,8 @@ func FromClusterOptions(from *redis.ClusterOptions) (Options, error) {
 	return o, nil
 }
 
-// convert converts all fields that have an equivalent in Options. Some values are valid only in go-redis. They are
-// replaced with valid values that have the same effect.
+// convert converts all fields that have an equivalent in Options. If go-redis accepts a value that slotmesh would
+// reject, convert uses a valid value with the same meaning. For example, a ReadTimeout of -2 becomes -1.
 func convert(with *redis.ClusterOptions) Options {
 	from := withoutDefaults(*with)
 	o := Options{
@@ -148,8 +148,8 @@ func withoutDefaults(o redis.ClusterOptions) redis.ClusterOptions {
 	return o
 }
 
-// The function `unfilled` undoes what go-redis did to one option, and returns the value that the user wrote. The
-// go-redis default becomes 0 (unset), and 0 becomes -1 (disabled).
+// The function `unfilled` returns the value that the user wrote in one option, before go-redis changed it. If `value`
+// is the default of go-redis, it returns 0 (unset). If `value` is 0, it returns -1 (disabled).
 func unfilled[T int | time.Duration](value, byDefault T) T {
 	switch value {
 	case byDefault:

@@ -51,8 +51,9 @@ func checkedDialer(dial redis.DialHook) redis.DialHook {
 	}
 }
 
-// A loopbackDialer reaches remote nodes that announce a loopback address, as nodes in a shared container often do.
-// For example, if the seed is 10.0.0.5:7000 and a node announces 127.0.0.1:7001, it dials 10.0.0.5:7001.
+// A loopbackDialer handles remote nodes that announce a loopback address. Nodes that share one container often do
+// this. The dialer replaces the loopback host with the host of the seed. For example, if the seed is 10.0.0.5:7000 and
+// a node announces 127.0.0.1:7001, it dials 10.0.0.5:7001.
 type loopbackDialer struct {
 	direct     redis.DialHook
 	seeds      []string
@@ -60,9 +61,10 @@ type loopbackDialer struct {
 	localUntil atomic.Pointer[time.Time] // until this time, loopback addresses are not replaced with seedHost
 }
 
-// preferLocalFor is how long the dialer dials loopback addresses unchanged. This period starts when a dial to the
-// seed's host fails and the loopback address works. It is short, because the local server may not belong to the
-// cluster.
+// preferLocalFor is how long the dialer stops replacing loopback addresses with the seed's host. The period starts
+// when a dial to the seed's host has failed, and the original loopback address has worked.
+//
+// The period is short, because the server at the loopback address may be unrelated to the cluster.
 const preferLocalFor = 5 * time.Second
 
 func (d *loopbackDialer) dial(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -75,8 +77,8 @@ func (d *loopbackDialer) dial(ctx context.Context, network, addr string) (net.Co
 		}
 		return nc, err
 	}
-	// Dial the loopback address unchanged if it has worked recently. That address can be correct: the seed may be a
-	// proxy for nodes that run on the same host as this client.
+	// If a loopback address has worked recently, dial this one unchanged. The nodes may really run on the client's
+	// machine, for example if the seed is only a proxy for them.
 	if until := d.localUntil.Load(); until != nil && time.Now().Before(*until) {
 		return d.direct(ctx, network, addr)
 	}
@@ -93,8 +95,8 @@ func (d *loopbackDialer) dial(ctx context.Context, network, addr string) (net.Co
 	return nc, nil
 }
 
-// dialInHalfTheTime dials with half of the remaining timeout. This leaves time for another attempt if a
-// firewall drops the packets.
+// dialInHalfTheTime dials with half of the time that is left in ctx. If a firewall drops the packets, this dial hangs
+// until its timeout. The caller then still has time to dial another address.
 func (d *loopbackDialer) dialInHalfTheTime(ctx context.Context, network, addr string) (net.Conn, error) {
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc

@@ -16,9 +16,9 @@
 // EXISTS, TOUCH, JSON.MGET and JSON.MSET may have keys in several slots. This also works in a pipeline and
 // with Do. Package batch offers the same operations with a result for each key and a choice of strategies.
 //
-// NewClusterClient takes the options of go-redis, and NewUniversalClient also accepts a single redis-server
-// without cluster mode. Subscribe, Watch, Scan and ForEachMaster work as in go-redis and follow the changes of
-// the cluster.
+// NewClusterClient takes the options of go-redis. NewUniversalClient also accepts a single redis-server without
+// cluster mode. Subscribe, Watch, Scan and ForEachMaster work as in go-redis, and adapt when slots move or nodes
+// change.
 //
 // # Redirections and retries
 //
@@ -30,10 +30,10 @@
 // The client retries a command if a node is unreachable, or replies with an error such as TRYAGAIN, CLUSTERDOWN or
 // LOADING. Options.Retry and the deadline of the context limit these retries.
 //
-// If a command may already have run, it is retried only if running it twice is safe. Reads are safe, and
-// [Idempotent] marks other commands as safe. An unsafe command ends with an *Error, whose Outcome says whether the
-// command was executed. For example, if the connection breaks after an INCR was sent, the Outcome is Unknown: the
-// INCR may have run, or may still run.
+// Sometimes the client cannot know whether a failed command has run. It then retries the command only if running it
+// twice is safe. Reads are safe, and [Idempotent] marks other commands as safe. Any other command fails with an
+// *Error, whose Outcome says what is known. For example, if the connection breaks after an INCR was sent, the Outcome
+// is Unknown: the INCR may have run, or may still run.
 //
 // In a pipeline, commands for the same slot run in order. The exception is a command that a node redirects or
 // refuses: it is sent again, and so may run after later commands. The commands of a transaction (TxPipeline) always

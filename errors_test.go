@@ -99,8 +99,8 @@ func TestTooManyRedirects(t *testing.T) {
 	})
 }
 
-// An MSET that has set some of its keys is not safe to retry as a whole. This is true even if the request for the
-// failed key is safe to retry.
+// An MSET sets one key, and its request for another key is not executed. That request alone would be safe to retry.
+// But SafeToRetry must return false for the MSET, because a part of it was executed.
 func TestSafeToRetryOfHalfDoneMSet(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		for _, command := range []string{"set", "mset"} {

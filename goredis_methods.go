@@ -54,10 +54,9 @@ func (c *Client) CSCStats() redis.CSCStats {
 }
 
 // CSCRefreshStats returns the number of invalidated cache entries. The fields Invalidations and Deletions both hold
-// this number.
+// this number, because the client counts an invalidation only if its key was cached.
 //
-// The other fields are always 0, for two reasons. The client does not count invalidations of keys that are not cached,
-// and it does not refresh entries in the background.
+// The other fields are always 0. Most of them describe background refreshes of entries, which this client does not do.
 func (c *Client) CSCRefreshStats() redis.CSCRefreshStats {
 	n := uint64(c.Stats().Cache.Invalidations)
 	return redis.CSCRefreshStats{Invalidations: n, Deletions: n}

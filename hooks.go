@@ -11,11 +11,12 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// hooks intercepts the commands of Client.facade, which is a go-redis client that only builds commands and does not
-// send them. It passes each command through the user's hooks and then to the router.
+// hooks sends the commands of Client.facade through the user's hooks and then to the router. The facade is a go-redis
+// client that is used only to build commands. This type is installed as a hook of the facade, and so receives each
+// command.
 //
-// A command never returns to the hook chain of go-redis, so a hook that is added to the facade after this one would
-// never run. That is why this type keeps its own list of the user's hooks.
+// The user's hooks cannot be added to the facade. They would come after this hook, which does not pass commands on to
+// later hooks. So this type keeps its own list of the user's hooks, and calls them itself.
 type hooks struct {
 	base  chain
 	mu    sync.Mutex
@@ -39,8 +40,8 @@ func (h *hooks) init(process redis.ProcessHook, pipeline redis.ProcessPipelineHo
 	h.chain.Store(&h.base)
 }
 
-// add adds a hook that is called after all existing hooks. As in go-redis, the hook's ProcessHook, ProcessPipelineHook
-// or DialHook may return nil, and is then skipped.
+// add adds a hook that is called after all existing hooks. As in go-redis, each of the hook's three methods may return
+// nil. For example, if its DialHook returns nil, dials skip this hook.
 func (h *hooks) add(hook redis.Hook) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -80,8 +81,9 @@ func (h *hooks) dial(ctx context.Context, network, addr string) (net.Conn, error
 // ProcessHook passes commands to the user's hooks and then to the router. It does not call `next`, because go-redis
 // would then open a connection and send the command itself. Only the HELLO on a new pub/sub connection goes to `next`.
 func (h *hooks) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
-	// go-redis calls ProcessHook once during AddHook, and again for each new pub/sub connection. In the second case
-	// h.added is true, and go-redis itself must send HELLO on that connection.
+	// go-redis calls ProcessHook once during AddHook. Later, when h.added is true, it calls ProcessHook again for each
+	// new pub/sub connection. HELLO must be sent on exactly that connection, so it goes to go-redis and not to the
+	// router.
 	if h.added {
 		return func(ctx context.Context, cmd redis.Cmder) error {
 			if cmd.Name() == "hello" {
@@ -105,6 +107,7 @@ func (h *hooks) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipe
 	return func(ctx context.Context, cmds []redis.Cmder) error { return h.chain.Load().pipeline(ctx, cmds) }
 }
 
-// DialHook leaves the dialer of Client.facade unchanged. The facade dials only for pub/sub, and gets these connections
-// from the router. The user's dial hooks run when the router connects to a node.
+// DialHook leaves the dialer of Client.facade unchanged, so it does not call the user's dial hooks. They run when the
+// router connects to a node. This covers all connections: the facade dials only for pub/sub, and its dialer gets these
+// connections from the router.
 func (h *hooks) DialHook(next redis.DialHook) redis.DialHook { return next }

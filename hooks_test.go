@@ -254,7 +254,8 @@ func TestAddHookWhileCommandsRun(t *testing.T) {
 	})
 }
 
-// counting is a hook that has no state of its own, so it can be added while commands run.
+// counting is a hook that counts calls. Adding it to a client does not modify it, so it can be added while commands
+// run.
 type counting struct {
 	count func(context.Context)
 	dials *atomic.Int64

@@ -163,7 +163,7 @@ func TestServiceLinksNoTestCode(t *testing.T) {
 	require.Contains(t, packages, "github.com/redis/go-redis/v9")
 	for pkg, imports := range packages {
 		if matchesAny(unwanted, pkg) {
-			continue // pkg is itself unwanted; the test reports the package that imports it
+			continue // report only the first unwanted package in a chain of imports
 		}
 		for _, imported := range imports {
 			if matchesAny(unwanted, imported) {

@@ -40,9 +40,11 @@
 // # Limits
 //
 // By default the nodes detect no failures and hold no elections: a test calls Promote instead. Replication is
-// synchronous, so a replica has each write before the client gets the reply. CLUSTER MEET, FORGET, REPLICATE,
-// FAILOVER and RESET are not supported. Changes of slots or roles reach the other nodes in two cases: when a method
-// of Cluster makes them, and when CLUSTER SETSLOT NODE ends an import.
+// synchronous, so a replica has each write before the client gets the reply. CLUSTER MEET, FORGET, REPLICATE, FAILOVER
+// and RESET are not supported.
+//
+// If a method of Cluster changes slots or roles, the other nodes learn of the change. If a client makes such a change
+// with a command, the other nodes are not told. The only exception is a CLUSTER SETSLOT NODE that ends an import.
 //
 // With Config.Elect the nodes have a cluster bus, elect masters, and replicate asynchronously: see
 // docs/cluster-bus.md.

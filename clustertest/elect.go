@@ -42,8 +42,8 @@ func addrsOf(members []*member) []string {
 	return addrs
 }
 
-// join introduces all nodes to each other directly, as if each had loaded the others from nodes.conf. Using
-// CLUSTER MEET instead would take seconds.
+// join adds every node directly to the cluster view of every other node, as if they had all loaded a nodes.conf. It
+// avoids CLUSTER MEET, which would take seconds.
 func (c *Cluster) join() error {
 	c.announceAll()
 	for _, m := range c.founders() {
@@ -78,8 +78,8 @@ func (m *member) addBus(cfg *refnode.Config) {
 	}
 }
 
-// replicaAddr is the source address of replication connections. No client has port 0, so Fault and Commands can
-// recognize these connections and ignore them.
+// replicaAddr is the source address of all replication connections. Cluster.Fault and Cluster.Commands must ignore
+// these connections. They recognize them by the port 0, which no real client has.
 const replicaAddr = "127.0.0.1:0"
 
 func (m *member) dialMaster(ctx context.Context, addr string) (net.Conn, error) {

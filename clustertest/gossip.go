@@ -6,14 +6,15 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode"
 )
 
-// gossip does the work of the cluster bus in a cluster that has none. It sends each node's role, slots and config
-// epoch to the other nodes. Then it attaches replicas to their masters. With Config.Elect there is a real bus, so
+// gossip replaces the cluster bus when Config.Elect is not set. It sends each node's role, slots and config epoch to
+// the other nodes. Then it connects the replicas to their masters. With Config.Elect, the nodes have a real bus, and
 // gossip does nothing.
 //
-// It skips nodes that are down or paused, or that Cut or Lag has isolated. A later call brings them up to date.
+// A node is skipped if it is down, paused, or isolated by Cut or Lag. A later call of gossip brings that node up to
+// date.
 //
-// gossip runs after each change to the cluster. Methods of Cluster call it directly. Nodes use gossipLater, for
-// example after CLUSTER SETSLOT.
+// gossip must run after each change to the cluster. The methods of Cluster call it directly. If a node makes the
+// change, for example for CLUSTER SETSLOT, the node calls gossipLater.
 func (c *Cluster) gossip() {
 	if c.cfg.Elect {
 		return
@@ -32,8 +33,8 @@ func (c *Cluster) gossip() {
 	}
 }
 
-// updateSavedView brings the saved cluster state of the stopped node m up to date. The node may have been replaced as
-// master while it was down. With the old state, it would briefly serve its former slots after a restart.
+// updateSavedView updates the view of the cluster that the stopped node m will restart with. This matters if m was a
+// master and its replica has taken over. With the old view, m would briefly serve its former slots after the restart.
 func (c *Cluster) updateSavedView(m *member) {
 	for _, from := range c.members {
 		if a, err := from.announcement(); err == nil && c.canHear(m, from) {
@@ -42,8 +43,8 @@ func (c *Cluster) updateSavedView(m *member) {
 	}
 }
 
-// gossipLater calls gossip in the background. It must not wait for gossip, because it is
-// called by a node that holds its own lock.
+// gossipLater runs gossip in the background. It is called by a node that holds its own lock. gossip needs that lock
+// too, so waiting for gossip here would deadlock.
 func (c *Cluster) gossipLater() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -65,7 +66,7 @@ func (c *Cluster) announceAll() (running map[string]*member) {
 		running[a.Node.ID] = from
 		for _, to := range c.founders() {
 			if node, err := to.running(); err == nil && c.canHear(to, from) {
-				_ = node.Receive(a) // fails only if the node is paused; it then receives the announcement after Resume
+				_ = node.Receive(a) // fails only if the node is paused; Resume sends the announcements again
 			}
 		}
 	}
@@ -94,7 +95,7 @@ func (c *Cluster) followMaster(m *member, running map[string]*member) (attached 
 	case err != nil:
 		return false
 	case current == master:
-		_ = master.UpdateReplicas() // fails only if the master is paused; it then updates its replicas after Resume
+		_ = master.UpdateReplicas() // fails only if the master is paused; the update is repeated after Resume
 		return false
 	}
 	return c.attachReplica(m, node, at, master)

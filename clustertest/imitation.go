@@ -26,8 +26,8 @@ const (
 	// slots still fail. Config.Masters must be 0 or 1.
 	OneEndpoint
 
-	// PortZero is like OneEndpoint, but CLUSTER SLOTS reports the port 0. A client must then keep using the port that
-	// it first connected to.
+	// PortZero is like OneEndpoint, but CLUSTER SLOTS reports 0 as the node's port. A client must ignore this port,
+	// and keep using the port that it first connected to.
 	PortZero
 )
 
@@ -36,7 +36,8 @@ const (
 	noAdminRules = "-config -debug -monitor -shutdown -module -save -bgsave -bgrewriteaof -acl|setuser -acl|deluser -acl|load -acl|save"
 )
 
-// checkImitation checks the fields that decide what kind of server the clients see, and sets their defaults.
+// checkImitation validates the fields of Config that select the imitated server, such as Version and Managed. It also
+// sets their defaults.
 func (cfg *Config) checkImitation() error {
 	oneMaster := cfg.Managed&(OneEndpoint|PortZero) != 0
 	_, setsDefault := cfg.Users[defaultUser]

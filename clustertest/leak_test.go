@@ -30,8 +30,8 @@ func measure() resources {
 	return resources{runtime.NumGoroutine(), len(open), stats.HeapAlloc}
 }
 
-// requireNoLeak checks that the process uses no more resources than before. It allows some
-// heap growth, because memory that was just collected may still be counted.
+// requireNoLeak checks that the process uses no more resources than in the measurement `before`. The heap may be up to
+// 2 MiB larger, because the heap size may still include garbage that was just collected.
 func requireNoLeak(t *testing.T, before resources) {
 	t.Helper()
 	const slack = 2 << 20

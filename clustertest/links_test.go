@@ -156,7 +156,8 @@ func TestLaggingNodeKeepsItsSlotMap(t *testing.T) {
 	dial(t, c, from).expect(moved(1, behind), "GET "+keyOf(1, "k"))
 }
 
-// The client learns the new owner from the redirections of the other nodes.
+// One node has an outdated slot map. The client must still find the slot's new owner, because the other nodes redirect
+// it there.
 func TestClientsFindSlotDespiteLaggingSeed(t *testing.T) {
 	eachClient(t, func(t *testing.T, connect newClient) {
 		c := clustertest.Start(t, clustertest.Config{InMemory: true})

@@ -73,10 +73,11 @@ func (c *Cluster) openSlot(ctx context.Context, slot uint16, m migration) error 
 	return nil
 }
 
-// reopenSlot restarts a migration after a failover of the source, because the new source knows nothing of it.
+// reopenSlot restarts a migration after the source node has failed over. The new source, a former replica, does not
+// know that the slot is migrating.
 //
-// It first ends the target's import with SETSLOT STABLE, so that the target can learn the new owner. While a node
-// imports a slot, it ignores announcements about that slot.
+// The target must first learn that the new source owns the slot. But a node ignores announcements about a slot that it
+// is importing. So reopenSlot begins by ending the import with SETSLOT STABLE.
 func (c *Cluster) reopenSlot(ctx context.Context, slot uint16, m migration) error {
 	if _, err := m.to.do(ctx, "cluster", "setslot", slot, "stable"); err != nil {
 		return err
@@ -167,7 +168,8 @@ func (c *Cluster) FinishMigration(ctx context.Context, slot uint16) error {
 		return err
 	}
 	for _, node := range []*member{m.to, m.from} {
-		// Ignore the error if the node is now a replica of the target. This happens to a source that loses its last slot.
+		// A source that loses its last slot becomes a replica of the target, and may then reject SETSLOT. Ignore that
+		// error.
 		if _, err := node.do(ctx, "cluster", "setslot", slot, "node", ids[1]); err != nil && !node.replicates(ids[1]) {
 			return err
 		}

@@ -76,8 +76,8 @@ func (m *member) stop() (wasUp bool, err error) {
 	return m.stopNode(node)
 }
 
-// shutDown stops the node after a SHUTDOWN command. It must not wait for the node to stop: the caller is one of the
-// node's own goroutines, and would wait for itself.
+// shutDown stops the node after a SHUTDOWN command. It runs on one of the node's goroutines, and stopping a node waits
+// for all of them. So shutDown stops the node in the background, to avoid a deadlock.
 func (m *member) shutDown(error) {
 	if node, err := m.running(); err == nil {
 		m.cluster.events.add("%s shuts down", m.addr)
@@ -98,8 +98,8 @@ func (m *member) stopNode(node *refnode.Node) (wasUp bool, err error) {
 
 // pause pauses the node. It returns false if the node was already paused.
 //
-// The node first finishes its current command, which may take virtual time. During this wait m.mu is not held, so
-// Kill can still stop the node at once.
+// It waits until the node has finished its current command, which can take long (DEBUG SLEEP). It does not hold m.mu
+// during this wait, so that Kill is not blocked.
 func (m *member) pause() (paused bool, err error) {
 	m.pauseLock <- struct{}{}
 	defer func() { <-m.pauseLock }()
@@ -159,8 +159,8 @@ func (m *member) do(ctx context.Context, args ...any) (reply []byte, err error) 
 	return reply, nil
 }
 
-// memberNetwork is the network as one node sees it. It routes connections over node-to-node links, so Cut can
-// interrupt them without affecting clients.
+// memberNetwork is the network that one node uses. A connection to another node goes over the link between these two
+// nodes. So Cut can block the traffic between two nodes without affecting their clients.
 type memberNetwork struct{ from *member }
 
 func (n memberNetwork) Listen(ctx context.Context, addr string) (net.Listener, error) {

@@ -10,8 +10,8 @@ import (
 	"github.com/slotmesh/slotmesh/clustertest"
 )
 
-// Pause waits until the node has finished its current command, here DEBUG SLEEP. Kill must not
-// wait for that.
+// Pause waits until the node has finished its current command, here a long DEBUG SLEEP. While Pause is waiting, Kill
+// must still return immediately.
 func TestKillDoesNotWaitForPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clustertest.Start(t, clustertest.Config{InMemory: true})

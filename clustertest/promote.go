@@ -48,8 +48,8 @@ func (c *Cluster) Promote(ctx context.Context, addr string) error {
 	return nil
 }
 
-// promoteOverBus implements Promote for Config.Elect. It skips the election. Promote therefore needs no majority of
-// masters, and can be called twice in a row.
+// promoteOverBus implements Promote when Config.Elect is set. The replica becomes master without an election. So
+// Promote works even if most masters are down, and a second Promote can follow immediately.
 func (c *Cluster) promoteOverBus(ctx context.Context, m *member, node *refnode.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
@@ -81,8 +81,8 @@ func (c *Cluster) promoteOverBus(ctx context.Context, m *member, node *refnode.N
 	return c.spread(ctx, m, func(_ *view.View, n *view.Node) bool { return n.IsMaster() })
 }
 
-// canHandOver reports whether the master can pass its last writes to the replica. If the master is not a node of
-// this Cluster, canHandOver relies on the replica's view of the master's health.
+// canHandOver reports whether the master can still send its latest writes to the replica. The master may be a server
+// outside this Cluster. Its state is then unknown here, so canHandOver uses what the replica knows about it.
 func (c *Cluster) canHandOver(master *view.Node, replica *member, linked bool) bool {
 	m, foreign := c.member(addrOf(master))
 	if foreign != nil {

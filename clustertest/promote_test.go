@@ -138,8 +138,9 @@ func TestPromoteLosesNoAcknowledgedWrite(t *testing.T) {
 				r.expectOK("READONLY")
 				for i := range load.acked {
 					n := load.check(t, w, i, name == "handed over")
-					// Read the replica, and then check the master again. The master may still execute an INCR that
-					// load.stop has cancelled, so the replica's value may be greater than n.
+					// The replica's value may be greater than n: load.stop cancels INCR calls, but the master may
+					// still execute them. So read the master again after the replica, and use the new value as the
+					// upper limit.
 					var size, copied int
 					_, err := fmt.Sscanf(r.do("GET "+keyOf(0, fmt.Sprint(i))), "$%d %d", &size, &copied)
 					require.NoError(t, err)
@@ -197,8 +198,8 @@ func (l *load) stop() {
 	l.group.Wait()
 }
 
-// check verifies that counter i includes all acknowledged INCRs. With `exact`, at most one INCR may have an unknown
-// result. Set `exact` if no connection broke during the test.
+// check verifies that counter i includes all acknowledged INCRs, and returns its value. If `exact` is true, it also
+// verifies that at most one INCR has failed. Pass true only if no connection broke during the test.
 func (l *load) check(t *testing.T, w *rawConn, i int, exact bool) (n int) {
 	t.Helper()
 	n = integerReply(w, "INCRBY "+keyOf(0, fmt.Sprint(i))+" 0")

@@ -162,7 +162,8 @@ func TestMigrationEndsShardSubscriptions(t *testing.T) {
 	})
 }
 
-// As in Redis 7.0, only the promoted replica keeps its shard subscriptions.
+// A failover ends the shard subscriptions on the old master and on the other replicas. Only the promoted replica keeps
+// its subscriptions. Redis 7.0 does the same.
 func TestFailoverEndsShardSubscriptions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := Start(t, Config{Masters: 1, Replicas: 2, InMemory: true})

@@ -123,8 +123,8 @@ func addrOf(n *view.Node) string { return fmt.Sprintf("%s:%d", n.IP, n.Port) }
 // spread waits until the other nodes have learned of a change on the node `from`. It skips nodes that cannot receive
 // messages from that node.
 //
-// The callback `knows` reports whether one node's view v shows the change. Its argument n is the entry for `from` in
-// v.
+// The callback `knows` reports whether a node has learned of the change. It gets that node's view of the cluster (v),
+// and the entry that describes `from` in this view (n).
 func (c *Cluster) spread(ctx context.Context, from *member, knows func(v *view.View, n *view.Node) bool) error {
 	if !c.cfg.Elect {
 		c.gossip()

@@ -207,8 +207,8 @@ func TestReplicaCatchesUpAfterOutage(t *testing.T) {
 	}
 }
 
-// The test increments two keys in one transaction. A client that reads from the replica must
-// never see only one of the two changes. The replica applies scripts in the same way.
+// The test increments two keys in one transaction. A client that reads from the replica must see either both changes
+// or neither. Scripts are replicated in the same way as transactions.
 func TestReplicaAppliesTransactionsAtomically(t *testing.T) {
 	c := clustertest.Start(t, clustertest.Config{Replicas: 1})
 	w, r := dial(t, c, c.Masters()[0]), dial(t, c, c.Addrs()[3])

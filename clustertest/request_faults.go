@@ -158,8 +158,8 @@ func (c *Cluster) Hold(s Selector) *ActiveHold {
 // An ActiveHold is the result of the method Hold. Its methods Hits and Wait count the requests
 // that matched the Selector.
 type ActiveHold struct {
-	// This embeds ActiveFault under its old name, Faulting. Embedding it under the new name would rename the exported
-	// field and break the API.
+	// Faulting is the old name of ActiveFault. An embedded field is named after its type, so embedding ActiveFault
+	// here would rename the field and break the API.
 	*Faulting
 	until chan struct{}
 	once  sync.Once

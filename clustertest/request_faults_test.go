@@ -83,8 +83,8 @@ func TestFaultResetsTCPConnection(t *testing.T) {
 	failsWith(syscall.ECONNRESET)(t, w)
 }
 
-// The node answers the requests that precede the fault. It does not execute later ones, because the connection
-// is closed.
+// A fault resets the connection in the middle of a pipeline. The node answers the requests before the one that the
+// fault selects. It does not execute the requests after it.
 func TestFaultEndsPipeline(t *testing.T) {
 	c := clustertest.Start(t, clustertest.Config{InMemory: true})
 	for _, kind := range []clustertest.FaultKind{clustertest.Reset, clustertest.ResetReply} {

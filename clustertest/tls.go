@@ -83,9 +83,9 @@ func selfSign(template *x509.Certificate) (tls.Certificate, error) {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}, err
 }
 
-// TLSConfig returns a new TLS configuration for clients, or nil if [Config.TLS] is not set. The configuration
-// trusts the issuer of the nodes' certificate. It still rejects a certificate that has expired or names the wrong
-// host.
+// TLSConfig returns a new TLS configuration for clients, or nil if [Config.TLS] is not set. The configuration trusts
+// the issuer of the nodes' certificate. All other checks stay on, so clients reject [ExpiredCertificate] and
+// [WrongHostCertificate].
 func (c *Cluster) TLSConfig() *tls.Config {
 	if c.identity == nil {
 		return nil
@@ -136,8 +136,8 @@ func (m *member) wrapClient(conn net.Conn) net.Conn {
 	return conn
 }
 
-// An abruptConn is a TLS connection that closes without sending close_notify, because that write could block on a
-// cut link.
+// An abruptConn is a TLS connection whose Close does not send the TLS alert close_notify. Sending the alert could
+// block if the link is cut.
 type abruptConn struct{ *tls.Conn }
 
 func (c abruptConn) Close() error { return c.NetConn().Close() }

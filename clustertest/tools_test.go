@@ -49,8 +49,8 @@ func redisCLI(t *testing.T, input, addr string, args ...string) string {
 
 var redirected = regexp.MustCompile(`(?m)^-> Redirected to slot .*\n`)
 
-// requireClusterCheckOK runs redis-cli --cluster check against each node. It repeats the
-// check until the node has received the last changes.
+// requireClusterCheckOK runs redis-cli --cluster check against each node. It retries a failed check, because the node
+// may not have received the latest changes yet.
 func requireClusterCheckOK(t *testing.T, c *clustertest.Cluster) {
 	t.Helper()
 	for _, addr := range c.Addrs() {

@@ -113,8 +113,8 @@ func (w *rawConn) receivesWithin(d time.Duration) bool {
 	return err == nil
 }
 
-// expectClosed checks that the node has closed the connection without sending more data. If
-// the node had unread data, the close arrives as a reset.
+// expectClosed checks that the node has closed the connection without sending more data. It accepts a connection reset
+// as well as EOF, because TCP sends a reset if the node closes with unread data.
 func (w *rawConn) expectClosed() {
 	w.t.Helper()
 	_, err := w.in.ReadByte()

@@ -39,8 +39,8 @@ func TestSlotMatchesServer(t *testing.T) {
 	}
 }
 
-// randomKeys returns n keys of up to 40 bytes. Half of them have random bytes. The other half use
-// only six different bytes, so that braces appear in every combination.
+// randomKeys returns n keys of up to 40 bytes. Half of the keys consist of arbitrary bytes. The other keys consist of
+// '{', '}' and only four other bytes, so that every arrangement of braces occurs.
 func randomKeys(r *rand.Rand, n int) []string {
 	keys := make([]string, n)
 	for i := range keys {

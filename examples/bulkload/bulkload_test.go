@@ -40,8 +40,8 @@ func TestInterrupted(t *testing.T) {
 	requireEmpty(t, c)
 }
 
-// The faults match SET and GET, not MSET and MGET. Most keys in a chunk are alone in their slot, and for a single key
-// the client sends SET or GET.
+// The program calls MSET and MGET, but the faults must match SET and GET. The client splits each call by slot, and
+// sends SET or GET if a slot has only one key. Here, that is true of most slots.
 func TestFailures(t *testing.T) {
 	const full = "-OOM command not allowed when used memory > 'maxmemory'.\r\n"
 	for name, tc := range map[string]struct {

@@ -59,10 +59,11 @@ func (l *loader) run(ctx context.Context, n int) error {
 	return nil
 }
 
-// callContext returns the context for all calls to the cluster. It allows retries after a broken connection.
+// callContext returns the context for all calls to the cluster. It marks the calls as idempotent, so that the client
+// retries them after a broken connection.
 //
-// It also ignores the cancellation of ctx. An interrupted program starts no new calls, but needs the replies of the
-// running ones to know which keys to delete.
+// The returned context is never cancelled. After ^C the program starts no new calls, but lets the running calls
+// finish. It needs their replies to know which keys to delete.
 func callContext(ctx context.Context) context.Context {
 	return slotmesh.Idempotent(context.WithoutCancel(ctx))
 }

@@ -24,8 +24,8 @@ type console struct {
 // running.
 func (c *console) run(ctx context.Context, lines <-chan string) {
 	answers := make(chan string, 1)
-	// The channel `next` delivers the next input line. It is set to nil to stop reading: while a command runs, and
-	// after the input has ended.
+	// Input lines are received from `next`. While a command runs, and after the input has ended, `next` is nil, so the
+	// select receives no line.
 	next := lines
 	for {
 		select {

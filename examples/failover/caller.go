@@ -117,8 +117,8 @@ func (t *demo) read(ctx context.Context, c *caller) (int64, error) {
 	return value, err
 }
 
-// record stores the counter value from a reply. `before` is the value just before the call ran. If the counter has
-// dropped since the previous reply, acknowledged INCRs were lost.
+// record stores the counter value from a reply. `before` is the counter's value just before the call ran: value-1 for
+// INCR, and value for GET. If `before` is less than the value in the previous reply, acknowledged INCRs were lost.
 func (c *caller) record(value, before int64) {
 	c.lost += max(0, c.last-before)
 	c.last = value
@@ -126,5 +126,6 @@ func (c *caller) record(value, before int64) {
 
 // ranUnconfirmed returns the number of INCRs that ran but were not acknowledged. It is never negative.
 //
-// A result above c.unknown reveals a bug: an INCR ran twice, or ran although it was reported as not executed.
+// Only INCRs with an unknown outcome may run without an acknowledgement. So a result above c.unknown reveals a bug: an
+// INCR ran twice, or ran although it was reported as not executed.
 func (c *caller) ranUnconfirmed() int64 { return c.last + c.lost - c.acknowledged }

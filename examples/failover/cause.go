@@ -14,8 +14,8 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// outcomeOf returns the outcome of a failed call. A *slotmesh.Error carries its own outcome. For an error reply from a
-// node, slotmesh.SafeToRetry decides: true means that the command did not run.
+// outcomeOf returns the outcome of a failed call. A *slotmesh.Error contains the outcome. Any other error is an error
+// reply from a node. It counts as NotExecuted if slotmesh.SafeToRetry returns true, and as Done otherwise.
 func outcomeOf(err error) routing.Outcome {
 	if e, ok := errors.AsType[*slotmesh.Error](err); ok {
 		return e.Outcome

@@ -133,8 +133,8 @@ func (t *demo) load(ctx context.Context, scenario func(context.Context) error) e
 	return err
 }
 
-// readCounters reads the final value of each counter, because the reply to a caller's last calls
-// may have been lost.
+// readCounters reads the final value of each counter. The callers may not know this value, because their last INCRs
+// may have run without a reply arriving.
 func (t *demo) readCounters(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, settleTime)
 	defer cancel()

@@ -128,7 +128,7 @@ func (b *display) trace() *routing.Trace {
 			b.logOnce(fmt.Sprintf("%s redirects to %s with %s", r.From, r.To, kind))
 		},
 		Retry: func(r routing.Retry) {
-			if r.Fault != routing.FaultUnsent { // Do not report FaultUnsent (the connection closed before the request was written). It only follows from an earlier fault.
+			if r.Fault != routing.FaultUnsent { // FaultUnsent is not worth reporting: it only means that an earlier fault closed the connection before this request was written
 				b.logOnce(fmt.Sprintf("%s: %v, retrying", r.Addr, r.Fault))
 			}
 		},

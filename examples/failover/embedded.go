@@ -69,8 +69,8 @@ func (f *failover) scenario(ctx context.Context) error {
 		f.clock.waitUntil(ctx, f.set.duration/5+f.set.down)
 		replace = f.promote
 	}
-	// Replace the master even if the demo was interrupted. The counters are still read at the end, and that needs a
-	// master.
+	// Replace the master even if the demo was interrupted. At the end, the program reads all counters, so every shard
+	// must have a master.
 	if err := replace(context.WithoutCancel(ctx)); err != nil {
 		return err
 	}

@@ -25,8 +25,8 @@
 // The exit code is 1 if an INCR ran twice, if an acknowledged INCR is lost, or if the program could not use the
 // cluster. It is 2 for wrong arguments.
 //
-// With automatic failover, replication is asynchronous, so a new master may lack acknowledged writes. The program
-// reports such losses, but exits with 0.
+// One kind of loss is not an error. Replication is asynchronous, so after an automatic failover the new master may
+// lack some acknowledged writes. The program reports such losses, but exits with 0.
 package main
 
 import (

@@ -57,8 +57,8 @@ func newStats(c clock, shards int) *stats {
 	return &stats{clock: c, shards: make([]shardStats, shards), outcomes: make(map[routing.Outcome]*failedCalls)}
 }
 
-// add counts a call that has just ended. It reads the clock while it holds the lock. Otherwise the call could be added
-// to a one-second interval that is already over.
+// add counts a call that has just ended. The clock must be read under the lock. Otherwise, while add waits for the
+// lock, the current one-second interval could end and be printed without this call.
 func (t *stats) add(c call) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

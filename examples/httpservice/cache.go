@@ -34,7 +34,7 @@ func (c *cache) get(name string) (text string, reserved *cacheEntry, ok bool) {
 	entry := c.entries[name]
 	switch {
 	case entry != nil && entry.expires.IsZero():
-		return "", entry, false // another request is already reading the page; read it too instead of waiting
+		return "", entry, false // another request is already reading the page; the caller does not wait for it, but reads the page too
 	case entry != nil && time.Now().Before(entry.expires):
 		return entry.text, nil, true
 	}

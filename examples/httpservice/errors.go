@@ -36,8 +36,9 @@ func (s *service) answerError(w http.ResponseWriter, r *http.Request, err error)
 	http.Error(w, "internal error", http.StatusInternalServerError)
 }
 
-// unavailable reports whether err looks like a shard outage: the command did not run, or got no reply. The same
-// request may then succeed later. Other errors need a fix in the service or on the servers.
+// unavailable reports whether err looks like a shard outage: the command did not run, or got no reply. After such an
+// error, the same request may succeed later. After any other error, a retry does not help: the service or the servers
+// must be fixed.
 //
 // If several keys failed, only the first error is checked.
 func unavailable(err error) bool {

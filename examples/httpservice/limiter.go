@@ -16,8 +16,8 @@ import (
 const (
 	// limitWindow is the length of the rate limiter's sliding window.
 	limitWindow = 10 * time.Second
-	// limitTimeout is the timeout for the rate-limit check. If the shard with the rate-limit key is down, the check
-	// uses the whole timeout. A short timeout leaves the request enough time for its real work.
+	// limitTimeout is the timeout for the rate-limit check. It is short, because the check hangs until this timeout if
+	// the shard with the rate-limit key is down. The request then still has enough time for its real work.
 	limitTimeout = 250 * time.Millisecond
 )
 
@@ -55,8 +55,8 @@ func (l limiter) take(ctx context.Context, caller string) (wait time.Duration, e
 	return time.Duration(ms) * time.Millisecond, err
 }
 
-// checkLimit returns an error if the caller has sent too many requests. If the limit cannot be checked because its
-// shard does not reply, the request is allowed. Most requests use other shards and can still succeed.
+// checkLimit returns an error if the caller has sent too many requests. If the shard with the rate-limit key does not
+// reply, checkLimit allows the request. The request probably needs only other shards, so it can still succeed.
 func (s *service) checkLimit(w http.ResponseWriter, r *http.Request) error {
 	// Identify the caller by its address. If your service runs behind a proxy, RemoteAddr is always the proxy's
 	// address. In that case, read the caller's address from the header that the proxy sets.

@@ -76,7 +76,8 @@ func parse(args []string, stderr io.Writer) (set settings, err error) {
 	if err := flags.Parse(args); err != nil {
 		return set, err
 	}
-	// Do not use ADDRS as the flag's default: the usage text would show any password in ADDRS.
+	// Read ADDRS only after the flags are parsed. As the flag's default, it would appear in the usage text, and it may
+	// contain a password.
 	if set.addrs == "" {
 		set.addrs = os.Getenv("ADDRS")
 	}

@@ -26,7 +26,7 @@ func TestInstancesSeeEachOthersChanges(t *testing.T) {
 			text := fmt.Sprint("version ", i)
 			response, _ := writer.send("PUT", "/pages/home", text)
 			require.Equal(t, http.StatusNoContent, response.StatusCode)
-			synctest.Wait() // no time passes, so no cached page expires
+			synctest.Wait() // wait for the invalidations; no time passes, so the pages cannot simply expire
 			want := fmt.Sprintf(`{"pages":{"home":%q},"missing":["news"]}`, text)
 			require.JSONEq(t, want, read(a))
 			require.JSONEq(t, want, read(b))

@@ -29,7 +29,7 @@ func serve(ctx context.Context, listener net.Listener, s *service, drain time.Du
 		Handler:           s.handler(),
 		ReadHeaderTimeout: 5 * time.Second,
 		ReadTimeout:       readTimeout,
-		WriteTimeout:      readTimeout + s.deadline + 10*time.Second, // includes the time to receive the body
+		WriteTimeout:      readTimeout + s.deadline + 10*time.Second, // this timeout starts before the request's body is read, so it includes readTimeout
 		IdleTimeout:       2 * time.Minute,
 		ErrorLog:          slog.NewLogLogger(s.log.Handler(), slog.LevelWarn),
 	}
@@ -49,7 +49,7 @@ func serve(ctx context.Context, listener net.Listener, s *service, drain time.Du
 
 	s.log.Info("shutting down")
 	s.draining.Store(true)
-	server.SetKeepAlivesEnabled(false) // callers open new connections, which load balancers send to other instances
+	server.SetKeepAlivesEnabled(false) // make callers reconnect, so that load balancers send them to other instances
 	time.Sleep(drain)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()

@@ -84,9 +84,9 @@ func (s sessions) remove(ctx context.Context, id string) error {
 	return s.client.Del(ctx, userKey, cartKey).Err()
 }
 
-// validID reports whether id looks like a result of rand.Text. IDs come from cookies, so a caller can send any
-// text. An empty ID, or an ID with a brace, could break the hash tag and put the keys of a session into different
-// slots.
+// validID reports whether id looks like a result of rand.Text. The check is needed because IDs come from cookies, and
+// a caller can send any text. The ID is used as a hash tag. If it were empty or contained a brace, the two keys of a
+// session could be in different slots.
 func validID(id string) bool {
 	return len(id) >= 26 && len(id) <= 64 && strings.Trim(id, "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567") == ""
 }

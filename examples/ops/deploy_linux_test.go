@@ -19,8 +19,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/realcluster"
 )
 
-// The test runs all shell blocks of the deployment guide as one script. If SLOTMESH_SERVER is set, the upgrade
-// step installs that server.
+// The test runs all shell blocks of the deployment guide as one script. If SLOTMESH_SERVER names a server program, the
+// guide's upgrade step upgrades the nodes to that program.
 func TestCommandsOfTheDeploymentPage(t *testing.T) {
 	if os.Getenv("SLOTMESH_SOAK") != "1" && os.Getenv("SLOTMESH_SERVER") == "" {
 		t.Skip("takes half a minute; SLOTMESH_SOAK=1 or SLOTMESH_SERVER runs it")
@@ -53,8 +53,8 @@ func TestCommandsOfTheDeploymentPage(t *testing.T) {
 	require.NotContains(t, out, "NOPERM")
 }
 
-// unusedHost returns a loopback address that only this process uses. The deployment guide uses fixed ports. On a
-// shared address, another program could already be using these ports.
+// unusedHost returns a loopback address that only this process uses. The test needs its own address, because the
+// deployment guide uses fixed ports. On 127.0.0.1, another program could already be using these ports.
 func unusedHost(t *testing.T) string {
 	pid := os.Getpid()
 	host := fmt.Sprintf("127.%d.%d.%d", 100+pid>>16, byte(pid>>8), byte(pid))

@@ -111,8 +111,8 @@ func serve(s *session) work {
 	}
 }
 
-// onlyHost rejects requests for foreign host names, to prevent DNS rebinding. In that attack, a web site makes its
-// own host name resolve to our address, and can then access our page.
+// onlyHost rejects requests with an unexpected host name in the Host header. This prevents DNS rebinding: an
+// attacker's web site makes its own host name resolve to our address, so that the browser lets it access our page.
 func onlyHost(addr string, next http.Handler) http.Handler {
 	hostOf := func(addr string) string { return (&url.URL{Host: addr}).Hostname() }
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -43,8 +43,8 @@ type exitCode int
 
 func (c exitCode) Error() string { return "exit code " + strconv.Itoa(int(c)) }
 
-// A command is a subcommand of ops. Its field `prepare` is a function that declares the flags of the subcommand, and
-// returns another function that runs it.
+// A command is a subcommand of ops. The function `prepare` declares the flags of the subcommand. It returns the
+// function that runs the subcommand.
 type command struct {
 	name, args, summary string
 	prepare             func(*session) work

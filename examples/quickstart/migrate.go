@@ -67,8 +67,9 @@ func (t *demo) migration(ctx context.Context) error {
 	return nil
 }
 
-// move moves the slot and its keys. It pauses twice: when half of the keys have moved, and at the end. In each pause
-// it reads the hash-tagged keys, and waits until the background reader `load` has read all keys once.
+// move moves the slot and its keys. It pauses twice: when half of the keys have moved, and at the end. In each pause,
+// it reads the keys in this slot. It then waits until `load`, which reads in the background, has read all keys of the
+// demo once.
 func (t *demo) move(ctx context.Context, load *load, slot uint16, direction, from, to string) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
@@ -113,8 +114,8 @@ type observer struct {
 // newObserver returns an observer whose client loads the slot map from the node at addr. The client does not reload
 // the map periodically, so only redirects tell it that a slot has moved.
 //
-// Use a new observer for each move. After a MOVED reply, the client reloads the slot map with a delay. If that
-// happened during the next move, the client might already know the new owner and get no redirect.
+// Use a new observer for each move. A MOVED reply makes the client reload the slot map a little later. A reused client
+// might reload it during the next move and learn the new owner. The demo would then have no redirect to show.
 func (t *demo) newObserver(ctx context.Context, addr string) (*observer, error) {
 	w := &observer{demo: t}
 	opts := t.opts
@@ -160,7 +161,7 @@ func (w *observer) read(ctx context.Context, direction, step string) error {
 // A load reads all keys in the background until it is stopped.
 type load struct {
 	cancel context.CancelFunc
-	round  chan struct{} // signals that all keys were read once more; the signal is dropped unless waitForRound is waiting
+	round  chan struct{} // receives a signal after each round of reading all keys, but only while waitForRound is waiting
 	done   chan struct{}
 	rounds int   // valid after the channel `done` is closed
 	err    error // valid after the channel `done` is closed

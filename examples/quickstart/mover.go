@@ -97,8 +97,9 @@ func (m *mover) moveRemaining(ctx context.Context) error {
 	}
 }
 
-// closeSlot tells all masters the slot's new owner, and waits until they know the config epoch of the new owner. A
-// master that does not know this epoch could accept an outdated message in which the old owner still claims the slot.
+// closeSlot tells all masters the slot's new owner. Then it waits until each master knows the config epoch of the new
+// owner. A delayed message from the old owner may still claim the slot, and a master needs the new epoch to recognize
+// that claim as outdated.
 func (m *mover) closeSlot(ctx context.Context) error {
 	nodes := append([]*redis.Client{m.to, m.from}, m.masters...)
 	for _, node := range nodes {

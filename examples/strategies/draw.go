@@ -147,8 +147,8 @@ func label(x, y float64, words string, st text.Style) *plotter.Labels {
 		XYs:       plotter.XYs{{X: x, Y: y}},
 		Labels:    []string{words},
 		TextStyle: []text.Style{st},
-		// Most letters have no part below the baseline, so the text needs this offset
-		// to look centred.
+		// Move the text up a little, so that it looks centred. Its bounding box includes space below the baseline,
+		// which most letters do not use.
 		Offset: vg.Point{Y: 1.5 * pixel},
 	}
 }

@@ -73,7 +73,8 @@ func keyOn(ctx context.Context, cluster *realcluster.Cluster, addr string) (stri
 	}
 }
 
-// cancelCalls starts a new worker, which makes calls for a key of the first master and cancels them.
+// cancelCalls starts a new worker process, which makes calls for `key` and cancels each of them. The first master must
+// serve the key.
 func (s *settings) cancelCalls(ctx context.Context, cluster *realcluster.Cluster, client worker.Client, situation situation, key string) (report *worker.CancelReport, err error) {
 	p, err := s.launcher.start(ctx, client, clients.Config{Addrs: cluster.Addrs()}, runtime.GOMAXPROCS(0))
 	if err != nil {

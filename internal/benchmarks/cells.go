@@ -54,10 +54,12 @@ func fullCells() []worker.Cell {
 	return append(cells, manyKeysCells("pipeline", 1000, 64)...)
 }
 
-// cellsOf returns cells for each value size: a GET and a SET cell for each number in `callers`, and MGET and MSET
-// cells for each number in `keys`.
+// cellsOf returns these cells for each value size in `sizes`:
+//   - GET and SET, for each number of callers in `callers`
+//   - MGET and MSET, for each number of keys in `keys`
 //
-// Cells above 16 MB per call are skipped, because they would measure memory speed instead of the client.
+// It skips MGET and MSET cells with more than 16 MB per call. They would measure the speed of memory, not of the
+// client.
 func cellsOf(sizes, callers, keys []int) []worker.Cell {
 	var cells []worker.Cell
 	for _, size := range sizes {

@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// proxyDelay is the minimum time that the proxy adds to a round trip. Only requests are delayed. The delay cannot
-// be split between request and reply, because an idle Go program cannot sleep for less than a millisecond.
+// proxyDelay is the minimum time that the proxy adds to a round trip. The proxy delays only the requests. It cannot
+// delay requests and replies by half a millisecond each, because an idle Go program cannot sleep for less than a
+// millisecond.
 const proxyDelay = time.Millisecond
 
 // startDelayingProxy starts a proxy for the node at addr. The proxy accepts connections until the listener is

@@ -47,21 +47,24 @@
 //	goredis-full    the same in full duplex
 //	floor           no client: the maximum for these servers and this network
 //
-// The clients of other projects are called peers. rueidis-20us and the auto-pipeliners combine the calls of several
-// callers, so they skip pipelines and cells with one caller. For values of 100 MB and for a million commands, all
-// clients get timeouts of one minute. floor runs only if -clients names it.
+// The clients of other projects are called peers. rueidis-20us and the auto-pipeliners work by combining the calls of
+// several callers. They gain nothing in cells with pipelines or with one caller, so they skip these cells. In cells
+// with values of 100 MB or with a million commands, all clients get timeouts of one minute. floor runs only if
+// -clients names it.
 //
-// The baseline "floor" sends pre-encoded requests on one connection per node, and only counts the replies. With one
-// caller, it waits for each reply. With 16 callers, it keeps 16 requests in flight, and calls with many keys do not
-// wait for the slowest node. Its p50 and p99 describe single requests, sampled once per read from a connection.
+// The baseline "floor" sends pre-encoded requests on one connection per node, and only counts the replies. In a cell
+// with one caller, it waits for each reply. In a cell with 16 callers, it keeps 16 requests in flight. It then serves
+// each node independently, so a call with many keys does not wait for the slowest node. Its p50 and p99 are latencies
+// of single requests: it takes one sample each time it reads from a connection.
 //
 // The client "released" is this program, compiled with slotmesh from the released commit. So it needs the go command,
 // and a git clone that contains this commit.
 //
 // # The table
 //
-// All figures are medians over the rounds. A ratio divides the median of slotmesh by the median of another client.
-// Each column uses the peer that is best in this column. For pipelines, transactions and /spin, only go-redis counts.
+// All figures are medians over the rounds. A ratio divides the median of slotmesh by the median of another client. In
+// each column, slotmesh is compared with the peer that has the best value for that column. For pipelines, transactions
+// and /spin, it is compared only with go-redis.
 //
 //	CPU     user and system time of the client's process per call; unknown with /spin
 //	calls   calls per second
@@ -72,31 +75,37 @@
 // The limit "no extra copy" compares the allocated bytes per call. It does not detect a copy into a reused buffer.
 //
 // With -v the program also prints the spread, which is half the interquartile range of the throughput. A large spread
-// means that other programs used the machine. Then the most reliable comparison with the release is the column
-// "lowest 25%". It uses only the quarter of the rounds with the lowest processor time, so it needs many rounds:
+// means that other programs used the machine. In that case, use the column "lowest 25%" to compare slotmesh with its
+// release. That column counts only the quarter of the rounds with the lowest processor time, so it needs many rounds:
 //
 //	make bench ARGS='-v -clients slotmesh,released -rounds 60 -slice 50ms -restarts 9 -only ^get/64B/16'
 //
 // # Method
 //
-// Each client runs in a separate process. Two processes with the same client can differ by 15 percent for as long as
-// they run. So the processes are replaced twice in each cell (-restarts), and each new process warms up first. Cells
-// with 100 MB or a million commands have neither restarts nor a warm-up. Cells with /spin have one long warm-up and
-// no restarts. They show a process that computes all the time, not a short burst of computing.
+// Each client runs in a separate process. One process can be consistently 15 percent faster than another, even with
+// the same client. To even this out, the processes are replaced twice in each cell (-restarts). Each new process warms
+// up first. There are two exceptions:
+//
+//   - Cells with 100 MB or a million commands have neither restarts nor a warm-up.
+//   - Cells with /spin have one long warm-up and no restarts. They are meant to show a process that has been busy for
+//     a long time.
 //
 // In each round, each client runs for one time slice, while the others are idle. Each round starts with a different
-// client. A slice has a short ramp-up, followed by the measured window. With 512 KB or more in flight, all calls of
-// the slice are measured instead.
+// client. A slice begins with a short ramp-up, and only the rest of the slice is measured. If 512 KB or more are in
+// flight, calls take long, so there is no ramp-up and all calls are measured.
 //
 // Results with one caller vary widely between machines, because an idle processor needs time to wake up.
 //
-// In an open loop, latency counts from the scheduled start of a call, and late calls are never skipped. So there is
-// no coordinated omission. The latency includes the delay of Go's timers, which can reach a millisecond.
+// In an open loop, latency counts from the scheduled start of a call, and late calls are never skipped. So a stall of
+// the client shows in the latency of every call that it delays (no "coordinated omission"). The latency includes the
+// delay of Go's timers, which can reach a millisecond.
 //
-// For each value size there are 100,000 keys (-keys), but at most 128 MB. Key names and arguments are created in
-// advance, in the form that the client needs. Their slots are not computed in advance. Each new process first writes
-// different values and reads them back. During the measurement it checks the length of each value. A caller uses one
-// context for all its calls. The context has a deadline and can be cancelled.
+// For each value size there are 100,000 keys (-keys), or fewer if their values would exceed 128 MB. Key names and
+// arguments are created in advance, in the form that the client needs. The slots of the keys are not computed in
+// advance. A caller uses one context for all its calls. The context has a deadline and can be cancelled.
+//
+// Each new process first checks its client: it writes a different value to each of a few keys, and reads them back.
+// During the measurement, it checks only the length of each value.
 //
 // If a client has an error, it skips the rest of the cell, and the row says so. The other clients and cells continue.
 // The program returns an error at the end.

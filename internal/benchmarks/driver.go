@@ -41,8 +41,8 @@ func (s *settings) runCell(ctx context.Context, servers *testbed, c worker.Cell,
 	return r
 }
 
-// peakRate returns the throughput of the fastest peer (a client of another project) when callers never pause. If no
-// peer takes part, it uses the fastest client.
+// peakRate measures the cell with callers that never pause. It returns the calls per second of the fastest peer (a
+// client of another project). If no peer runs the cell, it returns the rate of the fastest client.
 func (s *settings) peakRate(ctx context.Context, servers *testbed, c worker.Cell, errors io.Writer) (rate float64) {
 	short := *s
 	short.rounds, short.restarts, short.profile = min(s.rounds, 3), 0, ""
@@ -81,9 +81,9 @@ func (d *driver) runRounds(ctx context.Context) {
 	}
 }
 
-// restartsBefore returns how often the client processes are restarted before the given round. Restarts are spread
-// evenly over the rounds. There are none if the cell has huge calls or Spin is set, because warming up a new process
-// would take too long.
+// restartsBefore returns the total number of restarts of the client processes up to the start of the given round.
+// Restarts are spread evenly over the rounds. Cells with huge calls or with Spin have no restarts, because warming up
+// a new process would take too long.
 func (d *driver) restartsBefore(round int) int {
 	if c := d.result.Cell; c.IsHuge() || c.Spin {
 		return 0
@@ -91,9 +91,10 @@ func (d *driver) restartsBefore(round int) int {
 	return round * (d.settings.restarts + 1) / d.settings.rounds
 }
 
-// start starts the process of a client, and warms up its connections and buffers. Cells with huge calls skip the
-// warm-up, because it would take as long as a round. Their first round is slower, but the median hides one slow
-// round.
+// start starts the process of a client, and warms up its connections and buffers.
+//
+// Cells with huge calls skip the warm-up, because it would take as long as a round. This makes their first round
+// slower, but one slow round hardly changes the median.
 func (d *driver) start(ctx context.Context, client *clientResult, warmUp time.Duration) error {
 	c := d.result.Cell
 	p, err := d.settings.launcher.start(ctx, client.client, d.config, c.Procs)

@@ -68,7 +68,7 @@ func compareSamples(ours, theirs worker.Sample, valueSize int) comparison {
 	}
 }
 
-// missed describes the limits that are not met. An unknown ratio does not meet its limit.
+// missed returns a description of each limit that is not met. If a ratio is unknown, its limit counts as not met.
 func (g goal) missed(c comparison) (limits []string) {
 	atMost := func(name string, ratio, limit float64) {
 		if limit > 0 && (ratio == 0 || ratio > limit) {

@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 	if worker.IsWorker() {
 		worker.Main()
 	}
-	// By default, the race detector delays the exit of each worker by a second.
+	// Switch off the race detector's sleep at exit, which would delay the end of each worker by a second.
 	_ = os.Setenv("GORACE", os.Getenv("GORACE")+" atexit_sleep_ms=0")
 	// The released commit compiles much faster without optimizations, and no test checks its speed.
 	_ = os.Setenv("GOFLAGS", os.Getenv("GOFLAGS")+" '-gcflags=github.com/slotmesh/...=-N -l -dwarf=false' -ldflags=-s")

@@ -67,8 +67,8 @@ func (l launcher) program(client worker.Client) (string, error) {
 	if client.Name != worker.Released {
 		return os.Executable()
 	}
-	// The current program cannot serve as a fallback. It would measure the current slotmesh
-	// instead of the released one.
+	// Do not fall back to the current program. It contains the current slotmesh, so the results would not be those of
+	// the release.
 	if l.releasedProgram == "" {
 		return "", errors.New("the released commit has not been built")
 	}

@@ -63,9 +63,9 @@ func (r *result) median(name string) worker.Sample {
 	return worker.Sample{}
 }
 
-// bestOfPeers returns the best value of each measurement that has a goal, among the peers (clients of other projects)
-// whose names have the given prefix. The values may come from different peers. If there is no such peer, all values
-// are zero.
+// bestOfPeers returns the best result of the peers (clients of other projects) for each figure that a goal can limit.
+// So the figures may come from different peers. Only peers whose names begin with `prefix` count. If there is no such
+// peer, all figures are zero.
 func (r *result) bestOfPeers(prefix string) (best worker.Sample) {
 	for _, c := range r.Clients {
 		if !c.client.Peer || c.Error != "" || !strings.HasPrefix(c.Client, prefix) {

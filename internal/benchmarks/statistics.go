@@ -67,14 +67,16 @@ func spread(samples []worker.Sample) float64 {
 type ratio struct {
 	ofMedians float64
 	perRound  float64 // median of the per-round ratios
-	// ofLowest takes the average of the lowest 25% of each client's values, and divides one average by the other. On a
-	// busy machine this is the most reliable comparison of processor times, because other programs can only raise
-	// these times.
+	// ofLowest compares only the best rounds. For each client it averages the lowest 25% of the values, and then
+	// divides one average by the other.
+	//
+	// On a busy machine, this is the most reliable way to compare processor times. Other programs can only raise these
+	// times, so the lowest values are the least disturbed.
 	ofLowest float64
 }
 
-// ratioOf divides a figure of client `a` by the same figure of client `b`. The function `field` selects the figure.
-// The results perRound and ofLowest ignore rounds in which either client completed no call.
+// ratioOf divides a measurement of client `a` by the same measurement of client `b`. The function `field` selects the
+// measurement. A round is left out of perRound and ofLowest unless both clients completed a call in it.
 func ratioOf(a, b *clientResult, field func(worker.Sample) float64) ratio {
 	r := ratio{ofMedians: field(a.Median) / field(b.Median)}
 	var valuesA, valuesB, ratios []float64

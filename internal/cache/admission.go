@@ -2,9 +2,10 @@ package cache
 
 import "sync/atomic"
 
-// admits reports whether the reply to a read should be cached. If the cache is nearly full, the reply is cached only
-// if the same read has already missed the cache a short time ago. This way, keys that are read only once do not evict
-// popular keys, and the server need not track them.
+// admits reports whether the reply to a read should be cached. While the cache has room, the answer is always yes.
+//
+// A nearly full cache stores a reply only when the same read misses for the second time within a short period. So a
+// key that is read only once does not evict a popular key, and the server does not have to track it.
 func (s *Store) admits(hash uint32) bool {
 	if !s.bytes.isNearlyUsed() && !s.entries.isNearlyUsed() {
 		return true
@@ -14,11 +15,11 @@ func (s *Store) admits(hash uint32) bool {
 }
 
 // recentMisses is an approximate set of the reads that have recently missed the cache. A read is stored as a 16-bit
-// fingerprint. Each element of the table holds four fingerprints, and a new fingerprint replaces the oldest of the
-// four.
+// fingerprint of its hash. Each uint64 in the table holds four fingerprints, and a new fingerprint replaces the oldest
+// of these four.
 //
-// Concurrent updates may overwrite each other, so a read may be forgotten. This is harmless: that read only misses the
-// cache once more.
+// There is no lock, so one of two concurrent updates may be lost. This is harmless: the forgotten read only needs one
+// more miss before it is cached.
 type recentMisses struct {
 	table atomic.Pointer[[]atomic.Uint64] // nil until the cache is nearly full for the first time
 }

@@ -14,11 +14,11 @@ type Read struct {
 	keys    []string // empty if the read bypasses the cache
 	variant []byte
 	isList  bool // the reply is an array with one element for each key
-	// entries has one element per key. If Lookup has returned Fetch, it holds only the entries that this read has
-	// reserved and must fill. The other elements are nil.
+	// entries has one element per key. After Lookup has returned Fetch, an element is the entry that this read has
+	// reserved and must fill. It is nil if the read has reserved no entry for that key.
 	entries []*entry
 	fetches bool
-	shared  *entry // the result of another caller's fetch, which this read has waited for; or nil
+	shared  *entry // the entry that another caller filled while this read waited for it; nil if there is none
 
 	// Age is the age of the oldest cached value in the reply. It is set when Lookup returns Hit.
 	Age time.Duration
@@ -34,7 +34,7 @@ type Call struct {
 	Reads []Read
 
 	fetchBytes  int           // upper bound for the size of the requests that fill entries
-	patienceEnd time.Duration // when this call stops waiting for entries that other callers' batches fill (see batchPatience); 0 if not set yet
+	patienceEnd time.Duration // deadline for waiting for entries that another caller's batch has reserved (see batchPatience); 0 if not set yet
 
 	// These buffers are reused by the next call, to avoid allocations.
 	keys    []string
@@ -89,10 +89,11 @@ func (c *Call) add(command string, q Read) {
 	c.Reads = append(c.Reads, q)
 }
 
-// Lookup searches the cache for q. The verdict tells the caller what to do next. Lookup never returns Fetch if
-// mayFetch is false. The reply is valid until the next Lookup.
+// Lookup searches the cache for q. The verdict tells the caller what to do next. It is never Fetch if mayFetch is
+// false. The reply is valid until the next Lookup.
 //
-// A single-slot MGET must be atomic, so it is a hit only if all its keys are cached.
+// An MGET within one slot is a hit only if all its keys are cached. Such an MGET must be atomic, so it cannot mix
+// cached values with values that are read later.
 func (c *Call) Lookup(q *Read, mayFetch bool) (reply []byte, verdict Verdict) {
 	if q.shared != nil {
 		q.entries[0] = q.shared
@@ -119,10 +120,12 @@ func (c *Call) Lookup(q *Read, mayFetch bool) (reply []byte, verdict Verdict) {
 	}
 }
 
-// maxFetchBytes limits how many request bytes one call may send to fill the cache. If a call sent more, the router
-// would use a connection without CLIENT TRACKING, and replies from such a connection cannot be cached.
+// maxFetchBytes limits the total size of the requests that one call sends to fill the cache. The router sends a larger
+// amount on a connection without CLIENT TRACKING. Such a connection gets no invalidations, so its replies could not be
+// cached.
 //
-// Keys beyond the limit are cached by later calls. A single-slot MGET that exceeds the limit is never cached.
+// When a call reaches the limit, it reads its remaining keys without caching them. Later calls can cache these keys.
+// But an MGET within one slot cannot be split, so it is never cached if it alone exceeds the limit.
 const maxFetchBytes = 1 << 20
 
 // hasRoomFor reports whether the call can fetch q without exceeding maxFetchBytes. If so, it adds the size of q's
@@ -140,10 +143,11 @@ func (c *Call) hasRoomFor(q *Read) bool {
 }
 
 // isConsistent reports whether the cached values of q's keys form an atomic snapshot. This is true if all entries came
-// from one connection and are still valid.
+// from the same connection and are still valid.
 //
-// For example, after an MSET of keys a and b, a connection delivers both invalidations before any new value. So the
-// cache never holds the new value of a together with the old value of b from the same connection.
+// For example, another client sets the keys a and b with one MSET. On each connection, the invalidations of both keys
+// arrive before any reply with a new value. So by the time the new value of a is cached, the old value of b is gone,
+// provided that both came from the same connection.
 func (q *Read) isConsistent() bool {
 	from := q.entries[0].source.Load()
 	return !slices.ContainsFunc(q.entries, func(e *entry) bool { return e.source.Load() != from || e.state.Load() != ready })
@@ -163,9 +167,11 @@ func (c *Call) replyTo(q *Read) []byte {
 	return c.reply
 }
 
-// reserve inserts empty entries for the keys of q, which this call must then fill. Unless `all` is true, it skips keys
-// that are already cached or being fetched. It returns false if it reserved nothing, because other callers have
-// reserved the entries first.
+// reserve inserts empty entries for the keys of q. This call must then fill these entries. If `all` is false, reserve
+// skips the keys that are already cached or being fetched.
+//
+// It reports whether it has reserved any entry. It may get none, because other callers can reserve the same keys
+// first.
 func (c *Call) reserve(q *Read, all bool) bool {
 	for i, old := range q.entries {
 		if q.entries[i] = nil; all || !c.keeps(old) {
@@ -177,8 +183,8 @@ func (c *Call) reserve(q *Read, all bool) bool {
 	return q.fetches
 }
 
-// keeps reports whether the call can keep the entry e instead of fetching it again. This is true if the entry is
-// usable now, or if another caller is already fetching it. The entry may be nil.
+// keeps reports whether the existing entry e makes a new fetch unnecessary. This is true if the call can use e now, or
+// if another caller is already fetching e. If e is nil, the result is false.
 func (c *Call) keeps(e *entry) bool {
 	if e == nil {
 		return false

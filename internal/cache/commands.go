@@ -10,9 +10,9 @@ import (
 // maxNameBytes limits the size of a key, and the size of the other arguments of a read.
 const maxNameBytes = 4 << 10
 
-// Answers reports whether the cache may answer a command, that is, whether the command is cacheable. The reply to a
-// cacheable command depends only on its arguments and on the value of the key in args[1], not on time or randomness.
-// MGET is the only cacheable command with several keys.
+// Answers reports whether a command is cacheable. A command is cacheable if its reply depends only on its arguments
+// and on the value of the key in args[1]. The reply must not depend on time or randomness. MGET is the only cacheable
+// command with several keys.
 func Answers(info *command.Info, args []any) bool {
 	switch info.Name {
 	case "get", "exists":
@@ -67,7 +67,7 @@ func (s *Store) Wrote(args []any, slot int) {
 		return
 	case info.Name == "swapdb": // Redis sends no invalidations for SWAPDB, so drop all entries
 		s.dropSlots([]slotmap.Move{{Range: slotmap.Range{Last: hashtag.Slots - 1}}})
-	case info.Name == "watch": // reads after WATCH must reach the node, because WATCH does not detect that a cached value was already stale
+	case info.Name == "watch": // a cached value may be older than the WATCH, and EXEC would not notice that; so the next read must go to the node
 		for _, key := range args[1:] {
 			s.invalidate(command.Text(key), nil)
 		}
@@ -76,8 +76,8 @@ func (s *Store) Wrote(args []any, slot int) {
 	case info.Key > 0 && info.Key < len(args):
 		s.invalidate(command.Text(args[info.Key]), nil)
 	default:
-		// The error can be ignored. If the keys cannot be found, the node has rejected the command too,
-		// so nothing was written.
+		// The error can be ignored. AppendKeys fails only if the command is malformed. The node rejects such a command
+		// too, so nothing was written.
 		keys, _ := info.AppendKeys(nil, args)
 		for _, at := range keys {
 			s.invalidate(command.Text(args[at]), nil)

@@ -11,8 +11,8 @@ import (
 
 type maxAgeKey struct{}
 
-// maxAgeUsed becomes true when the process first calls WithMaxAge. Until then, reads skip the call of ctx.Value that
-// looks for a maximum age.
+// maxAgeUsed becomes true when the process first calls WithMaxAge. While it is false, no context can contain a maximum
+// age, so reads save the cost of calling ctx.Value.
 var maxAgeUsed atomic.Bool
 
 // WithMaxAge returns a context whose reads use only entries that are younger than d.
@@ -25,9 +25,11 @@ func WithMaxAge(ctx context.Context, d time.Duration) context.Context {
 
 type batchKey struct{}
 
-// AsBatch returns a context that lets a pipeline use the cache. Package batch needs this when it sends its commands as
-// a pipeline, so that the user's hooks see them. Ordinary pipelines bypass the cache, because their commands may have
-// different contexts.
+// AsBatch returns a context that lets a pipeline use the cache. Normally a pipeline bypasses the cache, because its
+// commands may have different contexts.
+//
+// AsBatch exists for package batch. That package sends its commands as a pipeline when the user's hooks must see them,
+// and these commands should still use the cache.
 func AsBatch(ctx context.Context) context.Context { return context.WithValue(ctx, batchKey{}, true) }
 
 // IsBatch reports whether ctx comes from AsBatch.
@@ -45,8 +47,8 @@ var (
 // used.
 func ReadsMarks() bool { return withCache != nil && withoutCache != nil && withCache != withoutCache }
 
-// keyOf uses reflection to find the key that was passed to context.WithValue. It returns nil unless the key is the
-// zero value of its type.
+// keyOf returns the key of a context that was created by context.WithValue. It finds the key by reflection. This works
+// only if the key is the zero value of its type, such as an empty struct. Otherwise keyOf returns nil.
 func keyOf(ctx context.Context) any {
 	v := reflect.Indirect(reflect.ValueOf(ctx))
 	if v.Kind() != reflect.Struct {

@@ -25,11 +25,11 @@ type entry struct {
 	state   atomic.Uint32 // written under shard.mu
 	uses    atomic.Uint32 // recent hits, up to maxUses
 	source  atomic.Pointer[source]
-	readAt  time.Duration // when the entry was reserved; the node executed the read later, so the value is no older than this
+	readAt  time.Duration // when the entry was reserved, just before the read was sent; the age of the value is counted from here
 	epoch   uint64        // value of marks.epoch when the entry was reserved
 	keyLen  uint16
 	slot    uint16
-	inBatch bool // reserved by a batch, which may wait for other nodes before it fills the entry
+	inBatch bool // a batch has reserved the entry; it may be filled late, because the batch also waits for other nodes
 
 	// These fields are set before the state changes from `reserved` to `ready` or `tooLarge`.
 	textAt  uint8 // offset of the text in `reply` if the reply is a bulk string, otherwise 0
@@ -62,7 +62,7 @@ func newEntry(n *name) (e *entry) {
 const (
 	reserved uint32 = iota
 	ready
-	tooLarge // the reply was too large to cache; later reads of it use a connection without CLIENT TRACKING
+	tooLarge // the reply was too large to cache; when the same read is repeated, it bypasses the cache and CLIENT TRACKING
 	removed
 )
 
@@ -118,8 +118,10 @@ func (n *name) matches(e *entry) bool {
 	return e.key() == n.key && e.id[e.keyLen:] == string(n.variant)
 }
 
-// reserve inserts and returns an empty entry named n, for the caller to fill. The entry replaces `old`, which may be
-// nil. If another caller has inserted an entry for n first, reserve returns nil.
+// reserve inserts an empty entry with the name n, and returns it. The caller must fill this entry.
+//
+// `old` is the entry that the caller found under this name, or nil. The new entry replaces it. If another caller has
+// inserted a different entry in the meantime, reserve changes nothing and returns nil.
 func (s *Store) reserve(n *name, old *entry, now time.Duration, inBatch bool) *entry {
 	e := newEntry(n)
 	e.readAt, e.epoch, e.inBatch = now, s.marks.epoch.Load(), inBatch
@@ -137,9 +139,10 @@ func (s *Store) reserve(n *name, old *entry, now time.Duration, inBatch bool) *e
 	return e
 }
 
-// fill stores a copy of reply in the reserved entry e. It must be followed by Store.release.
+// fill stores a copy of reply in the reserved entry e. The caller must call Store.release afterwards.
 //
-// If e has been invalidated, the reply is not cached. Callers that are already waiting for e still receive it.
+// If e was invalidated after it was reserved, the reply is not cached. But callers that are already waiting for e
+// still receive the reply.
 func (s *Store) fill(e *entry, reply []byte, expires time.Duration) {
 	state := tooLarge
 	if int64(len(reply)) <= s.bytes.limit.Load()/largestShare {
@@ -215,8 +218,8 @@ func (s *Store) invalidateEntry(sh *shard, e *entry, from *source) (found bool) 
 		s.invalidated.Add(1)
 	}
 	if e.uses.Load() > 0 {
-		// This entry had hits, so the next read should cache it again. A nearly full cache stores a reply only on the
-		// second miss (see admits), so record the first miss now.
+		// This entry is in use, so the next read of it should be cached again. But a nearly full cache stores a reply
+		// only on the second miss (see admits). Record a miss now, so that the next read counts as the second.
 		s.recent.add(e.hash)
 	}
 	s.remove(sh, e)

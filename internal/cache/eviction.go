@@ -73,8 +73,8 @@ func (s *Store) trim() {
 	}
 }
 
-// A position is the cursor of the eviction scan: a shard, and a cell of that shard's table byRead. Cells are numbered
-// in the shuffled order of table.scattered.
+// A position is the cursor of the eviction scan. It points to one cell in the hash table shard.byRead. The field
+// `cell` is not an index into the table: it counts cells in the shuffled order of table.scattered.
 type position struct{ shard, cell int }
 
 // evict removes one entry, or returns false if it finds none to remove. It uses the CLOCK algorithm. A cursor
@@ -112,8 +112,8 @@ func (s *Store) evictFrom(sh *shard) (found bool) {
 	return found
 }
 
-// noteUse records a hit. It stops writing to the entry once the counter has reached maxUses. If every hit wrote to
-// a popular entry, the CPUs would compete for its cache line.
+// noteUse counts a hit, up to maxUses. At maxUses it only reads the counter, so hits on a popular entry write nothing.
+// If every hit wrote to the entry, the CPUs would compete for its CPU cache line.
 func (e *entry) noteUse() {
 	if uses := e.uses.Load(); uses < maxUses {
 		e.uses.Store(uses + 1)

@@ -9,7 +9,7 @@ import (
 const (
 	hotKeys = 1000
 
-	// Cache sizes, in bytes per key of the benchmark.
+	// The two cache sizes, in bytes per key. The total size is this number times the number of keys.
 	roomy, tight = 2000, 10
 )
 
@@ -40,8 +40,8 @@ func hits(b *bench, c client, callers int) (result, error) {
 	return b.measure(callers, 20*len(b.keys), get)
 }
 
-// warmUp reads a tenth of the keys, and returns the other keys. The reads open the connections, and are enough to
-// fill a small cache.
+// warmUp reads a tenth of the keys, and returns the remaining, unread keys. These reads make the client open its
+// connections. If the cache is small, they also fill it.
 func warmUp(b *bench, c client, callers int) ([]string, error) {
 	n := len(b.keys) / 10
 	return b.keys[n:], spread(callers, n, func(i int) error { return b.get(c, b.keys[i]) })

@@ -3,13 +3,15 @@
 //	hit     GET of 1,000 cached keys
 //	fill    GET of keys that were never read; the cache has room for them
 //	full    the same, but the cache is full
-//	twice   like full, but each key is read twice in a row, so every cache must evict for it
+//	twice   like full, but each key is read twice in a row, so even a cache that stores a key only on
+//	        its second read must evict
 //	memory  heap for each cached key
 //	zipf    90 % GET and 10 % SET of keys with a Zipf distribution (s = 1.1)
 //	calm    the same with 1 % SET
 //
-// The number in the name of a cell is the number of callers. Values have 64 bytes, and each reply is checked. In each
-// round, every client runs once, in a rotating order. The report has the medians of all rounds.
+// Each of these workloads is called a cell. The number in a name such as hit-64 is the number of callers. Values have
+// 64 bytes, and each reply is checked. In each round, every client runs once, in a rotating order. The report has the
+// medians of all rounds.
 package main
 
 import (
@@ -39,8 +41,9 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	// Allocate 64 MiB to simulate the other data of a real service. Without this memory, a client that wastes memory
-	// would have an unfair advantage, because a larger heap is garbage-collected less often.
+	// Allocate 64 MiB to simulate the other data of a real service. The garbage collector runs less often if the heap
+	// is large. So without this memory, a client that wastes memory would cause fewer collections, and would seem
+	// faster.
 	otherData := make([]byte, 64<<20)
 	if err := run(ctx, os.Stdout, *rounds, *keys, only); err != nil {
 		log.Fatal(err)
@@ -81,8 +84,8 @@ func run(ctx context.Context, out io.Writer, rounds, keys int, only *regexp.Rege
 	return nil
 }
 
-// overhead computes, for each round, by how many percent the cache raises the client's processor time. It returns the
-// median and the quartiles of these percentages as text.
+// overhead returns how much the cache raises the client's processor time, in percent. It computes a percentage for
+// each round, and formats them as "median (lower quartile to upper quartile)".
 func overhead(with, without []result) string {
 	if len(without) == 0 {
 		return ""

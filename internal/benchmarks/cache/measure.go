@@ -61,7 +61,8 @@ func (b *bench) run(c cell, k kind) (result, error) {
 	return c.run(b, opened, c.callers)
 }
 
-// reset writes all keys. The writes also end the tracking (CLIENT TRACKING) of these keys for earlier clients.
+// reset writes all keys. A write also makes the server stop tracking the key (CLIENT TRACKING), so no tracking state
+// is left from the clients that were measured before.
 func (b *bench) reset() error {
 	c, err := slotmesh.New(b.whole, slotmesh.Options{Addrs: b.cluster.Masters()})
 	if err != nil {

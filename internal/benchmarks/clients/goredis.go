@@ -115,8 +115,8 @@ func addToPipeline(ctx context.Context, pipe redis.Pipeliner, c PipelineCommand,
 	}
 }
 
-// valueSize returns the size of the value in a reply to GET or HGETALL. Other replies have no value to check. For them
-// it returns `want`, the expected size, so that the caller's comparison succeeds.
+// valueSize returns the size of the value in a reply to GET or HGETALL. For any other reply it returns the expected
+// size, `want`. Such a reply contains no value, so it must always pass the caller's size check.
 func valueSize(reply redis.Cmder, want int) int {
 	switch reply := reply.(type) {
 	case *redis.StringCmd:

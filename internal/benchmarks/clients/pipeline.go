@@ -42,8 +42,9 @@ const (
 	expiry    = time.Hour
 )
 
-// MixedCommands returns n commands. It cycles through the kinds of commands and through the keys. The given keys
-// must hold strings. Commands for counters and hashes use a derived key in the same slot, such as "{key}:counter".
+// MixedCommands returns n commands. It uses each CommandKind in turn, and each key in turn. GET and SET use the given
+// keys, which must hold strings. The other commands need other data types, so they use derived keys in the same slot,
+// such as "{key}:counter".
 func MixedCommands(keys []string, n int) []PipelineCommand {
 	commands := make([]PipelineCommand, n)
 	for i := range commands {

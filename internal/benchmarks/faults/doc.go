@@ -32,10 +32,10 @@
 //
 // # Results
 //
-// The victim is the shard that the fault affects; the other two shards are healthy. An observer
-// writes to both nodes of each shard every 5 ms, on its own connections. The servers are writable
-// again when such a write to the victim succeeds for the first time after the fault. If a master
-// was lost, writes to that master are ignored.
+// The victim is the shard that the fault affects; the other two shards are healthy. An observer writes to both nodes
+// of each shard every 5 ms, on its own connections. The servers count as "writable again" from the observer's first
+// successful write to the victim after the fault. If the scenario removes a master, writes to that master do not
+// count.
 //
 //	outage       time from the fault until the servers are writable again
 //	last error   time of the last failed call for the victim. It is relative to the time at which the
@@ -44,16 +44,22 @@
 //	victim       number of failed calls for the victim
 //	healthy      number of failed calls for the healthy shards
 //	rate         successful calls per second on the healthy shards, divided by the rate in the 3 s
-//	             before the fault. It is measured from the fault until the servers are writable again
-//	             and the operation is complete, but for at least 1 s
+//	             before the fault. The measurement starts at the fault and lasts at least 1 s. It ends
+//	             when the servers are writable again and the scenario's action (such as a reshard) is over
 //	served       fraction of successful writes among the observer's writes to the healthy masters, in
 //	             the same period as rate. During an election these masters answer CLUSTERDOWN
 //	gap          longest time after the fault without a successful call on one of the healthy shards
 //
-// The table shows medians over the rounds. In the scenario "rolling", each value is the worst across the six
-// restarts, but failed calls are counted for all restarts together. Errors are counted by kind: deadline (this
-// includes a client's own timeouts), CLUSTERDOWN and other error replies by their code, refused, unreachable,
-// circuit open, connection lost (the command may or may not have been executed), and all others by their text.
+// The table shows medians over the rounds. In the scenario "rolling", each value is the worst of the six restarts.
+// Only the numbers of failed calls are sums over all restarts.
+//
+// Errors are counted by kind:
+//
+//   - deadline, including a client's own timeouts
+//   - error replies, by their code, such as CLUSTERDOWN
+//   - refused, unreachable and circuit open
+//   - connection lost: the command may or may not have been executed
+//   - all other errors, by their text
 //
 // # Check of increments
 //
@@ -63,12 +69,12 @@
 // Each counter has only one caller, so the value in every reply can be checked. At the end the program also reads
 // the final values from the servers.
 //
-//	lost         acknowledged increments that are missing in the final value. These are errors, with
-//	             the following exception:
-//	replication  increments that the lost master had executed but not yet sent to its replica. Redis
-//	             allows this, because its replication is asynchronous. To detect these increments, the
-//	             master writes each command to its append-only file before it replies. At the end,
-//	             another server loads this file
+//	lost         acknowledged increments that are missing in the final value, unless they count as
+//	             "replication". These are errors
+//	replication  increments that the lost master had executed but not yet sent to its replica. These
+//	             are not errors, because Redis replicates asynchronously. To detect them, the master
+//	             writes each command to its append-only file before it replies. At the end, another
+//	             server loads this file, and the program reads the counters from that server
 //	doubled      amount by which the final value exceeds the sum of acknowledged and unknown
 //	             increments. These are errors
 //

@@ -18,8 +18,8 @@ import (
 // kindOf classifies an error for the statistics. It returns the cause if known, or else the error text without
 // numbers. For a timeout it returns "deadline" or "deadline after <cause>".
 //
-// The error of an open circuit breaker may wrap the timeout of an earlier health check. So this error counts as a
-// timeout only if `expired` is true, which means that the call's own context has ended.
+// `expired` says whether the call's own context had ended. It is needed only for ErrCircuitOpen. That error can look
+// like a timeout although the call did not time out, because it may wrap the timeout of an earlier health check.
 func kindOf(err error, expired bool) string {
 	text := err.Error()
 	cause := causeOf(err, text)

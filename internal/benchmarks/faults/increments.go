@@ -20,8 +20,8 @@ func (n *increments) add(o increments) {
 // counter, so each reply shows whether earlier increments were executed, lost or doubled.
 type incrementHistory struct {
 	value int64 // value after the latest reply
-	// unresolved is the number of increments whose outcome is still unknown. It decreases when a later reply shows
-	// that some of them were executed.
+	// unresolved is the number of increments whose outcome is still unknown. If a later reply shows that some of these
+	// increments were executed, they are subtracted.
 	unresolved int64
 	counts     increments
 	rollbacks  []rollback
@@ -51,7 +51,8 @@ func (h *incrementHistory) addUnknown() {
 }
 
 // observe compares a new value of the counter with the last known value. A decrease is recorded as a rollback. An
-// increase is explained by increments with an unknown outcome as far as possible, and the rest counts as doubled.
+// increase of up to h.unresolved means that increments with an unknown outcome were executed. Any increase beyond that
+// counts as doubled increments.
 func (h *incrementHistory) observe(value int64) {
 	added := value - h.value
 	if added < 0 {

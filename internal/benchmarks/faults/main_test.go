@@ -18,8 +18,8 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// In the scenario "unreachable", the program starts itself again. In this test the program is the
-// test binary.
+// In the scenario "unreachable", the program starts a copy of itself in a network namespace. In a test, that copy is
+// the test binary, so it must run main instead of the tests.
 func TestMain(m *testing.M) {
 	if os.Getenv(inNamespaceEnv) != "" {
 		main()
@@ -38,7 +38,8 @@ func TestFailoverIsReported(t *testing.T) {
 	require.Contains(t, stdout.String(), "| CLUSTER FAILOVER | unpinned | slotmesh |")
 }
 
-// This scenario loses a master, so the test also checks the increments against the append-only file.
+// In this scenario a master is lost. So the test also covers the code that reads the counters from that master's
+// append-only file.
 func TestLostMasterIsReported(t *testing.T) {
 	realcluster.Require(t)
 	var stdout, stderr strings.Builder

@@ -70,8 +70,8 @@ func (o *observer) add(w observedWrite) {
 	o.writes = append(o.writes, w)
 }
 
-// writableAt returns the time of the first successful write to the shard. It ignores writes that
-// began before the given time, and writes to the excluded node.
+// writableAt returns the time at which the first successful write to the shard ended. A write counts only if it began
+// at `since` or later, and did not go to the node `excluded`.
 func (o *observer) writableAt(shard int, since time.Duration, excluded string) (at time.Duration, ok bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -52,9 +52,10 @@ func (t *trial) outcome(n increments) outcome {
 	return o
 }
 
-// lastErrorIn returns when the last failed call to the affected shard ended, in seconds after the shard became
-// writable again. The result is negative if the call ended before that. It may also be the special value noError or
-// stillFailing.
+// lastErrorIn returns the end time of the last failed call to the affected shard. The time is in seconds, counted from
+// the moment when the shard became writable again. It is negative if the call ended before that moment.
+//
+// The result is noError if no call failed, and stillFailing if calls still failed at the end of the phase.
 func (l *callLog) lastErrorIn(p phase) float64 {
 	last := noError
 	for _, f := range l.failures {
@@ -110,8 +111,8 @@ func medians(outcomes []outcome) outcome {
 	return m
 }
 
-// median returns the middle value. If there are two middle values, it returns the greater one. It cannot use their
-// mean, because one of them may be the special value noError.
+// median returns the middle value. If there are two middle values, it returns the greater one. Their mean could be
+// meaningless, because a value may be the marker noError instead of a measurement.
 func median(outcomes []outcome, field func(outcome) float64) float64 {
 	values := make([]float64, len(outcomes))
 	for i, o := range outcomes {

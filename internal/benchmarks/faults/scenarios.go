@@ -12,8 +12,8 @@ import (
 type scenario struct {
 	name  string
 	title string
-	// losesMaster is set if the scenario loses a master and the data in its memory. That master is configured to write
-	// an append-only file. After the trial, the file shows which commands the master had executed.
+	// losesMaster is set if the scenario removes a master for good, together with the data in its memory. That master
+	// then writes an append-only file, so that the trial can find out afterwards which commands it had executed.
 	losesMaster bool
 	// isolated is set if the master must run in a separate network namespace.
 	isolated bool

@@ -111,11 +111,11 @@ type fault struct {
 	// checks whether the shard is writable again.
 	excluded string
 	quiet    time.Duration // the phase ends after this time without failed calls; 0: defaultQuiet
-	// The function `do` causes the fault. By default, the outage ends with the first successful write that began after
-	// `do` was called.
+	// The function `do` causes the fault. The outage is over when a write succeeds that began after the fault took
+	// effect. By default, the fault is assumed to take effect when `do` is called.
 	//
-	// Some faults take effect with a delay, so writes still succeed at first. In that case, `do` must call inEffect
-	// when the fault takes effect. Earlier writes are then ignored.
+	// Some faults take effect later, so writes still succeed at first. For such a fault, `do` must call inEffect at
+	// the moment when the fault takes effect.
 	do func(ctx context.Context, inEffect func()) error
 }
 
@@ -153,8 +153,10 @@ func (t *trial) waitWritable(ctx context.Context, f fault, since time.Duration) 
 	return 0, fmt.Errorf("nobody could write to shard %d for %v", f.shard, maxOutage)
 }
 
-// waitQuiet waits until no call has failed for the duration `quiet`, and no call hangs. It gives up after the time set
-// by the flag -after. If `quiet` differs from defaultQuiet, this time limit is scaled by the same factor.
+// waitQuiet waits until no call hangs, and no call has failed for the duration `quiet`.
+//
+// It gives up after a time limit, which is set by the flag -after. The limit is proportional to `quiet`. For example,
+// if `quiet` is a quarter of defaultQuiet, the limit is a quarter of -after.
 func (t *trial) waitQuiet(ctx context.Context, from, quiet time.Duration) error {
 	limit := time.Duration(float64(t.after) * quiet.Seconds() / defaultQuiet.Seconds())
 	for now := t.now(); now < from+limit; now = t.now() {

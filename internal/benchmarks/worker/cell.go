@@ -81,8 +81,8 @@ func (c Cell) isCollection() bool { return c.Command == "hgetall" || c.Command =
 
 func (c Cell) reads() bool { return c.Command == "get" || c.Command == "mget" }
 
-// latencyInterval says how often latency is measured. For example, 8 means every eighth call. Measuring every call
-// would slow down the fastest calls, because reading the clock takes time.
+// latencyInterval returns n if the latency of every nth call is measured. The fastest calls are only sampled, because
+// reading the clock for each of them would slow them down.
 func (c Cell) latencyInterval() int {
 	if c.ManyKeys() || c.hasLongCalls() || c.Spin || c.Network == Delayed {
 		return 1

@@ -54,8 +54,9 @@ func (f *floor) close() {
 	}
 }
 
-// prepare returns one caller for each node. Each of them simulates several of the cell's callers, by keeping several
-// calls in flight. If the cell has only one caller, prepare returns one caller that uses all nodes.
+// prepare returns one caller for each node, regardless of how many callers the cell has. To simulate the cell's
+// callers, each returned caller keeps several calls in flight. The exception is a cell with a single caller: for it,
+// prepare returns one caller that uses all nodes.
 func (f *floor) prepare(c Cell) ([]caller, error) {
 	names := c.Dataset().names()
 	for _, n := range f.nodes {

@@ -68,8 +68,9 @@ func (n *floorNode) send(requests int) error {
 	return nil
 }
 
-// receive reads from the connection once, and returns the number of replies that are now complete. The read may
-// end in the middle of a reply. For the next call, *partial remembers how many bytes of that reply have arrived.
+// receive reads from the connection once, and returns the number of replies that are now complete. If the read ends in
+// the middle of a reply, receive sets *partial to the number of bytes of that reply that have arrived. Pass the same
+// pointer to the next call.
 func (n *floorNode) receive(partial *int) (replies int, err error) {
 	read, err := n.conn.Read(n.buf)
 	if err != nil {

@@ -37,8 +37,9 @@ func (r *clientRunner) prepare(c Cell) ([]caller, error) {
 	return callers, nil
 }
 
-// prepareCalls creates the calls in advance, so that this work is not measured. If a call has one key, there is a
-// call for each key. Otherwise there are up to 2,500 calls with random keys.
+// prepareCalls creates the calls in advance, so that this work is not measured. If the cell's command takes one key,
+// it creates one call for each key. If the command takes many keys, it creates up to 2,500 calls, each with random
+// keys.
 func (r *clientRunner) prepareCalls(c Cell, names []string) (calls, error) {
 	n := min(max(1, len(names)/c.Keys), 2_500)
 	switch {

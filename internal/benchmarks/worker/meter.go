@@ -27,8 +27,8 @@ type counter struct {
 	_     [48]byte // padding, so that the counters of two callers are in different cache lines
 }
 
-// addKeys records that the replies for n more keys have arrived. It counts keys instead of calls, because the baseline
-// client "floor" receives the replies to one call in several parts.
+// addKeys records that the replies for n more keys have arrived. The unit is keys, not calls, because of the baseline
+// client "floor". It splits a call among the nodes, and reports the replies of each node separately.
 func (c *counter) addKeys(n int) { c.keys.Add(int64(n)) }
 
 // running reports whether the caller must continue.
@@ -94,9 +94,11 @@ func (m *meter) measureWindow(callers []caller) (Sample, error) {
 	}
 }
 
-// measureAllCalls measures from the start of the first call to the end of the last call. It is used for long calls.
-// With a fixed window, some calls would be only partly inside the window, and only a part of their work would be
-// measured.
+// measureAllCalls measures from the start of the first call to the end of the last call. It is used for open loops and
+// for long calls.
+//
+// measureWindow does not suit long calls. They often cross the start or the end of its fixed window, so only a part of
+// their work would be measured.
 func (m *meter) measureAllCalls(callers []caller) (Sample, error) {
 	before := m.snapshot()
 	m.counting.Store(true)

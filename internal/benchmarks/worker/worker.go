@@ -98,7 +98,7 @@ func (w *worker) measure(r *MeasureRequest) (_ Response, err error) {
 		return err
 	})
 	if r.Cell.IsHuge() {
-		runtime.GC() // collect now, or a long collection could disturb the measurement of the next client
+		runtime.GC() // collect now; otherwise a long collection could run while the next client is being measured
 	}
 	return Response{Sample: &s}, err
 }
