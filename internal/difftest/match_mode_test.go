@@ -25,7 +25,7 @@ const (
 	nodesText // CLUSTER NODES without times, in any order
 	infoText  // CLUSTER INFO without message counters
 	timeless  // a reply about streams; the delivery times in it are ignored
-	timeList  // an array of TTLs or expiry times; only negative elements, such as -1 for no expiry, are compared exactly
+	timeList  // an array of TTLs or expiry times; the times are ignored, but codes such as -1 (no expiry) must be equal
 )
 
 // clockTolerance is the maximum difference, in seconds, between the times that the two sides
@@ -50,8 +50,8 @@ func (v matchMode) tolerance() int64 {
 	return 0
 }
 
-// withinTolerance compares two TTLs. Negative values are not durations: they mean that the key has no expiry or
-// does not exist.
+// withinTolerance reports whether two TTLs differ by at most the tolerance. A negative TTL must match exactly, because
+// it is a code for "no expiry" or "no such key".
 func withinTolerance(a, b string, tolerance int64) bool {
 	x, errX := strconv.ParseInt(a, 10, 64)
 	y, errY := strconv.ParseInt(b, 10, 64)
@@ -98,8 +98,11 @@ func changeText(reply value, change func(string) string) string {
 	return format + ":" + change(text)
 }
 
-// sortGroups splits the elements into groups of `width` elements, and sorts the groups. It ignores the width for a
-// RESP3 array of pairs, because each pair is already a single element there.
+// sortGroups sorts the elements in groups of `width`. For example, a width of 2 keeps each field together with its
+// value.
+//
+// In RESP3, each pair may already be a nested array. In that case, sortGroups ignores the width and sorts these
+// arrays.
 func sortGroups(elems []value, width int) []value {
 	if len(elems) > 0 && len(elems[0].elems) > 0 {
 		width = 1
@@ -129,8 +132,8 @@ var (
 
 // withoutTimes returns the sorted lines of CLUSTER NODES without times, link states and epochs.
 //
-// The epochs of other nodes cannot be compared, because they depend on messages between the nodes. The node's own
-// epoch is compared elsewhere, in the replies to BUMPEPOCH.
+// The epochs are removed because the test cannot predict when a node learns the epochs of other nodes. The node's own
+// epoch is still compared, in the replies to BUMPEPOCH.
 func withoutTimes(text string) string {
 	lines := slices.Collect(strings.Lines(text))
 	for i, line := range lines {

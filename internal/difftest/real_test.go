@@ -27,8 +27,8 @@ func realPair(tb testing.TB) (a, b *realcluster.Cluster) {
 	return all[0], all[1]
 }
 
-// thirdReal returns the real cluster for comparisons with embedded nodes. It is not one of the two clusters of
-// realPair, so that tests on those two cannot change its epochs.
+// thirdReal returns the real cluster that is compared with embedded nodes. This cluster is separate from the two
+// clusters of realPair, so that the tests that use realPair cannot change its epochs.
 func thirdReal(tb testing.TB) *realcluster.Cluster {
 	tb.Helper()
 	return startedReal(tb)[2]
@@ -90,11 +90,11 @@ func startSilent(ctx context.Context) (*realcluster.Cluster, error) {
 // pollEvery is the interval at which a condition is checked.
 const pollEvery = 5 * time.Millisecond
 
-// silenceBus ensures that only commands change the nodes. It stops the messages between nodes, and the background
-// deletion of expired keys.
+// silenceBus stops all background activity of the nodes, so that only the test's commands change their state. It stops
+// the messages on the cluster bus, and the background deletion of expired keys.
 //
-// To stop the messages, it tells all nodes to ignore pongs. A node that gets no pong from a peer waits half the node
-// timeout, here 12 hours, before it pings that peer again.
+// To stop the messages, it tells all nodes to ignore pongs. Each node then keeps waiting for a pong. It sends no
+// further ping for half the node timeout, which is 12 hours here.
 func silenceBus(ctx context.Context, c *realcluster.Cluster) error {
 	const pong = 1
 	if err := poll(ctx, func() error { return sameEpoch(ctx, c) }); err != nil {
@@ -113,8 +113,8 @@ func silenceBus(ctx context.Context, c *realcluster.Cluster) error {
 			return err
 		}
 	}
-	// The nodes send nothing after their pings, but earlier messages may still be on the way.
-	// They have all arrived after two rounds of allReceiveMessages.
+	// Each node has now sent its last pings. Wait until these pings and all earlier messages have arrived. One round
+	// is not enough: on a new link, the message of the first round may be sent before the ping.
 	for _, round := range []string{"first", "second"} {
 		if err := allReceiveMessages(ctx, c, round); err != nil {
 			return err
@@ -154,8 +154,10 @@ func sameEpoch(ctx context.Context, c *realcluster.Cluster) error {
 	return nil
 }
 
-// waitsForPongs checks that the node is connected to all its peers and is waiting for a pong from each. If the check
-// fails, it closes one of the node's links. This forces the node to reconnect and send a ping.
+// waitsForPongs returns nil if the node at addr is connected to every peer and is waiting for a pong from every peer.
+//
+// If the node is connected to a peer but has not pinged it, waitsForPongs closes the link to that peer and returns an
+// error. The node then reconnects and sends a ping, so a later call can succeed.
 func waitsForPongs(ctx context.Context, c *realcluster.Cluster, addr string) error {
 	text, err := c.Do(ctx, addr, "CLUSTER", "NODES")
 	if err != nil {

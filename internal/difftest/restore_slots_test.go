@@ -19,8 +19,10 @@ type restoreSlots struct {
 	coverage, reads string
 }
 
-// assignSlots returns commands that assign each slot to its owner, whatever state the node is in. DELSLOTS is needed
-// because a node refuses to give away a slot that still has keys.
+// assignSlots returns commands that tell a node the owner of each slot. The commands work in any state of the node.
+//
+// A node refuses SETSLOT NODE if it owns the slot and still has keys in it. So DELSLOTS first makes the node forget
+// the old owner.
 func (m restoreSlots) assignSlots() []command {
 	var commands []command
 	for i, slot := range slots {
@@ -32,8 +34,8 @@ func (m restoreSlots) assignSlots() []command {
 	return commands
 }
 
-// configCommands returns the CONFIG SET commands of this step. Send them while the cluster state is ok,
-// because a node applies the new settings only at its next change of state.
+// configCommands returns the CONFIG SET commands of this step. Send them while the cluster state is ok. If the state
+// were already "fail", the node would keep using the old settings until its state changes again.
 func (m restoreSlots) configCommands() []command {
 	return []command{
 		newCommand(exact, "CONFIG SET cluster-require-full-coverage "+m.coverage),
@@ -99,8 +101,8 @@ func (s *side) learnEpoch(node int) error {
 	return err
 }
 
-// bumpEpochs sends CLUSTER BUMPEPOCH to each node. Only the types of the replies are compared, because earlier runs
-// determine whether a node replies STILL or BUMPED.
+// bumpEpochs sends CLUSTER BUMPEPOCH to each node, and compares only the types of the replies. The texts may differ
+// between the sides: whether a node replies STILL or BUMPED depends on earlier runs.
 func (d *comparer) bumpEpochs() error {
 	for node := range nodes {
 		if _, err := d.exchange(connID{node, cleanConn}, newCommand(kindOnly, "CLUSTER BUMPEPOCH")); err != nil {

@@ -17,8 +17,8 @@ var scripts = map[string]string{
 	// Commands for lexicographic ranges need a sorted set in which all scores are equal. The script creates one first.
 	"lex": `redis.call('DEL',KEYS[1]) redis.call('ZADD',KEYS[1],0,'m1',0,'m3',0,'m5') ` +
 		`return redis.call(ARGV[1],KEYS[1],ARGV[2],ARGV[3])`,
-	// This script lets the test compare the order of elements. That order is predictable only in compact encodings, so
-	// the script returns nothing for a hash table.
+	// This script runs a command whose reply is compared including the order of its elements. The order in a hash
+	// table is random, so the script skips the command if the key has that encoding.
 	"ordered":   `if redis.call('OBJECT','ENCODING',KEYS[1])~='hashtable' then return redis.call(ARGV[1],KEYS[1]) end`,
 	"call":      `return redis.pcall(unpack(ARGV))`,
 	"nocluster": "#!lua flags=no-cluster\nreturn 1",
@@ -62,8 +62,8 @@ var values = []string{
 	"a value of more than sixty-four bytes, which is too long for an element of a listpack",
 }
 
-// invalidArgs are arguments that are invalid for most commands. They do not contain small
-// positive integers, because such a number could be a valid timeout or slot.
+// invalidArgs are arguments that are invalid for most commands. The list has no small positive integers, because a
+// server could accept them as a timeout or a slot number.
 var invalidArgs = []string{"", "-1", "x", "1.5", "9223372036854775807", "-9223372036854775808", "nan", "\x00\xff"}
 
 // closingRequests are requests after which a node closes the connection.

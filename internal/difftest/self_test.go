@@ -10,8 +10,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testseed"
 )
 
-// The replies of two real clusters must not differ. So if the replies of a real cluster and an
-// embedded cluster differ, the embedded cluster is the cause.
+// This test checks the comparer itself: it must find no difference between two real clusters. Only then does a
+// difference between a real and an embedded cluster prove a bug in the embedded cluster.
 func TestRealClustersDoNotDiffer(t *testing.T) {
 	a, b := realPair(t)
 	compareRandomSteps(t, a, b, *stepsFlag, testseed.First(t))
@@ -79,7 +79,7 @@ func TestConnectionStateIsCompared(t *testing.T) {
 	require.ErrorContains(t, err, `B: "+QUEUED\r\n"`)
 }
 
-// A template that no server accepts would test nothing.
+// Each template must generate at least one command that the server accepts. Otherwise the template would test nothing.
 func TestTemplatesAreValidCommands(t *testing.T) {
 	d := newReal(t)
 	g := newGenerator(seeded(1))
@@ -202,7 +202,7 @@ func TestAcceptedDifferenceIsFound(t *testing.T) {
 	require.Equal(t, map[string]string{"role": "no replication"}, table.reasons(map[string]int{"role": 2}))
 }
 
-// A run can be repeated only if the same source gives the same steps.
+// Two sources with the same random numbers must give the same steps. Otherwise a run could not be repeated.
 func TestSameSourceGivesSameSteps(t *testing.T) {
 	draw := func(src source) []step {
 		g := newGenerator(src)

@@ -41,7 +41,7 @@ func serverTemplates(tb testing.TB) (all []serverTemplate) {
 
 // A serverStep has the commands that one client sends in one write.
 type serverStep struct {
-	name     string // the test reports only the first difference among the steps with this name
+	name     string // groups the steps for the report: the test reports at most one difference per name
 	client   int
 	commands []command
 	mask     mask
@@ -69,8 +69,10 @@ func (g *generator) serverStep(s serverTemplate) serverStep {
 	return step
 }
 
-// serverRound returns one round of random steps, starting with a reset of the node. Most commands come from templates
-// that are close together in the list, so that the commands affect each other.
+// serverRound returns one round of random steps. The first step resets the node.
+//
+// Most steps are chosen from a small range of consecutive templates. Such templates are usually related, so their
+// commands affect each other.
 func (g *generator) serverRound(all []serverTemplate, parameters []parameter) []serverStep {
 	const length, neighbours = 100, 16
 	steps := []serverStep{g.serverStep(serverTemplate{text: resetServer, admin: true})}

@@ -24,8 +24,8 @@ var masks = map[string]mask{
 	"types":  everywhere(func(v value) value { v.text = ""; return v }),
 	"length": func(v value) value { v.text = strconv.Itoa(len(v.text)); return v },
 
-	// Addresses, ages and buffers differ between any two servers. The last alternative of the pattern matches a value
-	// that is only a number: the age in ACL LOG.
+	// Ignore addresses, ages and buffer sizes, which differ between any two servers. The pattern also removes any
+	// value that is only a number. This is for the age of an entry in ACL LOG.
 	"clients": without(`\b(l?addr|fd|age|idle|qbuf|qbuf-free|\w+-mem|rbs|rbp|obl|oll|omem|events)=\S*|^[\d.]+$`),
 	"monitor": without(`^[\d.]+ \[0 \S+\]`),
 	"slowlog": everywhere(withoutSlowlogTimes),

@@ -36,7 +36,7 @@ func newServerSide(t *testing.T, addr string) *serverSide {
 	t.Cleanup(func() { s.drop(0); s.drop(1) })
 	s.connect(0)
 	s.do(0, "CLIENT KILL TYPE normal") // CLIENT LIST must show only the clients of the test
-	s.do(0, "CLUSTER BUMPEPOCH")       // give the node an epoch, because the reply to SET-CONFIG-EPOCH depends on whether it has one
+	s.do(0, "CLUSTER BUMPEPOCH")       // both sides must have a nonzero epoch, or they would reply differently to SET-CONFIG-EPOCH
 	s.nodeID = s.do(0, "CLUSTER MYID").text
 	return s
 }
@@ -60,8 +60,11 @@ func (s *serverSide) connect(client int) {
 	require.NoError(s.t, err)
 }
 
-// connectBoth opens the missing connections. It reconnects until each client has the same ID on both sides.
-// With `renew` it also replaces the open connections.
+// connectBoth connects each client to both sides, unless the client is already connected. If `renew` is true, it also
+// replaces the open connections.
+//
+// A client must have the same client ID on both sides. So the side with the lower ID reconnects until the IDs are
+// equal.
 func connectBoth(a, b *serverSide, renew bool) {
 	for client := range a.clients {
 		if renew || a.clients[client] == nil || b.clients[client] == nil {
@@ -106,8 +109,8 @@ func (s *serverSide) exchange(client int, requests []byte) (received []value) {
 	return append(received, connectionClosed)
 }
 
-// run sends a step and returns its replies, with the step's mask applied. The result ends with the messages that the
-// other client has received.
+// run sends a step from one of the two clients, and returns the replies as text, with the step's mask applied. It
+// appends any messages that the other client has received in the meantime.
 func (s *serverSide) run(step serverStep) string {
 	me, other := step.client, 1-step.client
 	placeholders := map[string]string{

@@ -17,8 +17,8 @@ type side struct {
 
 	requests, replies *strings.Replacer // The replacer for requests turns placeholders into this side's values. The one for replies does the reverse.
 
-	// epochs has the epoch of each node at the start of the run. Epochs never go down, so a cluster
-	// that was used before begins with higher epochs than a new cluster.
+	// epochs has the epoch of each node at the start of the run. These values can differ between the sides, because a
+	// cluster keeps its epochs from earlier runs.
 	epochs [nodes]int64
 
 	conns map[connID]*conn

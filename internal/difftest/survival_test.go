@@ -23,7 +23,7 @@ import (
 
 var surviveFlag = flag.Duration("survive", 0, "additional duration of TestNodesSurviveRandomRequests")
 
-// turnMark separates the parts of the input of the function `survive`. Each part is sent by a new client.
+// turnMark splits the input of the function `survive` into parts. A new client sends each part.
 const turnMark = "\x01\x01"
 
 // survive checks that a master and its replica survive the input. Several clients send their parts of the input,

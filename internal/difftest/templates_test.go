@@ -265,11 +265,11 @@ var fixedTemplates = []template{
 	{2, scan, `SSCAN $t 0 COUNT 1000`},
 	{2, scanPairs, `HSCAN|ZSCAN $h|$z 0 COUNT 1000`},
 
-	// These commands create keys that have already expired. An immediate read forces both sides to delete such a key at
-	// the same point.
+	// These commands create keys that have already expired. The two sides could delete such a key at different times.
+	// So SET is followed by a read, which makes both sides delete the key immediately.
 	//
-	// The read must be in the same transaction. If the slot is migrating, a separate read would treat the key as missing
-	// without deleting it.
+	// SET and the read must be in one transaction. Outside a transaction, a read in a migrating slot would treat the
+	// key as missing, but would not delete it.
 	{3, exact, `MULTI ; SET $s $v PXAT 1 ; EXISTS $= ; EXEC`},
 	{3, exact, `GETEX $s PXAT 1`},
 	{2, exact, `RESTORE $k 1 $payload ABSTTL ?REPLACE`},

@@ -83,8 +83,8 @@ func (v value) isText() bool {
 	return false
 }
 
-// normalize returns a copy of v, a reply from the given node, for comparison with the other side. Values that always
-// differ, such as ports, become placeholders.
+// normalize returns a copy of the reply v that can be compared with the other side's reply. It replaces values that
+// always differ, such as ports, with placeholders. `node` is the index of the node that sent v.
 func (s *side) normalize(v value, node int) value {
 	if v.isText() {
 		v.text = s.normalizeText(v, node)
@@ -120,8 +120,11 @@ func (s *side) normalizeEpoch(text string, node int) string {
 	return fmt.Sprintf("<epoch%+d>", epoch-s.epochs[node])
 }
 
-// normalizeInt replaces a port, a client ID or a replication offset with a placeholder. It recognizes them by the
-// preceding element of the reply (`before`), because any integer could equal a port by chance.
+// normalizeInt replaces an integer in a reply with a placeholder, if the integer is a port, a client ID or a
+// replication offset.
+//
+// The value alone does not show what an integer means. So normalizeInt looks at `before`, the preceding element of the
+// reply, such as "port" or "id".
 func (s *side) normalizeInt(before, text string) string {
 	switch before {
 	case s.host(), "port":

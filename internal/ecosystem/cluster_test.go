@@ -22,9 +22,11 @@ const (
 	pollEvery = 5 * time.Millisecond
 	callers   = 4 // number of goroutines that use a library at the same time
 
-	// electionInterval is the minimum time between two promotions of the same real node. The votes from the first
-	// election must expire first, which takes 4 * NodeTimeout. If the node won the second election with those old
-	// votes, the other masters would not accept it as a master.
+	// electionInterval is the minimum time between two promotions of the same real node. It is longer than 4 *
+	// NodeTimeout, the time after which the votes of an election expire.
+	//
+	// With a shorter interval, the node could count the old votes again and declare itself the winner. The other
+	// masters would then not accept it as a master.
 	electionInterval = 5 * time.Second
 )
 
@@ -50,9 +52,10 @@ func startEmbedded(t *testing.T) *cluster {
 func startReal(t *testing.T) *cluster {
 	c := realcluster.Start(t, realcluster.Config{
 		Replicas: 1,
-		// The short timeout lets the test request failovers often (see electionInterval). On a busy machine, it could also
-		// trigger automatic failovers, which lose writes. So automatic failover is off: a replica becomes a master only
-		// when the test sends CLUSTER FAILOVER.
+		// The node timeout is short, so that the test can request failovers often (see electionInterval).
+		//
+		// On a busy machine, such a short timeout could trigger automatic failovers, which lose writes. So ConfigLines
+		// turns automatic failover off. A replica becomes a master only when the test sends CLUSTER FAILOVER.
 		NodeTimeout: time.Second,
 		ConfigLines: []string{"cluster-replica-no-failover yes", "cluster-require-full-coverage no"},
 	})
@@ -110,10 +113,11 @@ func callDuring(t *testing.T, work func(n int) error, changes ...change) {
 	require.NoError(t, group.Wait())
 }
 
-// moveSlot returns a change that moves the key's slot to another master. The change does not finish the migration
-// until the client has received a redirection or an error.
+// moveSlot returns a change that moves the key's slot to another master. The change starts the migration, waits until
+// the client has received a redirection or an error, and then finishes the migration.
 //
-// So the test must keep creating new keys in the slot, because commands for existing keys are not redirected.
+// During that wait, the test must keep creating new keys in the slot. Commands for existing keys are not redirected,
+// so with only such commands the wait would never end.
 func (c *cluster) moveSlot(client *slotmesh.Client, key string) change {
 	return func(ctx context.Context) error {
 		slot := hashtag.Slot(key)

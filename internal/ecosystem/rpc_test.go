@@ -24,7 +24,7 @@ type text = wrapperspb.StringValue
 func usePsrpc(t *testing.T, c *cluster, client *slotmesh.Client) {
 	service := func() *info.ServiceDefinition {
 		s := &info.ServiceDefinition{Name: "greeter", ID: rand.NewString()}
-		s.RegisterMethod("greet", false, false, true, false) // `true` means that a server must claim a request before it answers, so only one server answers
+		s.RegisterMethod("greet", false, false, true, false) // the `true` makes the servers claim each request first, so that only one server answers it
 		return s
 	}
 	for range 2 {

@@ -34,8 +34,8 @@ func New(ctx context.Context, key string) *redis.StringCmd {
 // Answered returns a GET whose result is a copy of value. The copy is necessary, because StringCmd.Bytes lets the user
 // modify the result.
 //
-// The copy is allocated separately from the command. So a user who keeps only the result does not keep the command and
-// ctx in memory too.
+// The copy has its own allocation. If it shared one with the command, a user who keeps the result would also keep the
+// command and ctx in memory.
 func Answered(ctx context.Context, key string, value []byte) *redis.StringCmd {
 	c, text := newCommand(key), ""
 	// Both assignments are in one statement for speed: the CPU can copy the value while it is still storing the result

@@ -22,8 +22,11 @@ func lower(c byte) byte {
 // match implements Match and MatchFold. It applies the function `fold` to each byte of the pattern
 // before it compares the byte.
 func match(pattern, name []byte, fold func(byte) byte) bool {
-	// afterStar is the pattern after the last "*", and resume is the part of the name that this "*" has not consumed.
-	// After a mismatch, the "*" consumes one more byte, and matching restarts from these two positions.
+	// These two variables allow backtracking to the most recent "*":
+	//   - afterStar is the rest of the pattern after that "*".
+	//   - resume is the rest of the name after the bytes that the "*" has matched so far.
+	//
+	// After a mismatch, the "*" matches one more byte, and matching restarts at afterStar and resume.
 	var afterStar, resume []byte
 	for len(name) > 0 {
 		if bytes.HasPrefix(pattern, []byte("*")) {

@@ -11,8 +11,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/realcluster"
 )
 
-// One of three masters fails. Both remaining masters must agree on the failure and then elect the replica. One of them
-// is embedded, so a successful failover proves that the embedded master has voted.
+// The cluster has three masters: two real and one embedded. One real master fails. Its replica needs the votes of both
+// remaining masters. So a successful failover proves that the embedded master has voted.
 func TestEmbeddedMasterOwnsSlotsAndElectsARealReplica(t *testing.T) {
 	t.Parallel()
 	realcluster.RequireAtLeast(t, realcluster.Redis(7, 0), realcluster.Valkey(7, 2))
@@ -101,8 +101,8 @@ func TestManualFailoversInBothDirectionsNeedNoCopy(t *testing.T) {
 			}
 			return !master.isMaster()
 		})
-		// The test expects a partial resync, unless the failover was slow. During a slow failover, the old master may
-		// have added more bytes to its own replication stream. It then needs a full resync.
+		// After the failover, the old master must need only a partial resync. The test excuses a full resync if the
+		// failover was slow, because the old master may have added bytes to its replication stream in that time.
 		stalled := time.Since(start) > 4*time.Second
 		master, replica = replica, master
 		replica.awaitFollowing(master, master)

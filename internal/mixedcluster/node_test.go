@@ -74,7 +74,8 @@ func startMixed(t *testing.T, cfg realcluster.Config) (c *realcluster.Cluster, s
 	embedded.ok("config", "set", "cluster-replica-validity-factor", 0)
 	for _, server := range servers {
 		eventually(t, "gossip", func() bool {
-			// Send MEET while the node knows only itself. It may be needed more than once, because a handshake can time out.
+			// Repeat MEET as long as the embedded node knows no other node. One MEET may not be enough, because the
+			// handshake can time out.
 			if embedded.says("cluster_known_nodes:1\r", "cluster", "info") {
 				embedded.ok("cluster", "meet", servers[0].host, servers[0].port)
 			}

@@ -49,8 +49,8 @@ func TestRedisCLIManagesEmbeddedNodesUnderLoad(t *testing.T) {
 	cli("add-node %s %s", added.addr, first.addr)
 	cli("reshard %s --cluster-from %s --cluster-to %s --cluster-slots %d", first.addr, first.id, added.id, busySlots)
 	added.await("^[1-9]", "dbsize")
-	// The next command moves all slots away from this node. The node must not turn into a replica before the last move
-	// is complete, or redis-cli fails.
+	// The rebalance below moves all slots away from the added node. By default, a master that loses its last slot
+	// turns into a replica. Switch that off, because redis-cli fails if it happens before the last move is complete.
 	added.ok("config", "set", "cluster-allow-replica-migration", "no")
 	cli("rebalance %s --cluster-weight %s=0", first.addr, added.id)
 	require.Equal(t, "0", added.do("dbsize"))

@@ -82,8 +82,8 @@ func (p *Pool) takeIdle(from permits) *conn.Conn {
 
 // openBorrowed opens a connection for one borrower. The caller must hold p.mu.
 //
-// If the borrower gives up, the dial continues, so that a later borrower can use the connection. But if maxUnclaimed
-// such dials are already running, the dial is cancelled.
+// If the borrower gives up, the dial normally continues, so that a later borrower can use the connection. At most
+// maxUnclaimed dials may continue in this way. Further abandoned dials are cancelled.
 func (p *Pool) openBorrowed(ctx context.Context, from permits, hasPermit bool) *Opening {
 	if p.closed {
 		return p.failedOpening(conn.ErrClosed)
@@ -91,7 +91,7 @@ func (p *Pool) openBorrowed(ctx context.Context, from permits, hasPermit bool) *
 	o := p.newOpening()
 	ctx, cancel := context.WithCancel(ctx)
 	unclaimed := false
-	o.onLeave = func(c *conn.Conn) { // the caller holds p.mu
+	o.onLeave = func(c *conn.Conn) { // onLeave is called with p.mu held
 		if unclaimed = c == nil && p.unclaimed < maxUnclaimed; unclaimed {
 			p.unclaimed++
 		} else {
@@ -124,8 +124,9 @@ func (p *Pool) openBorrowed(ctx context.Context, from permits, hasPermit bool) *
 	return o
 }
 
-// openWithPermit opens a connection. If hasPermit is false, it first waits for a permit. If a connection is idle after
-// that wait, it returns this connection instead of opening a new one.
+// openWithPermit opens a connection for a borrower. If hasPermit is false, it first waits for a permit. Another
+// borrower may give back a connection during that wait. openWithPermit then returns that connection instead of opening
+// a new one.
 func (p *Pool) openWithPermit(ctx context.Context, from permits, hasPermit bool) (*conn.Conn, error) {
 	if !hasPermit {
 		if err := p.waitForPermit(ctx); err != nil {

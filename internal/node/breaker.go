@@ -31,13 +31,13 @@ const (
 )
 
 // trialEvery is how long an open breaker waits before it allows one attempt as a trial. This time is shorter than the
-// pause between health probes, so the breaker allows every probe as its next trial.
+// pause between health probes, so that the breaker does not slow down the probes.
 const trialEvery = 50 * time.Millisecond
 
 // A CircuitBreaker is a Breaker that opens after several failed probes or connection attempts in a row.
 //
-// Failed commands count only indirectly: a closed connection leads to a connection attempt, and a late reply leads to
-// a probe.
+// The breaker does not count failed commands. But a broken connection makes the pool connect again, and a late reply
+// makes the pool send a probe. The breaker counts the results of those attempts.
 type CircuitBreaker struct {
 	gobreaker *gobreaker.TwoStepCircuitBreaker[struct{}]
 }

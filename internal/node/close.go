@@ -78,7 +78,7 @@ func (p *Pool) Close() {
 		c.Close()
 	}
 	p.goroutines.Wait()
-	for _, c := range p.closeForNew() { // connections that were opened in the meantime
+	for _, c := range p.closeForNew() { // close again, because a dial may have finished since the first loop
 		c.Close()
 	}
 }

@@ -12,7 +12,7 @@ import (
 // A ConnectError means that no connection could be opened. So the node has not received the
 // request.
 type ConnectError struct {
-	Dialed bool // dialling succeeded, but the handshake failed
+	Dialed bool // true if dialling succeeded and only the handshake failed
 	Err    error
 }
 

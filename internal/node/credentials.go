@@ -22,7 +22,7 @@ func (p *Pool) RenewCredentials() {
 	if p.opts.Handshake.Credentials == nil || p.closed || len(p.allConns()) == 0 {
 		return
 	}
-	// A renewal that is already running may have read the old credentials, so it must run once more.
+	// If a renewal is already running, ask it to run once more, because it may have read the old credentials.
 	p.renewAgain = p.renewing
 	if p.renewing {
 		return
@@ -52,8 +52,10 @@ func (p *Pool) reauthenticate() {
 	}
 }
 
-// renewLogin authenticates a new connection again if the credentials have changed during its handshake.
-// RenewCredentials cannot do this, because the pool does not contain the connection yet.
+// renewLogin fetches the current credentials, and authenticates c again if c has logged in with other ones.
+//
+// It is called if RenewCredentials ran during the handshake of c. RenewCredentials has missed c in that case, because
+// c was not in the pool yet.
 func (p *Pool) renewLogin(ctx context.Context, c *conn.Conn) {
 	if p.opts.Handshake.Credentials == nil {
 		return
@@ -64,10 +66,12 @@ func (p *Pool) renewLogin(ctx context.Context, c *conn.Conn) {
 	}
 }
 
-// connsWithOtherLogin stores the new credentials `as` in the pool, and returns the shared connections that do not use
-// them yet. It also starts to authenticate the idle connections with them.
+// connsWithOtherLogin returns the shared connections that do not use the new credentials `as` yet. It has two side
+// effects:
+//   - It stores the new credentials in the pool.
+//   - It starts to authenticate the idle connections with the new credentials.
 //
-// The argument `renewals` must be the value that p.renewals had before the caller fetched the credentials.
+// The caller must read p.renewals before it fetches the credentials, and pass that value as `renewals`.
 func (p *Pool) connsWithOtherLogin(as conn.Login, renewals uint64) (shared []*conn.Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -87,8 +91,8 @@ func (p *Pool) connsWithOtherLogin(as conn.Login, renewals uint64) (shared []*co
 
 // makeIdle keeps c for the next borrower, or closes c if it is unusable or not needed. The caller must hold p.mu.
 //
-// If the credentials have changed, c first authenticates again. Opening a new connection instead would cost more,
-// because Handshake.Credentials may sign a new token for each new connection.
+// If the credentials have changed, makeIdle first sends AUTH on c. This is cheaper than replacing c: a new connection
+// calls Handshake.Credentials, which may have to sign a new token.
 func (p *Pool) makeIdle(c *conn.Conn) {
 	switch {
 	case p.closed || c.Closing() || c.Unanswered() > 0 || len(p.idle) >= maxIdle:
@@ -117,8 +121,9 @@ func (p *Pool) authenticateIdle(c *conn.Conn, as conn.Login) {
 
 // hasOldLogin reports whether the credentials have changed since c was opened. The caller must hold p.mu.
 //
-// A different login alone does not prove a change, because Handshake.Credentials may give each connection its own
-// token. So the result is true only if the pool has also renewed its credentials since c was opened.
+// Two conditions must be true: the pool has renewed its credentials since c was opened, and the login of c differs
+// from the renewed credentials. Comparing the logins is not enough, because Handshake.Credentials may give each
+// connection its own token.
 func (p *Pool) hasOldLogin(c *conn.Conn) bool {
 	return c.Renewals < p.loginRenewals && c.Login() != p.login
 }

@@ -36,7 +36,7 @@ type Handshake struct {
 	ReadOnly bool
 
 	// Library is the client library that CLIENT LIST shows for the connection. Default: none. Nodes before Redis 7.2
-	// cannot store it, but the handshake still succeeds.
+	// reject the command that sets the library, and the handshake ignores that error.
 	Library Library
 
 	// CheckNode can reject a connection by returning an error. It receives the node's ID from CLUSTER MYID, or "" if the
@@ -45,8 +45,8 @@ type Handshake struct {
 	// If CheckNode is nil, the handshake does not send CLUSTER MYID.
 	CheckNode func(ctx context.Context, id string, send Send) error
 
-	// OnReadOnly is called with the result of READONLY: false means that the node does not know the command. The
-	// handshake succeeds in both cases. Default: none.
+	// OnReadOnly is called after the node has replied to READONLY. Its argument is false if the node does not know
+	// this command. The handshake continues even then. Default: none.
 	OnReadOnly func(known bool)
 
 	// OnRefusal is called when the node rejects the handshake. It is not called for connections that are opened in the
@@ -141,9 +141,10 @@ func (h *Handshake) run(ctx context.Context, c *conn.Conn) (protocol resp.Protoc
 	if protocol, err = h.logIn(ctx, c, login, append(h.settings(), h.askIdentity(&node)...)); err != nil {
 		return 0, err
 	}
-	// Check the node before OnConnect, because OnConnect must not run on a node of another cluster. The exception is a
-	// node that has replied NOAUTH to CLUSTER MYID. The check needs a login, and OnConnect may send AUTH, so such a
-	// node is checked after OnConnect.
+	// Normally, check the node first, because OnConnect must not run on a node of another cluster.
+	//
+	// If the node has replied NOAUTH to CLUSTER MYID, the check cannot work yet. In that case, run OnConnect first,
+	// because it may send the missing AUTH, and check the node afterwards.
 	if !node.needsAuth {
 		err = h.checkNode(ctx, c, node.id)
 	}
@@ -156,7 +157,8 @@ func (h *Handshake) run(ctx context.Context, c *conn.Conn) (protocol resp.Protoc
 	return protocol, err
 }
 
-// logIn sends HELLO and the other steps in one write. If the node refuses HELLO, logIn sends the steps again for RESP2.
+// logIn logs in and runs the given steps, all in one write. For RESP3, it logs in with HELLO. If the node refuses
+// HELLO, logIn tries again without HELLO, and the connection uses RESP2.
 func (h *Handshake) logIn(ctx context.Context, c *conn.Conn, as conn.Login, steps []step) (resp.Protocol, error) {
 	if h.Protocol == resp.RESP3 {
 		err := runSteps(ctx, c, append([]step{h.hello(as)}, steps...))

@@ -74,8 +74,8 @@ func authStep(as conn.Login) step {
 
 // wantsNoPassword reports whether AUTH failed because the node has no password configured.
 //
-// This error is normal while an operator adds a password to a running cluster. To avoid an outage, the operator
-// must configure the password on the clients first, and on the servers afterwards.
+// The handshake ignores this error, so that an operator can add a password to a running cluster without an outage. The
+// operator gives the password to the clients first, and to the servers afterwards. In between, AUTH gets this error.
 func wantsNoPassword(answer string) bool {
 	return strings.Contains(answer, "without any password configured") || strings.Contains(answer, "no password is set")
 }
@@ -112,16 +112,16 @@ func (h *Handshake) readOnly() step {
 	}
 }
 
-// hasNoClusterMode reports whether a node rejected READONLY because it is a standalone server. Users may configure such
-// servers. The error is harmless, because a standalone replica does not need READONLY.
+// hasNoClusterMode reports whether a node rejected READONLY because it is a standalone server. Users may point the
+// client at standalone servers. The error is harmless, because a standalone replica serves reads without READONLY.
 func hasNoClusterMode(answer string) bool {
 	return strings.Contains(answer, "cluster support disabled")
 }
 
-// mayWorkWithoutHello reports whether the node has rejected HELLO, but may still work with RESP2.
+// mayWorkWithoutHello reports whether err is a rejection of HELLO after which the handshake should try RESP2.
 //
-// Servers and proxies reject HELLO with too many different messages to list. So the function returns true for every
-// rejection, except for a few known errors.
+// The function cannot list all messages with which servers and proxies reject HELLO. So it returns true for every
+// rejection, except for a few errors that have another known cause, such as WRONGPASS.
 func (h *Handshake) mayWorkWithoutHello(err error, as conn.Login) bool {
 	refusal, ok := errors.AsType[*HandshakeError](err)
 	if !ok || refusal.Step != "HELLO" {
@@ -192,12 +192,12 @@ func refusal(reply []byte) (answer string, refused bool) {
 	return answer, true
 }
 
-// withoutSecret cuts off an error reply just before the secret. A reply can contain the secret because a proxy may
-// quote all or part of the command.
+// withoutSecret removes the secret, and all text after it, from an error reply. A reply can contain the secret because
+// a proxy may quote all or part of the command.
 //
-// Well-known Redis messages never quote the command, so they stay unchanged. Cutting them could even reveal the
-// secret. Suppose that the password is "password": the reply would become "WRONGPASS invalid username-...", and anyone
-// could guess the missing word.
+// A few well-known Redis messages stay unchanged. They never quote the command, and cutting them could reveal the
+// secret. For example, if the secret is "password", the text "invalid username-password pair" would become "invalid
+// username-...". Anyone could guess the missing word.
 func withoutSecret(answer, secret string) string {
 	const beginning = 8 // length of the secret's prefix to search for, in bytes
 	before, _, found := strings.Cut(answer, secret[:min(len(secret), beginning)])

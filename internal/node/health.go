@@ -15,8 +15,8 @@ const (
 	Down                  // the breaker is open: several attempts to connect have failed in a row
 )
 
-// String returns "up", "suspect" or "away". The text for Down is "away", because users may have stored data that
-// contains this text.
+// String returns "up", "suspect" or "away". The text for Down must stay "away", because it appears in data that users
+// may have stored, such as metrics.
 func (h Health) String() string {
 	switch h {
 	case Up:
@@ -161,7 +161,7 @@ func (p *Pool) applyHealth(next func(was Health) Health, cause error) HealthChan
 		p.suspendShared(nil)
 	case was == Up:
 		select {
-		case <-p.signsOfLife: // discard an old signal, so that only data or a connection from now on counts as a sign of life
+		case <-p.signsOfLife: // discard any old signal: only activity from now on shows that the node has recovered
 		default:
 		}
 		p.health.unavailable.Store(err)
@@ -174,8 +174,8 @@ func (p *Pool) applyHealth(next func(was Health) Health, cause error) HealthChan
 	return c
 }
 
-// suspendShared suspends the shared connections if err is set, and resumes them if err is nil. The caller must hold
-// p.mu.
+// suspendShared makes the shared connections reject new exchanges, and passes err to the callers that are waiting for
+// such a connection to open. If err is nil, the connections accept exchanges again. The caller must hold p.mu.
 func (p *Pool) suspendShared(err *UnavailableError) {
 	for i := range p.shared {
 		s := &p.shared[i]

@@ -14,15 +14,16 @@ import (
 type Lane uint8
 
 const (
-	MainLane       Lane = iota // reads and writes; after a write has got conn.ErrRisky here, writes use the lanes below
+	MainLane       Lane = iota // the default; writes switch to the write lanes below once a write has risked waiting behind a large reply (conn.ErrRisky)
 	ShortWriteLane             // writes that return a number or a status, and reads whose reply was recently small
 	OtherWriteLane             // other writes, such as LPOP and scripts
 	LargeWriteLane             // writes with a large request or reply
 	LargeReadLane              // reads with a large reply
 	HugeReadLane               // read commands whose reply occupies a connection for a long time
 
-	// The connections of the tracked lanes have CLIENT TRACKING enabled. There is one lane for each reply Size: Small,
-	// Large and Huge. Only reads for the client-side cache use these lanes, so that the node tracks no other keys.
+	// The next three lanes are the tracked lanes, one for each reply Size: Small, Large and Huge. Their connections
+	// have CLIENT TRACKING enabled. A node tracks every key that is read on such a connection, so only reads for the
+	// client-side cache use these lanes.
 	TrackedLane
 	TrackedLargeLane
 	TrackedHugeLane
@@ -34,17 +35,19 @@ const (
 func (l Lane) IsHuge() bool { return l == HugeReadLane || l == TrackedHugeLane }
 
 const (
-	// maxLaneWait is how long callers wait for the connection of an optional lane to open. After that, they use
-	// MainLane instead. The wait is longer than conn.LateAfter, so that the pool can first notice whether a large
-	// reply is blocking MainLane.
+	// maxLaneWait is how long callers wait for the connection of an optional lane to open. After that, they fall back
+	// to MainLane.
+	//
+	// The wait is longer than conn.LateAfter. So if a large reply is blocking MainLane, the pool has time to notice
+	// this before the callers fall back.
 	maxLaneWait = 2 * conn.LateAfter
 
 	// laneRetryPause is how long the pool waits before it dials again after a failed dial for an optional lane.
 	laneRetryPause = time.Second
 )
 
-// IfOpen returns the lane's first connection if it is open and accepts the exchange, or else nil. It takes no lock.
-// `repeatable` is the value of conn.Exchange.Repeatable.
+// IfOpen returns the first connection of lane l, without taking a lock. It returns nil if that connection is not open,
+// or does not accept a new exchange. Pass the exchange's Repeatable field as `repeatable`.
 func (p *Pool) IfOpen(l Lane, repeatable bool) *conn.Conn {
 	if c := p.shared[l*maxShared].conn.Load(); c != nil && c.Accepts(repeatable) {
 		return c
@@ -90,7 +93,7 @@ func (p *Pool) InLane(l Lane, repeatable bool) (*conn.Conn, *Opening) {
 			return best, nil
 		case c.Accepts(repeatable) && (!l.IsHuge() || c.Unanswered() == 0):
 			return c, nil
-		case l < LargeWriteLane: // skip the stalled c: if this lane has no other connection, small writes use MainLane
+		case l < LargeWriteLane: // c is stalled: try the lane's next connection, or else let these small writes fall back to MainLane
 		case best == nil || c.Unanswered() < best.Unanswered():
 			best = c
 		}
@@ -98,9 +101,12 @@ func (p *Pool) InLane(l Lane, repeatable bool) (*conn.Conn, *Opening) {
 	return best, nil
 }
 
-// openOptional starts a dial for s in an optional lane, unless a dial is already running. It returns nil if the caller
-// should not wait: the dial has already taken longer than maxLaneWait, or a recent dial has failed. The caller must
-// hold p.mu.
+// openOptional starts to open the connection s of an optional lane, unless a dial is already running. It returns the
+// Opening to wait for. The caller must hold p.mu.
+//
+// The result is nil in two cases, in which waiting is not worthwhile:
+//   - The running dial has already taken longer than maxLaneWait.
+//   - A dial has failed recently.
 func (p *Pool) openOptional(l Lane, s *sharedConn) *Opening {
 	if s.dialing || time.Now().Before(s.retryAt) {
 		return s.opening
@@ -112,8 +118,8 @@ func (p *Pool) openOptional(l Lane, s *sharedConn) *Opening {
 			defer p.mu.Unlock()
 			s.endOpening(nil)
 		})
-		// This dial bypasses the breaker. If the whole node has failed, the pool notices that when the callers fall back
-		// to MainLane.
+		// This dial does not ask the breaker, and does not report to it. If the node is down, the breaker still finds
+		// out: the callers fall back to MainLane, whose dials use the breaker.
 		c, err := p.openInLane(l)
 		timer.Stop()
 		p.mu.Lock()

@@ -31,8 +31,10 @@ func (l *Latency) AddSingle(took time.Duration) {
 	l.add(took)
 }
 
-// AddGivenUp records how long a caller waited before it gave up on a command. The real latency is unknown, but is at
-// least that long. So the time is recorded only if it is above the average latency.
+// AddGivenUp records how long a caller waited before it gave up on a command.
+//
+// This time is only a lower bound of the real latency. A short wait would make the node look faster than it is, so
+// AddGivenUp ignores times that do not exceed the average latency.
 func (l *Latency) AddGivenUp(after time.Duration) {
 	if int64(after) > l.single.Load() {
 		l.add(after)
@@ -67,9 +69,11 @@ func (l *Latency) Single() float64 { return float64(l.single.Load()) }
 // Batch returns the recent average latency of a whole batch in nanoseconds, or 0 if it is unknown.
 func (l *Latency) Batch() float64 { return float64(l.batch.Load()) }
 
-// adjustUsual updates the estimate of the 95th percentile (see usualShare) without storing any measurements. If a
-// command takes longer than the estimate, the estimate rises by a large step. If not, it falls by a small step. So the
-// estimate is stable when 5% of the commands take longer than it.
+// adjustUsual updates the estimate of the 95th percentile (see usualShare) without storing any measurements.
+//
+// A command that is slower than the estimate raises the estimate by 95% of a step. Any other command lowers it by 5%
+// of a step. These changes cancel out when 5% of the commands are slower than the estimate, so the estimate settles at
+// the 95th percentile.
 func (l *Latency) adjustUsual(took int64) {
 	usual := l.usual.Load()
 	switch step := usual / 16; {
@@ -100,8 +104,8 @@ func (l *Latency) Counts() (counts [LatencyClasses]int64) {
 	return counts
 }
 
-// LatencyClasses is the number of classes (buckets) in the latency histogram. From 1 µs to 16 s, the latency
-// doubles 24 times, and each doubling is split into four classes. One more class holds all longer latencies.
+// LatencyClasses is the number of classes (buckets) in the latency histogram. The range from 1 µs to 16 s is divided
+// into 24 powers of two, with four classes each. One more class holds all longer latencies.
 const LatencyClasses = 4*24 + 1
 
 // LatencyBound returns the longest latency that belongs to class i.

@@ -15,7 +15,7 @@ type Opening struct {
 	done        chan struct{}
 	conn        *conn.Conn // the fields `conn` and `err` are set before the channel `done` is closed
 	err         error
-	nodeAnswers bool             // a probe has shown that the node answers, so only this connection is slow; guarded by Pool.mu
+	nodeAnswers bool             // true if the node has answered a probe, which shows that only this dial is slow; guarded by Pool.mu
 	onLeave     func(*conn.Conn) // called when the borrower gives up; nil for a shared connection
 	left        bool             // the borrower has given up; guarded by Pool.mu
 }

@@ -12,11 +12,11 @@ import (
 
 // A Pool holds the connections to one node in one role (master or replica). It is safe for concurrent use.
 //
-// Most requests use a single connection that all callers share. If a late reply stalls that connection, the pool
-// opens up to two more. Some kinds of requests have separate shared connections: see Lane.
+// Most requests use a single connection that all callers share. If a late reply stalls that connection, the pool opens
+// up to two more. Some kinds of requests have separate shared connections: see Lane.
 //
-// A caller can also borrow a connection for exclusive use. This is needed if a command may block, or may have unknown
-// effects on the connection.
+// A caller can also borrow a connection for exclusive use. Borrowing is for commands that may block, and for commands
+// that may change the state of the connection in unknown ways.
 //
 // Connections are opened and reopened only on demand.
 type Pool struct {
@@ -34,8 +34,8 @@ type Pool struct {
 	retired       []*conn.Conn           // connections that accept no new requests and close after their last reply
 	probeConn     *conn.Conn             // connection for the next probe; nil while a probe uses it
 	unclaimed     int                    // number of dials that are still running although their borrowers have given up
-	renewing      bool                   // a goroutine authenticates the connections with new credentials
-	renewAgain    bool                   // the credentials may have changed since the renewing goroutine read them
+	renewing      bool                   // true while a goroutine is authenticating the connections with new credentials
+	renewAgain    bool                   // true if that goroutine must start over, because the credentials may have changed again
 	login         conn.Login             // the credentials that were read by the last renewal
 	loginRenewals uint64                 // value of the field `renewals` when the last renewal began
 	health        healthState
@@ -53,7 +53,7 @@ type Pool struct {
 	notifying   sync.Mutex    // held during a health change and its OnChange call, so that changes are reported in order
 
 	reconnectedAt time.Time // last time that Reconnect had an effect
-	generation    uint64    // increased by Reconnect; connections that were opened with an earlier value are not used
+	generation    uint64    // incremented by Reconnect; a connection that was opened before the increment gets no new requests
 
 	dials, failures, timeouts atomic.Uint64
 	connected                 atomic.Bool   // true once the pool has connected successfully
@@ -120,7 +120,7 @@ func (p *Pool) allConns() []*conn.Conn {
 type Counts struct {
 	Open, Idle      int    // current number of connections; Idle counts the open connections that can be borrowed
 	InFlight        int    // exchanges that wait for replies
-	Dials, Failures uint64 // all attempts to connect, and the failed attempts, since NewPool
+	Dials, Failures uint64 // total number of attempts to connect, and how many of them failed
 	Timeouts        uint64 // number of times that ErrPoolTimeout was returned
 }
 

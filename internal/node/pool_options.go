@@ -62,7 +62,7 @@ type PoolOptions struct {
 	OnChange func(HealthChange)
 }
 
-// connOptions returns the options for a connection of the pool that uses nc.
+// connOptions returns the options for wrapping the network connection nc in a conn.Conn.
 func (p *Pool) connOptions(nc net.Conn, buffer int, onLate func(*conn.Conn, int64)) conn.Options {
 	return conn.Options{
 		ReadTimeout: p.opts.ReadTimeout, WriteTimeout: p.opts.WriteTimeout, OnLate: onLate, ReadBuffer: buffer, BusyCPU: p.opts.BusyCPU,

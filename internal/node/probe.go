@@ -10,24 +10,24 @@ import (
 const (
 	// probeTimeout is the time limit for a probe, including the time to connect.
 	//
-	// The limit is short so that the pool soon sends a new probe, which reaches a recovered node at once. An old probe
-	// would reach the node only with the next TCP retransmission, and the delay between retransmissions doubles each
-	// time.
+	// The limit is short, so that the pool notices quickly when a node has recovered. A new probe reaches the
+	// recovered node immediately. An old probe reaches it only when TCP retransmits the lost packet, and TCP waits
+	// twice as long before each further retransmission.
 	probeTimeout = 750 * time.Millisecond
 
-	// longProbeEvery is the interval between probes with a longer time limit. Every fourth probe may take as long as
-	// PoolOptions.DialTimeout, so that a slow node can answer too.
+	// longProbeEvery says how often a probe gets a longer time limit. Every fourth probe may take as long as
+	// PoolOptions.DialTimeout, so that a slow node has time to answer.
 	longProbeEvery = 4
 )
 
-// probe sends a PING and waits for any sign of life: the reply, other data, or an accepted connection. A node that
-// stays silent for SuspectAfter becomes Suspect.
+// probe sends a PING, and returns nil as soon as the node shows a sign of life. A sign of life is the reply to the
+// PING, any other data, or an accepted connection. If the node stays silent for SuspectAfter, it becomes Suspect.
 //
 // n is the number of earlier probes.
 func (p *Pool) probe(n int) error {
 	select {
-	// Discard the result of an old PING. An earlier call of `probe` may have returned without reading that result,
-	// because the node had shown another sign of life first.
+	// Discard the result of an earlier PING, if there is one. Such a result is left over when the previous call of
+	// this method saw another sign of life and returned before its PING had finished.
 	case <-p.health.probeResult:
 		p.health.probeResult = nil
 	default:

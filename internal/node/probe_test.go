@@ -15,7 +15,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/conn/conntest"
 )
 
-// While a node does not even answer probes, requests stay on their connection. Another connection would not help.
+// While a node answers no probes, waiting requests must stay on their connection. The whole node is silent, so moving
+// them to another connection would not help.
 func TestSilentNodeIsProbedUntilItAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _, first, blocked, over := newStalledPool(t, PoolOptions{ReadTimeout: time.Minute}, exchange("a"))

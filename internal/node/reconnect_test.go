@@ -56,8 +56,8 @@ func TestReconnectIsLimited(t *testing.T) {
 	})
 }
 
-// A connection that is being opened during Reconnect may still use the old address of the
-// node.
+// Reconnect must also replace a connection that is still being opened, because that dial may use the node's old IP
+// address.
 func TestReconnectReplacesConnectionBeingOpened(t *testing.T) {
 	for name, get := range map[string]func(context.Context, *Pool) (*conn.Conn, error){
 		"shared":   func(ctx context.Context, p *Pool) (*conn.Conn, error) { return getShared(ctx, p, true) },

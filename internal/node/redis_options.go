@@ -68,8 +68,8 @@ func dialer(o *redis.Options) func(context.Context) (net.Conn, error) {
 	return func(ctx context.Context) (net.Conn, error) {
 		nc, err := dial(ctx, network, o.Addr)
 		if err != nil {
-			// Do not return nc, because it may be a non-nil interface that holds a nil pointer. The caller would try to
-			// close it.
+			// Return a literal nil instead of nc. After a failed dial, nc may be a non-nil interface that holds a nil
+			// pointer, and the caller would try to close it.
 			return nil, err
 		}
 		if v := reflect.ValueOf(nc); !v.IsValid() || v.Kind() == reflect.Pointer && v.IsNil() {

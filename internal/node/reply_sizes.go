@@ -12,12 +12,12 @@ const (
 )
 
 const (
-	// LargeBytes is the minimum size of a large value. For values of this size or more, combining several of them in
-	// one system call saves little time.
+	// LargeBytes is the minimum size of a Large request or reply. Sharing a connection saves system calls, but from
+	// this size on, the saving is small.
 	LargeBytes = 32 << 10
 
-	// HugeBytes is the minimum size of a Huge reply. At 100 Mbit/s, a reply of this size takes so long to arrive that
-	// it almost counts as late (see conn.LateAfter).
+	// HugeBytes is the minimum size of a Huge reply. At 100 Mbit/s, such a reply occupies the connection for 84 ms.
+	// This is almost the time after which a reply counts as late (conn.LateAfter).
 	HugeBytes = 1 << 20
 )
 
@@ -88,8 +88,11 @@ func (r *ReplySizes) Note(slot uint16, hash uint64, size Size) {
 	t.slots[slot/32].Or(1 << (slot % 32))
 }
 
-// find returns the entry of the request with the given hash, and the reply size stored there. If the request has no
-// entry, find returns the size Small, and an entry that the caller may overwrite.
+// find looks up the request with the given hash. It returns the request's table entry, and the reply size in that
+// entry.
+//
+// If the request is not in the table, the size is Small, and the entry is the place where the caller may insert the
+// request.
 func (t *sizeTable) find(hash uint64) (entry *atomic.Uint32, size Size) {
 	set, high := &t.sets[hash%uint64(len(t.sets))], uint32(hash>>32)
 	entry = &set[high%uint32(len(set))]
@@ -104,7 +107,7 @@ func (t *sizeTable) find(hash uint64) (entry *atomic.Uint32, size Size) {
 	return entry, Small
 }
 
-// NoteReply records the size of a reply in p.Sizes and p.SmallReads.
+// NoteReply records the size of a reply in p.Sizes. A Huge reply also disables p.SmallReads for a while.
 func (p *Pool) NoteReply(slot uint16, hash uint64, size Size) {
 	if p.Sizes.Note(slot, hash, size); size == Huge {
 		p.SmallReads.Distrust()

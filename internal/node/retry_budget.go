@@ -11,9 +11,9 @@ import (
 // The budget is a token bucket with enough tokens for one second. Each retry takes a token. If the bucket is empty,
 // the retry reserves a future token and waits for it.
 //
-// The Limiter of golang.org/x/time/rate is not suitable here. When a caller gives back an unused token, that Limiter
-// loses the token if another caller has reserved a later one. In the scenario of TestUnusedTokensAreNotLost, it loses
-// 100 of 200 tokens.
+// The Limiter of golang.org/x/time/rate is not suitable here, because it can lose tokens. Suppose that caller A
+// reserves a token, caller B reserves the next one, and A then gives its token back. That Limiter does not put A's
+// token back into the bucket. In the scenario of TestUnusedTokensAreNotLost, it loses 100 of 200 tokens.
 //
 // A nil RetryBudget has no limit. A RetryBudget is safe for concurrent use.
 type RetryBudget struct {

@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// keepUnlisted is the minimum time that the client keeps a node after a redirection to that node, even if the slot map
-// does not list the node. For example, the target of an ASK may not serve any slot yet.
+// keepUnlisted is how long the client keeps a node that is not in the slot map, counted from the last redirection to
+// that node. Such redirections are normal. For example, the target of an ASK may not serve any slot yet.
 const keepUnlisted = time.Minute
 
 // maxDrain limits how long the client stays connected to a removed node to receive outstanding replies.
 const maxDrain = time.Minute
 
-// A Set holds all nodes that the client is connected to. Nodes are created on first use. A node is removed if it
-// is neither in the slot map nor the target of a recent redirection. A Set is safe for concurrent use.
+// A Set holds all nodes that the client is connected to. Nodes are created on first use. A node stays in the Set as
+// long as it is in the slot map, or has recently been the target of a redirection. A Set is safe for concurrent use.
 type Set struct {
 	make func(Endpoint) *Node
 
@@ -91,10 +91,11 @@ func (s *Set) member(at Endpoint) *member {
 	return m
 }
 
-// Update stores the addresses of a new slot map in the set. Nodes with other addresses stay until the next Sweep.
+// Update tells the set which addresses are in a new slot map. Nodes with other addresses stay until the next Sweep.
 //
-// Update calls the function `use` once. Inside `use`, serving(endpoint) returns the Node for an endpoint of the new
-// map. If the set is closed, Update returns false without calling `use`.
+// Update calls the function `use` once, so that the caller can get the Nodes of the new map. `use` receives the
+// function `serving`, which returns the Node for an endpoint. If the set is closed, Update returns false without
+// calling `use`.
 func (s *Set) Update(addrs map[string]bool, use func(serving func(Endpoint) *Node)) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

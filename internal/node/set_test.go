@@ -89,8 +89,8 @@ func TestNodeIsUpInBothRoles(t *testing.T) {
 	})
 }
 
-// Internal queries always use Set.Master, even for the address of a replica. So that address can have a second Node,
-// in the role of a master. Sweep must keep this Node too, because its address is in the slot map.
+// Sweep must keep every Node whose address is in the slot map, even if the map lists that address with another role.
+// Such Nodes exist because internal queries call Set.Master even for the address of a replica.
 func TestSetKeepsAListedNodeThatWasCreatedAfterTheUpdate(t *testing.T) {
 	s := newTestSet(t)
 	s.Update(map[string]bool{"a": true}, func(serving func(Endpoint) *Node) { serving(Endpoint{Addr: "a", Replica: true}) })

@@ -70,7 +70,8 @@ func (p *Pool) openShared(s *sharedConn) *Opening {
 		if c != nil {
 			p.putShared(s, c)
 		}
-		// The Opening may be finished already: it fails early if the node becomes unavailable during the dial.
+		// Deliver the result only if the callers are still waiting. If the node became unavailable during the dial,
+		// they have already received an error.
 		if s.opening == o {
 			s.opening = nil
 			o.deliver(c, err)

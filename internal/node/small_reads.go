@@ -51,7 +51,7 @@ func (s *SmallReads) Add(hash uint64) {
 	}
 	if t := s.table.Load(); t != nil && !s.Has(hash) {
 		set, f := t.find(hash)
-		set.Store(set.Load()<<16 | uint64(f)) // a concurrent Add may get lost, which does no harm
+		set.Store(set.Load()<<16 | uint64(f)) // not atomic, so a concurrent Add may be overwritten; forgetting a read is harmless
 	}
 }
 
@@ -65,16 +65,16 @@ func (s *SmallReads) allocate() {
 
 // Distrust makes Has return false for all reads until distrustFor has passed.
 //
-// It is called when the node has sent or received a huge value. On a node that stores huge values, a read that had a
-// small reply last time may get a huge reply next time.
+// It is called when the node has sent or received a huge value. On such a node, earlier replies are not a safe guide:
+// a read that had a small reply last time may get a huge reply next time.
 func (s *SmallReads) Distrust() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.set(nil, distrustFor)
 }
 
-// set installs the table t for the duration d. A nil table disables Add for that duration. The caller must hold
-// s.mu.
+// The method `set` stores t in s.table, and removes it again after the duration d. If t is nil, Add does nothing
+// during that time. The caller must hold s.mu.
 func (s *SmallReads) set(t *smallTable, d time.Duration) {
 	if s.expiry != nil {
 		s.expiry.Stop()

@@ -57,8 +57,8 @@ func TestStalledConnectionOpensAnother(t *testing.T) {
 	})
 }
 
-// A late reply to a read may be caused by a faulty connection rather than a slow node. So all later exchanges switch
-// to another connection, even those that are not safe to repeat.
+// If the node answers probes but the reply to a read is late, the connection may be faulty. So all later exchanges
+// must switch to another connection, even those that are not safe to repeat.
 func TestConnectionStalledByRepeatableExchangeIsNotUsed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, p, first, blocked, over := newStalledPool(t, PoolOptions{ReadTimeout: time.Minute}, repeatable("a"))

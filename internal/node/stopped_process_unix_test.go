@@ -16,8 +16,9 @@ func stopProcess(t *testing.T) {
 	require.NoError(t, exec.Command("/bin/sh", "-c", "kill -STOP $PPID; /bin/sleep 0.6; kill -CONT $PPID").Run())
 }
 
-// A probe times out while the client process is stopped. The node must not become Suspect, because the stopped client
-// was unable to read a reply. The node becomes Suspect only if it stays silent after the process resumes.
+// The client process is stopped while it waits for the reply to a probe. This silence must not make the node Suspect,
+// because a stopped client cannot read replies. The node becomes Suspect only if it is still silent after the process
+// has resumed.
 func TestStoppedProcessDoesNotMakeNodeSuspect(t *testing.T) {
 	const doubt = 300 * time.Millisecond
 	for _, answers := range []bool{true, false} {

@@ -57,8 +57,9 @@ func (e *HandshakeError) forbidsTracking() bool {
 
 // startTracking enables CLIENT TRACKING on c.
 //
-// It also tests whether the ACL user may run PTTL, which the cache needs. The test can use the empty key on any node,
-// because a node checks the permission for the command before it checks the key and its slot.
+// It also sends PTTL with an empty key, to test whether the ACL user may run this command. The cache needs PTTL. The
+// test works even on a node that does not serve the empty key, because a node checks the permission for a command
+// before it looks at the key.
 func startTracking(ctx context.Context, c *conn.Conn, protocol resp.Protocol) error {
 	if protocol != resp.RESP3 {
 		return &HandshakeError{Step: trackingStep, Answer: "invalidations need RESP3, but the node has refused HELLO 3"}

@@ -8,9 +8,10 @@ import (
 // A WaitLimit limits how many calls may wait for unavailable nodes. Without it, all callers would soon be stuck
 // waiting for one failed node, and the healthy nodes would get no requests.
 //
-// There is a fixed maximum of waiting calls. In addition, during a long outage only a fraction of the running calls
-// may wait. This second limit does not apply to a node that has just become Suspect, because that node may only be
-// slow.
+// There are two limits:
+//   - The number of waiting calls has a fixed maximum.
+//   - During a long outage, only a fraction of the running calls may wait. An outage does not count as long if the
+//     node has only just become Suspect, because the node may merely be slow.
 //
 // One WaitLimit serves all nodes of a client. It is safe for concurrent use.
 type WaitLimit struct {
@@ -21,21 +22,23 @@ type WaitLimit struct {
 }
 
 // These constants limit how many calls may wait for a node that has been unavailable for a long time:
-//   - The normal limit is half of the running calls, but at least 16.
-//   - The strict limit is an eighth of the running calls, but at least 4.
+//   - Normal limit: half of the running calls may wait, but at least 16.
+//   - Strict limit: an eighth of the running calls may wait, but at least 4.
 //
-// After a call was rejected, the strict limit applies for the duration strictFor. A rejection shows that callers who
-// also use other nodes are getting stuck on the unavailable node. With the strict limit, more of these callers can go
-// on using the other nodes.
+// The normal limit applies until a call is rejected. Then the strict limit applies for the duration strictFor. The
+// reason is that a rejection shows that too many callers are stuck on the unavailable node. The strict limit frees
+// more of these callers for their calls to healthy nodes.
 //
-// These measurements show why each constant is needed. They were made in virtual time, with one of three masters down:
-//   - 48 callers use all nodes. The healthy nodes get 131% of their usual calls. Without the strict limit they get
-//     75%, and without any limit 6%.
-//   - 32 calls wait during an outage of 2 s, while 64 calls use other nodes. All 32 succeed. If the normal limit were
-//     an eighth instead of half, 23 would fail.
-//   - 16 calls wait during that outage, and no other calls run. All 16 succeed. With only the strict limit, 12 would
-//     fail.
-//   - 17 calls wait during that outage, and no other calls run. 4 succeed. Without the minimum of 4, all would fail.
+// The following scenarios show why each constant is needed. They were measured in virtual time, with one of three
+// masters down:
+//   - Why a strict limit: 48 callers use all nodes. The healthy nodes get 131% of their usual calls. They would get
+//     75% with only the normal limit, and 6% without any limit.
+//   - Why half: 32 calls wait during an outage of 2 s, while 64 calls use other nodes. All 32 succeed. With an eighth
+//     instead of half, 23 would fail.
+//   - Why at least 16: 16 calls wait during an outage of 2 s, and no other calls run. All 16 succeed. With only the
+//     strict limit, 12 would fail.
+//   - Why at least 4: 17 calls wait during an outage of 2 s, and no other calls run. The 17th call is rejected, so the
+//     strict limit applies, and 4 calls succeed. Without this minimum, all would fail.
 const (
 	share, minWaiting             = 2, 16
 	strictShare, strictMinWaiting = 8, 4

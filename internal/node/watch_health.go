@@ -12,9 +12,9 @@ const (
 	// probedAfterUse is how long the pool keeps probing an unavailable node after the last attempt to use it.
 	probedAfterUse = 5 * time.Second
 
-	// maxTimerDelay is how late the timer of a probe may fire in normal operation. If it fires even later, the pool
-	// assumes that this process was not running and could not read replies. A missing reply then says nothing about
-	// the node.
+	// maxTimerDelay is how late the timer of a probe may fire in normal operation. A longer delay suggests that this
+	// process was paused and could not read replies. In that case, the pool does not blame the node for a missing
+	// reply, and starts to wait again.
 	maxTimerDelay = 50 * time.Millisecond
 
 	// The pause between probes starts at minProbePause and doubles each time, up to maxProbePause. A successful
@@ -89,8 +89,10 @@ func (p *Pool) somethingIsLateLocked() bool {
 	return false
 }
 
-// noteAnswer marks the node as Up because it has answered. If a reply is still late, the cause must be its connection
-// and not the node. So noteAnswer marks that connection as stalled.
+// noteAnswer marks the node as Up, because the node has answered.
+//
+// It also marks each connection that still has a late reply as stalled, so that other requests avoid that connection.
+// The node is working, so the delay must be a problem of that connection.
 func (p *Pool) noteAnswer() {
 	p.health.silentSince = time.Time{}
 	p.setHealth(Up, nil)

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// explore is the interval between reads that measure latency. Every 64th read goes to an arbitrary node instead of
+	// explore says how often a read is used to measure latency. Every 64th read goes to an arbitrary node instead of
 	// the fastest one, so that the latencies of all nodes are known.
 	explore = 64
 
@@ -16,8 +16,8 @@ const (
 	decideEvery = time.Second
 )
 
-// nearest returns the index in s.Nodes of the shard's fastest node. The choice changes only if another node has 25%
-// less latency, so that reads do not switch back and forth.
+// nearest returns the index in s.Nodes of the shard's fastest node. It keeps choosing the same node until the latency
+// of another node is more than 25% lower. This prevents reads from switching back and forth between similar nodes.
 func (s *Snapshot) nearest(shard int, failed *node.Node, turn uint) int {
 	of := s.Shards[shard]
 	if turn%explore == 0 {
@@ -41,8 +41,10 @@ func (s *Snapshot) nearest(shard int, failed *node.Node, turn uint) int {
 	return s.position(shard, at)
 }
 
-// nearby selects a node that is at most s.near slower than the fastest node. If several nodes qualify, `turn` picks
-// one. The argument `fastest` and the result are indexes within the shard.
+// nearby spreads reads over the nodes that are almost as fast as the fastest node. A node qualifies if its latency is
+// higher by at most s.near. The round-robin counter `turn` picks one of these nodes.
+//
+// The argument `fastest` and the result are indexes within the shard.
 func (s *Snapshot) nearby(shard, fastest int, failed *node.Node, turn uint) int {
 	cost := s.costs(shard, failed)
 	limit := cost(fastest) + float64(s.near)
@@ -80,10 +82,10 @@ func (s *Snapshot) fastest(shard, at int, failed *node.Node) int {
 }
 
 // costs returns a function for ranking the nodes of a shard: cost(i) is the read latency of node i, in nanoseconds. If
-// the callers have a zone, the latency of a node outside that zone counts double.
+// the client has an availability zone, the latency of a node in another zone counts double.
 //
-// Normally the latency of single commands is used. If any node was measured only with pipelines, all nodes are ranked
-// by pipeline latency instead, to keep the values comparable.
+// Normally the cost is the latency of single commands. But a node may have been measured only with pipelines, and the
+// two kinds of latency cannot be compared. In that case, the cost of every node is its pipeline latency.
 func (s *Snapshot) costs(shard int, failed *node.Node) (cost func(i int) float64) {
 	of := s.Shards[shard]
 	took := (*node.Latency).Single
@@ -105,8 +107,8 @@ func (s *Snapshot) costs(shard int, failed *node.Node) (cost func(i int) float64
 	}
 }
 
-// These are the costs of a node that was never measured, and of a node that cannot serve the read. Both are higher
-// than any real latency in nanoseconds.
+// These are the costs for two special cases: a node that was never measured, and a node that cannot serve the read.
+// Both costs are higher than any real latency in nanoseconds, so such nodes rank last.
 const (
 	unmeasured  = 1e18
 	unavailable = 1e20

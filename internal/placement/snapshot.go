@@ -14,9 +14,10 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// A Snapshot contains a slot map and the nodes of each shard, in the order of Map.Shards. Package routing uses one
-// snapshot for all requests that a call sends at the same time. Only the fields `choices` and `turns` change after the
-// snapshot was created.
+// A Snapshot contains a slot map and the nodes of each shard. The shards are in the same order as in Map.Shards.
+//
+// When a call sends several requests together, package routing uses the same Snapshot for all of them. A Snapshot is
+// immutable, except for the fields `choices` and `turns`.
 type Snapshot struct {
 	Slots    *slotmap.Map
 	Masters  []*node.Node
@@ -63,7 +64,7 @@ func NewSnapshot(slots *slotmap.Map, zone string, near time.Duration, at func(no
 			s.Nodes = append(s.Nodes, at(node.Endpoint{Addr: r.Addr, Replica: true}))
 		}
 	}
-	for i := range shards { // a separate loop, because append may reallocate s.Nodes in the loop above
+	for i := range shards { // take the subslices only now, because append in the loop above may have reallocated s.Nodes
 		replicas := s.Nodes[s.first[i] : s.first[i]+len(shards[i].Replicas)]
 		s.replicas = append(s.replicas, replicas)
 		s.Shards = append(s.Shards, append([]*node.Node{s.Masters[i]}, replicas...))

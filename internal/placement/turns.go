@@ -6,8 +6,10 @@ import (
 	"sync/atomic"
 )
 
-// A turnCounter counts the calls that have read from one shard. Each shard has its own counter. With a common counter,
-// a caller that visits the shards in a fixed order could get the same replica every time.
+// A turnCounter is the round-robin counter of one shard. It counts the calls that have read from that shard.
+//
+// One counter for all shards would not spread the reads. For example, if a caller alternates between two shards, one
+// shard would get all even values and therefore always use the same one of its two replicas.
 type turnCounter struct {
 	atomic.Uint32
 	_ [60]byte // padding, so that each counter has its own cache line
@@ -23,14 +25,16 @@ func newTurnCounters(shards int) []turnCounter {
 	return counters
 }
 
-// Turns holds the turns of one call. A turn is a value of a shard's round-robin counter, and selects one of several
-// equally good nodes. A call takes only one turn for each shard that it reads. So all its reads of that shard go to
-// the same node, in one write and in order.
+// Turns makes all reads of one call use the same node of a shard. These reads can then be sent in one write, and stay
+// in order.
+//
+// A turn is a value of a shard's round-robin counter. It selects one of several equally good nodes. The call takes a
+// turn at its first read from a shard, and Turns remembers that turn for the call's other reads from the shard.
 //
 // The zero value has no turns. A Turns is not safe for concurrent use.
 type Turns struct {
-	last    turn   // turn for the shard that was read last; most calls read only one shard, and need no other turn
-	shard   int    // shard of the field `last`
+	last    turn   // turn for the most recently read shard; kept outside `earlier`, because most calls read only one shard
+	shard   int    // index of the most recently read shard
 	earlier []turn // turns for the other shards that the call has read, indexed by shard
 }
 
@@ -39,7 +43,8 @@ type turn struct {
 	taken bool
 }
 
-// Of returns the call's turn for the given shard of s. The first call of Of for a shard advances that shard's counter.
+// Of returns the call's turn for the given shard of s. If the call has no turn for this shard yet, Of takes the next
+// value of the shard's counter.
 func (t *Turns) Of(s *Snapshot, shard int) uint {
 	if t.last.taken && t.shard != shard {
 		if missing := max(len(s.turns), t.shard+1) - len(t.earlier); missing > 0 {
@@ -53,8 +58,8 @@ func (t *Turns) Of(s *Snapshot, shard int) uint {
 	return uint(t.last.n)
 }
 
-// Explores reports whether the turn that Of returned last is a turn for measuring latency. With such a turn,
-// ReadNearest sends the read to an arbitrary node instead of the fastest one.
+// Explores reports whether the most recent result of Of selects a read for measuring latency. ReadNearest sends such a
+// read to an arbitrary node instead of the fastest one.
 func (t *Turns) Explores() bool { return t.last.taken && t.last.n%explore == 0 }
 
 // Reset prepares t for another call.

@@ -29,7 +29,7 @@ type core struct {
 	todo        []*placement               // placements that the method `settle` must check
 	withdrawn   commandList                // unsubscribe commands that were not sent yet
 	paused      map[*placement]struct{}    // placements that wait until placement.retryAt
-	interrupted map[*subscription]struct{} // subscriptions that at least one node has not confirmed
+	interrupted map[*subscription]struct{} // subscriptions that are waiting for a confirmation from a node
 	unused      map[*subscription]struct{} // subscriptions without Subscribers
 	due         time.Time                  // when c.tick must run next; zero if nothing is scheduled
 	refreshed   time.Time                  // last time that watchInterrupted requested a new slot map
@@ -60,13 +60,13 @@ type subscription struct {
 	users      []*Subscriber
 	placements []*placement // never empty
 
-	live     bool      // every node involved has confirmed the subscription
+	live     bool      // true if the subscription is confirmed on all nodes where it is needed
 	begun    bool      // the subscription has been live at least once
 	since    time.Time // when the current interruption began; only valid if `live` is false
 	unusedAt time.Time // when the last Subscriber left
 	reason   string    // why the last attempt failed
 	told     string    // the last error sent to the Subscribers during this interruption
-	toldBy   string    // the command, node and ACL user to which the error in `told` refers; see the function `refuser`
+	toldBy   string    // the command, node and ACL user that caused the error in `told`; see the function `refuser`
 	refused  bool      // a node has refused the subscription, for example because a permission is missing
 }
 
@@ -86,7 +86,7 @@ type placement struct {
 	redirects int    // MOVED replies since the last confirmation
 	failures  int    // failed attempts since the last confirmation
 	retryAt   time.Time
-	alone     bool // subscribe in a separate command, because the node refused a command with several topics
+	alone     bool // subscribe to this topic in a command of its own, because the node refused a command that combined it with other topics
 	queued    bool // the placement is in core.todo
 	dropped   bool // the placement is not needed any more
 }
@@ -141,8 +141,9 @@ func (c *core) unsubscribe(s *Subscriber, topics []Topic, now time.Time) {
 
 // leave removes s from the subscription.
 //
-// A subscription is kept for a moment after its last Subscriber has left. A redis.PubSub that reconnects leaves and
-// immediately subscribes again, and can then reuse the subscription.
+// If s was the last Subscriber, the subscription stays on its node for a moment (see the constant `linger`). This
+// helps a redis.PubSub that reconnects: it leaves, subscribes again immediately, and finds the subscription still in
+// place.
 func (c *core) leave(sub *subscription, s *Subscriber, now time.Time) {
 	for i, user := range sub.users {
 		if user == s {
@@ -179,10 +180,11 @@ func (c *core) drop(p *placement) {
 	c.withdraw(p)
 }
 
-// plan creates the placements of a subscription, one for each node on which it must subscribe.
+// plan creates the placements of a subscription. Keyspace notifications need a placement on every master. Other topics
+// need only one placement.
 //
-// Keyspace notifications need a placement on every master. If no master is known yet, plan creates one placement
-// without a node. When c.settle finds that placement, it requests the slot map.
+// If the slot map is not loaded yet, the masters are unknown. Keyspace notifications then get one temporary placement
+// without a node. That placement makes c.settle request the slot map.
 func (c *core) plan(sub *subscription) {
 	shards := c.slots.Shards()
 	if !sub.topic.wantsKeyEvents() || len(shards) == 0 {
@@ -238,8 +240,9 @@ func (c *core) setSlots(slots *slotmap.Map, now time.Time) {
 			c.judge(sub, now)
 			continue
 		}
-		// After a failover, shard subscriptions must move to the new master. On the old master, which is now a
-		// replica, they could miss messages: the new master forwards messages only to replicas that it already knows.
+		// After a failover, move shard subscriptions to the new master. They could miss messages if they stayed on the
+		// old master, which is now a replica. The new master forwards messages to its replicas, but may not know yet
+		// that the old master is one of them.
 		if p := sub.placements[0]; sub.topic.Kind == Shard && !sub.refused && !p.isAt(slots.Master(p.slot)) {
 			p.target = ""
 			c.check(p)
@@ -277,7 +280,7 @@ func (c *core) judge(sub *subscription, now time.Time) {
 	}
 }
 
-// interrupt marks sub as interrupted, which means that at least one node has not confirmed it.
+// interrupt marks sub as interrupted, which means that it is waiting for a confirmation from a node.
 func (c *core) interrupt(sub *subscription, now time.Time) {
 	if _, ok := c.interrupted[sub]; ok {
 		return

@@ -155,8 +155,9 @@ func TestOneCommandForEachSlot(t *testing.T) {
 	require.Contains(t, commands, "ssubscribe c")
 }
 
-// The node ends the subscription because the slot has moved. At the same time, the core sends SUNSUBSCRIBE, and the
-// node replies with a MOVED error. The core must not mistake this error for the reply to its next command.
+// The core sends SUNSUBSCRIBE just when the slot moves away. So the node first sends an unrequested "sunsubscribe",
+// which looks like the reply. The real reply follows, and is a MOVED error. The core must not mistake this error for
+// the reply to its next command.
 func TestSunsubscribeCrossesTheNoticeOfTheNode(t *testing.T) {
 	s, user := newScript(t, twoNodes(t)), newTestSubscriber()
 	s.core.subscribe(user, shardTopics("b", "c"), s.now)
@@ -206,7 +207,7 @@ func TestMessagesOfTheOldNodeAreIgnored(t *testing.T) {
 	s.accept()
 	s.reply(one, "ssubscribe b 1", "PONG", "smessage b 1")
 	s.core.setSlots(twoNodes(t).WithMoved(3300, two), s.now)
-	s.reply(one, "smessage b 2") // still from the old node; the connection to the new node is not open yet
+	s.reply(one, "smessage b 2") // a message from the old node, which keeps the subscription until the new node is connected
 	s.accept()
 	require.Equal(t, []string{"ssubscribe b", "sunsubscribe b"}, s.take(one))
 	received(user)

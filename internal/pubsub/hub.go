@@ -96,8 +96,8 @@ func (h *Hub) Close() {
 	}
 }
 
-// enter locks h.mu, passes any new slot map to the core, and returns the current time. Afterwards, call h.leave or
-// unlock h.mu.
+// enter locks h.mu and returns the current time. If there is a new slot map, enter passes it to the core. The caller
+// must release the lock, either with h.leave or directly.
 func (h *Hub) enter() (now time.Time) {
 	h.mu.Lock()
 	now = time.Now()

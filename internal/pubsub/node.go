@@ -10,8 +10,9 @@ const (
 	// pingAfter is how long a node may stay silent before the core sends it a PING.
 	pingAfter = time.Second
 
-	// suspectAfter is how long a node may take to reply before it becomes suspect. Its SUBSCRIBE and PSUBSCRIBE
-	// subscriptions then move to another node. SSUBSCRIBE subscriptions stay, because the node may only be slow.
+	// suspectAfter is how long a node may take to reply before it becomes suspect. The SUBSCRIBE and PSUBSCRIBE
+	// subscriptions of a suspect node move to another node. Its SSUBSCRIBE subscriptions stay, because they belong on
+	// the master of their slot, and this master may only be slow.
 	suspectAfter = time.Second
 
 	// minPause and maxPause limit the pause between two attempts to connect or to subscribe.
@@ -49,7 +50,7 @@ type node struct {
 	failures int       // number of connections that have failed in a row
 	retryAt  time.Time // no attempt to connect before this time
 
-	avoidUntil time.Time // After a connection failure, subscriptions to channels and patterns prefer other nodes until this time.
+	avoidUntil time.Time // end of the period after a connection failure in which SUBSCRIBE and PSUBSCRIBE prefer other nodes
 }
 
 // The method `node` returns the node at addr. It creates the node if necessary.
@@ -151,7 +152,8 @@ func (n *node) close() (placements []*placement) {
 // chooseHome chooses a new home node if the current one no longer works. The home node holds the subscriptions to
 // channels and patterns.
 //
-// Masters are preferred. A replica may be listed in the slot map although it has lost contact with the cluster.
+// It prefers masters, because the slot map may still list a replica that has lost contact with the cluster. Such a
+// replica would miss messages.
 func (c *core) chooseHome(now time.Time) {
 	if _, member := c.members[c.home]; member && c.works(c.home, now) {
 		return

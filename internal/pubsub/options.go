@@ -29,8 +29,8 @@ type Options struct {
 	// Refresh requests a new slot map, which is loaded in the background. It must not block.
 	Refresh func()
 
-	// Moved records in the slot map that the slot has moved to addr. `from` is the outdated slot map that was used to
-	// choose the wrong node.
+	// Moved records in the slot map that the slot has moved to addr. `from` is the outdated slot map, which sent the
+	// Hub to the wrong node.
 	Moved func(slot uint16, addr string, from *slotmap.Map)
 
 	// Go runs f in a goroutine. Closing the client cancels ctx and waits for the goroutine. If the client is already
@@ -75,7 +75,7 @@ func (o Options) withDefaults() Options {
 // Stats contains the counters of a Hub.
 type Stats struct {
 	Subscriptions int   // topics that are subscribed at the moment, each counted once
-	Interrupted   int   // subscribed topics that at least one node has not confirmed
+	Interrupted   int   // topics that are waiting for a node to confirm the subscription
 	Conns         int   // open connections to nodes
 	Resubscribed  int64 // how often an interrupted subscription was restored
 	Dropped       int64 // messages that were dropped because a Subscriber has read too slowly

@@ -11,14 +11,15 @@ import (
 // frameOverhead is the number of bytes that a queue counts for each frame, in addition to the length of the frame.
 const frameOverhead = 64
 
-// keepFrames is the largest capacity of queue.frames that is kept for reuse. A larger slice is released when the
-// queue becomes empty.
+// keepFrames limits the memory of an empty queue. An empty queue keeps the slice queue.frames for reuse only if its
+// capacity is at most keepFrames.
 const keepFrames = 1 << 10
 
 // A queue holds the frames (messages and replies) that a redis.PubSub has not read yet.
 //
-// A full queue drops new messages. It signals the loss by confirming the affected subscription again. This confirmation
-// always comes before the next message of that subscription.
+// A full queue drops new messages. To tell the reader about the loss, the queue later repeats the confirmation
+// ("subscribe" message) of the affected subscription. The reader always gets this confirmation before the next message
+// of that subscription.
 type queue struct {
 	limit   int           // maximum size in bytes; messages that do not fit are dropped
 	dropped *atomic.Int64 // number of messages that all queues have dropped
@@ -29,8 +30,8 @@ type queue struct {
 	head    int
 	offset  int // number of bytes of frames[head] that were read
 	size    int // size of the unread frames in bytes, with frameOverhead for each
-	// owed holds the topics whose confirmations must still be queued as soon as there is space. The value is the
-	// number of subscriptions that the confirmation will report.
+	// owed holds the topics whose confirmation is postponed until the queue has space. Each value is the subscription
+	// count that the confirmation will contain.
 	owed map[Topic]int
 
 	deadline time.Time   // deadline of Read; zero means no deadline
@@ -80,8 +81,9 @@ func (q *queue) unsubscribed(t Topic, f frame) {
 	q.reply(f)
 }
 
-// reply queues a reply or an error. Replies may fill the queue up to twice its limit; beyond that they are dropped.
-// This happens only if the redis.PubSub keeps sending commands without reading.
+// reply queues a reply or an error. Unlike a message, a reply is accepted even if the queue is full. It is dropped
+// only if the queue would exceed twice its limit. A queue grows that far only if the redis.PubSub keeps sending
+// commands without reading.
 func (q *queue) reply(f frame) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

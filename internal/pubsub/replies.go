@@ -11,14 +11,13 @@ import (
 // maxRedirects is the number of MOVED replies in a row that a subscription follows without a pause.
 const maxRedirects = 5
 
-// received processes a frame from n. It ignores frames from an earlier connection to n, which have another session
-// number.
+// received processes a frame from n. It ignores the frame if the session number belongs to an earlier connection.
 //
-// The caller must call c.settle afterwards. It is best to call c.settle only once after a batch of frames, because
-// several subscriptions can then share a command.
+// The caller must call c.settle afterwards, preferably once for a whole batch of frames. c.settle can then combine
+// several subscriptions in one command.
 //
-// Replies are matched to commands by channel and kind, not by order. The order is unreliable because a node may send
-// an unrequested "sunsubscribe" at any time, which looks just like a reply.
+// received uses the channel and the kind in a reply to find the subscription. It cannot rely on the order of replies,
+// because a node may send an unrequested "sunsubscribe" at any time, which looks just like a reply.
 func (c *core) received(n *node, session uint64, f frame, now time.Time) {
 	if n.session != session || n.state != connected {
 		return
@@ -30,7 +29,7 @@ func (c *core) received(n *node, session uint64, f frame, now time.Time) {
 	}
 	got, ok := parsePush(f)
 	if !ok || got.word == "pong" {
-		c.answered(n, now) // if the connection has no subscriptions, the reply to PING is a simple string
+		c.answered(n, now) // a reply that is not a push is "+PONG", which a connection without subscriptions gets for PING
 		return
 	}
 	if len(n.requests) > 0 && n.requests[0].word == got.word {
@@ -68,12 +67,13 @@ func (c *core) deliver(n *node, t Topic, channel string, f frame) {
 		return // the subscription has moved to another node
 	}
 	if p.master != "" && p != p.sub.placements[0] && !isKeyEvent(channel) {
-		return // a message from PUBLISH arrives from every master, so deliver only the copy from the first master
+		return // this topic is subscribed on every master, so each master sends a copy of a published message; deliver only the first master's copy
 	}
 	for _, s := range p.sub.users {
 		if !p.sub.live && !s.topics[p.sub.topic] && p.sub.told == "" {
-			// Not every master has confirmed the subscription yet. This Subscriber must not get messages before it has
-			// received either its confirmation or an error, such as one about an unavailable master.
+			// Drop the message, because this Subscriber has not received its confirmation yet: some masters have not
+			// confirmed the subscription. Messages start after the confirmation, or after an error that explains why
+			// it is missing.
 			continue
 		}
 		s.message(p.sub.topic, s.count(p.sub.topic.Kind), f)
@@ -90,11 +90,11 @@ func (c *core) confirmed(n *node, t Topic, now time.Time) {
 	c.judge(p.sub, now)
 }
 
-// ended handles a "sunsubscribe" message from n for the shard channel t.
-//
-// If the message is the reply to our SUNSUBSCRIBE, there is nothing to do. But a node also sends the message
-// unrequested, after losing the slot or after a failover. The core recognizes this case because the placement is still
-// marked as confirmed, and then subscribes again.
+// ended handles a "sunsubscribe" message from n for the shard channel t. There are two cases:
+//   - The message is the reply to our SUNSUBSCRIBE. The core has already removed the placement from n, so there is
+//     nothing to do.
+//   - The node has ended the subscription on its own, after losing the slot or after a failover. The placement is
+//     still marked as confirmed, and the core subscribes again.
 func (c *core) ended(n *node, t Topic, now time.Time) {
 	p := n.placements[t]
 	if p == nil || !p.confirmed {
@@ -107,10 +107,11 @@ func (c *core) ended(n *node, t Topic, now time.Time) {
 	c.net.refresh()
 }
 
-// failed handles an error reply from n, which belongs to the oldest request.
+// failed handles an error reply from n. The error belongs to the oldest request.
 //
-// A request is a command followed by a PING, and the error may answer either one. An error for the PING counts as a
-// PONG and ends the request. PING fails if the node is loading, if it cannot save, or if the user lacks permission.
+// Each request consists of a command and a PING, so failed must first decide which of the two has failed. An error for
+// the PING ends the request, just as a PONG would. PING can fail because the node is loading, because it cannot save,
+// or because the user lacks permission.
 func (c *core) failed(n *node, text string, now time.Time) {
 	if len(n.requests) == 0 {
 		return
@@ -118,9 +119,11 @@ func (c *core) failed(n *node, text string, now time.Time) {
 	r, reply := &n.requests[0], c.opts.Parse(text, n.addr)
 	pinged := r.word == "" || r.replied
 	if r.word == kinds[Shard].unsubscribe {
-		// Normally, an error that follows a reply to the command belongs to the PING. But PING never gets MOVED or
-		// CLUSTERDOWN, so these errors belong to SUNSUBSCRIBE. What looked like its reply was then an unrequested
-		// "sunsubscribe", which the node sent because it had lost the slot.
+		// If a "sunsubscribe" has already arrived, it was normally the reply to SUNSUBSCRIBE. So the error belongs to
+		// the PING.
+		//
+		// MOVED and CLUSTERDOWN are exceptions, because PING never gets these errors. They are the real reply to
+		// SUNSUBSCRIBE. The earlier "sunsubscribe" was not a reply: the node sent it on its own when it lost the slot.
 		pinged = r.replied && !reply.Moved && !strings.HasPrefix(text, "CLUSTERDOWN")
 	}
 	if pinged || r.failed {
@@ -183,8 +186,8 @@ func (c *core) answered(n *node, now time.Time) {
 	}
 }
 
-// refuser returns details to add to a permission error: the command, the node and the ACL user. The server's own
-// error message does not include all three. For other errors, refuser returns "".
+// refuser returns the details that are appended to a permission error: the command, the node and the ACL user. The
+// server's own message omits some of these details. For other errors, refuser returns "".
 func refuser(n *node, t Topic, reply Reply) string {
 	if !reply.Denied {
 		return ""
@@ -203,8 +206,11 @@ func (c *core) refuse(sub *subscription, text, by string) {
 	}
 }
 
-// tell sends an error to the Subscribers of sub, unless the previous error had the same text. The argument `by`, which
-// names the node, is not part of this comparison. So the same refusal from two nodes is reported only once.
+// tell sends an error to the Subscribers of sub. The argument `by` holds details such as the node: see the function
+// `refuser`.
+//
+// tell does nothing if the previous error had the same text, even if the details differ. So if two nodes refuse for
+// the same reason, the Subscribers get only one error.
 func (c *core) tell(sub *subscription, text, by string) {
 	if sub.live || sub.told == text {
 		return

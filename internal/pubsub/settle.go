@@ -48,10 +48,11 @@ func (b *commandList) add(key commandKey, p *placement) {
 	b.placements[key] = append(b.placements[key], p)
 }
 
-// settle moves each placement in c.todo to the right node. (A placement is a subscription on one node.) A move is
-// postponed until the new node is connected.
+// settle moves each placement in c.todo to the right node. (A placement is a subscription on one node.) If the new
+// node is not connected yet, the move waits until it is.
 //
-// settle unsubscribes on the old node first, so that two nodes cannot deliver the same message.
+// A move unsubscribes on the old node before it subscribes on the new node. Otherwise both nodes could deliver the
+// same message.
 func (c *core) settle(now time.Time) {
 	c.chooseHome(now)
 	// Sort the placements, because Subscribers expect confirmations in the order in which they subscribed. c.todo is

@@ -119,7 +119,7 @@ func (c *core) tidy(n *node) {
 		return
 	}
 	if n.state == connecting && len(c.topics) > 0 {
-		return // let the dial finish: if all nodes are slow to connect, the first master that connects becomes the home node
+		return // let the dial finish, because this node may still become the home node if it connects before the others
 	}
 	if n.state != disconnected {
 		c.net.disconnect(n)

@@ -45,8 +45,8 @@ func isKeyEvent(channel string) bool {
 
 // wantsKeyEvents reports whether the topic is for keyspace notifications, which need a subscription on every master.
 //
-// If the topic is a pattern, it must begin with "__key". So the result for "*" is false, although "*" matches every
-// channel.
+// A pattern counts only if it begins with "__key". For example, the pattern "*" does not count, although it also
+// matches the channels of keyspace notifications.
 func (t Topic) wantsKeyEvents() bool {
 	switch t.Kind {
 	case Channel:

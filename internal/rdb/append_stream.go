@@ -55,7 +55,7 @@ func appendGroup(dst []byte, g *stream.Group) []byte {
 //	header: number of live entries, number of deleted entries, field names of the first entry
 //	entry:  flags, ID relative to the first entry, content, item count
 //
-// The item count is the number of items in the entry, not including the count itself.
+// The item count at the end of an entry says how many items of that entry come before it.
 func blockItems(b *stream.Block) []string {
 	first, live := b.Entries[0], int(b.Live())
 	items := []string{strconv.Itoa(live), strconv.Itoa(len(b.Entries) - live), strconv.Itoa(len(first.Pairs) / 2)}

@@ -8,9 +8,10 @@ import (
 	"github.com/slotmesh/slotmesh/internal/decimal"
 )
 
-// appendHash appends the hash v to dst. If any field has a TTL, the encoding of Redis 7.4 is used. This encoding
-// begins with the earliest expiry time of all fields. Each field then stores its own expiry time as (expiry - earliest
-// + 1), or 0 if it has no TTL.
+// appendHash appends the hash v to dst. If any field has a TTL, it uses the encoding of Redis 7.4.
+//
+// That encoding begins with the earliest expiry time of all fields. Each field stores its expiry time relative to the
+// earliest one, plus 1. The value 0 is reserved for a field without a TTL.
 func appendHash(dst []byte, v Value) []byte {
 	if v.Deadlines == nil {
 		return appendStrings(append(dst, typeHash), len(v.Items)/2, v.Items)

@@ -56,8 +56,8 @@ type FileReader struct {
 	db int
 }
 
-// NewFileReader returns a reader for the file in src. It consumes no byte after the end of the file, so the caller can
-// continue with a replication stream.
+// NewFileReader returns a reader for the file in src. The reader stops exactly at the end of the RDB file. So if a
+// replication stream follows the file, the caller can read that stream from src.
 func NewFileReader(src *bufio.Reader) *FileReader {
 	f := &FileReader{Aux: map[string]string{}, in: fileInput{src: src}}
 	header := string(f.in.take(9))
@@ -163,8 +163,10 @@ func LowerVersion(p []byte) {
 	}
 }
 
-// sealPayload turns an encoded value into a DUMP payload by appending a version and a checksum. `written` is the RDB
-// version of the source server. The payload gets an older version if the encoding allows it.
+// sealPayload turns an encoded value into a DUMP payload by appending an RDB version and a checksum.
+//
+// `written` is the RDB version of the server that wrote the value. If an older version already supports the value's
+// encoding, sealPayload uses the older version, so that older servers accept the payload.
 func sealPayload(body []byte, written uint16) []byte {
 	switch typ := body[0]; {
 	case typ < typeHashListpack:

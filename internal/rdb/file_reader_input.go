@@ -32,8 +32,8 @@ func (in *fileInput) discard() {
 	in.record = in.record[:0]
 }
 
-// take reads n bytes. It reads them in pieces, because n may be huge in a damaged file. This way, take never allocates
-// much more memory than the size of the file.
+// take reads n bytes. A damaged file may contain a huge n, so take does not allocate n bytes in advance. It grows its
+// buffer piece by piece, and stops at the end of the file.
 func (in *fileInput) take(n uint64) []byte {
 	start := len(in.record)
 	for n > 0 && in.err == nil {

@@ -72,10 +72,10 @@ func (in *fileInput) skipPair() {
 }
 
 func (in *fileInput) skipStream(typ byte) {
-	in.repeat(in.skipPair) // first ID and entries of each listpack
-	in.skipLengths(3)      // length, last ID
+	in.repeat(in.skipPair) // each listpack: the ID of its first entry, and the listpack itself
+	in.skipLengths(3)      // number of entries, and the last ID (two numbers)
 	if typ >= fileStream2 {
-		in.skipLengths(5) // first ID, greatest deleted ID, entries added
+		in.skipLengths(5) // first ID and greatest deleted ID (two numbers each), and the number of entries ever added
 	}
 	in.repeat(func() { in.skipGroup(typ) })
 }
@@ -85,7 +85,7 @@ func (in *fileInput) skipGroup(typ byte) {
 	in.skipString()
 	in.skipLengths(2) // last delivered ID
 	if typ >= fileStream2 {
-		in.length() // entries read
+		in.length() // number of entries that the group has read
 	}
 	in.repeat(func() { in.take(idSize + timeSize); in.length() }) // pending entries
 	in.repeat(func() {
@@ -100,12 +100,12 @@ func (in *fileInput) skipGroup(typ byte) {
 
 // skipProducers skips the data that a stream keeps for XADD IDMP, the option that detects duplicate entries.
 func (in *fileInput) skipProducers() {
-	in.skipLengths(2) // duration, maximum size
+	in.skipLengths(2) // two settings: how long idempotency IDs are kept, and how many
 	in.repeat(func() {
 		in.skipString()
 		in.repeat(func() { in.skipString(); in.skipLengths(2) })
 	})
-	in.skipLengths(2) // IDs added, duplicates
+	in.skipLengths(2) // two counters: idempotency IDs that were added, and duplicates that were detected
 }
 
 // skipModule reads the ID of a module and its fields. A tag precedes each field, and the tag 0 ends the list.

@@ -85,8 +85,10 @@ func (r *reader) backLength(n int) {
 	}
 }
 
-// backLengthSize returns the number of bytes that encode the size n. As in Redis, the largest size that would fit in
-// two or more bytes takes one byte more than necessary. For example, 16383 would fit in two bytes, but takes three.
+// backLengthSize returns the number of bytes that are needed to store the size n. Each byte holds 7 bits.
+//
+// The limits for two or more bytes are off by one, exactly as in Redis. For example, 16383 would fit in two bytes, but
+// takes three.
 func backLengthSize(n int) uint64 {
 	switch {
 	case n < 1<<7:

@@ -8,8 +8,9 @@ const lzfRatio = 264 / 3
 //
 // The input consists of two kinds of elements:
 //   - A literal begins with a byte n < 32. The next n+1 bytes are copied to the output.
-//   - A back reference repeats bytes from earlier output. It stores the length minus 2 in 3 bits, and the distance
-//     minus 1 in 13 bits. If the 3 bits have the value 7, the next byte is added to the length.
+//   - A back reference repeats bytes from earlier output. It has a 3-bit field with the number of bytes to repeat,
+//     minus 2. If this field is 7, the next input byte is added to the number. A 13-bit field says how far back the
+//     bytes begin, minus 1.
 func decompress(src []byte, size int) (dst []byte, ok bool) {
 	dst = make([]byte, 0, size)
 	for ok = true; ok && len(src) > 0; ok = ok && len(dst) <= size {

@@ -172,7 +172,7 @@ func (r *reader) quicklist() (items []string) {
 }
 
 // quicklist2 reads a list that is stored as several nodes. Each node is either a listpack or a single large element.
-// Only a listpack may be empty.
+// An empty listpack is allowed, but an empty large element is an error.
 func (r *reader) quicklist2() (items []string) {
 	const plainNode, packedNode = 1, 2
 	for range r.count(2) {

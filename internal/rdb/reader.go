@@ -123,8 +123,10 @@ func (r *reader) bigEndian(width int) uint64 {
 	return binary.BigEndian.Uint64(b[:])
 }
 
-// count reads the number of elements that follow. Each element needs at least `size` bytes. If the remaining input is
-// too short for that many elements, the reader fails. So a corrupted number cannot cause a huge allocation.
+// count reads the number of elements that follow. `size` is the minimum number of bytes per element.
+//
+// count fails if the remaining input is too short for that many elements. This check keeps a corrupted number from
+// causing a huge allocation.
 func (r *reader) count(size int) int {
 	n := r.length()
 	if n > uint64(len(r.rest)/size) {

@@ -148,8 +148,11 @@ func poll(ctx context.Context, try func(context.Context) (done bool, why error))
 		if done {
 			return why
 		}
-		// If this attempt failed only because ctx has ended, keep the previous attempt's error, which shows the real cause.
-		// Checking ctx.Err() is not enough, because a dial may notice the deadline slightly earlier than ctx does.
+		// If this attempt failed only because ctx has ended, keep the previous attempt's error, which shows the real
+		// cause.
+		//
+		// A dial may notice the deadline slightly before ctx.Err() reports it. So check the error for DeadlineExceeded
+		// too.
 		cut := ctx.Err() != nil || errors.Is(why, context.DeadlineExceeded)
 		if !cut || last == nil {
 			last = why

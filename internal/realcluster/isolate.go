@@ -6,11 +6,11 @@ import (
 	"fmt"
 )
 
-// Isolation returns nil if Config.Isolated can be used. That option needs Linux, the program "ip", and permission
-// to create network namespaces.
+// Isolation returns nil if Config.Isolated can be used. That option needs Linux, the program "ip", and permission to
+// create network namespaces.
 //
-// The check creates a network interface in the current namespace. To leave the machine's network untouched, run the
-// process in a network namespace of its own.
+// To find out, Isolation briefly creates a network interface in the process's network namespace. If the machine's
+// network must not be touched, run the process in a separate namespace.
 func Isolation(ctx context.Context) error {
 	w, err := newNetwork(ctx)
 	if err != nil {

@@ -69,8 +69,8 @@ func (c *Cluster) configFor(n *node) string {
 		// more replicas may connect in that time.
 		"repl-diskless-sync-delay 0",
 		// Make masters ping their replicas every second instead of every 10 s, so that the replicas appear in CLUSTER
-		// SLOTS sooner. A replica is listed only when its replication offset is above 0. Without writes, only these
-		// pings increase the offset.
+		// SLOTS sooner. CLUSTER SLOTS lists a replica only when its replication offset is above 0. In a cluster
+		// without writes, the offset stays 0 until the first ping.
 		"repl-ping-replica-period 1",
 	}
 	lines = append(lines, c.cfg.TLS.portLines(n.port)...)
@@ -99,8 +99,8 @@ func (c *Cluster) run(ctx context.Context, n *node) error {
 	if err != nil {
 		return err
 	}
-	// Stop polling as soon as the server exits. Another program may have taken the port, and might accept our
-	// connection without ever answering.
+	// Stop polling as soon as the server exits. It may have exited because another program took its port. A PING to
+	// that program could wait forever for a reply.
 	polling, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {

@@ -179,8 +179,9 @@ func (c *Cluster) finish(ctx context.Context, m migration) error {
 
 // awaitEpoch waits until all live nodes know the current config epoch of n. The argument `id` is the node ID of n.
 //
-// Suppose that the next migration moves a slot from n to node B. Without this wait, B could choose a lower epoch than
-// that of n. A delayed message from n could then take the slot away from B again.
+// The wait protects the next migration. Suppose that it moves a slot from n to node B. B must then choose a higher
+// epoch than n has, because the claim with the higher epoch wins. If B did not know the epoch of n, it could choose
+// too low an epoch. A delayed message from n would then take the slot away from B again.
 func (c *Cluster) awaitEpoch(ctx context.Context, n *node, id string) error {
 	return poll(ctx, func(ctx context.Context) (done bool, why error) {
 		want, err := c.epoch(ctx, n, id)
@@ -218,8 +219,8 @@ func (c *Cluster) epoch(ctx context.Context, at *node, id string) (string, error
 
 // assignSlot tells n the new owner of the slot.
 //
-// If n is a replica, it rejects the command. This is harmless, because a replica learns the owner from other nodes.
-// Even the old owner may be a replica by now, because a master that loses its last slot becomes a replica.
+// A replica rejects the command. assignSlot ignores this error, because a replica learns the owner from other nodes.
+// The error can also come from the old owner: a master becomes a replica when it loses its last slot.
 func (c *Cluster) assignSlot(ctx context.Context, n *node, slot uint16, id string) error {
 	err := c.setSlot(ctx, n, slot, "NODE", id)
 	if err != nil && strings.Contains(err.Error(), "SETSLOT only with ") {
@@ -231,7 +232,7 @@ func (c *Cluster) assignSlot(ctx context.Context, n *node, slot uint16, id strin
 // AbortMigration cancels a migration, so the slot stays with its owner. Only live nodes are updated.
 //
 // If the target already has keys in the slot, AbortMigration fails and changes nothing, because those keys would
-// become unreachable. They were either migrated, or created by clients after an ASK.
+// become unreachable. The target gets such keys from MoveKeys, and from clients that write after an ASK.
 func (c *Cluster) AbortMigration(ctx context.Context, slot uint16) error {
 	m, err := c.migration(slot)
 	if err == nil {

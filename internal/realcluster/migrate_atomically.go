@@ -69,8 +69,8 @@ func (c *Cluster) migrateAtomically(ctx context.Context, addr string, slots []ui
 	return c.awaitEpoch(ctx, to, id)
 }
 
-// awaitJobs waits until all atomic migrations on the node n have succeeded. A failed migration job does not end the
-// wait, because Redis retries it. The argument `status` is the command that lists the jobs.
+// awaitJobs waits until all atomic migration jobs on the node n have succeeded. If a job has failed, awaitJobs keeps
+// waiting, because Redis retries the job. The argument `status` is the command that lists the jobs.
 func (c *Cluster) awaitJobs(ctx context.Context, n *node, status []any) error {
 	return poll(ctx, func(ctx context.Context) (done bool, why error) {
 		reply, err := c.call(ctx, n, status...)

@@ -50,8 +50,9 @@ func newNetwork(ctx context.Context) (*network, error) {
 
 // connect creates the link to the new namespace.
 //
-// It also adds a permanent ARP entry for the link's end in the new namespace. So the kernel keeps sending packets even
-// if that end does not answer, just as it would if the node were behind a router.
+// It also adds a permanent ARP entry for the far end of the link. Without this entry, the kernel would notice that a
+// cut link gives no ARP replies, and would stop sending. With the entry, packets are lost silently, as if a router had
+// failed.
 func (w *network) connect(ctx context.Context, namespace string) error {
 	const mac = "02:00:00:00:00:02"
 	for _, step := range []struct {

@@ -21,8 +21,8 @@ const (
 // reservePort finds a free port whose cluster bus port is free too. Other test clusters avoid the port until the
 // reservation is closed, even while the node is down.
 //
-// The reservation is only a UDP socket with the same port number. So an unrelated program may still take the TCP port
-// or the bus port before the server starts. The caller must then try again.
+// The reservation is a UDP socket with the same port number, so it does not block TCP. An unrelated program may still
+// take the port or the bus port before the server starts. The caller must then reserve another port.
 func reservePort() (port int, reservation io.Closer, err error) {
 	for range 1000 {
 		port = minPort + rand.IntN(maxPort-minPort)

@@ -216,9 +216,9 @@ func TestFailedNewLeavesNothing(t *testing.T) {
 	require.ErrorContains(t, err, "no-such-directive", "the error shows the log")
 	requireEmpty()
 
-	// The test needs New to time out while the master reports cluster_state:fail. A new master stays in that state for
-	// at least two seconds. On a busy machine, New may time out before the server has even started, so retry with
-	// longer timeouts.
+	// New must time out after the server has started, but while it still reports cluster_state:fail. A new master
+	// stays in that state for at least two seconds. On a busy machine, the server may start too late for a short
+	// timeout. So repeat with longer timeouts until the error mentions that state.
 	for limit := 500 * time.Millisecond; err == nil || !strings.Contains(err.Error(), "cluster_state:fail"); limit += 500 * time.Millisecond {
 		ctx, cancel := context.WithTimeout(t.Context(), limit)
 		_, err = New(ctx, Config{Masters: 1})
@@ -241,9 +241,9 @@ func TestLaunchTriesAnotherPort(t *testing.T) {
 			require.NoError(t, c.prepareNode(n))
 			// Occupy the port with a server that accepts connections but never replies.
 			//
-			// Listen may need several attempts. prepareNode has briefly opened a socket on the port to check that it
-			// is free. If a parallel test forked at that moment, the child process keeps that socket open until it
-			// calls exec.
+			// Retry Listen, because the port may still be in use for a moment. prepareNode has just opened and closed
+			// a socket on this port. If a parallel test started a process at that moment, the child holds a copy of
+			// the socket until it calls exec.
 			var otherServer net.Listener
 			err = poll(testContext(t), func(context.Context) (done bool, why error) {
 				otherServer, why = net.Listen("tcp", loopback(n.port+offset))

@@ -21,8 +21,8 @@ var selfConnection = sync.OnceValue(func() connection {
 	if err != nil {
 		panic(err)
 	}
-	// Bind the client socket explicitly, so that the kernel does not use its port as the source port of other
-	// connections. If a dial to RefusedAddr got that source port, it would connect to itself instead of being refused.
+	// Bind the client socket explicitly, which reserves its port. Without this, the kernel could reuse the port as the
+	// source port of a dial to RefusedAddr. That dial would then connect to itself instead of being refused.
 	bound := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(localhost)}}
 	client, err := bound.Dial("tcp", server.Addr().String())
 	if err != nil {

@@ -60,12 +60,13 @@ func ServerVersion(tb testing.TB) Version {
 	return v
 }
 
-// RequireAtLeast skips the test unless the server has one of the given versions, or a newer version of the same
-// product:
+// RequireAtLeast skips the test if the server is too old. Each argument gives the minimum version for one product,
+// Redis or Valkey. If the server's product is not listed, the test is skipped too.
 //
 //	realcluster.RequireAtLeast(t, realcluster.Valkey(9, 0), realcluster.Redis(8, 4))
 //
-// SLOTMESH_REDIS does not turn this skip into a failure. If there is no server at all, [Require] applies.
+// The test is skipped even if SLOTMESH_REDIS is "require". If there is no server at all, RequireAtLeast behaves like
+// [Require].
 func RequireAtLeast(tb testing.TB, oldest ...Version) {
 	tb.Helper()
 	v := ServerVersion(tb)

@@ -30,9 +30,9 @@ type Denial struct {
 
 // Check decides whether the user may run the command in args. The spec must come from command.Find.
 //
-// The command is allowed if at least one of the user's selectors (sets of rules) allows it. If all selectors deny it,
-// Check returns the Denial of the selector that passed the most checks. The command is checked first, then its keys,
-// then its channels.
+// A user has one or more selectors (sets of rules). The command is allowed if any selector allows it. Each selector
+// checks the command first, then the keys, then the channels. If all selectors deny the command, Check returns the
+// Denial of the selector that got furthest in these checks.
 func (u *User) Check(spec *command.Spec, args [][]byte) Denial {
 	denial, passed := u.check(spec, args)
 	for i := 0; i < len(u.Selectors) && denial.Reason != Allowed; i++ {
@@ -75,8 +75,10 @@ func channels(name string, args [][]byte) [][]byte {
 	return nil
 }
 
-// MayUseChannel reports whether the user may publish and subscribe to a channel. A PSUBSCRIBE pattern is allowed only
-// if a rule has exactly the same pattern, or if the user may use all channels.
+// MayUseChannel reports whether the user may publish and subscribe to a channel.
+//
+// If isPattern is true, `channel` is a PSUBSCRIBE pattern. The user then needs either a rule with exactly the same
+// pattern, or permission for all channels.
 func (u *User) MayUseChannel(channel []byte, isPattern bool) bool {
 	allows := func(s Selector) bool { return s.allowsChannel(channel, isPattern) }
 	return allows(u.Selector) || slices.ContainsFunc(u.Selectors, allows)
