@@ -18,8 +18,9 @@ import (
 func (c *Client) Monitor(ctx context.Context, ch chan string) *redis.MonitorCmd {
 	m, err := c.newMonitor(ctx)
 	if err != nil {
-		// go-redis exports no constructor for MonitorCmd, so call facade.Monitor to get a command that can carry the
-		// error. Nothing is sent to a node, because the router rejects MONITOR.
+		// The error must be returned in a MonitorCmd, but go-redis exports no constructor for that type. So call
+		// facade.Monitor only to create the command. This call sends nothing to a node, because the router rejects
+		// MONITOR.
 		cmd := c.facade.Monitor(ctx, ch)
 		cmd.SetErr(err)
 		return cmd
@@ -53,8 +54,9 @@ func (c *Client) newMonitor(ctx context.Context) (*monitor, error) {
 
 // A monitor holds the go-redis client and the connection for one MONITOR command.
 //
-// The go-redis pool does not expect MONITOR output, and tries to close the connection when the first lines arrive.
-// The monitor prevents this and closes the connection itself later.
+// When the first lines of MONITOR output arrive, the go-redis pool sees unexpected data and tries to close the
+// connection. To keep the connection open, the monitor wraps it in a keptConn, which ignores Close. The connection is
+// really closed in monitor.Close.
 type monitor struct {
 	client *redis.Client
 

@@ -214,8 +214,8 @@ func (c *Client) setUpNodeConn(ctx context.Context, conn *redis.Conn, role nodeR
 	err := c.router.CheckNode(ctx, role.addr, conn)
 	if c.opts.OnConnect != nil && (err == nil || redis.IsAuthError(err)) {
 		if err = c.opts.OnConnect(ctx, conn); err == nil {
-			// Check again that the node belongs to the cluster. The application may authenticate in OnConnect. In that
-			// case, the server has refused the first check, because the connection was not authenticated yet.
+			// Check the node's cluster membership a second time. If the application authenticates in OnConnect, the
+			// first check ran without authentication, and the server refused it.
 			err = c.router.CheckNode(ctx, role.addr, conn)
 		}
 	}

@@ -43,8 +43,8 @@ type Options struct {
 	// not support the number, all connections fail.
 	DB int
 
-	// NewClusterAfter applies when a new cluster replaces the old one at the same addresses. The client waits this
-	// long before it sends commands to the new cluster. Defaults to 10 s. -1: never switch.
+	// NewClusterAfter is how long the client waits before it switches to a new cluster that has replaced the old one
+	// at the same addresses. Until then, it sends no commands to the new cluster. Defaults to 10 s. -1: never switch.
 	//
 	// The client switches only if two conditions hold for the whole wait:
 	//   - More than half of Addrs belong to the new cluster.
@@ -101,14 +101,16 @@ type Options struct {
 	TLSConfig *tls.Config
 	// Dialer replaces the default dialer. The default dialer applies TLSConfig and DialTimeout.
 	//
-	// A connection's Write method must return the true number of bytes sent. If it returns 0 and an error, the
-	// client may resend the commands of that Write.
+	// The Write method of the returned connection must report exactly how many bytes it has sent, even after an error.
+	// If Write reports 0 bytes, the client assumes that the node has received nothing, and may send the same commands
+	// again.
 	Dialer func(ctx context.Context, network, addr string) (net.Conn, error)
-	// Translate maps a node's address in the slot map to the address to dial. Use it for a cluster behind NAT or forwarded
-	// ports. Translate is not called for seeds. It must be safe for concurrent use.
+	// Translate maps a node's address in the slot map to the address to dial. Use it for a cluster behind NAT or
+	// forwarded ports. Translate is not called for seeds. It must be safe for concurrent use.
 	//
-	// By default, only loopback addresses are translated, and only if the seeds are not on loopback. For example, if the
-	// seed is db:7000 and a node reports 127.0.0.1:7001, the client tries db:7001 first.
+	// By default, the client dials the addresses as they are, with one exception: if the seeds are on another machine
+	// and a node reports a loopback address, the client first tries the host of a seed. For example, if the seed is
+	// db:7000 and a node reports 127.0.0.1:7001, the client tries db:7001 first.
 	Translate func(addr string) string
 
 	// DialTimeout limits the time to open a connection. Defaults to 2 s. -1: no limit.
@@ -117,8 +119,8 @@ type Options struct {
 	// the client closes the connection. The limit applies to all commands, even if the context has no deadline.
 	// A blocking command such as BLPOP gets ReadTimeout plus its own timeout. Defaults to 5 s. -1: no limit.
 	ReadTimeout time.Duration
-	// WriteTimeout limits each write to a connection. A write may exceed this limit by up to 50 %. Defaults to
-	// ReadTimeout. -1: no limit.
+	// WriteTimeout limits how long each write to a connection may take. The limit is not exact: a blocked write may
+	// fail up to 50 % later. Defaults to ReadTimeout. -1: no limit.
 	WriteTimeout time.Duration
 
 	// ReadFrom selects the nodes of a shard that execute reads. WithReadFrom
@@ -129,8 +131,8 @@ type Options struct {
 	// Default: 0, only the fastest node receives reads. Other ReadFrom modes ignore this option.
 	RouteByLatencyTolerance time.Duration
 	// Hedge enables hedged reads. When the reply to a read is late, the client sends the same read to a second node of
-	// the shard and uses the first reply. A reply is late if it takes longer than 95% of the node's replies.
-	// A read is hedged only if ReadFrom or WithReadFrom allows it to run on a replica.
+	// the shard, and uses whichever reply arrives first. A reply counts as late once the wait exceeds the node's 95th
+	// percentile latency. A read is hedged only if ReadFrom or WithReadFrom allows it to run on a replica.
 	//
 	// The value is the maximum fraction of reads to hedge, from 0 to 1. A good value is 0.05. Default: 0, no hedging.
 	Hedge float64

@@ -10,19 +10,20 @@ import (
 
 // Limits caps the number of calls that wait for nodes, and the size of replies.
 type Limits struct {
-	// Waiting is the maximum number of calls that may wait for unavailable nodes. Further calls fail at once with
+	// Waiting is the maximum number of calls that may wait for unavailable nodes. Further calls fail immediately with
 	// ErrCircuitOpen. Defaults to 10,000. -1: no limit at all.
 	//
-	// To keep one failed node from blocking all callers, the limit is stricter when a node is down or has been suspect for
-	// over a second:
-	//   - At first, the limit is half of the calls in progress, but at least 16.
-	//   - After a call has been rejected, the limit is an eighth of the calls in progress, but at least 4.
+	// A stricter limit keeps one failed node from blocking all callers. It applies when a node is down, or has been
+	// suspect for over a second:
+	//   - At first, half of the client's running calls may wait, or 16 calls if that is more.
+	//   - Once a call has been rejected, an eighth of the running calls may wait, or 4 calls if that is more.
 	Waiting int
-	// InFlight is the maximum number of calls that may wait for replies on one connection. Cancelled calls are
-	// included. Further calls are sent later. Defaults to 1,000,000. -1: no limit.
+	// InFlight is the maximum number of calls that may wait for replies on one connection. A cancelled call still
+	// counts until its reply arrives. When the limit is reached, new calls wait before they are sent. Defaults to
+	// 1,000,000. -1: no limit.
 	InFlight int
-	// InFlightBytes limits the total size of the unanswered requests on one connection. A single call may exceed this
-	// limit. Defaults to 512 MiB. -1: no limit.
+	// InFlightBytes limits the total size of the unanswered requests on one connection. A call that is larger than the
+	// limit by itself can still be sent. Defaults to 512 MiB. -1: no limit.
 	InFlightBytes int
 	// Blocked is the maximum number of calls such as BLPOP that may block on one node. Each of them needs a connection.
 	// Further calls fail at once with ErrTooManyBlocked. Defaults to 1,000. -1: no limit.
@@ -66,6 +67,6 @@ func (l Limits) applyTo(o *routing.Options) {
 	o.MaxBulkBytes = max(0, cmp.Or(l.BulkBytes, 512<<20))
 	o.MaxReplyBytes = max(0, cmp.Or(l.ReplyBytes, min(2<<30, math.MaxInt)))
 	if o.MaxBlocked = l.Blocked; l.Blocked < 0 {
-		o.MaxBlocked = math.MaxInt // unlike the other limits, MaxBlocked treats 0 as "default", not as "no limit"
+		o.MaxBlocked = math.MaxInt // for MaxBlocked, 0 would select the default, so express "no limit" as a huge number
 	}
 }

@@ -15,9 +15,9 @@ import (
 type Retry struct {
 	// MaxRedirects limits how many MOVED and ASK redirections one command follows. Defaults to 5. -1: follow none.
 	//
-	// Only redirections to nodes that the command has not tried yet count towards this limit. A loop, such as A -> B
-	// -> A -> B, is ended by the retry limits instead: once the command has followed MaxRedirects redirections of any
-	// kind, each further step in the loop counts as a retry.
+	// A redirection counts towards this limit only if it leads to a node that the command has not tried yet. So a loop
+	// such as A -> B -> A -> B does not reach the limit. The retry limits end such a loop: after the first
+	// MaxRedirects steps, each further step counts as a retry.
 	MaxRedirects int
 	// MaxRetries is the maximum number of retries of one command. By default, only the deadline or MaxWait limits the
 	// retries. -1: no retries.
@@ -30,7 +30,8 @@ type Retry struct {
 	MinBackoff time.Duration
 	// MaxBackoff is the maximum pause before a retry. Defaults to 512 ms. -1: no pauses.
 	//
-	// There is one exception if MaxRetries is not set: after 16 retries, the client always pauses for at least 10 ms.
+	// If MaxRetries is not set, every pause after the 16th retry lasts at least 10 ms, even if MaxBackoff is shorter
+	// or -1.
 	MaxBackoff time.Duration
 	// Budget limits how many retries per second the whole client sends to each node. This keeps retries from
 	// overloading a node that already has problems. Defaults to 2,000. -1: no limit.
@@ -38,19 +39,21 @@ type Retry struct {
 	// If a call retries several commands together, they count as one retry. When the budget is used up, a retry
 	// waits for its turn. If the wait would be longer than 2 s, the command fails.
 	Budget int
-	// MaxWait limits how long a call without a deadline keeps retrying. The time starts when the first attempt
-	// fails. A running attempt is not interrupted. Use WithMaxWait to set another limit for individual calls.
+	// MaxWait limits how long a call without a deadline keeps retrying. The time starts when the first attempt fails.
+	// A running attempt is not interrupted. Use WithMaxWait to set another limit for individual calls.
 	//
-	// Defaults to 4 s, or to no limit if MaxRetries is set. -1: no limit. Note that 4 s is too short to wait for a
-	// failover if Redis uses its default cluster-node-timeout of 15 s.
+	// Defaults to 4 s, or to no limit if MaxRetries is set. -1: no limit.
+	//
+	// Raise MaxWait if calls should wait for a failover. With Redis's default cluster-node-timeout of 15 s, a failover
+	// takes much longer than 4 s.
 	MaxWait time.Duration
 }
 
-// WithMaxWait returns a context that limits the retry time of each call to d. If d is 0, there are no retries.
-// If d is -1, there is no limit. The limit overrides Retry.MaxWait, and applies even if ctx has a later deadline.
+// WithMaxWait returns a context that limits the retry time of each call to d. If d is 0, there are no retries. If d is
+// -1, there is no limit. The limit overrides Retry.MaxWait, and applies even if ctx has a later deadline.
 //
-// Unlike a deadline, this limit never interrupts a running attempt. That matters for writes, because the outcome of an
-// interrupted write is unknown.
+// Unlike a deadline, this limit never interrupts a running attempt. This makes it the better choice for writes: when a
+// deadline interrupts a write, the caller cannot know whether the write was executed.
 func WithMaxWait(ctx context.Context, d time.Duration) context.Context {
 	return routing.WithMaxWait(ctx, d)
 }
@@ -67,12 +70,14 @@ type Breaker struct {
 	// replies, such as LOADING or BUSY, do not count as failures. A cancelled or expired context does not count either.
 	// Defaults to 3. -1: the node is never marked as down, so each command tries to connect.
 	Failures int
-	// SuspectAfter is how long a node has to answer a probe before it is marked as suspect. Defaults to 300 ms. -1: never.
+	// SuspectAfter is how long a node has to answer a probe before it is marked as suspect. Defaults to 300 ms. -1:
+	// never.
 	//
-	// A probe is a test request on a separate connection. The client sends one when a reply or a dial takes over 100 ms.
+	// A probe is a test request on a separate connection. The client sends a probe when a reply or a dial takes over
+	// 100 ms.
 	//
-	// A suspect node may just be slow, so commands that were already sent keep waiting for their replies. They stop
-	// waiting if the slot map shows that another node has taken over.
+	// Marking a node as suspect does not fail the commands that were already sent to it, because the node may just be
+	// slow. These commands keep waiting for their replies, unless the slot map shows that another node has taken over.
 	SuspectAfter time.Duration
 }
 

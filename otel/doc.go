@@ -14,8 +14,8 @@
 //
 // # Spans
 //
-// Each command, pipeline and dial has one client span, which includes all redirects and retries.
-// The spans follow version 1.43.0 of the semantic conventions for Redis, which are still in development:
+// Each command, pipeline and dial has one client span, which includes all redirects and retries. The spans follow
+// version 1.43.0 of OpenTelemetry's semantic conventions for Redis. These conventions are still in development.
 //
 //   - The span name equals db.operation.name. For a command, it is the command name, such as "get".
 //     A pipeline of only GETs is named "PIPELINE get", and a mixed one "PIPELINE". Likewise, a
@@ -23,8 +23,8 @@
 //   - db.system.name is redis. db.operation.batch.size is the number of commands in a pipeline or
 //     transaction, if there are several.
 //   - A dial has the address of the node in server.address and server.port.
-//   - Background dials, which probe an unavailable node or load the slot map, have no span. While a
-//     node is unreachable, these dials fail up to twice per second.
+//   - Background dials, which probe an unavailable node or load the slot map, have no span.
+//     Otherwise an unreachable node would cause up to two failed spans per second.
 //   - A failed call has an error.type. If the server answered with an error, this is its code, such as
 //     WRONGTYPE, and db.response.status_code is the same. Otherwise it is one of canceled, timeout,
 //     closed, circuit_open, too_many_redirects, uncovered, no_replica, unsupported,
@@ -37,9 +37,11 @@
 //     network.peer.port. The span of a successful call does not tell which node answered.
 //   - For a *batch.PartialError there are slotmesh.keys.failed and slotmesh.keys.total.
 //
-// Arguments of commands are recorded only with TracingOptions.QueryText. The texts of errors are
-// recorded only for dials, because other errors may quote arguments. A function in package batch
-// creates one span for each round of requests. Most calls need only one round.
+// Spans contain the arguments of commands only if TracingOptions.QueryText is set. They never contain the error text
+// of a command, because that text may quote arguments. The error text of a dial is recorded.
+//
+// A function in package batch usually sends all its requests together and creates one span. If it sends them in
+// several rounds, it creates one span per round.
 //
 // # Metrics
 //
@@ -74,8 +76,8 @@
 //	slotmesh.cache.memory         their memory, in bytes
 //	slotmesh.cache.age            their average age, in seconds
 //
-// Metrics of each node, by server.address, server.port and slotmesh.role. The role is master, or
-// replica for the connections that are used to read from a replica:
+// Metrics of each node, by server.address, server.port and slotmesh.role. The role is "replica" for connections that
+// are used to read from a replica, and "master" for all others:
 //
 //	slotmesh.node.in_flight       calls that wait for replies of the node
 //	slotmesh.node.connections     open connections
@@ -87,10 +89,12 @@
 //	slotmesh.node.breaker         the same for slotmesh.breaker: closed, open, half-open
 //	slotmesh.node.latency         in seconds, by slotmesh.quantile: 0.5, 0.95, 0.99
 //
-// The client measures the latency of one in 16 round trips. The quantiles are reset whenever any
-// metric reader collects them. Without the reset, they would soon stop changing. A node's latency is
-// reported only if there is a new measurement. The metric is not a histogram, because OpenTelemetry
-// has no observable histograms.
+// For slotmesh.node.latency, the client measures one in 16 round trips. The quantiles cover only the time since the
+// last collection by any metric reader, because quantiles over the client's whole lifetime would hardly change. If a
+// node has no measurement in that time, its latency is not reported.
+//
+// The latency is reported as quantiles instead of a histogram, because OpenTelemetry cannot read a histogram from a
+// callback.
 //
 // # Events
 //

@@ -23,8 +23,8 @@ type durations struct {
 	cached atomic.Pointer[map[call][]metric.RecordOption]
 }
 
-// A call identifies one series of db.client.operation.duration. Each combination of command and error has its
-// own series.
+// A call is the key of one time series of db.client.operation.duration. Calls with the same command name and the same
+// error share a series.
 type call struct {
 	kind string // PIPELINE, MULTI, or "" for a single command
 	name string // name of the commands; "" if they have different names
@@ -32,8 +32,9 @@ type call struct {
 	code string // db.response.status_code
 }
 
-// maxCachedCalls limits the number of time series. Without a limit, a program that sends arbitrary command names
-// could create any number of them. Beyond the limit, new kinds of calls are recorded without a command name.
+// maxCachedCalls limits the number of time series of db.client.operation.duration. Each command name gets its own
+// series, so a program that sends arbitrary names could otherwise create any number of series. Once the limit is
+// reached, a call that would need a new series is recorded without its command name.
 const maxCachedCalls = 2000
 
 var _ redis.Hook = (*durations)(nil)

@@ -37,8 +37,8 @@ var namedErrors = []struct {
 	{redis.TxFailedErr, "transaction_failed"},
 }
 
-// connectionErrors maps connection errors to values of error.type. errorType uses this table only if the error is not
-// in namedErrors, is not an error reply, and is not a timeout.
+// connectionErrors maps connection errors to values of error.type. errorType tries this table last, after it has
+// checked for namedErrors, error replies and timeouts.
 var connectionErrors = []struct {
 	err  error
 	name string

@@ -34,7 +34,7 @@ func newHarness(t *testing.T, change ...func(*harness, *slotmesh.Options)) *harn
 	s.Cluster = clustertest.Start(t, clustertest.Config{Replicas: 1, InMemory: true})
 	s.traces = sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(s.spans))
 	s.meters = sdkmetric.NewMeterProvider(sdkmetric.WithReader(s.reader))
-	// With a single seed address, no other dial can still be running when New returns.
+	// Use only one seed. With several seeds, some dials could still be running when New returns.
 	o := slotmesh.Options{Addrs: s.Masters()[:1], Dialer: s.Dialer, RefreshInterval: -1}
 	for _, f := range change {
 		f(s, &o)

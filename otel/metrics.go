@@ -21,8 +21,8 @@ type MetricsOptions struct {
 	// Attributes are added to every measurement. Use them if a process has several clients.
 	// Defaults to none.
 	Attributes []attribute.KeyValue
-	// HotSlots adds the metric slotmesh.slot.share for the busiest slots. Over time, every slot may
-	// be among the busiest, so there can be up to 16,384 series. Off by default.
+	// HotSlots adds the metric slotmesh.slot.share, which has one time series for each of the busiest slots. The
+	// busiest slots can change over time, so the metric can create up to 16,384 series, one per slot. Off by default.
 	HotSlots bool
 	// NoDurations disables the metric db.client.operation.duration. This saves about half a microsecond per call.
 	// By default the metric is enabled.

@@ -249,7 +249,8 @@ func TestDurationsAllocateNothing(t *testing.T) {
 	}
 }
 
-// A collection after the client was closed must not fail.
+// After Unregister, no more metrics are recorded. The test also checks that metrics can still be collected if the
+// client is closed without Unregister.
 func TestUnregisterStopsMeasurement(t *testing.T) {
 	s := newHarness(t)
 	m := s.instrumentMetrics(MetricsOptions{})

@@ -28,7 +28,8 @@ type TracingOptions struct {
 	// Roots enables tracing for calls that have no parent span. Each such call begins a new trace, if the sampler
 	// selects it. By default, these calls are not traced and cause no extra allocations.
 	//
-	// Roots does not affect dials. A dial always begins a new trace, because it does not belong to a single call.
+	// The span of a dial always begins a new trace, whether Roots is set or not. It has no parent because many calls
+	// share the new connection.
 	Roots bool
 	// QueryText returns the value of db.query.text for a command. You can use FullText, or write a
 	// function that leaves out secrets. By default the attribute is not recorded.

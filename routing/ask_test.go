@@ -49,8 +49,9 @@ func TestAskingPrecedesEachCommandOfAPipeline(t *testing.T) {
 	require.EqualValues(t, 1, b.Val())
 }
 
-// Node 0 replies with ASK, but the node that it names is unreachable. So each retry goes back to node 0 and gets the
-// same ASK. The repeated redirections must not count towards MaxRedirects: the call must end because of MaxRetries.
+// Node 0 redirects the command to node 1 with ASK, but node 1 is unreachable. Each retry starts again at node 0 and
+// gets the same ASK. These repeated redirections must not count towards MaxRedirects. The call must fail only when it
+// reaches MaxRetries, and its error must name node 1.
 func TestAskToUnreachableNodeReportsThatNode(t *testing.T) {
 	cluster := newCluster(t, 2)
 	opts := cluster.options()

@@ -45,8 +45,8 @@ type CacheStats struct {
 	Evictions     int64 // entries removed because the cache was full
 	Drops         int64 // entries removed because a connection closed, a slot moved or a node deleted all its keys
 	Refusals      int64 // times a node rejected CLIENT TRACKING; reads from such a node are not cached
-	// Entries is the current number of entries. The count can lag: by up to 1 s after an entry is dropped, and by up to
-	// 10 s after an entry expires.
+	// Entries is the current number of entries. An entry that is no longer valid can still be counted for a while: for
+	// up to 1 s if it was dropped (see Drops), and for up to 10 s if it has expired.
 	Entries int64
 	Bytes   int64         // memory used by the current entries
 	MeanAge time.Duration // average age of the current entries
@@ -130,8 +130,8 @@ func (r *Router) noteCacheRead(read CacheRead) {
 
 // Invalidate removes the cache entries that cmds may have changed. It does nothing if the client-side cache is off.
 //
-// Call it after sending commands that bypass this Router. Without this call, reads can return old values until the
-// node's invalidation message arrives.
+// Call it after you have sent cmds without using this Router, for example on a separate connection. Otherwise the
+// cache can return old values until the node's invalidation message arrives.
 func (r *Router) Invalidate(cmds ...redis.Cmder) {
 	if r.cache != nil {
 		r.invalidate(AnySlot, cmds...)
@@ -144,8 +144,9 @@ func (r *Router) invalidate(slot int, cmds ...redis.Cmder) {
 	}
 }
 
-// updateCache updates the cache after an exchange has finished or failed. It stores the replies that were fetched
-// after cache misses, and removes entries that the exchange may have made stale.
+// updateCache updates the cache after an exchange has finished or failed. If the exchange fetched replies for cache
+// misses, updateCache stores these replies. If the exchange contained writes, updateCache removes the entries of the
+// written keys.
 func (r *Router) updateCache(e *exchange) {
 	switch all := e.round.(type) {
 	case *missRound:

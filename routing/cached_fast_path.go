@@ -13,8 +13,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
-// missReply is the index of the read's reply when the fast path handles a cache miss. The fast path sends two
-// commands: first PTTL for the key (index 0), then the read (index 1).
+// When the fast path handles a cache miss, it sends two commands: PTTL for the key, and then the read itself.
+// missReply is the index of the second reply, which answers the read.
 const missReply = 1
 
 // fetchFast handles a cache miss on the fast path (see fastCall). It sends cmd to the master and stores the reply in
@@ -66,8 +66,8 @@ func (r *Router) submitMiss(ctx context.Context, cmd redis.Cmder, view *cache.Vi
 	if here.Fast.Add(1)%sampled == 0 {
 		f.begun = time.Now()
 	}
-	// Give up if the slot map has changed since f was routed. Otherwise we could cache a reply from the slot's former
-	// master: see sendMisses.
+	// Do not submit cmd if the slot map has changed since routeMiss chose the node. The slot may have moved, and a
+	// reply from its former master must not be cached. See sendMisses for the reason.
 	if err != nil || f.snap != r.snapshot.Load() || !r.admits(ctx) || r.ended(ctx) != nil || f.conn.Submit(x) != nil {
 		here.Fast.Add(-1)
 		view.Finish(x)

@@ -17,8 +17,8 @@ func (r *Router) openCache(ctx context.Context, v *cache.View) bool {
 	return r.mayHit(ctx) && v.Open(ctx, r.cache, r.acceptsReplicas(ctx))
 }
 
-// mayHit reports whether a call may be answered from the cache. If ctx is nil or has ended, or if the router is
-// closing, the cache must not hide the error that the call would get.
+// mayHit reports whether a call may be answered from the cache. It returns false if ctx is nil or has ended, or if the
+// router is closing. Such a call must fail with an error, even if its reply is in the cache.
 func (r *Router) mayHit(ctx context.Context) bool {
 	return ctx != nil && !r.closing.Load() && ctx.Err() == nil
 }
@@ -57,8 +57,8 @@ func (r *Router) processCached(ctx context.Context, cmd redis.Cmder) (err error,
 	return r.follow(ctx, cmd, getInfo, &view, verdict)
 }
 
-// readCached is the general case of processCached. It handles every command except a GET in a *redis.StringCmd, for
-// which processCached has a shortcut.
+// readCached does the work of processCached for all commands except a plain GET. processCached handles a plain GET
+// itself, with faster code.
 func (r *Router) readCached(ctx context.Context, cmd redis.Cmder) (err error, done bool) {
 	var view cache.View
 	args := cmd.Args()
@@ -94,10 +94,11 @@ func (r *Router) follow(ctx context.Context, cmd redis.Cmder, info *command.Info
 	return nil, false
 }
 
-// fetch handles a cache miss, and reads from a node if necessary.
+// fetch handles a cache miss. It reads the reply from a node, or waits for another caller that is already reading the
+// same reply.
 //
-// It does not handle an MGET with keys in several slots, and returns done == false instead. The caller splits
-// that MGET by slot, and each part uses the cache separately.
+// If cmd is an MGET with keys in several slots, fetch does nothing and returns done == false. The caller then splits
+// the MGET by slot, and each part uses the cache separately.
 func (r *Router) fetch(ctx context.Context, cmd redis.Cmder, info *command.Info, view *cache.View) (err error, done bool) {
 	args := cmd.Args()
 	slot, err := command.KeySlot(args[1])

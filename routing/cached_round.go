@@ -13,8 +13,8 @@ import (
 // Only the first attempt of a request uses the cache. Retries and redirections, including ASK, use connections
 // without CLIENT TRACKING, so their replies are not cached.
 
-// cachedReads is the state of a call that uses the cache. The embedded field Reads has one element for each request of
-// the call, in the same order.
+// cachedReads is the state of a call that uses the cache. Its field Reads, which comes from cache.Call, has one
+// element for each request of the call: Reads[i] belongs to request i.
 type cachedReads struct {
 	cache.Call
 	op             string
@@ -124,9 +124,11 @@ func tracks(s *placement.Snapshot, slot int) bool {
 // sendMisses sends the requests that the cache could not answer. Cacheable and uncacheable requests are sent at the
 // same time. It appends the failed ops to the given slice and returns the result.
 func (r *Router) sendMisses(ctx context.Context, c *call, failed []*Op) []*Op {
-	// Load the current slot map again, in case a slot moved just before the cache entries were reserved. With the old
-	// map, we could cache a reply from the slot's former master. Nothing would invalidate that reply, because the
-	// cache has already dropped the entries of the moved slot.
+	// Route the requests with the latest slot map, because a slot may have moved since the call began.
+	//
+	// The cache drops a slot's entries only once, when the slot moves. An entry that was reserved just after the move
+	// is not dropped. If its reply came from the slot's former master, the entry would go stale, because that master
+	// sends no more invalidations for the slot.
 	snap := r.snapshot.Load()
 	if len(failed) == 0 {
 		c.snap = snap

@@ -10,8 +10,9 @@ import (
 
 // A call holds the state of one call to Process, ProcessPipeline, Run or RunMany.
 //
-// Most calls have only one command, so the struct itself has room for one command and one exchange. This keeps the
-// data in few CPU cache lines. Each cache line costs about 50 ns when the goroutine moves to another CPU core.
+// Most calls have only one command, so the struct stores one command and one exchange inline. Such a call then touches
+// only a few CPU cache lines. This matters when the goroutine moves to another CPU core, because the new core needs
+// about 50 ns to fetch each cache line.
 type call struct {
 	commands commandRound
 	one      [1]request // backing array for commands.all if there is only one command
@@ -48,11 +49,14 @@ func (cs *calls) get() *call {
 	return c
 }
 
-// keptCommands is the length of the longest pipeline whose memory is reused.
+// keptCommands limits the memory that a pooled call keeps. If the call's request slice has room for more commands than
+// this, the slice is not reused.
 const keptCommands = 16 << 10
 
-// put returns a finished call to the pool, unless a connection is still using the call's exchange.
-// It clears the call's references, so that the pool does not keep commands, connections or old slot maps alive.
+// put returns a finished call to the pool. It clears the call's references first, so that the pool does not keep
+// commands, connections or old slot maps alive.
+//
+// If a connection is still using the call's exchange, the call cannot be reused, and is left to the garbage collector.
 func (cs *calls) put(c *call) {
 	if all := c.commands.all; cap(all) > len(c.one) && cap(all) <= keptCommands {
 		clear(all)

@@ -32,8 +32,9 @@ func spaced(name string) string { return strings.ReplaceAll(name, "|", " ") }
 
 func (e *wholeClusterError) Unwrap() error { return ErrUnsupported }
 
-// masterRequests holds one request per master, for a command such as FLUSHALL. Each request is routed by one of the
-// master's slots, not by the master's address. After a failover, the request therefore reaches the new master.
+// masterRequests holds one request per master, for a command such as FLUSHALL. A request is not sent to a fixed
+// address. It is routed like a command with a key, using one of the master's slots. So if a replica replaces the
+// master, the request reaches the new master.
 type masterRequests struct {
 	cmd   redis.Cmder
 	info  *command.Info
@@ -53,13 +54,13 @@ func (m *masterRequests) Append(dst []byte, _ int) ([]byte, error) {
 	return resp.AppendRequest(dst, m.cmd.Args())
 }
 
-// Take always returns false, so that the router delivers each master's reply through an Op. The replies stay separate
-// because each Op has its own copy of the command.
+// Take does not decode the reply and always returns false. The router then calls m.Op for the request, and decodes the
+// reply into that Op. Each Op has its own copy of the command, so the masters' replies do not overwrite each other.
 func (m *masterRequests) Take(int, []byte, bool) bool { return false }
 
 func (m *masterRequests) Op(i int) *Op {
 	m.ops[i] = &Op{Cmd: m.cmd.Clone(), Slot: int(m.slots[i]), Flags: m.Flags()}
-	m.ops[i].state() // create the retry state now: it records which node runs the op, and m.missed needs that address
+	m.ops[i].state() // create the retry state, so that the router records which node runs the op; m.missed needs this
 	return m.ops[i]
 }
 
@@ -108,8 +109,9 @@ func (r *Router) splitByMaster(cmd redis.Cmder, info *command.Info) (s split, ok
 
 // runsOnMasters reports whether a command is sent to all masters but not to replicas.
 //
-// This includes SCRIPT LOAD and SCRIPT FLUSH. Redis recommends sending them to replicas too, but then they would fail
-// whenever a replica is down. Replicas can still run any script with EVAL, which carries the source.
+// It returns true for SCRIPT LOAD and SCRIPT FLUSH, although Redis recommends sending them to replicas too. If the
+// router followed that advice, these commands would fail whenever a replica is down. A replica can still run a script
+// that it has not loaded, because EVAL includes the script's source.
 func runsOnMasters(info *command.Info) bool {
 	return info.Request == command.AllShards || info.Name == "script|load" || info.Name == "script|flush"
 }
@@ -163,9 +165,10 @@ func errOfNodes(info *command.Info, kind string, addrs []string, ops []*Op, miss
 	}
 }
 
-// missed reports whether the request for master i ran on the master of another shard. This happens if the slot that
-// routes the request has migrated to that shard. After a failover, missed returns false, because the request still
-// reaches the right shard.
+// missed reports whether the request for master i ran on the wrong shard. Each request is routed by one slot of its
+// master. If that slot migrates to another shard, the request follows the slot, and master i never runs the command.
+//
+// A failover does not count as a miss, because the new master belongs to the same shard.
 func (m *masterRequests) missed(i int) bool {
 	s := m.ops[i].retry
 	return s != nil && s.addr != m.addrs[i] && slices.Contains(m.addrs, s.addr)

@@ -28,7 +28,8 @@ func TestMasterWhoseSlotsMovedBeforeARetryIsReported(t *testing.T) {
 	requireOutcome(t, Unknown, err)
 }
 
-// The router creates one request for each master. The slot map may change before it sends these requests.
+// The router creates one FLUSHALL request for each master. Before it sends them, the slot that routes the first
+// request moves to the second master. The first master therefore gets no FLUSHALL, and the error must say so.
 func TestMasterWhoseSlotsMovedBeforeTheFirstAttemptIsReported(t *testing.T) {
 	cluster := newCluster(t, 2)
 	r := cluster.router(t)

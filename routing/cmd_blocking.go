@@ -9,8 +9,9 @@ import (
 	"github.com/slotmesh/slotmesh/internal/command"
 )
 
-// noteBlockEnd sets c.blockEnd to the time when the call's last blocking command will time out. Timeouts in a
-// pipeline add up: two BLPOPs of 5 s each end after 10 s. If no command blocks, noteBlockEnd does not read the clock.
+// noteBlockEnd sets c.blockEnd to the time when the call's last blocking command will time out. Timeouts in a pipeline
+// add up: two BLPOPs of 5 s each end after 10 s. If the call has no blocking command, c.blockEnd is left unchanged,
+// which saves reading the clock.
 func (c *call) noteBlockEnd(all round) {
 	var total time.Duration
 	switch all := all.(type) {
@@ -31,9 +32,10 @@ func (c *call) noteBlockEnd(all round) {
 	}
 }
 
-// blockTolerance is the extra blocking time that a retry may add to a command such as BLPOP. If the retry would add
-// more, the router shortens the command's timeout. More precision would not help, because the server checks these
-// timeouts only ten times per second.
+// blockTolerance is how far a retried blocking command, such as BLPOP, may run past its original end time. If the
+// command would end later than that, the router shortens its timeout for the retry.
+//
+// A smaller tolerance would not help, because the server checks these timeouts only every 100 ms.
 const blockTolerance = 50 * time.Millisecond
 
 // shortenBlocks prepares blocking commands for a retry. It reduces their timeouts to the time that is left.
@@ -60,11 +62,12 @@ func (op *Op) request() redis.Cmder {
 // acceptedAfter is how long a command must block before the router assumes that the node has accepted it.
 const acceptedAfter = time.Second
 
-// restartWaits resets the MaxWait timer and the redirection count of ops that failed while they were blocking on a
-// node. The parameter `sent` is the time when the ops were last sent.
+// restartWaits gives blocking commands new retry limits for each outage. A BLPOP can block for days, and its node may
+// fail several times in that period. Earlier outages must not use up the limits for later ones.
 //
-// A BLPOP can block for days, and its node may fail several times during this period. The retry limits should apply to
-// each outage separately. An outage counts as over once a node has accepted the command again.
+// If an op has blocked on its node for at least acceptedAfter, the previous outage is over. When such an op fails,
+// restartWaits resets its MaxWait timer and its redirection count. The parameter `sent` is the time when the ops were
+// last sent.
 func (c *call) restartWaits(ops []*Op, sent time.Time) {
 	if time.Since(sent) < acceptedAfter {
 		return

@@ -43,8 +43,8 @@ func (l *Loaded) Note(name string, cmd redis.Cmder) {
 	case "function|load":
 		code := command.Text(cmd.Args()[len(cmd.Args())-1])
 		header, _, _ := strings.Cut(code, "\n")
-		// Store the request without REPLACE. When it is sent later, it must not overwrite a newer version of the
-		// library.
+		// Store FUNCTION LOAD without the option REPLACE. The client may send this request much later, when a node
+		// already has a newer version of the library. That version must not be overwritten.
 		l.add(&l.libraries, maxLibraries, header, []any{"function", "load", code})
 	case "script|flush":
 		l.clear(&l.scripts)
@@ -106,7 +106,7 @@ func (l *Loaded) Missing(args []any, text string) (requests [][]byte) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !wantsScript { // the client does not know which library contains the function, so it loads all
+	if !wantsScript { // a function is missing; load all libraries, because the client does not know which one contains it
 		for _, s := range l.libraries {
 			requests = append(requests, s.request)
 		}

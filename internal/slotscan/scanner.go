@@ -152,7 +152,7 @@ func limit(n int) int { return n + n/8 + 16 }
 func (s *Scanner) ask(ctx context.Context, slots []uint16, cmd func(i int) redis.Cmder) (complete []bool, err error) {
 	slotMap := s.SlotMap()
 	var txs []Transaction
-	var items [][]int            // items[i] lists the slots that txs[i] covers, as indexes into `slots`
+	var items [][]int            // items[i] holds the indexes in `slots` of the slots that txs[i] reads
 	masters := make(map[int]int) // maps the index of a master to the index of its transaction in txs
 	for i, slot := range slots {
 		master := slotMap.Index(slot)

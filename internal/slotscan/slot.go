@@ -18,8 +18,9 @@ const (
 	firstPause  = time.Millisecond
 	maxPause    = 100 * time.Millisecond
 
-	// stuckAfter is how many times the Scanner tries to read a slot before it treats the slot as stuck.
-	// An aborted resharding leaves slots stuck: the old master is still MIGRATING, but the new master is not IMPORTING.
+	// stuckAfter is the number of failed attempts to read a slot after which the Scanner assumes that the slot's
+	// migration is stuck. In a stuck migration, the old master is still MIGRATING, but the new master is not
+	// IMPORTING. An aborted resharding can leave a slot in this state.
 	stuckAfter = 8
 )
 
@@ -46,14 +47,15 @@ func (s *Scanner) Slot(ctx context.Context, slot uint16) ([]string, error) {
 // errMoved means that a slot has moved while it was read, so some keys may be missing.
 var errMoved = errors.New("the slot has moved")
 
-// trySlot makes one attempt to read the keys of a slot. If the slot is migrating, it reads three times:
-//   - First from the old master.
-//   - Then from the new master. A key that had already left the old master must be there, because a migration copies a
-//     key before deleting it.
-//   - Then from the old master again, in case keys have moved back.
+// trySlot makes one attempt to read the keys of a slot. If the slot is migrating, it makes three reads and merges
+// their results:
+//   - It reads the old master.
+//   - It reads the new master, to find the keys that have left the old master. No key can be missing from both reads,
+//     because a migration copies a key before it deletes the original.
+//   - It reads the old master again, in case keys have moved back.
 //
-// If the new master is not IMPORTING the slot, trySlot returns errMoved. Set `stuck` to accept such a node, as long as
-// it does not own the slot yet.
+// Normally the new master must be IMPORTING the slot, or trySlot returns errMoved. If `stuck` is true, trySlot also
+// accepts a new master that neither imports nor serves the slot.
 func (s *Scanner) trySlot(ctx context.Context, slot uint16, stuck bool) ([]string, error) {
 	first, err := s.snapshot(ctx, Transaction{Slot: slot})
 	switch {
@@ -109,9 +111,10 @@ func (s *Scanner) snapshot(ctx context.Context, to Transaction) (snapshot, error
 
 // toReceiver returns a Transaction that will run on the new master of a migrating slot. `id` is that master's node ID.
 //
-// If the slot map does not contain the ID, the new master's address is unknown. The Transaction then reaches it
-// through a redirect: it goes to the old master, and contains an EXISTS for a key that does not exist. The old master
-// replies with ASK. This EXISTS requires the ACL permission to read all keys.
+// Normally toReceiver looks up the new master's address in the slot map. If the map does not contain the ID, the
+// Transaction goes to the old master and provokes a redirect. For this, it contains an EXISTS for a nonexistent key,
+// which makes the old master reply with ASK and name the new master. The EXISTS works only if the ACL lets the user
+// read all keys.
 func (s *Scanner) toReceiver(ctx context.Context, slot uint16, id string) Transaction {
 	for _, n := range s.SlotMap().Nodes() {
 		if n.ID == id && id != "" {

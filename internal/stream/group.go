@@ -12,7 +12,7 @@ const Unknown = -1
 type Group struct {
 	Name        string
 	LastID      ID         // the last entry that was delivered
-	EntriesRead int64      // number of entries ever added up to and including LastID, or Unknown
+	EntriesRead int64      // number of entries added since the stream was created, up to and including LastID; or Unknown
 	Pending     []Pending  // sorted by ID
 	Consumers   []Consumer // sorted by name
 }
@@ -85,14 +85,15 @@ func (s *Stream) Lag(g *Group) (lag int64, known bool) {
 	return s.Added - read, read != Unknown
 }
 
-// hasGapFrom reports whether deleting an entry has left a gap in the stream at or after id. Entries that were deleted
-// before the stream's first entry leave no gap.
+// hasGapFrom reports whether the stream has a gap at or after id. A gap is a deleted entry that comes after the first
+// remaining entry.
 func (s *Stream) hasGapFrom(id ID) bool {
 	return s.Length > 0 && !s.MaxDeletedID.IsZero() && !s.MaxDeletedID.Before(id) && !s.MaxDeletedID.Before(s.FirstID())
 }
 
-// CountUpTo returns how many entries were ever added up to the given ID. As in Redis, this number is known only for
-// IDs at the beginning or the end of the stream. For other IDs the result is Unknown.
+// CountUpTo returns how many entries have been added to the stream up to and including the given ID. Deleted entries
+// are counted too. As in Redis, the number is known only for IDs at the beginning or the end of the stream. For other
+// IDs the result is Unknown.
 func (s *Stream) CountUpTo(id ID) int64 {
 	switch first := s.FirstID(); {
 	case s.Added == 0, id == s.LastID, s.Length == 0 && id.Before(s.LastID):
@@ -168,8 +169,8 @@ func (g *Group) PutPending(p Pending) {
 // Acknowledge removes a pending entry and reports whether it existed.
 func (g *Group) Acknowledge(id ID) bool {
 	i, exists := g.pendingIndex(id)
-	// Close the gap by moving the older entries, not the newer ones. There are usually fewer older entries, because
-	// entries tend to be acknowledged in order.
+	// Remove the entry by shifting the older entries one place to the right. This is usually cheaper than shifting the
+	// newer entries to the left: entries tend to be acknowledged in order, so few older ones are left.
 	if exists {
 		copy(g.Pending[1:], g.Pending[:i])
 		g.Pending = g.Pending[1:]

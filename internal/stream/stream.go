@@ -165,8 +165,11 @@ func (s *Stream) Clone() *Stream {
 	return &clone
 }
 
-// SetLastID sets LastID. Any entry with a greater ID must already be marked as deleted.
-// SetLastID removes these entries completely, so that the IDs stay sorted when new entries are added.
+// SetLastID sets LastID. The new ID may be lower than the current one, but not lower than the ID of any live entry.
+//
+// Deleted entries normally stay in their block, with the flag Deleted. SetLastID drops those whose ID is greater than
+// id. Otherwise a new entry could be appended after a deleted entry with a greater ID, and the block would not be
+// sorted.
 func (s *Stream) SetLastID(id ID) {
 	s.LastID = id
 	for _, b := range s.Blocks[s.blockOf(id):] {

@@ -1,8 +1,10 @@
 // Package testseed gives random tests their seeds.
 //
-// By default every run uses the same seeds, so that a rare existing bug does not fail the tests of an unrelated
-// change. Set SLOTMESH_SEED=random or SLOTMESH_SOAK=1 to search for such bugs with new seeds. SLOTMESH_SEED=123
-// reproduces the run with seed 123, except for goroutine scheduling.
+// By default, every run uses the same seeds. With new seeds, a test could hit a rare old bug, and fail for a change
+// that has nothing to do with that bug.
+//
+// To search for such bugs with new seeds, set SLOTMESH_SEED=random or SLOTMESH_SOAK=1. To repeat the run with seed
+// 123, set SLOTMESH_SEED=123. Goroutine scheduling can still differ between runs.
 package testseed
 
 import (

@@ -10,12 +10,13 @@ import (
 )
 
 const (
-	// admitBusyFor is how long AdmitBusyNodes stays in effect. It must be longer than 5 s, because a script runs for 5 s
-	// before the node starts to answer BUSY.
+	// admitBusyFor is how long AdmitBusyNodes stays in effect. It must be longer than 5 s, because a node that is
+	// running a script answers nothing for the first 5 s, and only then starts to answer BUSY.
 	admitBusyFor = 10 * time.Second
 
-	// uncheckedLifetime is how long the client keeps a new connection to a BUSY node. A busy node cannot say which cluster
-	// it belongs to, so the client reconnects after this time to check.
+	// uncheckedLifetime is how long the client keeps a new connection to a node that answers BUSY. Such a connection
+	// is accepted without checking which cluster the node belongs to. After this time, the client reconnects so that
+	// the check can run.
 	uncheckedLifetime = time.Second
 )
 
@@ -26,7 +27,8 @@ func (t *Tracker) AdmitBusyNodes() {
 	t.admitBusyUntil.Store(&until)
 }
 
-// admitsBusy reports whether a connection to addr may be used although its check has failed with err.
+// admitsBusy reports whether a new connection to addr may be used, although the cluster membership check has failed
+// with err. This is allowed if err is a BUSY reply and AdmitBusyNodes is in effect.
 func (t *Tracker) admitsBusy(addr string, err error) bool {
 	until := t.admitBusyUntil.Load()
 	if until == nil || time.Now().After(*until) || !redis.HasErrorPrefix(err, "BUSY ") {

@@ -26,8 +26,9 @@ type cluster struct {
 	replicas map[int][]string                   // maps a master's index to its replicas; every node lists them in its slot map
 	answers  map[string]func(redis.Cmder) error // maps an address to the function that replies for this node, if any
 	received []string                           // received commands, each in the form "address command"
-	// reports maps a node's address to the slot map that the node reports. The slot map is a list of node indexes:
-	// element i is the master of part i. If the list is nil, the node replies with an error.
+	// The field `reports` holds the slot map that each node reports, by the node's address. A slot map is written as a
+	// list of node indexes: {2, 0} means that node 2 serves part 0, and node 0 serves part 1. If the list is nil, the
+	// node replies with an error.
 	reports   map[string][]int
 	claims    map[string]string // maps an address to this node's reply to CLUSTER NODES
 	roles     map[string]string // maps an address to the role that this node reports

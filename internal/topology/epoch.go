@@ -14,9 +14,10 @@ import (
 // claimTimeout is how long queryClaims waits for the masters to reply.
 const claimTimeout = 500 * time.Millisecond
 
-// queryClaims asks the masters which slots they claim, and with which config epoch. A master that does not reply in
-// time is treated as claiming no slots. This is safe, because such a master either cannot serve its slots or has been
-// replaced.
+// queryClaims asks each master which slots it claims to serve, and with which config epoch.
+//
+// If a master does not reply in time, it is treated as claiming no slots, so any other master's claim wins. This does
+// no harm: a master that does not reply has either been replaced, or cannot serve its slots anyway.
 func (t *Tracker) queryClaims(ctx context.Context, masters []string) map[string]slotmap.Claim {
 	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()

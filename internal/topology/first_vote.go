@@ -31,19 +31,20 @@ func (v *vote) countSeed(addr string, slots *slotmap.Map) {
 	}
 }
 
-// clusterIsUndecided reports whether the client needs more answers to choose a cluster. It has enough answers in
-// either of these cases:
-//   - More than half of the seeds belong to one cluster. Seeds whose query has failed are left out of the total.
+// clusterIsUndecided reports whether the client needs answers from more seeds before it can choose a cluster. It
+// returns false once one of these conditions holds:
+//   - More than half of the seeds belong to one cluster. A seed whose query has failed is not counted at all.
 //   - At least maxVoters seeds have answered, and all of them belong to the same cluster.
 func (v *vote) clusterIsUndecided() bool {
 	unanimous := len(v.groups) == 1 && v.poll.Len() >= maxVoters
 	return v.choosesCluster() && !unanimous && !v.groups.hasMajority(len(v.addrs)-v.failed)
 }
 
-// mayBeOutvoted reports whether fewer than half of the seeds are known to belong to the chosen cluster. If so, the
-// other seeds could still turn out to be a majority for another cluster.
+// mayBeOutvoted reports whether the client may have chosen the wrong cluster. This is possible if fewer than half of
+// the seeds are known to belong to the chosen cluster, because the remaining seeds could all belong to another one.
 //
-// A seed is known to belong to the cluster if it has sent a slot map of that cluster, or if it is listed in `slots`.
+// `slots` is the slot map of the chosen cluster. A seed is known to belong to that cluster if `slots` lists the seed,
+// or if the seed has sent a slot map of that cluster.
 func (v *vote) mayBeOutvoted(slots *slotmap.Map) bool {
 	supporters := 0
 	for _, addr := range v.addrs {

@@ -127,7 +127,7 @@ func (t *Tracker) querySlots(ctx context.Context, addr string) (*slotmap.Map, er
 	return slots, nil
 }
 
-// loadError contains one error for each node that was queried. The error says why the node sent no slot map.
+// loadError explains why the slot map could not be loaded. It contains one error for each node that was queried.
 type loadError []error
 
 func (e loadError) Error() string {

@@ -39,8 +39,8 @@ type Ask func(ctx context.Context, cmd redis.Cmder) error
 // another cluster may take over a dead node's address while slot maps and MOVED replies still point there.
 type membership struct {
 	mu sync.Mutex
-	// ids is the set of node IDs in the latest loaded slot map. IDs from older slot maps are dropped, because a removed
-	// node may keep its ID and join another cluster.
+	// ids is the set of node IDs in the latest loaded slot map. The Tracker does not keep IDs from older slot maps: a
+	// node that has left the cluster may have joined another cluster under the same ID, and must not be accepted.
 	//
 	// The set is never modified, only replaced. While it is empty, membership cannot be checked.
 	ids     nodeIDs
@@ -51,15 +51,15 @@ type membership struct {
 // All fields except the channel are guarded by membership.mu.
 type server struct {
 	checking  chan struct{} // has capacity 1; lets one connection at a time query the server
-	unchecked nodeIDs       // node IDs that the server reported before the Tracker knew its cluster; checked later, in membership.replace
+	unchecked nodeIDs       // IDs reported at this address before the cluster was known; membership.replace checks them later
 	foreign   bool          // the last check has failed
 	passed    time.Time     // when a new connection last passed the membership check
 	passedID  string        // node ID reported on the connection that last passed the check
 }
 
-// checkLasts is how long a server is trusted after it has passed the membership check. During this time, new
-// connections to it skip the check. Otherwise, hundreds of connections that open at once would each load a large slot
-// map.
+// checkLasts is how long a passed membership check stays valid. During this time, new connections to the same server
+// skip the check. This saves work when hundreds of connections open together, because each check loads the server's
+// slot map, which can be large.
 const checkLasts = time.Second
 
 // ChecksNodes reports whether new connections must call CheckNode.
@@ -102,16 +102,19 @@ func (t *Tracker) CheckNode(ctx context.Context, addr, id string, ask Ask) error
 }
 
 // checkMap checks that the server at addr belongs to the client's cluster. The server passes if it knows at least one
-// node of that cluster. `slots` is the slot map that the server has sent. checkMap looks for a common node there
-// first, and then in CLUSTER NODES.
+// node of that cluster.
+//
+// checkMap first looks for such a node in `slots`, the slot map that the server has sent. If it finds none, it asks
+// the server for CLUSTER NODES and looks there.
 func (t *Tracker) checkMap(ctx context.Context, addr, id string, slots *slotmap.Map, ask Ask) error {
 	ours, theirs := t.members.known(), idsInMap(slots)
 	if len(ours) == 0 {
 		return nil
 	}
 	if !ours.overlaps(theirs) {
-		// Try CLUSTER NODES, which lists all nodes. A slot map is not enough, because it leaves out failed nodes and nodes
-		// without slots. After a failover in a small cluster, the old and the new map may have no node in common.
+		// The server's slot map has no known node, but the server may still belong to the cluster. A slot map leaves
+		// out failed nodes and nodes without slots. So after a failover in a small cluster, all nodes in the map can
+		// be new to the client. Check CLUSTER NODES too, which lists all nodes.
 		cmd := redis.NewStringCmd(ctx, "cluster", "nodes")
 		if err := ask(ctx, cmd); t.mayAnswerLater(err) {
 			return err
@@ -155,10 +158,11 @@ func (m *membership) known() nodeIDs {
 	return m.ids
 }
 
-// replace sets the node IDs of the cluster. It also forgets every server whose address is not in keep.
+// replace sets the node IDs of the cluster. It also forgets every server whose address is not in `keep`.
 //
-// It returns the addresses that the caller should reconnect to. Connections to these addresses were opened before the
-// cluster was known, and may lead to another cluster.
+// Connections that were opened before the cluster was known could not be checked, so replace checks their node IDs
+// now. It returns the addresses whose ID is not in `ids`. These connections may lead to another cluster, so the caller
+// should reconnect.
 func (m *membership) replace(ids nodeIDs, keep map[string]bool) (doubtful []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -176,8 +180,8 @@ func (m *membership) replace(ids nodeIDs, keep map[string]bool) (doubtful []stri
 	return doubtful
 }
 
-// accepts returns the entry for addr, and reports whether a connection can be accepted without querying the
-// server.
+// accepts returns the stored check result for addr. It also reports whether a new connection, on which the server has
+// reported the given node ID, can be accepted without further queries.
 func (m *membership) accepts(addr, id string) (*server, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -18,9 +18,9 @@ const (
 	// seedPause is the pause between two checks of the seeds.
 	seedPause = time.Second
 
-	// confirmFor is how long after startup the client keeps querying the seeds, if most of them did not answer at
-	// first. A late answer could show that the client has chosen the wrong cluster. The client does not keep querying
-	// forever, because an unrelated cluster may later reuse the addresses of dead seeds.
+	// confirmFor is how long confirmCluster keeps querying the seeds after startup. The time must be limited, because
+	// nodes of an unrelated cluster may later get the addresses of dead seeds. The client would then wrongly switch to
+	// that cluster.
 	confirmFor = 5 * time.Minute
 
 	// maxFollowLoads limits the attempts to load the first slot map of a new cluster.
@@ -28,7 +28,7 @@ const (
 )
 
 // watchSeeds starts a goroutine that finds out whether the cluster was deleted and recreated. It is called when no
-// node returns a slot map. It does nothing unless some seed now belongs to another cluster.
+// node returns a slot map. The goroutine is started only if at least one seed is known to belong to another cluster.
 func (t *Tracker) watchSeeds() {
 	if t.opts.NewClusterAfter < 0 || !slices.ContainsFunc(t.opts.Seeds, t.members.isForeign) || t.watchingSeeds.Swap(true) {
 		return
@@ -38,7 +38,8 @@ func (t *Tracker) watchSeeds() {
 		if seeds, ok := t.awaitNewCluster(ctx); ok {
 			t.follow(ctx, seeds)
 		}
-		// The pause limits how often this check runs when loads of the slot map keep failing.
+		// Pause before clearing t.watchingSeeds. Every failed load of the slot map calls watchSeeds, so without the
+		// pause the seeds could be checked over and over.
 		_ = sleep.For(ctx, seedPause)
 	})
 }
@@ -48,9 +49,9 @@ func (t *Tracker) watchSeeds() {
 //   - A node of the old cluster sends a slot map.
 //   - The new cluster does not have a majority of the seeds.
 //
-// The majority must be a majority of all seeds, including those that do not answer. Suppose all nodes restart at once,
-// and a node of another cluster gets one of their addresses. The client must not switch to that cluster just because
-// this node is the only one to answer.
+// Seeds that do not answer count against the new cluster. This matters when all nodes restart together, and a node of
+// another cluster gets one of their addresses. That node may be the only seed that answers, but the client must not
+// switch to its cluster.
 func (t *Tracker) awaitNewCluster(ctx context.Context) (seedGroup, bool) {
 	var first nodeIDs
 	for due := time.Now().Add(cmp.Or(t.opts.NewClusterAfter, defaultNewClusterAfter)); ; {
@@ -71,8 +72,9 @@ func (t *Tracker) awaitNewCluster(ctx context.Context) (seedGroup, bool) {
 	}
 }
 
-// confirmCluster checks whether the Tracker chose the right cluster at startup. It runs if most seeds had not answered
-// by then. If a majority of the seeds turn out to belong to another cluster, the Tracker switches to that cluster.
+// confirmCluster checks whether the Tracker chose the right cluster at startup. It runs only if the Tracker had to
+// choose before most seeds had answered. It queries the seeds again, and if a majority belongs to another cluster, the
+// Tracker switches to that cluster.
 func (t *Tracker) confirmCluster(ctx context.Context) {
 	end := time.Now().Add(confirmFor)
 	for t.opts.NewClusterAfter >= 0 && sleep.For(ctx, seedPause) == nil && time.Now().Before(end) {
@@ -87,12 +89,14 @@ func (t *Tracker) confirmCluster(ctx context.Context) {
 	}
 }
 
-// follow switches the Tracker to the cluster of the given seeds. The switch is deferred to the next load of the slot
-// map, so that a load already in progress cannot bring back the old cluster.
+// follow switches the Tracker to the cluster of the given seeds.
+//
+// It only records the new cluster and triggers a load of the slot map. That load makes the switch, in changeCluster.
+// If follow switched directly, a load that is already running could finish later and restore the old cluster.
 func (t *Tracker) follow(ctx context.Context, seeds seedGroup) {
 	t.nextCluster.Store(&seeds)
-	// Try several times. The new nodes use the addresses of the old ones, and the client considers these addresses
-	// down until it probes them again.
+	// The first refreshes may fail, so try several times. The new nodes have the addresses of the old nodes, which the
+	// client has marked as down. The client uses these addresses again only after a probe has succeeded.
 	for range maxFollowLoads {
 		if t.Refresh(ctx) == nil || sleep.For(ctx, nextQuery) != nil {
 			return

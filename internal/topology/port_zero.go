@@ -10,11 +10,11 @@ import (
 // parseSlots converts a CLUSTER SLOTS reply to a slot map. `origin` is the address of the node that sent the reply.
 // parseSlots may modify the reply.
 //
-// Some servers configured with `port 0` and `tls-port N` report port 0 for all nodes. parseSlots then gives each node
-// the port of `origin`.
+// It works around servers that report port 0 for every node. Some servers do this if they are configured with `port 0`
+// and `tls-port N`. If all ports in the reply are 0, parseSlots replaces them with the port of `origin`.
 //
-// The port is not replaced if the node has no host, or if other nodes have a real port. In these cases, port 0 means
-// that the cluster has lost the node's address.
+// Port 0 can also mean that the cluster has lost a node's address. parseSlots assumes this meaning, and keeps the 0,
+// if the node's host is empty or if any other node has a real port.
 func parseSlots(reply []any, origin string) (*slotmap.Map, error) {
 	_, service, _ := net.SplitHostPort(origin)
 	if port, err := strconv.ParseInt(service, 10, 64); err == nil {

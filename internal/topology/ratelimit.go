@@ -12,15 +12,17 @@ const (
 	queryWindow = time.Second
 )
 
-// rateLimit limits how many queries for the slot map the client sends. Without it, all clients would send extra
-// queries just when the cluster already has problems. Queries that get no reply are not counted. The zero value is
-// ready for use.
+// rateLimit limits how many queries for the slot map the client sends. When the cluster has problems, all clients
+// reload their slot maps, and the limit keeps them from making the problems worse. Queries that get no reply are not
+// counted. The zero value is ready for use.
 //
-// A second limit, slotmap.CacheOptions.MinInterval, applies to whole loads of the slot map. Both limits are needed:
-//   - MinInterval alone is not enough, because one load queries several nodes if they disagree. Without rateLimit,
-//     TestDisagreementCausesFewSlotMapQueries sees 9 queries in the first second, but only 5 are allowed.
-//   - rateLimit alone is not enough, because it ignores the first load, unanswered queries and calls of Options.Load.
-//     Without MinInterval, nothing would limit these: see TestMinIntervalLimitsLoadsThatAreNotCountedAsQueries.
+// There is a second limit, slotmap.CacheOptions.MinInterval, which sets the minimum time between two loads of the slot
+// map. Both limits are needed:
+//   - MinInterval does not limit the queries within one load, and a load queries several nodes if they disagree. With
+//     MinInterval alone, TestDisagreementCausesFewSlotMapQueries sees 9 queries in the first second, although only 5
+//     are allowed.
+//   - rateLimit does not count the first load, unanswered queries or calls of Options.Load. Only MinInterval limits
+//     them: see TestMinIntervalLimitsLoadsThatAreNotCountedAsQueries.
 type rateLimit struct {
 	unlimited bool
 

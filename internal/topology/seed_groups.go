@@ -16,8 +16,9 @@ type seedGroup struct {
 // seedGroups contains one group for each cluster that the seeds belong to. The largest group is first.
 type seedGroups []seedGroup
 
-// add puts a seed into the group for its cluster. Two seeds are in the same cluster if their slot maps share a node ID.
-// A slot map without IDs proves nothing, so it matches any group.
+// add puts a seed into the group for its cluster. Two seeds are in the same cluster if their slot maps share a node
+// ID. If a slot map has no IDs, its cluster cannot be identified, so the seed is assumed to be in the same cluster as
+// all other seeds.
 func (gs *seedGroups) add(addr string, ids nodeIDs) {
 	joined := seedGroup{ids: make(nodeIDs)}
 	var others seedGroups

@@ -15,9 +15,10 @@ const (
 	// roleTimeout is the time limit for the reply of a replica to ROLE.
 	roleTimeout = 200 * time.Millisecond
 
-	// The pause between two checks of the replicas is 1/60 of the time for which the master has been down, for example
-	// 100 ms after 6 s. So checks are most frequent at the start, when a failover is most likely. These constants are
-	// the lower and the upper limit of the pause.
+	// minRolePause and maxRolePause limit the pause between two checks of the replicas.
+	//
+	// Within these limits, the pause grows while the master stays down. It is 1/60 of the downtime so far, for example
+	// 100 ms after 6 s. Checks are therefore most frequent early in the outage, when a failover is most likely.
 	minRolePause = 40 * time.Millisecond
 	maxRolePause = 250 * time.Millisecond
 

@@ -89,8 +89,10 @@ type Tracker struct {
 	*slotmap.Cache
 	opts Options
 
-	// The field `known` holds the same slot map as t.Cache; a subscription to the Cache keeps it up to date. Loads
-	// read this field instead of t.Cache, because a load may start before New has set t.Cache.
+	// The field `known` holds the same slot map as t.Cache. A subscription to the Cache keeps it up to date.
+	//
+	// The code that loads a slot map must read this field instead of t.Cache. NewCache may start a load before it
+	// returns, and at that point t.Cache is still nil.
 	known atomic.Pointer[slotmap.Map]
 	// The field `first` passes the initial slot map to the Cache. LoadFirst stores the map here, and the next call of
 	// Tracker.source takes it.
@@ -119,8 +121,10 @@ func New(opts Options) *Tracker {
 	return t
 }
 
-// LoadFirst loads the first slot map. If ctx ends, the error still says what went wrong with each seed. Refresh could
-// not report these details. LoadFirst can, because it passes ctx directly to the queries and collects their errors.
+// LoadFirst loads the first slot map. If ctx ends first, the error says what went wrong with each seed.
+//
+// To get these details, LoadFirst queries the seeds itself, with ctx, and then hands the map to the Cache. If it only
+// called Refresh, the error would say no more than that ctx has ended.
 func (t *Tracker) LoadFirst(ctx context.Context) error {
 	slots, err := t.load(ctx)
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// firstQueries is the minimum number of seeds that the first load of the slot map queries at once. Later refreshes
-	// begin by querying only one node, so that many clients refreshing at the same time do not overload the cluster.
+	// firstQueries is the minimum number of seeds that the first load of the slot map queries in parallel. Later loads
+	// begin with only one node, so that the cluster is not overloaded when many clients refresh at the same time.
 	firstQueries = 3
 
 	// maxVoters is the maximum number of nodes to query when their answers differ. Failed queries are excluded
@@ -24,9 +24,9 @@ const (
 	// nextQuery is how long an undecided vote waits before it queries one more node.
 	nextQuery = 250 * time.Millisecond
 
-	// A vote waits only a limited time for more answers after its first answer. Normally it waits for voteTime. It
-	// waits only for the shorter firstVoteTime when calls are blocked until the map arrives: in the first load, and
-	// after a failover.
+	// These constants limit how long a vote waits for more answers once it has its first answer. The normal limit is
+	// voteTime. The shorter firstVoteTime applies to the first load and to the load after a failover, because in these
+	// cases calls are blocked until the vote ends.
 	firstVoteTime = 50 * time.Millisecond
 	voteTime      = 1500 * time.Millisecond
 )
@@ -118,7 +118,7 @@ func (v *vote) awaitRateLimit() {
 	}
 }
 
-// atOnce returns the number of nodes that are queried at the start.
+// atOnce returns how many nodes the vote queries in parallel when it starts.
 func (v *vote) atOnce() int {
 	switch {
 	case v.known == nil:
@@ -227,8 +227,9 @@ func (v *vote) result() (*slotmap.Map, error) {
 		return nil, err
 	}
 	if v.poll.Len() == 1 && v.known != nil {
-		// Only one node has answered, and parts of its map may be older than the current map. Add the current map as a
-		// second answer. A difference is then a tie, which the config epochs decide.
+		// Only one node has answered. Do not simply believe it, because parts of its map may be outdated. Instead,
+		// count the client's current map as a second answer. Where the two maps differ, neither has a majority, so the
+		// config epochs decide.
 		v.poll.Add(v.known)
 	}
 	undecided := v.poll.Undecided()

@@ -40,7 +40,7 @@ func TestMajorityChangesTheMap(t *testing.T) {
 	inBubble(t, 5, func(t *testing.T, c *cluster, tracker *Tracker) {
 		changed := []int{1, 1, 2, 3, 4}
 		c.report(map[int][]int{0: {0, 1, 2, 3, 4}, 1: changed, 2: changed, 3: {0, 1, 2, 3, 4}, 4: changed})
-		for range 100 { // repeat, because a refresh ends without a change if it happens to query an outdated node first
+		for range 100 { // repeat, because a refresh misses the change if the first node that it queries is outdated
 			require.NoError(t, tracker.Refresh(t.Context()))
 			if c.masters(tracker.Load())[0] == 1 {
 				break
@@ -55,8 +55,8 @@ func TestMajorityChangesTheMap(t *testing.T) {
 func TestGreaterConfigEpochWinsWithoutMajority(t *testing.T) {
 	for _, tc := range []struct {
 		name string
-		// `moved` is the config epoch of the master that the MOVED reply names, and `opponent` is that of the old
-		// master. 0 means that the node claims no slot.
+		// `moved` is the config epoch of the new master, which the MOVED reply names. `opponent` is the config epoch
+		// of the old master. The value 0 means that the master claims no slot.
 		moved, opponent int
 		want            int
 	}{
@@ -85,8 +85,9 @@ func TestGreaterConfigEpochWinsWithoutMajority(t *testing.T) {
 	}
 }
 
-// Just after a slot has moved, most nodes still report its old master. This majority must not undo a MOVED reply. The
-// Tracker must believe the old and the new master instead, because they took part in the move.
+// A MOVED reply has told the Tracker that a slot has a new master, but most nodes still report the old master. The
+// Tracker must keep the new master despite this majority. It must believe the two masters that took part in the move,
+// which both report the new master.
 func TestMajorityDoesNotUndoARecentMoved(t *testing.T) {
 	for range 10 {
 		inBubble(t, 10, func(t *testing.T, c *cluster, tracker *Tracker) {

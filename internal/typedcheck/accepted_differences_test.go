@@ -11,9 +11,10 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// An acceptedDifference is a known difference between go-redis and slotmesh that does not fail the test. Its function
-// `match` is called when want[i] (from go-redis) differs from got[i] (from slotmesh). It returns true if the mismatch
-// is this known difference.
+// An acceptedDifference is a known difference between go-redis and slotmesh that does not fail the test.
+//
+// The test calls the function `match` whenever the go-redis outcome want[i] differs from the slotmesh outcome got[i].
+// If `match` returns true, the test accepts the mismatch.
 type acceptedDifference struct {
 	name   string
 	match  func(i int, want, got []outcome) bool

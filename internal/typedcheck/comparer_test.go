@@ -26,7 +26,7 @@ const (
 func variantsOf(f family, e example) []variant {
 	variants := []variant{matchingData}
 	if e.data != "" && !blockingMethods[e.method] {
-		variants = append(variants, noData) // not for blockingMethods: without data they block, so they have a separate test
+		variants = append(variants, noData) // blocking methods would block without data, so a separate test covers that case
 	}
 	if f.wrong != "" {
 		variants = append(variants, wrongType)
@@ -109,7 +109,7 @@ func (d comparer) compare(t *testing.T, r testCase) (want []outcome) {
 	return want
 }
 
-// parts has a name for each position in the slice that comparer.results returns.
+// The slice `parts` names the outcomes that comparer.results returns: parts[i] is the name of outcome i.
 var parts = []string{ofCommand: "the command", ofPipeline: "the pipeline", before: "the command before", after: "the command after"}
 
 const (
@@ -131,9 +131,10 @@ func (d comparer) goRedisFor(t *testing.T, r testCase) client {
 	return node
 }
 
-// results sets up the data of a test case, runs its command, and returns the command's outcome. In a pipeline or
-// transaction, it surrounds the command with two other commands. It then also returns their outcomes, and the outcome
-// of the whole pipeline.
+// results sets up the data of a test case, runs its command, and returns the command's outcome.
+//
+// In a pipeline or a transaction, the command is sent between two other commands. There are then four outcomes: those
+// of the command, the whole pipeline, the preceding command and the following command.
 func (d comparer) results(t *testing.T, client client, r testCase) []outcome {
 	args, keys := r.keys.resolve(r.example.args)
 	d.prepareData(t, r, keys)

@@ -14,8 +14,8 @@ import (
 	"github.com/slotmesh/slotmesh"
 )
 
-// notCompared lists the methods that this package skips. Having no keys is not a reason to skip a method: test such a
-// method in clusterRows.
+// notCompared lists the methods that this package skips. Do not add a method here just because it takes no keys. Add a
+// test case for it to clusterRows instead.
 var notCompared = []struct {
 	reason      string
 	unsupported bool // slotmesh returns ErrUnsupported for these methods

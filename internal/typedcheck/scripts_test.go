@@ -98,7 +98,7 @@ var ofScripts = family{name: "scripts", wrong: "RPUSH", examples: []example{
 	{method: "Eval", args: args(getall, key), data: "HSET @a f v g 2"},
 	{method: "Eval", args: args(getall, []string{a, b}, []byte("x"), 1.5, true, nil), data: "HSET @a f v g 2"},
 
-	// These scripts return errors that look like those with which a node refuses a command.
+	// These scripts return errors that imitate a node's own refusals, such as BUSY and OOM.
 	fails(script("return redis.error_reply('BUSY of mine')")),
 	fails(script("return redis.error_reply('OOM of mine')")),
 	fails(script("return redis.error_reply('NOPERM of mine')")),

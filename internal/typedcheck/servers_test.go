@@ -119,8 +119,8 @@ func (s *servers) isBusy(node *redis.Client) bool {
 	return redis.HasErrorPrefix(node.Ping(context.Background()).Err(), "BUSY")
 }
 
-// where calls `holds` for each node, and describes on which nodes it returned true: for example "no node" or "one
-// node".
+// The method `where` calls the function `holds` for each node. It returns a summary of the nodes for which the result
+// was true, such as "no node" or "one node".
 func (s *servers) where(holds func(*servers, *redis.Client) bool) string {
 	var found []int
 	for i, node := range s.nodes {

@@ -76,9 +76,9 @@ var specialArgs = map[string][]any{
 	"TSMAdd":       args([][]any{{a, 1, 2}, {b, 1, 2}}),
 }
 
-// unknownWithoutKey lists the unsupported methods that take no key. They are not compared in pipelines or
-// transactions. There, go-redis mistakes one of their arguments for a key, so its result would depend on the slot of
-// that argument.
+// unknownWithoutKey lists the methods in unknownMethods that take no key. They are not compared in pipelines or
+// transactions, because go-redis has no stable result there: it mistakes one of the arguments for a key, and routes
+// the command by the slot of that argument.
 var unknownWithoutKey = strings.Fields(`
 	FTAggregate FTAggregateWithArgs FTConfigGet FT_List TSMGet TSMGetWithArgs TSMRange
 	TSMRangeWithArgs TSMRevRange TSMRevRangeWithArgs TSQueryIndex TSQueryLabelValues

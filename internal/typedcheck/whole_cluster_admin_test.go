@@ -88,8 +88,9 @@ func lastSaves(s *servers) (times []int64) {
 	return times
 }
 
-// saveOuterMasters runs SAVE on the first and the third master, so the second master has the oldest save time.
-// LASTSAVE must return that time. A client that simply took the first or the last reply would fail the test.
+// saveOuterMasters runs SAVE on the first and the third master, so that the second master has the oldest save time.
+// LASTSAVE must return the oldest time. With the oldest time in the middle, the test detects a client that simply
+// returns the first or the last master's reply.
 func saveOuterMasters(s *servers) {
 	oldest := lastSaves(s)[1]
 	s.await("the next second begins", func() bool { return time.Now().Unix() > oldest })

@@ -129,7 +129,7 @@ func spin(kind string, command ...any) func(*servers) {
 		caller, ended := s.connect(s.Masters()[1]), make(chan error, 1)
 		go func() { ended <- caller.Do(context.Background(), command...).Err() }()
 		s.t.Cleanup(func() {
-			s.masters[1].Do(context.Background(), kind, "kill") // cleanup: the script still runs if the test's own KILL went to another node
+			s.masters[1].Do(context.Background(), kind, "kill") // kill the script, in case the KILL command of the test went to another node
 			require.ErrorContains(s.t, <-ended, "killed by user")
 		})
 		s.await("the master is busy", func() bool { return s.isBusy(s.masters[1]) })
@@ -175,8 +175,8 @@ func subscribeEverywhere(s *servers) {
 	}
 }
 
-// untypedRows lists cases that send their command with Do. slotmesh must merge the replies of the nodes, although the
-// Go type of the command does not say what form the reply has.
+// untypedRows lists cases that send their command with Do. Such a command is a generic *redis.Cmd, so its Go type says
+// nothing about the form of the reply. slotmesh must still merge the replies of the nodes correctly.
 var untypedRows = []clusterRow{
 	{method: "Do", args: wordsOf("pubsub numsub"), ours: "[]"},
 	{method: "Do", args: wordsOf("pubsub numsub news news"), setup: subscribeEverywhere,

@@ -45,10 +45,11 @@ func TestWholeCluster(t *testing.T) {
 	for _, protocol := range []int{2, 3} {
 		for _, row := range clusterRows {
 			if protocol == 2 && row.method != "Do" && os.Getenv("SLOTMESH_SOAK") != "1" {
-				continue // skip typed methods, whose results are the same in RESP2 and RESP3
+				continue // to save time, test only Do with RESP2; typed methods return the same result with both protocols
 			}
 			t.Run(fmt.Sprintf("RESP%d/%s", protocol, row.method), func(t *testing.T) {
-				// Create new clients for each test case, because slotmesh remembers the scripts that it has loaded.
+				// Create new clients for each test case. A slotmesh client remembers the scripts that it has loaded,
+				// which could affect a later case.
 				d := newComparer(t, cluster.Cluster, protocol)
 				require.NoError(t, d.goRedis.Ping(t.Context()).Err())
 				t.Run("go-redis", func(t *testing.T) {

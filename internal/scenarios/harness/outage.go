@@ -39,8 +39,10 @@ var Outages = []Outage{
 	},
 }
 
-// SetLatency sets the round-trip time of the embedded nodes. Without latency, virtual time would not advance
-// while callers run in a loop. Restarting a node resets its latency.
+// SetLatency sets the round-trip time of the embedded nodes. Restarting a node resets its latency.
+//
+// Tests that make calls in a loop need a latency. Virtual time advances only while all goroutines wait, so without a
+// latency the clock would stand still.
 func (c *Cluster) SetLatency(d time.Duration) {
 	c.T.Helper()
 	for _, addr := range c.Addrs() {
@@ -65,8 +67,8 @@ func (c *Cluster) OpenConnections(client *slotmesh.Client) {
 	c.settle()
 }
 
-// CountRequests starts to count the matching requests to embedded nodes. It returns a fault that does not change the
-// requests, but holds the count.
+// CountRequests starts to count the matching requests to embedded nodes. It does so by injecting a fault of the kind
+// Pass, which leaves the requests unchanged. Read the count from the returned fault.
 func (c *Cluster) CountRequests(match clustertest.Selector) *clustertest.ActiveFault {
 	return c.Faults.Fault(clustertest.Fault{Match: match, Count: -1, Kind: clustertest.Pass})
 }

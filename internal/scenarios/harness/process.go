@@ -102,8 +102,8 @@ func Goroutines() map[string]string {
 	return stacks
 }
 
-// Started returns the stack traces of new goroutines. It includes only traces that contain the given text.
-// A goroutine is new if it is not in the given map, an earlier result of Goroutines.
+// Started returns the stack traces of the goroutines that have started since the map `before` was taken with
+// Goroutines. It returns only the traces that contain the given text.
 func Started(before map[string]string, text string) string {
 	var found []string
 	for id, stack := range Goroutines() {
@@ -114,8 +114,8 @@ func Started(before map[string]string, text string) string {
 	return strings.Join(found, "\n\n")
 }
 
-// RequireGone checks that all new goroutines end. A goroutine is new if it is not in the given map, an earlier
-// result of Goroutines. Goroutines of slotmesh must end within a second, and those of go-redis within ten seconds.
+// RequireGone checks that no goroutine has leaked since the map `before` was taken with Goroutines. New goroutines of
+// slotmesh must end within one second. New goroutines of go-redis must end within ten seconds.
 func RequireGone(t *testing.T, before map[string]string) {
 	t.Helper()
 	for text, within := range map[string]time.Duration{

@@ -74,8 +74,8 @@ func (c *Cluster) MakeBelieve(slot uint16, owners map[string]string) {
 	c.T.Cleanup(func() { c.giveBack(slot, home) })
 }
 
-// giveBack makes a master the owner of an empty slot again. It informs this master first, and then
-// the other masters.
+// giveBack assigns an empty slot back to the master at the address `owner`. It sends CLUSTER SETSLOT to that master
+// first, and then to the other masters.
 func (c *Cluster) giveBack(slot uint16, owner string) {
 	ctx := context.Background()
 	id, _ := c.Do(ctx, owner, "cluster", "myid")

@@ -132,8 +132,8 @@ func TestOthersHaveRepliesBeforeTheHugeReplyOfARealNode(t *testing.T) {
 	})
 }
 
-// When a read is delayed, the client may send it again on another connection. This does not count as a retry, so
-// it also happens when retries are disabled.
+// A read is stuck behind a write that the node does not answer, so the client sends the read again on another
+// connection. Resending the read does not count as a retry, so it must work even when retries are disabled.
 func TestReadPassesAHeldWriteWithoutRetries(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		client := c.Connect(harness.NoRetries)

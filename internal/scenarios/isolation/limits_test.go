@@ -125,7 +125,8 @@ func TestSuspectNodeRejectsNoCall(t *testing.T) {
 	})
 }
 
-// If the caller of a request gives up, the request stays in flight until the node answers.
+// Limits.InFlight caps the number of unanswered requests on a connection. A request counts towards this limit until
+// the node answers it, even if its caller has already given up.
 func TestRequestsInFlightAreLimited(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		const limit, key = 4, "limited"

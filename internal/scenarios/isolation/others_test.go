@@ -19,8 +19,8 @@ const (
 	outageLasts = 2 * time.Second
 	halfASecond = 500 * time.Millisecond
 
-	// suspicionLasts is how long it takes the client to conclude that an unresponsive node is down and not just slow.
-	// Until then, every call to that node waits.
+	// suspicionLasts is how long the client takes to decide that an unresponsive node is down, rather than slow.
+	// During this time, calls to that node wait and are not rejected.
 	suspicionLasts = 1500 * time.Millisecond
 )
 
@@ -70,8 +70,9 @@ func TestFailedNodeDoesNotSlowCallsToOthers(t *testing.T) {
 	})
 }
 
-// This test counts calls instead of timing them, because other processes can slow down any single call. The count
-// still reveals a stuck caller: if each call lasts until its deadline, the caller makes only one call per second.
+// This test checks how many calls succeed, not how long each call takes, because other processes can slow down any
+// single call. Counting is enough to detect a stuck caller: such a caller would wait for its 1 s deadline every time,
+// and so would make very few calls.
 func TestCallsToOtherRealNodesGoOn(t *testing.T) {
 	harness.Real(t, func(c *harness.Cluster) {
 		addr := c.Masters()[0]

@@ -112,8 +112,9 @@ local now
 repeat now = redis.call('time') until (now[1]-t0[1])*1000000 + now[2]-t0[2] > ARGV[1]*1000
 return 1`
 
-// keepBusy returns a function that blocks a real node for d. On older servers, it runs a Lua loop until the server's
-// clock has advanced by d. Newer servers freeze that clock during a script, so there it uses DEBUG SLEEP.
+// keepBusy returns a function that blocks a real node for d. The method depends on the server version:
+//   - Older servers run a Lua loop that watches the clock.
+//   - Newer servers run DEBUG SLEEP. They freeze the clock during a script, so the Lua loop would never end.
 func keepBusy(d time.Duration) func(c *harness.Cluster, addr string) {
 	return func(c *harness.Cluster, addr string) {
 		if c.Nodes.(*realcluster.Cluster).Version().AtLeast(realcluster.Redis(7, 2), realcluster.Valkey(7, 2)) {
@@ -161,8 +162,8 @@ func testSlowReal(c *harness.Cluster, slow slowness) {
 	c.RequireEachWriteOnce(client, calls)
 	c.T.Logf("suspect %d times", len(events.Of(harness.Suspect)))
 	require.Empty(c.T, events.Of(harness.BreakerOpened, harness.Down, harness.MapChanged))
-	// On a busy machine, any node can reply so late that the client is right to mark it as suspect. So require that no
-	// node was suspect only if all calls were fast enough.
+	// Normally no node should have been marked as suspect. But on a busy machine, any node can reply late enough to
+	// become suspect. So skip that check if any call took nearly as long as suspectAfter, or longer.
 	var slowest time.Duration
 	for i := range 6 {
 		longest, _ := calls.Longest(i/2, i%2 == 0, time.Time{}, time.Time{})

@@ -21,8 +21,8 @@ import (
 // big is the key of the large value. All keys of these tests are in its slot.
 var big = harness.KeyOn(0, "big")
 
-// undisturbed is the longest that a small call may take while another connection transfers a large value over the same
-// network link. It is measured in virtual time.
+// undisturbed is the time limit, in virtual time, for a small call. The call must meet this limit even while a large
+// value is being transferred over the same network link, on another connection.
 const undisturbed = 25 * time.Millisecond
 
 // store sets a value without using the client under test.
@@ -96,7 +96,7 @@ func TestSmallCallsDoNotWaitForManyLargeValues(t *testing.T) {
 				callers.Go(func() { assert.NoError(c.T, client.Do(ctx, args...).Err()) })
 				synctest.Wait()
 			}
-			time.Sleep(500 * time.Millisecond) // the first 2 MiB of large requests still use the same connection as small calls; wait until they are sent
+			time.Sleep(500 * time.Millisecond) // wait for the first 2 MiB of the large requests to pass: they share a connection with the small calls
 			stopReads, stopWrites := startReads(c, client), startIncrements(c, client, 2)
 			callers.Wait()
 			require.Less(c.T, max(stopReads(), stopWrites()), undisturbed, args[0])

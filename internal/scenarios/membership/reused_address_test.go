@@ -105,8 +105,9 @@ func TestScriptKillReachesABusyNodeOverANewConnection(t *testing.T) {
 	})
 }
 
-// Two connections to one address can lead to different servers. For example, a DNS name or a load balancer may
-// switch to another server while the old connections stay open.
+// A new connection must be checked for cluster membership, even if an open connection to the same address has passed
+// the check. The two connections can lead to different servers, for example after a DNS name or a load balancer has
+// switched to another server.
 func TestOldConnectionDoesNotVouchForANewOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t)
@@ -125,8 +126,10 @@ func TestForeignNodeWithAnotherPasswordIsLeft(t *testing.T) {
 		client := n.connect(slotmesh.Options{Addrs: ours.Masters(), Password: "ours", RefreshInterval: -1})
 		n.reuseAddress(ours, n.start(clustertest.Config{Port: 8000, Password: "theirs"}))
 		require.NoError(t, ours.Promote(t.Context(), ours.Addrs()[3]))
-		// If the call reaches the foreign node, it gets WRONGPASS, and the client refreshes its slot map. The call may
-		// also succeed, if a refresh finishes first and sends it to the new master.
+		// Two results are correct:
+		//   - The call reaches the node of the other cluster and fails with WRONGPASS. The client then refreshes its
+		//     slot map.
+		//   - A refresh finishes before the call is sent. The call then goes to the new master and succeeds.
 		if err := client.Incr(t.Context(), key).Err(); err != nil {
 			require.ErrorContains(t, err, "WRONGPASS")
 		}

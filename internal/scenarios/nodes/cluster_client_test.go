@@ -217,9 +217,10 @@ func TestClusterClientSideBySide(t *testing.T) {
 	})
 }
 
-// fateOf returns "sent" if err shows that the client sent the command, and "refused" if the client rejected it without
-// sending it. An "unknown command" error from an old server counts as sent. For any other error, it returns the error
-// text.
+// fateOf uses err to tell whether the client sent a command. It returns:
+//   - "sent" if err is nil, or if an old server replied "unknown command"
+//   - "refused" if the client rejected the command without sending it
+//   - the error text in all other cases
 func fateOf(err error) string {
 	switch {
 	case errors.Is(err, slotmesh.ErrUnsupported):

@@ -186,7 +186,7 @@ func TestReadyNamesMasters(t *testing.T) {
 	})
 }
 
-// Monitor reports the commands that one master receives.
+// Client.Monitor must report the commands that one master receives.
 func TestMonitor(t *testing.T) {
 	if raceDetector {
 		t.Skip("redis.MonitorCmd has a data race of its own: run this test without -race, as .ci/check test does")

@@ -29,8 +29,9 @@ type errorCase struct {
 	differs map[string]string
 }
 
-// These texts explain why an error check gives different results with slotmesh and go-redis. Several cases share them.
-// The part after the colon names the check to use instead.
+// These texts are values for errorCase.differs. Each text has two parts, separated by a colon. The first part says why
+// an error check gives different results with slotmesh and go-redis. The second part names the check that applications
+// should use instead.
 const (
 	carriesOutcome = "the error also says whether the command ran: errors.Is"
 	wrapsReply     = "the error also says whether the command ran: errors.As, redis.HasErrorPrefix or redis.IsMovedError and the like"
@@ -39,7 +40,7 @@ const (
 	noOpError      = "no system call has timed out, as callers share the connection: net.Error, which says Timeout"
 )
 
-// wrappedReply is the errorCase.differs for cases in which slotmesh wraps the server's error reply in a
+// wrappedReply is a value for errorCase.differs. It applies when slotmesh wraps the server's error reply in a
 // *slotmesh.Error.
 var wrappedReply = map[string]string{
 	"err.(net.Error)": isNetError, "err.(redis.Error)": wrapsReply, "err.Error() of a reply": wrapsReply,
@@ -56,8 +57,8 @@ func set(ctx context.Context, client redis.UniversalClient) error {
 	return client.Set(ctx, "k", "v", 0).Err()
 }
 
-// rejected lists how the slotmesh error differs from the go-redis error when EXEC replies with null.
-// That reply means that a watched key has changed.
+// The variable `rejected` is a value for errorCase.differs. It applies when the server aborts a transaction because a
+// watched key has changed, and EXEC replies with null.
 var rejected = func() map[string]string {
 	differs, reason := make(map[string]string), "ClusterClient says redis.TxFailedErr only within Watch"
 	for _, idiom := range []string{
@@ -144,7 +145,7 @@ var errorCases = []errorCase{
 	}, differs: map[string]string{"err == redis.ErrClosed": carriesOutcome, "err.(net.Error)": isNetError}},
 }
 
-// Special values for errorCase.replies, which are not the text of a reply.
+// Special values for errorCase.replies. Each value selects a behavior of the node, and is not sent as a literal reply.
 const (
 	movedInCircle = "MOVED" // each master redirects the client to another master with MOVED
 	askInCircle   = "ASK"   // each master redirects the client to another master with ASK

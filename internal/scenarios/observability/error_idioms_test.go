@@ -95,8 +95,8 @@ func TestErrorsCompareAsWithGoRedis(t *testing.T) {
 // A newClient function creates a client that opens its connections with `dial`.
 type newClient func(c *harness.Cluster, dial harness.DialFunc) redis.UniversalClient
 
-// The slotmesh client and the go-redis client both use these limits. The limits
-// are long enough for real servers, and short enough for a test in real time.
+// Timeout and retry limit for both the slotmesh client and the go-redis client. The values are high enough for real
+// servers to answer, and low enough to keep a test in real time short.
 const (
 	idiomReadTimeout = time.Second
 	idiomRetries     = 2

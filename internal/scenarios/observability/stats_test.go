@@ -168,7 +168,8 @@ func TestEachCommandIsCountedOnce(t *testing.T) {
 	})
 }
 
-// 70 % of the commands are for one slot. Each node has a different latency.
+// The test sends 70 % of its commands to one slot, and gives each node a different latency. The statistics must show
+// both.
 func TestHotSlotsAndLatenciesAreMeasured(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		c.OpenConnections(c.Client)

@@ -134,9 +134,9 @@ func failOver(c *harness.Cluster, random *rand.Rand) {
 		return
 	}
 	require.NoError(c.T, harness.Outages[outage].Begin(c, master))
-	// Make the outage last until the client has detected it. An embedded node, unlike a real one, loses the messages
-	// that other nodes send to it while it is paused. The client can warn the subscriber about this loss only if it
-	// has noticed the outage.
+	// Keep the master unavailable until the client has noticed the outage. Otherwise messages could be lost without a
+	// warning, and the test would fail. The reason is that a paused embedded node, unlike a real one, drops the
+	// messages that other nodes send to it. The client warns the subscriber only about outages that it has noticed.
 	time.Sleep(noticed + time.Duration(random.IntN(2000))*time.Millisecond)
 	require.NoError(c.T, c.Faults.Promote(ctx, replica))
 	time.Sleep(time.Duration(random.IntN(1000)) * time.Millisecond)

@@ -48,6 +48,6 @@ func TestClientClosesWhileSubscribersAreBusy(t *testing.T) {
 			wg.Wait()
 			require.Zero(t, client.Stats().PubSub.Conns)
 		}
-		time.Sleep(2 * time.Minute) // let a goroutine of go-redis end: even after Close, it tries for up to a minute to deliver a message
+		time.Sleep(2 * time.Minute) // wait for a go-redis goroutine to end; it keeps trying to deliver a message for up to a minute after Close
 	})
 }

@@ -13,16 +13,16 @@ import (
 	"github.com/slotmesh/slotmesh/internal/scenarios/harness"
 )
 
-// A journal checks the messages that a redis.PubSub receives. The messages of each channel are numbered 1, 2, 3 and
-// so on. Gaps and repeats are allowed only at the point where the client has resubscribed.
+// A journal checks the messages that a redis.PubSub receives. The messages of each channel are numbered 1, 2, 3 and so
+// on. A number may be missing or repeated only if the client has just resubscribed.
 //
-// Repeats happen in a real cluster, where an old message may still be traveling between nodes when the client
-// resubscribes.
+// A real cluster can repeat a message: the client receives it from one node, resubscribes at a second node, and then
+// receives the copy that was still on its way to the second node.
 type journal struct {
 	mu       sync.Mutex
 	channels map[string]*record
 	errors   []string
-	silent   []gap // messages that were lost although no new subscription confirmation warned about it
+	silent   []gap // messages that were lost without a warning; the warning would be a new subscription confirmation
 	late     []gap // messages that arrived after a message with a higher number
 }
 
@@ -117,9 +117,11 @@ func (j *journal) of(channel string) record {
 	return *j.record(channel)
 }
 
-// requireComplete fails the test if the journal has found a problem, such as a late message or a loss without warning.
-// It ignores messages for which the publisher p got an error, because it is unknown whether or when they were
-// published.
+// requireComplete fails the test if the journal has found a problem, such as a message that arrived out of order or
+// was lost without a warning.
+//
+// If the publisher p got an error for a message, that message may be missing or out of order. Nobody knows whether or
+// when the node published it.
 func (j *journal) requireComplete(c *harness.Cluster, p *publisher) {
 	c.T.Helper()
 	j.mu.Lock()

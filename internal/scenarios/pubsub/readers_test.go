@@ -67,8 +67,8 @@ func TestUnsubscribeAndPing(t *testing.T) {
 	})
 }
 
-// If the context of Receive ends, the PubSub of go-redis closes its connection and opens a new one. The client must
-// stay subscribed on the node while that happens.
+// When the context of Receive ends, redis.PubSub closes its connection and opens a new one. The subscription on the
+// node must survive this: the slotmesh client must not unsubscribe or reconnect to the node.
 func TestReceiveWithADeadlineKeepsTheSubscription(t *testing.T) {
 	harness.Run(t, func(c *harness.Cluster) {
 		ps := c.Client.Subscribe(c.Context(), "a")

@@ -67,8 +67,9 @@ func TestEmptyHostMeansTheNodeThatAnswered(t *testing.T) {
 	})
 }
 
-// If a node is configured to announce hostnames but the target has none, the redirect names the host "?". The client
-// cannot follow such a redirect, so it reloads the slot map to find the target.
+// A redirect can contain "?" as the host. This happens if the redirecting node is configured to announce hostnames,
+// but the target node has no hostname. The client cannot follow such a redirect, so it reloads the slot map to find
+// the target.
 func TestUnknownHostIsLookedUpInTheMap(t *testing.T) {
 	harness.Run(t, func(c *harness.Cluster) {
 		slot := c.NewSlot()

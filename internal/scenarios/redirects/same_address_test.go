@@ -15,9 +15,9 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// A node redirects the client to the very address that the client has just used. So the address must now lead to a
-// different node than the open connection does, as after a DNS change. The client must dial again, which resolves the
-// hostname again.
+// The client sends a command to an address, and gets a MOVED to that same address. This means that the client's
+// connection leads to the wrong node, for example because a DNS entry has changed since the dial. The client must dial
+// again, so that the hostname is resolved again.
 func TestMovedToTheSameAddressDialsAgain(t *testing.T) {
 	harness.Run(t, func(c *harness.Cluster) {
 		slot := c.NewSlot()

@@ -32,7 +32,7 @@ func hedged(t *testing.T, share float64, test func(c *cluster)) {
 	embedded(t, cfg, func(c *cluster) {
 		c.setLatencies(usual, usual, usual)
 		c.reads(c.T.Context(), 0, 700)
-		for share > 0 && !c.connectedToAll() { // a read is hedged only to a node with an open connection, so cause slow reads until all nodes have one
+		for share > 0 && !c.connectedToAll() { // cause slow reads until every node has a connection, because hedging needs an open connection
 			c.faultNextRead(c.replicas(0)[0], clustertest.Pass, 20*time.Millisecond)
 			c.reads(c.T.Context(), 0, 1)
 			time.Sleep(time.Second)
@@ -41,8 +41,8 @@ func hedged(t *testing.T, share float64, test func(c *cluster)) {
 	}, change...)
 }
 
-// connectedToAll reports whether the client has an open connection to every node, according to its statistics. It
-// ignores outdated entries that show a node in the wrong role, such as a replica listed as a master.
+// connectedToAll reports whether the client has an open connection to every node, according to Client.Stats. The
+// statistics can contain outdated entries, such as a replica that is listed as a master. These entries are ignored.
 func (c *cluster) connectedToAll() bool {
 	return !slices.ContainsFunc(c.Client.Stats().Nodes, func(n routing.NodeStats) bool {
 		return n.Conns == 0 && n.Replica == slices.Contains(c.replicas(0), n.Addr)
@@ -192,8 +192,8 @@ func TestHedgedReadHasOneResult(t *testing.T) {
 	}
 }
 
-// useUpFaults triggers the injected faults that are still pending, so that they cannot hit later reads.
-// A node has at most one pending fault, so one read per node is enough.
+// useUpFaults removes the injected faults that have not fired yet, so that they cannot affect later reads. It sends
+// one read to each node to fire the fault. One read is enough, because a node has at most one such fault.
 func (c *cluster) useUpFaults() {
 	for _, addr := range c.Addrs() {
 		_, _ = c.Do(c.T.Context(), addr, "get", "x")
@@ -251,8 +251,8 @@ func TestContextEndsAHedgedRead(t *testing.T) {
 	})
 }
 
-// A hedged read sends the same request to two nodes, and returns the first reply. The other request is then still in
-// flight. Later reads on that connection must return as soon as the slow node replies, without any extra delay.
+// A hedged read goes to two nodes and returns the first reply. The request to the slower node stays in flight, so
+// later reads on that connection queue behind it. These later reads must return as soon as the slower node replies.
 func TestSlowerOfTwoReadsDelaysNobody(t *testing.T) {
 	hedged(t, 1, func(c *cluster) {
 		const slow = 90 * time.Millisecond

@@ -15,8 +15,8 @@ import (
 
 // warmUpReads is how many reads the client needs to measure the latency of every node.
 //
-// It includes a margin for the race detector, which makes sync.Pool drop objects at random. The client then samples
-// the nodes less regularly.
+// The number includes a margin, because the client needs more reads under the race detector. The race detector makes
+// sync.Pool drop objects at random, and this makes the client's latency sampling less regular.
 const warmUpReads = 3000
 
 // setLatencies sets the latencies of the only master and of its replicas, in this order.
@@ -114,8 +114,8 @@ func TestNodesOfSimilarLatencyDoNotTakeTurns(t *testing.T) {
 	})
 }
 
-// It takes many reads to notice that another node is now the nearest. The client times only 1 in 16 reads, and sends
-// only 1 in 64 reads to an arbitrary node.
+// The client needs many reads to notice that another node has become the nearest. Only 1 in 64 reads goes to an
+// arbitrary node instead of the nearest one, and the latency is measured for only 1 in 16 reads.
 func TestNewNearestNodeIsFound(t *testing.T) {
 	tests := map[string]struct {
 		before, after []time.Duration

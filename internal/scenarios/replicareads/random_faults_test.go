@@ -18,8 +18,8 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// Nodes answer late, break connections or stop answering, and callers give up. All replies must be right,
-// and all calls must end.
+// The test injects random faults: nodes answer late, break connections or stop answering. Some callers also give up
+// early. Every reply must still be correct, and no call may hang.
 func TestHedgedReadsAreRightUnderRandomFaults(t *testing.T) {
 	seeds := 10
 	if harness.Soaks() {
@@ -102,8 +102,9 @@ func (c *cluster) readRandomly(rnd *rand.Rand, n int) {
 	}
 }
 
-// endOf returns ctx.Err(). But if the deadline is less than 30 ms away, it already returns DeadlineExceeded, because a
-// call gives up early when there is no time for another attempt.
+// endOf returns the context error that a failed call is expected to have. This is normally ctx.Err(). If the deadline
+// is less than 30 ms away, the result is DeadlineExceeded, although ctx has not ended yet. The reason is that a call
+// gives up early when there is no time for another attempt.
 func endOf(ctx context.Context) error {
 	if end, ok := ctx.Deadline(); ok && ctx.Err() == nil && time.Until(end) < 30*time.Millisecond {
 		return context.DeadlineExceeded

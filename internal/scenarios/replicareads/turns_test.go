@@ -9,9 +9,11 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// The client uses the replicas of a shard round-robin, with a separate counter for each shard. Here the caller
-// alternates between two shards with two replicas each. With a single counter, one shard would get all even values and
-// the other all odd values, so each shard would use only one replica.
+// The client sends reads to the replicas of a shard in turn (round-robin). Each shard needs its own counter for this.
+//
+// In this test, the caller alternates between two shards with two replicas each. If the shards shared a counter, the
+// first shard would always see an even count and the second an odd count. Each shard would then use only one of its
+// replicas.
 func TestPeriodicCallerUsesAllReplicas(t *testing.T) {
 	embedded(t, harness.Config{Replicas: 2}, func(c *cluster) {
 		for range 20 {

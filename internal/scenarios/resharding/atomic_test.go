@@ -24,7 +24,7 @@ func withAtomicMigration(t *testing.T, test func(c *harness.Cluster, servers *re
 // The servers move slots to another master and back, while callers read, write and scan. No call may
 // fail, no write may be lost or run twice, and no scan may miss a key.
 func TestAtomicMigrationCostsNoError(t *testing.T) {
-	slots, groups := 384, 6 // six groups cover all pairs of a source and a target among three masters
+	slots, groups := 384, 6 // three masters form six pairs of source and target; move one group for each pair
 	if harness.Soaks() {
 		slots, groups = 3072, 180
 	}

@@ -57,7 +57,8 @@ func (w *worker) work(ctx context.Context) error {
 	return nil
 }
 
-// The method `any` returns a random slot. During a migration, one call in thirty picks only among the migrating slots.
+// The method `any` returns a random slot. While slots are migrating, it returns one of the migrating slots with a
+// probability of at least 1/30.
 func (w *worker) any() *movingSlot {
 	if s := w.current.Load(); s != nil && w.random.IntN(30) == 0 {
 		return s.slots[w.random.IntN(len(s.slots))]
@@ -65,8 +66,8 @@ func (w *worker) any() *movingSlot {
 	return w.slots[w.random.IntN(len(w.slots))]
 }
 
-// The method `mine` returns n random slots that belong to the worker. If one of the worker's slots is migrating, one
-// call in eight makes sure that the result includes that slot.
+// The method `mine` returns n random slots that belong to the worker. If the worker has a slot that is migrating, the
+// result includes that slot with a probability of at least 1/8.
 func (w *worker) mine(n int) (slots []*movingSlot) {
 	if s := w.current.Load(); s != nil && w.random.IntN(8) == 0 {
 		for _, slot := range s.slots {

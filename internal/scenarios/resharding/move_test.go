@@ -24,13 +24,13 @@ import (
 // Each slot belongs to one worker, and only that worker writes to its keys.
 type movingSlot struct {
 	slot uint16
-	// values is how many keys of the slot the test creates for reading. Each has its own name as its value, as after
-	// SET k k. If the number is 0, the workers read a missing key instead.
+	// The field `values` is the number of keys that the test creates in this slot for the workers to read. The value
+	// of each key is the key's own name. If the field is 0, the workers read a key that does not exist.
 	values int
 	owner  *worker
 
-	// The slot has three counter keys. n is the expected value of the first. `pair` is the expected value of the other
-	// two, which are always incremented together.
+	// The slot has three counter keys. The first counter must have the value n. The other two counters are always
+	// incremented together, and both must have the value `pair`.
 	n, pair int
 	text    string // value that the last MSET stored; "" if there was none
 }
@@ -176,8 +176,8 @@ func (r *resharding) moveRest(ctx context.Context, s *shift) error {
 	}
 }
 
-// assign tells all nodes that the new master serves the slots. The new master is told first. The old master
-// replies with ASK until it is told too.
+// assign tells all nodes that the new master serves the slots of s. It tells the new master first. The old master
+// keeps replying with ASK until assign has told it about the change.
 func (r *resharding) assign(ctx context.Context, s *shift) error {
 	for _, slot := range s.slots {
 		r.goal[slot.slot].Store(&r.addrs[s.to])
@@ -191,8 +191,9 @@ func (r *resharding) assign(ctx context.Context, s *shift) error {
 	return nil
 }
 
-// setSlots sends CLUSTER SETSLOT <slot> <state> <other> to a node, for each slot of s. Both nodes are given by index.
-// For example, with the state IMPORTING, <other> is the node that the slots come from.
+// setSlots sends CLUSTER SETSLOT <slot> <state> <other> to a node, for each slot of s. The parameters `node` and
+// `other` are indexes into r.nodes. `other` is the node that the command names: with IMPORTING, for example, it is the
+// node that the slots come from.
 func (r *resharding) setSlots(ctx context.Context, node int, s *shift, state string, other int) error {
 	_, err := r.nodes[node].Pipelined(ctx, func(p redis.Pipeliner) error {
 		for _, slot := range s.slots {
@@ -243,8 +244,8 @@ func (r *resharding) letWork(ctx context.Context) {
 	_ = poll(ctx, 30*time.Millisecond, func() (bool, error) { return r.calls.Load() >= enough, nil })
 }
 
-// awaitEpoch waits until all nodes agree on the config epoch of the new master. Until then, a node that still knows
-// an older epoch could accept an outdated message from the old master.
+// awaitEpoch waits until all nodes know the current config epoch of the new master. The wait is needed because a node
+// that has missed this epoch could believe an outdated message from the old master, and give the slots back to it.
 func (r *resharding) awaitEpoch(ctx context.Context, s *shift) error {
 	return poll(ctx, 10*time.Second, func() (bool, error) {
 		epochs := make(map[string]bool)

@@ -15,12 +15,12 @@ type redirects struct {
 
 	mu sync.Mutex
 	to map[hop]int
-	// The field `known` records, for each slot move, how many calls each worker had made when the client corrected its
-	// slot map. It is used to recognize calls that began after the correction.
+	// The field `known` helps to detect late redirects: those of calls that began after the client had corrected its
+	// slot map. For each slot move, it holds every worker's call count at the time of the correction.
 	known  map[hop][]int64
 	late   int // redirects of calls that began after the slot map was corrected
 	wrong  int // redirects to a node that does not serve the slot
-	undone int // number of times that the slot map assigned a slot to a node that does not serve it
+	undone int // number of slot map changes that assigned a slot to the wrong node
 }
 
 type hop struct {

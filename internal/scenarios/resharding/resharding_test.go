@@ -22,12 +22,14 @@ const (
 	writtenKeys  = 5  // number of keys in each slot that are written together
 	slotsAtATime = 16 // number of slots that move at the same time
 
-	// maxRedirects is the highest allowed average of MOVED redirects per slot move, for one client. Moves that the
-	// client never noticed are left out of the average.
+	// maxRedirects limits the average number of MOVED redirects that one client follows per slot move. The average
+	// covers only the moves that the client noticed.
 	//
-	// The usual average is 1.2 to 1.7. One redirect is enough to correct the slot map, but commands already in flight
-	// are redirected too. Such commands are rare, because the client's 8 workers seldom use the same slot at once. If
-	// the client corrected its map 20 ms late, the average would be 6.
+	// Ideally, a move causes one redirect, which corrects the slot map. In practice the average is 1.2 to 1.7, because
+	// commands that are already in flight for the slot are redirected too. There are few such commands, because the
+	// client's 8 workers seldom use the same slot at the same time.
+	//
+	// The limit detects a slow correction: if the client corrected its map 20 ms late, the average would be 6.
 	maxRedirects = 2.5
 )
 

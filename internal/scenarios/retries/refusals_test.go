@@ -16,8 +16,8 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// The keys of `temporary` are the error replies that mean "try again later". The value is true if an outdated slot map
-// can cause the error.
+// The map `temporary` lists the error replies that mean "try again later". A reply maps to true if an outdated slot
+// map can cause it.
 var temporary = map[string]bool{
 	harness.TryAgain:                   false,
 	"CLUSTERDOWN Hash slot not served": true,
@@ -73,7 +73,7 @@ func TestPausesBetweenRetriesAreBoundedAndJittered(t *testing.T) {
 func TestRefusalRefreshesTheMapOnlyIfItMayBeWrong(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		for text, doubtful := range temporary {
-			time.Sleep(time.Minute) // wait, because the client limits the rate of refreshes
+			time.Sleep(time.Minute) // let the rate limit for refreshes expire, so that it cannot delay the next refresh
 			before := c.Client.Stats().Refreshes
 			c.AnswerErrors(clustertest.Selector{Command: "incr"}, text)
 			require.NoError(c.T, c.Client.Incr(c.Context(), harness.KeyOn(0, "n")).Err())

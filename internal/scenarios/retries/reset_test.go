@@ -90,7 +90,8 @@ func (c *caller) mget(ctx context.Context) {
 }
 
 // requireStored checks a value that was read from the key. The value must come from the last successful SET, or from
-// any SET with an unknown outcome. Such a SET may still run at any time.
+// any SET with an unknown outcome. Even an old SET with an unknown outcome counts, because the node may execute it
+// late.
 func (c *caller) requireStored(got string) {
 	if got != c.value && !c.perhaps[got] {
 		c.t.Errorf("%s is %q, want %q, or one of %d others", c.key, got, c.value, len(c.perhaps))

@@ -11,8 +11,9 @@ import (
 	"github.com/slotmesh/slotmesh/internal/scenarios/harness"
 )
 
-// A script can return any error text, so an error inside the reply to EXEC can look like a refusal by the node.
-// But the transaction has run, and the client must not send it again.
+// A script in a transaction can return any error text, even the text with which a node refuses a command. The client
+// must not take such an error inside the reply to EXEC as a refusal. The transaction has run, so it must not be sent
+// again.
 func TestErrorsInsideExecAreReplies(t *testing.T) {
 	harness.Run(t, func(c *harness.Cluster) {
 		slot := c.NewSlot()
@@ -65,11 +66,12 @@ func TestScriptsFollowRedirects(t *testing.T) {
 	})
 }
 
-// fakeRefusals returns errors that a script can use to imitate a refusal by the server. The client must not be fooled
-// into running the script again.
+// fakeRefusals returns errors with which a script can imitate a node that refuses a command. The client must not be
+// fooled into running the script again.
 //
-// The client can recognize each fake. Either the text is not exactly what the server sends, or the error is a redirect
-// for a different slot than the script's.
+// Each fake differs from a real refusal in one of two ways, so the client can recognize it:
+//   - Its text is not exactly the server's text.
+//   - It is a redirect, but not for the slot of the script.
 func fakeRefusals(c *harness.Cluster, slot uint16) []string {
 	_, other, _ := c.OwnerAndOthers(slot)
 	return []string{
@@ -78,8 +80,8 @@ func fakeRefusals(c *harness.Cluster, slot uint16) []string {
 	}
 }
 
-// requireRanOnce checks that call number i returned the error `text`, and ran exactly once. Each call increments the
-// key, so the value must now be i+1.
+// requireRanOnce checks that the i-th call, counted from 0, returned the error `text` and ran exactly once. Each call
+// increments the key, so the key must now have the value i+1.
 func requireRanOnce(c *harness.Cluster, i int, key, text string, err error) {
 	c.T.Helper()
 	require.EqualError(c.T, err, text)

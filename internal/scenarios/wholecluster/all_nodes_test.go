@@ -69,8 +69,9 @@ func TestSubscribersOfAllNodesAreCounted(t *testing.T) {
 	})
 }
 
-// One master has 1 key and another has 99. If the client sent RANDOMKEY to a random master, half of the calls
-// would return the same key.
+// The first master has 1 key, and the second has 99. RANDOMKEY must return each key in about 1 % of the calls. If the
+// client simply picked one of the two masters at random, the first master's key would be returned in 50 % of the
+// calls.
 func TestRandomKeyGivesEachKeyTheSameChance(t *testing.T) {
 	harness.Run(t, func(c *harness.Cluster) {
 		ctx := c.Context()

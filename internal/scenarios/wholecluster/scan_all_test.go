@@ -111,8 +111,9 @@ func TestScanAllMissesNoKeyWhileSlotsMove(t *testing.T) {
 
 // moveThereAndBack moves slots to the next master and back. It closes the returned channel when all slots are back.
 //
-// Each step moves at most 8 slots from one master to another, and then waits until all nodes know the new owner.
-// Without this wait, two masters could get the same config epoch, which makes Redis 7.0 delete keys.
+// It moves the slots of one master at a time, with up to 8 migrations running in parallel. Before it continues with
+// the next master, it waits until all nodes know the new owner. Without this wait, two masters could get the same
+// config epoch, and Redis 7.0 would then delete keys.
 func moveThereAndBack(ctx context.Context, c *harness.Cluster, slots int) <-chan struct{} {
 	done, masters := make(chan struct{}), c.Masters()
 	c.Callers.Go(func() {
@@ -157,7 +158,8 @@ func TestScanReadsBothMastersOfAMovingSlot(t *testing.T) {
 		require.Equal(c.T, want, scanAll(c, ctx, ""))
 		require.Equal(c.T, want, scanAll(c, ctx, harness.KeyIn(slot, "*")))
 
-		// If the slot map has no node IDs, the client finds the importing master by following a redirect.
+		// Repeat the scan with a slot map that has no node IDs. The client then cannot look up the importing master by
+		// its ID, and must find it by following a redirect.
 		client := c.Connect(func(o *slotmesh.Options) {
 			o.ClusterSlots = func(ctx context.Context) ([]redis.ClusterSlot, error) {
 				slots, err := c.Client.ClusterSlots(ctx).Result()
@@ -293,7 +295,8 @@ func TestScanOfAStuckSlot(t *testing.T) {
 		from, to := c.OpenSlot(slot, 2)
 		c.MustDo(to, "cluster", "setslot", slot, "stable")
 		// The new master now has keys of a slot that it neither serves nor imports. Some server versions hide such
-		// keys from all clients. So expect only the keys that the two nodes themselves list.
+		// keys from all clients, so the scan cannot find them. Therefore ask both nodes which keys they show, and
+		// expect only those keys.
 		listed := map[string]int{}
 		for _, addr := range []string{from, to} {
 			for _, key := range c.MustDo(addr, "cluster", "getkeysinslot", slot, len(want)).([]any) {
