@@ -86,8 +86,8 @@ func (c *Client) ScanAll(ctx context.Context, match string, opts ...ScanOption) 
 	}
 }
 
-// pageSize returns the number of keys to read at once. A page has no more keys than WithScanRate allows in 100 ms.
-// This keeps the load on the nodes steady.
+// pageSize returns the number of keys to read at once. With WithScanRate, a page is limited to the keys of 100 ms at
+// that rate. Small pages spread the load on the nodes evenly over time.
 func (o *scanOptions) pageSize() int {
 	if o.rate == 0 {
 		return o.count

@@ -8,9 +8,10 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// subscribers contains the open redis.PubSubs of a client. Client.Close closes them, because their goroutines would
-// otherwise never end. A redis.PubSub that the user has closed stays in the field `open` until the garbage collector
-// frees it.
+// subscribers tracks the redis.PubSubs of a client, so that Client.Close can close them. Otherwise their goroutines
+// would never end.
+//
+// A redis.PubSub is removed from the field `open` when the garbage collector frees it, not when the user closes it.
 type subscribers struct {
 	mu     sync.Mutex
 	open   map[weak.Pointer[redis.PubSub]]struct{} // guarded by mu; nil after the client was closed

@@ -40,8 +40,11 @@ func isIP(host string) bool {
 	return err == nil
 }
 
-// dial opens a TLS connection to addr. It leaves all verification to package tls, which checks only one name per
-// connection. If the certificate turns out to be for another acceptable name, dial reconnects with that name.
+// dial opens a TLS connection to addr.
+//
+// Several host names may be acceptable (see tlsDialer), but package tls verifies the certificate against only one name
+// per connection. So dial first tries the most likely name. If the certificate is for another acceptable name, dial
+// connects again with that name.
 func (d *tlsDialer) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	if d.config.ServerName != "" {
 		return d.dialAs(ctx, network, addr, d.config.ServerName)
@@ -71,8 +74,8 @@ func (d *tlsDialer) dial(ctx context.Context, network, addr string) (net.Conn, e
 
 // dialAs connects to addr and verifies that the certificate is valid for the given name.
 //
-// If the handshake times out, the error suggests that the port is not a TLS port. On a plain port, most servers simply
-// never answer the handshake.
+// If the handshake times out, the error text says that the port may not use TLS. This is a likely cause, because most
+// servers do not answer a TLS handshake on a port without TLS.
 func (d *tlsDialer) dialAs(ctx context.Context, network, addr, name string) (net.Conn, error) {
 	begun := time.Now()
 	raw, err := d.DialContext(ctx, network, addr)
@@ -94,8 +97,9 @@ func (d *tlsDialer) dialAs(ctx context.Context, network, addr, name string) (net
 	return nc, nil
 }
 
-// beforeEnd returns a context that expires shortly before the dial times out. The TLS handshake uses it, so that the
-// caller gets a specific handshake error instead of a plain timeout.
+// beforeEnd returns the context for the TLS handshake, which expires shortly before the whole dial times out. An
+// unanswered handshake thus fails first, and the caller gets an error about the handshake instead of a general
+// timeout.
 func (d *tlsDialer) beforeEnd(ctx context.Context, begun time.Time) (context.Context, context.CancelFunc) {
 	end, limited := ctx.Deadline()
 	if d.Timeout > 0 && (!limited || begun.Add(d.Timeout).Before(end)) {

@@ -63,7 +63,7 @@ func parseURL(text string) (o Options, err error) {
 	}
 	authority, tail := rest[:end], rest[end:]
 	at := strings.LastIndexByte(authority, '@') + 1
-	u, err := url.Parse(scheme + "://" + authority[:at] + "host" + tail) // url.Parse accepts only one host, so "host" replaces the list of hosts
+	u, err := url.Parse(scheme + "://" + authority[:at] + "host" + tail) // url.Parse cannot parse a list of hosts, so give it the placeholder "host" instead
 	secret := at > 0 || strings.Contains(text, "@")
 	switch e, isURLError := errors.AsType[*url.Error](err); {
 	case secret && (err != nil || strings.Contains(tail, "@") || u.Fragment != ""):

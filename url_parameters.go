@@ -197,7 +197,8 @@ var unused = struct{ ints, bools, durations string }{
 		conn_max_lifetime_reap_interval conn_max_idle_time`,
 }
 
-// skipUnused reads the parameters that have no effect, so that a malformed value is still an error.
+// skipUnused parses the parameters that have no effect and discards their values. It parses them only to report
+// malformed values.
 func (q *query) skipUnused() {
 	for name := range strings.FieldsSeq(unused.ints) {
 		q.int(name)

@@ -56,9 +56,9 @@ func newWatcher() *redis.Client {
 	return redis.NewClient(opts)
 }
 
-// A transaction is a go-redis hook, and the only hook that a redis.Tx has. It runs the slotmesh client's hooks, and
-// then sends the commands through a routing.Session. It never passes commands on to go-redis, which would open its own
-// connection.
+// A transaction is the only go-redis hook on a redis.Tx. It runs the slotmesh client's hooks, and then sends the
+// commands through a routing.Session. It never calls the next hook in the chain, because go-redis would then try to
+// open a connection of its own.
 type transaction struct {
 	chain
 	over bool // the callback of Watch has returned
@@ -68,8 +68,9 @@ func (t *transaction) ProcessHook(redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
 		err := t.process(ctx, cmd)
 		if unwatch, ok := cmd.(*redis.StatusCmd); ok && t.over && cmd.Name() == "unwatch" {
-			// go-redis sends UNWATCH when the Watch callback returns. Pretend that it succeeded, because the Session cleans up its
-			// own connection. If we reported a failure, go-redis would open a new connection only to close it.
+			// go-redis sends UNWATCH when the Watch callback returns. Always report success, because after a failure
+			// go-redis would open a new connection only to close it. A failure does not matter here, because the
+			// Session cleans up its own connection.
 			unwatch.SetVal("OK")
 			return nil
 		}

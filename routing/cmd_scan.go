@@ -18,8 +18,8 @@ func (r *Router) newScanner() *slotscan.Scanner {
 	return &slotscan.Scanner{SlotMap: r.SlotMap, Refresh: r.Refresh, Run: r.runTransactions}
 }
 
-// runTransactions runs read-only transactions. Their replies may be large, so they do not use shared
-// connections. In errors, the command name is "scan".
+// runTransactions runs the read-only transactions of a scan. They use dedicated connections, because their replies may
+// be large. An error names the command as "scan".
 func (r *Router) runTransactions(ctx context.Context, txs []slotscan.Transaction) error {
 	ops := make([]*Op, len(txs))
 	for i, tx := range txs {

@@ -68,7 +68,8 @@ func TestUnknownCommandIsLearnedOnce(t *testing.T) {
 	require.Equal(t, 50, served, "the key is the second argument")
 }
 
-// If a server refuses COMMAND INFO, the client does not ask again. It then treats the first argument as the key.
+// If a server refuses COMMAND INFO, the client does not ask again. It assumes that the first argument of the unknown
+// command is the key.
 func TestRefusedCommandInfoIsRemembered(t *testing.T) {
 	for name, answer := range map[string]string{
 		"acl":     errorReply("NOPERM User ada has no permissions to run the 'command|info' command"),

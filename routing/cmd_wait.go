@@ -18,9 +18,9 @@ func isWait(name string) bool { return name == "wait" || name == "waitaof" }
 
 func isWaitCommand(cmd redis.Cmder) bool { return isWait(cmd.Name()) }
 
-// moveWaits takes WAIT and WAITAOF off the end of a transaction, so that they are sent after EXEC. It returns the
-// remaining commands. Inside a transaction, WAIT would be useless: it would return at once and ignore the
-// transaction's writes.
+// moveWaits moves any WAIT and WAITAOF commands from the end of cmds into op, and returns the other commands. The op
+// sends the moved commands after EXEC. Between MULTI and EXEC they would be useless, because there they return without
+// waiting for the transaction's writes.
 func (op *Op) moveWaits(cmds []redis.Cmder) []redis.Cmder {
 	n := len(cmds)
 	for n > 1 && isWaitCommand(cmds[n-1]) {
@@ -45,8 +45,9 @@ func (op *Op) moveWaits(cmds []redis.Cmder) []redis.Cmder {
 
 // runBeforeWaits runs a pipeline that contains WAIT or WAITAOF.
 //
-// WAIT covers only the writes on its own connection. To keep the earlier commands on that connection, the router
-// wraps them in a transaction. If the slot moves, the transaction and WAIT are resent together.
+// WAIT waits only for writes that were sent on the same connection. So the router wraps the commands before WAIT in a
+// transaction, and sends the transaction and WAIT as one op. They then always use the same connection, even if they
+// are resent because the slot has moved.
 func (r *Router) runBeforeWaits(ctx context.Context, cmds []redis.Cmder) error {
 	var first error
 	for len(cmds) > 0 {

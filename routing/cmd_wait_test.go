@@ -15,7 +15,7 @@ import (
 func TestTransactionMayHaveRunIfOnlyItsWaitIsUnsent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
-		longWait := redis.NewIntCmd(ctx, "wait", 1, strings.Repeat("0", 2<<20)) // the 2 MiB argument keeps WAIT from being written together with the transaction
+		longWait := redis.NewIntCmd(ctx, "wait", 1, strings.Repeat("0", 2<<20)) // the 2 MiB argument delays the write of WAIT, so the connection closes with EXEC sent and WAIT unsent
 		op := &Op{Cmd: redis.NewSliceCmd(ctx, "exec")}
 		op.Tx = op.moveWaits([]redis.Cmder{redis.NewIntCmd(ctx, "incr", "a"), longWait})
 		nc, peer := conntest.Pipe()

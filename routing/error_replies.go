@@ -8,8 +8,9 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// executedError wraps an error reply, such as TRYAGAIN, that normally means "the command did not run", in a case where
-// the command did run. Such a reply can come from a script, or be an element of the reply to EXEC.
+// executedError marks an error reply as coming from a command that did run. It is needed for replies such as TRYAGAIN,
+// which normally mean that the command did not run. For example, a script can write data and then return TRYAGAIN.
+// Such a reply can also be an element of the reply to EXEC.
 type executedError struct{ reply redis.Error }
 
 func (e executedError) Error() string { return e.reply.Error() }
@@ -19,8 +20,8 @@ func (e executedError) Unwrap() error { return e.reply }
 // RedisError makes executedError implement redis.Error.
 func (executedError) RedisError() {}
 
-// asExecuted marks err as the reply to a command that did run. Some errors, such as TRYAGAIN, look like a refusal
-// and would seem safe to retry. To prevent a retry, asExecuted wraps them in an executedError.
+// asExecuted makes sure that SafeToRetry(err) is false for the error reply of a command that did run. If err looks
+// like a refusal, such as TRYAGAIN, asExecuted wraps it in an executedError. It returns any other error unchanged.
 func asExecuted(err error) error {
 	if reply, ok := err.(redis.Error); ok && parseReply(reply.Error()).fault != FaultReply {
 		return executedError{reply}
@@ -46,8 +47,8 @@ func (e *permissionError) Unwrap() error { return e.reply }
 // RedisError makes permissionError implement redis.Error.
 func (*permissionError) RedisError() {}
 
-// asPartOf returns a copy of e that also names the caller's command. For example, the client may send TYPE
-// internally while it runs the caller's SCAN. If the node denies TYPE, the error says "type for scan".
+// asPartOf returns a copy of e that also names the caller's command. For example, the client may send TYPE internally
+// to run the caller's SCAN. If the node denies TYPE, the error names the command as "type for scan".
 func (e *permissionError) asPartOf(name string) *permissionError {
 	part := *e
 	if e.command != name {
@@ -56,8 +57,9 @@ func (e *permissionError) asPartOf(name string) *permissionError {
 	return &part
 }
 
-// explain adds the user, the command name and the node to an ACL permission error. It truncates a very long
-// error reply, and returns any other error unchanged.
+// explain returns err with a more useful text, if err needs one:
+//   - It adds the user, the command name and the node to an ACL permission error.
+//   - It truncates a very long text.
 func (e *exchange) explain(name string, err error) error {
 	if err == nil || err == redis.Nil {
 		return err
@@ -67,7 +69,7 @@ func (e *exchange) explain(name string, err error) error {
 	case !ok:
 		return err
 	case isWait(name) && SafeToRetry(reply):
-		return executedError{reply} // WAIT was refused, but the writes before it have run, so the error must not be SafeToRetry
+		return executedError{reply} // only WAIT was refused; a retry would run the writes before it twice, so make SafeToRetry false
 	case !lacksPermission(reply.Error()):
 		return reply
 	}
@@ -127,8 +129,8 @@ func cutReply(err error) error {
 	return err
 }
 
-// storeCutReply copies op.Err to op.Cmd if op.Err is a truncated error reply (a longReply). Otherwise op.Cmd would
-// keep the full text. It does nothing for a transaction.
+// storeCutReply makes op.Cmd report a very long error reply in its truncated form, as op.Err already does. It does
+// nothing for other errors, or if op is a transaction.
 func (op *Op) storeCutReply() {
 	if _, cut := op.Err.(longReply); cut && len(op.Tx) == 0 {
 		op.Cmd.SetErr(op.Err)

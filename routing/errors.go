@@ -23,9 +23,9 @@ const (
 	NotExecuted
 	// Done means that a node executed the command and replied. The reply may be an error, such as WRONGTYPE.
 	//
-	// Errors from scripts, functions and modules also count as Done, with one exception. If such code returns exactly
-	// the text with which a server refuses a command, such as the LOADING message, the client assumes that the server
-	// refused the command.
+	// An error from a script, function or module normally counts as Done too. The exception is an error with exactly
+	// the text of a server's refusal, such as the LOADING message. The client cannot distinguish that error from a
+	// real refusal, so it assumes that the command was not executed.
 	Done
 )
 
@@ -100,8 +100,8 @@ func (e *Error) Error() string {
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
-// Timeout reports whether the command hit its context's deadline or a client timeout, such as the read timeout.
-// The method is part of net.Error, which *Error implements to match the connection errors of go-redis.
+// Timeout reports whether the command failed because its context's deadline passed or a timeout expired, such as the
+// read timeout. With this method and Temporary, *Error implements net.Error, as the connection errors of go-redis do.
 func (e *Error) Timeout() bool { return timedOut(e.Err) }
 
 // Temporary reports whether the command can be sent again. It returns the same as SafeToRetry. The interface net.Error
@@ -190,7 +190,8 @@ func OutcomeOf(err error) Outcome {
 }
 
 // countError means that a command was not sent because it has the wrong number of arguments. It is a redis.Error with
-// the server's usual text, because callers compare that text. It wraps an *Error with the details.
+// the same text that a server would reply, because applications may check for that text. It wraps an *Error with the
+// details.
 type countError struct {
 	command string
 	err     *Error
@@ -214,8 +215,8 @@ type handshakeError struct {
 
 func (e handshakeError) Unwrap() []error { return []error{e.error, e.reply} }
 
-// circuitError is ErrCircuitOpen with details about the node. It does not wrap the timeout of a probe, because callers
-// would mistake this timeout for their own deadline.
+// circuitError is ErrCircuitOpen with details about the node. If the last probe of the node timed out, circuitError
+// deliberately does not wrap that timeout. Otherwise, callers would think that their own deadline had passed.
 type circuitError struct{ away *node.UnavailableError }
 
 func (e circuitError) Error() string {
@@ -240,7 +241,7 @@ type severalError interface {
 // deadlineError returns the error for a call whose context ended while it was waiting to retry.
 // Pass the context's error and the error of the last attempt.
 func deadlineError(ctxErr, cause error) error {
-	_, dialing := errors.AsType[*node.ConnectError](cause) // a dial timeout also matches context.DeadlineExceeded, but it must not be dropped as a duplicate of ctxErr
+	_, dialing := errors.AsType[*node.ConnectError](cause) // a dial timeout looks like ctxErr to errors.Is, but it is a separate error that the message must show
 	if cause == nil || errors.Is(cause, ctxErr) && !dialing {
 		return ctxErr
 	}

@@ -22,16 +22,16 @@ type exchange struct {
 	node  *node.Node
 	round round
 	items []int // indexes, within e.round, of the requests that this exchange sends
-	// last[i] is the index of the last reply to request i. A request can have several replies, as a transaction does.
-	// The slice is nil if each request has exactly one reply.
+	// last[n] is the index of the last reply to the request items[n]. It is needed because one request, such as a
+	// transaction, can have several replies. The slice is nil if each request has exactly one reply.
 	last []int
 
-	ofCall   bool // true if the exchange is the field call.exchange, and so does not belong to the pool of exchanges
+	ofCall   bool // the exchange is embedded in a call struct, so it must not be put into the pool of exchanges
 	borrow   bool // the exchange needs a dedicated connection, which it borrows from the pool
 	query    bool // an internal query, such as CLUSTER SLOTS, which needs a separate connection
 	movable  bool // all requests are safe to repeat, so they may be resent on another connection
 	over     bool // the wait for the replies has ended
-	explores bool // ReadNearest chose the node in order to measure its latency, so the exchange is always timed
+	explores bool // the exchange must be timed, because ReadNearest chose this node in order to measure its latency
 	openings int  // number of new connections that the exchange has waited for
 	reusable int  // capacity of the request buffer if it is from largeBuffer, otherwise 0
 	wire     *conn.Exchange
@@ -62,8 +62,8 @@ func (e *exchange) add(i int, to *route) {
 	e.require(to)
 }
 
-// require adapts the exchange to the needs of a request. The request may need a dedicated connection, may have to run
-// on a master, or may need a longer read timeout because it blocks.
+// require adjusts the settings of the exchange for one of its requests. For example, the request may need a dedicated
+// connection, a master, or a longer read timeout.
 func (e *exchange) require(to *route) {
 	if to.flags&Exclusive != 0 {
 		e.borrow = true
@@ -170,10 +170,10 @@ func (e *exchange) choose() {
 // submit submits the requests to the connection. If the connection has just closed, submit selects another connection.
 func (e *exchange) submit() {
 	for e.conn != nil {
-		// The flag Repeatable lets a stalled connection (one with an overdue reply) reject the exchange, which is then
-		// resent on another connection. Leave the flag off in these cases:
-		//   - e.conn is already stalled. The pool had no better connection, so the exchange must wait on e.conn.
-		//   - The expected reply is huge. Resending would transfer it twice.
+		// Repeatable allows the exchange to move to another connection if e.conn stalls, that is, if a reply on e.conn
+		// is overdue. Do not allow the move in these cases:
+		//   - e.conn is already stalled. The pool chose it anyway, so there is no better connection to move to.
+		//   - The expected reply is huge. After a move, the node would send it twice.
 		e.wire.Repeatable = e.movable && !e.borrow && !e.lane.IsHuge() && e.conn.Accepts(true)
 		err := e.conn.Submit(e.wire)
 		if err == nil {
@@ -224,8 +224,8 @@ func (e *exchange) wait(ctx context.Context) error {
 
 // finish decodes the replies. Call e.wait first.
 //
-// It appends an op for each failed request to the given slice, and returns the result. An error reply counts as a
-// failure.
+// For each request that got an error reply or no reply, finish appends an op to the slice `failed`. It returns the
+// extended slice.
 func (e *exchange) finish(decoder *decode.Decoder, failed []*Op) []*Op {
 	answered := 0
 	if e.err == nil {
@@ -266,9 +266,9 @@ func (e *exchange) release() {
 		e.recycle()
 	}
 	c := e.conn
-	// The order matters if the request is only partly written. Reclaim copies the unwritten rest of the request,
-	// unless the connection is closed. giveBack closes such a borrowed connection, so calling it first avoids the
-	// copy.
+	// Call giveBack before Reclaim, to avoid a copy. If the request is only partly written, Reclaim copies the
+	// unwritten part, but only if the connection is still open. In that situation, giveBack closes a borrowed
+	// connection, so Reclaim has nothing to copy.
 	e.giveBack()
 	c.Reclaim(e.wire)
 	if e.broken != nil {
@@ -304,9 +304,9 @@ func (e *exchange) result(last int, op *Op, decoder *decode.Decoder) result {
 	}
 	why := e.broken
 	if last > e.wire.Answered() && errors.Is(why, ErrReplyTooLarge) {
-		why = e.conn.Err() // the oversized reply belongs to an earlier request, so report only that the connection closed
+		why = e.conn.Err() // an earlier request had the oversized reply; this op failed only because the connection was then closed
 	}
-	if e.conn.Unsent(e.wire, last-len(op.waits())) { // check only the commands up to EXEC: a transaction runs even if the WAIT after it was not sent
+	if e.conn.Unsent(e.wire, last-len(op.waits())) { // ask about EXEC, not about a WAIT after it: once EXEC was sent, the transaction may have run
 		return unanswered(FaultUnsent, why)
 	}
 	return unanswered(lost(why), why)
@@ -342,7 +342,7 @@ func (e *exchange) replied(last int, op *Op, decoder *decode.Decoder) result {
 	}
 }
 
-// checkAuth stops further use of the connection after two kinds of replies, and returns res:
+// checkAuth returns res unchanged. If res is one of these replies, it also takes the connection out of use:
 //   - NOAUTH: the connection is no longer authenticated.
 //   - UNBLOCKED: the node is about to close the connection.
 func (e *exchange) checkAuth(res result) result {
@@ -397,8 +397,8 @@ func (es *exchanges) put(e *exchange) {
 	if cap(e.items) > keptEnds {
 		e.items = nil
 	}
-	// Reset the fields one by one. Assigning a whole struct would be slower, because the copy would have to wait for the
-	// memory writes above.
+	// Reset the fields one by one, for speed. Assigning a whole struct copies a block of memory, and the CPU would
+	// delay that copy until the preceding writes have completed.
 	e.node, e.round, e.items, e.last, e.conn, e.opening, e.openings = nil, nil, e.items[:0], nil, nil, nil, 0
 	e.err, e.broken, e.borrow, e.query, e.over = nil, nil, false, false, false
 	e.lane, e.expected = node.MainLane, node.Small

@@ -14,10 +14,12 @@ import (
 	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
-// fastCall holds the state of a call on the fast path. This path handles the most common case: one small command goes
-// to the master of its slot and succeeds at once. If the command fails, it continues on the general path.
+// fastCall holds the state of a call on the fast path. The fast path handles the most common case: one small command
+// goes to the master of its slot, and the first attempt succeeds. If the attempt fails, the call continues on the
+// general path.
 //
-// The fast path uses little memory. With many callers, the general path needs up to 19 % more CPU time per command.
+// The fast path is faster because it uses less memory per call. With many callers, the general path needs up to 19 %
+// more CPU time per command.
 type fastCall struct {
 	wire      conn.Exchange
 	conn      *conn.Conn
@@ -30,7 +32,7 @@ type fastCall struct {
 	begun     time.Time // start time; only set if the latency is measured
 	broken    error     // why there is no reply
 
-	unknownRead uint64 // requestHash of a read whose reply size is not known yet, otherwise 0; see node.SmallReads
+	unknownRead uint64 // requestHash of a read that is not yet in node.SmallReads; 0 for any other command
 	keys        []int  // reusable memory for the positions of the keys
 }
 
@@ -202,8 +204,8 @@ func (r *Router) continueSlow(ctx context.Context, cmd redis.Cmder, f *fastCall)
 	if f.wire.Tag != nil {
 		e.last = []int{missReply}
 	}
-	// f cannot be freed yet, because e.wire points into it. Clear its references, so that it does not keep the
-	// connection and the slot map in memory.
+	// f stays in memory during the retries, because e.wire points into it. Clear the references in f, so that the old
+	// connection and slot map can be freed meanwhile.
 	f.release()
 	err := r.complete(ctx, c, &c.commands, r.finish(ctx, e, nil))
 	r.calls.put(c)

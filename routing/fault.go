@@ -68,14 +68,15 @@ type rule struct {
 	slow     bool // the fault is a timeout, so retry at most maxTimeouts times
 	free     bool // the retry does not need the retry budget, because it causes no load on the node
 
-	// The router pauses before a retry. These fields say which changes in the cluster end the pause early.
-	ofKeys bool // nothing ends the pause early, because the problem is with the keys (as with TRYAGAIN) and not with the node
-	anyMap bool // any change of the slot map ends the pause; if false, only a new master of the slot ends it
+	// These fields say which changes in the cluster end the pause before a retry early. By default, the pause ends
+	// when the node recovers or the slot gets a new master.
+	ofKeys bool // no change ends the pause, because the problem is with the keys (TRYAGAIN) and not with the node
+	anyMap bool // any change of the slot map also ends the pause
 
-	// These fields guard against false error replies: a script, function or module can write data and then return an
-	// error that looks like MOVED or TRYAGAIN.
-	text       bool // the fault was detected from the text of an error reply
-	trustExact bool // if the reply has exactly the text that a server uses, assume that it came from the server and not from a script
+	// These fields decide whether to believe the error reply to a script, function or module command. Such code can
+	// write data and then return an error that only looks like MOVED or TRYAGAIN.
+	text       bool // the fault is recognized by the text of an error reply, so a script could imitate it
+	trustExact bool // believe the reply anyway if its text is exactly the text that a server uses
 }
 
 // The variable `rules` contains the rule for each fault, as the cluster protocol requires.

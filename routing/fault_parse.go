@@ -18,8 +18,8 @@ type reply struct {
 	port string // "" means the port of the node that replied
 }
 
-// prefixes lists the error codes that the router acts on. For each code, it also lists the messages that real servers
-// send. If a reply has one of these messages, the parser sets reply.exact.
+// prefixes lists the error codes that the router acts on. Each code comes with the messages that real servers send
+// after it. If a reply has one of these messages, the parser sets reply.exact.
 var prefixes = []struct {
 	code  string
 	fault Fault
@@ -129,8 +129,9 @@ func (r reply) matches(slot int) bool {
 
 // target returns the address that r redirects to, or "" if the replying node does not know the address.
 //
-// Pass the address of the replying node as origin. It fills in an empty host or a port of 0. For example, a
-// redirection to ":7001" from "10.0.0.1:7000" leads to "10.0.0.1:7001".
+// The parameter `origin` is the address of the replying node. If the redirection has an empty host or port 0, the
+// missing part is taken from origin. For example, a redirection to ":7001" from "10.0.0.1:7000" leads to
+// "10.0.0.1:7001".
 func (r reply) target(origin string) string {
 	host, port, err := net.SplitHostPort(origin)
 	if r.host == "?" || err != nil && (r.host == "" || r.port == "") {
@@ -138,8 +139,8 @@ func (r reply) target(origin string) string {
 	}
 	to := net.JoinHostPort(cmp.Or(r.host, host), cmp.Or(r.port, port))
 	if r.port == "" && to == origin {
-		// The target has no port, as in ":0", so the slot's master has no known address. Filling in the missing parts
-		// has produced the address of the replying node, which is not the real target.
+		// A redirection such as ":0" means that the node does not know the address of the slot's master. Here, `to`
+		// equals origin only because the missing parts were taken from origin, so it is not a real target.
 		return ""
 	}
 	return to

@@ -11,7 +11,7 @@ import (
 type behavior struct {
 	name      string
 	weight    int                       // relative probability of this behavior; 0 means 1
-	permanent bool                      // once chosen for a command, the behavior applies to all its retries, on every node
+	permanent bool                      // once a command gets this behavior, all its retries get it too, on every node
 	applies   func(*faultyRequest) bool // reports whether the behavior fits a request; nil: it fits all requests
 
 	forScripts, forExec bool // the behavior is only used for scripts, or only for EXEC
@@ -109,7 +109,7 @@ func refusals() []*behavior {
 	for _, p := range prefixes {
 		weight := 1
 		if rules[p.fault].atOnce {
-			weight = 6 // choose these errors more often: the router retries them without a pause, which might reorder commands
+			weight = 6 // test these errors more often, because their retries have no pause and so might reorder commands
 		}
 		for _, words := range append([]string{"in other words"}, p.words...) {
 			text := p.code + words
@@ -147,10 +147,11 @@ func redirections() []*behavior {
 	return all
 }
 
-// forgedErrors returns behaviors in which a script writes data and then returns an error such as TRYAGAIN. The
-// error is misleading, because it normally means that nothing was executed. There are two cases:
-//   - The script passes on an error that it received. The server adds the script's location to the text.
-//   - The script builds the exact text itself. No client can tell this text from a real server error.
+// forgedErrors returns behaviors in which a script writes data and then returns an error such as TRYAGAIN. The error
+// is misleading, because it normally means that nothing was executed. There are two cases:
+//   - The script returns an error that it got from one of its commands. The server adds the script's location to the
+//     text, so a client can recognize the case.
+//   - The script builds the exact text itself. No client can distinguish this text from a real server error.
 func forgedErrors() []*behavior {
 	const mark = " script: 6b1bf486c81ceb7edf3c093f4c48582e38c0e791, on @user_script:1."
 	forge := func(name string, exact bool, text func(*faultyRequest) string) *behavior {

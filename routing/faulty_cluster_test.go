@@ -41,7 +41,7 @@ type keyHistory struct {
 	execs        []int // for each execution, the ID of its transaction; 0: no transaction
 	behavior     *behavior
 	forged       bool // a script wrote data and then returned an exact imitation of a server error such as TRYAGAIN
-	multiRefused bool // the command was executed outside a transaction, because the node had refused MULTI
+	multiRefused bool // the node refused MULTI, and then executed this command outside a transaction
 }
 
 // connKind is the kind of the connections to a faultyCluster.

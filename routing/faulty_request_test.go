@@ -165,9 +165,10 @@ func (r *faultyRequest) refuse(text string) {
 	r.write(errorReply(text))
 }
 
-// executeWithError executes the command and replies with an error. For MULTI, EXEC and the commands between them, it
-// sends the error without executing anything. A real server does the same: a command that does not get the reply
-// QUEUED never runs.
+// executeWithError executes the command and replies with an error.
+//
+// If the request is part of a transaction (including MULTI and EXEC), it sends the error but executes nothing. This
+// matches a real server, which never runs a command of a transaction unless it has replied QUEUED.
 func (r *faultyRequest) executeWithError(text string) {
 	if r.multi || r.name == "multi" || r.name == "exec" {
 		r.refuse(text)

@@ -11,17 +11,18 @@ import (
 )
 
 // The shared connections to a node are divided into groups, called lanes. Lanes keep small requests from waiting
-// behind large values. Most requests use the main lane, but two kinds get separate lanes:
+// behind large values. Most requests use the main lane, but these kinds get separate lanes:
 //
-//   - Urgent writes. A write that is close to its deadline must not queue behind a read of unknown size. If it got
-//     stuck there, it could not be resent on another connection. The lane for writes opens when it is first needed.
-//     Reads that are known to have small replies use it too.
-//   - Large transfers. These are requests that got a large reply last time. Writes of large values also get a separate
-//     lane, but only if there are many such writes.
+//   - Writes whose deadline is near. In the main lane, such a write could get stuck behind a read with a large reply.
+//     Unlike a read, it could not then be resent on another connection. The lane for writes opens when it is first
+//     needed. Reads that are known to have small replies use it too.
+//   - Requests that got a large reply last time.
+//   - Writes of large values, but only if there are many such writes.
 //
 // All requests of an exchange use the same connection, so a pipeline keeps its order.
 
-// writeRisk estimates the risk that cmd gets a large reply. It is used for commands that must not run twice.
+// writeRisk estimates how likely it is that the write command cmd gets a large reply. Here, any command that must not
+// run twice counts as a write.
 func writeRisk(cmd redis.Cmder) conn.Risk {
 	switch cmd := cmd.(type) {
 	case *redis.StatusCmd:
@@ -64,8 +65,10 @@ func (e *exchange) risk() conn.Risk {
 	return conn.LowRisk // the writes of a batch, such as MSET and DEL, return no values
 }
 
-// setDeadline copies the deadline of ctx to the exchange, so that the connection can avoid queueing the exchange
-// behind a large reply. It skips exchanges that are safe to resend.
+// setDeadline copies the deadline of ctx to the exchange. If the deadline is near, a connection then refuses to queue
+// the exchange behind a reply that may be large.
+//
+// An exchange that is safe to resend gets no deadline, because it can move to another connection if it gets stuck.
 func (e *exchange) setDeadline(ctx context.Context) {
 	if !e.movable {
 		e.wire.Deadline, _ = ctx.Deadline()
@@ -101,8 +104,8 @@ func (e *exchange) requestSize() node.Size {
 // chooseShared selects a shared connection, or begins to open one.
 func (e *exchange) chooseShared() {
 	if e.lane != node.MainLane {
-		// The exchange is already in the best lane. Clear the deadline, so that Submit does not ask for another lane by
-		// returning conn.ErrRisky.
+		// The deadline only makes Submit ask for a better lane, by returning conn.ErrRisky. This exchange is already
+		// in the best lane, so clear the deadline.
 		e.wire.Deadline = time.Time{}
 		if e.conn, e.opening = e.node.Pool.InLane(e.lane, e.movable); e.conn != nil || e.opening != nil {
 			return
@@ -114,8 +117,9 @@ func (e *exchange) chooseShared() {
 
 // awaitOpening waits for the connection that is being opened.
 //
-// If the exchange can fall back to node.MainLane, the wait is limited to a quarter of the time until the deadline.
-// After that, awaitOpening returns nil, nil, and the caller must switch to node.MainLane.
+// A shared connection outside node.MainLane is optional, so awaitOpening waits for it only a quarter of the time until
+// the deadline of ctx. If it is not open by then, awaitOpening returns nil, nil, and the caller must use node.MainLane
+// instead.
 func (e *exchange) awaitOpening(ctx context.Context) (*conn.Conn, error) {
 	deadline, limited := ctx.Deadline()
 	if !limited || e.borrow || e.lane == node.MainLane {

@@ -20,8 +20,8 @@ const (
 	// hashedBytes is the number of trailing bytes that requestHash uses from each argument.
 	hashedBytes = 256
 
-	// smallReadBytes is the reply size limit for small reads, which may share a connection with writes.
-	// The limit is low because one write may have to wait behind a thousand reads.
+	// smallReadBytes is the reply size below which a read may use the lane for writes. The limit is low because the
+	// sizes add up: one write may have to wait behind a thousand such reads.
 	smallReadBytes = 2 << 10
 )
 
@@ -88,8 +88,8 @@ func (e *exchange) expectedSize() (size node.Size) {
 
 // noteSizes records the reply sizes, so that future requests for large values can use a separate connection.
 //
-// Incomplete replies count too, because a value can be so large that reading it always times out. If such a value
-// went unrecorded, every request for it would delay other callers.
+// It also records the size of an incomplete reply. A value can be so large that reading it always times out. If only
+// complete replies were recorded, requests for that value would stay in the main lane and delay other callers.
 func (e *exchange) noteSizes() {
 	if e.expected == node.Small && e.wire.Largest() < node.LargeBytes {
 		return
@@ -108,9 +108,9 @@ func (e *exchange) noteSizes() {
 		}
 		slot, cmd := identify(e.round, i)
 		if cmd == nil {
-			// For a batch, record at most Large. The size is recorded for the whole slot, although the next batch may
-			// read other, smaller keys. With Huge, that batch could not be resent on another connection if its
-			// connection stalled.
+			// The request is part of a batch, so its size is recorded for the whole slot. The next batch may read
+			// smaller keys of this slot, so record Large instead of Huge. Huge would have a cost for that batch: it
+			// could not move away from a stalled connection.
 			size = min(size, node.Large)
 		}
 		e.node.Pool.NoteReply(slot, requestHash(slot, cmd), size)
@@ -127,8 +127,8 @@ func (f *fastCall) noteSize(cmd redis.Cmder) {
 	}
 }
 
-// isMissing reports whether a reply may mean that the key does not exist. Such a reply does not predict the size
-// of the next one: after a cache miss, the application may store a value of any size.
+// isMissing reports whether a reply may mean that the key does not exist. Such a reply is small, but the next reply
+// may be large, because the application may react by storing a value of any size under the key.
 func isMissing(reply []byte) bool {
 	switch string(reply) {
 	case "_\r\n", "$-1\r\n", "*-1\r\n", "$0\r\n\r\n", "*0\r\n", "%0\r\n", "~0\r\n":

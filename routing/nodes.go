@@ -87,8 +87,10 @@ func (r *Router) recovered(n *node.Node) {
 	r.changes.notify()
 }
 
-// abortReplaced interrupts the calls that wait for n, so that they can go to the node that has replaced n. It does
-// this only if n is unavailable, and the slot map used to list n in its role (master or replica) but no longer does.
+// abortReplaced interrupts the calls that wait for n if another node has replaced n. The calls can then go to the new
+// node. The node n counts as replaced if both of these are true:
+//   - It is unavailable.
+//   - An earlier slot map listed it, but snap does not list it in the same role (master or replica).
 func abortReplaced(n *node.Node, snap *placement.Snapshot) {
 	if !n.IsUp() && n.Served() && !snap.Has(n) {
 		n.Pool.Abort(errReplaced)

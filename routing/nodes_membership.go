@@ -28,7 +28,7 @@ func (r *Router) CheckNode(ctx context.Context, addr string, conn *redis.Conn) e
 		return err
 	}
 	if redis.HasErrorPrefix(err, "BUSY ") {
-		return nil // a BUSY node cannot be checked; accept it, so that the caller can send SCRIPT KILL or SHUTDOWN NOSAVE
+		return nil // a BUSY node cannot tell its ID; accept it unchecked, so that the caller can send SCRIPT KILL or SHUTDOWN NOSAVE
 	}
 	return r.topology.CheckNode(ctx, addr, id, conn.Process)
 }
@@ -37,9 +37,9 @@ func (r *Router) CheckNode(ctx context.Context, addr string, conn *redis.Conn) e
 // cluster.
 func (r *Router) checkedPoolOptions(addr string) node.PoolOptions {
 	pool := r.opts.poolOptions(addr)
-	// Refresh the slot map whenever the node rejects a handshake. The address may now belong to another cluster with a
-	// different password. Authentication then fails first, so CheckNode never gets to see that the server is in
-	// another cluster.
+	// Refresh the slot map whenever the node rejects a handshake, because the address may now belong to another
+	// cluster with a different password. CheckNode cannot detect that case, because it runs only after a successful
+	// authentication.
 	pool.Handshake.OnRefusal = r.topology.RefreshSoon
 	if !r.topology.ChecksNodes() {
 		return pool
@@ -75,8 +75,8 @@ func (r *Router) reconnect(addr string) {
 	}
 }
 
-// leaveOldCluster closes all connections when the Router switches to a new cluster. An old node may be hanging rather
-// than dead, and must not answer commands if it wakes up.
+// leaveOldCluster closes all connections when the Router switches to a new cluster. A node of the old cluster may only
+// be frozen. If its connections stayed open, it could answer commands again when it resumes.
 func (r *Router) leaveOldCluster(seeds []string) {
 	for _, n := range r.nodes.All() {
 		n.Pool.ReconnectNow()

@@ -21,8 +21,8 @@ const (
 	// Repeatable ops may run twice: reads, and ops that the caller has marked with Idempotent. Any other op is sent
 	// again only if it certainly did not run.
 	Repeatable OpFlags = 1 << iota
-	// Distrusted ops run scripts, functions or module commands. This code can write data and then return an error
-	// that looks like MOVED or TRYAGAIN. So an error proves that the op did not run in only two cases:
+	// Distrusted ops run scripts, functions or module commands. Such code can write data and then return an error that
+	// looks like MOVED or TRYAGAIN. So the router believes that the op did not run in only two cases:
 	//   - The error is a redirection for the op's own slot.
 	//   - The error has exactly the text that the server itself uses.
 	Distrusted
@@ -38,8 +38,8 @@ const (
 type Op struct {
 	// Cmd is the request. Run stores the reply and the error in it.
 	Cmd redis.Cmder
-	// Tx holds the commands between MULTI and EXEC if the op is a transaction. They are sent together.
-	// In a transaction, Cmd is the EXEC command, and an error in Cmd applies to all commands in Tx.
+	// Tx holds the commands between MULTI and EXEC if the op is a transaction. They are sent together. Cmd is then the
+	// EXEC command. If EXEC fails, its error applies to all commands in Tx.
 	Tx []redis.Cmder
 	// Slot is the slot of all keys of the op, or AnySlot.
 	Slot int
@@ -68,7 +68,7 @@ type Op struct {
 // The type `progress` contains the state of an op while the router handles it.
 type progress struct {
 	res      result // result of the last attempt
-	settling bool   // marks the ops that were sent in the current round, while Router.settle handles their results
+	settling bool   // the op was sent in the current round, and Router.settle has not handled its result yet
 	at       int32  // index of the command in the caller's pipeline, if the op came from one
 	retry    *retryState
 	rare     *rareState // fields that only a few ops need; nil for all others
@@ -102,7 +102,7 @@ type retryState struct {
 	node      *node.Node // node of the last attempt, or nil
 	attempts  int        // number of times that the op was sent to a node
 	reply     reply      // the last error reply
-	doubt     error      // error of an earlier attempt that may have been executed; nil if there was no such attempt
+	doubt     error      // error of an earlier attempt with an unknown outcome; nil if there was no such attempt
 	parts     []*Op      // the parts that replaced the op when it was split
 	notBefore time.Time  // end of the pause before the next attempt; a change in the cluster may end the pause earlier
 
@@ -124,7 +124,8 @@ type retryState struct {
 	waitsSince time.Time   // when the op first began to wait for a retry; zero until then
 	shortened  redis.Cmder // copy of a blocking command with its timeout reduced to the remaining time, or nil
 
-	// State at the last attempt. The router compares it with the current state to detect changes.
+	// These fields record the state of the cluster at the last attempt. If the state changes, the pause before the
+	// retry can end early: see hasChanged.
 	routed    *slotmap.Map // slot map of the last attempt
 	recovered uint64       // value of the node's Recoveries counter before the last attempt
 }

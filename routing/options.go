@@ -22,8 +22,9 @@ type Options struct {
 	// AllowStandalone makes the Router accept a server without cluster mode, if this server is the only seed. The
 	// server then serves all slots.
 	AllowStandalone bool
-	// NewClusterAfter is how long the Router waits before it switches to another cluster. It switches only if most
-	// seeds belong to that cluster and no node of the known cluster answers. Defaults to 10 s. -1: never.
+	// NewClusterAfter controls when the Router gives up its cluster and switches to another one. It switches after
+	// waiting this long, if no node of its cluster answers and most seeds belong to the other cluster. Defaults to 10
+	// s. -1: never.
 	NewClusterAfter time.Duration
 	// SkipClusterCheck makes the Router use nodes without checking that they belong to its cluster.
 	SkipClusterCheck bool
@@ -48,10 +49,10 @@ type Options struct {
 	// ReadNearest treats nodes in other zones as if their latency were twice as high. Empty: zones are ignored.
 	Zone string
 	// Hedge enables hedged reads: if a read is slow, the Router also sends it to a second node. A read is slow if it
-	// exceeds the node's 95th percentile latency.
+	// takes longer than 95 % of the node's reads.
 	//
-	// The value is the maximum fraction of reads to hedge, such as 0.05 for 5 %. Only reads that may go to replicas are
-	// counted. 0 disables hedging.
+	// The value limits how many reads are hedged. For example, 0.05 allows 5 % of the reads that may go to replicas. 0
+	// disables hedging.
 	Hedge float64
 	// BreakerFailures sets how many connections and probes must fail in a row before a node's circuit breaker opens.
 	// 0: the circuit breaker never opens.
@@ -59,8 +60,10 @@ type Options struct {
 	// SuspectAfter is how long the Router waits for the reply to a probe before it marks the node as suspect. Only
 	// probes are sent to a suspect node. 0: nodes are never suspect.
 	SuspectAfter time.Duration
-	// MaxWaiting is the maximum number of calls that may wait for unavailable nodes. If a node is down, the limit
-	// drops to a fraction of the calls in progress, so that this node cannot block all callers. 0: no limit.
+	// MaxWaiting is the maximum number of calls that may wait for unavailable nodes. 0: no limit.
+	//
+	// If a node stays unavailable, a second limit applies: only a fraction of the calls in progress may wait. This
+	// keeps one failed node from blocking all callers.
 	MaxWaiting int
 	// MaxInFlight is the maximum number of calls that wait for replies on one connection. MaxInFlightBytes is the
 	// maximum size of their requests. 0: no limit.
@@ -80,7 +83,8 @@ type Options struct {
 	// Trace contains functions that the Router calls at certain events. It may be nil.
 	Trace *Trace
 	// Refresh controls how the slot map is kept up to date. Refresh.OnRefresh is ignored; use Trace.Refresh instead.
-	// The Router queries nodes at most five times per second, unless Refresh.MinInterval is -1.
+	// The Router asks nodes for the slot map at most five times per second. To remove this limit, set
+	// Refresh.MinInterval to -1.
 	Refresh slotmap.CacheOptions
 }
 

@@ -12,15 +12,16 @@ import (
 	"github.com/slotmesh/slotmesh/internal/command"
 )
 
-// A split describes how to run one command on several nodes. Usually it holds one request per slot or per node.
-// Commands that take several steps, such as SCAN, have a run function instead.
+// A split describes how to run a command that needs several requests. It has one of two forms:
+//   - Most commands have `requests`, one per slot or per node, and `finish`, which combines the replies.
+//   - A command whose requests depend on each other, such as SCAN, has `run` instead.
 type split struct {
 	requests Requests     // nil if the command was not split
 	finish   func() error // stores the combined reply in the command and returns the command's error
 
-	run func(ctx context.Context, cmd redis.Cmder) error // runs the command and stores the reply in cmd; the caller stores the error
+	run func(ctx context.Context, cmd redis.Cmder) error // runs the command and stores the reply in cmd; the caller must store the returned error in cmd
 
-	waits bool // the command is WAIT or WAITAOF; its error, errWaitAlone, is already set
+	waits bool // the command is WAIT or WAITAOF, which cannot run alone; prepare has set its error to errWaitAlone
 }
 
 // prepare appends cmd to the round cs, or returns an error if cmd cannot be sent. For a command that needs several
@@ -36,7 +37,7 @@ func (r *Router) prepare(ctx context.Context, cmd redis.Cmder, cs *commandRound,
 	cs.all = cs.all[:len(cs.all)-1]
 	if r.opts.Split != nil && errors.Is(err, ErrCrossSlot) {
 		if len(positions) <= cap(keys) {
-			positions = slices.Clone(positions) // `positions` may point into the scratch space `keys`, which is reused while the split still needs the positions
+			positions = slices.Clone(positions) // the split keeps the positions, so they must not share memory with the reusable buffer `keys`
 		}
 		if requests, finish, ok := r.opts.Split(cmd, positions); ok {
 			return split{requests: requests, finish: finish}, nil

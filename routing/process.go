@@ -21,9 +21,10 @@ func (r *Router) Process(ctx context.Context, cmd redis.Cmder) error {
 
 // process does the work of Process. Process itself is only a thin wrapper, so that the compiler inlines it.
 //
-// Keep the stack small here: wait for the reply directly, not in a helper, and keep few variables alive during the
-// wait. Most goroutines of a busy service wait in this function. Each time one of them wakes up, the CPU must load its
-// stack into the cache again. With 1,024 callers, the small stack increased throughput by up to 10 %.
+// Keep the stack of this function small, because most goroutines of a busy service wait here. Whenever such a
+// goroutine wakes up, the CPU must load its stack into the CPU cache again. With 1,024 callers, a small stack gives up
+// to 10 % more throughput. So wait for the reply in this function, not in a helper, and keep few variables alive
+// during the wait.
 func (r *Router) process(ctx context.Context, cmd redis.Cmder, useCache bool) error {
 	if useCache {
 		if err, done := r.processCached(ctx, cmd); done {
@@ -44,8 +45,8 @@ func (r *Router) process(ctx context.Context, cmd redis.Cmder, useCache bool) er
 
 // processSlow sends a command that cannot use the fast path. It treats the command as a pipeline with one command.
 //
-// After a panic, for example in the caller's io.Writer, the call struct deliberately does not go back to the pool. It
-// could still hold the old request and its reply.
+// It deliberately does not use defer to return the call struct to its pool. After a panic, for example in the caller's
+// io.Writer, the struct could still hold the old request and its reply, so it must not be reused.
 func (r *Router) processSlow(ctx context.Context, cmd redis.Cmder) error {
 	if ctx == nil {
 		cmd.SetErr(errNilContext)
@@ -93,7 +94,7 @@ func (r *Router) ProcessPipeline(ctx context.Context, cmds []redis.Cmder) error 
 		} else if r.cache != nil {
 			ctx = redis.WithoutCache(ctx)
 		}
-		return r.processSlow(ctx, cmds[0]) // if the command must be split by slot, processSlow is cheaper than processPipeline: it needs no Op for each part
+		return r.processSlow(ctx, cmds[0]) // cheaper than processPipeline for a command that is split by slot, because processSlow creates no Op per part
 	}
 	c := r.calls.get()
 	err := r.processPipeline(ctx, c, cmds)
@@ -109,7 +110,7 @@ func (r *Router) processPipeline(ctx context.Context, c *call, cmds []redis.Cmde
 		c.commands.copies = c.commands.copies || hasWriter(cmd)
 		switch s, _ := r.prepare(ctx, cmd, &c.commands, i, c.keys[:0]); {
 		case s.waits:
-			return r.runBeforeWaits(ctx, cmds) // no command of the pipeline was sent yet
+			return r.runBeforeWaits(ctx, cmds) // it is safe to start over, because no command of the pipeline was sent yet
 		case s.run != nil:
 			steps = append(steps, splitAt{split: s, at: i})
 		case s.requests != nil:
@@ -128,7 +129,7 @@ func (r *Router) processPipeline(ctx context.Context, c *call, cmds []redis.Cmde
 	if len(steps) == 0 {
 		return err
 	}
-	for _, s := range steps { // these commands run last, so that SCAN finds the keys that the pipeline has written
+	for _, s := range steps { // commands such as SCAN run last, so that they find the keys that the pipeline has written
 		c.commands.note(int32(s.at), r.runSteps(ctx, cmds[s.at], s.split))
 	}
 	return cmp.Or(c.commands.err, err)

@@ -17,15 +17,16 @@ type PubSubStats struct {
 	Interrupted   int // number of subscriptions that do not receive messages at the moment
 	Conns         int // number of open connections for subscriptions
 
-	// Resubscribed counts how often a subscription was renewed after an interruption. Each renewal sends the subscribers a
-	// new confirmation, which tells them that messages may have been lost.
+	// Resubscribed counts how often a subscription was renewed after an interruption. After each renewal, the
+	// subscribers receive the confirmation of their subscription again. This is their signal that messages may have
+	// been lost.
 	Resubscribed int64
 	// Dropped is the number of messages that were dropped because a subscriber read too slowly.
 	Dropped int64
 }
 
-// DialPubSub returns an in-memory connection for a redis.PubSub. On this connection, the Router answers like a server
-// that has all channels of the cluster. DialPubSub never waits. If the Router is closed, the error is ErrClosed.
+// DialPubSub returns an in-memory connection for a redis.PubSub. At the other end, the Router acts as a single server
+// that offers all channels of the cluster. DialPubSub never waits. If the Router is closed, the error is ErrClosed.
 func (r *Router) DialPubSub() (net.Conn, error) {
 	if r.closing.Load() {
 		return nil, ErrClosed

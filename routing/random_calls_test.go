@@ -146,7 +146,8 @@ func (r *randomRound) callRun(ctx context.Context) []*trackedCommand {
 	return commands
 }
 
-// callRunMany sends requests of the same kind with RunMany. They become ops only if the first attempt fails.
+// callRunMany sends a batch of only reads or only writes with RunMany. A request gets an Op only if its first attempt
+// fails.
 func (r *randomRound) callRunMany(ctx context.Context) []*trackedCommand {
 	m := &trackedRequests{reads: r.choices.intN(2) == 0}
 	for range 1 + r.choices.intN(20) {

@@ -71,8 +71,8 @@ const avoidFor = 200 * time.Millisecond
 // reader chooses the node for a read. It returns an index into snap.Nodes, or -1 if there is no suitable node. On the
 // first attempt, op is nil.
 //
-// If a node refused the previous attempt with an error such as LOADING, other reads will also avoid that node for a
-// while.
+// If a node refused the previous attempt with an error such as LOADING, reader also marks that node, so that other
+// reads avoid it for a while.
 func (c *call) reader(snap *placement.Snapshot, shard int, op *Op) int {
 	var tried placement.Tried
 	if op != nil && op.retry != nil {
@@ -84,6 +84,6 @@ func (c *call) reader(snap *placement.Snapshot, shard int, op *Op) int {
 	return snap.Reader(shard, placement.ReadFrom(c.reads), tried, c.turns.Of(snap, shard))
 }
 
-// explores reports whether the call's latest read was routed in order to measure a node's latency. ReadNearest
-// occasionally sends a read to an arbitrary node, instead of the nearest one, for this purpose.
+// explores reports whether the call's latest read was sent to a node in order to measure that node's latency.
+// ReadNearest needs the latencies of all nodes, so it occasionally sends a read to a node other than the nearest one.
 func (c *call) explores() bool { return c.reads == ReadNearest && c.turns.Explores() }

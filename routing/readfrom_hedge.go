@@ -70,8 +70,9 @@ func (r *Router) drop(e *exchange) {
 	r.exchanges.put(e)
 }
 
-// race waits for the original exchange (a) and for its copy that went to a second node (b), and cancels the slower
-// one. If b gets an error reply, a keeps running, because it may still succeed.
+// race waits for two exchanges with the same read: the original (a) and the copy for a second node (b). When one of
+// them gets its reply, race cancels the other. The exception is an error reply to b: race then keeps waiting for a,
+// which may still succeed.
 func race(ctx context.Context, a, b *exchange) {
 	aCtx, leaveA := context.WithCancel(ctx)
 	bCtx, leaveB := context.WithCancel(ctx)

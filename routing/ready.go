@@ -53,10 +53,10 @@ func (r *Router) Available(addr string) bool { return r.nodes.IsUp(addr) }
 
 // awaitSlotMap waits until there is a slot map. With Options.Lazy, this is where the first map is loaded.
 //
-// If no node replies, it retries as long as the Policy and ctx allow. This lets a service start before its cluster.
-// It fails at once if all nodes refuse for a permanent reason, such as a wrong password.
+// If no node replies, it retries as long as the Policy and ctx allow. This lets a service start before its cluster. It
+// does not retry if all nodes refuse for a permanent reason, such as a wrong password.
 //
-// Concurrent callers share each attempt, so they put no extra load on the seeds. Attempts are at least
+// Concurrent callers share each attempt, so more callers do not cause more load on the seeds. Attempts are at least
 // slotmap.CacheOptions.MinInterval apart.
 func (r *Router) awaitSlotMap(ctx context.Context) error {
 	var retries queryRetries
@@ -109,12 +109,13 @@ type loadRefusal struct {
 	at  time.Time
 }
 
-// refusalLasts is how long the router remembers that the first slot map could not be loaded. This applies only to
-// permanent errors, such as a wrong password. Meanwhile, calls get the same error without connecting to the seeds.
+// refusalLasts is how long the router remembers a permanent error, such as a wrong password, from loading the first
+// slot map. During this time, new calls fail with the same error and do not connect to the seeds.
 const refusalLasts = 200 * time.Millisecond
 
-// isPermanent reports whether it is pointless to retry a failed load of the slot map. This is the case if every node
-// failed with a permanent error, such as a wrong password. An error with a Permanent method overrides this rule.
+// isPermanent reports whether it is pointless to retry a failed load of the slot map. If err has a Permanent method,
+// that method decides. Otherwise, the result is true if every node failed with a permanent error, such as a wrong
+// password.
 func isPermanent(err error) bool {
 	if e, ok := errors.AsType[interface {
 		error
@@ -137,8 +138,8 @@ func isPermanent(err error) bool {
 	return true
 }
 
-// refusesForGood reports whether a node's error is permanent. TLS errors are permanent, and so are error replies that
-// a retry would only repeat.
+// refusesForGood reports whether a node's error is permanent. This is true of TLS errors, and of error replies that
+// the node would send again on a retry, such as WRONGPASS.
 func refusesForGood(err error) bool {
 	if node.IsTLSError(err) {
 		return true

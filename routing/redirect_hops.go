@@ -13,8 +13,8 @@ type hop struct {
 	fault    Fault
 }
 
-// hops records the redirections of an op. After the first few, it lists only redirections to new nodes. This keeps the
-// list short even if a redirection loop continues until the deadline.
+// hops records the redirections of an op. It counts all of them, but its list is kept short, because a redirection
+// loop may continue until the deadline. Once the list has a few entries, only redirections to new nodes are added.
 type hops struct {
 	list    []hop
 	count   int // number of all redirections
@@ -37,7 +37,7 @@ func (h *hops) add(next hop) {
 		h.returns++
 	}
 	if h.lastListed = !h.lastReturned || len(h.list) < DefaultMaxRedirects; h.lastListed {
-		h.list = append(slices.Clip(h.list), next) // Clip forces a copy, because the parts of a split op share the list
+		h.list = append(slices.Clip(h.list), next) // the parts of a split op share the list, so Clip forces append to make a copy
 	}
 }
 

@@ -5,8 +5,10 @@ import (
 	"time"
 )
 
-// DefaultMaxRedirects is the default limit of a slotmesh.Client for MOVED and ASK redirections per command. Only
-// redirections to new nodes count. A Policy has no defaults, so you must set its MaxRedirects explicitly.
+// DefaultMaxRedirects is how many MOVED and ASK redirections a slotmesh.Client follows per command by default. A
+// redirection back to a node that was already asked does not count.
+//
+// A Policy does not use this default automatically: you must set Policy.MaxRedirects.
 const DefaultMaxRedirects = 5
 
 // NoRetryLimit is a value for Policy.MaxRetries. With it, only the deadline or Policy.MaxWait ends the retries.
@@ -21,15 +23,15 @@ const NoBudget time.Duration = -1
 // Attempt describes a failed attempt to run an op. Policy.Next uses this description to decide what to do next.
 type Attempt struct {
 	Fault     Fault
-	Exact     bool    // Exact is true if the error has exactly the text that a server uses. A MOVED or ASK must also name the op's slot.
+	Exact     bool    // the error has exactly the text that a server uses and, for MOVED or ASK, names the op's slot
 	Known     bool    // the redirection names an address
 	Flags     OpFlags // flags of the op
 	Divisible bool    // the op can be split into one op for each key
 	Redirects int     // number of redirections that the op has followed
 	Retries   int     // number of retries, each after a pause
 	Silences  int     // number of retries after timeouts
-	// Fresh is the value that Retries had when the node last recovered or the slot map last changed. The pause is
-	// computed from Retries - Fresh, so after such a change the pauses are short again.
+	// Fresh makes the pauses short again after a change in the cluster, such as a recovered node or a new slot map. It
+	// is the value that Retries had at the last such change. The pause grows with Retries - Fresh.
 	Fresh   int
 	Room    bool          // true if this call may wait for an unavailable node; false if too many calls are already waiting
 	HeldUps int           // number of times that the op was sent again because its connection stalled
@@ -40,7 +42,7 @@ type Attempt struct {
 	Back    bool          // the redirection names a node that the op has already asked
 	Returns int           // how many of the Redirects led back to a node that was already asked
 	Waited  time.Duration // time since the first pause of the op began
-	MaxWait time.Duration // MaxWait overrides Policy.MaxWait, and applies even if there is a deadline. 0: no override. Negative: do not wait.
+	MaxWait time.Duration // overrides Policy.MaxWait, and also applies to an op with a deadline; 0: no override; negative: do not wait
 }
 
 // Action says what to do with an op after a failed attempt.
@@ -90,8 +92,8 @@ const maxTimeouts = 1
 
 // countsAsTimeout reports whether the fault f counts toward maxTimeouts.
 //
-// With NoRetryLimit, dial timeouts do not count. A failed dial delivers no command, so retrying adds no load to the
-// node.
+// With NoRetryLimit, dial timeouts do not count, so an op keeps dialing as long as it has time. These retries do not
+// overload the node, because a failed dial delivers no command.
 func (p Policy) countsAsTimeout(f Fault) bool {
 	return rules[f].slow && (f != FaultDialTimeout || p.MaxRetries != NoRetryLimit)
 }
@@ -131,13 +133,13 @@ func (p Policy) Next(a Attempt) Step {
 	}
 }
 
-// follow decides how to handle a redirection. The first two redirections are followed at once. A third redirection
-// means that the nodes disagree, so from then on the op pauses before it follows a redirection. The pauses grow up to
-// MaxBackoff.
+// follow decides how to handle a redirection.
 //
-// MaxRedirects does not stop a loop such as A -> B -> A, because loops usually end once the nodes agree. Instead, the
-// retry limits apply: once the op has followed MaxRedirects redirections of any kind, each further step in the loop
-// counts as a retry.
+// The first two redirections are followed without a pause. More redirections mean that the nodes disagree about the
+// slot, so the op pauses before each further one. The pauses grow up to MaxBackoff.
+//
+// A loop such as A -> B -> A usually ends once the nodes agree, so it does not fail at MaxRedirects. Instead, each
+// step of the loop beyond MaxRedirects counts as a retry. The op gives up when it reaches a retry limit.
 func (p Policy) follow(step Step, a Attempt) Step {
 	step.Learn = a.Fault == FaultMoved && a.Exact
 	if p.MaxRedirects <= 0 || !a.Back && a.Redirects-a.Returns >= p.MaxRedirects {
@@ -165,11 +167,11 @@ func (p Policy) follow(step Step, a Attempt) Step {
 	return step
 }
 
-// minLastPause is the minimum length of a shortened pause, as a multiple of MinBackoff.
+// minLastPause decides whether there is enough time for a last retry before the deadline.
 //
 // If a pause would end after the deadline, it is shortened to half of the remaining time. The other half is left for
-// one more attempt. For example, if MinBackoff is 8 ms, at least 64 ms must remain: 32 ms for the pause and 32 ms for
-// the attempt. If less time remains, the op gives up.
+// the retry. The shortened pause must be at least minLastPause * MinBackoff, or the op gives up. For example, if
+// MinBackoff is 8 ms, at least 64 ms must remain: 32 ms for the pause and 32 ms for the retry.
 const minLastPause = 4
 
 // The method `retry` returns a Step that resends the op after a pause, if the limits allow it. The pauses get longer
@@ -192,11 +194,11 @@ const (
 	minLatePause = 10 * time.Millisecond
 )
 
-// minReserve is the time before the deadline in which no retry starts. This leaves time for the reply to the last
-// retry.
+// minReserve keeps the last 10 ms before the deadline free of new retries, so that the last retry has time to get its
+// reply. It applies only with NoRetryLimit.
 //
-// If an op has waited for less than minReserve so far, the time that it has waited is used instead. For example, after
-// 2 ms of waiting, only the last 2 ms are reserved. This way, calls with very short deadlines can still retry.
+// A call with a very short deadline could then never retry. So an op that has waited for less than 10 ms reserves only
+// as much time as it has waited. For example, after 2 ms of waiting, it reserves 2 ms.
 const minReserve = 10 * time.Millisecond
 
 // retryAfter sets the action and the pause if all limits allow one more retry. It shortens the last pause to fit
@@ -215,13 +217,13 @@ func (p Policy) retryAfter(step Step, a Attempt, action Action, pause time.Durat
 		pause = max(pause, minLatePause)
 	}
 	if pause = min(pause, wait); free {
-		step.Action, step.Pause = action, pause // the pause may extend past the deadline, because a change in the cluster may end it early
+		step.Action, step.Pause = action, pause // keep waiting even if the pause is longer than the time left: the node may recover sooner, which ends the pause
 		return step
 	}
 	left := a.Left
 	if p.MaxRetries == NoRetryLimit && left != NoDeadline {
-		// Stop retrying a little before the deadline, so that the last retry has time to get its reply. If the deadline
-		// interrupted that retry, its outcome would be unknown.
+		// Stop retrying a little before the deadline, so that the last retry has time to get its reply. If the
+		// deadline interrupted that retry, the caller would not know whether the command was executed.
 		left -= max(min(pause, left)/8, min(minReserve, a.Waited))
 	}
 	if half := a.Left / 2; pause >= left && half/minLastPause >= p.MinBackoff {

@@ -137,7 +137,8 @@ func TestPolicyRetriesOnlyOnceAfterATimeout(t *testing.T) {
 	}
 }
 
-// A call that waits for an unavailable node sends nothing, so it may wait even if the retry budget is exhausted.
+// A call may wait for an unavailable node even if the retry budget is exhausted, because waiting sends nothing to the
+// node.
 func TestPolicyWaitsForUnavailableNodeBelowTheWaitLimit(t *testing.T) {
 	a := Attempt{Fault: FaultNodeDown, Exact: true, Left: NoDeadline, Budget: NoBudget}
 	require.Equal(t, Step{Action: Stop, Outcome: NotExecuted}, testPolicy.Next(a))

@@ -13,8 +13,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
-// largeBuffers pools the request buffers that are larger than keptRequest. Allocating such a buffer costs more than
-// sending its contents. There is one pool per size class, at index bits.Len(cap(buf)). The garbage collector frees
+// largeBuffers holds request buffers larger than keptRequest for reuse, because allocating such a buffer takes longer
+// than sending its contents. A buffer is stored in the pool at index bits.Len(cap(buf)). The garbage collector frees
 // unused buffers.
 var largeBuffers [maxPooledBits + 1]sync.Pool
 
@@ -31,11 +31,14 @@ func largeBuffer(n int) []byte {
 	return make([]byte, 0, n)
 }
 
-// requestBytes estimates the buffer size for a request. For strings, bytes and integers, the estimate is never too low.
+// requestBytes estimates the buffer size for a request. For strings, bytes and integers, the estimate is never too
+// low.
 //
-// If mayLend is true, large arguments are not counted, because they are sent directly from the caller's memory.
-// The second result reports whether there is such an argument. Pass mayLend = false for reads, because hedging and the
-// cache need the whole request in the buffer.
+// To lend an argument means to send it directly from the caller's memory, without a copy in the buffer. If mayLend is
+// true, large arguments will be lent, so the estimate leaves them out. The result `lends` reports whether there is
+// such an argument.
+//
+// Pass mayLend = false for reads, because hedging and the cache need the whole request in the buffer.
 func requestBytes(args []any, mayLend bool) (bytes int32, lends bool) {
 	size := len("*100\r\n") + len(args)/100
 	for _, arg := range args {
@@ -108,10 +111,10 @@ func transactionBytes(cmds []redis.Cmder) int {
 	return size
 }
 
-// recycle returns the request buffer to largeBuffers. All replies must have arrived.
+// recycle puts the request buffer into largeBuffers for reuse. All replies must have arrived.
 //
-// A buffer that had to grow beyond its estimated size is not returned. It would go into the pool of a larger size
-// class, but the next similar request would look in the pool for the estimated size.
+// It drops a buffer that has grown beyond its estimated size. Such a buffer would not be found again: it would be
+// stored under its real size, but the next similar request looks under the estimated size.
 func (e *exchange) recycle() {
 	x := e.wire
 	class := bits.Len(uint(cap(x.Request)))

@@ -4,9 +4,10 @@ import (
 	"context"
 )
 
-// Requests is a batch of up to a million requests, each for one slot. Most requests succeed at the first attempt, so a
-// request only gets an Op if its first attempt fails. The implementation of Requests encodes each request and reads its
-// reply.
+// Requests is a batch of up to a million requests, each for one slot. The implementation encodes the requests and
+// decodes their replies itself.
+//
+// This is cheaper than one Op for each request. A request gets an Op only if its first attempt fails, which is rare.
 type Requests interface {
 	// Name returns the lower-case name of the command that was split into the requests.
 	Name() string

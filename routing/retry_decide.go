@@ -13,8 +13,8 @@ import (
 
 // A verdict holds the state that Router.settle shares between all failed ops of one round.
 //
-// The pauses of these ops are computed from the same start time and the same random number. Ops with the same fault
-// are therefore retried together.
+// It includes one start time and one random number for computing all pauses. As a result, ops with the same fault get
+// the same pause, and are retried together.
 type verdict struct {
 	call    *call
 	slots   *slotmap.Map // slot map of the round
@@ -90,7 +90,7 @@ func (r *Router) decide(ctx context.Context, v *verdict, op *Op, next []*Op) []*
 	step := r.nextStep(ctx, op, a, v.now)
 	reserved.used = reserved.used || step.Spends && step.Action != Stop
 	if op.res.fault == FaultMoved && a.Exact && to == s.addr {
-		s.node.Pool.Reconnect() // the node redirects to its own address, so its host name may now resolve to another IP address
+		s.node.Pool.Reconnect() // the node redirects to its own address; dial again, because that host name may now point to another server
 	}
 	if step.Learn {
 		v.moved = append(v.moved, slotmap.Moved{Slot: s.reply.slot, Addr: to})
@@ -111,8 +111,8 @@ func (r *Router) decide(ctx context.Context, v *verdict, op *Op, next []*Op) []*
 	}
 }
 
-// noteExecuted is called when a node has executed op. If the node was refusing commands, it has now recovered, so
-// noteExecuted wakes the calls that are waiting to retry there.
+// noteExecuted is called when a node has executed op. This shows that a node that was refusing commands, for example
+// with LOADING, has recovered. In that case, noteExecuted wakes the calls that are waiting to retry on this node.
 func (r *Router) noteExecuted(op *Op) {
 	if op.retry == nil {
 		return
@@ -167,8 +167,8 @@ func (r *Router) reopen(op *Op, step Step, to string, now time.Time, next []*Op)
 		s.hops = hops{} // TRYAGAIN shows that op reached the right node, so start counting redirections from zero
 	case s.hops.count > 0 && !op.res.answered && s.target != "" && !step.Stay:
 		// The target of the last redirection did not reply, so do not count that redirection. While the target is
-		// down, every retry gets the same redirection. If each one counted, the call would fail with a misleading "too
-		// many redirections".
+		// down, every retry is redirected to it again. If these redirections counted, the call would fail with "too
+		// many redirections", although the real problem is the unavailable target.
 		s.hops.undo()
 	}
 	if to != "" {
@@ -192,8 +192,8 @@ func (r *Router) reopen(op *Op, step Step, to string, now time.Time, next []*Op)
 	return append(next, r.split(op)...)
 }
 
-// split returns the parts of op. Each part gets a copy of op's retry state, so redirections and retries before the
-// split are counted too.
+// split returns the parts of op. Each part gets a copy of op's retry state, so that op's earlier redirections and
+// retries count toward the part's limits.
 func (r *Router) split(op *Op) []*Op {
 	s := op.retry
 	if s.parts = op.Cut(); len(s.parts) == 0 {
@@ -247,7 +247,7 @@ func (r *Router) noteRetry(op *Op, pause time.Duration) {
 func (r *Router) stop(ctx context.Context, op *Op, step Step) {
 	res, outcome := &op.res, step.Outcome
 	if len(op.Tx) > 0 && res.answered {
-		outcome = NotExecuted // the node answered with a refusal of some kind, so the commands did not run as a transaction
+		outcome = NotExecuted // the node refused or aborted the transaction, so it did not run
 	}
 	switch {
 	case step.TooMany:
@@ -259,8 +259,8 @@ func (r *Router) stop(ctx context.Context, op *Op, step Step) {
 	case step.TooLong && !res.answered:
 		r.fail(op, outcome, waitError{res.err})
 	case !res.answered || op.outcome(outcome) == Unknown || op.retry.postponed:
-		// Return an *Error, which carries the outcome. A bare error reply would hide that an earlier attempt may have
-		// been executed.
+		// Wrap the cause in an *Error, so that the caller sees the outcome. An error reply alone, such as LOADING,
+		// would suggest that nothing was executed, even if an earlier attempt may have been.
 		r.fail(op, outcome, res.err)
 	case len(op.Tx) > 0:
 		// Each command of the transaction already has its own reply.

@@ -7,7 +7,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/node"
 )
 
-// A reservation is one token from a node's retry budget. It covers all retries that one round sends to that node.
+// A reservation is one token from a node's retry budget. One token is enough for all ops that failed on this node in
+// the same round.
 type reservation struct {
 	node *node.Node // nil if the attempt reached no node
 	wait time.Duration
@@ -41,9 +42,11 @@ func (v *verdict) giveBack() {
 	}
 }
 
-// mayWait reports whether call c may wait for the unavailable node n. Options.MaxWaiting limits the number of
-// waiting calls. Once c is allowed to wait, it counts as waiting until it ends. However, the limit can shrink, so a
-// later check may still reject c.
+// mayWait reports whether call c may wait for the unavailable node n. The answer is no if too many calls are waiting:
+// see Options.MaxWaiting.
+//
+// If the answer is yes, c counts as waiting until it ends or is rejected. It can be rejected at a later retry, because
+// the limit can shrink.
 func (r *Router) mayWait(c *call, n *node.Node) bool {
 	enter := r.waitLimit.Enter
 	if c.waits {
@@ -54,10 +57,11 @@ func (r *Router) mayWait(c *call, n *node.Node) bool {
 	return c.waits
 }
 
-// leaveWaitLimit removes c from the count of calls that wait for unavailable nodes.
+// leaveWaitLimit is called when c ends. If c was waiting for an unavailable node, it removes c from the count of
+// waiting calls.
 //
-// A call that was rejected because too many calls were waiting is not in this count. For such a call, leaveWaitLimit
-// sleeps if rejections are frequent. This slows down the caller.
+// If c was rejected because too many calls were waiting, leaveWaitLimit may sleep instead. It does so when rejections
+// are very frequent, so that callers that retry in a loop cannot keep the CPU busy.
 func (r *Router) leaveWaitLimit(ctx context.Context, c *call) {
 	if c.waits {
 		r.waitLimit.Leave()

@@ -42,12 +42,13 @@ func (p Policy) shorten(a *Attempt, d time.Duration) {
 	}
 }
 
-// replicaPatience is how long a read waits if its shard has no replica. Waiting helps after a planned failover, when
-// the former master is briefly missing from the slot map before it appears as a replica.
+// replicaPatience is how long a read waits for a replica if its shard has none. A replica may appear soon after a
+// planned failover: the former master is briefly missing from the slot map, and then returns as a replica.
 const replicaPatience = 500 * time.Millisecond
 
-// tlsPatience is how long a call keeps retrying after a TLS error. It is short because such an error usually means a
-// configuration mismatch. The error is temporary only during a certificate rotation.
+// tlsPatience is how long a call keeps retrying after a TLS error. The time is short, because the cause is usually a
+// wrong configuration, which retries cannot fix. It is not zero, because a certificate rotation can cause brief
+// errors.
 const tlsPatience = 4 * time.Second
 
 // nextStep determines how long op may wait, and then asks the policy what to do after the failed attempt.
@@ -70,7 +71,7 @@ func (r *Router) nextStep(ctx context.Context, op *Op, a Attempt, now time.Time)
 		step = r.policy.Next(a)
 	}
 	if short || s.postponed {
-		step.TooLong = false // do not blame MaxWait in the error, because a shorter limit applied
+		step.TooLong = false // a shorter internal limit has ended the wait, so the error must not name MaxWait as the cause
 	}
 	if s.waitsSince.IsZero() && (step.Pause > 0 || step.Spends) {
 		s.waitsSince = now
@@ -109,8 +110,8 @@ func (e waitError) Error() string {
 
 func (e waitError) Unwrap() error { return e.last }
 
-// queryRetries counts one call's retries of a shared query, such as the first load of the slot map.
-// Each waiting call has its own count, so that the limits of the Policy apply per call.
+// queryRetries counts how often one call has retried a query that several calls share, such as the first load of the
+// slot map. Each call has its own count, because the limits of the Policy apply to each call separately.
 type queryRetries struct {
 	count int
 	since time.Time // time of the first failure

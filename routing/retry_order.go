@@ -86,11 +86,12 @@ func (op *Op) hasChanged(slots *slotmap.Map) bool {
 	}
 }
 
-// markOvertaken marks writes that must not be retried because a later command for the same slot has already run.
-// It applies only to NOREPLICAS errors. Pass all ops that have an error.
+// markOvertaken prevents the retry of a write that got NOREPLICAS, if a later command for the same slot has already
+// run. Pass all ops that have an error.
 //
-// For example, take a pipeline of SET and GET. NOREPLICAS rejects only the SET, so the GET runs and returns the old
-// value. If the SET were retried, the pipeline would report success despite this wrong value.
+// For example, take a pipeline of SET and GET for one key. The node rejects the SET with NOREPLICAS, but runs the GET
+// and returns the old value. If a retry of the SET succeeded, the pipeline would report no error, although the
+// commands ran in the wrong order.
 func markOvertaken(all round, failed []*Op) {
 	if !slices.ContainsFunc(failed, lacksReplicas) {
 		return

@@ -11,12 +11,14 @@ import (
 // A SharedWait is a context for a large batch that takes several Router calls. If a node fails, the batch waits for it
 // only once, not once in each call. A SharedWait is safe for concurrent use.
 //
-// For example, suppose one call gives up because node A keeps replying LOADING. In later calls, a request that gets
-// LOADING from A fails at once, and a request that gets LOADING from another node is retried only briefly. Each kind
-// of Fault is tracked separately.
+// For example, suppose one call gives up because node A keeps replying LOADING. Later calls then behave as follows:
+//   - LOADING from node A is not retried.
+//   - LOADING from another node is retried only briefly.
+//   - Other kinds of Fault are retried as usual.
 //
-// If the context has a deadline, each call also stops retrying early, to leave time for the keys on healthy nodes. The
-// failed requests of that call are postponed to the end of the batch. See Postponed.
+// If the context has a deadline, a call does not spend all the time on retries, because later calls need time too. It
+// gives up early and marks its failed requests as postponed. The caller should resend them at the end of the batch:
+// see Postponed.
 type SharedWait struct {
 	context.Context
 	gaveUp    [faults]atomic.Bool
@@ -46,12 +48,12 @@ func (w *SharedWait) Value(key any) any {
 // The caller should resend such requests. Use IsPostponed to recognize their errors.
 func (w *SharedWait) Postponed() bool { return w.postponed.Load() }
 
-// postponeAfter limits the retry time for each part of a batch with a deadline. Requests that still fail after this
-// time are postponed to the end of the batch.
+// postponeAfter is how long one call of a batch may retry, if the batch has a deadline. Requests that still fail after
+// this time are postponed to the end of the batch.
 const postponeAfter = time.Second
 
-// otherNodePatience limits the retry time for a Fault that a batch has already given up on. For example, after giving
-// up on LOADING from node A, the batch retries LOADING from node B for only this long.
+// otherNodePatience is how long a batch retries a Fault after it has given up on the same Fault at another node. For
+// example, after giving up on LOADING from node A, the batch retries LOADING from node B for only this long.
 const otherNodePatience = 100 * time.Millisecond
 
 // IsPostponed reports whether err means that a SharedWait stopped the retries of a request early. The request can

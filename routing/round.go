@@ -26,7 +26,7 @@ type round interface {
 	take(x *conn.Exchange, n, i int) bool
 	// Op returns request i as an Op. It is called for each request that the method `take` did not complete.
 	Op(i int) *Op
-	// open takes the ops that have an error, and returns those that may need a retry, in order.
+	// open receives the ops that have an error. It returns those that may need a retry, in the order of the requests.
 	open(failed []*Op) []*Op
 	// firstError returns the first error in the order of the requests. It is called when all requests are finished.
 	firstError(failed []*Op) error
@@ -53,8 +53,9 @@ type commandRound struct {
 	// If `copies` is true, all arguments are copied into the request buffer. Otherwise, large arguments are sent
 	// directly from the caller's memory.
 	//
-	// It is set when a reply goes to the caller's buffer or io.Writer. Storing that reply could panic, or overwrite an
-	// argument, while we are still sending the argument to another node.
+	// It is true if any command writes its reply to the caller's buffer or io.Writer. The reply from one node may
+	// arrive while an argument is still being sent to another node. The caller's memory must not be in use at that
+	// moment, because writing the reply could overwrite the argument, or could panic and so end the call.
 	copies bool
 }
 
@@ -85,7 +86,7 @@ func (cs *commandRound) write(x *conn.Exchange, i int) error {
 }
 
 // take decodes a reply into its command. It returns false for an error reply, and for a reply that goes to the
-// caller's io.Writer. The request then becomes an Op, which handles the reply.
+// caller's io.Writer. In these cases the router creates an Op for the request, and exchange.result handles the reply.
 func (cs *commandRound) take(x *conn.Exchange, n, i int) bool {
 	return cs.decode(i, x.Reply(n), x.OwnsMemory(n))
 }
@@ -160,8 +161,8 @@ func (*batchRound) open(failed []*Op) []*Op { return failed }
 
 func (*batchRound) firstError(failed []*Op) error { return firstError(failed) }
 
-// maxPinned is the size limit in bytes for decoding an array reply without copying its strings. Strings from larger
-// replies are copied, so that one small string cannot keep a large reply in memory.
+// maxPinned is the size in bytes up to which the strings of an array reply point into the reply's memory. The strings
+// of a larger reply are copied. Otherwise, a caller that keeps one small string would keep the whole reply in memory.
 const maxPinned = 64 << 10
 
 func (b *batchRound) take(x *conn.Exchange, n, i int) bool {

@@ -59,7 +59,7 @@ type Router struct {
 
 	ctx      context.Context // canceled by Close
 	cancel   context.CancelFunc
-	spawning sync.Mutex     // guards `spawned.Add` and `stopped`, so that no goroutine is added after Close
+	spawning sync.Mutex     // makes checking `stopped` and calling `spawned.Add` one step, so that no goroutine starts after Close
 	spawned  sync.WaitGroup // background goroutines
 	stopped  bool           // no background goroutine may start; guarded by the mutex `spawning`
 	perCPU   *counters.PerCPU
@@ -163,7 +163,7 @@ func (r *Router) Refresh(ctx context.Context) error {
 func (r *Router) Subscribe(fn func(slotmap.Delta)) (cancel func()) { return r.topology.Subscribe(fn) }
 
 // PoolStats returns connection statistics for all nodes, in the type that go-redis uses:
-//   - Hits counts the requests that found an open connection. A pipeline is one request per node.
+//   - Hits counts the requests that found an open connection. A pipeline counts once for each node that it uses.
 //   - Misses counts the dials.
 //   - Timeouts counts the commands that timed out while waiting for a free connection.
 //   - IdleConns is the number of free dedicated connections. Commands such as BLPOP use these connections.

@@ -127,8 +127,8 @@ func firstError(ops []*Op) error {
 	return first
 }
 
-// asWhole converts the error of one part of a split op into an error for the whole op. If other parts may have been
-// executed, the returned error is not SafeToRetry.
+// asWhole converts the error of one part of a split op into an error for the whole op. Even if that part is safe to
+// retry, other parts may have been executed. In that case, asWhole returns an error for which SafeToRetry is false.
 func (op *Op) asWhole(err error) error {
 	if err == nil || op.Outcome != Unknown || !SafeToRetry(err) {
 		return err

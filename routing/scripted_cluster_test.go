@@ -197,8 +197,8 @@ func (c *scriptedCluster) dial(ctx context.Context, _, addr string) (net.Conn, e
 	return &recordingConn{conn, c}, nil
 }
 
-// dialInMemory connects to n through a pipe. A cancelled dial may still arrive here after the cluster has stopped.
-// It then gets an error.
+// dialInMemory connects to n through a pipe. It returns an error if the cluster has stopped. This can happen with a
+// dial that the client has cancelled but that is still running.
 func (c *scriptedCluster) dialInMemory(n *scriptedNode) (net.Conn, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

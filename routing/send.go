@@ -12,8 +12,10 @@ import (
 )
 
 // send sends the requests of a round to their nodes, waits for the replies, and returns the ops of the failed
-// requests. There is one exchange for each node. The exchanges run concurrently but need no goroutines: see
-// package conn.
+// requests.
+//
+// There is one exchange for each node. All exchanges are submitted before send waits for the first reply. So the nodes
+// work in parallel, although send does not need a goroutine for each of them.
 func (r *Router) send(ctx context.Context, snap *placement.Snapshot, all round, c *call) (failed []*Op) {
 	if all.Len() == 1 {
 		r.startOne(ctx, snap, all, c)
@@ -40,7 +42,7 @@ func (r *Router) sendAll(ctx context.Context, exchanges []*exchange) (failed []*
 // startOne sends the only request of a round.
 func (r *Router) startOne(ctx context.Context, snap *placement.Snapshot, all round, c *call) {
 	e, to := &c.exchange, all.route(0)
-	if e.wire == nil { // the previous e.wire could not be reused, because its connection may still be using it
+	if e.wire == nil { // e.wire is dropped if replies were missing, because the connection may still be using it
 		e.wire = &conn.Exchange{}
 	}
 	e.node, e.err = r.node(snap, r.place(snap, &to, c), &to)
@@ -114,10 +116,11 @@ func (r *Router) finish(ctx context.Context, e *exchange, failed []*Op) []*Op {
 	return failed
 }
 
-// measured records the latency of an exchange. For a failed exchange, the time is only a lower bound.
+// measured records the latency of an exchange. If the reply did not arrive, the elapsed time is recorded as a lower
+// bound.
 //
-// It ignores exchanges that blocked on the server or waited for a connection, because their duration does not show how
-// fast the node is.
+// It records no latency if the exchange had to wait for a connection, or used a dedicated connection, as BLPOP does.
+// The duration of such an exchange does not show how fast the node is.
 func (r *Router) measured(e *exchange) {
 	if r.stats.countSlots(e); e.err == nil && !e.borrow && e.openings == 0 {
 		took, one := time.Since(e.begun), len(e.items) == 1
@@ -159,7 +162,7 @@ func (r *Router) group(snap *placement.Snapshot, all round, c *call, groups []*e
 			indexes[at] = len(groups)
 		}
 		e := groups[indexes[at]-1]
-		e.explores = e.explores || c.explores() // also needed for an existing exchange, whose first request may have been a write
+		e.explores = e.explores || c.explores() // check for every request: the exchange may have been created for a write, which never sets this flag
 		e.add(i, &to)
 	}
 	return groups
@@ -191,8 +194,9 @@ func (r *Router) groupBatch(snap *placement.Snapshot, b *batchRound, c *call, gr
 	return groups
 }
 
-// groupElsewhere adds request i to an exchange if r.place has returned -1 for the request. Either r.node finds the
-// node in another way, for example from a redirection, or the request cannot be routed at all.
+// groupElsewhere adds request i to an exchange when r.place has found no node for it in snap.Nodes. The request may
+// still have a node, such as the target of a redirection. If it has none, it goes into an exchange that is marked as
+// failed.
 func (r *Router) groupElsewhere(snap *placement.Snapshot, all round, c *call, groups []*exchange, i int, to *route) []*exchange {
 	n, err := r.node(snap, -1, to)
 	at := slices.IndexFunc(groups, func(e *exchange) bool { return e.node == n && e.err == err })
@@ -215,8 +219,8 @@ func (r *Router) newExchange(all round, c *call, n *node.Node, err error) *excha
 // place chooses the node for a request, normally by its slot. A redirected request goes to the redirection's target,
 // and a request without keys goes to any master.
 //
-// It returns an index into snap.Nodes. It returns -1 if the node is not in the snapshot, or if the request is already
-// bound to a specific node.
+// It returns an index into snap.Nodes. It returns -1 if snap.Nodes has no suitable node, or if the op must run on one
+// fixed node (see Op.only). Pass the result to r.node, which also handles -1.
 func (r *Router) place(snap *placement.Snapshot, to *route, c *call) int {
 	if to.op != nil {
 		if to.op.only() != nil {
@@ -254,8 +258,13 @@ func (r *Router) any(snap *placement.Snapshot) int {
 	return int(first % uint64(len(snap.Masters)))
 }
 
-// node returns snap.Nodes[at], where the index comes from r.place. If the index is -1, it looks for the request's node
-// outside the snapshot. This is needed, for example, after a redirection to a new node.
+// node returns the node for a request. The parameter `at` is the result of r.place, and normally the node is
+// snap.Nodes[at].
+//
+// If `at` is -1, there are three cases:
+//   - The op must run on one fixed node (see Op.only). That node is returned.
+//   - The op was redirected to a node that is not in the slot map. That node is returned.
+//   - No node can run the request. The error says why.
 func (r *Router) node(snap *placement.Snapshot, at int, to *route) (*node.Node, error) {
 	if at >= 0 {
 		return snap.Nodes[at], nil

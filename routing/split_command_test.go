@@ -46,8 +46,8 @@ func TestTryAgainSplitsCommandIntoKeys(t *testing.T) {
 	require.EqualValues(t, 1, r.Stats().Splits)
 }
 
-// After ASK, the router splits the MGET into one GET per key, and sends ASKING before each GET. It does not resend the
-// whole MGET, because one of the keys may have moved back to the other node in the meantime.
+// After ASK, the router splits the MGET into one GET per key, and sends ASKING before each GET. Resending the whole
+// MGET could fail, because the keys may be on two nodes by then.
 func TestAskSplitsCommandIntoKeys(t *testing.T) {
 	cluster := newCluster(t, 2)
 	r := cluster.router(t)

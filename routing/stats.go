@@ -12,8 +12,10 @@ import (
 	"github.com/slotmesh/slotmesh/internal/node"
 )
 
-// Stats contains a Router's counters. Counting begins when the Router is created, and cannot be disabled. To keep
-// commands fast, the Router measures latency and slot usage for only one in 16 exchanges with a node.
+// Stats contains a Router's counters. Counting begins when the Router is created, and cannot be disabled.
+//
+// An exchange is one round trip to a node, with one or more commands. To keep commands fast, the Router measures
+// latency and slot usage for only one in 16 exchanges.
 type Stats struct {
 	Commands      int64 // commands and transactions sent to nodes, retries included
 	Exchanges     int64 // exchanges with nodes: one write with one or more commands, then the replies
@@ -31,9 +33,9 @@ type Stats struct {
 	PubSub PubSubStats // statistics about pub/sub
 	Cache  CacheStats  // statistics about the client-side cache
 
-	// Nodes lists the current nodes and the nodes that left recently, sorted by address. A node may have two entries:
-	// first one for the connections that use it as a master, then one for the connections that read from it as a
-	// replica.
+	// Nodes lists the current nodes and the nodes that left recently, sorted by address. The Router has separate
+	// connections for using a node as a master and as a replica, so one node may have two entries. The entry for the
+	// master comes first.
 	Nodes []NodeStats
 	// HotSlots contains the slots with the most commands, in descending order. There are at most ten.
 	HotSlots []SlotLoad
@@ -184,9 +186,10 @@ func statsOf(n *node.Node) NodeStats {
 func (c *statistics) connHits(s *counters.PerCPU) int64 {
 	now := s.Exchanges() - c.waited.Load()
 	for {
-		// Never return less than last time, because monitoring would mistake a decrease for a process restart. The
-		// computed value can decrease: an exchange counts as a hit when it starts, but no longer counts if it later
-		// has to wait for a connection.
+		// Never return less than last time, because monitoring would mistake a decrease for a process restart.
+		//
+		// The value `now` can decrease slightly. A new exchange is first added to s.Exchanges, and so looks like a
+		// hit. Only afterwards is it added to c.waited, if it finds no open connection.
 		last := c.hits.Load()
 		if now <= last {
 			return last

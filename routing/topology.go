@@ -13,8 +13,8 @@ import (
 
 // newTopology creates the Tracker that keeps the router's slot map up to date. It does not load a map.
 //
-// The caller must close the channel `built` once the router is fully initialized. The Tracker sends no query before
-// then. Otherwise, a periodic refresh could use a router that is only partly initialized.
+// The caller must close the channel `built` once the router is fully initialized. The Tracker waits for this before
+// its first query, so that a periodic refresh cannot use a partly initialized router.
 func (r *Router) newTopology(built <-chan struct{}) *topology.Tracker {
 	refresh := r.opts.Refresh
 	refresh.OnRefresh = r.refreshed
@@ -85,11 +85,11 @@ const (
 	oldMapPatience = 2 * time.Second
 )
 
-// refreshOldMap reloads the slot map, unless a load was attempted within oldMapAge. If the reload fails, the current
-// map stays in use.
+// refreshOldMap reloads the slot map if the last attempt to load it is older than oldMapAge. If the reload fails, the
+// current map stays in use.
 //
-// Call it before a command that runs on all nodes. With an old map, the command could skip a new node, and no
-// redirection would reveal the mistake.
+// Call it before a command that runs on all nodes. With an old map, the command would silently skip a new node. Such a
+// command has no keys, so no MOVED reply would show that the map is outdated.
 func (r *Router) refreshOldMap(ctx context.Context) {
 	if last := r.refreshedAt.Load(); last != nil && time.Since(*last) < oldMapAge {
 		return

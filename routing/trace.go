@@ -8,9 +8,9 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// Trace is a set of functions that a Router calls at certain events. Any of the functions may be nil. They run in the
-// goroutine that sends the caller's command, so they must be fast. They must be safe for concurrent use and must not
-// call the client.
+// Trace is a set of functions that a Router calls at certain events. Any of the functions may be nil. The Router waits
+// for each function to return, often while it runs a caller's command, so the functions must be fast. They must be
+// safe for concurrent use and must not call the client.
 type Trace struct {
 	// Redirect is called when a command follows a MOVED or ASK redirection.
 	Redirect func(Redirect)
@@ -28,8 +28,11 @@ type Trace struct {
 	NodeDown func(NodeChange)
 	// NodeUp is called when a node that was suspect or down replies again.
 	NodeUp func(NodeChange)
-	// Breaker is called for each change of a node's circuit breaker. Commands for this node wait until the function
-	// returns. While a node is down, its circuit breaker changes often, because it regularly allows one probe.
+	// Breaker is called whenever a node's circuit breaker changes its state. Commands for this node wait until the
+	// function returns.
+	//
+	// Expect many calls while a node is down, because the breaker becomes half-open for each probe and then opens
+	// again.
 	Breaker func(BreakerChange)
 	// ForeignNode is called when the Router finds a server that does not belong to the cluster. Such a server gets no
 	// commands. It is reported only once while it stays at the same address.
@@ -39,8 +42,8 @@ type Trace struct {
 	// CacheRead is called for each hit and each miss of the client-side cache.
 	CacheRead func(CacheRead)
 
-	// CacheChange is called when an event in the cluster affects the client-side cache. It blocks the connection that
-	// reported the event: replies on that connection wait until CacheChange returns.
+	// CacheChange is called when an event in the cluster affects the client-side cache. If the event arrived on a
+	// connection, the replies on that connection wait until CacheChange returns.
 	CacheChange func(CacheChange)
 
 	// Slow is called after each call that took at least SlowAfter, including retries and pauses. It is not called for
@@ -198,7 +201,7 @@ const defaultSlowAfter = 100 * time.Millisecond
 type NodeChange struct {
 	Addr    string
 	Replica bool          // true if the change concerns the connections that read from the node as a replica
-	Err     error         // last error; nil if the node is now up, or if it did not reply at all
+	Err     error         // last error; nil if the node is now up, or if it was only silent and caused no error
 	Down    time.Duration // for NodeUp: how long the node was unavailable
 }
 

@@ -120,7 +120,7 @@ func (r *randomRound) checkCommand(c *trackedCommand) {
 			continue
 		}
 		n := len(h.executedAt)
-		maybeRefused := outcome == Done && c.script && err != nil // a script's error may be reported as Done even if the node refused the script
+		maybeRefused := outcome == Done && c.script && err != nil // the node may have refused the script: the router reports Done unless the error clearly is a refusal
 		switch {
 		case outcome == Done && n == 0 && !maybeRefused:
 			r.errorf(c, "%s was never executed", key)
@@ -167,8 +167,8 @@ func (r *randomRound) checkTransaction(c *trackedCommand, h *keyHistory) {
 
 // checkOrder checks that a pipeline's commands for the same slot were executed in order.
 //
-// There is one exception: a later command B may overtake command A while A waits for a retry. The check allows this
-// only if A was refused more often than B.
+// There is one exception. If the nodes refused a command A more often than a later command B, then B may run first.
+// This is because B can succeed while A still waits for a retry.
 func (r *randomRound) checkOrder() {
 	type pipelineSlot struct {
 		pipeline int

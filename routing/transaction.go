@@ -139,7 +139,10 @@ func (tx *transaction) ranAlone() bool {
 }
 
 // mayHaveRun reports whether command i may have run even though the node refused MULTI.
-// For a script, an error such as TRYAGAIN does not rule this out: a script can write data and then return any error.
+//
+// An ordinary command did not run if its reply is a refusal, such as TRYAGAIN. A script may have run even then,
+// because it can write data and then return any error. So for a script, only a refusal in the server's exact words is
+// believed.
 func (tx *transaction) mayHaveRun(i int) bool {
 	err := tx.refusal(i + 1)
 	if err == nil {
@@ -154,8 +157,10 @@ func (tx *transaction) mayHaveRun(i int) bool {
 }
 
 // refused sets the errors for a transaction that did not run. If the node refused to queue a command, this command
-// gets its own error. All other commands get the error of EXEC. The result holds the first error, because that is the
-// reason why the transaction failed.
+// gets its own error. All other commands get the error of EXEC.
+//
+// The returned result holds the earliest error, starting with the reply to MULTI. That error is the reason why the
+// transaction failed.
 func (tx *transaction) refused(exec error) result {
 	why := tx.refusal(0)
 	for i, cmd := range tx.cmds {

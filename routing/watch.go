@@ -12,14 +12,16 @@ import (
 	"github.com/slotmesh/slotmesh/internal/placement"
 )
 
-// Watch calls fn with a Session for the master that serves the keys. All keys must be in one slot.
-// In the Session, fn must send WATCH first, then its reads, and then a transaction.
+// Watch calls fn with a Session for the master that serves the keys. All keys must be in one slot. In the Session, fn
+// must send WATCH first, then its reads, and then a transaction.
 //
 // If the slot moves or the connection breaks before the transaction runs, Watch calls fn again with a new Session,
 // usually after a pause. The router's Policy limits these retries.
 //
-// Watch does not retry after other errors, or if fn returned nil. It also never retries if anything but a read may
-// have been executed. For example, a lost reply to EXEC results in an *Error whose Outcome is Unknown.
+// Watch does not call fn again in any of these cases:
+//   - fn returned nil, or failed for any other reason than those above.
+//   - A write or a transaction may have been executed. For example, if the reply to EXEC is lost, Watch returns an
+//     *Error whose Outcome is Unknown.
 func (r *Router) Watch(ctx context.Context, keys []string, fn func(*Session) error) error {
 	if ctx == nil {
 		return errNilContext
@@ -58,8 +60,8 @@ func watchOp(cmd redis.Cmder) (*Op, error) {
 	return &Op{Cmd: cmd, Slot: slot, Flags: Repeatable}, err
 }
 
-// watch calls fn, and retries it for as long as Policy allows. The retry state of op counts these attempts, as if fn
-// were a single command.
+// watch calls fn, and calls it again after a failure for as long as Policy allows. For the Policy, each call of fn
+// counts as one attempt to run op.
 func (r *Router) watch(ctx context.Context, c *call, op *Op, fn func(*Session) error) error {
 	all := opRound{op}
 	if err := r.begin(ctx, c, &all); err != nil {
@@ -81,7 +83,7 @@ func (r *Router) watch(ctx context.Context, c *call, op *Op, fn func(*Session) e
 			return watchError(op.Err, err)
 		}
 		if halfMoved {
-			op.retry.target, op.retry.asking = "", false // forget the redirection and ask the slot's master again, because it knows which keys have moved
+			op.retry.target, op.retry.asking = "", false // after TRYAGAIN, start again at the slot's master, which knows which keys have moved
 		}
 		if _, ended := r.awaitDue(ctx, all); ended != nil {
 			r.abandon(all, ended)
@@ -165,15 +167,19 @@ func watchError(why, last error) error {
 
 // arrivedKeys records which keys of a migrating slot are safe to use on the target node.
 //
-// A key that is missing on the target may simply not have moved yet. So the client asks the source node about each
-// key. If the source replies ASK, it does not have the key, and the key counts as arrived.
+// The target alone cannot answer this: if it lacks a key, the key may not exist, or may still be on the source node.
+// So the client asks the source about each key. The reply ASK means that the source does not have the key. The key is
+// then safe to use on the target, and counts as arrived.
 type arrivedKeys struct {
 	from, to string // addresses of the source and the target of the migration
 	arrived  map[string]bool
 }
 
-// newArrivedKeys marks the given keys as arrived on the target node. If there are several keys, some may in fact still
-// be on the source node. That is safe, because the target rejects a multi-key command while any key is missing.
+// newArrivedKeys returns an arrivedKeys in which the keys of a WATCH command already count as arrived. The source node
+// has replied ASK to this WATCH.
+//
+// If there are several keys, some may in fact still be on the source. This does no harm: the target then refuses the
+// WATCH, as it refuses any multi-key command while it lacks one of the keys.
 func newArrivedKeys(from, to string, keys []any) *arrivedKeys {
 	a := &arrivedKeys{from: from, to: to, arrived: make(map[string]bool)}
 	for _, key := range keys {
@@ -204,7 +210,7 @@ func keysOf(ctx context.Context, r *Router, cmd redis.Cmder) (keys []any) {
 	if cmd.Name() == "watch" {
 		return args[1:]
 	}
-	_, positions, _, _ := r.resolve(ctx, cmd, nil) // ignore the error: the command was checked before, so an error only means that it has no keys
+	_, positions, _, _ := r.resolve(ctx, cmd, nil) // the Session has already accepted cmd, so the only possible error is that cmd has no keys
 	for _, i := range positions {
 		keys = append(keys, args[i])
 	}

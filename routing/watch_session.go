@@ -84,8 +84,8 @@ func (s *Session) ops(ctx context.Context, cmds []redis.Cmder) (ops []*Op, err e
 	return ops, nil
 }
 
-// op creates the Op for cmd. In a Session, a command without keys goes only to the session's node. Outside a Session,
-// the Router might reject the same command or send it to several nodes.
+// The method `op` creates the Op for cmd. It differs from Router.Op for a command without keys: a Session simply sends
+// such a command to its own node. The Router might reject the command, or send it to several nodes.
 func (s *Session) op(ctx context.Context, cmd redis.Cmder) (*Op, error) {
 	switch cmd.Name() {
 	case "watch":
@@ -183,13 +183,13 @@ func (s *Session) finish(ctx context.Context, op *Op) {
 	}
 }
 
-// fail sets the error of an op that was not executed. If another attempt may succeed, it also stores the reason in
-// s.failure.
+// fail sets the error of an op that was refused or got no reply. If a new Session may succeed, fail also stores the
+// reason in s.failure, so that Router.Watch can retry.
 func (s *Session) fail(ctx context.Context, op *Op) {
 	a, _ := attempt(ctx, op)
 	a.HeldUps = maxStalls
 	step := Policy{}.Next(a)
-	step.TooMany = false // a Session follows no redirections, so MaxRedirects does not apply
+	step.TooMany = false // the empty Policy reports every redirection as "too many", but the caller should see the redirection itself
 	if !op.res.answered && s.r.ctx.Err() != nil {
 		s.r.fail(op, step.Outcome, ErrClosed)
 		return

@@ -9,12 +9,14 @@ import (
 // Moved applies the reply "MOVED slot addr" to the current Map, and reports whether the Map has changed. Subscribers
 // see the change before Moved returns. Other slots may have moved too, so call [Cache.RefreshSoon] next.
 //
-// The parameter `from` is the Map that was used to route the command. If the slot's master has changed since that Map
-// was current, the reply may be stale, and Moved ignores it. The Map should come from this Cache. If it is any other
-// Map, or nil, Moved can only compare the slot's master in that Map with the current master. It then does not notice
-// if the master has changed from A to B and back to A.
+// Pass the Map that was used to route the command as `from`. Moved uses it to detect a stale reply: if the slot's
+// master has changed since then, Moved ignores the reply.
 //
-// Once a reply has corrected or confirmed a slot, a refresh already in progress cannot overwrite that slot.
+// This check is exact only for a Map from this Cache. For any other Map, or nil, Moved just compares the slot's master
+// in that Map with the current master. So it misses a change from master A to B and back to A.
+//
+// Unless Moved ignores the reply, the slot is protected from any refresh that is already in progress. Such a refresh
+// may have older information, so it does not overwrite the slot.
 //
 // Moved does nothing until the Cache has completed its first refresh.
 func (c *Cache) Moved(slot uint16, addr string, from *Map) bool {
@@ -84,8 +86,8 @@ func (c *Cache) Patched() map[uint16]bool {
 	return slots
 }
 
-// confirm records that a MOVED reply agrees with the current Map about a slot. A refresh already in progress may still
-// return the slot's previous master, and must not overwrite the slot.
+// confirm records that a MOVED reply has just named the slot's master. This keeps a refresh that is already in
+// progress from overwriting the slot, possibly with the previous master.
 func (c *Cache) confirm(slot uint16) {
 	if c.confirmed != nil {
 		c.confirmed[slot] = true

@@ -6,8 +6,8 @@ import (
 	"github.com/slotmesh/slotmesh/hashtag"
 )
 
-// A ballot holds the votes of a Poll. The slots are divided into ranges (the field `runs`). For each range, the Map of
-// each node votes for one master. The code calls such a Map a view.
+// A ballot holds the votes of a Poll. The voters are the Maps that the nodes reported, which the code calls views. The
+// slots are divided into ranges (the field `runs`), and each view votes for one master per range.
 //
 // To make counting fast, a vote is stored as an index into addrs. Index 0 means no master.
 type ballot struct {
@@ -15,8 +15,8 @@ type ballot struct {
 	addrs        []string          // addresses of the masters; addrs[0] is empty
 	byID, byAddr map[string]uint16 // map the ID and the address of a master to its index in the field `addrs`
 	votes        [][]uint16        // votes[i][j] is the index of the master that view i names for the range runs[j]
-	// The field `known` has an entry for each slot that was passed to Poll.Doubt. The value is the slot's master in
-	// the Map that was passed to Doubt, as an index into addrs.
+	// The field `known` holds the arguments of Poll.Doubt: it maps each doubted slot to its previously known master,
+	// as an index into addrs.
 	known map[uint16]uint16
 }
 
@@ -92,8 +92,8 @@ func (v *ballot) number(n Node) uint16 {
 	return number
 }
 
-// winner returns the master with more than half of the votes for slot range i, or false if there is none.
-// For a slot marked by Poll.Doubt, only the previously known master can win.
+// winner returns the master with more than half of the votes for slot range i, or false if there is none. For a slot
+// that was passed to Poll.Doubt, it also returns false if the majority disagrees with the previously known master.
 func (v *ballot) winner(i int) (master uint16, ok bool) {
 	for _, of := range v.votes {
 		n := 0

@@ -16,9 +16,9 @@ type Source func(ctx context.Context) (*Map, error)
 
 // CacheOptions are the options of a [Cache]. The zero value selects the defaults.
 type CacheOptions struct {
-	// MinInterval is the minimum time from the start of one refresh to the start of the next background refresh.
-	// The Cache adds a random delay of up to 25 %. The default is 200 ms, which allows five refreshes in the first second
-	// of a failover. -1 removes the limit.
+	// MinInterval is the minimum time from the start of one refresh to the start of the next background refresh. The
+	// Cache adds a random delay of up to 25 %. The default is 200 ms, that is, at most five background refreshes per
+	// second. -1 removes the limit.
 	MinInterval time.Duration
 	// Period is how often the Cache refreshes on its own, when nobody requests a refresh. The Cache adds a random delay of
 	// up to 10 %. The default is 60 s. -1 disables periodic refreshes.
@@ -91,19 +91,20 @@ func NewCache(source Source, opts CacheOptions) *Cache {
 // pointer. After Close it returns the last Map.
 func (c *Cache) Load() *Map { return c.current.Load() }
 
-// Subscribe calls fn for every change of the Map, in order and never concurrently. Each Delta starts from the Map
-// where the previous one ended.
+// Subscribe calls fn for every change of the Map, in order and never concurrently. The From of each Delta is the To of
+// the previous Delta.
 //
-// The first Delta has From == nil and delivers the current Map. It arrives before Subscribe returns, or, if there is
-// no Map yet, as soon as one is loaded.
+// The first Delta has From == nil and delivers the current Map. It arrives before Subscribe returns. If there is no
+// Map yet, it arrives as soon as one is loaded.
 //
-// Subscribers see each new Map before [Cache.Load] does. Moved and Refresh return only after fn has seen their changes.
-// You can therefore keep your own data for each Map, such as connections indexed by [Map.Index]:
-//   - In fn, build the data from Delta.To, and store it together with that Map.
-//   - Elsewhere, use only the stored Map. It is never older than the Map from Load, and may be passed to Moved at once.
+// fn gets each new Map before [Cache.Load] returns that Map, and before the call of Moved or Refresh that caused the
+// change returns. This lets you keep your own data in step with the Map, such as connections indexed by [Map.Index]:
+//   - In fn, build your data from Delta.To, and store the data and this Map together.
+//   - Elsewhere, use the stored Map instead of calling Load. The stored Map is never older, and it is always a valid
+//     argument for Moved.
 //
-// fn must not block, because the Cache cannot change until fn returns. It must not call any method of this Cache except
-// Load and RefreshSoon.
+// fn must not block, because the Cache cannot change until fn returns. It must not call any method of this Cache
+// except Load and RefreshSoon.
 //
 // Call cancel to end the subscription. If fn is running, cancel waits for it to return.
 func (c *Cache) Subscribe(fn func(Delta)) (cancel func()) {
@@ -141,8 +142,8 @@ func (c *Cache) store(m *Map, err error) (*Map, error) {
 	return c.current.Load(), nil
 }
 
-// publish makes a copy of m the current Map. It needs a copy because it sets the fields `cache` and `version`, and the
-// Source may still be using m.
+// publish makes a copy of m the current Map. It must not modify m itself, because the Source may still be using m. So
+// it sets the fields `cache` and `version` in the copy.
 func (c *Cache) publish(m *Map) {
 	next := *m
 	c.version++

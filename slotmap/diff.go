@@ -93,8 +93,8 @@ func moves(from, to *Map) []Move {
 	return moved
 }
 
-// commonRange returns the longest range of slots that starts at `first` and stays within one shard in each of the two
-// Maps. Slots that are not served count as one shard.
+// commonRange returns the range from slot `first` up to the next point where the shard changes in either Map. A change
+// between served and unserved slots also ends the range.
 func commonRange(from, to *Map, first uint16) Range {
 	a, b := from.Index(first), to.Index(first)
 	last := first
@@ -104,8 +104,10 @@ func commonRange(from, to *Map, first uint16) Range {
 	return Range{First: first, Last: last}
 }
 
-// translate returns a table from shard positions in the old Map to positions in the new Map. Shards are matched by
-// their master. Positions start at 1. The value 0 stands for unserved slots, and -1 for a shard that is gone.
+// translate matches the shards of two Maps by their master. If a shard has position i in the old Map, element i of the
+// result is its position in the new Map, or -1 if the shard is gone.
+//
+// Positions start at 1. Position 0 stands for the unserved slots in both Maps.
 func translate(from, to *Map) []int {
 	at := make(map[string]int, len(to.Shards()))
 	for i, s := range to.Shards() {

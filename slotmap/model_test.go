@@ -187,7 +187,7 @@ func (w *world) check(before [testedSlots]knowledge) {
 	}
 	for slot, k := range w.known {
 		require.Equal(w, k.addr, w.cache.Load().Master(uint16(slot)), "slot %d at step %d", slot, w.now)
-		if w.addr(0, 0) != w.addr(0, 3) { // only in the case "owners never return"; in the other case, an old reply can look the same as a new one
+		if w.addr(0, 0) != w.addr(0, 3) { // true for "owners never return"; if owners return, the Cache cannot always tell an old reply from a new one
 			require.GreaterOrEqual(w, k.epoch, before[slot].epoch, "slot %d at step %d", slot, w.now)
 		}
 	}

@@ -107,7 +107,7 @@ func (p *parser) claim(entry int, slots Range) error {
 		if other := p.claims[slot]; other != 0 {
 			return fmt.Errorf("slot %d is in entry %d as well", slot, other-1)
 		}
-		p.claims[slot] = uint16(entry + 1) // cannot overflow: each earlier entry has a slot of its own, so there are fewer than 16384 earlier entries
+		p.claims[slot] = uint16(entry + 1) // fits in a uint16: entries cannot share slots, so at most 16384 entries get this far
 	}
 	return nil
 }

@@ -155,7 +155,8 @@ func hostname(host string, meta metadata) string {
 	return host
 }
 
-// checkHost returns an error if the host cannot be dialled. Such a host could also break the lines of a log.
+// checkHost returns an error if the host is not a valid name or IP address. An invalid host cannot be dialled, and
+// could corrupt a log if it contains a line break.
 func checkHost(host string) error {
 	if strings.Contains(host, ":") {
 		if _, err := netip.ParseAddr(host); err != nil {

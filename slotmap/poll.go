@@ -17,16 +17,18 @@ type Poll struct {
 	views []*Map // the Map that each node reported
 
 	known    *Map            // the Map that was passed to Doubt
-	doubtful map[uint16]bool // slots passed to Doubt; a majority cannot give them a master other than the one in p.known
+	doubtful map[uint16]bool // slots passed to Doubt; for these, only the master in p.known can win the vote
 	counted  *ballot         // counted votes; nil if the views have changed since the last count
 }
 
 // Add adds the Map of one node.
 func (p *Poll) Add(view *Map) { p.views, p.counted = append(p.views, view), nil }
 
-// Doubt tells the Poll that the Map `known` may have newer information about the given slots than most nodes. If the
-// majority disagrees with that Map about one of these slots, the slot has no winner. For example, this happens if the
-// Map names master A and the majority votes for B.
+// Doubt protects the given slots from an outdated majority. Use it if the Map `known` may have newer information about
+// these slots than most nodes, for example after a MOVED reply.
+//
+// Suppose that this Map names master A for such a slot, and the majority votes for B. Then the slot has no winner, and
+// the callback of [Poll.Result] decides.
 func (p *Poll) Doubt(known *Map, slots map[uint16]bool) {
 	p.known, p.doubtful, p.counted = known, slots, nil
 }

@@ -29,8 +29,8 @@ type refresher struct {
 	joining sync.Mutex
 	next    *round // the next refresh; guarded by the mutex `joining`
 
-	// The next background refresh starts at the time `earliest` if RefreshSoon was called, and otherwise at the time
-	// `periodic`. Only the Cache's goroutine uses these fields.
+	// The next background refresh starts at one of these two times: at `earliest` if RefreshSoon was called, and
+	// otherwise at `periodic`. Only the Cache's goroutine uses these fields.
 	earliest, periodic time.Time
 }
 
@@ -45,8 +45,9 @@ func newRound() *round { return &round{done: make(chan struct{})} }
 
 // Refresh loads the Map again and returns when the new Map is current.
 //
-// It never joins a refresh already in progress, which may have missed the latest change. Instead it waits for the next
-// refresh, which all waiting callers share. If ctx ends, the call returns, but the refresh continues.
+// If a refresh is already in progress, its result may miss the latest change in the cluster. So Refresh waits for the
+// next refresh instead. All waiting callers share that refresh. If ctx ends, the call returns, but the refresh
+// continues.
 //
 // The error is the error of the Source, the error of ctx, or [ErrClosed]. After an error, the Map has not changed.
 func (c *Cache) Refresh(ctx context.Context) error {
