@@ -18,8 +18,9 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// dialQuiet returns a dialer for a node that answers GET without allocating memory. It forwards all other
-// requests through dial.
+// dialQuiet returns a dialer that puts a proxy in front of each node. The proxy answers GET itself, without allocating
+// memory, so that a test measures only the allocations of the client. The proxy forwards all other requests to the
+// node, which it reaches through `dial`.
 func dialQuiet(t *testing.T, dial harness.DialFunc) harness.DialFunc {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -57,8 +58,8 @@ func answerGets(client, node net.Conn) {
 	}
 }
 
-// A GET must make few allocations, with or without a Trace. The measurement includes updating the Stats counters,
-// which cannot be disabled.
+// A GET must make few allocations, with or without a Trace. The measured path includes the update of the Stats
+// counters, because they cannot be disabled.
 func TestAllocationsOfGet(t *testing.T) {
 	for name, trace := range map[string]*routing.Trace{
 		"no trace": nil, "logged": routing.LogTrace(slog.New(slog.DiscardHandler)),

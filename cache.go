@@ -27,8 +27,8 @@ func WithMaxAge(ctx context.Context, d time.Duration) context.Context {
 	return routing.WithMaxAge(ctx, d)
 }
 
-// minCacheBytes is the smallest plausible size of a cache. A smaller value is probably a mistake, such as 64 for 64
-// MiB.
+// minCacheBytes is the smallest plausible size of a cache. A smaller value is probably a mistake in the unit: for
+// example, the user wrote 64 but meant 64 MiB.
 const minCacheBytes = 4 << 10
 
 // checkedCache returns a copy of o.Cache, or an error that names an invalid field.

@@ -27,7 +27,7 @@ import (
 // Some commands are meant for one node, or have replies that cannot be combined. They fail with ErrUnsupported.
 // Use ForEachMaster or MasterForKey to send them.
 type Client struct {
-	redis.Cmdable // provides the typed commands, such as Get and Set; it holds the same client as the field `facade`
+	redis.Cmdable // provides the typed commands, such as Get and Set; its value is the go-redis client in the field `facade`
 
 	// facade is a go-redis client without connections. Its methods build the commands, and its hook passes them to
 	// the router.
@@ -112,8 +112,8 @@ func newClient(ctx context.Context, opts Options, lazy bool) (*Client, error) {
 	return c, nil
 }
 
-// newFacade returns a go-redis client that calls the hook h for every command. This go-redis client opens connections
-// only for pub/sub, and calls dialPubSub to open them.
+// newFacade returns a go-redis client that passes every command to the hook h instead of sending it. Only pub/sub
+// still needs connections, which the client opens with dialPubSub.
 func newFacade(h *hooks, dialPubSub func() (net.Conn, error)) *redis.Client {
 	facade := redis.NewClient(facadeOptions(dialPubSub))
 	facade.AddHook(h)
@@ -175,8 +175,8 @@ func (c *Client) Op(ctx context.Context, cmd redis.Cmder) (routing.Op, error) {
 // Hold delays Shutdown so that a sequence of calls can finish. Make these calls with the returned context: they are
 // allowed even after Shutdown has begun.
 //
-// When you are done, you must call the returned function `release`. Shutdown waits until you do, but Close does not
-// wait. Do not use the context afterwards. It is safe to call `release` more than once.
+// When the calls are done, you must call the returned function `release`, and stop using the context. Shutdown waits
+// for `release`; Close does not. It is safe to call `release` more than once.
 //
 // Hold returns ErrClosed if the client is already closed or shutting down.
 func (c *Client) Hold(ctx context.Context) (held context.Context, release func(), err error) {
@@ -200,15 +200,17 @@ func (c *Client) AddHook(hook redis.Hook) { c.hooks.add(hook) }
 // Subscribe subscribes to channels, using any one node of the cluster. If that node fails or leaves, the client
 // subscribes at another node. PSubscribe and SSubscribe recover in the same way.
 //
-// Messages may be lost if the connection breaks, or if you read too slowly. To notice such a gap, use PubSub.Receive or
-// PubSub.ChannelWithSubscriptions: they deliver a new *redis.Subscription at the gap. PubSub.Channel does not show
-// gaps. Stats counts the interruptions and the dropped messages.
+// Messages may be lost if the connection breaks, or if you read too slowly. To notice such a loss, use PubSub.Receive
+// or PubSub.ChannelWithSubscriptions: they deliver a new *redis.Subscription at the point where messages may be
+// missing. PubSub.Channel gives no such sign. Stats counts the interruptions and the dropped messages.
 //
 // Subscribe does not wait for confirmation. If the node refuses (for example, for lack of permission) or does not
 // confirm within 5 s, PubSub.Receive returns one error. The client keeps trying.
 //
-// All subscriptions share one connection per node. For channels such as "__keyevent@0__:expired", the client
-// subscribes at every master, because each node reports only its own keys.
+// All subscriptions share one connection per node.
+//
+// Keyspace notifications, such as "__keyevent@0__:expired", are a special case. Each node publishes them only for its
+// own keys, so the client subscribes to these channels at every master.
 //
 // You must close the returned PubSub. Client.Close also closes it.
 func (c *Client) Subscribe(ctx context.Context, channels ...string) *redis.PubSub {

@@ -66,12 +66,13 @@ func NewClusterClient(opts *redis.ClusterOptions) *Client {
 // NewUniversalClient is like NewClusterClient, but also works with one standalone server. The same program can
 // therefore use a cluster in production, and a plain server on a laptop or in CI.
 //
-// The client applies the rules of a cluster even to a standalone server. For example, a command with keys in
-// several slots is split or rejected.
+// The client applies the rules of a cluster even to a standalone server. For example, a command with keys in several
+// slots is split or rejected.
 //
-// If Addrs has one address, the server may be standalone, and DB selects its database. If Addrs has several
-// addresses, or if IsClusterMode is set, DB is ignored, as in go-redis. Without Addrs, the address is
-// 127.0.0.1:6379.
+// A standalone server is accepted only if Addrs has a single address. Without Addrs, that address is 127.0.0.1:6379.
+//
+// DB selects the database of a standalone server. As in go-redis, DB is ignored if Addrs has several addresses or if
+// IsClusterMode is set.
 //
 // Sentinel is not supported. If MasterName is set, every command returns an error.
 func NewUniversalClient(opts *redis.UniversalOptions) *Client {

@@ -47,8 +47,8 @@ func TestUniversalOptionsHaveNoOtherFields(t *testing.T) {
 	}
 }
 
-// go-redis writes its defaults into the caller's options, and ClusterClient.Options returns them too. Passing such
-// options to slotmesh must have the same effect as passing the original ones.
+// go-redis fills its own defaults into the options that it is given. slotmesh must not mistake these defaults for
+// choices of the user: the filled options must have the same effect as the original ones.
 func TestOptionsOfAnExistingClientMeanTheSame(t *testing.T) {
 	for name, opts := range map[string]redis.ClusterOptions{
 		"defaults": {},
@@ -180,8 +180,8 @@ func TestSlotMapOfClusterSlots(t *testing.T) {
 	require.True(t, errors.Is(err, context.Canceled), "the function ignores its context")
 }
 
-// Options survive a round trip through NewClusterClient(client.Options()), except for those that redis.ClusterOptions
-// cannot express.
+// NewClusterClient(client.Options()) must create a client with the same options as `client`. The exceptions are
+// options that have no field in redis.ClusterOptions.
 func TestOptionsOfThisClientMeanTheSame(t *testing.T) {
 	fields := reflect.TypeFor[redis.ClusterOptions]()
 	for i := range fields.NumField() {

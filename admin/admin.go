@@ -25,8 +25,8 @@ type Options struct {
 	// Username and Password must be valid on all nodes. The nodes also use them to send keys to each other.
 	Username, Password string
 
-	// CredentialsProviderContext replaces Username and Password. It is called for each connection and for each batch of
-	// keys that moves, so it should cache its result.
+	// CredentialsProviderContext replaces Username and Password. It is called for each new connection, and each time a
+	// batch of keys is moved. Because the calls are frequent, the function should cache its result.
 	CredentialsProviderContext func(context.Context) (username, password string, err error)
 
 	// TLSConfig switches TLS on. Without a ServerName, each certificate must be valid for the host that is dialled.

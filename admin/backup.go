@@ -20,16 +20,16 @@ var ErrInvalidBackup = archive.ErrInvalid
 
 // BackupOptions are the options of Backup.
 type BackupOptions struct {
-	// BytesPerSecond limits the speed of the transfer. Defaults to no limit. A node needs additional memory while it
-	// sends its data, so a low limit keeps that memory in use for longer.
+	// BytesPerSecond limits the speed of the transfer. Defaults to no limit. A low limit has a cost: a node needs
+	// extra memory for as long as the transfer lasts.
 	BytesPerSecond int64
 }
 
-// Backup plans to save all shards in dir, one after the other. It reads from replicas where possible. It fetches
-// the data in the same way as a replica, so it needs no access to the files of the nodes.
+// Backup plans to save all shards in dir, one after the other. It reads from replicas where possible. It requests the
+// data over the network, as a replica does, so it needs no access to the files of the nodes.
 //
-// Each shard is saved as a snapshot, and each snapshot is taken at a different moment. The backup contains every
-// key that existed for the whole duration of the backup. Backup refuses a cluster whose slots are moving.
+// Each shard is saved as a snapshot, and each snapshot is taken at a different moment. If a key exists from the start
+// of the backup to its end, the backup contains that key. Backup returns an error if slots are moving.
 //
 // The directory must be new, be empty, or contain an interrupted backup. For any other directory, the error wraps
 // [fs.ErrExist]. An interrupted backup is redone from the start.
@@ -138,7 +138,8 @@ type Retention struct {
 // Prune plans to delete old backups. Each backup is a subdirectory of `parent`, and all backups must come from the
 // same cluster. Files that are not part of a backup are left alone.
 //
-// Prune first verifies the newest backups. It never deletes an intact backup in order to keep a damaged one.
+// Prune first verifies the newest backups. A damaged backup does not count towards Retention.Last, so it cannot take
+// the place of an intact one.
 func Prune(ctx context.Context, parent string, keep Retention) (*Plan, error) {
 	if keep.Last < 1 || keep.Within < 0 {
 		return nil, failed("prune", errors.New("Retention.Last must be at least 1, and Retention.Within must not be negative"))

@@ -214,8 +214,8 @@ func TestPruneCountsOnlyIntactBackups(t *testing.T) {
 	})
 }
 
-// Prune only deletes files, one after the other. So the test simulates a crash by deleting the first 0 to 3 files of a
-// backup itself. The next Prune must delete the rest.
+// An interrupted Prune must be finished by the next Prune. To simulate the interruption, the test deletes the first 0
+// to 3 files of a backup. A real crash leaves the same state, because Prune does nothing but delete files in order.
 func TestKilledPruneIsFinished(t *testing.T) {
 	for deleted := range 4 {
 		parent := t.TempDir()

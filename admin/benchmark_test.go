@@ -57,9 +57,11 @@ func TestMeasureReshardBesideRedisCLI(t *testing.T) {
 // operatorVariable holds the arguments of the process that reshardInOwnProcess starts.
 const operatorVariable = "SLOTMESH_TEST_RESHARD"
 
-// reshardInOwnProcess runs Reshard for the first slots in a child process, and returns the notes that the child
-// prints. This makes the comparison with redis-cli fair: neither tool shares a scheduler or a garbage collector with
-// the client whose latency is measured.
+// reshardInOwnProcess runs Reshard in a child process and returns the child's output. The parameter `slots` is the
+// number of slots to move, starting at slot 0.
+//
+// The test compares how much Reshard and redis-cli slow down a client. Like redis-cli, Reshard must run in its own
+// process. Otherwise it would share the scheduler and the garbage collector with that client.
 func reshardInOwnProcess(b *bed, to string, slots int) string {
 	program, err := os.Executable()
 	require.NoError(b, err)
@@ -85,8 +87,8 @@ func operate(t *testing.T, arguments string) {
 
 // watch runs f while a client reads the keys. It logs the duration of f and the latency of the reads.
 //
-// The client starts a GET every millisecond and does not wait for the previous reply. If a server stalls, the
-// client keeps sending, and every GET sent during the stall shows the delay.
+// The client starts a GET every millisecond, without waiting for the previous reply. A long stall of a server
+// therefore shows up as many slow GETs, not as just one.
 func watch(b *bed, name string, keys []string, f func()) {
 	var (
 		wg       sync.WaitGroup

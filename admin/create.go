@@ -27,8 +27,8 @@ func (a *Admin) Create(ctx context.Context, addrs []string, replicas int) (*Plan
 	if err != nil {
 		return nil, failed("create", err)
 	}
-	// Build the cluster with a new Admin. The caller's Admin must keep its seed addresses, which may belong to
-	// another cluster.
+	// If the caller's Admin has seed addresses, they may belong to another cluster. Leave that Admin unchanged, and
+	// build the new cluster with a second Admin.
 	if s := a.surveyor; len(s.Seeds) > 0 {
 		a = &Admin{opts: a.opts, surveyor: &survey.Surveyor{Pool: s.Pool, Translate: s.Translate, Patience: s.Patience}}
 	}
@@ -84,8 +84,8 @@ func (a *Admin) design(ctx context.Context, addrs []string, replicas int) (*desi
 	return d, d.check(d.nodes)
 }
 
-// check verifies that every node fits the design. A node need not be new, because an interrupted Create may have
-// partly configured it. That configuration must match the design.
+// check verifies that every node fits the design. An interrupted Create may already have configured some nodes. check
+// accepts such a node if its configuration matches the design.
 func (d *design) check(nodes []*survey.Node) error {
 	return retry.Each(nodes, func(_ int, n *survey.Node) error {
 		if !n.IsMaster() && !slices.Contains(d.replicaOf[n.ID], n.MasterID) {

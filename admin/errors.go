@@ -13,8 +13,8 @@ var (
 	// ErrBusy means that another plan is running on the cluster, in this process or in another.
 	ErrBusy = survey.ErrBusy
 
-	// ErrUnknownNode means that no node has the given address or ID. RemoveNode returns it if none of the given
-	// nodes is in the cluster any more.
+	// ErrUnknownNode means that no node has the given address or ID. RemoveNode returns this error only if all the
+	// given nodes are unknown.
 	ErrUnknownNode = survey.ErrUnknownNode
 
 	// ErrNotEmpty means that a new node has keys or belongs to a cluster, or that the target of Restore has keys.

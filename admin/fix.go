@@ -14,12 +14,14 @@ import (
 type FixOptions struct {
 	MoveOptions
 
-	// GiveUp lists slots in which you accept data loss. If such a slot has keys on a failed node, another master
-	// serves the slot without those keys. The keys are deleted if the failed node comes back.
+	// GiveUp lists slots in which you accept data loss. If a failed node holds keys of such a slot, Fix does not wait
+	// for that node: another master serves the slot without those keys. If the failed node comes back, those keys are
+	// deleted.
 	GiveUp []slotmap.Range
 
-	// SetAsideStrays gives stray keys new names that begin with "slotmesh:conflict:". Use it if these keys may be
-	// outdated. A stray key is a key on a master that does not own the key's slot.
+	// SetAsideStrays renames stray keys, so that their names begin with "slotmesh:conflict:". A stray key is a key on
+	// a master that does not own the key's slot. By default, Fix makes stray keys visible to clients under their
+	// original names. Set SetAsideStrays if their values may be outdated.
 	SetAsideStrays bool
 }
 

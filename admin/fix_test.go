@@ -27,8 +27,8 @@ func stable(b *bed, slot int, addrs ...string) {
 func TestKilledFixFindsTheKeysOfEveryBrokenMove(t *testing.T) {
 	shape{Masters: 3}.Run(t, func(b *bed) {
 		owner, target, third := b.Masters[0], b.Masters[1], b.Masters[2]
-		// The background load writes only to slot 0, whose migration is unfinished but otherwise intact. The test
-		// damages the other slots, and in most of them clients then cannot see some keys.
+		// The background load writes only to slot 0, because clients can still reach all keys of that slot. In slots 1
+		// to 6 the test breaks the migration, which hides some keys from clients in most of these slots.
 		check, stop := b.Fill(testbed.KeysIn(7, 5)), b.Load(1)
 		for b.Kills < kills(1) {
 			b.Apply(b.Admin.Reshard(b.Context(), owner, firstSlots(7), keyByKey))
@@ -99,9 +99,9 @@ func TestFixGivesOwnersToSlots(t *testing.T) {
 		first, last := b.Masters[0], b.Masters[2]
 		keys := []string{testbed.Key(16000, 0), testbed.Key(16001, 0), testbed.Key(0, 0)}
 		check := b.Fill(keys)
-		// Leave slots 15000 and 16000 without an owner: send SETSLOT NODE only to the old owner, which has the higher
-		// config epoch. The old owner gives the slots up, but the new owner never claims them. Slot 16000 contains a
-		// key.
+		// Leave slots 15000 and 16000 without an owner. To do this, send SETSLOT NODE only to the old owner, the
+		// master with the higher config epoch. The old owner gives the slots up, but the new owner is never told to
+		// take them. Slot 16000 contains a key.
 		b.Open(16000, last, first, keys[0])
 		b.Do(last, "CLUSTER", "SETSLOT", 16000, "NODE", b.ID(first))
 		b.Do(last, "CLUSTER", "SETSLOT", 15000, "NODE", b.ID(first))

@@ -115,8 +115,8 @@ func viewOf(client *slotmesh.Client, c *survey.Cluster) *clientView {
 		v.StaleSlots = hashtag.Slots
 		return v
 	}
-	// Map the client's node addresses to the announced addresses. They can differ, because the client may know a node
-	// by its host name.
+	// The client may know a node by its host name, while the cluster announces its IP address. To compare the two
+	// views, map each address of the client to the announced address.
 	announced := map[string]string{}
 	for _, n := range slots.Nodes() {
 		if announced[n.Addr] = n.Addr; c.ByID[n.ID] != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
 )
 
-// maxLag is the replication lag in bytes from which Health warns.
+// maxLag is the threshold for the replication lag, in bytes. Health warns about replicas that are further behind.
 const maxLag = 16 << 20
 
 // An examination collects the Findings of one health check.
@@ -144,8 +144,8 @@ func (e *examination) checkVersions() {
 	}
 }
 
-// checkLinks finds reachable nodes that lack a cluster bus link to each other. Each pair of nodes needs one link
-// in each direction.
+// checkLinks reports missing cluster bus links between reachable nodes. Each pair of nodes needs one link in each
+// direction.
 func (e *examination) checkLinks(ctx context.Context) {
 	up := e.cluster.Up()
 	missing := make([][]*survey.Node, len(up))

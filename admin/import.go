@@ -22,8 +22,8 @@ type ImportOptions struct {
 	// the key in this cluster is overwritten. By default it is left unchanged.
 	Replace bool
 
-	// DeleteExtra deletes keys from this cluster if they do not exist at the source. Only keys that fit the pattern
-	// Match are deleted. By default, an imported key remains even if the original is deleted later.
+	// DeleteExtra deletes keys from this cluster if they do not exist at the source. Keys that do not match the
+	// pattern in the field Match are kept. By default, Import deletes nothing.
 	DeleteExtra bool
 
 	// CompareOnly makes Import report the differences without writing or deleting anything.
@@ -48,10 +48,12 @@ func (e *DifferenceError) Error() string {
 var errEmptySource = fmt.Errorf("%w: the source is empty, so DeleteExtra would delete all keys that match", ErrDataAtRisk)
 
 // Import plans to copy keys and functions from a single server or another cluster. Keys keep their types and TTLs.
-// Both sides may be in use. Import changes nothing at the source, and reads only from masters.
+// Clients may keep using both the source and this cluster. Import changes nothing at the source, and reads only from
+// masters.
 //
-// Import is not replication: once a key is copied, later writes to it are missed. The plan therefore ends by comparing
-// both sides. If they differ, Run returns a [*DifferenceError]. A second run writes only the differences.
+// Import is not replication: if a key changes at the source after it was copied, the copy is not updated. To detect
+// this, the plan ends by comparing the source with this cluster. If they differ, Run returns a [*DifferenceError]. A
+// second run writes only the differences.
 func (a *Admin) Import(ctx context.Context, source slotmesh.Options, opts ImportOptions) (*Plan, error) {
 	// Read only from the masters of the source. A replica may lack a key, and DeleteExtra would then wrongly delete
 	// that key at the target.
@@ -132,7 +134,7 @@ func (o ImportOptions) compareSides(ctx context.Context, im *keycopy.Import, r *
 		return err
 	}
 	deletes := o.DeleteExtra && !o.CompareOnly
-	if deletes { // if the source has become empty since the plan was made, DeleteExtra would delete every matching key
+	if deletes { // refuse an empty source, because DeleteExtra would delete all matching keys; the source may have been flushed since planning
 		if keys, err := im.Source.Client.DBSize(ctx).Result(); err != nil || keys == 0 {
 			return cmp.Or(err, errEmptySource)
 		}

@@ -119,7 +119,7 @@ func TestKilledChangesOfNodesLoseNothing(t *testing.T) {
 			for _, addr := range b.Spares {
 				require.Contains(b, b.Do(addr, "CLUSTER", "INFO"), "cluster_known_nodes:1\r")
 			}
-			if b.IsReal { // restart the replica: after an election, Redis waits four node timeouts before it starts another, even after CLUSTER RESET
+			if b.IsReal { // restart the replica so that the next round can promote it: Redis otherwise waits four node timeouts between elections, even after CLUSTER RESET
 				require.NoError(b, b.Server(replica).Restart(b.Context(), replica))
 			}
 		}

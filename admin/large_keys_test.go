@@ -81,8 +81,8 @@ func TestKilledMoveOfLargeKeysLeavesCompressionOn(t *testing.T) {
 	check()
 }
 
-// Slots 0 to 127 form the first group, so slot 128 is in the second. Its keys are measured in advance, while the first
-// group moves.
+// Slots move in groups of 128, so slot 128 belongs to the second group. The keys of that group are measured early,
+// while the first group is still moving. A key that is too large must be refused in this case too.
 func TestLargeKeyOfALaterGroupIsRefusedBeforeItsSlotOpens(t *testing.T) {
 	shape{Masters: 2}.Embedded(t, func(b *bed) {
 		opts := admin.MoveOptions{KeyByKey: true, MaxKeyBytes: 1000}

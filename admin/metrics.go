@@ -101,8 +101,9 @@ const (
 
 // Metrics collects the metrics of all nodes.
 //
-// Rates cover the time since the previous call. This interval is at least half a second, so Metrics may have to wait.
-// If there was no call in the last five minutes, Metrics queries the nodes twice to compute the rates.
+// Rates are computed over the time since the previous call. If that call was less than half a second ago, Metrics
+// first waits until half a second has passed. If there was no call in the last five minutes, Metrics queries the nodes
+// twice, half a second apart.
 func (a *Admin) Metrics(ctx context.Context) (*Metrics, error) {
 	before := a.lastReading.Load()
 	if before == nil || time.Since(before.at) > maxRateInterval {

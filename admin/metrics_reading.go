@@ -15,8 +15,8 @@ import (
 // A reading has the counters of all nodes at one moment.
 type reading struct {
 	at time.Time
-	// counters is indexed by node ID and run ID. A restart resets a node's counters but also changes its run ID, so the
-	// reset does not show as a negative rate.
+	// counters is indexed by node ID and run ID. A restart changes the run ID, so counters from before and after a
+	// restart are never compared. That would give negative rates, because a restart resets the counters.
 	counters map[string]Counters
 }
 
@@ -48,8 +48,8 @@ func measure(ctx context.Context, c *survey.Cluster, before *reading) (*Metrics,
 	return m, now
 }
 
-// read fetches fresh counters from n. The counters in n.Info may be stale, because the survey that collected them
-// also waited for the slowest node.
+// read fetches fresh counters from n. It does not use the counters in n.Info, because they can be several seconds old:
+// a survey ends only when its slowest node has answered.
 func (m *NodeMetrics) read(ctx context.Context, n *survey.Node) error {
 	if n.Err != nil {
 		return n.Err

@@ -73,15 +73,15 @@ func (p *Plan) String() string {
 	return text.String()
 }
 
-// Run carries out the plan. It looks at the nodes again before each step, and follows failovers. If another plan is
-// running on the cluster, Run returns [ErrBusy].
+// Run carries out the plan. It checks the state of the nodes again before each step, and continues with the new master
+// after a failover. If another plan is running on the cluster, Run returns [ErrBusy].
 //
 // Run calls the function `progress` for each event, one at a time, and waits for it to return. The function may be
 // nil.
 //
-// If Run fails or ctx ends, completed work is not rolled back. Some slots may be left in migration. Clients can
-// still use these slots, but only until the source or the target has a failover. Resume the work soon, by calling
-// Run again or by making a new plan.
+// If Run fails or ctx ends, completed work is not rolled back, and some slots may be left in migration. Clients can
+// still use these slots. But if the source or the target of the migration fails over, clients may no longer find some
+// keys. So resume the work soon, by calling Run again or by making a new plan.
 func (p *Plan) Run(ctx context.Context, progress func(Progress)) error {
 	if len(p.actions) == 0 && len(p.Steps) > 0 {
 		return failed("run", errors.New("a plan that was decoded or built by hand cannot run: make it again"))
@@ -162,8 +162,8 @@ func (r *reporter) advance(n int64) { r.report(Progress{Done: n}) }
 
 func (r *reporter) note(text string) { r.report(Progress{Note: text}) }
 
-// report fills in the remaining fields of event and sends it. The caller sets event.Done to the work done since
-// the previous event.
+// report fills in the remaining fields of event and sends it. The caller sets event.Done to the work done since the
+// previous event, and report replaces this with the running total.
 func (r *reporter) report(event Progress) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -76,7 +76,7 @@ func (p *Plan) weigh(c *survey.Cluster, weights map[string]float64) (map[*survey
 			return nil, fmt.Errorf("the weight %v of %q is not between 0 and 1e15", weight, name)
 		}
 		if n, err := c.Find(name); err == nil && weight == 0 && !n.IsMaster() {
-			p.warn("%v is a replica, so its weight has no effect", n) // not an error: an earlier run may have taken all its slots, making it a replica
+			p.warn("%v is a replica, so its weight has no effect", n) // only a warning: the node may have been a master until an earlier run took away all its slots
 			continue
 		}
 		n, err := c.FindMaster(name)

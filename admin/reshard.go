@@ -21,8 +21,8 @@ type MoveOptions struct {
 	// MaxStall limits how long one batch of keys blocks a master, not counting the round trip to the other master.
 	// Defaults to 1 ms.
 	//
-	// This is a soft limit, which is met by adjusting the batch size. A key of 1 MiB or more moves alone and takes
-	// longer.
+	// The limit is not strict: the plan measures each batch and adjusts the size of the next one. A key of 1 MiB or
+	// more is moved in a batch of its own, which takes longer than MaxStall.
 	MaxStall time.Duration
 
 	// Parallel is the number of pairs of masters that work at the same time. Defaults to 4.

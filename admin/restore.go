@@ -25,12 +25,13 @@ type CopyOptions struct {
 	AllowEviction bool
 }
 
-// Restore plans to load the backup in dir into the cluster. The cluster may have any number of shards. Restore verifies
-// the backup first, and checks at the end that all keys exist. Expiry times are preserved, so expired keys are not
-// restored.
+// Restore plans to load the backup in dir into the cluster. The cluster need not have the same number of shards as the
+// backup. Restore verifies the backup first, and checks at the end that all keys exist. Keys keep their expiry times,
+// so a key that has expired since the backup is not restored.
 //
-// If the cluster has keys, Restore returns [ErrNotEmpty], unless it is resuming an interrupted restore of the same
-// backup. The key "slotmesh:restore" exists until the restore is complete.
+// The cluster must be empty, or Restore returns [ErrNotEmpty]. The exception is a cluster with an interrupted restore
+// of the same backup: Restore then resumes the work. It recognizes this case by the key "slotmesh:restore", which
+// exists until the restore is complete.
 func (a *Admin) Restore(ctx context.Context, dir string, opts CopyOptions) (*Plan, error) {
 	return a.plan(ctx, "restore", func(p *Plan, c *survey.Cluster) error {
 		m, err := archive.Read(dir)
@@ -48,7 +49,8 @@ func (a *Admin) Restore(ctx context.Context, dir string, opts CopyOptions) (*Pla
 			p.Warnings = append(p.Warnings, omissions(s)...)
 		}
 		for _, master := range c.Masters() {
-			// Ignore errors. A user who may not run FUNCTION must still be able to restore a backup that has no functions.
+			// Ignore errors: the ACL user may lack the permission for FUNCTION. A backup without functions can be
+			// restored anyway.
 			libraries, _ := member.Libraries(ctx, master)
 			for _, name := range slices.Sorted(maps.Keys(libraries)) {
 				p.warn("the library %q will be replaced if the backup has one with this name", name)
@@ -62,7 +64,8 @@ func (a *Admin) Restore(ctx context.Context, dir string, opts CopyOptions) (*Pla
 
 func (p *Plan) restore(b archive.Stored, opts CopyOptions) {
 	keys := describeBackup(b.Manifest).Keys
-	// The files may have changed since the plan was made, and a damaged value must not reach a server.
+	// Verify the backup again, because its files may have changed since the plan was made. A damaged value must not be
+	// sent to a server.
 	p.do("verify the backup", func(ctx context.Context) error { return b.Verify(ctx, b.Dir) })
 	p.copyKeys("restore keys", keys, opts, func(ctx context.Context, t *keycopy.Target, r *reporter) error {
 		return t.Restore(ctx, b, r.advance)

@@ -22,8 +22,8 @@ type Provisioner interface {
 	// Supply starts an empty node in cluster mode. It waits until the node answers, and returns the node's address.
 	Supply(ctx context.Context) (addr string, err error)
 
-	// Supplied lists all nodes that were supplied and not yet released. It must include nodes from earlier processes,
-	// so that Scale can resume an interrupted run. Scale removes only nodes on this list.
+	// Supplied lists all nodes that Supply has started and Release has not yet stopped. The list must survive a
+	// restart of your program, so that Scale can resume an interrupted run. Scale removes only nodes on this list.
 	Supplied(ctx context.Context) (addrs []string, err error)
 
 	// Release stops a node. Scale calls it only for a node that is empty and belongs to no cluster.
@@ -115,8 +115,8 @@ func (s scaler) nextNode(ctx context.Context) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Masters without slots become the masters of the new shards. After an interrupted run there may be more of them
-	// than needed, because a node that is meant to be a replica also joins the cluster as a master first.
+	// Choose the masters of the new shards from the masters without slots. There may be too many candidates: a future
+	// replica joins the cluster as a master, and stays one if the run is interrupted.
 	empty := slices.DeleteFunc(c.Masters(), func(n *survey.Node) bool { return len(n.Slots) > 0 })
 	slices.SortStableFunc(empty, func(a, b *survey.Node) int { return len(c.ShardOf(b)) - len(c.ShardOf(a)) })
 	missing, replicaOf := max(0, s.shards-len(c.Serving())), ""
@@ -175,8 +175,8 @@ func (s scaler) even(ctx context.Context, p *Plan, c *survey.Cluster) error {
 	return p.moveSlots(ctx, c, moves{opts: s.MoveOptions, goals: goals})
 }
 
-// shrink reduces the cluster to the wanted number of shards. It also finishes interrupted removals, in which a node
-// was reset but is still in the cluster.
+// shrink reduces the cluster to the wanted number of shards. It also finishes interrupted removals: it removes nodes
+// that were already reset but that the cluster has not yet forgotten.
 func (s scaler) shrink(ctx context.Context, p *Plan, c *survey.Cluster, supplied []*survey.Node) error {
 	foreign := func(id string) bool { return !hasNode(supplied, id) }
 	removable := slices.DeleteFunc(c.Masters(), func(n *survey.Node) bool { return slices.ContainsFunc(c.ShardOf(n), foreign) })

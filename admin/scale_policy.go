@@ -51,8 +51,9 @@ func (p Policy) criteria(u Usage) []criterion {
 //   - Remove a shard, if all loads are below Low and would stay below High after the removal.
 //   - Change nothing, if a node did not answer.
 //
-// Decide recommends a change only if all samples vote for it. For example, with ten minutes of samples, a shorter peak
-// is ignored, and changes are at least ten minutes apart.
+// Decide recommends a change only if all samples vote for it. For example, suppose you always pass the samples of the
+// last ten minutes. A peak that is shorter than ten minutes then causes no change, and two changes are at least ten
+// minutes apart.
 func (p Policy) Decide(samples ...*Metrics) (Decision, error) {
 	p.MinShards = cmp.Or(p.MinShards, 3)
 	if err := p.check(samples); err != nil {

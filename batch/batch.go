@@ -19,10 +19,11 @@ import (
 //   - Hold keeps Shutdown waiting until a batch has finished all its round trips.
 //   - RunMany is called instead of Run. It sends most requests without allocating a routing.Op.
 //
-// If you embed a Client or a Router and override Run, override RunMany too. The inherited RunMany would bypass your
-// Run. Your RunMany can simply convert the requests with routing.Ops and call Run.
+// If your type embeds a Client or a Router and overrides Run, it must override RunMany too. Otherwise a batch calls
+// the embedded RunMany, and your Run is never called. Your RunMany can simply convert the requests with routing.Ops
+// and pass them to Run.
 //
-// For a Client with hooks, a batch uses Client.PipelineHooks instead of Run or RunMany.
+// If a Client has hooks, a batch calls neither Run nor RunMany. It sends its requests through Client.PipelineHooks.
 type Executor interface {
 	// SlotMap returns the current slot map.
 	SlotMap() *slotmap.Map
@@ -33,8 +34,7 @@ type Executor interface {
 	Op(ctx context.Context, cmd redis.Cmder) (routing.Op, error)
 }
 
-// ErrNoKeys means that a call was made without keys. The call then returns a nil result and sends nothing, as it does
-// for any other bad argument.
+// ErrNoKeys means that a call was made without keys. Nothing was sent, and the result of the call is nil.
 var ErrNoKeys = errors.New("no keys")
 
 // Pair is a key and its value.

@@ -12,30 +12,35 @@ type command interface {
 	// size returns the number of bytes that the key at position i adds to a request.
 	size(i int) int
 
-	// atomic reports whether the call must be sent as one request if all its keys share a slot.
+	// atomic reports whether keys that all share one slot must be sent in a single request, so that the call is
+	// atomic.
 	atomic() bool
-	// onePerKey reports whether each key needs its own request if the keys are in several slots.
+	// onePerKey reports whether a call that spans several slots must send one request per key, instead of one per
+	// slot.
 	onePerKey() bool
 	// ordered reports whether the order matters when the same key is given more than once.
 	ordered() bool
 	// repeatable reports whether the command for the key at position i may safely run twice.
 	repeatable(i int) bool
 
-	// dropOverwritten removes an entry from the parts if a later entry overwrites the same key.
+	// dropOverwritten removes duplicate writes from the parts: if a key is written several times, only its last write
+	// remains.
 	dropOverwritten(parts []Part)
 
 	// flags returns the routing flags of the requests.
 	flags() routing.OpFlags
 
-	// withoutOp reports whether the command implements the methods encode and decode. With these methods, the router
-	// can send most requests without allocating a routing.Op.
+	// withoutOp reports whether the router may send the requests without allocating a routing.Op for each. If so, the
+	// command must implement the methods encode and decode, which the router then uses.
 	withoutOp() bool
 	// encode encodes the request for the keys at the given positions, and appends it to dst. These
 	// keys share a slot.
 	encode(dst []byte, keys []int) ([]byte, error)
 	// decode stores a node's reply for the keys at the given positions. It returns false if the reply is an error or
-	// has an unexpected type. If `keep` is true, the caller will not reuse the buffer `raw`, so the stored strings may
-	// point into that buffer.
+	// has an unexpected type.
+	//
+	// If `keep` is true, the stored strings may point into `raw`. Otherwise decode must copy them, because the caller
+	// reuses that buffer.
 	decode(keys []int, raw []byte, keep bool) bool
 
 	// fillOp stores in op the Redis command for the keys at the given positions. op.Slot and op.Flags are already set.

@@ -163,7 +163,8 @@ func TestAutoChoosesStrategy(t *testing.T) {
 	require.Equal(t, batch.Pipelined, values.Strategy())
 }
 
-// A pipeline may exceed the limit only if it consists of a single oversized key.
+// No pipeline may exceed Limits.Bytes. The only exception is a key that alone exceeds the limit: it gets a pipeline of
+// its own.
 func TestPipelinesStayWithinByteLimit(t *testing.T) {
 	x := newFake(slotMap(t, span{0, 16383, "10.0.0.1:7000"}))
 	var pairs []batch.Pair

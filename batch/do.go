@@ -18,8 +18,9 @@ import (
 //
 // Commands for one slot run in the given order, except that a retried command may run after later ones.
 //
-// Each command must have a key, and all its keys must be in one slot. No command may change the state of a shared
-// connection. If any command breaks these rules, Do sends nothing and returns a nil result.
+// Each command must have a key, and all its keys must be in one slot. Commands that change the state of the connection
+// are not allowed, because other calls share the connection. If any command breaks these rules, Do sends nothing and
+// returns a nil result.
 func Do(ctx context.Context, x Executor, cmds []redis.Cmder, opts ...Option) (*Results, error) {
 	r := newResults(opDo, len(cmds), func(i int) *string { return firstKey(cmds[i]) })
 	set := newOptions(opts)

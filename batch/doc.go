@@ -88,12 +88,14 @@
 // are in the moving slot, the call stays atomic: it waits until the keys are on one node again.
 //
 // Requests to a failed master are retried until the deadline. Without a deadline, they are retried for 4 s by
-// default: see slotmesh.Options.Retry. A failover with Redis's default cluster-node-timeout of 15 s takes
-// longer. A call waits only once for an unavailable node, even if many keys of that node are left.
+// default: see slotmesh.Options.Retry. That is too short to outlast a failover with Redis's default
+// cluster-node-timeout of 15 s, so set a longer deadline if the call should survive one.
+//
+// A call that takes several round trips waits only once for an unavailable node, not again in each round trip.
 //
 // # Many keys
 //
-// A node receives at most 10,000 keys or 16 MiB at once. It receives the next keys after it has
+// A node receives at most 10,000 keys or 16 MiB per round trip. It receives the next keys after it has
 // answered: see [Limits]. For more keys than fit into memory, [MGetSeq], [MSetSeq] and [UnlinkSeq]
 // take and return iterators. [WithProgress] reports the progress of a call.
 //

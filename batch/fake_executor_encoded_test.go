@@ -11,8 +11,8 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// RunMany runs the requests of a batch. If m.withoutOp returns true, it tries to answer a request directly in RESP,
-// like a node. All other requests run as a routing.Op.
+// RunMany runs the requests of a batch. For each request, m.withoutOp decides whether to try runEncoded first.
+// Requests that runEncoded does not answer run as a routing.Op.
 func (m *fakeExecutor) RunMany(ctx context.Context, many routing.Requests) {
 	var run, ops []*routing.Op
 	for i := range many.Len() {
@@ -32,8 +32,10 @@ func (m *fakeExecutor) RunMany(ctx context.Context, many routing.Requests) {
 	m.runs = append(m.runs, run)
 }
 
-// runEncoded runs request i from its RESP encoding, without a routing.Op. It then builds an equivalent op, which the
-// caller records in m.runs. It returns nil if the test wants the request to fail, or if many.Take returns false.
+// runEncoded runs request i without a routing.Op: it parses the request's RESP encoding and passes a RESP reply to
+// many.Take. The returned op only describes the request, so that the caller can record it in m.runs.
+//
+// runEncoded returns nil if the request should fail, or if many.Take rejects the reply.
 func (m *fakeExecutor) runEncoded(ctx context.Context, many routing.Requests, i int) *routing.Op {
 	bytes, err := many.Append(nil, i)
 	if err != nil {

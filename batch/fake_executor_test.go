@@ -263,8 +263,8 @@ var (
 	errBroke   = errors.New("connection reset by peer")
 )
 
-// failure returns the response to a failed request. The address in the error belongs to no master, so the
-// batch does not mark any master as unreachable.
+// failure returns the response to a failed request. The error deliberately names an address that belongs to no master.
+// With a real address, the batch could treat that master as unreachable and skip its other keys.
 func failure(o routing.Outcome, cause error) response {
 	return response{err: &routing.Error{Op: "x", Addr: "10.0.0.99:7000", Attempts: 1, Outcome: o, Err: cause}, outcome: o}
 }

@@ -17,8 +17,8 @@ type hookedExecutor interface {
 	PipelineHooks() redis.ProcessPipelineHook
 }
 
-// errNotSent detects commands that a hook has intercepted. Each command gets this error before the hooks run.
-// Sending the command replaces the error, so only intercepted commands still have it afterwards.
+// errNotSent marks commands that were never sent, because a hook intercepted them. Each command gets this error before
+// the hooks run. If the command is sent, its real result replaces the error.
 var errNotSent = errors.New("not sent")
 
 // runHooked sends the requests as a pipeline through the hooks. A hook may change the context, reject the pipeline,
@@ -43,9 +43,10 @@ func (w *requests) runHooked(ctx context.Context, process redis.ProcessPipelineH
 	}
 }
 
-// The method `sent` returns the commands to check for errNotSent, to learn whether the op was sent. For a transaction,
-// these are the commands between MULTI and EXEC. EXEC itself is no use here, because it gets a result only if the
-// transaction fails.
+// The method `sent` returns the commands that show whether the op was sent: if it was not, they still hold errNotSent.
+//
+// For a transaction, these are the commands between MULTI and EXEC. EXEC itself cannot be used, because its error is
+// overwritten only if the transaction fails.
 func (m *sentOp) sent() []redis.Cmder {
 	if len(m.op.Tx) > 0 {
 		return m.op.Tx
@@ -62,9 +63,9 @@ func (w *requests) fillHooked() {
 			w.op(part)
 		}
 	case len(w.parts) == 1 && w.divisible:
-		// All keys of this round share a slot, but the call need not be atomic, so send one command per key. The
-		// client never splits a command whose keys share a slot. A combined command would therefore fail during a
-		// migration, when the keys are on two nodes.
+		// Send one command per key, so that the call also works while the slot is migrating. All keys of this round
+		// share a slot, so the client would never split a combined command. That command would fail if its keys were
+		// on two nodes.
 		for k := range w.parts[0].Keys {
 			w.op(w.parts[0].cut(k, k+1))
 		}
@@ -77,10 +78,10 @@ func (w *requests) fillHooked() {
 	}
 }
 
-// settleHooked stores err, the error that the hooks returned, in every op that was not sent.
+// settleHooked distributes err, the error that the hooks returned, to the ops:
 //
-// If no command has failed, err must come from a hook itself. In that case settleHooked also stores it in the ops that
-// were sent.
+//   - An op that was not sent always gets err.
+//   - An op that was sent gets err only if none of the sent commands failed. In that case err must come from a hook.
 func (w *requests) settleHooked(err error) {
 	failed := false
 	for _, m := range w.ops {
@@ -119,7 +120,7 @@ func (w *requests) storeHooked(m sentOp) {
 	for _, f := range partial.Failed {
 		w.outcomes.fail(m.keys[f.Index:f.Index+1], f.Err, f.Outcome)
 	}
-	m.op.Err, m.op.Outcome = nil, routing.Done // the other keys succeeded, and the reply has their results
+	m.op.Err, m.op.Outcome = nil, routing.Done // the failed keys were recorded above; treat the op as successful, to store the results of the other keys
 	if _, ok := m.op.Cmd.(*redis.StatusCmd); ok {
 		// A status reply such as OK does not say which keys succeeded. Remove the failed keys before storing the result.
 		m.keys = slices.DeleteFunc(m.keys, func(i int) bool { return w.outcomes.Err(i) != nil })

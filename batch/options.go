@@ -24,7 +24,7 @@ type options struct {
 
 func newOptions(opts []Option) options {
 	if len(opts) == 0 {
-		return options{} // return early: the variable o below is allocated on the heap, and a call without options does not need it
+		return options{} // returning before o is declared avoids its heap allocation
 	}
 	var o options
 	for _, opt := range opts {
@@ -42,19 +42,19 @@ func WithStrategy(s Strategy) Option {
 	return func(o *options) { o.strategy = s }
 }
 
-// Limits restricts how many keys and bytes a call sends at once, and to how many nodes. A larger call takes several
-// round trips.
+// Limits restricts how many keys and bytes a call sends in one round trip, and to how many nodes. A call that exceeds
+// the limits takes several round trips.
 //
-// If all keys share a slot, the call is one atomic command and ignores the limits. The function [Do] always follows
-// the limits, because it never combines commands.
+// If all keys share a slot, the call is sent as one atomic command and ignores the limits. The function [Do] is an
+// exception: it sends separate commands anyway, so it always follows the limits.
 type Limits struct {
-	// Keys is the largest number of keys that one node receives at once. Defaults to 10,000. -1
-	// means no limit.
+	// Keys is the largest number of keys that one node receives in one round trip. Defaults to 10,000. -1 means no
+	// limit.
 	Keys int
-	// Bytes is the largest total size of the keys and values that one node receives at once. A
-	// single key that exceeds this size is still sent. Defaults to 16 MiB. -1 means no limit.
+	// Bytes is the largest total size of the keys and values that one node receives in one round trip. A single key
+	// that exceeds this size is still sent. Defaults to 16 MiB. -1 means no limit.
 	Bytes int
-	// Nodes is the largest number of nodes that Parallel uses at once. Defaults to all nodes.
+	// Nodes is the largest number of nodes to which Parallel sends at the same time. Defaults to all nodes.
 	Nodes int
 }
 

@@ -19,8 +19,9 @@ type Outcomes struct {
 	key    func(i int) *string // returns the key at position i
 	failed map[int]failure     // failures by position of the key; all other keys succeeded
 
-	// overwritten records duplicate keys. For example, if pairs 0, 2 and 5 have the same key, overwritten[5] holds
-	// 0 and 2. Only pair 5 is sent, and the other two share its outcome.
+	// overwritten maps the position of a pair to the positions of earlier pairs with the same key. For example, if
+	// pairs 0, 2 and 5 have the same key, overwritten[5] holds 0 and 2. Only pair 5 is sent, and the other two share
+	// its outcome.
 	overwritten map[int][]int
 
 	cmd        command // Retry sends this command again

@@ -138,8 +138,8 @@ func TestPartialErrorSafeToRetry(t *testing.T) {
 	}
 }
 
-// routing.SafeToRetry must agree with PartialError.SafeToRetry. It must consider all keys, instead of returning true
-// as soon as it finds one key that was not executed.
+// routing.SafeToRetry must agree with PartialError.SafeToRetry. One key that was not executed is not enough to make
+// the call safe to repeat: this must be true of all keys.
 func TestSafeToRetryOfPartialError(t *testing.T) {
 	for name, tc := range safety {
 		t.Run(name, func(t *testing.T) {

@@ -27,11 +27,13 @@ func (s subset) slot(i int) uint16 { return s.cmd.slot(s.at[i]) }
 // prefetchKeys is the number of keys that Outcomes.slot loads into the CPU cache at once.
 const prefetchKeys = 16
 
-// slot returns the slot of the key at position i. It also reads the first byte of the next few keys. The CPU can
-// then load these keys into its cache in parallel, instead of waiting for each key separately.
+// slot returns the slot of the key at position i.
+//
+// As an optimization, it also prefetches the next prefetchKeys keys by reading the first byte of each. The CPU then
+// loads these keys from memory in parallel, instead of waiting for each key separately.
 func (o *Outcomes) slot(i int) uint16 {
-	// Prefetch only for commands that are sent without an Op. For other commands, such as those of Do, o.key may be
-	// expensive.
+	// Prefetch only if o.key is cheap. It is cheap for the commands that are sent without an Op. For other commands,
+	// such as those of Do, it may be expensive.
 	if i%prefetchKeys == 0 && o.cmd.withoutOp() {
 		var seen byte
 		for k := i; k < min(i+prefetchKeys, o.n); k++ {
@@ -50,8 +52,8 @@ func newPlan(m *slotmap.Map, n int, keys slotSource, mem *planMemory) Plan {
 	return Plan{keys: n, masters: len(m.Shards()), groups: groups, parts: parts}
 }
 
-// slotTables is a pool of lookup tables for planMemory.partition. A table maps each slot to its Part, counting from 1.
-// Zero means that the slot has no Part yet. A table must be zeroed before it returns to the pool.
+// slotTables is a pool of lookup tables for planMemory.partition. For each slot, a table holds the index of the slot's
+// Part plus one. Zero means that the slot has no Part yet. A table must be zeroed before it returns to the pool.
 var slotTables = sync.Pool{New: func() any { return new([hashtag.Slots]uint16) }}
 
 // A planMemory holds reusable buffers for a Plan and its requests. Building a new plan in these buffers invalidates
@@ -89,7 +91,7 @@ func (mem *planMemory) partition(n int, keys slotSource) []Part {
 	mem.partOf, mem.positions = resize(mem.partOf, n), resize(mem.positions, n)
 	parts, partOf, positions := slices.Grow(mem.parts[:0], min(n, hashtag.Slots)), mem.partOf, mem.positions
 	clear(positions)
-	sizes := positions // reuse the memory of `positions` to count the keys of each part; the real positions are written later
+	sizes := positions // sizes counts the keys of each part; it can borrow the memory of `positions`, which is filled only after the counting
 	for i := range n {
 		s := keys.slot(i)
 		if table[s] == 0 {

@@ -90,8 +90,9 @@ func (p *Plan) Requests(s Strategy) (n int) {
 	return n
 }
 
-// The method `requests` returns the number of commands for the given parts. A pipeline holds at most l.Keys keys, so a
-// part that is divided between two pipelines counts as two commands.
+// The method `requests` returns how many commands are needed to send the parts. This is normally one command per part.
+// But a pipeline holds at most l.Keys keys. If a part does not fit, the rest of its keys need another command in the
+// next pipeline.
 func (l Limits) requests(parts []Part) (n int) {
 	room := l.Keys
 	for _, part := range parts {

@@ -9,15 +9,16 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// minPass is the shortest useful duration of one pass of sendPostponed. Passes get shorter as the deadline approaches.
-// After a pass that took less than minPass, the next pass is the last.
+// minPass ends the retry loop of sendPostponed. The passes of that loop get shorter as the deadline approaches. Once a
+// pass takes less than minPass, only one more pass follows.
 const minPass = 100 * time.Millisecond
 
-// sendPostponed runs at the end of a call. It retries the postponed keys: those that were put aside because their
-// master was unavailable.
+// sendPostponed retries the postponed keys at the end of a call. A key is postponed if its master was unavailable and
+// the call went on with the other keys.
 //
-// If these keys belong to several masters, it retries them in several passes. Each pass has a time limit, so that one
-// master cannot use up all the time. Only the last pass waits until the deadline.
+// If the postponed keys belong to several masters, one master that stays down must not use up all the remaining time.
+// So sendPostponed goes over the keys in several passes, and waits only for a limited time in each. Only the last pass
+// waits until the deadline.
 func (o *Outcomes) sendPostponed(ctx context.Context, x Executor) {
 	doubts := make(map[int]failure)
 	for mayPostpone := true; ; {
@@ -44,7 +45,7 @@ func (o *Outcomes) sendPostponed(ctx context.Context, x Executor) {
 	}
 	for i, f := range doubts {
 		if o.Outcome(i) == routing.NotExecuted {
-			o.failed[i] = f // The retry was not executed, but an earlier attempt may have been. Report the outcome of the earlier attempt.
+			o.failed[i] = f // the retry did not run, but an earlier attempt may have run, so the outcome is still Unknown
 			o.setCommandErr(i)
 		}
 	}

@@ -129,12 +129,12 @@ func (g *randomCall) checkError(op string, keys []string, got keyOutcomes, err e
 	}
 }
 
-// checkRequests checks that the requests match the strategy. The round-trip and request counts must match the
-// plan. The router may split an op into one op for each key, but only if the call spans several slots.
+// checkRequests checks that the requests match the strategy, and that the numbers of round trips and requests match
+// the plan. It also checks that an op allows splitting (op.Cut) only if the call spans several slots.
 func (g *randomCall) checkRequests(keys []string, s batch.Strategy, distinct bool) {
 	plan := batch.NewPlan(g.exec.slots, keys, batch.WithLimits(g.limits))
 	if distinct && s != batch.Serial && !plan.Native() && (g.limits.Keys > 0 || g.limits.Nodes > 0) {
-		return // a pair is not sent if a later pair has the same key, so there may be fewer pipelines than planned
+		return // the plan cannot predict the number of pipelines here, because pairs with duplicate keys are dropped before sending
 	}
 	served := func(slot int) bool { return g.exec.slots.Master(uint16(slot)) != "" }
 	var runs [][]*routing.Op // only ops whose slot has a master, since a router does not send the others
@@ -166,8 +166,8 @@ func (g *randomCall) checkRequests(keys []string, s batch.Strategy, distinct boo
 			for _, name := range names {
 				require.EqualValues(g, op.Slot, hashtag.Slot(name))
 			}
-			// Check op.Cut only for failed requests. A successful request may have been sent without an Op. The fake
-			// executor then records a substitute Op, whose Cut is nil.
+			// Skip successful requests: the fake executor may have recorded them with a placeholder Op, which never
+			// has a Cut function.
 			if op.Outcome != routing.Done {
 				require.Equal(g, len(names) > 1 && !plan.Native(), op.Cut != nil)
 			}

@@ -13,8 +13,8 @@ type requests struct {
 	cmd      command
 	outcomes *Outcomes // the outcomes of the call; nil if the function Split created these requests
 	parts    []Part
-	// divisible is true if a part may be sent key by key. This is allowed when the call spans several slots, because
-	// the call is then not atomic anyway.
+	// divisible is true if the keys of a part may be sent in separate requests. That would break atomicity, so it is
+	// allowed only for calls that are not atomic anyway, such as a call that spans several slots.
 	divisible bool
 	ops       []sentOp
 }

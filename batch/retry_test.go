@@ -156,8 +156,8 @@ func TestRetryDoesNotUndoLaterWrite(t *testing.T) {
 	require.Equal(t, map[string]string{"a": "4", "b": "5"}, x.data)
 }
 
-// A multi-slot call is not atomic, even if the keys left for Retry happen to share a slot. So Retry may still send
-// these keys one by one.
+// Retry may send the remaining keys one by one, even if they happen to share a slot. The original call spanned several
+// slots and was not atomic, so its retry need not be atomic either.
 func TestRetryMaySendKeysOfOneSlotSeparately(t *testing.T) {
 	x := newFake(threeMasters(t), "b", "1", "{a}1", "2", "{a}2", "3")
 	x.respond = func(keys []string) response {

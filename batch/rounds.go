@@ -8,7 +8,8 @@ type rounds struct {
 	parts []Part // parts that are not sent yet
 	size  int    // number of parts in each round
 
-	// cutter builds the rounds if `size` is 0. A round then has one pipeline per group in `current`.
+	// If `size` is 0, the rounds are built from the fields below instead of from `parts`. In each round, `cutter`
+	// takes one pipeline from each group in `current`.
 	cutter  cutter
 	current []Group
 	pending []Group // groups that start when all keys of the current groups have been sent

@@ -101,8 +101,8 @@ func TestCallWaitsOnceForUnavailableNode(t *testing.T) {
 	})
 }
 
-// The keys that a stream sends together may happen to share a slot. The stream must not treat them as one atomic
-// command, because such a command fails while the slot is partly migrated.
+// A stream must work while a slot is partly migrated, even if all keys of one window happen to be in that slot. If the
+// stream sent these keys as one atomic command, the command would fail.
 func TestStreamsWhileASlotMigrates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, c := inMemory(t)

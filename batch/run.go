@@ -44,7 +44,7 @@ func (o *Outcomes) send(ctx context.Context, x Executor, positions []int) {
 		}
 		wait := routing.ShareWait(ctx)
 		o.sendRounds(wait, x, &r, mem, func(keys, failures int) {
-			if wait.Postponed() { // the failed keys may be retried later, so do not report them yet
+			if wait.Postponed() { // sendPostponed may still retry the failed keys, so count them neither as done nor as failed yet
 				keys, failures = keys-failures, 0
 			}
 			progress.Done, progress.Failed = progress.Done+keys, progress.Failed+failures
@@ -90,8 +90,8 @@ func (o *Outcomes) sendRounds(ctx context.Context, x Executor, r *rounds, mem *p
 
 // plan returns the plan for the keys at the given positions, or for all keys if `positions` is nil.
 //
-// Retry keeps the strategy of the first attempt. The remaining keys may happen to share a slot, and that must not make
-// the call atomic.
+// `positions` is nil on the first attempt, and only then does plan choose the strategy. A retry keeps that strategy.
+// Otherwise the retry would become one atomic command whenever the remaining keys happen to share a slot.
 func (o *Outcomes) plan(x Executor, positions []int, mem *planMemory) Plan {
 	if positions != nil {
 		p := newPlan(x.SlotMap(), len(positions), subset{o.cmd, positions}, mem)
@@ -125,12 +125,12 @@ func (o *Outcomes) setCommandErr(i int) {
 	}
 }
 
-// unreachableMasters maps the address of each unreachable master to its error. Later rounds skip these masters,
-// because waiting for them in every round would delay all other keys.
+// unreachableMasters maps the address of each unreachable master to its error. Later rounds skip these masters.
+// Otherwise every round would wait for them again, and delay the keys of all other masters.
 type unreachableMasters map[string]*routing.Error
 
-// add records the masters that were unreachable in this round. It records a master only if all keys sent to that
-// master failed for this reason.
+// add records the masters that were unreachable in this round. A master counts as unreachable only if every key that
+// was sent to it has an error that unreachableError accepts.
 func (l *unreachableMasters) add(o *Outcomes, x Executor, parts []Part) {
 	slots, answers, silent := x.SlotMap(), make(map[string]bool), make(unreachableMasters)
 	for _, part := range parts {
@@ -172,8 +172,9 @@ func (l unreachableMasters) avoid(o *Outcomes, x Executor, parts []Part) []Part 
 	return rest
 }
 
-// unreachableError returns err as a *routing.Error if a node stayed unreachable despite retries. For other errors it
-// returns nil. A broken connection does not count as unreachable, because a new connection may work.
+// unreachableError returns err as a *routing.Error if err means that the request never reached its node. Otherwise it
+// returns nil. For example, it returns nil if the connection broke after the request was sent, because a new
+// connection may work.
 func unreachableError(err error) *routing.Error {
 	e, ok := errors.AsType[*routing.Error](err)
 	if !ok || e.Outcome != routing.NotExecuted || errors.As(e.Err, new(redis.Error)) {

@@ -12,19 +12,21 @@ import (
 // MGetSeq reads a stream of keys, which need not fit into memory. It returns an iterator over the keys and their
 // values, in the order of the input. See [MGet] for missing keys.
 //
-// The keys are processed in chunks, called windows. While your loop handles one window, MGetSeq reads the next, so
-// two windows are in memory. The input iterator runs on your goroutine, up to two windows ahead of your loop.
+// The keys are processed in chunks, called windows. While your loop handles one window, MGetSeq reads the next, so two
+// windows are in memory. The input iterator runs on your goroutine, up to two windows ahead of your loop.
 //
-// WithWindow sets the number of keys per window. Windows are smaller at the start, and shrink if the values are large.
-// If you expect some very large values, set a small window yourself.
+// WithWindow sets the maximum number of keys per window. MGetSeq starts with small windows, and uses smaller windows
+// again after it has seen large values. It cannot foresee a few very large values, so set a small window if you expect
+// any.
 //
-// If a key fails, its Value has the error, and the loop continues. If the cluster is down, every window waits as
-// long as a separate call would. To avoid this, leave the loop after an error or use slotmesh.WithMaxWait.
+// If a key fails, its Value has the error, and the loop continues. If the cluster is down, MGetSeq waits for it again
+// in every window, so the loop can take very long. To avoid this, leave the loop after an error or use
+// slotmesh.WithMaxWait.
 //
 // The loop can end early in three ways:
 //
-//   - The context ends or the client is closed. MGetSeq stops reading the input, and yields an error for each key
-//     that it has already taken.
+//   - The context ends or the client is closed. MGetSeq stops reading the input, and yields an error for each key that
+//     it has already taken.
 //   - You break out of the loop. MGetSeq cancels the requests in flight and waits for them to end.
 //   - An argument is bad. MGetSeq yields only an empty key with the error.
 func MGetSeq(ctx context.Context, x Executor, keys iter.Seq[string], opts ...Option) iter.Seq2[string, Value] {
@@ -191,8 +193,8 @@ type loader[T any, R result] struct {
 	stopped  bool // the context has ended or the client is closed
 }
 
-// next returns the result of the previous window, waiting for it if necessary. Before returning, it starts to load
-// the given window in the background, unless that window is empty.
+// next waits for the window that is currently loading, and returns its result. `ok` is false if no window was loading.
+// Before it returns, next starts to load the given window in the background, unless that window is empty.
 func (l *loader[T, R]) next(window []T) (r R, ok bool) {
 	if ok = l.loading != nil; ok {
 		r = <-l.loading
@@ -214,9 +216,9 @@ func (l *loader[T, R]) next(window []T) (r R, ok bool) {
 func (l *loader[T, R]) record(r R) {
 	o := r.outcomes()
 	l.stopped = l.ctx.Err() != nil || o.closed()
-	// Double the window size, up to the size set by WithWindow. Also allow at most four times the number of keys in
-	// the last window (but at least firstWindow). If the keys are large, that window reached windowBytes with far
-	// fewer keys than l.keys.
+	// Double the window size, within two limits. The first limit is the size set by WithWindow. The second is four
+	// times the number of keys that the last window really had, but at least firstWindow. The second limit matters for
+	// large keys, which fill windowBytes long before a window has l.keys keys.
 	l.keys = min(2*l.keys, l.opts.window.keys, max(firstWindow, 4*o.n))
 	if n := r.valueBytes(); n > 0 { // fit the next window into windowBytes, assuming the same average value size
 		l.keys = min(l.keys, max(1, int(int64(o.n)*windowBytes/int64(n))))

@@ -24,8 +24,8 @@ func (a *fixedReply) RunMany(_ context.Context, many routing.Requests) {
 	a.accepted = many.Take(0, []byte(a.raw), false)
 }
 
-// If a reply has an unexpected type, the batch refuses to decode it and stores nothing. A real router would then
-// decode the reply through a routing.Op instead.
+// The batch must refuse a RESP reply of an unexpected type, and must store nothing from it. After such a refusal, a
+// real router decodes the reply in the general way, with a routing.Op.
 func TestReplyOfUnexpectedTypeIsNotAccepted(t *testing.T) {
 	mget := func(x batch.Executor, keys ...string) (*batch.Values, error) { return batch.MGet(t.Context(), x, keys) }
 	json := func(x batch.Executor, keys ...string) (*batch.Values, error) {

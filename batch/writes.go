@@ -37,8 +37,8 @@ func (w *writes) size(i int) int {
 	return n
 }
 
-// dropOverwritten keeps only the last value of a key that occurs more than once. If all values were sent, an older
-// one might arrive last and win.
+// dropOverwritten keeps only the last value of a key that occurs more than once. If all values were sent, their
+// requests could run in a different order, and an earlier value could overwrite the last one.
 func (w *writes) dropOverwritten(parts []Part) {
 	for p := range parts {
 		keys := parts[p].Keys

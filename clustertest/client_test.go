@@ -48,8 +48,8 @@ func eachClient(t *testing.T, test func(t *testing.T, connect newClient)) {
 	t.Run("go-redis", func(t *testing.T) { test(t, goRedisClient) })
 }
 
-// bubble wraps synctest.Test for tests that use go-redis. After Close, go-redis may still have a sleeping goroutine
-// that will reload the slots. bubble waits for that goroutine to end.
+// bubble wraps synctest.Test for tests that use go-redis. It waits at the end of the test, because go-redis may leave
+// a goroutine behind after Close. That goroutine sleeps for a while, reloads the slots, and then ends.
 func bubble(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {

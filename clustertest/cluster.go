@@ -43,8 +43,9 @@ type Config struct {
 	// node starts with these users, also after Restart. For the user "default", see Password.
 	Users map[string]string
 
-	// TLS makes the nodes accept only TLS from clients, with a new certificate of the given kind. Dial, Dialer
-	// and Client then use TLS; other clients need [Cluster.TLSConfig]. By default there is no TLS.
+	// TLS makes the nodes require TLS from clients. Its value selects the kind of certificate, which the cluster
+	// generates. The methods Dial, Dialer and Client then use TLS automatically. For any other client, use
+	// [Cluster.TLSConfig]. By default there is no TLS.
 	TLS Certificate
 
 	// Version is the server that the nodes imitate: "redis-7.0" (the default), "redis-7.2", "redis-7.4",
@@ -131,15 +132,15 @@ type Cluster struct {
 	members      []*member // first the masters, then the replicas, then the spares; the slice never changes
 	events       eventLog
 	topologyLock chan struct{} // held while roles or slots change
-	// gossipLock is held while Cluster.gossip runs. It is a channel instead of a mutex, because the virtual time of
-	// synctest stops while a goroutine waits for a mutex.
+	// gossipLock is held while Cluster.gossip runs. It is a channel, because a mutex would not work with synctest:
+	// virtual time does not advance while a goroutine waits for a mutex.
 	gossipLock chan struct{}
 	background sync.WaitGroup
 
 	mu         sync.Mutex
 	nodeLinks  map[[2]*member]*transport.Gate // the links between nodes; the key is the pair of connected nodes
 	migrations map[uint16]migration           // the migrations in progress, by slot
-	gossipDue  bool                           // whether gossipLater has scheduled a call of Cluster.gossip that has not started yet
+	gossipDue  bool                           // true while a call of Cluster.gossip is scheduled but has not started; gossipLater then schedules no second call
 	closed     bool
 }
 
@@ -169,7 +170,7 @@ func New(cfg Config) (*Cluster, error) {
 	}
 	c := &Cluster{
 		cfg: cfg, network: transport.TCP(), topologyLock: make(chan struct{}, 1), gossipLock: make(chan struct{}, 1),
-		gossipDue: true, // keeps gossipLater from scheduling a call until c.start has called c.gossip
+		gossipDue: true, // c.start runs the first gossip itself; until then, gossipLater must not schedule one
 		nodeLinks: map[[2]*member]*transport.Gate{}, migrations: map[uint16]migration{},
 	}
 	c.events.report = cfg.OnEvent
@@ -251,14 +252,15 @@ func (c *Cluster) Close() error {
 		return nil
 	}
 	err := c.stop()
-	c.topologyLock <- struct{}{} // Wait for any Restart that is still running. It may have started a node after the code above stopped all nodes.
+	c.topologyLock <- struct{}{} // wait for a concurrent Restart to end: it may have started a node again, which must be stopped too
 	err = errors.Join(err, c.stop())
 	<-c.topologyLock
 	c.background.Wait()
 	return err
 }
 
-// stop stops all nodes at the same time, because a master may be waiting for a long command on its replica.
+// stop stops all nodes in parallel. Stopping them one by one could block: a master may be waiting for its replica,
+// which is busy with a long command until it is stopped too.
 func (c *Cluster) stop() error {
 	errs := make([]error, len(c.members))
 	var stopping sync.WaitGroup

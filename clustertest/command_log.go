@@ -22,10 +22,10 @@ const (
 )
 
 // Commands returns the last 1000 commands that the node at addr received, oldest first, whether or not they were
-// executed. The commands of a transaction are listed on arrival, not at EXEC.
+// executed. The commands of a transaction are listed when they arrive, not when EXEC runs them.
 //
-// The list includes RESTORE-ASKING, which other nodes send during MIGRATE. It omits commands from scripts and from
-// methods of Cluster.
+// The list includes RESTORE-ASKING, which other nodes send during MIGRATE. It omits commands that scripts call, and
+// commands that methods such as Cluster.Set run directly on the node.
 func (c *Cluster) Commands(addr string) ([]Command, error) {
 	m, err := c.member(addr)
 	if err != nil {

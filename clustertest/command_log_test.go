@@ -107,7 +107,7 @@ func TestEventsListEveryChange(t *testing.T) {
 		var texts []string
 		for _, e := range c.Events()[begin:] {
 			require.Equal(t, at, e.At)
-			if !strings.Contains(e.Text, " replicates ") { // the cluster adds these events in the background
+			if !strings.Contains(e.Text, " replicates ") { // skip these events: a background goroutine adds them, so their position in the list varies
 				texts = append(texts, e.Text)
 			}
 		}

@@ -10,9 +10,11 @@ import (
 	"slices"
 )
 
-// draftName is the file name of the manifest while a backup is unfinished. Only a directory with this file may be
-// overwritten. It is not enough that the real manifest is missing, because somebody may have deleted it from a
-// finished backup.
+// draftName is the file name of the manifest while a backup is unfinished. A new backup may overwrite an old one only
+// if this file exists.
+//
+// A missing manifest would not prove that a backup is unfinished: somebody may have deleted the manifest of a finished
+// backup.
 const draftName = manifestName + partSuffix
 
 // CheckTarget accepts a directory that is missing, empty, or has an unfinished backup.
@@ -86,8 +88,10 @@ func syncDir(dir string) {
 	}
 }
 
-// Remove deletes the files of a backup, and then its directory if nothing else is in it. The manifest is deleted
-// last, so that after an interruption the next run still recognizes the backup.
+// Remove deletes the files of a backup. It also deletes the directory, if no other files are left in it.
+//
+// The manifest is deleted last. If Remove is interrupted, the next run can then still recognize the directory as a
+// backup.
 func Remove(dir string) error {
 	if err := removeShards(dir); err != nil {
 		return err

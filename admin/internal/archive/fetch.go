@@ -27,8 +27,8 @@ type Fetcher struct {
 	Received func(bytes int64)
 }
 
-// CheckStill returns an error if any slot is being migrated. Shards are saved at different times, so a key that
-// moves between shards could be missing from every backup file.
+// CheckStill returns an error if any slot is being migrated, because a backup could then miss keys. For example, a key
+// could move from shard B to shard A after A was saved, but before B is saved.
 func CheckStill(c *survey.Cluster) error {
 	if open := c.Open(); len(open) > 0 {
 		return retry.Finalf("the move of %s is not finished: wait for it, or run Fix", slotset.Describe(open))
@@ -125,8 +125,8 @@ func (f *Fetcher) download(ctx context.Context, n *survey.Node, s *Shard) error 
 
 // requestSnapshot asks n for a snapshot, and reads from c up to the first byte of the RDB file.
 func requestSnapshot(ctx context.Context, c *link.Conn, n *survey.Node, s *Shard) error {
-	// With "rdb-only", the node sends only the snapshot and does not buffer later writes for this connection. If the
-	// node refuses one of these options, the error reply is ignored.
+	// With "rdb-only", the node sends only the snapshot and does not buffer later writes for this connection. The
+	// options are not essential, so error replies to them are ignored.
 	options := []link.Cmd{{"REPLCONF", "capa", "eof"}, {"REPLCONF", "rdb-only", 1}}
 	if n.Info.IsValkey() { // without "REPLCONF version", Valkey sends an old RDB format, which lacks some data types
 		options = append(options, link.Cmd{"REPLCONF", "version", n.Info["valkey_version"]})

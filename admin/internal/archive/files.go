@@ -47,8 +47,8 @@ func (m *Manifest) Verify(ctx context.Context, dir string) error {
 // Each reads the shard's file and calls `visit` for every key in the shard's slots. It returns the function libraries
 // in the file.
 //
-// The contents are checked against the manifest only after the whole file is read. If the file is damaged, `visit` may
-// therefore receive keys before the error is found.
+// The checksum can be verified only at the end of the file. So `visit` may receive keys from a damaged file before the
+// error is returned.
 func (s Shard) Each(ctx context.Context, dir string, visit func(rdb.FileKey) error) (libraries []string, err error) {
 	if stat, err := os.Stat(filepath.Join(dir, s.File)); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)

@@ -78,7 +78,7 @@ func TestPageShowsAFailoverAndAReshard(t *testing.T) {
 		start, interval = testbed.Shape{Masters: 30, Replicas: 1}.Real, 0
 	}
 	b := start(t)
-	b.Options.Timeout = time.Minute // long enough for the test to block one of the Admin's requests while it waits for the browser
+	b.Options.Timeout = time.Minute // the test pauses a request of the Admin until the browser shows the move, and that request must not time out
 	b.Admin = b.NewAdmin(b.Options)
 	const markup = "<img src=x><b>key</b>"
 	client, from, to := b.Client(), b.Masters[0], b.Masters[len(b.Masters)/2]

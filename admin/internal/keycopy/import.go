@@ -21,8 +21,9 @@ import (
 
 // ttlTolerance is how much the TTLs of a key and its copy may differ.
 //
-// Import copies the remaining TTL instead of the expiry time, because the clocks of source and target may differ.
-// If the transfer takes one second, the copy therefore expires one second later than the original.
+// Some difference is normal. Import copies the remaining TTL, so if the transfer takes one second, the copy expires
+// one second later than the original. Import cannot copy the absolute expiry time, because the clocks of source and
+// target may differ.
 const ttlTolerance = 10 * time.Second
 
 // An Import copies keys from running servers. It does not save its progress: a second run compares source and

@@ -16,8 +16,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/rdb"
 )
 
-// markerKey exists in the cluster while a restore is unfinished. Its value is the ID of the backup. The marker lets
-// a later run distinguish a partly restored backup from unrelated data.
+// markerKey exists in the cluster while a restore is unfinished. Its value is the ID of the backup. When a later
+// Restore finds keys in the cluster, the marker tells it that they come from this backup, so it may continue.
 const markerKey = "slotmesh:restore"
 
 // CheckRestorable returns an error unless the cluster is empty or holds an unfinished restore of the same backup.
@@ -38,8 +38,8 @@ func CheckRestorable(ctx context.Context, c *survey.Cluster, m *archive.Manifest
 	return nil
 }
 
-// CheckComplete returns an error if markerKey exists, which means that a restore is unfinished. If the ACL user is
-// not allowed to read keys, the check always passes.
+// CheckComplete returns an error if a restore is unfinished, that is, if markerKey exists. If the ACL user may not
+// read markerKey, CheckComplete returns nil.
 func CheckComplete(ctx context.Context, c *survey.Cluster) error {
 	if marker, _ := c.Owner[hashtag.Slot(markerKey)].Do(ctx, "EXISTS", markerKey); marker.Int > 0 {
 		return fmt.Errorf("the cluster has an unfinished restore: run Restore again, or delete the key %s", markerKey)

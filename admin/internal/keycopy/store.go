@@ -35,8 +35,8 @@ type Store struct {
 	Patience time.Duration
 }
 
-// run sends idempotent commands and retries until each command has a reply. If a reply says that a key is missing
-// or already exists, run does not treat it as an error.
+// run sends idempotent commands and retries until each command has a reply. Two kinds of reply are not treated as
+// errors: that a key is missing, and that a key already exists.
 func (s Store) run(ctx context.Context, cmds []link.Cmd) ([]*redis.Cmd, error) {
 	results := make([]*redis.Cmd, len(cmds))
 	answered := func(r *redis.Cmd) bool { return r != nil && (r.Err() == nil || r.Err() == redis.Nil || exists(r)) }
@@ -110,7 +110,7 @@ func (s Store) reader(ctx context.Context) compare.Reader {
 	return func(args ...any) (link.Reply, error) {
 		value, err := s.Client.Do(ctx, args...).Result()
 		if err == redis.Nil || redis.HasErrorPrefix(err, "WRONGTYPE") || redis.HasErrorPrefix(err, "no such key") {
-			err = nil // a client has just deleted or replaced the key; treat that as a difference, not an error
+			err = nil // another client has just deleted the key or changed its type; the comparison then reports a difference instead of failing
 		}
 		return toReply(value), err
 	}
@@ -137,7 +137,7 @@ type Target struct {
 	checked time.Time
 }
 
-// write runs RESTORE commands whose payloads have `size` bytes together.
+// write runs RESTORE commands. `size` is the total size of their payloads, in bytes.
 func (t *Target) write(ctx context.Context, cmds []link.Cmd, size int) ([]*redis.Cmd, error) {
 	const keyOverhead = 100
 	if err := cmp.Or(t.Pace.Wait(ctx, size), t.reserve(ctx, int64(size+keyOverhead*len(cmds)))); err != nil {
@@ -149,7 +149,7 @@ func (t *Target) write(ctx context.Context, cmds []link.Cmd, size int) ([]*redis
 // reserve returns an error if writing `size` more bytes could exhaust the memory of a master. A full master would
 // evict keys or reject client writes.
 func (t *Target) reserve(ctx context.Context, size int64) error {
-	const expansion = 100 // safety factor: DUMP payloads are compressed, so a value can take much more memory
+	const expansion = 100 // safety factor: a value can take much more memory than its DUMP payload, which is compressed
 	if t.room -= size * expansion; size == 0 || t.AllowEviction || t.room > 0 && time.Since(t.checked) < 10*time.Second {
 		return nil
 	}

@@ -81,8 +81,11 @@ func (b *balance) measure(tolerance float64) (balanced bool) {
 	return balanced
 }
 
-// offer moves the next candidate slot from master `from` to master `to` if that improves their balance. A master
-// with a nonzero weight keeps its last slot, because it would otherwise become a replica.
+// offer moves the first slot in b.offers[from] to the master `to`, if that brings the two masters closer to their
+// ideal loads.
+//
+// A master never gives away its last slot, because a master without slots becomes a replica. The exception is a master
+// with weight 0, which gives away all its slots.
 func (b *balance) offer(from, to int) {
 	const rounding = 1 + 1e-6
 	slot := b.offers[from][0]
@@ -98,8 +101,9 @@ func (b *balance) offer(from, to int) {
 	}
 }
 
-// joinRanges redistributes the moving slots so that each receiver gets consecutive slots. Consecutive slots form
-// fewer ranges, which keeps the slot map small. All slots must have the same cost.
+// joinRanges redistributes the moving slots so that each receiver gets consecutive slots. Consecutive slots form fewer
+// ranges, which keeps the slot map small. Call joinRanges only if all slots have the same cost; otherwise it would
+// change the loads.
 func (b *balance) joinRanges() {
 	var moving []uint16
 	for i, m := range b.masters {

@@ -80,7 +80,8 @@ func (c *Conn) Exchange(ctx context.Context, cmds ...Cmd) ([]Reply, error) {
 	return replies, err
 }
 
-// pipelineSize is the number of commands in one write. The node serves other clients between the writes.
+// pipelineSize is the number of commands in one write. A longer pipeline is sent in several writes, so that the node
+// can serve other clients in between.
 const pipelineSize = 256
 
 func (c *Conn) exchange(cmds []Cmd) ([]Reply, error) {

@@ -21,8 +21,10 @@ func (p Peer) Within(timeout time.Duration) Peer {
 	return p
 }
 
-// Beside returns a copy of p for which the pool keeps a separate idle connection. The pool keeps only one idle
-// connection per Peer, so two goroutines that shared p would often have to dial.
+// Beside returns a copy of p for use by a second goroutine.
+//
+// The pool normally keeps only one idle connection to a node, so two goroutines would often have to dial. For the
+// copy, the pool keeps a second idle connection.
 func (p Peer) Beside() Peer {
 	p.beside = true
 	return p
@@ -57,7 +59,8 @@ func (p Peer) All(ctx context.Context, cmds ...Cmd) ([]Reply, error) {
 	return replies, err
 }
 
-// Try sends commands in a pipeline. Error replies stay in the list of replies.
+// Try sends commands in a pipeline. Unlike All, it does not turn an error reply into an error: check Reply.Err of each
+// reply.
 func (p Peer) Try(ctx context.Context, cmds ...Cmd) ([]Reply, error) {
 	if len(cmds) == 0 {
 		return nil, nil
@@ -80,8 +83,10 @@ func (p Peer) Try(ctx context.Context, cmds ...Cmd) ([]Reply, error) {
 	return replies, p.describe(cmds[0], err)
 }
 
-// Transact runs commands between MULTI and EXEC, on a new connection. Error replies stay in the list of replies. If
-// the node refuses the transaction, no command has run, and Transact returns neither replies nor an error.
+// Transact runs commands between MULTI and EXEC, on a new connection. If a command fails, its error is in the list of
+// replies.
+//
+// If the node refuses the whole transaction, Transact returns nil, nil. No command has run in that case.
 func (p Peer) Transact(ctx context.Context, cmds ...Cmd) ([]Reply, error) {
 	c, err := p.Connect(ctx)
 	if err != nil {

@@ -77,7 +77,8 @@ func (p *Pool) take(e endpoint) (*Conn, error) {
 	return c, nil
 }
 
-// keep stores c as the idle connection to e. If it returns false, the caller closes c.
+// keep stores c as the idle connection to e, and reports whether it did. If the result is false, the caller must close
+// c.
 func (p *Pool) keep(e endpoint, c *Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -40,8 +40,9 @@ func Contact(ctx context.Context, s *survey.Surveyor, addr string) (n *survey.No
 	return n, err
 }
 
-// CheckNew checks that n is safe to add to a cluster, so that CLUSTER MEET does not merge two clusters. The node must
-// have no keys. It may serve only the given slots, and may know only the nodes in `allowed`.
+// CheckNew returns an error unless n is safe to add to a cluster. The node must have no keys, may serve only the given
+// slots, and may know only the nodes in `allowed`. If n belonged to another cluster, CLUSTER MEET would merge the two
+// clusters.
 func CheckNew(n *survey.Node, allowed []*survey.Node, slots []slotmap.Range) error {
 	if keys := n.Info.Keys(); keys > 0 {
 		return retry.Finalf("%v is %w: it has %d keys", n, ErrNotEmpty, keys)
@@ -58,15 +59,20 @@ func CheckNew(n *survey.Node, allowed []*survey.Node, slots []slotmap.Range) err
 }
 
 // WasRemoved reports whether n was removed from a cluster but still has its old ID. An interrupted Remove can leave a
-// node in this state. The current epoch shows the difference: it is 0 for a node with a new ID.
+// node in this state.
+//
+// Such a node looks like a new node, except for its current epoch: that is 0 on a new node, and greater than 0 on a
+// removed node.
 func WasRemoved(c *survey.Cluster, n *survey.Node) bool {
 	return c.ByID[n.ID] == nil && n.Alone() && n.Info.Int("cluster_current_epoch") > 0
 }
 
-// Renew gives an empty node a new ID, so that a removed node can join again at once. For a minute after CLUSTER
-// FORGET, newer servers pass the forgotten ID on to each other, and drop any node that joins with this ID.
+// Renew gives an empty node a new ID, so that a removed node can rejoin the cluster without waiting.
+//
+// The old ID is banned for a minute after CLUSTER FORGET. Newer servers spread this ban through the cluster, and drop
+// any node that joins with the banned ID.
 func Renew(ctx context.Context, s *survey.Surveyor, n *survey.Node) (*survey.Node, error) {
-	if err := n.Run(ctx, "CLUSTER", "RESET", "HARD"); err != nil { // the server refuses the reset if it is a master with keys
+	if err := n.Run(ctx, "CLUSTER", "RESET", "HARD"); err != nil { // this cannot delete a master's data: a master that has keys refuses the reset
 		return nil, err
 	}
 	return Contact(ctx, s, n.Dialed())
@@ -110,8 +116,10 @@ func Introduce(ctx context.Context, nodes []*survey.Node, patience time.Duration
 	})
 }
 
-// meet sends CLUSTER MEET to introduce n to `other`. The command needs an IP address, so meet may have to resolve the
-// host name of `other`. A new node does not know its own IP address, unless it is configured to announce one.
+// meet sends CLUSTER MEET to n, to introduce it to the node `other`.
+//
+// The command needs the IP address of `other`. A new node usually does not know its own IP address yet. In that case
+// meet takes the host from other.Addr, and resolves it if it is a name.
 func meet(ctx context.Context, n, other *survey.Node) error {
 	host, _, _ := net.SplitHostPort(other.Addr)
 	ip := cmp.Or(other.IP, host)
@@ -125,8 +133,8 @@ func meet(ctx context.Context, n, other *survey.Node) error {
 	return n.Run(ctx, "CLUSTER", "MEET", ip, other.Port, other.BusPort)
 }
 
-// Assign gives a new master its config epoch and its slots. If each master gets a different epoch, the nodes have
-// no epoch collisions to resolve.
+// Assign gives a new master its config epoch and its slots. Pass a different epoch for each master, so that the nodes
+// do not have to resolve epoch collisions.
 func Assign(ctx context.Context, n *survey.Node, epoch int, slots []slotmap.Range) error {
 	if n.Epoch == 0 && n.Info.Int("cluster_known_nodes") == 1 {
 		if err := n.Run(ctx, "CLUSTER", "SET-CONFIG-EPOCH", epoch); err != nil {
@@ -146,8 +154,9 @@ func Assign(ctx context.Context, n *survey.Node, epoch int, slots []slotmap.Rang
 // UntilKnown surveys the cluster and calls `step` until `step` succeeds. Use it to wait for a change to reach all
 // nodes.
 //
-// To shorten the wait, it sends CLUSTER MEET, which forces a direct message between two nodes. Roles spread only
-// through direct messages, not through gossip. In a large cluster, the next regular message could take minutes.
+// A node learns the role of another node only from a direct message, not from gossip. In a large cluster, minutes can
+// pass between such messages. To shorten the wait, UntilKnown sends CLUSTER MEET, which makes one node send a message
+// to another immediately.
 func UntilKnown(ctx context.Context, s *survey.Surveyor, step func(*survey.Cluster) error) error {
 	last := time.Now()
 	return s.Until(ctx, func(c *survey.Cluster) error {

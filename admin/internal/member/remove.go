@@ -18,8 +18,8 @@ var ErrDataAtRisk = errors.New("keys could be lost")
 
 // CheckStranded returns an error if the given master is down and one of its replicas still has keys.
 //
-// These keys are at risk. If the master has no slots, the cluster never promotes the replica. If the master later
-// restarts empty, the replica copies the empty data set and loses its keys.
+// These keys can be lost in two steps. First, if the master has no slots, the cluster never promotes the replica.
+// Second, if the master restarts empty, the replica syncs with it and becomes empty too.
 func CheckStranded(c *survey.Cluster, master *survey.Node) error {
 	for _, n := range c.Replicas(master) {
 		if !master.Up() && n.Info.Keys() > 0 {
@@ -52,8 +52,11 @@ func CheckRemoval(c *survey.Cluster, leaving []string) error {
 
 const replicaMigration = "cluster-allow-replica-migration"
 
-// KeepRoles keeps the leaving nodes from becoming replicas of another master. By default they become such replicas
-// when their shard loses its last slot. The other master would then have to fork and send them all its data.
+// KeepRoles prevents the leaving nodes from becoming replicas of another master, by switching
+// cluster-allow-replica-migration off.
+//
+// With this setting on, a shard that loses its last slot starts to replicate another master. That master would have to
+// fork and send all its data to nodes that are about to leave.
 //
 // The returned function restores the old setting. Errors from CONFIG are ignored, because the removal works with
 // either setting.
@@ -73,12 +76,13 @@ func KeepRoles(ctx context.Context, leaving []*survey.Node) (restore func(contex
 
 // Remove takes nodes out of the cluster. They must have no slots. There are three steps:
 //
-//  1. Reset the leaving nodes. They keep their IDs, so the cluster still knows their addresses.
-//  2. Send CLUSTER FORGET to the other nodes, which ban these IDs for a while.
-//  3. Give the leaving nodes new IDs with a second reset, so that they can be added again during the ban.
+//  1. Send CLUSTER RESET SOFT to the leaving nodes. They forget the cluster, but the cluster still knows them.
+//  2. Send CLUSTER FORGET to the other nodes. These nodes ban the IDs of the leaving nodes for a while.
+//  3. Send CLUSTER RESET HARD to the leaving nodes. They get new IDs, so the ban does not keep them from rejoining.
 //
-// Suppose FORGET came first and Remove was then interrupted. The next run could not find the leaving nodes, but they
-// would still know the cluster and could rejoin it.
+// The reset must come before FORGET, in case Remove is interrupted between the two. After FORGET, the next run cannot
+// find the leaving nodes any more. If they had not been reset, they would still know the cluster and could rejoin it
+// by themselves.
 func Remove(ctx context.Context, s *survey.Surveyor, ids []string, note func(string)) error {
 	wasReset := map[string]*survey.Node{}
 	err := s.Until(ctx, func(c *survey.Cluster) error {
@@ -146,11 +150,11 @@ func checkUnused(c *survey.Cluster, leaving []*survey.Node) error {
 	return nil
 }
 
-// reassignReplicas finds a replica that stays in the cluster although its master is leaving. It attaches this replica
-// to the master with the fewest replicas.
+// reassignReplicas handles replicas that stay in the cluster although their master is leaving. It returns nil if there
+// is no such replica.
 //
-// It handles one replica per call, and then returns an error even on success, so that the caller calls it again. It
-// returns nil when no such replica is left.
+// Otherwise it attaches one of them to the master that has the fewest replicas. It then returns an error even if this
+// succeeded. The error makes the caller survey the cluster again and call reassignReplicas for the next replica.
 func reassignReplicas(ctx context.Context, c *survey.Cluster, ids []string) error {
 	for _, n := range c.Up() {
 		if slices.Contains(ids, n.MasterID) && !slices.Contains(ids, n.ID) {
@@ -161,8 +165,9 @@ func reassignReplicas(ctx context.Context, c *survey.Cluster, ids []string) erro
 	return nil
 }
 
-// forget sends CLUSTER FORGET to all remaining nodes at the same time. They must all get the command within a
-// minute. After a minute, a node can learn the ID again from any node that has not yet forgotten it.
+// forget sends CLUSTER FORGET to all remaining nodes in parallel, because they must all get the command within a
+// minute. A node bans a forgotten ID for only that long. Afterwards it would learn the ID again from any node that
+// still knows it.
 func forget(ctx context.Context, c *survey.Cluster, ids []string) error {
 	staying := c.Where(func(n *survey.Node) bool { return n.Up() && !slices.Contains(ids, n.ID) })
 	return retry.Each(staying, func(_ int, n *survey.Node) error {

@@ -37,8 +37,8 @@ func Replicate(ctx context.Context, s *survey.Surveyor, shards map[string]survey
 	})
 }
 
-// checkSynced returns nil if the replica n has its master's data. While the data is being transferred, checkSynced
-// reports progress, so that a long transfer does not time out.
+// checkSynced returns nil if the replica n has its master's data. While the data is being transferred, the error wraps
+// retry.ErrProgress, so that the caller keeps waiting however long the transfer takes.
 func checkSynced(c *survey.Cluster, n, master *survey.Node) error {
 	switch {
 	case n.Loading() || n.Info.Int("master_sync_in_progress") > 0:
@@ -68,7 +68,7 @@ func AwaitReplicas(ctx context.Context, s *survey.Surveyor) error {
 		return retry.Each(c.Serving(), func(_ int, master *survey.Node) error {
 			for _, n := range c.SyncedReplicas(master) {
 				if err := n.AwaitOffset(ctx, master, s.Patience); err != nil {
-					return errors.New(err.Error()) // Make the error retryable by copying only its text. The next attempt checks which replicas are still up.
+					return errors.New(err.Error()) // drop the "final" mark, so that s.Until retries: the replica may have failed, and the next attempt skips failed replicas
 				}
 			}
 			return CheckReplicated(c, master)
@@ -76,8 +76,8 @@ func AwaitReplicas(ctx context.Context, s *survey.Surveyor) error {
 	})
 }
 
-// checkVoters checks that all masters can vote for the replica. Losing an election causes a long delay: Redis waits
-// four times the node timeout before it allows another election.
+// checkVoters checks that all masters can vote for the replica. It is better to check first than to lose the election:
+// after a lost election, Redis waits four times the node timeout before it allows another one.
 func checkVoters(c *survey.Cluster, replica *survey.Node) error {
 	for _, voter := range c.Serving() {
 		there, here := voter.View[replica.ID], replica.View[voter.ID]

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// Limits for one atomic slot migration. Every migration makes the source fork, and a failed migration restarts
-	// from the beginning.
+	// Limits for one atomic slot migration. They are a compromise. Small migrations are costly, because each one makes
+	// the source fork. Large migrations are risky, because a failed one restarts from the beginning.
 	jobSlots = 1024
 	jobKeys  = 1_000_000
 
@@ -28,9 +28,11 @@ const (
 
 // keysPerJob returns the maximum number of keys in one atomic migration from the given source.
 //
-// Valkey gets a lower limit, because it blocks its clients for longer when a migration has more keys. Its limit is
-// 1/40 of the source's keys, but at least 25,000. A large source thus needs few migrations, which matters because each
-// migration forks, and forking a large process is slow too.
+// For Redis, the limit is jobKeys. Valkey needs a lower limit, because it blocks its clients for longer when a
+// migration has more keys. The limit for Valkey is 1/40 of the source's keys, but at least 25,000.
+//
+// That limit grows with the source to keep the number of migrations small. Each migration makes the source fork, and a
+// large process forks slowly.
 func keysPerJob(source survey.Info) int64 {
 	const fewestKeys, parts = 25_000, 40
 	if !source.IsValkey() {
@@ -138,8 +140,8 @@ func (m *Mover) awaitJobs(ctx context.Context, nodes ...*survey.Node) error {
 	}
 }
 
-// cancelFailingJob cancels an atomic slot import that keeps failing. Redis would otherwise retry the import
-// forever. The retries come from the target, n, so the import is cancelled there first.
+// cancelFailingJob cancels an atomic slot import of n that keeps failing. Redis would otherwise retry the import
+// forever. It cancels the import on n before the other nodes, because n is the node that starts the retries.
 func cancelFailingJob(ctx context.Context, n *survey.Node, others []*survey.Node) error {
 	for _, job := range n.Jobs {
 		if job.Active && job.To == n.ID && job.Retries >= jobAttempts && job.Message != "" {

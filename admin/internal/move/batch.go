@@ -36,8 +36,8 @@ func (s *batchSize) adapt(sent int, took, limit time.Duration) {
 	*s = batchSize(max(minBatch, min(size, maxBatch)))
 }
 
-// measured returns how many MEMORY USAGE commands to send in one pipeline. Such a pipeline takes much less time than a
-// MIGRATE, so it adds little to the time that clients wait.
+// measured returns how many keys to measure with MEMORY USAGE in one pipeline. The number is small enough that the
+// pipeline blocks the source for much less time than a MIGRATE does.
 func (s batchSize) measured() int { return max(32, int(s)*3/2) }
 
 // cut returns how many of the keys go into the next MIGRATE. All keys of a batch are in the same slot, and a large

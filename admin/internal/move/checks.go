@@ -51,8 +51,8 @@ func (p *pair) checkClosed(slots []uint16) error {
 	return nil
 }
 
-// checkHandover checks that the target can become the owner of the slots without data loss. It runs after all keys
-// have moved.
+// checkHandover runs after all keys have moved. It checks that no data is lost if the target now becomes the owner of
+// the slots.
 func (p *pair) checkHandover(ctx context.Context, slots []uint16) error {
 	if err := p.awaitReplicas(ctx); err != nil {
 		return err
@@ -73,7 +73,8 @@ func (p *pair) checkHandover(ctx context.Context, slots []uint16) error {
 	return cmp.Or(err, p.checkDatabases())
 }
 
-// awaitReplicas waits until a replica of the target has the moved keys. Until then, only the target has these keys.
+// awaitReplicas waits until a replica of the target has the moved keys. Before that, a failure of the target would
+// lose these keys.
 func (p *pair) awaitReplicas(ctx context.Context) error {
 	replicas := p.cluster.SyncedReplicas(p.to)
 	if len(replicas) == 0 {
@@ -88,7 +89,7 @@ func (p *pair) awaitReplicas(ctx context.Context) error {
 			return nil
 		}
 	}
-	return errors.New(err.Error()) // Make the error retryable by copying only its text. The next attempt checks which replicas are still up.
+	return errors.New(err.Error()) // drop the "final" mark, so that the move is retried: the replica may have failed, and the next attempt skips failed replicas
 }
 
 func (p *pair) checkDatabases() error {
@@ -165,8 +166,10 @@ func rdbVersion(ctx context.Context, n *survey.Node) (int, error) {
 	return int(reply.Text[len(reply.Text)-footerSize]), nil
 }
 
-// probe checks that the source can connect to the target and log in. It asks the source to copy a key with MIGRATE.
-// The target is not importing the slot yet, so it stores nothing. A MOVED reply shows that the login has worked.
+// probe checks that the source can connect to the target and log in.
+//
+// It asks the source to copy one key with MIGRATE COPY. The target is not importing the slot yet, so it rejects the
+// key with MOVED. This error counts as success, because the target sends it only after a successful login.
 func (p *pair) probe(ctx context.Context, keys []sample.Key) error {
 	if p.probed {
 		return nil

@@ -31,8 +31,8 @@ func (m *Mover) Diagnose(ctx context.Context, c *survey.Cluster) (repairs []Repa
 			return nil, err
 		}
 	}
-	// A master drops all its keys when it gives away its last slots. So run such moves last: the same master may also
-	// be importing slots, and these imports must finish first.
+	// Sort the moves so that a move comes last if it takes away all slots of its source. A master that loses its last
+	// slot drops all its keys. That includes keys that it is still importing, so its imports must finish first.
 	left := func(t Transfer) int { return slotset.Count(t.From.Slots) - len(t.Slots) }
 	slices.SortStableFunc(d.found[finishMove], func(a, b Transfer) int { return left(b) - left(a) })
 	for kind, transfers := range d.found {
@@ -65,8 +65,9 @@ func (d *diagnosis) examine(ctx context.Context, slot uint16) error {
 	for _, n := range d.masters {
 		switch stray := n != target && slices.Contains(d.holders[slot], n); {
 		case stray && !d.ReturnStrays:
-			// Refuse to move the stray keys to the owner, because they may be stale. This is true even if n is
-			// importing the slot: a node that restarts from an old data file marks its former slots as importing.
+			// Stray keys may be stale, so do not move them to the owner without permission. An IMPORTING mark on n
+			// does not prove that the keys are current: a node that restarts from an old data file also marks its
+			// former slots as importing.
 			return strayError(n, []uint16{slot})
 		case stray && n.Importing[slot] == "" && owner.Migrating[slot] != "":
 			add(markStrays, n, owner)
@@ -85,7 +86,7 @@ func (d *diagnosis) target(ctx context.Context, slot uint16) (*survey.Node, erro
 	c, owner := d.cluster, d.cluster.Owner[slot]
 	id := owner.Migrating[slot]
 	if id == "" && len(d.holders[slot]) > 0 && !d.ReturnStrays {
-		now, err := owner.Again(ctx) // ask the owner again: a killed admin process may have sent a SETSLOT that arrived after d.cluster was read
+		now, err := owner.Again(ctx) // the survey may be outdated: a SETSLOT from a killed admin process may have reached the owner since then
 		if err != nil {
 			return nil, err
 		}
@@ -106,11 +107,11 @@ func (d *diagnosis) target(ctx context.Context, slot uint16) (*survey.Node, erro
 	}
 }
 
-// goalOf returns the master that should get the slot, according to d.Goals. It returns nil if the slot has not begun
-// to move to that master's shard.
+// goalOf returns the master that should get the slot according to d.Goals, but only if the slot is already moving to
+// that master's shard. Otherwise it returns nil.
 //
-// migratingTo is the target's ID, as reported by the source. It may be empty after a failover of the source, because
-// the promoted replica may not know of the move.
+// migratingTo is the target's ID, as reported by the source. After a failover of the source it may be empty, because
+// the promoted replica may not know of the move. goalOf then uses d.history to tell whether the move has begun.
 func (d *diagnosis) goalOf(slot uint16, migratingTo string) *survey.Node {
 	for _, goal := range d.Goals {
 		_, wanted := slices.BinarySearch(goal.Slots, slot)
@@ -122,8 +123,10 @@ func (d *diagnosis) goalOf(slot uint16, migratingTo string) *survey.Node {
 	return nil
 }
 
-// successor returns the master that took over from a failed migration target. The cluster does not record who took
-// over, so successor looks for a master that holds the moved keys and has a higher config epoch than the failed node.
+// successor returns the master that replaced `dead`, the failed target of a migration.
+//
+// The cluster does not record which node replaced which. So successor looks for a master that holds the moved keys and
+// has a higher config epoch than `dead`.
 func (d *diagnosis) successor(ctx context.Context, slot uint16, dead *survey.Node) (*survey.Node, error) {
 	if err := member.CheckStranded(d.cluster, dead); err != nil {
 		return nil, err
@@ -135,7 +138,7 @@ func (d *diagnosis) successor(ctx context.Context, slot uint16, dead *survey.Nod
 		}
 	}
 	if len(found) == 0 && !survey.Locked(ctx) {
-		found, _ = Hiding(ctx, d.cluster) // while planning, guess that a master with hidden keys holds the moved keys; Plan.Run later checks each slot
+		found, _ = Hiding(ctx, d.cluster) // only a running plan can find out which slots have hidden keys; until then, assume that the hidden keys are the moved keys
 	}
 	found = slices.Compact(slices.DeleteFunc(found, func(n *survey.Node) bool { return n.Epoch <= dead.Epoch }))
 	if len(found) == 1 && len(d.cluster.Replicas(dead)) == 0 {

@@ -66,8 +66,8 @@ func (p *pair) preserve(ctx context.Context, key sample.Key, owner, other *surve
 
 const asidePrefix = "slotmesh:conflict:"
 
-// renameStrays renames stray keys on the source. It does not move them: the next CLUSTER GETKEYSINSLOT returns the new
-// names, and the keys move then.
+// renameStrays renames stray keys on the source, but does not move them. The caller finds the renamed keys when it
+// next lists the keys of the slot, and moves them then.
 func (p *pair) renameStrays(ctx context.Context, keys []sample.Key) (err error) {
 	for _, key := range keys {
 		if err == nil && !strings.HasPrefix(key.Name, asidePrefix) {

@@ -12,8 +12,9 @@ import (
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
 )
 
-// A history records the slot migrations that this run has started. It exists only in memory. After an interruption,
-// the next run can resume without the history. But that run knows less, so it must refuse more situations as unsafe.
+// A history records the slot migrations that this run has started. It exists only in memory, so it is lost if the run
+// is interrupted. The next run can still resume the work. But it stops with an error in some cases where the history
+// would have proved that it is safe to continue.
 type history struct {
 	mu          sync.Mutex
 	opened      map[uint16]opening
@@ -28,7 +29,7 @@ func processOf(n *survey.Node) process { return process{n.ID, n.Info["run_id"]} 
 
 type opening struct {
 	from, to process
-	fresh    bool // the target had no keys in the slot at the start, and neither node has restarted or been replaced since
+	fresh    bool // true if the target had no keys in the slot when the migration began, and source and target are still the same processes
 }
 
 func (h *history) hasOpened(slot uint16) bool {
@@ -38,8 +39,8 @@ func (h *history) hasOpened(slot uint16) bool {
 	return ok
 }
 
-// track records that p is migrating the slots. It also reports a failover of the source, or a restart of either node,
-// since the previous call.
+// track records that p is migrating the slots. It also compares the nodes with those of the previous call. If the
+// source has failed over or restarted, track reports an event. If the target has restarted, track records an error.
 func (p *pair) track(slots []uint16) {
 	newSource, restarted := p.history.open(slots, opening{processOf(p.from), processOf(p.to), p.fresh})
 	if len(newSource) > 0 {
@@ -94,17 +95,19 @@ func (h *history) sent(keys []sample.Key, confirmed bool) {
 	}
 }
 
-// isEarlierCopy reports whether the target's copy of the key was certainly left by a failed MIGRATE of this run. If
-// so, the source's copy is the current one, because clients have kept using it.
+// isEarlierCopy reports whether the target's copy of the key is certainly a leftover from a failed MIGRATE of this
+// run. Such a copy may be overwritten: after the failure, clients kept using the key on the source.
 func (h *history) isEarlierCopy(key sample.Key) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.unconfirmed[key.Name] && h.opened[key.Slot].fresh
 }
 
-// reportUnconfirmed reports each key whose MIGRATE was never acknowledged. If such a key is gone from the source,
-// either MIGRATE moved it or a client deleted it. There is no way to tell which, so the target's copy must be
-// kept.
+// reportUnconfirmed warns the operator about each key whose MIGRATE was never acknowledged, because a deleted key may
+// reappear.
+//
+// Suppose such a key is now only on the target. Either MIGRATE succeeded, or it failed and a client then deleted the
+// key on the source. The Mover cannot tell which, so it keeps the target's copy.
 func (m *Mover) reportUnconfirmed() {
 	for _, key := range slices.Sorted(maps.Keys(m.history.unconfirmed)) {
 		m.Report(Event{Key: key, Note: fmt.Sprintf("the move of %.200q was not confirmed: if a client deleted it just then, it may be back", key)})

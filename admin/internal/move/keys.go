@@ -12,13 +12,15 @@ import (
 
 const (
 	// firstListing and nextListing limit how many keys CLUSTER GETKEYSINSLOT returns, because a long reply blocks the
-	// node. The command has no cursor. So if a slot has more than firstListing keys, the sizes of the other keys
-	// cannot be checked before the migration starts.
+	// node.
+	//
+	// The command has no cursor, so it cannot list further keys until the first ones have moved. As a result, only the
+	// first firstListing keys of a slot have their sizes checked before the migration starts.
 	firstListing = 20000
 	nextListing  = 2000
 
-	// nearby is the round-trip time above which pair.yield does nothing. With a longer round trip, the gap between two
-	// batches already gives the source time to answer its clients.
+	// nearby is the longest round-trip time for which pair.yield sends its PING. With a longer round trip, the PING is
+	// not needed: the gap between two batches already gives the source time to answer its clients.
 	nearby = 100 * time.Microsecond
 )
 

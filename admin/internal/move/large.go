@@ -37,9 +37,9 @@ func (p *pair) migrateLarge(ctx context.Context, key sample.Key) (err error) {
 	return err
 }
 
-// compressesInVain reports whether MIGRATE would try to compress a string that cannot get smaller, such as an image or
-// encrypted data. The useless compression takes about half of the time for which MIGRATE blocks the source. On any
-// error, the result is false.
+// compressesInVain reports whether MIGRATE would waste time on compressing the key. This happens for a string that
+// cannot get smaller, such as an image or encrypted data. MIGRATE then blocks the source about twice as long as
+// without compression. On any error, the result is false.
 func (p *pair) compressesInVain(ctx context.Context, key sample.Key) bool {
 	replies, err := p.from.All(ctx, link.Cmd{"CONFIG", "GET", compression}, link.Cmd{"TYPE", key.Name})
 	if err != nil || replies[0].Field(compression).Text != "yes" || replies[1].Text != "string" {
@@ -71,9 +71,12 @@ func incompressible(texts []link.Reply) bool {
 	return packed.Len() > size*95/100
 }
 
-// migrateUncompressed switches compression off for one MIGRATE. It uses a transaction, so no other command and no
-// snapshot sees the changed setting, even if this process dies. If the source refuses the transaction, nothing has
-// run and the error is nil.
+// migrateUncompressed moves one key with compression switched off.
+//
+// One transaction switches compression off, runs MIGRATE, and switches compression on again. So the change never
+// affects other commands or snapshots, even if this process dies.
+//
+// If the source refuses the transaction, `ran` is false and the error is nil.
 func (p *pair) migrateUncompressed(ctx context.Context, key sample.Key) (ran bool, err error) {
 	migrate, source, err := p.migration(ctx, []sample.Key{key})
 	if err != nil {
@@ -84,7 +87,7 @@ func (p *pair) migrateUncompressed(ctx context.Context, key sample.Key) (ran boo
 	if len(replies) == 0 {
 		return false, err
 	}
-	if replies[0].Field(compression).Text == "no" { // somebody else switched compression off just before the transaction, so restore that setting
+	if replies[0].Field(compression).Text == "no" { // somebody else had just switched compression off, and the transaction switched it on; switch it off again
 		err = source.Run(ctx, off...)
 	}
 	return true, errors.Join(replies[2].Err, replies[3].Err, err)

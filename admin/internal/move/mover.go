@@ -191,8 +191,9 @@ func (m *Mover) transfer(ctx context.Context, c *survey.Cluster, t Transfer) err
 		return err
 	}
 	if len(t.To.Slots) == 0 {
-		// The target has no slots yet. If it fails, no replica takes over, and the keys that it has received are at
-		// risk. So first move only one slot, the one with the fewest keys.
+		// The target has no slots yet, and the cluster does not fail over a master without slots. A failure of the
+		// target could therefore lose the keys that it has received. To keep this risk small, first move only the slot
+		// with the fewest keys.
 		counts, err := sample.Count(ctx, t.From, t.Slots)
 		if err != nil {
 			return err

@@ -16,8 +16,9 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// confirmAfter is how long to wait before checking again that a slot has no owner. A single survey can be wrong
-// during a failover: the new owner may answer just before the switch, and the old owner just after.
+// confirmAfter is how long to wait before checking again that a slot has no owner. During a failover, a single survey
+// can miss the owner: the new master may answer while it is still a replica, and the old master after it has become
+// one.
 const confirmAfter = 500 * time.Millisecond
 
 // Adoptions chooses a new master for each slot that has no reachable owner. In the returned transfers, From is nil.
@@ -139,7 +140,7 @@ func adopt(ctx context.Context, c *survey.Cluster, adoptions []Transfer, planned
 			return err
 		}
 		if slices.ContainsFunc(t.Slots, func(slot uint16) bool { return c.Owner[slot] == nil }) {
-			break // stop for this round: the next master may once have owned these slots, and with a raised epoch it could win them back
+			break // assign no more slots until the next survey: the next master may be a former owner of these slots, and raising its epoch could give them back to it
 		}
 	}
 	return nil
@@ -192,8 +193,10 @@ func informImporters(ctx context.Context, c *survey.Cluster) error {
 	return nil
 }
 
-// raiseEpoch gives n the highest config epoch. It refuses if any node wrongly lists n as the owner of a slot. With
-// the highest epoch, n could win that slot, and the true owner would delete its keys in the slot.
+// raiseEpoch gives n the highest config epoch in the cluster.
+//
+// It returns an error instead if any node wrongly lists n as the owner of a slot. The higher epoch could make that
+// wrong claim win, and the true owner would then delete its keys in the slot.
 func raiseEpoch(ctx context.Context, c *survey.Cluster, n *survey.Node) error {
 	for _, other := range c.Up() {
 		if e := other.View[n.ID]; e != nil {

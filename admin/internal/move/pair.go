@@ -32,7 +32,7 @@ type pair struct {
 	batch       batchSize     // keys in the next MIGRATE
 	probed      bool          // probe has confirmed that the source can connect to the target
 	fresh       bool          // the target had no keys in the slots when their migration started
-	returning   bool          // the target already owns the slots; only keys left on the source are being moved
+	returning   bool          // true if stray keys are being moved back to their owner, so the slots do not change their owner
 }
 
 func (m *Mover) newPair(ctx context.Context, c *survey.Cluster, t Transfer) (*pair, error) {
@@ -128,8 +128,8 @@ func (p *pair) finish(ctx context.Context, slots []uint16, keys []sample.Key) er
 	return p.release(ctx, slots)
 }
 
-// release ends the migration on the source. It first waits for the source to learn the new owner over the cluster bus.
-// Until then, the target may be the only node that knows of the change.
+// release ends the migration on the source. It first waits until the source has learned over the cluster bus that the
+// target owns the slots. This proves that the target is no longer the only node that knows of the change.
 func (p *pair) release(ctx context.Context, slots []uint16) error {
 	var from *survey.Node
 	err := retry.Do(ctx, p.from.Timeout, func() (err error) {
@@ -139,7 +139,7 @@ func (p *pair) release(ctx context.Context, slots []uint16) error {
 		return err
 	})
 	if err != nil {
-		return errors.New(err.Error()) // keep only the text, so that the error is not final: the next attempt may find that the source had a failover
+		return errors.New(err.Error()) // drop the "final" mark, so that the move is retried: the source may have failed over, and the next attempt finds its new master
 	}
 	if !from.IsMaster() || len(from.Migrating) == 0 { // nothing left to end; for example, the source lost its last slot and became a replica
 		return nil

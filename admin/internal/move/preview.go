@@ -10,8 +10,9 @@ import (
 // maxPreviewAge is how long the key sizes in a preview may be used. Older sizes are unreliable, because keys can grow.
 const maxPreviewAge = 250 * time.Millisecond
 
-// A preview lists and measures the keys of the next group while the current group moves. The source does this work
-// between two MIGRATE commands, when it would otherwise be idle. A preview only reads.
+// A preview lists the keys of the next group of slots and measures their sizes, while the current group is still
+// moving. This saves time, because the source answers these requests between two MIGRATE commands, when it would
+// otherwise be idle. A preview changes nothing on the nodes.
 type preview struct {
 	started time.Time
 	cancel  context.CancelFunc
@@ -25,7 +26,7 @@ type preview struct {
 // moveInGroups uses MIGRATE to move slots whose migration has not begun.
 func (p *pair) moveInGroups(ctx context.Context, slots []uint16) error {
 	var ahead *preview
-	quick := true // whether the last group took less than maxPreviewAge; if not, a preview would be too old to use
+	quick := true // false if the last group took maxPreviewAge or longer to move; no preview is started then, because it would expire before its use
 	defer func() { ahead.stop() }()
 	return p.inGroups(ctx, slots, openSlots, openKeys, func(ctx context.Context, g group) error {
 		keys, err := p.firstKeys(ctx, g.slots, ahead)

@@ -21,7 +21,7 @@ type repairKind int
 
 // Repairs run in this order.
 const (
-	markStrays repairKind = iota // set IMPORTING on From, so that the slot shows as unfinished while From has keys in it
+	markStrays repairKind = iota // set IMPORTING on From, which has stray keys, so that a later run still finds the slot and repairs it
 	closeSlots                   // clear a leftover MIGRATING or IMPORTING state on From
 	returnKeys                   // move stray keys back to their owner, To
 	finishMove                   // complete the migration from the current owner, From
@@ -73,8 +73,8 @@ func (m *Mover) repair(ctx context.Context, c *survey.Cluster, r Repair) error {
 	})
 }
 
-// returnKeys moves stray keys to the owner of their slot. The node with the stray keys must be importing the slot,
-// or it refuses MIGRATE.
+// returnKeys moves stray keys to the owner of their slot. It first marks the slot as importing on the node that has
+// the stray keys. This is needed because a node refuses MIGRATE for a slot that it neither owns nor imports.
 func (p *pair) returnKeys(ctx context.Context, slots []uint16) error {
 	p.returning = true
 	return p.inGroups(ctx, slots, openSlots, openKeys, func(ctx context.Context, g group) error {

@@ -15,11 +15,11 @@ import (
 
 func allSlots() []uint16 { return slotset.Where(func(uint16) bool { return true }) }
 
-// Hiding returns the masters that have hidden keys. Since Redis 8.4, a master reports no keys for a slot unless it
-// owns or imports the slot.
+// Hiding returns the masters that have hidden keys. Since Redis 8.4, a master hides its keys in slots that it neither
+// owns nor imports: it reports these slots as empty.
 //
-// Hiding does not say which slots have the hidden keys. Finding these slots changes their state for a moment (see
-// countHidden), so only a running plan may do it.
+// Hiding only reads, so it may be called while planning. It cannot tell which slots have the hidden keys. countHidden
+// can tell, but it changes the state of slots for a moment, so only a running plan may call it.
 func Hiding(ctx context.Context, c *survey.Cluster) (found []*survey.Node, err error) {
 	for _, n := range c.Masters() {
 		if hides, err := hidesKeys(ctx, n); err != nil {
@@ -83,8 +83,9 @@ func strays(ctx context.Context, c *survey.Cluster, n *survey.Node, slots []uint
 	return found, nil
 }
 
-// hidesKeys reports whether n has hidden keys: keys that are in its total count, but in none of its owned or importing
-// slots. It counts inside a transaction, so that client writes cannot distort the result.
+// hidesKeys reports whether n has hidden keys (see Hiding). It compares the node's total number of keys with the
+// number of keys in the slots that the node owns or imports. Both are counted in one transaction, so that client
+// writes cannot distort the result.
 func hidesKeys(ctx context.Context, n *survey.Node) (bool, error) {
 	if !n.Info.MovesAtomically() || n.Info.IsValkey() || n.Busy() {
 		return false, nil

@@ -61,8 +61,8 @@ type Pace struct {
 	due       time.Time
 }
 
-// Wait sleeps until the rate limit allows n more units of work. Earlier idle time shortens the sleep, but by at
-// most 100 ms. This prevents a large burst after a long pause.
+// Wait sleeps until the rate limit allows n more units of work. Time in which the caller was idle is subtracted from
+// the sleep. At most 100 ms are subtracted, so that a long pause does not allow a large burst.
 func (p *Pace) Wait(ctx context.Context, n int) error {
 	if p.PerSecond <= 0 {
 		return ctx.Err()

@@ -12,8 +12,8 @@ import (
 // LargeKey is the size in bytes from which a key counts as large.
 const LargeKey = 1 << 20
 
-// elements is the SAMPLES argument of MEMORY USAGE. With the default of 5, the estimate can be wrong by a factor
-// of 100, and sampling all elements would block the server.
+// elements is the SAMPLES argument of MEMORY USAGE. It is a compromise. With the default of 5, the estimate can be
+// wrong by a factor of 100. Sampling all elements would block the server.
 const elements = 200
 
 // A Key is a key with its size in memory.
@@ -109,8 +109,11 @@ func read(ctx context.Context, n *survey.Node, questions []link.Cmd, asking bool
 	return replies[:len(replies)/2], err
 }
 
-// Estimate extrapolates the total size of `count` keys from a sample. If only one or two sampled keys are large, they
-// are treated as outliers: they are added to the total, but the other keys are assumed to be small.
+// Estimate extrapolates the total size of `count` keys from the sample in `keys`. It assumes that the keys outside the
+// sample have the same mean size as the sample.
+//
+// If only one or two sampled keys are large, they are treated as outliers. They count towards the total, but not
+// towards the mean.
 func Estimate(keys []Key, count int64) int64 {
 	var total, smallBytes, small int64
 	for _, key := range keys {

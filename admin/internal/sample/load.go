@@ -45,9 +45,11 @@ func CountAll(ctx context.Context, c *survey.Cluster) (*Load, error) {
 	})
 }
 
-// MeasureMemory measures about `samples` keys of each shard, on a replica if there is one. It samples the same
-// fraction of each slot. A partial SCAN would give a biased sample, because newer servers scan one slot after
-// another.
+// MeasureMemory estimates the memory of each slot from about `samples` keys per shard. It reads from a replica if
+// there is one.
+//
+// It lists the same fraction of the keys of each slot. It does not use SCAN, because newer servers scan one slot after
+// another, so a partial scan covers only some of the slots.
 func (l *Load) MeasureMemory(ctx context.Context, samples, perSecond int64) error {
 	return retry.Each(l.cluster.Serving(), func(_ int, master *survey.Node) error {
 		n := append(l.cluster.SyncedReplicas(master), master)[0]

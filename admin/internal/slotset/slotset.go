@@ -33,7 +33,7 @@ func Ranges(slots []uint16) (ranges []slotmap.Range) {
 	return ranges
 }
 
-// Expand returns each slot of valid ranges once, in ascending order.
+// Expand returns the slots in the ranges, in ascending order and without duplicates. The ranges must be valid.
 func Expand(ranges []slotmap.Range) (slots []uint16) {
 	for _, r := range ranges {
 		for slot := r.First; slot <= r.Last; slot++ {

@@ -18,7 +18,8 @@ func (c *Cluster) Disputed(n *Node) []uint16 {
 	return slotset.Where(func(slot uint16) bool { return c.Owner[slot] != nil && named[slot] != c.Owner[slot] })
 }
 
-// repeatsClaims reports whether n agrees with every node about which slots that node owns.
+// repeatsClaims reports whether the CLUSTER NODES reply of n shows, for every node, exactly the slots that this node
+// claims for itself.
 func (c *Cluster) repeatsClaims(n *Node) bool {
 	return !slices.ContainsFunc(c.Nodes, func(other *Node) bool {
 		e := n.View[other.ID]

@@ -45,8 +45,8 @@ func NewCluster(nodes []*Node) *Cluster {
 	return c
 }
 
-// hearsay returns another node's CLUSTER NODES entry for the unreachable node n. It prefers the entry with the
-// most slots, so that n is not mistaken for an empty node.
+// hearsay returns what the other nodes know about the unreachable node n: one of their CLUSTER NODES entries for n. If
+// the entries differ, it chooses the one with the most slots, so that n is not mistaken for a node without slots.
 func (c *Cluster) hearsay(n *Node) (best *Entry) {
 	for _, other := range c.Nodes {
 		if e := other.View[n.ID]; e != nil && (best == nil || slotset.Count(e.Slots) > slotset.Count(best.Slots)) {

@@ -21,17 +21,19 @@ const lockChannel = "slotmesh:admin:lock"
 
 type lockedKey struct{}
 
-// Locked reports whether ctx is the context that WithLock passed to its `work` function, or is derived from it.
+// Locked reports whether the caller runs inside WithLock. It tells this from a value that WithLock stores in the
+// context.
 func Locked(ctx context.Context) bool { return ctx.Value(lockedKey{}) != nil }
 
 // WithLock calls `work` while holding a lock that excludes other admin operations. `list` returns the nodes to lock.
 // If the lock is lost, the context of `work` is cancelled.
 //
-// The lock is a Pub/Sub channel on each node, and the holder is its only subscriber. Such a lock needs no key, works
-// while the cluster is down, survives a failover, and is released when the process exits.
+// To take the lock, WithLock subscribes to a Pub/Sub channel on each node and checks that it is the only subscriber.
+// Such a lock needs no key, works while the cluster is down, survives a failover, and is released when the process
+// exits.
 //
-// If the lock is taken, WithLock retries for up to `patience`. The holder may just have exited, and the nodes need a
-// moment to notice that.
+// If there is another subscriber, WithLock retries for up to `patience`. That subscriber may be a process that has
+// just exited, and the nodes need a moment to notice the exit.
 func WithLock(ctx context.Context, patience time.Duration, list func(context.Context) ([]*Node, error), work func(context.Context) error) error {
 	var l lock
 	err := retry.Do(ctx, patience, func() error {
@@ -87,7 +89,7 @@ func acquire(ctx context.Context, nodes []*Node) (lock, error) {
 // watch returns when all connections have failed, or ctx has ended.
 func (l lock) watch(ctx context.Context) {
 	_ = retry.Each(l, func(_ int, c *link.Conn) (err error) {
-		c.Timeout = 5 * time.Minute // be generous: a slow node still has the subscription, so the lock is not lost
+		c.Timeout = 5 * time.Minute // use a long timeout: a node that is only slow keeps the subscription, so the lock is still held
 		for err == nil && sleep.For(ctx, time.Second) == nil {
 			_, err = c.Exchange(ctx, link.Cmd{"PING"})
 		}

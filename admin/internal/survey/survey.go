@@ -99,9 +99,9 @@ func (w *walk) ask(ctx context.Context, nodes []*Node) {
 	}
 }
 
-// bestConnected returns the reachable node that the most nodes list in CLUSTER NODES, or nil. This node is a safe
-// place to start the survey. A node that few others list may have joined a different cluster since the previous
-// survey.
+// bestConnected chooses the node at which to start the survey. It returns the reachable node that appears in the most
+// CLUSTER NODES replies, or nil. A node that appears in few replies is a bad start, because it may have joined a
+// different cluster since the previous survey.
 func (w *walk) bestConnected() (best *Node) {
 	listed := map[string]int{}
 	for _, n := range w.nodes {

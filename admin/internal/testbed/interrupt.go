@@ -17,8 +17,8 @@ import (
 // An Operation plans something with the given Admin.
 type Operation func(context.Context, *admin.Admin) (*admin.Plan, error)
 
-// changes lists words to look for in a request. A request with one of these words modifies a node or fetches its
-// data.
+// changes lists the words that identify a modifying request, at which Interrupt may crash the Admin. PSYNC counts as
+// modifying too, although it only fetches the data of a node.
 var changes = []string{
 	"SETSLOT", "MIGRATE", "IMPORT", "MEET", "FORGET", "RESET", "REPLICATE", "FAILOVER", "ADDSLOTS", "EPOCH", "RESTORE", "PSYNC",
 	"EXEC", "FLUSHALL", "\nLOAD", "\nSET\r",
@@ -64,14 +64,14 @@ func (b *Bed) Before(nth int64, argument string, f func()) *admin.Admin {
 	})
 }
 
-// Interrupt runs an operation and simulates a crash of its Admin. It then starts again with a new Admin, until one
-// run finishes. After each crash it calls afterKill, which may be nil. It returns the number of crashes.
+// Interrupt runs an operation and simulates a crash of its Admin. It then starts again with a new Admin, until one run
+// finishes. After each crash it calls afterKill, which may be nil. It returns the number of crashes.
 //
-// The crash happens at a random request that modifies a node: before the request, in the middle of its pipeline, or
-// while it gets the reply. A crashed Admin can send nothing more, so it cannot clean up.
+// The crash happens at a random request that modifies a node. It may come before the request is sent, when a part of
+// it has been sent, or while the reply arrives. A crashed Admin can send nothing more, so it cannot clean up.
 //
-// The first Admin sends at most `span` modifying requests. This limit grows with each run. Only [Thorough] tests
-// interrupt more than two runs.
+// The first run crashes at one of its first `span` modifying requests. Each later run may get further, so that a run
+// finishes in the end. Unless the tests are [Thorough], there are at most two crashes.
 func (b *Bed) Interrupt(span int, operation Operation, afterKill func()) (kills int) {
 	b.Helper()
 	defer func() { b.Logf("%d crashes, %d in all", kills, b.Kills) }()

@@ -10,9 +10,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The background load pauses for loadPause between its calls. This saves CPU time, so that many long tests can run at
-// once. Whenever an Admin under Interrupt sends a modifying request, the load makes callsPerChange calls without a
-// pause.
+// The background load pauses for loadPause between its calls. This saves CPU time, so that many long tests can run in
+// parallel.
+//
+// The load must still be busy when the cluster changes. So during Interrupt, each modifying request of the Admin lets
+// the load make callsPerChange calls without a pause.
 const (
 	loadPause      = 25 * time.Millisecond
 	callsPerChange = 3
@@ -25,7 +27,7 @@ func (b *Bed) Load(slots int) (stop func()) {
 	client, counts := b.Client(), map[string]int64{}
 	increment := func(ctx context.Context, key string) bool {
 		counts[key]++
-		if counts[key] == 2 && len(key)%2 == 0 { // delete some counters: if a deleted key reappears, its next increment gives a wrong value
+		if counts[key] == 2 && len(key)%2 == 0 { // delete some counters, to detect a move that brings deleted keys back: the next increment would then return a wrong value
 			counts[key] = 0
 			n, err := client.Del(ctx, key).Result()
 			return assert.NoError(b, err) && assert.EqualValues(b, 1, n, key)
@@ -45,8 +47,8 @@ func (b *Bed) Load(slots int) (stop func()) {
 	}
 }
 
-// Rewrite starts a background load that does not change the data. It overwrites each key that Fill stored with the
-// same value, but does not create missing keys. The test fails if a call fails or finds another value.
+// Rewrite starts a background load that writes without changing the data. It keeps setting each key to the value that
+// Fill stored. It never creates a missing key. The test fails if a call fails or if a key has a different value.
 func (b *Bed) Rewrite(keys []string) (stop func()) {
 	client := b.Client()
 	return b.repeat(func(ctx context.Context, i int) bool {

@@ -33,7 +33,7 @@ const Password = "s3cret"
 type Shape struct {
 	Masters, Replicas, Spares int
 
-	NodeTimeout time.Duration // defaults to a minute on real servers, so that a stalling machine causes no failover
+	NodeTimeout time.Duration // defaults to a minute on real servers, so that a slow test machine does not trigger a failover
 	Config      []string      // only for real servers
 }
 
@@ -105,7 +105,7 @@ func (b *Bed) Another(s Shape) *Bed {
 		start = s.Real
 	}
 	other := start(b.T)
-	other.random = b.random // share the generator: with a fixed seed, a new one would choose the same crash points again
+	other.random = b.random // share the random generator: a new one with the same seed would repeat the same crash points
 	return other
 }
 
