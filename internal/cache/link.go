@@ -16,17 +16,17 @@ type source struct {
 	replica bool
 	ended   atomic.Bool
 
-	// confirmedAt is the send time of the last request that got a reply. The invalidations for all writes before that
-	// time have arrived, because a node sends replies and invalidations in order.
+	// confirmedAt is the time at which the last answered request was sent. A node sends replies and invalidations in
+	// order. So the reply proves that the client has received the invalidations for all writes before that time.
 	//
-	// confirmedEpoch is the value of marks.epoch at that time.
+	// confirmedEpoch is the value that marks.epoch had at the time confirmedAt.
 	confirmedAt, confirmedEpoch atomic.Uint64
 
 	entries atomic.Int64 // number of stored entries
 }
 
-// confirm records that a request has got its reply. The request must not have been sent before the given time and
-// epoch.
+// confirm records that a request has got its reply. The parameters are the time and the epoch at which the request was
+// sent. Earlier values are allowed too, but later ones are not.
 func (s *source) confirm(at time.Duration, epoch uint64) {
 	raise(&s.confirmedAt, uint64(at))
 	raise(&s.confirmedEpoch, epoch)

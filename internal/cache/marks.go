@@ -17,11 +17,12 @@ type marks struct {
 	moved    [hashtag.Slots]atomic.Uint64
 	anyMoved atomic.Uint64 // the greatest value in `moved`
 
-	// Some commands, such as scripts, may write keys that the client does not know. For each slot, `written` holds the
-	// epoch of the last such command from this client.
+	// written holds, for each slot, the epoch of this client's last command that may have changed unknown keys. A
+	// script is such a command.
 	//
-	// The invalidations for that command may not have arrived yet. So an entry of the slot is not used until the
-	// entry's connection has received the reply to a request that was sent after the command.
+	// The client cannot tell which entries the command has made stale, so it must wait for the node's invalidations.
+	// Until then, it uses no entry of the slot. The wait ends when the entry's connection gets the reply to a request
+	// that was sent after the command.
 	written    [hashtag.Slots]atomic.Uint64
 	allWritten atomic.Uint64 // like written, but for commands that may have changed keys in any slot
 }
@@ -73,10 +74,11 @@ func (s *Store) hasMoved(e *entry) bool {
 // slot has moved.
 func (s *Store) isOrphan(e *entry) bool { return e.source.Load().ended.Load() || s.hasMoved(e) }
 
-// isConfirmed reports whether e's connection has delivered its invalidations recently enough to trust e. The
-// connection must have answered a request that meets two conditions:
-//   - It was sent less than Lease ago.
-//   - It was sent after this client last wrote unknown keys in e's slot: see wroteUnknownKeys.
+// isConfirmed reports whether the invalidations on e's connection are known to be up to date. A reply proves that all
+// earlier invalidations have arrived. So the connection must have answered a request that meets two conditions:
+//   - The request was sent less than Lease ago.
+//   - The request was sent after this client's last command that may have changed unknown keys in e's slot, such as a
+//     script.
 func (s *Store) isConfirmed(e *entry, now time.Duration) bool {
 	from := e.source.Load()
 	if now >= time.Duration(from.confirmedAt.Load())+Lease {
@@ -85,8 +87,8 @@ func (s *Store) isConfirmed(e *entry, now time.Duration) bool {
 	return s.followsOwnWrites(from.confirmedEpoch.Load(), e.slot)
 }
 
-// followsOwnWrites reports whether the given epoch is at least as new as this client's last write to unknown keys in
-// the slot. For example, a script may write unknown keys: see wroteUnknownKeys.
+// followsOwnWrites reports whether this client has written no unknown keys in the slot since the given epoch. Such
+// writes come from commands such as scripts: see wroteUnknownKeys.
 func (s *Store) followsOwnWrites(epoch uint64, slot uint16) bool {
 	return epoch == s.marks.epoch.Load() || epoch >= max(s.marks.allWritten.Load(), s.marks.written[slot].Load())
 }

@@ -9,11 +9,12 @@ const shardBits = 6
 
 // A shard is one partition of the cache. The hash of a key selects its shard.
 type shard struct {
-	byRead *atomic.Pointer[table] // all entries, by key and command; points to an element of Store.tables; written under mu
+	byRead *atomic.Pointer[table] // all entries of the shard, indexed by key and command; this points into Store.tables; changes require mu
 
 	mu sync.Mutex
-	// byKey maps each key to a linked list of its entries. For example, HGET creates one entry for each field that is
-	// read. The entry for GET is not in the list, because it can be looked up directly in byRead.
+	// byKey maps each key to a linked list of its entries. A key can have many entries: for example, each field that
+	// HGET reads has its own. The entry for GET is not in the list, because the key alone is enough to find it in
+	// byRead.
 	byKey     *table
 	lists     int     // number of entries in byKey
 	linked    int     // number of entries in byRead, including reserved ones
@@ -33,7 +34,7 @@ func (s *Store) shardOf(keyHash uint32) *shard { return &s.shards[keyHash>>(32-s
 // tableOf returns the hash table with a key's entries. It needs no lock.
 func (s *Store) tableOf(keyHash uint32) *table { return s.tables[keyHash>>(32-shardBits)].Load() }
 
-// find returns the entry with the name n, or nil. Like the following methods, it requires sh.mu.
+// find returns the entry with the name n, or nil. The caller must hold sh.mu, here and in all methods below.
 func (sh *shard) find(n *name) *entry {
 	return sh.byRead.Load().find(n.hash, func(e *entry) bool { return n.matches(e) })
 }
@@ -43,7 +44,8 @@ func (sh *shard) listOf(key string, keyHash uint32) *entry {
 	return sh.byKey.find(keyHash, func(e *entry) bool { return e.key() == key })
 }
 
-// add inserts e. Only sh.unlock grows the tables, so call it before the next add.
+// add inserts e, but does not grow the tables. They grow in sh.unlock, so the caller must call sh.unlock before it
+// adds another entry.
 func (sh *shard) add(e *entry) {
 	sh.byRead.Load().add(e.hash, e)
 	if sh.linked++; e.isGet() {

@@ -23,7 +23,7 @@ func (v *View) Peek(info *command.Info, args []any) (verdict Verdict) {
 	if err != nil || !ok || !v.wants(info.Name, key) {
 		return Skip
 	}
-	v.anyKey = true // the key has passed the user's filters; if a Call follows, it must not run Options.Cacheable again
+	v.anyKey = true // the key has passed the user's filters, so a Call that continues this lookup need not run Options.Cacheable again
 	n := v.store.nameOf(key, variant)
 	v.peeked, verdict = v.judge(&n)
 	return verdict
@@ -40,8 +40,8 @@ func (v *View) PeekGet(key string) Verdict {
 	return v.verdictOn(v.peeked, hash)
 }
 
-// AllowReplicas lets the call use entries that were read from replicas. It takes the verdict that Peek has returned,
-// and returns the verdict that applies now.
+// AllowReplicas lets the call use entries that were read from replicas. This may turn a miss into a hit. So pass the
+// verdict that Peek has returned, and use the result as the new verdict.
 func (v *View) AllowReplicas(verdict Verdict) Verdict {
 	if v.replicas = true; v.peeked == nil {
 		return verdict
@@ -64,8 +64,10 @@ func (v *View) Age() time.Duration { return max(0, v.now-v.peeked.readAt) }
 // Reserve reserves an entry after Peek has returned Fetch. It returns false if another caller has reserved the entry
 // first.
 //
-// On success, it writes a PTTL command for the key to the empty exchange x (see Ticket). The caller must then append
-// the read to x. The caller must also call Finish, even if x is never sent.
+// The exchange x must be empty. On success, Reserve adds a PTTL command to x, so that the cache learns when the key
+// expires. The caller must then do two things:
+//   - Append the read command to x.
+//   - Call Finish, even if x is never sent.
 func (v *View) Reserve(info *command.Info, args []any, x *conn.Exchange) bool {
 	var buf [96]byte
 	variant, _ := appendVariant(buf[:0], info.Name, args)

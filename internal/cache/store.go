@@ -1,15 +1,18 @@
-// Package cache is the client-side cache: it stores replies, and decides whether a stored reply may still be used.
-// A hit takes no lock.
+// Package cache is the client-side cache: it stores replies, and decides whether a stored reply may still be used. A
+// cache hit takes no lock.
 //
-// An entry is filled in three steps:
+// A key may change while its value is being read from the node. To avoid storing the outdated value, an entry is
+// filled in three steps:
 //
-//  1. Before sending the read, the caller reserves the entry. From now on, a write by this client removes the entry.
-//  2. When the first reply arrives, the entry is bound to that connection. From now on, an invalidation on the
-//     connection removes the entry too. Earlier invalidations refer to older values.
-//  3. The caller stores the reply, unless the entry has been removed.
+//  1. The caller reserves an empty entry, and then sends the read. If this client now writes the key, the entry is
+//     removed.
+//  2. When the node starts to reply, the entry remembers the connection. If an invalidation for the key now arrives
+//     on that connection, the entry is removed. An invalidation that arrived before the reply is ignored, because
+//     the reply already includes that change.
+//  3. If the entry still exists, the caller stores the reply in it.
 //
-// Some events invalidate many entries at once, such as a lost connection or a moved slot. They only set a flag or a
-// counter, which each lookup checks. Store.Maintain frees the memory later.
+// A lost connection or a moved slot makes many entries invalid. These entries are not removed one by one. Instead, the
+// cache sets a flag or a counter, and each lookup checks it. Store.Maintain frees their memory later.
 package cache
 
 import (
@@ -23,12 +26,13 @@ import (
 
 // These durations are promises to users: see docs/client-side-caching.md.
 const (
-	// Lease limits how long entries stay usable after the last proof that their connection still delivers
-	// invalidations. The reply to a cached read or to a PING is such a proof: see Link.KeepConfirmed.
+	// Lease protects against a connection that has silently stopped delivering invalidations. Entries may be used only
+	// if their connection has answered a request that was sent less than Lease ago. The request may be a cached read
+	// or a PING: see Link.KeepConfirmed.
 	Lease = 2 * time.Second
 
-	// MaxMissingAge limits how long the cache remembers that a key does not exist. During a slot migration, the key
-	// may be created on the target node, and then no node sends an invalidation.
+	// MaxMissingAge limits how long the cache remembers that a key does not exist. The limit is needed for slot
+	// migrations. If the key is created on the slot's new node, no node sends an invalidation to this client.
 	MaxMissingAge = 5 * time.Second
 
 	// RefreshEvery is how often the slot map is reloaded while the cache has entries. Cache hits never reach a node,
@@ -72,7 +76,7 @@ type Store struct {
 	onChange func(Change) // may be nil
 	seed     maphash.Seed
 	start    time.Time                             // all timestamps in this package are durations since start
-	tables   [1 << shardBits]atomic.Pointer[table] // stored outside the shards, so that hits do not load the CPU cache lines of the locks
+	tables   [1 << shardBits]atomic.Pointer[table] // kept apart from the shards' locks, so that locking a shard does not slow down hits on other CPUs
 	shards   [1 << shardBits]shard
 	marks    marks
 

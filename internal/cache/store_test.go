@@ -50,8 +50,8 @@ func heap() int64 {
 	return int64(m.HeapAlloc)
 }
 
-// The test fills the same Store with values of different sizes. The hash tables grow for many small values, and must
-// shrink again to stay within the limit.
+// The test fills the same Store with values of different sizes. Many small values make the hash tables grow. When
+// fewer, larger values replace them, the tables must shrink, or the Store would exceed its memory limit.
 func TestHeapStaysWithinTheLimit(t *testing.T) {
 	const limit = 16 << 20
 	s, value := New(Options{MaxBytes: limit}, nil), make([]byte, 1<<20)
@@ -143,8 +143,8 @@ func TestHitAllocatesNothing(t *testing.T) {
 	})
 }
 
-// The invalidations for an MSET arrive at different times on different connections. If an MGET combined entries from
-// several connections, it could see only part of the MSET.
+// An MGET in one slot must see either all changes of an MSET or none. So it must not combine entries from different
+// connections: one connection may already have delivered the invalidations for the MSET, and the other not yet.
 func TestMGetInOneSlotNeedsOneSource(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := New(Options{}, nil)

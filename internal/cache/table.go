@@ -16,7 +16,8 @@ const (
 // A table is a hash table of entries, with linear probing. Writers need a lock, but readers do not. A Go map would
 // need a lock for each hit, and would not shrink when entries are removed.
 //
-// The table stores the hashes too. So a search or a resize does not load unrelated entries into the CPU cache.
+// The table stores each entry's hash next to the pointer to the entry. So a search or a resize can compare hashes
+// without loading the entries from memory.
 type table struct {
 	hashes  []atomic.Uint32 // 0 marks a free cell; the length is a power of two
 	entries []atomic.Pointer[entry]
@@ -28,8 +29,9 @@ func newTable(cells int) *table {
 
 func (t *table) mask() uint32 { return uint32(len(t.hashes) - 1) }
 
-// find returns the first entry with this hash that matches, or nil. Without the lock, it may return an entry that was
-// removed, or miss an entry that a writer is moving.
+// find returns the first entry that has the given hash and for which `matches` returns true, or nil. If the caller
+// does not hold the lock, the result may be wrong in two ways. It may be an entry that was just removed. It may also
+// be nil although the entry exists, because a writer is moving that entry.
 func (t *table) find(hash uint32, matches func(*entry) bool) *entry {
 	for i := hash; ; i++ {
 		i &= t.mask()
@@ -67,7 +69,7 @@ func (t *table) remove(hash uint32, e *entry) {
 		gap = (gap + 1) & mask
 	}
 	for i := (gap + 1) & mask; t.hashes[i].Load() != 0; i = (i + 1) & mask {
-		if h := t.hashes[i].Load(); (i-h)&mask >= (i-gap)&mask { // a search for h would stop at the gap before it reaches cell i
+		if h := t.hashes[i].Load(); (i-h)&mask >= (i-gap)&mask { // a search for h starts at or before the gap, so it would stop there and miss this entry
 			t.set(gap, h, t.entries[i].Load())
 			gap = i
 		}
@@ -89,9 +91,10 @@ func (t *table) all(yield func(*entry) bool) {
 	}
 }
 
-// scattered visits the cells in a fixed shuffled order, and returns the entry in the nth cell of that order, or nil.
-// Eviction uses this order. If it went from the first cell to the last, it would empty one part of the table and leave
-// the rest crowded, and searches there would be slow.
+// scattered returns the entry in the nth cell, or nil. It counts the cells in a fixed, shuffled order.
+//
+// Eviction uses this order to free cells evenly across the table. Evicting from the first cell to the last would empty
+// one part of the table and leave the other part crowded. Searches in the crowded part would be slow.
 func (t *table) scattered(n int) *entry {
 	const goldenRatio = 0x9e3779b9                               // 0.618 * (1<<32)
 	stride := uint32(uint64(len(t.entries))*goldenRatio>>32) | 1 // an odd stride reaches every cell

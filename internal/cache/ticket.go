@@ -10,8 +10,8 @@ import (
 // A Ticket links an exchange (requests that are sent together, and their replies) to the cache entries that the
 // replies will fill.
 //
-// The cache must know when each key expires, because Redis may send the invalidation for an expired key late. So the
-// exchange includes a PTTL command for each entry.
+// The exchange includes a PTTL command for each entry, so that the cache knows when the key expires. The cache cannot
+// rely on an invalidation for this, because Redis may send it late.
 //
 // The PTTL commands are sent before the reads. In the opposite order, a key could expire between its read and its
 // PTTL. The cache would then store the value without knowing that it has expired.
@@ -121,8 +121,9 @@ func (s *Store) fillUntilExpiry(e *entry, value []byte, ttl resp.Value) {
 	case ttl.Int == noSuchKey:
 		life = min(life, MaxMissingAge)
 	case e.isGet() && resp.Kind(value[0]) == resp.Null:
-		// MGET returned null although the key exists. This means that the key is not a string. Do not cache the null: GET
-		// shares its cache entries with MGET, and GET must return WRONGTYPE for this key.
+		// The key exists but the value is null. This happens if MGET reads a key that is not a string. GET and MGET
+		// share their cache entries, so a cached null would be returned to GET too. But GET must fail with WRONGTYPE
+		// for this key, so cache nothing.
 		return
 	case ttl.Int >= 0 && ttl.Int <= life.Milliseconds():
 		life = time.Duration(ttl.Int) * time.Millisecond

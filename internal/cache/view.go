@@ -74,7 +74,8 @@ func (v *View) judge(n *name) (*entry, Verdict) {
 	return e, v.verdictOn(e, n.hash)
 }
 
-// verdictOn returns the verdict for the read with this hash, whose entry is e. The entry may be nil.
+// verdictOn returns the verdict for a read. e is the read's entry, or nil if the cache has none. The parameter `hash`
+// identifies the read.
 func (v *View) verdictOn(e *entry, hash uint32) Verdict {
 	if e == nil {
 		if v.store.admits(hash) {
@@ -85,8 +86,8 @@ func (v *View) verdictOn(e *entry, hash uint32) Verdict {
 	switch e.state.Load() {
 	case ready:
 		// Check the state again after v.accepts, because e may have been invalidated since the first check. v.accepts
-		// would not notice this: it only sees that the connection is up to date, which may be due to a reply that
-		// arrived after the invalidation.
+		// can return true for an invalidated entry: any reply after the invalidation makes the connection count as up
+		// to date.
 		if v.accepts(e) && e.state.Load() == ready {
 			e.noteUse()
 			return Hit

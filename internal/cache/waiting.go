@@ -16,10 +16,11 @@ func WaitLimit(ctx context.Context) time.Time {
 	return now.Add(wait)
 }
 
-// Await waits for other callers to fetch the keys of q. It returns early if they take too long or ctx ends.
+// Await waits for other callers to fetch the keys of q. It returns early if they take too long or ctx ends. Call
+// Lookup again afterwards.
 //
-// Before Await, call Finish on all tickets of this call. Otherwise two callers could wait for each other. After
-// Await, call Lookup again.
+// This call must first finish its own fetches, by calling Finish on all its tickets. Otherwise two callers could each
+// wait for a key that the other has reserved.
 func (c *Call) Await(ctx context.Context, q *Read, until time.Time) {
 	for _, key := range q.keys {
 		n := c.store.nameOf(key, q.variant)
@@ -35,9 +36,11 @@ func (c *Call) Await(ctx context.Context, q *Read, until time.Time) {
 	c.now = c.store.now()
 }
 
-// batchPatience limits the wait for an entry that another caller's batch has reserved. The batch may wait for a
-// different, slow node before it fills the entry, and that must not delay other callers. The limit applies from the
-// time when the entry's own node has replied.
+// batchPatience limits how long a caller waits for an entry that another caller's batch has reserved. The time starts
+// when the node that has the key replies to the batch.
+//
+// A batch reads from several nodes, and may fill the entry only after the slowest node has replied. Without the limit,
+// that slow node would also delay callers that do not need it.
 const batchPatience = 5 * time.Millisecond
 
 // awaitEntry waits for another caller to finish fetching e. It returns false if the wait times out or ctx ends.
@@ -64,9 +67,9 @@ func (c *Call) awaitEntry(ctx context.Context, e *entry, settled <-chan struct{}
 
 // mayShare reports whether a caller that has waited for another caller's fetch may use the resulting reply in e.
 //
-// The reply may be used even if e was invalidated during the wait. The write that caused this was concurrent with the
-// call, so the old value is still a correct result. A stricter rule would make waiting useless for keys that are
-// written often.
+// An invalidation during the wait does not forbid this. It means that a write ran at the same time as the call, and
+// then both the old and the new value are correct results. If an invalidation did forbid it, callers would wait in
+// vain for keys that are written often.
 func (c *Call) mayShare(e *entry) bool {
 	return e.reply != nil && c.accepts(e) && c.store.followsOwnWrites(e.epoch, e.slot)
 }

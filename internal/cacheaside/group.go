@@ -2,7 +2,8 @@
 // that only one caller across all processes does so.
 //
 // Within a client, the first caller for a key becomes the leader, and the other callers wait for it. The leaders of
-// different clients compete for a lock that is stored in Redis under the same key.
+// different clients compete for a lock in Redis. The lock is stored in the missing key itself, until the loaded value
+// replaces it.
 package cacheaside
 
 import (
@@ -59,8 +60,8 @@ func (g *Group) Get(ctx context.Context, c Client, key string, ttl time.Duration
 		}
 		revoked := f.revoked
 		if waited {
-			// Keep waiting even if the leader of f loses its lock. This is not the first load that this call waits
-			// for, so the load began after the call did, and its result is fresh enough.
+			// This call has already waited for an earlier load. So the load f began after this call did, and its
+			// result is fresh enough. Wait for that result even if the leader of f loses its lock.
 			revoked = nil
 		}
 		select {
@@ -71,9 +72,9 @@ func (g *Group) Get(ctx context.Context, c Client, key string, ttl time.Duration
 		case <-ctx.Done():
 			return "", waitError(ctx)
 		}
-		// Ignore the result of the first load that this call waits for. That load may have begun before the call, and
-		// may have read the source data before the caller last updated it. Any later load began after the call, so its
-		// result is fresh.
+		// Use the result only if this call has already waited for an earlier load. The first load may have begun
+		// before the call. Its result could then lack a change that the caller made in the database just before the
+		// call. Every later load begins after the call, so it sees that change.
 		if f.valid && waited {
 			return f.value, f.err
 		}
@@ -87,9 +88,9 @@ func (g *Group) lead(ctx context.Context, f *flight, l *lock, ttl time.Duration,
 	if f.value, locked, f.err = l.acquire(ctx); locked {
 		f.value, f.err = l.load(ctx, ttl, load)
 	}
-	// If the leader has run out of time, the waiting callers must not get its error, because they may have more time.
-	// Checking ctx.Err is not enough: if there is no time left for a retry, the client returns DeadlineExceeded before
-	// ctx ends.
+	// The leader's timeout must not become the error of the waiting callers, because their deadlines may be later.
+	// Such a timeout does not always show in ctx.Err. The client returns DeadlineExceeded before ctx ends if too
+	// little time is left for a retry.
 	ownDeadline := !locked && errors.Is(f.err, context.DeadlineExceeded)
 	f.valid = f.err == nil || ctx.Err() == nil && !ownDeadline
 	return f.value, f.err

@@ -21,8 +21,10 @@ const (
 	releaseTimeout = 100 * time.Millisecond
 )
 
-// These Lua scripts manage the lock. ARGV[1] is always the caller's lock token. The Lua variable `holder` receives
-// the result of HGET. If the key is not a hash, HGET fails, and `holder` is an error table instead of a string.
+// These Lua scripts manage the lock. ARGV[1] is always the caller's lock token.
+//
+// Each script first reads the token of the lock's owner into the Lua variable `holder`. If the key holds a value
+// instead of a lock, this HGET fails. `holder` is then an error table instead of a string.
 const (
 	readHolder = `local holder = redis.pcall('hget', KEYS[1], 'slotmesh:loading') `
 	ifHeld     = readHolder + `if holder ~= ARGV[1] then return 0 end `

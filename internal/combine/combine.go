@@ -69,8 +69,8 @@ func addNumbers(cmd redis.Cmder, parts []redis.Cmder) error {
 		each(parts, func(part *redis.IntCmd) { sum += part.Val() })
 		cmd.SetVal(sum)
 	case *redis.StatusCmd:
-		// go-redis stores the integer reply to LATENCY RESET in a StatusCmd, so these replies can be added up. Other
-		// status replies, such as the reply to CLIENT KILL, are not numbers.
+		// A status reply is normally not a number, so it cannot be added up. CLIENT KILL is an example. The exception
+		// is LATENCY RESET: its reply is an integer, but go-redis stores it in a StatusCmd.
 		if cmd.Name() != "latency" {
 			return errCannotCombine
 		}
@@ -92,8 +92,8 @@ func addNumbers(cmd redis.Cmder, parts []redis.Cmder) error {
 	return nil
 }
 
-// addUntyped adds up the replies of several nodes. A reply is either a number or a list of names and counts (PUBSUB
-// NUMSUB). The lists of all nodes have the same order, which is the order of the arguments.
+// addUntyped adds up the replies of several nodes. A reply is either a number or, for PUBSUB NUMSUB, a list of names
+// and counts. Lists are added position by position, because every node lists the names in the order of the arguments.
 func addUntyped(cmd *redis.Cmd, parts []redis.Cmder) error {
 	var sum int64
 	var sums []any
@@ -245,8 +245,8 @@ func joinUntyped(cmd *redis.Cmd, parts []redis.Cmder) error {
 			all = append(all, reply...)
 		case string:
 			isText = true
-			// Join replies that differ, as for CLIENT LIST. Keep only one copy of identical replies, such as the "OK" of
-			// ACL LOG RESET.
+			// Concatenate the texts, for example for CLIENT LIST. But if all nodes send the same text, such as "OK"
+			// for ACL LOG RESET, keep only one copy.
 			if text != reply {
 				text += reply
 			}

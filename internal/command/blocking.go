@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// blocking lists the commands that may block, each with the position of its timeout argument. WAIT is included,
-// although servers before 7.2 do not flag it as blocking. MIGRATE is included because it blocks the whole node.
+// The list `blocking` contains the commands that may block, each with the position of its timeout argument. WAIT is
+// included, although servers before 7.2 do not flag it as blocking. MIGRATE is included because it blocks the whole
+// node.
 var blocking = []struct {
 	names string
 	rule  blockRule
@@ -31,7 +32,7 @@ type blockRule struct {
 	// find returns the position of the timeout, or 0 if the call does not block.
 	// If this function is set, the field `arg` is ignored.
 	find func(args []any) int
-	zero time.Duration // timeout that the server applies if the argument is 0; if this field is not set, the argument 0 means no limit
+	zero time.Duration // timeout that the argument 0 stands for, such as one second for MIGRATE; default: no limit
 }
 
 // BlockTimeout reports whether the command may block on the server, and for how long at most. A duration of 0 means
@@ -42,9 +43,8 @@ type blockRule struct {
 func (c *Info) BlockTimeout(args []any) (d time.Duration, blocks bool) {
 	rule := c.block
 	if rule == nil {
-		// The position of the timeout is unknown, so assume that a Blocking command may block forever. This happens
-		// for commands that the client has learned from COMMAND INFO, because that reply does not say where the
-		// timeout is.
+		// A command may have the flag Blocking but no rule. The client has then learned it from COMMAND INFO, which
+		// does not say which argument is the timeout. Assume that such a command may block forever.
 		return 0, c.Flags&Blocking != 0
 	}
 	pos := rule.position(args)
@@ -57,7 +57,7 @@ func (c *Info) BlockTimeout(args []any) (d time.Duration, blocks bool) {
 		return 0, false
 	case n == 0:
 		return rule.zero, true
-	case n > math.MaxInt64/2: // treated as no limit, so that callers can add to the result without an overflow
+	case n > math.MaxInt64/2: // report a huge timeout as "no limit", because callers add to the result and could overflow
 		return 0, true
 	}
 	return time.Duration(n), true
@@ -83,8 +83,7 @@ func (r *blockRule) position(args []any) int {
 const minBlock = 2 * time.Millisecond
 
 // WithBlockTimeout returns a copy of args with the timeout set to d. If the command does not wait for data, args is
-// returned unchanged. MIGRATE is not changed either: its timeout limits each step of a transfer, not a wait for
-// data.
+// returned unchanged. This includes MIGRATE, whose timeout limits each step of the transfer instead.
 func (c *Info) WithBlockTimeout(args []any, d time.Duration) []any {
 	if c.block == nil || c.Name == "migrate" {
 		return args

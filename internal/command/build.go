@@ -6,8 +6,9 @@ import "strings"
 
 // newIndex indexes all commands by name. It runs once, when the program starts.
 //
-// Most entries come from the generated table.go. The list `newer` and the lists of module commands only add missing
-// commands. The remaining lists change existing entries, and newIndex panics if they name an unknown command.
+// Most entries come from the generated table.go. The list `newer` and the lists of module commands add the commands
+// that table.go lacks. All other lists set properties of existing entries. newIndex panics if one of those lists names
+// an unknown command.
 func newIndex() *commandIndex {
 	x := new(commandIndex)
 	x.add(table)
@@ -50,9 +51,9 @@ func newIndex() *commandIndex {
 	return x
 }
 
-// markContainers sets the flag NodeLocal on keyless commands that have subcommands, such as CONFIG. Each known
-// subcommand has its own entry with its own flags. So this flag is used only if a call has no subcommand or an unknown
-// one.
+// markContainers sets the flag NodeLocal on keyless commands that have subcommands, such as CONFIG. The flag affects
+// only calls whose subcommand is missing or unknown. A known subcommand, such as CONFIG GET, has its own entry with
+// its own flags.
 func (x *commandIndex) markContainers() {
 	for _, c := range x {
 		if c != nil && c.Flags&(Keyless|AnyNode|Connection|Container) == Keyless|Container && c.Request == RequestNone {

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// describe builds an Info from a COMMAND INFO reply, for a command that is not in the table. Such a command may run
-// any code, so it always gets the flag Opaque and never the flag Shared.
+// describe builds an Info from a COMMAND INFO reply, for a command that is not in the table. The client cannot know
+// what such a command does. So the Info always has the flag Opaque, and never the flag Shared.
 //
 // describe returns false for an empty reply, which means that the server does not know the command or has refused the
 // query.
@@ -71,9 +71,12 @@ func listAt(entry []any, at int) (list []any) {
 	return list
 }
 
-// concernsOneNode reports whether it matters which node runs a keyless command. It matters for administrative
-// commands, for commands with a request policy in their tips, and for writes. Writes of modules are an exception,
-// because modules such as the search module forward them to the other nodes.
+// concernsOneNode reports whether the result of a keyless command depends on which node runs it. This is true for:
+//   - administrative commands
+//   - commands whose command tips contain a request policy
+//   - write commands, unless they belong to a module
+//
+// Modules, such as the search module, forward their writes to the other nodes. So any node can run such a write.
 func concernsOneNode(name string, entry []any) bool {
 	flags := listAt(entry, flagsAt)
 	ofModule := slices.Contains(flags, "module") || strings.Contains(name, ".")

@@ -40,8 +40,8 @@ func (f Flags) String() string {
 	return strings.Join(set, ", ")
 }
 
-// reads lists commands that change nothing but lack the server's read-only flag. The server sets that flag only if a
-// command reads keys.
+// The constant `reads` lists commands that change nothing, but that the server does not flag as read-only. The server
+// uses that flag only for commands that read keys.
 const reads = `
 	acl|cat acl|dryrun acl|genpass acl|getuser acl|help acl|list acl|users acl|whoami
 	backup|help backup|list backup|status
@@ -61,8 +61,8 @@ const reads = `
 	slowlog|get slowlog|help slowlog|len time xgroup|help xinfo|help
 `
 
-// masterReads contains the reads that only make sense on a master. TOUCH marks a key as recently used, and only
-// the master decides which keys to evict.
+// masterReads lists the read commands that have no useful effect on a replica. TOUCH marks a key as recently used, to
+// protect it from eviction. This works only on the master, because the master decides which keys to evict.
 const masterReads = `touch`
 
 // The constant `scripts` contains the commands that run code of the user, such as scripts and functions.

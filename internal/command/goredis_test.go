@@ -24,8 +24,8 @@ var uncalled = map[string]string{
 	"TxPipelined": "calls a function",
 }
 
-// byHand contains handwritten calls of some go-redis methods. A method is listed if it rejects the sample arguments,
-// or if its keys depend on the number of arguments.
+// byHand contains handwritten calls for the go-redis methods that the test cannot call with generated arguments. Such
+// a method either rejects the generated arguments, or has keys that depend on the number of arguments.
 var byHand = map[string]func(ctx context.Context, c redis.Cmdable){
 	"FTCreate": func(ctx context.Context, c redis.Cmdable) {
 		c.FTCreate(ctx, "index", &redis.FTCreateOptions{}, &redis.FieldSchema{FieldName: "f", FieldType: redis.SearchFieldTypeText})

@@ -2,7 +2,7 @@ package command
 
 // commandIndex is a hash table of commands by name, with linear probing. Its hash and its comparison ignore the case of
 // letters, so a lookup needs no lower-case copy of the name.
-type commandIndex [2048]*Info // a power of two, at least twice the number of commands
+type commandIndex [2048]*Info // the size must be a power of two, and at least twice the number of commands
 
 var index = newIndex()
 

@@ -43,14 +43,14 @@ type Info struct {
 	Flags    Flags          // what the client may do with the command
 	Request  RequestPolicy  // nodes that run the command
 	Response ResponsePolicy // how the replies of several nodes are combined
-	Key      int            // position of the only key; 0: AppendKeys finds the keys
+	Key      int            // position of the key if the command has exactly one; otherwise 0, and AppendKeys finds the keys
 
 	specs   []keySpec  // positions of the keys, if Key is 0 and find is nil
 	find    keyFinder  // finds the keys if specs cannot describe their positions
-	block   *blockRule // position and unit of the block timeout; nil: see BlockTimeout
+	block   *blockRule // position and unit of the block timeout; nil if the command has none or the position is unknown
 	refusal string     // text that Refusal returns
 
-	subcommands map[string]*Info // by full name, such as "config|get"; set only for commands discovered with COMMAND INFO
+	subcommands map[string]*Info // indexed by full name, such as "config|get"; set only for commands that the client has learned from COMMAND INFO
 }
 
 // Refusal explains why the client refuses to send the command, and what to use instead. It returns "" if the command

@@ -105,11 +105,11 @@ func streamKeys(c *Info, dst []int, args []any) ([]int, error) {
 	return appendRange(dst, first, first+n/2-1, 1), nil
 }
 
-// streamOptions parses the options of XREAD or XREADGROUP. It returns the positions of the first key and of the
-// BLOCK timeout. A position is 0 if the argument is missing.
+// streamOptions parses the options of XREAD or XREADGROUP. It returns the positions of the first key and of the BLOCK
+// timeout. A position is 0 if the argument is missing.
 //
-// The two names after GROUP are skipped, because a name such as "block" would be mistaken for an option. Other
-// options do not have this problem, because their values are numbers.
+// It skips the group name and the consumer name after GROUP. Otherwise it would mistake a group named "block" for the
+// option BLOCK. The values of the other options are numbers, so they cannot be mistaken for an option.
 func streamOptions(args []any) (first, block int) {
 	for i := 1; i+1 < len(args); i++ {
 		switch {

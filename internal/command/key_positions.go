@@ -49,27 +49,29 @@ func (c *Info) malformed(pos int, what string) error {
 // A keySpec says which arguments of a command are keys: where the keys begin, and how many there are. It corresponds
 // to a "key specification" in Redis.
 type keySpec struct {
-	// Without a keyword, the keys begin at position `from`.
+	// These two fields say where the keys begin. If `keyword` is empty, they begin at position `from`.
 	//
-	// With a keyword, the keys begin after that word; if it is not found, there are no keys. The search starts at `from`
-	// and stops at the first match. A negative `from` counts from the end, and the search then goes backwards.
+	// Otherwise the keys begin after the keyword, such as STREAMS in XREAD. If the keyword is missing, there are no
+	// keys. The search for the keyword starts at position `from`, and stops at the first match. If `from` is negative,
+	// it counts from the last argument (-1), and the search goes backwards.
 	from    int
 	keyword string
 
 	step int // distance from one key to the next
 
-	// counted is true if an argument gives the number of keys, like numkeys in EVAL. The fields `count` and `first`
-	// then say where that argument and the first key are. Both are offsets from the position that keySpec.begin
-	// returns.
+	// counted is true if an argument gives the number of keys, like numkeys in EVAL. That argument is then at position
+	// begin+count, and the first key is at begin+first. Here `begin` is the result of keySpec.begin.
 	counted      bool
 	optional     bool // the number of keys may be 0
 	count, first int
 
-	// last is the offset from the first key to the last key. If negative, it counts from the end of the arguments.
+	// These two fields say where the keys end. They are ignored if `counted` is true.
+	//   - If `last` is 0 or more, the last key is that many positions after the first key.
+	//   - If `last` is negative, it counts from the end: -1 means that the last argument is the last key.
 	//
-	// limit shortens the range of keys: for example, 2 keeps only the first half. It applies only if `last` is negative.
-	//
-	// Both fields are ignored if `counted` is true.
+	// `limit` is for commands such as XREAD, which ends in "STREAMS key1 key2 id1 id2". There only the first half of
+	// the arguments after STREAMS are keys. This is written as last = -1 and limit = 2. A limit of 3 would select the
+	// first third. The limit is ignored unless `last` is negative.
 	last, limit int
 }
 

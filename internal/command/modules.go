@@ -28,8 +28,9 @@ const moduleWrites = `
 	vadd vrem vsetattr
 `
 
-// searchReads and searchWrites list the commands that use a search index. The name of an index is not a key. An index
-// covers the whole cluster, and the node that receives the command queries the other nodes.
+// searchReads and searchWrites list the commands that use a search index. These commands have no keys, because the
+// name of an index is not a key. Any node can run them: an index covers the whole cluster, and the node queries the
+// other nodes itself.
 const (
 	searchReads = `
 	ft._list ft.aggregate ft.aliaslist ft.dictdump ft.explain ft.explaincli ft.hybrid

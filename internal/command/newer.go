@@ -1,8 +1,7 @@
 package command
 
-// The list `newer` has the commands that were added to Redis or Valkey after the version from which table.go was
-// generated. Their Arity is negative, which means "at least this many arguments", because future servers may accept
-// more.
+// The list `newer` has the commands of Redis and Valkey that are too new to be in the generated table.go. Each Arity
+// here is a minimum (a negative number), because future servers may accept more arguments.
 var newer = []Info{
 	{Name: "arcount", Arity: -2, Flags: ReadOnly, Key: 1},
 	{Name: "ardel", Arity: -3, Flags: Write, Key: 1},
@@ -43,7 +42,7 @@ var newer = []Info{
 	{Name: "client|maint_notifications", Arity: -3, Flags: Keyless},
 	{Name: "client|no-touch", Arity: -3, Flags: Keyless},
 	{Name: "client|setinfo", Arity: -4, Flags: Keyless},
-	{Name: "clusterscan", Arity: -2, Flags: ReadOnly, Key: 1}, // the cursor has a hash tag, so it serves as the key
+	{Name: "clusterscan", Arity: -2, Flags: ReadOnly, Key: 1}, // the cursor is routed like a key, because it contains a hash tag
 	{Name: "cluster|cancelslotmigrations", Arity: -2, Flags: Keyless},
 	{Name: "cluster|flushslot", Arity: -3, Flags: Write | Keyless},
 	{Name: "cluster|getslotmigrations", Arity: -2, Flags: Keyless},

@@ -43,10 +43,10 @@ func (p ResponsePolicy) String() string {
 }
 
 // anyNode lists the commands that any single node can handle, for one of these reasons:
-//   - The reply depends only on the arguments: ECHO, COMMAND, CLUSTER KEYSLOT, HELP.
-//   - The nodes exchange the data over the cluster bus: the cluster state, PUBLISH.
-//   - Changes are sent to all nodes, so the data is the same everywhere: ACL users.
-//   - A module queries the other nodes itself: FT.*, the label queries of TS.*.
+//   - The reply depends only on the arguments. Examples are ECHO, COMMAND, CLUSTER KEYSLOT and HELP.
+//   - The nodes share the data over the cluster bus. Examples are CLUSTER NODES and PUBLISH.
+//   - The client sends each change to all nodes, so they all have the same data. An example is ACL USERS.
+//   - A module queries the other nodes itself. Examples are FT.SEARCH and TS.MGET.
 //
 // The list also includes PING and TIME.
 const anyNode = `
@@ -91,7 +91,7 @@ var policies = []struct {
 	// their command tips.
 	{"acl|load acl|save acl|setuser config|resetstat config|rewrite", AllNodes, AllSucceeded},
 	{"acl|deluser", AllNodes, AggMax},
-	// These commands return a single reply for the whole cluster, so they fail if the replies of the nodes differ.
+	// These commands ask all nodes, but return only one reply. If the nodes reply differently, the command fails.
 	{"config|get module|list", AllNodes, AllEqual},
 	{"function|list", AllShards, AllEqual},
 	// This client loads functions on all masters, so the reply of one master is enough.
@@ -114,8 +114,8 @@ var policies = []struct {
 	// their counts. As a result, NUMPAT counts a pattern twice if it has subscribers on two nodes.
 	{"pubsub|channels pubsub|shardchannels", AllNodes, AggLogicalOr},
 	{"pubsub|numsub pubsub|shardnumsub pubsub|numpat", AllNodes, AggSum},
-	// SCRIPT LOAD stores a script on all shards, but EVAL stores it only on the shard that runs it. So ask all shards,
-	// and use the first reply that is not an error.
+	// A script may be stored on only one shard, because EVAL stores it only where it runs. So SCRIPT SHOW asks all
+	// shards, and uses the first reply that is not an error.
 	{"script|show", AllShards, OneSucceeded},
 	{"ft.config|set", AllNodes, AllSucceeded},
 	// A cursor exists only on the node that created it.

@@ -161,8 +161,8 @@ func appendRandomWords(rnd *rand.Rand, args []any, n int) []any {
 	return args
 }
 
-// appendRandomStreams appends well-formed arguments of XREAD or XREADGROUP. Malformed arguments are useless here: the
-// server does not run such a command, but COMMAND GETKEYS still finds keys in it.
+// appendRandomStreams appends well-formed arguments of XREAD or XREADGROUP. Malformed arguments would cause false
+// differences: COMMAND GETKEYS finds keys in them, although the server would refuse to run the command.
 func appendRandomStreams(rnd *rand.Rand, args []any) []any {
 	options := [][]any{{"count", "1"}, {"BLOCK", "0"}}
 	if args[0] == "xreadgroup" {

@@ -43,8 +43,8 @@ const shared = `
 	eval eval_ro evalsha evalsha_ro fcall fcall_ro
 `
 
-// exclusive lists the commands that have keys and need a dedicated connection. A test checks that each command with
-// keys is listed either here or in `shared`.
+// The constant `exclusive` lists the commands that have keys and need a dedicated connection. A test checks that each
+// command with keys is listed either here or in `shared`.
 const exclusive = `
 	debug migrate pfdebug restore-asking
 `

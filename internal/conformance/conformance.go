@@ -44,7 +44,7 @@ type Cluster interface {
 	Resume(addr string) error
 }
 
-// Run runs the whole suite on c. Afterwards c is unchanged, except for keys.
+// Run runs the whole suite on c. It leaves keys behind, but restores everything else that it changes.
 func Run(t *testing.T, c Cluster) {
 	t.Run("Protocol", func(t *testing.T) { Protocol(t, c) })
 	t.Run("Redirects", func(t *testing.T) { testRedirects(t, c) })

@@ -19,12 +19,13 @@ const (
 	secondSlot = 4101
 )
 
-// fixture is the environment of one protocol test. When the test ends, it restores testSlot and secondSlot to their
-// original state.
+// fixture is the environment of one protocol test. When the test ends, the fixture restores testSlot and secondSlot to
+// their original state.
 //
-// The fixture cannot safely undo a change that has spread to other nodes through gossip. So a test may start a
-// migration, or make a master believe that it has lost one of its own slots. A test must never make a node claim the
-// slots of another node, because gossip would spread that claim.
+// A test must never make a node claim the slots of another node. Gossip would spread that claim to all nodes, and the
+// fixture could not safely undo it. A test may make changes that gossip does not spread:
+//   - It may start a migration.
+//   - It may make a master believe that it has lost one of its own slots.
 //
 // After a failover, the test waits until all nodes know the new master.
 type fixture struct {
@@ -69,8 +70,8 @@ func (s *fixture) dial(addr string) *rawConn {
 
 // openSlot starts to migrate testSlot from s.owner to s.other.
 //
-// If the test later makes s.owner give up the slot, it must first end the import on s.other. Otherwise s.other, if it
-// is a Valkey node, would claim the slot after the next cluster bus ping.
+// A test must end the import on s.other before it makes s.owner give up the slot. A Valkey node that is still
+// importing would claim the slot after the next cluster bus ping.
 func (s *fixture) openSlot() {
 	s.t.Helper()
 	s.setSlot(s.other, testSlot, "IMPORTING "+s.id[s.owner])

@@ -122,7 +122,8 @@ func testInvalidInput(t *testing.T, c Cluster) {
 		for _, end := range []string{"close", "shutdown"} {
 			client, _ := connect(t, c)
 			key := keysIn(t, 5010, 1)[0] + end
-			// The node may not have noticed yet that an earlier blocked client is gone.
+			// Wait until the node has dropped the blocked clients of earlier tests, so that they are not counted
+			// below.
 			waitUntil(t, "no client is blocked", func() bool { return countBlocked(t, c, 5010) == 0 })
 			popped := make(chan error, 1)
 			go func() { popped <- client.BLPop(ctx, 0, key).Err() }()

@@ -55,8 +55,8 @@ func testMigrationUnderLoad(t *testing.T, c Cluster) {
 	_, err = batch.Del(ctx, client, counter)
 	require.NoError(t, err)
 
-	// Move one slot after every `share` INCR calls. Without this pause, a fast cluster would move slots all the time,
-	// and the clients would be slowed down too much.
+	// Wait for `share` INCR calls between two slot moves. Without this pause, a fast cluster would move slots all the
+	// time, and the clients would be slowed down too much.
 	share := incrs / (4 * slots)
 	var moves atomic.Int64
 	moved := make(chan error, 1)

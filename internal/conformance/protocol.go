@@ -56,7 +56,8 @@ func Protocol(t *testing.T, c Cluster) {
 	t.Run("DumpAndRestore", func(t *testing.T) { testDumpAndRestore(t, c) })
 }
 
-// versioned is implemented by clusters that know their version. Other clusters behave like Redis 7.0.
+// versioned is implemented by clusters that know their server version. The tests expect all other clusters to behave
+// like Redis 7.0.
 type versioned interface {
 	Version() dialect.Version
 }

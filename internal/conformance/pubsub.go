@@ -54,7 +54,7 @@ func testPubSub(t *testing.T, c Cluster) {
 		w.do("SSUBSCRIBE", s.k1).mustEqual(confirmation("ssubscribe", s.k1, 1))
 		s.unassign(testSlot)
 		w.receive().mustEqual(confirmation("sunsubscribe", s.k1, 0))
-		w.do("PING").mustEqual("+PONG") // no subscription is left: on a subscribed connection, the reply to PING would be an array
+		w.do("PING").mustEqual("+PONG") // the reply +PONG proves that no subscription is left; a subscribed connection would get an array
 	}))
 
 	t.Run("ASKING opens a channel of a slot that is imported", withSlots(c, func(s *fixture) {
@@ -87,8 +87,9 @@ func testShardMessages(s *fixture) {
 
 // failoverEndsSubscriptions subscribes to a shard channel on s.owner and on newMaster. Call it before the failover.
 //
-// Call the returned function after the failover. It checks that the old master has ended the subscription, and that it
-// accepts a new SSUBSCRIBE. In some server versions, newMaster ends its subscription too.
+// Call the returned function after the failover. The function checks that the old master has ended its subscription
+// and accepts a new SSUBSCRIBE. For server versions in which newMaster ends its subscription too, it checks the same
+// there.
 func (s *fixture) failoverEndsSubscriptions(newMaster string) (check func()) {
 	old, promoted := s.dial(s.owner), s.dial(newMaster)
 	for _, w := range []*rawConn{old, promoted} {

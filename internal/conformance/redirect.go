@@ -103,8 +103,9 @@ func testRedirects(t *testing.T, c Cluster) {
 
 	t.Run("a native command that waits until its deadline has not run", func(t *testing.T) {
 		const slot = 1005
-		// Use a long backoff. With a short backoff, the last attempt could start just before the deadline and get no
-		// reply in time. The client could then not know that the command has not run.
+		// The test expects the outcome NotExecuted. The client reports this only if its last attempt has got a reply.
+		// With a short backoff, the last attempt could start just before the deadline and get no reply. So use a long
+		// backoff.
 		client, _ := connect(t, c, func(o *slotmesh.Options) { o.Retry.MinBackoff = 2 * time.Second })
 		keys := keysIn(t, slot, 2)
 		setKeys(t, client, keys...)

@@ -211,8 +211,8 @@ func (s *fixture) promote(addr, master string) {
 	})
 }
 
-// masterIDSeenBy returns the ID of the master of the node at addr, according to the node that w is connected to. It
-// returns "-" if the node at addr is itself a master.
+// masterIDSeenBy asks the node behind the connection w which master the node at addr replicates. It returns the ID of
+// that master, or "-" if the node at addr is itself a master.
 func (s *fixture) masterIDSeenBy(w *rawConn, addr string) string {
 	for line := range strings.Lines(w.do("CLUSTER", "NODES").value()) {
 		// line of CLUSTER NODES: <id> <addr> <flags> <master> ...

@@ -9,12 +9,12 @@ import (
 // A BusyCPU detects whether other goroutines of this process keep all CPUs busy. All connections of a client share one
 // BusyCPU. The zero value is ready for use.
 //
-// When the CPUs are busy, a goroutine that yields (calls runtime.Gosched) or sleeps must wait several time slices of
-// 10 ms to run again. So the connections then never yield, and the goroutine that reads replies polls the socket
-// before it sleeps.
+// When the CPUs are busy, a goroutine that gives up its CPU must wait several time slices of 10 ms to run again. The
+// connections avoid this wait in two ways:
+//   - They do not yield, that is, they do not call runtime.Gosched.
+//   - The goroutine that reads replies polls the socket for a short time before it sleeps.
 //
-// To detect busy CPUs, the connections measure how long their yields take. They do this in letOthersSubmit and, after
-// a slow reply, in checkBusyCPU.
+// The CPUs count as busy if yields take long. The methods letOthersSubmit and checkBusyCPU measure this.
 type BusyCPU struct {
 	until atomic.Int64 // end of the busy period, as Unix time in nanoseconds; 0: the CPU was never busy
 	slow  atomic.Int32 // number of slow yields in a row
@@ -26,15 +26,15 @@ const (
 	slowYield        = 5 * time.Millisecond
 	slowYieldsInARow = 4
 
-	// Shortly after a busy period, this smaller number of slow yields is enough, because many programs compute in
-	// bursts.
+	// slowYieldsAgain replaces slowYieldsInARow shortly after a busy period. Many programs compute in bursts, so
+	// another busy period is then likely.
 	slowYieldsAgain = 2
 
-	// A yield may also be slow because the connection's own callers are working. Such a yield must not count as a sign
-	// of a busy CPU. These constants estimate the CPU time of that work.
+	// perSubmit and perRequest estimate the CPU time that the connection's own callers need. If their work explains
+	// why a yield was slow, the yield does not count as a sign of a busy CPU.
 	//
-	// perSubmit is the cost of one Exchange, and perRequest is the cost of each request or reply in it. Both are
-	// needed, because one command may have thousands of keys to hash or values to decode.
+	// perSubmit is the time for one Exchange. perRequest is the additional time for each request or reply in it. This
+	// second part matters because one call may have thousands of keys to hash or values to decode.
 	perSubmit  = 250 * time.Microsecond
 	perRequest = 5 * time.Microsecond
 
@@ -45,13 +45,13 @@ const (
 	// On a busy CPU, the reader polls its socket for up to maxPollTime before it sleeps. Sleeping would delay all
 	// waiting callers by several time slices.
 	//
-	// Polling is useless if replies take longer than maxPollTime. So after 8 polls in a row have found no data, only
-	// every 64th reader polls.
+	// Polling is useless if replies take longer than maxPollTime. So it stops after maxFailedPolls polls in a row have
+	// found no data. From then on, one in retryPollsEvery readers polls, to find out whether replies are fast again.
 	maxPollTime     = 4 * time.Millisecond
 	maxFailedPolls  = 8
 	retryPollsEvery = 64
 
-	// While the reader polls, it lets other processes run at this interval.
+	// yieldCPUEvery is how often a polling reader lets other processes run.
 	yieldCPUEvery = 50 * time.Microsecond
 )
 
@@ -61,8 +61,7 @@ func (b *BusyCPU) busyAt(now time.Time) bool {
 	return until != 0 && now.UnixNano() < until
 }
 
-// recentlyBusyAt reports whether the CPU is busy at the given time or was busy shortly before. In both cases the CPU
-// may soon be busy again.
+// recentlyBusyAt reports whether the CPU is busy at the given time, or was busy less than maxBusyTime before.
 func (b *BusyCPU) recentlyBusyAt(now time.Time) bool { return b.busyAt(now.Add(-maxBusyTime)) }
 
 // activity counts the work of callers: exchanges and requests that they submitted, and
@@ -73,8 +72,8 @@ func (a activity) since(before activity) activity {
 	return activity{a.exchanges - before.exchanges, a.requests - before.requests, a.replies - before.replies}
 }
 
-// learn updates the busy state after a yield of the given duration. `gained` is the work that callers did during the
-// yield. The yield does not count as slow if it took less than the estimated CPU time of this work.
+// learn updates the busy state after a yield of the given duration. `gained` is the work that the connection's own
+// callers did during the yield. If this work explains the duration, the yield does not count as slow.
 func (b *BusyCPU) learn(took time.Duration, gained activity) {
 	allowed := time.Duration(gained.exchanges)*perSubmit + time.Duration(gained.requests+gained.replies)*perRequest
 	if took < slowYield || took < allowed {

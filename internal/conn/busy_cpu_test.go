@@ -85,9 +85,10 @@ func TestSubmittingCallersAreNoBusyCPU(t *testing.T) {
 	})
 }
 
-// A yield can be slow because many callers are decoding replies. This must not count as a sign of a busy CPU. Only
-// recent replies may still be decoded, so each call of letOthersSubmit restarts the count of replies, even if it does
-// not yield.
+// A yield can be slow because many callers are decoding replies. This must not count as a sign of a busy CPU.
+//
+// Only recent replies can explain a slow yield, because older ones are already decoded. So each call of
+// letOthersSubmit must restart the count of replies, even a call that skips its yield.
 func TestDecodingCallersAreNoBusyCPU(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var busy BusyCPU
@@ -107,9 +108,11 @@ func TestDecodingCallersAreNoBusyCPU(t *testing.T) {
 	})
 }
 
-// On a busy CPU, a goroutine may wait a long time to be scheduled again. So no goroutine may call runtime.Gosched.
-// Also, the background goroutine watchIdle must not start to read, because callers would then have to wait until it is
-// scheduled.
+// On a busy CPU, a goroutine that gives up its CPU waits a long time to run again. So the connection must avoid two
+// things:
+//   - It must not call runtime.Gosched.
+//   - It must not let the background goroutine watchIdle read. Callers would get their replies only when that
+//     goroutine runs again.
 func TestBusyCPUStopsIdleReaderAndYields(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		busy := new(BusyCPU)
@@ -158,7 +161,8 @@ func TestReadTimeoutAppliesOnBusyCPU(t *testing.T) {
 	})
 }
 
-// If replies are slow, only every nth reader still polls the socket, where n is retryPollsEvery.
+// After several polls of the socket have found no reply, most readers stop polling. Only one in retryPollsEvery
+// readers still polls.
 func TestFailedPollsStopPolling(t *testing.T) {
 	s := connectTCP(t, false)
 	s.c.opts.BusyCPU.until.Store(time.Now().Add(time.Hour).UnixNano())

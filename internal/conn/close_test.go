@@ -187,7 +187,7 @@ func closeWithinReply(t *testing.T, end func(*Conn), waits bool) {
 	if !waits {
 		cancel()
 		require.ErrorIs(t, (<-over).err, context.Canceled)
-		time.Sleep(time.Second) // after this time, the goroutine watchIdle reads from the connection
+		time.Sleep(time.Second) // gives the goroutine watchIdle time to start reading
 	}
 	then := func() { end(c) }
 	nc.afterRead.Store(&then)

@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// If a connection has been idle for longer than checkAfter, Submit first checks whether the node has closed it. A
-// request on a closed connection would get no reply, and the caller could not know whether the request was executed.
+// checkAfter is the idle time after which Submit checks whether the node has closed the connection. Without the check,
+// Submit could write a request to a closed connection. The caller would get no reply, and could not know whether the
+// node had executed the request.
 const checkAfter = 100 * time.Microsecond
 
 // mayBeClosed reports whether the connection has been idle for so long that the node may have closed it. If so, Submit
@@ -16,9 +17,8 @@ func (c *Conn) mayBeClosed(now time.Time) bool {
 	return c.peeker != nil && c.closeErr == nil && now.Sub(c.lastRead) > checkAfter && c.opts.Listener == nil
 }
 
-// checkClosedByNode closes our end of the connection if the node has closed its end. A socket reports EOF only after
-// all earlier bytes were read, so any unread bytes are read first. The caller must hold c.mu, which is released during
-// a read.
+// checkClosedByNode closes our end of the connection if the node has closed its end. It first reads any unread bytes,
+// because a socket reports EOF only after them. The caller must hold c.mu, which is released during a read.
 func (c *Conn) checkClosedByNode() {
 	for start := time.Now(); c.closeErr == nil; {
 		switch c.peeker.state() {
@@ -29,7 +29,7 @@ func (c *Conn) checkClosedByNode() {
 			return
 		}
 		if time.Since(start) > maxCheckTime {
-			c.retireLocked() // the node keeps sending unrequested data, so a request might not be answered
+			c.retireLocked() // the check cannot finish, because unrequested data keeps arriving; do not risk a request here
 			return
 		}
 		if !c.reading {
@@ -60,10 +60,13 @@ func (c *Conn) readBriefly() {
 	c.mu.Lock()
 }
 
-// readAvailable reads the bytes that have already arrived. It does nothing if another goroutine is reading.
+// readAvailable reads the bytes that have already arrived, without waiting for more. It does nothing if another
+// goroutine is reading.
 //
-// It is called after the context of x's caller has ended. If the replies to x are already in the socket, the call can
-// still succeed. c.mu must be locked. It is unlocked during a read.
+// Wait calls it when the caller's context has ended. The replies to x may already be in the socket, and then the call
+// succeeds instead of returning the context's error.
+//
+// c.mu must be locked. It is unlocked during a read.
 func (c *Conn) readAvailable(x *Exchange) {
 	if c.reading || c.peeker == nil {
 		return

@@ -7,13 +7,13 @@ import (
 	"time"
 )
 
-// maxCallerWrite decides which goroutine writes to the socket. It is a limit for the total size of all unanswered
-// requests.
+// maxCallerWrite decides whether a caller or a background goroutine writes to the socket. It is compared with the
+// total size of all unanswered requests.
 //
-// Up to this size, a caller does the Write. The requests fit into the socket buffers, so Write does not block.
+// Up to this size, a caller writes. The requests fit into the socket buffers, so Write does not block.
 //
-// Above this size, Write may block, because the node may stop reading until the client reads some replies. So a
-// background goroutine does the Write, and the caller stays free to read.
+// Above this size, Write may block until the client has read some replies. A caller that is blocked in Write could not
+// read them. So a background goroutine writes instead.
 const maxCallerWrite = 64 << 10
 
 // maxSlice is the maximum number of bytes that the background goroutine writes at once. It
@@ -25,13 +25,14 @@ const maxSlice = 256 << 10
 // others are being written.
 const maxFreeBuffers = 8
 
-// writeQueued writes queued requests on the caller's goroutine, until x is written. If x.WaitsAtOnce is set, the
-// caller has nothing else to do, so it keeps writing the requests of other callers until x is answered.
+// writeQueued writes queued requests on the goroutine that has submitted x. Normally it stops when x has been written.
+// If x.WaitsAtOnce is set, the caller would only wait for its reply after that. So it goes on writing the requests of
+// other callers, until x is answered or the caller becomes the reader.
 //
-// writeQueued stops earlier if a Write might block. In all cases, a background goroutine writes any requests that
-// remain in the queue.
+// writeQueued stops earlier if a Write might block. Whenever it stops, a background goroutine takes over the rest of
+// the queue.
 //
-// The caller must have submitted x and must be the current writer. c.mu must be locked. It is unlocked during a Write.
+// The calling goroutine must be the current writer. c.mu must be locked. It is unlocked during a Write.
 func (c *Conn) writeQueued(x *Exchange) {
 	for len(c.queued) > 0 {
 		switch alone := c.unwritten(x) && !x.submittedAt.IsZero(); {
@@ -127,7 +128,7 @@ func (c *Conn) writeInBackground() {
 		if c.shouldPause() {
 			c.pause()
 		}
-		if len(c.queued) > 0 && c.queued[0].loan == nil { // a request with lent values gets its own Write, so waiting for more requests is useless
+		if len(c.queued) > 0 && c.queued[0].loan == nil { // wait for more requests, unless the next one has lent values and so gets a Write of its own anyway
 			c.letOthersSubmit(&c.writeYield)
 		}
 		if len(c.queued) == 0 {
@@ -149,8 +150,8 @@ func (c *Conn) write(batch []segment) {
 	c.afterWrite(batch, unsent, err)
 }
 
-// noteProgress records the current time if the last Write sent part of the oldest unanswered request. The wait for the
-// reply is measured from this time, because the node could not have answered earlier.
+// noteProgress restarts the wait for the next reply if the last Write sent part of that reply's request. The node
+// cannot answer a request before it has received it, so the time until now must not count.
 //
 // `begin` is the offset of the first byte of that Write. c.mu must be locked.
 func (c *Conn) noteProgress(begin int64) {
@@ -159,7 +160,8 @@ func (c *Conn) noteProgress(begin int64) {
 	}
 }
 
-// writeBatch writes the requests. After an error, `unsent` contains the segments known to be completely unsent.
+// writeBatch writes the requests. After an error, `unsent` contains the segments of which the node has certainly
+// received no byte.
 func (c *Conn) writeBatch(batch []segment) (unsent []segment, err error) {
 	c.setWriteDeadline()
 	c.writeBegan.Store(int64(time.Since(c.opened)) + 1)
@@ -192,12 +194,14 @@ func (c *Conn) writeSegment(s *segment) (nothingSent bool, err error) {
 	return err != nil && sent == 0 && countsWrites(c.nc, runtime.GOOS), err
 }
 
-// countsWrites reports whether the byte count of a failed Write on nc can be trusted. If so, a count of 0 proves that
-// the node received nothing. Despite the contract of io.Writer, the count is unreliable in two cases:
+// countsWrites reports whether a failed Write on nc returns a reliable byte count. If so, a count of 0 proves that the
+// node received nothing. The count is unreliable in two cases:
 //
-//   - TLS over a transport other than TCP. TLS does not count a failed record, but the whole record may still reach
-//     the node. (Over TCP, a failed record is always incomplete, so the node cannot decrypt it.)
-//   - Windows. A Write runs in the background there, and its count may be wrong after an abort.
+//   - On Windows, a Write runs in the background. If it is aborted, its count may be wrong.
+//   - With TLS, the count leaves out the record that failed. If the transport is not TCP, the node may still have
+//     received that whole record.
+//
+// TLS over TCP is reliable. There a failed record is always incomplete, so the node cannot decrypt it.
 func countsWrites(nc net.Conn, system string) bool {
 	counts := true
 	if secure, ok := nc.(interface{ NetConn() net.Conn }); ok {
@@ -206,8 +210,11 @@ func countsWrites(nc net.Conn, system string) bool {
 	return counts && system != "windows"
 }
 
-// writingSince returns the start time of the running Write, or the current time if there is none. So the time between
-// two writes is never blamed on the node: during that time, the writer waits for the CPU.
+// writingSince returns the start time of the running Write. The read timeout for a partly written request is measured
+// from this time.
+//
+// Between two writes, it returns the current time, so that the timeout does not advance. The writer is then waiting
+// for a CPU, and that delay is not the node's fault.
 func (c *Conn) writingSince() time.Time {
 	if began := c.writeBegan.Load(); began != 0 {
 		return c.opened.Add(time.Duration(began - 1))

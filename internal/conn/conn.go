@@ -42,7 +42,7 @@ type Conn struct {
 	// was opened.
 	queued        []segment // requests between the offsets `written` and `appended`
 	freeBuffers   [][]byte  // buffers whose requests were written; new requests can use them
-	freeQueue     []segment // spare slice that is reused as the next value of `queued`
+	freeQueue     []segment // spare slice that replaces `queued` when the writer takes the queue; saves an allocation
 	writing       bool      // a caller or writeInBackground is currently writing
 	activity      activity  // counts the work of all callers since the connection was opened
 	appended      int64     // offset after the last submitted byte
@@ -51,12 +51,13 @@ type Conn struct {
 	writeProgress time.Time // when bytes of the first unanswered request were last written
 	writeDeadline time.Time // write deadline of nc; only the writer uses this field
 
-	// writeBegan is the start time of the running Write, or 0 if there is none. The time is stored as nanoseconds since
-	// c.opened, plus 1 to avoid the value 0. The writer sets it without a lock.
+	// writeBegan is the start time of the running Write, in nanoseconds since c.opened, plus 1. The value 0 means that
+	// no Write is running. The writer sets the field without a lock.
 	writeBegan atomic.Int64
 	opened     time.Time
 
-	// riskierEnd[r] is the offset after the newest exchange whose Risk is higher than r.
+	// riskierEnd[r] is the end offset of the newest exchange with a Risk higher than r. Until that exchange is
+	// answered, an exchange with Risk r would have to wait behind it: see isRisky.
 	riskierEnd [HighRisk + 1]int64
 
 	writeYield, readYield yield
@@ -72,7 +73,7 @@ type Conn struct {
 	lastReply    time.Time // time at which the last reply was complete
 	lateReported bool      // OnLate has already been called for the reply that is due next
 	waiters      int       // number of callers that sleep until another goroutine wakes them
-	idleParked   bool      // watchIdle sleeps until it receives from the channel unparkIdle
+	idleParked   bool      // watchIdle is asleep, and must be woken through the channel unparkIdle
 	unparkIdle   chan struct{}
 
 	readDeadline   deadline
@@ -82,8 +83,8 @@ type Conn struct {
 	ticker         *time.Timer
 	ticking        bool
 	lastTickEnd    int64 // value of the field `appended` when Conn.tick last ran
-	// dozingEnd is the offset up to which wakeDozing has handled the pending exchanges. The callers of the exchanges
-	// before this offset already watch their contexts.
+	// A sleeping caller ignores its context until wakeDozing wakes it. dozingEnd says how far wakeDozing has got: it
+	// has woken the callers of all exchanges before this offset.
 	dozingEnd int64
 	slowRead  bool  // the last reader waited long for its replies
 	tickTurn  int64 // value of readerTurns when Conn.tick last ran
@@ -96,7 +97,7 @@ type Conn struct {
 	completed   []chan signal // channels that wake the callers whose replies have just arrived
 	scan        resp.Scanner
 	inReply     bool // the last read ended in the middle of a reply
-	expected    bool // the message being read is the reply that the first pending exchange waits for, unless it turns out to be a push
+	expected    bool // a reply was due when the current message began; the message may still turn out to be a push
 
 	closed     chan struct{} // closed when the connection is closed
 	goroutines sync.WaitGroup
@@ -139,11 +140,13 @@ func New(nc net.Conn, opts Options) *Conn {
 	return c
 }
 
-// The states of a connection. The order matters: see Usable and Closing.
+// These are the states of a connection. Usable and Closing depend on their order.
+//
+// Below, "read" stands for any Repeatable exchange, and "write" for any other exchange.
 const (
 	free      uint32 = iota // the connection accepts all exchanges
-	stalled                 // a reply is late; exchanges that are safe to send twice (Repeatable) must use another connection
-	blocked                 // a reply is late; all exchanges should use another connection
+	stalled                 // the reply to a write is late; reads must use another connection; writes may stay, because the node may be delaying writes on all connections
+	blocked                 // the reply to a read is late; both reads and writes should use another connection
 	suspended               // the node does not answer; the connection accepts no exchanges until the node answers again
 	retiring                // the connection accepts no exchanges, and closes as soon as no caller waits for a reply
 	closed
@@ -174,8 +177,10 @@ func (c *Conn) UnansweredBytes() int64 {
 	return 0
 }
 
-// Accepts reports whether the connection can take a new exchange. It returns false if the connection is not open, or
-// if the exchange should use another connection because a reply is late. Pass Exchange.Repeatable as the argument.
+// Accepts reports whether the connection can take a new exchange. The argument is the exchange's field Repeatable.
+//
+// The result is false if the connection is closed, closing or suspended. It may also be false while a reply is late:
+// see MarkStalled.
 func (c *Conn) Accepts(repeatable bool) bool {
 	s := c.state.Load()
 	return s == free || s == stalled && !repeatable

@@ -6,22 +6,23 @@ import (
 	"time"
 )
 
-// A read must be interrupted when the reader's context ends. But watching a context with context.AfterFunc costs more
-// than a short read.
+// These constants decide when the connection starts to watch the reader's context. Watching means that
+// context.AfterFunc interrupts the read when the context ends.
 //
-// So normally the context is watched only if the read takes long. A timer checks for such a read every
-// ContextCheckInterval. As a result, the reader may notice the end of its context up to two intervals late.
-//
-// In two cases, the context is watched from the start of the read:
-//   - Replies are slow.
-//   - No other caller is waiting. The timer would then cost more than watching the context, because an idle CPU must
-//     set a hardware timer for each Go timer.
+// context.AfterFunc costs more than a short read, so a read normally starts without it. A timer fires every
+// ContextCheckInterval. If it finds the same reader twice in a row, it starts to watch that reader's context. So a
+// reader may notice the end of its context up to two intervals late.
 const (
 	ContextCheckInterval = 5 * time.Millisecond
 	slowReadTime         = time.Millisecond
 )
 
-// startReading prepares a read, so that it is interrupted when ctx ends. Set `lasts` if the read will probably be slow.
+// startReading makes sure that the coming read is interrupted when ctx ends. Normally it only starts a timer, which
+// begins to watch ctx if the read takes long. In two cases, it watches ctx from the start:
+//   - The read will probably be slow, because `lasts` is true or the previous read was slow.
+//   - No other caller is waiting. The CPU is then probably idle, and on an idle CPU each Go timer needs a hardware
+//     timer. That costs more than watching ctx.
+//
 // c.mu must be locked.
 func (c *Conn) startReading(ctx context.Context, lasts bool, now time.Time) {
 	if ctx.Done() == nil {
@@ -54,12 +55,11 @@ type contextWatch struct {
 	kept bool
 }
 
-// cancelled and timed are the types returned by context.WithCancel and context.WithTimeout. Only contexts of these
-// types are safe to use after the caller has returned. A context of another type may have been reused for a different
-// call by then.
+// cancelled and timed are the types of the contexts that context.WithCancel and context.WithTimeout return. Only for
+// these types may a contextWatch stay active after the read has ended.
 //
-// Stopping a contextWatch calls methods of the context. So for any other type, the watch must be stopped as soon as
-// the read ends.
+// The reason is that stopping the watch calls methods of the context, possibly after the caller has returned. This is
+// safe for these two types. But the application may already have reused a context of its own type for another call.
 var cancelled, timed = func() (cancelled, timed reflect.Type) {
 	a, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -112,8 +112,8 @@ func (c *Conn) startTicker() {
 	}
 }
 
-// tick runs once per ContextCheckInterval while any caller waits for a reply. A waiting caller ignores ctx.Done at
-// first, which keeps short waits cheap. When the caller has waited for a whole interval, tick makes it watch ctx.Done.
+// tick makes callers that have waited for a whole ContextCheckInterval start to watch ctx.Done. Until then a caller
+// ignores ctx.Done, which keeps short waits cheap. A timer calls tick once per interval while callers are waiting.
 func (c *Conn) tick() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -127,9 +127,10 @@ func (c *Conn) tick() {
 	}
 }
 
-// wakeDozing wakes the callers that have been asleep since before the previous tick, so that they start watching
-// ctx.Done. It reports whether other callers may have fallen asleep since then; the next tick wakes those. c.mu must
-// be locked.
+// wakeDozing wakes the callers that submitted their exchanges before the previous tick. They have ignored ctx.Done so
+// far, and will watch it when they go back to sleep.
+//
+// It returns true if newer callers may be asleep too, so that another tick is needed. c.mu must be locked.
 func (c *Conn) wakeDozing() (others bool) {
 	from, to := c.dozingEnd, c.lastTickEnd
 	c.dozingEnd, c.lastTickEnd = to, c.appended
@@ -137,8 +138,8 @@ func (c *Conn) wakeDozing() (others bool) {
 	return c.waiters > 0 && to < c.appended
 }
 
-// checkReader starts watching the reader's context if the reader has not changed since the last tick. It reports
-// whether the next tick must check again. c.mu must be locked.
+// checkReader starts to watch the reader's context if the same caller was already reading at the previous tick. It
+// returns true if the reader is new, so that the next tick must check again. c.mu must be locked.
 func (c *Conn) checkReader() (again bool) {
 	switch {
 	case c.readerCtx == nil || c.watchesReaderContext():

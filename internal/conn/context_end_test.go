@@ -93,8 +93,8 @@ func TestSleepingCallerReturnsWhenItsContextEnds(t *testing.T) {
 	}
 }
 
-// A contextOfFinishedCall records whether the connection still uses the context after the call
-// has returned. This must not happen, because the caller may have reused the context by then.
+// A contextOfFinishedCall is a context that records whether it is used after its call has returned. The connection
+// must not use it then, because the caller may have reused the context for another call.
 type contextOfFinishedCall struct {
 	context.Context
 	returned atomic.Bool

@@ -11,40 +11,44 @@ import (
 // and can be reused after Reset. If Wait returns an error, the exchange must not be reused, because the connection
 // may still be using it.
 type Exchange struct {
-	// Request holds the encoded requests. Ends holds the end offset of each one, and may be empty for a single request.
+	// Request holds the encoded requests. Ends holds the end offset of each request. If there is only one request,
+	// Ends may be empty.
 	//
-	// Do not change these fields while the connection owns the exchange. The exception is a Request of at most MaxCopied
-	// bytes: Submit copies it, so it may be changed afterwards.
+	// Do not change these fields while the connection owns the exchange. There is one exception: if Request has at
+	// most MaxCopied bytes, Submit copies it. Its bytes may then be changed as soon as Submit has returned.
 	Request []byte
 	Ends    []int
 
-	// loan holds the large values that Lend has added to the request without copying them. It is nil if there are
-	// none. If it is not nil, Submit never copies Request, and the offsets in Ends include the sizes of these values.
+	// loan holds the large values that Lend has added to the request without copying them, or is nil.
+	//
+	// A loan has two effects. Submit does not copy Request, even if it is small. And the offsets in Ends count the
+	// lent values too, although they are not stored in Request.
 	loan *loan
 
-	// Block is added to the read timeout, for commands such as BLPOP that the node answers
-	// late on purpose. Negative: no read timeout.
+	// Block is the time for which the node may delay the reply on purpose, as it does for BLPOP. It is added to the
+	// read timeout. A negative value switches the read timeout off.
 	Block time.Duration
 
-	// Repeatable means that the exchange is safe to send again. Such an exchange does not wait behind a late reply;
-	// Wait returns ErrStalled instead.
+	// Repeatable means that the exchange is safe to send again. If an earlier reply on the connection is late, Wait
+	// then returns ErrStalled, so that the caller can retry on another connection.
 	Repeatable bool
 
-	// AnyNode means that another node can answer the requests too. If this node stops answering and the connection is
-	// therefore suspended, Wait returns ErrStalled at once.
+	// AnyNode means that another node can answer the requests too. If the connection is suspended because its node has
+	// stopped answering, Wait returns ErrStalled immediately. The caller can then try another node.
 	AnyNode bool
 
-	// Deadline, if set, keeps an urgent exchange from waiting behind a large reply. An exchange is urgent if the time
-	// until Deadline is at most nearDeadline. Submit refuses an urgent exchange with ErrRisky if a pending exchange is
-	// more likely to get a large reply, that is, has a higher Risk.
+	// Deadline and Risk keep an urgent exchange from waiting behind a large reply. Risk says how likely the exchange
+	// is to get a large reply itself. The exchange is urgent if Deadline is set and is at most nearDeadline away.
+	//
+	// Submit returns ErrRisky for an urgent exchange if an exchange with a higher Risk is pending.
 	Deadline time.Time
 	Risk     Risk
 
 	// WaitsAtOnce promises that the caller calls Wait directly after Submit.
 	WaitsAtOnce bool
 
-	// Only the connection uses the following fields. It uses them together with `replies`, so they are placed next to
-	// that field for CPU cache locality.
+	// The following fields are private to the connection. They are placed next to `replies` because the connection
+	// uses them together with that field. This saves CPU cache misses.
 	start        int64       // offset of Request among all submitted bytes
 	received     int         // number of replies that have arrived, including those dropped after the caller gave up
 	wake         chan signal // created when the caller sleeps for the first time
@@ -56,7 +60,7 @@ type Exchange struct {
 	abandoned    bool        // the caller has given up
 	unsent       bool        // the caller gave up before any byte was written, so the requests are never sent
 	mustLeave    atomic.Bool // tells the caller to stop waiting and return ErrStalled
-	submittedAt  time.Time   // time of Submit; zero if other exchanges were pending then
+	submittedAt  time.Time   // time of Submit if the connection was idle then; otherwise zero
 
 	// The connection stores replies here until Wait returns. Replies that arrive later are
 	// dropped.
@@ -75,8 +79,8 @@ const (
 	finished signal = true  // all replies have arrived, and the connection no longer uses the exchange
 )
 
-// Reset prepares x for the next use. The memory of the old replies may then be overwritten, except for those for which
-// CanKeep returned true.
+// Reset prepares x for the next use. The old replies may then be overwritten. A reply stays valid only if CanKeep
+// returned true for it.
 func (x *Exchange) Reset() {
 	x.Request, x.Ends, x.loan = x.Request[:0], x.Ends[:0], nil
 	x.Block, x.Repeatable, x.AnyNode, x.WaitsAtOnce = 0, false, false, false

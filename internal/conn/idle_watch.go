@@ -9,10 +9,10 @@ import (
 const idleAfter = 50 * time.Millisecond
 
 // watchIdle reads from the connection while no caller is waiting for a reply. This lets the client notice when the
-// node closes the connection. It also picks up push messages, and replies whose callers have given up.
+// node closes the connection. watchIdle also picks up push messages, and replies whose callers have given up.
 //
-// While a caller is in a long read, watchIdle sleeps. On a busy CPU, watchIdle reads only if replies are pending or
-// Options.Listener is set.
+// On a busy CPU, watchIdle would delay the next caller. So it then reads only if it must: if replies are pending, or
+// if Options.Listener is waiting for push messages.
 func (c *Conn) watchIdle() {
 	timer := time.NewTimer(c.idlePause())
 	defer timer.Stop()
@@ -36,9 +36,10 @@ func (c *Conn) watchIdle() {
 	}
 }
 
-// becomeIdleReader makes watchIdle the reader if no goroutine has begun to read since the previous call. It then
-// returns took = true. If a caller is reading right now, it returns parked = true, and watchIdle must sleep until that
-// caller has finished.
+// becomeIdleReader tries to make watchIdle the reader. It succeeds only if nobody has read since its previous call,
+// and then returns took = true.
+//
+// It returns parked = true if a caller is reading right now. watchIdle must then sleep until no caller is reading.
 func (c *Conn) becomeIdleReader(turns *int64) (took, parked bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -50,8 +51,8 @@ func (c *Conn) becomeIdleReader(turns *int64) (took, parked bool) {
 	}
 	if !unchanged || c.closeErr != nil {
 		if len(c.freeBuffers) > 0 {
-			// Drop one spare write buffer, the least recently used one. This way the buffers shrink gradually when
-			// there are fewer callers.
+			// Drop the least recently used spare write buffer. Repeated calls thus free the buffers that are no longer
+			// needed when the load falls.
 			c.freeBuffers = slices.Delete(c.freeBuffers, 0, 1)
 		}
 		return false, false
@@ -59,8 +60,8 @@ func (c *Conn) becomeIdleReader(turns *int64) (took, parked bool) {
 	c.stopContextWatch()
 	c.freeBuffers = nil
 	if c.pending.empty() && c.opts.Listener == nil && c.opts.BusyCPU.busyAt(time.Now()) {
-		// Do not read here. The next caller would have to wait until watchIdle stops, which can take a whole
-		// time slice on a busy CPU.
+		// The CPU is busy, so watchIdle must not become the reader. The next caller would depend on watchIdle for its
+		// reply, and watchIdle may have to wait a whole time slice before it runs.
 		return false, false
 	}
 	c.reading, c.idleReading = true, true
@@ -69,8 +70,8 @@ func (c *Conn) becomeIdleReader(turns *int64) (took, parked bool) {
 	return true, false
 }
 
-// readIdle is the read loop of watchIdle. It ends when callers use the connection again, because they can read their
-// own replies. See stopIdleReading for the exact condition.
+// readIdle is the read loop of watchIdle. It ends when callers use the connection again, so that they can read their
+// replies themselves. See stopIdleReading for the exact condition.
 func (c *Conn) readIdle() {
 	for {
 		before := c.prepareIdleRead()
@@ -82,7 +83,8 @@ func (c *Conn) readIdle() {
 }
 
 // prepareIdleRead sets the deadline for watchIdle's next read. It returns the number of exchanges submitted so far, or
-// -1 if an exchange is pending.
+// -1 if an exchange is pending. stopIdleReading uses this number to detect whether callers have used the connection
+// during the read.
 func (c *Conn) prepareIdleRead() (before int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -95,9 +97,12 @@ func (c *Conn) prepareIdleRead() (before int64) {
 	return c.activity.exchanges
 }
 
-// stopIdleReading makes watchIdle stop reading if the connection is in use again. This is the case if a caller is
-// waiting, or if new exchanges were submitted and answered. Callers get their replies sooner by reading for themselves,
-// because nobody has to wake them.
+// stopIdleReading ends watchIdle's turn as the reader if callers use the connection again, and reports whether it has
+// done so. A caller gets its reply sooner if it reads for itself, because nobody has to wake it.
+//
+// Either of these signs shows that callers use the connection:
+//   - A caller is waiting for a reply.
+//   - Exchanges were pending during the last read, and all of them are answered now.
 //
 // `before` is the result of prepareIdleRead.
 func (c *Conn) stopIdleReading(before int64) bool {
@@ -111,10 +116,11 @@ func (c *Conn) stopIdleReading(before int64) bool {
 	return true
 }
 
-// armTimeout applies the read timeout to the read that watchIdle is blocked in. That read began without a timeout,
-// because no reply was expected then.
+// armTimeout adds the read timeout to the running read of watchIdle. That read began without a timeout, because no
+// reply was expected. Now a caller is waiting for a reply, so the timeout is needed.
 //
-// Only the first call per read has an effect, so new exchanges cannot postpone the timeout. c.mu must be locked.
+// Only the first call during a read has an effect. Otherwise each new exchange would postpone the timeout. c.mu must
+// be locked.
 func (c *Conn) armTimeout() {
 	if c.idleReading && !c.timeoutArmed {
 		c.timeoutArmed = true

@@ -12,16 +12,18 @@ import (
 // into the request.
 const MinLent = 32 << 10
 
-// maxLargeByCaller limits the size of a request that a caller tries to write on its own goroutine. The caller does not
-// watch its context while it writes, so a larger request would delay cancellation.
+// maxLargeByCaller is the size of the largest request that a caller tries to write on its own goroutine. A background
+// goroutine writes larger requests. They take long to write, and a caller cannot notice the end of its context while
+// it is writing.
 const maxLargeByCaller = 2 << 20
 
 // A loan is a request whose large values are not copied. The application lends their memory to the connection (see
 // Exchange.Lend), and the connection writes directly from that memory.
 //
-// The application may change that memory as soon as the call returns. So the writer follows two rules:
+// The application may change that memory as soon as its call returns. So before the call returns, Conn.Reclaim locks
+// mu and takes the memory back. The writer follows two rules:
 //   - It reads the memory only while it holds mu.
-//   - It never blocks while it holds mu. A cancelled call needs mu to take the memory back, and must not be delayed.
+//   - It never blocks while it holds mu, because that would keep a cancelled call from returning.
 type loan struct {
 	valueBytes int // total size of the lent values
 	cutAt      int // number of bytes of Exchange.Request that were already added to `parts`
@@ -63,8 +65,8 @@ func (c *Conn) queueLoan(x *Exchange) {
 // Reclaim takes back the values passed to x.Lend, so that the connection no longer uses them. Call it after Wait has
 // returned.
 //
-// If a request is only partly written on an open connection, Reclaim copies the rest, because the node still expects
-// it.
+// The request may be only partly written at that time. The node then still expects the remaining bytes. So Reclaim
+// makes a copy of them for the writer, unless the connection is closed.
 func (c *Conn) Reclaim(x *Exchange) {
 	l := x.loan
 	if l == nil {
@@ -84,10 +86,10 @@ func (c *Conn) Reclaim(x *Exchange) {
 	clear(l.fewParts[:])
 }
 
-// consume passes the unwritten bytes to the callback `take`, and removes the bytes that the callback has processed.
-// The parameter `later` is the number of bytes at the end that must be left for a later call.
+// consume passes the unwritten bytes to the callback `take`, and then removes the bytes that the callback has
+// processed. The last `later` bytes of the loan are left for a later call.
 //
-// The callback processes at most `limit` bytes and returns their number. It must not block.
+// The callback must process at most `limit` bytes, and must return how many it has processed. It must not block.
 func (l *loan) consume(later int, take func(parts [][]byte, limit int) (int, error)) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -108,17 +110,18 @@ func (l *loan) consume(later int, take func(parts [][]byte, limit int) (int, err
 
 // A loanWriter is a stream that can write a loan without copying it.
 type loanWriter interface {
-	// writeLoan writes the loan, except for the number of bytes at its end that is given by `later`. If `wait` is
-	// false, it stops when the socket buffers are full.
+	// writeLoan writes the loan, but leaves its last `later` bytes unwritten. If `wait` is false, it also stops when
+	// the socket buffers are full.
 	writeLoan(l *loan, later int, wait bool) error
 }
 
 var copyBuffers = sync.Pool{New: func() any { return new([maxSlice]byte) }}
 
-// copyTo writes the loan to w, except for the number of bytes at its end that is given by `later`. The part to write
-// must not exceed maxSlice.
+// copyTo writes the loan to w, but leaves its last `later` bytes unwritten. The part to write must not exceed
+// maxSlice.
 //
-// The bytes are copied first, because w.Write may block. Blocking is not allowed while the lent memory is in use.
+// It copies the bytes to a buffer and writes from there. It must not pass the lent memory to w.Write, because a
+// blocked Write would keep Reclaim from taking that memory back.
 func (l *loan) copyTo(w io.Writer, later int) (int, error) {
 	buf := copyBuffers.Get().(*[maxSlice]byte)
 	defer copyBuffers.Put(buf)
@@ -135,14 +138,14 @@ func (l *loan) copyTo(w io.Writer, later int) (int, error) {
 	return w.Write(buf[:n])
 }
 
-// writeLarge writes as much of x as the socket accepts without blocking. This usually avoids a switch to a background
-// goroutine. It does nothing if other requests are queued before x.
+// writeLarge writes as much of x as the socket accepts without blocking. Usually this is all of x, so no background
+// goroutine is needed. writeLarge does nothing if other requests are queued before x.
 //
-// Unlike writeInBackground, it does not split the request into pieces of maxSlice bytes. For 1 MB, this saves 20% of
-// the CPU time.
+// It writes the request in one piece, whereas writeInBackground writes pieces of maxSlice bytes. For a request of 1
+// MB, this saves 20% of the CPU time.
 //
-// The request must be alone in its segment (its element of c.queued), and the goroutine that submitted it must be the
-// current writer. c.mu must be locked. It is unlocked during the write.
+// x must not share its element of c.queued with other requests. The calling goroutine must have submitted x, and must
+// be the current writer. c.mu must be locked. It is unlocked during the write.
 func (c *Conn) writeLarge(x *Exchange) (socketFull bool) {
 	w, ok := c.stream.(loanWriter)
 	if !ok || x.Size() > maxLargeByCaller || len(c.queued) > 1 {

@@ -5,8 +5,8 @@ import "time"
 // A Listener is notified of replies and push messages in order of arrival. Its methods run while the connection is
 // locked, so they must be fast and must not use the connection.
 //
-// If a connection has a Listener, Submit does not check whether the node has closed the connection, so a request can
-// get lost. Use such a connection only for requests that are safe to send twice.
+// Use a connection with a Listener only for requests that are safe to send twice. On such a connection, Submit skips
+// its check whether the node has closed the connection. So a request may be lost, and must then be sent again.
 type Listener interface {
 	// Answered receives Exchange.Tag when the first reply of an exchange is complete. It is not called if the tag is nil,
 	// or if the caller has given up.
@@ -19,8 +19,9 @@ type Listener interface {
 	Closed(cause error)
 }
 
-// listenAfter replaces idleAfter on connections with a Listener: if nobody has read for this long, watchIdle starts to
-// read. So a push message stays unread for at most twice this time.
+// listenAfter is how long a connection with a Listener must be without a reader before watchIdle starts to read. It is
+// much shorter than idleAfter, so that push messages are delivered quickly. A push message stays unread for at most
+// twice this time.
 const listenAfter = 2 * time.Millisecond
 
 // idlePause returns how long the connection must be without a reader before watchIdle starts to read.

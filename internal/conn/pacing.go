@@ -4,13 +4,15 @@ import "time"
 
 // pacing delays writes to a TLS node that cannot keep up, so that more requests share one TLS record.
 //
-// Without TLS, a busy node reads all waiting requests at once. With TLS, it reads and answers each record separately.
-// A small write therefore gets a small batch of replies. These replies wake only a few callers, so the next write is
-// small again.
+// With TLS, a node reads and answers each record separately, even if more records are waiting. So many small records
+// cost the node more than one large record. Writes also tend to stay small: a small write gets few replies, these wake
+// few callers, and those callers make the next small write. Plain TCP needs no pacing, because there a node reads all
+// waiting requests together.
 //
 // The node counts as busy if several round trips in a row took much longer than the fastest one. Each write then waits
-// for the replies to the previous write. This costs little, because the requests would otherwise wait almost as long
-// in the node's queue. With 64 callers, pacing almost doubles the calls per second.
+// until the previous write is answered, and collects more requests meanwhile. This adds little latency, because the
+// requests would otherwise wait almost as long in the node's queue. With 64 callers, pacing almost doubles the calls
+// per second.
 //
 // All fields are guarded by Conn.mu.
 type pacing struct {
@@ -28,7 +30,7 @@ type pacing struct {
 
 const (
 	slowFactor = 3 // a round trip is slow if it takes more than this multiple of the fastest one
-	slowInARow = 3 // slow round trips in a row that mark the node as busy; a single one may be due to a large value
+	slowInARow = 3 // number of slow round trips in a row after which the node counts as busy; one is not enough, because a large value can cause it
 
 	// maxPause limits the delay of a write.
 	maxPause = time.Millisecond
@@ -42,9 +44,12 @@ func newPacing(p *peeker) *pacing {
 	return &pacing{fastest: maxTimeout, resume: make(chan struct{}, 1), timer: time.NewTimer(maxTimeout)}
 }
 
-// noteWrite is called before the segment s is written at the given offset. It starts to measure a round trip, unless a
-// measurement is already running. It skips a segment from which cancelled requests were removed, because those
-// requests get no reply.
+// noteWrite starts to measure a round trip. Call it just before the segment s is written at the given offset.
+//
+// It does nothing in two cases:
+//   - Another measurement is still running.
+//   - Cancelled requests were removed from s. The request at the offset may be one of them, and then there is no reply
+//     to measure.
 func (p *pacing) noteWrite(s *segment, offset int64) {
 	if p.sampleTime.IsZero() && s.removedBytes == 0 {
 		p.sampleStart, p.sampleTime = offset, time.Now()
@@ -84,7 +89,8 @@ func (c *Conn) shouldPause() bool {
 	return front != nil && c.requestEnd(front) <= c.written && !c.opts.BusyCPU.busyAt(c.lastRead)
 }
 
-// maxRecord is the capacity of a TLS record. Collecting more requests than this gains nothing.
+// maxRecord is the capacity of a TLS record. Once this many bytes are queued, the writer stops waiting for more
+// requests, because they would need a second record anyway.
 const maxRecord = 16 << 10
 
 // pause waits until the written requests are answered, but at most for maxPause. Only writeInBackground calls it. c.mu
@@ -103,6 +109,6 @@ func (c *Conn) pause() {
 	c.mu.Lock()
 	p.waiting = false
 	if len(p.resume) > 0 {
-		<-p.resume // the replies have arrived just after the timer fired
+		<-p.resume // discard a signal that came just after the timer fired, so that it cannot end the next pause
 	}
 }

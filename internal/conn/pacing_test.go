@@ -13,8 +13,8 @@ import (
 
 var busyNode = []time.Duration{time.Millisecond, 4 * time.Millisecond, 4 * time.Millisecond, 4 * time.Millisecond}
 
-// connectPaced returns a connection with pacing, on which round trips of the given durations have already happened.
-// One further request has been sent and is not answered yet.
+// connectPaced returns a connection with pacing. The connection has already measured round trips of the given
+// durations. It has also sent one more request, which is not answered yet.
 func connectPaced(t *testing.T, roundTrips ...time.Duration) (*Conn, *conntest.Peer) {
 	c, p := connect(t, Options{})
 	c.pacing = newPacing(&peeker{tls: true})

@@ -38,8 +38,8 @@ func newPeeker(nc net.Conn) *peeker {
 	return nil
 }
 
-// HasSocket reports whether nc has a socket, or is a TLS connection over a socket. If so, a small Write does not
-// block, because the socket buffers it until the node reads.
+// HasSocket reports whether nc has a socket, or is a TLS connection over a socket. On such a connection, a small Write
+// does not block, because the socket buffers the bytes until the node reads them.
 func HasSocket(nc net.Conn) bool { return newPeeker(nc) != nil }
 
 func peekerAt(raw syscall.RawConn, tls bool) *peeker {

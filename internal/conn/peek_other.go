@@ -4,6 +4,6 @@ package conn
 
 func setNonblock(uintptr) {}
 
-// peek cannot look at a socket on this system. If the node closes an idle connection, only
-// watchIdle notices this, and it may notice a little later.
+// peek always reports that there is nothing to read, because this system offers no way to peek at a socket. So Submit
+// cannot detect that the node has closed an idle connection. watchIdle detects it a little later.
 func (p *peeker) peek(uintptr) { p.found = nothingToRead }

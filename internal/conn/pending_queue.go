@@ -13,8 +13,8 @@ type queue struct {
 	withdrawn int // number of withdrawn exchanges in all[head:]
 }
 
-// noteWithdrawn counts a withdrawn exchange. It removes all withdrawn exchanges once there are at least 1024 of
-// them and they make up at least half of the queue.
+// noteWithdrawn counts a withdrawn exchange. If the queue holds too many withdrawn exchanges, it removes them all. Too
+// many means at least 1024, and at least half of the queue.
 func (q *queue) noteWithdrawn() {
 	if q.withdrawn++; q.withdrawn < 1024 || q.withdrawn < (len(q.all)-q.head)/2 {
 		return

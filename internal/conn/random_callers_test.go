@@ -116,8 +116,8 @@ func (m *model) run() {
 		caller := &caller{m: m, name: i, r: rand.New(rand.NewPCG(m.seed, uint64(i+10)))}
 		callers.Go(func() { caller.run(modelSteps / n) })
 	}
-	// Detect hangs with a timer. Package synctest cannot detect a deadlock here, because it sees
-	// the timer of watchIdle as pending work.
+	// Detect hangs with a timer. Package synctest reports a deadlock only if no timer is running, and the timer of
+	// watchIdle keeps running.
 	hangs := time.AfterFunc(2*time.Hour, func() {
 		panic(fmt.Sprintf("SLOTMESH_SEED=%d: a caller hangs", m.seed))
 	})
@@ -188,7 +188,7 @@ func (m *model) checkPeer() {
 		}
 	}
 	slices.SortFunc(ran, func(a, b *attempt) int { return at[a.ids[0]] - at[b.ids[0]] })
-	earliest := math.MaxInt // smallest value of `ended` among the attempts that the peer executed after `a`
+	earliest := math.MaxInt // earliest time at which Submit returned for any attempt that the peer executed after `a`
 	for _, a := range slices.Backward(ran) {
 		require.Less(m.t, a.began, earliest, "%s was executed out of order", a.ids[0])
 		earliest = min(earliest, a.ended)

@@ -71,8 +71,8 @@ func (c *Conn) readOnce() {
 // growBuffer enlarges c.buf to save system calls. It is called only when a read has filled the buffer, so the buffer
 // of an idle connection stays small.
 //
-// The buffer does not grow while much of a large reply is still missing. Those bytes are read directly into the memory
-// of the reply, not into c.buf.
+// It does nothing if the next read will put a large part of a reply directly into that reply's own memory. Such a read
+// does not use c.buf, so a larger buffer would not help.
 func (c *Conn) growBuffer() {
 	if len(c.buf) < c.opts.ReadBuffer && len(c.direct) < c.opts.ReadBuffer/2 {
 		c.buf = make([]byte, min(2*len(c.buf), c.opts.ReadBuffer))
@@ -108,8 +108,10 @@ func (c *Conn) handleRead(p []byte, err error) (notify func()) {
 }
 
 // directMemory returns the memory that is reserved for the rest of a large reply. Reading directly into that memory
-// saves a copy. The result is nil if that memory is smaller than c.buf, because a read into c.buf then gets more bytes
-// at once. c.mu must be locked.
+// saves a copy.
+//
+// It returns nil if that memory is smaller than c.buf. Reading into c.buf is then better, because one read can fetch
+// more bytes. c.mu must be locked.
 func (c *Conn) directMemory() []byte {
 	x := c.pending.front()
 	if x == nil || x.abandoned || !x.replies.ownMemory {
@@ -185,10 +187,11 @@ func (c *Conn) errFor(x *Exchange) error {
 	return c.closeErr
 }
 
-// expectsReply reports whether a reply may arrive now. This is true once the oldest unanswered request has been
-// passed to Write. The caller must hold c.mu.
+// expectsReply reports whether a reply may arrive now. This is true once the oldest unanswered request has been passed
+// to Write. The caller must hold c.mu.
 //
-// An unexpected reply belongs to no request. If it were accepted, all later replies would go to the wrong callers.
+// A reply that arrives before that belongs to no request. If it were accepted, all later replies would go to the wrong
+// callers.
 func (c *Conn) expectsReply() bool {
 	x := c.pending.front()
 	return x != nil && x.end(x.received) <= c.written
@@ -202,12 +205,13 @@ func (c *Conn) dropAttributes() {
 	}
 }
 
-// hugeReply limits how many bytes are read and discarded for a reply whose caller has given up. If more bytes of that
-// reply are missing, the connection is retired: it accepts no new exchanges, and closes as soon as no caller waits.
+// hugeReply decides what happens to the rest of a reply whose caller has given up. If at most this many bytes are
+// still to come, they are read and discarded. If more are to come, reconnecting is cheaper, so the connection is
+// retired. It then accepts no new exchanges, and closes as soon as no caller waits.
 const hugeReply = 1 << 20
 
-// addPiece adds a piece of a reply to x, the first pending exchange. All pieces of one reply go to the same x: an
-// exchange can be withdrawn from the queue only before its request is written.
+// addPiece adds a piece of a reply to x, the first pending exchange. x stays first in the queue until its reply is
+// complete, even if its caller gives up. So all pieces of one reply go to the same exchange.
 func (c *Conn) addPiece(x *Exchange, piece []byte, complete bool) {
 	missing := c.scan.Missing()
 	if !x.abandoned {
@@ -254,9 +258,8 @@ func (c *Conn) passReaderRole() {
 	c.wake(next)
 }
 
-// releaseReader is called when the caller of x stops waiting. If the caller has
-// become the reader, releaseReader passes that role to another caller. c.mu
-// must be locked.
+// releaseReader is called when the caller of x stops waiting. If that caller is the reader, another waiting caller
+// takes over the reading. c.mu must be locked.
 func (c *Conn) releaseReader(x *Exchange) {
 	c.removeWaiter(x)
 	if x.isReader {

@@ -8,9 +8,11 @@ import (
 // past is an expired deadline. Setting it interrupts a read immediately.
 var past = time.Unix(1, 0)
 
-// A deadline records the read deadline that is set on the network connection. Setting a deadline costs more than a
-// short read, so an existing deadline is kept even if it is earlier than needed. If it expires too early, the reader
-// just reads again.
+// A deadline records the read deadline that is set on the network connection.
+//
+// Setting a deadline costs more than a short read. So the reader keeps the old deadline if it is earlier than the one
+// that the reader needs. This is harmless: if the old deadline interrupts a read, the reader sets a new one and reads
+// again.
 type deadline struct {
 	at      time.Time // zero: no deadline
 	expired bool      // the deadline has passed, so a new deadline must be set before the next read
@@ -31,8 +33,8 @@ func (c *Conn) setReadDeadline() {
 	c.endReadsBy(limit)
 }
 
-// endReadsBy sets the read deadline to t, unless an earlier deadline is already set and has not expired. The zero time
-// means that the caller needs no deadline. c.mu must be locked.
+// endReadsBy makes sure that reads end no later than t. The zero time means no limit. It keeps the current deadline if
+// that is early enough and has not expired. c.mu must be locked.
 func (c *Conn) endReadsBy(t time.Time) {
 	d := &c.readDeadline
 	if !d.expired && (t.IsZero() || !d.at.IsZero() && !d.at.After(t)) {
@@ -52,8 +54,8 @@ func (c *Conn) interruptRead() {
 // noteExpiredRead records that a read has reached its deadline. It returns true if the current reader set that
 // deadline itself.
 //
-// Only such a timeout can show that the node is silent. A deadline that an earlier reader or interruptRead has set may
-// have been too short. c.mu must be locked.
+// If the result is false, the timeout does not show that the node is silent. The deadline then came from an earlier
+// reader or from interruptRead, and may have ended the read too early. c.mu must be locked.
 func (c *Conn) noteExpiredRead() (conclusive bool) {
 	c.readDeadline.expired = true
 	return c.readDeadline.turn == c.readerTurns
@@ -88,9 +90,9 @@ func (c *Conn) timeoutAt() time.Time {
 	return c.awaitedSince(front, c.lastRead).Add(timeout)
 }
 
-// minAfterBlock is the minimum time that the client waits for a reply after the timeout of a command such as BLPOP has
-// passed. An idle server checks these timeouts only periodically, so it can reply 100 ms late with the default setting
-// of "hz".
+// minAfterBlock is the minimum extra time that the client allows a command such as BLPOP, beyond the command's own
+// timeout. The extra time is needed because an idle server checks these timeouts only periodically. With the default
+// setting of "hz", it can reply 100 ms late.
 const minAfterBlock = time.Second
 
 // maxRechecks is the maximum number of additional reads after the read timeout has passed.
@@ -102,8 +104,8 @@ func (c *Conn) isSilent(now time.Time) bool {
 	if c.peeker != nil && c.peeker.state() == bytesToRead {
 		return false
 	}
-	// A peek at the socket does not see bytes that TLS has buffered, and some connections have no socket. The only way
-	// to find such bytes is to read again.
+	// The peek has found nothing, but a reply may still be waiting: TLS may have buffered it, or the connection may
+	// have no socket to peek at. So let the reader try again, up to maxRechecks times.
 	c.rechecks++
 	return c.rechecks > maxRechecks || !now.After(c.readDeadline.at)
 }

@@ -16,10 +16,10 @@ type replies struct {
 	ownMemory bool   // the bytes in `partial` have memory of their own
 	chunk     []byte // free memory for the next small replies
 
-	// The next two sizes include bytes that a length header has announced but that have not arrived yet. Replies
-	// smaller than minOwnMemory are not recorded here.
+	// The next two sizes count a reply as large as its length header says, even if not all bytes have arrived yet.
+	// They ignore replies smaller than minOwnMemory.
 	largest   int // size of the largest reply
-	announced int // size of the incomplete reply; not reset by dropPartial
+	announced int // size of the incomplete reply; keeps its value after dropPartial
 
 	// An exchange with only one request stores its reply in these fields. The memory is reused when the Exchange is
 	// reused.
@@ -39,8 +39,9 @@ const (
 	// minOwnMemory is the minimum size of a reply that gets memory of its own.
 	minOwnMemory = 1 << 10
 
-	// These constants limit allocations, because a length header may announce bytes that never arrive. Sizes up to
-	// maxTrusted are allocated at once. Beyond that, a buffer is at most maxGrowth times as large as the data received.
+	// These constants keep a false length header from causing a huge allocation. If a header announces at most
+	// maxTrusted bytes, the whole buffer is allocated immediately. A larger buffer grows in steps, and is at most
+	// maxGrowth times as large as the data received so far.
 	maxTrusted = 2 << 20
 	maxGrowth  = 8
 
@@ -118,23 +119,27 @@ func (r *replies) growOwn(have, missing int) {
 	if r.ownMemory && have <= cap(r.partial) {
 		return
 	}
-	// Work backwards from the expected size. For example, the buffer for a 64 MiB reply grows from 1 to 8 to 64 MiB.
-	// So the last step copies only a small part of the reply, and the final buffer fits exactly.
+	// Choose the buffer size by dividing the expected size by maxGrowth as often as needed. For example, the buffer
+	// for a 64 MiB reply grows from 1 to 8 to 64 MiB. This way the final buffer fits exactly, and the last step copies
+	// only an eighth of the reply.
 	size := have + missing
 	for size > maxTrusted && size/maxGrowth >= have {
 		size /= maxGrowth
 	}
-	size = max(size, 2*len(r.partial)) // at least double the buffer: the header of a RESP array does not give its size in bytes
+	size = max(size, 2*len(r.partial)) // at least double the buffer, because for a RESP array the expected size may be far too low
 	r.partial = append(uncleared(size), r.partial...)
 	r.ownMemory = true
 }
 
 // uncleared is like make([]byte, 0, n), but does not fill the memory with zeros. That saves 15 % of the CPU time for a
-// reply of 1 MB. Only strings.Builder offers such memory. The builder and its string are never used again.
+// reply of 1 MB.
+//
+// It takes the memory from a strings.Builder, because nothing else offers uncleared memory. Writing to that memory is
+// safe, because the builder and its string are never used again.
 func uncleared(n int) []byte {
 	var b strings.Builder
 	b.Grow(n)
-	b.WriteByte(0) // without this byte, b.String() would be empty, and its pointer might not point to the builder's memory
+	b.WriteByte(0) // the string must not be empty, because unsafe.StringData may return any pointer for an empty string
 	return unsafe.Slice(unsafe.StringData(b.String()), n)[:0]
 }
 

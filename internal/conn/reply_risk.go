@@ -8,8 +8,8 @@ import (
 // A Risk says how likely an exchange is to get large replies. Replies on a connection arrive in order, so a large
 // reply delays all later ones.
 //
-// A delayed read command can be retried on another connection. A write command is not safe to retry, so it must not
-// be queued behind a large reply in the first place.
+// A read command that is delayed in this way can be retried on another connection. A write command cannot, because it
+// might run twice. So the client uses the Risk to avoid queuing a write behind a large reply.
 type Risk uint8
 
 const (
@@ -18,11 +18,11 @@ const (
 	HighRisk               // reads
 )
 
-// nearDeadline defines when an exchange is urgent: its deadline is at most this far away. An urgent exchange avoids
-// waiting behind a reply that may be large.
+// nearDeadline defines when an exchange is urgent: its deadline is at most this far away. An urgent exchange is not
+// queued behind a reply that may be large.
 //
-// Other exchanges keep sharing the connection, which saves system calls. They can afford to wait, because 10 s are
-// enough to receive more than 100 MB at 100 Mbit/s.
+// An exchange with more time is queued there, because sharing a connection saves system calls. It can afford the wait:
+// at 100 Mbit/s, more than 100 MB arrive in 10 s.
 const nearDeadline = 10 * time.Second
 
 // ErrRisky means that Submit has rejected an exchange whose deadline is near. The exchange would have had to wait

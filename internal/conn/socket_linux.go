@@ -13,9 +13,9 @@ import (
 // because the calls never block.
 //
 // Normal system calls cost more, because they can wake other threads:
-//   - In an idle process, a call wakes the monitor thread of the Go runtime.
-//   - If a call takes more than about 20 µs, the runtime wakes a thread to take over the processor (P). A Write over
-//     loopback takes that long.
+//   - In an idle process, a normal call wakes the monitor thread of the Go runtime.
+//   - If a normal call takes more than about 20 µs, the runtime wakes another thread to run the waiting goroutines.
+//     Even a Write over loopback takes that long.
 //
 // At most one goroutine may read at a time, and one may write. Deadlines and Close work as usual.
 type socket struct {
@@ -26,18 +26,18 @@ type socket struct {
 // A transfer is the state of the current Read or Write.
 type transfer struct {
 	raw  syscall.RawConn
-	try  func(fd uintptr) bool // the method `read` or `write`; stored here, so that a Read or Write does not allocate
+	try  func(fd uintptr) bool // the method `read` or `write`; creating this method value for each Read or Write would allocate
 	p    []byte
 	done int
 	err  error
 	_    [56]byte // padding, so that two transfers are not in the same cache line
 }
 
-// maxRaw is the maximum size of a Write with a raw system call. Raw calls must be short, because the garbage collector
-// has to wait for them.
+// maxRaw is the size of the largest Write that uses a raw system call. Raw calls must be short, because the garbage
+// collector has to wait for them.
 //
-// Other raw calls have their own limits: Options.ReadBuffer for normal reads, and maxSlice or maxLargeByCaller for
-// large values.
+// maxRaw applies only to the method Write. A normal read is limited by Options.ReadBuffer. Reads and writes of large
+// values are limited by maxSlice or maxLargeByCaller.
 const maxRaw = 64 << 10
 
 // newStream converts a *net.TCPConn to a socket. It returns any other type unchanged, because that type may be a

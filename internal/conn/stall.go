@@ -5,11 +5,13 @@ import (
 	"time"
 )
 
-// ErrStalled means that an exchange was given up so that it does not have to wait behind a late reply. The node may
-// still execute the requests, unless Unsent returns true for them.
+// ErrStalled means that the connection has given up an exchange, because the exchange would have to wait behind a late
+// reply. The node may still execute the requests, unless Unsent returns true for them.
 //
-// Usually only this connection is affected, for example because the late reply is huge, or because the node is
-// delaying a write command. Wait also returns ErrStalled when the connection is suspended: see SetSuspended.
+// The node's other connections usually still work. For example, the late reply may just be huge, or the node may be
+// delaying a write command.
+//
+// Wait also returns ErrStalled when the connection is suspended: see SetSuspended.
 var ErrStalled = errors.New("held up behind another request on the same connection")
 
 // LateAfter is how long the next reply may take before it is considered late.
@@ -26,9 +28,11 @@ func (c *Conn) lateAt() time.Time {
 	return c.awaitedSince(front, c.lastReply).Add(LateAfter)
 }
 
-// awaitedSince returns when the wait for the next reply began. This is the later of two times:
-//   - the time when `front`, the oldest pending exchange, was written
-//   - the argument lastSign, which is the time of the last read or of the last complete reply
+// awaitedSince returns the time at which the wait for the next reply began. This is the later of two times:
+//   - the time at which `front`, the oldest pending exchange, was written
+//   - lastSign, the time of the node's last sign of life
+//
+// For the read timeout, any received byte is a sign of life. For detecting a late reply, only a complete reply is.
 //
 // The caller must hold c.mu.
 func (c *Conn) awaitedSince(front *Exchange, lastSign time.Time) time.Time {
@@ -72,12 +76,13 @@ func (c *Conn) isLate(reply int64) bool {
 // MarkStalled tells callers to use other connections until a late reply has arrived. Call it after OnLate, if the node
 // answers on another connection but the reply is still missing.
 //
-//   - The exchange whose reply is late keeps waiting, because resending it would only make it slower.
+// The effect depends on the exchange:
+//   - The late exchange itself keeps waiting, because resending it would only make it slower.
 //   - All other Repeatable exchanges get ErrStalled: pending ones from Wait, and new ones from Submit.
-//   - For new exchanges that are not Repeatable, Accepts returns false only if the late exchange is Repeatable.
+//   - Write commands, which are not Repeatable, do not get ErrStalled.
 //
-// The reason for the last rule: if the late exchange is a write command, the node may be delaying all writes. Another
-// connection would not help then.
+// Accepts tells new write commands to use another connection only if the late exchange is Repeatable. If the late
+// exchange is itself a write, the node may be delaying all writes, and another connection would not help.
 func (c *Conn) MarkStalled(reply int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -145,7 +150,7 @@ func (c *Conn) SetSuspended(suspend bool) {
 		return
 	}
 	switch {
-	case !suspend && c.lateReported: // the late reply is still missing, so restore the earlier state, which may be `stalled`
+	case !suspend && c.lateReported: // a reply is still late, so return to the state before the suspension, such as `stalled`
 		c.state.Store(c.beforeSuspend)
 		return
 	case !suspend:

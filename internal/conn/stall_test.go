@@ -260,8 +260,9 @@ func waitTwice(ctx context.Context, c *Conn, x *Exchange, text string) error {
 	return c.Wait(ctx, x)
 }
 
-// A caller is told to give up with ErrStalled, but its request is written before it reacts. The caller must now keep
-// waiting. If it gave up, it could not know whether the node had executed the request.
+// The connection tells a caller to give up with ErrStalled. Before the caller reacts, its request is written. The
+// caller must then keep waiting after all, because only the reply can tell it whether the node has executed the
+// request.
 func TestCallerStaysIfItsRequestWasWrittenMeanwhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := connect(t, Options{})

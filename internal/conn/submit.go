@@ -19,7 +19,7 @@ type segment struct {
 	removedBytes int // size of the withdrawn requests
 
 	loan  *loan // if not nil, the request is written from the caller's memory (see loan), and the field `bytes` is not used
-	later int   // if the loan is split into several segments: its number of bytes in the later segments
+	later int   // number of bytes of the loan that later segments will write; 0 unless the loan was split
 }
 
 // length returns an upper bound for the number of bytes that are sent when the segment is written.
@@ -101,12 +101,12 @@ func (c *Conn) Submit(x *Exchange) error {
 	return nil
 }
 
-// unwritten reports whether all of x is still in the write queue. The writer may keep x there to collect more requests.
-// That delay is not the node's fault, so the reply does not count as late. c.mu must be locked.
+// unwritten reports whether all of x is still in the write queue. This can last a while, because the writer may wait
+// for more requests. During that time, the reply to x does not count as late. c.mu must be locked.
 func (c *Conn) unwritten(x *Exchange) bool { return x.start >= c.written }
 
-// HasWritten reports whether the last Write for x has returned. Only then may the memory of a large request be
-// reused. It is not enough that the reply has arrived, because a reply can arrive before Write returns.
+// HasWritten reports whether the last Write for x has returned. Wait for this before you reuse the memory of a large
+// request. Even a reply does not prove that the memory is free, because the reply can arrive before Write returns.
 func (c *Conn) HasWritten(x *Exchange) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

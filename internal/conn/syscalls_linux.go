@@ -7,8 +7,8 @@ import (
 	"unsafe"
 )
 
-// These system calls are hidden from Go's scheduler. MSG_DONTWAIT keeps them from blocking,
-// even if a Dialer has made the socket blocking.
+// readNow reads with a raw system call, which Go's scheduler does not see. Such a call must never block. So all calls
+// in this file use MSG_DONTWAIT, which works even if a Dialer has made the socket blocking.
 
 func readNow(fd uintptr, p []byte) (int, error) { return recvfrom(fd, p, 0) }
 

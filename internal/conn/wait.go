@@ -12,8 +12,8 @@ import (
 // After an error, x contains the replies that have arrived so far. Use Unsent to check whether an unanswered request
 // may have reached the node.
 //
-// Wait starts watching ctx only after about ContextCheckInterval, unless the deadline is near. Most waits are shorter
-// than that, and watching ctx would double their cost.
+// Wait may notice a cancellation a little late. It ignores ctx for about ContextCheckInterval, unless the deadline of
+// ctx is near. Most waits end within that time, and watching ctx would double their cost.
 func (c *Conn) Wait(ctx context.Context, x *Exchange) error {
 	var complete bool // all replies have arrived
 	switch {
@@ -125,8 +125,8 @@ func (c *Conn) nextStep(ctx context.Context, x *Exchange) nextStep {
 	return mustWait
 }
 
-// drainSignal removes the `finished` signal from x.wake, so that it cannot wake the next user of x. If the signal is
-// about to be sent, drainSignal waits for it.
+// drainSignal removes the `finished` signal from x.wake, so that it cannot wake the next user of x. The reader may
+// have decided to send the signal but not sent it yet. In that case, drainSignal waits for it.
 func (x *Exchange) drainSignal() {
 	if x.signalled {
 		<-x.wake
@@ -135,8 +135,8 @@ func (x *Exchange) drainSignal() {
 
 // leave gives up on x and returns the error for Wait.
 //
-// A nil result means that the state has changed and must be checked again. For example, all replies may have arrived,
-// or the connection may have closed.
+// It returns nil if the caller must not give up after all. For example, all replies may just have arrived, or the
+// connection may have closed. The caller must then check the state again.
 func (c *Conn) leave(ctx context.Context, x *Exchange) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -204,7 +204,7 @@ func (c *Conn) WaitFor(ctx context.Context, x *Exchange, d time.Duration) (finis
 		err = c.Wait(ctx, x)
 	}
 	if err == context.DeadlineExceeded && ctx.Err() == nil {
-		err = ErrStalled // Wait gave up because of a stall. It returned DeadlineExceeded only because d expired at the same moment.
+		err = ErrStalled // the real cause is a stall; Wait reported DeadlineExceeded only because d expired at the same moment
 	}
 	return err != errNotYet, err
 }

@@ -28,11 +28,11 @@ var waiterStates = map[string]func(t *testing.T, c *Conn, p *conntest.Peer){
 	},
 }
 
-// asReaderAndAsSleeper runs a test twice: once with the caller of x as the reader, and once with that caller asleep
-// while another one reads.
+// asReaderAndAsSleeper runs a test twice. In one run, the caller of x is the reader. In the other run, a second caller
+// is the reader, and the caller of x sleeps.
 //
-// When the test starts, the peer has already received x. The string `first` is the reply to the other caller, if any.
-// The test must send it before the reply to x.
+// When the test starts, the peer has already received x. The test must make the peer send the string `first` before
+// the reply to x. That string is the reply to the second caller, or is empty if there is no second caller.
 func asReaderAndAsSleeper(t *testing.T, play func(t *testing.T, c *Conn, p *conntest.Peer, x *Exchange, first string)) {
 	for name, before := range waiterStates {
 		t.Run(name, func(t *testing.T) {

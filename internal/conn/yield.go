@@ -5,17 +5,18 @@ import (
 	"time"
 )
 
-// A yield decides whether the writer or the reader should let other goroutines run first.
+// A yield decides whether the writer or the reader should call runtime.Gosched, to let other goroutines run first.
 //
 // Yielding gives other callers time to submit, so that one Write or Read serves more requests. With 64 callers, a GET
 // would take 2.3 times as much CPU time without yielding.
 //
-// But on a busy CPU, one yield may cost a whole time slice. So yielding is paused when it does not help:
-//   - after a slow yield during which too few exchanges were submitted
-//   - after many yields in a row during which nothing was submitted
+// But yielding has a cost, on a busy CPU up to a whole time slice. So the next yields are skipped after either of
+// these events:
+//   - A yield was slow, and too few exchanges were submitted during it.
+//   - Nothing was submitted during many yields in a row.
 //
-// Each pause skips twice as many yields as the previous pause. With a single caller, a GET would take 1.3 times as
-// much CPU time without the pauses.
+// The number of skipped yields doubles each time. With a single caller, a GET would take 1.3 times as much CPU time if
+// no yields were skipped.
 type yield struct {
 	skip      int // number of yields that will be skipped
 	penalty   int
@@ -28,7 +29,7 @@ const (
 	yields       = 2 // number of calls of runtime.Gosched in one yield
 	shortYield   = 100 * time.Microsecond
 	longYield    = time.Millisecond
-	perExchange  = 20 * time.Microsecond // a yield may take this long for each exchange that is submitted during it
+	perExchange  = 20 * time.Microsecond // a long yield is still worthwhile if it takes at most this long per exchange submitted during it
 	maxFruitless = 64
 	minPenalty   = 8
 	maxPenalty   = 4096
@@ -64,8 +65,8 @@ func (y *yield) learn(gained int64, took time.Duration) {
 // yield.
 func (c *Conn) letOthersSubmit(y *yield) (took time.Duration) {
 	before := c.activity
-	// Count the replies since the previous yield, not only those that arrive during this yield. Their callers may
-	// still be decoding them now.
+	// Callers may use the time of this yield to decode replies that arrived before it. So count all replies since the
+	// previous yield as work that is done during this yield.
 	before.replies, y.replies = y.replies, before.replies
 	if !y.due() {
 		return 0

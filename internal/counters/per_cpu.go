@@ -38,12 +38,11 @@ func (p *PerCPU) Current() *Set {
 	return c
 }
 
-// OfGoroutine picks a Set by the stack address of the calling goroutine. This is cheaper than p.Current, but two CPUs
-// are more likely to get the same Set.
+// OfGoroutine picks a Set by the stack address of the calling goroutine. This is cheaper than p.Current. The drawback
+// is that two CPUs are more likely to get the same Set, and then compete for its cache line.
 //
-// Hits of the client-side cache are counted with OfGoroutine, because p.Current would take 5 % of the time of a hit.
-// Commands are counted with p.Current. For them, OfGoroutine would save no measurable time (see
-// BenchmarkChoiceOfCounters), and it would make many CPUs share cache lines.
+// Use OfGoroutine to count hits of the client-side cache. A hit is so fast that p.Current would take 5 % of its time.
+// Use p.Current to count commands, because there the saving is too small to measure: see BenchmarkChoiceOfCounters.
 func (p *PerCPU) OfGoroutine() *Set {
 	var onStack byte
 	const minStack = 2 << 10
@@ -58,11 +57,11 @@ func (p *PerCPU) sum(counter func(*Set) int64) (n int64) {
 	return n
 }
 
-// Running returns the number of running calls. The result may include calls that have just ended, but it is never too
-// low. So if no new calls can begin, 0 proves that all calls have ended.
+// Running returns the number of running calls. The result may be too high, because it may include calls that have just
+// ended. It is never too low. So once the client accepts no new calls, a result of 0 proves that all calls have ended.
 func (p *PerCPU) Running() int64 {
-	// Sum the ended calls before the started calls. In the opposite order, a call that ran between the two sums would
-	// be counted only as ended, and the result would be too low.
+	// Count the ended calls first, and the started calls second. In the opposite order, a call could start and end
+	// between the two counts. It would be counted as ended but not as started, and the result would be too low.
 	ended := p.sum(func(c *Set) int64 { return c.Ended.Load() })
 	return p.sum(func(c *Set) int64 { return c.Fast.Load() + c.Calls.Load() }) - ended
 }

@@ -27,8 +27,9 @@ func TestTotalsIncludeAllCPUsAndBothPaths(t *testing.T) {
 	require.Equal(t, []int64{100, 300, 400, 500, 600}, []int64{p.Running(), p.Exchanges(), p.Commands(), p.Hits(), p.Misses()})
 }
 
-// BenchmarkChoiceOfCounters compares the two ways to choose a Set. A caller that hits the cache stays on its CPU. A caller
-// that sends commands yields its CPU after each of them.
+// BenchmarkChoiceOfCounters compares the two ways to choose a Set, Current and OfGoroutine. It simulates two kinds of
+// callers. Without runtime.Gosched, a caller stays on its CPU, as it does on cache hits. With runtime.Gosched, it
+// gives up its CPU in each call, as it does when it waits for a reply.
 func BenchmarkChoiceOfCounters(b *testing.B) {
 	p := new(PerCPU)
 	for _, yields := range []bool{false, true} {

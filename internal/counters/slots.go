@@ -6,8 +6,8 @@ import (
 	"github.com/slotmesh/slotmesh/hashtag"
 )
 
-// Slots counts the commands for each slot. The counts are a sample: package routing measures only one in 16 exchanges
-// with a node.
+// Slots counts the commands for each slot. The counts are a sample: package routing counts the commands of only one
+// exchange in 16.
 type Slots [hashtag.Slots]atomic.Uint32
 
 // SlotLoad is the number of commands for one slot.

@@ -24,7 +24,7 @@ func (d *Decoder) Reply(cmd redis.Cmder, raw []byte, keep bool) error {
 			cmd.SetErr(nil)
 			return nil
 		}
-		if text, size := resp.ReadBulk(raw, keep); size > 0 { // SET with the option GET returns the old value; see resp.CopyText
+		if text, size := resp.ReadBulk(raw, keep); size > 0 { // SET with the option GET replies with the old value instead of OK
 			cmd.SetVal(text)
 			cmd.SetErr(nil)
 			return nil

@@ -1,6 +1,8 @@
-// Package decode decodes replies in the wire format into go-redis's commands. For speed, it decodes the most common
-// types itself. It passes all other types to go-redis, including the types of later versions. So every command gets the
-// same value as with go-redis.
+// Package decode decodes RESP replies, and stores the results in go-redis commands. Every command gets the same value
+// as it would with go-redis.
+//
+// For speed, the package decodes the most common types of commands itself. It lets go-redis decode all other types,
+// including any that future versions of go-redis add.
 package decode
 
 import (
@@ -27,8 +29,9 @@ type reader struct {
 	conn   *memoryConn
 }
 
-// newReader returns a reader that has completed the go-redis handshake. The simulated connection rejects HELLO, so that
-// go-redis skips the remaining steps. go-redis then assumes RESP2, but can still decode RESP3 types.
+// newReader returns a reader that has completed the go-redis handshake. To keep the handshake short, the simulated
+// connection rejects HELLO. go-redis then believes that the server speaks only RESP2. This does no harm, because
+// go-redis still decodes RESP3 types.
 func newReader() *reader {
 	conn := &memoryConn{}
 	client := redis.NewClient(&redis.Options{
@@ -107,8 +110,8 @@ type memoryConn struct {
 
 // give sets the bytes that Read returns next.
 //
-// If the reply may contain an error inside an array, Read returns one line at a time. go-redis may stop parsing at
-// such an error, and would log a warning if its buffer still held unread bytes.
+// go-redis may stop parsing at an error inside an array. It then logs a warning if its buffer still holds unread
+// bytes. To prevent the warning, Read returns such a reply one line at a time.
 func (c *memoryConn) give(raw []byte) {
 	c.in.Reset(raw)
 	c.lines = bytes.Contains(raw, []byte("\r\n-"))

@@ -153,8 +153,8 @@ func TestUnreadableReplyDoesNotDisturbTheNext(t *testing.T) {
 	}
 }
 
-// go-redis sometimes stops in the middle of a reply. For example, a script returns a list that contains an error,
-// but the command's type allows no errors in lists. The unread part must not reach the next command.
+// go-redis sometimes stops in the middle of a reply. For example, it stops at an error inside a list if the command's
+// type cannot hold such an error. A script can return such a list. The unread part must not reach the next command.
 func TestHalfReadReplyDoesNotDisturbTheNext(t *testing.T) {
 	const raw = "*2\r\n-ERR inside\r\n$1\r\nb\r\n"
 	for range 4 {
@@ -187,8 +187,8 @@ func TestDecodedValueDoesNotShareMemory(t *testing.T) {
 	require.Equal(t, "hello", a.Val())
 }
 
-// go-redis must not close a reader's connection for being idle. After reconnecting, it would mistake the next reply
-// for part of the new handshake.
+// go-redis must not close the in-memory connection because it is idle. If it did, it would reconnect and start a new
+// handshake. It would then mistake the next reply for the reply to that handshake.
 func TestReaderStaysOpenWhileIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newReader()

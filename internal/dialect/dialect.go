@@ -15,7 +15,7 @@ type Dialect struct {
 	// key's slot has no owner. True means CROSSSLOT, and false means CLUSTERDOWN.
 	CrossSlotFirst bool
 
-	// AskOnlyAtExec applies to a command in a transaction. Suppose the command's key is missing from a migrating slot:
+	// AskOnlyAtExec says when a transaction is redirected if one of its keys is missing from a migrating slot:
 	//   - If the flag is true, the node queues the command, and EXEC returns ASK or TRYAGAIN.
 	//   - If it is false, the command itself gets ASK or TRYAGAIN, and EXEC returns EXECABORT.
 	AskOnlyAtExec bool

@@ -8,14 +8,15 @@ func Imitated() []Version {
 	}
 }
 
-// A Feature is a behaviour that Redis 7.0 does not have. Its elements are the first versions of Redis and of Valkey
-// that are known to behave this way. Package difftest checks these versions against real servers.
+// A Feature is a behaviour that Redis 7.0 does not have. The slice lists the first version of Redis and the first
+// version of Valkey that are known to have the behaviour. Package difftest checks these versions against real servers.
 type Feature []Version
 
 // Has reports whether a version has a feature.
 func (v Version) Has(f Feature) bool { return v.AtLeast(f...) }
 
-// Valkey began as a copy of Redis 7.2, so it has all features of that version.
+// These variables name the versions in which features first appear. since72 includes Valkey too, because Valkey began
+// as a copy of Redis 7.2.
 var (
 	since72      = Feature{Redis(7, 2), Valkey(8, 1)}
 	since74      = Feature{Redis(7, 4), Valkey(8, 1)}
@@ -47,8 +48,8 @@ var (
 	// With ActiveConsumers, XREADGROUP creates its consumer even if it finds no entries. Also, XINFO reports the
 	// consumer's last successful read.
 	ActiveConsumers = since72
-	// With RetriedReads, an XREADGROUP that wakes up after blocking returns the same errors as a non-blocking call.
-	// Also, scripts may use the BLOCK option.
+	// With RetriedReads, an XREADGROUP that has blocked is run again when it wakes up. So it returns the same errors
+	// as a call that does not block. Also, scripts may use the BLOCK option.
 	RetriedReads     = since72
 	EarlyBitChecks   = since74              // BITCOUNT and BITPOS check their arguments before the key
 	TrimmedLag       = Feature{Redis(7, 2)} // the lag of a group does not count trimmed entries

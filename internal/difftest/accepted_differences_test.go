@@ -10,8 +10,8 @@ import (
 type acceptedDifference struct {
 	name string
 
-	// match reports whether two replies to c differ in this accepted way. Both are normalized, and formatted with
-	// value.String.
+	// match reports whether `a` and `b`, the two replies to c, differ in this accepted way. It receives the replies
+	// after they were normalized and formatted with value.String.
 	match func(c command, a, b string) bool
 
 	reason string

@@ -17,8 +17,9 @@ type unblock struct {
 func (w unblock) run(d *comparer) error {
 	sleeper, waker := connID{w.node, cleanConn}, connID{w.node, secondConn}
 	replies, err := d.exchange(waker, w.prepare...)
-	// The last command in w.prepare is a DEL. If it did not return an integer, the node does not accept writes for the
-	// key. The blocking command would then not wait, so skip the step.
+	// Skip the step if the node does not accept writes for the key, because the blocking command would then fail
+	// instead of waiting. The DEL at the end of w.prepare shows this: it returns an integer only if the node accepts
+	// writes.
 	if err != nil || class(replies[len(replies)-1]) != "integer" {
 		return err
 	}
@@ -32,8 +33,8 @@ func (w unblock) run(d *comparer) error {
 	return err
 }
 
-// unblock returns a random unblock step. No client waits until its timeout, unless a node has
-// a bug.
+// The method `unblock` returns a random step in which one client unblocks another. The awaited data is always sent, so
+// the blocking command times out only if a node has a bug.
 func (g *generator) unblock(node int) step {
 	g.at.node = node
 	from, to := g.key("l"), g.key("l")
@@ -50,8 +51,8 @@ func (g *generator) unblock(node int) step {
 	case strings.HasPrefix(block, "X"):
 		push = "XADD " + from + " 1-1 f v"
 	}
-	// SETSLOT STABLE ends any migration of the slot. During a migration, the reply would depend on which of the two
-	// keys is created first.
+	// SETSLOT STABLE ends any migration of the slot. During a migration, the reply would depend on timing: it matters
+	// which of the keys `from` and `to` is created first.
 	prepare := []command{setSlot(hashtag.Slot(from), "STABLE", -1), newCommand(exact, "DEL "+from+" "+to)}
 	return unblock{node, prepare, newCommand(exact, block), newCommand(exact, push)}
 }
@@ -67,7 +68,8 @@ func (e moveWhileBlocked) run(d *comparer) error {
 	if err != nil {
 		return err
 	}
-	// DEL returns an integer only if the node serves the slot. On any other node, the blocking command would not wait.
+	// Continue only if the node serves the slot, because otherwise the blocking command would fail instead of waiting.
+	// An integer reply to DEL shows that the node serves the slot.
 	if class(replies[1]) == "integer" {
 		if err := e.moveSlot(d); err != nil {
 			return err
@@ -81,8 +83,8 @@ func (e moveWhileBlocked) run(d *comparer) error {
 	return nil
 }
 
-// moveSlot assigns the slot to its new owner while a client is blocked. The client gets the same reply even if its
-// blocking command arrives after the move.
+// moveSlot assigns the slot to its new owner while a client is blocked. It need not wait until the client is really
+// blocked. If the blocking command arrives after the move, the client gets the same reply.
 func (e moveWhileBlocked) moveSlot(d *comparer) error {
 	sleeper, at := connID{e.from, cleanConn}, connID{e.from, secondConn}
 	block := newCommand(exact, "BLPOP "+keysOf(e.slot)[0]+" 5")

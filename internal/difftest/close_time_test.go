@@ -46,7 +46,8 @@ var workloads = map[string]workload{
 	"ZUNIONSTORE":              {largeSet, "ZUNIONSTORE {k}z 5 k k k k k\n", 1},
 }
 
-// Virtual time stands still while a command computes, so this test needs the real clock.
+// This test uses the real clock. It cannot use synctest, because virtual time does not advance while a command keeps
+// the CPU busy.
 func TestCloseTakesLessThanASecond(t *testing.T) {
 	if os.Getenv("SLOTMESH_SOAK") != "1" {
 		t.Skip("measures real time; run it with SLOTMESH_SOAK=1 on an idle machine")

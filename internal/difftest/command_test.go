@@ -7,9 +7,9 @@ import (
 	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
-// command is a command that is sent to both sides. The field `mode` determines how the replies
-// are compared. The arguments may contain placeholders such as <id1>, which each side replaces
-// with its own values.
+// command is a command that is sent to both sides, that is, to both of the compared clusters. The field `mode`
+// determines how the replies are compared. The arguments may contain placeholders such as <id1>, which each side
+// replaces with its own values.
 type command struct {
 	args   []string
 	mode   matchMode

@@ -140,10 +140,11 @@ func (d *comparer) compare(at connID, c command, rawA, rawB []byte) error {
 	return d.differs(at, c, rawA, rawB)
 }
 
-// track remembers the match mode of each command in the connection's open transaction.
+// track remembers the match mode of each command in the connection's open transaction. The modes are needed to compare
+// the elements of the reply to EXEC.
 //
-// It assumes that EXEC and DISCARD always end the transaction. This is wrong if they have extra arguments, but
-// harmless, because the transaction then fails anyway.
+// An EXEC or DISCARD with extra arguments may leave the transaction open, but track forgets the modes anyway. This is
+// harmless, because such a transaction will fail and return no elements.
 func (d *comparer) track(at connID, c command, raw []byte) {
 	switch {
 	case string(raw) == "+QUEUED\r\n":

@@ -20,8 +20,8 @@ import (
 
 var commandsFlag = flag.Int("commands", 0, "number of random data commands, and of random server commands; the soak runs 1,000,000")
 
-// commandCount returns the number of commands that a random test sends. `short` is the default, which the flag
-// -commands and SLOTMESH_SOAK override.
+// commandCount returns the number of commands that a random test sends. By default, this is the parameter `short`. The
+// flag -commands and the environment variable SLOTMESH_SOAK override it.
 func commandCount(short int) int {
 	if os.Getenv("SLOTMESH_SOAK") == "1" {
 		return max(*commandsFlag, 1_000_000)
@@ -86,7 +86,8 @@ type observation struct {
 	events []string
 }
 
-// run sends commands in one write. It publishes a marker after each command, to show where its events end.
+// run sends commands in one write. After each command, it publishes a marker message. The markers show which keyspace
+// events belong to which command.
 func (s dataSide) run(commands []command) []observation {
 	var requests []byte
 	marked, inMulti := make([]bool, len(commands)), false
@@ -96,7 +97,7 @@ func (s dataSide) run(commands []command) []observation {
 			requests = append(requests, "PUBLISH __key end\r\n"...)
 		}
 	}
-	require.NoError(s.t, s.events.send(nil)) // renews the deadline
+	require.NoError(s.t, s.events.send(nil)) // sends nothing, but renews the connection's deadline
 	require.NoError(s.t, s.commands.send(requests))
 	seen := make([]observation, len(commands))
 	for i := range seen {
@@ -118,9 +119,11 @@ func (s dataSide) next(c *conn) value {
 	return parse(raw)
 }
 
-// dataRound returns one round of random commands. The round first empties the node, and finally asks for a checksum of
-// the data. Most commands come from templates that are close together in the list, so that they often change the same
-// values.
+// dataRound returns one round of random commands. The round starts by emptying the node, and ends by asking for a
+// checksum of the data.
+//
+// Most commands of a round come from a short range of the template list. Neighbouring templates tend to use the same
+// values, so the commands often affect each other.
 func (g *generator) dataRound(all []dataTemplate) []command {
 	const length, neighbours = 250, 22
 	commands := g.fill(template{mode: kindOnly, text: "CONFIG SET stream-node-max-entries 3|100 " +
@@ -153,8 +156,8 @@ func TestDataCommandsReplyLikeRedis(t *testing.T) {
 	for sent := 0; sent < total; {
 		commands := g.dataRound(all)
 		sent += len(commands)
-		// Configure the replica like the master, so that both use the same encodings. The encoding matters for a score
-		// of -0, which may lose its sign.
+		// Send the round's CONFIG SET to the replica too, so that it stores values in the same encodings as the
+		// master. Otherwise their data could differ, because some encodings store a score of -0 as 0.
 		replica.do(commands[0].String())
 		if name, text := accepted.firstDifference(commands, real.run(commands), embedded.run(commands)); text != "" && !reported[name] {
 			reported[name] = true

@@ -11,8 +11,9 @@ import (
 
 var stepsFlag = flag.Int("steps", 8000, "steps of each random run")
 
-// compareRandomSteps runs random steps on two deployments. It fails the test if their replies
-// differ, or if certain kinds of replies never occurred. The same seed gives the same steps.
+// compareRandomSteps runs random steps on two deployments, and fails the test if their replies differ. It also fails
+// the test if the steps have not produced certain kinds of replies, because the run would then prove too little. The
+// same seed gives the same steps.
 func compareRandomSteps(t testing.TB, a, b deployment, steps int, seed uint64) {
 	t.Helper()
 	d, err := newComparer(a, b)

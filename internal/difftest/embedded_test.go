@@ -65,11 +65,11 @@ func withoutOmitted(s step) step {
 
 var mayBlock = []string{"WAIT", "BLPOP", "BRPOP", "BLMOVE", "BRPOPLPUSH", "BLMPOP", "BZPOPMIN", "BZPOPMAX", "BZMPOP"}
 
-// afterBlockingCommand returns a filter that is true for each CLUSTER command that follows a blocking command in the
-// same pipeline. Call the filter for each command of the pipeline, in order.
+// afterBlockingCommand returns a filter that finds the CLUSTER commands that follow a blocking command in the same
+// pipeline. Call the filter for each command of the pipeline, in order.
 //
-// After such a sequence, a real server does not update its cluster state until some client sends another command. This
-// makes later replies unpredictable.
+// The test omits these commands, because they make later replies unpredictable. After such a command, a real server
+// does not update its cluster state until some client sends another command.
 func afterBlockingCommand() func(command) bool {
 	blocked := false
 	return func(c command) bool {

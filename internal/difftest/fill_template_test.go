@@ -147,8 +147,8 @@ func (g *generator) text(name string) string {
 
 // date returns a Unix time in seconds, decades in the future.
 //
-// Any two results are at least an hour apart, so that keys expire in the same order on both sides. The gap is needed
-// because MIGRATE sends a relative TTL, which shifts the expiry time slightly.
+// Any two results are at least an hour apart. MIGRATE shifts a key's expiry time slightly, because it sends a relative
+// TTL. With a smaller gap, this shift could put the expiry times in a different order on the two sides.
 func (g *generator) date() int {
 	const year2100 = 4102444800
 	g.dates++

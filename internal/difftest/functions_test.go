@@ -55,7 +55,8 @@ func TestFunctionsReplyLikeRedis(t *testing.T) {
 	})
 }
 
-// The payloads differ, because only Redis compresses them.
+// The test restores the FUNCTION DUMP payloads instead of comparing them. They differ, because Redis compresses them
+// and the embedded node does not.
 func TestEachSideRestoresTheFunctionsOfTheOther(t *testing.T) {
 	p := dialPair(t, startReset(t), "2")
 	defer p.same("FUNCTION", "FLUSH")

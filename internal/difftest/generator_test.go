@@ -21,8 +21,8 @@ var (
 // key.
 var keyNames = []string{"s0", "s1", "l0", "l1", "h0", "h1", "t0", "t1", "z0", "z1", "x0", "x1", "p0", "p1"}
 
-// generator creates random steps. It records the intended state of the cluster. The actual state
-// may differ, because random commands change it too.
+// generator creates random steps. It tracks the state that its planned steps should produce, such as the owner of each
+// slot. The cluster's actual state may differ, because random commands change it too.
 type generator struct {
 	src source
 

@@ -86,8 +86,8 @@ const showValues = `local function show(...) local out='' for i=1,select('#',...
 	`elseif type(v)=='number' then out=out..v..string.format('(%.17g) ',v) ` +
 	`else out=out..type(v)..':'..tostring(v)..' ' end end return out end `
 
-// sameValues compares the values of a Lua expression on both nodes. It first stops Lua's garbage collector, to make the
-// order of table keys predictable. If a key is deleted and set again, its position depends on when the collector ran.
+// sameValues compares the values of a Lua expression on both nodes. It first stops Lua's garbage collector, because
+// the collector can change the order of a table's keys. This happens if a key is deleted and then set again.
 func (p nodePair) sameValues(expression string) {
 	p.t.Helper()
 	p.sameScript(showValues + "collectgarbage('stop') return show(" + expression + ")")

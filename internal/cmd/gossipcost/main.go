@@ -1,8 +1,10 @@
-// Gossipcost simulates the cluster bus for clusters of several sizes, and prints what it costs as a Markdown table.
+// Gossipcost simulates the cluster bus for clusters of several sizes, and prints the cost of the gossip as a Markdown
+// table.
 //
 //	go run ./internal/cmd/gossipcost -nodes 10,100 -timeouts 5,15 -svg gossip.svg
 //
-// With -table, it draws the picture for the table in a Markdown file, and simulates nothing.
+// With the flag -table, it runs no simulation. It reads an existing table from a Markdown file, and draws the picture
+// from that table.
 package main
 
 import (

@@ -95,8 +95,9 @@ func serve(ctx context.Context, cfg refnode.Config, logger *log.Logger) error {
 	return nil
 }
 
-// lockView takes a file lock, so that two processes cannot use the same nodes.conf, and thus the same node ID. It
-// locks a separate file, because nodes.conf is replaced on each change.
+// lockView takes a file lock, so that two processes cannot use the same nodes.conf. They would otherwise have the same
+// node ID. The lock is on a separate file, because each change replaces nodes.conf with a new file, which would not be
+// locked.
 func lockView(path string) (io.Closer, error) {
 	file, err := os.Create(path + ".lock")
 	if err != nil {

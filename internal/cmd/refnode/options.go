@@ -93,7 +93,8 @@ func splitLine(line string) (words []string) {
 	return words
 }
 
-// path returns the file that an option names. A relative path begins in the directory of the node.
+// path returns the path of the file that the given option names. A relative path is resolved against the node's
+// directory.
 func (o options) path(name string) string {
 	if filepath.IsAbs(o.own[name]) {
 		return o.own[name]
@@ -126,8 +127,8 @@ func (o options) nodeConfig() (cfg refnode.Config, err error) {
 	return cfg, err
 }
 
-// host returns the first address in the option "bind". Any further address must be marked as optional with a leading
-// "-", and is ignored.
+// host returns the first address in the option "bind". The node listens only there. Further addresses are allowed only
+// if a leading "-" marks them as optional.
 func (o options) host() (string, error) {
 	hosts := strings.Fields(o.own["bind"])
 	if len(hosts) == 0 || slices.ContainsFunc(hosts[1:], func(host string) bool { return host[0] != '-' }) {
