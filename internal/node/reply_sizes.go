@@ -1,6 +1,9 @@
 package node
 
-import "sync/atomic"
+import (
+	"sync"
+	"sync/atomic"
+)
 
 // A Size is the size class of a reply.
 type Size uint8
@@ -36,23 +39,31 @@ func SizeOf(n int) Size {
 // ReplySizes remembers the requests whose last reply was Large or Huge. It identifies a request by its slot and
 // hash.
 //
-// The entries are kept in a table that is allocated when the first large reply arrives. The table has a fixed size,
-// so a new entry may replace an older one.
+// The entries are kept in a table that is allocated when the first large reply arrives. The table grows up to maxSets.
+// After that, a new entry may replace an older one.
 //
 // The zero value is ready for use. ReplySizes is safe for concurrent use.
-type ReplySizes struct{ table atomic.Pointer[sizeTable] }
-
-type sizeTable struct {
-	slots [16384 / 32]atomic.Uint32 // one bit for each slot that has had a large reply
-	sets  [4096]sizeSet             // the low bits of a request's hash select the set
+type ReplySizes struct {
+	table atomic.Pointer[sizeTable]
+	mu    sync.Mutex // held while the table is changed or replaced; readers take no lock
 }
 
+type sizeTable struct {
+	slots *[16384 / 32]atomic.Uint32 // one bit for each slot that has had a large reply
+	sets  []sizeSet                  // the length is a power of two
+}
+
+// A table takes between 1 KiB and 64 KiB.
+const minSets, maxSets = 64, 4096
+
 // A sizeSet is one bucket of a sizeTable. Each entry has two parts:
-//   - upper 30 bits: the top of the request's hash
+//   - upper 30 bits: the fingerprint of the request, which also selects the set
 //   - lower 2 bits (sizeMask): the Size of the reply, or Small if the entry is unused
 type sizeSet [4]atomic.Uint32
 
 const sizeMask = 3
+
+func fingerprint(hash uint64) uint32 { return uint32(hash>>32) &^ sizeMask }
 
 // Any reports whether any reply was large so far.
 func (r *ReplySizes) Any() bool { return r.table.Load() != nil }
@@ -70,7 +81,7 @@ func (r *ReplySizes) Last(hash uint64) Size {
 	if t == nil {
 		return Small
 	}
-	_, size := t.find(hash)
+	_, size := t.find(fingerprint(hash))
 	return size
 }
 
@@ -79,32 +90,54 @@ func (r *ReplySizes) Note(slot uint16, hash uint64, size Size) {
 	if r.Last(hash) == size {
 		return
 	}
-	if !r.Any() {
-		r.table.CompareAndSwap(nil, new(sizeTable))
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	t, id := r.table.Load(), fingerprint(hash)
+	if t == nil {
+		t = &sizeTable{slots: new([16384 / 32]atomic.Uint32), sets: make([]sizeSet, minSets)}
 	}
-	t := r.table.Load()
-	entry, _ := t.find(hash)
-	entry.Store(uint32(hash>>32)&^sizeMask | uint32(size))
+	entry, _ := t.find(id)
+	for entry == nil && len(t.sets) < maxSets {
+		t = t.doubled()
+		entry, _ = t.find(id)
+	}
+	if entry == nil {
+		entry = &t.setOf(id)[hash%uint64(len(sizeSet{}))]
+	}
+	entry.Store(id | uint32(size))
 	t.slots[slot/32].Or(1 << (slot % 32))
+	r.table.Store(t)
 }
 
-// find looks up the request with the given hash. It returns the request's table entry, and the reply size in that
-// entry.
-//
-// If the request is not in the table, the size is Small, and the entry is the place where the caller may insert the
-// request.
-func (t *sizeTable) find(hash uint64) (entry *atomic.Uint32, size Size) {
-	set, high := &t.sets[hash%uint64(len(t.sets))], uint32(hash>>32)
-	entry = &set[high%uint32(len(set))]
+func (t *sizeTable) setOf(id uint32) *sizeSet { return &t.sets[int(id>>2)&(len(t.sets)-1)] }
+
+// find returns the entry with the fingerprint id, and the size in it. If there is no such entry, find returns Small
+// and an unused entry of the same set. That entry is nil if the set is full.
+func (t *sizeTable) find(id uint32) (entry *atomic.Uint32, size Size) {
+	set := t.setOf(id)
 	for i := range set {
 		switch v := set[i].Load(); {
 		case Size(v&sizeMask) == Small:
 			entry = &set[i]
-		case v&^sizeMask == high&^sizeMask:
+		case v&^sizeMask == id:
 			return &set[i], Size(v & sizeMask)
 		}
 	}
 	return entry, Small
+}
+
+// doubled returns a copy of t with twice as many sets. All entries fit, because each old set is split into two.
+func (t *sizeTable) doubled() *sizeTable {
+	larger := &sizeTable{slots: t.slots, sets: make([]sizeSet, 2*len(t.sets))}
+	for i := range t.sets {
+		for j := range t.sets[i] {
+			if v := t.sets[i][j].Load(); Size(v&sizeMask) != Small {
+				entry, _ := larger.find(v &^ sizeMask)
+				entry.Store(v)
+			}
+		}
+	}
+	return larger
 }
 
 // NoteReply records the size of a reply in p.Sizes. A Huge reply also disables p.SmallReads for a while.
