@@ -39,15 +39,16 @@ func (c *Conn) watchIdle() {
 // becomeIdleReader tries to make watchIdle the reader. It succeeds only if nobody has read since its previous call,
 // and then returns took = true.
 //
-// It returns parked = true if a caller is reading right now. watchIdle must then sleep until no caller is reading.
+// It returns parked = true if one caller has been reading all the time since the previous call. watchIdle must then
+// sleep until no caller is reading. For short reads it keeps using its timer, because waking it costs more.
 func (c *Conn) becomeIdleReader(turns *int64) (took, parked bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	unchanged := c.readerTurns == *turns
 	*turns = c.readerTurns
 	if c.reading {
-		c.idleParked = true
-		return false, true
+		c.idleParked = unchanged
+		return false, c.idleParked
 	}
 	if !unchanged || c.closeErr != nil {
 		if len(c.freeBuffers) > 0 {

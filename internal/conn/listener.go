@@ -24,10 +24,13 @@ type Listener interface {
 // twice this time.
 const listenAfter = 2 * time.Millisecond
 
-// idlePause returns how long the connection must be without a reader before watchIdle starts to read.
+// idlePause returns the time until watchIdle next checks whether the connection has a reader.
+//
+// With a Listener, the checks are frequent. So they happen at multiples of listenAfter on the clock: then one wakeup
+// of the process serves all its connections.
 func (c *Conn) idlePause() time.Duration {
 	if c.opts.Listener != nil {
-		return listenAfter
+		return listenAfter - time.Duration(time.Now().UnixNano())%listenAfter
 	}
 	return idleAfter
 }
