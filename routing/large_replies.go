@@ -103,7 +103,7 @@ func (e *exchange) noteSizes() {
 		if !complete && size == node.Small {
 			return
 		}
-		if complete && e.wire.Reply(n)[0] == '-' {
+		if complete && isErrorReply(e.wire.Reply(n)) {
 			continue // an error says nothing about the size of the value
 		}
 		slot, cmd := identify(e.round, i)

@@ -126,7 +126,7 @@ func (c *Conn) directMemory() []byte {
 
 // ErrProtocol means that the node has sent something that is not a valid reply, or a reply
 // that answers no request.
-var ErrProtocol = errors.New("no reply")
+var ErrProtocol = errors.New("invalid reply")
 
 var errUnrequested = fmt.Errorf("%w: nobody asked for it", ErrProtocol)
 
