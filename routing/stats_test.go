@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/slotmesh/slotmesh/internal/counters"
 	"github.com/slotmesh/slotmesh/internal/node"
 	"github.com/slotmesh/slotmesh/internal/testseed"
 )
@@ -53,4 +54,10 @@ func TestHistogramSinceHasOnlyLaterMeasurements(t *testing.T) {
 	require.EqualValues(t, 2, late.Count())
 	require.GreaterOrEqual(t, late.Quantile(0), time.Second)
 	require.Zero(t, before.Since((Histogram{l.Counts()})).Count())
+}
+
+func TestCommandsWithoutKeysAreNotCountedForASlot(t *testing.T) {
+	var stats statistics
+	stats.countSlots(&exchange{round: &opRound{{Cmd: get("k"), Slot: 7}, {Cmd: newCmd("ping"), Slot: AnySlot}}, items: []int{0, 1}})
+	require.Equal(t, []counters.SlotLoad{{Slot: 7, Samples: 1, Share: 1}}, stats.slots.Hottest())
 }

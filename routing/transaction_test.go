@@ -1,10 +1,14 @@
 package routing
 
 import (
+	"cmp"
+	"errors"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/internal/decode"
 )
 
 func TestTransactionIsOneWriteAndEachCommandGetsItsReply(t *testing.T) {
@@ -118,6 +122,8 @@ func TestErrorInsideExecIsTheReplyToItsCommand(t *testing.T) {
 			require.NoError(t, a.Err())
 			require.EqualValues(t, 5, a.Val())
 			require.EqualError(t, b.Err(), text)
+			ofGoRedis := new(decode.Decoder).Reply(newCmd("x"), []byte(errorReply(text)), false)
+			require.IsType(t, ofGoRedis, cmp.Or(errors.Unwrap(b.Err()), b.Err()))
 			require.Len(t, cluster.nodes[1].requests(), 4)
 			require.Empty(t, cluster.nodes[0].requests())
 		})

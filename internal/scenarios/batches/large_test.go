@@ -28,7 +28,7 @@ func requireNoLeak(t *testing.T, test func(c *harness.Cluster, client *slotmesh.
 }
 
 func TestLargeValueLeavesNoMemoryBehind(t *testing.T) {
-	size := 16 << 20
+	size := 64 << 20
 	if harness.Soaks() {
 		size = 512 << 20
 	}
@@ -45,7 +45,7 @@ func TestLargeValueLeavesNoMemoryBehind(t *testing.T) {
 }
 
 func TestLargeBatchLeavesNoMemoryBehind(t *testing.T) {
-	size := 50_000
+	size := 100_000
 	if harness.Soaks() {
 		size = 1_000_000
 	}
@@ -71,7 +71,7 @@ func TestLargeBatchLeavesNoMemoryBehind(t *testing.T) {
 }
 
 func TestManyCallersLeaveNoMemoryBehind(t *testing.T) {
-	callers := 5_000
+	callers := 20_000
 	if harness.Soaks() {
 		callers = 100_000
 	}

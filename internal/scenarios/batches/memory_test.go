@@ -49,7 +49,7 @@ func memoryValue(key string) string { return key + strings.Repeat(".", 64-len(ke
 //
 // With SLOTMESH_SOAK=1, the batch has a million keys and the streaming call has ten million.
 func TestBatchMemory(t *testing.T) {
-	n, rounds := 50_000, 3
+	n, rounds := 100_000, 3
 	if harness.Soaks() {
 		n, rounds = 1_000_000, 10
 	}

@@ -30,7 +30,7 @@ import (
 // will still differ.
 func TestRandomBatchesReportTrueOutcomes(t *testing.T) {
 	t.Run("embedded", func(t *testing.T) {
-		runRounds(t, 3, func(m *round) {
+		runRounds(t, 6, func(m *round) {
 			harness.Config{Replicas: 1}.Embedded(t, m.run)
 		})
 	})

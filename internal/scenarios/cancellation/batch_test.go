@@ -32,22 +32,26 @@ func TestCancelledSerialBatchKnowsEachKey(t *testing.T) {
 	})
 }
 
-// A cancelled batch must keep the replies that it has already received, no matter how early the
-// context ends. This test runs in real time.
+// A cancelled batch must keep the replies that it has already received, no matter how early the context ends.
 func TestCancelledBatchKeepsReplies(t *testing.T) {
-	harness.Sockets(t, func(c *harness.Cluster) {
-		keys := []string{harness.KeyOn(1, "0"), harness.KeyOn(0, "0"), harness.KeyOn(2, "0")}
+	keys := []string{harness.KeyOn(1, "0"), harness.KeyOn(0, "0"), harness.KeyOn(2, "0")}
+	want := map[string]string{keys[0]: keys[0], keys[2]: keys[2]}
+	// firstBatch returns the values of the first batch of a new client, while one master is paused.
+	firstBatch := func(c *harness.Cluster) map[string]string {
 		client := c.Connect(c.Direct)
 		for _, key := range keys {
 			require.NoError(c.T, client.Set(c.T.Context(), key, key, 0).Err())
 		}
-		require.NoError(c.T, c.Pause(c.Masters()[0]))
+		defer c.PauseNodes(c.Masters()[0])()
+		values, err := batch.MGet(c.Within(40*time.Millisecond), client, keys)
+		require.ErrorIs(c.T, err, context.DeadlineExceeded)
+		return values.Map()
+	}
+	harness.Sockets(t, func(c *harness.Cluster) {
 		var got map[string]string
-		for try := 0; try < 5 && len(got) < 2; try++ { // try several times, because on a busy machine the replies may miss the deadline
-			values, err := batch.MGet(c.Within(40*time.Millisecond), client, keys)
-			require.ErrorIs(c.T, err, context.DeadlineExceeded)
-			got = values.Map()
+		for try := 0; try < 5 && len(got) < len(want); try++ { // on a busy machine, the replies may miss the deadline
+			got = firstBatch(c)
 		}
-		require.Equal(c.T, map[string]string{keys[0]: keys[0], keys[2]: keys[2]}, got)
+		require.Equal(c.T, want, got)
 	})
 }

@@ -13,10 +13,13 @@ import (
 	"github.com/slotmesh/slotmesh/internal/scenarios/harness"
 )
 
+// refreshPeriodically restores the default, which the harness switches off.
+func refreshPeriodically(o *slotmesh.Options) { o.RefreshInterval = 0 }
+
 func TestCloseLeavesNoGoroutine(t *testing.T) {
 	harness.Real(t, func(c *harness.Cluster) {
 		before := harness.Goroutines()
-		client, ctx := c.Connect(c.Direct), c.Context()
+		client, ctx := c.Connect(c.Direct, refreshPeriodically), c.Context()
 		c.RequireWorks(client)
 		var callers sync.WaitGroup
 		for i := range 32 {
@@ -38,7 +41,7 @@ func TestCloseLeavesNoGoroutine(t *testing.T) {
 func TestCloseEndsRunningCommands(t *testing.T) {
 	harness.Real(t, func(c *harness.Cluster) {
 		before := harness.Goroutines()
-		client, ctx := c.Connect(c.Direct), c.Context()
+		client, ctx := c.Connect(c.Direct, refreshPeriodically), c.Context()
 		keys := harness.KeysOfMasters(client, 3)
 		closed := make(chan error, 16)
 		busy := make(chan struct{}, cap(closed))

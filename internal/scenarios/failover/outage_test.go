@@ -71,10 +71,7 @@ func countRequests(c *harness.Cluster, seconds int, outage harness.Outage) {
 }
 
 func TestWaitingCallsSucceedWithinASecondAfterAnOutage(t *testing.T) {
-	rounds := 10
-	if harness.Soaks() {
-		rounds = 100
-	}
+	const rounds = 100
 	forEachOutage(t, func(t *testing.T, cfg harness.Config, outage harness.Outage) {
 		cfg.Embedded(t, func(c *harness.Cluster) { endOutages(c, outage, rounds) })
 	})

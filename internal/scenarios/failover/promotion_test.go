@@ -42,7 +42,7 @@ func promote(c *harness.Cluster) {
 // soon after the promotion the client retries or probes. To cover different timings, each round waits for a different
 // time before the promotion.
 func TestCallsSucceedSoonAfterAPromotion(t *testing.T) {
-	rounds := 7
+	rounds := 20
 	if harness.Soaks() {
 		rounds = 100
 	}

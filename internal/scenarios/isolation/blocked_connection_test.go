@@ -9,6 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
+	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/internal/scenarios/harness"
 )
@@ -136,7 +137,7 @@ func TestOthersHaveRepliesBeforeTheHugeReplyOfARealNode(t *testing.T) {
 // connection. Resending the read does not count as a retry, so it must work even when retries are disabled.
 func TestReadPassesAHeldWriteWithoutRetries(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
-		client := c.Connect(harness.NoRetries)
+		client := c.Connect(func(o *slotmesh.Options) { o.Retry.MaxRetries = -1 })
 		c.OpenConnections(client)
 		held := c.Faults.Hold(clustertest.Selector{Command: "incr"})
 		written := make(chan error)

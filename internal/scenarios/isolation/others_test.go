@@ -101,6 +101,8 @@ func TestCallsToOtherRealNodesGoOn(t *testing.T) {
 				_, before := calls.Longest(node, true, time.Time{}, from)
 				c.T.Logf("%s, node %d: %d calls before, %d in %v meanwhile, the longest took %v", outage.name, node, before, n, to.Sub(from), most)
 				require.Zero(c.T, calls.Failed(c.T, node))
+				const callers, stuckRate = 8, 1 // a stuck caller makes one call a second
+				require.Greater(c.T, float64(n)/to.Sub(from).Seconds(), 2.0*callers*stuckRate, "calls per second")
 			}
 		}
 	})

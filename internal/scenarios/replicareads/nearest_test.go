@@ -14,10 +14,7 @@ import (
 )
 
 // warmUpReads is how many reads the client needs to measure the latency of every node.
-//
-// The number includes a margin, because the client needs more reads under the race detector. The race detector makes
-// sync.Pool drop objects at random, and this makes the client's latency sampling less regular.
-const warmUpReads = 3000
+const warmUpReads = 1000
 
 // setLatencies sets the latencies of the only master and of its replicas, in this order.
 func (c *cluster) setLatencies(latencies ...time.Duration) {
@@ -73,7 +70,7 @@ func TestMostReadsGoToTheNearestNode(t *testing.T) {
 			c.reads(c.T.Context(), 0, warmUpReads)
 			asked := c.lastReads(300)
 			c.T.Logf("%v: %v of 300 reads", latencies, asked)
-			require.GreaterOrEqual(c.T, asked[i], 275)
+			require.GreaterOrEqual(c.T, asked[i], 290)
 		})
 	}
 }
@@ -91,7 +88,7 @@ func TestPipelinesFindTheNearestNode(t *testing.T) {
 		}
 		asked := c.lastReads(300)
 		c.T.Logf("%v of 300 reads", asked)
-		require.GreaterOrEqual(c.T, asked[2], 275)
+		require.GreaterOrEqual(c.T, asked[2], 290)
 	})
 }
 
@@ -109,7 +106,7 @@ func TestNodesOfSimilarLatencyDoNotTakeTurns(t *testing.T) {
 			c.readFor(2500 * time.Millisecond)
 			asked := c.lastReads(300)
 			c.T.Logf("%v of 300 reads", asked)
-			require.GreaterOrEqual(c.T, asked[slices.Index(before, slices.Max(before))], 275)
+			require.GreaterOrEqual(c.T, asked[slices.Index(before, slices.Max(before))], 290)
 		}
 	})
 }
@@ -123,7 +120,7 @@ func TestNewNearestNodeIsFound(t *testing.T) {
 		within        time.Duration
 	}{
 		"the nearest becomes slow":    {ms(3, 1, 6), ms(3, 60, 6), 0, 10 * time.Second},
-		"another one becomes nearest": {ms(3, 2, 6), ms(3, 2, 0), 2, 20 * time.Second},
+		"another one becomes nearest": {ms(3, 2, 6), ms(3, 2, 0), 2, 10 * time.Second},
 	}
 	for name, p := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -156,7 +153,7 @@ func TestNodeThatIsSlowerThanAllDeadlinesIsLeft(t *testing.T) {
 	nearest(t, func(c *cluster) {
 		c.setLatencies(ms(3, 1, 6)...)
 		c.reads(c.T.Context(), 0, warmUpReads)
-		require.GreaterOrEqual(c.T, c.lastReads(100)[1], 85)
+		require.GreaterOrEqual(c.T, c.lastReads(10)[1], 9)
 		c.setLatencies(ms(3, 80, 6)...)
 		begun, failed := time.Now(), 0
 		for well := 0; well < 50; {
@@ -193,7 +190,7 @@ func TestReadsLeaveAKilledNearestNode(t *testing.T) {
 					time.Sleep(time.Second)
 					c.reads(c.T.Context(), 0, 200)
 					asked := c.lastReads(200)
-					require.GreaterOrEqual(c.T, asked[i], 180, "%v: it is read from again", asked)
+					require.GreaterOrEqual(c.T, asked[i], 190, "%v: it is read from again", asked)
 				}
 			})
 		}
@@ -208,7 +205,7 @@ func TestLatencyOfNodesInOtherZonesCountsTwice(t *testing.T) {
 			c.reads(c.T.Context(), 0, warmUpReads)
 			asked := c.lastReads(200)
 			c.T.Logf("%d ms in the zone, 2 ms elsewhere: %v of 200 reads", int(farther), asked)
-			require.GreaterOrEqual(c.T, asked[want], 180)
+			require.GreaterOrEqual(c.T, asked[want], 190)
 		}, zoned("a", routing.ReadNearest))
 	}
 }

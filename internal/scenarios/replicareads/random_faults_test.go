@@ -21,7 +21,7 @@ import (
 // The test injects random faults: nodes answer late, break connections or stop answering. Some callers also give up
 // early. Every reply must still be correct, and no call may hang.
 func TestHedgedReadsAreRightUnderRandomFaults(t *testing.T) {
-	seeds := 10
+	seeds := 40
 	if harness.Soaks() {
 		seeds = 200
 	}
