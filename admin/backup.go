@@ -144,13 +144,22 @@ func Prune(ctx context.Context, parent string, keep Retention) (*Plan, error) {
 	if keep.Last < 1 || keep.Within < 0 {
 		return nil, failed("prune", errors.New("Retention.Last must be at least 1, and Retention.Within must not be negative"))
 	}
-	backups, skipped, err := archive.List(parent)
+	found, err := archive.List(parent)
 	p := &Plan{Operation: "prune", Steps: []Step{}}
+	for _, dir := range found.Remnants {
+		p.step("delete %s, which an interrupted Prune has left", dir)
+		p.do("delete "+dir, func(ctx context.Context) error {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			return archive.RemoveRemnant(dir)
+		})
+	}
 	var kept []archive.Stored
-	for _, b := range backups {
+	for _, b := range found.Backups {
 		if len(kept) < keep.Last {
 			if err := b.Verify(ctx, b.Dir); err != nil {
-				skipped = append(skipped, err)
+				found.Skipped = append(found.Skipped, err)
 			} else {
 				kept = append(kept, b)
 			}
@@ -159,7 +168,7 @@ func Prune(ctx context.Context, parent string, keep Retention) (*Plan, error) {
 			p.do("delete "+b.Dir, func(ctx context.Context) error { return removeBackup(ctx, b, kept) })
 		}
 	}
-	for _, reason := range skipped {
+	for _, reason := range found.Skipped {
 		p.warn("left alone: %v", reason)
 	}
 	if err = cmp.Or(err, ctx.Err()); err != nil {

@@ -214,22 +214,50 @@ func TestPruneCountsOnlyIntactBackups(t *testing.T) {
 	})
 }
 
-// An interrupted Prune must be finished by the next Prune. To simulate the interruption, the test deletes the first 0
-// to 3 files of a backup. A real crash leaves the same state, because Prune does nothing but delete files in order.
+// An interrupted Prune must be finished by the next Prune. To simulate the interruption, the test makes the first of
+// the changes that Prune makes, in the same order.
 func TestKilledPruneIsFinished(t *testing.T) {
-	for deleted := range 4 {
-		parent := t.TempDir()
+	const renamed = ".slotmesh-pruned-0123456789abcdef"
+	changes := []func(*os.Root) error{
+		func(r *os.Root) error { return r.Remove("1/" + archive.FileName(0)) },
+		func(r *os.Root) error { return r.Remove("1/" + archive.FileName(1)) },
+		func(r *os.Root) error { return r.Remove("1/" + archive.FileName(2)) },
+		func(r *os.Root) error { return r.Rename("1", renamed) },
+		func(r *os.Root) error { return r.Remove(renamed + "/manifest.json") },
+	}
+	for made := range len(changes) + 1 {
+		parent, err := os.OpenRoot(t.TempDir())
+		require.NoError(t, err)
 		for _, name := range []string{"1", "2"} {
-			require.NoError(t, os.CopyFS(filepath.Join(parent, name), os.DirFS(golden)))
+			require.NoError(t, os.CopyFS(filepath.Join(parent.Name(), name), os.DirFS(golden)))
 		}
-		for i := range deleted {
-			require.NoError(t, os.Remove(filepath.Join(parent, "1", archive.FileName(i))))
+		for _, change := range changes[:made] {
+			require.NoError(t, change(parent))
 		}
-		plan, err := admin.Prune(t.Context(), parent, admin.Retention{Last: 1})
+		require.NoError(t, parent.Close())
+		plan, err := admin.Prune(t.Context(), parent.Name(), admin.Retention{Last: 1})
 		require.NoError(t, err)
+		require.Empty(t, plan.Warnings)
 		require.NoError(t, plan.Run(t.Context(), nil))
-		require.NoDirExists(t, filepath.Join(parent, "1"))
-		_, err = admin.Verify(t.Context(), filepath.Join(parent, "2"))
+		left, _ := fs.Glob(os.DirFS(parent.Name()), "*")
+		require.Equal(t, []string{"2"}, left)
+		_, err = admin.Verify(t.Context(), filepath.Join(parent.Name(), "2"))
 		require.NoError(t, err)
+	}
+}
+
+func TestPruneLeavesDirectoriesOfOthersAlone(t *testing.T) {
+	parent := t.TempDir()
+	others := []string{"empty", ".slotmesh-pruned-notes", ".slotmesh-pruned-0123456789abcdef/notes"}
+	for _, name := range others {
+		require.NoError(t, os.MkdirAll(filepath.Join(parent, name), 0o700))
+	}
+	plan, err := admin.Prune(t.Context(), parent, admin.Retention{Last: 1})
+	require.NoError(t, err)
+	require.Empty(t, plan.Steps)
+	require.Len(t, plan.Warnings, len(others))
+	require.NoError(t, plan.Run(t.Context(), nil))
+	for _, name := range others {
+		require.DirExists(t, filepath.Join(parent, name))
 	}
 }

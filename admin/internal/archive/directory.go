@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 )
 
@@ -88,21 +90,54 @@ func syncDir(dir string) {
 	}
 }
 
+// remnantPrefix and a random number are the name of a backup's directory during the last steps of Remove.
+const remnantPrefix = ".slotmesh-pruned-"
+
+var remnantName = regexp.MustCompile(`^` + regexp.QuoteMeta(remnantPrefix) + `[0-9a-f]{16}$`)
+
 // Remove deletes the files of a backup. It also deletes the directory, if no other files are left in it.
 //
-// The manifest is deleted last. If Remove is interrupted, the next run can then still recognize the directory as a
-// backup.
+// If Remove is interrupted, the next run must recognize what is left. So the manifest is the last file to be deleted.
+// An empty directory could belong to anybody, so Remove first renames the directory to a name that only it uses.
 func Remove(dir string) error {
 	if err := removeShards(dir); err != nil {
 		return err
 	}
-	if err := os.Remove(filepath.Join(dir, manifestName)); err != nil {
+	switch foreign, err := hasMoreThanManifest(dir); {
+	case err != nil:
+		return err
+	case foreign:
+		return os.Remove(filepath.Join(dir, manifestName))
+	}
+	remnant := filepath.Join(filepath.Dir(dir), fmt.Sprintf("%s%016x", remnantPrefix, rand.Uint64()))
+	if err := os.Rename(dir, remnant); err != nil {
 		return err
 	}
-	if entries, err := os.ReadDir(dir); err != nil || len(entries) > 0 {
-		return err
+	return RemoveRemnant(remnant)
+}
+
+func hasMoreThanManifest(dir string) (bool, error) {
+	entries, err := os.ReadDir(dir)
+	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() != manifestName }), err
+}
+
+// isRemnant reports whether an interrupted Remove has left dir, and nobody has added a file since.
+func isRemnant(dir string) bool {
+	if !remnantName.MatchString(filepath.Base(dir)) {
+		return false
 	}
-	return os.Remove(dir)
+	foreign, err := hasMoreThanManifest(dir)
+	return err == nil && !foreign
+}
+
+// RemoveRemnant deletes a directory that Remove has renamed. It fails if the directory has any file but the manifest.
+func RemoveRemnant(dir string) error {
+	for _, name := range []string{filepath.Join(dir, manifestName), dir} {
+		if err := os.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
 }
 
 // A Stored describes a finished backup on disk.
@@ -111,19 +146,28 @@ type Stored struct {
 	*Manifest
 }
 
-// List returns the backups in the directories below parent, newest first. For each directory that it skips,
-// `skipped` holds the reason.
-func List(parent string) (backups []Stored, skipped []error, err error) {
+// A Listing describes the directories below one parent.
+type Listing struct {
+	Backups  []Stored // newest first
+	Remnants []string // directories that an interrupted Remove has left
+	Skipped  []error  // for each other directory, why it is not a backup
+}
+
+// List examines the directories below parent.
+func List(parent string) (l Listing, err error) {
 	entries, err := os.ReadDir(parent)
 	for _, e := range entries {
-		if dir := filepath.Join(parent, e.Name()); e.IsDir() {
-			if m, err := Read(dir); err != nil {
-				skipped = append(skipped, err)
-			} else {
-				backups = append(backups, Stored{dir, m})
-			}
+		if !e.IsDir() {
+			continue
+		}
+		if dir := filepath.Join(parent, e.Name()); isRemnant(dir) {
+			l.Remnants = append(l.Remnants, dir)
+		} else if m, err := Read(dir); err != nil {
+			l.Skipped = append(l.Skipped, err)
+		} else {
+			l.Backups = append(l.Backups, Stored{dir, m})
 		}
 	}
-	slices.SortFunc(backups, func(a, b Stored) int { return cmp.Or(b.Started.Compare(a.Started), cmp.Compare(b.Dir, a.Dir)) })
-	return backups, skipped, err
+	slices.SortFunc(l.Backups, func(a, b Stored) int { return cmp.Or(b.Started.Compare(a.Started), cmp.Compare(b.Dir, a.Dir)) })
+	return l, err
 }
