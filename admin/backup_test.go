@@ -89,17 +89,17 @@ func TestKilledBackupUnderLoadRestoresToAnotherSize(t *testing.T) {
 		info, err := admin.Verify(b.Context(), dir)
 		require.NoError(b, err)
 
-		stop = other.Rewrite(keys)
 		for client := other.Client(); other.Kills < kills(1); {
 			require.NoError(b, client.FlushAll(b.Context()).Err())
+			edits := other.Edit(keys[:100])
 			other.Interrupt(4, func(ctx context.Context, a *admin.Admin) (*admin.Plan, error) {
 				return a.Restore(ctx, dir, admin.CopyOptions{})
-			}, nil)
-			other.RequireKeys(keys)
+			}, edits.Step)
+			edits.Stop()
+			other.RequireKeys(keys[100:])
 			requireTypes(other)
 			require.Equal(b, info.Keys, client.DBSize(b.Context()).Val())
 		}
-		stop()
 		if b.IsReal {
 			requireServersStartFrom(b, dir, info)
 		}

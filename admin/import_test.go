@@ -2,9 +2,12 @@ package admin_test
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/admin"
@@ -19,7 +22,7 @@ func TestKilledImportCopiesAllAndTellsDifferences(t *testing.T) {
 		fillTypes(source)
 		imported, err := source.Client().Keys(ctx, "*").Result()
 		require.NoError(b, err)
-		stopSource, stop := source.Rewrite(keys), b.Load(hashtag.Slots)
+		stop := b.Load(hashtag.Slots)
 		for b.Kills < kills(1) {
 			require.NoError(b, client.Del(ctx, imported...).Err())
 			b.Interrupt(2, func(ctx context.Context, a *admin.Admin) (*admin.Plan, error) {
@@ -28,7 +31,6 @@ func TestKilledImportCopiesAllAndTellsDifferences(t *testing.T) {
 			b.RequireKeys(keys)
 			requireTypes(b)
 		}
-		stopSource()
 		stop()
 		require.NoError(b, client.Del(ctx, client.Keys(ctx, "{*").Val()...).Err()) // delete the counters that the background load wrote
 		for _, cmd := range [][]any{{"DEL", "set"}, {"HSET", "large", "a", 1}, {"EXPIRE", "list", 999}, {"XACK", "stream", "group", "1-1"}, {"SET", "own", 1}} {
@@ -50,6 +52,46 @@ func TestKilledImportCopiesAllAndTellsDifferences(t *testing.T) {
 		require.NoError(b, source.Client().FlushAll(ctx).Err())
 		require.ErrorIs(b, early.Run(ctx, nil), admin.ErrDataAtRisk)
 		requireTypes(b)
+	})
+}
+
+// This test moves an application in the steps of docs/admin.md. During the first step, clients write to both sides.
+func TestKilledImportUnderWritesEndsWithEqualSides(t *testing.T) {
+	shape{Masters: 3}.Run(t, func(b *bed) {
+		ctx, client, source, keys := b.Context(), b.Client(), b.Another(shape{Masters: 2}), testbed.Keys(600)
+		sourceClient := source.Client()
+		churned, edited, still := keys[:100], keys[100:200], keys[200:]
+		source.Fill(keys)
+		copyUnderWrites := func(ctx context.Context, a *admin.Admin) (*admin.Plan, error) {
+			plan, err := a.Import(ctx, source.ClientOptions(), admin.ImportOptions{Match: "key:*"})
+			if err == nil {
+				err = plan.Run(ctx, func(p admin.Progress) { assert.NotContains(b, still, p.Key, p.Note) })
+			}
+			if _, differs := errors.AsType[*admin.DifferenceError](err); differs {
+				err = nil
+			}
+			return new(admin.Plan), err
+		}
+		catchUp := func(ctx context.Context, a *admin.Admin) (*admin.Plan, error) {
+			return a.Import(ctx, source.ClientOptions(), admin.ImportOptions{Match: "key:*", Replace: true, DeleteExtra: true})
+		}
+		stop := b.Load(hashtag.Slots) // its keys do not match, so DeleteExtra must keep them
+		for first, second := 0, 0; min(first, second) < kills(2); {
+			require.NoError(b, client.Del(ctx, keys...).Err())
+			churn, edits := source.Churn(churned), b.Edit(edited)
+			first += b.Interrupt(4, copyUnderWrites, func() { churn.Step(); edits.Step() })
+			churn.Stop()
+			edits.Stop()
+			b.RequireKeys(still)
+
+			second += b.Interrupt(3, catchUp, nil)
+			require.Equal(b, sourceClient.MGet(ctx, keys...).Val(), client.MGet(ctx, keys...).Val())
+			b.RequireKeys(keys[len(churned):])
+			for _, key := range churned {
+				require.InDelta(b, sourceClient.TTL(ctx, key).Val(), client.TTL(ctx, key).Val(), float64(time.Minute), key)
+			}
+		}
+		stop()
 	})
 }
 

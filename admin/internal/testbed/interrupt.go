@@ -21,7 +21,7 @@ type Operation func(context.Context, *admin.Admin) (*admin.Plan, error)
 // modifying too, although it only fetches the data of a node.
 var changes = []string{
 	"SETSLOT", "MIGRATE", "IMPORT", "MEET", "FORGET", "RESET", "REPLICATE", "FAILOVER", "ADDSLOTS", "EPOCH", "RESTORE", "PSYNC",
-	"EXEC", "FLUSHALL", "\nLOAD", "\nSET\r",
+	"EXEC", "FLUSHALL", "UNLINK", "\nLOAD", "\nSET\r",
 }
 
 type tappedConn struct {
@@ -49,6 +49,11 @@ func (b *Bed) tapped(tap func(request []byte) int) *admin.Admin {
 		return tappedConn{c, tap}, nil
 	}
 	return b.NewAdmin(o)
+}
+
+// Watched returns an Admin that shows each of its writes to f. Several goroutines may call f at the same time.
+func (b *Bed) Watched(f func(request []byte)) *admin.Admin {
+	return b.tapped(func(request []byte) int { f(request); return len(request) })
 }
 
 // Before returns an Admin that calls f just before sending its nth matching request. A request matches if it contains

@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -45,17 +44,6 @@ func (b *Bed) Load(slots int) (stop func()) {
 			require.True(b, increment(ctx, key))
 		}
 	}
-}
-
-// Rewrite starts a background load that writes without changing the data. It keeps setting each key to the value that
-// Fill stored. It never creates a missing key. The test fails if a call fails or if a key has a different value.
-func (b *Bed) Rewrite(keys []string) (stop func()) {
-	client := b.Client()
-	return b.repeat(func(ctx context.Context, i int) bool {
-		key := keys[i%len(keys)]
-		old, err := client.SetArgs(ctx, key, key, redis.SetArgs{Mode: "XX", Get: true}).Result()
-		return err == redis.Nil || assert.NoError(b, err) && assert.Equal(b, key, old)
-	})
 }
 
 // repeat calls the function `call` in the background, again and again. It ends when `call` returns false or `stop` is
