@@ -111,17 +111,27 @@ func (im *Import) Copy(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		var cmds []link.Cmd
-		var size int
-		for _, d := range found {
-			if d.Missing || im.Replace {
-				cmds, size = append(cmds, d.restore()), size+len(d.source.payload)
-			}
-		}
-		_, err = im.write(ctx, cmds, size)
+		err = im.write(ctx, slices.DeleteFunc(found, func(d Difference) bool { return !d.Missing && !im.Replace }))
 		im.Advance(int64(len(keys)))
 		return err
 	})
+}
+
+func (im *Import) write(ctx context.Context, found []Difference) error {
+	var size int
+	for _, d := range found {
+		size += len(d.source.payload)
+	}
+	if err := im.admit(ctx, len(found), size); err != nil {
+		return err
+	}
+	// Compute the TTLs only now. The wait for the rate limit can be long, and the copies would expire that much later.
+	cmds := make([]link.Cmd, len(found))
+	for i, d := range found {
+		cmds[i] = d.restore()
+	}
+	_, err := im.run(ctx, cmds)
+	return err
 }
 
 func (d Difference) restore() link.Cmd {

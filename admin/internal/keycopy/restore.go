@@ -56,11 +56,14 @@ func (t *Target) Restore(ctx context.Context, b archive.Stored, advance func(key
 		return err
 	}
 	libraries, err := inBatches(ctx, b, func(keys []rdb.FileKey, size int) error {
+		if err := t.admit(ctx, len(keys), size); err != nil {
+			return err
+		}
 		cmds := make([]link.Cmd, len(keys))
 		for i, key := range keys {
 			cmds[i] = link.Cmd{"RESTORE", key.Name, key.ExpiresAt, key.Payload, "ABSTTL"}
 		}
-		_, err := t.write(ctx, cmds, size)
+		_, err := t.run(ctx, cmds)
 		advance(int64(len(keys)))
 		return err
 	})

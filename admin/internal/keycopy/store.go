@@ -137,13 +137,11 @@ type Target struct {
 	checked time.Time
 }
 
-// write runs RESTORE commands. `size` is the total size of their payloads, in bytes.
-func (t *Target) write(ctx context.Context, cmds []link.Cmd, size int) ([]*redis.Cmd, error) {
+// admit waits until the rate limit allows more keys to be written, and checks that the masters have memory for them.
+// `size` is the total size of their payloads, in bytes.
+func (t *Target) admit(ctx context.Context, keys, size int) error {
 	const keyOverhead = 100
-	if err := cmp.Or(t.Pace.Wait(ctx, size), t.reserve(ctx, int64(size+keyOverhead*len(cmds)))); err != nil {
-		return nil, err
-	}
-	return t.run(ctx, cmds)
+	return cmp.Or(t.Pace.Wait(ctx, size), t.reserve(ctx, int64(size+keyOverhead*keys)))
 }
 
 // reserve returns an error if writing `size` more bytes could exhaust the memory of a master. A full master would
