@@ -56,9 +56,9 @@ var errEmptySource = fmt.Errorf("%w: the source is empty, so DeleteExtra would d
 // second run writes only the differences.
 func (a *Admin) Import(ctx context.Context, source slotmesh.Options, opts ImportOptions) (*Plan, error) {
 	// Read only from the masters of the source. A replica may lack a key, and DeleteExtra would then wrongly delete
-	// that key at the target.
+	// that key at the target. A cached reply can be outdated in the same way.
 	var masters slotmesh.ReadFrom
-	source.AllowStandalone, source.ReadFrom, source.Hedge = true, masters, 0
+	source.AllowStandalone, source.ReadFrom, source.Hedge, source.Cache = true, masters, 0, nil
 	return a.plan(ctx, "import", func(p *Plan, c *survey.Cluster) error {
 		keys, err := p.countSource(ctx, source)
 		if err = cmp.Or(checkRate(opts.BytesPerSecond), c.Covered(), err); err != nil {

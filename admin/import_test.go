@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/admin"
 	"github.com/slotmesh/slotmesh/admin/internal/testbed"
 	"github.com/slotmesh/slotmesh/hashtag"
@@ -102,6 +103,17 @@ func TestRateLimitOfImportDoesNotExtendTimesToLive(t *testing.T) {
 		opts := admin.ImportOptions{CopyOptions: admin.CopyOptions{BytesPerSecond: 1000}}
 		b.Apply(b.Admin.Import(b.Context(), source.ClientOptions(), opts))
 		require.InDelta(b, source.Do(source.Masters[0], "TTL", "session"), b.Do(b.Masters[0], "TTL", "session"), 1)
+	})
+}
+
+func TestImportAcceptsTheOptionsOfAClientWithACache(t *testing.T) {
+	shape{Masters: 1}.Embedded(t, func(b *bed) {
+		source, keys := b.Another(shape{Masters: 1}), testbed.Keys(3)
+		source.Fill(keys)
+		opts := source.ClientOptions()
+		opts.Cache = &slotmesh.CacheOptions{}
+		b.Apply(b.Admin.Import(b.Context(), opts, admin.ImportOptions{}))
+		b.RequireKeys(keys)
 	})
 }
 
