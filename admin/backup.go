@@ -66,6 +66,9 @@ func (a *Admin) backup(ctx context.Context, dir string, opts BackupOptions, r *r
 	if err := a.surveyor.Until(ctx, func(now *survey.Cluster) error { c = now; return archive.CheckStill(c) }); err != nil {
 		return err
 	}
+	if err := keycopy.CheckComplete(ctx, c); err != nil { // a Restore may have begun and failed since the plan was made
+		return err
+	}
 	if err := archive.Begin(dir); err != nil {
 		return err
 	}

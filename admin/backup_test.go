@@ -186,7 +186,10 @@ func TestBackupPrefersReplicasAndKeepsItsRate(t *testing.T) {
 func TestRestoreNoticesAKeyThatWasLost(t *testing.T) {
 	shape{Masters: 1}.Run(t, func(b *bed) {
 		a := b.Before(1, "EXISTS", func() { b.Do(b.Masters[0], "DEL", "list") })
+		early, err := b.Admin.Backup(b.Context(), b.TempDir(), admin.BackupOptions{})
+		require.NoError(b, err)
 		require.ErrorContains(b, b.Try(a.Restore(b.Context(), golden, admin.CopyOptions{})), `"list" is missing`)
+		require.ErrorContains(b, early.Run(b.Context(), nil), "unfinished restore")
 		require.ErrorContains(b, b.Try(a.Backup(b.Context(), b.TempDir(), admin.BackupOptions{})), "unfinished restore")
 		plan, err := a.Restore(b.Context(), golden, admin.CopyOptions{})
 		b.Apply(plan, err)
