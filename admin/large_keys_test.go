@@ -1,12 +1,15 @@
 package admin_test
 
 import (
+	"bytes"
 	"context"
 	"math/rand/v2"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/admin"
@@ -96,5 +99,23 @@ func TestLargeKeyOfALaterGroupIsRefusedBeforeItsSlotOpens(t *testing.T) {
 		slow := b.Before(1, "IMPORTING", func() { time.Sleep(2 * time.Second); grow(256) })
 		require.ErrorIs(b, b.Try(slow.Reshard(b.Context(), b.Masters[1], firstSlots(257), opts)), admin.ErrKeyTooLarge)
 		b.RequireSettled()
+	})
+}
+
+// The source serves no client while it answers a pipeline. The slots here form two groups of 40, and only the keys of
+// the second group are listed by a preview.
+func TestKeysOfAGroupAreListedInSmallParts(t *testing.T) {
+	shape{Masters: 2}.Embedded(t, func(b *bed) {
+		const slots, keysInSlot = 80, 100
+		check := b.Fill(testbed.KeysIn(slots, keysInSlot))
+		var listed atomic.Int64
+		a := b.Watched(func(request []byte) {
+			n := bytes.Count(request, []byte("\n20000\r")) // the limit of the first GETKEYSINSLOT for a slot
+			listed.Add(int64(n))
+			assert.LessOrEqual(b, n*keysInSlot, 500)
+		})
+		b.Apply(a.Reshard(b.Context(), b.Masters[1], firstSlots(slots), keyByKey))
+		require.EqualValues(b, slots, listed.Load())
+		check()
 	})
 }

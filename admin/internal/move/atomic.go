@@ -93,15 +93,11 @@ func (p *pair) checkJobMemory(ctx context.Context, g group) error {
 	if p.AllowEviction || p.to.Info.Int("maxmemory") == 0 {
 		return nil
 	}
-	var all []sample.Key
-	for slots := range slices.Chunk(g.slots, 4) {
-		keys, err := sample.List(ctx, p.from, slots, firstListing)
-		if err = cmp.Or(err, sample.Measure(ctx, p.from, keys, false)); err != nil {
-			return err
-		}
-		all = append(all, keys...)
+	keys, err := g.list(ctx, p.from)
+	if err = cmp.Or(err, sample.Measure(ctx, p.from, keys, false)); err != nil {
+		return err
 	}
-	return p.checkMemory(sample.Estimate(all, g.keys))
+	return p.checkMemory(sample.Estimate(keys, g.keys))
 }
 
 // startJob starts the migration: on Valkey at the source, on Redis at the target.

@@ -36,9 +36,13 @@ func (s *batchSize) adapt(sent int, took, limit time.Duration) {
 	*s = batchSize(max(minBatch, min(size, maxBatch)))
 }
 
-// measured returns how many keys to measure with MEMORY USAGE in one pipeline. The number is small enough that the
-// pipeline blocks the source for much less time than a MIGRATE does.
-func (s batchSize) measured() int { return max(32, int(s)*3/2) }
+// measuredBeside returns how many keys a preview measures with MEMORY USAGE in one pipeline. A client may have to wait
+// for both this pipeline and a MIGRATE. So the pipeline must block the source for much less time than a MIGRATE does.
+func (s batchSize) measuredBeside() int { return max(32, int(s)*3/2) }
+
+// measuredAlone is like measuredBeside, for a pipeline that runs while no MIGRATE does. It may then take nearly as long
+// as a MIGRATE, and larger pipelines save round trips. To measure a small key is about ten times as fast as to move it.
+func (s batchSize) measuredAlone() int { return 4 * s.measuredBeside() }
 
 // cut returns how many of the keys go into the next MIGRATE. All keys of a batch are in the same slot, and a large
 // key gets a batch of its own.

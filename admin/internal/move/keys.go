@@ -25,17 +25,22 @@ const (
 )
 
 // nextKeys lists keys that the source still has in the slots, with their sizes.
-func (p *pair) nextKeys(ctx context.Context, slots []uint16, limit int64) ([]sample.Key, error) {
+func (p *pair) nextKeys(ctx context.Context, slots []uint16) ([]sample.Key, error) {
 	start := time.Now()
-	keys, err := sample.List(ctx, p.from, slots, limit)
+	keys, err := sample.List(ctx, p.from, slots, nextListing)
 	if err != nil {
 		return nil, err
 	}
 	p.roundTrip = min(p.roundTrip, time.Since(start))
-	if err := sample.MeasureInParts(ctx, p.from, keys, p.returning, 4*p.batch.measured()); err != nil {
-		return nil, err
+	return keys, p.measure(ctx, keys)
+}
+
+// measure sets the sizes of the keys, and checks that none is too large. No MIGRATE of this pair runs meanwhile.
+func (p *pair) measure(ctx context.Context, keys []sample.Key) error {
+	if err := sample.MeasureInParts(ctx, p.from, keys, p.returning, p.batch.measuredAlone()); err != nil {
+		return err
 	}
-	return keys, p.checkSizes(keys)
+	return p.checkSizes(keys)
 }
 
 // drain moves the given keys, and then all other keys of the slots.
@@ -51,7 +56,7 @@ func (p *pair) drain(ctx context.Context, slots []uint16, keys []sample.Key) (er
 			}
 			keys = keys[n:]
 		}
-		if keys, err = p.nextKeys(ctx, slots, nextListing); err != nil || len(keys) == 0 {
+		if keys, err = p.nextKeys(ctx, slots); err != nil || len(keys) == 0 {
 			return err
 		}
 		if err := p.lookAgain(ctx, nil); err != nil {

@@ -55,29 +55,34 @@ func (m *Mover) newPair(ctx context.Context, c *survey.Cluster, t Transfer) (*pa
 
 // A group is a list of slots that change their owner together.
 type group struct {
-	slots []uint16
-	keys  int64
-	next  []uint16 // the slots of the following group
+	slots  []uint16
+	counts []int64 // number of keys in each slot, when the transfer began
+	keys   int64   // sum of counts
+	next   *group  // the following group, which has no slots after the last one; its own next is nil
+}
+
+// list returns the names of the group's keys at n, up to firstListing for each slot.
+func (g group) list(ctx context.Context, n *survey.Node) ([]sample.Key, error) {
+	return sample.ListInParts(ctx, n, g.slots, g.counts, firstListing)
 }
 
 // inGroups splits slots into groups of at most maxSlots slots and maxKeys keys, and calls f for each group. A slot
 // with more than maxKeys keys is a group of its own.
 func (p *pair) inGroups(ctx context.Context, slots []uint16, maxSlots int, maxKeys int64, f func(context.Context, group) error) error {
 	counts, err := sample.Count(ctx, p.from, slots)
-	cut := func(counts []int64) (n int, keys int64) {
-		for ; n < min(len(counts), maxSlots) && (n == 0 || keys+counts[n] <= maxKeys); n++ {
-			keys += counts[n]
-		}
-		return n, keys
-	}
-	for len(slots) > 0 && err == nil {
-		n, keys := cut(counts)
-		following, _ := cut(counts[n:])
-		if err = f(ctx, group{slots[:n], keys, slots[n : n+following]}); err == nil {
-			p.advanced.Store(true)
-			p.Report(Event{Slots: n})
-		}
+	cut := func() group {
+		n, keys := sample.Fit(counts[:min(len(counts), maxSlots)], maxKeys)
+		g := group{slots: slots[:n], counts: counts[:n], keys: keys}
 		slots, counts = slots[n:], counts[n:]
+		return g
+	}
+	for g := cut(); len(g.slots) > 0 && err == nil; g = *g.next {
+		following := cut()
+		g.next = &following
+		if err = f(ctx, g); err == nil {
+			p.advanced.Store(true)
+			p.Report(Event{Slots: len(g.slots)})
+		}
 	}
 	return err
 }

@@ -29,12 +29,12 @@ func (p *pair) moveInGroups(ctx context.Context, slots []uint16) error {
 	quick := true // false if the last group took maxPreviewAge or longer to move; no preview is started then, because it would expire before its use
 	defer func() { ahead.stop() }()
 	return p.inGroups(ctx, slots, openSlots, openKeys, func(ctx context.Context, g group) error {
-		keys, err := p.firstKeys(ctx, g.slots, ahead)
+		keys, err := p.firstKeys(ctx, g, ahead)
 		if err != nil {
 			return err
 		}
 		if ahead = nil; quick {
-			ahead = p.startPreview(ctx, g.next)
+			ahead = p.startPreview(ctx, *g.next)
 		}
 		start := time.Now()
 		err = p.moveKeyByKey(ctx, g, keys)
@@ -44,24 +44,28 @@ func (p *pair) moveInGroups(ctx context.Context, slots []uint16) error {
 }
 
 // firstKeys returns the keys of the preview v. If v is nil, has failed or is too old, it asks the source.
-func (p *pair) firstKeys(ctx context.Context, slots []uint16, v *preview) ([]sample.Key, error) {
+func (p *pair) firstKeys(ctx context.Context, g group, v *preview) ([]sample.Key, error) {
 	if v != nil {
 		if <-v.done; v.err == nil && time.Since(v.started) < maxPreviewAge {
 			return v.keys, p.checkSizes(v.keys)
 		}
 	}
-	return p.nextKeys(ctx, slots, firstListing)
+	keys, err := g.list(ctx, p.from)
+	if err != nil {
+		return nil, err
+	}
+	return keys, p.measure(ctx, keys)
 }
 
-func (p *pair) startPreview(ctx context.Context, slots []uint16) *preview {
+func (p *pair) startPreview(ctx context.Context, g group) *preview {
 	ctx, cancel := context.WithTimeout(ctx, maxPreviewAge)
 	v := &preview{started: time.Now(), cancel: cancel, done: make(chan struct{})}
-	from, atOnce := *p.from, p.batch.measured()
+	from, atOnce := *p.from, p.batch.measuredBeside()
 	from.Peer = from.Beside()
 	go func() {
 		defer close(v.done)
 		defer cancel()
-		if v.keys, v.err = sample.List(ctx, &from, slots, firstListing); v.err == nil {
+		if v.keys, v.err = g.list(ctx, &from); v.err == nil {
 			v.err = sample.MeasureInParts(ctx, &from, v.keys, false, atOnce)
 		}
 	}()

@@ -53,6 +53,33 @@ func List(ctx context.Context, n *survey.Node, slots []uint16, limit int64) (key
 	return keys, err
 }
 
+// listedAtOnce limits the keys that ListInParts asks for in one pipeline. The node serves no other client until it has
+// answered the whole pipeline.
+const listedAtOnce = 500
+
+// ListInParts is like List, but uses several pipelines if the slots have many keys. `counts` has the number of keys in
+// each slot. The keys of one slot cannot be divided, because CLUSTER GETKEYSINSLOT has no cursor.
+func ListInParts(ctx context.Context, n *survey.Node, slots []uint16, counts []int64, limit int64) (keys []Key, err error) {
+	for len(slots) > 0 {
+		length, _ := Fit(counts, listedAtOnce)
+		part, err := List(ctx, n, slots[:length], limit)
+		if err != nil {
+			return nil, err
+		}
+		keys, slots, counts = append(keys, part...), slots[length:], counts[length:]
+	}
+	return keys, nil
+}
+
+// Fit returns how many of the first slots have at most maxKeys keys together, and the number of their keys. `counts`
+// has the number of keys in each slot. The first slot is always included, even if it has more than maxKeys keys.
+func Fit(counts []int64, maxKeys int64) (slots int, keys int64) {
+	for ; slots < len(counts) && (slots == 0 || keys+counts[slots] <= maxKeys); slots++ {
+		keys += counts[slots]
+	}
+	return slots, keys
+}
+
 // Measure sets the size of each key. A key that no longer exists gets the size 0. If n is importing the slots,
 // `asking` must be true.
 func Measure(ctx context.Context, n *survey.Node, keys []Key, asking bool) error {
