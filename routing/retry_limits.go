@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/slotmesh/slotmesh/internal/node"
+	"github.com/slotmesh/slotmesh/internal/placement"
 )
 
 // A reservation is one token from a node's retry budget. One token is enough for all ops that failed on this node in
@@ -45,8 +46,8 @@ func (v *verdict) giveBack() {
 // mayWait reports whether call c may wait for the unavailable node n. The answer is no if too many calls are waiting:
 // see Options.MaxWaiting.
 //
-// If the answer is yes, c counts as waiting until it ends or is rejected. It can be rejected at a later retry, because
-// the limit can shrink.
+// If the answer is yes, c counts as waiting until it ends, blocks on an available node, or is rejected. It can be
+// rejected at a later retry, because the limit can shrink.
 func (r *Router) mayWait(c *call, n *node.Node) bool {
 	enter := r.waitLimit.Enter
 	if c.waits {
@@ -55,6 +56,21 @@ func (r *Router) mayWait(c *call, n *node.Node) bool {
 	c.waits = enter(n.Pool.LongUnavailable(), r.perCPU.Running)
 	c.rejected = !c.waits
 	return c.waits
+}
+
+// leaveBeforeBlocking removes c from the count of waiting calls if it is about to send a blocking command to an
+// available node. A BLPOP can block there for days, and would keep other calls from waiting for all that time.
+func (r *Router) leaveBeforeBlocking(c *call, snap *placement.Snapshot, due opRound) {
+	for i := 0; c.waits && i < len(due); i++ {
+		if due[i].Block == 0 {
+			continue
+		}
+		to := due.route(i)
+		if n, err := r.node(snap, r.place(snap, &to, c), &to); err == nil && n.IsUp() {
+			r.waitLimit.Leave()
+			c.waits = false
+		}
+	}
 }
 
 // leaveWaitLimit is called when c ends. If c was waiting for an unavailable node, it removes c from the count of

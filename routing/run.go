@@ -103,6 +103,7 @@ func (r *Router) retry(ctx context.Context, c *call, open []*Op) {
 			return
 		}
 		snap = r.snapshot.Load()
+		r.leaveBeforeBlocking(c, snap, due)
 		sent := time.Now()
 		c.shortenBlocks(ctx, due, sent)
 		r.send(ctx, snap, (*opRound)(&due), c)

@@ -1,12 +1,14 @@
 package failover_test
 
 import (
+	"context"
 	"fmt"
 	"math"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh"
@@ -53,4 +55,38 @@ func TestBlockedCommandOutlastsManyFailovers(t *testing.T) {
 			require.NoError(c.T, <-result, "timeout %v", timeout)
 		})
 	}
+}
+
+// Workers that have outlasted an outage block on a healthy node again. They must not use up the limit on waiting calls,
+// or the next outage of any node would reject all calls at once.
+func TestWorkersThatBlockAgainDoNotCountAsWaiting(t *testing.T) {
+	const workers = 16
+	harness.Embedded(t, func(c *harness.Cluster) {
+		ctx, masters, jobs := c.Context(), c.Masters(), harness.KeyOn(0, "jobs")
+		kill := func(i int) {
+			require.NoError(c.T, c.Kill(masters[i]))
+			require.ErrorIs(c.T, c.Client.Get(c.Within(2*time.Second), harness.KeyOn(i, "k")).Err(), slotmesh.ErrCircuitOpen)
+		}
+		kill(0)
+		for range workers {
+			c.StartCall(func(context.Context) error { return c.Client.BLPop(ctx, 0, jobs).Err() })
+		}
+		time.Sleep(2 * time.Second)
+		require.EqualValues(c.T, workers, c.Client.Stats().Waiting)
+		require.NoError(c.T, c.Restart(ctx, masters[0]))
+		c.Eventually("blocked workers", func() bool {
+			return strings.Contains(c.MustDo(masters[0], "info", "clients").(string), fmt.Sprint("blocked_clients:", workers))
+		})
+		assert.Zero(c.T, c.Client.Stats().Waiting)
+
+		kill(1)
+		result := make(chan error, 1)
+		c.Callers.Go(func() { result <- c.Client.Incr(ctx, harness.KeyOn(1, "n")).Err() })
+		time.Sleep(time.Second)
+		require.NoError(c.T, c.Restart(ctx, masters[1]))
+		assert.NoError(c.T, <-result)
+		for i := range workers {
+			require.NoError(c.T, c.Client.RPush(ctx, jobs, i).Err())
+		}
+	})
 }
