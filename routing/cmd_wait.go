@@ -49,6 +49,8 @@ func (op *Op) moveWaits(cmds []redis.Cmder) []redis.Cmder {
 // transaction, and sends the transaction and WAIT as one op. They then always use the same connection, even if they
 // are resent because the slot has moved.
 func (r *Router) runBeforeWaits(ctx context.Context, cmds []redis.Cmder) error {
+	ctx, release := r.holdSteps(ctx)
+	defer release()
 	var first error
 	for len(cmds) > 0 {
 		n := slices.IndexFunc(cmds, isWaitCommand)

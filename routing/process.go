@@ -117,6 +117,11 @@ func (r *Router) processPipeline(ctx context.Context, c *call, cmds []redis.Cmde
 			splits = append(splits, splitAt{s, i, len(c.commands.all)})
 		}
 	}
+	if len(steps) > 0 {
+		var release func()
+		ctx, release = r.holdSteps(ctx)
+		defer release()
+	}
 	var err error
 	switch {
 	case len(splits) > 0:
@@ -133,6 +138,16 @@ func (r *Router) processPipeline(ctx context.Context, c *call, cmds []redis.Cmde
 		c.commands.note(int32(s.at), r.runSteps(ctx, cmds[s.at], s.split))
 	}
 	return cmp.Or(c.commands.err, err)
+}
+
+// holdSteps keeps Shutdown from ending a pipeline between two of its steps. If the router is already closing, it returns
+// ctx unchanged, so that each step fails with ErrClosed.
+func (r *Router) holdSteps(ctx context.Context) (held context.Context, release func()) {
+	held, release, err := r.Hold(ctx)
+	if err != nil {
+		return ctx, func() {}
+	}
+	return held, release
 }
 
 // runSteps runs a command that needs several requests one after the other, such as SCAN. Shutdown waits until the whole

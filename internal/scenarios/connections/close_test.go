@@ -1,6 +1,7 @@
 package connections_test
 
 import (
+	"context"
 	"fmt"
 	"sync"
 	"testing"
@@ -77,4 +78,29 @@ func TestCloseEndsRunningCommands(t *testing.T) {
 		}
 		harness.RequireGone(c.T, before)
 	})
+}
+
+// The router sends some pipelines in several steps. Shutdown must not end such a pipeline between two steps.
+func TestShutdownLetsAPipelineOfSeveralStepsFinish(t *testing.T) {
+	key := harness.KeyOn(0, "n")
+	for name, commands := range map[string][][]any{
+		"WAIT": {{"incr", key}, {"wait", 0, 1}, {"incr", key}},
+		"SCAN": {{"incr", key}, {"incr", key}, {"scan", 0}, {"scan", 0}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			harness.Embedded(t, func(c *harness.Cluster) {
+				c.SetLatency(10 * time.Millisecond)
+				c.StartCall(func(ctx context.Context) error {
+					pipe := c.Client.Pipeline()
+					for _, args := range commands {
+						pipe.Do(ctx, args...)
+					}
+					_, err := pipe.Exec(ctx)
+					return err
+				})
+				require.NoError(c.T, c.Client.Shutdown(c.Context()).Err())
+				require.Equal(c.T, "2", c.Value(key))
+			})
+		})
+	}
 }
