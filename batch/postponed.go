@@ -19,12 +19,15 @@ const minPass = 100 * time.Millisecond
 // If the postponed keys belong to several masters, one master that stays down must not use up all the remaining time.
 // So sendPostponed goes over the keys in several passes, and waits only for a limited time in each. Only the last pass
 // waits until the deadline.
-func (o *Outcomes) sendPostponed(ctx context.Context, x Executor) {
+//
+// If `positions` is not nil, it lists the keys that Retry has chosen, in ascending order. Other keys are not sent, even
+// if they still have the error of a postponed attempt.
+func (o *Outcomes) sendPostponed(ctx context.Context, x Executor, positions []int) {
 	doubts := make(map[int]failure)
 	for mayPostpone := true; ; {
 		var again []int
 		for i, f := range o.failed {
-			if !f.postponed() {
+			if _, chosen := slices.BinarySearch(positions, i); !f.postponed() || positions != nil && !chosen {
 				continue
 			}
 			if f.outcome == routing.Unknown {

@@ -16,7 +16,9 @@ import (
 //   - Writes that may have run. To retry them anyway, mark ctx with slotmesh.Idempotent. They may then run twice.
 //   - Requests that ran and were answered with an error, such as WRONGTYPE.
 //   - Entries of [Do] and [JSONMSet] that could undo a later write. For example, a failed "SET k 1" is not retried
-//     if a later "SET k 2" may have run.
+//     if a later "SET k 2" may have run. All keys of a command count, not only the first.
+//
+// A key with the outcome Unknown keeps this outcome if its retry does not run.
 //
 // The result must not be used by other goroutines while Retry runs.
 func (o *Outcomes) Retry(ctx context.Context, x Executor) error {
@@ -27,20 +29,55 @@ func (o *Outcomes) Retry(ctx context.Context, x Executor) error {
 	if len(again) == 0 {
 		return o.err()
 	}
+	unknown := make(map[int]error)
 	for _, i := range again {
+		if f := o.failed[i]; f.outcome == routing.Unknown {
+			unknown[i] = f.err
+		}
 		delete(o.failed, i)
 	}
 	o.send(ctx, x, again)
+	for i, earlier := range unknown {
+		if o.Outcome(i) == routing.NotExecuted {
+			o.keepUnknown(i, earlier)
+		}
+	}
 	return o.err()
 }
+
+// keepUnknown gives key i the outcome Unknown after a retry that did not run, because the earlier attempt may have run.
+func (o *Outcomes) keepUnknown(i int, earlier error) {
+	err := routing.Error{Op: o.op, Slot: int(o.cmd.slot(i)), Err: o.failed[i].err}
+	if e, ok := err.Err.(*routing.Error); ok {
+		err = *e
+	}
+	if e, ok := earlier.(*routing.Error); ok {
+		earlier = e.Err
+	}
+	if e, ok := earlier.(retriedError); ok {
+		earlier = e.earlier // keep the error from growing with each call of Retry
+	}
+	err.Outcome, err.Err = routing.Unknown, retriedError{err.Err, earlier}
+	o.failed[i] = failure{&err, routing.Unknown}
+	o.setCommandErr(i)
+}
+
+// A retriedError holds the error of a retry that did not run, and the error of an earlier attempt that may have run.
+type retriedError struct{ last, earlier error }
+
+func (e retriedError) Error() string {
+	return fmt.Sprintf("%v; an earlier attempt ended in: %v", e.last, e.earlier)
+}
+
+func (e retriedError) Unwrap() []error { return []error{e.last, e.earlier} }
 
 // safeToRepeat returns the positions of the failed keys that may be sent again, in ascending order.
 func (o *Outcomes) safeToRepeat(ctx context.Context) (again []int) {
 	twice := routing.IsIdempotent(ctx)
-	overtaken := o.lastWrites()
+	writes := o.lastWrites()
 	for i, f := range o.failed {
 		may := f.outcome == routing.NotExecuted || f.outcome == routing.Unknown && (twice || o.cmd.repeatable(i))
-		if last, ok := overtaken[o.Key(i)]; may && (!ok || last <= i) {
+		if may && (writes == nil || !writes[o.cmd.slot(i)].after(i, o.keysOf(i))) {
 			again = append(again, i)
 		}
 	}
@@ -48,21 +85,69 @@ func (o *Outcomes) safeToRepeat(ctx context.Context) (again []int) {
 	return again
 }
 
-// lastWrites maps each failed key to the position of its last write. It ignores writes that certainly did not run.
+// slotWrites holds the positions of the last writes to one slot. Position 0 also stands for "none", because no entry
+// comes before it.
+type slotWrites struct {
+	last        int            // last write to any key
+	lastUnknown int            // last write whose keys are not known
+	lastOf      map[string]int // last write to each key
+}
+
+// after reports whether an entry after position i may have written one of the keys. No keys means that the keys are not
+// known, so they can be any keys of the slot.
+func (w *slotWrites) after(i int, keys []string) bool {
+	if len(keys) == 0 {
+		return w.last > i
+	}
+	return w.lastUnknown > i || slices.ContainsFunc(keys, func(key string) bool { return w.lastOf[key] > i })
+}
+
+// lastWrites returns the last writes to each slot that has a failed key. It ignores writes that certainly did not run.
 // The result is nil if the order of writes does not matter.
-func (o *Outcomes) lastWrites() map[string]int {
+func (o *Outcomes) lastWrites() map[uint16]*slotWrites {
 	if len(o.failed) == 0 || !o.cmd.ordered() {
 		return nil
 	}
-	wanted := make(map[string]bool)
+	slots := make(map[uint16]*slotWrites)
 	for i := range o.failed {
-		wanted[o.Key(i)] = true
-	}
-	last := make(map[string]int)
-	for i := range o.n {
-		if key := o.Key(i); wanted[key] && !o.cmd.repeatable(i) && o.Outcome(i) != routing.NotExecuted {
-			last[key] = i
+		if slot := o.cmd.slot(i); slots[slot] == nil {
+			slots[slot] = &slotWrites{lastOf: make(map[string]int)}
 		}
 	}
-	return last
+	for i := range o.n {
+		w := slots[o.cmd.slot(i)]
+		if w == nil || o.cmd.repeatable(i) || o.Outcome(i) == routing.NotExecuted {
+			continue
+		}
+		w.last = i
+		keys := o.keysOf(i)
+		if len(keys) == 0 {
+			w.lastUnknown = i
+		}
+		for _, key := range keys {
+			w.lastOf[key] = i
+		}
+	}
+	return slots
+}
+
+// keysOf returns all keys of entry i. It returns nil for a command of Do whose keys are not known.
+func (o *Outcomes) keysOf(i int) (keys []string) {
+	given, ok := o.cmd.(*commands)
+	if !ok {
+		return []string{o.Key(i)}
+	}
+	args := given.ops[i].Cmd.Args()
+	positions, err := routing.Keys(args)
+	if err != nil {
+		return nil
+	}
+	for _, at := range positions {
+		key, err := routing.ArgText(args[at])
+		if err != nil {
+			return nil
+		}
+		keys = append(keys, key)
+	}
+	return keys
 }

@@ -1,6 +1,7 @@
 package batch_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -10,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/batch"
+	"github.com/slotmesh/slotmesh/hashtag"
 	"github.com/slotmesh/slotmesh/internal/testseed"
 	"github.com/slotmesh/slotmesh/routing"
 )
@@ -172,4 +174,68 @@ func TestRetryMaySendKeysOfOneSlotSeparately(t *testing.T) {
 	require.NoError(t, values.Retry(t.Context(), x))
 	require.Len(t, values.Map(), 3)
 	require.Equal(t, batch.Parallel, values.Strategy())
+}
+
+// A write that may have run keeps the outcome Unknown, even if its retry certainly does not run.
+func TestRetryNeverReportsAnUnknownWriteAsNotExecuted(t *testing.T) {
+	x := newFake(threeMasters(t))
+	x.respond = func([]string) response { return failure(routing.Unknown, errBroke) }
+	set := redis.NewStatusCmd(bg, "set", "a", "1")
+	r, err := batch.Do(t.Context(), x, []redis.Cmder{set})
+	require.ErrorIs(t, err, errBroke)
+
+	x.respond = func([]string) response { return failure(routing.NotExecuted, errRefused) }
+	for range 2 {
+		err = r.Retry(routing.Idempotent(t.Context()), x)
+		require.Equal(t, routing.Unknown, r.Outcome(0))
+		for _, err := range []error{err, r.Err(0), set.Err()} {
+			require.ErrorIs(t, err, errRefused)
+			require.ErrorIs(t, err, errBroke)
+			require.False(t, routing.SafeToRetry(err), "%v", err)
+			require.Equal(t, routing.Unknown, routing.OutcomeOf(err))
+		}
+	}
+
+	x.respond = nil
+	require.NoError(t, r.Retry(routing.Idempotent(t.Context()), x))
+}
+
+// moduleExecutor accepts commands that are not in the command table. Their key is the first argument. It refuses the
+// first command that it gets, and runs all others.
+type moduleExecutor struct {
+	*fakeExecutor
+	sent int
+}
+
+func (*moduleExecutor) Op(_ context.Context, cmd redis.Cmder) (routing.Op, error) {
+	return routing.Op{Cmd: cmd, Slot: int(hashtag.Slot(cmd.Args()[1].(string)))}, nil
+}
+
+func (x *moduleExecutor) Run(_ context.Context, ops []*routing.Op) error {
+	for _, op := range ops {
+		op.Outcome = routing.Done
+		if x.sent++; x.sent == 1 {
+			op.Err, op.Outcome = errRefused, routing.NotExecuted
+		}
+	}
+	return ops[0].Err
+}
+
+// A command whose keys are not known may write any key of its slot, but no key of another slot.
+func TestRetryDoesNotUndoLaterWriteWithUnknownKeys(t *testing.T) {
+	for _, tc := range []struct {
+		refused, later []any
+		retried        bool
+	}{
+		{[]any{"set", "a", 1}, []any{"mod.set", "a", 2}, false},
+		{[]any{"mod.set", "a", 1}, []any{"set", "a", 2}, false},
+		{[]any{"mod.set", "a", 1}, []any{"mod.set", "b", 2}, true},
+	} {
+		x := &moduleExecutor{fakeExecutor: newFake(threeMasters(t))}
+		cmds := []redis.Cmder{redis.NewCmd(bg, tc.refused...), redis.NewCmd(bg, tc.later...)}
+		r, err := batch.Do(t.Context(), x, cmds, batch.WithStrategy(batch.Serial))
+		require.ErrorIs(t, err, errRefused)
+		require.Equal(t, tc.retried, r.Retry(t.Context(), x) == nil, "%v", tc)
+		require.Equal(t, tc.retried, x.sent == 3, "%v", tc)
+	}
 }

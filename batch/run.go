@@ -51,7 +51,7 @@ func (o *Outcomes) send(ctx context.Context, x Executor, positions []int) {
 			o.opts.progress(progress)
 		})
 		if wait.Postponed() {
-			o.sendPostponed(ctx, x)
+			o.sendPostponed(ctx, x, positions)
 		}
 	}
 	if o.opts.progress != nil {

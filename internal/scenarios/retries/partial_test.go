@@ -129,3 +129,29 @@ func TestOnlyTheLastValueOfADuplicateKeyIsSent(t *testing.T) {
 		}
 	})
 }
+
+// Retry must not send a refused command again if a later command has written any of its keys.
+func TestRetryOfABatchComparesAllKeysOfItsCommands(t *testing.T) {
+	const a, b = "{k}a", "{k}b"
+	for name, tc := range map[string]struct {
+		refused, later []any
+		retried        bool
+		want           string // value of b
+	}{
+		"second key of the refused command": {[]any{"mset", a, "old", b, "old"}, []any{"set", b, "new"}, false, "new"},
+		"second key of the later command":   {[]any{"set", b, "old"}, []any{"del", a, b}, false, ""},
+		"other keys of the same slot":       {[]any{"set", b, "old"}, []any{"del", a, "{k}c"}, true, "old"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			harness.Embedded(t, func(c *harness.Cluster) {
+				ctx := c.Context()
+				c.AnswerErrors(clustertest.Selector{Command: tc.refused[0].(string)}, "OOM command not allowed when used memory > 'maxmemory'.")
+				results, err := batch.Do(ctx, c.Client, []redis.Cmder{redis.NewCmd(ctx, tc.refused...), redis.NewCmd(ctx, tc.later...)})
+				require.Error(c.T, err)
+				err = results.Retry(ctx, c.Client)
+				require.Equal(c.T, tc.want, c.Value(b))
+				require.Equal(c.T, tc.retried, err == nil, "%v", err)
+			})
+		})
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh"
@@ -78,5 +79,31 @@ func TestCommandThatABatchSkipsHasItsOwnError(t *testing.T) {
 		for _, cmd := range cmds {
 			require.True(c.T, slotmesh.SafeToRetry(cmd.Err()), "%v", cmd.Err())
 		}
+	})
+}
+
+// Retry must not send a write that may have run, even if it postpones and resends other keys of the same batch.
+func TestRetryWithPostponedKeysDoesNotRepeatAnUnknownWrite(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		first := clustertest.Selector{Addr: c.Masters()[0], Command: "set"}
+		resets := c.Faults.Fault(clustertest.Fault{Match: first, Count: -1, Kind: clustertest.Reset})
+		loading := c.AnswerAll(clustertest.Selector{Addr: c.Masters()[1], Command: "set"}, harness.Loading)
+		time.AfterFunc(1500*time.Millisecond, func() {
+			resets.Remove()
+			assert.NoError(c.T, c.Kill(first.Addr))
+		})
+		pairs := []batch.Pair{{Key: harness.KeyOn(0, "a"), Value: "1"}, {Key: harness.KeyOn(1, "b"), Value: "1"}, {Key: harness.KeyOn(1, "c"), Value: "1"}}
+		results, err := batch.MSet(slotmesh.Idempotent(c.Within(5*time.Second)), c.Client, pairs, batch.WithStrategy(batch.Serial))
+		require.Error(c.T, err)
+		require.Equal(c.T, slotmesh.Unknown, results.Outcome(0))
+
+		require.NoError(c.T, c.Restart(c.Context(), first.Addr))
+		sets := c.CountRequests(first)
+		time.AfterFunc(3*time.Second, loading.Remove)
+		err = results.Retry(c.Context(), c.Client)
+		require.Zero(c.T, sets.Hits())
+		require.Error(c.T, err)
+		require.NoError(c.T, results.Err(1))
+		require.NoError(c.T, results.Err(2))
 	})
 }
