@@ -15,7 +15,8 @@ import (
 // for the cluster as long as their context and Retry.MaxWait allow.
 //
 // You can reuse the options of a go-redis client: NewClusterClient(old.Options()). The defaults of go-redis are
-// then replaced by those of slotmesh. For example, MaxRedirects becomes 5 instead of 3.
+// then replaced by those of slotmesh. For example, MaxRedirects becomes 5 instead of 3. This also happens if you wrote
+// the 3 yourself, because go-redis does not record that. To keep such a value, pass options that go-redis has never seen.
 //
 // Most fields have their usual meaning. Where Options uses a different name, it is shown on the right:
 //
@@ -69,7 +70,8 @@ func NewClusterClient(opts *redis.ClusterOptions) *Client {
 // The client applies the rules of a cluster even to a standalone server. For example, a command with keys in several
 // slots is split or rejected.
 //
-// A standalone server is accepted only if Addrs has a single address. Without Addrs, that address is 127.0.0.1:6379.
+// A standalone server is accepted only if Addrs has a single address and IsClusterMode is not set. Without Addrs, that
+// address is 127.0.0.1:6379.
 //
 // DB selects the database of a standalone server. As in go-redis, DB is ignored if Addrs has several addresses or if
 // IsClusterMode is set.
@@ -85,7 +87,7 @@ func NewUniversalClient(opts *redis.UniversalOptions) *Client {
 	}
 	with := *opts // a copy, because the method Cluster changes the options
 	o := convert(with.Cluster())
-	if o.AllowStandalone = len(o.Addrs) == 1; o.AllowStandalone && !opts.IsClusterMode {
+	if o.AllowStandalone = len(o.Addrs) == 1 && !opts.IsClusterMode; o.AllowStandalone {
 		o.DB = opts.DB
 	}
 	return newLazyClient(o)

@@ -32,7 +32,7 @@ func TestNewClusterClientDocumentsAllFields(t *testing.T) {
 // describes the field's effect on this client.
 var onlyUniversal = map[string]string{
 	"DB":                        "Options.DB",
-	"IsClusterMode":             "DB has no effect",
+	"IsClusterMode":             "no standalone server, and DB has no effect",
 	"MasterName":                "an error",
 	"SentinelUsername":          "needs MasterName",
 	"SentinelPassword":          "needs MasterName",
@@ -79,6 +79,19 @@ func TestOptionsOfAnExistingClientMeanTheSame(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Options that go-redis has not filled keep their meaning, whichever fields are set: 0 is the default, not "off".
+func TestOwnOptionsAreNotMistakenForFilledOnes(t *testing.T) {
+	old := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{"h:1"}})
+	defer old.Close()
+	o := convert(&redis.ClusterOptions{
+		NewClient: redis.NewClient, ShardPicker: old.Options().ShardPicker, FailingTimeoutSeconds: 1, ReadBufferSize: 1 << 20,
+		DialTimeout: 5 * time.Second,
+	})
+	require.Equal(t, 5*time.Second, o.DialTimeout)
+	require.Zero(t, o.ReadTimeout)
+	require.Zero(t, o.Retry)
 }
 
 func TestInvalidOptionsAreTheErrorOfEveryCommand(t *testing.T) {
@@ -138,7 +151,7 @@ func TestUniversalOptionsSelectTheDatabaseOfOneServerOnly(t *testing.T) {
 		"one address":       {redis.UniversalOptions{Addrs: []string{"h:1"}, DB: 3}, true, 3},
 		"no address":        {redis.UniversalOptions{DB: 3}, true, 3},
 		"several addresses": {redis.UniversalOptions{Addrs: []string{"h:1", "h:2"}, DB: 3}, false, 0},
-		"IsClusterMode":     {redis.UniversalOptions{Addrs: []string{"h:1"}, DB: 3, IsClusterMode: true}, true, 0},
+		"IsClusterMode":     {redis.UniversalOptions{Addrs: []string{"h:1"}, DB: 3, IsClusterMode: true}, false, 0},
 	} {
 		given := tc.opts
 		c := NewUniversalClient(&tc.opts)

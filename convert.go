@@ -34,7 +34,8 @@ var converted = map[string]bool{
 }
 
 // FromClusterOptions converts the options of go-redis's ClusterClient. If go-redis has already written its default
-// into a field, that field counts as unset, and the default of slotmesh applies.
+// into a field, that field counts as unset, and the default of slotmesh applies. In options that go-redis has used,
+// a value of your own counts as unset too if it equals the default of go-redis: see NewClusterClient.
 //
 // Some fields have no equivalent in Options. If any of them are set, the error lists them. The returned Options are
 // still valid, so you may ignore the error if you do not need these fields.
@@ -126,8 +127,8 @@ func convert(with *redis.ClusterOptions) Options {
 //   - redis.NewClusterClient fills unset fields with defaults.
 //   - ClusterClient.Options returns 0 where the user wrote -1 (disabled).
 func withoutDefaults(o redis.ClusterOptions) redis.ClusterOptions {
-	if o.NewClient == nil || o.ShardPicker == nil || o.FailingTimeoutSeconds == 0 || o.ReadBufferSize == 0 {
-		return o // go-redis has not written its defaults into these options
+	if !filled(&o) {
+		return o
 	}
 	o.MaxRedirects = unfilled(o.MaxRedirects, 3)
 	o.WriteTimeout = unfilled(o.WriteTimeout, o.ReadTimeout)
@@ -146,6 +147,14 @@ func withoutDefaults(o redis.ClusterOptions) redis.ClusterOptions {
 		o.ShardPicker = nil
 	}
 	return o
+}
+
+// The function `filled` reports whether go-redis has written its defaults into o. It checks the fields that go-redis
+// never leaves at zero.
+func filled(o *redis.ClusterOptions) bool {
+	return o.NewClient != nil && o.ShardPicker != nil && o.FailingTimeoutSeconds != 0 && o.ClusterStateReloadInterval != 0 &&
+		o.DialTimeout != 0 && o.DialerRetries != 0 && o.DialerRetryTimeout != 0 && o.MaxRetries != 0 &&
+		o.PoolSize != 0 && o.ReadBufferSize != 0 && o.WriteBufferSize != 0
 }
 
 // The function `unfilled` returns the value that the user wrote in one option, before go-redis changed it. If `value`
