@@ -17,6 +17,8 @@ type Limits struct {
 	// suspect for over a second:
 	//   - At first, half of the client's running calls may wait, or 16 calls if that is more.
 	//   - Once a call has been rejected, an eighth of the running calls may wait, or 4 calls if that is more.
+	//
+	// So in a program with 16 callers or fewer, all of them may wait. Set Waiting lower to keep some of them free.
 	Waiting int
 	// InFlight is the maximum number of calls that may wait for replies on one connection. A cancelled call still
 	// counts until its reply arrives. When the limit is reached, new calls wait before they are sent. Defaults to

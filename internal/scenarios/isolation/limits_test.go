@@ -213,3 +213,27 @@ func TestOrderIsKeptUnderTightLimits(t *testing.T) {
 		require.True(c.T, met, "the limits were met")
 	})
 }
+
+// By default up to 16 callers may all wait for a failed node. Limits.Waiting keeps some of them free for other nodes.
+func TestLowWaitingLimitKeepsFewCallersWorking(t *testing.T) {
+	const callers = 8
+	for limit, waiting := range map[int]int64{0: callers, 2: 2} {
+		harness.Embedded(t, func(c *harness.Cluster) {
+			c.SetLatency(roundTrip)
+			client, events := c.WatchConnected(func(o *slotmesh.Options) { o.Limits.Waiting = limit })
+			failFirst(c, client, events)
+			ctx := c.Within(200 * roundTrip)
+			for range callers {
+				c.Callers.Go(func() {
+					for i := 0; ctx.Err() == nil; i++ {
+						client.Incr(ctx, harness.KeyOn(i%3, "n"))
+					}
+				})
+			}
+			time.Sleep(100 * roundTrip)
+			synctest.Wait()
+			require.Equal(c.T, waiting, client.Stats().Waiting, "limit %d", limit)
+			require.Equal(c.T, waiting < callers, c.Value(harness.KeyOn(1, "n")) != "", "limit %d: the healthy nodes get calls", limit)
+		})
+	}
+}
