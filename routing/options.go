@@ -36,9 +36,9 @@ type Options struct {
 	Connect func(addr string) *redis.Options
 	// Policy limits redirections and retries.
 	Policy Policy
-	// RetryBudget is the maximum number of retries per second for each node, counted over all commands. When the
-	// budget is used up, a retry waits for it to refill. If that would take more than 2 s, the command fails. 0: no
-	// limit.
+	// RetryBudget is the maximum number of retries per second for each node, counted over all calls. If a call resends
+	// several commands to one node together, they count as one retry. When the budget is used up, a retry waits for it
+	// to refill. If that would take more than 2 s, the command fails. 0: no limit.
 	RetryBudget int
 	// ReadFrom selects the nodes to which reads are sent. WithReadFrom overrides it for a single call.
 	ReadFrom ReadFrom

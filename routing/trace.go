@@ -18,8 +18,8 @@ type Trace struct {
 	Retry func(Retry)
 	// Refresh is called after each attempt to load the slot map.
 	Refresh func(Refresh)
-	// MapChanged is called after each change of the slot map, never concurrently. The first call happens during New, with
-	// Delta.From set to nil.
+	// MapChanged is called after each change of the slot map, never concurrently. The first call reports the first slot
+	// map, with Delta.From set to nil. It happens during New, or with Options.Lazy when the first map is loaded.
 	MapChanged func(slotmap.Delta)
 	// Suspect is called when a node has not replied to a probe within Options.SuspectAfter. Until the node replies,
 	// only probes are sent to it.
