@@ -92,7 +92,8 @@ func (p *Pool) openBorrowed(ctx context.Context, from permits, hasPermit bool) *
 	ctx, cancel := context.WithCancel(ctx)
 	unclaimed := false
 	o.onLeave = func(c *conn.Conn) { // onLeave is called with p.mu held
-		if unclaimed = c == nil && p.unclaimed < maxUnclaimed; unclaimed {
+		dialing := c == nil && o.err == nil
+		if unclaimed = dialing && p.unclaimed < maxUnclaimed; unclaimed {
 			p.unclaimed++
 		} else {
 			cancel()

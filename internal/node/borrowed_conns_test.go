@@ -234,3 +234,27 @@ func TestRandomBorrowersStayWithinLimit(t *testing.T) {
 		})
 	}
 }
+
+// A borrower may give up just after its dial has failed. That dial has ended, so it must not count against
+// maxUnclaimed. Otherwise the pool would soon cancel every slow dial, and impatient borrowers would never be served.
+func TestSlowDialContinuesAfterBorrowersLeftFailedDials(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, p := newFakeNode(t, PoolOptions{})
+		n.setDial(refuseDial)
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		for left := 0; left < maxUnclaimed; {
+			_, opening := p.Borrow()
+			synctest.Wait()
+			if _, err := opening.Wait(ended); errors.Is(err, context.Canceled) { // Wait may return either of the two errors
+				left++
+			}
+		}
+
+		n.setDial(func(context.Context) (net.Conn, error) { time.Sleep(time.Second); return n.accept(), nil })
+		_, err := getBorrowed(ended, p)
+		require.ErrorIs(t, err, context.Canceled)
+		time.Sleep(2 * time.Second)
+		require.Equal(t, 1, p.Counts().Idle, "the connection waits for the next borrower")
+	})
+}
