@@ -84,7 +84,7 @@ func (l *Latency) adjustUsual(took int64) {
 	default:
 		usual -= int64(float64(step) * (1 - usualShare))
 	}
-	l.usual.Store(max(usual, 1))
+	l.usual.Store(max(usual, int64(time.Microsecond))) // the steps of a much smaller estimate would be rounded to 0
 }
 
 // Usual returns the 95th percentile of recent command latencies, or 0 if too few commands were measured.

@@ -59,3 +59,13 @@ func TestUsualLatency(t *testing.T) {
 	take(3000, 100*time.Millisecond, time.Millisecond, 50)
 	require.InDelta(t, time.Millisecond, l.Usual(), float64(time.Millisecond)/2, "2 % again")
 }
+
+// A coarse clock, or virtual time, can measure a latency of 0.
+func TestUsualLatencyGrowsFromZero(t *testing.T) {
+	var l Latency
+	l.AddSingle(0)
+	for range 1000 {
+		l.AddSingle(time.Millisecond)
+	}
+	require.InDelta(t, time.Millisecond, l.Usual(), float64(time.Millisecond)/2)
+}
