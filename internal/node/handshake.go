@@ -144,7 +144,11 @@ func (h *Handshake) run(ctx context.Context, c *conn.Conn) (protocol resp.Protoc
 	// Normally, check the node first, because OnConnect must not run on a node of another cluster.
 	//
 	// If the node has replied NOAUTH to CLUSTER MYID, the check cannot work yet. In that case, run OnConnect first,
-	// because it may send the missing AUTH, and check the node afterwards.
+	// because it may send the missing AUTH, and check the node afterwards. Without OnConnect, NOAUTH has already failed
+	// the handshake.
+	//
+	// If the node has refused CLUSTER MYID for another reason, check it both before and after OnConnect. The first check
+	// accepts a node that refuses all queries, but OnConnect may log in as a user who is allowed to send them.
 	if !node.needsAuth {
 		err = h.checkNode(ctx, c, node.id)
 	}

@@ -73,3 +73,24 @@ func TestMapIsRefreshedWhileNoReplicaAnswers(t *testing.T) {
 		require.GreaterOrEqual(t, c.count("slots")-before, 10)
 	})
 }
+
+func TestRateLimitDoesNotDelayTheLoadAfterATakeover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := failover(time.Second)
+		old := c.addrs[0]
+		opts := c.options()
+		opts.Refresh = slotmap.CacheOptions{Period: -1}
+		c.run(t, opts, func(t *testing.T, c *cluster, tracker *Tracker) {
+			time.Sleep(2 * time.Second) // does not really wait: the test runs in virtual time
+			for range maxQueries {
+				tracker.queries.add()
+			}
+			before := c.count("slots")
+			c.set(c.takeovers, old, true)
+			tracker.WatchTakeover(old)
+			synctest.Wait()
+			require.Equal(t, replica, tracker.Load().Master(0))
+			require.Equal(t, 2, c.count("slots")-before)
+		})
+	})
+}

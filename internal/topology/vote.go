@@ -143,6 +143,9 @@ func (v *vote) duration() time.Duration {
 
 // queryNext queries one more node. It does nothing if no node is left, or if enough nodes have been queried.
 // Once the vote has its first answer, a query that would exceed the rate limit is postponed.
+//
+// The queries that v.limited exempts are never postponed. The first queries after a failover are sent before any
+// answer, and during the first load the rate limit has not counted any query yet.
 func (v *vote) queryNext() {
 	if v.queried == len(v.addrs) || v.poll.Len() > 0 && v.queried-v.failed >= maxVoters && !v.clusterIsUndecided() {
 		return
