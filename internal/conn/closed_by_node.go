@@ -20,7 +20,8 @@ func (c *Conn) mayBeClosed(now time.Time) bool {
 // checkClosedByNode closes our end of the connection if the node has closed its end. It first reads any unread bytes,
 // because a socket reports EOF only after them. The caller must hold c.mu, which is released during a read.
 func (c *Conn) checkClosedByNode() {
-	for start := time.Now(); c.closeErr == nil; {
+	var spent time.Duration
+	for last := time.Now(); c.closeErr == nil; {
 		switch c.peeker.state() {
 		case nothingToRead:
 			return
@@ -28,7 +29,9 @@ func (c *Conn) checkClosedByNode() {
 			c.abortLocked(io.EOF)
 			return
 		}
-		if time.Since(start) > maxCheckTime {
+		now := time.Now()
+		spent, last = spent+min(now.Sub(last), maxCheckStep), now
+		if spent > maxCheckTime {
 			c.retireLocked() // the check cannot finish, because unrequested data keeps arriving; do not risk a request here
 			return
 		}
@@ -38,7 +41,7 @@ func (c *Conn) checkClosedByNode() {
 			continue
 		}
 		c.mu.Unlock()
-		runtime.Gosched() // let the goroutine that is reading (watchIdle or another caller) consume the bytes
+		letReaderRun(spent)
 		c.mu.Lock()
 		if !c.pending.empty() {
 			return // another caller has checked the connection and now uses it
@@ -48,6 +51,24 @@ func (c *Conn) checkClosedByNode() {
 
 // maxCheckTime limits how long checkClosedByNode and readAvailable keep reading if more and more data arrives.
 const maxCheckTime = 10 * time.Millisecond
+
+// maxCheckStep is the most that one iteration of checkClosedByNode counts towards maxCheckTime. A longer iteration
+// means that this process has stalled, which says nothing about the connection.
+const maxCheckStep = maxCheckTime / 4
+
+// letReaderRun lets the goroutine that is reading (watchIdle or another caller) consume the unread bytes. `waited` is
+// the time that the caller has already spent on this.
+//
+// Yielding is fast, but not always enough. The reader may be waiting in Go's network poller, and a processor does not
+// poll while it has a goroutine to run. So after a moment, the caller sleeps instead.
+func letReaderRun(waited time.Duration) {
+	const moment = 100 * time.Microsecond
+	if waited < moment {
+		runtime.Gosched()
+	} else {
+		time.Sleep(moment)
+	}
+}
 
 // readBriefly makes this goroutine the connection's reader for a single read. The caller must hold c.mu, which is
 // released during the read.

@@ -10,6 +10,8 @@ import (
 	"math/big"
 	"net"
 	"os"
+	"runtime"
+	"sync"
 	"testing"
 	"time"
 
@@ -202,6 +204,54 @@ func TestUnreadPushesDoNotPreventRequests(t *testing.T) {
 		}
 		require.NoError(t, s.c.Err())
 	})
+}
+
+// The process may stall in the middle of the check, for example because its container is throttled.
+func TestStallDuringCheckDoesNotRetireTheConnection(t *testing.T) {
+	onTCPAndTLS(t, func(t *testing.T, s *socketPair) {
+		s.c.mu.Lock()
+		defer s.c.mu.Unlock()
+		look, stall := s.c.peeker.look, sync.OnceFunc(func() { time.Sleep(2 * maxCheckTime) })
+		s.c.peeker.look = func(fd uintptr) {
+			look(fd)
+			stall()
+		}
+		s.pushUnread(t)
+		s.c.checkClosedByNode()
+		require.NoError(t, s.c.closeErr)
+	})
+}
+
+// pushUnread sends a push message, and waits until it has arrived. The caller must hold s.c.mu, so that watchIdle
+// cannot begin to read.
+func (s *socketPair) pushUnread(t *testing.T) {
+	t.Helper()
+	s.p.Reply(">2\r\n+invalidate\r\n*1\r\n$1\r\nk\r\n")
+	look := newPeeker(s.ownSocket)
+	require.Eventually(t, func() bool { return s.c.reading || look.state() == bytesToRead }, 10*time.Second, 50*time.Microsecond)
+}
+
+func TestCheckLetsTheIdleReaderRunOnOneProcessor(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	for range 3 {
+		s := connectTCP(t, false)
+		require.Eventually(t, func() bool {
+			s.c.mu.Lock()
+			defer s.c.mu.Unlock()
+			return s.c.idleReading
+		}, 10*time.Second, time.Millisecond)
+		s.p.Reply(">2\r\n+invalidate\r\n*1\r\n$1\r\nk\r\n")
+		require.NoError(t, s.c.Submit(exchange("a")))
+	}
+}
+
+func TestCheckThatCannotFinishRetiresTheConnection(t *testing.T) {
+	s := connectTCP(t, false)
+	s.waitUntilIdle(t)
+	s.c.mu.Lock()
+	s.c.peeker.look = func(uintptr) { s.c.peeker.found = bytesToRead }
+	s.c.mu.Unlock()
+	s.requireSubmitFails(t)
 }
 
 func TestIdleConnectionStaysUsable(t *testing.T) {
