@@ -114,6 +114,19 @@ func TestLockIsReleasedOnlyIfItsScriptMayHaveRun(t *testing.T) {
 	}
 }
 
+// A second run of the script would find the lock of the first run, and wait until it expires. A delayed first run could
+// even recreate a lock that a DEL has revoked.
+func TestLockIsNotRequestedTwiceWithAnIdempotentContext(t *testing.T) {
+	embedded(t, func(f *fixture) {
+		var db database
+		f.Faults.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "eval"}, Kind: clustertest.ResetReply})
+		_, err := f.cached.GetOrLoad(slotmesh.Idempotent(f.ctx), "k", time.Hour, db.query(1, "v", nil))
+		require.Error(f.T, err)
+		require.Zero(f.T, db.queries.Load())
+		require.Equal(f.T, missing, f.get("k"), "the lock is released")
+	})
+}
+
 func TestCallersShareAnErrorButNotADeadline(t *testing.T) {
 	embedded(t, func(f *fixture) {
 		var db database
