@@ -16,8 +16,11 @@ import "time"
 //
 // All fields are guarded by Conn.mu.
 type pacing struct {
-	fastest time.Duration // shortest time from a write until its first exchange was answered
+	fastest time.Duration // shortest time from a write until its first exchange was answered; see renewFastest
 	slow    int           // number of slow round trips in a row
+
+	period    period
+	exchanges int64 // value of Conn.activity.exchanges when the last measurement ended
 
 	// These fields describe the write whose round trip is being measured. There is at most one such write at a time.
 	sampleStart int64     // offset at which that write begins
@@ -28,9 +31,24 @@ type pacing struct {
 	timer   *time.Timer
 }
 
+// A period summarizes the round trips since pacing.fastest was last replaced.
+type period struct {
+	start   time.Time // zero before the first round trip
+	fastest time.Duration
+	light   int // number of round trips under light load
+}
+
 const (
 	slowFactor = 3 // a round trip is slow if it takes more than this multiple of the fastest one
 	slowInARow = 3 // number of slow round trips in a row after which the node counts as busy; one is not enough, because a large value can cause it
+
+	// The fastest round trip is replaced at the end of a period: see pacing.renewFastest. A period lasts at least
+	// basePeriod, and until it has had minLight round trips under light load.
+	basePeriod = 10 * time.Second
+	minLight   = 8
+
+	// fewExchanges defines light load: at most this many exchanges were submitted since the previous round trip ended.
+	fewExchanges = 4
 
 	// maxPause limits the delay of a write.
 	maxPause = time.Millisecond
@@ -56,8 +74,11 @@ func (p *pacing) noteWrite(s *segment, offset int64) {
 	}
 }
 
-// noteRoundTrip ends the running measurement.
-func (p *pacing) noteRoundTrip(took time.Duration) {
+// noteRoundTrip ends the running measurement. `exchanges` is the number of exchanges that were submitted so far.
+func (p *pacing) noteRoundTrip(now time.Time, exchanges int64) {
+	took := now.Sub(p.sampleTime)
+	p.renewFastest(now, took, exchanges-p.exchanges <= fewExchanges)
+	p.exchanges = exchanges
 	p.sampleTime, p.fastest = time.Time{}, min(p.fastest, took)
 	if took/slowFactor > p.fastest {
 		p.slow = min(p.slow+1, slowInARow)
@@ -66,12 +87,32 @@ func (p *pacing) noteRoundTrip(took time.Duration) {
 	}
 }
 
+// renewFastest adds a round trip to the current period. At the end of the period, the fastest round trip of the period
+// replaces p.fastest. Otherwise the node would look busy forever after the network route has become slower.
+//
+// Under heavy load, a slower route looks the same as a busy node. So a period ends only if it has round trips under
+// light load. If those are slow too, pacing cannot help, because there are hardly any requests to combine. While the
+// load stays heavy, p.fastest is kept, and a busy node stays paced.
+func (p *pacing) renewFastest(now time.Time, took time.Duration, light bool) {
+	current := &p.period
+	if current.start.IsZero() {
+		*current = period{start: now, fastest: took}
+	}
+	current.fastest = min(current.fastest, took)
+	if !light {
+		return
+	}
+	if current.light++; current.light >= minLight && now.Sub(current.start) >= basePeriod {
+		p.fastest, *current = current.fastest, period{}
+	}
+}
+
 // updatePacing is called after replies have arrived or requests were queued. It wakes the writer if the writer need
 // not wait any longer. c.mu must be locked.
 func (c *Conn) updatePacing() {
 	p := c.pacing
 	if front := c.pending.front(); !p.sampleTime.IsZero() && (front == nil || front.start > p.sampleStart) {
-		p.noteRoundTrip(c.lastRead.Sub(p.sampleTime))
+		p.noteRoundTrip(c.lastRead, c.activity.exchanges)
 	}
 	if p.waiting && !c.shouldPause() {
 		p.waiting = false

@@ -103,3 +103,51 @@ func TestWithdrawnRequestIsNoRoundTrip(t *testing.T) {
 	p.noteWrite(&segment{size: 20, removedBytes: 10}, 0)
 	require.Zero(t, p.sampleTime)
 }
+
+// runRounds lets the given number of callers send one request each, again and again, for the duration d. The node
+// answers each round after roundTrip.
+func runRounds(t *testing.T, c *Conn, p *conntest.Peer, callers int, roundTrip, d time.Duration) {
+	for end := time.Now().Add(d); time.Now().Before(end); {
+		var round []*waitingCaller
+		for range callers {
+			round = append(round, submitAndWait(t, c, exchange("a")))
+		}
+		for range callers {
+			p.ReadRequest()
+		}
+		time.Sleep(roundTrip)
+		p.Reply(strings.Repeat(bulk("a"), callers))
+		for _, caller := range round {
+			caller.requireReply(t, bulk("a"))
+		}
+	}
+}
+
+func TestPacingTellsASlowerRouteFromABusyNode(t *testing.T) {
+	const fast, slow = 10 * time.Millisecond, 200 * time.Millisecond
+	for name, test := range map[string]struct {
+		callers int
+		during  time.Duration
+		delay   time.Duration
+	}{
+		"slow with few callers":           {callers: 2, during: 3 * basePeriod},
+		"briefly slow with few callers":   {callers: 2, during: basePeriod / 2, delay: maxPause},
+		"slow for long with many callers": {callers: 4 * fewExchanges, during: 6 * basePeriod, delay: maxPause},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c, p := connect(t, Options{})
+				c.pacing = newPacing(&peeker{tls: true})
+				runRounds(t, c, p, 1, fast, 20*fast)
+				runRounds(t, c, p, test.callers, slow, test.during)
+
+				submitAndWait(t, c, exchange("first"))
+				p.ReadRequest()
+				start := time.Now()
+				submitAndWait(t, c, exchange("second"))
+				p.ReadRequest()
+				require.Equal(t, test.delay, time.Since(start))
+			})
+		})
+	}
+}
