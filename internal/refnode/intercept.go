@@ -24,8 +24,8 @@ type Action struct {
 	// Reply, if not nil, is sent unchanged instead of the node's reply.
 	Reply []byte
 
-	// Silent suppresses the reply to this request and to all later ones on the connection, as
-	// if the network had lost them.
+	// Silent suppresses the reply to this request. Later requests on the connection are neither executed nor
+	// answered, as if the network had lost them.
 	Silent bool
 
 	// Reset resets the connection instead of replying.

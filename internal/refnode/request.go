@@ -87,7 +87,7 @@ func (r *request) checkAndRun() outcome {
 	if r.session.postponed = r.node.pause.holds(r); r.session.postponed {
 		return clientPaused
 	}
-	if r.session.tx != nil && !endsTransaction(r.spec.Name) {
+	if r.session.tx != nil && !isNeverQueued(r.spec.Name) {
 		r.queue()
 		return replied
 	}

@@ -36,9 +36,9 @@ func (tx *transaction) keys(dst [][]byte) [][]byte {
 	return dst
 }
 
-// endsTransaction reports whether a command runs immediately even inside a transaction, as EXEC and DISCARD do. All
-// other commands are queued.
-func endsTransaction(name string) bool {
+// isNeverQueued reports whether a command runs immediately even inside a transaction, as EXEC and WATCH do. All other
+// commands are queued.
+func isNeverQueued(name string) bool {
 	switch name {
 	case "exec", "discard", "multi", "watch", "quit", "reset":
 		return true

@@ -21,7 +21,7 @@ func TestMayReplicateMatchesServer(t *testing.T) {
 	var held []*server
 	for _, spec := range all() {
 		switch {
-		case len(spec.Subcommands) > 0 || spec.Flags.Has(Write) || endsTransaction(spec):
+		case len(spec.Subcommands) > 0 || spec.Flags.Has(Write) || isNeverQueued(spec):
 		case spec.Flags.Has(MayReplicate):
 			c := dial(t, addr)
 			c.send(request("MULTI"), shortestRequest(spec))
@@ -44,8 +44,8 @@ func TestMayReplicateMatchesServer(t *testing.T) {
 	}
 }
 
-// endsTransaction reports whether the command s is executed immediately after MULTI, instead of being queued.
-func endsTransaction(s *Spec) bool {
+// isNeverQueued reports whether the command s is executed immediately after MULTI, instead of being queued.
+func isNeverQueued(s *Spec) bool {
 	return slices.Contains([]string{"exec", "discard", "multi", "watch", "quit", "reset"}, s.Name)
 }
 

@@ -16,8 +16,8 @@ type Changes struct {
 	// a replica.
 	Flush bool
 
-	// Announce is set if the slots, the role or the epoch of this node have changed. The other
-	// nodes should be informed at once.
+	// Announce is set if this node has replaced its master, or has finished the import of a slot. The other nodes
+	// should be informed at once.
 	Announce bool
 
 	// Left lists the slots that have left this node's shard. The node must end the subscriptions to shard channels in

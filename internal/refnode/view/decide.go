@@ -97,7 +97,8 @@ func (v *View) Decide(q *Query) Decision {
 		return Decision{Kind: Serve}
 	}
 
-	// Rule 6: a replica serves reads in its master's slots, if the client has sent READONLY.
+	// Rule 6: a replica serves reads in its master's slots, if the client has sent READONLY. Sharded pub/sub does not
+	// need READONLY.
 	if v.replicates(k.owner) && !q.Write && !q.QueuedWrite && (q.ReadOnly || q.ShardPubSub) {
 		return Decision{Kind: Serve}
 	}
