@@ -2,6 +2,7 @@ package conn
 
 import (
 	"context"
+	"errors"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -173,11 +174,11 @@ func TestNothingIsWrittenAfterErrorAndCloseByNode(t *testing.T) {
 // connection can exceed maxCheckTime.
 type delayedChecks int
 
-// excuse reports whether the test may ignore err. A failure is excused if the call took at least maxCheckTime,
+// excuse reports whether the test may ignore err. The expected error is excused if the call took at least maxCheckTime,
 // which suggests a busy machine. At most two failures are excused. Any other error fails the test.
-func (n *delayedChecks) excuse(t *testing.T, err error, start time.Time) bool {
+func (n *delayedChecks) excuse(t *testing.T, err, expected error, start time.Time) bool {
 	t.Helper()
-	if err != nil && time.Since(start) >= maxCheckTime && *n < 2 {
+	if errors.Is(err, expected) && time.Since(start) >= maxCheckTime && *n < 2 {
 		*n++
 		return true
 	}
@@ -193,7 +194,7 @@ func TestUnreadPushesDoNotPreventRequests(t *testing.T) {
 			s.waitForState(t, nothingToRead)
 			s.waitUntilIdle(t)
 			x, start := exchange("a"), time.Now()
-			if delays.excuse(t, s.c.Submit(x), start) {
+			if delays.excuse(t, s.c.Submit(x), ErrClosed, start) {
 				s = connectTCP(t, s.c.peeker.tls)
 				continue
 			}
@@ -278,7 +279,7 @@ func TestCallerWithEndedContextGetsRepliesThatArrived(t *testing.T) {
 			s.p.Reply(bulk(string(make([]byte, 2*minBuffer))) + bulk("b")) // more than the first read can take
 			look := newPeeker(s.ownSocket)
 			require.Eventually(t, func() bool { return look.state() == bytesToRead || s.c.Unanswered() == 0 }, 10*time.Second, 50*time.Microsecond)
-			if delays.excuse(t, s.c.Wait(ctx, x), start) {
+			if delays.excuse(t, s.c.Wait(ctx, x), context.Canceled, start) {
 				continue
 			}
 			require.Equal(t, bulk("b"), string(x.Reply(1)))
