@@ -134,3 +134,38 @@ func TestImportFollowsSlotsThatMoveOnBothSides(t *testing.T) {
 		b.RequireKeys(keys)
 	})
 }
+
+// One master refuses commands for a while, so a pipeline is sent again. The other master answers at once.
+func TestRetriesOfImportDoNotExtendTimesToLive(t *testing.T) {
+	for _, command := range []string{"DUMP", "RESTORE"} {
+		for name, deadline := range map[string]time.Duration{"without deadline": 0, "with deadline": time.Hour} {
+			t.Run(command+" "+name, func(t *testing.T) {
+				shape{Masters: 2, NodeTimeout: time.Hour}.Embedded(t, func(b *bed) {
+					source, keys := b.Another(shape{Masters: 2, NodeTimeout: time.Hour}), []string{testbed.Key(0, 0), testbed.Key(16383, 0)}
+					for i, key := range keys {
+						source.Do(source.Masters[i], "SET", key, "value", "EX", 3600)
+					}
+					side := map[string]*bed{"DUMP": source, "RESTORE": b}[command]
+					side.Options.Dialer = side.DialerBefore(1, command, func() {
+						side.Do(side.Masters[0], "CONFIG", "SET", "cluster-require-full-coverage", "no")
+						side.Do(side.Masters[0], "CLUSTER", "DELSLOTS", 0)
+						time.AfterFunc(30*time.Second, func() { side.Do(side.Masters[0], "CLUSTER", "ADDSLOTS", 0) })
+					})
+					ctx, start := b.Context(), time.Now()
+					if deadline > 0 {
+						var cancel context.CancelFunc
+						ctx, cancel = context.WithTimeout(ctx, deadline)
+						defer cancel()
+					}
+					plan, err := b.NewAdmin(b.Options).Import(ctx, source.ClientOptions(), admin.ImportOptions{})
+					require.NoError(b, err)
+					require.NoError(b, plan.Run(ctx, nil))
+					require.GreaterOrEqual(b, time.Since(start), 30*time.Second)
+					for i, key := range keys {
+						require.InDelta(b, source.Do(source.Masters[i], "TTL", key), b.Do(b.Masters[i], "TTL", key), 2)
+					}
+				})
+			})
+		}
+	}
+}

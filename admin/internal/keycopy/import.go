@@ -56,12 +56,12 @@ func (s Store) read(ctx context.Context, keys []string) (states []state, size in
 		cmds = append(cmds, link.Cmd{"DUMP", key}, link.Cmd{"PTTL", key})
 	}
 	results, err := s.run(ctx, cmds)
-	states, now := make([]state, len(keys)), time.Now()
+	states = make([]state, len(keys))
 	for i := range states {
 		payload, _ := results[2*i].Text()
 		ttl, _ := results[2*i+1].Int64()
 		if ttl >= 0 {
-			states[i].expiresAt = time.UnixMilli(now.UnixMilli() + ttl)
+			states[i].expiresAt = time.UnixMilli(results[2*i+1].at.UnixMilli() + ttl)
 		}
 		if ttl >= -1 { // a TTL of -2 means that the key was deleted or expired after DUMP
 			states[i].payload, size = []byte(payload), size+len(payload)
@@ -125,12 +125,9 @@ func (im *Import) write(ctx context.Context, found []Difference) error {
 	if err := im.admit(ctx, len(found), size); err != nil {
 		return err
 	}
-	// Compute the TTLs only now. The wait for the rate limit can be long, and the copies would expire that much later.
-	cmds := make([]link.Cmd, len(found))
-	for i, d := range found {
-		cmds[i] = d.restore()
-	}
-	_, err := im.run(ctx, cmds)
+	// Compute the TTLs just before each attempt. The wait for the rate limit or for a failover can be long, and the
+	// copies would expire that much later.
+	_, err := im.runFresh(ctx, len(found), func(i int) link.Cmd { return found[i].restore() })
 	return err
 }
 

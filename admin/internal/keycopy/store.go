@@ -35,29 +35,51 @@ type Store struct {
 	Patience time.Duration
 }
 
+// maxWait limits how long the client retries within one attempt of Store.runFresh. The client sends the same bytes
+// again, and does not tell when each reply came. So this wait makes a TTL that is read or written less exact.
+const maxWait = time.Second
+
+// A result is a command with its reply.
+type result struct {
+	*redis.Cmd
+	at time.Time // when the pipeline that got the reply ended
+}
+
 // run sends idempotent commands and retries until each command has a reply. Two kinds of reply are not treated as
 // errors: that a key is missing, and that a key already exists.
-func (s Store) run(ctx context.Context, cmds []link.Cmd) ([]*redis.Cmd, error) {
-	results := make([]*redis.Cmd, len(cmds))
-	answered := func(r *redis.Cmd) bool { return r != nil && (r.Err() == nil || r.Err() == redis.Nil || exists(r)) }
+func (s Store) run(ctx context.Context, cmds []link.Cmd) ([]result, error) {
+	return s.runFresh(ctx, len(cmds), func(i int) link.Cmd { return cmds[i] })
+}
+
+// runFresh is like run, for n commands that depend on the time. It builds them again for each attempt.
+func (s Store) runFresh(ctx context.Context, n int, build func(i int) link.Cmd) ([]result, error) {
+	ctx = slotmesh.WithMaxWait(ctx, maxWait)
+	results := make([]result, n)
 	return results, retry.Do(ctx, s.Patience, func() error {
 		pipe := s.Client.Pipeline()
-		for i, cmd := range cmds {
-			if !answered(results[i]) {
-				results[i] = pipe.Do(ctx, cmd...)
+		var sent []int
+		for i, r := range results {
+			if !r.answered() {
+				results[i].Cmd, sent = pipe.Do(ctx, build(i)...), append(sent, i)
 			}
 		}
 		_, _ = pipe.Exec(ctx) // each command has its own error
-		for i, r := range results {
-			if !answered(r) {
-				return describe(cmds[i], r.Err())
+		now := time.Now()
+		for _, i := range sent {
+			results[i].at = now
+		}
+		for _, r := range results {
+			if !r.answered() {
+				return describe(r.Args(), r.Err())
 			}
 		}
 		return nil
 	})
 }
 
-func exists(r *redis.Cmd) bool { return redis.HasErrorPrefix(r.Err(), "BUSYKEY") }
+func (r result) answered() bool {
+	return r.Cmd != nil && (r.Err() == nil || r.Err() == redis.Nil || redis.HasErrorPrefix(r.Err(), "BUSYKEY"))
+}
 
 func describe(cmd link.Cmd, err error) error {
 	described := fmt.Errorf("%s %.200q: %w", cmd[0], cmd[1], err)
@@ -73,7 +95,7 @@ func describe(cmd link.Cmd, err error) error {
 }
 
 // forKeys runs one command for each key.
-func (s Store) forKeys(ctx context.Context, command string, keys []string) ([]*redis.Cmd, error) {
+func (s Store) forKeys(ctx context.Context, command string, keys []string) ([]result, error) {
 	cmds := make([]link.Cmd, len(keys))
 	for i, key := range keys {
 		cmds[i] = link.Cmd{command, key}

@@ -41,14 +41,21 @@ func (c tappedConn) Write(p []byte) (int, error) {
 // bytes of the request to send, so it can truncate or drop the request.
 func (b *Bed) tapped(tap func(request []byte) int) *admin.Admin {
 	o := b.Options
-	o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
-		c, err := b.Options.Dialer(ctx, network, addr)
+	o.Dialer = tapDialer(o.Dialer, tap)
+	return b.NewAdmin(o)
+}
+
+// A Dialer opens connections to the nodes.
+type Dialer = func(ctx context.Context, network, addr string) (net.Conn, error)
+
+func tapDialer(dial Dialer, tap func(request []byte) int) Dialer {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		c, err := dial(ctx, network, addr)
 		if err != nil {
 			return nil, err
 		}
 		return tappedConn{c, tap}, nil
 	}
-	return b.NewAdmin(o)
 }
 
 // Watched returns an Admin that shows each of its writes to f. Several goroutines may call f at the same time.
@@ -59,9 +66,16 @@ func (b *Bed) Watched(f func(request []byte)) *admin.Admin {
 // Before returns an Admin that calls f just before sending its nth matching request. A request matches if it contains
 // the given argument.
 func (b *Bed) Before(nth int64, argument string, f func()) *admin.Admin {
+	o := b.Options
+	o.Dialer = b.DialerBefore(nth, argument, f)
+	return b.NewAdmin(o)
+}
+
+// DialerBefore is like Before, but returns only the Dialer, which a client can use too.
+func (b *Bed) DialerBefore(nth int64, argument string, f func()) Dialer {
 	var seen atomic.Int64
 	b.Cleanup(func() { assert.GreaterOrEqual(b, seen.Load(), nth, "writes with %s", argument) })
-	return b.tapped(func(request []byte) int {
+	return tapDialer(b.Options.Dialer, func(request []byte) int {
 		if bytes.Contains(request, []byte("\n"+argument+"\r")) && seen.Add(1) == nth {
 			f()
 		}
