@@ -119,3 +119,38 @@ func TestKeysOfAGroupAreListedInSmallParts(t *testing.T) {
 		check()
 	})
 }
+
+func TestRepairsListKeysInSmallParts(t *testing.T) {
+	for name, strays := range map[string]bool{"open slots": false, "stray keys": true} {
+		t.Run(name, func(t *testing.T) {
+			shape{Masters: 2}.Embedded(t, func(b *bed) {
+				const slots, keysInSlot = 12, 100
+				keys := testbed.KeysIn(slots, keysInSlot)
+				check := b.Fill(keys)
+				for slot := range slots {
+					if strays {
+						b.Open(slot, b.Masters[0], b.Masters[1], keys[slot*keysInSlot:][:keysInSlot]...)
+						stable(b, slot, b.Masters...)
+					} else {
+						b.Open(slot, b.Masters[0], b.Masters[1])
+					}
+				}
+				var listed atomic.Int64
+				var moving atomic.Bool
+				a := b.Watched(func(request []byte) {
+					if bytes.Contains(request, []byte("\nMIGRATE\r")) {
+						moving.Store(true)
+					} else if !moving.Load() { // later listings find the slots empty
+						n := bytes.Count(request, []byte("\nGETKEYSINSLOT\r"))
+						listed.Add(int64(n))
+						assert.LessOrEqual(b, n*keysInSlot, 500)
+					}
+				})
+				b.Apply(a.Fix(b.Context(), admin.FixOptions{}))
+				require.EqualValues(b, slots, listed.Load())
+				b.RequireSettled()
+				check()
+			})
+		})
+	}
+}

@@ -24,10 +24,11 @@ const (
 	nearby = 100 * time.Microsecond
 )
 
-// nextKeys lists keys that the source still has in the slots, with their sizes.
-func (p *pair) nextKeys(ctx context.Context, slots []uint16) ([]sample.Key, error) {
+// nextKeys lists keys that the source still has in the slots, with their sizes. `counts` has the number of keys that
+// are expected in each slot.
+func (p *pair) nextKeys(ctx context.Context, slots []uint16, counts []int64) ([]sample.Key, error) {
 	start := time.Now()
-	keys, err := sample.List(ctx, p.from, slots, nextListing)
+	keys, err := sample.ListInParts(ctx, p.from, slots, counts, nextListing)
 	if err != nil {
 		return nil, err
 	}
@@ -43,8 +44,9 @@ func (p *pair) measure(ctx context.Context, keys []sample.Key) error {
 	return p.checkSizes(keys)
 }
 
-// drain moves the given keys, and then all other keys of the slots.
-func (p *pair) drain(ctx context.Context, slots []uint16, keys []sample.Key) (err error) {
+// drain moves the given keys, and then all other keys of the group.
+func (p *pair) drain(ctx context.Context, g group, keys []sample.Key) (err error) {
+	left := slices.Clone(g.counts)
 	for {
 		for len(keys) > 0 {
 			n := p.batch.cut(keys)
@@ -54,9 +56,10 @@ func (p *pair) drain(ctx context.Context, slots []uint16, keys []sample.Key) (er
 			if err := p.yield(ctx); err != nil {
 				return err
 			}
-			keys = keys[n:]
+			i := slices.Index(g.slots, keys[0].Slot)
+			keys, left[i] = keys[n:], max(0, left[i]-int64(n))
 		}
-		if keys, err = p.nextKeys(ctx, slots); err != nil || len(keys) == 0 {
+		if keys, err = p.nextKeys(ctx, g.slots, left); err != nil || len(keys) == 0 {
 			return err
 		}
 		if err := p.lookAgain(ctx, nil); err != nil {

@@ -103,7 +103,7 @@ func (p *pair) moveKeyByKey(ctx context.Context, g group, keys []sample.Key) err
 	if err := p.open(ctx, g.slots); err != nil {
 		return err
 	}
-	return p.finish(ctx, g.slots, keys)
+	return p.finish(ctx, g, keys)
 }
 
 func (p *pair) open(ctx context.Context, slots []uint16) error {
@@ -117,20 +117,20 @@ func (p *pair) open(ctx context.Context, slots []uint16) error {
 
 // finish moves the remaining keys of migrating slots, and then makes the target their owner. It starts with
 // `keys`, whose sizes are already known.
-func (p *pair) finish(ctx context.Context, slots []uint16, keys []sample.Key) error {
-	if err := p.drain(ctx, slots, keys); err != nil {
+func (p *pair) finish(ctx context.Context, g group, keys []sample.Key) error {
+	if err := p.drain(ctx, g, keys); err != nil {
 		return err
 	}
-	if err := p.checkHandover(ctx, slots); err != nil {
+	if err := p.checkHandover(ctx, g.slots); err != nil {
 		return err
 	}
 	// Tell the target first. If the source were told first, an interruption would leave the slots without an
 	// owner.
-	if err := setSlots(ctx, p.to, slots, "NODE", p.to.ID); err != nil {
+	if err := setSlots(ctx, p.to, g.slots, "NODE", p.to.ID); err != nil {
 		return err
 	}
-	p.history.close(slots)
-	return p.release(ctx, slots)
+	p.history.close(g.slots)
+	return p.release(ctx, g.slots)
 }
 
 // release ends the migration on the source. It first waits until the source has learned over the cluster bus that the

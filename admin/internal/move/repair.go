@@ -69,7 +69,7 @@ func (m *Mover) repair(ctx context.Context, c *survey.Cluster, r Repair) error {
 		return err
 	}
 	return p.inGroups(ctx, r.Slots, openSlots, openKeys, func(ctx context.Context, g group) error {
-		return p.finish(ctx, g.slots, nil)
+		return p.finish(ctx, g, nil)
 	})
 }
 
@@ -81,7 +81,7 @@ func (p *pair) returnKeys(ctx context.Context, slots []uint16) error {
 		if err := setSlots(ctx, p.from, g.slots, "IMPORTING", p.to.ID); err != nil {
 			return err
 		}
-		if err := cmp.Or(p.drain(ctx, g.slots, nil), p.awaitReplicas(ctx)); err != nil {
+		if err := cmp.Or(p.drain(ctx, g, nil), p.awaitReplicas(ctx)); err != nil {
 			return err
 		}
 		return setSlots(ctx, p.from, g.slots, "STABLE")
