@@ -27,6 +27,8 @@ type localNodes struct {
 
 const loopback = "127.0.0.1"
 
+var errPortInUse = errors.New("the port is in use")
+
 func (l *localNodes) path(port, name string) string { return filepath.Join(l.dir, "node-"+port, name) }
 
 // Supply starts a node. It tries several ports, because a port may already be in use.
@@ -40,18 +42,23 @@ func (l *localNodes) Supply(ctx context.Context) (addr string, err error) {
 		if err = l.start(ctx, port, strconv.Itoa(number+1)); err == nil {
 			return net.JoinHostPort(loopback, port), nil
 		}
+		if !errors.Is(err, errPortInUse) && !errors.Is(err, fs.ErrExist) {
+			break
+		}
 	}
 	return "", fmt.Errorf("start %s: %w", l.server, err)
 }
 
 func (l *localNodes) start(ctx context.Context, port, busPort string) error {
-	if err := cmp.Or(ctx.Err(), os.Mkdir(l.path(port, ""), 0o700)); err != nil {
+	if err := os.Mkdir(l.path(port, ""), 0o700); err != nil {
 		return err
 	}
 	out, err := exec.CommandContext(ctx, l.server, l.config, "--bind", loopback, "--port", port, "--cluster-port", busPort, "--cluster-enabled", "yes",
 		"--dir", l.path(port, ""), "--daemonize", "yes", "--pidfile", "pid", "--logfile", "log").CombinedOutput()
 	if err != nil {
-		return fmt.Errorf("%w: %s", err, out)
+		// Remove only an empty directory. A log may explain the failure, or belong to a daemon that is already running.
+		_ = os.Remove(l.path(port, ""))
+		return fmt.Errorf("%w: %s", cmp.Or(ctx.Err(), err), out)
 	}
 	var text []byte
 	if err := await(ctx, func() bool {
@@ -61,7 +68,7 @@ func (l *localNodes) start(ctx context.Context, port, busPort string) error {
 		return fmt.Errorf("see %s: %w", l.path(port, "log"), err)
 	}
 	if bytes.Contains(text, []byte("already in use")) {
-		return errors.Join(fmt.Errorf("port %s is in use", port), os.RemoveAll(l.path(port, "")))
+		return errors.Join(fmt.Errorf("%w: %s", errPortInUse, port), os.RemoveAll(l.path(port, "")))
 	}
 	return nil
 }

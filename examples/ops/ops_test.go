@@ -100,3 +100,31 @@ func TestScaleStartsAndStopsLocalProcesses(t *testing.T) {
 	require.Equal(t, 4, strings.Count(ops(exitWarning, "health"), "master of 4096 slots"))
 	require.Contains(t, ops(exitOK, "scale", nodes.dir, "-watch", "0", "-memory", "1e9:2e9", "-yes"), "below their bands")
 }
+
+func TestEveryTLSFlagSwitchesTLSOn(t *testing.T) {
+	t.Parallel()
+	plain := clustertest.Start(t, clustertest.Config{Elect: true}).Addrs()[0]
+	for flags, want := range map[string]string{
+		"-server-name cluster": "found no cluster",
+		"-key tls.key":         "-cert and -key",
+		"-cert tls.crt":        "-cert and -key",
+	} {
+		var out strings.Builder
+		code := run(t.Context(), strings.Fields("health -timeout 1s -addrs "+plain+" "+flags), &out, &out)
+		require.Equal(t, exitFailed, code, flags)
+		require.Contains(t, out.String(), want)
+	}
+}
+
+func TestNodeThatCannotStartLeavesNoDirectory(t *testing.T) {
+	nodes := &localNodes{dir: t.TempDir(), server: filepath.Join(t.TempDir(), "missing"), config: os.DevNull}
+	cancelled, cancel := context.WithCancel(t.Context())
+	cancel()
+	for ctx, want := range map[context.Context]error{t.Context(): os.ErrNotExist, cancelled: context.Canceled} {
+		_, err := nodes.Supply(ctx)
+		require.ErrorIs(t, err, want)
+		left, err := os.ReadDir(nodes.dir)
+		require.NoError(t, err)
+		require.Empty(t, left)
+	}
+}

@@ -75,7 +75,7 @@ func (s *session) connectionFlags() func() (admin.Options, error) {
 	var o admin.Options
 	addrs := s.flags.String("addrs", os.Getenv("OPS_ADDRS"), "nodes of the cluster, as `host:port,...`")
 	s.flags.StringVar(&o.Username, "user", os.Getenv("OPS_USER"), "ACL user")
-	useTLS := s.flags.Bool("tls", false, "use TLS; -ca and -cert imply it")
+	useTLS := s.flags.Bool("tls", false, "use TLS; -server-name, -ca, -cert and -key imply it")
 	name := s.flags.String("server-name", "", "the name in the certificates of the nodes (default their hosts)")
 	ca := s.flags.String("ca", os.Getenv("OPS_CA"), "`file` with the certificate authority")
 	cert := s.flags.String("cert", os.Getenv("OPS_CERT"), "`file` with the client certificate")
@@ -88,7 +88,7 @@ func (s *session) connectionFlags() func() (admin.Options, error) {
 	o.Locate = func(addr string) (string, string) { return hosts[addr], zones[addr] }
 	return func() (_ admin.Options, err error) {
 		o.Addrs, o.Password = strings.Fields(strings.ReplaceAll(*addrs, ",", " ")), os.Getenv("OPS_PASSWORD")
-		if *useTLS || *ca != "" || *cert != "" {
+		if *useTLS || cmp.Or(*name, *ca, *cert, *key) != "" {
 			o.TLSConfig, err = loadTLS(*name, *ca, *cert, *key)
 		}
 		return o, err
@@ -110,6 +110,9 @@ func (s *session) pairs(name, usage string) map[string]string {
 }
 
 func loadTLS(serverName, ca, cert, key string) (*tls.Config, error) {
+	if (cert == "") != (key == "") {
+		return nil, errors.New("a client certificate needs both -cert and -key, or OPS_CERT and OPS_KEY")
+	}
 	config := &tls.Config{ServerName: serverName}
 	if ca != "" {
 		pem, err := os.ReadFile(ca)
