@@ -32,6 +32,9 @@ type call struct {
 	code string // db.response.status_code
 }
 
+// unnamed returns the series that c shares with other commands once maxCachedCalls is reached.
+func (c call) unnamed() call { return call{kind: other, err: c.err, code: c.code} }
+
 // maxCachedCalls limits the number of time series of db.client.operation.duration. Each command name gets its own
 // series, so a program that sends arbitrary names could otherwise create any number of series. Once the limit is
 // reached, a call that would need a new series is recorded without its command name.
@@ -93,8 +96,14 @@ func (d *durations) record(ctx context.Context, took time.Duration, c call, err 
 
 // options returns the attributes to record with the duration of c. They are cached for each kind of call.
 func (d *durations) options(c call) []metric.RecordOption {
-	if known, ok := (*d.cached.Load())[c]; ok {
+	cached := *d.cached.Load()
+	if known, ok := cached[c]; ok {
 		return known
+	}
+	if len(cached) >= maxCachedCalls { // look up the series without a name here, because addToCache locks and copies the map
+		if known, ok := cached[c.unnamed()]; ok {
+			return known
+		}
 	}
 	return d.addToCache(c)
 }
@@ -105,7 +114,7 @@ func (d *durations) addToCache(c call) []metric.RecordOption {
 	defer d.mu.Unlock()
 	known := maps.Clone(*d.cached.Load())
 	if len(known) >= maxCachedCalls {
-		c.kind, c.name = other, ""
+		c = c.unnamed()
 	}
 	if _, ok := known[c]; !ok {
 		known[c] = []metric.RecordOption{metric.WithAttributeSet(attribute.NewSet(d.attrsOf(c)...))}

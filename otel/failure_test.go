@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -74,4 +75,17 @@ func TestFullText(t *testing.T) {
 	long := text("set", "k", strings.Repeat("x", 2000), "y")
 	require.Equal(t, "set k "+strings.Repeat("x", 1018)+"...", long)
 	require.Equal(t, "mset "+strings.Repeat("x", 1019)+" ...", text("mset", strings.Repeat("x", 1019), "y"))
+}
+
+func TestFullTextFormatsOnlyTheStartOfALargeValue(t *testing.T) {
+	const size = 4 << 20
+	for _, value := range []any{make([]byte, size), strings.Repeat("\x00", size)} {
+		cmd := redis.NewCmd(t.Context(), "set", "k", value)
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		text := FullText(cmd)
+		runtime.ReadMemStats(&after)
+		require.Equal(t, (`set k "` + strings.Repeat(`\x00`, 256))[:1024]+"...", text)
+		require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(size/4))
+	}
 }

@@ -232,6 +232,7 @@ func TestNumberOfDurationSeriesIsLimited(t *testing.T) {
 		d.options(call{name: fmt.Sprint("made up ", i)})
 	}
 	require.LessOrEqual(t, len(*d.cached.Load()), maxCachedCalls+1)
+	require.Zero(t, testing.AllocsPerRun(10, func() { d.options(call{name: "one more"}) }))
 	require.Equal(t, "_OTHER", asMap(d.attrsOf(call{kind: other}))["db.operation.name"])
 }
 

@@ -71,7 +71,7 @@ func FullText(cmd redis.Cmder) string {
 			b.WriteByte(' ')
 		}
 		if left := most - b.Len(); left > 0 {
-			text := argText(arg)
+			text := argText(arg, left+1) // one byte more shows that the argument does not fit
 			if len(text) <= left {
 				b.WriteString(text)
 				continue
@@ -84,11 +84,17 @@ func FullText(cmd redis.Cmder) string {
 	return b.String()
 }
 
-// argText returns an argument in the notation of redis-cli.
-func argText(arg any) string {
-	text := fmt.Sprint(arg)
-	if b, ok := arg.([]byte); ok {
-		text = string(b)
+// argText returns an argument in the notation of redis-cli. It uses only the first `limit` bytes of a value, because
+// a value can have many megabytes.
+func argText(arg any, limit int) string {
+	var text string
+	switch arg := arg.(type) {
+	case string:
+		text = arg[:min(len(arg), limit)]
+	case []byte:
+		text = string(arg[:min(len(arg), limit)])
+	default:
+		text = fmt.Sprint(arg)
 	}
 	if text == "" || strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r == '"' || r == '\'' || r > '~' }) {
 		return fmt.Sprintf("%q", text)
