@@ -99,3 +99,12 @@ func TestPlanStopsWhenItLosesTheLock(t *testing.T) {
 		require.ErrorContains(b, b.Try(a.Reshard(b.Context(), b.Masters[1], firstSlots(1), keyByKey)), "held the lock")
 	})
 }
+
+func TestAddNodeContinuesIfAMasterDiesDuringTheIntroduction(t *testing.T) {
+	shape{Masters: 3, Replicas: 1, Spares: 1, NodeTimeout: 2 * time.Second}.Run(t, func(b *bed) {
+		b.AwaitReplicas()
+		a := b.Before(1, "MEET", func() { b.Kill(b.Masters[2]) })
+		b.Apply(a.AddNode(b.Context(), b.Spares[0], b.Masters[2]))
+		require.Contains(b, b.Do(b.Spares[0], "CLUSTER", "NODES"), "myself,slave "+b.ID(b.Replicas[2]))
+	})
+}

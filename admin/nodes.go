@@ -56,7 +56,7 @@ func checkJoining(c *survey.Cluster, n *survey.Node) error {
 // introduce adds n to the cluster. If n was removed earlier and still has its old ID, introduce first gives it a new
 // ID and updates *n.
 func (a *Admin) introduce(ctx context.Context, n *survey.Node) error {
-	return a.surveyor.Until(ctx, func(c *survey.Cluster) error {
+	err := a.surveyor.Until(ctx, func(c *survey.Cluster) error {
 		now, err := n.Again(ctx)
 		if err != nil {
 			return err
@@ -70,8 +70,12 @@ func (a *Admin) introduce(ctx context.Context, n *survey.Node) error {
 			}
 			*n = *now
 		}
-		return member.Introduce(ctx, append(c.Up(), now), a.opts.Patience)
+		return nil
 	})
+	if err != nil {
+		return err
+	}
+	return member.Join(ctx, a.surveyor, n)
 }
 
 func (p *Plan) addMaster(n *survey.Node) error {

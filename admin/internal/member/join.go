@@ -89,31 +89,44 @@ func AskAgain(ctx context.Context, nodes []*survey.Node) ([]*survey.Node, error)
 
 // Introduce returns when all nodes know each other.
 func Introduce(ctx context.Context, nodes []*survey.Node, patience time.Duration) error {
-	var lastMeet time.Time
-	return retry.Do(ctx, patience, func() error {
-		now, err := AskAgain(ctx, nodes)
-		if err != nil {
-			return err
-		}
-		due := time.Since(lastMeet) > time.Second
-		if due {
-			lastMeet = time.Now()
-		}
-		for _, n := range now {
-			for _, other := range now {
-				if n.View[other.ID] != nil {
-					continue
-				}
-				err = fmt.Errorf("%v does not know %v: check that it reaches the bus port %d", n, other, other.BusPort)
-				if due {
-					if err := meet(ctx, n, other); err != nil {
-						return err
-					}
+	var in introduction
+	return retry.Do(ctx, patience, func() error { return in.attempt(ctx, nodes) })
+}
+
+// Join returns when n and all members that are up know each other. It surveys the cluster for each attempt, so that it
+// does not wait for a member that fails meanwhile.
+func Join(ctx context.Context, s *survey.Surveyor, n *survey.Node) error {
+	var in introduction
+	return s.Until(ctx, func(c *survey.Cluster) error { return in.attempt(ctx, append(c.Up(), n)) })
+}
+
+// An introduction sends CLUSTER MEET to the nodes that need it, at most once a second.
+type introduction struct{ lastMeet time.Time }
+
+// attempt returns nil if all nodes know each other.
+func (in *introduction) attempt(ctx context.Context, nodes []*survey.Node) error {
+	now, err := AskAgain(ctx, nodes)
+	if err != nil {
+		return err
+	}
+	due := time.Since(in.lastMeet) > time.Second
+	if due {
+		in.lastMeet = time.Now()
+	}
+	for _, n := range now {
+		for _, other := range now {
+			if n.View[other.ID] != nil {
+				continue
+			}
+			err = fmt.Errorf("%v does not know %v: check that it reaches the bus port %d", n, other, other.BusPort)
+			if due {
+				if err := meet(ctx, n, other); err != nil {
+					return err
 				}
 			}
 		}
-		return err
-	})
+	}
+	return err
 }
 
 // meet sends CLUSTER MEET to n, to introduce it to the node `other`.
