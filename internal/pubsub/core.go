@@ -68,6 +68,10 @@ type subscription struct {
 	told     string    // the last error sent to the Subscribers during this interruption
 	toldBy   string    // the command, node and ACL user that caused the error in `told`; see the function `refuser`
 	refused  bool      // a node has refused the subscription, for example because a permission is missing
+
+	// The field `gap` is true if a placement was confirmed or removed since the last confirmation to the Subscribers.
+	// Messages may be missing, so the Subscribers must get another confirmation before the next message.
+	gap bool
 }
 
 // A placement represents a subscription on one node. Keyspace notifications need one placement per master; all other
@@ -208,6 +212,7 @@ func (c *core) plan(sub *subscription) {
 			delete(masters, p.master)
 			placements = append(placements, p)
 		} else {
+			sub.gap = sub.gap || p.confirmed // the last notifications of this master may still be on their way
 			c.drop(p)
 		}
 	}
@@ -268,15 +273,30 @@ func (c *core) judge(sub *subscription, now time.Time) {
 		}
 	}
 	if sub.live {
+		sub.tellGap()
 		return
 	}
 	if sub.begun {
 		c.resubscribed++
 	}
-	sub.live, sub.begun, sub.refused, sub.told, sub.reason = true, true, false, "", ""
+	sub.live, sub.begun, sub.refused, sub.gap, sub.told, sub.reason = true, true, false, false, "", ""
 	delete(c.interrupted, sub)
 	for _, s := range sub.users {
 		s.confirm(sub.topic)
+	}
+}
+
+// tellGap repeats the confirmation if sub.gap is set. It skips Subscribers that still wait for their first
+// confirmation, because that one says that all nodes have the subscription.
+func (sub *subscription) tellGap() {
+	if !sub.gap {
+		return
+	}
+	sub.gap = false
+	for _, s := range sub.users {
+		if s.topics[sub.topic] {
+			s.confirm(sub.topic)
+		}
 	}
 }
 

@@ -475,3 +475,66 @@ func TestKeyEventsOfTheOtherMastersArriveWhileOneIsUnavailable(t *testing.T) {
 	s.reply(one, "message "+channel+" k")
 	require.Contains(t, received(user), "message")
 }
+
+const keyEvents = "__keyevent@0__:set"
+
+// subscribeToKeyEvents returns a Subscriber whose subscription to keyEvents is confirmed by both masters.
+func subscribeToKeyEvents(t *testing.T) (*script, *Subscriber) {
+	s, user := newScript(t, twoNodes(t)), newTestSubscriber()
+	s.core.subscribe(user, topicsOf(Channel, []string{keyEvents}), s.now)
+	s.accept()
+	s.reply(one, "subscribe "+keyEvents+" 1", "PONG")
+	s.reply(two, "subscribe "+keyEvents+" 1", "PONG")
+	require.Equal(t, keyEventsConfirmed, received(user))
+	return s, user
+}
+
+// What a Subscriber of keyEvents receives: the confirmation, and the notification for the key "k".
+const (
+	keyEventsConfirmed = "*3 $9 subscribe $18 " + keyEvents + " :1 "
+	keyEventMessage    = "*3 $7 message $18 " + keyEvents + " $1 k "
+)
+
+// reconnect breaks the connections to the given nodes, and opens new ones.
+func (s *script) reconnect(addrs ...string) {
+	for _, addr := range addrs {
+		n := s.core.nodes[addr]
+		s.core.disconnected(n, n.session, io.EOF, s.now)
+	}
+	s.accept()
+}
+
+func TestGapInKeyEventsIsToldWhileAnotherMasterIsUnavailable(t *testing.T) {
+	s, user := subscribeToKeyEvents(t)
+	s.reconnect(one, two)
+	late := newTestSubscriber()
+	s.core.subscribe(late, topicsOf(Channel, []string{keyEvents}), s.now)
+
+	s.reply(one, "subscribe "+keyEvents+" 1", "PONG", "message "+keyEvents+" k", "message "+keyEvents+" k")
+	require.Equal(t, keyEventsConfirmed+keyEventMessage+keyEventMessage, received(user))
+	require.Empty(t, received(late), "the first confirmation needs all masters")
+
+	s.reply(two, "subscribe "+keyEvents+" 1", "PONG", "message "+keyEvents+" k")
+	require.Equal(t, keyEventsConfirmed+keyEventMessage, received(user))
+	require.Equal(t, keyEventsConfirmed+keyEventMessage, received(late))
+}
+
+func TestGapInKeyEventsIsToldOnceIfNoMessageComesInBetween(t *testing.T) {
+	s, user := subscribeToKeyEvents(t)
+	s.reconnect(one, two)
+	s.reply(one, "subscribe "+keyEvents+" 1", "PONG")
+	s.reply(two, "subscribe "+keyEvents+" 1", "PONG", "message "+keyEvents+" k")
+	require.Equal(t, keyEventsConfirmed+keyEventMessage, received(user))
+}
+
+// The last notifications of a master can arrive after the slot map in which the master has no slots.
+func TestGapInKeyEventsIsToldIfAMasterLosesItsLastSlot(t *testing.T) {
+	s, user := subscribeToKeyEvents(t)
+	slots, err := slotmap.Parse([]any{[]any{int64(0), int64(16383), []any{"10.0.0.1", int64(1), "one"}}}, one)
+	require.NoError(t, err)
+	s.core.setSlots(slots, s.now)
+	s.reply(two, "message "+keyEvents+" lost")
+	s.reply(one, "message "+keyEvents+" k")
+	require.Equal(t, keyEventsConfirmed+keyEventMessage, received(user))
+	require.Empty(t, s.core.interrupted)
+}

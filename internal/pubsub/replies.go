@@ -69,6 +69,7 @@ func (c *core) deliver(n *node, t Topic, channel string, f frame) {
 	if p.master != "" && p != p.sub.placements[0] && !isKeyEvent(channel) {
 		return // this topic is subscribed on every master, so each master sends a copy of a published message; deliver only the first master's copy
 	}
+	p.sub.tellGap() // a master may be back while another one is still unavailable
 	for _, s := range p.sub.users {
 		if !p.sub.live && !s.topics[p.sub.topic] && p.sub.told == "" {
 			// Drop the message, because this Subscriber has not received its confirmation yet: some masters have not
@@ -87,6 +88,7 @@ func (c *core) confirmed(n *node, t Topic, now time.Time) {
 		return // stale confirmation: the topic was unsubscribed, and perhaps resubscribed, in the meantime
 	}
 	p.confirmed, p.alone, p.redirects, p.failures = true, false, 0, 0
+	p.sub.gap = true
 	c.judge(p.sub, now)
 }
 
