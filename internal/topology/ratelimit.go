@@ -30,20 +30,22 @@ type rateLimit struct {
 	sent []time.Time // times of the queries within the last queryWindow
 }
 
-// add counts one query.
-func (l *rateLimit) add() {
+// add counts one query. It returns the time of the query, which identifies it for `undo`.
+func (l *rateLimit) add() time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
 	l.sent = append(l.recent(now), now)
+	return now
 }
 
-// undo removes one query from the count, because it got no reply.
-func (l *rateLimit) undo() {
+// undo removes the query of the given time from the count, because it got no reply. It does nothing if this query is
+// not in the count, for example because it is older than queryWindow.
+func (l *rateLimit) undo(sent time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if n := len(l.sent); n > 0 {
-		l.sent = l.sent[:n-1]
+	if i := slices.IndexFunc(l.sent, sent.Equal); i >= 0 {
+		l.sent = slices.Delete(l.sent, i, i+1)
 	}
 }
 

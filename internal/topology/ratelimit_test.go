@@ -16,19 +16,33 @@ import (
 func TestRateLimitAllowsFiveQueriesPerSecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l rateLimit
+		var last time.Time
 		for range 5 {
 			require.Zero(t, l.delay())
-			l.add()
+			last = l.add()
 			time.Sleep(100 * time.Millisecond) // does not really wait: the test runs in virtual time
 		}
 		require.Equal(t, 500*time.Millisecond, l.delay())
-		l.undo()
+		l.undo(last)
 		require.Zero(t, l.delay(), "a query without a reply does not count")
 		l.add()
 		time.Sleep(l.delay())
 		require.Zero(t, l.delay())
 		l.add()
 		require.Equal(t, 100*time.Millisecond, l.delay())
+	})
+}
+
+func TestQueryWithoutReplyFreesOnlyItsOwnPlace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var l rateLimit
+		unanswered := l.add()
+		time.Sleep(queryTimeout) // virtual time
+		for range maxQueries {
+			l.add()
+		}
+		l.undo(unanswered)
+		require.Equal(t, queryWindow, l.delay(), "the five later queries still count")
 	})
 }
 

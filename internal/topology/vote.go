@@ -63,9 +63,10 @@ type vote struct {
 
 // An answer is the reply of one node to a query for the slot map.
 type answer struct {
-	from  int // position of the node in vote.addrs
-	slots *slotmap.Map
-	err   error
+	from    int       // position of the node in vote.addrs
+	counted time.Time // when the rate limit counted the query; zero if the limit does not apply to it
+	slots   *slotmap.Map
+	err     error
 }
 
 // run queries nodes until the answers are sufficient or the time of the vote is over. It returns the resulting map, or
@@ -157,14 +158,15 @@ func (v *vote) queryNext() {
 		return
 	}
 	i := v.queried
+	var counted time.Time
 	if v.limited(i) {
-		v.t.queries.add()
+		counted = v.t.queries.add()
 	}
 	v.queried++
 	v.pending++
 	v.t.opts.Go(func(context.Context) {
 		slots, err := v.t.querySlots(v.ctx, v.addrs[i])
-		v.answers <- answer{i, slots, err}
+		v.answers <- answer{i, counted, slots, err}
 	})
 }
 
@@ -181,8 +183,8 @@ func (v *vote) count(a answer) {
 	if a.err != nil {
 		v.errs[a.from] = a.err
 		v.failed++
-		if _, replied := errors.Unwrap(a.err).(redis.Error); !replied && v.limited(a.from) {
-			v.t.queries.undo()
+		if _, replied := errors.Unwrap(a.err).(redis.Error); !replied {
+			v.t.queries.undo(a.counted)
 		}
 		v.queryNext()
 		return
