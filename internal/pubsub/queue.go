@@ -115,6 +115,9 @@ func (q *queue) append(f frame) {
 }
 
 // Read reads the next frames. It waits until a frame is available, the deadline has passed, or the queue is closed.
+//
+// After the deadline, Read still returns the rest of a frame that it has begun. go-redis keeps the connection after a
+// timeout, but forgets what it has parsed. It would take the rest of the frame for the next reply.
 func (q *queue) Read(p []byte) (n int, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -123,7 +126,11 @@ func (q *queue) Read(p []byte) (n int, err error) {
 		case q.closed:
 			return 0, net.ErrClosed
 		case !q.deadline.IsZero() && !time.Now().Before(q.deadline):
-			return 0, os.ErrDeadlineExceeded
+			if q.offset == 0 {
+				return 0, os.ErrDeadlineExceeded
+			}
+			rest := len(q.frames[q.head]) - q.offset
+			return q.take(p[:min(len(p), rest)]), nil
 		case q.size > 0 || len(p) == 0:
 			return q.take(p), nil
 		}

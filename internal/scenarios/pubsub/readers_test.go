@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -37,6 +39,37 @@ func TestEachSubscriberReceivesEachMessageOnce(t *testing.T) {
 			require.NoError(t, ps.Close())
 		}
 		c.Eventually("no connection is left", func() bool { return c.Client.Stats().PubSub.Conns == 0 })
+	})
+}
+
+// go-redis reads ahead, so its buffer often ends in the middle of a message. It keeps the connection after a timeout of
+// ReceiveTimeout, but not the part of a message that it has parsed.
+func TestReceiveTimeoutLosesNoMessage(t *testing.T) {
+	harness.Run(t, func(c *harness.Cluster) {
+		const messages = 100
+		ctx, padding := c.Context(), strings.Repeat("x", 5000)
+		ps, witness := c.Client.SSubscribe(ctx, "a"), c.Client.SSubscribe(ctx, "a")
+		defer ps.Close()
+		defer witness.Close()
+		awaitSubscriptions(c, ps, 1)
+		awaitSubscriptions(c, witness, 1)
+		for i := range messages {
+			require.NoError(t, c.Client.SPublish(ctx, "a", fmt.Sprint(i, padding)).Err())
+			receive(c, witness)
+		}
+		expired, cancel := context.WithDeadline(ctx, time.Now().Add(-time.Second))
+		defer cancel()
+		timeouts := 0
+		for i := range messages {
+			m, err := ps.ReceiveTimeout(expired, time.Minute)
+			if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded) {
+				timeouts++
+				m, err = ps.ReceiveTimeout(ctx, time.Minute)
+			}
+			require.NoError(t, err)
+			require.Equal(t, &redis.Message{Channel: "a", Payload: fmt.Sprint(i, padding)}, m)
+		}
+		require.Greater(t, timeouts, 1, "the deadline also applies while messages are waiting")
 	})
 }
 
