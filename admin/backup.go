@@ -50,7 +50,10 @@ func (a *Admin) Backup(ctx context.Context, dir string, opts BackupOptions) (*Pl
 		}
 		p.step("verify the files and write the manifest in %s", dir)
 		p.count("save shards", 0, "bytes", func(ctx context.Context, r *reporter) error { return a.backup(ctx, dir, opts, r) })
-		return keycopy.CheckComplete(ctx, c)
+		if err := keycopy.CheckComplete(ctx, c); retry.IsFinal(err) { // other errors may pass, and the run checks again
+			return err
+		}
+		return nil
 	})
 }
 
@@ -63,10 +66,13 @@ func checkRate(perSecond int64) error {
 
 func (a *Admin) backup(ctx context.Context, dir string, opts BackupOptions, r *reporter) error {
 	var c *survey.Cluster
-	if err := a.surveyor.Until(ctx, func(now *survey.Cluster) error { c = now; return archive.CheckStill(c) }); err != nil {
-		return err
-	}
-	if err := keycopy.CheckComplete(ctx, c); err != nil { // a Restore may have begun and failed since the plan was made
+	if err := a.surveyor.Until(ctx, func(now *survey.Cluster) error {
+		if err := archive.CheckStill(now); err != nil {
+			return err
+		}
+		c = now
+		return keycopy.CheckComplete(ctx, c) // a Restore may have begun and failed since the plan was made
+	}); err != nil {
 		return err
 	}
 	if err := archive.Begin(dir); err != nil {

@@ -183,6 +183,19 @@ func TestBackupPrefersReplicasAndKeepsItsRate(t *testing.T) {
 	})
 }
 
+func TestBackupAsksAgainWhetherARestoreIsUnfinished(t *testing.T) {
+	shape{Masters: 1}.Embedded(t, func(b *bed) {
+		plan, err := b.Admin.Backup(b.Context(), b.TempDir(), admin.BackupOptions{})
+		require.NoError(b, err)
+		a := b.Before(1, "EXISTS", func() { b.Do(b.Masters[0], "DEL", "list") })
+		require.Error(b, b.Try(a.Restore(b.Context(), golden, admin.CopyOptions{})))
+
+		nodes := b.Server(b.Masters[0]).(*clustertest.Cluster)
+		nodes.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "exists"}, Kind: clustertest.Reset})
+		require.ErrorContains(b, plan.Run(b.Context(), nil), "unfinished restore")
+	})
+}
+
 func TestRestoreNoticesAKeyThatWasLost(t *testing.T) {
 	shape{Masters: 1}.Run(t, func(b *bed) {
 		a := b.Before(1, "EXISTS", func() { b.Do(b.Masters[0], "DEL", "list") })

@@ -38,13 +38,17 @@ func CheckRestorable(ctx context.Context, c *survey.Cluster, m *archive.Manifest
 	return nil
 }
 
-// CheckComplete returns an error if a restore is unfinished, that is, if markerKey exists. If the ACL user may not
-// read markerKey, CheckComplete returns nil.
+// CheckComplete returns a final error (see retry.Finalf) if a restore is unfinished, that is, if markerKey exists. It
+// also fails if the node does not answer the question. If the ACL user may not read markerKey, it returns nil.
 func CheckComplete(ctx context.Context, c *survey.Cluster) error {
-	if marker, _ := c.Owner[hashtag.Slot(markerKey)].Do(ctx, "EXISTS", markerKey); marker.Int > 0 {
-		return fmt.Errorf("the cluster has an unfinished restore: run Restore again, or delete the key %s", markerKey)
+	marker, err := c.Owner[hashtag.Slot(markerKey)].Do(ctx, "EXISTS", markerKey)
+	switch {
+	case link.Refused(err, "NOPERM"):
+		return nil
+	case marker.Int > 0:
+		return retry.Finalf("the cluster has an unfinished restore: run Restore again, or delete the key %s", markerKey)
 	}
-	return nil
+	return err
 }
 
 // Restore writes the keys and the functions of a backup. It never overwrites a key.
