@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/slotmesh/slotmesh/internal/idempotent"
 	"github.com/slotmesh/slotmesh/routing"
 )
 
@@ -48,24 +49,6 @@ func (l lockClient) Get(ctx context.Context, key string) (string, error) {
 func (lockClient) NotExecuted(err error) bool { return routing.OutcomeOf(err) == NotExecuted }
 
 func (l lockClient) Eval(ctx context.Context, repeatable bool, script, key string, args ...any) (any, error) {
-	if repeatable {
-		ctx = Idempotent(ctx)
-	} else if routing.IsIdempotent(ctx) {
-		ctx = notIdempotent{ctx}
-	}
+	ctx = idempotent.With(ctx, repeatable) // overrides a mark that the caller of GetOrLoad has set
 	return l.client.Eval(ctx, script, []string{key}, args...).Result()
-}
-
-// A notIdempotent is a context that hides the mark of Idempotent in its parent. The caller of GetOrLoad may have set
-// that mark, but the script that takes the lock is never safe to run twice.
-type notIdempotent struct{ context.Context }
-
-// onlyIdempotent has no value other than the mark of Idempotent. So it recognizes the private key of that mark.
-var onlyIdempotent = Idempotent(context.Background())
-
-func (c notIdempotent) Value(key any) any {
-	if onlyIdempotent.Value(key) != nil {
-		return nil
-	}
-	return c.Context.Value(key)
 }

@@ -29,20 +29,21 @@ var mayImport = map[string][]string{
 	"slotmap": {"hashtag"},
 
 	// The packages that a command passes through.
-	"routing": {"hashtag", "slotmap", "internal/cache", "internal/combine", "internal/command", "internal/conn", "internal/counters", "internal/decode", "internal/getcmd", "internal/glob", "internal/node", "internal/placement", "internal/pubsub", "internal/resp", "internal/scripts", "internal/slotscan", "internal/topology"},
+	"routing": {"hashtag", "slotmap", "internal/cache", "internal/combine", "internal/command", "internal/conn", "internal/counters", "internal/decode", "internal/getcmd", "internal/glob", "internal/idempotent", "internal/node", "internal/placement", "internal/pubsub", "internal/resp", "internal/scripts", "internal/slotscan", "internal/topology"},
 	"batch":   {"hashtag", "slotmap", "routing", "internal/resp"},
-	".":       {"hashtag", "slotmap", "routing", "batch", "internal/cache", "internal/cacheaside", "internal/getcmd", "internal/sleep"},
+	".":       {"hashtag", "slotmap", "routing", "batch", "internal/cache", "internal/cacheaside", "internal/getcmd", "internal/idempotent", "internal/sleep"},
 
 	// Cluster administration.
 	"admin":                  {".", "hashtag", "slotmap", "admin/internal/...", "internal/sleep"},
 	"admin/internal/...":     {".", "hashtag", "slotmap", "admin/internal/...", "internal/rdb", "internal/resp", "internal/sleep"},
 	"admin/internal/testbed": {"public", "admin/internal/...", "internal/realcluster", "internal/testseed", "internal/sleep"},
 
-	"internal/command":  {"hashtag", "internal/resp"},
-	"internal/decode":   {"internal/resp"},
-	"internal/sleep":    {},
-	"internal/glob":     {},
-	"internal/slotscan": {"hashtag", "slotmap", "internal/command", "internal/glob", "internal/sleep"},
+	"internal/command":    {"hashtag", "internal/resp"},
+	"internal/decode":     {"internal/resp"},
+	"internal/sleep":      {},
+	"internal/glob":       {},
+	"internal/idempotent": {},
+	"internal/slotscan":   {"hashtag", "slotmap", "internal/command", "internal/glob", "internal/sleep"},
 
 	// Parts of the router that send nothing.
 	"internal/combine":   {"internal/command"},

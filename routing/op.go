@@ -7,6 +7,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/command"
+	"github.com/slotmesh/slotmesh/internal/idempotent"
 	"github.com/slotmesh/slotmesh/internal/node"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
@@ -166,13 +167,9 @@ func (op *Op) setErr(err error, outcome Outcome) {
 	_ = setErrs(op.waits(), err)
 }
 
-type idempotentKey struct{}
-
 // Idempotent returns a context that marks commands as safe to run twice. If such a command fails with an unknown
 // outcome, the client sends it again, as it always does with reads.
-func Idempotent(ctx context.Context) context.Context {
-	return context.WithValue(ctx, idempotentKey{}, true)
-}
+func Idempotent(ctx context.Context) context.Context { return idempotent.With(ctx, true) }
 
 // IsIdempotent reports whether ctx, or one of its parents, was returned by Idempotent.
-func IsIdempotent(ctx context.Context) bool { return ctx.Value(idempotentKey{}) != nil }
+func IsIdempotent(ctx context.Context) bool { return idempotent.Is(ctx) }
