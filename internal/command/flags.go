@@ -20,7 +20,7 @@ const (
 	Container                    // the command has subcommands, which have their own entries
 
 	unclear    // the server's key specifications do not describe all keys of the command
-	MasterOnly // the command is a read that makes no sense on a replica
+	MasterOnly // the command is a read that must not go to a replica
 )
 
 var flagNames = []string{
@@ -61,9 +61,11 @@ const reads = `
 	slowlog|get slowlog|help slowlog|len time xgroup|help xinfo|help
 `
 
-// masterReads lists the read commands that have no useful effect on a replica. TOUCH marks a key as recently used, to
-// protect it from eviction. This works only on the master, because the master decides which keys to evict.
-const masterReads = `touch`
+// masterReads lists the read commands that must not go to a replica:
+//   - TOUCH marks a key as recently used, to protect it from eviction. Only the master decides which keys to evict.
+//   - The cursor of HSCAN, SSCAN and ZSCAN is valid only at the node that returned it, because each node has its own
+//     hash seed. If several nodes answered the calls of one scan, the scan would miss elements.
+const masterReads = `hscan sscan touch zscan`
 
 // The constant `scripts` contains the commands that run code of the user, such as scripts and functions.
 const scripts = `eval eval_ro evalsha evalsha_ro fcall fcall_ro`
