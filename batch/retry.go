@@ -103,9 +103,10 @@ func (w *slotWrites) after(i int, keys []string) bool {
 }
 
 // lastWrites returns the last writes to each slot that has a failed key. It ignores writes that certainly did not run.
-// The result is nil if the order of writes does not matter.
+// The result is nil if the order of writes does not matter, or if the call is one atomic command, which is sent again
+// as a whole.
 func (o *Outcomes) lastWrites() map[uint16]*slotWrites {
-	if len(o.failed) == 0 || !o.cmd.ordered() {
+	if len(o.failed) == 0 || !o.cmd.ordered() || o.oneCommand {
 		return nil
 	}
 	slots := make(map[uint16]*slotWrites)

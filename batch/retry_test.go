@@ -239,3 +239,19 @@ func TestRetryDoesNotUndoLaterWriteWithUnknownKeys(t *testing.T) {
 		require.Equal(t, tc.retried, x.sent == 3, "%v", tc)
 	}
 }
+
+// An atomic command must be sent again as a whole, even if several of its entries write the same key.
+func TestRetryKeepsAnAtomicJSONMSetWhole(t *testing.T) {
+	x := newFake(threeMasters(t))
+	var sent [][]string
+	x.respond = func(args []string) response {
+		sent = append(sent, args)
+		return failure(routing.Unknown, errBroke)
+	}
+	docs := []batch.Document{{Key: "k", Path: "$.a", JSON: "1"}, {Key: "k", Path: "$.b", JSON: "2"}}
+	r, err := batch.JSONMSet(t.Context(), x, docs)
+	require.ErrorIs(t, err, errBroke)
+	require.ErrorIs(t, r.Retry(routing.Idempotent(t.Context()), x), errBroke)
+	require.Len(t, sent, 2)
+	require.Equal(t, sent[0], sent[1])
+}
