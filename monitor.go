@@ -83,18 +83,18 @@ func (m *monitor) dialer(dial redis.DialHook) redis.DialHook {
 	}
 }
 
-// Close closes the monitor's client and connection. The MonitorCmd must be stopped before the connection is closed, or
-// it would keep trying to read forever.
+// Close closes the monitor's client and connection, and stops the MonitorCmd, which would otherwise try to read
+// forever. The connection is closed first, because Stop waits for the current read, and the node may hang within a line.
 func (m *monitor) Close() error {
 	err := m.client.Close()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.closed = true
-	if m.cmd != nil {
-		m.cmd.Stop()
-	}
 	for _, conn := range m.conns {
 		_ = conn.Close()
+	}
+	if m.cmd != nil {
+		m.cmd.Stop()
 	}
 	return err
 }
@@ -122,17 +122,21 @@ func (c *keptConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-func (c *keptConn) Read(p []byte) (int, error) {
-	if c.monitors {
-		var deadline time.Time
-		if !c.inLine {
-			deadline = time.Now().Add(monitorPause)
-		}
-		if err := c.SetReadDeadline(deadline); err != nil {
-			return 0, err
-		}
+func (c *keptConn) Read(p []byte) (n int, err error) {
+	if !c.monitors {
+		return c.Conn.Read(p)
 	}
-	n, err := c.Conn.Read(p)
+	end := time.Now().Add(monitorPause)
+	deadline := end
+	if c.inLine {
+		deadline = time.Time{}
+	}
+	if err = c.SetReadDeadline(deadline); err == nil {
+		n, err = c.Conn.Read(p)
+	}
+	if n == 0 && err != nil {
+		time.Sleep(time.Until(end)) // redis.MonitorCmd ignores a broken connection, and would read it in a busy loop
+	}
 	if n > 0 {
 		c.inLine = p[n-1] != '\n'
 	}
