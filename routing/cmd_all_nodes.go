@@ -98,11 +98,12 @@ func (r *Router) splitByMaster(cmd redis.Cmder, info *command.Info) (s split, ok
 	}
 	m.ops = make([]*Op, len(m.slots))
 	finish := func() error {
-		err := m.finish()
-		if err == nil {
-			r.loaded.Note(info.Name, cmd)
+		// One master is enough. For example, FUNCTION DELETE fails on a master that never had the library, and the
+		// router must not load it again on the masters that have deleted it.
+		if i := slices.IndexFunc(m.ops, func(op *Op) bool { return op.Err == nil }); i >= 0 {
+			r.loaded.Note(info.Name, m.ops[i].Cmd)
 		}
-		return err
+		return m.finish()
 	}
 	return split{requests: m, finish: finish}, len(m.slots) > 0
 }

@@ -5,6 +5,7 @@
 package scripts
 
 import (
+	"slices"
 	"strings"
 	"sync"
 
@@ -30,31 +31,37 @@ type Loaded struct {
 
 // A loadedScript is a script or a library, with the request that loads it.
 type loadedScript struct {
-	name    string // SHA-1 of the script, or the first line of the library
+	name    string // SHA-1 of the script, or the name of the library
 	request []byte
 }
 
-// Note updates the remembered scripts and libraries after all masters have run cmd. For example, SCRIPT LOAD adds a
-// script, and SCRIPT FLUSH removes all scripts. `name` is the command's name, in the form "script|load".
+// Note updates the remembered scripts and libraries after a master has run cmd, which holds its reply. For example,
+// SCRIPT LOAD adds a script, and SCRIPT FLUSH removes all scripts. `name` is the command's name, in the form
+// "script|load".
 func (l *Loaded) Note(name string, cmd redis.Cmder) {
 	switch name {
 	case "script|load":
 		l.add(&l.scripts, maxScripts, textReply(cmd), cmd.Args())
 	case "function|load":
-		code := command.Text(cmd.Args()[len(cmd.Args())-1])
-		header, _, _ := strings.Cut(code, "\n")
+		l.remove(&l.libraries, textReply(cmd)) // forget the old version even if the new one is too large to remember
 		// Store FUNCTION LOAD without the option REPLACE. The client may send this request much later, when a node
 		// already has a newer version of the library. That version must not be overwritten.
-		l.add(&l.libraries, maxLibraries, header, []any{"function", "load", code})
+		l.add(&l.libraries, maxLibraries, textReply(cmd), []any{"function", "load", lastArg(cmd)})
+	case "function|delete":
+		l.remove(&l.libraries, lastArg(cmd))
 	case "script|flush":
 		l.clear(&l.scripts)
-	case "function|flush", "function|delete", "function|restore":
+	case "function|flush", "function|restore":
 		l.clear(&l.libraries)
 	}
 }
 
+func lastArg(cmd redis.Cmder) string { return command.Text(cmd.Args()[len(cmd.Args())-1]) }
+
 func textReply(cmd redis.Cmder) string {
 	switch cmd := cmd.(type) {
+	case *redis.StatusCmd:
+		return cmd.Val()
 	case *redis.StringCmd:
 		return cmd.Val()
 	case *redis.Cmd:
@@ -71,16 +78,21 @@ func (l *Loaded) add(list *[]loadedScript, limit int, name string, args []any) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	kept := make([]loadedScript, 0, len(*list)+1)
-	for _, s := range *list {
-		if s.name != name {
-			kept = append(kept, s)
-		}
-	}
+	kept := without(*list, name)
 	if len(kept) == limit {
-		kept = kept[1:]
+		kept = slices.Delete(kept, 0, 1)
 	}
 	*list = append(kept, loadedScript{name, request})
+}
+
+func (l *Loaded) remove(list *[]loadedScript, name string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	*list = without(*list, name)
+}
+
+func without(list []loadedScript, name string) []loadedScript {
+	return slices.DeleteFunc(list, func(s loadedScript) bool { return s.name == name })
 }
 
 func (l *Loaded) clear(list *[]loadedScript) {

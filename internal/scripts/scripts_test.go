@@ -39,7 +39,9 @@ func TestOldAndLargeScriptsAreForgotten(t *testing.T) {
 func TestLatestLibraryIsLoadedWithoutReplace(t *testing.T) {
 	var l Loaded
 	for _, code := range []string{"old", "new"} {
-		l.Note("function|load", redis.NewStringCmd(t.Context(), "function", "load", "replace", "#!lua name=a\n"+code))
+		cmd := redis.NewStringCmd(t.Context(), "function", "load", "replace", "#!lua name=a\n"+code)
+		cmd.SetVal("a")
+		l.Note("function|load", cmd)
 	}
 	requests := l.Missing([]any{"fcall", "f", 0}, noFunction)
 	require.Len(t, requests, 1)

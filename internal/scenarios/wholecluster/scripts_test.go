@@ -2,6 +2,8 @@ package wholecluster_test
 
 import (
 	"cmp"
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
@@ -49,4 +51,53 @@ func TestFunctionThatOneMasterMissesIsLoadedThere(t *testing.T) {
 		require.ErrorContains(c.T, c.Client.FCall(ctx, "no such function", []string{harness.KeyOn(1, "f")}).Err(), "Function not found")
 		require.NoError(c.T, c.Client.FunctionFlush(ctx).Err())
 	})
+}
+
+// library returns the code of a library with one function of the same name, which returns the version.
+func library(name string, version int) string {
+	return fmt.Sprintf("#!lua name=%s\nredis.register_function('%[1]s', function() return %d end)", name, version)
+}
+
+// FUNCTION DELETE fails on a master that lacks the library, but the other masters delete it. The client must not load
+// it there again. It must still load the other libraries where they are missing.
+func TestClientForgetsExactlyTheLibraryThatItDeletes(t *testing.T) {
+	for name, lacking := range map[string]bool{"all masters have it": false, "one master lacks it": true} {
+		t.Run(name, func(t *testing.T) {
+			harness.Real(t, func(c *harness.Cluster) {
+				ctx := c.Context()
+				require.NoError(c.T, c.Client.FunctionFlush(ctx).Err())
+				require.NoError(c.T, c.Client.FunctionLoad(ctx, library("deleted", 1)).Err())
+				require.NoError(c.T, c.Client.FunctionLoad(ctx, library("kept", 1)).Err())
+				if lacking {
+					c.MustDo(c.Masters()[1], "function", "flush")
+				}
+				require.Equal(c.T, lacking, c.Client.FunctionDelete(ctx, "deleted").Err() != nil)
+				c.MustDo(c.Masters()[1], "function", "flush")
+				require.ErrorContains(c.T, c.Client.FCall(ctx, "deleted", []string{harness.KeyOn(0, "f")}).Err(), "Function not found")
+				require.NoError(c.T, c.Client.FCall(ctx, "kept", []string{harness.KeyOn(1, "f")}).Err())
+				require.NoError(c.T, c.Client.FunctionFlush(ctx).Err())
+			})
+		})
+	}
+}
+
+func TestReplacedVersionOfALibraryIsNeverLoadedAgain(t *testing.T) {
+	for name, tc := range map[string]struct {
+		code string
+		want any // nil if the client does not remember the new version
+	}{
+		"other first line":      {strings.Replace(library("lib", 2), "#!lua ", "#!lua  ", 1), int64(2)},
+		"too large to remember": {library("lib", 2) + strings.Repeat(" ", 64<<10), nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			harness.Real(t, func(c *harness.Cluster) {
+				ctx := c.Context()
+				require.NoError(c.T, c.Client.FunctionLoadReplace(ctx, library("lib", 1)).Err())
+				require.NoError(c.T, c.Client.FunctionLoadReplace(ctx, tc.code).Err())
+				c.MustDo(c.Masters()[1], "function", "flush")
+				require.Equal(c.T, tc.want, c.Client.FCall(ctx, "lib", []string{harness.KeyOn(1, "f")}).Val())
+				require.NoError(c.T, c.Client.FunctionFlush(ctx).Err())
+			})
+		})
+	}
 }
