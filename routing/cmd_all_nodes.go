@@ -12,6 +12,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/combine"
 	"github.com/slotmesh/slotmesh/internal/command"
 	"github.com/slotmesh/slotmesh/internal/resp"
+	"github.com/slotmesh/slotmesh/slotmap"
 )
 
 // wholeClusterError means that a command, such as FLUSHALL, must run on several nodes and cannot be sent to just one.
@@ -41,6 +42,8 @@ type masterRequests struct {
 	addrs []string // addresses of the masters
 	slots []uint16 // one slot of each master
 	ops   []*Op
+
+	before, after *slotmap.Map // the slot map when the requests were created, and when they had finished
 }
 
 var _ Requests = (*masterRequests)(nil)
@@ -89,8 +92,8 @@ func (r *Router) splitByMaster(cmd redis.Cmder, info *command.Info) (s split, ok
 	if info.Name == "script|kill" || info.Name == "function|kill" {
 		r.topology.AdmitBusyNodes()
 	}
-	m := &masterRequests{cmd: cmd, info: info}
-	for _, shard := range r.SlotMap().Shards() {
+	m := &masterRequests{cmd: cmd, info: info, before: r.SlotMap()}
+	for _, shard := range m.before.Shards() {
 		if len(shard.Ranges) > 0 { // a master without slots has no keys
 			m.addrs = append(m.addrs, shard.Master.Addr)
 			m.slots = append(m.slots, shard.Ranges[0].First)
@@ -103,6 +106,7 @@ func (r *Router) splitByMaster(cmd redis.Cmder, info *command.Info) (s split, ok
 		if i := slices.IndexFunc(m.ops, func(op *Op) bool { return op.Err == nil }); i >= 0 {
 			r.loaded.Note(info.Name, m.ops[i].Cmd)
 		}
+		m.after = r.SlotMap()
 		return m.finish()
 	}
 	return split{requests: m, finish: finish}, len(m.slots) > 0
@@ -172,7 +176,17 @@ func errOfNodes(info *command.Info, kind string, addrs []string, ops []*Op, miss
 // A failover does not count as a miss, because the new master belongs to the same shard.
 func (m *masterRequests) missed(i int) bool {
 	s := m.ops[i].retry
-	return s != nil && s.addr != m.addrs[i] && slices.Contains(m.addrs, s.addr)
+	if s == nil || s.addr == m.addrs[i] {
+		return false
+	}
+	if slices.Contains(m.addrs, s.addr) {
+		return true
+	}
+	// A node that has just joined may be the master of a new shard. In that case master i still serves its other slots.
+	isNew := !slices.ContainsFunc(m.before.Nodes(), func(n slotmap.Node) bool { return n.Addr == s.addr })
+	return isNew && slices.ContainsFunc(m.after.Shards(), func(shard slotmap.Shard) bool {
+		return shard.Master.Addr == m.addrs[i] && len(shard.Ranges) > 0
+	})
 }
 
 // runOnAllNodes runs a command on all masters and replicas of the slot map, and stores the combined reply in cmd.

@@ -28,6 +28,28 @@ func TestMasterWhoseSlotsMovedBeforeARetryIsReported(t *testing.T) {
 	requireOutcome(t, Unknown, err)
 }
 
+// A new master gets the first slots of the old ones. The request that is routed by such a slot then misses its master.
+func TestMasterWhoseSlotMovedToANewMasterIsReported(t *testing.T) {
+	cluster := newCluster(t, 2)
+	r := cluster.router(t)
+	cmd := redis.NewStatusCmd(t.Context(), "flushall")
+	info, _ := command.LookupArgs(cmd.Args())
+	s, ok := r.splitByMaster(cmd, info)
+	require.True(t, ok)
+	m := s.requests.(*masterRequests)
+	for i := range m.ops {
+		m.Op(i).Outcome, m.ops[i].retry.addr = Done, m.addrs[i]
+	}
+	m.ops[0].retry.addr = "new:1"
+	m.after = m.before.WithMoved(m.slots[0], "new:1")
+	require.ErrorContains(t, m.finish(), "1 of 2 masters failed: "+m.addrs[0]+": its slots moved to new:1")
+
+	for slot := range m.slots[1] {
+		m.after = m.after.WithMoved(slot, "new:1")
+	}
+	require.NoError(t, m.finish(), "the new master has replaced the old one")
+}
+
 // The router creates one FLUSHALL request for each master. Before it sends them, the slot that routes the first
 // request moves to the second master. The first master therefore gets no FLUSHALL, and the error must say so.
 func TestMasterWhoseSlotsMovedBeforeTheFirstAttemptIsReported(t *testing.T) {
