@@ -22,6 +22,8 @@ import (
 // When the source data changes, delete the key. This is safe even while `load` is running: its result may be outdated,
 // so GetOrLoad does not store it.
 //
+// Shutdown waits for a running load, so that its value is stored.
+//
 // Failures are handled as follows:
 //   - If `load` fails, nothing is stored. If other callers on this client are waiting for the key, one of them calls
 //     `load` again, and the rest keep waiting.
@@ -44,6 +46,10 @@ type lockClient struct{ client *Client }
 
 func (l lockClient) Get(ctx context.Context, key string) (string, error) {
 	return l.client.Get(ctx, key).Result()
+}
+
+func (l lockClient) Hold(ctx context.Context) (context.Context, func(), error) {
+	return l.client.Hold(ctx)
 }
 
 func (lockClient) NotExecuted(err error) bool { return routing.OutcomeOf(err) == NotExecuted }

@@ -26,6 +26,9 @@ type Client interface {
 
 	// NotExecuted reports whether the script that returned err has certainly not run.
 	NotExecuted(err error) bool
+
+	// Hold keeps a graceful shutdown waiting until `release` is called. Commands with the returned context are still sent.
+	Hold(ctx context.Context) (held context.Context, release func(), err error)
 }
 
 // A Loader reads a value from its source.
@@ -48,10 +51,28 @@ type flight struct {
 
 // Get returns the value of the key, and loads it if necessary.
 func (g *Group) Get(ctx context.Context, c Client, key string, ttl time.Duration, load Loader) (string, error) {
+	value, err := c.Get(ctx, key)
+	if !isMissing(err) {
+		return value, err
+	}
+	ctx, release, err := c.Hold(ctx) // a load takes several commands, and a shutdown must not end it between two of them
+	if err != nil {
+		return "", fmt.Errorf("slotmesh: GetOrLoad: %w", err)
+	}
+	defer release()
+	return g.await(ctx, c, key, ttl, load)
+}
+
+// isMissing reports whether the error of a GET means that the key has no value: it does not exist, or holds a lock.
+func isMissing(err error) bool { return err == redis.Nil || redis.HasErrorPrefix(err, "WRONGTYPE") }
+
+// await loads a missing key, or waits until another caller has loaded it.
+func (g *Group) await(ctx context.Context, c Client, key string, ttl time.Duration, load Loader) (string, error) {
 	for waited := false; ; waited = true {
-		value, err := c.Get(ctx, key)
-		if err != redis.Nil && !redis.HasErrorPrefix(err, "WRONGTYPE") {
-			return value, err
+		if waited {
+			if value, err := c.Get(ctx, key); !isMissing(err) {
+				return value, err
+			}
 		}
 		running, follows := g.flights.LoadOrStore(key, &flight{done: make(chan struct{}), revoked: make(chan struct{})})
 		f := running.(*flight)

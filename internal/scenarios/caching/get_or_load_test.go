@@ -168,3 +168,18 @@ func TestGetOrLoadStoresValuesAndKeepsOtherData(t *testing.T) {
 		require.Contains(f.T, load(f.ctx, f.cached, nil), "needs a function")
 	})
 }
+
+// Shutdown must let the leader store its value, and let the callers that wait for the leader read it.
+func TestShutdownLetsALoadFinish(t *testing.T) {
+	embedded(t, func(f *fixture) {
+		var db database
+		for range 2 {
+			f.Callers.Go(func() { assert.Equal(f.T, "v", load(f.ctx, f.cached, db.query(2*time.Second, "v", nil))) })
+		}
+		pass(time.Second)
+		require.NoError(f.T, f.cached.Shutdown(f.ctx).Err())
+		f.Callers.Wait()
+		require.Equal(f.T, "v", text(f.Client.Get(f.ctx, "k")))
+		require.EqualValues(f.T, 1, db.queries.Load())
+	})
+}
