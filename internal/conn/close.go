@@ -69,6 +69,9 @@ func (c *Conn) abortLocked(cause error) {
 	c.state.Store(closed)
 	close(c.closed)
 	c.ticker.Stop()
+	if c.unattended != nil {
+		c.unattended.Stop()
+	}
 	c.stopContextWatch()
 	if c.opts.Listener != nil {
 		c.opts.Listener.Closed(cause)

@@ -85,7 +85,7 @@ func (c *Conn) readBriefly() {
 // goroutine is reading.
 //
 // Wait calls it when the caller's context has ended. The replies to x may already be in the socket, and then the call
-// succeeds instead of returning the context's error.
+// succeeds instead of returning the context's error. For connections that cannot peek, see readUnattended.
 //
 // c.mu must be locked. It is unlocked during a read.
 func (c *Conn) readAvailable(x *Exchange) {

@@ -66,7 +66,7 @@ type Conn struct {
 	// These fields are for reading.
 	pending      queue // exchanges that wait for replies, in the order of their requests
 	reading      bool  // a caller or watchIdle is currently reading
-	idleReading  bool  // the reader is watchIdle
+	idleReading  bool  // the reader is watchIdle, or the goroutine of readUnattended
 	timeoutArmed bool  // the read timeout applies to the current read of watchIdle
 	readerTurns  int64 // how often a goroutine has become the reader
 	lastRead     time.Time
@@ -107,6 +107,9 @@ type Conn struct {
 	Renewals uint64
 
 	push []byte // the beginning of an incomplete push, for Options.Listener; guarded by mu
+
+	unattended      *time.Timer // calls readUnattended; nil if the connection can peek at its socket
+	unattendedArmed bool        // that timer is running; guarded by mu
 }
 
 // SetOnLate sets Options.OnLate.
@@ -136,6 +139,7 @@ func New(nc net.Conn, opts Options) *Conn {
 	c.opened, c.scan.Limits, c.pacing = c.lastRead, opts.ReplyLimits, newPacing(peeker)
 	c.ticker = time.AfterFunc(time.Hour, c.tick)
 	c.ticker.Stop()
+	c.unattended = c.newUnattendedTimer()
 	c.goroutines.Go(c.watchIdle)
 	return c
 }

@@ -2,6 +2,8 @@
 
 package conn
 
+const systemPeeks = false
+
 func setNonblock(uintptr) {}
 
 // peek always reports that there is nothing to read, because this system offers no way to peek at a socket. So Submit

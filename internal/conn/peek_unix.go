@@ -4,6 +4,9 @@ package conn
 
 import "syscall"
 
+// systemPeeks says whether a peeker can see unread bytes on this system.
+const systemPeeks = true
+
 // setNonblock makes the socket non-blocking, because deadlines do not work on a blocking socket. A socket becomes
 // blocking if a Dialer calls the connection's File method.
 func setNonblock(fd uintptr) { _ = syscall.SetNonblock(int(fd), true) }

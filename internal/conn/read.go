@@ -247,6 +247,7 @@ func (c *Conn) passReaderRole() {
 	}
 	if next == nil {
 		c.reading = false
+		c.noteUnattended()
 		if c.idleParked {
 			c.idleParked = false
 			c.unparkIdle <- struct{}{}

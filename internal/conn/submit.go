@@ -83,6 +83,8 @@ func (c *Conn) Submit(x *Exchange) error {
 		c.addWaiter(x)
 		x.registered = true
 		c.startTicker()
+	} else if !x.WaitsAtOnce {
+		c.noteUnattended()
 	}
 	if c.writing {
 		if c.pacing != nil {

@@ -32,7 +32,7 @@ func TestCancelledSerialBatchKnowsEachKey(t *testing.T) {
 	})
 }
 
-// A cancelled batch must keep the replies that it has already received, no matter how early the context ends.
+// A cancelled batch must keep the replies that it has already received, even if the context ends early.
 func TestCancelledBatchKeepsReplies(t *testing.T) {
 	keys := []string{harness.KeyOn(1, "0"), harness.KeyOn(0, "0"), harness.KeyOn(2, "0")}
 	want := map[string]string{keys[0]: keys[0], keys[2]: keys[2]}
@@ -53,5 +53,8 @@ func TestCancelledBatchKeepsReplies(t *testing.T) {
 			got = firstBatch(c)
 		}
 		require.Equal(c.T, want, got)
+	})
+	t.Run("without sockets", func(t *testing.T) {
+		harness.Embedded(t, func(c *harness.Cluster) { require.Equal(c.T, want, firstBatch(c)) })
 	})
 }
