@@ -60,7 +60,7 @@ func (d *Decoder) GoRedis(cmd redis.Cmder, raw []byte) error {
 	}
 	r.conn.give(raw)
 	err := r.client.Process(context.Background(), cmd)
-	if r.conn.in.Len() > 0 || r.conn.closed {
+	if r.conn.in.Len() > 0 || r.conn.closed || IsWriterError(cmd, err) {
 		// go-redis did not read the whole reply, or did not understand it.
 		_ = r.client.Close()
 		return err
@@ -68,6 +68,16 @@ func (d *Decoder) GoRedis(cmd redis.Cmder, raw []byte) error {
 	r.conn.give(nil) // the reader must not keep the reply, because the caller may reuse its memory
 	d.idle.Put(r)
 	return err
+}
+
+// IsWriterError reports whether err, the result of decoding a reply into cmd, comes from the caller's io.Writer. A
+// RawWriteToCmd passes every reply to its writer, even an error reply, so it has no errors of its own.
+//
+// A writer that uses Redis itself may return an error reply. go-redis then wrongly believes that it has read the whole
+// reply, and may leave the rest in its buffer.
+func IsWriterError(cmd redis.Cmder, err error) bool {
+	_, writes := cmd.(*redis.RawWriteToCmd)
+	return writes && err != nil
 }
 
 var (

@@ -165,6 +165,23 @@ func TestHalfReadReplyDoesNotDisturbTheNext(t *testing.T) {
 	}
 }
 
+// A failingWriter returns its error from each Write.
+type failingWriter struct{ err error }
+
+func (w failingWriter) Write([]byte) (int, error) { return 0, w.err }
+
+// The writer of a RawWriteToCmd may store its input in Redis, and so may fail with an error reply. go-redis then keeps
+// its connection if the unread part of the value looks like a push message.
+func TestValueThatAWriterRejectedDoesNotReachTheNext(t *testing.T) {
+	const raw = "$13\r\n>1\r\n+a secret\r\n"
+	full := decoder.GoRedis(redis.NewStatusCmd(t.Context(), "x"), []byte("-ERR full\r\n"))
+	for range 4 {
+		a := redis.NewRawWriteToCmd(t.Context(), failingWriter{full}, "x")
+		require.ErrorIs(t, decoder.GoRedis(a, []byte(raw)), full)
+		requireNothingLeft(t, raw)
+	}
+}
+
 // requireNothingLeft checks that no bytes of the previous reply, `raw`, are left in the decoder. It decodes a few
 // more replies and checks their results.
 func requireNothingLeft(t *testing.T, raw string) {
