@@ -330,7 +330,7 @@ func (e *exchange) replied(last int, op *Op, decoder *decode.Decoder) result {
 	}
 	err := decoder.Reply(op.Cmd, e.wire.Reply(last), e.wire.OwnsMemory(last))
 	switch {
-	case err == nil || isReply(err):
+	case err == nil || isReply(err) && !decode.IsWriterError(op.Cmd, err):
 		return e.checkAuth(replied(e.explain(op.Name(), err)))
 	case hasWriter(op.Cmd):
 		return result{answered: true, executed: true, err: err}
