@@ -38,28 +38,37 @@ func (c *Cluster) call(ctx context.Context, n *node, args ...any) (any, error) {
 	return reply, nil
 }
 
-// roundTrip sends a command on a new connection and returns the reply. It does not reuse connections, because Kill
-// or Restart may have broken them.
-//
-// A read in go-redis does not stop when ctx is cancelled. So roundTrip closes the connection to interrupt the read.
-func (c *Cluster) roundTrip(ctx context.Context, n *node, args []any) (any, error) {
+// roundTrip sends a command on a new connection and returns the reply.
+func (c *Cluster) roundTrip(ctx context.Context, n *node, args []any) (reply any, err error) {
 	if len(args) == 0 {
 		return nil, errors.New("nothing to send") // the server would not reply to an empty request
 	}
+	err = c.withClient(ctx, n, func(client *redis.Client) (err error) {
+		reply, err = client.Do(ctx, args...).Result()
+		return err
+	})
+	return reply, err
+}
+
+// withClient calls use with a client that has one new connection to n. It does not reuse connections, because Kill
+// or Restart may have broken them.
+//
+// A read in go-redis does not stop when ctx is cancelled. So withClient closes the connection to interrupt the read.
+func (c *Cluster) withClient(ctx context.Context, n *node, use func(*redis.Client) error) error {
 	conn, err := dial(ctx, n.addr)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 
 	client := redis.NewClient(c.clientOptions(c.cfg.TLS.secure(conn)))
 	defer client.Close()
-	reply, err := client.Do(ctx, args...).Result()
+	err = use(client)
 	if ctx.Err() != nil && err != nil && !isReply(err) {
 		err = ctx.Err()
 	}
-	return reply, err
+	return err
 }
 
 // dial returns a connection that does not stay in TIME_WAIT after Close. Otherwise polling would

@@ -9,29 +9,43 @@ import (
 const slots = 16384
 
 // join creates a cluster from running nodes that do not know each other yet.
-func (c *Cluster) join(ctx context.Context) error {
-	for i, n := range c.nodes {
-		// Each node gets a different config epoch. Otherwise the nodes would first have to resolve
-		// the conflict between equal epochs.
-		if _, err := c.call(ctx, n, "CLUSTER", "SET-CONFIG-EPOCH", i+1); err != nil {
-			return err
-		}
-	}
-	masters := c.nodes[:c.cfg.Masters]
+func (c *Cluster) join(ctx context.Context) (err error) {
+	masters, replicas := c.nodes[:c.cfg.Masters], c.nodes[c.cfg.Masters:]
+	// Each node gets a different config epoch. Otherwise the nodes would first have to resolve
+	// the conflict between equal epochs.
+	setEpoch := func(i int) []any { return []any{"CLUSTER", "SET-CONFIG-EPOCH", i + 1} }
+	var coverage string
 	for i, n := range masters {
-		if _, err := c.call(ctx, n, c.addSlotsCommand(slotShare(i, len(masters)))...); err != nil {
+		if coverage, err = c.becomeMaster(ctx, n, setEpoch(i), c.addSlotsCommand(slotShare(i, len(masters)))); err != nil {
 			return err
 		}
 	}
-	if err := c.meet(ctx); err != nil {
+	for i, n := range replicas {
+		if _, err := c.call(ctx, n, setEpoch(len(masters)+i)...); err != nil {
+			return err
+		}
+	}
+	for i, n := range c.nodes {
+		// One CLUSTER MEET per node would be enough, but then it would take longer until all nodes know each other.
+		if err := c.meet(ctx, n, c.nodes[i+1:]); err != nil {
+			return err
+		}
+	}
+	if err := c.awaitLinks(ctx); err != nil {
 		return err
 	}
-	for i, n := range c.nodes[c.cfg.Masters:] {
-		if err := c.replicate(ctx, n, masters[i%len(masters)]); err != nil {
+	if err := c.announce(ctx, masters); err != nil {
+		return err
+	}
+	for _, n := range masters {
+		if err := c.awaitSlots(ctx, n); err != nil {
+			return err
+		}
+		if _, err := c.call(ctx, n, "CONFIG", "SET", fullCoverage, coverage); err != nil {
 			return err
 		}
 	}
-	return nil
+	return c.attach(ctx, replicas, masters)
 }
 
 // slotShare divides the slots among n masters and returns the range for master i. It rounds as redis-cli does.
@@ -52,29 +66,98 @@ func (c *Cluster) addSlotsCommand(first, last int) []any {
 	return cmd
 }
 
-// meet introduces every node to every other. One CLUSTER MEET per node would be enough, but
-// then it would take longer until all nodes know each other.
-func (c *Cluster) meet(ctx context.Context) error {
-	for i, n := range c.nodes {
-		for _, other := range c.nodes[i+1:] {
-			if _, err := c.call(ctx, n, "CLUSTER", "MEET", other.host, other.port); err != nil {
-				return err
-			}
+// meet introduces n to the other nodes.
+func (c *Cluster) meet(ctx context.Context, n *node, others []*node) error {
+	for _, other := range others {
+		if other == n {
+			continue
+		}
+		if _, err := c.call(ctx, n, "CLUSTER", "MEET", other.host, other.port); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// replicate waits until n knows the given master, and then makes n a replica of that master.
-func (c *Cluster) replicate(ctx context.Context, n, master *node) error {
-	id, err := c.id(ctx, master)
+// announce makes nodes tell all others their role, slots and replication offset. A node ignores these facts during the
+// first handshake, and the next regular ping may be seconds away. A second MEET message delivers them at once.
+func (c *Cluster) announce(ctx context.Context, nodes []*node) error {
+	for _, n := range nodes {
+		if err := c.meet(ctx, n, c.nodes); err != nil {
+			return err
+		}
+	}
+	return c.awaitLinks(ctx)
+}
+
+// awaitLinks waits until each node has finished its handshakes and has a link to every other node.
+func (c *Cluster) awaitLinks(ctx context.Context) error {
+	for _, n := range c.nodes {
+		err := poll(ctx, func(ctx context.Context) (done bool, why error) {
+			why = c.whyNotLinked(ctx, n)
+			return why == nil, why
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *Cluster) whyNotLinked(ctx context.Context, n *node) error {
+	reply, err := c.call(ctx, n, "CLUSTER", "NODES")
 	if err != nil {
 		return err
 	}
+	list := fmt.Sprint(reply)
+	if strings.Count(list, "\n") != len(c.nodes) || strings.Contains(list, "handshake") || strings.Contains(list, "disconnected") {
+		return fmt.Errorf("%s is not linked to all nodes:\n%s", n.addr, list)
+	}
+	return nil
+}
+
+// awaitSlots waits until n knows the slots of all masters.
+func (c *Cluster) awaitSlots(ctx context.Context, n *node) error {
 	return poll(ctx, func(ctx context.Context) (done bool, why error) {
-		_, err := c.call(ctx, n, "CLUSTER", "REPLICATE", id)
-		unknown := err != nil && strings.Contains(err.Error(), "Unknown node")
-		return !unknown, err
+		v, err := c.view(ctx, n)
+		if err == nil && len(v) != c.cfg.Masters {
+			err = fmt.Errorf("%s knows the slots of only %d masters", n.addr, len(v))
+		}
+		return err == nil, err
+	})
+}
+
+// attach makes the i-th replica a replica of master i mod len(masters), and tells all nodes.
+func (c *Cluster) attach(ctx context.Context, replicas, masters []*node) error {
+	for i, n := range replicas {
+		id, err := c.id(ctx, masters[i%len(masters)])
+		if err != nil {
+			return err
+		}
+		if _, err := c.call(ctx, n, "CLUSTER", "REPLICATE", id); err != nil {
+			return err
+		}
+	}
+	for i, n := range replicas {
+		if err := c.raiseOffset(ctx, n, masters[i%len(masters)]); err != nil {
+			return err
+		}
+	}
+	return c.announce(ctx, replicas)
+}
+
+// raiseOffset returns when the replication offset of a replica is above 0. Until then, CLUSTER SLOTS does not list the
+// replica. It sends FLUSHDB to the empty master, because that is replicated but changes nothing.
+func (c *Cluster) raiseOffset(ctx context.Context, replica, master *node) error {
+	return poll(ctx, func(ctx context.Context) (done bool, why error) {
+		if _, err := c.call(ctx, master, "FLUSHDB"); err != nil {
+			return false, err
+		}
+		info, err := c.info(ctx, replica, "replication")
+		if err == nil && (info["master_link_status"] != "up" || info["slave_repl_offset"] == "0") {
+			err = fmt.Errorf("replica %s has received nothing from its master %s", replica.addr, master.addr)
+		}
+		return err == nil, err
 	})
 }
 

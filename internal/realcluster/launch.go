@@ -54,6 +54,11 @@ func (c *Cluster) prepareNode(n *node) (err error) {
 	if n.dir, err = os.MkdirTemp(c.dir, "node-"); err != nil {
 		return err
 	}
+	if c.startsAsReplica(n) {
+		if err := n.writeReplicaFile(); err != nil {
+			return err
+		}
+	}
 	return os.WriteFile(filepath.Join(n.dir, configName), []byte(c.configFor(n)), 0o600)
 }
 
@@ -82,7 +87,7 @@ func (c *Cluster) configFor(n *node) string {
 	if !c.cfg.Standalone {
 		lines = append(lines,
 			"cluster-enabled yes",
-			"cluster-config-file nodes.conf",
+			"cluster-config-file "+nodesFileName,
 			fmt.Sprintf("cluster-node-timeout %d", c.cfg.NodeTimeout.Milliseconds()))
 	}
 	if c.version.Major >= 7 {

@@ -98,9 +98,7 @@ type Cluster struct {
 var errClosed = errors.New("the cluster is closed")
 
 // New starts the servers that cfg describes, and returns when the cluster is ready: see
-// [Cluster.WaitReady]. For a cluster this takes more than two seconds, because a new master
-// does not serve any slot in the first two seconds. The caller must call Close, which also
-// removes the temporary files.
+// [Cluster.WaitReady]. The caller must call Close, which also removes the temporary files.
 //
 // If ctx ends first or a server fails to start, New stops all servers and removes their files.
 func New(ctx context.Context, cfg Config) (*Cluster, error) {

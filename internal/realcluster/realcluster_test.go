@@ -63,6 +63,25 @@ func TestClusterFailsOver(t *testing.T) {
 	requireOwner(t, c, 0, c.Addrs()[3])
 }
 
+// The masters do not require full coverage while they start. That must not outlast the start.
+func TestNodesHaveConfiguredCoverageAndOwnIDs(t *testing.T) {
+	t.Parallel()
+	for want, lines := range map[string][]string{"yes": nil, "no": {fullCoverage + " no"}} {
+		ctx := testContext(t)
+		c := Start(t, Config{Masters: 2, Replicas: 1, ConfigLines: lines})
+		ids := map[string]bool{}
+		for _, n := range c.nodes {
+			setting, err := c.call(ctx, n, "CONFIG", "GET", fullCoverage)
+			require.NoError(t, err)
+			require.Equal(t, []any{fullCoverage, want}, setting)
+			id, err := c.id(ctx, n)
+			require.NoError(t, err)
+			ids[id] = true
+		}
+		require.Len(t, ids, 4)
+	}
+}
+
 func TestPassword(t *testing.T) {
 	t.Parallel()
 	ctx := testContext(t)
@@ -216,12 +235,12 @@ func TestFailedNewLeavesNothing(t *testing.T) {
 	require.ErrorContains(t, err, "no-such-directive", "the error shows the log")
 	requireEmpty()
 
-	// New must time out after the server has started, but while it still reports cluster_state:fail. A new master
-	// stays in that state for at least two seconds. On a busy machine, the server may start too late for a short
-	// timeout. So repeat with longer timeouts until the error mentions that state.
+	// New must time out after the server has started, but while it still reports cluster_state:fail. A master that
+	// does not read the prepared nodes.conf stays in that state for at least two seconds. On a busy machine, the server
+	// may start too late for a short timeout. So repeat with longer timeouts until the error mentions that state.
 	for limit := 500 * time.Millisecond; err == nil || !strings.Contains(err.Error(), "cluster_state:fail"); limit += 500 * time.Millisecond {
 		ctx, cancel := context.WithTimeout(t.Context(), limit)
-		_, err = New(ctx, Config{Masters: 1})
+		_, err = New(ctx, Config{Masters: 1, ConfigLines: []string{"cluster-config-file other.conf"}})
 		cancel()
 		require.Error(t, err)
 		requireEmpty()
