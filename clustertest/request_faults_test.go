@@ -92,11 +92,8 @@ func TestFaultEndsPipeline(t *testing.T) {
 		w := dial(t, c, c.Masters()[0])
 		_, err := io.WriteString(w.conn, encodeRequest("PING")+encodeRequest("INCR", keyOf(0, "n"))+encodeRequest("SET", keyOf(0, "k"), "v"))
 		require.NoError(t, err)
-		for range 2 {
-			if _, err = w.read(); err != nil {
-				break
-			}
-		}
+		require.Equal(t, "+PONG", w.receive())
+		_, err = w.read()
 		require.ErrorIs(t, err, syscall.ECONNRESET)
 		dial(t, c, c.Masters()[0]).expect("$-1", "GET "+keyOf(0, "k"))
 	}
