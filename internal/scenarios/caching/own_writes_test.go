@@ -111,7 +111,9 @@ func TestReplyFromBeforeOwnWriteIsNotShared(t *testing.T) {
 			f.wire.delayNext(50 * time.Millisecond)
 			f.set("{t}other", "holds up the connection")
 			allowed := []string{"old"}
-			if name != "set" { // after some writes, such as a script or EXEC, the cache does not know which key changed; the reads below may then return the new value too
+			switch name {
+			case "script", "script with an undeclared key", "watch of a node client":
+				// The cache does not know which key these writes change. The reads below may return the new value too.
 				allowed = append(allowed, name)
 			}
 			for range 5 { // these calls begin before the write, and share one reply
