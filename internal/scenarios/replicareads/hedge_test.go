@@ -252,23 +252,31 @@ func TestContextEndsAHedgedRead(t *testing.T) {
 }
 
 // A hedged read goes to two nodes and returns the first reply. The request to the slower node stays in flight, so
-// later reads on that connection queue behind it. These later reads must return as soon as the slower node replies.
+// later reads on that connection queue behind it. These later reads are hedged too, as far as Options.Hedge allows. The
+// others must return as soon as the slower node replies.
 func TestSlowerOfTwoReadsDelaysNobody(t *testing.T) {
-	hedged(t, 1, func(c *cluster) {
-		const slow = 90 * time.Millisecond
-		c.faultNextRead(c.replicas(0)[0], clustertest.Pass, slow)
-		begun := time.Now()
-		c.reads(c.T.Context(), 0, 1)
-		require.LessOrEqual(c.T, time.Since(begun), 4*usual)
-		var callers sync.WaitGroup
-		for range 50 { // these reads wait behind the slower request and are not hedged
-			callers.Go(func() {
-				c.reads(slotmesh.WithReadFrom(c.T.Context(), routing.PreferReplica), 0, 1)
-				if took := time.Since(begun); took > slow+4*usual {
-					c.T.Errorf("a read behind the slower one took %v", took)
-				}
-			})
-		}
-		callers.Wait()
-	})
+	for _, share := range []float64{1, 0.02} {
+		hedged(t, share, func(c *cluster) {
+			const slow, later = 90 * time.Millisecond, 50
+			c.faultNextRead(c.replicas(0)[0], clustertest.Pass, slow)
+			begun := time.Now()
+			c.reads(c.T.Context(), 0, 1)
+			require.LessOrEqual(c.T, time.Since(begun), 4*usual)
+			before := c.Client.Stats().Hedged
+			var callers sync.WaitGroup
+			for range later {
+				callers.Go(func() {
+					c.reads(slotmesh.WithReadFrom(c.T.Context(), routing.PreferReplica), 0, 1)
+					if took := time.Since(begun); took > slow+4*usual {
+						c.T.Errorf("share %v: a read behind the slower one took %v", share, took)
+					}
+				})
+			}
+			callers.Wait()
+			if share < 1 {
+				require.Less(c.T, int(c.Client.Stats().Hedged-before), later, "some reads were not hedged")
+				require.GreaterOrEqual(c.T, time.Since(begun), slow, "they waited for the slower node")
+			}
+		})
+	}
 }
