@@ -10,10 +10,11 @@ import (
 
 func TestRealCluster(t *testing.T) {
 	// With a shorter timeout, the nodes may consider each other failed when the machine is busy.
-	conformance.Run(t, realcluster.Start(t, realcluster.Config{NodeTimeout: 15 * time.Second}))
+	conformance.Run(t, realcluster.Start(t, realcluster.Config{NodeTimeout: 15 * time.Second, MayGoDown: true}))
 }
 
 // Only the protocol tests depend on replicas, so the rest of the suite does not run here.
 func TestRealClusterWithReplicas(t *testing.T) {
-	conformance.Protocol(t, realcluster.Start(t, realcluster.Config{Replicas: 1}))
+	t.Parallel()
+	conformance.Protocol(t, realcluster.Start(t, realcluster.Config{Replicas: 1, MayGoDown: true}))
 }

@@ -78,6 +78,7 @@ func TestMain(m *testing.M) {
 func startSilent(ctx context.Context) (*realcluster.Cluster, error) {
 	c, err := realcluster.New(ctx, realcluster.Config{
 		NodeTimeout: 24 * time.Hour, // with this timeout, no node is ever suspected to have failed
+		MayGoDown:   true,
 		// hz sets how often the server checks its blocked clients.
 		ConfigLines: []string{"hz 500", "dynamic-hz no"},
 	})

@@ -160,7 +160,7 @@ M cluster replicas M`
 func TestClusterCommandsReplyAsOnRealServers(t *testing.T) {
 	t.Parallel()
 	requireSameVersion(t)
-	c := realcluster.Start(t, realcluster.Config{Masters: 1, Replicas: 1, NodeTimeout: calmTimeout})
+	c := realcluster.Start(t, realcluster.Config{Masters: 1, Replicas: 1, NodeTimeout: calmTimeout, MayGoDown: true})
 	own := clustertest.Start(t, clustertest.Config{Masters: 1, Replicas: 1, Elect: true})
 	servers, embedded := connect(t, c.Kill, c.Addrs()), connect(t, own.Kill, own.Addrs())
 	for line := range strings.Lines(clusterCommands) {

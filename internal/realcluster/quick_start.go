@@ -27,7 +27,10 @@ const (
 // startsAsReplica reports whether n is a future master that can avoid the delay. Valkey cannot: it considers a master
 // without an address failed, and after that it waits even longer.
 func (c *Cluster) startsAsReplica(n *node) bool {
-	return !c.cfg.Standalone && c.version.Kind != dialect.KindValkey && slices.Contains(c.nodes[:c.cfg.Masters], n)
+	if c.cfg.Standalone || c.cfg.MayGoDown || c.version.Kind == dialect.KindValkey {
+		return false
+	}
+	return slices.Contains(c.nodes[:c.cfg.Masters], n)
 }
 
 // writeReplicaFile makes the node start as the replica of a master that has all slots. That master does not exist. It has
