@@ -107,7 +107,7 @@ func testCommands(t *testing.T, c Cluster) {
 		key := keysIn(t, 4030, 1)[0]
 		addr, err := c.Owner(ctx, 4030)
 		require.NoError(t, err)
-		require.Equal(t, redis.Nil, client.BLPop(ctx, time.Second, key).Err())
+		require.Equal(t, redis.Nil, client.Do(ctx, "BLPOP", key, "0.01").Err()) // opens the connection for blocking commands
 		require.NoError(t, c.Pause(addr))
 		// The node is paused, so BLPOP gets no reply. The call must fail sooner than in go-redis, which waits for the
 		// BLPOP timeout plus ten seconds.

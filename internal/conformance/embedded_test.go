@@ -15,5 +15,6 @@ func TestEmbeddedWithBus(t *testing.T) {
 	if os.Getenv("SLOTMESH_EMBEDDED") == "skip" {
 		t.Skip("SLOTMESH_EMBEDDED=skip")
 	}
+	t.Parallel()
 	Protocol(t, clustertest.Start(t, clustertest.Config{Replicas: 1, Elect: true}))
 }

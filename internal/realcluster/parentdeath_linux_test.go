@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"net"
 	"os"
@@ -19,6 +20,7 @@ const mortalEnv = "REALCLUSTER_TEST_MORTAL"
 // address, and waits. TestProcessesEndWithTheirParent uses this program.
 func TestMain(m *testing.M) {
 	if os.Getenv(mortalEnv) == "" {
+		_ = flag.Set("test.parallel", "4") // the tests mostly wait for server timers
 		os.Exit(m.Run())
 	}
 	c, err := New(context.Background(), Config{Standalone: true})

@@ -2,6 +2,7 @@ package typedcheck
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"strings"
 	"sync"
@@ -21,16 +22,23 @@ var families = []family{
 	ofStrings, ofBits, ofHashes, ofLists, ofSets, ofSortedSets, ofGeo, ofStreams, ofKeys, ofScripts, ofDo, keylessCommands,
 }
 
-func TestTyped(t *testing.T) {
+func TestMain(m *testing.M) {
 	redis.SetLogger(noLog{})
-	cluster := realcluster.Start(t, realcluster.Config{
-		// With hz 500, the server checks the timeouts of blocked clients every 2 ms. With lfu-decay-time 0, the
-		// result of OBJECT FREQ does not change over time.
-		ConfigLines: []string{"hz 500", "dynamic-hz no", "lfu-decay-time 0"},
-	})
-	loadScripts(t, cluster)
+	_ = flag.Set("test.parallel", "4") // the tests often wait for servers
+	m.Run()
+}
+
+func TestTyped(t *testing.T) {
+	t.Parallel()
 	for _, protocol := range []int{2, 3} {
 		t.Run(fmt.Sprintf("RESP%d", protocol), func(t *testing.T) {
+			t.Parallel()
+			cluster := realcluster.Start(t, realcluster.Config{
+				// With hz 500, the server checks the timeouts of blocked clients every 2 ms. With lfu-decay-time 0, the
+				// result of OBJECT FREQ does not change over time.
+				ConfigLines: []string{"hz 500", "dynamic-hz no", "lfu-decay-time 0"},
+			})
+			loadScripts(t, cluster)
 			d := newComparer(t, cluster, protocol)
 			t.Run("commands", d.commands)
 			t.Run("blocking commands", d.blockingCommands)

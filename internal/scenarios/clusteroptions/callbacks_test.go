@@ -33,7 +33,7 @@ func TestCredentialsProviderContextServesEveryKindOfConnection(t *testing.T) {
 
 		require.NoError(t, client.Ready(ctx))
 		c.RequireWorks(client)
-		require.Equal(t, redis.Nil, client.BLPop(ctx, time.Second, "list").Err())
+		require.Equal(t, redis.Nil, client.Do(ctx, "blpop", "list", "0.01").Err())
 		require.NoError(t, client.Watch(ctx, func(tx *redis.Tx) error { return tx.Set(ctx, "k", "v", 0).Err() }, "k"))
 		require.NoError(t, client.ForEachMaster(ctx, func(ctx context.Context, node *redis.Client) error { return node.DBSize(ctx).Err() }))
 		sub := client.Subscribe(ctx, "news")

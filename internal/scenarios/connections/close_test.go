@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -27,7 +26,7 @@ func TestCloseLeavesNoGoroutine(t *testing.T) {
 			callers.Go(func() {
 				for _, key := range harness.KeysOfMasters(client, 1) {
 					client.Set(ctx, key, i, 0)
-					client.BLPop(ctx, time.Millisecond, key+"list")
+					client.Do(ctx, "blpop", key+"list", "0.001") // the method BLPop would round the timeout up to a second
 				}
 			})
 		}

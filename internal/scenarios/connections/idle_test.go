@@ -15,9 +15,10 @@ import (
 
 // If nodes close connections while the client is idle, no command may fail.
 func TestLostIdleConnectionsCostNoError(t *testing.T) {
-	for name, run := range map[string]func(*testing.T, func(*harness.Cluster)){"embedded": harness.Sockets, "real": harness.Real} {
+	for name, run := range map[string]func(*testing.T, func(*harness.Cluster)){"embedded": harness.Sockets, "real": harness.Config{}.OwnReal} {
 		for suffix, withTLS := range map[string]bool{"": false, " with TLS": true} {
 			t.Run(name+suffix, func(t *testing.T) {
+				t.Parallel() // real servers need seconds to restart and to close idle connections
 				run(t, func(c *harness.Cluster) { loseIdleConnections(c, withTLS) })
 			})
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/internal/conformance"
+	"github.com/slotmesh/slotmesh/internal/realcluster"
 	"github.com/slotmesh/slotmesh/internal/testseed"
 )
 
@@ -87,7 +88,7 @@ func Real(t *testing.T, test func(c *Cluster)) { Config{}.Real(t, test) }
 // Run runs a test on an embedded and on a real cluster.
 func (cfg Config) Run(t *testing.T, test func(c *Cluster)) {
 	t.Helper()
-	cfg.startReal() // the real cluster needs seconds to start; meanwhile the embedded test runs
+	cfg.startReal() // the real cluster starts while the embedded test runs
 	t.Run("embedded", func(t *testing.T) { cfg.Embedded(t, test) })
 	t.Run("real", func(t *testing.T) { cfg.Real(t, test) })
 }
@@ -123,7 +124,17 @@ func (cfg Config) embed(t *testing.T, virtual bool, test func(c *Cluster)) {
 // therefore undo its changes or call Discard.
 func (cfg Config) Real(t *testing.T, test func(c *Cluster)) {
 	t.Helper()
-	shared := cfg.shareReal(t)
+	cfg.onReal(t, cfg.shareReal(t), test)
+}
+
+// OwnReal runs a test on real servers that no other test uses, so the test may be parallel.
+func (cfg Config) OwnReal(t *testing.T, test func(c *Cluster)) {
+	t.Helper()
+	cfg.onReal(t, &sharedCluster{cluster: realcluster.Start(t, cfg.real())}, test)
+}
+
+func (cfg Config) onReal(t *testing.T, shared *sharedCluster, test func(c *Cluster)) {
+	t.Helper()
 	c := &Cluster{
 		Nodes: shared.cluster, Dialer: new(net.Dialer).DialContext,
 		slots: &shared.slots, discard: func() { shared.broken.Store(true) },

@@ -17,7 +17,7 @@
 //     hour, or require that a call takes no time at all.
 //   - "real" uses redis-server processes.
 //
-// Real clusters take seconds to start, so the tests of a package share them. For this, the package needs:
+// Real clusters are slow to start, so the tests of a package share them. For this, the package needs:
 //
 //	func TestMain(m *testing.M) { harness.Main(m) }
 package harness

@@ -45,13 +45,18 @@ func (s *sharedCluster) stop() {
 	}
 }
 
-// startReal starts the real cluster of this Config, unless it is already running. It does not wait until
-// the cluster is ready.
-func (cfg Config) startReal() *sharedCluster {
+// The method `real` returns the configuration of the real cluster of this Config.
+func (cfg Config) real() realcluster.Config {
 	// Some tests leave one slot without a master. This setting makes the cluster keep serving the other slots.
 	lines := append([]string{"cluster-require-full-coverage no"}, cfg.Lines...)
 	// The node timeout is long enough that a busy machine or a paused node does not cause a failover.
-	real := realcluster.Config{Masters: cfg.Masters, Replicas: cfg.Replicas, ConfigLines: lines, Password: cfg.Password, NodeTimeout: 5 * time.Second}
+	return realcluster.Config{Masters: cfg.Masters, Replicas: cfg.Replicas, ConfigLines: lines, Password: cfg.Password, NodeTimeout: 5 * time.Second}
+}
+
+// startReal starts the real cluster of this Config, unless it is already running. It does not wait until
+// the cluster is ready.
+func (cfg Config) startReal() *sharedCluster {
+	real := cfg.real()
 	key := fmt.Sprintf("%+v", real)
 	shared.Lock()
 	defer shared.Unlock()
