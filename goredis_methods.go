@@ -15,8 +15,12 @@ import (
 // out: GetResolver, SetCommandInfoResolver and NewDynamicResolver. Their signatures contain types that cannot be
 // used outside go-redis.
 
-// DoRaw does the same as Do, but returns the reply as the server sent it, without decoding it. Error replies
-// are also returned as raw bytes.
+// DoRaw does the same as Do, but returns the reply as the server sent it, without decoding it.
+//
+// The client follows redirects, and tries again after a rejection that passes, such as TRYAGAIN. If it gives up, the
+// command has an error. All other error replies, such as WRONGTYPE, are returned as raw bytes, without an error.
+//
+// Raw replies cannot be combined, so a command for several slots or nodes, such as DBSIZE, fails.
 func (c *Client) DoRaw(ctx context.Context, args ...any) *redis.RawCmd {
 	return c.facade.DoRaw(ctx, args...)
 }

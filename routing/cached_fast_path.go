@@ -80,7 +80,7 @@ func (r *Router) submitMiss(ctx context.Context, cmd redis.Cmder, view *cache.Vi
 // continueSlow finishes the call instead.
 func (r *Router) completeMiss(ctx context.Context, cmd redis.Cmder, f *fastCall) error {
 	x := &f.wire
-	if f.broken != nil || x.Largest() >= node.LargeBytes {
+	if f.broken != nil || x.Largest() >= node.LargeBytes || isErrorReply(x.Reply(missReply)) {
 		return r.continueSlow(ctx, cmd, f)
 	}
 	err := r.decoder.Reply(cmd, x.Reply(missReply), x.CanKeep(missReply))

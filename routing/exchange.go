@@ -328,6 +328,9 @@ func (e *exchange) replied(last int, op *Op, decoder *decode.Decoder) result {
 		}
 		return e.checkAuth(res)
 	}
+	if err := rawRejection(op, e.wire.Reply(last), decoder); err != nil {
+		return e.checkAuth(replied(e.explain(op.Name(), err)))
+	}
 	err := decoder.Reply(op.Cmd, e.wire.Reply(last), e.wire.OwnsMemory(last))
 	switch {
 	case err == nil || isReply(err) && !decode.IsWriterError(op.Cmd, err):

@@ -169,9 +169,13 @@ func fitsFastPath(info *command.Info, args []any) bool {
 
 // completeFast decodes the reply into cmd and ends the call. Do not use f after the call has ended.
 //
-// An error reply does not end the call. In that case completeFast returns the error and done == false.
+// An error reply does not end the call. In that case completeFast returns done == false.
 func (r *Router) completeFast(cmd redis.Cmder, f *fastCall) (err error, done bool) {
-	err = r.decoder.Reply(cmd, f.wire.Reply(0), f.wire.OwnsMemory(0))
+	reply := f.wire.Reply(0)
+	if isErrorReply(reply) { // a raw command would take it as its value
+		return nil, false
+	}
+	err = r.decoder.Reply(cmd, reply, f.wire.OwnsMemory(0))
 	if err != nil && err != redis.Nil {
 		return err, false
 	}
