@@ -199,6 +199,9 @@ func (l *loader[T, R]) next(window []T) (r R, ok bool) {
 	if ok = l.loading != nil; ok {
 		r = <-l.loading
 		l.loading = nil
+		// Check the context before the next window starts. That window then fails, and its errors tell the caller why
+		// the stream ends. After a later check, it might have succeeded already.
+		l.stopped = l.ctx.Err() != nil || r.outcomes().closed()
 	}
 	if len(window) > 0 {
 		loading := make(chan R, 1)
@@ -215,7 +218,6 @@ func (l *loader[T, R]) next(window []T) (r R, ok bool) {
 // progress.
 func (l *loader[T, R]) record(r R) {
 	o := r.outcomes()
-	l.stopped = l.ctx.Err() != nil || o.closed()
 	// Double the window size, within two limits. The first limit is the size set by WithWindow. The second is four
 	// times the number of keys that the last window really had, but at least firstWindow. The second limit matters for
 	// large keys, which fill windowBytes long before a window has l.keys keys.
