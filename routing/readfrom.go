@@ -9,7 +9,7 @@ import (
 )
 
 // ReadFrom says which nodes of a shard get the reads. Reads are the commands that the server flags as readonly.
-// Transactions always go to masters, and so do scripts that may write, TOUCH, HSCAN, SSCAN and ZSCAN.
+// Transactions always go to masters, and so do scripts that may write, TOUCH, HSCAN, SSCAN, ZSCAN and CLUSTERSCAN.
 //
 // A replica may be behind its master, so a read may not see the latest write. While a slot migrates, the replica may
 // lack keys that have already moved to another shard.

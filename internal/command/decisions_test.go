@@ -26,6 +26,7 @@ func TestEntriesThatTheClientReliesOn(t *testing.T) {
 		"config|set":    Keyless,
 		"cluster|meet":  Keyless | NodeLocal,
 		"flushall":      Write | Keyless,
+		"clusterscan":   ReadOnly | Shared | MasterOnly,
 		"select":        Keyless | Connection,
 		"watch":         Connection,
 		"json.get":      ReadOnly | Module | Opaque,

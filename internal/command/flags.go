@@ -65,7 +65,8 @@ const reads = `
 //   - TOUCH marks a key as recently used, to protect it from eviction. Only the master decides which keys to evict.
 //   - The cursor of HSCAN, SSCAN and ZSCAN is valid only at the node that returned it, because each node has its own
 //     hash seed. If several nodes answered the calls of one scan, the scan would miss elements.
-const masterReads = `hscan sscan touch zscan`
+//   - CLUSTERSCAN starts its slot again if the cursor is from another node, so the scan might never end.
+const masterReads = `clusterscan hscan sscan touch zscan`
 
 // The constant `scripts` contains the commands that run code of the user, such as scripts and functions.
 const scripts = `eval eval_ro evalsha evalsha_ro fcall fcall_ro`
