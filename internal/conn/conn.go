@@ -67,7 +67,7 @@ type Conn struct {
 	pending      queue // exchanges that wait for replies, in the order of their requests
 	reading      bool  // a caller or watchIdle is currently reading
 	idleReading  bool  // the reader is watchIdle, or the goroutine of readUnattended
-	timeoutArmed bool  // the read timeout applies to the current read of watchIdle
+	timeoutArmed bool  // the read timeout applies to the current read of readIdle
 	readerTurns  int64 // how often a goroutine has become the reader
 	lastRead     time.Time
 	lastReply    time.Time // time at which the last reply was complete

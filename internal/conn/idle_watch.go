@@ -71,8 +71,9 @@ func (c *Conn) becomeIdleReader(turns *int64) (took, parked bool) {
 	return true, false
 }
 
-// readIdle is the read loop of watchIdle. It ends when callers use the connection again, so that they can read their
-// replies themselves. See stopIdleReading for the exact condition.
+// readIdle is the read loop of the idle reader, which is watchIdle or the goroutine of readUnattended. It ends when
+// callers use the connection again, so that they can read their replies themselves. See stopIdleReading for the exact
+// condition.
 func (c *Conn) readIdle() {
 	for {
 		before := c.prepareIdleRead()
@@ -83,7 +84,7 @@ func (c *Conn) readIdle() {
 	}
 }
 
-// prepareIdleRead sets the deadline for watchIdle's next read. It returns the number of exchanges submitted so far, or
+// prepareIdleRead sets the deadline for the next idle read. It returns the number of exchanges submitted so far, or
 // -1 if an exchange is pending. stopIdleReading uses this number to detect whether callers have used the connection
 // during the read.
 func (c *Conn) prepareIdleRead() (before int64) {
@@ -98,7 +99,7 @@ func (c *Conn) prepareIdleRead() (before int64) {
 	return c.activity.exchanges
 }
 
-// stopIdleReading ends watchIdle's turn as the reader if callers use the connection again, and reports whether it has
+// stopIdleReading ends the turn of the idle reader if callers use the connection again, and reports whether it has
 // done so. A caller gets its reply sooner if it reads for itself, because nobody has to wake it.
 //
 // Either of these signs shows that callers use the connection:
@@ -117,7 +118,7 @@ func (c *Conn) stopIdleReading(before int64) bool {
 	return true
 }
 
-// armTimeout adds the read timeout to the running read of watchIdle. That read began without a timeout, because no
+// armTimeout adds the read timeout to the running read of readIdle. That read began without a timeout, because no
 // reply was expected. Now a caller is waiting for a reply, so the timeout is needed.
 //
 // Only the first call during a read has an effect. Otherwise each new exchange would postpone the timeout. c.mu must
