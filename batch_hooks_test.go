@@ -131,8 +131,8 @@ func TestBatchWithHooksHasSameResults(t *testing.T) {
 	}
 }
 
-// A hook sees each round trip of a batch as one pipeline. As with Client.MGet, the hook sees the command before it is
-// split by slot.
+// A hook sees each round trip of a batch as one pipeline. The hook gets the command before it is split by slot. The
+// same is true for Client.MGet.
 func TestHooksSeeBatches(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		t, ctx := c.T, c.Context()

@@ -27,7 +27,7 @@ import (
 // Some commands are meant for one node, or have replies that cannot be combined. They fail with ErrUnsupported.
 // Use ForEachMaster or MasterForKey to send them.
 type Client struct {
-	redis.Cmdable // provides the typed commands, such as Get and Set; its value is the go-redis client in the field `facade`
+	redis.Cmdable // provides the typed commands, such as Get and Set; same value as the field `facade`
 
 	// facade is a go-redis client without connections. Its methods build the commands, and its hook passes them to
 	// the router.
@@ -112,8 +112,8 @@ func newClient(ctx context.Context, opts Options, lazy bool) (*Client, error) {
 	return c, nil
 }
 
-// newFacade returns a go-redis client that passes every command to the hook h instead of sending it. Only pub/sub
-// still needs connections, which the client opens with dialPubSub.
+// newFacade returns a go-redis client that passes every command to the hook h instead of sending it. This client needs
+// connections only for pub/sub. It opens them with dialPubSub.
 func newFacade(h *hooks, dialPubSub func() (net.Conn, error)) *redis.Client {
 	facade := redis.NewClient(facadeOptions(dialPubSub))
 	facade.AddHook(h)
@@ -152,8 +152,8 @@ func (c *Client) SlotMap() *slotmap.Map { return c.router.SlotMap() }
 
 // Refresh loads the slot map and returns when the new map is in use. It takes at most 5 s.
 //
-// Refresh fails if ctx ends, if the client is closed, or if no node replies. It then returns ctx.Err(), ErrClosed,
-// or the reason why the nodes did not reply. The client continues to use the old slot map.
+// Refresh returns ctx.Err() if ctx ends, and ErrClosed if the client is closed. If no node replies, the error says
+// why. After a failure, the client continues to use the old slot map.
 func (c *Client) Refresh(ctx context.Context) error { return c.router.Refresh(ctx) }
 
 // Stats returns the current counters.
@@ -166,8 +166,8 @@ func (c *Client) Run(ctx context.Context, ops []*routing.Op) error { return c.ro
 // RunMany does the same as Run, but for a batch of requests. It does not call hooks.
 func (c *Client) RunMany(ctx context.Context, batch routing.Requests) { c.router.RunMany(ctx, batch) }
 
-// Op returns an Op that runs cmd when it is passed to Run. All keys of cmd must be in one slot. The error is an *Error
-// and says why cmd cannot be sent.
+// Op wraps cmd in an Op, which you can pass to Run. All keys of cmd must be in one slot. If cmd cannot be sent, the
+// error is an *Error that says why.
 func (c *Client) Op(ctx context.Context, cmd redis.Cmder) (routing.Op, error) {
 	return c.router.Op(ctx, cmd)
 }
@@ -230,7 +230,8 @@ func (c *Client) SSubscribe(ctx context.Context, channels ...string) *redis.PubS
 }
 
 // AutoPipeline returns go-redis's auto-pipeliner, which collects the commands of many callers into pipelines. These
-// pipelines do not use the contexts of the callers, so the callers' deadlines and Idempotent have no effect.
+// pipelines do not use the callers' contexts. So a context's deadline has no effect, and neither has marking the
+// context with Idempotent.
 func (c *Client) AutoPipeline() (*redis.AutoPipeliner, error) {
 	return c.facade.AutoPipelineWithOptions(c.opts.AutoPipelineOptions)
 }
@@ -258,8 +259,8 @@ func (c *Client) AsyncAutoPipelineWithOptions(o *redis.AutoPipelineOptions) (*re
 // unreachable, these dials fail up to twice per second. A tracing hook may want to leave them out of its traces.
 func (c *Client) IsBackgroundDial(ctx context.Context) bool { return routing.IsBackgroundDial(ctx) }
 
-// PipelineHooks returns a function that passes one pipeline through the hooks added with AddHook, sends it, and
-// returns its first error. Package batch uses this function, so that the hooks also see batches.
+// PipelineHooks returns a function that sends one pipeline through the hooks that were added with AddHook. The
+// function returns the first error of the pipeline. Package batch uses it, so that the hooks also see batches.
 //
 // If the client has no hooks, PipelineHooks returns nil.
 func (c *Client) PipelineHooks() redis.ProcessPipelineHook {

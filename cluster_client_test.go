@@ -28,8 +28,8 @@ func TestNewClusterClientDocumentsAllFields(t *testing.T) {
 	}
 }
 
-// onlyUniversal lists the fields that are in redis.UniversalOptions but not in redis.ClusterOptions. Each value
-// describes the field's effect on this client.
+// onlyUniversal lists the fields that redis.UniversalOptions has and redis.ClusterOptions lacks. For each field, the
+// map says what effect the field has on a slotmesh client.
 var onlyUniversal = map[string]string{
 	"DB":                        "Options.DB",
 	"IsClusterMode":             "no standalone server, and DB has no effect",
@@ -47,8 +47,8 @@ func TestUniversalOptionsHaveNoOtherFields(t *testing.T) {
 	}
 }
 
-// go-redis fills its own defaults into the options that it is given. slotmesh must not mistake these defaults for
-// choices of the user: the filled options must have the same effect as the original ones.
+// go-redis writes its own defaults into the options struct that it is given. slotmesh must not mistake these defaults
+// for choices of the user. So the struct must have the same effect before and after go-redis has changed it.
 func TestOptionsOfAnExistingClientMeanTheSame(t *testing.T) {
 	for name, opts := range map[string]redis.ClusterOptions{
 		"defaults": {},
@@ -81,7 +81,8 @@ func TestOptionsOfAnExistingClientMeanTheSame(t *testing.T) {
 	}
 }
 
-// Options that go-redis has not filled keep their meaning, whichever fields are set: 0 is the default, not "off".
+// These options come directly from the user, so go-redis has not written its defaults into them. A zero value must
+// then mean "default" and not "off", even if other fields look like the defaults of go-redis.
 func TestOwnOptionsAreNotMistakenForFilledOnes(t *testing.T) {
 	old := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{"h:1"}})
 	defer old.Close()

@@ -33,9 +33,11 @@ var converted = map[string]bool{
 	"UnstableResp3":                 true, // go-redis ignores this field too
 }
 
-// FromClusterOptions converts the options of go-redis's ClusterClient. If go-redis has already written its default
-// into a field, that field counts as unset, and the default of slotmesh applies. In options that go-redis has used,
-// a value of your own counts as unset too if it equals the default of go-redis: see NewClusterClient.
+// FromClusterOptions converts the options of go-redis's ClusterClient.
+//
+// The options may come from an existing go-redis client, which has written its defaults into them. In that case, a
+// field that equals the default of go-redis counts as unset, and gets the default of slotmesh. This happens even if
+// you have set that value yourself: see NewClusterClient.
 //
 // Some fields have no equivalent in Options. If any of them are set, the error lists them. The returned Options are
 // still valid, so you may ignore the error if you do not need these fields.
@@ -157,8 +159,8 @@ func filled(o *redis.ClusterOptions) bool {
 		o.PoolSize != 0 && o.ReadBufferSize != 0 && o.WriteBufferSize != 0
 }
 
-// The function `unfilled` returns the value that the user wrote in one option, before go-redis changed it. If `value`
-// is the default of go-redis, it returns 0 (unset). If `value` is 0, it returns -1 (disabled).
+// The function `unfilled` returns the value that the user wrote in one option, before go-redis changed it. go-redis
+// changes 0 (unset) to its default, and -1 (disabled) to 0. This function reverses both changes.
 func unfilled[T int | time.Duration](value, byDefault T) T {
 	switch value {
 	case byDefault:

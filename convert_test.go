@@ -64,7 +64,8 @@ func usedShardPicker(t *testing.T) any {
 	return c.Options().ShardPicker
 }
 
-// The variable `meaningless` contains the fields that have no effect on a slotmesh client, and the reasons.
+// The variable `meaningless` lists the go-redis options that have no effect on a slotmesh client. Each value gives the
+// reason.
 var meaningless = map[string]string{
 	"ContextTimeoutEnabled":  "contexts are always obeyed",
 	"DisableRoutingPolicies": "go-redis's own routing is not used",
@@ -129,8 +130,8 @@ func TestFromClusterOptionsValues(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// The error names all fields that cannot be converted, in the order of redis.ClusterOptions. It contains no secret. The
-// Options are also returned, for callers who do not need these fields.
+// The error must name all fields that cannot be converted, in the order of redis.ClusterOptions. It must contain no
+// secret. Despite the error, FromClusterOptions must return the Options, for callers who do not need these fields.
 func TestFromClusterOptionsNamesAll(t *testing.T) {
 	o, err := FromClusterOptions(&redis.ClusterOptions{
 		Addrs: []string{"h:1"}, Password: secret, PoolSize: 5, MaxRetries: 2, PoolFIFO: true,

@@ -72,7 +72,8 @@ func (s *credentialsStream) subscribe(ctx context.Context) error {
 	return nil
 }
 
-// The method `subscribed` records a new subscription. If it returns an error, the caller must end the subscription.
+// The method `subscribed` records a new subscription. If the method returns an error, the caller must end the
+// subscription.
 func (s *credentialsStream) subscribed(first auth.Credentials, unsubscribe auth.UnsubscribeFunc) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -103,7 +104,7 @@ func (s *credentialsStream) OnNext(next auth.Credentials) {
 	}
 }
 
-// OnError does nothing: connections use the last credentials, and the provider tries again.
+// OnError does nothing. Connections keep using the last credentials, and the credentials provider retries on its own.
 func (s *credentialsStream) OnError(error) {}
 
 // notify sets the function that is called after each change of the credentials.

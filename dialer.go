@@ -61,8 +61,8 @@ type loopbackDialer struct {
 	localUntil atomic.Pointer[time.Time] // until this time, loopback addresses are not replaced with seedHost
 }
 
-// preferLocalFor is how long the dialer stops replacing loopback addresses with the seed's host. The period starts
-// when a dial to the seed's host has failed, and the original loopback address has worked.
+// preferLocalFor is how long the dialer uses loopback addresses unchanged, instead of replacing them with the seed's
+// host. This period starts when a dial to the seed's host fails, but a dial to the original loopback address succeeds.
 //
 // The period is short, because the server at the loopback address may be unrelated to the cluster.
 const preferLocalFor = 5 * time.Second
@@ -77,8 +77,8 @@ func (d *loopbackDialer) dial(ctx context.Context, network, addr string) (net.Co
 		}
 		return nc, err
 	}
-	// If a loopback address has worked recently, dial this one unchanged. The nodes may really run on the client's
-	// machine, for example if the seed is only a proxy for them.
+	// Do not replace the loopback address with the seed's host if a loopback address has worked recently. The nodes
+	// may really run on the client's machine, for example if the seed is only a proxy for them.
 	if until := d.localUntil.Load(); until != nil && time.Now().Before(*until) {
 		return d.direct(ctx, network, addr)
 	}

@@ -99,8 +99,8 @@ func TestTooManyRedirects(t *testing.T) {
 	})
 }
 
-// An MSET sets one key, and its request for another key is not executed. That request alone would be safe to retry.
-// But SafeToRetry must return false for the MSET, because a part of it was executed.
+// An MSET with two keys is split into two requests. One request sets its key. The other is not executed, and alone it
+// would be safe to retry. But SafeToRetry must return false for the MSET, because a part of it was executed.
 func TestSafeToRetryOfHalfDoneMSet(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		for _, command := range []string{"set", "mset"} {

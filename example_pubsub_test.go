@@ -35,7 +35,7 @@ func ExampleClient_SSubscribe() {
 	if err := cluster.Migrate(ctx, hashtag.Slot("orders"), cluster.Masters()[2]); err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println(<-events) // the new subscription; messages before it may have been lost
+	fmt.Println(<-events) // confirmation of the new subscription; messages published before it may be lost
 	client.SPublish(ctx, "orders", "cake")
 	fmt.Println((<-events).(*redis.Message).Payload)
 	// Output:

@@ -55,6 +55,6 @@ func (l lockClient) Hold(ctx context.Context) (context.Context, func(), error) {
 func (lockClient) NotExecuted(err error) bool { return routing.OutcomeOf(err) == NotExecuted }
 
 func (l lockClient) Eval(ctx context.Context, repeatable bool, script, key string, args ...any) (any, error) {
-	ctx = idempotent.With(ctx, repeatable) // overrides a mark that the caller of GetOrLoad has set
+	ctx = idempotent.With(ctx, repeatable) // overrides slotmesh.Idempotent, if the caller of GetOrLoad has used it
 	return l.client.Eval(ctx, script, []string{key}, args...).Result()
 }

@@ -17,10 +17,10 @@ import (
 
 // DoRaw does the same as Do, but returns the reply as the server sent it, without decoding it.
 //
-// The client follows redirects, and tries again after a rejection that passes, such as TRYAGAIN. If it gives up, the
+// The client follows redirects, and retries after a temporary rejection such as TRYAGAIN. If the client gives up, the
 // command has an error. All other error replies, such as WRONGTYPE, are returned as raw bytes, without an error.
 //
-// Raw replies cannot be combined, so a command for several slots or nodes, such as DBSIZE, fails.
+// Raw replies cannot be combined. So DoRaw fails if the command needs several slots or nodes, as DBSIZE does.
 func (c *Client) DoRaw(ctx context.Context, args ...any) *redis.RawCmd {
 	return c.facade.DoRaw(ctx, args...)
 }
@@ -57,8 +57,8 @@ func (c *Client) CSCStats() redis.CSCStats {
 	return redis.CSCStats{Hits: uint64(s.Hits), Misses: uint64(s.Misses), Entries: int(s.Entries), MemoryUsageBytes: s.Bytes}
 }
 
-// CSCRefreshStats returns the number of invalidated cache entries. The fields Invalidations and Deletions both hold
-// this number, because the client counts an invalidation only if its key was cached.
+// CSCRefreshStats returns the number of invalidated cache entries, in both of the fields Invalidations and Deletions.
+// The two are equal because the client counts an invalidation only if its key was cached.
 //
 // The other fields are always 0. Most of them describe background refreshes of entries, which this client does not do.
 func (c *Client) CSCRefreshStats() redis.CSCRefreshStats {

@@ -11,12 +11,13 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// hooks sends the commands of Client.facade through the user's hooks and then to the router. The facade is a go-redis
-// client that is used only to build commands. This type is installed as a hook of the facade, and so receives each
-// command.
+// The type `hooks` passes each command through the user's hooks and then to the router.
 //
-// The user's hooks cannot be added to the facade. They would come after this hook, which does not pass commands on to
-// later hooks. So this type keeps its own list of the user's hooks, and calls them itself.
+// The commands come from Client.facade, a go-redis client that is used only to build commands. This type is installed
+// as a hook of the facade, and so receives each command.
+//
+// The user's hooks cannot be added to the facade itself. They would come after this hook, and this hook does not pass
+// commands on to later hooks. So this type keeps its own list of the user's hooks, and calls them itself.
 type hooks struct {
 	base  chain
 	mu    sync.Mutex
@@ -58,7 +59,8 @@ func (h *hooks) around(process redis.ProcessHook, pipeline redis.ProcessPipeline
 	return h.aroundLocked(chain{process, pipeline, h.base.dial})
 }
 
-// aroundLocked returns the chain that calls the user's hooks and then c. h.mu must be locked.
+// aroundLocked wraps c in the user's hooks. The returned chain calls these hooks first, and then c. h.mu must be
+// locked.
 func (h *hooks) aroundLocked(c chain) chain {
 	for i := len(h.users) - 1; i >= 0; i-- {
 		if next := h.users[i].ProcessHook(c.process); next != nil {
@@ -78,12 +80,12 @@ func (h *hooks) dial(ctx context.Context, network, addr string) (net.Conn, error
 	return h.chain.Load().dial(ctx, network, addr)
 }
 
-// ProcessHook passes commands to the user's hooks and then to the router. It does not call `next`, because go-redis
-// would then open a connection and send the command itself. Only the HELLO on a new pub/sub connection goes to `next`.
+// ProcessHook passes commands to the user's hooks and then to the router. It normally does not call `next`, because
+// go-redis would then open a connection and send the command itself. The one exception is the HELLO on a new pub/sub
+// connection.
 func (h *hooks) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
-	// go-redis calls ProcessHook once during AddHook. Later, when h.added is true, it calls ProcessHook again for each
-	// new pub/sub connection. HELLO must be sent on exactly that connection, so it goes to go-redis and not to the
-	// router.
+	// If h.added is true, go-redis is calling ProcessHook for a new pub/sub connection. (The very first call comes
+	// from AddHook.) HELLO must be sent on exactly that connection, so it goes to go-redis and not to the router.
 	if h.added {
 		return func(ctx context.Context, cmd redis.Cmder) error {
 			if cmd.Name() == "hello" {
@@ -107,7 +109,7 @@ func (h *hooks) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipe
 	return func(ctx context.Context, cmds []redis.Cmder) error { return h.chain.Load().pipeline(ctx, cmds) }
 }
 
-// DialHook leaves the dialer of Client.facade unchanged, so it does not call the user's dial hooks. They run when the
-// router connects to a node. This covers all connections: the facade dials only for pub/sub, and its dialer gets these
-// connections from the router.
+// DialHook returns `next` unchanged, so the user's dial hooks do not run when Client.facade (the internal go-redis
+// client) dials. The hooks run instead when the router connects to a node. They still see every connection, because
+// the facade dials only for pub/sub, and gets those connections from the router.
 func (h *hooks) DialHook(next redis.DialHook) redis.DialHook { return next }

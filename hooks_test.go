@@ -159,7 +159,7 @@ func TestHookStopsCommand(t *testing.T) {
 	})
 }
 
-// The methods of a hook may return nil.
+// The methods of a hook, such as DialHook and ProcessHook, may return nil.
 func TestHookWithoutParts(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		t, client := c.T, c.Client
@@ -254,8 +254,8 @@ func TestAddHookWhileCommandsRun(t *testing.T) {
 	})
 }
 
-// counting is a hook that counts calls. Adding it to a client does not modify it, so it can be added while commands
-// run.
+// The type `counting` is a hook that counts calls. Adding the hook to a client does not modify the hook, so it can be
+// added while commands run.
 type counting struct {
 	count func(context.Context)
 	dials *atomic.Int64

@@ -83,8 +83,11 @@ func (m *monitor) dialer(dial redis.DialHook) redis.DialHook {
 	}
 }
 
-// Close closes the monitor's client and connection, and stops the MonitorCmd, which would otherwise try to read
-// forever. The connection is closed first, because Stop waits for the current read, and the node may hang within a line.
+// Close closes the monitor's client and connection. It also stops the MonitorCmd, which would otherwise try to read
+// forever.
+//
+// The connection must be closed first. MonitorCmd.Stop waits for the current read, and that read would block if the
+// node stopped sending in the middle of a line.
 func (m *monitor) Close() error {
 	err := m.client.Close()
 	m.mu.Lock()

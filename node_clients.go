@@ -48,7 +48,7 @@ func rolesOf(slots *slotmap.Map) (roles []nodeRole) {
 type nodeClients struct {
 	router *routing.Router
 	create func(nodeRole) *redis.Client
-	follow sync.Once // subscribes to changes of the slot map
+	follow sync.Once // used to subscribe only once to changes of the slot map
 
 	mu      sync.Mutex
 	clients map[nodeRole]*nodeClient
@@ -104,8 +104,8 @@ func (s *nodeClients) get(role nodeRole) (*redis.Client, error) {
 	return n.redis, nil
 }
 
-// changed is called with each new slot map. If a node has left the map, its client is closed after a delay
-// (keepNodeClient). If the node comes back in time, the client stays open.
+// The method `changed` is called with each new slot map. If a node has left the map, the node's client is closed after
+// the delay keepNodeClient. If the node comes back before then, the client stays open.
 func (s *nodeClients) changed(slots *slotmap.Map) {
 	current := make(map[nodeRole]bool)
 	for _, role := range rolesOf(slots) {
@@ -125,7 +125,7 @@ func (s *nodeClients) changed(slots *slotmap.Map) {
 	}
 }
 
-// expire closes the client n, unless its node has returned in the meantime.
+// expire closes the node client n, unless its node has reappeared in the slot map in the meantime.
 func (s *nodeClients) expire(role nodeRole, n *nodeClient) {
 	s.mu.Lock()
 	if s.closed || n.expiry == nil {
@@ -139,7 +139,7 @@ func (s *nodeClients) expire(role nodeRole, n *nodeClient) {
 	n.close()
 }
 
-// close closes the client, or prevents its creation if it does not exist yet.
+// close closes the go-redis client. If that client does not exist yet, close prevents its creation.
 func (n *nodeClient) close() {
 	n.create.Do(func() {})
 	if n.redis != nil {

@@ -167,7 +167,7 @@ type Options struct {
 	newNodeClient func(*redis.Options) *redis.Client
 }
 
-// connect returns the go-redis options for connections to the node at addr.
+// The method `connect` returns the go-redis options for connections to the node at addr.
 func (o *Options) connect(addr string, dial redis.DialHook) *redis.Options {
 	if o.Translate != nil && addr != "" && !slices.Contains(o.Addrs, addr) {
 		addr = o.Translate(addr)

@@ -69,6 +69,6 @@ func (l Limits) applyTo(o *routing.Options) {
 	o.MaxBulkBytes = max(0, cmp.Or(l.BulkBytes, 512<<20))
 	o.MaxReplyBytes = max(0, cmp.Or(l.ReplyBytes, min(2<<30, math.MaxInt)))
 	if o.MaxBlocked = l.Blocked; l.Blocked < 0 {
-		o.MaxBlocked = math.MaxInt // for MaxBlocked, 0 would select the default, so express "no limit" as a huge number
+		o.MaxBlocked = math.MaxInt // no limit; 0 would select the default here
 	}
 }

@@ -16,8 +16,8 @@ type Retry struct {
 	// MaxRedirects limits how many MOVED and ASK redirections one command follows. Defaults to 5. -1: follow none.
 	//
 	// A redirection counts towards this limit only if it leads to a node that the command has not tried yet. So a loop
-	// such as A -> B -> A -> B does not reach the limit. The retry limits end such a loop: after the first
-	// MaxRedirects steps, each further step counts as a retry.
+	// such as A -> B -> A -> B does not reach the limit. Instead, the limits for retries end such a loop: once a
+	// command has followed MaxRedirects redirections, each further redirection in the loop counts as a retry.
 	MaxRedirects int
 	// MaxRetries is the maximum number of retries of one command. By default, only the deadline or MaxWait limits the
 	// retries. -1: no retries.
@@ -116,7 +116,7 @@ func (r Retry) withDefaults() (Retry, error) {
 	return r, nil
 }
 
-// policy converts r to a routing.Policy. Where Retry uses -1 to disable something, Policy uses 0.
+// policy converts r to a routing.Policy. To disable a setting, Retry uses the value -1, but Policy uses 0.
 func (r Retry) policy() routing.Policy {
 	p := routing.Policy{
 		MaxRedirects: max(0, r.MaxRedirects),

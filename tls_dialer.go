@@ -97,8 +97,8 @@ func (d *tlsDialer) dialAs(ctx context.Context, network, addr, name string) (net
 	return nc, nil
 }
 
-// beforeEnd returns the context for the TLS handshake, which expires shortly before the whole dial times out. An
-// unanswered handshake thus fails first, and the caller gets an error about the handshake instead of a general
+// beforeEnd returns the context for the TLS handshake. This context expires shortly before the whole dial times out.
+// So if the server does not answer the handshake, the caller gets an error about the handshake instead of a general
 // timeout.
 func (d *tlsDialer) beforeEnd(ctx context.Context, begun time.Time) (context.Context, context.CancelFunc) {
 	end, limited := ctx.Deadline()

@@ -14,8 +14,8 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// setParameters parses the query parameters of a URL and sets the fields of o. Parameters that go-redis also has keep
-// their names and meanings.
+// setParameters parses the query parameters of a URL and sets the fields of o. If go-redis supports a parameter too,
+// the parameter has the same name and meaning as in go-redis.
 func (o *Options) setParameters(text string) error {
 	params, err := url.ParseQuery(text)
 	if err != nil {
@@ -211,7 +211,7 @@ func (q *query) skipUnused() {
 	}
 }
 
-// done returns the errors collected so far. If a parameter was never read, it is reported as unknown.
+// The method `done` returns the errors collected so far. If a parameter was never read, it is reported as unknown.
 func (q *query) done() error {
 	var unknown []string
 	for name := range q.left {

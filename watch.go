@@ -68,8 +68,8 @@ func (t *transaction) ProcessHook(redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
 		err := t.process(ctx, cmd)
 		if unwatch, ok := cmd.(*redis.StatusCmd); ok && t.over && cmd.Name() == "unwatch" {
-			// go-redis sends UNWATCH when the Watch callback returns. Always report success, because after a failure
-			// go-redis would open a new connection only to close it. A failure does not matter here, because the
+			// go-redis sends UNWATCH when the Watch callback returns. Always report success for this UNWATCH. If it
+			// failed, go-redis would open a new connection only to close it. Hiding a failure is safe, because the
 			// Session cleans up its own connection.
 			unwatch.SetVal("OK")
 			return nil

@@ -22,7 +22,8 @@ type Options struct {
 	// Addrs has the addresses of one or more nodes, as "host:port". It may be empty if the first operation is Create.
 	Addrs []string
 
-	// Username and Password must be valid on all nodes. The nodes also use them to send keys to each other.
+	// Username and Password must be valid on all nodes. A node also uses these credentials when it migrates keys to
+	// another node.
 	Username, Password string
 
 	// CredentialsProviderContext replaces Username and Password. It is called for each new connection, and each time a

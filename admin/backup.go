@@ -50,7 +50,7 @@ func (a *Admin) Backup(ctx context.Context, dir string, opts BackupOptions) (*Pl
 		}
 		p.step("verify the files and write the manifest in %s", dir)
 		p.count("save shards", 0, "bytes", func(ctx context.Context, r *reporter) error { return a.backup(ctx, dir, opts, r) })
-		if err := keycopy.CheckComplete(ctx, c); retry.IsFinal(err) { // other errors may pass, and the run checks again
+		if err := keycopy.CheckComplete(ctx, c); retry.IsFinal(err) { // other errors may be temporary; the plan checks again when it runs
 			return err
 		}
 		return nil
@@ -94,7 +94,8 @@ func (a *Admin) backup(ctx context.Context, dir string, opts BackupOptions, r *r
 	return m.Write(dir)
 }
 
-// omissions describes the data in the shard's backup file that Restore will skip.
+// omissions describes the data in the shard's backup file that Restore cannot restore. Depending on the kind of data,
+// Restore skips it or refuses the whole file.
 func omissions(s archive.Shard) (texts []string) {
 	if s.StrayKeys > 0 {
 		texts = append(texts, fmt.Sprintf("%s has %d stray keys of other shards' slots, which Restore skips", s.File, s.StrayKeys))

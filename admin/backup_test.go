@@ -230,8 +230,9 @@ func TestPruneCountsOnlyIntactBackups(t *testing.T) {
 	})
 }
 
-// An interrupted Prune must be finished by the next Prune. To simulate the interruption, the test makes the first of
-// the changes that Prune makes, in the same order.
+// If Prune is interrupted, the next Prune must finish its work. The slice `changes` lists the file operations of Prune
+// in their order. To simulate each possible interruption, the test performs only the first 0, 1, 2, ... of these
+// operations.
 func TestKilledPruneIsFinished(t *testing.T) {
 	const renamed = ".slotmesh-pruned-0123456789abcdef"
 	changes := []func(*os.Root) error{

@@ -51,7 +51,7 @@ type design struct {
 	nodes     []*survey.Node
 	shards    [][]int                    // indexes into nodes, master first
 	slots     map[string][]slotmap.Range // by the ID of the master
-	replicaOf map[string]survey.Shard    // by the ID of the replica
+	replicaOf map[string]survey.Shard    // for each replica ID, the shard that it replicates
 }
 
 func (a *Admin) design(ctx context.Context, addrs []string, replicas int) (*design, error) {
@@ -84,8 +84,8 @@ func (a *Admin) design(ctx context.Context, addrs []string, replicas int) (*desi
 	return d, d.check(d.nodes)
 }
 
-// check verifies that every node fits the design. An interrupted Create may already have configured some nodes. check
-// accepts such a node if its configuration matches the design.
+// The method `check` verifies that every node fits the planned cluster d. A node may already be configured, because an
+// earlier Create was interrupted. Such a node is accepted if its configuration matches d.
 func (d *design) check(nodes []*survey.Node) error {
 	return retry.Each(nodes, func(_ int, n *survey.Node) error {
 		if !n.IsMaster() && !slices.Contains(d.replicaOf[n.ID], n.MasterID) {

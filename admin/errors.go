@@ -8,7 +8,8 @@ import (
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
 )
 
-// Errors that a caller can test for with errors.Is. The full error names the nodes, slots or keys, and what to do.
+// Errors that a caller can test for with errors.Is. The text of the returned error also names the affected nodes,
+// slots or keys, and says what to do.
 var (
 	// ErrBusy means that another plan is running on the cluster, in this process or in another.
 	ErrBusy = survey.ErrBusy
@@ -20,8 +21,8 @@ var (
 	// ErrNotEmpty means that a new node has keys or belongs to a cluster, or that the target of Restore has keys.
 	ErrNotEmpty = member.ErrNotEmpty
 
-	// ErrKeyTooLarge means that moving a key could block the source and target masters long enough to trigger a
-	// failover.
+	// ErrKeyTooLarge means that a key is too large to move safely. The move could block the source and target masters
+	// long enough to trigger a failover.
 	ErrKeyTooLarge = move.ErrKeyTooLarge
 
 	// ErrNoMemory means that a node would come too close to its maxmemory.

@@ -27,8 +27,8 @@ func stable(b *bed, slot int, addrs ...string) {
 func TestKilledFixFindsTheKeysOfEveryBrokenMove(t *testing.T) {
 	shape{Masters: 3}.Run(t, func(b *bed) {
 		owner, target, third := b.Masters[0], b.Masters[1], b.Masters[2]
-		// The background load writes only to slot 0, because clients can still reach all keys of that slot. In slots 1
-		// to 6 the test breaks the migration, which hides some keys from clients in most of these slots.
+		// In slots 1 to 6, the test breaks the migration. In most of these slots, clients then cannot reach some of
+		// the keys. So the background load writes only to slot 0, where all keys stay reachable.
 		check, stop := b.Fill(testbed.KeysIn(7, 5)), b.Load(1)
 		for b.Kills < kills(1) {
 			b.Apply(b.Admin.Reshard(b.Context(), owner, firstSlots(7), keyByKey))

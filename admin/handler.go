@@ -50,7 +50,7 @@ func Handler(a *Admin, opts HandlerOptions) http.Handler {
 	return page.Handler(backend)
 }
 
-// A dashboard supplies the data of the page.
+// A dashboard supplies the data for the admin web page.
 type dashboard struct {
 	HandlerOptions
 	admin *Admin

@@ -23,7 +23,7 @@ type examination struct {
 	findings []Finding
 }
 
-// remedies has the remedy for each code.
+// remedies maps the code of a Finding to advice for the operator.
 var remedies = map[string]string{
 	"cluster-down":   "bring back the masters that are missing, or run Fix",
 	"uncovered":      "run Fix",

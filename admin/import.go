@@ -39,7 +39,8 @@ type DifferenceError struct {
 	Example   string // one of these keys
 }
 
-// Error gives the numbers and the remedy.
+// Error returns a message with the numbers of missing, different and extra keys, and with advice on how to fix the
+// difference.
 func (e *DifferenceError) Error() string {
 	return fmt.Sprintf("%d keys are missing, %d differ and %d are extra, such as %.200q: stop the writes to the source, and run Import with Replace",
 		e.Missing, e.Different, e.Extra, e.Example)
@@ -134,7 +135,7 @@ func (o ImportOptions) compareSides(ctx context.Context, im *keycopy.Import, r *
 		return err
 	}
 	deletes := o.DeleteExtra && !o.CompareOnly
-	if deletes { // refuse an empty source, because DeleteExtra would delete all matching keys; the source may have been flushed since planning
+	if deletes { // refuse an empty source, or DeleteExtra would delete all matching keys; someone may have flushed the source after the plan was made
 		if keys, err := im.Source.Client.DBSize(ctx).Result(); err != nil || keys == 0 {
 			return cmp.Or(err, errEmptySource)
 		}

@@ -56,7 +56,8 @@ func TestKilledImportCopiesAllAndTellsDifferences(t *testing.T) {
 	})
 }
 
-// This test moves an application in the steps of docs/admin.md. During the first step, clients write to both sides.
+// This test follows the steps in docs/admin.md for moving an application to another cluster. During the first step,
+// clients write to both the source and the target.
 func TestKilledImportUnderWritesEndsWithEqualSides(t *testing.T) {
 	shape{Masters: 3}.Run(t, func(b *bed) {
 		ctx, client, source, keys := b.Context(), b.Client(), b.Another(shape{Masters: 2}), testbed.Keys(600)
@@ -76,7 +77,7 @@ func TestKilledImportUnderWritesEndsWithEqualSides(t *testing.T) {
 		catchUp := func(ctx context.Context, a *admin.Admin) (*admin.Plan, error) {
 			return a.Import(ctx, source.ClientOptions(), admin.ImportOptions{Match: "key:*", Replace: true, DeleteExtra: true})
 		}
-		stop := b.Load(hashtag.Slots) // its keys do not match, so DeleteExtra must keep them
+		stop := b.Load(hashtag.Slots) // the keys of this load do not match "key:*", so DeleteExtra must keep them
 		for first, second := 0, 0; min(first, second) < kills(2); {
 			require.NoError(b, client.Del(ctx, keys...).Err())
 			churn, edits := source.Churn(churned), b.Edit(edited)
@@ -135,7 +136,8 @@ func TestImportFollowsSlotsThatMoveOnBothSides(t *testing.T) {
 	})
 }
 
-// One master refuses commands for a while, so a pipeline is sent again. The other master answers at once.
+// One master refuses commands for 30 s, so Import must send a pipeline again. The other master answers at once. The
+// delay must not make the imported keys expire later.
 func TestRetriesOfImportDoNotExtendTimesToLive(t *testing.T) {
 	for _, command := range []string{"DUMP", "RESTORE"} {
 		for name, deadline := range map[string]time.Duration{"without deadline": 0, "with deadline": time.Hour} {

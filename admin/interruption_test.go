@@ -119,7 +119,7 @@ func TestKilledChangesOfNodesLoseNothing(t *testing.T) {
 			for _, addr := range b.Spares {
 				require.Contains(b, b.Do(addr, "CLUSTER", "INFO"), "cluster_known_nodes:1\r")
 			}
-			if b.IsReal { // restart the replica so that the next round can promote it: Redis otherwise waits four node timeouts between elections, even after CLUSTER RESET
+			if b.IsReal { // restart the replica, or Redis delays its next election by four node timeouts, even after CLUSTER RESET
 				require.NoError(b, b.Server(replica).Restart(b.Context(), replica))
 			}
 		}
@@ -140,8 +140,8 @@ func TestKilledFailoverLosesNothing(t *testing.T) {
 		replaced := make([]time.Time, len(turns))
 		for round := 0; b.Kills < kills(1); round++ {
 			i := round % len(turns)
-			// Wait before the next failover of this shard. After a master has voted for a replica, it refuses to vote
-			// for any replica of the same master for two node timeouts.
+			// Wait before the next failover of this shard. After a master has voted in a failover, it does not vote in
+			// another failover of the same shard until twice the node timeout has passed.
 			time.Sleep(time.Until(replaced[i].Add(10 * time.Second)))
 			b.Interrupt(1, failover(turns[i]), requireCovered(b))
 			replaced[i] = time.Now()

@@ -102,15 +102,18 @@ func TestLargeKeyOfALaterGroupIsRefusedBeforeItsSlotOpens(t *testing.T) {
 	})
 }
 
-// The source serves no client while it answers a pipeline. The slots here form two groups of 40, and only the keys of
-// the second group are listed by a preview.
+// The keys must be listed in short pipelines, because the source node serves no other client while it answers a
+// pipeline.
+//
+// The test moves two groups of 40 slots, to cover both ways of listing. The keys of the second group are listed in
+// advance, while the first group is still moving. The keys of the first group are listed without such a preview.
 func TestKeysOfAGroupAreListedInSmallParts(t *testing.T) {
 	shape{Masters: 2}.Embedded(t, func(b *bed) {
 		const slots, keysInSlot = 80, 100
 		check := b.Fill(testbed.KeysIn(slots, keysInSlot))
 		var listed atomic.Int64
 		a := b.Watched(func(request []byte) {
-			n := bytes.Count(request, []byte("\n20000\r")) // the limit of the first GETKEYSINSLOT for a slot
+			n := bytes.Count(request, []byte("\n20000\r")) // 20000 is the count argument of the first GETKEYSINSLOT for each slot
 			listed.Add(int64(n))
 			assert.LessOrEqual(b, n*keysInSlot, 500)
 		})
@@ -140,7 +143,7 @@ func TestRepairsListKeysInSmallParts(t *testing.T) {
 				a := b.Watched(func(request []byte) {
 					if bytes.Contains(request, []byte("\nMIGRATE\r")) {
 						moving.Store(true)
-					} else if !moving.Load() { // later listings find the slots empty
+					} else if !moving.Load() { // count only the listings before the first MIGRATE; later ones find the slots empty
 						n := bytes.Count(request, []byte("\nGETKEYSINSLOT\r"))
 						listed.Add(int64(n))
 						assert.LessOrEqual(b, n*keysInSlot, 500)

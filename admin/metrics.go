@@ -16,11 +16,11 @@ type Metrics struct {
 	Interval time.Duration `json:"interval_ns"` // the period over which the rates were computed
 	Nodes    []NodeMetrics `json:"nodes"`       // sorted by address
 
-	// Total is the sum over the masters. Replicas are left out, because they repeat the keys and the writes.
+	// Total is the sum over the masters. Replicas are left out, because their keys and writes would be counted twice.
 	Total Usage `json:"total"`
 }
 
-// NodeMetrics has the figures of one node. They are zero if Error is set.
+// NodeMetrics holds the measurements of one node. They are zero if the field Error is set.
 type NodeMetrics struct {
 	Node
 	Usage
@@ -32,7 +32,7 @@ type NodeMetrics struct {
 	TopSlots []SlotStats `json:"top_slots,omitempty"`
 }
 
-// Usage has the figures of one node, or their sum.
+// Usage has the metrics of one node, or the sums over several nodes.
 type Usage struct {
 	Connections  int64 `json:"connections"`
 	Keys         int64 `json:"keys"`

@@ -15,8 +15,9 @@ import (
 // A reading has the counters of all nodes at one moment.
 type reading struct {
 	at time.Time
-	// counters is indexed by node ID and run ID. A restart changes the run ID, so counters from before and after a
-	// restart are never compared. That would give negative rates, because a restart resets the counters.
+	// counters is indexed by node ID and run ID. A restart resets a node's counters, so comparing values from before
+	// and after a restart would give negative rates. The run ID prevents this comparison, because it changes with each
+	// restart.
 	counters map[string]Counters
 }
 

@@ -110,7 +110,7 @@ func (p *Plan) runActions(ctx context.Context, progress func(Progress)) error {
 	return nil
 }
 
-// plan surveys the cluster and lets `build` add the steps.
+// The method `plan` surveys the cluster and creates a Plan. It calls the function `build` to add the steps.
 func (a *Admin) plan(ctx context.Context, operation string, build func(*Plan, *survey.Cluster) error) (*Plan, error) {
 	p := &Plan{Operation: operation, Steps: []Step{}, admin: a, locked: a.members}
 	c, err := a.look(ctx)
@@ -141,12 +141,12 @@ func (p *Plan) warn(format string, args ...any) {
 	}
 }
 
-// do adds an action that reports no progress counts.
+// The method `do` adds an action to the plan. The action does not report how much of its work is done.
 func (p *Plan) do(phase string, run func(context.Context) error) {
 	p.count(phase, 0, "", func(ctx context.Context, _ *reporter) error { return run(ctx) })
 }
 
-// count adds an action that reports its progress.
+// count adds an action to the plan. The action reports its progress, counting up to `total` in the given unit.
 func (p *Plan) count(phase string, total int64, unit string, run func(context.Context, *reporter) error) {
 	p.actions = append(p.actions, action{phase: phase, total: total, unit: unit, run: run})
 }

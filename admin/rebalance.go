@@ -14,7 +14,7 @@ import (
 	"github.com/slotmesh/slotmesh/hashtag"
 )
 
-// A Measure is a kind of load.
+// A Measure says how the load of a master is measured, for example by its number of slots or keys.
 type Measure string
 
 // The measures that Rebalance can even out. [Admin.Skew] describes how memory and traffic are estimated.
@@ -29,7 +29,7 @@ const (
 type RebalanceOptions struct {
 	MoveOptions
 
-	// By is the load to even out. Defaults to BySlots.
+	// By selects the kind of load that is balanced between the masters. Defaults to BySlots.
 	By Measure
 
 	// Weights sets the relative share of each master. The default weight is 1. A master with weight 0 gives away all
@@ -128,7 +128,8 @@ func (p *Plan) slotCosts(ctx context.Context, c *survey.Cluster, by Measure) (co
 	return cost, err
 }
 
-// balance returns the goals that give each master its share. A master that is not in `shares` gets no slots.
+// balance returns the goals (slots and their new owners) that give each master its share of the slots. A master that
+// is not in `shares` gets no slots.
 func balance(c *survey.Cluster, shares map[*survey.Node]layout.Master, cost []float64, tolerance float64) (goals []move.Goal) {
 	nodes := c.Masters()
 	masters := make([]layout.Master, len(nodes))

@@ -25,7 +25,7 @@ type MoveOptions struct {
 	// more is moved in a batch of its own, which takes longer than MaxStall.
 	MaxStall time.Duration
 
-	// Parallel is the number of pairs of masters that work at the same time. Defaults to 4.
+	// Parallel is the number of master pairs (source and target) that move slots at the same time. Defaults to 4.
 	Parallel int
 
 	// MaxKeyBytes is the size of the largest key that may move with MIGRATE. Defaults to 10 MiB for each second of
@@ -35,7 +35,8 @@ type MoveOptions struct {
 	// KeyByKey uses MIGRATE even if the servers can move slots atomically.
 	KeyByKey bool
 
-	// AllowEviction moves keys to a master even if it then exceeds 90 % of its maxmemory. Use it only for caches.
+	// AllowEviction lets keys move to a master even if its memory use would then exceed 90 % of its maxmemory. Use it
+	// only for caches.
 	AllowEviction bool
 
 	// SetAsideConflicts lets a move continue when two masters have different values for a key. The key keeps the value
@@ -62,13 +63,14 @@ func (a *Admin) Reshard(ctx context.Context, to string, slots []slotmap.Range, o
 	})
 }
 
-// moves describes the part of a plan that repairs and moves slots.
+// The type `moves` describes the part of a plan that repairs slots and moves them between masters.
 type moves struct {
 	opts    MoveOptions
 	fix     move.Fix
 	leaving []*survey.Node
 
-	// goals, if not nil, chooses the slots to move. Its argument is the cluster as it will be after the repairs.
+	// The function `goals`, if not nil, chooses the slots to move. Its argument is the cluster as it will be after the
+	// repairs.
 	goals func(*survey.Cluster) []move.Goal
 }
 

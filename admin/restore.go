@@ -81,7 +81,8 @@ func (p *Plan) restore(b archive.Stored, opts CopyOptions) {
 	})
 }
 
-// copyKeys adds an action that calls run with a Target for writing keys to the cluster.
+// copyKeys adds an action to the plan. The action creates a keycopy.Target, which writes keys to the cluster, and
+// passes this Target to the function `run`.
 func (p *Plan) copyKeys(phase string, keys int64, opts CopyOptions, run func(context.Context, *keycopy.Target, *reporter) error) {
 	a := p.admin
 	p.count(phase, keys, "keys", func(ctx context.Context, r *reporter) error {

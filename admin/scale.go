@@ -115,8 +115,9 @@ func (s scaler) nextNode(ctx context.Context) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Choose the masters of the new shards from the masters without slots. There may be too many candidates: a future
-	// replica joins the cluster as a master, and stays one if the run is interrupted.
+	// Choose the masters of the new shards from the masters without slots. There may be more such masters than needed.
+	// The reason is that a node that is to become a replica first joins as a master, and an interrupted run leaves it
+	// in that role.
 	empty := slices.DeleteFunc(c.Masters(), func(n *survey.Node) bool { return len(n.Slots) > 0 })
 	slices.SortStableFunc(empty, func(a, b *survey.Node) int { return len(c.ShardOf(b)) - len(c.ShardOf(a)) })
 	missing, replicaOf := max(0, s.shards-len(c.Serving())), ""
@@ -135,8 +136,8 @@ func (s scaler) nextNode(ctx context.Context) (*Plan, error) {
 	return s.admin.AddNode(ctx, addr, replicaOf)
 }
 
-// freeNode returns the address of a master without slots. It reuses an already supplied node if possible, skipping
-// those in `taken`. If none is free, it asks the Provisioner for a new node.
+// freeNode returns the address of a master without slots. It prefers a node that the Provisioner has supplied earlier
+// and that is not in `taken`. If there is no such node, it asks the Provisioner for a new one.
 func (s scaler) freeNode(ctx context.Context, taken []*survey.Node) (string, error) {
 	supplied, err := s.supplied(ctx)
 	if err != nil {

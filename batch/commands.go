@@ -12,8 +12,8 @@ type command interface {
 	// size returns the number of bytes that the key at position i adds to a request.
 	size(i int) int
 
-	// atomic reports whether keys that all share one slot must be sent in a single request, so that the call is
-	// atomic.
+	// atomic reports whether the call must be atomic if all its keys are in one slot. These keys are then sent in a
+	// single request.
 	atomic() bool
 	// onePerKey reports whether a call that spans several slots must send one request per key, instead of one per
 	// slot.
@@ -49,7 +49,8 @@ type command interface {
 	store(op *routing.Op, keys []int)
 }
 
-// defaults provides default methods for the command interface. They suit most commands.
+// The type `defaults` provides default implementations for methods of the interface `command`. They suit most
+// commands.
 type defaults struct{}
 
 func (defaults) atomic() bool           { return true }

@@ -46,7 +46,7 @@ func TestDuplicateKeysCountTwiceForExistsOnceForDel(t *testing.T) {
 	}
 }
 
-// Keys of one slot are set in a transaction.
+// MSetEx uses a transaction to set keys that share a slot.
 func TestMSetExSetsEachKeyWithTimeToLive(t *testing.T) {
 	x := newFake(threeMasters(t))
 	pairs := []batch.Pair{{"a", "1"}, {"{a}", "2"}, {"b", "3"}, {"a", "4"}}
@@ -79,7 +79,7 @@ func TestMSetExSetsEachKeyWithTimeToLive(t *testing.T) {
 	require.ErrorContains(t, err, "1µs")
 }
 
-// Do runs commands of one slot in their order, and sends nothing if a command is invalid.
+// batch.Do runs the commands of each slot in the given order. If any command is invalid, it sends nothing.
 func TestDoRunsAnyCommands(t *testing.T) {
 	for _, s := range []batch.Strategy{batch.Auto, batch.Serial, batch.Pipelined, batch.Parallel} {
 		x := newFake(threeMasters(t), "b", "text")

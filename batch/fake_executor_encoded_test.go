@@ -11,8 +11,8 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// RunMany runs the requests of a batch. For each request, m.withoutOp decides whether to try runEncoded first.
-// Requests that runEncoded does not answer run as a routing.Op.
+// RunMany runs the requests of a batch. For each request, it calls m.withoutOp. If the result is true, RunMany tries
+// runEncoded first. All requests that runEncoded has not answered then run as routing.Op values.
 func (m *fakeExecutor) RunMany(ctx context.Context, many routing.Requests) {
 	var run, ops []*routing.Op
 	for i := range many.Len() {

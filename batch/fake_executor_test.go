@@ -76,7 +76,7 @@ func (m *fakeExecutor) Run(ctx context.Context, ops []*routing.Op) error {
 	return first
 }
 
-// Op returns the op for cmd. All of its keys must share a slot.
+// Op returns the routing.Op for cmd. All keys of cmd must be in the same slot.
 func (m *fakeExecutor) Op(_ context.Context, cmd redis.Cmder) (routing.Op, error) {
 	keys, err := routing.Keys(cmd.Args())
 	if err != nil {
@@ -106,7 +106,7 @@ func copyOps(ops []*routing.Op) []*routing.Op {
 	return kept
 }
 
-// runOp runs op, or the ops into which op is split.
+// runOp runs op. If op must be split, runOp runs its parts instead.
 func (m *fakeExecutor) runOp(ctx context.Context, op *routing.Op) {
 	if len(op.Tx) > 0 {
 		m.transaction(ctx, op)
@@ -147,7 +147,7 @@ func (m *fakeExecutor) runOp(ctx context.Context, op *routing.Op) {
 	}
 }
 
-// transaction runs the commands of a transaction. Each has its own reply.
+// The method `transaction` runs the commands of a transaction one by one. Each command gets its own reply.
 func (m *fakeExecutor) transaction(ctx context.Context, op *routing.Op) {
 	for _, cmd := range op.Tx {
 		part := &routing.Op{Cmd: cmd, Slot: op.Slot}

@@ -43,7 +43,8 @@ func (w *requests) runHooked(ctx context.Context, process redis.ProcessPipelineH
 	}
 }
 
-// The method `sent` returns the commands that show whether the op was sent: if it was not, they still hold errNotSent.
+// The method `sent` returns the commands to check to find out whether the op was sent. If the op was not sent, their
+// error is still errNotSent.
 //
 // For a transaction, these are the commands between MULTI and EXEC. EXEC itself cannot be used, because its error is
 // overwritten only if the transaction fails.
@@ -63,9 +64,9 @@ func (w *requests) fillHooked() {
 			w.op(part)
 		}
 	case len(w.parts) == 1 && w.divisible:
-		// Send one command per key, so that the call also works while the slot is migrating. All keys of this round
-		// share a slot, so the client would never split a combined command. That command would fail if its keys were
-		// on two nodes.
+		// Send one command per key, so that the call also works while the slot is migrating. A single command with all
+		// keys would fail if some keys had already moved to the other node. The client would not split that command,
+		// because all its keys are in one slot.
 		for k := range w.parts[0].Keys {
 			w.op(w.parts[0].cut(k, k+1))
 		}
@@ -78,10 +79,10 @@ func (w *requests) fillHooked() {
 	}
 }
 
-// settleHooked distributes err, the error that the hooks returned, to the ops:
+// settleHooked decides which ops get err, the error that the hooks returned:
 //
 //   - An op that was not sent always gets err.
-//   - An op that was sent gets err only if none of the sent commands failed. In that case err must come from a hook.
+//   - An op that was sent gets err only if no sent command has failed. Then a hook, not a command, has caused err.
 func (w *requests) settleHooked(err error) {
 	failed := false
 	for _, m := range w.ops {
@@ -96,7 +97,7 @@ func (w *requests) settleHooked(err error) {
 		} else if err == nil || failed {
 			continue
 		}
-		var final error // stays nil if a hook answered the op without sending it
+		var final error // stays nil if a hook supplied the reply and the op was never sent
 		if err != nil {
 			final = &routing.Error{Op: m.op.Name(), Slot: routing.AnySlot, Outcome: outcome, Err: err}
 		}
@@ -120,7 +121,7 @@ func (w *requests) storeHooked(m sentOp) {
 	for _, f := range partial.Failed {
 		w.outcomes.fail(m.keys[f.Index:f.Index+1], f.Err, f.Outcome)
 	}
-	m.op.Err, m.op.Outcome = nil, routing.Done // the failed keys were recorded above; treat the op as successful, to store the results of the other keys
+	m.op.Err, m.op.Outcome = nil, routing.Done // mark the op as successful, so that the other keys get their results; the failed keys were recorded above
 	if _, ok := m.op.Cmd.(*redis.StatusCmd); ok {
 		// A status reply such as OK does not say which keys succeeded. Remove the failed keys before storing the result.
 		m.keys = slices.DeleteFunc(m.keys, func(i int) bool { return w.outcomes.Err(i) != nil })

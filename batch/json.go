@@ -12,8 +12,8 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// Document is one write of JSONMSet: the text in JSON is stored under Key, at Path. The path "$" means the whole
-// document.
+// Document describes one write of JSONMSet. The field JSON holds the text to store. Key names the document, and Path
+// is the position within that document. The path "$" means the whole document.
 type Document struct{ Key, Path, JSON string }
 
 // JSONMGet reads the value at the given path from each JSON document, as JSON text. If the path begins with "$", the

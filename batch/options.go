@@ -24,7 +24,7 @@ type options struct {
 
 func newOptions(opts []Option) options {
 	if len(opts) == 0 {
-		return options{} // returning before o is declared avoids its heap allocation
+		return options{} // return early, to avoid the heap allocation of the variable o below
 	}
 	var o options
 	for _, opt := range opts {
@@ -110,7 +110,7 @@ func (o *Outcomes) checkCall(ctx context.Context, x Executor, opts []Option) (op
 	return set, nil
 }
 
-// check checks the arguments that do not depend on the keys, and sets the defaults.
+// The method `check` validates the arguments that do not depend on the keys. It also sets the defaults.
 func (o *options) check(ctx context.Context, x Executor) error {
 	switch {
 	case ctx == nil:

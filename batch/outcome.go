@@ -119,7 +119,8 @@ type KeyError struct {
 	Err     error
 }
 
-// Error returns the number of failed keys, and the first few causes with one key each.
+// Error returns a text with the number of failed keys and the first few causes. It names one key as an example of each
+// cause.
 func (e *PartialError) Error() string {
 	const most = 3
 	var b strings.Builder

@@ -91,7 +91,8 @@ func TestPartialErrorIsNetError(t *testing.T) {
 	}
 }
 
-// The same error from another node or with another outcome is a separate cause.
+// If two errors have the same text but differ in their node or outcome, a PartialError must list them as separate
+// causes.
 func TestPartialErrorCauses(t *testing.T) {
 	for name, tc := range map[string]struct{ a, b error }{
 		"another node":    {routingError("n:1", routing.Unknown, errBroke), routingError("n:2", routing.Unknown, errBroke)},

@@ -16,7 +16,7 @@ type keyStrings []string
 
 func (t keyStrings) slot(i int) uint16 { return hashtag.Slot(t[i]) }
 
-// A subset is a slotSource for only some keys of cmd. The field `at` lists the positions of these keys.
+// A subset is a slotSource that covers only some of the keys of cmd. The field `at` lists the positions of these keys.
 type subset struct {
 	cmd command
 	at  []int
@@ -32,8 +32,8 @@ const prefetchKeys = 16
 // As an optimization, it also prefetches the next prefetchKeys keys by reading the first byte of each. The CPU then
 // loads these keys from memory in parallel, instead of waiting for each key separately.
 func (o *Outcomes) slot(i int) uint16 {
-	// Prefetch only if o.key is cheap. It is cheap for the commands that are sent without an Op. For other commands,
-	// such as those of Do, it may be expensive.
+	// Prefetch only if calling o.key is cheap. That is true for commands that are sent without an Op. For other
+	// commands, such as those of batch.Do, o.key may be expensive.
 	if i%prefetchKeys == 0 && o.cmd.withoutOp() {
 		var seen byte
 		for k := i; k < min(i+prefetchKeys, o.n); k++ {
@@ -78,7 +78,7 @@ func (mem *planMemory) recycle() {
 		return
 	}
 	mem.requests = requests{}
-	clear(mem.groups) // lets the garbage collector free the addresses
+	clear(mem.groups) // let the garbage collector free the address strings in the groups
 	planMemories.Put(mem)
 }
 
@@ -91,7 +91,7 @@ func (mem *planMemory) partition(n int, keys slotSource) []Part {
 	mem.partOf, mem.positions = resize(mem.partOf, n), resize(mem.positions, n)
 	parts, partOf, positions := slices.Grow(mem.parts[:0], min(n, hashtag.Slots)), mem.partOf, mem.positions
 	clear(positions)
-	sizes := positions // sizes counts the keys of each part; it can borrow the memory of `positions`, which is filled only after the counting
+	sizes := positions // number of keys per part; shares memory with `positions`, which is filled later
 	for i := range n {
 		s := keys.slot(i)
 		if table[s] == 0 {
@@ -147,7 +147,7 @@ func (mem *planMemory) groupByNode(m *slotmap.Map, parts []Part) ([]Part, []Grou
 		}
 		groups = append(groups, Group{Addr: addr, Parts: sorted[taken : taken : taken+size]})
 		taken += size
-		sizes[i] = len(groups) // from now on, sizes[i] is the index of the group plus one
+		sizes[i] = len(groups) // reuse sizes[i]: it now holds the index of the group, plus one
 	}
 	for _, p := range parts {
 		g := &groups[sizes[node(p)]-1]

@@ -7,9 +7,8 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// Plan tells how a call divides its keys among the nodes, and among the slots of each node. It is
-// computed from a slot map and the keys, without sending anything. A Plan does not change and is
-// safe for concurrent use.
+// Plan describes how a call divides its keys among the nodes, and among the slots of each node. A Plan is computed
+// from a slot map and the keys, without sending anything. It does not change and is safe for concurrent use.
 type Plan struct {
 	keys    int
 	masters int // number of masters in the cluster
@@ -18,7 +17,7 @@ type Plan struct {
 	parts   []Part // parts of all groups, in the order of the groups
 }
 
-// Group has the keys that go to one node.
+// A Group contains the keys that go to one node.
 type Group struct {
 	Addr  string // address of the master; "" if the slots have no master
 	Parts []Part // one part per slot, in the order in which the slots first appear
@@ -51,8 +50,7 @@ func NewPlan(m *slotmap.Map, keys []string, opts ...Option) *Plan {
 // Groups returns the keys, grouped by node. The caller must not change the result.
 func (p *Plan) Groups() []Group { return p.groups }
 
-// Native reports whether all keys share a slot. The call is then a single command, whatever the
-// strategy.
+// Native reports whether all keys share a slot. If so, the call is sent as a single command with every strategy.
 func (p *Plan) Native() bool { return len(p.parts) == 1 }
 
 // Pick returns the strategy that Auto uses: Native, Pipelined or Parallel.
@@ -148,7 +146,8 @@ func (l Limits) nodes(s Strategy, groups int) int {
 	}
 }
 
-// served returns the groups that have a master. Slots without a master are in the last group.
+// served returns the groups that have a master. It leaves out the group for slots without a master, which is always
+// last if it exists.
 func (p *Plan) served() []Group {
 	if n := len(p.groups); n > 0 && p.groups[n-1].Addr == "" {
 		return p.groups[:n-1]

@@ -39,7 +39,7 @@ func slotMap(tb testing.TB, spans ...span) *slotmap.Map {
 	return m
 }
 
-// threeMasters returns a map in which every slot has a master.
+// threeMasters returns a slot map in which three masters together serve all slots.
 func threeMasters(tb testing.TB) *slotmap.Map {
 	return slotMap(tb,
 		span{0, 5460, "10.0.0.1:7000"}, span{5461, 10922, "10.0.0.2:7000"}, span{10923, 16383, "10.0.0.3:7000"})
@@ -203,7 +203,7 @@ func TestConcurrentPlansAreIndependent(t *testing.T) {
 	all.Wait()
 }
 
-// String lists the nodes in the order of the groups.
+// Plan.String lists the nodes in the same order as the plan's groups.
 func TestPlanString(t *testing.T) {
 	m := slotMap(t, span{0, 8191, "10.0.0.1:7000"}, span{8192, 12000, "[fd00::2]:7000"})
 	at := func(slot int, names ...string) (keys []string) {
@@ -242,7 +242,8 @@ func TestPlanString(t *testing.T) {
 	}
 }
 
-// Keys whose slots have no master are in one group without an address, after all others.
+// If the slot of a key has no master, the key goes into a group without an address. There is only one such group, and
+// it comes last.
 func TestPlanGroupsSlotsWithoutMaster(t *testing.T) {
 	m := slotMap(t, span{8192, 16383, "10.0.0.1:7000"})
 	low, high := hashtag.ForSlot(5), hashtag.ForSlot(9000)

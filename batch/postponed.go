@@ -9,8 +9,8 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// minPass ends the retry loop of sendPostponed. The passes of that loop get shorter as the deadline approaches. Once a
-// pass takes less than minPass, only one more pass follows.
+// minPass tells sendPostponed when to stop. sendPostponed retries keys in several passes, which get shorter as the
+// deadline approaches. After a pass that took less than minPass, the next pass is the last one.
 const minPass = 100 * time.Millisecond
 
 // sendPostponed retries the postponed keys at the end of a call. A key is postponed if its master was unavailable and
@@ -20,8 +20,8 @@ const minPass = 100 * time.Millisecond
 // So sendPostponed goes over the keys in several passes, and waits only for a limited time in each. Only the last pass
 // waits until the deadline.
 //
-// If `positions` is not nil, it lists the keys that Retry has chosen, in ascending order. Other keys are not sent, even
-// if they still have the error of a postponed attempt.
+// Outcomes.Retry can restrict the call to some keys by passing their `positions`, in ascending order. Other keys are
+// then not sent, even if they are still marked as postponed. If `positions` is nil, all postponed keys are sent.
 func (o *Outcomes) sendPostponed(ctx context.Context, x Executor, positions []int) {
 	doubts := make(map[int]failure)
 	for mayPostpone := true; ; {
@@ -48,14 +48,15 @@ func (o *Outcomes) sendPostponed(ctx context.Context, x Executor, positions []in
 	}
 	for i, f := range doubts {
 		if o.Outcome(i) == routing.NotExecuted {
-			o.failed[i] = f // the retry did not run, but an earlier attempt may have run, so the outcome is still Unknown
+			o.failed[i] = f // the retry did not run, but an earlier attempt may have run: keep the outcome Unknown
 			o.setCommandErr(i)
 		}
 	}
 }
 
-// sendPass retries the postponed keys at the given positions, and reports whether this was the last pass. The last
-// pass waits until the deadline instead of postponing keys again.
+// sendPass retries the keys at the given positions. These keys were postponed, that is, put off until the end of the
+// call. sendPass returns true if this pass was the last one. The last pass does not postpone keys again: it waits for
+// their nodes until the deadline.
 func (o *Outcomes) sendPass(ctx context.Context, x Executor, positions []int, mayPostpone bool) (last bool) {
 	mem := planMemories.Get().(*planMemory)
 	defer mem.recycle()
@@ -78,10 +79,11 @@ func (f failure) postponed() bool {
 // If the order of commands matters, later keys in the same slot must wait for this retry.
 type postponedSlots map[uint16]bool
 
-// errBehindPostponed is the temporary error of a key that waits for a postponed key in the same slot.
+// errBehindPostponed is the error of a key that was not sent, because an earlier key in the same slot is waiting for
+// its retry. The key keeps this error until the end of the call, when both keys are retried.
 var errBehindPostponed = errors.New("an earlier command for the slot still waited for its node")
 
-// add adds the slots of the parts that have a postponed key.
+// add looks for parts that contain a postponed key, and adds their slots to the set.
 func (l *postponedSlots) add(o *Outcomes, parts []Part) {
 	if *l == nil {
 		*l = make(postponedSlots)

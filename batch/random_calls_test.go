@@ -40,7 +40,7 @@ func randomResponses(rnd *rand.Rand, successPercent int) func([]string) response
 	}
 }
 
-// keyOutcomes has the methods that Values and Results share.
+// keyOutcomes contains the methods that batch.Values and batch.Results have in common.
 type keyOutcomes interface {
 	Len() int
 	Key(i int) string
@@ -88,8 +88,8 @@ func (g *randomCall) keys() []string {
 	return keys
 }
 
-// strategy returns a random strategy and the options that select it. In a quarter of the calls the options select
-// Auto, and the returned strategy is Auto's choice.
+// strategy returns a random strategy and the options that select it. One time in four, the options leave the choice to
+// batch.Auto. The returned strategy is then the one that Auto chooses.
 func (g *randomCall) strategy(keys []string) (batch.Strategy, []batch.Option) {
 	opts := []batch.Option{batch.WithLimits(g.limits)}
 	if n := g.rnd.IntN(4); n < 3 {
@@ -129,12 +129,14 @@ func (g *randomCall) checkError(op string, keys []string, got keyOutcomes, err e
 	}
 }
 
-// checkRequests checks that the requests match the strategy, and that the numbers of round trips and requests match
-// the plan. It also checks that an op allows splitting (op.Cut) only if the call spans several slots.
+// checkRequests checks three things:
+//   - The requests match the strategy.
+//   - The numbers of round trips and requests match the plan.
+//   - An op allows splitting (op.Cut) only if the call spans several slots.
 func (g *randomCall) checkRequests(keys []string, s batch.Strategy, distinct bool) {
 	plan := batch.NewPlan(g.exec.slots, keys, batch.WithLimits(g.limits))
 	if distinct && s != batch.Serial && !plan.Native() && (g.limits.Keys > 0 || g.limits.Nodes > 0) {
-		return // the plan cannot predict the number of pipelines here, because pairs with duplicate keys are dropped before sending
+		return // the plan cannot predict the number of pipelines, because the call drops duplicate keys before sending
 	}
 	served := func(slot int) bool { return g.exec.slots.Master(uint16(slot)) != "" }
 	var runs [][]*routing.Op // only ops whose slot has a master, since a router does not send the others

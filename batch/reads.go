@@ -11,7 +11,7 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// reads implements MGET. For a single key it sends GET, which is cheaper.
+// The type `reads` implements MGET. For a single key it sends GET, which is cheaper.
 type reads struct {
 	defaults
 	values *Values

@@ -6,8 +6,8 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// A requests value describes one round trip of a call, with one request per Part. It implements routing.Requests, so
-// the router can send most requests without allocating a routing.Op.
+// The type `requests` describes one round trip of a call, with one request per Part. It implements routing.Requests,
+// so the router can send most requests without allocating a routing.Op.
 type requests struct {
 	name     string
 	cmd      command
@@ -66,8 +66,8 @@ func (w *requests) Take(i int, reply []byte, keep bool) bool {
 	return w.cmd.decode(w.parts[i].Keys, reply, keep)
 }
 
-// op returns the Op for a part, and appends it to w.ops. If the call is not atomic, the router may
-// split an Op with several keys into one Op for each key.
+// op creates the Op for the part p, appends it to w.ops, and returns it. Unless the call is atomic, the router may
+// later split this Op into one Op per key.
 func (w *requests) op(p Part) *routing.Op {
 	op := &routing.Op{Slot: int(p.Slot), Flags: w.cmd.flags()}
 	w.cmd.fillOp(op, p.Keys)

@@ -45,7 +45,8 @@ func (o *Outcomes) Retry(ctx context.Context, x Executor) error {
 	return o.err()
 }
 
-// keepUnknown gives key i the outcome Unknown after a retry that did not run, because the earlier attempt may have run.
+// keepUnknown changes the outcome of key i from NotExecuted back to Unknown. It is called if a retry was certainly not
+// executed, but the attempt before it may have been. `earlier` is the error of that attempt.
 func (o *Outcomes) keepUnknown(i int, earlier error) {
 	err := routing.Error{Op: o.op, Slot: int(o.cmd.slot(i)), Err: o.failed[i].err}
 	if e, ok := err.Err.(*routing.Error); ok {
@@ -55,14 +56,15 @@ func (o *Outcomes) keepUnknown(i int, earlier error) {
 		earlier = e.Err
 	}
 	if e, ok := earlier.(retriedError); ok {
-		earlier = e.earlier // keep the error from growing with each call of Retry
+		earlier = e.earlier // unwrap, so that the error does not grow with each call of Retry
 	}
 	err.Outcome, err.Err = routing.Unknown, retriedError{err.Err, earlier}
 	o.failed[i] = failure{&err, routing.Unknown}
 	o.setCommandErr(i)
 }
 
-// A retriedError holds the error of a retry that did not run, and the error of an earlier attempt that may have run.
+// A retriedError holds two errors. The field `last` is the error of a retry that did not run. The field `earlier` is
+// the error of an earlier attempt, which may have run.
 type retriedError struct{ last, earlier error }
 
 func (e retriedError) Error() string {
@@ -85,16 +87,18 @@ func (o *Outcomes) safeToRepeat(ctx context.Context) (again []int) {
 	return again
 }
 
-// slotWrites holds the positions of the last writes to one slot. Position 0 also stands for "none", because no entry
-// comes before it.
+// slotWrites records where in a call the last writes to one slot are. Each number is a position in the call.
+//
+// 0 can also mean "no write". The two meanings need not be distinguished, because the only question is whether a write
+// comes after a given position.
 type slotWrites struct {
-	last        int            // last write to any key
-	lastUnknown int            // last write whose keys are not known
-	lastOf      map[string]int // last write to each key
+	last        int            // position of the last write to any key of the slot
+	lastUnknown int            // position of the last write whose keys are not known
+	lastOf      map[string]int // for each key, the position of the last write to it
 }
 
-// after reports whether an entry after position i may have written one of the keys. No keys means that the keys are not
-// known, so they can be any keys of the slot.
+// The method `after` reports whether an entry after position i may have written one of the keys. An empty list means
+// that the keys are not known. Any later write to the slot then counts.
 func (w *slotWrites) after(i int, keys []string) bool {
 	if len(keys) == 0 {
 		return w.last > i
@@ -102,9 +106,11 @@ func (w *slotWrites) after(i int, keys []string) bool {
 	return w.lastUnknown > i || slices.ContainsFunc(keys, func(key string) bool { return w.lastOf[key] > i })
 }
 
-// lastWrites returns the last writes to each slot that has a failed key. It ignores writes that certainly did not run.
-// The result is nil if the order of writes does not matter, or if the call is one atomic command, which is sent again
-// as a whole.
+// lastWrites finds the positions of the last writes in each slot that has a failed key. It ignores writes that
+// certainly did not run.
+//
+// It returns nil if the order of writes does not matter. It also returns nil if the call is one atomic command,
+// because such a command is sent again as a whole.
 func (o *Outcomes) lastWrites() map[uint16]*slotWrites {
 	if len(o.failed) == 0 || !o.cmd.ordered() || o.oneCommand {
 		return nil
@@ -132,7 +138,8 @@ func (o *Outcomes) lastWrites() map[uint16]*slotWrites {
 	return slots
 }
 
-// keysOf returns all keys of entry i. It returns nil for a command of Do whose keys are not known.
+// keysOf returns all keys of entry i. If the entry is a command that was passed to Do, its keys may be unknown. keysOf
+// then returns nil.
 func (o *Outcomes) keysOf(i int) (keys []string) {
 	given, ok := o.cmd.(*commands)
 	if !ok {

@@ -200,8 +200,8 @@ func TestRetryNeverReportsAnUnknownWriteAsNotExecuted(t *testing.T) {
 	require.NoError(t, r.Retry(routing.Idempotent(t.Context()), x))
 }
 
-// moduleExecutor accepts commands that are not in the command table. Their key is the first argument. It refuses the
-// first command that it gets, and runs all others.
+// moduleExecutor accepts commands that are not in the command table, and treats their first argument as the key. The
+// executor refuses the first command that it gets, and runs all others.
 type moduleExecutor struct {
 	*fakeExecutor
 	sent int

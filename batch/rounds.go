@@ -2,17 +2,17 @@ package batch
 
 import "slices"
 
-// The type `rounds` divides the requests of a call into rounds. All requests of a round are sent together. The next
-// round starts when all replies have arrived.
+// The type `rounds` divides the requests of a call into groups, called rounds. All requests of a round are sent
+// together. The next round starts when all replies have arrived.
 type rounds struct {
 	parts []Part // parts that are not sent yet
 	size  int    // number of parts in each round
 
-	// If `size` is 0, the rounds are built from the fields below instead of from `parts`. In each round, `cutter`
-	// takes one pipeline from each group in `current`.
+	// The fields below are used only if the field `size` is 0. The rounds then come from the groups in the field
+	// `current`, not from the field `parts`. For each round, the cutter takes one pipeline from each of these groups.
 	cutter  cutter
 	current []Group
-	pending []Group // groups that start when all keys of the current groups have been sent
+	pending []Group // groups that must wait until all keys of the groups in `current` have been sent
 	atOnce  int     // maximum number of groups in the field `current`
 }
 
@@ -78,13 +78,13 @@ func onePartPerKey(p *Plan) ([]Part, []Group) {
 // cut returns a Part that has only p.Keys[from:to].
 func (p Part) cut(from, to int) Part { return Part{Slot: p.Slot, Keys: p.Keys[from:to:to]} }
 
-// A cutter divides the keys of a node into pipelines within the limits.
+// A cutter divides the keys of one node into pipelines, so that no pipeline exceeds the Limits.
 type cutter struct {
 	cmd    command
 	limits Limits
 }
 
-// fit reports whether the keys of each group fit into a single pipeline.
+// fit reports whether each group is small enough to be sent as a single pipeline.
 func (c *cutter) fit(groups []Group) bool {
 	for _, g := range groups {
 		if c.limits.Keys > 0 && g.Keys() > c.limits.Keys {

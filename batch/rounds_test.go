@@ -65,7 +65,7 @@ func inMemory(t *testing.T) (*slotmesh.Client, *clustertest.Cluster) {
 	return client, c
 }
 
-// A call with many rounds waits only once for an unavailable node.
+// A call that sends its requests in many rounds waits for an unavailable node only once, not in every round.
 func TestCallWaitsOnceForUnavailableNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, c := inMemory(t)
@@ -101,8 +101,8 @@ func TestCallWaitsOnceForUnavailableNode(t *testing.T) {
 	})
 }
 
-// A stream must work while a slot is partly migrated, even if all keys of one window happen to be in that slot. If the
-// stream sent these keys as one atomic command, the command would fail.
+// A stream must work while a slot is partly migrated, even if all keys that the stream sends together are in that
+// slot. If the stream sent these keys as one atomic command, the command would fail.
 func TestStreamsWhileASlotMigrates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, c := inMemory(t)

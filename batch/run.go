@@ -9,7 +9,8 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// shutdownHolder is an Executor that can delay its Shutdown until a multi-round call has ended.
+// shutdownHolder is an Executor whose Shutdown can be delayed. A call that sends its requests in several rounds uses
+// it to finish all rounds before the shutdown.
 type shutdownHolder interface {
 	Hold(ctx context.Context) (held context.Context, release func(), err error)
 }
@@ -44,7 +45,7 @@ func (o *Outcomes) send(ctx context.Context, x Executor, positions []int) {
 		}
 		wait := routing.ShareWait(ctx)
 		o.sendRounds(wait, x, &r, mem, func(keys, failures int) {
-			if wait.Postponed() { // sendPostponed may still retry the failed keys, so count them neither as done nor as failed yet
+			if wait.Postponed() { // failed keys may still be retried by sendPostponed, so leave them out of the progress for now
 				keys, failures = keys-failures, 0
 			}
 			progress.Done, progress.Failed = progress.Done+keys, progress.Failed+failures
@@ -55,15 +56,15 @@ func (o *Outcomes) send(ctx context.Context, x Executor, positions []int) {
 		}
 	}
 	if o.opts.progress != nil {
-		// Done includes pairs that were not sent because a later pair sets the same key.
+		// The field Done also counts the pairs that were not sent because a later pair sets the same key.
 		o.opts.progress(Progress{Done: p.keys, Failed: len(o.failed) - failed, Total: p.keys})
 	}
 }
 
 // sendRounds sends the rounds in order.
 //
-// If WithProgress is set, it calls `finished` after each round except the last. The arguments count the keys and the
-// failures of that round. `finished` may be nil.
+// If WithProgress is set, it calls the function `finished` after each round except the last. It passes the number of
+// keys in that round, and how many of them failed. `finished` may be nil.
 func (o *Outcomes) sendRounds(ctx context.Context, x Executor, r *rounds, mem *planMemory, finished func(keys, failures int)) {
 	var unreachable unreachableMasters
 	var postponed postponedSlots
@@ -90,8 +91,9 @@ func (o *Outcomes) sendRounds(ctx context.Context, x Executor, r *rounds, mem *p
 
 // plan returns the plan for the keys at the given positions, or for all keys if `positions` is nil.
 //
-// `positions` is nil on the first attempt, and only then does plan choose the strategy. A retry keeps that strategy.
-// Otherwise the retry would become one atomic command whenever the remaining keys happen to share a slot.
+// The first attempt passes nil, and plan then chooses the strategy. A retry passes positions, and keeps the strategy
+// of the first attempt. If a retry chose again, it would become one atomic command whenever the remaining keys
+// happened to share a slot.
 func (o *Outcomes) plan(x Executor, positions []int, mem *planMemory) Plan {
 	if positions != nil {
 		p := newPlan(x.SlotMap(), len(positions), subset{o.cmd, positions}, mem)
@@ -118,7 +120,8 @@ func (o *Outcomes) skip(part Part, addr string, cause error) {
 	}
 }
 
-// setCommandErr copies the error of entry i to its command, if the call is Do.
+// setCommandErr copies the error at position i to the caller's command at that position. It does nothing unless the
+// call was made with the function Do.
 func (o *Outcomes) setCommandErr(i int) {
 	if given, ok := o.cmd.(*commands); ok {
 		given.ops[i].Cmd.SetErr(o.failed[i].err)
@@ -129,8 +132,8 @@ func (o *Outcomes) setCommandErr(i int) {
 // Otherwise every round would wait for them again, and delay the keys of all other masters.
 type unreachableMasters map[string]*routing.Error
 
-// add records the masters that were unreachable in this round. A master counts as unreachable only if every key that
-// was sent to it has an error that unreachableError accepts.
+// add records the masters that were unreachable in this round. A master counts as unreachable only if none of the
+// requests for its keys reached it. The function unreachableError decides this for each key.
 func (l *unreachableMasters) add(o *Outcomes, x Executor, parts []Part) {
 	slots, answers, silent := x.SlotMap(), make(map[string]bool), make(unreachableMasters)
 	for _, part := range parts {
@@ -153,8 +156,8 @@ func (l *unreachableMasters) add(o *Outcomes, x Executor, parts []Part) {
 	}
 }
 
-// avoid returns the parts whose masters are reachable. It marks the keys of the other parts as
-// failed, with the error of the earlier round.
+// avoid returns the parts whose masters are reachable. It marks the keys of the other parts as failed. Each such key
+// gets the error that its master caused in an earlier round.
 func (l unreachableMasters) avoid(o *Outcomes, x Executor, parts []Part) []Part {
 	if len(l) == 0 {
 		return parts

@@ -107,8 +107,8 @@ func splitJSONWrites(cmd redis.Cmder, names []string) (command, func() error) {
 	return &jsonWrites{results: r, docs: docs}, r.replyTo(cmd)
 }
 
-// replyTo builds the function that finishes a split command. That function stores the values in cmd and returns the
-// call's error. If the type of cmd cannot hold the values, replyTo returns nil.
+// replyTo returns the function that finishes a split command, or nil if the type of cmd cannot hold the values. The
+// returned function stores the values in cmd and returns the error of the call.
 func (v *Values) replyTo(cmd redis.Cmder) func() error {
 	switch cmd := cmd.(type) {
 	case *redis.SliceCmd:
@@ -119,8 +119,9 @@ func (v *Values) replyTo(cmd redis.Cmder) func() error {
 	return nil
 }
 
-// replyTo builds the function that finishes a split command. That function stores the status in cmd and returns the
-// call's error. If the type of cmd cannot hold the status, replyTo returns nil.
+// replyTo returns a function to call after all parts of the split command cmd have run. That function stores the
+// status reply in cmd and returns the call's error. If the type of cmd cannot hold a status reply, replyTo returns
+// nil.
 func (r *Results) replyTo(cmd redis.Cmder) func() error {
 	switch cmd := cmd.(type) {
 	case *redis.StatusCmd:

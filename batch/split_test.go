@@ -28,8 +28,8 @@ func split(tb testing.TB, x *fakeExecutor, cmd redis.Cmder) {
 	finish()
 }
 
-// Split supports several types of command. Each gets the reply that a single node with all the keys
-// would give.
+// Split supports several types of redis.Cmder. Each type must get the same reply as from a single node that has all
+// the keys.
 func TestSplitTypes(t *testing.T) {
 	read := []any{"a", "none", "b", "a", "list"}
 	for _, args := range [][]any{{"mget"}, {"MGET"}, {"Mget"}} {

@@ -17,8 +17,8 @@ const (
 	// Pipelined sends all requests for one node in a single write and waits for the replies, then
 	// continues with the next node.
 	Pipelined
-	// Parallel sends a pipeline to all nodes at the same time. The call takes as long as the
-	// slowest node.
+	// Parallel sends one pipeline to each node, to all nodes at the same time. The call takes as long as the slowest
+	// node.
 	Parallel
 	// Native sends one atomic command. All keys must share a slot, for example through a common hash tag. If they do
 	// not, the call fails with ErrCrossSlot, and nothing is sent.

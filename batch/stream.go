@@ -65,7 +65,8 @@ func MSetSeq(ctx context.Context, x Executor, pairs iter.Seq[Pair], opts ...Opti
 	})
 }
 
-// UnlinkSeq is like Unlink, but for more keys than fit into memory. Otherwise it is like MSetSeq.
+// UnlinkSeq is like Unlink, but for more keys than fit into memory. It processes its input and reports errors in the
+// same way as MSetSeq.
 func UnlinkSeq(ctx context.Context, x Executor, keys iter.Seq[string], opts ...Option) iter.Seq2[string, error] {
 	return streamErrors(ctx, x, "unlink", keys, length, opts, func(keys []string) (*Results, command) {
 		c := newCounts("unlink", keys)
@@ -114,14 +115,15 @@ func stream[T any, R result](ctx context.Context, x Executor, op string, items i
 	}), nil
 }
 
-// window holds the window size: how many keys a stream processes at a time. WithWindow sets it.
+// The type `window` holds the window size: how many keys a stream such as MGetSeq processes at a time. WithWindow sets
+// the size.
 type window struct {
 	keys     int
-	ofStream bool // whether this call sends one window of a stream, such as MGetSeq
+	ofStream bool // true if this call sends one window of keys for a stream such as MGetSeq
 }
 
-// ofWindow returns the options for sending one window of a stream. It disables the progress callback, because the
-// loader reports progress for the stream as a whole.
+// ofWindow returns the options for sending one window (one portion of the keys) of a stream. It disables the progress
+// callback, because the stream reports its overall progress itself.
 func (o options) ofWindow() options {
 	o.progress, o.window.ofStream = nil, true
 	return o
@@ -129,7 +131,7 @@ func (o options) ofWindow() options {
 
 const (
 	firstWindow = 256      // number of keys in the first window
-	windowBytes = 16 << 20 // byte limit for a window's keys and values; for reads, value sizes are estimated
+	windowBytes = 16 << 20 // maximum size of the keys and values in one window; reads estimate the value sizes
 )
 
 // A result is a *Values or a *Results with the outcomes of one window.
@@ -149,8 +151,9 @@ func (v *Values) valueBytes() (n int) {
 
 func (r *Results) valueBytes() int { return 0 }
 
-// windows divides the items into windows and passes each window to the function `load`. It returns an iterator over
-// the results. While the caller uses one result, the next window is loaded. Only one window is loaded at a time.
+// The function `windows` divides the items into consecutive groups, called windows, and passes each window to the
+// function `load`. It returns an iterator over the results. While the caller uses one result, the next window is
+// loaded. Only one window is loaded at a time.
 func windows[T any, R result](ctx context.Context, o options, items iter.Seq[T], size func(T) int, load func(context.Context, []T) R) iter.Seq[R] {
 	return func(yield func(R) bool) {
 		l := loader[T, R]{load: load, opts: o, keys: min(firstWindow, o.window.keys), progress: Progress{Total: -1}}
@@ -181,7 +184,7 @@ func windows[T any, R result](ctx context.Context, o options, items iter.Seq[T],
 	}
 }
 
-// A loader loads one window while the caller uses the previous one.
+// A loader loads the next window (chunk of items) of a stream while the caller uses the previous window.
 type loader[T any, R result] struct {
 	ctx      context.Context
 	cancel   context.CancelFunc
@@ -193,14 +196,17 @@ type loader[T any, R result] struct {
 	stopped  bool // the context has ended or the client is closed
 }
 
-// next waits for the window that is currently loading, and returns its result. `ok` is false if no window was loading.
-// Before it returns, next starts to load the given window in the background, unless that window is empty.
+// next waits for the window (a chunk of the stream's items) that is currently loading, and returns its result. `ok` is
+// false if no window was loading.
+//
+// Before it returns, next starts to load the argument `window` in the background, unless that argument is empty.
 func (l *loader[T, R]) next(window []T) (r R, ok bool) {
 	if ok = l.loading != nil; ok {
 		r = <-l.loading
 		l.loading = nil
-		// Check the context before the next window starts. That window then fails, and its errors tell the caller why
-		// the stream ends. After a later check, it might have succeeded already.
+		// Check the context before the next window starts, not afterwards. If the context has ended, that window is
+		// then certain to fail, and its errors tell the caller why the stream ends. With a later check, the window
+		// could already have succeeded, and the stream would end without an error.
 		l.stopped = l.ctx.Err() != nil || r.outcomes().closed()
 	}
 	if len(window) > 0 {
@@ -214,13 +220,15 @@ func (l *loader[T, R]) next(window []T) (r R, ok bool) {
 	return r, ok
 }
 
-// record adapts the size of the next window to the result of the last window, and reports the
-// progress.
+// record reports the progress after a window of keys has been loaded. It also uses the result r of that window to
+// choose the size of the next window.
 func (l *loader[T, R]) record(r R) {
 	o := r.outcomes()
-	// Double the window size, within two limits. The first limit is the size set by WithWindow. The second is four
-	// times the number of keys that the last window really had, but at least firstWindow. The second limit matters for
-	// large keys, which fill windowBytes long before a window has l.keys keys.
+	// Double the number of keys for the next window, but do not exceed either of these limits:
+	//
+	//   - The size that was set with WithWindow.
+	//   - Four times the number of keys that the last window really had, or firstWindow if that is larger. This limit
+	//     matters for large keys, because they fill windowBytes long before a window has l.keys keys.
 	l.keys = min(2*l.keys, l.opts.window.keys, max(firstWindow, 4*o.n))
 	if n := r.valueBytes(); n > 0 { // fit the next window into windowBytes, assuming the same average value size
 		l.keys = min(l.keys, max(1, int(int64(o.n)*windowBytes/int64(n))))
@@ -231,7 +239,7 @@ func (l *loader[T, R]) record(r R) {
 	}
 }
 
-// stop cancels the window that is loading and waits for it to end.
+// stop cancels the loading of the current window (a chunk of items), and waits until the loading has ended.
 func (l *loader[T, R]) stop() {
 	if l.cancel(); l.loading != nil {
 		<-l.loading

@@ -21,14 +21,15 @@ func (r *watchedResult) outcomes() *Outcomes {
 	return r.Results.outcomes()
 }
 
-// If the stream stopped without an error, the caller would believe that it has handled all items.
+// The stream must end with the context's error. Without an error, the caller would believe that it has handled all
+// items.
 func TestStreamFailsIfContextEndsJustAfterAWindowHasFinished(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		load := func(ctx context.Context, _ []string) *watchedResult {
 			return &watchedResult{err: ctx.Err(), onLook: func() {
-				synctest.Wait() // let the window that is loading finish
+				synctest.Wait() // wait until the next window of keys has been loaded
 				cancel()
 			}}
 		}

@@ -34,7 +34,7 @@ func (v *Values) set(i int, val string) {
 	v.present[i/64] |= 1 << (i % 64)
 }
 
-// clear removes the values of keys.
+// The method `clear` removes the values of the keys at the given positions.
 func (v *Values) clear(keys []int) {
 	for _, i := range keys {
 		v.vals[i] = ""
@@ -45,8 +45,8 @@ func (v *Values) clear(keys []int) {
 // has returns true if the key at position i has a value.
 func (v *Values) has(i int) bool { return v.present[i/64]&(1<<(i%64)) != 0 }
 
-// Value is the result for one key. If Err is not nil, the key failed. Otherwise OK tells whether
-// the key has a value.
+// Value is the result for one key. If Err is not nil, the key failed. Otherwise the field OK tells whether the key has
+// a value.
 type Value struct {
 	Data string
 	OK   bool
@@ -113,7 +113,8 @@ func (r *Results) call(ctx context.Context, x Executor, opts []Option, cmd comma
 //   - Do: commands that were answered without an error
 func (r *Results) Count() int64 { return r.count }
 
-// store records the outcome of keys whose reply is only a status.
+// store records the outcome of a command whose reply is only a status, such as OK. The outcome applies to all given
+// keys.
 func (r *Results) store(keys []int, err error, outcome routing.Outcome) {
 	if err != nil {
 		r.fail(keys, err, outcome)
@@ -122,7 +123,8 @@ func (r *Results) store(keys []int, err error, outcome routing.Outcome) {
 	r.count += int64(len(keys))
 }
 
-// decodeStatus stores the reply to a write of keys. It returns false if the reply is not a status.
+// decodeStatus handles the reply to a command that writes the given keys: it counts the keys as written. It returns
+// false if the reply is not a status reply, such as OK.
 func (r *Results) decodeStatus(keys []int, raw []byte) bool {
 	if string(raw) != resp.OK && resp.ReadValue(raw).Kind != resp.Simple {
 		return false

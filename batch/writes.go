@@ -11,8 +11,8 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// writes implements MSET. For a single key it sends SET. MSET cannot set a TTL, so a call with a TTL sends one
-// SET per key. If all keys share a slot, these SETs run in a transaction.
+// The type `writes` implements MSET. For a single key it sends SET. MSET cannot set a TTL, so a call with a TTL sends
+// one SET per key. If all keys share a slot, these SETs run in a transaction.
 type writes struct {
 	defaults
 	val     func(i int) any // returns the value at position i

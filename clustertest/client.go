@@ -31,7 +31,8 @@ func (c *Cluster) Client(tb testing.TB, change ...func(*slotmesh.Options)) *slot
 	return client
 }
 
-// waitLimit is generous, so that tests do not time out on a slow machine.
+// waitLimit is the timeout for the helpers in this file, such as WaitFor. It is generous, so that tests do not time
+// out on a slow machine.
 const waitLimit = time.Minute
 
 // WaitFor polls the given condition until it is true. If that takes more than a minute, the test fails. The failure

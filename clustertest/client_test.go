@@ -53,7 +53,7 @@ func eachClient(t *testing.T, test func(t *testing.T, connect newClient)) {
 func bubble(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(time.Minute) }) // virtual time: no real delay
+		t.Cleanup(func() { time.Sleep(time.Minute) }) // this is virtual time, so the test does not really wait
 		test(t)
 	})
 }

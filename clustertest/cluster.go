@@ -140,7 +140,7 @@ type Cluster struct {
 	mu         sync.Mutex
 	nodeLinks  map[[2]*member]*transport.Gate // the links between nodes; the key is the pair of connected nodes
 	migrations map[uint16]migration           // the migrations in progress, by slot
-	gossipDue  bool                           // true while a call of Cluster.gossip is scheduled but has not started; gossipLater then schedules no second call
+	gossipDue  bool                           // Cluster.gossip is scheduled but has not started, so gossipLater need not schedule it again
 	closed     bool
 }
 
@@ -259,8 +259,8 @@ func (c *Cluster) Close() error {
 	return err
 }
 
-// stop stops all nodes in parallel. Stopping them one by one could block: a master may be waiting for its replica,
-// which is busy with a long command until it is stopped too.
+// stop stops all nodes in parallel. Stopping them one by one could block. For example, a master may be waiting for its
+// replica, while the replica runs a long command that ends only when the replica is stopped.
 func (c *Cluster) stop() error {
 	errs := make([]error, len(c.members))
 	var stopping sync.WaitGroup

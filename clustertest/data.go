@@ -28,7 +28,8 @@ func (c *Cluster) Set(ctx context.Context, key, value string) error {
 	}
 	if m, open := c.migrationOf(hashtag.Slot(key)); open {
 		if keys, err := c.Keys(ctx, m.from.addr, hashtag.Slot(key)); err == nil && !slices.Contains(keys, key) {
-			// Use RESTORE-ASKING because, unlike SET, the importing node accepts it without a preceding ASKING.
+			// Use RESTORE-ASKING, because the importing node accepts it without a preceding ASKING. SET would need
+			// ASKING.
 			_, err = m.to.do(ctx, "restore-asking", key, 0, rdb.AppendPayload(nil, rdb.Value{Kind: rdb.String, Str: value}), "replace")
 			return err
 		}

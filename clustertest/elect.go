@@ -54,7 +54,7 @@ func (c *Cluster) join() error {
 	return c.WaitReady(ctx)
 }
 
-// addBus changes the configuration of a node for Config.Elect.
+// addBus gives the node a cluster bus, by changing its configuration. Config.Elect needs the bus.
 func (m *member) addBus(cfg *refnode.Config) {
 	c := m.cluster
 	cfg.OnTopologyChange, cfg.SendMessage = nil, nil

@@ -121,7 +121,7 @@ func TestManualFailoverLosesNoWrite(t *testing.T) {
 			}
 			acknowledged <- n
 		}()
-		c.do(c.master, "client", "kill", "type", "replica") // the replica falls behind until it dials again
+		c.do(c.master, "client", "kill", "type", "replica") // the replica misses writes until it reconnects
 		time.Sleep(20 * time.Millisecond)
 		c.ok(c.replica, "cluster", "failover")
 		c.ok(c.master, "client", "unpause")

@@ -29,12 +29,13 @@ func (c *Cluster) gossip() {
 		attached = c.followMaster(m, running) || attached
 	}
 	if attached {
-		c.announceAll() // announce again, because CLUSTER SLOTS lists a replica only after it was attached
+		c.announceAll() // announce again: CLUSTER SLOTS lists a replica only once it is attached to its master
 	}
 }
 
-// updateSavedView updates the view of the cluster that the stopped node m will restart with. This matters if m was a
-// master and its replica has taken over. With the old view, m would briefly serve its former slots after the restart.
+// updateSavedView updates the saved cluster view of the stopped node m, which m loads when it restarts. The update
+// matters if m was a master and its replica has taken over. With the old view, m would briefly serve its former slots
+// after the restart.
 func (c *Cluster) updateSavedView(m *member) {
 	for _, from := range c.members {
 		if a, err := from.announcement(); err == nil && c.canHear(m, from) {
@@ -43,8 +44,8 @@ func (c *Cluster) updateSavedView(m *member) {
 	}
 }
 
-// gossipLater runs gossip in the background. It is called by a node that holds its own lock. gossip needs that lock
-// too, so waiting for gossip here would deadlock.
+// gossipLater runs the method `gossip` in the background. The node that calls gossipLater holds its own lock, and
+// `gossip` needs that lock too. So calling `gossip` directly would deadlock.
 func (c *Cluster) gossipLater() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -78,8 +79,8 @@ func (c *Cluster) canHear(to, from *member) bool {
 	return to != from && !to.busLink.IsShut() && !from.busLink.IsShut() && !c.link(to, from).IsShut()
 }
 
-// followMaster connects the replica m to the node that m regards as its master. It returns true if it made a new
-// connection.
+// followMaster connects the replica m to its master, according to m's own view of the cluster. It returns true if it
+// made a new connection.
 func (c *Cluster) followMaster(m *member, running map[string]*member) (attached bool) {
 	node, err := m.running()
 	if err != nil {

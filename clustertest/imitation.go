@@ -78,7 +78,7 @@ func parseVersion(name string) (dialect.Version, error) {
 
 // personality returns the settings of the node with the given index, such as its server version and its ACL users.
 func (cfg Config) personality(index int) refnode.Personality {
-	version, _ := parseVersion(cfg.Version) // checkImitation has checked it
+	version, _ := parseVersion(cfg.Version) // checkImitation has already validated the version
 	users := map[string][]string{defaultUser: nil}
 	for name, rules := range cfg.Users {
 		users[name] = strings.Fields(rules)

@@ -6,7 +6,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/transport"
 )
 
-// Clients, as an argument of Cut and Heal, means all clients.
+// Clients is a special address for Cut and Heal. It stands for all clients.
 const Clients = "clients"
 
 // Cut interrupts the link between two nodes, or between Clients and one node. Connections stay

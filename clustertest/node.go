@@ -76,8 +76,8 @@ func (m *member) stop() (wasUp bool, err error) {
 	return m.stopNode(node)
 }
 
-// shutDown stops the node after a SHUTDOWN command. It runs on one of the node's goroutines, and stopping a node waits
-// for all of them. So shutDown stops the node in the background, to avoid a deadlock.
+// shutDown stops the node after a SHUTDOWN command. It does so in the background, to avoid a deadlock: shutDown runs
+// on one of the node's goroutines, and stopping the node waits for all these goroutines to end.
 func (m *member) shutDown(error) {
 	if node, err := m.running(); err == nil {
 		m.cluster.events.add("%s shuts down", m.addr)

@@ -42,7 +42,8 @@ func TestKillBreaksConnectionsAndLosesData(t *testing.T) {
 	}
 }
 
-// After the killed node has been restarted, the client uses it again.
+// While one node is killed, the client keeps using the other nodes. After the node has restarted, the client uses it
+// again.
 func TestClientsUseRemainingNodesAfterKill(t *testing.T) {
 	eachClient(t, func(t *testing.T, connect newClient) {
 		bubble(t, func(t *testing.T) {

@@ -48,8 +48,8 @@ func (c *Cluster) Promote(ctx context.Context, addr string) error {
 	return nil
 }
 
-// promoteOverBus implements Promote when Config.Elect is set. The replica becomes master without an election. So
-// Promote works even if most masters are down, and a second Promote can follow immediately.
+// promoteOverBus implements Promote when Config.Elect is set. Even with that option, the replica becomes master
+// without an election. So Promote works even if most masters are down, and a second Promote can follow immediately.
 func (c *Cluster) promoteOverBus(ctx context.Context, m *member, node *refnode.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
@@ -81,8 +81,10 @@ func (c *Cluster) promoteOverBus(ctx context.Context, m *member, node *refnode.N
 	return c.spread(ctx, m, func(_ *view.View, n *view.Node) bool { return n.IsMaster() })
 }
 
-// canHandOver reports whether the master can still send its latest writes to the replica. The master may be a server
-// outside this Cluster. Its state is then unknown here, so canHandOver uses what the replica knows about it.
+// canHandOver reports whether the master can still send its latest writes to the replica.
+//
+// If the master is a server outside this Cluster, canHandOver cannot inspect it directly. It then relies on what the
+// replica knows about the master.
 func (c *Cluster) canHandOver(master *view.Node, replica *member, linked bool) bool {
 	m, foreign := c.member(addrOf(master))
 	if foreign != nil {

@@ -52,8 +52,8 @@ func TestPromoteNeedsARunningReplica(t *testing.T) {
 	require.ErrorContains(t, c.Promote(t.Context(), replica), "is down")
 }
 
-// The replica takes over with the data that it has. The old master comes back as a replica and
-// loses the writes that the new master has not received.
+// If the master is unreachable, the replica takes over with the data that it has. The old master later comes back as a
+// replica. It then loses the writes that never reached the new master.
 func TestPromoteWhileMasterIsUnreachable(t *testing.T) {
 	for name, away := range map[string]struct {
 		leave func(c *clustertest.Cluster, master, replica string) error

@@ -41,8 +41,8 @@ func shardChannel(name string) func(*redis.Client) *redis.PubSub {
 	return func(client *redis.Client) *redis.PubSub { return client.SSubscribe(context.Background(), name) }
 }
 
-// next returns the payload of the next message, or the kind of the next notice. It returns "" if nothing
-// arrives.
+// next returns the payload of the next message. For a subscription confirmation, it returns the kind, such as
+// "subscribe". It returns "" if nothing arrives.
 func (s *subscriber) next() string {
 	s.t.Helper()
 	switch m, err := s.sub.ReceiveTimeout(s.t.Context(), time.Second); m := m.(type) {
@@ -77,8 +77,8 @@ func TestPublishReachesSubscribersOfAllNodes(t *testing.T) {
 	})
 }
 
-// go-redis sends PING if it has received no message for 3 seconds. The reply to PING differs between RESP2 and RESP3,
-// so the test runs with both.
+// A go-redis subscriber sends PING if it has received no message for 3 seconds. The reply to PING differs between
+// RESP2 and RESP3, so the test runs with both protocols.
 func TestIdleChannelOfGoRedisStaysOpen(t *testing.T) {
 	for protocol := 2; protocol <= 3; protocol++ {
 		synctest.Test(t, func(t *testing.T) {

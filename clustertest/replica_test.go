@@ -119,7 +119,7 @@ func TestReplicaHasEveryWriteBeforeTheReply(t *testing.T) {
 	}
 }
 
-// When a blocked client has received an element, the replica no longer has that element.
+// When a blocked BLPOP finally pops an element, the element must also be removed on the replica.
 func TestReplicaSeesWhatBlockedClientTook(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShard(t)

@@ -115,7 +115,7 @@ func (h *ActiveFault) Remove() {
 	}
 }
 
-// countHit counts one more request. It returns false if the fault has ended.
+// countHit counts one more request that the fault affects. It returns false if the fault has ended.
 func (h *ActiveFault) countHit() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -158,8 +158,8 @@ func (c *Cluster) Hold(s Selector) *ActiveHold {
 // An ActiveHold is the result of the method Hold. Its methods Hits and Wait count the requests
 // that matched the Selector.
 type ActiveHold struct {
-	// Faulting is the old name of ActiveFault. An embedded field is named after its type, so embedding ActiveFault
-	// here would rename the field and break the API.
+	// Faulting is the old name of ActiveFault. The old name must stay here, because an embedded field is named after
+	// its type. Embedding ActiveFault would rename the field and break the API.
 	*Faulting
 	until chan struct{}
 	once  sync.Once

@@ -13,7 +13,7 @@ import (
 	"github.com/slotmesh/slotmesh/clustertest"
 )
 
-// The variable `incr` selects the requests to which the tests below apply faults.
+// The variable `incr` selects INCR requests. The tests below inject their faults into these requests.
 var incr = clustertest.Selector{Command: "incr"}
 
 func TestEachFaultKind(t *testing.T) {
@@ -83,8 +83,8 @@ func TestFaultResetsTCPConnection(t *testing.T) {
 	failsWith(syscall.ECONNRESET)(t, w)
 }
 
-// A fault resets the connection in the middle of a pipeline. The node answers the requests before the one that the
-// fault selects. It does not execute the requests after it.
+// A fault resets the connection at one request in the middle of a pipeline. The node answers the earlier requests, and
+// does not execute the later ones.
 func TestFaultEndsPipeline(t *testing.T) {
 	c := clustertest.Start(t, clustertest.Config{InMemory: true})
 	for _, kind := range []clustertest.FaultKind{clustertest.Reset, clustertest.ResetReply} {
@@ -253,7 +253,8 @@ func TestHoldStopsRequestsUntilRelease(t *testing.T) {
 	})
 }
 
-// Remove lets new requests pass. Requests that already wait continue to wait until Release.
+// After Remove, the hold no longer stops new requests. Requests that it has already stopped keep waiting until
+// Release.
 func TestRemovedHoldKeepsStoppedRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clustertest.Start(t, clustertest.Config{InMemory: true})

@@ -127,7 +127,8 @@ func (c *Cluster) dialTrusting(ctx context.Context, _, addr string) (net.Conn, e
 	return c.dial(ctx, addr, config)
 }
 
-// wrapClient wraps a connection that the node has accepted.
+// wrapClient wraps a connection that the node has accepted, so that m.clientLink can block its traffic. It also adds
+// TLS if the cluster uses TLS.
 func (m *member) wrapClient(conn net.Conn) net.Conn {
 	conn = transport.Link{In: m.clientLink, Out: m.clientLink}.Wrap(conn)
 	if id := m.cluster.identity; id != nil {

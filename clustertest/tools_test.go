@@ -125,7 +125,7 @@ var migratedKeys = map[string]migratedKey{
 	"sorted set":   {"ZADD {} 1.5 a -inf b 3 c", "ZRANGE {} 0 -1 WITHSCORES", "*6 $1 b $4 -inf $1 a $3 1.5 $1 c $1 3"},
 }
 
-// Half of the keys have an expiry time.
+// In this test, half of the migrated keys have an expiry time.
 func TestRedisCLIReshardMovesEveryType(t *testing.T) {
 	realcluster.Tool(t, "redis-cli")
 	for _, replicas := range []int{0, 1} {
@@ -161,8 +161,8 @@ func TestRedisCLIReshardMovesEveryType(t *testing.T) {
 					key := "{" + hashtag.ForSlot(slot) + "}" + strings.ReplaceAll(name, " ", "-")
 					to.expect(k.want, strings.ReplaceAll(k.read, "{}", key))
 					for _, node := range nodes {
-						// Allow a small difference. MIGRATE sends the remaining TTL, so the key expires later by the
-						// time that the transfer took.
+						// The expiry times need not be exactly equal. MIGRATE sends the remaining TTL, so the duration
+						// of the transfer is added to the key's expiry time.
 						require.InDelta(t, []int{expiry, -1}[slot%2], integerReply(node, "EXPIRETIME "+key), 5, key)
 					}
 				}

@@ -34,8 +34,8 @@ func TestRepliesWithoutZones(t *testing.T) {
 	require.NotContains(t, w.do("INFO server"), "zone")
 }
 
-// requireZones checks which zone the replies contain for each address. A nil zone means that
-// the reply has no field for the zone.
+// requireZones checks the zones that each node reports in HELLO, CLUSTER SHARDS and CLUSTER SLOTS. `want` maps each
+// address to its expected zone. A nil value means that the replies must have no zone for that address.
 func requireZones(t *testing.T, c *clustertest.Cluster, want map[string]any) {
 	t.Helper()
 	told := func(addr string, args ...any) any {
@@ -63,7 +63,7 @@ func requireZones(t *testing.T, c *clustertest.Cluster, want map[string]any) {
 	}
 }
 
-// mapOf converts a RESP2 map, an array of keys and values, to a Go map.
+// mapOf converts a RESP2 map to a Go map. A RESP2 map is an array in which keys and values alternate.
 func mapOf(reply any) map[string]any {
 	m := make(map[string]any)
 	for list := reply.([]any); len(list) > 1; list = list[2:] {

@@ -32,7 +32,7 @@ func TestSlot(t *testing.T) {
 	}
 }
 
-// The test computes the expected slot from the expected tag, so the table contains only the tag.
+// The table maps each key to its expected hash tag. The test computes the expected slot from that tag.
 func TestExtractBraces(t *testing.T) {
 	for key, want := range map[string]string{
 		"{":             "{",

@@ -24,7 +24,7 @@ func ForSlot(slot uint16) string {
 
 const (
 	tagAlphabet = "0123456789abcdefghijklmnopqrstuvwxyz"
-	tagWidth    = 4 // four characters are enough for every slot
+	tagWidth    = 4 // four characters are enough to build a tag for every slot
 	padding     = "\x00"
 )
 

@@ -29,10 +29,11 @@ type call struct {
 	kind string // PIPELINE, MULTI, or "" for a single command
 	name string // name of the commands; "" if they have different names
 	err  string // error.type; "" if the call succeeded
-	code string // db.response.status_code
+	code string // value of the attribute db.response.status_code
 }
 
-// unnamed returns the series that c shares with other commands once maxCachedCalls is reached.
+// unnamed returns c without its command name. Once maxCachedCalls is reached, calls that would need a new time series
+// are recorded under this shared key.
 func (c call) unnamed() call { return call{kind: other, err: c.err, code: c.code} }
 
 // maxCachedCalls limits the number of time series of db.client.operation.duration. Each command name gets its own
@@ -83,7 +84,7 @@ func (d *durations) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Pr
 	}
 }
 
-// DialHook does not measure dials.
+// DialHook returns `next` unchanged, because dials are not measured.
 func (d *durations) DialHook(next redis.DialHook) redis.DialHook { return next }
 
 // record adds the duration of one call to the histogram.
@@ -94,13 +95,14 @@ func (d *durations) record(ctx context.Context, took time.Duration, c call, err 
 	d.histogram.Record(ctx, took.Seconds(), d.options(c)...)
 }
 
-// options returns the attributes to record with the duration of c. They are cached for each kind of call.
+// options returns the attributes to record with the duration of the call c. It caches the attributes for each kind of
+// call.
 func (d *durations) options(c call) []metric.RecordOption {
 	cached := *d.cached.Load()
 	if known, ok := cached[c]; ok {
 		return known
 	}
-	if len(cached) >= maxCachedCalls { // look up the series without a name here, because addToCache locks and copies the map
+	if len(cached) >= maxCachedCalls { // the cache is full, so try the shared entry without a command name; this avoids addToCache, which locks and copies the map
 		if known, ok := cached[c.unnamed()]; ok {
 			return known
 		}
@@ -123,7 +125,7 @@ func (d *durations) addToCache(c call) []metric.RecordOption {
 	return known[c]
 }
 
-// attrsOf returns the attributes for calls like c.
+// attrsOf returns the metric attributes for the kind of call that c describes.
 func (d *durations) attrsOf(c call) []attribute.KeyValue {
 	name := c.kind + c.name
 	if c.kind != "" && c.name != "" {

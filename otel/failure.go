@@ -21,7 +21,7 @@ import (
 // failed reports whether err is a real failure. It returns false for redis.Nil, which only means a missing key.
 func failed(err error) bool { return err != nil && err != redis.Nil }
 
-// namedErrors maps errors to values of error.type. The first matching error decides.
+// namedErrors maps errors to values of the attribute error.type. The first matching entry is used.
 var namedErrors = []struct {
 	err  error
 	name string
@@ -54,7 +54,7 @@ var connectionErrors = []struct {
 // The constant `other` is the fallback value of error.type.
 const other = "_OTHER"
 
-// errorType returns the error.type for err.
+// errorType returns the value of the attribute error.type for err.
 func errorType(err error) string {
 	for _, c := range namedErrors {
 		if errors.Is(err, c.err) {

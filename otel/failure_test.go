@@ -18,7 +18,7 @@ import (
 	"github.com/slotmesh/slotmesh"
 )
 
-// reply is an error reply of a server.
+// The type `reply` is a fake error reply of a server. It implements redis.Error.
 type reply string
 
 func (r reply) Error() string { return string(r) }

@@ -85,7 +85,7 @@ type instruments struct {
 	all      []metric.Observable
 }
 
-// make creates the instruments.
+// The method `make` creates the instruments.
 func (is *instruments) make(meter metric.Meter, slots bool) (err error) {
 	is.ints = make(map[string]metric.Int64Observable)
 	for _, s := range clientSeries {

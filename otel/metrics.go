@@ -75,7 +75,8 @@ func (m *Metrics) Unregister() error {
 	return m.registered.Unregister()
 }
 
-// observe runs at each collection. Several readers may call it at the same time.
+// observe reports the client's current statistics. OpenTelemetry calls it whenever it collects metrics. Several metric
+// readers may call it at the same time.
 func (m *Metrics) observe(_ context.Context, to metric.Observer) error {
 	s := m.client.Stats()
 	o := observer{to, m.attrs}

@@ -86,7 +86,7 @@ func TestMetricsMatchStats(t *testing.T) {
 	})
 }
 
-// The instruments must be the same as in the package documentation.
+// The client must create exactly the instruments that the package documentation lists.
 func TestOnlyDocumentedInstrumentsExist(t *testing.T) {
 	s := newHarness(t)
 	s.instrumentMetrics(MetricsOptions{HotSlots: true})
@@ -108,7 +108,8 @@ func TestOnlyDocumentedInstrumentsExist(t *testing.T) {
 	}, names)
 }
 
-// Each possible state has its own time series. Its value is 1 while the node is in that state, and 0 otherwise.
+// Each possible state has its own time series. The value of the series is 1 while the node is in that state, and 0
+// otherwise.
 func TestHealthAndBreakerHaveOneSeriesPerState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newHarness(t)
@@ -147,7 +148,7 @@ func TestHealthAndBreakerHaveOneSeriesPerState(t *testing.T) {
 	})
 }
 
-// The method `call` reads a key, with `most` as the timeout.
+// The method `call` reads a key. The argument `most` is the timeout.
 func (s *harness) call(t *testing.T, most time.Duration, key string) {
 	ctx, cancel := context.WithTimeout(t.Context(), most)
 	defer cancel()

@@ -35,7 +35,7 @@ func pipelineOperation(cmds []redis.Cmder) operation {
 	return o
 }
 
-// name returns the value of db.operation.name.
+// The method `name` returns the value of the attribute db.operation.name.
 func (o operation) name() string {
 	switch {
 	case o.mixed, len(o.cmds) == 0:
@@ -71,7 +71,7 @@ func FullText(cmd redis.Cmder) string {
 			b.WriteByte(' ')
 		}
 		if left := most - b.Len(); left > 0 {
-			text := argText(arg, left+1) // one byte more shows that the argument does not fit
+			text := argText(arg, left+1) // request one extra byte, to detect an argument that does not fit
 			if len(text) <= left {
 				b.WriteString(text)
 				continue

@@ -31,7 +31,7 @@ type TracingOptions struct {
 	// The span of a dial always begins a new trace, whether Roots is set or not. It has no parent because many calls
 	// share the new connection.
 	Roots bool
-	// QueryText returns the value of db.query.text for a command. You can use FullText, or write a
+	// QueryText returns the value of the span attribute db.query.text for a command. You can use FullText, or write a
 	// function that leaves out secrets. By default the attribute is not recorded.
 	QueryText func(redis.Cmder) string
 	// SkipCommand excludes a command from tracing by returning true. SkipPipeline does the same for pipelines and

@@ -154,7 +154,7 @@ func TestContextErrorSpans(t *testing.T) {
 	require.Equal(t, "not_executed", attributesOf(span)["slotmesh.outcome"])
 }
 
-// A dial is not part of the trace of a call.
+// The span of a dial must start its own trace. It must not be part of the trace of a call.
 func TestDialHasSeparateRootSpan(t *testing.T) {
 	refuse := errors.New("no route")
 	fail := false

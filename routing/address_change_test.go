@@ -13,9 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A node replies with a MOVED that names the address that the router has just used. This can mean that the host name
-// in that address now points to another machine. The router must therefore open a new connection, which resolves the
-// name again. Commands that were already sent finish on the old connection.
+// In this test, a node replies with a MOVED to its own address. Such a reply can mean that the host name in the
+// address now points to another machine. The router must therefore open a new connection, which resolves the name
+// again. Commands that were already sent finish on the old connection.
 func TestMovedToItsOwnAddressReconnects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := newInMemoryCluster(t, 2)

@@ -65,7 +65,7 @@ type CacheChange struct {
 	Cause CacheCause
 	Addr  string // address of the node
 	Bytes int64  // current value of CacheStats.Bytes
-	Err   error  // the reason for CacheDisconnected and CacheRefused
+	Err   error  // the error that caused the change, if Cause is CacheDisconnected or CacheRefused
 }
 
 // CacheCause is the kind of a CacheChange.
@@ -88,7 +88,7 @@ func WithMaxAge(ctx context.Context, d time.Duration) context.Context {
 
 var errUnknownMarks = errors.New("the cache is off, because it cannot recognize redis.WithoutCache of this version of go-redis: update slotmesh")
 
-// newCache returns the cache for the options, or nil.
+// newCache returns a new client-side cache, or nil if opts.Cache is nil.
 func newCache(opts *Options) *cache.Store {
 	if opts.Cache == nil {
 		return nil

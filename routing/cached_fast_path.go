@@ -67,7 +67,7 @@ func (r *Router) submitMiss(ctx context.Context, cmd redis.Cmder, view *cache.Vi
 		f.begun = time.Now()
 	}
 	// Do not submit cmd if the slot map has changed since routeMiss chose the node. The slot may have moved, and a
-	// reply from its former master must not be cached. See sendMisses for the reason.
+	// reply from the slot's former master must not be cached. The comment in sendMisses explains why.
 	if err != nil || f.snap != r.snapshot.Load() || !r.admits(ctx) || r.ended(ctx) != nil || f.conn.Submit(x) != nil {
 		here.Fast.Add(-1)
 		view.Finish(x)
@@ -76,8 +76,8 @@ func (r *Router) submitMiss(ctx context.Context, cmd redis.Cmder, view *cache.Vi
 	return true
 }
 
-// completeMiss decodes the reply into cmd and ends the call. If the read has failed or the reply is large,
-// continueSlow finishes the call instead.
+// completeMiss ends a call that missed the cache: it decodes the node's reply into cmd. If the read has failed or the
+// reply is large, it passes the call to r.continueSlow instead.
 func (r *Router) completeMiss(ctx context.Context, cmd redis.Cmder, f *fastCall) error {
 	x := &f.wire
 	if f.broken != nil || x.Largest() >= node.LargeBytes || isErrorReply(x.Reply(missReply)) {

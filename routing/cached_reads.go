@@ -72,8 +72,8 @@ func (r *Router) readCached(ctx context.Context, cmd redis.Cmder) (err error, do
 	return r.follow(ctx, cmd, info, &view, view.Peek(info, args))
 }
 
-// follow acts on the result of a cache lookup. After a hit, it decodes the cached reply into cmd. After a miss, it
-// fetches the reply. If it returns done == false, the caller must send cmd without the cache.
+// follow acts on `verdict`, the result of a cache lookup. After a hit, it decodes the cached reply into cmd. After a
+// miss, it fetches the reply from the node. If the result `done` is false, the caller must send cmd without the cache.
 func (r *Router) follow(ctx context.Context, cmd redis.Cmder, info *command.Info, view *cache.View, verdict cache.Verdict) (err error, done bool) {
 	switch verdict {
 	case cache.Hit:

@@ -121,14 +121,14 @@ func tracks(s *placement.Snapshot, slot int) bool {
 	return at >= 0 && !slices.ContainsFunc(s.Shards[at], func(n *node.Node) bool { return n.Pool.RefusesTracking() })
 }
 
-// sendMisses sends the requests that the cache could not answer. Cacheable and uncacheable requests are sent at the
-// same time. It appends the failed ops to the given slice and returns the result.
+// sendMisses sends the requests that the cache could not answer. It sends cacheable and uncacheable requests at the
+// same time. It appends the ops that fail to the slice `failed`, and returns that slice.
 func (r *Router) sendMisses(ctx context.Context, c *call, failed []*Op) []*Op {
 	// Route the requests with the latest slot map, because a slot may have moved since the call began.
 	//
-	// The cache drops a slot's entries only once, when the slot moves. An entry that was reserved just after the move
-	// is not dropped. If its reply came from the slot's former master, the entry would go stale, because that master
-	// sends no more invalidations for the slot.
+	// An old map could send a request to the slot's former master, and the cache could then keep that reply. The
+	// former master sends no more invalidations for the slot, so the entry would go stale. The cache does drop a
+	// slot's entries when the slot moves, but only once. It misses an entry that is reserved just after the move.
 	snap := r.snapshot.Load()
 	if len(failed) == 0 {
 		c.snap = snap
@@ -147,7 +147,7 @@ func (r *Router) sendMisses(ctx context.Context, c *call, failed []*Op) []*Op {
 	return failed
 }
 
-// A missRound wraps another round. It contains only the requests that the cache could not answer.
+// A missRound is the subset of a round's requests that the cache could not answer.
 type missRound struct {
 	round
 	items []int       // indexes of the requests in the embedded round

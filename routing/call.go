@@ -49,8 +49,8 @@ func (cs *calls) get() *call {
 	return c
 }
 
-// keptCommands limits the memory that a pooled call keeps. If the call's request slice has room for more commands than
-// this, the slice is not reused.
+// keptCommands limits the memory that a call keeps while it is in the pool. The call's slice of requests is dropped if
+// its capacity is greater than keptCommands.
 const keptCommands = 16 << 10
 
 // put returns a finished call to the pool. It clears the call's references first, so that the pool does not keep

@@ -77,7 +77,7 @@ func TestNothingIsSentAfterClose(t *testing.T) {
 	require.Empty(t, cluster.nodes[1].requests(), "a connection was opened after Close")
 }
 
-// Close does not wait until DialTimeout ends the dial.
+// Close must interrupt a running dial. It must not wait for DialTimeout.
 func TestCloseEndsADial(t *testing.T) {
 	cluster := newCluster(t, 2)
 	dialing, ended := make(chan struct{}), make(chan struct{})

@@ -40,7 +40,7 @@ type masterRequests struct {
 	cmd   redis.Cmder
 	info  *command.Info
 	addrs []string // addresses of the masters
-	slots []uint16 // one slot of each master
+	slots []uint16 // for each master, one of its slots; used to route the request
 	ops   []*Op
 
 	before, after *slotmap.Map // the slot map when the requests were created, and when they had finished
@@ -63,7 +63,7 @@ func (m *masterRequests) Take(int, []byte, bool) bool { return false }
 
 func (m *masterRequests) Op(i int) *Op {
 	m.ops[i] = &Op{Cmd: m.cmd.Clone(), Slot: int(m.slots[i]), Flags: m.Flags()}
-	m.ops[i].state() // create the retry state, so that the router records which node runs the op; m.missed needs this
+	m.ops[i].state() // create the retry state: the router then records which node ran the op, and m.missed needs that node
 	return m.ops[i]
 }
 
@@ -101,8 +101,11 @@ func (r *Router) splitByMaster(cmd redis.Cmder, info *command.Info) (s split, ok
 	}
 	m.ops = make([]*Op, len(m.slots))
 	finish := func() error {
-		// One master is enough. For example, FUNCTION DELETE fails on a master that never had the library, and the
-		// router must not load it again on the masters that have deleted it.
+		// Record the command in r.loaded if it succeeded on at least one master.
+		//
+		// For example, FUNCTION DELETE fails on a master that never had the library, while the other masters delete
+		// the library. The router must still forget the library. Otherwise it would load the library again on those
+		// other masters.
 		if i := slices.IndexFunc(m.ops, func(op *Op) bool { return op.Err == nil }); i >= 0 {
 			r.loaded.Note(info.Name, m.ops[i].Cmd)
 		}
@@ -170,10 +173,11 @@ func errOfNodes(info *command.Info, kind string, addrs []string, ops []*Op, miss
 	}
 }
 
-// missed reports whether the request for master i ran on the wrong shard. Each request is routed by one slot of its
-// master. If that slot migrates to another shard, the request follows the slot, and master i never runs the command.
+// The method `missed` reports whether the request for master i ran on the wrong shard. The router routes each request
+// by one slot of the request's master. If that slot migrates to another shard, the request follows the slot, and
+// master i never runs the command.
 //
-// A failover does not count as a miss, because the new master belongs to the same shard.
+// After a failover, the result is false, because the new master belongs to the same shard.
 func (m *masterRequests) missed(i int) bool {
 	s := m.ops[i].retry
 	if s == nil || s.addr == m.addrs[i] {
@@ -182,7 +186,9 @@ func (m *masterRequests) missed(i int) bool {
 	if slices.Contains(m.addrs, s.addr) {
 		return true
 	}
-	// A node that has just joined may be the master of a new shard. In that case master i still serves its other slots.
+	// The request ran on a node that was not one of the original masters. That is a miss if the node has just joined
+	// the cluster and master i still serves slots. The new node is then the master of a new shard, not a replacement
+	// for master i.
 	isNew := !slices.ContainsFunc(m.before.Nodes(), func(n slotmap.Node) bool { return n.Addr == s.addr })
 	return isNew && slices.ContainsFunc(m.after.Shards(), func(shard slotmap.Shard) bool {
 		return shard.Master.Addr == m.addrs[i] && len(shard.Ranges) > 0

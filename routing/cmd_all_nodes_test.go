@@ -28,7 +28,9 @@ func TestMasterWhoseSlotsMovedBeforeARetryIsReported(t *testing.T) {
 	requireOutcome(t, Unknown, err)
 }
 
-// A new master gets the first slots of the old ones. The request that is routed by such a slot then misses its master.
+// The router routes each master's FLUSHALL by the first slot of that master. In this test, that slot moves to a new
+// master, so the FLUSHALL never reaches the old master. The command must fail, unless the new master has taken over
+// all slots of the old one.
 func TestMasterWhoseSlotMovedToANewMasterIsReported(t *testing.T) {
 	cluster := newCluster(t, 2)
 	r := cluster.router(t)
@@ -50,8 +52,9 @@ func TestMasterWhoseSlotMovedToANewMasterIsReported(t *testing.T) {
 	require.NoError(t, m.finish(), "the new master has replaced the old one")
 }
 
-// The router creates one FLUSHALL request for each master. Before it sends them, the slot that routes the first
-// request moves to the second master. The first master therefore gets no FLUSHALL, and the error must say so.
+// The router creates one FLUSHALL request for each master, and routes each request by one slot of that master. Before
+// the requests are sent, the first master's slot moves to the second master. So the first master gets no FLUSHALL, and
+// the error must say so.
 func TestMasterWhoseSlotsMovedBeforeTheFirstAttemptIsReported(t *testing.T) {
 	cluster := newCluster(t, 2)
 	r := cluster.router(t)

@@ -51,7 +51,8 @@ func (c *call) shortenBlocks(ctx context.Context, ops []*Op, now time.Time) {
 	}
 }
 
-// request returns the command to send: op.Cmd, or a copy with a shorter timeout. The reply always goes to op.Cmd.
+// The method `request` returns the command to send: op.Cmd, or a copy with a shorter timeout. The reply always goes to
+// op.Cmd.
 func (op *Op) request() redis.Cmder {
 	if op.retry != nil && op.retry.shortened != nil {
 		return op.retry.shortened

@@ -26,13 +26,13 @@ func (r *Router) lookup(ctx context.Context, args []any) (*command.Info, error) 
 	if err := r.awaitSlotMap(ctx); err != nil {
 		return nil, err
 	}
-	// Do the retries in this loop, and disable them inside the COMMAND INFO query. Concurrent calls share one query,
-	// so the query cannot apply the deadline and the retry limits of each call.
+	// This loop does the retries. The COMMAND INFO query itself must not retry, because concurrent calls share that
+	// query, and each call has its own deadline and retry limits.
 	var retries queryRetries
 	for once := WithMaxWait(ctx, 0); ; {
 		info, err := r.learned.Lookup(once, args, r.queryCommand)
 		if redis.HasErrorPrefix(errors.Unwrap(err), "NOAUTH ") {
-			info, err = r.learned.Lookup(once, args, r.queryCommand) // the new attempt may succeed, because it uses a new connection that authenticates again
+			info, err = r.learned.Lookup(once, args, r.queryCommand) // try again: a new connection will authenticate, so this attempt may succeed
 		}
 		if err == nil || !endedByMaxWait(errors.Unwrap(err)) {
 			return info, err

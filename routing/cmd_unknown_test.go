@@ -114,7 +114,8 @@ func TestBusyReplyToCommandInfoIsNotRemembered(t *testing.T) {
 	require.Contains(t, cluster.nodes[1].requests(), "my.set opt "+cluster.key(1), "COMMAND INFO names the position of the key")
 }
 
-// After a broken connection, a learned command is sent again only if the command is a read.
+// A learned command is one that the client knows only from COMMAND INFO. After a broken connection, such a command is
+// sent again only if it is a read.
 func TestLearnedCommandIsRepeatedOnlyIfItReads(t *testing.T) {
 	for flag, want := range map[string]int{"write": 1, "readonly": 2} {
 		cluster := newCluster(t, 1)

@@ -19,7 +19,7 @@ func isWait(name string) bool { return name == "wait" || name == "waitaof" }
 func isWaitCommand(cmd redis.Cmder) bool { return isWait(cmd.Name()) }
 
 // moveWaits moves any WAIT and WAITAOF commands from the end of cmds into op, and returns the other commands. The op
-// sends the moved commands after EXEC. Between MULTI and EXEC they would be useless, because there they return without
+// sends the moved commands after EXEC. Inside the transaction they would be useless, because they would return without
 // waiting for the transaction's writes.
 func (op *Op) moveWaits(cmds []redis.Cmder) []redis.Cmder {
 	n := len(cmds)
@@ -46,8 +46,8 @@ func (op *Op) moveWaits(cmds []redis.Cmder) []redis.Cmder {
 // runBeforeWaits runs a pipeline that contains WAIT or WAITAOF.
 //
 // WAIT waits only for writes that were sent on the same connection. So the router wraps the commands before WAIT in a
-// transaction, and sends the transaction and WAIT as one op. They then always use the same connection, even if they
-// are resent because the slot has moved.
+// transaction, and sends the transaction and WAIT together as one Op. The writes and WAIT then always share a
+// connection, even if the Op is resent because the slot has moved.
 func (r *Router) runBeforeWaits(ctx context.Context, cmds []redis.Cmder) error {
 	ctx, release := r.holdSteps(ctx)
 	defer release()

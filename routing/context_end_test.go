@@ -77,7 +77,8 @@ func TestNilContextIsAnError(t *testing.T) {
 	require.ErrorContains(t, err, "nil context")
 }
 
-// A write ends at the first read timeout, with an unknown outcome. A read is sent a second time.
+// If the node does not reply, a write fails at the first read timeout, with an unknown outcome. A read command is
+// retried once.
 func TestSilentNodeEndsAtTheReadTimeoutOrDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := newInMemoryCluster(t, 1)

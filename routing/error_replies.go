@@ -8,9 +8,9 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// executedError marks an error reply as coming from a command that did run. It is needed for replies such as TRYAGAIN,
-// which normally mean that the command did not run. For example, a script can write data and then return TRYAGAIN.
-// Such a reply can also be an element of the reply to EXEC.
+// An executedError wraps an error reply, and records that the command did run. It is needed for replies such as
+// TRYAGAIN, which normally mean that the command did not run. For example, a script can write data and then return
+// TRYAGAIN. TRYAGAIN can also appear inside the reply to EXEC, after the transaction has run.
 type executedError struct{ reply redis.Error }
 
 func (e executedError) Error() string { return e.reply.Error() }
@@ -20,8 +20,9 @@ func (e executedError) Unwrap() error { return e.reply }
 // RedisError makes executedError implement redis.Error.
 func (executedError) RedisError() {}
 
-// asExecuted makes sure that SafeToRetry(err) is false for the error reply of a command that did run. If err looks
-// like a refusal, such as TRYAGAIN, asExecuted wraps it in an executedError. It returns any other error unchanged.
+// asExecuted takes the error reply of a command that did run, and returns an error for which SafeToRetry is false. If
+// err looks like a refusal, such as TRYAGAIN, asExecuted wraps it in an executedError. It returns any other error
+// unchanged.
 func asExecuted(err error) error {
 	if reply, ok := err.(redis.Error); ok && parseReply(reply.Error()).fault != FaultReply {
 		return executedError{reply}
@@ -69,7 +70,7 @@ func (e *exchange) explain(name string, err error) error {
 	case !ok:
 		return err
 	case isWait(name) && SafeToRetry(reply):
-		return executedError{reply} // only WAIT was refused; a retry would run the writes before it twice, so make SafeToRetry false
+		return executedError{reply} // WAIT was refused, but the writes before it have run, so a retry is not safe
 	case !lacksPermission(reply.Error()):
 		return reply
 	}
@@ -129,8 +130,8 @@ func cutReply(err error) error {
 	return err
 }
 
-// storeCutReply makes op.Cmd report a very long error reply in its truncated form, as op.Err already does. It does
-// nothing for other errors, or if op is a transaction.
+// storeCutReply copies op.Err to op.Cmd if op.Err is a very long error reply that was truncated. The command then
+// reports the short text too. For a transaction, storeCutReply does nothing.
 func (op *Op) storeCutReply() {
 	if _, cut := op.Err.(longReply); cut && len(op.Tx) == 0 {
 		op.Cmd.SetErr(op.Err)

@@ -51,9 +51,9 @@ var (
 	ErrCrossSlot error = redis.ErrCrossSlot
 	// ErrUncovered means that no node serves the slot of the command's keys.
 	ErrUncovered = errors.New("no node serves the slot")
-	// ErrCircuitOpen means that a command was not executed because its node is unavailable. The node accepts no
-	// connections, or it does not reply. The client sends it only test requests (probes) until it replies to one.
-	// The full error text says when the node became unavailable, and why the last attempt failed.
+	// ErrCircuitOpen means that a command was not executed because its node is unavailable: the node accepts no
+	// connections, or does not reply. The client sends only test requests (probes) to that node, until one gets a
+	// reply. The full error text says when the node became unavailable, and why the last attempt failed.
 	ErrCircuitOpen = errors.New("circuit open")
 	// ErrUnsupported means that the client refuses to send a command. Either this version of the client cannot route it,
 	// or it would change the state of a shared connection.
@@ -77,7 +77,8 @@ type Error struct {
 	Err      error   // cause
 }
 
-// Error returns a text with the command, the slot, the node, the attempts, the outcome and, last, the cause.
+// Error returns the error text. The text names the command, the slot, the node, the attempts and the outcome. It ends
+// with the cause.
 func (e *Error) Error() string {
 	var b strings.Builder
 	b.WriteString(e.Op)
@@ -104,7 +105,7 @@ func (e *Error) Unwrap() error { return e.Err }
 // read timeout. With this method and Temporary, *Error implements net.Error, as the connection errors of go-redis do.
 func (e *Error) Timeout() bool { return timedOut(e.Err) }
 
-// Temporary reports whether the command can be sent again. It returns the same as SafeToRetry. The interface net.Error
+// Temporary reports whether the command can be sent again. Its result equals SafeToRetry(e). The interface net.Error
 // requires this method.
 func (e *Error) Temporary() bool { return SafeToRetry(e) }
 
@@ -216,7 +217,8 @@ type handshakeError struct {
 func (e handshakeError) Unwrap() []error { return []error{e.error, e.reply} }
 
 // circuitError is ErrCircuitOpen with details about the node. If the last probe of the node timed out, circuitError
-// deliberately does not wrap that timeout. Otherwise, callers would think that their own deadline had passed.
+// deliberately does not wrap the probe's timeout error. If it did, callers would think that their own deadline had
+// passed.
 type circuitError struct{ away *node.UnavailableError }
 
 func (e circuitError) Error() string {
@@ -238,10 +240,10 @@ type severalError interface {
 	SafeToRetry() bool
 }
 
-// deadlineError returns the error for a call whose context ended while it was waiting to retry.
-// Pass the context's error and the error of the last attempt.
+// deadlineError returns the error for a call whose context ended while the call was waiting to retry. ctxErr is the
+// error of the context, and `cause` is the error of the last attempt.
 func deadlineError(ctxErr, cause error) error {
-	_, dialing := errors.AsType[*node.ConnectError](cause) // a dial timeout looks like ctxErr to errors.Is, but it is a separate error that the message must show
+	_, dialing := errors.AsType[*node.ConnectError](cause) // errors.Is may match a dial timeout with ctxErr; the message must still show the dial error
 	if cause == nil || errors.Is(cause, ctxErr) && !dialing {
 		return ctxErr
 	}

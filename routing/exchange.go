@@ -30,8 +30,8 @@ type exchange struct {
 	borrow   bool // the exchange needs a dedicated connection, which it borrows from the pool
 	query    bool // an internal query, such as CLUSTER SLOTS, which needs a separate connection
 	movable  bool // all requests are safe to repeat, so they may be resent on another connection
-	over     bool // the wait for the replies has ended
-	explores bool // the exchange must be timed, because ReadNearest chose this node in order to measure its latency
+	over     bool // the exchange is no longer waiting for replies
+	explores bool // ReadNearest chose this node to measure its latency, so the exchange must be timed
 	openings int  // number of new connections that the exchange has waited for
 	reusable int  // capacity of the request buffer if it is from largeBuffer, otherwise 0
 	wire     *conn.Exchange
@@ -47,7 +47,8 @@ type exchange struct {
 	begun     time.Time // start time; only set if the latency is measured
 }
 
-// carry prepares e to send requests of the given round. The requests themselves are added later, with e.add.
+// The method `carry` prepares e to send requests of the given round. The requests themselves are added later, with
+// e.add.
 func (e *exchange) carry(all round, from ReadFrom, explores bool) {
 	e.round, e.movable, e.explores = all, true, explores
 	e.wire.AnyNode = from != ReadMaster
@@ -101,12 +102,12 @@ func (e *exchange) encode() {
 		e.writeEach(x)
 	}
 	if len(x.Ends) == 1 {
-		x.Ends = x.Ends[:0] // x.Ends is only needed for several commands
+		x.Ends = x.Ends[:0] // x.Ends is needed only if the exchange has several commands
 	}
 	e.borrow = e.borrow || x.Size() > maxSharedRequest
 }
 
-// writeEach writes the requests. Each of them may consist of several commands.
+// writeEach writes the requests of e to x, one by one. A request may consist of several commands.
 func (e *exchange) writeEach(x *conn.Exchange) {
 	for n, i := range e.items {
 		if e.err = e.round.write(x, i); e.err != nil {
@@ -153,7 +154,8 @@ func (e *exchange) start() {
 	e.submit()
 }
 
-// choose selects an open connection, or begins to open one.
+// choose sets e.conn to an open connection. If none is available, it sets e.opening to a connection attempt to wait
+// for.
 func (e *exchange) choose() {
 	switch {
 	case e.query:
@@ -170,8 +172,8 @@ func (e *exchange) choose() {
 // submit submits the requests to the connection. If the connection has just closed, submit selects another connection.
 func (e *exchange) submit() {
 	for e.conn != nil {
-		// Repeatable allows the exchange to move to another connection if e.conn stalls, that is, if a reply on e.conn
-		// is overdue. Do not allow the move in these cases:
+		// The flag Repeatable lets the exchange move to another connection if a reply on e.conn is overdue (e.conn is
+		// stalled). Do not set the flag in these cases:
 		//   - e.conn is already stalled. The pool chose it anyway, so there is no better connection to move to.
 		//   - The expected reply is huge. After a move, the node would send it twice.
 		e.wire.Repeatable = e.movable && !e.borrow && !e.lane.IsHuge() && e.conn.Accepts(true)
@@ -251,8 +253,8 @@ func (e *exchange) finish(decoder *decode.Decoder, failed []*Op) []*Op {
 	return failed
 }
 
-// waitFor waits up to d for the replies. It returns true if there is nothing left to wait for: all replies have
-// arrived, or the missing ones never will.
+// waitFor waits up to d for the replies. It returns true if all replies have arrived, or if the missing replies can no
+// longer arrive.
 func (e *exchange) waitFor(ctx context.Context, d time.Duration) bool {
 	if over, err := e.conn.WaitFor(ctx, e.wire, d); over {
 		e.over, e.broken = true, err
@@ -266,9 +268,9 @@ func (e *exchange) release() {
 		e.recycle()
 	}
 	c := e.conn
-	// Call giveBack before Reclaim, to avoid a copy. If the request is only partly written, Reclaim copies the
-	// unwritten part, but only if the connection is still open. In that situation, giveBack closes a borrowed
-	// connection, so Reclaim has nothing to copy.
+	// Call giveBack before Reclaim, to avoid a copy. Reclaim copies the unwritten part of a request, unless the
+	// connection is closed. giveBack closes a borrowed connection that has such a partly written request, so Reclaim
+	// then has nothing to copy.
 	e.giveBack()
 	c.Reclaim(e.wire)
 	if e.broken != nil {
@@ -306,13 +308,14 @@ func (e *exchange) result(last int, op *Op, decoder *decode.Decoder) result {
 	if last > e.wire.Answered() && errors.Is(why, ErrReplyTooLarge) {
 		why = e.conn.Err() // an earlier request had the oversized reply; this op failed only because the connection was then closed
 	}
-	if e.conn.Unsent(e.wire, last-len(op.waits())) { // ask about EXEC, not about a WAIT after it: once EXEC was sent, the transaction may have run
+	if e.conn.Unsent(e.wire, last-len(op.waits())) { // check whether EXEC was sent, and ignore any WAIT after it: once EXEC is sent, the transaction may have run
 		return unanswered(FaultUnsent, why)
 	}
 	return unanswered(lost(why), why)
 }
 
-// The method `replied` returns the result of an op if the reply to its last command has arrived.
+// The method `replied` returns the result of op. All replies of op must have arrived. `last` is the index of op's last
+// reply in the exchange.
 func (e *exchange) replied(last int, op *Op, decoder *decode.Decoder) result {
 	if len(op.Tx) > 0 {
 		exec := last - len(op.waits())
@@ -345,9 +348,11 @@ func (e *exchange) replied(last int, op *Op, decoder *decode.Decoder) result {
 	}
 }
 
-// checkAuth returns res unchanged. If res is one of these replies, it also takes the connection out of use:
+// checkAuth takes the connection out of use if res is one of these replies:
 //   - NOAUTH: the connection is no longer authenticated.
 //   - UNBLOCKED: the node is about to close the connection.
+//
+// It always returns res unchanged.
 func (e *exchange) checkAuth(res result) result {
 	if (res.fault == FaultNoAuth || res.fault == FaultUnblocked) && !res.executed {
 		e.conn.Retire()

@@ -27,12 +27,12 @@ type fastCall struct {
 	snap      *placement.Snapshot
 	info      *command.Info
 	slot      uint16
-	expected  node.Size // size of the previous reply to the same request
+	expected  node.Size // size class of the node's last reply to an identical request
 	recovered uint64    // value of the node's Recoveries counter when the call began
 	begun     time.Time // start time; only set if the latency is measured
-	broken    error     // why there is no reply
+	broken    error     // the error that prevented a reply
 
-	unknownRead uint64 // requestHash of a read that is not yet in node.SmallReads; 0 for any other command
+	unknownRead uint64 // requestHash of the command if it is a read that Pool.SmallReads does not list yet; otherwise 0
 	keys        []int  // reusable memory for the positions of the keys
 }
 
@@ -64,10 +64,10 @@ func (fs *fastCalls) put(f *fastCall) {
 // release removes the references that would keep a connection or an old slot map in memory.
 func (f *fastCall) release() { f.conn, f.node, f.snap = nil, nil, nil }
 
-// submitFast submits cmd on the fast path. The call now counts as running, and the caller must end it with
-// completeFast or continueSlow.
+// submitFast submits cmd on the fast path. If it succeeds, the call counts as running, and the caller must end the
+// call with completeFast or continueSlow.
 //
-// The result is nil if cmd is not suitable for the fast path, or cannot be submitted without waiting.
+// submitFast returns nil if cmd is not suitable for the fast path, or cannot be submitted without waiting.
 func (r *Router) submitFast(ctx context.Context, cmd redis.Cmder) *fastCall {
 	f := r.fastCalls.get()
 	if ctx == nil || !r.prepareFast(ctx, cmd, f) {
@@ -172,7 +172,7 @@ func fitsFastPath(info *command.Info, args []any) bool {
 // An error reply does not end the call. In that case completeFast returns done == false.
 func (r *Router) completeFast(cmd redis.Cmder, f *fastCall) (err error, done bool) {
 	reply := f.wire.Reply(0)
-	if isErrorReply(reply) { // a raw command would take it as its value
+	if isErrorReply(reply) { // check here, because the decoder would store an error reply as the value of a raw command
 		return nil, false
 	}
 	err = r.decoder.Reply(cmd, reply, f.wire.OwnsMemory(0))

@@ -39,7 +39,7 @@ const (
 const (
 	FaultUnblocked  Fault = iota + FaultBadReply + 1 // UNBLOCKED: the master became a replica while the command blocked
 	FaultNoReplicas                                  // NOREPLICAS: the master has fewer good replicas than min-replicas-to-write
-	faults                                           // the number of faults
+	faults                                           // the number of Fault values
 )
 
 // Former names of faults.
@@ -66,15 +66,15 @@ type rule struct {
 	atOnce   bool // do not pause before the first retry
 	once     bool // do not retry a second time
 	slow     bool // the fault is a timeout, so retry at most maxTimeouts times
-	free     bool // the retry does not need the retry budget, because it causes no load on the node
+	free     bool // the retry does not count against the retry budget, because it causes no load on the node
 
-	// These fields say which changes in the cluster end the pause before a retry early. By default, the pause ends
-	// when the node recovers or the slot gets a new master.
-	ofKeys bool // no change ends the pause, because the problem is with the keys (TRYAGAIN) and not with the node
-	anyMap bool // any change of the slot map also ends the pause
+	// These fields say when the client may retry before its pause is over. By default, it retries as soon as the node
+	// recovers or the slot gets a new master.
+	ofKeys bool // never end the pause early: the problem (TRYAGAIN) is with the keys, not with the node
+	anyMap bool // the pause also ends when the slot map changes in any way
 
-	// These fields decide whether to believe the error reply to a script, function or module command. Such code can
-	// write data and then return an error that only looks like MOVED or TRYAGAIN.
+	// These fields decide whether the client trusts an error reply to a script, function or module command. Such code
+	// can write data and then return an error that only looks like MOVED or TRYAGAIN.
 	text       bool // the fault is recognized by the text of an error reply, so a script could imitate it
 	trustExact bool // believe the reply anyway if its text is exactly the text that a server uses
 }

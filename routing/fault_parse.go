@@ -99,8 +99,11 @@ func parseRefusal(text string) reply {
 // maxHostLength is the length of the longest host name that a server can announce.
 const maxHostLength = 256
 
-// parseRedirect parses "<slot> <host>:<port>". An IPv6 host has no brackets here.
-// Any other text must come from a script, so it is classified as an ordinary error (FaultReply).
+// parseRedirect parses the rest of a MOVED or ASK error: "<slot> <host>:<port>". In this format, an IPv6 host has no
+// brackets.
+//
+// Only a script can produce a text in another format. parseRedirect classifies such a text as an ordinary error
+// (FaultReply).
 func parseRedirect(f Fault, rest string) reply {
 	slotText, addr, ok := strings.Cut(rest, " ")
 	if !ok {
@@ -121,8 +124,8 @@ func parseRedirect(f Fault, rest string) reply {
 	return reply{fault: f, exact: true, slot: uint16(slot), host: host, port: port}
 }
 
-// matches reports whether r has exactly the text that a server would send. If r is a redirection, it must also name
-// the given slot.
+// matches reports whether the error reply r looks genuine. Its text must be exactly what a server would send. A
+// redirection must also name the given slot.
 func (r reply) matches(slot int) bool {
 	return r.exact && (!rules[r.fault].follow || int(r.slot) == slot)
 }
@@ -139,8 +142,9 @@ func (r reply) target(origin string) string {
 	}
 	to := net.JoinHostPort(cmp.Or(r.host, host), cmp.Or(r.port, port))
 	if r.port == "" && to == origin {
-		// A redirection such as ":0" means that the node does not know the address of the slot's master. Here, `to`
-		// equals origin only because the missing parts were taken from origin, so it is not a real target.
+		// The redirection names no real target. A redirection such as ":0" means that the node does not know the
+		// address of the slot's master. `to` equals `origin` only because the code above filled in the missing parts
+		// from `origin`.
 		return ""
 	}
 	return to

@@ -31,8 +31,8 @@ func TestErrorRepliesInTheServersWordsAreExact(t *testing.T) {
 	}
 }
 
-// These replies have a known error code, but not the server's usual wording. The code still determines the fault.
-// The replies are not marked as exact, because they may come from a script.
+// These replies have a known error code, but not the server's usual wording. The error code still determines the
+// Fault. But the field `exact` must be false, because such a reply may come from a script.
 func TestErrorRepliesInOtherWordsAreNotExact(t *testing.T) {
 	for text, want := range map[string]Fault{
 		tryAgain + " ":   FaultTryAgain,

@@ -27,7 +27,8 @@ var (
 	generalBehaviors = weighted(func(b *behavior) bool { return !b.forScripts && !b.forExec })
 )
 
-// weighted returns the behaviors that `include` accepts. Each behavior is repeated according to its weight.
+// The function `weighted` returns the behaviors for which the function `include` returns true. A behavior with weight
+// n appears n times in the list, and at least once.
 func weighted(include func(*behavior) bool) (list []*behavior) {
 	for _, b := range behaviors {
 		if include(b) {

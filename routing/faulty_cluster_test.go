@@ -33,7 +33,7 @@ type faultyCluster struct {
 	faults    map[string]int // number of faults, by name of the behavior
 }
 
-// keyHistory records what the nodes did with the command that contains the key.
+// keyHistory belongs to one key. It records what the nodes did with the command that uses this key.
 type keyHistory struct {
 	requests     int   // number of times that a node received the command
 	refusals     int   // number of times that a node replied with an error and did not run the command

@@ -167,8 +167,9 @@ func (r *faultyRequest) refuse(text string) {
 
 // executeWithError executes the command and replies with an error.
 //
-// If the request is part of a transaction (including MULTI and EXEC), it sends the error but executes nothing. This
-// matches a real server, which never runs a command of a transaction unless it has replied QUEUED.
+// If the request is part of a transaction (including MULTI and EXEC), executeWithError only sends the error and
+// executes nothing. A real server does the same: inside a transaction, it runs a command only if it has replied QUEUED
+// to that command.
 func (r *faultyRequest) executeWithError(text string) {
 	if r.multi || r.name == "multi" || r.name == "exec" {
 		r.refuse(text)

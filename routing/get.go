@@ -18,9 +18,9 @@ func (r *Router) Get(ctx context.Context, key string) *redis.StringCmd {
 	var view cache.View
 	verdict := cache.Skip
 	if r.cache != nil && r.mayHit(ctx) && view.Open(ctx, r.cache, false) {
-		// acceptsReplicas needs a lookup in ctx, so avoid it if possible. An entry that was read from a master is
-		// valid for every call, so look for such an entry first. Only if there is none, ask whether this call also
-		// accepts an entry from a replica.
+		// Look first for an entry that was read from a master, because every call may use such an entry. Only if there
+		// is none, check whether this call also accepts an entry from a replica. This order usually avoids
+		// acceptsReplicas, which needs a lookup in ctx.
 		if verdict = view.PeekGet(key); verdict != cache.Hit && r.acceptsReplicas(ctx) {
 			verdict = view.AllowReplicas(verdict)
 		}

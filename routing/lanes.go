@@ -14,8 +14,8 @@ import (
 // behind large values. Most requests use the main lane, but these kinds get separate lanes:
 //
 //   - Writes whose deadline is near. In the main lane, such a write could get stuck behind a read with a large reply.
-//     Unlike a read, it could not then be resent on another connection. The lane for writes opens when it is first
-//     needed. Reads that are known to have small replies use it too.
+//     A stuck read can be resent on another connection, but a stuck write cannot. The lane for writes opens when it is
+//     first needed. Reads that are known to have small replies use that lane too.
 //   - Requests that got a large reply last time.
 //   - Writes of large values, but only if there are many such writes.
 //
@@ -26,7 +26,7 @@ import (
 func writeRisk(cmd redis.Cmder) conn.Risk {
 	switch cmd := cmd.(type) {
 	case *redis.StatusCmd:
-		if args := cmd.Args(); len(args) <= 3 || args[len(args)-1] != "get" { // exclude SET with the option GET, which returns the old value
+		if args := cmd.Args(); len(args) <= 3 || args[len(args)-1] != "get" { // the condition excludes SET ... GET, which returns the old value
 			return conn.LowRisk
 		}
 	case *redis.IntCmd, *redis.BoolCmd, *redis.FloatCmd, *redis.DurationCmd:
@@ -65,8 +65,8 @@ func (e *exchange) risk() conn.Risk {
 	return conn.LowRisk // the writes of a batch, such as MSET and DEL, return no values
 }
 
-// setDeadline copies the deadline of ctx to the exchange. If the deadline is near, a connection then refuses to queue
-// the exchange behind a reply that may be large.
+// setDeadline copies the deadline of ctx to the exchange. A connection uses the deadline to protect the exchange: if
+// the deadline is near, the connection refuses to queue the exchange behind a reply that may be large.
 //
 // An exchange that is safe to resend gets no deadline, because it can move to another connection if it gets stuck.
 func (e *exchange) setDeadline(ctx context.Context) {
@@ -96,16 +96,17 @@ func (e *exchange) chooseLane() {
 	}
 }
 
-// requestSize returns the average size of the encoded commands.
+// requestSize returns the size class for the average size of the encoded commands.
 func (e *exchange) requestSize() node.Size {
 	return node.SizeOf(e.wire.Size() / max(1, len(e.wire.Ends)))
 }
 
-// chooseShared selects a shared connection, or begins to open one.
+// chooseShared selects a shared connection for the exchange. If none is open, it starts to open one.
 func (e *exchange) chooseShared() {
 	if e.lane != node.MainLane {
-		// The deadline only makes Submit ask for a better lane, by returning conn.ErrRisky. This exchange is already
-		// in the best lane, so clear the deadline.
+		// The deadline has only one purpose: if it is near, Submit may return conn.ErrRisky, so that the exchange
+		// moves to a better lane (group of shared connections). This exchange is already in its best lane, so clear
+		// the deadline.
 		e.wire.Deadline = time.Time{}
 		if e.conn, e.opening = e.node.Pool.InLane(e.lane, e.movable); e.conn != nil || e.opening != nil {
 			return
@@ -117,9 +118,9 @@ func (e *exchange) chooseShared() {
 
 // awaitOpening waits for the connection that is being opened.
 //
-// A shared connection outside node.MainLane is optional, so awaitOpening waits for it only a quarter of the time until
-// the deadline of ctx. If it is not open by then, awaitOpening returns nil, nil, and the caller must use node.MainLane
-// instead.
+// The wait is shorter for a shared connection that is not in node.MainLane, because the call can do without that
+// connection. The limit is then a quarter of the time that is left in ctx. If this limit passes, awaitOpening returns
+// (nil, nil), and the caller must use node.MainLane instead.
 func (e *exchange) awaitOpening(ctx context.Context) (*conn.Conn, error) {
 	deadline, limited := ctx.Deadline()
 	if !limited || e.borrow || e.lane == node.MainLane {
@@ -134,8 +135,9 @@ func (e *exchange) awaitOpening(ctx context.Context) (*conn.Conn, error) {
 	return c, err
 }
 
-// chooseConn selects the shared connection for a call on the fast path. It returns nil if no connection is open, or
-// if the expected reply is too large for the fast path. For the general path, see chooseLane and chooseShared.
+// chooseConn selects the shared connection for a call on the fast path. It returns nil if no connection is open, or if
+// the expected reply is too large for the fast path. Calls that do not take the fast path use chooseLane and
+// chooseShared instead.
 func (f *fastCall) chooseConn(ctx context.Context, cmd redis.Cmder, isRead bool) *conn.Conn {
 	pool, x := f.node.Pool, &f.wire
 	x.Risk, f.unknownRead, f.expected = conn.HighRisk, 0, node.Small

@@ -13,15 +13,15 @@ import (
 var requestSeed = maphash.MakeSeed()
 
 const (
-	// hashedArgs is the number of leading arguments that requestHash uses. It is enough to cover the field of HGET,
-	// the range of LRANGE and the first key of EVAL.
+	// hashedArgs is the number of leading arguments that requestHash uses. Four arguments are enough to include the
+	// field of HGET, the range of LRANGE and the first key of EVAL.
 	hashedArgs = 4
 
-	// hashedBytes is the number of trailing bytes that requestHash uses from each argument.
+	// hashedBytes limits how much of each argument requestHash uses: only the last hashedBytes bytes.
 	hashedBytes = 256
 
-	// smallReadBytes is the reply size below which a read may use the lane for writes. The limit is low because the
-	// sizes add up: one write may have to wait behind a thousand such reads.
+	// smallReadBytes is a limit for the size of a reply. A read with a smaller reply may share a connection with
+	// writes. The limit is low because the sizes add up: one write may have to wait behind a thousand such reads.
 	smallReadBytes = 2 << 10
 )
 
@@ -72,7 +72,8 @@ func identify(of round, i int) (slot uint16, cmd redis.Cmder) {
 	return slot % hashtag.Slots, cmd
 }
 
-// expectedSize predicts the size of the largest reply from the previous replies to the same requests.
+// expectedSize predicts the size of the largest reply in this exchange. The prediction is based on the last replies to
+// the same requests.
 func (e *exchange) expectedSize() (size node.Size) {
 	sizes := &e.node.Pool.Sizes
 	if _, isBatch := e.round.(*batchRound); !sizes.Any() || isBatch && !e.movable {
@@ -89,7 +90,8 @@ func (e *exchange) expectedSize() (size node.Size) {
 // noteSizes records the reply sizes, so that future requests for large values can use a separate connection.
 //
 // It also records the size of an incomplete reply. A value can be so large that reading it always times out. If only
-// complete replies were recorded, requests for that value would stay in the main lane and delay other callers.
+// complete replies were recorded, requests for that value would keep using the main shared connection and delay other
+// callers.
 func (e *exchange) noteSizes() {
 	if e.expected == node.Small && e.wire.Largest() < node.LargeBytes {
 		return
@@ -108,9 +110,9 @@ func (e *exchange) noteSizes() {
 		}
 		slot, cmd := identify(e.round, i)
 		if cmd == nil {
-			// The request is part of a batch, so its size is recorded for the whole slot. The next batch may read
-			// smaller keys of this slot, so record Large instead of Huge. Huge would have a cost for that batch: it
-			// could not move away from a stalled connection.
+			// The request is part of a batch, so its size is recorded for the whole slot. Record at most Large,
+			// because the next batch may read smaller keys of this slot. If the slot were recorded as Huge, that batch
+			// could not switch to another connection when its connection stalls.
 			size = min(size, node.Large)
 		}
 		e.node.Pool.NoteReply(slot, requestHash(slot, cmd), size)

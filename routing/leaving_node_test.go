@@ -47,7 +47,7 @@ func TestNodeThatHasLeftIsNotQueried(t *testing.T) {
 		synctest.Wait()
 		queries := cluster.nodes[1].slotMapQueries()
 		require.Zero(t, cluster.nodes[1].openConnections())
-		time.Sleep(5 * time.Minute) // virtual time
+		time.Sleep(5 * time.Minute) // this is virtual time, so the test does not really wait
 		require.Equal(t, queries, cluster.nodes[1].slotMapQueries())
 	})
 }

@@ -49,7 +49,7 @@ func TestMovedWithoutHostMeansTheHostThatAnswered(t *testing.T) {
 	require.Len(t, cluster.nodes[1].requests(), 1)
 }
 
-// A node replies with the host "?" if it does not know the address.
+// A node puts the host "?" into a MOVED reply if it does not know the address of the slot's master.
 func TestMovedToUnknownHostWaitsForTheSlotMap(t *testing.T) {
 	cluster := newCluster(t, 2)
 	r := cluster.router(t)

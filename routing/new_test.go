@@ -14,7 +14,7 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// The error never contains the password.
+// The error of New must never contain the password.
 func TestNewNamesEachSeedAndItsError(t *testing.T) {
 	const secret = "s3cret-passw0rd"
 	for name, test := range map[string]struct {

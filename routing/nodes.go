@@ -51,7 +51,7 @@ func (r *Router) RenewCredentials() {
 	}
 }
 
-// newSnapshotOf returns the snapshot of a new slot map, or nil if the router is closed.
+// newSnapshotOf builds a placement.Snapshot for a new slot map. It returns nil if the router is closed.
 func (r *Router) newSnapshotOf(slots *slotmap.Map) (snap *placement.Snapshot) {
 	addrs := make(map[string]bool)
 	for _, n := range slots.Nodes() {
@@ -87,10 +87,10 @@ func (r *Router) recovered(n *node.Node) {
 	r.changes.notify()
 }
 
-// abortReplaced interrupts the calls that wait for n if another node has replaced n. The calls can then go to the new
-// node. The node n counts as replaced if both of these are true:
-//   - It is unavailable.
-//   - An earlier slot map listed it, but snap does not list it in the same role (master or replica).
+// abortReplaced interrupts the calls that wait for the node n, if n has been replaced. The calls can then go to the
+// new node. A node counts as replaced if both of these are true:
+//   - The node is unavailable.
+//   - An earlier slot map listed the node, but snap does not list it in the same role (master or replica).
 func abortReplaced(n *node.Node, snap *placement.Snapshot) {
 	if !n.IsUp() && n.Served() && !snap.Has(n) {
 		n.Pool.Abort(errReplaced)

@@ -16,9 +16,9 @@ var ErrForeignNode = topology.ErrForeignNode
 // errOldCluster is the reason for closing the old connections when the Router switches to a new cluster.
 var errOldCluster = errors.New("a new cluster has replaced the cluster of this node")
 
-// CheckNode checks that a go-redis connection leads to a node of the Router's cluster. Call it from the
-// OnConnect hook of a client that connects to addr. The error wraps ErrForeignNode, or says why the check was
-// not possible.
+// CheckNode checks that a go-redis connection leads to a node of the Router's cluster. Call it from the OnConnect hook
+// of a client that connects to addr. If the node belongs to another cluster, the error wraps ErrForeignNode. Any other
+// error says why the check was not possible.
 func (r *Router) CheckNode(ctx context.Context, addr string, conn *redis.Conn) error {
 	if !r.topology.ChecksNodes() {
 		return nil

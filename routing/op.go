@@ -72,7 +72,7 @@ type progress struct {
 	settling bool   // the op was sent in the current round, and Router.settle has not handled its result yet
 	at       int32  // index of the command in the caller's pipeline, if the op came from one
 	retry    *retryState
-	rare     *rareState // fields that only a few ops need; nil for all others
+	rare     *rareState // rarely used fields; nil unless this op needs them
 }
 
 // rareState contains the fields that only a few ops need. Keeping them separate saves memory in all other ops.
@@ -107,7 +107,7 @@ type retryState struct {
 	parts     []*Op      // the parts that replaced the op when it was split
 	notBefore time.Time  // end of the pause before the next attempt; a change in the cluster may end the pause earlier
 
-	// These fields say where the next attempt is sent, and which requests are sent before it.
+	// These fields describe the next attempt: its node, and the requests that must be sent ahead of the op.
 	target string   // address that a redirection named; "" means the node in the slot map
 	load   [][]byte // requests that load missing scripts or functions on the node, before the op
 	asking bool     // ASKING must be sent before the op

@@ -22,9 +22,9 @@ type Options struct {
 	// AllowStandalone makes the Router accept a server without cluster mode, if this server is the only seed. The
 	// server then serves all slots.
 	AllowStandalone bool
-	// NewClusterAfter controls when the Router gives up its cluster and switches to another one. It switches after
-	// waiting this long, if no node of its cluster answers and most seeds belong to the other cluster. Defaults to 10
-	// s. -1: never.
+	// NewClusterAfter is how long the Router waits before it gives up its cluster and switches to another one. The
+	// Router switches only if no node of its cluster answers and most seeds belong to the other cluster. Defaults to
+	// 10 seconds. -1: never.
 	NewClusterAfter time.Duration
 	// SkipClusterCheck makes the Router use nodes without checking that they belong to its cluster.
 	SkipClusterCheck bool
@@ -57,8 +57,8 @@ type Options struct {
 	// BreakerFailures sets how many connections and probes must fail in a row before a node's circuit breaker opens.
 	// 0: the circuit breaker never opens.
 	BreakerFailures int
-	// SuspectAfter is how long the Router waits for the reply to a probe before it marks the node as suspect. Only
-	// probes are sent to a suspect node. 0: nodes are never suspect.
+	// SuspectAfter is how long the Router waits for the reply to a probe (a health check). After this time, it marks
+	// the node as suspect, and sends nothing but probes to that node. 0: nodes are never suspect.
 	SuspectAfter time.Duration
 	// MaxWaiting is the maximum number of calls that may wait for unavailable nodes. 0: no limit.
 	//
@@ -71,8 +71,8 @@ type Options struct {
 	// MaxBulkBytes is the maximum length of a string in a reply. MaxReplyBytes is the maximum size of the reply to one
 	// command. A command with a larger reply fails with ErrReplyTooLarge. 0: no limit.
 	MaxBulkBytes, MaxReplyBytes int
-	// MaxBlocked is the maximum number of calls such as BLPOP that may block on one node. Further calls fail at once with
-	// ErrTooManyBlocked. Defaults to 1,000.
+	// MaxBlocked is the maximum number of blocking calls, such as BLPOP, that may wait on one node. Further calls fail
+	// at once with ErrTooManyBlocked. Defaults to 1,000.
 	MaxBlocked int
 	// Split, if set, splits commands whose keys are in several slots. If it cannot split a command, the command fails
 	// with ErrCrossSlot.

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// panickingWriter panics once it receives a reply.
+// panickingWriter is an io.Writer whose Write method panics.
 type panickingWriter struct{}
 
 func (panickingWriter) Write([]byte) (int, error) { panic("writer of the caller") }

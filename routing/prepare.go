@@ -19,15 +19,15 @@ type split struct {
 	requests Requests     // nil if the command was not split
 	finish   func() error // stores the combined reply in the command and returns the command's error
 
-	run func(ctx context.Context, cmd redis.Cmder) error // runs the command and stores the reply in cmd; the caller must store the returned error in cmd
+	run func(ctx context.Context, cmd redis.Cmder) error // runs the command and stores the reply in cmd; the caller must set the returned error on cmd
 
 	waits bool // the command is WAIT or WAITAOF, which cannot run alone; prepare has set its error to errWaitAlone
 }
 
-// prepare appends cmd to the round cs, or returns an error if cmd cannot be sent. For a command that needs several
-// nodes, it may return a split instead.
+// prepare appends cmd to the round cs, or returns an error if cmd cannot be sent. If cmd needs several nodes, prepare
+// may instead return a value of type `split`, which holds the separate requests.
 //
-// The last two arguments are the index of cmd in the caller's pipeline, and scratch space for the key positions.
+// `at` is the index of cmd in the caller's pipeline. `keys` is scratch space for the key positions.
 func (r *Router) prepare(ctx context.Context, cmd redis.Cmder, cs *commandRound, at int, keys []int) (split, error) {
 	cs.all = append(cs.all, request{at: int32(at)})
 	positions, err := r.fill(ctx, cmd, &cs.all[len(cs.all)-1], keys)
@@ -70,8 +70,8 @@ func (r *Router) Op(ctx context.Context, cmd redis.Cmder) (Op, error) {
 	return Op{Cmd: cmd, Slot: int(q.slot), Flags: q.flags, Block: q.block}, nil
 }
 
-// fill sets the fields of q for cmd. It returns the positions of the keys. If there is an error, some positions may be
-// missing.
+// fill sets the fields of q for cmd. It returns the positions of the keys among cmd's arguments. If fill returns an
+// error, this list may be incomplete.
 func (r *Router) fill(ctx context.Context, cmd redis.Cmder, q *request, buf []int) (keys []int, err error) {
 	info, keys, slot, err := r.resolve(ctx, cmd, buf)
 	if err != nil {
@@ -132,7 +132,7 @@ func errKeyless(info *command.Info) error {
 	return &wholeClusterError{info}
 }
 
-// refuse returns the error of a command that cannot be sent.
+// refuse builds the error for a command that cannot be sent.
 func refuse(cmd redis.Cmder, cause error) error {
 	err := &Error{Op: cmd.Name(), Slot: AnySlot, Outcome: NotExecuted, Err: cause}
 	if count, ok := errors.AsType[*command.CountError](cause); ok {

@@ -21,10 +21,9 @@ func (r *Router) Process(ctx context.Context, cmd redis.Cmder) error {
 
 // process does the work of Process. Process itself is only a thin wrapper, so that the compiler inlines it.
 //
-// Keep the stack of this function small, because most goroutines of a busy service wait here. Whenever such a
-// goroutine wakes up, the CPU must load its stack into the CPU cache again. With 1,024 callers, a small stack gives up
-// to 10 % more throughput. So wait for the reply in this function, not in a helper, and keep few variables alive
-// during the wait.
+// Keep the stack of this function small: wait for the reply here, not in a helper, and keep few variables alive during
+// the wait. Most goroutines of a busy service wait in this function. Whenever one wakes up, the CPU must load its
+// stack into the CPU cache again. With 1,024 callers, a small stack increases the throughput by up to 10 %.
 func (r *Router) process(ctx context.Context, cmd redis.Cmder, useCache bool) error {
 	if useCache {
 		if err, done := r.processCached(ctx, cmd); done {
@@ -140,8 +139,10 @@ func (r *Router) processPipeline(ctx context.Context, c *call, cmds []redis.Cmde
 	return cmp.Or(c.commands.err, err)
 }
 
-// holdSteps keeps Shutdown from ending a pipeline between two of its steps. If the router is already closing, it returns
-// ctx unchanged, so that each step fails with ErrClosed.
+// holdSteps makes Shutdown wait until a pipeline has run all its steps. The steps are commands such as SCAN, which run
+// after the rest of the pipeline.
+//
+// If the router is already closing, holdSteps returns ctx unchanged, so that each step fails with ErrClosed.
 func (r *Router) holdSteps(ctx context.Context) (held context.Context, release func()) {
 	held, release, err := r.Hold(ctx)
 	if err != nil {
@@ -165,7 +166,7 @@ func (r *Router) runSteps(ctx context.Context, cmd redis.Cmder, s split) error {
 	return err
 }
 
-// splitAt is a split command in a pipeline.
+// splitAt describes a command of a pipeline that was split into several commands, and its position in the pipeline.
 type splitAt struct {
 	split
 	at     int // position of the command among the caller's commands

@@ -146,8 +146,8 @@ func (r *randomRound) callRun(ctx context.Context) []*trackedCommand {
 	return commands
 }
 
-// callRunMany sends a batch of only reads or only writes with RunMany. A request gets an Op only if its first attempt
-// fails.
+// callRunMany uses RunMany to send a batch that contains only reads or only writes. The router creates an Op for a
+// request only if the request's first attempt fails.
 func (r *randomRound) callRunMany(ctx context.Context) []*trackedCommand {
 	m := &trackedRequests{reads: r.choices.intN(2) == 0}
 	for range 1 + r.choices.intN(20) {
@@ -235,7 +235,7 @@ func (r *randomRound) randomOp() *trackedCommand {
 	}
 }
 
-// getOrSet returns a GET or a SET, with its op.
+// getOrSet returns a GET if `reads` is true, and otherwise a SET. The command already has its Op.
 func (r *randomRound) getOrSet(key string, reads bool) *trackedCommand {
 	c := &trackedCommand{cmd: set(key, "v"), keys: []string{key}, repeatable: reads}
 	c.op = &Op{Slot: int(hashtag.Slot(key))}
@@ -246,7 +246,7 @@ func (r *randomRound) getOrSet(key string, reads bool) *trackedCommand {
 	return c
 }
 
-// mgetOrMset returns an MGET or an MSET, with an op that can be split into GETs or SETs.
+// mgetOrMset returns an MGET or an MSET. The router may split the command into single GETs or SETs.
 func (r *randomRound) mgetOrMset(slot uint16, reads bool) *trackedCommand {
 	c := &trackedCommand{keys: []string{r.newKey(slot), r.newKey(slot)}}
 	if reads {

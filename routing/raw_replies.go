@@ -8,7 +8,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/decode"
 )
 
-// isRaw reports whether cmd takes any reply as its value, even an error reply.
+// isRaw reports whether cmd stores every reply as its value, even an error reply.
 func isRaw(cmd redis.Cmder) bool {
 	switch cmd.(type) {
 	case *redis.RawCmd, *redis.RawWriteToCmd:
@@ -17,8 +17,9 @@ func isRaw(cmd redis.Cmder) bool {
 	return false
 }
 
-// rawRejection returns the error in the reply to a raw command, if it is a redirection or a rejection that passes. The
-// router handles such a reply, so the command must not get it as its value. For all other replies, the result is nil.
+// rawRejection returns the error in the reply to a raw command (see isRaw), if the error is a redirection or a
+// temporary rejection. The router handles these errors itself, so they must not become the value of the command. For
+// all other replies, rawRejection returns nil.
 func rawRejection(op *Op, raw []byte, decoder *decode.Decoder) error {
 	if !isErrorReply(raw) || !isRaw(op.Cmd) {
 		return nil

@@ -77,7 +77,7 @@ func TestRawCommandGetsOtherErrorRepliesAsBytes(t *testing.T) {
 			errorReply("WRONGTYPE not a string"):       increment,
 			errorReply("OOM command not allowed"):      increment,
 			errorReply("TRYAGAIN says the script"):     script,
-			movedTo(cluster.slot(1), cluster.nodes[1]): script, // not the slot of the script
+			movedTo(cluster.slot(1), cluster.nodes[1]): script, // this MOVED names a different slot than the key of the script
 		} {
 			cluster.nodes[0].forgetReceived()
 			cluster.nodes[0].replyNext(reply)

@@ -9,7 +9,11 @@ import (
 )
 
 // ReadFrom says which nodes of a shard get the reads. Reads are the commands that the server flags as readonly.
-// Transactions always go to masters, and so do scripts that may write, TOUCH, HSCAN, SSCAN, ZSCAN and CLUSTERSCAN.
+//
+// The following always go to masters:
+//   - transactions
+//   - scripts that may write
+//   - TOUCH, HSCAN, SSCAN, ZSCAN and CLUSTERSCAN
 //
 // A replica may be behind its master, so a read may not see the latest write. While a slot migrates, the replica may
 // lack keys that have already moved to another shard.
@@ -32,7 +36,7 @@ const (
 	// ReadRandom reads from a random node of the shard. This may be the master or a replica.
 	ReadRandom
 
-	readModes // the number of constants
+	readModes // the number of ReadFrom modes
 )
 
 // String returns the name of the constant.

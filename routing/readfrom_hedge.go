@@ -13,10 +13,10 @@ import (
 // request would cost more than it saves.
 const minHedge = time.Millisecond
 
-// hedges chooses a second node for a read, in case the first node is slow. It also returns how long to wait before
-// trying the second node.
+// hedges chooses a second node that also gets the read if the first node is slow. This is called a hedged read. The
+// result `after` is how long to wait before sending the read to the second node.
 //
-// It returns a nil node if no other node may run the read, or if the limit on hedged reads is reached.
+// The result `second` is nil if no other node may run the read, or if the limit on hedged reads is reached.
 func (r *Router) hedges(snap *placement.Snapshot, to *route, c *call, first *node.Node) (second *node.Node, after time.Duration) {
 	if c.reads == ReadMaster || to.slot == AnySlot ||
 		to.flags&(FromReplica|Exclusive) != FromReplica || to.op != nil && to.op.retry != nil {
@@ -70,9 +70,10 @@ func (r *Router) drop(e *exchange) {
 	r.exchanges.put(e)
 }
 
-// race waits for two exchanges with the same read: the original (a) and the copy for a second node (b). When one of
-// them gets its reply, race cancels the other. The exception is an error reply to b: race then keeps waiting for a,
-// which may still succeed.
+// race waits for two exchanges that contain the same read. Exchange `a` is the original, and exchange `b` is the copy
+// for a second node. When one exchange gets its reply, race cancels the other.
+//
+// There is one exception: if `b` gets an error reply, race keeps waiting for `a`, which may still succeed.
 func race(ctx context.Context, a, b *exchange) {
 	aCtx, leaveA := context.WithCancel(ctx)
 	bCtx, leaveB := context.WithCancel(ctx)

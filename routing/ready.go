@@ -94,8 +94,8 @@ func (r *Router) awaitSlotMap(ctx context.Context) error {
 	return nil
 }
 
-// withLoadError adds an explanation to a context error: the reason why the slot map could not be loaded last time.
-// It returns other errors unchanged.
+// withLoadError adds the last error from loading the slot map to err, if err is a context error. It returns other
+// errors unchanged.
 func (r *Router) withLoadError(err error) error {
 	if last := r.loadError.Load(); last != nil && (errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)) {
 		return fmt.Errorf("%w: %w", err, *last)
@@ -103,14 +103,15 @@ func (r *Router) withLoadError(err error) error {
 	return err
 }
 
-// A loadRefusal is a permanent error from loading the first slot map.
+// A loadRefusal is a permanent error, such as a wrong password, that occurred while the router loaded its first slot
+// map.
 type loadRefusal struct {
 	err error
 	at  time.Time
 }
 
-// refusalLasts is how long the router remembers a permanent error, such as a wrong password, from loading the first
-// slot map. During this time, new calls fail with the same error and do not connect to the seeds.
+// refusalLasts is how long the router remembers that the first load of the slot map failed with a permanent error,
+// such as a wrong password. During this time, new calls fail with the same error and do not connect to the seeds.
 const refusalLasts = 200 * time.Millisecond
 
 // isPermanent reports whether it is pointless to retry a failed load of the slot map. If err has a Permanent method,

@@ -70,7 +70,8 @@ func TestFirstCallWaitsForTheCluster(t *testing.T) {
 	})
 }
 
-// The number of callers that wait for the cluster does not increase the number of connections to the seeds.
+// Callers that wait for the cluster share their attempts to load the slot map. So more callers must not cause more
+// connections to the seeds.
 func TestWaitingCallersShareTheAttemptsToLoadTheSlotMap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := newInMemoryCluster(t, 1)

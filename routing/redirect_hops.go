@@ -13,8 +13,9 @@ type hop struct {
 	fault    Fault
 }
 
-// hops records the redirections of an op. It counts all of them, but its list is kept short, because a redirection
-// loop may continue until the deadline. Once the list has a few entries, only redirections to new nodes are added.
+// hops records the redirections of an op. It counts all redirections, but does not list them all, because a
+// redirection loop may continue until the deadline. Once the list has a few entries, only redirections to new nodes
+// are added.
 type hops struct {
 	list    []hop
 	count   int // number of all redirections
@@ -37,7 +38,7 @@ func (h *hops) add(next hop) {
 		h.returns++
 	}
 	if h.lastListed = !h.lastReturned || len(h.list) < DefaultMaxRedirects; h.lastListed {
-		h.list = append(slices.Clip(h.list), next) // the parts of a split op share the list, so Clip forces append to make a copy
+		h.list = append(slices.Clip(h.list), next) // Clip makes append copy the list, because the parts of a split op share it
 	}
 }
 

@@ -23,26 +23,26 @@ const NoBudget time.Duration = -1
 // Attempt describes a failed attempt to run an op. Policy.Next uses this description to decide what to do next.
 type Attempt struct {
 	Fault     Fault
-	Exact     bool    // the error has exactly the text that a server uses and, for MOVED or ASK, names the op's slot
+	Exact     bool    // the error text is exactly a server's text; a MOVED or ASK must also name the op's slot
 	Known     bool    // the redirection names an address
 	Flags     OpFlags // flags of the op
 	Divisible bool    // the op can be split into one op for each key
 	Redirects int     // number of redirections that the op has followed
 	Retries   int     // number of retries, each after a pause
 	Silences  int     // number of retries after timeouts
-	// Fresh makes the pauses short again after a change in the cluster, such as a recovered node or a new slot map. It
-	// is the value that Retries had at the last such change. The pause grows with Retries - Fresh.
+	// Fresh is the value that Retries had at the last change in the cluster, such as a recovered node or a new slot
+	// map. The pause before a retry grows with Retries - Fresh, so pauses become short again after such a change.
 	Fresh   int
 	Room    bool          // true if this call may wait for an unavailable node; false if too many calls are already waiting
-	HeldUps int           // number of times that the op was sent again because its connection stalled
+	HeldUps int           // how often the op was sent again because its connection stalled
 	Budget  time.Duration // time until the node's retry budget allows a retry, or NoBudget
 	Left    time.Duration // time until the caller's deadline, or NoDeadline
 	Rand    float64       // random number in [0, 1), so that the retries of many callers do not come at the same time
 
 	Back    bool          // the redirection names a node that the op has already asked
-	Returns int           // how many of the Redirects led back to a node that was already asked
+	Returns int           // number of redirections that led back to a node that the op had already asked
 	Waited  time.Duration // time since the first pause of the op began
-	MaxWait time.Duration // overrides Policy.MaxWait, and also applies to an op with a deadline; 0: no override; negative: do not wait
+	MaxWait time.Duration // overrides Policy.MaxWait, even if the op has a deadline; 0: no override; negative: do not wait
 }
 
 // Action says what to do with an op after a failed attempt.
@@ -73,16 +73,16 @@ type Step struct {
 	Spends  bool          // the retry uses the node's retry budget
 	TooMany bool          // the action is Stop because Policy.MaxRedirects is reached, or a redirection loop did not end
 	TooLate bool          // the action is Stop because the pause would end after the deadline
-	TooLong bool          // the action is Stop because the op has waited for MaxWait
+	TooLong bool          // the action is Stop because the op has already waited as long as MaxWait allows
 }
 
 // Policy decides what happens after a failed attempt. The decision depends only on the fields of the Policy and on the
 // Attempt, not on a clock or a connection. The zero Policy follows no redirection and retries nothing.
 type Policy struct {
-	MaxRedirects int           // maximum number of redirections to nodes that the op has not asked yet
+	MaxRedirects int           // maximum number of redirections of one op; those back to a node that it has already tried do not count
 	MaxRetries   int           // maximum number of retries of one op, or NoRetryLimit
-	MinBackoff   time.Duration // maximum pause before the first retry
-	MaxBackoff   time.Duration // maximum pause before any retry
+	MinBackoff   time.Duration // upper limit of the random pause before the first retry
+	MaxBackoff   time.Duration // upper limit for every pause before a retry
 	MaxWait      time.Duration // maximum time for the retries of an op that has no deadline; 0: no limit
 }
 
@@ -138,8 +138,8 @@ func (p Policy) Next(a Attempt) Step {
 // The first two redirections are followed without a pause. More redirections mean that the nodes disagree about the
 // slot, so the op pauses before each further one. The pauses grow up to MaxBackoff.
 //
-// A loop such as A -> B -> A usually ends once the nodes agree, so it does not fail at MaxRedirects. Instead, each
-// step of the loop beyond MaxRedirects counts as a retry. The op gives up when it reaches a retry limit.
+// A loop such as A -> B -> A usually ends once the nodes agree. So an op in such a loop does not fail at MaxRedirects.
+// Instead, each further redirection in the loop counts as a retry. The op gives up when it reaches a retry limit.
 func (p Policy) follow(step Step, a Attempt) Step {
 	step.Learn = a.Fault == FaultMoved && a.Exact
 	if p.MaxRedirects <= 0 || !a.Back && a.Redirects-a.Returns >= p.MaxRedirects {
@@ -167,11 +167,11 @@ func (p Policy) follow(step Step, a Attempt) Step {
 	return step
 }
 
-// minLastPause decides whether there is enough time for a last retry before the deadline.
+// minLastPause is the minimum length of a shortened pause, as a multiple of MinBackoff.
 //
 // If a pause would end after the deadline, it is shortened to half of the remaining time. The other half is left for
-// the retry. The shortened pause must be at least minLastPause * MinBackoff, or the op gives up. For example, if
-// MinBackoff is 8 ms, at least 64 ms must remain: 32 ms for the pause and 32 ms for the retry.
+// the retry. If the shortened pause would be below the minimum, the op gives up. For example, if MinBackoff is 8 ms,
+// at least 64 ms must remain: 32 ms for the pause and 32 ms for the retry.
 const minLastPause = 4
 
 // The method `retry` returns a Step that resends the op after a pause, if the limits allow it. The pauses get longer
@@ -188,21 +188,21 @@ func (p Policy) retry(step Step, a Attempt) Step {
 // until the deadline.
 //
 // With NoRetryLimit, an op may make up to quickRetries retries without a pause. After that, each pause lasts at least
-// minLatePause. The same rule slows down redirection loops, with any Policy.
+// minLatePause. The same two limits apply to a loop of redirections, whatever the Policy is.
 const (
 	quickRetries = 16
 	minLatePause = 10 * time.Millisecond
 )
 
-// minReserve keeps the last 10 ms before the deadline free of new retries, so that the last retry has time to get its
+// minReserve is the time before the deadline in which no new retry starts, so that the last retry has time to get its
 // reply. It applies only with NoRetryLimit.
 //
-// A call with a very short deadline could then never retry. So an op that has waited for less than 10 ms reserves only
-// as much time as it has waited. For example, after 2 ms of waiting, it reserves 2 ms.
+// The reserve is never longer than the time that the op has already waited: after 2 ms of waiting, it is 2 ms.
+// Otherwise a call with a very short deadline could never retry.
 const minReserve = 10 * time.Millisecond
 
-// retryAfter sets the action and the pause if all limits allow one more retry. It shortens the last pause to fit
-// the remaining time.
+// retryAfter returns `step` with the given action and pause, if all limits allow one more retry. It shortens the pause
+// if too little time remains.
 func (p Policy) retryAfter(step Step, a Attempt, action Action, pause time.Duration) Step {
 	free := rules[a.Fault].free
 	if a.Retries >= p.MaxRetries || a.Budget == NoBudget && !free {
@@ -217,7 +217,7 @@ func (p Policy) retryAfter(step Step, a Attempt, action Action, pause time.Durat
 		pause = max(pause, minLatePause)
 	}
 	if pause = min(pause, wait); free {
-		step.Action, step.Pause = action, pause // keep waiting even if the pause is longer than the time left: the node may recover sooner, which ends the pause
+		step.Action, step.Pause = action, pause // do not stop if the pause is longer than the time left: the pause ends early if the node recovers
 		return step
 	}
 	left := a.Left
@@ -233,7 +233,8 @@ func (p Policy) retryAfter(step Step, a Attempt, action Action, pause time.Durat
 	return step.sendAgain(action, max(pause, a.Budget), left)
 }
 
-// waitLeft returns the time until MaxWait expires, or NoDeadline if no MaxWait applies.
+// waitLeft returns how much longer the call may keep retrying under Attempt.MaxWait or Policy.MaxWait. It returns
+// NoDeadline if neither limit applies.
 func (p Policy) waitLeft(a Attempt) time.Duration {
 	switch {
 	case a.MaxWait != 0:
@@ -245,7 +246,8 @@ func (p Policy) waitLeft(a Attempt) time.Duration {
 	}
 }
 
-// sendAgain sets the action and the pause. If the pause would end after the deadline, it sets TooLate instead.
+// sendAgain returns s with the given action and pause. `left` is the time until the deadline. If the pause would not
+// end before the deadline, sendAgain only sets s.TooLate.
 func (s Step) sendAgain(action Action, pause, left time.Duration) Step {
 	if pause >= left {
 		s.TooLate = true

@@ -20,9 +20,9 @@ var faultActions = []struct {
 
 	write        Action
 	read         Action // action for a Repeatable op
-	scriptExact  Action // action for a Distrusted op, if the text of the error is exactly that of a server error
-	scriptOther  Action // action for a Distrusted op, if the error has any other text
-	divisible    Action // action for an op that can be split into its keys
+	scriptExact  Action // action for an op such as a script (flag Distrusted), if the error has exactly the server's own text
+	scriptOther  Action // action for a Distrusted op (such as a script), if the error text is not one of the server's own
+	divisible    Action // action for an op that can be split into one op per key
 	atLimit      Action // action for a read that has reached its limits of redirections and retries
 	lateDeadline Action // action for a read whose deadline comes before the end of the pause
 
@@ -150,8 +150,8 @@ func TestPolicyWaitsForUnavailableNodeBelowTheWaitLimit(t *testing.T) {
 	require.Equal(t, Again, testPolicy.Next(a).Action, "a change may end the pause before the deadline")
 }
 
-// The backoff starts over when the node recovers or the slot map changes, but the total number of retries stays
-// limited.
+// When the node recovers or the slot map changes, the pauses between retries become short again. The total number of
+// retries stays limited.
 func TestPolicyPausesAreShortAgainAfterAChange(t *testing.T) {
 	a := Attempt{Fault: FaultClusterDown, Exact: true, Left: NoDeadline, Retries: 2}
 	require.Equal(t, 16*time.Millisecond, testPolicy.Next(a).Pause)

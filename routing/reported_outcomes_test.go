@@ -76,8 +76,8 @@ type choices struct {
 	bytes  []byte
 }
 
-// intN returns a number from 0 to n-1. Once the fuzzer's input is used up, it always returns 0. Callers must let 0
-// stand for "no fault", so that the faults stop when the input ends.
+// intN returns a number from 0 to n-1. Once the fuzzer's input is used up, it always returns 0. Callers must therefore
+// treat 0 as "no fault", so that the faults stop when the input ends.
 func (c *choices) intN(n int) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -78,8 +78,8 @@ func writeLending(x *conn.Exchange, cmd redis.Cmder) (err error) {
 	return nil
 }
 
-// allocate reserves one request buffer for all commands of the exchange. If the buffer grew command by command, a long
-// pipeline would allocate several times as much memory.
+// allocate reserves one request buffer that is large enough for all commands of the exchange. Growing the buffer
+// command by command would allocate several times as much memory for a long pipeline.
 func (e *exchange) allocate() {
 	size, commands := 0, len(e.items)
 	switch all := e.round.(type) {
@@ -111,10 +111,10 @@ func transactionBytes(cmds []redis.Cmder) int {
 	return size
 }
 
-// recycle puts the request buffer into largeBuffers for reuse. All replies must have arrived.
+// recycle puts the request buffer into the pool largeBuffers for reuse. Call it only after all replies have arrived.
 //
-// It drops a buffer that has grown beyond its estimated size. Such a buffer would not be found again: it would be
-// stored under its real size, but the next similar request looks under the estimated size.
+// A buffer that has outgrown its estimated size is not reused. The pool would store it under its real size. The next
+// similar request asks for the estimated size, so it would not find the buffer.
 func (e *exchange) recycle() {
 	x := e.wire
 	class := bits.Len(uint(cap(x.Request)))

@@ -4,10 +4,11 @@ import (
 	"context"
 )
 
-// Requests is a batch of up to a million requests, each for one slot. The implementation encodes the requests and
-// decodes their replies itself.
+// Requests is a batch of up to a million requests. The keys of each request are in one slot. The type that implements
+// Requests encodes the requests and decodes their replies itself.
 //
-// This is cheaper than one Op for each request. A request gets an Op only if its first attempt fails, which is rare.
+// This is cheaper than creating an Op for each request. The router creates an Op only for a request whose first
+// attempt fails, which is rare.
 type Requests interface {
 	// Name returns the lower-case name of the command that was split into the requests.
 	Name() string

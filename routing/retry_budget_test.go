@@ -35,7 +35,8 @@ func TestRetriesOfOneNodeLeaveTheBudgetOfOthers(t *testing.T) {
 	})
 }
 
-// The budget limits how many retries the node receives, but not first attempts. No call outlasts its context.
+// The retry budget limits how many retries the node receives. It does not limit first attempts. No call may run longer
+// than its context allows.
 func TestRetryBudgetLimitsManyCallers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const callers, perSecond, seconds = 5000, 200, 5

@@ -11,25 +11,25 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// A verdict holds the state that Router.settle shares between all failed ops of one round.
+// A verdict holds the state that all failed ops of one round share while Router.settle handles them.
 //
-// It includes one start time and one random number for computing all pauses. As a result, ops with the same fault get
-// the same pause, and are retried together.
+// The pauses of all these ops are computed from the same start time and the same random number. As a result, ops with
+// the same fault get the same pause, and are retried together.
 type verdict struct {
 	call    *call
 	slots   *slotmap.Map // slot map of the round
 	now     time.Time
 	random  float64
 	moved   []slotmap.Moved // redirections to store in the slot map
-	refresh bool            // load the slot map
+	refresh bool            // true if the slot map must be reloaded
 
 	reserved []*reservation // tokens taken from the retry budgets, one for each node
 }
 
-// settle handles the results of a round. The slice `open` contains all unfinished ops, and `sent` contains those of
-// them that were sent in this round.
+// settle handles the results of one round of attempts. The slice `open` contains all unfinished ops. The slice `sent`
+// is the subset that was sent in this round.
 //
-// It returns the ops that are still unfinished, in order. If an op was split, its parts take its place.
+// It returns the ops that are still unfinished, in order. An op that was split is replaced by its parts.
 func (r *Router) settle(ctx context.Context, snap *placement.Snapshot, open, sent []*Op, c *call) []*Op {
 	for _, op := range sent {
 		op.settling = true
@@ -68,7 +68,7 @@ func (r *Router) settle(ctx context.Context, snap *placement.Snapshot, open, sen
 }
 
 // missingScripts checks whether op failed because its node lacks a script or function. If so, it returns the requests
-// that load the missing code. This happens at most once per op.
+// that load the missing code. The router loads code at most once per op.
 func (r *Router) missingScripts(op *Op) (requests [][]byte) {
 	if op.res.err == nil || op.Flags&Distrusted == 0 || len(op.Tx) > 0 || op.retry != nil && op.retry.load != nil {
 		return nil
@@ -111,8 +111,8 @@ func (r *Router) decide(ctx context.Context, v *verdict, op *Op, next []*Op) []*
 	}
 }
 
-// noteExecuted is called when a node has executed op. This shows that a node that was refusing commands, for example
-// with LOADING, has recovered. In that case, noteExecuted wakes the calls that are waiting to retry on this node.
+// noteExecuted is called when a node has executed op. If that node was refusing commands, for example with LOADING, it
+// has now recovered. noteExecuted then wakes the calls that are waiting to retry on the node.
 func (r *Router) noteExecuted(op *Op) {
 	if op.retry == nil {
 		return
@@ -167,8 +167,8 @@ func (r *Router) reopen(op *Op, step Step, to string, now time.Time, next []*Op)
 		s.hops = hops{} // TRYAGAIN shows that op reached the right node, so start counting redirections from zero
 	case s.hops.count > 0 && !op.res.answered && s.target != "" && !step.Stay:
 		// The target of the last redirection did not reply, so do not count that redirection. While the target is
-		// down, every retry is redirected to it again. If these redirections counted, the call would fail with "too
-		// many redirections", although the real problem is the unavailable target.
+		// down, every retry is redirected to it again. Counting these redirections would make the call fail with "too
+		// many redirections", which would hide that the target is down.
 		s.hops.undo()
 	}
 	if to != "" {
@@ -209,7 +209,9 @@ func (r *Router) split(op *Op) []*Op {
 	return s.parts
 }
 
-// noteWait records that op waits for its node.
+// noteWait reacts to an op that has to wait for its node. If the node is down, noteWait starts to watch for a new
+// master. If the node has replied with an error such as CLUSTERDOWN or LOADING, noteWait sets the node's flag
+// Refusing.
 func (r *Router) noteWait(op *Op) {
 	switch n := op.retry.node; {
 	case n == nil:
@@ -259,8 +261,8 @@ func (r *Router) stop(ctx context.Context, op *Op, step Step) {
 	case step.TooLong && !res.answered:
 		r.fail(op, outcome, waitError{res.err})
 	case !res.answered || op.outcome(outcome) == Unknown || op.retry.postponed:
-		// Wrap the cause in an *Error, so that the caller sees the outcome. An error reply alone, such as LOADING,
-		// would suggest that nothing was executed, even if an earlier attempt may have been.
+		// Wrap the cause in an *Error, so that the caller sees the outcome. A plain error reply, such as LOADING,
+		// would suggest that the command never ran. But an earlier attempt may have run it.
 		r.fail(op, outcome, res.err)
 	case len(op.Tx) > 0:
 		// Each command of the transaction already has its own reply.

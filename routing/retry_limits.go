@@ -16,7 +16,8 @@ type reservation struct {
 	used bool
 }
 
-// The method `reservation` returns this round's reservation for the node n. It accepts n == nil.
+// The method `reservation` returns this round's token from the retry budget of the node n. The first call for a node
+// reserves the token. n may be nil.
 func (v *verdict) reservation(n *node.Node) *reservation {
 	for _, res := range v.reserved {
 		if res.node == n {
@@ -43,11 +44,13 @@ func (v *verdict) giveBack() {
 	}
 }
 
-// mayWait reports whether call c may wait for the unavailable node n. The answer is no if too many calls are waiting:
-// see Options.MaxWaiting.
+// mayWait reports whether the call c may wait for the unavailable node n. It returns false if too many calls are
+// waiting: see Options.MaxWaiting.
 //
-// If the answer is yes, c counts as waiting until it ends, blocks on an available node, or is rejected. It can be
-// rejected at a later retry, because the limit can shrink.
+// After mayWait has returned true, c counts as waiting until one of these things happens:
+//   - c ends.
+//   - c sends a blocking command to an available node.
+//   - mayWait rejects c at a later retry. This is possible because the limit can shrink.
 func (r *Router) mayWait(c *call, n *node.Node) bool {
 	enter := r.waitLimit.Enter
 	if c.waits {
@@ -58,8 +61,11 @@ func (r *Router) mayWait(c *call, n *node.Node) bool {
 	return c.waits
 }
 
-// leaveBeforeBlocking removes c from the count of waiting calls if it is about to send a blocking command to an
-// available node. A BLPOP can block there for days, and would keep other calls from waiting for all that time.
+// leaveBeforeBlocking stops counting the call c towards Options.MaxWaiting if c is about to send a blocking command to
+// an available node.
+//
+// Otherwise a BLPOP that blocks for days would count as waiting all that time, and other calls could be rejected
+// because of it.
 func (r *Router) leaveBeforeBlocking(c *call, snap *placement.Snapshot, due opRound) {
 	for i := 0; c.waits && i < len(due); i++ {
 		if due[i].Block == 0 {
@@ -73,11 +79,11 @@ func (r *Router) leaveBeforeBlocking(c *call, snap *placement.Snapshot, due opRo
 	}
 }
 
-// leaveWaitLimit is called when c ends. If c was waiting for an unavailable node, it removes c from the count of
-// waiting calls.
+// leaveWaitLimit is called when the call c ends. If c was waiting for an unavailable node, leaveWaitLimit removes c
+// from the count of waiting calls.
 //
-// If c was rejected because too many calls were waiting, leaveWaitLimit may sleep instead. It does so when rejections
-// are very frequent, so that callers that retry in a loop cannot keep the CPU busy.
+// If c was rejected because too many calls were waiting, and such rejections are very frequent, leaveWaitLimit sleeps
+// for a moment. This keeps callers that retry in a loop from using up the CPU.
 func (r *Router) leaveWaitLimit(ctx context.Context, c *call) {
 	if c.waits {
 		r.waitLimit.Leave()

@@ -29,7 +29,8 @@ func WithMaxWait(ctx context.Context, d time.Duration) context.Context {
 	return context.WithValue(ctx, maxWaitKey{}, d)
 }
 
-// maxWaitOf returns the value of Attempt.MaxWait for a call with ctx.
+// maxWaitOf returns the limit that WithMaxWait has stored in ctx, or 0 if there is none. The result is used as
+// Attempt.MaxWait.
 func maxWaitOf(ctx context.Context) time.Duration {
 	d, _ := ctx.Value(maxWaitKey{}).(time.Duration)
 	return d
@@ -42,8 +43,8 @@ func (p Policy) shorten(a *Attempt, d time.Duration) {
 	}
 }
 
-// replicaPatience is how long a read waits for a replica if its shard has none. A replica may appear soon after a
-// planned failover: the former master is briefly missing from the slot map, and then returns as a replica.
+// replicaPatience is how long a read waits for a replica if the shard has no replicas. Waiting helps after a planned
+// failover: the former master is briefly missing from the slot map, and then returns as a replica.
 const replicaPatience = 500 * time.Millisecond
 
 // tlsPatience is how long a call keeps retrying after a TLS error. The time is short, because the cause is usually a
@@ -79,12 +80,13 @@ func (r *Router) nextStep(ctx context.Context, op *Op, a Attempt, now time.Time)
 	return step
 }
 
-// shortWait returns a reduced retry time if op failed for a reason that waiting is unlikely to fix:
+// shortWait returns a shorter time limit for the retries of op, if op failed for a reason that waiting is unlikely to
+// fix:
 //   - The shard has no replica.
 //   - The required node has left the cluster.
 //   - TLS failed.
 //
-// For all other failures, it returns false.
+// For all other failures, ok is false.
 func (r *Router) shortWait(op *Op) (d time.Duration, ok bool) {
 	snap := r.snapshot.Load()
 	switch {
@@ -110,15 +112,17 @@ func (e waitError) Error() string {
 
 func (e waitError) Unwrap() error { return e.last }
 
-// queryRetries counts how often one call has retried a query that several calls share, such as the first load of the
-// slot map. Each call has its own count, because the limits of the Policy apply to each call separately.
+// queryRetries counts one call's retries of a shared query. A query is shared if several calls wait for it, as for the
+// first load of the slot map. Each call has its own count, because the limits of the Policy apply to each call
+// separately.
 type queryRetries struct {
 	count int
 	since time.Time // time of the first failure
 }
 
-// next decides whether and when to retry a failed query. It also returns the time when MaxWait expires. The failure is
-// treated as FaultNodeDown, so these retries do not use the retry budget.
+// next decides whether and when to retry a failed query. It also returns the time when MaxWait expires.
+//
+// These retries do not use the retry budget, because next reports every failure to the Policy as FaultNodeDown.
 func (q *queryRetries) next(ctx context.Context, p Policy) (step Step, end time.Time) {
 	now := time.Now()
 	if q.since.IsZero() {

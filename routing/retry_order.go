@@ -8,7 +8,7 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// awaitDue waits until at least one of the unfinished ops is due. It returns the ops that are due.
+// awaitDue waits until at least one of the unfinished ops may be sent again. It returns the ops that may be sent now.
 func (r *Router) awaitDue(ctx context.Context, open []*Op) (due []*Op, err error) {
 	var changed <-chan struct{}
 	for {
@@ -86,8 +86,8 @@ func (op *Op) hasChanged(slots *slotmap.Map) bool {
 	}
 }
 
-// markOvertaken prevents the retry of a write that got NOREPLICAS, if a later command for the same slot has already
-// run. Pass all ops that have an error.
+// markOvertaken keeps the commands of a slot in order. If a write got NOREPLICAS and a later command for the same slot
+// has already run, the write must not be retried. markOvertaken marks such writes. Pass all ops that have an error.
 //
 // For example, take a pipeline of SET and GET for one key. The node rejects the SET with NOREPLICAS, but runs the GET
 // and returns the old value. If a retry of the SET succeeded, the pipeline would report no error, although the
@@ -96,7 +96,7 @@ func markOvertaken(all round, failed []*Op) {
 	if !slices.ContainsFunc(failed, lacksReplicas) {
 		return
 	}
-	ran := make(map[int]bool) // slots of the later commands that have run
+	ran := make(map[int]bool) // slots in which a command later in the pipeline has run; the commands are visited last to first
 	visit := func(slot int, op *Op) {
 		if op == nil || op.res.executed {
 			ran[slot] = true

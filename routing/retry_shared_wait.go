@@ -22,7 +22,7 @@ import (
 type SharedWait struct {
 	context.Context
 	gaveUp    [faults]atomic.Bool
-	gaveUpAt  sync.Map // set of nodeFault values: the nodes and faults on which a call has given up
+	gaveUpAt  sync.Map // set of nodeFault values; a value means that a call has given up on that node because of that fault
 	postponed atomic.Bool
 }
 
@@ -44,16 +44,17 @@ func (w *SharedWait) Value(key any) any {
 	return w.Context.Value(key)
 }
 
-// Postponed reports whether any request stopped retrying early, to leave time for the rest of the batch.
-// The caller should resend such requests. Use IsPostponed to recognize their errors.
+// Postponed reports whether any request stopped retrying early in order to leave time for the rest of the batch. The
+// caller should resend such requests. Use IsPostponed to recognize their errors.
 func (w *SharedWait) Postponed() bool { return w.postponed.Load() }
 
 // postponeAfter is how long one call of a batch may retry, if the batch has a deadline. Requests that still fail after
 // this time are postponed to the end of the batch.
 const postponeAfter = time.Second
 
-// otherNodePatience is how long a batch retries a Fault after it has given up on the same Fault at another node. For
-// example, after giving up on LOADING from node A, the batch retries LOADING from node B for only this long.
+// otherNodePatience limits the retries of a batch that has already given up on the same Fault at another node. For
+// example, a batch gives up because node A keeps replying LOADING. If node B then replies LOADING too, the batch
+// retries for only this long.
 const otherNodePatience = 100 * time.Millisecond
 
 // IsPostponed reports whether err means that a SharedWait stopped the retries of a request early. The request can

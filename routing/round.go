@@ -13,7 +13,7 @@ import (
 )
 
 // A round is a list of requests that a call sends at the same time. The first round contains all requests of the call:
-// the caller's commands, or a batch. Each later round contains the ops that are due for a retry.
+// the caller's commands, or a batch. Each later round contains the requests that are due for a retry.
 type round interface {
 	// Len returns the number of requests.
 	Len() int
@@ -26,7 +26,8 @@ type round interface {
 	take(x *conn.Exchange, n, i int) bool
 	// Op returns request i as an Op. It is called for each request that the method `take` did not complete.
 	Op(i int) *Op
-	// open receives the ops that have an error. It returns those that may need a retry, in the order of the requests.
+	// The method `open` selects the ops that may need a retry, and returns them in the order of the requests. `failed`
+	// holds the ops that have an error.
 	open(failed []*Op) []*Op
 	// firstError returns the first error in the order of the requests. It is called when all requests are finished.
 	firstError(failed []*Op) error
@@ -40,22 +41,22 @@ type route struct {
 	flags OpFlags
 	once  bool          // the reply goes to the caller's io.Writer, which must not receive it twice
 	block time.Duration // same as Op.Block
-	op    *Op           // the request's Op; nil during the first attempt of a command or a batch
+	op    *Op           // Op of the request; nil while a command or a batch is in its first attempt
 }
 
 // commandRound contains the commands of a caller: one command or a pipeline.
 type commandRound struct {
 	all     []request
 	decoder *decode.Decoder
-	err     error // the first error in the order of the caller's commands
+	err     error // error of the first failed command, in the caller's order
 	errAt   int32 // position of the command that has this error
 
 	// If `copies` is true, all arguments are copied into the request buffer. Otherwise, large arguments are sent
 	// directly from the caller's memory.
 	//
-	// It is true if any command writes its reply to the caller's buffer or io.Writer. The reply from one node may
-	// arrive while an argument is still being sent to another node. The caller's memory must not be in use at that
-	// moment, because writing the reply could overwrite the argument, or could panic and so end the call.
+	// Copying is needed if any command writes its reply to the caller's buffer or io.Writer. One node may reply while
+	// an argument is still being sent to another node. Writing that reply could overwrite the argument. It could also
+	// panic, which would end the call while the caller's memory is still in use.
 	copies bool
 }
 
@@ -64,7 +65,7 @@ type request struct {
 	cmd   redis.Cmder
 	block time.Duration
 	slot  int32
-	at    int32 // position among the caller's commands
+	at    int32 // true if large arguments are sent without being copied; the field `bytes` then excludes them
 	bytes int32 // estimated size in the wire format
 	flags OpFlags
 	once  bool
@@ -85,8 +86,10 @@ func (cs *commandRound) write(x *conn.Exchange, i int) error {
 	return writeCommand(x, cs.all[i].cmd)
 }
 
-// take decodes a reply into its command. It returns false for an error reply, and for a reply that goes to the
-// caller's io.Writer. In these cases the router creates an Op for the request, and exchange.result handles the reply.
+// take decodes reply n of the exchange x into command i.
+//
+// It returns false if the reply is an error, or if the reply must go to the caller's io.Writer. The router then
+// creates an Op for the request, and the method exchange.result handles the reply.
 func (cs *commandRound) take(x *conn.Exchange, n, i int) bool {
 	return cs.decode(i, x.Reply(n), x.OwnsMemory(n))
 }
@@ -110,7 +113,7 @@ func (cs *commandRound) Op(i int) *Op {
 	return &Op{Cmd: q.cmd, Slot: int(q.slot), Flags: q.flags, Block: q.block, progress: progress{at: q.at}}
 }
 
-// The method `open` returns the ops in the order of the caller's commands.
+// The method `open` sorts the failed ops into the order of the caller's commands, and returns them.
 func (cs *commandRound) open(failed []*Op) []*Op {
 	slices.SortFunc(failed, func(a, b *Op) int { return cmp.Compare(a.at, b.at) })
 	return failed
@@ -132,7 +135,7 @@ func (cs *commandRound) note(at int32, err error) {
 	}
 }
 
-// batchRound is the first round of a batch.
+// A batchRound is the first attempt to send the requests of a batch. Retries happen in later rounds.
 type batchRound struct {
 	Requests
 	flags OpFlags // flags of each request
@@ -161,8 +164,9 @@ func (*batchRound) open(failed []*Op) []*Op { return failed }
 
 func (*batchRound) firstError(failed []*Op) error { return firstError(failed) }
 
-// maxPinned is the size in bytes up to which the strings of an array reply point into the reply's memory. The strings
-// of a larger reply are copied. Otherwise, a caller that keeps one small string would keep the whole reply in memory.
+// maxPinned is a size limit for array replies, in bytes. Up to this size, the decoded strings point into the reply's
+// memory. The strings of a larger reply are copied, because otherwise a caller that keeps one small string would keep
+// the whole reply in memory.
 const maxPinned = 64 << 10
 
 func (b *batchRound) take(x *conn.Exchange, n, i int) bool {
@@ -219,7 +223,7 @@ func (ops *opRound) write(x *conn.Exchange, i int) error {
 	return nil
 }
 
-// take always returns false, because exchange.result handles all replies to ops.
+// The method `take` always returns false. For ops, the method exchange.result handles all replies.
 func (*opRound) take(*conn.Exchange, int, int) bool { return false }
 
 func (ops *opRound) Op(i int) *Op { return (*ops)[i] }

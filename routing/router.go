@@ -55,11 +55,11 @@ type Router struct {
 	scanner *slotscan.Scanner
 	sizes   masterSizes // each master's key count, for RANDOMKEY
 
-	standalone atomic.Pointer[bool] // whether the only node is a server without cluster mode; nil if this is not known yet
+	standalone atomic.Pointer[bool] // true if the cluster is a single server without cluster mode; nil if not known yet
 
 	ctx      context.Context // canceled by Close
 	cancel   context.CancelFunc
-	spawning sync.Mutex     // makes checking `stopped` and calling `spawned.Add` one step, so that no goroutine starts after Close
+	spawning sync.Mutex     // held while checking `stopped` and calling `spawned.Add`, so that no goroutine starts after Close
 	spawned  sync.WaitGroup // background goroutines
 	stopped  bool           // no background goroutine may start; guarded by the mutex `spawning`
 	perCPU   *counters.PerCPU
@@ -188,8 +188,8 @@ func (r *Router) enter(ctx context.Context) error {
 	return nil
 }
 
-// admits reports whether a new call may proceed: either the router is not shutting down, or ctx comes from Hold. The
-// call must already be counted as running.
+// admits reports whether a new call may proceed. It may if the router is not shutting down, or if ctx comes from
+// Router.Hold. Count the call as running before you call admits.
 func (r *Router) admits(ctx context.Context) bool {
 	return !r.closing.Load() || ctx.Value(heldKey{}) == r
 }

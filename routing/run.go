@@ -71,7 +71,8 @@ func opsOf(all round) []*Op {
 	return ops
 }
 
-// The method `complete` ends a call after its first round. It sends the failed ops again and returns the first error.
+// The method `complete` finishes a call whose requests have all had their first attempt. It retries the failed ops and
+// returns the first error.
 func (r *Router) complete(ctx context.Context, c *call, all round, failed []*Op) error {
 	if len(failed) > 0 {
 		markOvertaken(all, failed)

@@ -75,10 +75,10 @@ func (c *scriptedCluster) stop() {
 	c.serving.Wait()
 }
 
-// slot returns the first slot of range i.
+// slot returns the first slot of range i. The slots are divided into equal ranges, one for each node.
 func (c *scriptedCluster) slot(i int) uint16 { return uint16(i * hashtag.Slots / len(c.nodes)) }
 
-// key returns a key in slot(i).
+// The method `key` returns a key in the first slot of range i.
 func (c *scriptedCluster) key(i int) string { return hashtag.ForSlot(c.slot(i)) }
 
 // setMaster changes the reply to CLUSTER SLOTS so that the node with index `to` is the master of range i.
@@ -223,8 +223,8 @@ func (c *recordingConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// writesWith finds the client's Write calls that contained the named command. For each of these calls, it returns
-// the names of all commands that were written.
+// writesWith returns one list for each Write call of the client that contained the given command. The list has the
+// names of all commands in that Write call.
 func (c *scriptedCluster) writesWith(name string) [][]string {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -249,7 +249,7 @@ func (n *scriptedNode) record(r receivedCommand) {
 	}
 }
 
-// The method `reply` returns the reply to r. The value `*multi` is true between MULTI and EXEC.
+// The method `reply` returns the reply to the command r. `multi` points to a flag that is true between MULTI and EXEC.
 func (n *scriptedNode) reply(r receivedCommand, multi *bool) string {
 	n.mu.Lock()
 	handler, handshake := n.handler, n.handshake

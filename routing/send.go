@@ -42,7 +42,7 @@ func (r *Router) sendAll(ctx context.Context, exchanges []*exchange) (failed []*
 // startOne sends the only request of a round.
 func (r *Router) startOne(ctx context.Context, snap *placement.Snapshot, all round, c *call) {
 	e, to := &c.exchange, all.route(0)
-	if e.wire == nil { // e.wire is dropped if replies were missing, because the connection may still be using it
+	if e.wire == nil { // an earlier call with missing replies sets e.wire to nil, because its connection may still use that memory
 		e.wire = &conn.Exchange{}
 	}
 	e.node, e.err = r.node(snap, r.place(snap, &to, c), &to)
@@ -99,8 +99,8 @@ func (r *Router) start(e *exchange) {
 	}
 }
 
-// finish waits for the replies to an exchange and ends the exchange. It appends an op for each failed request to the
-// given slice, and returns the result.
+// finish waits for the replies to an exchange and ends the exchange. For each failed request, it appends an op to the
+// slice `failed`. It returns the extended slice.
 func (r *Router) finish(ctx context.Context, e *exchange, failed []*Op) []*Op {
 	if !e.over {
 		e.wait(ctx)
@@ -116,8 +116,8 @@ func (r *Router) finish(ctx context.Context, e *exchange, failed []*Op) []*Op {
 	return failed
 }
 
-// measured records the latency of an exchange. If the reply did not arrive, the elapsed time is recorded as a lower
-// bound.
+// The method `measured` records the latency of an exchange. If the reply did not arrive, it records the elapsed time
+// as a lower bound of the latency.
 //
 // It records no latency if the exchange had to wait for a connection, or used a dedicated connection, as BLPOP does.
 // The duration of such an exchange does not show how fast the node is.
@@ -162,7 +162,7 @@ func (r *Router) group(snap *placement.Snapshot, all round, c *call, groups []*e
 			indexes[at] = len(groups)
 		}
 		e := groups[indexes[at]-1]
-		e.explores = e.explores || c.explores() // check for every request: the exchange may have been created for a write, which never sets this flag
+		e.explores = e.explores || c.explores() // check for each request: e may have been created for a write, and writes never set this flag
 		e.add(i, &to)
 	}
 	return groups
@@ -194,9 +194,9 @@ func (r *Router) groupBatch(snap *placement.Snapshot, b *batchRound, c *call, gr
 	return groups
 }
 
-// groupElsewhere adds request i to an exchange when r.place has found no node for it in snap.Nodes. The request may
-// still have a node, such as the target of a redirection. If it has none, it goes into an exchange that is marked as
-// failed.
+// groupElsewhere adds request i to the exchange of its node. It handles the requests for which r.place found no node
+// in snap.Nodes. Such a request may go to another node, for example to the target of a redirection. A request without
+// any node is added to an exchange that is marked as failed.
 func (r *Router) groupElsewhere(snap *placement.Snapshot, all round, c *call, groups []*exchange, i int, to *route) []*exchange {
 	n, err := r.node(snap, -1, to)
 	at := slices.IndexFunc(groups, func(e *exchange) bool { return e.node == n && e.err == err })
@@ -208,7 +208,8 @@ func (r *Router) groupElsewhere(snap *placement.Snapshot, all round, c *call, gr
 	return groups
 }
 
-// newExchange returns an exchange with the node n for requests of a round. If n is nil, err is the reason.
+// newExchange returns an exchange for sending requests of the round `all` to the node n. If no node was found, n is
+// nil and err says why.
 func (r *Router) newExchange(all round, c *call, n *node.Node, err error) *exchange {
 	e := r.exchanges.get(n)
 	e.err = err

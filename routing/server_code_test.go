@@ -27,8 +27,9 @@ func TestScriptErrorThatResemblesARefusalIsTheReply(t *testing.T) {
 	}
 }
 
-// Two kinds of errors show that a script did not run, so the router retries it: a refusal in the server's exact words,
-// and a redirection for the script's own slot.
+// The router retries a script if the error shows that the script did not run. Two kinds of errors show this:
+//   - a refusal that has exactly the text that the server itself uses
+//   - a redirection for the script's own slot
 func TestScriptIsRetriedAfterExactRefusal(t *testing.T) {
 	cluster := newCluster(t, 2)
 	r := cluster.router(t)

@@ -18,7 +18,7 @@ import (
 // latency and slot usage for only one in 16 exchanges.
 type Stats struct {
 	Commands      int64 // commands and transactions sent to nodes, retries included
-	Exchanges     int64 // exchanges with nodes: one write with one or more commands, then the replies
+	Exchanges     int64 // number of exchanges; an exchange writes one or more commands to a node and reads their replies
 	Moved         int64 // MOVED redirections followed
 	Asked         int64 // ASK redirections followed
 	Retries       int64 // commands sent again after a pause
@@ -82,8 +82,8 @@ const (
 // Deprecated: use NodeDown.
 const NodeAway = NodeDown
 
-// String returns "up", "suspect", or "away" for NodeDown. The word "away" must not change, because metrics and
-// logs contain it.
+// String returns "up" for NodeUp, "suspect" for NodeSuspect, and "away" for NodeDown. The word "away" must not change,
+// because metrics and logs contain it.
 func (h Health) String() string { return node.Health(h).String() }
 
 // BreakerState is the state of a node's circuit breaker. It says which attempts to connect are allowed.
@@ -112,7 +112,8 @@ func (s BreakerState) String() string {
 type statistics struct {
 	moved, asked, retries, splits, refreshes, refreshErrors atomic.Int64
 
-	// waited is the number of exchanges that found no open connection. This is rare, so it needs no per-CPU counters.
+	// The field `waited` counts the exchanges that found no open connection. This happens rarely, so the field needs
+	// no per-CPU counters.
 	waited atomic.Int64
 	hits   atomic.Int64 // last reported PoolStats.Hits, kept so that the value never decreases
 
@@ -245,7 +246,8 @@ func (h Histogram) Count() (n int64) {
 	return n
 }
 
-// Since returns the measurements that were added to h since an earlier Histogram of the same node.
+// Since returns h minus `earlier`, an older Histogram of the same node. The result contains only the measurements that
+// were taken in between.
 func (h Histogram) Since(earlier Histogram) Histogram {
 	for i, n := range earlier.Counts {
 		h.Counts[i] = max(0, h.Counts[i]-n)

@@ -71,15 +71,16 @@ func (r *Router) needsTakeover(master string) bool {
 	return ok && !snap.Masters[i].IsUp() && snap.Masters[i].Pool.InDemand()
 }
 
-// watchTakeover makes the router find out which replica takes over the slots of n. It does nothing if n is a replica.
+// watchTakeover starts to watch the replicas of n, to find out which one takes over the slots of n. It does nothing if
+// n is a replica.
 func (r *Router) watchTakeover(n *node.Node) {
 	if !n.Replica {
 		r.topology.WatchTakeover(n.Addr)
 	}
 }
 
-// Limits for refreshOldMap. It reloads a slot map that is older than oldMapAge, and waits up to oldMapPatience for the
-// result.
+// Limits for refreshOldMap, which reloads a slot map that is older than oldMapAge. It waits up to oldMapPatience for
+// the new map.
 const (
 	oldMapAge      = time.Second
 	oldMapPatience = 2 * time.Second

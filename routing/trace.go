@@ -18,8 +18,9 @@ type Trace struct {
 	Retry func(Retry)
 	// Refresh is called after each attempt to load the slot map.
 	Refresh func(Refresh)
-	// MapChanged is called after each change of the slot map, never concurrently. The first call reports the first slot
-	// map, with Delta.From set to nil. It happens during New, or with Options.Lazy when the first map is loaded.
+	// MapChanged is called after each change of the slot map. The calls never overlap. The first call reports the
+	// first slot map, with Delta.From set to nil. That call happens during New. With Options.Lazy, it happens later,
+	// when the first map is loaded.
 	MapChanged func(slotmap.Delta)
 	// Suspect is called when a node has not replied to a probe within Options.SuspectAfter. Until the node replies,
 	// only probes are sent to it.
@@ -53,8 +54,9 @@ type Trace struct {
 	SlowAfter time.Duration
 }
 
-// With combines two Traces, for example one that logs events and one that counts them. For each event, t is called
-// first. Either Trace may be nil. Changing them later does not affect the result.
+// With combines two Traces, for example one that logs events and one that counts them. For each event, the combined
+// Trace calls t first and then `other`. Either Trace may be nil. Later changes to the two Traces do not affect the
+// result.
 func (t *Trace) With(other *Trace) *Trace {
 	switch {
 	case t == nil && other == nil:
@@ -200,7 +202,7 @@ const defaultSlowAfter = 100 * time.Millisecond
 // NodeChange is a change of a node's Health.
 type NodeChange struct {
 	Addr    string
-	Replica bool          // true if the change concerns the connections that read from the node as a replica
+	Replica bool          // true if the change is about the connections that the client uses for replica reads from this node
 	Err     error         // last error; nil if the node is now up, or if it was only silent and caused no error
 	Down    time.Duration // for NodeUp: how long the node was unavailable
 }
@@ -218,7 +220,8 @@ type ForeignNode struct {
 	ID   string // node ID of the server; "" if it is unknown
 }
 
-// NewCluster describes a switch to a different cluster. The data of the previous cluster may not exist there.
+// NewCluster describes a switch of the client to a different cluster. The new cluster may not have the data of the
+// previous one.
 type NewCluster struct {
 	Seeds []string // seeds that belong to the new cluster
 }

@@ -101,7 +101,7 @@ func TestLogTraceLogsOneLineForEachHook(t *testing.T) {
 	}
 }
 
-// The text of an error reply may quote the arguments of the command.
+// The text of an error reply must not be logged, because it may quote the arguments of the command.
 func TestLogTraceDoesNotLogTheTextOfErrorReplies(t *testing.T) {
 	reply := serverError("ERR unknown command 'sett', with args beginning with: 'password'")
 	for _, err := range []error{reply, &Error{Op: "sett", Err: reply}} {

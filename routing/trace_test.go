@@ -56,7 +56,7 @@ func TestWithCallsTheHooksOfBoth(t *testing.T) {
 	require.Equal(t, want, calls)
 }
 
-// If neither Trace has a certain hook, this hook stays nil, so that it costs nothing.
+// If a hook is nil in both Traces, it stays nil in the combined Trace, so that it costs nothing.
 func TestWithAcceptsNilAndMissingHooks(t *testing.T) {
 	var nothing *Trace
 	var calls []string

@@ -72,7 +72,8 @@ func (c *trackedCommand) reportedText() string {
 	}
 }
 
-// hasOwnReply reports whether the reply belongs to the keys of this command.
+// hasOwnReply reports whether the command has received the reply that is expected for its keys, rather than the reply
+// to another command.
 func (c *trackedCommand) hasOwnReply() bool {
 	switch cmd := c.cmd.(type) {
 	case *redis.IntCmd:
@@ -120,7 +121,7 @@ func (r *randomRound) checkCommand(c *trackedCommand) {
 			continue
 		}
 		n := len(h.executedAt)
-		maybeRefused := outcome == Done && c.script && err != nil // the node may have refused the script: the router reports Done unless the error clearly is a refusal
+		maybeRefused := outcome == Done && c.script && err != nil // the script may not have run: the router reports Done unless an error is clearly a refusal
 		switch {
 		case outcome == Done && n == 0 && !maybeRefused:
 			r.errorf(c, "%s was never executed", key)
@@ -167,8 +168,8 @@ func (r *randomRound) checkTransaction(c *trackedCommand, h *keyHistory) {
 
 // checkOrder checks that a pipeline's commands for the same slot were executed in order.
 //
-// There is one exception. If the nodes refused a command A more often than a later command B, then B may run first.
-// This is because B can succeed while A still waits for a retry.
+// There is one exception: a later command may run first if the nodes refused the earlier command more often. The later
+// command can then succeed while the earlier one still waits for a retry.
 func (r *randomRound) checkOrder() {
 	type pipelineSlot struct {
 		pipeline int

@@ -58,7 +58,7 @@ type transaction struct {
 	replies *conn.Exchange
 	first   int // index of the reply to MULTI in the slice `replies`
 	decoder *decode.Decoder
-	explain func(name string, err error) error // adds details to the refusal of a command: see exchange.explain
+	explain func(name string, err error) error // adds details to the error if the node refuses a command; see exchange.explain
 }
 
 func (tx *transaction) reply(i int) []byte { return tx.replies.Reply(tx.first + i) }
@@ -75,8 +75,8 @@ func (tx *transaction) name(i int) string {
 	}
 }
 
-// refusal returns the node's error if it refused to queue command i, or nil if it accepted the command.
-// Command 0 is MULTI itself.
+// refusal returns the node's error if the node refused to queue command i. It returns nil if the node accepted the
+// command. Command 0 is MULTI itself.
 func (tx *transaction) refusal(i int) error {
 	raw := tx.reply(i)
 	if resp.Kind(raw[0]) != resp.Error {
@@ -128,7 +128,7 @@ func (tx *transaction) decodeAll(raw []byte) error {
 }
 
 // ranAlone reports whether any command may have run outside the transaction. This can happen if the node refused
-// MULTI. A command certainly did not run if the node replied QUEUED to it or refused it.
+// MULTI. A command does not count if the node refused it or replied QUEUED.
 func (tx *transaction) ranAlone() bool {
 	for i := range tx.cmds {
 		if tx.mayHaveRun(i) {
@@ -140,9 +140,9 @@ func (tx *transaction) ranAlone() bool {
 
 // mayHaveRun reports whether command i may have run even though the node refused MULTI.
 //
-// An ordinary command did not run if its reply is a refusal, such as TRYAGAIN. A script may have run even then,
-// because it can write data and then return any error. So for a script, only a refusal in the server's exact words is
-// believed.
+// An ordinary command did not run if its reply is a refusal, such as TRYAGAIN. But a script can write data and then
+// return an error that looks like a refusal. So a script's error counts as a refusal only if it has exactly the text
+// that the server uses.
 func (tx *transaction) mayHaveRun(i int) bool {
 	err := tx.refusal(i + 1)
 	if err == nil {
@@ -156,11 +156,11 @@ func (tx *transaction) mayHaveRun(i int) bool {
 	return !rules[refusal.fault].trustExact || !refusal.matches(tx.slot)
 }
 
-// refused sets the errors for a transaction that did not run. If the node refused to queue a command, this command
+// refused sets the errors for a transaction that did not run. If the node refused to queue a command, that command
 // gets its own error. All other commands get the error of EXEC.
 //
-// The returned result holds the earliest error, starting with the reply to MULTI. That error is the reason why the
-// transaction failed.
+// The returned result says why the transaction failed. It holds the first error among the replies to MULTI, the
+// commands and EXEC.
 func (tx *transaction) refused(exec error) result {
 	why := tx.refusal(0)
 	for i, cmd := range tx.cmds {

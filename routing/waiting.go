@@ -23,8 +23,8 @@ func (r *Router) wait(ctx context.Context, wake time.Time, changed <-chan struct
 	}
 }
 
-// await blocks until the channel is closed, but not beyond the given time. The zero time means no limit.
-// It returns an error if ctx ends or the router is closed first.
+// await blocks until the channel `ended` is closed, or until the time `end`. A zero `end` means no time limit. await
+// returns an error if ctx ends or the router is closed first.
 func (r *Router) await(ctx context.Context, ended <-chan struct{}, end time.Time) error {
 	if !end.IsZero() {
 		return r.wait(ctx, end, ended)

@@ -60,8 +60,8 @@ func watchOp(cmd redis.Cmder) (*Op, error) {
 	return &Op{Cmd: cmd, Slot: slot, Flags: Repeatable}, err
 }
 
-// watch calls fn, and calls it again after a failure for as long as Policy allows. For the Policy, each call of fn
-// counts as one attempt to run op.
+// watch calls fn. After a failure it calls fn again, as long as the retry Policy allows it. The Policy counts each
+// call of fn as one attempt to run op.
 func (r *Router) watch(ctx context.Context, c *call, op *Op, fn func(*Session) error) error {
 	all := opRound{op}
 	if err := r.begin(ctx, c, &all); err != nil {
@@ -83,7 +83,7 @@ func (r *Router) watch(ctx context.Context, c *call, op *Op, fn func(*Session) e
 			return watchError(op.Err, err)
 		}
 		if halfMoved {
-			op.retry.target, op.retry.asking = "", false // after TRYAGAIN, start again at the slot's master, which knows which keys have moved
+			op.retry.target, op.retry.asking = "", false // after TRYAGAIN, retry at the slot's master, because that node knows which keys have moved
 		}
 		if _, ended := r.awaitDue(ctx, all); ended != nil {
 			r.abandon(all, ended)
@@ -154,7 +154,7 @@ func (r *Router) openSession(ctx context.Context, snap *placement.Snapshot, c *c
 // the callback's last error, or nil. If both have the same cause, only `why` is returned.
 func watchError(why, last error) error {
 	if e, ok := why.(*Error); ok {
-		e.Outcome = NotExecuted // only reads may have been executed, so nothing was changed
+		e.Outcome = NotExecuted // at most reads were executed, so no data has changed
 	}
 	if last == nil || errors.Is(why, last) {
 		return why
@@ -175,11 +175,11 @@ type arrivedKeys struct {
 	arrived  map[string]bool
 }
 
-// newArrivedKeys returns an arrivedKeys in which the keys of a WATCH command already count as arrived. The source node
-// has replied ASK to this WATCH.
+// newArrivedKeys returns an arrivedKeys for a WATCH command to which the source node has replied ASK. The keys of that
+// WATCH count as arrived on the target node from the start.
 //
 // If there are several keys, some may in fact still be on the source. This does no harm: the target then refuses the
-// WATCH, as it refuses any multi-key command while it lacks one of the keys.
+// WATCH, because it refuses every multi-key command if it lacks one of the keys.
 func newArrivedKeys(from, to string, keys []any) *arrivedKeys {
 	a := &arrivedKeys{from: from, to: to, arrived: make(map[string]bool)}
 	for _, key := range keys {
@@ -188,7 +188,7 @@ func newArrivedKeys(from, to string, keys []any) *arrivedKeys {
 	return a
 }
 
-// check returns an error if a key of op is still on the old node of the migrating slot.
+// check returns an error if any key of op is still on the source node of the migration.
 func (a *arrivedKeys) check(ctx context.Context, r *Router, op *Op) error {
 	cmds := op.Tx
 	if len(cmds) == 0 {
@@ -204,13 +204,13 @@ func (a *arrivedKeys) check(ctx context.Context, r *Router, op *Op) error {
 	return nil
 }
 
-// keysOf returns the keys of cmd. A Session must have checked cmd before.
+// keysOf returns the keys of cmd. Call it only after a Session has checked cmd.
 func keysOf(ctx context.Context, r *Router, cmd redis.Cmder) (keys []any) {
 	args := cmd.Args()
 	if cmd.Name() == "watch" {
 		return args[1:]
 	}
-	_, positions, _, _ := r.resolve(ctx, cmd, nil) // the Session has already accepted cmd, so the only possible error is that cmd has no keys
+	_, positions, _, _ := r.resolve(ctx, cmd, nil) // the Session has accepted cmd, so this can fail only if cmd has no keys
 	for _, i := range positions {
 		keys = append(keys, args[i])
 	}

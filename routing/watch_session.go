@@ -84,8 +84,8 @@ func (s *Session) ops(ctx context.Context, cmds []redis.Cmder) (ops []*Op, err e
 	return ops, nil
 }
 
-// The method `op` creates the Op for cmd. It differs from Router.Op for a command without keys: a Session simply sends
-// such a command to its own node. The Router might reject the command, or send it to several nodes.
+// The method `op` creates the Op for cmd. It differs from Router.Op in how it treats a command without keys. A Session
+// simply sends such a command to its own node, whereas the Router might reject it or send it to several nodes.
 func (s *Session) op(ctx context.Context, cmd redis.Cmder) (*Op, error) {
 	switch cmd.Name() {
 	case "watch":
@@ -183,8 +183,8 @@ func (s *Session) finish(ctx context.Context, op *Op) {
 	}
 }
 
-// fail sets the error of an op that was refused or got no reply. If a new Session may succeed, fail also stores the
-// reason in s.failure, so that Router.Watch can retry.
+// The method `fail` sets the error of an op that was refused or got no reply. If a retry with a new Session may
+// succeed, it also stores the reason in s.failure. Router.Watch can then retry.
 func (s *Session) fail(ctx context.Context, op *Op) {
 	a, _ := attempt(ctx, op)
 	a.HeldUps = maxStalls
@@ -199,7 +199,7 @@ func (s *Session) fail(ctx context.Context, op *Op) {
 		return
 	}
 	if op.Name() == "unwatch" {
-		return // UNWATCH is sent after the callback has returned, so its failure is no reason for another attempt
+		return // do not retry the transaction for a failed UNWATCH: it is sent only after the callback has returned
 	}
 	failure := op.res
 	if failure.fault == FaultAsk && (s.armed || op.Name() != "watch") {

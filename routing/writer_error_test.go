@@ -19,8 +19,8 @@ type errorOfAnotherServer string
 func (e errorOfAnotherServer) Error() string { return string(e) }
 func (errorOfAnotherServer) RedisError()     {}
 
-// The caller's writer may store the reply in another Redis server. An error of that server says nothing about the
-// command, which has run.
+// The command writes its reply to the caller's io.Writer, which may store it in another Redis server. If that server
+// returns an error such as TRYAGAIN, the router must not retry the command. The command has already run.
 func TestErrorOfTheWriterIsNoRejectionByTheNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := newInMemoryCluster(t, 1)

@@ -29,10 +29,10 @@ type Moved struct {
 	Addr string
 }
 
-// MovedAll applies several MOVED replies to the current Map, and returns the number of changed slots. Subscribers are
-// called once for all changes. If several replies name the same slot, only the first is used.
+// MovedAll applies several MOVED replies to the current Map, and returns the number of changed slots. Each subscriber
+// gets a single call that covers all changes. If several replies name the same slot, only the first is used.
 //
-// As the last argument, pass the Map that routed all the commands. See [Cache.Moved] for details.
+// The parameter `from` is the Map that was used to route all the commands. See [Cache.Moved] for details.
 func (c *Cache) MovedAll(replies []Moved, from *Map) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -86,8 +86,8 @@ func (c *Cache) Patched() map[uint16]bool {
 	return slots
 }
 
-// confirm records that a MOVED reply has just named the slot's master. This keeps a refresh that is already in
-// progress from overwriting the slot, possibly with the previous master.
+// confirm records that a MOVED reply has just named the slot's master. A refresh that is already running will then
+// leave the slot unchanged. That refresh may still have the previous master.
 func (c *Cache) confirm(slot uint16) {
 	if c.confirmed != nil {
 		c.confirmed[slot] = true
@@ -98,7 +98,7 @@ func (c *Cache) confirm(slot uint16) {
 	c.movedAt[slot] = time.Now()
 }
 
-// The method `unchanged` reports whether the slot has had the same master ever since the given Map was current.
+// The method `unchanged` reports whether the slot has kept its master since the time when `from` was the current Map.
 func (c *Cache) unchanged(slot uint16, from *Map) bool {
 	if from == nil || from.cache != c {
 		return from.Master(slot) == c.current.Load().Master(slot)

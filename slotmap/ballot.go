@@ -6,21 +6,21 @@ import (
 	"github.com/slotmesh/slotmesh/hashtag"
 )
 
-// A ballot holds the votes of a Poll. The voters are the Maps that the nodes reported, which the code calls views. The
-// slots are divided into ranges (the field `runs`), and each view votes for one master per range.
+// A ballot holds the votes of a Poll. Each node reports a Map, called its view. The slots are divided into ranges,
+// which are listed in the field `runs`. For each range, each view votes for one master.
 //
 // To make counting fast, a vote is stored as an index into addrs. Index 0 means no master.
 type ballot struct {
 	runs         []Range
 	addrs        []string          // addresses of the masters; addrs[0] is empty
 	byID, byAddr map[string]uint16 // map the ID and the address of a master to its index in the field `addrs`
-	votes        [][]uint16        // votes[i][j] is the index of the master that view i names for the range runs[j]
-	// The field `known` holds the arguments of Poll.Doubt: it maps each doubted slot to its previously known master,
-	// as an index into addrs.
+	votes        [][]uint16        // votes[i][j] is the vote of the i-th Map for the range runs[j], as an index into addrs
+	// The field `known` maps each doubted slot (see Poll.Doubt) to the master that the slot had before. The master is
+	// given as an index into addrs.
 	known map[uint16]uint16
 }
 
-// count builds the ballot from the Maps of all nodes.
+// The method `count` counts the votes in the Maps of all nodes, and returns the result as a ballot.
 func (p *Poll) count() *ballot {
 	if p.counted != nil {
 		return p.counted
@@ -62,7 +62,8 @@ func (p *Poll) runs() []Range {
 	return runs
 }
 
-// votesOf returns the votes of one node's Map: a master index for each slot range.
+// votesOf returns the votes of one node's Map. For each slot range, the vote is the index of the range's master in
+// v.addrs.
 func (v *ballot) votesOf(view *Map) []uint16 {
 	of := make([]uint16, 0, len(view.Shards()))
 	for _, s := range view.Shards() {
@@ -77,8 +78,8 @@ func (v *ballot) votesOf(view *Map) []uint16 {
 	return votes
 }
 
-// number returns the index of a master in v.addrs, and adds the master if necessary. It matches by node ID as well as
-// by address, because one master may be known by several addresses.
+// The method `number` returns the index of a master in v.addrs, and adds the master if necessary. It matches by node
+// ID as well as by address, because one master may be known by several addresses.
 func (v *ballot) number(n Node) uint16 {
 	number, ok := v.byID[n.ID]
 	if !ok || n.ID == "" {
@@ -92,8 +93,11 @@ func (v *ballot) number(n Node) uint16 {
 	return number
 }
 
-// winner returns the master with more than half of the votes for slot range i, or false if there is none. For a slot
-// that was passed to Poll.Doubt, it also returns false if the majority disagrees with the previously known master.
+// winner returns the master that has more than half of the votes for slot range i. It returns false if no master has
+// such a majority.
+//
+// If the slot was passed to Poll.Doubt, the winner must also be the previously known master. Otherwise winner returns
+// false.
 func (v *ballot) winner(i int) (master uint16, ok bool) {
 	for _, of := range v.votes {
 		n := 0
@@ -110,8 +114,8 @@ func (v *ballot) winner(i int) (master uint16, ok bool) {
 	return 0, false
 }
 
-// candidates returns the masters that received votes for slot range i, without duplicates.
-// For a slot marked by Poll.Doubt, it also includes the previously known master.
+// candidates returns the masters that received votes for slot range i, without duplicates. If Poll.Doubt was called
+// for the range, the result also includes the master that the range had before the vote.
 func (v *ballot) candidates(i int) (numbers []uint16) {
 	for _, of := range v.votes {
 		if !slices.Contains(numbers, of[i]) {
@@ -124,7 +128,7 @@ func (v *ballot) candidates(i int) (numbers []uint16) {
 	return numbers
 }
 
-// A decision says which master serves some or all slots of one range.
+// A decision is a result of the vote: it names the master for some or all slots of one range in ballot.runs.
 type decision struct {
 	slots  Range
 	run    int
@@ -147,8 +151,8 @@ func (v *ballot) decide(settle func(uint16, []string) string) []decision {
 	return decisions
 }
 
-// settle lets the callback choose the master of slot range i from the candidates. If the callback returns anything
-// else, the first candidate is used.
+// settle calls the callback to choose the master of slot range i from the candidates. If the callback returns an
+// address that is not a candidate, the first candidate is used.
 func (v *ballot) settle(i int, slot uint16, settle func(uint16, []string) string) uint16 {
 	numbers := v.candidates(i)
 	masters := make([]string, len(numbers))

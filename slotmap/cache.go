@@ -142,8 +142,8 @@ func (c *Cache) store(m *Map, err error) (*Map, error) {
 	return c.current.Load(), nil
 }
 
-// publish makes a copy of m the current Map. It must not modify m itself, because the Source may still be using m. So
-// it sets the fields `cache` and `version` in the copy.
+// publish stores a copy of m as the current Map. It needs a copy because it sets the fields `cache` and `version`, and
+// the Source may still be using m.
 func (c *Cache) publish(m *Map) {
 	next := *m
 	c.version++

@@ -43,7 +43,8 @@ func (g *gate) answer(m *slotmap.Map, err error) {
 	synctest.Wait()
 }
 
-// always returns a Source that returns m immediately. If a counter is given, the Source counts its calls there.
+// The function `always` returns a Source that returns m immediately. If `calls` is not nil, each call of the Source
+// increments it.
 func always(m *slotmap.Map, calls *atomic.Int32) slotmap.Source {
 	return func(context.Context) (*slotmap.Map, error) {
 		if calls != nil {
@@ -98,7 +99,7 @@ func TestMovedThatChangesNothing(t *testing.T) {
 	})
 }
 
-// If several replies name the same slot, only the first one is used, even if it agrees with the current Map.
+// If several MOVED replies name the same slot, only the first one is used, even if it agrees with the current Map.
 func TestMovedAllIsOneChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := loaded(t, three(t))

@@ -37,7 +37,7 @@ func Diff(old, new *Map) Delta {
 	}
 }
 
-// Empty reports whether the two Maps are equal in all details. They can differ even if no slot has moved and no
+// Empty reports whether the two Maps are equal in every detail. It can return false even if no slot has moved and no
 // node has joined or left. For example, a node may have a new ID or host name, or a replica may have a new master.
 func (d Delta) Empty() bool {
 	return len(d.Moves) == 0 && len(d.Joined) == 0 && len(d.Left) == 0 && d.From.same(d.To)
@@ -93,8 +93,8 @@ func moves(from, to *Map) []Move {
 	return moved
 }
 
-// commonRange returns the range from slot `first` up to the next point where the shard changes in either Map. A change
-// between served and unserved slots also ends the range.
+// commonRange returns the longest range that starts at the slot `first` and in which neither Map changes from one
+// shard to another. Unserved slots are treated as a shard of their own.
 func commonRange(from, to *Map, first uint16) Range {
 	a, b := from.Index(first), to.Index(first)
 	last := first
@@ -104,8 +104,9 @@ func commonRange(from, to *Map, first uint16) Range {
 	return Range{First: first, Last: last}
 }
 
-// translate matches the shards of two Maps by their master. If a shard has position i in the old Map, element i of the
-// result is its position in the new Map, or -1 if the shard is gone.
+// translate maps the positions of the shards in the old Map (`from`) to their positions in the new Map (`to`). Two
+// shards match if their masters have the same address. The result is indexed by the old position. It contains the new
+// position, or -1 if the shard is gone.
 //
 // Positions start at 1. Position 0 stands for the unserved slots in both Maps.
 func translate(from, to *Map) []int {

@@ -43,8 +43,8 @@ func (d *draft) shardOf(master Node) int {
 
 // promote returns a new shard with the given node as its master.
 //
-// If the node was a replica, promote removes it from its old shard. The remaining replicas of that shard are copied to
-// the new shard, and also stay in the old one. See [Map.WithMoved].
+// If the node was a replica, promote removes it from its old shard. The other replicas of the old shard are then
+// listed in both shards, the old and the new. See [Map.WithMoved].
 func (d *draft) promote(master Node) Shard {
 	shard := Shard{Master: master}
 	for i := range d.shards {

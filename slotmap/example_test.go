@@ -26,7 +26,7 @@ func ExampleParse() {
 	for _, shard := range m.Shards() {
 		fmt.Println(shard.Ranges, shard.Master.Addr, len(shard.Replicas))
 	}
-	fmt.Println(m.Master(12182)) // the reply has NULL as this master's host, so Parse uses the host of the node that sent the reply
+	fmt.Println(m.Master(12182)) // the reply has NULL as the host, so Parse uses the host of the replying node
 	// Output:
 	// 2 shards, 3 nodes, all slots served
 	// [0-8191] 10.0.0.1:7000 1

@@ -55,8 +55,8 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// A `reading` is what the reference parser extracts from a reply. The reference parser accepts the same replies as
-// Parse. On an invalid reply it panics internally, and the function `read` returns nil.
+// A `reading` is the result of the function `read`, a reference parser that accepts the same replies as Parse. For an
+// invalid reply, `read` recovers from an internal panic and returns nil.
 type reading struct {
 	origin   string
 	masters  map[int]string

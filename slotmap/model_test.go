@@ -42,22 +42,23 @@ type world struct {
 	cache   *slotmap.Cache
 	gate    *gate
 
-	refresh *[testedSlots]int // the epochs that the running refresh will return; nil if no refresh is running
+	refresh *[testedSlots]int // the result of the running refresh: one epoch per slot; nil if no refresh is running
 	read    bool              // the running refresh has read the state of the cluster
 	known   [testedSlots]knowledge
 	maps    []dated
 	last    *slotmap.Map
 }
 
-// The type `knowledge` contains the information that the Cache must have about a slot.
+// The type `knowledge` describes what the test expects the Cache to know about one slot.
 type knowledge struct {
 	addr    string
-	epoch   int  // epoch of the slot when the cluster reported addr
-	changed int  // step at which addr last changed
+	epoch   int  // epoch that the slot had when the cluster reported addr as its master
+	changed int  // the slot's epoch (its number of moves) when the cluster reported addr
 	moved   bool // a MOVED reply came since the running refresh began
 }
 
-// The type `dated` contains a Map that may be used to route commands, and the step at which this Map was current.
+// The type `dated` contains a Map that may be used to route commands. The field `at` is the step of the test at which
+// this Map was current.
 type dated struct {
 	m  *slotmap.Map
 	at int
@@ -106,7 +107,8 @@ func (w *world) run(steps int) {
 	}
 }
 
-// send routes a command with one of the stored Maps. If another node serves the slot now, the reply is a MOVED.
+// send simulates a command that is routed with one of the stored Maps. If that Map has an outdated master for the
+// slot, send records a MOVED reply.
 func (w *world) send() {
 	slot := uint16(w.rnd.IntN(testedSlots))
 	from := w.maps[w.rnd.IntN(len(w.maps))]
@@ -115,7 +117,7 @@ func (w *world) send() {
 	}
 }
 
-// deliver passes one of the replies to the Cache.
+// deliver passes one of the MOVED replies in flight to the Cache.
 func (w *world) deliver() {
 	if len(w.replies) == 0 {
 		return
@@ -187,7 +189,7 @@ func (w *world) check(before [testedSlots]knowledge) {
 	}
 	for slot, k := range w.known {
 		require.Equal(w, k.addr, w.cache.Load().Master(uint16(slot)), "slot %d at step %d", slot, w.now)
-		if w.addr(0, 0) != w.addr(0, 3) { // true for "owners never return"; if owners return, the Cache cannot always tell an old reply from a new one
+		if w.addr(0, 0) != w.addr(0, 3) { // skip this check in the test case "owners return": there, the Cache cannot always tell an old reply from a new one
 			require.GreaterOrEqual(w, k.epoch, before[slot].epoch, "slot %d at step %d", slot, w.now)
 		}
 	}

@@ -59,7 +59,7 @@ func Parse(reply []any, origin string) (*Map, error) {
 type parser struct {
 	origin  string
 	draft   *draft
-	claims  [hashtag.Slots]uint16 // for each slot, the index of the entry that contains it, plus one
+	claims  [hashtag.Slots]uint16 // for each slot, 1 + the index of the entry that lists the slot; 0 if no entry does
 	masters map[string]int        // maps the address of a master to its position in draft.shards
 	nodes   map[string]Node       // maps an address to the first node that is listed with it
 	addrs   map[string]string     // maps a node ID to an address
@@ -151,7 +151,7 @@ func role(i int) string {
 	return "replica " + strconv.Itoa(i)
 }
 
-// dropMasters removes masters from the lists of replicas.
+// dropMasters removes a node from the lists of replicas if its address is also listed as a master.
 func (p *parser) dropMasters() {
 	for i := range p.draft.shards {
 		s := &p.draft.shards[i]

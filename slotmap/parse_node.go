@@ -74,8 +74,8 @@ func (p *parser) addrAtOrigin(port int) (string, error) {
 	return net.JoinHostPort(host, strconv.Itoa(port)), nil
 }
 
-// The method `known` returns the first node that the reply has listed at n's address, which may be n itself. It
-// returns an error if n's ID was already listed with another address.
+// The method `known` records n, and returns it. If the reply has already listed a node at the same address, it returns
+// that earlier node instead. It returns an error if n's ID was already listed with another address.
 func (p *parser) known(n Node) (Node, error) {
 	if n.ID != "" {
 		if addr, ok := p.addrs[n.ID]; ok && addr != n.Addr {

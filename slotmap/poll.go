@@ -16,28 +16,28 @@ import (
 type Poll struct {
 	views []*Map // the Map that each node reported
 
-	known    *Map            // the Map that was passed to Doubt
-	doubtful map[uint16]bool // slots passed to Doubt; for these, only the master in p.known can win the vote
-	counted  *ballot         // counted votes; nil if the views have changed since the last count
+	known    *Map            // slots passed to Doubt; for each of them, only the master that p.known names can win the vote
+	doubtful map[uint16]bool // slots passed to the method Doubt; such a slot has a winner only if the majority agrees with p.known
+	counted  *ballot         // result of counting the votes; nil if the votes must be counted again
 }
 
 // Add adds the Map of one node.
 func (p *Poll) Add(view *Map) { p.views, p.counted = append(p.views, view), nil }
 
-// Doubt protects the given slots from an outdated majority. Use it if the Map `known` may have newer information about
-// these slots than most nodes, for example after a MOVED reply.
+// Doubt keeps an outdated majority from deciding the given slots. Use it if the Map `known` may have newer information
+// about these slots than most nodes, for example after a MOVED reply.
 //
-// Suppose that this Map names master A for such a slot, and the majority votes for B. Then the slot has no winner, and
-// the callback of [Poll.Result] decides.
+// Suppose that `known` names master A for one of these slots, and the majority votes for B. Then the slot has no
+// winner, and the callback of [Poll.Result] chooses the master.
 func (p *Poll) Doubt(known *Map, slots map[uint16]bool) {
 	p.known, p.doubtful, p.counted = known, slots, nil
 }
 
-// Len returns the number of Maps.
+// Len returns the number of Maps that were added to the Poll.
 func (p *Poll) Len() int { return len(p.views) }
 
-// Undecided returns the addresses of the candidates for all slots without a winner. Each address appears once.
-// The address "" stands for a vote that a slot has no master.
+// Undecided returns the addresses of the masters that got votes for undecided slots. A slot is undecided if no
+// candidate has won its vote. Each address appears once. The address "" stands for a vote that a slot has no master.
 func (p *Poll) Undecided() (masters []string) {
 	v := p.count()
 	for i := range v.runs {
@@ -55,8 +55,8 @@ func (p *Poll) Undecided() (masters []string) {
 
 // Result returns the Map that the majority agrees on. The Poll must not be empty.
 //
-// The callback decides each slot that has no winner. It receives the candidates' addresses and must return one of
-// them. The address "" leaves the slot unserved.
+// If the vote on a slot has no winner, the callback `settle` chooses the master. It receives the addresses of the
+// candidates and must return one of them. The address "" leaves the slot unserved.
 func (p *Poll) Result(settle func(slot uint16, masters []string) string) *Map {
 	v := p.count()
 	decisions := v.decide(settle)
@@ -80,7 +80,8 @@ func (p *Poll) Result(settle func(slot uint16, masters []string) string) *Map {
 	return p.amended(best, v, decisions)
 }
 
-// amended returns a copy of p.views[best] in which each slot has the master that was decided for it.
+// The method `amended` returns a copy of p.views[best] in which each slot has the master that `decisions` names for
+// it.
 func (p *Poll) amended(best int, v *ballot, decisions []decision) *Map {
 	m := p.views[best].draft()
 	for _, d := range decisions {
@@ -98,8 +99,8 @@ func (p *Poll) amended(best int, v *ballot, decisions []decision) *Map {
 	return m.build()
 }
 
-// master returns the full Node for the address v.addrs[number]. The ID and host name come from a Map that voted for
-// this node in slot range i.
+// master returns the complete Node, with ID and host name, for the address v.addrs[number]. It takes the Node from a
+// Map that names this address as the master of slot range i.
 func (p *Poll) master(v *ballot, i int, number uint16) Node {
 	slot := v.runs[i].First
 	for view, of := range v.votes {

@@ -34,7 +34,8 @@ func shared(t testing.TB, masters ...string) *slotmap.Map {
 	return m
 }
 
-// The function `unused` is the settle function for Polls in which each slot has a winner. It must not be called.
+// The function `unused` is a callback for Poll.Result that must never be called. Tests pass it if every slot has a
+// winner in the vote.
 func unused(uint16, []string) string { panic("settle was called for a slot with a winner") }
 
 func TestPollOfEqualMapsReturnsTheFirst(t *testing.T) {
@@ -82,7 +83,7 @@ func TestSettleDecidesSlotsWithoutMajority(t *testing.T) {
 	require.Equal(t, "a:7000", p.Result(func(uint16, []string) string { return "nonsense" }).Master(5), "the first candidate, if settle returns none of them")
 }
 
-// A Map in which a slot has no master still votes on that slot: it votes for "not served".
+// If a Map has no master for a slot, this counts as a vote for "no master".
 func TestPollOfUncoveredSlots(t *testing.T) {
 	m := shared(t, "a", "b")
 	hole, err := slotmap.Parse([]any{[]any{int64(1), int64(8191), []any{"a", int64(7000)}}, []any{int64(8192), int64(16383), []any{"b", int64(7000)}}}, "a:7000")
@@ -94,7 +95,7 @@ func TestPollOfUncoveredSlots(t *testing.T) {
 	require.Equal(t, []slotmap.Range{{First: 0, Last: 0}}, got.Uncovered())
 }
 
-// Nodes may know each other by different addresses.
+// Different nodes may report different addresses for the same master. So Poll must identify a master by its ID.
 func TestPollIdentifiesMastersByID(t *testing.T) {
 	parse := func(hosts ...string) *slotmap.Map {
 		var reply []any

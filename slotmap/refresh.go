@@ -142,8 +142,8 @@ func (c *Cache) refresh() {
 	close(r.done)
 }
 
-// begin starts a refresh. From now on, the Cache records which slots get a MOVED reply, and new callers of Refresh
-// wait for the next refresh.
+// begin starts a refresh. While this refresh runs, the Cache records which slots get a MOVED reply. A caller that
+// calls Refresh after begin waits for the next refresh, not for this one.
 func (c *Cache) begin() *round {
 	c.joining.Lock()
 	r := c.next
@@ -182,7 +182,7 @@ func (c *Cache) fetch() (*Map, error) {
 	}
 }
 
-// join returns the next round and requests that it begins immediately.
+// join requests that the next refresh begins immediately, and returns that refresh.
 func (c *Cache) join() *round {
 	c.joining.Lock()
 	defer c.joining.Unlock()
@@ -193,14 +193,14 @@ func (c *Cache) join() *round {
 	return c.next
 }
 
-// The method `wanted` returns true if a call of Refresh waits for the next round.
+// The method `wanted` reports whether a caller of Refresh is waiting for the next load of the slot map.
 func (c *Cache) wanted() bool {
 	c.joining.Lock()
 	defer c.joining.Unlock()
 	return c.next.wanted
 }
 
-// wakeUp makes the goroutine of the Cache compute the time of the next refresh again.
+// wakeUp tells the Cache's goroutine to recompute the time of the next refresh.
 func (c *Cache) wakeUp() {
 	select {
 	case c.wake <- struct{}{}:

@@ -22,7 +22,7 @@ type Map struct {
 	index     [hashtag.Slots]uint16 // for each slot, the index of its shard in `shards`, plus one; 0 if the slot is not served
 	shards    []Shard
 	nodes     []Node
-	uncovered []Range // valid only if shards is not empty
+	uncovered []Range // slots that no master serves; valid only if `shards` is not empty
 
 	// These fields identify the Cache that has published the Map, and the Map's version number in that Cache. The
 	// Cache sets both before anyone else can see the Map.
@@ -30,7 +30,7 @@ type Map struct {
 	version uint64
 }
 
-// allSlots are the uncovered slots of an empty Map.
+// allSlots is the range of all slots. An empty Map reports it as its uncovered slots.
 var allSlots = []Range{{First: 0, Last: hashtag.Slots - 1}}
 
 // Index returns the position in [Map.Shards] of the shard that serves the slot, or -1 if the slot is not served.

@@ -40,8 +40,9 @@ func TestInterrupted(t *testing.T) {
 	requireEmpty(t, c)
 }
 
-// The program calls MSET and MGET, but the faults must match SET and GET. The client splits each call by slot, and
-// sends SET or GET if a slot has only one key. Here, that is true of most slots.
+// The injected faults must match SET and GET, although the program calls MSET and MGET. The reason is that the client
+// splits each call by slot, and sends SET or GET if a slot has only one key. In this test, most slots have only one
+// key.
 func TestFailures(t *testing.T) {
 	const full = "-OOM command not allowed when used memory > 'maxmemory'.\r\n"
 	for name, tc := range map[string]struct {

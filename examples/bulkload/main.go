@@ -38,7 +38,7 @@ import (
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop) // Restore the default signal handling after the first signal, so that a second signal ends the program at once.
+	context.AfterFunc(ctx, stop) // after the first signal, restore the default handling: a second signal then ends the program at once
 	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
 }
 
@@ -73,7 +73,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	return 0
 }
 
-// runOnCluster runs the demo on the cluster at addrs, or on a new one in this process.
+// runOnCluster runs the demo on the cluster at addrs. If addrs is empty, it starts a cluster in this process.
 func runOnCluster(ctx context.Context, addrs string, keys int, out io.Writer) error {
 	if addrs == "" {
 		return embedded(ctx, keys, out)

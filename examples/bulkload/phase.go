@@ -51,7 +51,7 @@ func isTerminal(out io.Writer) bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// until returns an iterator over the given keys. It stops when ctx ends or too many keys have failed.
+// The method `until` yields the given keys until ctx ends or too many keys have failed.
 func (p *phase) until(ctx context.Context, keys iter.Seq[string]) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for key := range keys {
@@ -79,7 +79,7 @@ func (p *phase) add(err error) {
 	}
 }
 
-// cause returns the text of err without details that differ between the keys.
+// cause returns the text of err, but leaves out details that differ from key to key.
 func cause(err error) string {
 	if e, ok := errors.AsType[*slotmesh.Error](err); ok {
 		return fmt.Sprintf("%s: %v: %v", e.Addr, e.Outcome, e.Err)

@@ -78,7 +78,7 @@ func help() string {
 	return text.String()
 }
 
-// nodeAddr returns the address of a node. The user can also type only the port.
+// nodeAddr returns the node address for a word that the user has typed. The word is a full address, or only a port.
 func nodeAddr(word string) string {
 	if _, err := strconv.Atoi(word); err == nil {
 		return "127.0.0.1:" + word

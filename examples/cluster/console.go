@@ -16,7 +16,7 @@ type console struct {
 	cluster *clustertest.Cluster
 	out     io.Writer
 	changed <-chan struct{} // receives a value when there may be new events
-	running *sync.WaitGroup // tracks goroutines, including the one that runs the current command
+	running *sync.WaitGroup // counts the running goroutines, including the one for the current command
 	printed int             // number of events printed so far
 }
 

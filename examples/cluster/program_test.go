@@ -106,7 +106,7 @@ func requireDown(t *testing.T, addr string) {
 	require.ErrorIs(t, err, syscall.ECONNREFUSED)
 }
 
-// clusterClient returns a cluster client of go-redis, which is independent of this project.
+// clusterClient returns a go-redis ClusterClient, so that the test uses a client that is independent of this project.
 func clusterClient(t *testing.T, addrs []string) *redis.ClusterClient {
 	client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs, MaxRedirects: 8, DialerRetries: 1})
 	t.Cleanup(func() { _ = client.Close() })

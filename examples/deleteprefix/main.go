@@ -64,7 +64,7 @@ func deletePrefix(ctx context.Context, client *slotmesh.Client, prefix string, r
 	return deleted, scanErr
 }
 
-// escape returns a pattern that matches exactly the text.
+// escape returns a glob pattern that matches only the given text.
 func escape(text string) string {
 	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`).Replace(text)
 }

@@ -24,7 +24,7 @@ type caller struct {
 	unknown      int64 // number of INCRs that may or may not have run
 	refused      int64 // number of INCRs that were reported as not executed
 	last         int64 // value of the counter after the last reply
-	lost         int64 // sum of all decreases of the counter between two replies
+	lost         int64 // total amount by which the counter fell from one reply to the next
 }
 
 // newCallers returns n callers for each shard. The counters are spread over the slots of the shard.
@@ -40,7 +40,7 @@ func newCallers(shards []*shard, n int) []*caller {
 	return callers
 }
 
-// slot divides the slots of the shard into n equal parts, and returns the first slot of part i.
+// The method `slot` divides the slots of the shard into n equal parts, and returns the first slot of part i.
 func (s *shard) slot(i, n int) uint16 {
 	all := 0
 	for _, r := range s.ranges {
@@ -78,7 +78,8 @@ func (t *demo) keepCalling(ctx context.Context, c *caller, number int) {
 	}
 }
 
-// call makes a single call. The call keeps its full deadline even if the demo ends earlier.
+// The method `call` sends one INCR or one read. The command gets its full timeout, even if the demo ends in the
+// meantime.
 func (t *demo) call(ctx context.Context, c *caller, incr bool) {
 	ctx, cancel := context.WithTimeout(ctx, t.set.deadline)
 	defer cancel()
@@ -117,15 +118,16 @@ func (t *demo) read(ctx context.Context, c *caller) (int64, error) {
 	return value, err
 }
 
-// record stores the counter value from a reply. `before` is the counter's value just before the call ran: value-1 for
-// INCR, and value for GET. If `before` is less than the value in the previous reply, acknowledged INCRs were lost.
+// record stores the counter value from a reply. The parameter `before` is the counter's value just before the call
+// ran. For INCR, it is one less than the reply. For GET, it equals the reply. If `before` is less than the value in
+// the previous reply, acknowledged INCRs were lost.
 func (c *caller) record(value, before int64) {
 	c.lost += max(0, c.last-before)
 	c.last = value
 }
 
-// ranUnconfirmed returns the number of INCRs that ran but were not acknowledged. It is never negative.
+// ranUnconfirmed returns the number of INCRs that ran but were not acknowledged. The result is never negative.
 //
-// Only INCRs with an unknown outcome may run without an acknowledgement. So a result above c.unknown reveals a bug: an
-// INCR ran twice, or ran although it was reported as not executed.
+// An INCR may run without an acknowledgement only if its outcome is unknown. So a result above c.unknown reveals a
+// bug: either an INCR ran twice, or an INCR ran although the client reported it as not executed.
 func (c *caller) ranUnconfirmed() int64 { return c.last + c.lost - c.acknowledged }

@@ -39,8 +39,8 @@ func cause(err error) string {
 	}
 }
 
-// root returns the innermost error. If an error wraps several errors, the last one is the original
-// cause.
+// root returns the innermost error. If an error wraps several errors, root follows the last one, because that is the
+// original cause.
 func root(err error) error {
 	for {
 		var next error
@@ -61,7 +61,7 @@ func root(err error) error {
 	}
 }
 
-// name returns the code of an error reply, or a short text for other errors.
+// The function `name` returns the code of an error reply, or a short text for other errors.
 func name(err error) string {
 	switch err {
 	case io.EOF, io.ErrUnexpectedEOF, io.ErrClosedPipe, syscall.ECONNRESET, syscall.EPIPE, net.ErrClosed:

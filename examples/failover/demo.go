@@ -118,8 +118,8 @@ func (t *demo) run(ctx context.Context, scenario func(context.Context) error) (e
 	return t.printSummary()
 }
 
-// load runs all callers until the function `scenario` returns, and waits for their last
-// calls.
+// load runs all callers in the background until the function `scenario` returns. It then waits until their last calls
+// have ended.
 func (t *demo) load(ctx context.Context, scenario func(context.Context) error) error {
 	calling, stop := context.WithCancel(ctx)
 	var calls sync.WaitGroup
@@ -134,7 +134,7 @@ func (t *demo) load(ctx context.Context, scenario func(context.Context) error) e
 }
 
 // readCounters reads the final value of each counter. The callers may not know this value, because their last INCRs
-// may have run without a reply arriving.
+// may have run although no reply arrived.
 func (t *demo) readCounters(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, settleTime)
 	defer cancel()

@@ -128,7 +128,7 @@ func (b *display) trace() *routing.Trace {
 			b.logOnce(fmt.Sprintf("%s redirects to %s with %s", r.From, r.To, kind))
 		},
 		Retry: func(r routing.Retry) {
-			if r.Fault != routing.FaultUnsent { // FaultUnsent is not worth reporting: it only means that an earlier fault closed the connection before this request was written
+			if r.Fault != routing.FaultUnsent { // skip FaultUnsent: it is only a side effect of an earlier fault that closed the connection
 				b.logOnce(fmt.Sprintf("%s: %v, retrying", r.Addr, r.Fault))
 			}
 		},

@@ -107,7 +107,7 @@ func (f *failover) promote(ctx context.Context) error {
 	return f.cluster.Promote(ctx, replica)
 }
 
-// restart starts the old master again. Restarting clears the simulated latency, so the latency is set again.
+// restart starts the old master again. It then sets the simulated latency again, because a restart clears it.
 func (f *failover) restart(ctx context.Context) error {
 	old := f.shard.master
 	f.display.log("program", fmt.Sprintf("Restart %s, now a replica of %s", old, f.shard.replicas[0]))

@@ -36,8 +36,8 @@ func TestEmbedded(t *testing.T) {
 	requireFailover(t, out.String(), "program: Promote ")
 }
 
-// The test runs in virtual time. If a shard keeps its master, all of its calls must succeed in
-// every second.
+// The test runs in virtual time. A shard that keeps its master must not be affected: in every second, all calls to
+// that shard must succeed.
 func TestOtherShardsAreNotAffected(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -116,7 +116,7 @@ func TestManualFailoverOfRealServersCausesNoError(t *testing.T) {
 	require.Equal(t, 0, p.stop(), &p.stderr)
 }
 
-// program is the running program. It uses a cluster that the test has started.
+// A program is a running instance of this example. It uses a cluster that the test has started.
 type program struct {
 	t         *testing.T
 	cluster   *clustertest.Cluster // nil if the cluster has real servers

@@ -7,7 +7,7 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// call is the result of one call.
+// The type `call` holds the result of one call to the cluster.
 type call struct {
 	shard int // index of the shard
 	incr  bool
@@ -17,7 +17,7 @@ type call struct {
 
 // The type `second` holds the call counts for a one-second interval. A call belongs to the interval in which it ends.
 type second struct {
-	ok      []int         // successful calls by shard
+	ok      []int         // number of successful calls for each shard
 	slowest time.Duration // slowest successful call
 	failed  map[routing.Outcome]int
 	causes  map[string]int
@@ -50,7 +50,7 @@ type stats struct {
 	stopped  bool                             // the demo has ended
 }
 
-// failedCalls counts the failed calls with one outcome.
+// failedCalls counts the failed calls that had the same outcome.
 type failedCalls struct{ incrs, gets int }
 
 func newStats(c clock, shards int) *stats {
@@ -99,8 +99,8 @@ func (t *stats) second(now time.Duration) *second {
 	return &t.seconds[now/time.Second]
 }
 
-// endPause ends the current period without a successful call. It is called when a call succeeds and
-// when the demo ends.
+// endPause ends the shard's current pause. A pause is a period in which no call succeeds. endPause is called when a
+// call succeeds, and when the demo ends.
 func (t *stats) endPause(s *shardStats, now time.Duration) {
 	if g := (pause{s.last, now, t.stopped}); g.length() > s.longestPause.length() {
 		s.longestPause = g

@@ -121,7 +121,7 @@ type auditResult struct {
 	acknowledged, unknown, refused int64
 	ran                            int64 // number of INCRs that ran, although their calls ended with an unknown outcome
 	extra                          int64 // number of INCRs that ran twice, or ran although their calls were refused
-	lost                           int64 // number of INCRs that are lost because the new master did not have them yet
+	lost                           int64 // number of INCRs that were lost because they had not reached the new master yet
 	unexplained                    int64 // number of INCRs that are lost without a known reason
 }
 
@@ -141,8 +141,8 @@ func (t *demo) audit(owners [][]string) (a auditResult) {
 	return a
 }
 
-// printCounters compares the counters with the replies and prints the result. It returns an error
-// if they contradict each other.
+// printCounters compares the final counter values with the replies that the callers got, and prints the result. It
+// returns an error if the values contradict the replies.
 func (t *demo) printCounters(owners [][]string) error {
 	a := t.audit(owners)
 	lines := []string{

@@ -12,7 +12,7 @@ import (
 // People with colour blindness can distinguish these colours.
 var colors = []color.RGBA{{0x00, 0x72, 0xb2, 0xff}, {0x00, 0x8a, 0x64, 0xff}, {0xd5, 0x5e, 0x00, 0xff}}
 
-// draw writes a chart with one line for each load.
+// draw writes a chart of the hit rates to the file, with one line for each workload.
 func draw(rates [][]float64, file string) error {
 	plot.DefaultFont.Variant = "Sans"
 	p := plot.New()

@@ -47,7 +47,7 @@ func main() {
 	}
 }
 
-// measure returns the hit rate in percent, for each load and each size.
+// measure returns the hit rate in percent, for each combination of workload and cache size.
 func measure(ctx context.Context, keys int) ([][]float64, error) {
 	cluster, err := clustertest.New(clustertest.Config{InMemory: true})
 	if err != nil {
@@ -70,7 +70,8 @@ func measure(ctx context.Context, keys int) ([][]float64, error) {
 	return rates, nil
 }
 
-// hitRate writes the keys and reads them. The first two thirds of the reads only warm the cache up.
+// hitRate writes the keys, reads them, and returns the cache's hit rate. The first two thirds of the reads are not
+// counted, because they only warm up the cache.
 func (l load) hitRate(ctx context.Context, keys int, opts slotmesh.Options) (float64, error) {
 	client, err := slotmesh.New(ctx, opts)
 	if err != nil {

@@ -19,8 +19,8 @@ type cache struct {
 	entries map[string]*cacheEntry // guarded by mu
 }
 
-// A cacheEntry is reserved before its page is read. If the page changes during the read, the entry is removed from the
-// cache, and the outdated text is not stored.
+// A cacheEntry holds the text of one page. The entry is reserved before the page is read from the cluster. If the page
+// changes during the read, the entry is removed from the cache, so the outdated text is not stored.
 type cacheEntry struct {
 	text    string
 	expires time.Time // zero while the entry is only reserved
@@ -34,7 +34,7 @@ func (c *cache) get(name string) (text string, reserved *cacheEntry, ok bool) {
 	entry := c.entries[name]
 	switch {
 	case entry != nil && entry.expires.IsZero():
-		return "", entry, false // another request is already reading the page; the caller does not wait for it, but reads the page too
+		return "", entry, false // another request is reading the page; the caller reads it too, instead of waiting
 	case entry != nil && time.Now().Before(entry.expires):
 		return entry.text, nil, true
 	}

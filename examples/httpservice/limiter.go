@@ -16,8 +16,8 @@ import (
 const (
 	// limitWindow is the length of the rate limiter's sliding window.
 	limitWindow = 10 * time.Second
-	// limitTimeout is the timeout for the rate-limit check. It is short, because the check hangs until this timeout if
-	// the shard with the rate-limit key is down. The request then still has enough time for its real work.
+	// limitTimeout is the timeout for the rate-limit check. If the shard with the rate-limit key is down, the check
+	// takes this long. The timeout is short, so that the request still has enough time for its real work.
 	limitTimeout = 250 * time.Millisecond
 )
 

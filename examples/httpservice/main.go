@@ -76,8 +76,8 @@ func parse(args []string, stderr io.Writer) (set settings, err error) {
 	if err := flags.Parse(args); err != nil {
 		return set, err
 	}
-	// Read ADDRS only after the flags are parsed. As the flag's default, it would appear in the usage text, and it may
-	// contain a password.
+	// Read the variable ADDRS only after the flags are parsed. ADDRS may contain a password, so it must not be the
+	// flag's default value, which the usage text prints.
 	if set.addrs == "" {
 		set.addrs = os.Getenv("ADDRS")
 	}

@@ -32,8 +32,8 @@ type pageSet struct {
 	Unavailable []string          `json:"unavailable,omitempty"` // pages on a shard that did not reply
 }
 
-// load reads pages from the cache. It reads the missing ones from the cluster, with one request to each node. If the
-// error is not nil, the result still has all pages that were read.
+// load reads pages from the cache. It reads the missing pages from the cluster, with one request to each node. Even if
+// load returns an error, the result has all pages that it could read.
 func (p *pages) load(ctx context.Context, names []string) (pageSet, error) {
 	set := pageSet{Pages: make(map[string]string)}
 	var keys, missed []string

@@ -122,7 +122,8 @@ func TestBadRequestsForPages(t *testing.T) {
 	})
 }
 
-// pageOn returns the name of a page that is stored on a master for whose address `wanted` returns true.
+// pageOn returns the name of a page that is stored on a certain master. The function `wanted` selects this master by
+// its address.
 func pageOn(t *testing.T, cluster *clustertest.Cluster, wanted func(addr string) bool) string {
 	for i := range 100 {
 		name := fmt.Sprint("page", i)

@@ -31,7 +31,7 @@ func TestProgramOnOnePlainServer(t *testing.T) {
 
 var urlPattern = regexp.MustCompile(`http://127\.0\.0\.1:\d+`)
 
-// requireService starts the program, uses it and interrupts it.
+// requireService starts the program, uses its HTTP service, and then interrupts the program.
 func requireService(t *testing.T) {
 	ctx, interrupt := context.WithTimeout(t.Context(), time.Minute)
 	defer interrupt()

@@ -56,7 +56,8 @@ func (l *localNodes) start(ctx context.Context, port, busPort string) error {
 	out, err := exec.CommandContext(ctx, l.server, l.config, "--bind", loopback, "--port", port, "--cluster-port", busPort, "--cluster-enabled", "yes",
 		"--dir", l.path(port, ""), "--daemonize", "yes", "--pidfile", "pid", "--logfile", "log").CombinedOutput()
 	if err != nil {
-		// Remove only an empty directory. A log may explain the failure, or belong to a daemon that is already running.
+		// Remove the directory only if it is empty. A log file in it may explain the failure, or may belong to a
+		// daemon that is already running.
 		_ = os.Remove(l.path(port, ""))
 		return fmt.Errorf("%w: %s", cmp.Or(ctx.Err(), err), out)
 	}

@@ -33,8 +33,8 @@ func (s *session) table(value any, rows func(io.Writer)) error {
 	return w.Flush()
 }
 
-// planned returns the function that runs a subcommand which changes the cluster. That function calls makePlan and
-// prints the plan. It executes the plan only if the flag -yes is set.
+// planned builds the handler for a subcommand that changes the cluster. The handler calls makePlan and prints the
+// plan. It executes the plan only if the flag -yes is set.
 func (s *session) planned(makePlan func(ctx context.Context, args []string) (*admin.Plan, error)) work {
 	yes := s.flags.Bool("yes", false, "run the plan")
 	return func(ctx context.Context, args []string) error {

@@ -48,7 +48,8 @@ func (s *session) run(ctx context.Context, c command, words []string) error {
 	return do(ctx, args)
 }
 
-// parse returns the arguments. Flags may come before or after them.
+// parse parses the flags in `words`, and returns the remaining words, which are the arguments. Flags may come before
+// or after the arguments.
 func (s *session) parse(c command, words []string) (args []string, err error) {
 	for err = s.flags.Parse(words); err == nil && s.flags.NArg() > 0; err = s.flags.Parse(s.flags.Args()[1:]) {
 		args = append(args, s.flags.Arg(0))

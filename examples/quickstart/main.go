@@ -68,7 +68,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	return 0
 }
 
-// runOnCluster runs the demo on the cluster at addrs, or on a new one in this process.
+// runOnCluster runs the demo on the cluster at addrs. If addrs is empty, it starts a cluster inside this process.
 func runOnCluster(ctx context.Context, addrs string, migrate, hold bool, out io.Writer) error {
 	if addrs == "" {
 		return embedded(ctx, migrate, hold, out)

@@ -67,9 +67,10 @@ func (t *demo) migration(ctx context.Context) error {
 	return nil
 }
 
-// move moves the slot and its keys. It pauses twice: when half of the keys have moved, and at the end. In each pause,
-// it reads the keys in this slot. It then waits until `load`, which reads in the background, has read all keys of the
-// demo once.
+// move moves the slot and its keys. It pauses twice: when half of the keys have moved, and at the end.
+//
+// In each pause, it reads the keys in this slot. It then waits until the background reader `load` has read all keys of
+// the demo once.
 func (t *demo) move(ctx context.Context, load *load, slot uint16, direction, from, to string) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
@@ -161,7 +162,7 @@ func (w *observer) read(ctx context.Context, direction, step string) error {
 // A load reads all keys in the background until it is stopped.
 type load struct {
 	cancel context.CancelFunc
-	round  chan struct{} // receives a signal after each round of reading all keys, but only while waitForRound is waiting
+	round  chan struct{} // signals that all keys have been read once more; used only while waitForRound is waiting
 	done   chan struct{}
 	rounds int   // valid after the channel `done` is closed
 	err    error // valid after the channel `done` is closed
@@ -192,8 +193,7 @@ func (t *demo) startLoad(ctx context.Context) *load {
 	return l
 }
 
-// waitForRound waits for one full round of reads, or until the load fails. A round that has already begun does not
-// count.
+// waitForRound waits until a new round of reads has begun and finished. It returns early if the load fails.
 func (l *load) waitForRound() {
 	for range 2 { // the first round may have begun before this call
 		select {

@@ -100,7 +100,7 @@ func (t *demo) strategies(ctx context.Context) error {
 	return nil
 }
 
-// hashTag sets and reads the keys that share a slot.
+// hashTag writes and reads a group of keys that have the same hash tag, and therefore the same slot.
 func (t *demo) hashTag(ctx context.Context) error {
 	if _, err := batch.MSet(ctx, t.client, t.group); err != nil {
 		return err

@@ -33,7 +33,7 @@ var strategies = [...]struct {
 	{"hash-tagged", batch.Native, "{strategies}:%d"},
 }
 
-// times has the median times for one cluster, for each strategy and each number of keys.
+// The type `times` holds the results for one cluster: a median time for each strategy and each number of keys.
 type times struct {
 	masters int
 	medians [len(strategies)][len(counts)]time.Duration
@@ -75,7 +75,7 @@ func pairs(key string, n int) []batch.Pair {
 	return pairs
 }
 
-// median sets pairs, reads them several times, and returns the median time of a read.
+// median writes the pairs, reads them back several times, and returns the median duration of these reads.
 func median(ctx context.Context, client *slotmesh.Client, s batch.Strategy, pairs []batch.Pair) (time.Duration, error) {
 	if _, err := batch.MSet(ctx, client, pairs); err != nil {
 		return 0, err
@@ -110,7 +110,7 @@ func printHeading(out io.Writer) {
 	fmt.Fprintln(out)
 }
 
-// print prints a line for each number of keys.
+// print prints one line for each key count in the list `counts`.
 func (t times) print(out io.Writer) {
 	for i, n := range counts {
 		fmt.Fprintf(out, "  %7d %6d", t.masters, n)

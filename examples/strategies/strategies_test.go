@@ -14,8 +14,8 @@ import (
 	"github.com/slotmesh/slotmesh/clustertest"
 )
 
-// In virtual time, only round trips take time. Serial needs one for each key, pipelined one for
-// each node, and parallel and native only one in total.
+// In virtual time, only round trips take time. The strategy Serial needs one round trip per key, and Pipelined needs
+// one per node. Parallel and Native need only one in total.
 func TestTimesAreRoundTrips(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		got, err := measure(t.Context(), clustertest.Config{Masters: 3, InMemory: true})

@@ -54,11 +54,11 @@ func fullCells() []worker.Cell {
 	return append(cells, manyKeysCells("pipeline", 1000, 64)...)
 }
 
-// cellsOf returns these cells for each value size in `sizes`:
+// cellsOf returns the following workloads (cells) for each value size in `sizes`:
 //   - GET and SET, for each number of callers in `callers`
 //   - MGET and MSET, for each number of keys in `keys`
 //
-// It skips MGET and MSET cells with more than 16 MB per call. They would measure the speed of memory, not of the
+// It skips MGET and MSET workloads with more than 16 MB per call. They would measure the speed of memory, not of the
 // client.
 func cellsOf(sizes, callers, keys []int) []worker.Cell {
 	var cells []worker.Cell
@@ -101,7 +101,8 @@ func manyKeysCells(command string, keys, size int) []worker.Cell {
 	return cells
 }
 
-// combine returns each cell once for each combination of Spin and GOMAXPROCS.
+// combine returns a copy of each workload in `cells` for each combination of the values in `spins` (Cell.Spin) and
+// `procs` (GOMAXPROCS).
 func combine(cells []worker.Cell, spins []bool, procs []int, maxKeys int) []worker.Cell {
 	var combined []worker.Cell
 	for _, n := range procs {

@@ -11,8 +11,8 @@ import (
 
 var errFailed = errors.New("cells failed, see above")
 
-// compare runs the cells, and prints the row of each cell as soon as it is complete. A failed cell does not stop the
-// others. If ctx ends early, the summary covers the complete cells.
+// compare runs the workloads in s.cells, and prints one row as soon as a workload has finished. A failed workload does
+// not stop the others. If ctx ends early, the summary covers only the finished workloads.
 func compare(ctx context.Context, s *settings, stdout, stderr io.Writer) (err error) {
 	var servers testbed
 	servers.plain.config.Addrs = s.addrs

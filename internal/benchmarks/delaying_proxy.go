@@ -35,7 +35,7 @@ func serveDelayed(client net.Conn, addr string) {
 	defer client.Close()
 	node, err := net.DialTimeout("tcp", addr, time.Minute)
 	if err != nil {
-		return // the client reports the closed connection
+		return // the client sees that its connection is closed, and reports the error
 	}
 	go func() {
 		defer node.Close()

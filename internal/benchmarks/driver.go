@@ -12,8 +12,9 @@ import (
 	"github.com/slotmesh/slotmesh/internal/benchmarks/worker"
 )
 
-// driver runs one cell (workload) in rounds. In each round, the clients run one after the other, each for one time
-// slice. Each cell starts new client processes, so that earlier cells do not affect the measured peak memory.
+// A driver measures one workload, called a cell, in several rounds. In each round, the clients run one after the
+// other, each for one time slice. The client processes are restarted for each cell, so that earlier cells do not
+// affect the measured peak memory.
 type driver struct {
 	settings  *settings
 	result    *result
@@ -22,7 +23,8 @@ type driver struct {
 	processes map[string]*process // by the name of the client
 }
 
-// runCell measures a cell. If a client fails, its result has the error, and the other clients continue.
+// runCell measures one benchmark configuration (a Cell) with each client. If a client fails, the error is stored in
+// that client's result, and the other clients continue.
 func (s *settings) runCell(ctx context.Context, servers *testbed, c worker.Cell, errors io.Writer) *result {
 	start := time.Now()
 	config, err := servers.prepare(ctx, c)
@@ -41,8 +43,8 @@ func (s *settings) runCell(ctx context.Context, servers *testbed, c worker.Cell,
 	return r
 }
 
-// peakRate measures the cell with callers that never pause. It returns the calls per second of the fastest peer (a
-// client of another project). If no peer runs the cell, it returns the rate of the fastest client.
+// peakRate runs the workload c with callers that never pause. It returns the calls per second of the fastest peer (a
+// client of another project). If no peer runs this workload, it returns the rate of the fastest client.
 func (s *settings) peakRate(ctx context.Context, servers *testbed, c worker.Cell, errors io.Writer) (rate float64) {
 	short := *s
 	short.rounds, short.restarts, short.profile = min(s.rounds, 3), 0, ""
@@ -61,8 +63,8 @@ func (d *driver) runRounds(ctx context.Context) {
 	defer d.closeProcesses()
 	c := d.result.Cell
 	window := c.Window(d.settings.slice)
-	// With Spin, other goroutines keep all processors busy. A client then needs more time to connect and to adapt, so
-	// the warm-up is longer.
+	// If c.Spin is set, other goroutines keep all processors busy. A client then needs more time to connect and to
+	// adapt, so the warm-up is longer.
 	warmUp := choose(c.Spin, 3*window, window/4)
 	request := worker.MeasureRequest{Cell: c, Ramp: window / 8, Window: window, Rate: d.result.Rate, Profile: d.settings.profile}
 	for round := range d.settings.rounds {
@@ -81,9 +83,11 @@ func (d *driver) runRounds(ctx context.Context) {
 	}
 }
 
-// restartsBefore returns the total number of restarts of the client processes up to the start of the given round.
-// Restarts are spread evenly over the rounds. Cells with huge calls or with Spin have no restarts, because warming up
-// a new process would take too long.
+// restartsBefore returns how often the client processes are restarted before the given round begins, in total. The
+// restarts are spread evenly over the rounds.
+//
+// There are no restarts if the workload has huge calls or sets Cell.Spin, because warming up a new process would take
+// too long.
 func (d *driver) restartsBefore(round int) int {
 	if c := d.result.Cell; c.IsHuge() || c.Spin {
 		return 0
@@ -93,8 +97,8 @@ func (d *driver) restartsBefore(round int) int {
 
 // start starts the process of a client, and warms up its connections and buffers.
 //
-// Cells with huge calls skip the warm-up, because it would take as long as a round. This makes their first round
-// slower, but one slow round hardly changes the median.
+// The warm-up is skipped if the workload has huge calls, because it would take as long as a round of measurement. The
+// first round is then slower, but one slow round hardly changes the median.
 func (d *driver) start(ctx context.Context, client *clientResult, warmUp time.Duration) error {
 	c := d.result.Cell
 	p, err := d.settings.launcher.start(ctx, client.client, d.config, c.Procs)

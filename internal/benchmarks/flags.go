@@ -43,7 +43,7 @@ type settings struct {
 	launcher launcher
 }
 
-// selection has the flags that select cells and clients.
+// selection has the command-line flags that select workloads (cells) and clients.
 type selection struct {
 	set, clients, spin, procs string
 	only, skip                regexp.Regexp

@@ -7,13 +7,14 @@ import (
 	"github.com/slotmesh/slotmesh/internal/benchmarks/worker"
 )
 
-// goal says how well slotmesh must perform. Each limit applies to a ratio: the result of slotmesh divided by the
-// result of the best peer (a client of another project) in the same run. A limit of 0 means no limit.
+// A goal says how well slotmesh must perform compared with the best peer in the same run. A peer is a client of
+// another project. Each limit applies to the ratio of slotmesh's result to that peer's result. A limit of 0 means no
+// limit.
 type goal struct {
 	cpu        float64 // maximum for the processor time of the client per call
 	throughput float64 // minimum for the calls per second
 	memory     float64 // maximum for the peak memory
-	p99        float64 // maximum for the 99th percentile of the latency
+	p99        float64 // upper limit for the 99th percentile of the latency
 	noCopyMore bool    // slotmesh must not allocate more copies of a value than the peer
 	peers      string  // slotmesh is compared only with peers whose names have this prefix
 }

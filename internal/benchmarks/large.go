@@ -62,7 +62,8 @@ func measureHugeGet(ctx context.Context, rounds int, w io.Writer) (err error) {
 	return table.Flush()
 }
 
-// connect returns a new client that uses its own slowLink. go-redis gets one connection per caller.
+// connect returns a new client whose connections share a bandwidth limit (a slowLink). A go-redis client gets one
+// connection per caller.
 func (r *hugeReport) connect(ctx context.Context, addrs []string) (redis.UniversalClient, error) {
 	dial := new(slowLink).dial
 	if r.client == "slotmesh" {

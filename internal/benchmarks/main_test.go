@@ -24,7 +24,8 @@ func TestMain(m *testing.M) {
 	}
 	// Switch off the race detector's sleep at exit, which would delay the end of each worker by a second.
 	_ = os.Setenv("GORACE", os.Getenv("GORACE")+" atexit_sleep_ms=0")
-	// The released commit compiles much faster without optimizations, and no test checks its speed.
+	// Switch off compiler optimizations, so that the tests can build the last release of slotmesh much faster. No test
+	// checks the speed of that release.
 	_ = os.Setenv("GOFLAGS", os.Getenv("GOFLAGS")+" '-gcflags=github.com/slotmesh/...=-N -l -dwarf=false' -ldflags=-s")
 	os.Exit(m.Run())
 }
@@ -68,8 +69,8 @@ func TestEveryClientRunsEveryKindOfCell(t *testing.T) {
 	}
 }
 
-// clientsInThisClone returns all clients. If the clone does not contain the released commit, it
-// leaves out the client "released".
+// clientsInThisClone returns the names of all clients. It leaves out the client "released" if this Git clone does not
+// contain the commit of the last release.
 func clientsInThisClone(t *testing.T) string {
 	names := worker.ClientNames()
 	if _, err := findReleased(t.Context()); err != nil {

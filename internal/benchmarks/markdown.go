@@ -15,7 +15,7 @@ const (
 	goalMet = "met"
 )
 
-// columns returns the row of the cell in the Markdown table.
+// columns returns the columns of this result's row in the Markdown table.
 func (r *result) columns() []string {
 	ours := r.median(worker.Slotmesh)
 	peer, released := r.toBestPeer(), compareSamples(ours, r.median(worker.Released), r.Cell.Size)
@@ -26,7 +26,8 @@ func (r *result) columns() []string {
 	}
 }
 
-// verdict says whether slotmesh meets the goal of the cell. It is "-" if there is no goal or nothing to compare.
+// verdict returns a text that says whether slotmesh meets the goal for this workload. The text is "-" if there is no
+// goal, or no result to compare with.
 func (r *result) verdict() string {
 	g, c := goalOf(r.Cell), r.toBestPeer()
 	if g == (goal{}) || c.throughput == 0 {

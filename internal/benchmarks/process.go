@@ -15,10 +15,10 @@ import (
 	"github.com/slotmesh/slotmesh/internal/benchmarks/worker"
 )
 
-// launcher starts workers.
+// A launcher starts worker processes.
 type launcher struct {
-	// releasedProgram is the path of the program for the client worker.Released. The workers of all
-	// other clients run the current program.
+	// releasedProgram is the path of the executable that runs the client worker.Released. The workers of all other
+	// clients use the current executable.
 	releasedProgram string
 }
 
@@ -75,8 +75,8 @@ func (l launcher) program(client worker.Client) (string, error) {
 	return l.releasedProgram, nil
 }
 
-// request sends a request and waits for the response. The parameter `expected` is the expected
-// duration. After an error the caller must close the process, because the worker may have ended.
+// request sends a request to the worker and waits for the response. The parameter `expected` says how long the request
+// should take. After an error the caller must close the process, because the worker may have ended.
 func (p *process) request(r worker.Request, expected time.Duration) (worker.Response, error) {
 	timeout := time.AfterFunc(expected+extraTime, func() { _ = p.cmd.Process.Kill() })
 	var response worker.Response
@@ -99,7 +99,7 @@ func (p *process) request(r worker.Request, expected time.Duration) (worker.Resp
 	return response, err
 }
 
-// measure lets the worker run one time slice.
+// measure asks the worker to run one measurement, and returns the result.
 func (p *process) measure(r worker.MeasureRequest) (worker.Sample, error) {
 	response, err := p.request(worker.Request{Measure: &r}, r.Ramp+r.Window)
 	if err != nil {

@@ -25,8 +25,9 @@ const releasedCommit = "f819ac1"
 // all other folders from the released commit. So the code in these folders must also compile with that commit.
 var benchmarkFolders = []string{"internal/benchmarks", "internal/dialect", "internal/realcluster"}
 
-// buildReleased builds a separate program for the client worker.Released, if that client is selected. A single
-// program cannot contain two versions of slotmesh. Call `remove` when the built program is no longer running.
+// buildReleased builds a separate program for the last release of slotmesh, because one program cannot contain two
+// versions of slotmesh. It does nothing unless the client worker.Released is selected. Call `remove` after the built
+// program has ended.
 func (s *settings) buildReleased(ctx context.Context, progress io.Writer) (remove func(), err error) {
 	if !slices.ContainsFunc(s.clients, func(c worker.Client) bool { return c.Name == worker.Released }) {
 		return func() {}, nil
@@ -44,7 +45,7 @@ func (s *settings) buildReleased(ctx context.Context, progress io.Writer) (remov
 	return func() { _ = os.RemoveAll(dir) }, nil
 }
 
-// buildIn builds the program in the folder dir, and returns its path.
+// buildIn builds the benchmark program of the last release in the folder dir, and returns the program's path.
 func buildIn(ctx context.Context, dir string) (string, error) {
 	root, err := findReleased(ctx)
 	if err != nil {

@@ -8,14 +8,15 @@ import (
 	"github.com/slotmesh/slotmesh/internal/benchmarks/worker"
 )
 
-// releasedRatio compares slotmesh with its last release in one cell.
+// A releasedRatio compares the current slotmesh with its last release, for one workload.
 type releasedRatio struct {
 	current, released *clientResult
 	throughput        ratio // current / released
 	cpu               ratio // ratio of the processor times; zero if they are unknown
 }
 
-// releasedRatio compares slotmesh with its last release. It returns false unless both have run the cell.
+// releasedRatio compares the current slotmesh with its last release. It returns false if one of the two has not run
+// this workload.
 func (r *result) releasedRatio() (releasedRatio, bool) {
 	c := releasedRatio{current: r.client(worker.Slotmesh), released: r.client(worker.Released)}
 	if c.current == nil || c.released == nil {
@@ -28,8 +29,8 @@ func (r *result) releasedRatio() (releasedRatio, bool) {
 	return c, true
 }
 
-// printReleased prints a table that compares slotmesh with its last release, for each cell
-// that both have run.
+// printReleased prints a table that compares slotmesh with its last release. The table has a row for each workload
+// (cell) that both versions have run.
 func printReleased(w io.Writer, results []*result) {
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', tabwriter.AlignRight)
 	cells := 0

@@ -6,7 +6,7 @@ import (
 	"text/tabwriter"
 )
 
-// printDetails prints the absolute figures of one cell, with a line for each client that did not fail.
+// printDetails prints the absolute figures of one workload (cell). It prints a line for each client that did not fail.
 func printDetails(w io.Writer, r *result) {
 	fmt.Fprintf(w, "\n%s, measured in %s\n", r.Name, formatDuration(r.Took))
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', tabwriter.AlignRight)

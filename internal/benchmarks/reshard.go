@@ -15,9 +15,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/realcluster"
 )
 
-// measureReshard moves slots while the callers of a client make calls. For each client, it prints
-// the duration of the move and the results of the calls. If a round fails, it prints the results of
-// the earlier rounds.
+// measureReshard moves slots while a client is under load. For each client, it prints the duration of the move and the
+// results of the client's calls. If a round fails, it prints the results of the earlier rounds.
 func measureReshard(ctx context.Context, s *settings, stdout, stderr io.Writer) error {
 	results := make([]*reshardResult, len(s.clients))
 	for i, c := range s.clients {
@@ -45,7 +44,7 @@ func (s *settings) runReshards(ctx context.Context, results []*reshardResult, pr
 	return nil
 }
 
-// reshardOnce moves slots of a new cluster, while the callers of a new worker use this cluster.
+// reshardOnce starts a new cluster and a new worker. It then moves slots while the worker's callers use the cluster.
 func (s *settings) reshardOnce(ctx context.Context, client worker.Client) (r reshardRound, err error) {
 	cluster, err := startCluster(ctx, nil)
 	if err != nil {
@@ -73,8 +72,8 @@ func (s *settings) reshardOnce(ctx context.Context, client worker.Client) (r res
 	return r, nil
 }
 
-// moveSlots moves n slots from the first master to the others, in equal parts. It uses redis-cli,
-// as an operator does.
+// moveSlots moves n slots away from the first master, and divides them equally among the other masters. It uses
+// redis-cli, as an operator would.
 func moveSlots(ctx context.Context, cluster *realcluster.Cluster, n int) error {
 	from, others := cluster.Masters()[0], cluster.Masters()[1:]
 	fromID, err := cluster.Do(ctx, from, "CLUSTER", "MYID")

@@ -7,7 +7,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/benchmarks/worker"
 )
 
-// result has the results of all clients in one cell. The flag -out writes it as JSON.
+// A result holds the measurements of all clients for one workload (a worker.Cell). The flag -out writes the result as
+// JSON.
 type result struct {
 	Name    string
 	Cell    worker.Cell
@@ -25,7 +26,7 @@ type clientResult struct {
 	client worker.Client
 }
 
-// newResult returns an empty result for the clients that run the cell.
+// newResult returns an empty result for the workload c. The result lists only the clients that run this workload.
 func newResult(c worker.Cell, clients []worker.Client) *result {
 	r := &result{Name: c.Name(), Cell: c}
 	for _, client := range clients {
@@ -45,7 +46,7 @@ func (r *result) failedClients() (names []string) {
 	return names
 }
 
-// client returns the result of a client, or nil if the client failed or did not run the cell.
+// client returns the result of the named client. It returns nil if that client failed or did not run this workload.
 func (r *result) client(name string) *clientResult {
 	for _, c := range r.Clients {
 		if c.Client == name && c.Error == "" {
@@ -55,7 +56,8 @@ func (r *result) client(name string) *clientResult {
 	return nil
 }
 
-// median returns the medians of a client. They are zero if the client failed or did not run the cell.
+// median returns the median measurements of the named client. They are zero if the client failed or did not run this
+// workload.
 func (r *result) median(name string) worker.Sample {
 	if c := r.client(name); c != nil {
 		return c.Median
@@ -63,9 +65,9 @@ func (r *result) median(name string) worker.Sample {
 	return worker.Sample{}
 }
 
-// bestOfPeers returns the best result of the peers (clients of other projects) for each figure that a goal can limit.
-// So the figures may come from different peers. Only peers whose names begin with `prefix` count. If there is no such
-// peer, all figures are zero.
+// bestOfPeers compares the peers (clients of other projects), and returns the best value of each figure that a goal
+// can limit. The values may come from different peers. Only peers whose names begin with `prefix` count. If there is
+// no such peer, all figures are zero.
 func (r *result) bestOfPeers(prefix string) (best worker.Sample) {
 	for _, c := range r.Clients {
 		if !c.client.Peer || c.Error != "" || !strings.HasPrefix(c.Client, prefix) {
@@ -83,8 +85,8 @@ func (r *result) bestOfPeers(prefix string) (best worker.Sample) {
 	return best
 }
 
-// toBestPeer compares slotmesh with the best results of the peers. The goal of the cell selects which peers count: see
-// goal.peers.
+// toBestPeer compares slotmesh with the best results of the other client libraries (the peers). The field goal.peers
+// selects which of them count for this workload.
 func (r *result) toBestPeer() comparison {
 	return compareSamples(r.median(worker.Slotmesh), r.bestOfPeers(goalOf(r.Cell).peers), r.Cell.Size)
 }

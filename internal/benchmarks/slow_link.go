@@ -10,8 +10,8 @@ import (
 const (
 	linkPerByte = 80 * time.Nanosecond // 100 Mbit/s
 	linkPacket  = 16 << 10             // number of bytes after which another connection may use the link
-	// linkBurst is the longest delay that the link makes up for. The link falls behind its schedule because sleeps
-	// last longer than requested. It catches up by sending faster for a moment.
+	// linkBurst is the most lost time that the link makes up for. The link loses time because its sleeps last longer
+	// than requested. It catches up by sending faster for a moment.
 	linkBurst = 2 * time.Millisecond
 )
 

@@ -62,8 +62,8 @@ func spread(samples []worker.Sample) float64 {
 	return (values[(3*n-1)/4] - values[n/4]) / 2 / median(samples, perSec)
 }
 
-// ratio compares two clients in three ways. On an idle machine the three results are about the
-// same.
+// ratio holds the ratio between the measurements of two clients, computed in three ways. On an idle machine the three
+// results are about the same.
 type ratio struct {
 	ofMedians float64
 	perRound  float64 // median of the per-round ratios
@@ -76,7 +76,8 @@ type ratio struct {
 }
 
 // ratioOf divides a measurement of client `a` by the same measurement of client `b`. The function `field` selects the
-// measurement. A round is left out of perRound and ofLowest unless both clients completed a call in it.
+// measurement. The fields perRound and ofLowest of the result use only the rounds in which both clients completed a
+// call.
 func ratioOf(a, b *clientResult, field func(worker.Sample) float64) ratio {
 	r := ratio{ofMedians: field(a.Median) / field(b.Median)}
 	var valuesA, valuesB, ratios []float64

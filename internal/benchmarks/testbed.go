@@ -25,7 +25,7 @@ func startCluster(ctx context.Context, secure *realcluster.TLS) (*realcluster.Cl
 	return realcluster.New(ctx, config)
 }
 
-// testbed provides clusters, keys and proxies. It creates each of them when the first cell needs it.
+// testbed provides clusters, keys and proxies. It creates each of them when a workload first needs it.
 type testbed struct {
 	plain, secure loadedCluster
 	proxies       map[string]string // node address -> proxy address, for the plain cluster
@@ -38,7 +38,8 @@ type loadedCluster struct {
 	datasets []worker.Dataset
 }
 
-// prepare creates what the cell needs, and returns the configuration for its clients.
+// prepare sets up the cluster, the data and any proxies for the workload c. It returns the configuration for the
+// clients.
 func (t *testbed) prepare(ctx context.Context, c worker.Cell) (config clients.Config, err error) {
 	cluster, start := &t.plain, t.startPlain
 	if c.Network == worker.TLS {

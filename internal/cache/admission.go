@@ -32,7 +32,7 @@ func (r *recentMisses) resize(n int) {
 	}
 }
 
-// add records a hash, and reports whether it was already there.
+// add records a hash, and reports whether the hash was already recorded.
 func (r *recentMisses) add(hash uint32) (known bool) {
 	t := r.table.Load()
 	if t == nil {

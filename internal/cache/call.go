@@ -14,11 +14,11 @@ type Read struct {
 	keys    []string // empty if the read bypasses the cache
 	variant []byte
 	isList  bool // the reply is an array with one element for each key
-	// entries has one element per key. After Lookup has returned Fetch, an element is the entry that this read has
-	// reserved and must fill. It is nil if the read has reserved no entry for that key.
+	// The slice `entries` has one element per key. After Lookup has returned Fetch, it holds the entries that this
+	// read has reserved and must fill. An element is nil if no entry was reserved for its key.
 	entries []*entry
 	fetches bool
-	shared  *entry // the entry that another caller filled while this read waited for it; nil if there is none
+	shared  *entry // entry that another caller filled while this read was waiting; otherwise nil
 
 	// Age is the age of the oldest cached value in the reply. It is set when Lookup returns Hit.
 	Age time.Duration
@@ -33,8 +33,8 @@ type Call struct {
 	View
 	Reads []Read
 
-	fetchBytes  int           // upper bound for the size of the requests that fill entries
-	patienceEnd time.Duration // deadline for waiting for entries that another caller's batch has reserved (see batchPatience); 0 if not set yet
+	fetchBytes  int           // until when this call waits for entries reserved by another caller's batch (see batchPatience); 0 if not set yet
+	patienceEnd time.Duration // when to stop waiting for entries that another caller's batch is fetching (see batchPatience); 0 if not set yet
 
 	// These buffers are reused by the next call, to avoid allocations.
 	keys    []string
@@ -46,8 +46,8 @@ type Call struct {
 	issued  int // number of tickets in use
 }
 
-// AddCommand adds a command as the call's only read. The command must be cacheable (see Answers), and its arguments
-// must be valid.
+// AddCommand adds a command to the call. The call must have no other reads. The command must be cacheable (see the
+// function Answers), and its arguments must be valid.
 func (c *Call) AddCommand(info *command.Info, args []any) {
 	keys, isList := args[1:2], info.Name == "mget"
 	if isList {
@@ -89,8 +89,8 @@ func (c *Call) add(command string, q Read) {
 	c.Reads = append(c.Reads, q)
 }
 
-// Lookup searches the cache for q. The verdict tells the caller what to do next. It is never Fetch if mayFetch is
-// false. The reply is valid until the next Lookup.
+// Lookup searches the cache for q. The verdict tells the caller what to do next. If mayFetch is false, the verdict is
+// never Fetch. The reply is valid until the next Lookup.
 //
 // An MGET within one slot is a hit only if all its keys are cached. Such an MGET must be atomic, so it cannot mix
 // cached values with values that are read later.
@@ -120,16 +120,16 @@ func (c *Call) Lookup(q *Read, mayFetch bool) (reply []byte, verdict Verdict) {
 	}
 }
 
-// maxFetchBytes limits the total size of the requests that one call sends to fill the cache. The router sends a larger
-// amount on a connection without CLIENT TRACKING. Such a connection gets no invalidations, so its replies could not be
-// cached.
+// maxFetchBytes limits the total size of the requests that one call sends to fill the cache. If the requests were
+// larger, the router would send them on a connection without CLIENT TRACKING. Such a connection gets no invalidations,
+// so its replies could not be cached.
 //
 // When a call reaches the limit, it reads its remaining keys without caching them. Later calls can cache these keys.
-// But an MGET within one slot cannot be split, so it is never cached if it alone exceeds the limit.
+// The exception is a single-slot MGET that exceeds the limit by itself: it cannot be split, so it is never cached.
 const maxFetchBytes = 1 << 20
 
-// hasRoomFor reports whether the call can fetch q without exceeding maxFetchBytes. If so, it adds the size of q's
-// requests to c.fetchBytes.
+// hasRoomFor reports whether the call can send the read q without exceeding maxFetchBytes. If so, it adds the size of
+// q's requests to c.fetchBytes.
 func (c *Call) hasRoomFor(q *Read) bool {
 	size := c.fetchBytes
 	for _, key := range q.keys {
@@ -167,11 +167,10 @@ func (c *Call) replyTo(q *Read) []byte {
 	return c.reply
 }
 
-// reserve inserts empty entries for the keys of q. This call must then fill these entries. If `all` is false, reserve
-// skips the keys that are already cached or being fetched.
+// reserve inserts empty cache entries for the keys of q. The Call c must later fill these entries. If the parameter
+// `all` is false, reserve skips the keys that are already cached or being fetched.
 //
-// It reports whether it has reserved any entry. It may get none, because other callers can reserve the same keys
-// first.
+// reserve returns false if it has reserved no entry. This can happen when other callers reserve the same keys first.
 func (c *Call) reserve(q *Read, all bool) bool {
 	for i, old := range q.entries {
 		if q.entries[i] = nil; all || !c.keeps(old) {
@@ -183,8 +182,9 @@ func (c *Call) reserve(q *Read, all bool) bool {
 	return q.fetches
 }
 
-// keeps reports whether the existing entry e makes a new fetch unnecessary. This is true if the call can use e now, or
-// if another caller is already fetching e. If e is nil, the result is false.
+// The method `keeps` reports whether the call keeps the existing cache entry e instead of fetching the reply again. It
+// keeps e if it can use e now, or if another caller is already fetching the reply for e. If e is nil, the result is
+// false.
 func (c *Call) keeps(e *entry) bool {
 	if e == nil {
 		return false
@@ -193,7 +193,7 @@ func (c *Call) keeps(e *entry) bool {
 	return state == ready && c.accepts(e) || state == reserved && !c.store.hasMoved(e)
 }
 
-// NewTicket returns an empty Ticket that is valid until Close.
+// NewTicket returns an empty Ticket. The Ticket is valid until c.Close is called.
 func (c *Call) NewTicket() *Ticket {
 	if c.issued++; c.issued > len(c.tickets) {
 		c.tickets = append(c.tickets, new(Ticket))

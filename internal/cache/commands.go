@@ -7,7 +7,7 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// maxNameBytes limits the size of a key, and the size of the other arguments of a read.
+// maxNameBytes is a size limit for cacheable reads. It applies to the key, and separately to the other arguments.
 const maxNameBytes = 4 << 10
 
 // Answers reports whether a command is cacheable. A command is cacheable if its reply depends only on its arguments
@@ -67,7 +67,7 @@ func (s *Store) Wrote(args []any, slot int) {
 		return
 	case info.Name == "swapdb": // Redis sends no invalidations for SWAPDB, so drop all entries
 		s.dropSlots([]slotmap.Move{{Range: slotmap.Range{Last: hashtag.Slots - 1}}})
-	case info.Name == "watch": // a cached value may be older than the WATCH, and EXEC would not notice that; so the next read must go to the node
+	case info.Name == "watch": // drop the watched keys: a cached value may be outdated, and EXEC would not detect that
 		for _, key := range args[1:] {
 			s.invalidate(command.Text(key), nil)
 		}
@@ -91,7 +91,7 @@ func (s *Store) Wrote(args []any, slot int) {
 	}
 }
 
-// WroteEncoded is like Wrote, but for any number of requests in the wire format.
+// WroteEncoded is like Wrote, but takes any number of requests that are already encoded in the wire format.
 func (s *Store) WroteEncoded(requests []byte) {
 	var texts []string
 	var args []any

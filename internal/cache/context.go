@@ -35,7 +35,8 @@ func AsBatch(ctx context.Context) context.Context { return context.WithValue(ctx
 // IsBatch reports whether ctx comes from AsBatch.
 func IsBatch(ctx context.Context) bool { return ctx.Value(batchKey{}) != nil }
 
-// The key and the values that redis.WithCache and redis.WithoutCache put into a context. go-redis does not export them.
+// markKey is the context key that redis.WithCache and redis.WithoutCache use. The other two variables are the values
+// that these functions store under that key. go-redis exports neither the key nor the values.
 var (
 	markKey      = keyOf(redis.WithoutCache(context.Background()))
 	withCache    = redis.WithCache(context.Background()).Value(markKey)
@@ -47,8 +48,8 @@ var (
 // used.
 func ReadsMarks() bool { return withCache != nil && withoutCache != nil && withCache != withoutCache }
 
-// keyOf returns the key of a context that was created by context.WithValue. It finds the key by reflection. This works
-// only if the key is the zero value of its type, such as an empty struct. Otherwise keyOf returns nil.
+// keyOf uses reflection to find the key of a context that was created by context.WithValue. It can find only a key
+// that is the zero value of its type, such as an empty struct. For any other key, it returns nil.
 func keyOf(ctx context.Context) any {
 	v := reflect.Indirect(reflect.ValueOf(ctx))
 	if v.Kind() != reflect.Struct {

@@ -26,18 +26,18 @@ type entry struct {
 	uses    atomic.Uint32 // recent hits, up to maxUses
 	source  atomic.Pointer[source]
 	readAt  time.Duration // when the entry was reserved, just before the read was sent; the age of the value is counted from here
-	epoch   uint64        // value of marks.epoch when the entry was reserved
+	epoch   uint64        // value of the counter marks.epoch just before the read was sent
 	keyLen  uint16
 	slot    uint16
 	inBatch bool // a batch has reserved the entry; it may be filled late, because the batch also waits for other nodes
 
-	// These fields are set before the state changes from `reserved` to `ready` or `tooLarge`.
+	// The fields below are set before the field `state` changes from `reserved` to `ready` or `tooLarge`.
 	textAt  uint8 // offset of the text in `reply` if the reply is a bulk string, otherwise 0
 	reply   []byte
 	expires time.Duration
 }
 
-// If an entry's id has at most shortID bytes, the entry and its id are stored in a single allocation.
+// shortID is the maximum length in bytes of an id that is stored in the same allocation as its entry.
 const shortID = 24
 
 // newEntry returns an entry for the read that n identifies. The entry has no reply yet.
@@ -62,7 +62,7 @@ func newEntry(n *name) (e *entry) {
 const (
 	reserved uint32 = iota
 	ready
-	tooLarge // the reply was too large to cache; when the same read is repeated, it bypasses the cache and CLIENT TRACKING
+	tooLarge // the reply was too large to cache; later identical reads bypass the cache and are not tracked (CLIENT TRACKING)
 	removed
 )
 
@@ -95,14 +95,14 @@ func (e *entry) settle() {
 	}
 }
 
-// A name identifies an entry.
+// The type `name` identifies a cache entry.
 type name struct {
 	key           string
 	variant       []byte // the command name and the arguments after the key; empty for GET
 	hash, keyHash uint32
 }
 
-// hashOf returns the hash of a key. It is never 0, because 0 marks a free cell in a table.
+// hashOf returns the hash of a key. It is never 0, because 0 marks an unused position in the hash tables.
 func (s *Store) hashOf(key string) uint32 { return max(1, uint32(maphash.Comparable(s.seed, key))) }
 
 func (s *Store) nameOf(key string, variant []byte) name {
@@ -179,7 +179,7 @@ func (s *Store) release(e *entry) {
 	}
 }
 
-// remove removes e from its shard. sh.mu must be locked.
+// remove removes e from the cache shard sh. sh.mu must be locked.
 func (s *Store) remove(sh *shard, e *entry) {
 	if e.isStored() {
 		sh.count(e, -1)
@@ -209,7 +209,8 @@ func (s *Store) invalidate(key string, from *source) (found bool) {
 	return found
 }
 
-// invalidateEntry does the work of invalidate for one entry. sh.mu must be locked.
+// invalidateEntry removes the entry e, and reports whether e had been filled. If `from` is not nil and e has a
+// different source, it keeps e and returns false. sh.mu must be locked.
 func (s *Store) invalidateEntry(sh *shard, e *entry, from *source) (found bool) {
 	if from != nil && e.source.Load() != from {
 		return false
@@ -218,8 +219,9 @@ func (s *Store) invalidateEntry(sh *shard, e *entry, from *source) (found bool) 
 		s.invalidated.Add(1)
 	}
 	if e.uses.Load() > 0 {
-		// This entry is in use, so the next read of it should be cached again. But a nearly full cache stores a reply
-		// only on the second miss (see admits). Record a miss now, so that the next read counts as the second.
+		// This entry has had recent hits, so its next reply should be cached too. But a nearly full cache stores a
+		// reply only on the second miss (see admits). Record a miss now, so that the next read counts as the second
+		// miss.
 		s.recent.add(e.hash)
 	}
 	s.remove(sh, e)

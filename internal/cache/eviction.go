@@ -73,8 +73,9 @@ func (s *Store) trim() {
 	}
 }
 
-// A position is the cursor of the eviction scan. It points to one cell in the hash table shard.byRead. The field
-// `cell` is not an index into the table: it counts cells in the shuffled order of table.scattered.
+// A position is the cursor of the eviction scan. It names a shard, and a cell in that shard's hash table byRead. The
+// scan visits the cells in shuffled order, so the field `cell` is the number of cells that it has already visited in
+// this shard. The method table.scattered takes this number and returns the entry in the next cell.
 type position struct{ shard, cell int }
 
 // evict removes one entry, or returns false if it finds none to remove. It uses the CLOCK algorithm. A cursor
@@ -92,8 +93,8 @@ func (s *Store) evict() bool {
 	return false
 }
 
-// evictFrom continues the eviction scan in sh until it has removed one entry. It returns false if it reaches the end
-// of the shard first.
+// evictFrom continues the eviction scan in the shard sh, until the scan has removed one entry. It returns false if the
+// scan reaches the end of the shard without removing an entry.
 func (s *Store) evictFrom(sh *shard) (found bool) {
 	sh.mu.Lock()
 	defer sh.unlock()
@@ -112,8 +113,8 @@ func (s *Store) evictFrom(sh *shard) (found bool) {
 	return found
 }
 
-// noteUse counts a hit, up to maxUses. At maxUses it only reads the counter, so hits on a popular entry write nothing.
-// If every hit wrote to the entry, the CPUs would compete for its CPU cache line.
+// noteUse increments the entry's hit counter, up to maxUses. Once the counter is at maxUses, noteUse only reads it. If
+// every hit wrote to a popular entry, the CPUs would compete for that entry's CPU cache line.
 func (e *entry) noteUse() {
 	if uses := e.uses.Load(); uses < maxUses {
 		e.uses.Store(uses + 1)

@@ -16,8 +16,8 @@ type source struct {
 	replica bool
 	ended   atomic.Bool
 
-	// confirmedAt is the time at which the last answered request was sent. A node sends replies and invalidations in
-	// order. So the reply proves that the client has received the invalidations for all writes before that time.
+	// confirmedAt is the send time of the latest request that has got its reply. The client has received the
+	// invalidations for all writes before that time, because a node sends replies and invalidations in order.
 	//
 	// confirmedEpoch is the value that marks.epoch had at the time confirmedAt.
 	confirmedAt, confirmedEpoch atomic.Uint64
@@ -25,8 +25,8 @@ type source struct {
 	entries atomic.Int64 // number of stored entries
 }
 
-// confirm records that a request has got its reply. The parameters are the time and the epoch at which the request was
-// sent. Earlier values are allowed too, but later ones are not.
+// confirm records that a request has got its reply. `at` and `epoch` are the time and the epoch at which the request
+// was sent. The caller may pass values from before the send, but never from after it.
 func (s *source) confirm(at time.Duration, epoch uint64) {
 	raise(&s.confirmedAt, uint64(at))
 	raise(&s.confirmedEpoch, epoch)
@@ -46,8 +46,9 @@ func (s *Store) NewLink(addr string, replica bool) *Link {
 	return l
 }
 
-// Answered is called when the first reply of an exchange arrives. It records that the exchange's reserved entries come
-// from this connection. From now on, invalidations on this connection remove these entries.
+// Answered is called when the first reply of an exchange arrives. The exchange has reserved cache entries for its
+// replies. Answered records this connection as the source of these entries. After that, an invalidation that arrives
+// on this connection can remove them.
 //
 // `tag` identifies the entries: it is a *Ticket, or a single entry from View.Reserve.
 func (l *Link) Answered(tag any) {
@@ -113,8 +114,9 @@ func (l *Link) Refused(cause error) {
 
 const pingEvery = Lease / 4
 
-// KeepConfirmed sends PING while the connection c is idle, so that the entries from c stay usable. Each reply proves
-// that c still delivers invalidations: see Lease. No PING is sent while the cache has no entries from c.
+// KeepConfirmed sends PING while the connection c is idle, so that the cache entries that were read through c stay
+// usable. Each reply proves that c still delivers invalidations: see Lease. No PING is sent while the cache has no
+// such entries.
 //
 // KeepConfirmed returns when ctx ends or c closes.
 func (l *Link) KeepConfirmed(ctx context.Context, c *conn.Conn) {
@@ -132,7 +134,7 @@ func (l *Link) KeepConfirmed(ctx context.Context, c *conn.Conn) {
 		}
 		x := &conn.Exchange{Request: []byte("*1\r\n$4\r\nping\r\n")}
 		if new(Ticket).attach(l.store, x); c.Submit(x) == nil {
-			_ = c.Wait(ctx, x) // if the PING fails, the entries become unusable when Lease has passed
+			_ = c.Wait(ctx, x) // ignore the error: without a reply, the cached entries become unusable after the duration Lease
 		}
 	}
 }

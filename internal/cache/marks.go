@@ -8,26 +8,28 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// marks records events that affect all entries of a slot, such as a slot migration. Each event gets a sequence
-// number, called its epoch. Timestamps could not order the events reliably, because two of them may be equal.
+// The type `marks` records events that affect all entries of a slot, such as a slot migration. Each event gets a
+// sequence number, called its epoch. Timestamps could not order the events reliably, because two events may have the
+// same timestamp.
 type marks struct {
 	epoch atomic.Uint64 // number of the last event
 
-	// moved holds the epoch at which each slot last moved. Entries that were reserved before that epoch are invalid.
+	// The field `moved` holds, for each slot, the epoch of the slot's last move. Cache entries of that slot are
+	// invalid if they were created (reserved) before that epoch.
 	moved    [hashtag.Slots]atomic.Uint64
 	anyMoved atomic.Uint64 // the greatest value in `moved`
 
-	// written holds, for each slot, the epoch of this client's last command that may have changed unknown keys. A
-	// script is such a command.
+	// The array `written` tracks this client's commands that may have changed unknown keys, such as scripts. For each
+	// slot, it holds the epoch of the last such command.
 	//
-	// The client cannot tell which entries the command has made stale, so it must wait for the node's invalidations.
-	// Until then, it uses no entry of the slot. The wait ends when the entry's connection gets the reply to a request
+	// The client cannot tell which entries such a command has made stale. So it uses no entry of the slot until the
+	// node's invalidations have arrived. They have arrived once the entry's connection gets a reply to any request
 	// that was sent after the command.
 	written    [hashtag.Slots]atomic.Uint64
-	allWritten atomic.Uint64 // like written, but for commands that may have changed keys in any slot
+	allWritten atomic.Uint64 // like the field `written`, but for commands that may have changed keys in any slot
 }
 
-// raise sets v to n, unless v is greater.
+// raise sets v to n, unless v is already greater than n.
 func raise(v *atomic.Uint64, n uint64) {
 	for old := v.Load(); old < n && !v.CompareAndSwap(old, n); old = v.Load() {
 	}
@@ -70,14 +72,15 @@ func (s *Store) hasMoved(e *entry) bool {
 	return e.epoch < s.marks.anyMoved.Load() && e.epoch < s.marks.moved[e.slot].Load()
 }
 
-// isOrphan reports whether the stored entry e can no longer receive invalidations, because its source has ended or its
-// slot has moved.
+// isOrphan reports whether the stored entry e can no longer receive invalidations. This happens when the connection
+// that fetched e has ended, or when e's slot has moved.
 func (s *Store) isOrphan(e *entry) bool { return e.source.Load().ended.Load() || s.hasMoved(e) }
 
-// isConfirmed reports whether the invalidations on e's connection are known to be up to date. A reply proves that all
-// earlier invalidations have arrived. So the connection must have answered a request that meets two conditions:
+// isConfirmed reports whether the client is known to have received the recent invalidations for e. They arrive on the
+// connection on which e was read. A reply on that connection proves that all earlier invalidations have arrived. So
+// the result is true if the connection has answered a request that meets two conditions:
 //   - The request was sent less than Lease ago.
-//   - The request was sent after this client's last command that may have changed unknown keys in e's slot, such as a
+//   - Since the request was sent, this client has run no command that may change unknown keys in e's slot, such as a
 //     script.
 func (s *Store) isConfirmed(e *entry, now time.Duration) bool {
 	from := e.source.Load()
@@ -87,8 +90,9 @@ func (s *Store) isConfirmed(e *entry, now time.Duration) bool {
 	return s.followsOwnWrites(from.confirmedEpoch.Load(), e.slot)
 }
 
-// followsOwnWrites reports whether this client has written no unknown keys in the slot since the given epoch. Such
-// writes come from commands such as scripts: see wroteUnknownKeys.
+// followsOwnWrites reports whether the given epoch is recent enough for the slot. It returns false if, since that
+// epoch, this client has sent a command that may have changed any key of the slot, such as a script. See
+// wroteUnknownKeys.
 func (s *Store) followsOwnWrites(epoch uint64, slot uint16) bool {
 	return epoch == s.marks.epoch.Load() || epoch >= max(s.marks.allWritten.Load(), s.marks.written[slot].Load())
 }

@@ -23,7 +23,7 @@ func (v *View) Peek(info *command.Info, args []any) (verdict Verdict) {
 	if err != nil || !ok || !v.wants(info.Name, key) {
 		return Skip
 	}
-	v.anyKey = true // the key has passed the user's filters, so a Call that continues this lookup need not run Options.Cacheable again
+	v.anyKey = true // the key has passed the user's filters; do not run Options.Cacheable again if a Call continues this lookup
 	n := v.store.nameOf(key, variant)
 	v.peeked, verdict = v.judge(&n)
 	return verdict
@@ -40,8 +40,8 @@ func (v *View) PeekGet(key string) Verdict {
 	return v.verdictOn(v.peeked, hash)
 }
 
-// AllowReplicas lets the call use entries that were read from replicas. This may turn a miss into a hit. So pass the
-// verdict that Peek has returned, and use the result as the new verdict.
+// AllowReplicas lets the call use cache entries that were read from replicas. This may turn a miss into a hit, so
+// AllowReplicas returns a new verdict. Pass the verdict that Peek has returned.
 func (v *View) AllowReplicas(verdict Verdict) Verdict {
 	if v.replicas = true; v.peeked == nil {
 		return verdict
@@ -52,13 +52,14 @@ func (v *View) AllowReplicas(verdict Verdict) Verdict {
 // Reply returns the reply of a hit. The caller must not modify it.
 func (v *View) Reply() []byte { return v.peeked.reply }
 
-// Text returns the value of a hit, if its reply is a bulk string. The caller must not modify it.
+// Text returns the cached value after a cache hit. ok is false if the reply is not a bulk string. The caller must not
+// modify the value.
 func (v *View) Text() (text []byte, ok bool) {
 	e := v.peeked
 	return e.reply[e.textAt : len(e.reply)-len("\r\n")], e.textAt > 0
 }
 
-// Age returns the age of a hit.
+// Age returns the age of the cached reply after a cache hit.
 func (v *View) Age() time.Duration { return max(0, v.now-v.peeked.readAt) }
 
 // Reserve reserves an entry after Peek has returned Fetch. It returns false if another caller has reserved the entry
@@ -81,8 +82,8 @@ func (v *View) Reserve(info *command.Info, args []any, x *conn.Exchange) bool {
 	return true
 }
 
-// Finish stores the reply of x in the entry that Reserve has reserved. If x has no usable reply, it releases the
-// entry. Call it only after the caller has stopped waiting for x.
+// Finish stores the reply from the exchange x in the cache entry that Reserve has reserved. If x has no usable reply,
+// Finish gives up the reservation. Call Finish only after the caller has stopped waiting for x.
 func (v *View) Finish(x *conn.Exchange) {
 	e := x.Tag.(*entry)
 	if x.Answered() == 2 && e.source.Load() != nil && isStorable(x.Reply(1)) {

@@ -43,7 +43,7 @@ type Change struct {
 	Err   error
 }
 
-// The causes of a Change. Users see these texts.
+// These constants are the values of Change.Cause. Users see these texts.
 const (
 	Invalidated  = "invalidated"
 	Flushed      = "flushed"

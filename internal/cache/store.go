@@ -76,7 +76,7 @@ type Store struct {
 	onChange func(Change) // may be nil
 	seed     maphash.Seed
 	start    time.Time                             // all timestamps in this package are durations since start
-	tables   [1 << shardBits]atomic.Pointer[table] // kept apart from the shards' locks, so that locking a shard does not slow down hits on other CPUs
+	tables   [1 << shardBits]atomic.Pointer[table] // not stored in the shards, so that locking a shard does not slow down cache hits on other CPUs
 	shards   [1 << shardBits]shard
 	marks    marks
 
@@ -131,7 +131,7 @@ func (s *Store) Maintain(ctx context.Context, refresh func()) {
 	}
 }
 
-// sweep removes the entries that no caller can use at the time `now` or later.
+// sweep removes the entries that are expired or invalid at the time `now`.
 func (s *Store) sweep(now time.Duration) {
 	for i := range s.shards {
 		sh := &s.shards[i]

@@ -18,7 +18,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testseed"
 )
 
-// put stores reply in the cache as if it had been read on the connection of l.
+// put stores a reply in the cache, as if the reply had arrived on the connection that belongs to the Link l.
 func put(l *Link, key, variant string, reply []byte) {
 	s := l.store
 	n := s.nameOf(key, []byte(variant))

@@ -29,9 +29,11 @@ func newTable(cells int) *table {
 
 func (t *table) mask() uint32 { return uint32(len(t.hashes) - 1) }
 
-// find returns the first entry that has the given hash and for which `matches` returns true, or nil. If the caller
-// does not hold the lock, the result may be wrong in two ways. It may be an entry that was just removed. It may also
-// be nil although the entry exists, because a writer is moving that entry.
+// find returns the first entry that has the given hash and satisfies the function `matches`. It returns nil if there
+// is none.
+//
+// If the caller does not hold the lock, the result may be wrong in two ways. It may be an entry that was just removed.
+// It may also be nil although the entry exists, because a writer is moving that entry.
 func (t *table) find(hash uint32, matches func(*entry) bool) *entry {
 	for i := hash; ; i++ {
 		i &= t.mask()
@@ -69,7 +71,7 @@ func (t *table) remove(hash uint32, e *entry) {
 		gap = (gap + 1) & mask
 	}
 	for i := (gap + 1) & mask; t.hashes[i].Load() != 0; i = (i + 1) & mask {
-		if h := t.hashes[i].Load(); (i-h)&mask >= (i-gap)&mask { // a search for h starts at or before the gap, so it would stop there and miss this entry
+		if h := t.hashes[i].Load(); (i-h)&mask >= (i-gap)&mask { // move this entry into the gap: a search for h starts at or before the gap, and would stop at the free cell
 			t.set(gap, h, t.entries[i].Load())
 			gap = i
 		}
@@ -97,7 +99,7 @@ func (t *table) all(yield func(*entry) bool) {
 // one part of the table and leave the other part crowded. Searches in the crowded part would be slow.
 func (t *table) scattered(n int) *entry {
 	const goldenRatio = 0x9e3779b9                               // 0.618 * (1<<32)
-	stride := uint32(uint64(len(t.entries))*goldenRatio>>32) | 1 // an odd stride reaches every cell
+	stride := uint32(uint64(len(t.entries))*goldenRatio>>32) | 1 // an odd stride visits every index of t.entries
 	return t.entries[uint32(n)*stride&t.mask()].Load()
 }
 

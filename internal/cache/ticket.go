@@ -22,11 +22,11 @@ type Ticket struct {
 	epoch   uint64
 	source  *source // set at the first reply; stays nil on a connection without tracking
 
-	// Replies[i] is the index of the reply to the ith read, among all replies of the exchange.
+	// Replies has one element per read: the index of that read's reply among all replies of the exchange.
 	Replies []int
 }
 
-// Add adds a read for which Call.Lookup has returned Fetch.
+// Add adds the read q to the ticket. Use it for reads for which Call.Lookup has returned the verdict Fetch.
 func (t *Ticket) Add(q *Read) {
 	t.reads = append(t.reads, q)
 	for _, e := range q.entries {
@@ -36,8 +36,8 @@ func (t *Ticket) Add(q *Read) {
 	}
 }
 
-// Begin writes the PTTL commands to the empty exchange x. The caller must then append the reads, in the order in
-// which they were passed to Add.
+// Begin writes one PTTL command for each reserved cache entry to x, which must be empty. The caller must then append
+// the read commands to x, in the order in which they were passed to Add.
 func (t *Ticket) Begin(s *Store, x *conn.Exchange) {
 	for _, e := range t.entries {
 		askExpiry(x, e)
@@ -48,7 +48,7 @@ func (t *Ticket) Begin(s *Store, x *conn.Exchange) {
 	t.attach(s, x)
 }
 
-// askExpiry appends the PTTL for e to x.
+// askExpiry appends a PTTL command for the key of e to the exchange x.
 func askExpiry(x *conn.Exchange, e *entry) {
 	x.Request = resp.AppendBulk(append(x.Request, "*2\r\n$4\r\npttl\r\n"...), e.key())
 	x.Ends = append(x.Ends, len(x.Request))
@@ -90,7 +90,8 @@ func (t *Ticket) fillAll(s *Store, x *conn.Exchange) {
 	}
 }
 
-// values returns the part of a reply that has the values of the keys, or nil if the reply must not be stored.
+// The method `values` returns the part of a reply that contains the values of the keys. It returns nil if the reply
+// must not be cached.
 func (q *Read) values(reply []byte) []byte {
 	switch {
 	case !isStorable(reply):
@@ -111,7 +112,8 @@ func isStorable(reply []byte) bool { return reply[0] != '-' && reply[0] != '!' &
 // noSuchKey is the reply to PTTL for a key that does not exist.
 const noSuchKey = -2
 
-// fillUntilExpiry fills e with a value. The parameter `ttl` is the reply to the PTTL for e.
+// fillUntilExpiry stores a value in the entry e. The entry expires no later than its key. The parameter `ttl` is the
+// node's reply to PTTL for that key.
 func (s *Store) fillUntilExpiry(e *entry, value []byte, ttl resp.Value) {
 	if len(value) == 0 || ttl.Kind != resp.Int {
 		return

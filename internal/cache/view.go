@@ -67,15 +67,15 @@ func (v *View) accepts(e *entry) bool {
 		!v.store.isOrphan(e) && v.store.isConfirmed(e, v.now)
 }
 
-// judge looks up n and returns its entry (nil if there is none) and the verdict. Unlike Call.Lookup, it does not
-// reserve an entry on a miss.
+// judge looks up the read that n identifies. It returns the read's cache entry, or nil if there is none. It also
+// returns the Verdict, such as Hit or Fetch. Unlike Call.Lookup, judge does not reserve an entry on a miss.
 func (v *View) judge(n *name) (*entry, Verdict) {
 	e := v.store.tableOf(n.keyHash).find(n.hash, func(e *entry) bool { return n.matches(e) })
 	return e, v.verdictOn(e, n.hash)
 }
 
-// verdictOn returns the verdict for a read. e is the read's entry, or nil if the cache has none. The parameter `hash`
-// identifies the read.
+// verdictOn decides how to handle a read, for example whether the cache answers it or it must be sent to a node. The
+// parameter e is the cache entry for the read, or nil if there is none. The parameter `hash` identifies the read.
 func (v *View) verdictOn(e *entry, hash uint32) Verdict {
 	if e == nil {
 		if v.store.admits(hash) {
@@ -85,9 +85,9 @@ func (v *View) verdictOn(e *entry, hash uint32) Verdict {
 	}
 	switch e.state.Load() {
 	case ready:
-		// Check the state again after v.accepts, because e may have been invalidated since the first check. v.accepts
-		// can return true for an invalidated entry: any reply after the invalidation makes the connection count as up
-		// to date.
+		// Check the state a second time, because e may have been invalidated since the first check. v.accepts does not
+		// detect this. It can return true for an invalidated entry, because the connection counts as up to date once
+		// any reply has followed the invalidation.
 		if v.accepts(e) && e.state.Load() == ready {
 			e.noteUse()
 			return Hit

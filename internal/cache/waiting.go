@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// WaitLimit returns the time until which a call may wait for keys that other callers are fetching. The wait takes at
-// most a quarter of the time left in ctx, so that the call can still read the keys from the node itself.
+// WaitLimit returns the deadline for waiting for keys that other callers are fetching. The wait takes at most a
+// quarter of the time left in ctx, so that the call can still read the keys from the node itself.
 func WaitLimit(ctx context.Context) time.Time {
 	now, wait := time.Now(), maxFillWait
 	if deadline, ok := ctx.Deadline(); ok {
@@ -19,8 +19,8 @@ func WaitLimit(ctx context.Context) time.Time {
 // Await waits for other callers to fetch the keys of q. It returns early if they take too long or ctx ends. Call
 // Lookup again afterwards.
 //
-// This call must first finish its own fetches, by calling Finish on all its tickets. Otherwise two callers could each
-// wait for a key that the other has reserved.
+// Before you call Await, finish the fetches of c itself: call Finish on all its tickets. Otherwise two callers could
+// each wait for a key that the other has reserved.
 func (c *Call) Await(ctx context.Context, q *Read, until time.Time) {
 	for _, key := range q.keys {
 		n := c.store.nameOf(key, q.variant)
@@ -36,11 +36,11 @@ func (c *Call) Await(ctx context.Context, q *Read, until time.Time) {
 	c.now = c.store.now()
 }
 
-// batchPatience limits how long a caller waits for an entry that another caller's batch has reserved. The time starts
-// when the node that has the key replies to the batch.
+// batchPatience limits how long a caller waits for a cache entry that another caller's batch has reserved. The time
+// starts when the batch gets a reply from the key's node.
 //
 // A batch reads from several nodes, and may fill the entry only after the slowest node has replied. Without the limit,
-// that slow node would also delay callers that do not need it.
+// that slow node would also delay callers whose keys are on other nodes.
 const batchPatience = 5 * time.Millisecond
 
 // awaitEntry waits for another caller to finish fetching e. It returns false if the wait times out or ctx ends.
@@ -65,16 +65,17 @@ func (c *Call) awaitEntry(ctx context.Context, e *entry, settled <-chan struct{}
 	return false
 }
 
-// mayShare reports whether a caller that has waited for another caller's fetch may use the resulting reply in e.
+// mayShare reports whether this call may use the reply in e. Another caller has fetched that reply while this call
+// waited.
 //
-// An invalidation during the wait does not forbid this. It means that a write ran at the same time as the call, and
-// then both the old and the new value are correct results. If an invalidation did forbid it, callers would wait in
-// vain for keys that are written often.
+// The reply may be used even if it was invalidated during the wait. Such an invalidation means that a write ran at the
+// same time as this call, so both the old and the new value are correct results. Rejecting the reply would make
+// callers wait in vain for keys that are written often.
 func (c *Call) mayShare(e *entry) bool {
 	return e.reply != nil && c.accepts(e) && c.store.followsOwnWrites(e.epoch, e.slot)
 }
 
-// sleep waits up to d for the channel to be closed. It returns false if the time runs out or ctx ends.
+// sleep waits up to d for the channel `settled` to be closed. It returns false if the time runs out or ctx ends.
 func (c *Call) sleep(ctx context.Context, settled <-chan struct{}, d time.Duration) bool {
 	if c.timer == nil {
 		c.timer = time.NewTimer(d)

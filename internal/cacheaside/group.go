@@ -27,7 +27,8 @@ type Client interface {
 	// NotExecuted reports whether the script that returned err has certainly not run.
 	NotExecuted(err error) bool
 
-	// Hold keeps a graceful shutdown waiting until `release` is called. Commands with the returned context are still sent.
+	// Hold makes a graceful shutdown wait until `release` is called. During that shutdown, the client still sends
+	// commands that use the returned context.
 	Hold(ctx context.Context) (held context.Context, release func(), err error)
 }
 
@@ -39,11 +40,11 @@ type Group struct {
 	flights sync.Map // maps a key to its *flight
 }
 
-// A flight is one caller's attempt to load a key. This caller is the leader. Other callers wait until the channel
-// `done` is closed, and may then read the result.
+// A flight is one caller's attempt to load a key. This caller is called the leader. Other callers that need the key
+// wait until the channel `done` is closed, and may then read the result.
 type flight struct {
 	done    chan struct{}
-	revoked chan struct{} // closed if the leader loses the lock during its load
+	revoked chan struct{} // closed if the loading caller loses the lock during its load
 	value   string
 	err     error
 	valid   bool // waiting callers may use the result; false if the leader panicked or its context ended
@@ -55,7 +56,7 @@ func (g *Group) Get(ctx context.Context, c Client, key string, ttl time.Duration
 	if !isMissing(err) {
 		return value, err
 	}
-	ctx, release, err := c.Hold(ctx) // a load takes several commands, and a shutdown must not end it between two of them
+	ctx, release, err := c.Hold(ctx) // a load needs several commands; Hold keeps a shutdown from interrupting the load between two of them
 	if err != nil {
 		return "", fmt.Errorf("slotmesh: GetOrLoad: %w", err)
 	}
@@ -63,7 +64,8 @@ func (g *Group) Get(ctx context.Context, c Client, key string, ttl time.Duration
 	return g.await(ctx, c, key, ttl, load)
 }
 
-// isMissing reports whether the error of a GET means that the key has no value: it does not exist, or holds a lock.
+// isMissing reports whether the error of a GET means that the key has no value. This is the case if the key does not
+// exist, or if it holds a lock. A lock is a hash, so GET returns WRONGTYPE for it.
 func isMissing(err error) bool { return err == redis.Nil || redis.HasErrorPrefix(err, "WRONGTYPE") }
 
 // await loads a missing key, or waits until another caller has loaded it.
@@ -82,7 +84,7 @@ func (g *Group) await(ctx context.Context, c Client, key string, ttl time.Durati
 		revoked := f.revoked
 		if waited {
 			// This call has already waited for an earlier load. So the load f began after this call did, and its
-			// result is fresh enough. Wait for that result even if the leader of f loses its lock.
+			// result is fresh enough. Wait for that result, even if the caller that runs f loses its lock.
 			revoked = nil
 		}
 		select {
@@ -93,9 +95,9 @@ func (g *Group) await(ctx context.Context, c Client, key string, ttl time.Durati
 		case <-ctx.Done():
 			return "", waitError(ctx)
 		}
-		// Use the result only if this call has already waited for an earlier load. The first load may have begun
-		// before the call. Its result could then lack a change that the caller made in the database just before the
-		// call. Every later load begins after the call, so it sees that change.
+		// Ignore the result of the first load that this call waits for. That load may have begun before the call, so
+		// it could miss a change that the caller made in the database just before calling. Every later load begins
+		// after the call, and therefore sees the change.
 		if f.valid && waited {
 			return f.value, f.err
 		}
@@ -109,9 +111,11 @@ func (g *Group) lead(ctx context.Context, f *flight, l *lock, ttl time.Duration,
 	if f.value, locked, f.err = l.acquire(ctx); locked {
 		f.value, f.err = l.load(ctx, ttl, load)
 	}
-	// The leader's timeout must not become the error of the waiting callers, because their deadlines may be later.
-	// Such a timeout does not always show in ctx.Err. The client returns DeadlineExceeded before ctx ends if too
-	// little time is left for a retry.
+	// This caller loads the key for all waiting callers. If this caller times out, the others must not get its error,
+	// because their deadlines may be later.
+	//
+	// Checking ctx.Err is not enough to detect the timeout. If too little time is left for a retry, the client returns
+	// DeadlineExceeded before ctx ends.
 	ownDeadline := !locked && errors.Is(f.err, context.DeadlineExceeded)
 	f.valid = f.err == nil || ctx.Err() == nil && !ownDeadline
 	return f.value, f.err

@@ -44,7 +44,7 @@ func Replies(cmd redis.Cmder, parts []redis.Cmder, policy command.ResponsePolicy
 	}
 }
 
-// useFirst uses the first reply.
+// useFirst stores the reply of the first part in cmd, and ignores the other parts.
 func useFirst(cmd redis.Cmder, parts []redis.Cmder) error {
 	parts = parts[:min(1, len(parts))]
 	switch cmd := cmd.(type) {
@@ -69,8 +69,8 @@ func addNumbers(cmd redis.Cmder, parts []redis.Cmder) error {
 		each(parts, func(part *redis.IntCmd) { sum += part.Val() })
 		cmd.SetVal(sum)
 	case *redis.StatusCmd:
-		// A status reply is normally not a number, so it cannot be added up. CLIENT KILL is an example. The exception
-		// is LATENCY RESET: its reply is an integer, but go-redis stores it in a StatusCmd.
+		// Status replies, such as that of CLIENT KILL, are not numbers and cannot be added up. The only exception is
+		// LATENCY RESET: its reply is an integer, but go-redis stores it in a StatusCmd.
 		if cmd.Name() != "latency" {
 			return errCannotCombine
 		}

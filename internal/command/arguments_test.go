@@ -61,8 +61,8 @@ func TestArgumentsAreEncodedAsByGoRedis(t *testing.T) {
 	}
 }
 
-// captured returns a client whose server replies OK to every command. The channel receives the first argument
-// of each SET.
+// The function `captured` returns a client whose server replies OK to every command. The channel receives the first
+// argument of each SET.
 func captured(t *testing.T) (*redis.Client, <-chan string) {
 	sent := make(chan string, 1)
 	client := redis.NewClient(&redis.Options{

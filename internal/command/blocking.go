@@ -29,10 +29,10 @@ var blocking = []struct {
 type blockRule struct {
 	unit time.Duration // unit of the argument
 	arg  int           // position of the argument; a negative position counts from the end
-	// find returns the position of the timeout, or 0 if the call does not block.
-	// If this function is set, the field `arg` is ignored.
+	// The function `find` returns the position of the timeout, or 0 if the call does not block. If this function is
+	// set, the field `arg` is ignored.
 	find func(args []any) int
-	zero time.Duration // timeout that the argument 0 stands for, such as one second for MIGRATE; default: no limit
+	zero time.Duration // real timeout if the argument is 0, such as 1 s for MIGRATE; if not set, 0 means no limit
 }
 
 // BlockTimeout reports whether the command may block on the server, and for how long at most. A duration of 0 means
@@ -57,7 +57,7 @@ func (c *Info) BlockTimeout(args []any) (d time.Duration, blocks bool) {
 		return 0, false
 	case n == 0:
 		return rule.zero, true
-	case n > math.MaxInt64/2: // report a huge timeout as "no limit", because callers add to the result and could overflow
+	case n > math.MaxInt64/2: // treat a huge timeout as "no limit": callers add to the result, and the sum could overflow
 		return 0, true
 	}
 	return time.Duration(n), true
@@ -82,8 +82,9 @@ func (r *blockRule) position(args []any) int {
 // means no limit.
 const minBlock = 2 * time.Millisecond
 
-// WithBlockTimeout returns a copy of args with the timeout set to d. If the command does not wait for data, args is
-// returned unchanged. This includes MIGRATE, whose timeout limits each step of the transfer instead.
+// WithBlockTimeout returns a copy of args with the timeout set to d. If the command does not wait for data, it returns
+// args unchanged. It also leaves MIGRATE unchanged, because the timeout of MIGRATE limits each step of the transfer,
+// not a wait for data.
 func (c *Info) WithBlockTimeout(args []any, d time.Duration) []any {
 	if c.block == nil || c.Name == "migrate" {
 		return args
@@ -104,7 +105,8 @@ func streamBlock(args []any) int {
 	return block
 }
 
-// tsReadBlock returns the position of the BLOCK timeout in TS.READ key timestamp [BLOCK milliseconds count].
+// tsReadBlock returns the position of the timeout argument in the command "TS.READ key timestamp [BLOCK milliseconds
+// count]".
 func tsReadBlock(args []any) int {
 	for i := 3; i+1 < len(args); i++ {
 		if isWord(args[i], "block") {

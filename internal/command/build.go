@@ -6,9 +6,9 @@ import "strings"
 
 // newIndex indexes all commands by name. It runs once, when the program starts.
 //
-// Most entries come from the generated table.go. The list `newer` and the lists of module commands add the commands
-// that table.go lacks. All other lists set properties of existing entries. newIndex panics if one of those lists names
-// an unknown command.
+// Most entries come from the generated file table.go. The missing commands come from the list `newer` and from the
+// lists of module commands. All other lists only set properties of existing entries. newIndex panics if such a list
+// names an unknown command.
 func newIndex() *commandIndex {
 	x := new(commandIndex)
 	x.add(table)

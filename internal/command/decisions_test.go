@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The other packages of the client rely on these entries.
+// The other packages of the client rely on these entries of the command table.
 func TestEntriesThatTheClientReliesOn(t *testing.T) {
 	for name, want := range map[string]Flags{
 		"get":           ReadOnly | Shared,

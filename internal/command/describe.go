@@ -56,7 +56,7 @@ func describe(name string, reply []any) (c *Info, known bool) {
 	return c, true
 }
 
-// Positions of lists in an entry of COMMAND INFO.
+// These constants are the positions of the lists within one entry of the reply to COMMAND INFO.
 const (
 	flagsAt       = 2
 	tipsAt        = 7

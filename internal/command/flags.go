@@ -17,7 +17,7 @@ const (
 	Opaque                       // the command runs code that the client knows nothing about, such as a script
 	Connection                   // the command changes the state of its connection: see Info.Refusal
 	Module                       // the command belongs, or used to belong, to a module
-	Container                    // the command has subcommands, which have their own entries
+	Container                    // the command has subcommands; each has its own entry in the table
 
 	unclear    // the server's key specifications do not describe all keys of the command
 	MasterOnly // the command is a read that must not go to a replica
@@ -68,5 +68,5 @@ const reads = `
 //   - CLUSTERSCAN starts its slot again if the cursor is from another node, so the scan might never end.
 const masterReads = `clusterscan hscan sscan touch zscan`
 
-// The constant `scripts` contains the commands that run code of the user, such as scripts and functions.
+// The constant `scripts` lists the commands that run user code, such as scripts and functions.
 const scripts = `eval eval_ro evalsha evalsha_ro fcall fcall_ro`

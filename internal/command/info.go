@@ -50,7 +50,7 @@ type Info struct {
 	block   *blockRule // position and unit of the block timeout; nil if the command has none or the position is unknown
 	refusal string     // text that Refusal returns
 
-	subcommands map[string]*Info // indexed by full name, such as "config|get"; set only for commands that the client has learned from COMMAND INFO
+	subcommands map[string]*Info // by full name, such as "config|get"; set only for commands learned from COMMAND INFO
 }
 
 // Refusal explains why the client refuses to send the command, and what to use instead. It returns "" if the command

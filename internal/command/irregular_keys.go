@@ -4,8 +4,8 @@ package command
 // keys, usually because they depend on options.
 type keyFinder func(c *Info, dst []int, args []any) ([]int, error)
 
-// completeKeys corrects the commands whose key specifications are incomplete. It records which arguments are keys or
-// slot numbers.
+// completeKeys supplies missing information for the commands whose key specifications are incomplete. It records which
+// arguments are keys or slot numbers.
 func (x *commandIndex) completeKeys() {
 	x.must("sort").find = sortKeys
 	x.must("sort_ro").Key = 1 // the only key; patterns after BY and GET are not treated as keys

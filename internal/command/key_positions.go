@@ -49,28 +49,30 @@ func (c *Info) malformed(pos int, what string) error {
 // A keySpec says which arguments of a command are keys: where the keys begin, and how many there are. It corresponds
 // to a "key specification" in Redis.
 type keySpec struct {
-	// These two fields say where the keys begin. If `keyword` is empty, they begin at position `from`.
+	// These two fields say where the keys begin. If the field `keyword` is empty, the keys begin at position `from`.
 	//
-	// Otherwise the keys begin after the keyword, such as STREAMS in XREAD. If the keyword is missing, there are no
-	// keys. The search for the keyword starts at position `from`, and stops at the first match. If `from` is negative,
-	// it counts from the last argument (-1), and the search goes backwards.
+	// Otherwise the keys begin after the keyword, such as STREAMS in XREAD. The search for the keyword starts at
+	// position `from`, and stops at the first match. If there is no match, the command has no keys.
+	//
+	// A negative `from` counts from the end, so -1 is the last argument. The search then goes backwards.
 	from    int
 	keyword string
 
 	step int // distance from one key to the next
 
-	// counted is true if an argument gives the number of keys, like numkeys in EVAL. That argument is then at position
-	// begin+count, and the first key is at begin+first. Here `begin` is the result of keySpec.begin.
+	// counted is true if an argument gives the number of keys, like numkeys in EVAL. The fields `count` and `first`
+	// are then offsets from the position that keySpec.begin returns. `count` is the offset of that argument, and
+	// `first` is the offset of the first key.
 	counted      bool
 	optional     bool // the number of keys may be 0
 	count, first int
 
-	// These two fields say where the keys end. They are ignored if `counted` is true.
+	// The fields `last` and `limit` say where the keys end. They are ignored if `counted` is true.
 	//   - If `last` is 0 or more, the last key is that many positions after the first key.
 	//   - If `last` is negative, it counts from the end: -1 means that the last argument is the last key.
 	//
-	// `limit` is for commands such as XREAD, which ends in "STREAMS key1 key2 id1 id2". There only the first half of
-	// the arguments after STREAMS are keys. This is written as last = -1 and limit = 2. A limit of 3 would select the
+	// The field `limit` is for commands such as XREAD, which ends in "STREAMS key1 key2 id1 id2". Only the first half
+	// of the arguments after STREAMS are keys, so XREAD has last = -1 and limit = 2. A limit of 3 would select the
 	// first third. The limit is ignored unless `last` is negative.
 	last, limit int
 }

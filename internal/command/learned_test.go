@@ -80,7 +80,7 @@ func TestAnswersAreRemembered(t *testing.T) {
 	for name, test := range map[string]struct {
 		reply   []any
 		refused bool
-		later   int // expected total number of queries, after the test has repeated the lookup one hour later
+		later   int // expected total number of queries after another lookup one hour later
 	}{
 		"known":   {infoReply(1), false, 1},
 		"refused": {nil, true, 1},

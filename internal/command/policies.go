@@ -4,7 +4,7 @@ package command
 type RequestPolicy uint8
 
 const (
-	RequestNone    RequestPolicy = iota // the node that serves the keys; for a keyless command, the flags AnyNode and NodeLocal decide
+	RequestNone    RequestPolicy = iota // the node that serves the keys; for commands without keys, see the flags AnyNode and NodeLocal
 	AllNodes                            // every master and every replica
 	AllShards                           // every master
 	MultiShard                          // the nodes that serve the keys; each node gets only its own keys
@@ -23,7 +23,7 @@ type ResponsePolicy uint8
 const (
 	ResponseNone    ResponsePolicy = iota // the replies are joined into one list; if the command has keys, the list follows their order
 	OneSucceeded                          // the first reply that is not an error
-	AllSucceeded                          // any of the replies, if none is an error
+	AllSucceeded                          // one of the replies, provided that no reply is an error
 	AggLogicalAnd                         // logical AND, element by element
 	AggLogicalOr                          // logical OR, element by element
 	AggMin                                // the smallest number
@@ -77,7 +77,8 @@ const oneNode = `
 	cluster|syncslots sflush trimslots
 `
 
-// The list `policies` corrects and completes the policies in the server's command tips.
+// The list `policies` says to which nodes a command is sent, and how the replies are combined. It corrects and
+// completes what the server's command tips say.
 var policies = []struct {
 	names    string
 	request  RequestPolicy
@@ -85,16 +86,17 @@ var policies = []struct {
 }{
 	// These commands set either all keys or none, so they cannot be split.
 	{"msetnx msetex", RequestNone, ResponseNone},
-	// The server's command tips say that PING runs on all shards. For this client one reply is enough: see anyNode.
+	// The server's command tips say that PING runs on all shards. This client needs only one reply, so it sends PING
+	// to one node: see anyNode.
 	{"ping", RequestNone, ResponseNone},
 	// These commands run on all nodes, to keep the configuration the same everywhere. Newer servers recommend this in
-	// their command tips.
+	// their command tips (the routing hints in the reply to COMMAND).
 	{"acl|load acl|save acl|setuser config|resetstat config|rewrite", AllNodes, AllSucceeded},
 	{"acl|deluser", AllNodes, AggMax},
 	// These commands ask all nodes, but return only one reply. If the nodes reply differently, the command fails.
 	{"config|get module|list", AllNodes, AllEqual},
 	{"function|list", AllShards, AllEqual},
-	// This client loads functions on all masters, so the reply of one master is enough.
+	// This client loads the same functions on all masters, so for FUNCTION DUMP the reply of one master is enough.
 	{"function|dump", AllShards, OneSucceeded},
 	// Each node reports only its own connections and logs, so the client joins the replies of all nodes.
 	{"acl|log client|list latency|latest", AllNodes, ResponseNone},

@@ -49,7 +49,8 @@ func TestKeysMatchServer(t *testing.T) {
 	}
 }
 
-// The test gives each command with keys random arguments. The client and the server must find the same keys in them.
+// The test builds random arguments for each command that has keys. The client and the server must find the same keys
+// in these arguments.
 func TestRandomKeysMatchServer(t *testing.T) {
 	client := realServer(t)
 	seed := testseed.First(t)

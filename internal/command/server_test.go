@@ -83,7 +83,7 @@ func TestTableMatchesServer(t *testing.T) {
 		if !listed(reads, c.Name) {
 			require.Equal(t, s.has("readonly"), c.Flags&ReadOnly != 0, "%s: read only", c.Name)
 		}
-		if c.Name != "wait" && c.Name != "migrate" { // the server may not flag these two as blocking
+		if c.Name != "wait" && c.Name != "migrate" { // on some servers, WAIT and MIGRATE lack the flag "blocking"
 			require.Equal(t, s.has("blocking"), c.Flags&Blocking != 0, "%s: blocking", c.Name)
 		}
 		if s.first > 0 && !s.has("movablekeys") {

@@ -70,8 +70,8 @@ func (s *fixture) dial(addr string) *rawConn {
 
 // openSlot starts to migrate testSlot from s.owner to s.other.
 //
-// A test must end the import on s.other before it makes s.owner give up the slot. A Valkey node that is still
-// importing would claim the slot after the next cluster bus ping.
+// A test that makes s.owner give up the slot must first end the import on s.other. Otherwise, on Valkey, s.other would
+// claim the slot after the next cluster bus ping.
 func (s *fixture) openSlot() {
 	s.t.Helper()
 	s.setSlot(s.other, testSlot, "IMPORTING "+s.id[s.owner])
@@ -103,7 +103,7 @@ func (s *fixture) setSlot(addr string, slot uint16, state string) {
 	s.admin[addr].ok("CLUSTER SETSLOT " + number(slot) + " " + state)
 }
 
-// setConfig sets a configuration parameter of the owner until the end of the test.
+// setConfig sets a configuration parameter on the node s.owner, and restores the old value when the test ends.
 func (s *fixture) setConfig(name, value string) {
 	s.t.Helper()
 	w := s.admin[s.owner]
@@ -113,8 +113,8 @@ func (s *fixture) setConfig(name, value string) {
 	s.t.Cleanup(func() { w.ok("CONFIG SET " + name + " " + was) })
 }
 
-// restoreSlots deletes the keys of both slots and gives the slots back to their owner. Then it
-// waits until all nodes know the owner again.
+// restoreSlots deletes the keys in testSlot and secondSlot, and gives both slots back to s.owner. Then it waits until
+// all nodes know the owner again.
 func (s *fixture) restoreSlots() {
 	for _, slot := range []uint16{testSlot, secondSlot} {
 		for _, addr := range s.c.Masters() {
@@ -149,7 +149,7 @@ func (s *fixture) deleteKeys() {
 	}
 }
 
-// deleteUnserved deletes the keys of slot at a node that does not serve it.
+// deleteUnserved deletes the keys of a slot from the node at addr, which does not serve that slot.
 func (s *fixture) deleteUnserved(addr string, slot uint16) {
 	if !s.dialect.HidesUnservedKeys && len(s.keysAt(addr, slot)) == 0 {
 		return
@@ -186,7 +186,7 @@ func (s *fixture) migrate(addr string, options ...string) []string {
 
 func number(slot uint16) string { return strconv.Itoa(int(slot)) }
 
-// waitUntil waits until done() returns true. The string describes the condition for the failure message.
+// waitUntil waits until done() returns true. The parameter `what` describes the condition, for the failure message.
 func waitUntil(t *testing.T, what string, done func() bool) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), suiteTimeout)

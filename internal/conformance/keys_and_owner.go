@@ -2,8 +2,8 @@ package conformance
 
 import "testing"
 
-// testSlotOfKeys checks how a node determines the slot of a command. The node does this before it applies the rules in
-// the comment of Protocol.
+// testSlotOfKeys checks how a node determines the slot of a command. The node does this first. Only then does it apply
+// the rules that are listed in the doc comment of the function Protocol.
 func testSlotOfKeys(t *testing.T, c Cluster) {
 	firstKeyNotServed := notServed // expected reply if a command has keys in two slots, and the first slot has no owner
 	if dialectOf(t, c).CrossSlotFirst {
@@ -57,8 +57,8 @@ func testSlotOfKeys(t *testing.T, c Cluster) {
 	}))
 }
 
-// testCommandsWithoutKeys checks rule 1 in the comment of Protocol: commands without keys are
-// served in every state.
+// testCommandsWithoutKeys checks that a node serves commands without keys in every state. This is rule 1 in the doc
+// comment of Protocol.
 func testCommandsWithoutKeys(t *testing.T, c Cluster) {
 	serves := func(w *rawConn) {
 		w.t.Helper()

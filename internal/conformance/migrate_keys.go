@@ -203,8 +203,8 @@ func hostPort(s *fixture, addr string) (host, port string) {
 	return host, port
 }
 
-// refusedAddr returns an address that refuses connections for the whole test. An open client socket occupies the
-// address, so no server can listen there.
+// refusedAddr returns an address that refuses connections for the whole test. It is the local address of an open
+// client socket, so no server can listen on it.
 func refusedAddr(t *testing.T) string {
 	server, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)

@@ -55,8 +55,8 @@ func testMigrationUnderLoad(t *testing.T, c Cluster) {
 	_, err = batch.Del(ctx, client, counter)
 	require.NoError(t, err)
 
-	// Wait for `share` INCR calls between two slot moves. Without this pause, a fast cluster would move slots all the
-	// time, and the clients would be slowed down too much.
+	// The variable `share` is the number of INCR calls to wait for between two slot moves. Without this pause, a fast
+	// cluster would move slots all the time, which would slow down the clients too much.
 	share := incrs / (4 * slots)
 	var moves atomic.Int64
 	moved := make(chan error, 1)
@@ -136,8 +136,8 @@ func testMigrationUnderLoad(t *testing.T, c Cluster) {
 	require.Positive(t, stats.Asked)
 }
 
-// migrateUntil moves all slots to another master and back, repeatedly. It moves one slot for each signal on `turn`.
-// When `stop` is closed, it returns every slot to its original master.
+// migrateUntil repeatedly moves the given slots to another master and back. It moves one slot for each signal on the
+// channel `turn`. When the channel `stop` is closed, it returns every slot to its original master.
 func migrateUntil(ctx context.Context, c Cluster, slots []uint16, turn, stop <-chan struct{}, moves *atomic.Int64, asked func() bool) error {
 	origin := make(map[uint16]string)
 	defer func() {

@@ -22,8 +22,8 @@ func testMigrateCommandIsServed(t *testing.T, c Cluster) {
 	}))
 }
 
-// testMigratingSlot checks how the old owner of a slot replies during a migration. See rule 4 in the comment of
-// Protocol.
+// testMigratingSlot checks how the old owner of a slot replies during a migration. See rule 4 in the doc comment of
+// the function Protocol.
 func testMigratingSlot(t *testing.T, c Cluster) {
 	t.Run("ASK for missing keys", withSlots(c, func(s *fixture) {
 		s.openSlot()
@@ -137,7 +137,8 @@ func testImportingSlot(t *testing.T, c Cluster) {
 	}))
 }
 
-// dump returns the DUMP payload of a string. The owner of the slots creates this payload.
+// dump returns the DUMP payload of a string value. To get the payload, it briefly stores the value on the node
+// s.owner.
 func dump(s *fixture, value string) string {
 	s.t.Helper()
 	w := s.admin[s.owner]

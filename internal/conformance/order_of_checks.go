@@ -59,7 +59,7 @@ func testOrderOfChecks(t *testing.T, c Cluster) {
 		w.do("MSET", s.k1, "v", s.keyInSecond, "v").mustEqual(crossSlot)
 		w.send("SET", s.k1, "v")
 		want := s.moved(s.other)
-		if s.dialect.ReplicatesSetSlot { // on these servers, CLUSTER SETSLOT would block until CLIENT UNPAUSE
+		if s.dialect.ReplicatesSetSlot { // here, CLUSTER SETSLOT in assignToOther would block until CLIENT UNPAUSE
 			s.unassign(testSlot)
 			want = notServed
 		} else {

@@ -87,9 +87,9 @@ func testShardMessages(s *fixture) {
 
 // failoverEndsSubscriptions subscribes to a shard channel on s.owner and on newMaster. Call it before the failover.
 //
-// Call the returned function after the failover. The function checks that the old master has ended its subscription
-// and accepts a new SSUBSCRIBE. For server versions in which newMaster ends its subscription too, it checks the same
-// there.
+// Call the returned function after the failover. The function checks that the old master has ended the subscription
+// and accepts a new SSUBSCRIBE. In some server versions, newMaster ends its subscription too. For these versions, the
+// function checks both nodes.
 func (s *fixture) failoverEndsSubscriptions(newMaster string) (check func()) {
 	old, promoted := s.dial(s.owner), s.dial(newMaster)
 	for _, w := range []*rawConn{old, promoted} {

@@ -9,8 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// testReplicaReads checks rule 6 in the comment of Protocol: a replica serves
-// reads after READONLY.
+// testReplicaReads checks that a replica serves reads after READONLY. This is rule 6 in the doc comment of Protocol.
 func testReplicaReads(t *testing.T, c Cluster) {
 	t.Run("redirects without READONLY", withSlots(c, func(s *fixture) {
 		w := s.dial(replica(s))
@@ -147,7 +146,7 @@ func testMasterBecomesReplica(t *testing.T, c Cluster) {
 	}))
 }
 
-// replica returns the address of a replica of the owner.
+// replica returns the address of a replica of the master s.owner.
 func replica(s *fixture) string {
 	s.t.Helper()
 	for _, addr := range s.c.Addrs() {

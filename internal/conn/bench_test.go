@@ -57,7 +57,7 @@ func benchUsed(b *testing.B, callers, requests int) {
 	b.ReportMetric(float64(b.N*requests)/b.Elapsed().Seconds(), "requests/s")
 }
 
-// benchCallers divides b.N calls among the callers. The function argument sets up one caller and returns the call to
+// benchCallers divides b.N calls among the callers. The function `caller` sets up one caller and returns the call to
 // measure.
 func benchCallers(b *testing.B, callers int, caller func(ctx context.Context, c *Conn, request []byte) func() error) {
 	c := dialOK(b)

@@ -26,15 +26,15 @@ const (
 	slowYield        = 5 * time.Millisecond
 	slowYieldsInARow = 4
 
-	// slowYieldsAgain replaces slowYieldsInARow shortly after a busy period. Many programs compute in bursts, so
-	// another busy period is then likely.
+	// Shortly after a busy period, the CPU counts as busy again after only slowYieldsAgain slow calls in a row. Many
+	// programs compute in bursts, so another busy period is likely then.
 	slowYieldsAgain = 2
 
 	// perSubmit and perRequest estimate the CPU time that the connection's own callers need. If their work explains
-	// why a yield was slow, the yield does not count as a sign of a busy CPU.
+	// why a yield (runtime.Gosched) was slow, the yield does not count as a sign of a busy CPU.
 	//
-	// perSubmit is the time for one Exchange. perRequest is the additional time for each request or reply in it. This
-	// second part matters because one call may have thousands of keys to hash or values to decode.
+	// perSubmit is the time for one Exchange. perRequest is the additional time for each request or reply in that
+	// Exchange. perRequest matters because one call may have thousands of keys to hash or values to decode.
 	perSubmit  = 250 * time.Microsecond
 	perRequest = 5 * time.Microsecond
 
@@ -43,10 +43,11 @@ const (
 	maxBusyTime = 16 * time.Second
 
 	// On a busy CPU, the reader polls its socket for up to maxPollTime before it sleeps. Sleeping would delay all
-	// waiting callers by several time slices.
+	// waiting callers by several time slices of the OS scheduler.
 	//
-	// Polling is useless if replies take longer than maxPollTime. So it stops after maxFailedPolls polls in a row have
-	// found no data. From then on, one in retryPollsEvery readers polls, to find out whether replies are fast again.
+	// Polling is useless if replies take longer than maxPollTime. So polling stops after maxFailedPolls polls in a row
+	// have found no data. From then on, only one reader out of retryPollsEvery polls the socket, to find out whether
+	// replies are fast again.
 	maxPollTime     = 4 * time.Millisecond
 	maxFailedPolls  = 8
 	retryPollsEvery = 64
@@ -64,16 +65,16 @@ func (b *BusyCPU) busyAt(now time.Time) bool {
 // recentlyBusyAt reports whether the CPU is busy at the given time, or was busy less than maxBusyTime before.
 func (b *BusyCPU) recentlyBusyAt(now time.Time) bool { return b.busyAt(now.Add(-maxBusyTime)) }
 
-// activity counts the work of callers: exchanges and requests that they submitted, and
-// replies that they received.
+// activity counts the exchanges and requests that callers have submitted, and the replies that they have received.
 type activity struct{ exchanges, requests, replies int64 }
 
 func (a activity) since(before activity) activity {
 	return activity{a.exchanges - before.exchanges, a.requests - before.requests, a.replies - before.replies}
 }
 
-// learn updates the busy state after a yield of the given duration. `gained` is the work that the connection's own
-// callers did during the yield. If this work explains the duration, the yield does not count as slow.
+// learn updates the busy state after a yield (runtime.Gosched) that lasted for the duration `took`. `gained` is the
+// work that the connection's own callers did during the yield. If this work explains the duration, the yield does not
+// count as slow.
 func (b *BusyCPU) learn(took time.Duration, gained activity) {
 	allowed := time.Duration(gained.exchanges)*perSubmit + time.Duration(gained.requests+gained.replies)*perRequest
 	if took < slowYield || took < allowed {
@@ -89,10 +90,10 @@ func (b *BusyCPU) learn(took time.Duration, gained activity) {
 	}
 }
 
-// checkBusyCPU tests whether the CPU is busy, by measuring how long runtime.Gosched takes. The test runs only if the
-// reply to x was slow, or if the previous yield was slow.
+// checkBusyCPU tests whether the CPU is busy, by measuring how long runtime.Gosched takes. It runs this test only if
+// the reply to x was slow, or if runtime.Gosched was slow in the previous test.
 //
-// The exchange x must have been submitted to an idle connection.
+// The caller must pass an exchange x that was submitted to an idle connection.
 func (c *Conn) checkBusyCPU(x *Exchange) {
 	busy, now := c.opts.BusyCPU, time.Now()
 	if now.Sub(x.submittedAt) < slowYield && busy.slow.Load() == 0 || busy.busyAt(now) {
@@ -134,8 +135,8 @@ func (c *Conn) pollSocket() {
 	}
 }
 
-// newPoller returns a peeker for pollSocket, or nil for a TLS connection. Polling the socket would miss bytes that
-// are already in the buffers of the TLS layer.
+// newPoller returns the peeker that pollSocket uses to check the socket for data. It returns nil for a TLS connection,
+// because polling the socket would miss bytes that the TLS layer has already buffered.
 func newPoller(p *peeker) *peeker {
 	if p == nil || p.tls {
 		return nil

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Four slow yields in a row mark the CPU as busy for a second. Each further slow yield extends this period. Fewer
-// than four slow yields prove nothing.
+// A yield is a call of runtime.Gosched. After four slow yields in a row, the CPU counts as busy for a second. Each
+// further slow yield extends this period. After fewer than four, the CPU does not count as busy.
 func TestSlowYieldsMakeCPUBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var c BusyCPU
@@ -72,7 +72,8 @@ func TestCPUStaysRecentlyBusy(t *testing.T) {
 	})
 }
 
-// A yield can be slow because many callers submit requests during it. This must not count as a sign of a busy CPU.
+// A yield (runtime.Gosched) can take long because many callers submit requests meanwhile. BusyCPU must not conclude
+// from this that the CPU is busy.
 func TestSubmittingCallersAreNoBusyCPU(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var c BusyCPU
@@ -85,10 +86,11 @@ func TestSubmittingCallersAreNoBusyCPU(t *testing.T) {
 	})
 }
 
-// A yield can be slow because many callers are decoding replies. This must not count as a sign of a busy CPU.
+// A yield (runtime.Gosched) can be slow because many callers are decoding replies. Such a slow yield must not count as
+// a sign of a busy CPU.
 //
 // Only recent replies can explain a slow yield, because older ones are already decoded. So each call of
-// letOthersSubmit must restart the count of replies, even a call that skips its yield.
+// letOthersSubmit must restart the count of recent replies, even if that call does not yield.
 func TestDecodingCallersAreNoBusyCPU(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var busy BusyCPU
@@ -161,8 +163,8 @@ func TestReadTimeoutAppliesOnBusyCPU(t *testing.T) {
 	})
 }
 
-// After several polls of the socket have found no reply, most readers stop polling. Only one in retryPollsEvery
-// readers still polls.
+// After several polls of the socket have found no reply, the connection mostly stops polling. It then polls only once
+// in every retryPollsEvery turns of reading.
 func TestFailedPollsStopPolling(t *testing.T) {
 	s := connectTCP(t, false)
 	s.c.opts.BusyCPU.until.Store(time.Now().Add(time.Hour).UnixNano())

@@ -60,8 +60,8 @@ func TestCancelledQueuedRequestsAreNotSentInAnyOrder(t *testing.T) {
 	}
 }
 
-// 100,000 callers sleep, and almost all are cancelled at the same time. Their requests are
-// withdrawn quickly, and the requests of the other callers are sent.
+// 100,000 callers wait for their queued requests, and almost all of them are cancelled at the same time. The
+// connection must quickly remove the cancelled requests from its queue, and must send the other requests.
 func TestCancellingManyQueuedRequestsIsFast(t *testing.T) {
 	const n, every = 100_000, 1000
 	c, p := connect(t, Options{})

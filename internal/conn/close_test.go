@@ -155,8 +155,8 @@ func (c *hookedConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// A connection may be closed at any time, even when the last bytes of a reply
-// were read but not yet delivered.
+// Closing a connection must be safe at any time, even if the last bytes of a reply have been read but not yet
+// delivered.
 func TestBytesReadAfterCloseAreHarmless(t *testing.T) {
 	for name, end := range map[string]func(*Conn){
 		"closed":  func(c *Conn) { go c.Close(); <-c.closed },

@@ -17,8 +17,9 @@ func (c *Conn) mayBeClosed(now time.Time) bool {
 	return c.peeker != nil && c.closeErr == nil && now.Sub(c.lastRead) > checkAfter && c.opts.Listener == nil
 }
 
-// checkClosedByNode closes our end of the connection if the node has closed its end. It first reads any unread bytes,
-// because a socket reports EOF only after them. The caller must hold c.mu, which is released during a read.
+// checkClosedByNode closes our end of the connection if the node has closed its end. It first reads all data that is
+// waiting in the socket, because a socket reports EOF only after that data. The caller must hold c.mu, which is
+// released during a read.
 func (c *Conn) checkClosedByNode() {
 	var spent time.Duration
 	for last := time.Now(); c.closeErr == nil; {
@@ -32,7 +33,7 @@ func (c *Conn) checkClosedByNode() {
 		now := time.Now()
 		spent, last = spent+min(now.Sub(last), maxCheckStep), now
 		if spent > maxCheckTime {
-			c.retireLocked() // the check cannot finish, because unrequested data keeps arriving; do not risk a request here
+			c.retireLocked() // unrequested data keeps arriving, so the check cannot finish; send no more requests on this connection
 			return
 		}
 		if !c.reading {
@@ -49,18 +50,18 @@ func (c *Conn) checkClosedByNode() {
 	}
 }
 
-// maxCheckTime limits how long checkClosedByNode and readAvailable keep reading if more and more data arrives.
+// maxCheckTime limits how long checkClosedByNode and readAvailable keep reading when data keeps arriving.
 const maxCheckTime = 10 * time.Millisecond
 
-// maxCheckStep is the most that one iteration of checkClosedByNode counts towards maxCheckTime. A longer iteration
-// means that this process has stalled, which says nothing about the connection.
+// maxCheckStep limits how much of one iteration's duration checkClosedByNode counts towards maxCheckTime. If an
+// iteration takes longer, this process has stalled. Such a delay says nothing about the connection.
 const maxCheckStep = maxCheckTime / 4
 
-// letReaderRun lets the goroutine that is reading (watchIdle or another caller) consume the unread bytes. `waited` is
-// the time that the caller has already spent on this.
+// letReaderRun pauses the caller, so that the reading goroutine (watchIdle or another caller) can consume the unread
+// bytes. The parameter `waited` says how long the caller has already paused for this purpose.
 //
-// Yielding is fast, but not always enough. The reader may be waiting in Go's network poller, and a processor does not
-// poll while it has a goroutine to run. So after a moment, the caller sleeps instead.
+// runtime.Gosched is fast, but not always enough. The reader may be waiting in Go's network poller, and a processor
+// does not poll while it has a goroutine to run. So after a moment, the caller sleeps instead.
 func letReaderRun(waited time.Duration) {
 	const moment = 100 * time.Microsecond
 	if waited < moment {

@@ -22,7 +22,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/transport"
 )
 
-// A socketPair is a Conn over loopback TCP, and its peer.
+// A socketPair contains a Conn and its peer, connected over loopback TCP.
 type socketPair struct {
 	c          *Conn
 	p          *conntest.Peer
@@ -30,7 +30,7 @@ type socketPair struct {
 	ownSocket  *net.TCPConn // socket of the Conn
 }
 
-// connectTCP returns a socketPair. If `over` is true, the connection uses TLS over TCP.
+// connectTCP returns a socketPair. If the parameter `over` is true, the connection uses TLS over TCP.
 func connectTCP(t *testing.T, over bool) *socketPair {
 	t.Helper()
 	nc, accepted := loopback(t)
@@ -124,8 +124,8 @@ func (s *socketPair) waitForState(t *testing.T, what socketState) {
 	require.Eventually(t, func() bool { return s.c.Err() != nil || look.state() >= what }, 10*time.Second, 50*time.Microsecond)
 }
 
-// waitUntilIdle waits until the connection has been idle for so long that the
-// next Submit checks whether the node has closed it.
+// waitUntilIdle waits until the connection has been idle for some time. The next Submit then checks whether the node
+// has closed the connection.
 func (s *socketPair) waitUntilIdle(t *testing.T) {
 	t.Helper()
 	require.Eventually(t, func() bool {
@@ -174,8 +174,9 @@ func TestNothingIsWrittenAfterErrorAndCloseByNode(t *testing.T) {
 // connection can exceed maxCheckTime.
 type delayedChecks int
 
-// excuse reports whether the test may ignore err. The expected error is excused if the call took at least maxCheckTime,
-// which suggests a busy machine. At most two failures are excused. Any other error fails the test.
+// excuse reports whether the test may ignore err because the machine was probably busy. It returns true if err matches
+// `expected` and the call took at least maxCheckTime. It returns true at most twice. Any error that is not excused
+// fails the test.
 func (n *delayedChecks) excuse(t *testing.T, err, expected error, start time.Time) bool {
 	t.Helper()
 	if errors.Is(err, expected) && time.Since(start) >= maxCheckTime && *n < 2 {
@@ -207,7 +208,8 @@ func TestUnreadPushesDoNotPreventRequests(t *testing.T) {
 	})
 }
 
-// The process may stall in the middle of the check, for example because its container is throttled.
+// checkClosedByNode must keep the connection open even if the process stalls during the check. A process can stall,
+// for example, because its container is throttled.
 func TestStallDuringCheckDoesNotRetireTheConnection(t *testing.T) {
 	onTCPAndTLS(t, func(t *testing.T, s *socketPair) {
 		s.c.mu.Lock()

@@ -25,20 +25,23 @@ const maxSlice = 256 << 10
 // others are being written.
 const maxFreeBuffers = 8
 
-// writeQueued writes queued requests on the goroutine that has submitted x. Normally it stops when x has been written.
-// If x.WaitsAtOnce is set, the caller would only wait for its reply after that. So it goes on writing the requests of
-// other callers, until x is answered or the caller becomes the reader.
+// writeQueued writes queued requests. It runs on the goroutine of the caller that submitted x, and normally stops when
+// x has been written.
 //
-// writeQueued stops earlier if a Write might block. Whenever it stops, a background goroutine takes over the rest of
-// the queue.
+// If x.WaitsAtOnce is set, that caller has nothing else to do until its reply arrives. writeQueued then also writes
+// the requests of other callers, until x is answered or the caller becomes the connection's reader.
 //
-// The calling goroutine must be the current writer. c.mu must be locked. It is unlocked during a Write.
+// writeQueued stops earlier if a Write might block. Whenever it stops, a background goroutine writes the rest of the
+// queue.
+//
+// The calling goroutine must be the connection's current writer. c.mu must be locked. The mutex is released during
+// each Write.
 func (c *Conn) writeQueued(x *Exchange) {
 	for len(c.queued) > 0 {
 		switch alone := c.unwritten(x) && !x.submittedAt.IsZero(); {
 		case !alone:
 			c.letOthersSubmit(&c.writeYield)
-		case !c.opts.BusyCPU.recentlyBusyAt(x.submittedAt): // on a busy CPU, yielding takes too long
+		case !c.opts.BusyCPU.recentlyBusyAt(x.submittedAt): // yield to other callers only if the CPU is not busy; otherwise yielding takes too long
 			x.submittedAt = x.submittedAt.Add(c.letOthersSubmit(&c.writeYield))
 		}
 		if len(c.queued) == 0 {
@@ -94,7 +97,8 @@ func (c *Conn) takeSlice() []segment {
 	return batch
 }
 
-// takeFromFirst is like takeSlice, but takes bytes only from the first segment, which must hold a single request.
+// takeFromFirst removes at most maxSlice bytes from the first queued segment, and returns them. That segment must hold
+// only one request.
 func (c *Conn) takeFromFirst() []segment {
 	first := &c.queued[0]
 	n := min(first.size, maxSlice)
@@ -128,7 +132,7 @@ func (c *Conn) writeInBackground() {
 		if c.shouldPause() {
 			c.pause()
 		}
-		if len(c.queued) > 0 && c.queued[0].loan == nil { // wait for more requests, unless the next one has lent values and so gets a Write of its own anyway
+		if len(c.queued) > 0 && c.queued[0].loan == nil { // wait for more requests to combine; not if the next request has lent (uncopied) values, as it is written alone
 			c.letOthersSubmit(&c.writeYield)
 		}
 		if len(c.queued) == 0 {
@@ -139,7 +143,8 @@ func (c *Conn) writeInBackground() {
 	c.writing = false
 }
 
-// write writes batch and handles the result. c.mu must be locked. It is unlocked during the Write.
+// write sends the segments in `batch` to the node and handles the result. The caller must hold c.mu, which is released
+// while the data is being written.
 func (c *Conn) write(batch []segment) {
 	if c.pacing != nil {
 		c.pacing.noteWrite(&batch[0], c.flushed)
@@ -150,8 +155,8 @@ func (c *Conn) write(batch []segment) {
 	c.afterWrite(batch, unsent, err)
 }
 
-// noteProgress restarts the wait for the next reply if the last Write sent part of that reply's request. The node
-// cannot answer a request before it has received it, so the time until now must not count.
+// noteProgress restarts the wait for the next reply if the last Write sent a part of the oldest pending request. A
+// node cannot answer a request before it has received all of it, so the time until now must not count as waiting.
 //
 // `begin` is the offset of the first byte of that Write. c.mu must be locked.
 func (c *Conn) noteProgress(begin int64) {
@@ -160,8 +165,8 @@ func (c *Conn) noteProgress(begin int64) {
 	}
 }
 
-// writeBatch writes the requests. After an error, `unsent` contains the segments of which the node has certainly
-// received no byte.
+// writeBatch writes the requests. After an error, `unsent` lists the segments that certainly did not reach the node,
+// not even in part.
 func (c *Conn) writeBatch(batch []segment) (unsent []segment, err error) {
 	c.setWriteDeadline()
 	c.writeBegan.Store(int64(time.Since(c.opened)) + 1)
@@ -198,10 +203,10 @@ func (c *Conn) writeSegment(s *segment) (nothingSent bool, err error) {
 // node received nothing. The count is unreliable in two cases:
 //
 //   - On Windows, a Write runs in the background. If it is aborted, its count may be wrong.
-//   - With TLS, the count leaves out the record that failed. If the transport is not TCP, the node may still have
-//     received that whole record.
+//   - With TLS over a transport other than TCP, the count leaves out the TLS record that failed, although the node may
+//     have received the whole record.
 //
-// TLS over TCP is reliable. There a failed record is always incomplete, so the node cannot decrypt it.
+// With TLS over TCP, the count is reliable: a failed record is always incomplete, so the node cannot decrypt it.
 func countsWrites(nc net.Conn, system string) bool {
 	counts := true
 	if secure, ok := nc.(interface{ NetConn() net.Conn }); ok {

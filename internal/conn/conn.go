@@ -28,7 +28,7 @@ type Conn struct {
 	// package does not use it.
 	Generation uint64
 
-	peeker *peeker // looks at the socket without reading; nil if nc has no socket; guarded by mu
+	peeker *peeker // inspects the socket without consuming data; nil if nc has no socket; guarded by mu
 	poller *peeker // used only by the reader, in pollSocket; nil if nc is not plain TCP
 
 	mu       sync.Mutex
@@ -43,31 +43,31 @@ type Conn struct {
 	queued        []segment // requests between the offsets `written` and `appended`
 	freeBuffers   [][]byte  // buffers whose requests were written; new requests can use them
 	freeQueue     []segment // spare slice that replaces `queued` when the writer takes the queue; saves an allocation
-	writing       bool      // a caller or writeInBackground is currently writing
+	writing       bool      // a caller or the goroutine writeInBackground is writing now
 	activity      activity  // counts the work of all callers since the connection was opened
 	appended      int64     // offset after the last submitted byte
 	written       int64     // offset after the last byte passed to Write, even if that Write is still running
-	flushed       int64     // offset after the last byte whose Write has returned
+	flushed       int64     // offset after the last byte of the last Write that has returned
 	writeProgress time.Time // when bytes of the first unanswered request were last written
-	writeDeadline time.Time // write deadline of nc; only the writer uses this field
+	writeDeadline time.Time // write deadline of nc; used only by the goroutine that is writing
 
-	// writeBegan is the start time of the running Write, in nanoseconds since c.opened, plus 1. The value 0 means that
-	// no Write is running. The writer sets the field without a lock.
+	// writeBegan is the start time of the running Write, or 0 if no Write is running. The time is in nanoseconds since
+	// c.opened, plus 1 so that it is never 0. The writer sets the field without a lock.
 	writeBegan atomic.Int64
 	opened     time.Time
 
-	// riskierEnd[r] is the end offset of the newest exchange with a Risk higher than r. Until that exchange is
-	// answered, an exchange with Risk r would have to wait behind it: see isRisky.
+	// riskierEnd[r] is the offset, among all submitted bytes, at which the newest exchange with a Risk above r ends.
+	// If that exchange is still pending, a new exchange with Risk r would wait behind a riskier one. See isRisky.
 	riskierEnd [HighRisk + 1]int64
 
 	writeYield, readYield yield
 	pacing                *pacing // delays writes to a busy TLS node; nil without TLS
 
-	// These fields are for reading.
+	// These fields hold the state for reading replies.
 	pending      queue // exchanges that wait for replies, in the order of their requests
 	reading      bool  // a caller or watchIdle is currently reading
-	idleReading  bool  // the reader is watchIdle, or the goroutine of readUnattended
-	timeoutArmed bool  // the read timeout applies to the current read of readIdle
+	idleReading  bool  // a background goroutine is reading, not a caller; see watchIdle and readUnattended
+	timeoutArmed bool  // the read that readIdle is now doing has a read timeout
 	readerTurns  int64 // how often a goroutine has become the reader
 	lastRead     time.Time
 	lastReply    time.Time // time at which the last reply was complete
@@ -78,26 +78,26 @@ type Conn struct {
 
 	readDeadline   deadline
 	readerCtx      context.Context // context of the current reader; set only if it can be cancelled
-	readerDeadline time.Time       // deadline of readerCtx if it expires soon, otherwise zero
+	readerDeadline time.Time       // deadline of readerCtx; zero unless it is less than two ContextCheckIntervals away
 	ctxWatch       contextWatch    // interrupts the read when readerCtx ends
 	ticker         *time.Timer
 	ticking        bool
 	lastTickEnd    int64 // value of the field `appended` when Conn.tick last ran
-	// A sleeping caller ignores its context until wakeDozing wakes it. dozingEnd says how far wakeDozing has got: it
-	// has woken the callers of all exchanges before this offset.
+	// dozingEnd is an offset in the stream of submitted bytes. The method wakeDozing has already woken the callers of
+	// all exchanges before this offset. A sleeping caller ignores its context until wakeDozing wakes it.
 	dozingEnd int64
-	slowRead  bool  // the last reader waited long for its replies
+	slowRead  bool  // the last reader waited longer than slowReadTime for its replies
 	tickTurn  int64 // value of readerTurns when Conn.tick last ran
 
 	// Only the reader uses these fields.
-	failedPolls int // number of failed polls in a row; see pollSocket
-	rechecks    int // number of reads since the read timeout has passed; see isSilent
+	failedPolls int // how often in a row pollSocket has found no data
+	rechecks    int // how often the reader has tried again after the read timeout expired; see isSilent
 	buf         []byte
-	direct      []byte        // if not nil, the next read goes here instead of into buf: see directMemory
+	direct      []byte        // if not nil, the buffer for the next read, instead of buf: see directMemory
 	completed   []chan signal // channels that wake the callers whose replies have just arrived
 	scan        resp.Scanner
 	inReply     bool // the last read ended in the middle of a reply
-	expected    bool // a reply was due when the current message began; the message may still turn out to be a push
+	expected    bool // a reply was expected when the current message began to arrive; the message may still be a push
 
 	closed     chan struct{} // closed when the connection is closed
 	goroutines sync.WaitGroup
@@ -106,10 +106,10 @@ type Conn struct {
 	// package does not use it. The field is at the end of the struct because it is rarely used.
 	Renewals uint64
 
-	push []byte // the beginning of an incomplete push, for Options.Listener; guarded by mu
+	push []byte // the received part of an incomplete push message, kept for Options.Listener; guarded by mu
 
-	unattended      *time.Timer // calls readUnattended; nil if the connection can peek at its socket
-	unattendedArmed bool        // that timer is running; guarded by mu
+	unattended      *time.Timer // timer that calls readUnattended; nil if the connection can peek at its socket
+	unattendedArmed bool        // the timer `unattended` is running; guarded by mu
 }
 
 // SetOnLate sets Options.OnLate.
@@ -144,7 +144,7 @@ func New(nc net.Conn, opts Options) *Conn {
 	return c
 }
 
-// These are the states of a connection. Usable and Closing depend on their order.
+// These are the states of a connection. The methods Usable and Closing depend on the order of these constants.
 //
 // Below, "read" stands for any Repeatable exchange, and "write" for any other exchange.
 const (
@@ -181,10 +181,11 @@ func (c *Conn) UnansweredBytes() int64 {
 	return 0
 }
 
-// Accepts reports whether the connection can take a new exchange. The argument is the exchange's field Repeatable.
+// Accepts reports whether the connection can take a new exchange. Pass the exchange's field Repeatable as the
+// argument.
 //
-// The result is false if the connection is closed, closing or suspended. It may also be false while a reply is late:
-// see MarkStalled.
+// The result is false if the connection is closed, closing or suspended. For a repeatable exchange, it is also false
+// while the connection is stalled by a late reply: see MarkStalled.
 func (c *Conn) Accepts(repeatable bool) bool {
 	s := c.state.Load()
 	return s == free || s == stalled && !repeatable
@@ -200,8 +201,8 @@ func (c *Conn) HeardSince(t time.Time) bool {
 // Usable returns true if the connection is open and if the node answers.
 func (c *Conn) Usable() bool { return c.state.Load() < suspended }
 
-// Closing reports whether the connection accepts no more exchanges: it is closed, or closes
-// after its last reply.
+// Closing reports whether the connection has stopped accepting exchanges. Such a connection is already closed, or will
+// close after its last reply.
 func (c *Conn) Closing() bool { return c.state.Load() >= retiring }
 
 // refusal returns the reason why x cannot be submitted. It returns nil if x can

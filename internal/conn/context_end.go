@@ -6,22 +6,25 @@ import (
 	"time"
 )
 
-// These constants decide when the connection starts to watch the reader's context. Watching means that
-// context.AfterFunc interrupts the read when the context ends.
+// These constants decide when the connection starts to watch the context of the reader, the goroutine that currently
+// reads replies. To watch a context means to call context.AfterFunc, so that the read is interrupted when the context
+// ends.
 //
-// context.AfterFunc costs more than a short read, so a read normally starts without it. A timer fires every
-// ContextCheckInterval. If it finds the same reader twice in a row, it starts to watch that reader's context. So a
-// reader may notice the end of its context up to two intervals late.
+// context.AfterFunc costs more than a short read, so a read normally starts unwatched. A timer fires every
+// ContextCheckInterval. If the timer finds the same reader twice in a row, it starts to watch that reader's context.
+// So a reader may notice the end of its context up to two intervals late.
 const (
 	ContextCheckInterval = 5 * time.Millisecond
 	slowReadTime         = time.Millisecond
 )
 
-// startReading makes sure that the coming read is interrupted when ctx ends. Normally it only starts a timer, which
-// begins to watch ctx if the read takes long. In two cases, it watches ctx from the start:
-//   - The read will probably be slow, because `lasts` is true or the previous read was slow.
-//   - No other caller is waiting. The CPU is then probably idle, and on an idle CPU each Go timer needs a hardware
-//     timer. That costs more than watching ctx.
+// startReading makes sure that the next read is interrupted when ctx ends. Watching ctx is costly, so startReading
+// normally only starts a timer. The timer begins to watch ctx if the read takes long.
+//
+// In two cases, startReading watches ctx immediately:
+//   - The read will probably be slow, because the argument `lasts` is true or the previous read was slow.
+//   - No other caller is waiting, so the CPU is probably idle. On an idle CPU, each Go timer needs a hardware timer,
+//     which costs more than watching ctx.
 //
 // c.mu must be locked.
 func (c *Conn) startReading(ctx context.Context, lasts bool, now time.Time) {
@@ -51,15 +54,16 @@ func (c *Conn) stopReading() {
 // reads often use the same context.
 type contextWatch struct {
 	done <-chan struct{} // Done channel of the last watched context
-	stop func() bool     // stops the watch; nil if no context is watched
+	stop func() bool     // stops watching the context; nil if no context is watched
 	kept bool
 }
 
-// cancelled and timed are the types of the contexts that context.WithCancel and context.WithTimeout return. Only for
-// these types may a contextWatch stay active after the read has ended.
+// The variables `cancelled` and `timed` hold the types of the contexts that context.WithCancel and context.WithTimeout
+// return. A contextWatch may stay active after a read only if its context has one of these types.
 //
-// The reason is that stopping the watch calls methods of the context, possibly after the caller has returned. This is
-// safe for these two types. But the application may already have reused a context of its own type for another call.
+// Stopping the watch calls methods of the context, possibly after the caller has returned. Such a late call is safe
+// for these two types. It is not safe for a custom context type, because the application may already have reused the
+// context for another call.
 var cancelled, timed = func() (cancelled, timed reflect.Type) {
 	a, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -68,8 +72,9 @@ var cancelled, timed = func() (cancelled, timed reflect.Type) {
 	return reflect.TypeOf(a), reflect.TypeOf(b)
 }()
 
-// watchReaderContext arranges for the read to be interrupted when the context of the current reader ends. A later
-// reader with a different context is not interrupted. c.mu must be locked.
+// watchReaderContext makes sure that the read from the socket is interrupted when c.readerCtx ends. That is the
+// context of the caller that is currently reading. If a caller with a different context reads later, its read is not
+// interrupted. c.mu must be locked.
 func (c *Conn) watchReaderContext() {
 	done := c.readerCtx.Done()
 	if c.watchesReaderContext() {
@@ -112,8 +117,9 @@ func (c *Conn) startTicker() {
 	}
 }
 
-// tick makes callers that have waited for a whole ContextCheckInterval start to watch ctx.Done. Until then a caller
-// ignores ctx.Done, which keeps short waits cheap. A timer calls tick once per interval while callers are waiting.
+// tick tells long-waiting callers to start watching ctx.Done. A caller ignores ctx.Done until it has waited for a
+// whole ContextCheckInterval, which keeps short waits cheap. While callers are waiting, a timer calls tick once per
+// interval.
 func (c *Conn) tick() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -127,10 +133,11 @@ func (c *Conn) tick() {
 	}
 }
 
-// wakeDozing wakes the callers that submitted their exchanges before the previous tick. They have ignored ctx.Done so
-// far, and will watch it when they go back to sleep.
+// wakeDozing wakes the callers that submitted their exchanges before the previous call of Conn.tick. These callers
+// have ignored ctx.Done so far. When they go back to sleep, they also wait for ctx.Done.
 //
-// It returns true if newer callers may be asleep too, so that another tick is needed. c.mu must be locked.
+// wakeDozing returns true if newer callers may be asleep too, which means that Conn.tick must run again. c.mu must be
+// locked.
 func (c *Conn) wakeDozing() (others bool) {
 	from, to := c.dozingEnd, c.lastTickEnd
 	c.dozingEnd, c.lastTickEnd = to, c.appended
@@ -138,8 +145,9 @@ func (c *Conn) wakeDozing() (others bool) {
 	return c.waiters > 0 && to < c.appended
 }
 
-// checkReader starts to watch the reader's context if the same caller was already reading at the previous tick. It
-// returns true if the reader is new, so that the next tick must check again. c.mu must be locked.
+// checkReader runs at each tick, and looks at the caller that is reading from the connection. If that caller was
+// already reading at the previous tick, checkReader starts to watch its context. If the caller is new, checkReader
+// returns true, which means that the next tick must check again. c.mu must be locked.
 func (c *Conn) checkReader() (again bool) {
 	switch {
 	case c.readerCtx == nil || c.watchesReaderContext():

@@ -28,8 +28,8 @@ func cancelAfter(t *testing.T, c *Conn, x *Exchange, after time.Duration) (late 
 	return w.at.Sub(ended)
 }
 
-// When its context ends, the reader must return within two ticks. If it has already been reading for a while, it must
-// return at once.
+// The caller that is reading from the connection must return within two ticks (ContextCheckInterval) after its context
+// ends. If it has already been reading for a while, it must return at once.
 func TestReaderReturnsWhenItsContextEnds(t *testing.T) {
 	for _, after := range []time.Duration{0, time.Microsecond, ContextCheckInterval - 1, ContextCheckInterval, ContextCheckInterval + 1, 2 * ContextCheckInterval, 2*ContextCheckInterval + 1, time.Second} {
 		for _, busy := range []bool{false, true} { // if `busy` is true, the ticker is already running
@@ -65,7 +65,8 @@ func TestReaderReturnsAtItsDeadline(t *testing.T) {
 	})
 }
 
-// One caller sleeps while another one reads. When the sleeper's context ends, the sleeper must return:
+// One caller reads from the connection, while a second caller sleeps. When the context of the sleeping caller ends,
+// that caller must return:
 //   - at once, if it has already slept for a while or the context has a deadline
 //   - within 2*ContextCheckInterval in all other cases
 func TestSleepingCallerReturnsWhenItsContextEnds(t *testing.T) {
@@ -124,7 +125,7 @@ func TestContextIsNotUsedAfterItsCall(t *testing.T) {
 			ctx.returned.Store(true)
 			all = append(all, ctx)
 		}
-		time.Sleep(3 * idleAfter) // watchIdle starts to read
+		time.Sleep(3 * idleAfter) // wait until the goroutine of watchIdle has started to read from the idle connection
 		c.Close()
 		for _, ctx := range all {
 			require.False(t, ctx.usedLate.Load())
@@ -174,7 +175,7 @@ func TestLateCancellationAffectsNoOtherCaller(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			first := doInBackground(ctx, c, exchange("a"))
-			time.Sleep(time.Second) // from now on, the read is interrupted when ctx ends
+			time.Sleep(time.Second) // give the read time to start, so that cancel must interrupt a running read
 			p.ReadRequest()
 			if rand.IntN(2) == 0 {
 				go cancel()
@@ -197,7 +198,7 @@ func TestLateCancellationAffectsNoOtherCaller(t *testing.T) {
 			third := doInBackground(t.Context(), c, exchange("c"))
 			w := <-third
 			require.ErrorIs(t, w.err, ErrSilent, "its timeout is neither later")
-			requireTook(t, 119*time.Second, w.at.Sub(start)) // the cancellation has not made the read timeout shorter
+			requireTook(t, 119*time.Second, w.at.Sub(start)) // 59 s for "b", plus the full read timeout of 60 s for "c"
 		})
 	}
 }

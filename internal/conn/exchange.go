@@ -15,41 +15,43 @@ type Exchange struct {
 	// Ends may be empty.
 	//
 	// Do not change these fields while the connection owns the exchange. There is one exception: if Request has at
-	// most MaxCopied bytes, Submit copies it. Its bytes may then be changed as soon as Submit has returned.
+	// most MaxCopied bytes, Submit copies it. You may then change the bytes of Request as soon as Submit has returned.
 	Request []byte
 	Ends    []int
 
-	// loan holds the large values that Lend has added to the request without copying them, or is nil.
+	// loan holds the large values that the method Lend has added to the request without copying them. It is nil if
+	// there are none.
 	//
-	// A loan has two effects. Submit does not copy Request, even if it is small. And the offsets in Ends count the
-	// lent values too, although they are not stored in Request.
+	// A loan has two effects:
+	//   - Submit does not copy the field Request, even if it is small.
+	//   - The offsets in Ends include the lent values, although these values are not stored in Request.
 	loan *loan
 
 	// Block is the time for which the node may delay the reply on purpose, as it does for BLPOP. It is added to the
 	// read timeout. A negative value switches the read timeout off.
 	Block time.Duration
 
-	// Repeatable means that the exchange is safe to send again. If an earlier reply on the connection is late, Wait
-	// then returns ErrStalled, so that the caller can retry on another connection.
+	// Repeatable means that the exchange is safe to send again. For such an exchange, Wait returns ErrStalled if an
+	// earlier reply on the connection is late. The caller can then retry on another connection.
 	Repeatable bool
 
 	// AnyNode means that another node can answer the requests too. If the connection is suspended because its node has
 	// stopped answering, Wait returns ErrStalled immediately. The caller can then try another node.
 	AnyNode bool
 
-	// Deadline and Risk keep an urgent exchange from waiting behind a large reply. Risk says how likely the exchange
-	// is to get a large reply itself. The exchange is urgent if Deadline is set and is at most nearDeadline away.
+	// Deadline and Risk keep an urgent exchange from waiting behind a large reply.
 	//
-	// Submit returns ErrRisky for an urgent exchange if an exchange with a higher Risk is pending.
+	// An exchange is urgent if its Deadline is set and is at most nearDeadline away. Its Risk says how likely its own
+	// reply is to be large. Submit rejects an urgent exchange with ErrRisky if a pending exchange has a higher Risk.
 	Deadline time.Time
 	Risk     Risk
 
 	// WaitsAtOnce promises that the caller calls Wait directly after Submit.
 	WaitsAtOnce bool
 
-	// The following fields are private to the connection. They are placed next to `replies` because the connection
-	// uses them together with that field. This saves CPU cache misses.
-	start        int64       // offset of Request among all submitted bytes
+	// The following fields are private to the connection. They are next to the field `replies`, because they are used
+	// together with it. This layout reduces CPU cache misses.
+	start        int64       // offset of the field Request among all bytes submitted on the connection
 	received     int         // number of replies that have arrived, including those dropped after the caller gave up
 	wake         chan signal // created when the caller sleeps for the first time
 	registered   bool        // Submit has already registered the caller as waiting
@@ -79,8 +81,7 @@ const (
 	finished signal = true  // all replies have arrived, and the connection no longer uses the exchange
 )
 
-// Reset prepares x for the next use. The old replies may then be overwritten. A reply stays valid only if CanKeep
-// returned true for it.
+// Reset prepares x for the next use. This invalidates the old replies, except those for which CanKeep returned true.
 func (x *Exchange) Reset() {
 	x.Request, x.Ends, x.loan = x.Request[:0], x.Ends[:0], nil
 	x.Block, x.Repeatable, x.AnyNode, x.WaitsAtOnce = 0, false, false, false

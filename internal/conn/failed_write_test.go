@@ -29,7 +29,7 @@ func (c *breakingConn) Write(p []byte) (int, error) {
 func TestOnlyAWriteOfNoBytesProvesThatNothingWasSent(t *testing.T) {
 	for accepted, unsent := range map[int][]bool{
 		0:            {true, true},
-		1:            {false, true}, // the first Write fails before it reaches the end of the second request, so that request counts as unsent
+		1:            {false, true}, // the failed Write did not include the end of the second request, so that request is unsent
 		maxSlice:     {false, true},
 		maxSlice + 1: {false, false},
 	} {

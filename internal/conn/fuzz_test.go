@@ -66,7 +66,7 @@ func feed(t *testing.T, stream []byte, r *rand.Rand) {
 		<-errs
 	}
 	synctest.Wait()
-	time.Sleep(time.Second) // watchIdle reads the rest
+	time.Sleep(time.Second) // give the background goroutine watchIdle time to read the remaining bytes
 	compare(t, c, all, stream, asked)
 }
 
@@ -109,7 +109,9 @@ func unasked(err error) bool {
 	return errors.Is(err, errUnrequested) || errors.Is(err, resp.ErrMalformed)
 }
 
-// parse returns the replies in a stream, without pushes, and the error at its end.
+// parse splits a stream into replies, and skips push messages. `asked` is the number of requests that were sent. The
+// result `end` says why parsing stopped: io.EOF, a parse error, or errUnrequested if there are more replies than
+// requests.
 func parse(stream []byte, asked int) (replies []string, end error) {
 	var s resp.Scanner
 	for len(stream) > 0 {

@@ -138,7 +138,7 @@ func blockWrites(t *testing.T, c *Conn) *waitingCaller {
 	return submitAndWait(t, c, exchange(string(make([]byte, 1<<20))))
 }
 
-// unblockWrites reads the request of blockWrites and replies to it.
+// unblockWrites reads the large request that blockWrites has submitted, and replies to it.
 func unblockWrites(p *conntest.Peer, t *testing.T) {
 	require.Len(t, p.ReadRequest()[1], 1<<20)
 	p.Reply("+OK\r\n")

@@ -11,8 +11,8 @@ const idleAfter = 50 * time.Millisecond
 // watchIdle reads from the connection while no caller is waiting for a reply. This lets the client notice when the
 // node closes the connection. watchIdle also picks up push messages, and replies whose callers have given up.
 //
-// On a busy CPU, watchIdle would delay the next caller. So it then reads only if it must: if replies are pending, or
-// if Options.Listener is waiting for push messages.
+// When the CPU is busy, a read by watchIdle would delay the next caller. In that case, watchIdle reads only if replies
+// are pending, or if Options.Listener is waiting for push messages.
 func (c *Conn) watchIdle() {
 	timer := time.NewTimer(c.idlePause())
 	defer timer.Stop()
@@ -36,11 +36,12 @@ func (c *Conn) watchIdle() {
 	}
 }
 
-// becomeIdleReader tries to make watchIdle the reader. It succeeds only if nobody has read since its previous call,
-// and then returns took = true.
+// becomeIdleReader tries to let the goroutine watchIdle read from the connection. The results are:
+//   - took: watchIdle is now the reader. This happens only if nobody has read since the previous call of this method.
+//   - parked: one caller has been reading all the time since the previous call. watchIdle must sleep until no caller
+//     is reading.
 //
-// It returns parked = true if one caller has been reading all the time since the previous call. watchIdle must then
-// sleep until no caller is reading. For short reads it keeps using its timer, because waking it costs more.
+// During shorter reads, watchIdle keeps using its timer, because waking it would cost more.
 func (c *Conn) becomeIdleReader(turns *int64) (took, parked bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -52,8 +53,8 @@ func (c *Conn) becomeIdleReader(turns *int64) (took, parked bool) {
 	}
 	if !unchanged || c.closeErr != nil {
 		if len(c.freeBuffers) > 0 {
-			// Drop the least recently used spare write buffer. Repeated calls thus free the buffers that are no longer
-			// needed when the load falls.
+			// Drop the spare write buffer that has been unused the longest. Over many calls, this frees the buffers
+			// that are not needed after the load has fallen.
 			c.freeBuffers = slices.Delete(c.freeBuffers, 0, 1)
 		}
 		return false, false
@@ -61,8 +62,9 @@ func (c *Conn) becomeIdleReader(turns *int64) (took, parked bool) {
 	c.stopContextWatch()
 	c.freeBuffers = nil
 	if c.pending.empty() && c.opts.Listener == nil && c.opts.BusyCPU.busyAt(time.Now()) {
-		// The CPU is busy, so watchIdle must not become the reader. The next caller would depend on watchIdle for its
-		// reply, and watchIdle may have to wait a whole time slice before it runs.
+		// The CPU is busy, so the watchIdle goroutine must not start to read from the connection. If it did, the next
+		// caller would get its reply only through that goroutine, which may have to wait a whole time slice before it
+		// runs.
 		return false, false
 	}
 	c.reading, c.idleReading = true, true
@@ -71,9 +73,9 @@ func (c *Conn) becomeIdleReader(turns *int64) (took, parked bool) {
 	return true, false
 }
 
-// readIdle is the read loop of the idle reader, which is watchIdle or the goroutine of readUnattended. It ends when
-// callers use the connection again, so that they can read their replies themselves. See stopIdleReading for the exact
-// condition.
+// readIdle reads from the connection in a loop while no caller is reading. It runs in the goroutine of watchIdle or of
+// readUnattended. It returns when callers use the connection again, so that they can read their replies themselves.
+// See stopIdleReading for the exact condition.
 func (c *Conn) readIdle() {
 	for {
 		before := c.prepareIdleRead()
@@ -84,9 +86,9 @@ func (c *Conn) readIdle() {
 	}
 }
 
-// prepareIdleRead sets the deadline for the next idle read. It returns the number of exchanges submitted so far, or
-// -1 if an exchange is pending. stopIdleReading uses this number to detect whether callers have used the connection
-// during the read.
+// prepareIdleRead sets the deadline for the next read of readIdle. It returns the number of exchanges submitted so
+// far, or -1 if an exchange is pending. stopIdleReading uses this number to detect whether callers have used the
+// connection during the read.
 func (c *Conn) prepareIdleRead() (before int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -99,10 +101,12 @@ func (c *Conn) prepareIdleRead() (before int64) {
 	return c.activity.exchanges
 }
 
-// stopIdleReading ends the turn of the idle reader if callers use the connection again, and reports whether it has
-// done so. A caller gets its reply sooner if it reads for itself, because nobody has to wake it.
+// stopIdleReading checks whether callers are using the connection again. If so, it ends the background read loop
+// (readIdle) and returns true. A caller gets its reply sooner if it reads the reply itself, because no other goroutine
+// has to wake it.
 //
-// Either of these signs shows that callers use the connection:
+// The connection counts as used in either of these cases:
+//
 //   - A caller is waiting for a reply.
 //   - Exchanges were pending during the last read, and all of them are answered now.
 //
@@ -118,8 +122,8 @@ func (c *Conn) stopIdleReading(before int64) bool {
 	return true
 }
 
-// armTimeout adds the read timeout to the running read of readIdle. That read began without a timeout, because no
-// reply was expected. Now a caller is waiting for a reply, so the timeout is needed.
+// armTimeout applies the read timeout to the read that readIdle is currently blocked in. That read began without a
+// timeout, because no reply was expected. Now a caller is waiting for a reply, so the timeout is needed.
 //
 // Only the first call during a read has an effect. Otherwise each new exchange would postpone the timeout. c.mu must
 // be locked.

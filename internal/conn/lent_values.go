@@ -12,9 +12,9 @@ import (
 // into the request.
 const MinLent = 32 << 10
 
-// maxLargeByCaller is the size of the largest request that a caller tries to write on its own goroutine. A background
-// goroutine writes larger requests. They take long to write, and a caller cannot notice the end of its context while
-// it is writing.
+// maxLargeByCaller is the size of the largest request that a caller tries to write on its own goroutine. Larger
+// requests are left to a background goroutine, because they take long to write. While a caller is writing, it cannot
+// notice that its context has ended.
 const maxLargeByCaller = 2 << 20
 
 // A loan is a request whose large values are not copied. The application lends their memory to the connection (see
@@ -30,7 +30,7 @@ type loan struct {
 
 	mu        sync.Mutex
 	parts     [][]byte // the unwritten bytes: pieces of Exchange.Request, and the lent values between them
-	unwritten int      // total size of parts; only the writer uses this field after Submit
+	unwritten int      // total size of `parts`; after Submit, only the goroutine that writes to the socket uses this field
 	fewParts  [3][]byte
 }
 
@@ -55,18 +55,18 @@ func (x *Exchange) Size() int {
 	return len(x.Request) + x.loan.valueBytes
 }
 
-// queueLoan queues a request that has lent values. c.mu must be locked.
+// queueLoan queues a request that contains values added with Exchange.Lend, which does not copy them. c.mu must be
+// locked.
 func (c *Conn) queueLoan(x *Exchange) {
 	l := x.loan
 	l.parts, l.unwritten = append(l.parts, x.Request[l.cutAt:]), x.Size()
 	c.queued = append(c.queued, segment{loan: l, size: l.unwritten})
 }
 
-// Reclaim takes back the values passed to x.Lend, so that the connection no longer uses them. Call it after Wait has
-// returned.
+// Reclaim makes the connection stop using the values that were passed to x.Lend. Call Reclaim after Wait has returned.
 //
-// The request may be only partly written at that time. The node then still expects the remaining bytes. So Reclaim
-// makes a copy of them for the writer, unless the connection is closed.
+// At that time, the request may be only partly written, and the node still expects the rest. So Reclaim copies the
+// unwritten bytes, and the connection writes the copy. A closed connection needs no copy.
 func (c *Conn) Reclaim(x *Exchange) {
 	l := x.loan
 	if l == nil {
@@ -86,15 +86,15 @@ func (c *Conn) Reclaim(x *Exchange) {
 	clear(l.fewParts[:])
 }
 
-// consume passes the unwritten bytes to the callback `take`, and then removes the bytes that the callback has
-// processed. The last `later` bytes of the loan are left for a later call.
+// consume passes the unwritten bytes of the loan to the callback `take`. It then removes the bytes that the callback
+// has processed. The parameter `later` is the number of bytes at the end that must stay for another call.
 //
 // The callback must process at most `limit` bytes, and must return how many it has processed. It must not block.
 func (l *loan) consume(later int, take func(parts [][]byte, limit int) (int, error)) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.parts) == 0 {
-		return ErrClosed // Reclaim has dropped the request
+		return ErrClosed // Conn.Reclaim has dropped the unwritten rest of the request
 	}
 	n, err := take(l.parts, l.unwritten-later)
 	l.unwritten -= n
@@ -110,18 +110,18 @@ func (l *loan) consume(later int, take func(parts [][]byte, limit int) (int, err
 
 // A loanWriter is a stream that can write a loan without copying it.
 type loanWriter interface {
-	// writeLoan writes the loan, but leaves its last `later` bytes unwritten. If `wait` is false, it also stops when
-	// the socket buffers are full.
+	// writeLoan writes the request l, except for its end: the parameter `later` is the number of bytes to leave
+	// unwritten. If `wait` is false, writeLoan also stops when the socket buffers are full.
 	writeLoan(l *loan, later int, wait bool) error
 }
 
 var copyBuffers = sync.Pool{New: func() any { return new([maxSlice]byte) }}
 
-// copyTo writes the loan to w, but leaves its last `later` bytes unwritten. The part to write must not exceed
-// maxSlice.
+// copyTo writes the bytes of the loan to w, except for a tail whose length is the parameter `later`. The part to write
+// must not exceed maxSlice bytes.
 //
-// It copies the bytes to a buffer and writes from there. It must not pass the lent memory to w.Write, because a
-// blocked Write would keep Reclaim from taking that memory back.
+// copyTo first copies the bytes to a buffer, and then writes the buffer. It must not pass the lent memory to w.Write,
+// because a blocked Write would keep Reclaim from taking that memory back.
 func (l *loan) copyTo(w io.Writer, later int) (int, error) {
 	buf := copyBuffers.Get().(*[maxSlice]byte)
 	defer copyBuffers.Put(buf)
@@ -142,10 +142,12 @@ func (l *loan) copyTo(w io.Writer, later int) (int, error) {
 // goroutine is needed. writeLarge does nothing if other requests are queued before x.
 //
 // It writes the request in one piece, whereas writeInBackground writes pieces of maxSlice bytes. For a request of 1
-// MB, this saves 20% of the CPU time.
+// MB, the single piece saves 20% of the CPU time.
 //
-// x must not share its element of c.queued with other requests. The calling goroutine must have submitted x, and must
-// be the current writer. c.mu must be locked. It is unlocked during the write.
+// Requirements:
+//   - x must be the only request in its segment of c.queued.
+//   - The calling goroutine must have submitted x, and must be the connection's current writer.
+//   - c.mu must be locked. writeLarge unlocks it during the write.
 func (c *Conn) writeLarge(x *Exchange) (socketFull bool) {
 	w, ok := c.stream.(loanWriter)
 	if !ok || x.Size() > maxLargeByCaller || len(c.queued) > 1 {

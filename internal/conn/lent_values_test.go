@@ -13,7 +13,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
-// lending returns an Exchange with an ECHO request for each value. The values are lent.
+// lending returns an Exchange with an ECHO request for each value. It adds the values with Exchange.Lend, so they are
+// not copied.
 func lending(values ...[]byte) *Exchange {
 	x := &Exchange{}
 	for _, value := range values {
@@ -31,8 +32,8 @@ func randomBytes(n int) []byte {
 	return value
 }
 
-// overTCPAndTLS runs a test over plain TCP and over TLS. Both are needed: lent values are written directly to a plain
-// socket, but are copied for TLS.
+// overTCPAndTLS runs a test over plain TCP and over TLS. Both are needed, because they handle the values passed to
+// Exchange.Lend differently. Plain TCP writes these values directly to the socket, but TLS needs a copy.
 func overTCPAndTLS(t *testing.T, test func(t *testing.T, s *socketPair)) {
 	t.Run("TCP", func(t *testing.T) { test(t, connectTCP(t, false)) })
 	t.Run("TLS", func(t *testing.T) { test(t, connectTCP(t, true)) })

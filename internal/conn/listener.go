@@ -5,8 +5,8 @@ import "time"
 // A Listener is notified of replies and push messages in order of arrival. Its methods run while the connection is
 // locked, so they must be fast and must not use the connection.
 //
-// Use a connection with a Listener only for requests that are safe to send twice. On such a connection, Submit skips
-// its check whether the node has closed the connection. So a request may be lost, and must then be sent again.
+// If a connection has a Listener, use it only for requests that are safe to send twice. The reason is that Submit does
+// not check whether the node has closed such a connection. So a request may be lost, and must then be sent again.
 type Listener interface {
 	// Answered receives Exchange.Tag when the first reply of an exchange is complete. It is not called if the tag is nil,
 	// or if the caller has given up.
@@ -19,15 +19,16 @@ type Listener interface {
 	Closed(cause error)
 }
 
-// listenAfter is how long a connection with a Listener must be without a reader before watchIdle starts to read. It is
-// much shorter than idleAfter, so that push messages are delivered quickly. A push message stays unread for at most
-// twice this time.
+// listenAfter applies to connections with a Listener. If no goroutine has read from such a connection for this long,
+// the watchIdle goroutine starts to read. The time is much shorter than idleAfter, so that push messages are delivered
+// quickly. A push message stays unread for at most 2*listenAfter.
 const listenAfter = 2 * time.Millisecond
 
-// idlePause returns the time until watchIdle next checks whether the connection has a reader.
+// idlePause returns how long the goroutine watchIdle sleeps before it checks again whether anybody is reading from the
+// connection.
 //
-// With a Listener, the checks are frequent. So they happen at multiples of listenAfter on the clock: then one wakeup
-// of the process serves all its connections.
+// With a Listener, these checks are frequent. They are therefore aligned to multiples of listenAfter on the clock, so
+// that the process wakes only once for all its connections.
 func (c *Conn) idlePause() time.Duration {
 	if c.opts.Listener != nil {
 		return listenAfter - time.Duration(time.Now().UnixNano())%listenAfter
@@ -35,7 +36,7 @@ func (c *Conn) idlePause() time.Duration {
 	return idleAfter
 }
 
-// listen passes a piece of a push or of a reply to the Listener. c.mu must be locked.
+// listen passes a piece of a push message or of a reply to the Listener. c.mu must be locked.
 func (c *Conn) listen(piece []byte, isPush, complete bool) {
 	switch {
 	case isPush && !complete:

@@ -12,8 +12,8 @@ type Options struct {
 	// no limit.
 	ReadTimeout time.Duration
 
-	// WriteTimeout limits one Write. A Write may take up to 1.5 times as long, because one
-	// deadline is used for several calls of Write. 0 or less: no limit.
+	// WriteTimeout limits the duration of one Write. The actual limit is between 1 and 1.5 times this value, because
+	// the connection reuses one deadline for several calls of Write. 0 or less: no limit.
 	WriteTimeout time.Duration
 
 	// MaxInFlight limits the number of exchanges that wait for replies. MaxInFlightBytes limits the total size of their
@@ -41,8 +41,8 @@ type Options struct {
 	// Listener, if set, receives the push messages. Default: they are discarded.
 	Listener Listener
 
-	// BusyCPU may be shared by several connections. Default: a new BusyCPU for this
-	// connection.
+	// BusyCPU tracks whether the CPUs are busy. Several connections may share one BusyCPU. Default: a new BusyCPU for
+	// this connection.
 	BusyCPU *BusyCPU
 
 	// ReadBuffer is the maximum size of the buffer for reads, in bytes. Default: 64 KiB.

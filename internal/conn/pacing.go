@@ -16,45 +16,48 @@ import "time"
 //
 // All fields are guarded by Conn.mu.
 type pacing struct {
-	fastest time.Duration // shortest time from a write until its first exchange was answered; see renewFastest
+	fastest time.Duration // shortest measured round trip, from a write until its first exchange was answered; see renewFastest
 	slow    int           // number of slow round trips in a row
 
 	period    period
 	exchanges int64 // value of Conn.activity.exchanges when the last measurement ended
 
-	// These fields describe the write whose round trip is being measured. There is at most one such write at a time.
+	// These two fields describe the write whose round-trip time is being measured. Only one write is measured at a
+	// time.
 	sampleStart int64     // offset at which that write begins
 	sampleTime  time.Time // zero if no write is being measured
 
-	waiting bool          // the writer waits for `resume`
-	resume  chan struct{} // has room for one signal
+	waiting bool          // the writer is waiting for a signal on the channel `resume`
+	resume  chan struct{} // wakes the writer; capacity 1
 	timer   *time.Timer
 }
 
-// A period summarizes the round trips since pacing.fastest was last replaced.
+// A period summarizes the round trips that were measured since the last renewal of pacing.fastest (see renewFastest).
 type period struct {
 	start   time.Time // zero before the first round trip
 	fastest time.Duration
-	light   int // number of round trips under light load
+	light   int // number of round trips that were measured under light load
 }
 
 const (
-	slowFactor = 3 // a round trip is slow if it takes more than this multiple of the fastest one
+	slowFactor = 3 // a round trip is slow if it takes more than slowFactor times as long as the fastest one
 	slowInARow = 3 // number of slow round trips in a row after which the node counts as busy; one is not enough, because a large value can cause it
 
-	// The fastest round trip is replaced at the end of a period: see pacing.renewFastest. A period lasts at least
-	// basePeriod, and until it has had minLight round trips under light load.
+	// These constants set the length of a measuring period. A period ends when it has lasted at least basePeriod and
+	// has included at least minLight round trips under light load. The fastest round trip of that period then becomes
+	// the new baseline: see pacing.renewFastest.
 	basePeriod = 10 * time.Second
 	minLight   = 8
 
-	// fewExchanges defines light load: at most this many exchanges were submitted since the previous round trip ended.
+	// fewExchanges is the threshold for light load. The load is light if at most this many exchanges were submitted
+	// since the previous round trip ended.
 	fewExchanges = 4
 
-	// maxPause limits the delay of a write.
+	// maxPause is the longest time for which pacing may delay a write.
 	maxPause = time.Millisecond
 )
 
-// newPacing returns nil unless p belongs to a TLS connection.
+// newPacing creates the pacing state for a TLS connection. For any other connection, it returns nil.
 func newPacing(p *peeker) *pacing {
 	if p == nil || !p.tls {
 		return nil
@@ -74,7 +77,8 @@ func (p *pacing) noteWrite(s *segment, offset int64) {
 	}
 }
 
-// noteRoundTrip ends the running measurement. `exchanges` is the number of exchanges that were submitted so far.
+// noteRoundTrip ends the measurement of the current round trip. The parameter `exchanges` is the number of exchanges
+// that were submitted so far.
 func (p *pacing) noteRoundTrip(now time.Time, exchanges int64) {
 	took := now.Sub(p.sampleTime)
 	p.renewFastest(now, took, exchanges-p.exchanges <= fewExchanges)
@@ -87,12 +91,13 @@ func (p *pacing) noteRoundTrip(now time.Time, exchanges int64) {
 	}
 }
 
-// renewFastest adds a round trip to the current period. At the end of the period, the fastest round trip of the period
-// replaces p.fastest. Otherwise the node would look busy forever after the network route has become slower.
+// renewFastest records a round trip in the current measuring period. When the period ends, its fastest round trip
+// replaces p.fastest. Without this renewal, the node would look busy forever once the network route has become slower.
 //
-// Under heavy load, a slower route looks the same as a busy node. So a period ends only if it has round trips under
-// light load. If those are slow too, pacing cannot help, because there are hardly any requests to combine. While the
-// load stays heavy, p.fastest is kept, and a busy node stays paced.
+// Under heavy load, a slower route looks the same as a busy node. So a period can end only after several round trips
+// under light load. If the load stays heavy, p.fastest does not change, and writes to a busy node are still delayed.
+// If round trips are slow even under light load, delaying writes cannot help, because there are hardly any requests to
+// combine.
 func (p *pacing) renewFastest(now time.Time, took time.Duration, light bool) {
 	current := &p.period
 	if current.start.IsZero() {
@@ -120,7 +125,8 @@ func (c *Conn) updatePacing() {
 	}
 }
 
-// shouldPause reports whether the next write should wait for replies. c.mu must be locked.
+// shouldPause reports whether to delay the next write until the replies to earlier requests have arrived. c.mu must be
+// locked.
 func (c *Conn) shouldPause() bool {
 	p := c.pacing
 	if p == nil || p.slow < slowInARow || !c.reading || c.appended-c.written >= maxRecord {
@@ -131,11 +137,11 @@ func (c *Conn) shouldPause() bool {
 }
 
 // maxRecord is the capacity of a TLS record. Once this many bytes are queued, the writer stops waiting for more
-// requests, because they would need a second record anyway.
+// requests, because further requests would not fit into the same record.
 const maxRecord = 16 << 10
 
-// pause waits until the written requests are answered, but at most for maxPause. Only writeInBackground calls it. c.mu
-// must be locked. It is unlocked during the wait.
+// pause waits until all written requests are answered, or until maxPause has passed. Only writeInBackground calls
+// pause. c.mu must be locked; pause unlocks it during the wait.
 func (c *Conn) pause() {
 	p := c.pacing
 	p.waiting = true

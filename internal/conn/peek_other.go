@@ -6,6 +6,6 @@ const systemPeeks = false
 
 func setNonblock(uintptr) {}
 
-// peek always reports that there is nothing to read, because this system offers no way to peek at a socket. So Submit
-// cannot detect that the node has closed an idle connection. watchIdle detects it a little later.
+// peek always reports that there is nothing to read, because this system cannot peek at a socket. So if the node
+// closes an idle connection, Submit does not notice. The goroutine that runs watchIdle notices it a little later.
 func (p *peeker) peek(uintptr) { p.found = nothingToRead }

@@ -11,7 +11,7 @@ const systemPeeks = true
 // blocking if a Dialer calls the connection's File method.
 func setNonblock(fd uintptr) { _ = syscall.SetNonblock(int(fd), true) }
 
-// peek looks at the first byte that the socket has received, and leaves it there.
+// peek checks whether the socket has received a byte. It does not consume the byte.
 func (p *peeker) peek(fd uintptr) {
 	n, err := peekNow(fd, p.buf[:])
 	switch {

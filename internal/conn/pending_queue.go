@@ -13,8 +13,8 @@ type queue struct {
 	withdrawn int // number of withdrawn exchanges in all[head:]
 }
 
-// noteWithdrawn counts a withdrawn exchange. If the queue holds too many withdrawn exchanges, it removes them all. Too
-// many means at least 1024, and at least half of the queue.
+// noteWithdrawn counts an exchange that was withdrawn before it was sent. It removes all withdrawn exchanges from the
+// queue when there are at least 1024 of them and they make up at least half of the queue.
 func (q *queue) noteWithdrawn() {
 	if q.withdrawn++; q.withdrawn < 1024 || q.withdrawn < (len(q.all)-q.head)/2 {
 		return
@@ -34,7 +34,7 @@ func (q *queue) front() *Exchange {
 	return nil
 }
 
-// several reports whether the queue holds more than one exchange, counting withdrawn exchanges too.
+// The method `several` reports whether the queue holds more than one exchange. Withdrawn exchanges count too.
 func (q *queue) several() bool { return len(q.all)-q.head > 1 }
 
 // len returns the number of exchanges that were not withdrawn.
@@ -101,7 +101,8 @@ func (q *queue) each(f func(*Exchange) bool) {
 	}
 }
 
-// firstWaiting returns the first exchange whose caller sleeps, or nil.
+// firstWaiting returns the first exchange whose caller is sleeping while it waits for replies. It returns nil if there
+// is none.
 func (q *queue) firstWaiting() (first *Exchange) {
 	q.each(func(x *Exchange) bool {
 		if x.waiting {

@@ -149,7 +149,8 @@ func (m *model) checkConn() {
 	require.Equal(m.t, answer("last", 1), string(x.Reply(0)))
 }
 
-// late handles a late reply by marking the connection as stalled, at once or after a short delay.
+// The method `late` is called when a reply is late. It marks the connection as stalled, at once or after a short
+// delay.
 func (m *model) late(c *Conn, turn int64) {
 	after := []time.Duration{0, time.Microsecond, 50 * time.Millisecond}[rand.IntN(3)]
 	time.AfterFunc(after, func() {
@@ -188,14 +189,14 @@ func (m *model) checkPeer() {
 		}
 	}
 	slices.SortFunc(ran, func(a, b *attempt) int { return at[a.ids[0]] - at[b.ids[0]] })
-	earliest := math.MaxInt // earliest time at which Submit returned for any attempt that the peer executed after `a`
+	earliest := math.MaxInt // the minimum of the field `ended` over the attempts that the peer executed after `a`
 	for _, a := range slices.Backward(ran) {
 		require.Less(m.t, a.began, earliest, "%s was executed out of order", a.ids[0])
 		earliest = min(earliest, a.ended)
 	}
 }
 
-// A caller is one of the callers that share the connection.
+// A caller simulates one of the goroutines that share the connection.
 type caller struct {
 	m    *model
 	name int
@@ -229,7 +230,7 @@ func (c *caller) run(steps int) {
 
 func (c *caller) pause(most time.Duration) { time.Sleep(time.Duration(c.r.Int64N(int64(most)))) }
 
-// giveUp waits with a context that may end at any time.
+// giveUp submits an exchange and waits for the replies. The context of the wait ends at a random time.
 func (c *caller) giveUp() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -287,7 +288,7 @@ func (c *caller) submit(waitsNext bool) *attempt {
 	c.made++
 	a := &attempt{x: c.take(), repeatable: c.r.IntN(2) == 0}
 	a.x.Repeatable, a.x.WaitsAtOnce = a.repeatable, waitsNext && c.r.IntN(2) == 0
-	large := c.r.IntN(200) == 0 // if `large` is true, the requests are too large for one Write
+	large := c.r.IntN(200) == 0 // make the requests too large for one Write
 	for i := range c.r.IntN(5) + 1 {
 		id := fmt.Sprintf("%d:%d:%d", c.name, c.made, i)
 		a.ids = append(a.ids, id)

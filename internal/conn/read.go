@@ -46,7 +46,8 @@ func (c *Conn) readAsCaller(ctx context.Context, x *Exchange) error {
 	return c.leaveLocked(ctx, x)
 }
 
-// readOnce reads once, and delivers the bytes to the exchanges that they answer.
+// readOnce does one Read on the connection. It delivers the received bytes to the exchanges that are waiting for these
+// replies.
 func (c *Conn) readOnce() {
 	buf, buffered := c.buf, c.direct == nil
 	if !buffered {
@@ -57,7 +58,7 @@ func (c *Conn) readOnce() {
 	if buffered && n == len(buf) {
 		c.growBuffer()
 	}
-	// Wake the callers after releasing c.mu, because they would otherwise block on it.
+	// Wake the callers only now, after c.mu is released. If they woke earlier, they would block on c.mu.
 	for i, wake := range c.completed {
 		wake <- finished
 		c.completed[i] = nil
@@ -71,22 +72,21 @@ func (c *Conn) readOnce() {
 // growBuffer enlarges c.buf to save system calls. It is called only when a read has filled the buffer, so the buffer
 // of an idle connection stays small.
 //
-// It does nothing if the next read will put a large part of a reply directly into that reply's own memory. Such a read
-// does not use c.buf, so a larger buffer would not help.
+// It does nothing if the next read goes into a large c.direct, which is the memory of a single reply. Such a read
+// bypasses c.buf, so a larger buffer would not help.
 func (c *Conn) growBuffer() {
 	if len(c.buf) < c.opts.ReadBuffer && len(c.direct) < c.opts.ReadBuffer/2 {
 		c.buf = make([]byte, min(2*len(c.buf), c.opts.ReadBuffer))
 	}
 }
 
-// handleRead handles the result of a Read. If the next reply is late, it
-// returns a function that reports this to OnLate. The caller must release c.mu
-// before it calls that function.
+// handleRead handles the result of a Read. If the next reply is late, handleRead returns a function that reports this
+// to Options.OnLate. That function must be called without c.mu locked.
 func (c *Conn) handleRead(p []byte, err error) (notify func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
-	if len(p) > 0 && c.closeErr == nil { // a closed connection has no pending exchanges to deliver the bytes to
+	if len(p) > 0 && c.closeErr == nil { // ignore the bytes if the connection is closed, because no exchange waits for them
 		c.lastRead, c.rechecks = now, 0
 		if invalid := c.deliver(p); invalid != nil {
 			c.abortLocked(invalid)
@@ -162,7 +162,8 @@ func (c *Conn) deliver(p []byte) error {
 // connection, so the later exchanges fail too.
 var errOtherTooLarge = errors.New("the connection was closed, because the reply to another command was too large")
 
-// rejectReply handles an error of the scanner. It returns the reason for closing the connection. c.mu must be locked.
+// rejectReply handles an error from the reply parser, c.scan. It returns the reason for closing the connection. c.mu
+// must be locked.
 func (c *Conn) rejectReply(err error) error {
 	if !errors.Is(err, resp.ErrReplyTooLarge) || !c.expected || c.scan.Kind() == resp.Push {
 		return fmt.Errorf("%w: %w", ErrProtocol, err)
@@ -190,24 +191,24 @@ func (c *Conn) errFor(x *Exchange) error {
 // expectsReply reports whether a reply may arrive now. This is true once the oldest unanswered request has been passed
 // to Write. The caller must hold c.mu.
 //
-// A reply that arrives before that belongs to no request. If it were accepted, all later replies would go to the wrong
+// A reply that arrives any earlier belongs to no request. Accepting it would send all later replies to the wrong
 // callers.
 func (c *Conn) expectsReply() bool {
 	x := c.pending.front()
 	return x != nil && x.end(x.received) <= c.written
 }
 
-// dropAttributes discards the RESP3 attributes that came before a push message. When they arrived, the reader could
-// not know that they belong to a push, so it stored them as the start of a reply. c.mu must be locked.
+// dropAttributes discards the RESP3 attributes that came before a push message. The reader has stored them as the
+// start of a reply, because it could not yet know that a push message would follow. c.mu must be locked.
 func (c *Conn) dropAttributes() {
 	if x := c.pending.front(); c.expected && !x.abandoned {
 		x.replies.dropPartial()
 	}
 }
 
-// hugeReply decides what happens to the rest of a reply whose caller has given up. If at most this many bytes are
-// still to come, they are read and discarded. If more are to come, reconnecting is cheaper, so the connection is
-// retired. It then accepts no new exchanges, and closes as soon as no caller waits.
+// hugeReply is the maximum number of bytes that the connection reads and discards to skip a reply whose caller has
+// given up. If more bytes of the reply are still to come, reconnecting is cheaper. The connection then accepts no new
+// exchanges, and closes as soon as no caller waits.
 const hugeReply = 1 << 20
 
 // addPiece adds a piece of a reply to x, the first pending exchange. x stays first in the queue until its reply is
@@ -259,8 +260,8 @@ func (c *Conn) passReaderRole() {
 	c.wake(next)
 }
 
-// releaseReader is called when the caller of x stops waiting. If that caller is the reader, another waiting caller
-// takes over the reading. c.mu must be locked.
+// releaseReader is called when a caller stops waiting for the exchange x. If that caller was reading from the
+// connection, another waiting caller takes over the reading. c.mu must be locked.
 func (c *Conn) releaseReader(x *Exchange) {
 	c.removeWaiter(x)
 	if x.isReader {
@@ -269,8 +270,8 @@ func (c *Conn) releaseReader(x *Exchange) {
 	}
 }
 
-// addWaiter registers the caller of x as sleeping, so that another goroutine
-// wakes it. c.mu must be locked.
+// addWaiter records that the caller of x is going to sleep, and that another goroutine must wake this caller. c.mu
+// must be locked.
 func (c *Conn) addWaiter(x *Exchange) {
 	if x.wake == nil {
 		x.wake = make(chan signal, 1)

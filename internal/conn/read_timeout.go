@@ -10,9 +10,8 @@ var past = time.Unix(1, 0)
 
 // A deadline records the read deadline that is set on the network connection.
 //
-// Setting a deadline costs more than a short read. So the reader keeps the old deadline if it is earlier than the one
-// that the reader needs. This is harmless: if the old deadline interrupts a read, the reader sets a new one and reads
-// again.
+// Setting a deadline costs more than a short read. So the reader does not replace a deadline that is only too early.
+// If that deadline interrupts a read, the reader simply sets a new deadline and reads again.
 type deadline struct {
 	at      time.Time // zero: no deadline
 	expired bool      // the deadline has passed, so a new deadline must be set before the next read
@@ -21,8 +20,8 @@ type deadline struct {
 
 // setReadDeadline sets the deadline for the next read. The read ends as soon as one of these happens:
 //   - The read timeout expires.
-//   - The next reply becomes late.
-//   - The reader's context expires.
+//   - The next reply has taken so long that it counts as late (see LateAfter).
+//   - The context of the reading caller expires.
 //
 // c.mu must be locked.
 func (c *Conn) setReadDeadline() {
@@ -33,8 +32,9 @@ func (c *Conn) setReadDeadline() {
 	c.endReadsBy(limit)
 }
 
-// endReadsBy makes sure that reads end no later than t. The zero time means no limit. It keeps the current deadline if
-// that is early enough and has not expired. c.mu must be locked.
+// endReadsBy sets the connection's read deadline to t. A zero t means no deadline.
+//
+// It does nothing if the current deadline is at least as strict as t and has not expired. The caller must hold c.mu.
 func (c *Conn) endReadsBy(t time.Time) {
 	d := &c.readDeadline
 	if !d.expired && (t.IsZero() || !d.at.IsZero() && !d.at.After(t)) {
@@ -51,11 +51,11 @@ func (c *Conn) interruptRead() {
 	_ = c.nc.SetReadDeadline(past)
 }
 
-// noteExpiredRead records that a read has reached its deadline. It returns true if the current reader set that
-// deadline itself.
+// noteExpiredRead records that a read has reached its deadline. It returns true if the goroutine that is now reading
+// set that deadline. c.mu must be locked.
 //
-// If the result is false, the timeout does not show that the node is silent. The deadline then came from an earlier
-// reader or from interruptRead, and may have ended the read too early. c.mu must be locked.
+// A false result means that an earlier reader or interruptRead set the deadline. Such a deadline may have ended the
+// read too early, so it does not prove that the node is silent.
 func (c *Conn) noteExpiredRead() (conclusive bool) {
 	c.readDeadline.expired = true
 	return c.readDeadline.turn == c.readerTurns
@@ -104,8 +104,8 @@ func (c *Conn) isSilent(now time.Time) bool {
 	if c.peeker != nil && c.peeker.state() == bytesToRead {
 		return false
 	}
-	// The peek has found nothing, but a reply may still be waiting: TLS may have buffered it, or the connection may
-	// have no socket to peek at. So let the reader try again, up to maxRechecks times.
+	// No data was found on the socket, but a reply may still have arrived: TLS may have buffered it, or the connection
+	// may have no socket to check. So let the reader try again, up to maxRechecks times.
 	c.rechecks++
 	return c.rechecks > maxRechecks || !now.After(c.readDeadline.at)
 }
@@ -116,7 +116,7 @@ func (c *Conn) timedOut() bool {
 	return !at.IsZero() && !time.Now().Before(at)
 }
 
-// minReadTime is the minimum time that a read waits before it ends without data.
+// minReadTime is the minimum time that a read waits for data before it times out.
 const minReadTime = 500 * time.Microsecond
 
 // readLimit returns the time at which a read must end if nothing arrives. This is when the read timeout ends or

@@ -63,8 +63,8 @@ func TestSlowUploadIsNoReadTimeout(t *testing.T) {
 	})
 }
 
-// A read deadline may have been set for an earlier reader. If it ends a later read too early,
-// the reader reads again.
+// The connection may still have the read deadline of an earlier reader. If that deadline ends a later read too early,
+// the new reader must read again.
 func TestEarlierReadDeadlineDoesNotShortenLaterRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := connect(t, Options{ReadTimeout: 3 * time.Second})

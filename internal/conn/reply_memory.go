@@ -16,8 +16,8 @@ type replies struct {
 	ownMemory bool   // the bytes in `partial` have memory of their own
 	chunk     []byte // free memory for the next small replies
 
-	// The next two sizes count a reply as large as its length header says, even if not all bytes have arrived yet.
-	// They ignore replies smaller than minOwnMemory.
+	// The fields `largest` and `announced` take the size of a reply from its length header, even if not all bytes have
+	// arrived yet. They ignore replies smaller than minOwnMemory.
 	largest   int // size of the largest reply
 	announced int // size of the incomplete reply; keeps its value after dropPartial
 
@@ -25,12 +25,12 @@ type replies struct {
 	// reused.
 	single  [1][]byte
 	tinyBuf [maxTiny]byte
-	scratch []byte // for a reply that is larger than tinyBuf
+	scratch []byte // holds a reply that does not fit into tinyBuf
 }
 
 const (
-	// maxChunk is the size of the largest chunk. If a caller keeps one small reply, the whole
-	// chunk stays in memory.
+	// maxChunk is the maximum size of a chunk, a buffer that several small replies share. If a caller keeps one of
+	// these replies, the whole chunk stays in memory.
 	maxChunk = 64 << 10
 
 	// maxTiny is the size of tinyBuf. If an exchange has only one request, a reply up to this size is stored there.
@@ -39,7 +39,7 @@ const (
 	// minOwnMemory is the minimum size of a reply that gets memory of its own.
 	minOwnMemory = 1 << 10
 
-	// These constants keep a false length header from causing a huge allocation. If a header announces at most
+	// These constants prevent a huge allocation if a reply has a wrong length header. If a header announces at most
 	// maxTrusted bytes, the whole buffer is allocated immediately. A larger buffer grows in steps, and is at most
 	// maxGrowth times as large as the data received so far.
 	maxTrusted = 2 << 20
@@ -49,8 +49,8 @@ const (
 	maxKeptReplies = 4096
 )
 
-// add appends a piece to reply number i, out of n expected replies. The parameter `missing` is the minimum number
-// of bytes that this reply still lacks. It is 0 if the reply is complete.
+// add appends a piece to reply number i. The parameter n is the total number of expected replies. The parameter
+// `missing` is the minimum number of bytes that reply i still lacks, or 0 if the reply is complete.
 func (r *replies) add(piece []byte, missing, i, n int) {
 	missing = min(missing, math.MaxInt-len(r.partial)-len(piece))
 	size := len(r.partial) + len(piece) + missing
@@ -91,7 +91,7 @@ func (r *replies) add(piece []byte, missing, i, n int) {
 	r.partial, r.begun, r.inChunk, r.ownMemory = nil, false, false, false
 }
 
-// free returns the unused memory after the bytes of the incomplete reply.
+// The method `free` returns the unused memory after the bytes of the incomplete reply.
 func (r *replies) free() []byte { return r.partial[len(r.partial):cap(r.partial)] }
 
 // startSmall chooses the buffer for a small reply of at least `size` bytes.
@@ -112,8 +112,8 @@ func (r *replies) startSmall(size, i, n int) {
 	r.partial, r.inChunk = r.chunk[:0], true
 }
 
-// growOwn moves the incomplete reply into a separate allocation, or grows that allocation. So far, `have` bytes have
-// arrived, and at least `missing` bytes will follow.
+// growOwn gives the incomplete reply a buffer of its own, or grows that buffer. The argument `have` is the number of
+// bytes that have arrived. The argument `missing` is the minimum number of bytes that will follow.
 func (r *replies) growOwn(have, missing int) {
 	r.inChunk = false
 	if r.ownMemory && have <= cap(r.partial) {
@@ -126,7 +126,7 @@ func (r *replies) growOwn(have, missing int) {
 	for size > maxTrusted && size/maxGrowth >= have {
 		size /= maxGrowth
 	}
-	size = max(size, 2*len(r.partial)) // at least double the buffer, because for a RESP array the expected size may be far too low
+	size = max(size, 2*len(r.partial)) // grow to at least twice the size: the expected size of a RESP array may be far too low
 	r.partial = append(uncleared(size), r.partial...)
 	r.ownMemory = true
 }

@@ -21,12 +21,12 @@ const (
 // nearDeadline defines when an exchange is urgent: its deadline is at most this far away. An urgent exchange is not
 // queued behind a reply that may be large.
 //
-// An exchange with more time is queued there, because sharing a connection saves system calls. It can afford the wait:
-// at 100 Mbit/s, more than 100 MB arrive in 10 s.
+// Any other exchange may be queued behind such a reply, because sharing a connection saves system calls. It has enough
+// time to wait: at 100 Mbit/s, more than 100 MB arrive in 10 s.
 const nearDeadline = 10 * time.Second
 
-// ErrRisky means that Submit has rejected an exchange whose deadline is near. The exchange would have had to wait
-// behind one with a higher Risk.
+// ErrRisky means that Submit has rejected an exchange because its deadline is near and an exchange with a higher Risk
+// is still pending. The rejected exchange might have had to wait behind a large reply.
 var ErrRisky = errors.New("an earlier reply on the connection may be large")
 
 // noteRisk records the Risk of x, which must be the last pending exchange. The caller must hold c.mu.
@@ -36,8 +36,8 @@ func (c *Conn) noteRisk(x *Exchange) {
 	}
 }
 
-// isRisky reports whether x has a near deadline and would wait behind an exchange with a higher Risk. c.mu must be
-// locked.
+// isRisky reports whether x is urgent and could be delayed by a large reply. This is the case if the deadline of x is
+// within nearDeadline, and a pending exchange has a higher Risk than x. c.mu must be locked.
 func (c *Conn) isRisky(x *Exchange) bool {
 	front := c.pending.front()
 	return front != nil && front.start < c.riskierEnd[x.Risk] && time.Until(x.Deadline) <= nearDeadline

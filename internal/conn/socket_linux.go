@@ -26,22 +26,22 @@ type socket struct {
 // A transfer is the state of the current Read or Write.
 type transfer struct {
 	raw  syscall.RawConn
-	try  func(fd uintptr) bool // the method `read` or `write`; creating this method value for each Read or Write would allocate
+	try  func(fd uintptr) bool // caches the method value `read` or `write`, which saves an allocation in each Read or Write
 	p    []byte
 	done int
 	err  error
 	_    [56]byte // padding, so that two transfers are not in the same cache line
 }
 
-// maxRaw is the size of the largest Write that uses a raw system call. Raw calls must be short, because the garbage
-// collector has to wait for them.
+// maxRaw is the maximum number of bytes that the method Write sends with a raw system call. A raw call must finish
+// quickly, because the garbage collector has to wait for it.
 //
-// maxRaw applies only to the method Write. A normal read is limited by Options.ReadBuffer. Reads and writes of large
+// Other transfers have their own limits. A normal read is limited by Options.ReadBuffer. Reads and writes of large
 // values are limited by maxSlice or maxLargeByCaller.
 const maxRaw = 64 << 10
 
-// newStream converts a *net.TCPConn to a socket. It returns any other type unchanged, because that type may be a
-// wrapper that needs to see each Read and Write.
+// newStream wraps a *net.TCPConn in the type `socket`. It returns any other connection unchanged, because such a
+// connection may be a wrapper that needs to see each Read and Write.
 func newStream(nc net.Conn) io.ReadWriter {
 	tcp, ok := nc.(*net.TCPConn)
 	if !ok {
@@ -80,7 +80,7 @@ func (s *socket) Write(p []byte) (int, error) {
 	return t.done, s.wrapError("write", err, t.err)
 }
 
-// writeLoan implements loanWriter.
+// writeLoan writes the request l to the socket without copying it. It implements loanWriter.
 func (s *socket) writeLoan(l *loan, later int, wait bool) error {
 	var callErr error
 	waitErr := s.out.raw.Write(func(fd uintptr) (done bool) {

@@ -83,8 +83,8 @@ func TestSocketBehavesLikeTCPConn(t *testing.T) {
 		"write to a peer that has reset": func(t *testing.T, nc, peer *net.TCPConn, s io.ReadWriter) (int, error) {
 			require.NoError(t, transport.Reset(peer))
 			look := newPeeker(nc)
-			// A socket reports a connection reset only once. The peek consumes that error, so the Write below does
-			// not see it.
+			// A socket reports a connection reset only once. The call look.state() consumes that error, so the Write
+			// below does not get it.
 			require.Eventually(t, func() bool { return look.state() == closedByNode }, 10*time.Second, 50*time.Microsecond)
 			return s.Write(hello)
 		},

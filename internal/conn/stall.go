@@ -8,8 +8,8 @@ import (
 // ErrStalled means that the connection has given up an exchange, because the exchange would have to wait behind a late
 // reply. The node may still execute the requests, unless Unsent returns true for them.
 //
-// The node's other connections usually still work. For example, the late reply may just be huge, or the node may be
-// delaying a write command.
+// The node's other connections usually still work, because a late reply need not mean that the node has failed. For
+// example, the reply may just be huge, or the node may be delaying a write command.
 //
 // Wait also returns ErrStalled when the connection is suspended: see SetSuspended.
 var ErrStalled = errors.New("held up behind another request on the same connection")
@@ -32,7 +32,8 @@ func (c *Conn) lateAt() time.Time {
 //   - the time at which `front`, the oldest pending exchange, was written
 //   - lastSign, the time of the node's last sign of life
 //
-// For the read timeout, any received byte is a sign of life. For detecting a late reply, only a complete reply is.
+// For the read timeout, any received byte counts as a sign of life. For detecting a late reply, only a complete reply
+// counts.
 //
 // The caller must hold c.mu.
 func (c *Conn) awaitedSince(front *Exchange, lastSign time.Time) time.Time {
@@ -50,8 +51,8 @@ func (c *Conn) awaitedSince(front *Exchange, lastSign time.Time) time.Time {
 	return since
 }
 
-// checkLate returns a function that reports the next reply as late. It returns nil if the reply is not late, or was
-// already reported. c.mu must be locked.
+// checkLate checks whether the next expected reply is late. If so, it returns a function that reports this reply. It
+// returns nil if the reply is not late, or was already reported. c.mu must be locked.
 func (c *Conn) checkLate(now time.Time) (report func()) {
 	at := c.lateAt()
 	if at.IsZero() || now.Before(at) || c.closeErr != nil {
@@ -78,11 +79,13 @@ func (c *Conn) isLate(reply int64) bool {
 //
 // The effect depends on the exchange:
 //   - The late exchange itself keeps waiting, because resending it would only make it slower.
-//   - All other Repeatable exchanges get ErrStalled: pending ones from Wait, and new ones from Submit.
+//   - All other Repeatable exchanges fail with ErrStalled. Wait returns this error for pending exchanges, and Submit
+//     for new ones.
 //   - Write commands, which are not Repeatable, do not get ErrStalled.
 //
-// Accepts tells new write commands to use another connection only if the late exchange is Repeatable. If the late
-// exchange is itself a write, the node may be delaying all writes, and another connection would not help.
+// If the late exchange is Repeatable, Conn.Accepts also tells new write commands to use another connection. It does
+// not do so if the late exchange is a write. In that case the node may be delaying all writes, and another connection
+// would not help.
 func (c *Conn) MarkStalled(reply int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -140,8 +143,9 @@ var errSuspended = errors.New("the node does not answer")
 
 // SetSuspended suspends or resumes the connection. A suspended connection rejects all new exchanges.
 //
-// Wait returns ErrStalled for a pending exchange if none of its bytes was written yet, or if another node can answer
-// the exchange (see Exchange.AnyNode). All other pending exchanges keep waiting for their replies.
+// Pending exchanges keep waiting for their replies, except in two cases, in which Wait returns ErrStalled:
+//   - No byte of the exchange has been written yet.
+//   - Another node can answer the exchange (see Exchange.AnyNode).
 func (c *Conn) SetSuspended(suspend bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -150,7 +154,7 @@ func (c *Conn) SetSuspended(suspend bool) {
 		return
 	}
 	switch {
-	case !suspend && c.lateReported: // a reply is still late, so return to the state before the suspension, such as `stalled`
+	case !suspend && c.lateReported: // a reply is still late, so restore the state from before the suspension, such as `stalled`
 		c.state.Store(c.beforeSuspend)
 		return
 	case !suspend:

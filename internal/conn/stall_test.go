@@ -116,13 +116,14 @@ func TestStalledConnectionSendsRepeatableExchangesAway(t *testing.T) {
 	})
 }
 
-// If the late request is repeatable, all exchanges must use another connection, even non-repeatable ones.
+// If the request with the late reply is repeatable, the stalled connection accepts no new exchanges, not even
+// non-repeatable ones.
 func TestConnectionStalledByRepeatableExchangeAcceptsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p, reports := connectReportingLate(t, Options{ReadTimeout: time.Minute})
 		first, second := submitAndWait(t, c, repeatable("a")), submitAndWait(t, c, repeatable("b"))
 		c.MarkStalled((<-reports).reply)
-		first.requireStillWaits(t) // this caller must keep waiting, because sending a slow request twice would make it even slower
+		first.requireStillWaits(t) // `first` is the slow request itself; it must keep waiting, because sending it twice would make it even slower
 		second.requireSentAway(t)
 		require.False(t, c.Accepts(true))
 		require.False(t, c.Accepts(false))
@@ -165,7 +166,7 @@ func TestStalledConnectionSendsReaderAway(t *testing.T) {
 		waiting := make(chan error, 1)
 		go func() { waiting <- c.Wait(t.Context(), first) }()
 		late := (<-reports).reply
-		synctest.Wait() // waits until the reader has reported the late reply and reads again
+		synctest.Wait() // wait until the reading goroutine has reported the late reply and resumed reading
 		c.MarkStalled(late)
 		now := time.Now()
 		reader.requireSentAway(t)
@@ -260,9 +261,9 @@ func waitTwice(ctx context.Context, c *Conn, x *Exchange, text string) error {
 	return c.Wait(ctx, x)
 }
 
-// The connection tells a caller to give up with ErrStalled. Before the caller reacts, its request is written. The
-// caller must then keep waiting after all, because only the reply can tell it whether the node has executed the
-// request.
+// The test checks this race: the connection tells a caller to give up with ErrStalled, but the request is written
+// before the caller reacts. The caller must then keep waiting, because only the reply shows whether the node has
+// executed the request.
 func TestCallerStaysIfItsRequestWasWrittenMeanwhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := connect(t, Options{})

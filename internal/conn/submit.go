@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// MaxCopied is the maximum size of a shared write buffer. Submit copies requests up to this size into such a buffer.
-// Larger requests are written directly from the caller's memory.
+// MaxCopied is the maximum size of a write buffer that several requests share. Submit copies requests up to this size
+// into such a buffer. Larger requests are written directly from the caller's memory.
 const MaxCopied = 64 << 10
 
 // A segment is a buffer that waits to be written. It contains either many small requests or one large request.
@@ -16,10 +16,10 @@ type segment struct {
 	appendable bool   // more requests may be appended
 	removed    []span // withdrawn requests that are still in the field `bytes`
 
-	removedBytes int // size of the withdrawn requests
+	removedBytes int // total size of the requests that were withdrawn because their callers gave up
 
-	loan  *loan // if not nil, the request is written from the caller's memory (see loan), and the field `bytes` is not used
-	later int   // number of bytes of the loan that later segments will write; 0 unless the loan was split
+	loan  *loan // if not nil, the request is written directly from the caller's memory, and the field `bytes` is not used
+	later int   // if the lent request was split: its bytes that are left for later segments; otherwise 0
 }
 
 // length returns an upper bound for the number of bytes that are sent when the segment is written.
@@ -33,7 +33,8 @@ func (s *segment) length() int {
 // A span is a range of offsets in a segment.
 type span struct{ from, to int }
 
-// remaining returns the bytes without the withdrawn requests.
+// remaining returns the bytes of the segment that are still to be written. It leaves out the withdrawn requests, which
+// are listed in s.removed.
 func (s *segment) remaining() []byte {
 	if len(s.removed) == 0 {
 		return s.bytes
@@ -135,9 +136,8 @@ func (c *Conn) queueRequest(request []byte) {
 	c.queued = append(c.queued, segment{bytes: append(c.takeBuffer(), request...), size: n, appendable: true})
 }
 
-// withdraw removes x from the queue of requests and from the pending exchanges.
-// The caller has checked that no byte of x was passed to Write. c.mu must be
-// locked.
+// withdraw removes x from the queue of requests and from the pending exchanges. Call it only if no byte of x was
+// passed to Write. c.mu must be locked.
 func (c *Conn) withdraw(x *Exchange) {
 	at, n := int(x.start-c.written), x.Size()
 	for i := range c.queued {
@@ -154,7 +154,7 @@ func (c *Conn) withdraw(x *Exchange) {
 		break
 	}
 	if c.pending.front() == x {
-		c.writeProgress = time.Now() // the next exchange moves to the front, so the wait for its reply starts now
+		c.writeProgress = time.Now() // the next exchange will be first in the queue, so start timing its reply now
 	}
 	x.unsent = true
 	c.pending.noteWithdrawn()

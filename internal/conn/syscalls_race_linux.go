@@ -11,7 +11,7 @@ func readNow(fd uintptr, p []byte) (int, error) { return syscall.Read(int(fd), p
 
 func writeNow(fd uintptr, p []byte) (int, error) { return syscall.Write(int(fd), p) }
 
-// writePartsNow writes at most `limit` bytes of the first part.
+// writePartsNow writes only from parts[0], and at most `limit` bytes.
 func writePartsNow(fd uintptr, parts [][]byte, limit int) (int, error) {
 	n, err := writeNow(fd, parts[0][:min(len(parts[0]), limit)])
 	return max(n, 0), err

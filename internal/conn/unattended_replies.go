@@ -2,17 +2,23 @@ package conn
 
 import "time"
 
-// A caller with exchanges on several connections waits for them one after the other. While it waits for a node that
-// hangs, the replies of the other nodes stay unread. If its context then ends, readAvailable picks them up.
+// How replies are read if their caller is busy with another connection:
 //
-// readAvailable must peek at the socket, because a read could block and so delay the cancelled call. On a connection
-// where it cannot peek, a goroutine reads these replies before the context ends.
+// A caller that uses several connections waits for them one after the other. While the caller waits for a node that
+// hangs, the replies of the other nodes stay unread. If the caller's context then ends, readAvailable reads the
+// replies that have arrived.
+//
+// readAvailable must not block, because that would delay the cancelled call. So it first peeks at the socket to see
+// whether there is data. Some connections do not support peeking. For these, a background goroutine reads the replies
+// before the context ends.
 
-// unattendedAfter is how long a connection that cannot peek leaves the replies of a caller unread. The delay keeps
-// short calls fast: their callers read for themselves, so nobody has to wake them.
+// unattendedAfter is how long replies may stay unread before a background goroutine reads them. It applies only to
+// connections that cannot peek at their socket. The delay keeps short calls fast: their callers read the replies
+// themselves, so nobody has to wake them.
 const unattendedAfter = 2 * time.Millisecond
 
-// newUnattendedTimer returns the stopped timer that calls readUnattended. It returns nil if the connection can peek.
+// newUnattendedTimer returns a stopped timer for readUnattended. It returns nil if the connection can peek at its
+// socket, because such a connection needs no timer.
 func (c *Conn) newUnattendedTimer() *time.Timer {
 	if c.peeker != nil && systemPeeks {
 		return nil
@@ -22,7 +28,8 @@ func (c *Conn) newUnattendedTimer() *time.Timer {
 	return timer
 }
 
-// noteUnattended starts the timer for readUnattended if exchanges are pending and nobody reads. c.mu must be locked.
+// noteUnattended starts the timer for readUnattended if replies are pending and no goroutine is reading from the
+// connection. c.mu must be locked.
 func (c *Conn) noteUnattended() {
 	if c.unattended != nil && !c.unattendedArmed && !c.reading && !c.pending.empty() {
 		c.unattendedArmed = true
@@ -30,7 +37,8 @@ func (c *Conn) noteUnattended() {
 	}
 }
 
-// readUnattended starts an idle reader if a caller still needs replies and nobody reads.
+// readUnattended starts a goroutine that reads replies. It does so only if a caller still needs replies and no other
+// goroutine is reading.
 func (c *Conn) readUnattended() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

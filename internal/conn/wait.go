@@ -88,14 +88,14 @@ func (c *Conn) wait(ctx context.Context, x *Exchange) error {
 type nextStep int
 
 const (
-	repliesComplete nextStep = iota // return: all replies have arrived
+	repliesComplete nextStep = iota // the caller returns: all replies have arrived
 	connClosed                      // return: the connection was closed
 	mustLeave                       // give up: ctx has ended, or the exchange must use another connection
-	becomesReader                   // read for all callers
+	becomesReader                   // read from the connection on behalf of all callers
 	mustWait                        // sleep until woken
 )
 
-// nextStep decides what the caller of x does next.
+// nextStep decides the next action of the caller that waits for the exchange x.
 func (c *Conn) nextStep(ctx context.Context, x *Exchange) nextStep {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -125,18 +125,18 @@ func (c *Conn) nextStep(ctx context.Context, x *Exchange) nextStep {
 	return mustWait
 }
 
-// drainSignal removes the `finished` signal from x.wake, so that it cannot wake the next user of x. The reader may
-// have decided to send the signal but not sent it yet. In that case, drainSignal waits for it.
+// drainSignal removes the `finished` signal from the channel x.wake, so that the signal cannot wake the next user of
+// x. If the reading goroutine is about to send the signal, drainSignal waits for it.
 func (x *Exchange) drainSignal() {
 	if x.signalled {
 		<-x.wake
 	}
 }
 
-// leave gives up on x and returns the error for Wait.
+// leave stops waiting for the replies of x. It returns the error that Wait should return.
 //
-// It returns nil if the caller must not give up after all. For example, all replies may just have arrived, or the
-// connection may have closed. The caller must then check the state again.
+// It returns nil if the caller must not stop after all. For example, all replies may just have arrived, or the
+// connection may have closed. The caller must then check the state of x again.
 func (c *Conn) leave(ctx context.Context, x *Exchange) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -149,13 +149,13 @@ func (c *Conn) leaveLocked(ctx context.Context, x *Exchange) error {
 		return nil
 	}
 	if ctx.Err() == nil && !x.Repeatable && !x.AnyNode && !c.unwritten(x) {
-		x.mustLeave.Store(false) // x has been written in the meantime and is not safe to resend, so keep waiting
+		x.mustLeave.Store(false) // keep waiting: x was written in the meantime, and resending it is not safe
 		return nil
 	}
 	if x.waitsBriefly && !x.mustLeave.Load() {
 		c.releaseReader(x)
 		if len(x.wake) > 0 {
-			<-x.wake // removes a signal that the caller did not receive
+			<-x.wake // discard the wake-up signal that the caller has not received
 		}
 		return errNotYet
 	}
@@ -180,10 +180,10 @@ func (c *Conn) abandon(x *Exchange) {
 	}
 }
 
-// Unsent reports whether the node has certainly not executed request i of x. Call it after Wait has returned an
-// error, for a request without a reply.
+// Unsent reports whether the node has certainly not executed request i of x. Call it only after Wait has returned an
+// error, and only for a request that got no reply.
 //
-// A node cannot execute a request before it has the last byte. So the result is true in two cases:
+// A node cannot execute a request before it has received the request's last byte. So the result is true in two cases:
 //   - The last byte was not passed to Write, and never will be.
 //   - The Write that contained the last byte sent nothing.
 func (c *Conn) Unsent(x *Exchange, i int) bool {
@@ -204,7 +204,7 @@ func (c *Conn) WaitFor(ctx context.Context, x *Exchange, d time.Duration) (finis
 		err = c.Wait(ctx, x)
 	}
 	if err == context.DeadlineExceeded && ctx.Err() == nil {
-		err = ErrStalled // the real cause is a stall; Wait reported DeadlineExceeded only because d expired at the same moment
+		err = ErrStalled // the exchange has stalled; Wait reported DeadlineExceeded only because the time d ran out at the same moment
 	}
 	return err != errNotYet, err
 }

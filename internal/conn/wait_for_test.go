@@ -28,11 +28,12 @@ var waiterStates = map[string]func(t *testing.T, c *Conn, p *conntest.Peer){
 	},
 }
 
-// asReaderAndAsSleeper runs a test twice. In one run, the caller of x is the reader. In the other run, a second caller
-// is the reader, and the caller of x sleeps.
+// asReaderAndAsSleeper runs the test `play` twice, for the exchange x:
+//   - The caller of x reads from the connection itself.
+//   - The caller of x sleeps, while a second caller reads.
 //
-// When the test starts, the peer has already received x. The test must make the peer send the string `first` before
-// the reply to x. That string is the reply to the second caller, or is empty if there is no second caller.
+// When `play` starts, the peer has already received x. `play` must make the peer send the string `first`, and then the
+// reply to x. `first` is the reply to the second caller, or "" if there is no second caller.
 func asReaderAndAsSleeper(t *testing.T, play func(t *testing.T, c *Conn, p *conntest.Peer, x *Exchange, first string)) {
 	for name, before := range waiterStates {
 		t.Run(name, func(t *testing.T) {
@@ -191,7 +192,8 @@ func TestWaitForReturnsWhenConnectionIsSuspended(t *testing.T) {
 	})
 }
 
-// Many callers wait in steps of random length, and some give up. The remaining callers get their own replies.
+// Many callers wait for their replies, each in several waits of random length. Some callers give up. Each remaining
+// caller must get its own reply.
 func TestRandomWaitForGetsOwnReplies(t *testing.T) {
 	for seed := range uint64(200) {
 		synctest.Test(t, func(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The connection may be closed after up to 1.5 times the write timeout.
+// The timeout is not exact: the connection closes after 1 to 1.5 times the write timeout.
 func TestWriteTimeoutClosesConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := connect(t, Options{WriteTimeout: 10 * time.Second})

@@ -20,7 +20,7 @@ import (
 type yield struct {
 	skip      int // number of yields that will be skipped
 	penalty   int
-	fruitless int // number of yields in a row during which nothing was submitted
+	fruitless int // number of consecutive yields during which no caller submitted an exchange
 
 	replies int64 // value of activity.replies at the last yield
 }
@@ -29,7 +29,7 @@ const (
 	yields       = 2 // number of calls of runtime.Gosched in one yield
 	shortYield   = 100 * time.Microsecond
 	longYield    = time.Millisecond
-	perExchange  = 20 * time.Microsecond // a long yield is still worthwhile if it takes at most this long per exchange submitted during it
+	perExchange  = 20 * time.Microsecond // a long yield pays off if it takes at most this long for each exchange that was submitted meanwhile
 	maxFruitless = 64
 	minPenalty   = 8
 	maxPenalty   = 4096
@@ -43,8 +43,8 @@ func (y *yield) due() bool {
 	return y.skip == 0
 }
 
-// learn decides whether to skip future yields. The arguments describe the last yield: how many exchanges other callers
-// submitted, and how long it took.
+// learn decides whether to skip future yields, based on the last yield. `gained` is the number of exchanges that other
+// callers submitted during that yield, and `took` is its duration.
 func (y *yield) learn(gained int64, took time.Duration) {
 	switch {
 	case gained > 0 && took <= max(longYield, time.Duration(gained)*perExchange):
@@ -60,13 +60,12 @@ func (y *yield) learn(gained int64, took time.Duration) {
 	y.skip = y.penalty
 }
 
-// letOthersSubmit yields to callers that may be about to submit, and returns
-// the duration of the yield. c.mu must be locked. It is unlocked during the
-// yield.
+// letOthersSubmit calls runtime.Gosched, so that other callers can submit their requests. It returns how long this
+// yield took. c.mu must be locked; the method unlocks it during the yield.
 func (c *Conn) letOthersSubmit(y *yield) (took time.Duration) {
 	before := c.activity
-	// Callers may use the time of this yield to decode replies that arrived before it. So count all replies since the
-	// previous yield as work that is done during this yield.
+	// The callers may spend this yield decoding replies that arrived earlier. So the work of this yield includes all
+	// replies that have arrived since the previous yield.
 	before.replies, y.replies = y.replies, before.replies
 	if !y.due() {
 		return 0

@@ -13,7 +13,7 @@ import (
 type PerCPU struct {
 	all  [32]Set
 	next atomic.Uint32
-	own  sync.Pool // a sync.Pool stores its contents per CPU, so each CPU finds the counters that it used last
+	own  sync.Pool // holds each CPU's *Set; a sync.Pool usually returns what the same CPU has put in last
 }
 
 // A Set contains the counters of one CPU.
@@ -28,7 +28,8 @@ type Set struct {
 	_         [8]byte // padding, so that each Set has its own cache line
 }
 
-// Current returns the counters of the current CPU. The caller must use them immediately.
+// Current returns the counters of the current CPU. The caller must use them immediately, because the goroutine may
+// move to another CPU.
 func (p *PerCPU) Current() *Set {
 	c, ok := p.own.Get().(*Set)
 	if !ok {
@@ -42,7 +43,7 @@ func (p *PerCPU) Current() *Set {
 // is that two CPUs are more likely to get the same Set, and then compete for its cache line.
 //
 // Use OfGoroutine to count hits of the client-side cache. A hit is so fast that p.Current would take 5 % of its time.
-// Use p.Current to count commands, because there the saving is too small to measure: see BenchmarkChoiceOfCounters.
+// To count commands, use p.Current: OfGoroutine saves no measurable time for them (see BenchmarkChoiceOfCounters).
 func (p *PerCPU) OfGoroutine() *Set {
 	var onStack byte
 	const minStack = 2 << 10
@@ -71,7 +72,7 @@ func (p *PerCPU) Commands() int64 {
 	return p.sum(func(c *Set) int64 { return c.Fast.Load() + c.Commands.Load() })
 }
 
-// Exchanges returns the number of all exchanges, including those on the fast path.
+// Exchanges returns the total number of exchanges, including those on the fast path.
 func (p *PerCPU) Exchanges() int64 {
 	return p.sum(func(c *Set) int64 { return c.Fast.Load() + c.Exchanges.Load() })
 }

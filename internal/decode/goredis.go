@@ -51,8 +51,8 @@ func newReader() *reader {
 	return &reader{client: client, conn: conn}
 }
 
-// GoRedis lets go-redis decode raw, which is one reply in the wire format. The value and the error are stored in cmd.
-// GoRedis returns the error.
+// GoRedis uses go-redis to decode `raw`, which is one reply in the wire format. GoRedis stores the value and the error
+// in cmd, and also returns the error.
 func (d *Decoder) GoRedis(cmd redis.Cmder, raw []byte) error {
 	r, ok := d.idle.Get().(*reader)
 	if !ok {
@@ -70,11 +70,12 @@ func (d *Decoder) GoRedis(cmd redis.Cmder, raw []byte) error {
 	return err
 }
 
-// IsWriterError reports whether err, the result of decoding a reply into cmd, comes from the caller's io.Writer. A
-// RawWriteToCmd passes every reply to its writer, even an error reply, so it has no errors of its own.
+// IsWriterError reports whether err comes from the io.Writer of a RawWriteToCmd. err must be the result of decoding a
+// reply into cmd. Every error of a RawWriteToCmd comes from its writer, because the command passes even error replies
+// to the writer as data.
 //
-// A writer that uses Redis itself may return an error reply. go-redis then wrongly believes that it has read the whole
-// reply, and may leave the rest in its buffer.
+// If the writer itself uses Redis, its error may be a Redis error reply. go-redis then wrongly assumes that it has
+// read the whole reply, and may leave the unread part in its buffer.
 func IsWriterError(cmd redis.Cmder, err error) bool {
 	_, writes := cmd.(*redis.RawWriteToCmd)
 	return writes && err != nil
@@ -120,8 +121,8 @@ type memoryConn struct {
 
 // give sets the bytes that Read returns next.
 //
-// go-redis may stop parsing at an error inside an array. It then logs a warning if its buffer still holds unread
-// bytes. To prevent the warning, Read returns such a reply one line at a time.
+// If the reply is an array that contains an error, Read returns it one line at a time. The reason is that go-redis may
+// stop parsing at this error, and would log a warning if its buffer still held unread bytes.
 func (c *memoryConn) give(raw []byte) {
 	c.in.Reset(raw)
 	c.lines = bytes.Contains(raw, []byte("\r\n-"))

@@ -170,8 +170,10 @@ type failingWriter struct{ err error }
 
 func (w failingWriter) Write([]byte) (int, error) { return 0, w.err }
 
-// The writer of a RawWriteToCmd may store its input in Redis, and so may fail with an error reply. go-redis then keeps
-// its connection if the unread part of the value looks like a push message.
+// The unread rest of one reply must not reach the next command. This could happen as follows:
+//   - The io.Writer of a RawWriteToCmd stores its input in Redis, and fails with a Redis error reply.
+//   - go-redis stops reading in the middle of the value.
+//   - The unread part looks like a push message, so go-redis keeps using the connection.
 func TestValueThatAWriterRejectedDoesNotReachTheNext(t *testing.T) {
 	const raw = "$13\r\n>1\r\n+a secret\r\n"
 	full := decoder.GoRedis(redis.NewStatusCmd(t.Context(), "x"), []byte("-ERR full\r\n"))
@@ -204,8 +206,8 @@ func TestDecodedValueDoesNotShareMemory(t *testing.T) {
 	require.Equal(t, "hello", a.Val())
 }
 
-// go-redis must not close the in-memory connection because it is idle. If it did, it would reconnect and start a new
-// handshake. It would then mistake the next reply for the reply to that handshake.
+// go-redis must keep the in-memory connection open even if the connection is idle. Otherwise go-redis would reconnect
+// and start a new handshake. It would then mistake the next reply for the reply to that handshake.
 func TestReaderStaysOpenWhileIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newReader()

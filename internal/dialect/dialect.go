@@ -46,7 +46,7 @@ type Dialect struct {
 	// the default configuration.
 	SelectError, MoveError, CopyError string
 
-	// Script has the errors of scripts.
+	// Script holds the texts of the error replies that concern scripts.
 	Script ScriptErrors
 }
 

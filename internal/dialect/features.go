@@ -45,11 +45,11 @@ var (
 	MoreListpacks    = since72 // small lists and sets are listpacks
 	ResetEndsNoEvict = since72 // RESET turns CLIENT NO-EVICT off
 	NamedDenials     = since72 // a NOPERM error contains the user name
-	// With ActiveConsumers, XREADGROUP creates its consumer even if it finds no entries. Also, XINFO reports the
-	// consumer's last successful read.
+	// With the feature ActiveConsumers, XREADGROUP creates its consumer even if it finds no entries. Also, XINFO
+	// reports the consumer's last successful read.
 	ActiveConsumers = since72
-	// With RetriedReads, an XREADGROUP that has blocked is run again when it wakes up. So it returns the same errors
-	// as a call that does not block. Also, scripts may use the BLOCK option.
+	// With RetriedReads, a blocked XREADGROUP runs again when it wakes up. So it returns the same errors as an
+	// XREADGROUP that does not block. Also, scripts may use the BLOCK option.
 	RetriedReads     = since72
 	EarlyBitChecks   = since74              // BITCOUNT and BITPOS check their arguments before the key
 	TrimmedLag       = Feature{Redis(7, 2)} // the lag of a group does not count trimmed entries

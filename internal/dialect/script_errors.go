@@ -23,8 +23,8 @@ type ScriptErrors struct {
 // commandMark is the placeholder for the command name in an error text.
 const commandMark = "{command}"
 
-// Reply builds the full error reply for a command that failed at the given line of a script. The text must be one of
-// the fields of e.
+// Reply builds the full error reply for a command that failed at the given line of a script. For the parameter `text`,
+// pass one of the fields of e, such as e.NotLocal.
 func (e ScriptErrors) Reply(text, command, script string, line int) string {
 	text = e.For(text, command)
 	if e.OmitsSHA {
@@ -33,7 +33,8 @@ func (e ScriptErrors) Reply(text, command, script string, line int) string {
 	return fmt.Sprintf("%s script: %x, on @user_script:%d.", text, sha1.Sum([]byte(script)), line)
 }
 
-// For inserts the command name at the placeholder in an error text. The text must be one of the fields of e.
+// For replaces the placeholder "{command}" in an error text with the command name. The text must be one of the fields
+// of e.
 func (e ScriptErrors) For(text, command string) string {
 	return strings.ReplaceAll(text, commandMark, strings.ToLower(command))
 }

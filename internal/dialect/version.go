@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Kind is the product that a server belongs to.
+// Kind says which product a server is: Redis or Valkey.
 type Kind string
 
 // The kinds of servers.
@@ -21,13 +21,14 @@ type Version struct {
 	Major, Minor, Patch int
 }
 
-// Redis returns the first release of a version of Redis.
+// Redis returns the Version for Redis major.minor.0.
 func Redis(major, minor int) Version { return Version{Kind: KindRedis, Major: major, Minor: minor} }
 
-// Valkey returns the first release of a version of Valkey.
+// Valkey returns the Version for Valkey major.minor.0.
 func Valkey(major, minor int) Version { return Version{Kind: KindValkey, Major: major, Minor: minor} }
 
-// AtLeast reports whether v is one of the given versions, or a later version of the same kind.
+// AtLeast reports whether v is equal to or newer than one of the given versions. It compares only versions of the same
+// kind (Redis or Valkey).
 func (v Version) AtLeast(oldest ...Version) bool {
 	return slices.ContainsFunc(oldest, func(o Version) bool {
 		return v.Kind == o.Kind && slices.Compare([]int{v.Major, v.Minor, v.Patch}, []int{o.Major, o.Minor, o.Patch}) >= 0

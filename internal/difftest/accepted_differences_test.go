@@ -23,7 +23,8 @@ type acceptedDifferenceList []acceptedDifference
 // element of a reply to EXEC.
 var notCompiled = regexp.MustCompile(`-"ERR Error compiling script \(new function\): (\\.|[^"\\])*"`)
 
-// acceptedDifferences is checked only when two replies differ.
+// acceptedDifferences lists the ways in which two replies may differ without failing the test. The test uses this list
+// only for replies that are not equal.
 var acceptedDifferences = acceptedDifferenceList{
 	{
 		name: "a script that does not compile",
@@ -52,8 +53,8 @@ func (t acceptedDifferenceList) find(c command, a, b string) (name string, ok bo
 	return "", false
 }
 
-// reasons returns the reason for each accepted difference that occurred. `met` maps the name of a difference to the
-// number of times that it occurred.
+// reasons returns the reason for each accepted difference that occurred, by name. The argument `met` counts how often
+// each difference occurred.
 func (t acceptedDifferenceList) reasons(met map[string]int) map[string]string {
 	reasons := map[string]string{}
 	for _, d := range t {

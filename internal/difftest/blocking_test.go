@@ -18,8 +18,8 @@ func (w unblock) run(d *comparer) error {
 	sleeper, waker := connID{w.node, cleanConn}, connID{w.node, secondConn}
 	replies, err := d.exchange(waker, w.prepare...)
 	// Skip the step if the node does not accept writes for the key, because the blocking command would then fail
-	// instead of waiting. The DEL at the end of w.prepare shows this: it returns an integer only if the node accepts
-	// writes.
+	// instead of waiting. To find out, look at the reply to the last command of w.prepare, a DEL. That reply is an
+	// integer only if the node accepts writes.
 	if err != nil || class(replies[len(replies)-1]) != "integer" {
 		return err
 	}
@@ -33,8 +33,9 @@ func (w unblock) run(d *comparer) error {
 	return err
 }
 
-// The method `unblock` returns a random step in which one client unblocks another. The awaited data is always sent, so
-// the blocking command times out only if a node has a bug.
+// The method `unblock` returns a random step in which one client blocks, and another client unblocks it. The second
+// client always sends the data that the first one waits for. So a timeout of the blocking command means that a node
+// has a bug.
 func (g *generator) unblock(node int) step {
 	g.at.node = node
 	from, to := g.key("l"), g.key("l")
@@ -51,8 +52,8 @@ func (g *generator) unblock(node int) step {
 	case strings.HasPrefix(block, "X"):
 		push = "XADD " + from + " 1-1 f v"
 	}
-	// SETSLOT STABLE ends any migration of the slot. During a migration, the reply would depend on timing: it matters
-	// which of the keys `from` and `to` is created first.
+	// SETSLOT STABLE ends any migration of the slot. During a migration, the reply would depend on timing, namely on
+	// whether the key `from` or the key `to` is created first.
 	prepare := []command{setSlot(hashtag.Slot(from), "STABLE", -1), newCommand(exact, "DEL "+from+" "+to)}
 	return unblock{node, prepare, newCommand(exact, block), newCommand(exact, push)}
 }
@@ -83,8 +84,8 @@ func (e moveWhileBlocked) run(d *comparer) error {
 	return nil
 }
 
-// moveSlot assigns the slot to its new owner while a client is blocked. It need not wait until the client is really
-// blocked. If the blocking command arrives after the move, the client gets the same reply.
+// moveSlot assigns the slot to its new owner while a client runs a blocking command. moveSlot need not wait until the
+// client is really blocked: if the command arrives after the move, the client gets the same reply.
 func (e moveWhileBlocked) moveSlot(d *comparer) error {
 	sleeper, at := connID{e.from, cleanConn}, connID{e.from, secondConn}
 	block := newCommand(exact, "BLPOP "+keysOf(e.slot)[0]+" 5")

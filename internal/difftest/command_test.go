@@ -47,8 +47,8 @@ func plain(arg string) bool {
 	return arg != ""
 }
 
-// request appends the encoded command to dst. It replaces placeholders with the values of this
-// side.
+// The method `request` appends the encoded command to dst. It first replaces placeholders such as <id1> with the real
+// values of the deployment s.
 func (s *side) request(dst []byte, c command) []byte {
 	args := make([]string, len(c.args))
 	for i, arg := range c.args {

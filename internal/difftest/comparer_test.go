@@ -73,8 +73,8 @@ func (s *side) send(at connID, requests []byte) error {
 	return c.send(requests)
 }
 
-// receive receives one reply to each command from both sides, and compares the replies. If one
-// side closes the connection, the other side must close it too.
+// receive reads the reply to each command from both sides, d.a and d.b, and compares the two replies. If one side
+// closes the connection, the other side must close it too.
 func (d *comparer) receive(at connID, commands ...command) ([][]byte, error) {
 	replies := make([][]byte, 0, len(commands))
 	for _, c := range commands {
@@ -140,8 +140,8 @@ func (d *comparer) compare(at connID, c command, rawA, rawB []byte) error {
 	return d.differs(at, c, rawA, rawB)
 }
 
-// track remembers the match mode of each command in the connection's open transaction. The modes are needed to compare
-// the elements of the reply to EXEC.
+// track records, for each command in the connection's open transaction, how its replies must be compared (its
+// matchMode). The comparer needs these modes for the elements of the reply to EXEC.
 //
 // An EXEC or DISCARD with extra arguments may leave the transaction open, but track forgets the modes anyway. This is
 // harmless, because such a transaction will fail and return no elements.

@@ -75,7 +75,8 @@ func TestEveryDataCommandOfNewerVersionsIsGenerated(t *testing.T) {
 	}
 }
 
-// requireDefaultVersion skips the test unless the real server has the version that nodes imitate by default.
+// requireDefaultVersion skips the test unless it runs on Linux, and the real server has the version that embedded
+// nodes imitate by default.
 func requireDefaultVersion(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("embedded nodes imitate redis-server on Linux; run this test there")

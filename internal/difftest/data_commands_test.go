@@ -80,7 +80,7 @@ func (s dataSide) do(line string) string {
 	return nodePair{t: s.t}.ask(s.commands, strings.Fields(line)...)
 }
 
-// An observation is the reply to a command, and its keyspace events.
+// An observation holds the reply to a command, and the keyspace events that the command caused.
 type observation struct {
 	reply  value
 	events []string
@@ -142,7 +142,8 @@ func (g *generator) dataRound(all []dataTemplate) []command {
 	return append(commands, newCommand(exact, "DEBUG DIGEST"))
 }
 
-// The test compares replies, keyspace events and data. The embedded replica must end with the same data too.
+// The test compares the replies, keyspace events and data of a real server and an embedded node. At the end, the
+// replica of the embedded node must have the same data too.
 func TestDataCommandsReplyLikeRedis(t *testing.T) {
 	t.Parallel()
 	server := realcluster.Start(t, realcluster.Config{Masters: 1})

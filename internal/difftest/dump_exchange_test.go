@@ -33,8 +33,8 @@ func (t dumpExchange) run(d *comparer) error {
 	return d.readKeys(at, []string{t.to}, false)
 }
 
-// payloads receives the replies to DUMP and returns their payloads. A payload is "" if the
-// reply has none.
+// payloads receives the reply to DUMP from both sides of the comparison, and returns the two payloads. A payload is ""
+// if its reply contains none.
 func (d *comparer) payloads(at connID, dump command) (a, b string, err error) {
 	rawA, _, err := d.a.receive(at)
 	if err != nil {

@@ -46,7 +46,8 @@ func (c command) begins(text string) bool {
 	return len(words) <= len(c.args) && strings.EqualFold(strings.Join(c.args[:len(words)], " "), text)
 }
 
-// withoutOmitted removes omitted commands from a step. It returns nil if nothing is left.
+// withoutOmitted removes the commands that the test must not send (see isOmitted) from a step. It returns nil if
+// nothing is left.
 func withoutOmitted(s step) step {
 	switch s := s.(type) {
 	case pipeline:
@@ -65,11 +66,11 @@ func withoutOmitted(s step) step {
 
 var mayBlock = []string{"WAIT", "BLPOP", "BRPOP", "BLMOVE", "BRPOPLPUSH", "BLMPOP", "BZPOPMIN", "BZPOPMAX", "BZMPOP"}
 
-// afterBlockingCommand returns a filter that finds the CLUSTER commands that follow a blocking command in the same
-// pipeline. Call the filter for each command of the pipeline, in order.
+// afterBlockingCommand returns a filter for the commands of one pipeline. The filter returns true for each CLUSTER
+// command that comes after a blocking command. Call the filter for each command of the pipeline, in order.
 //
-// The test omits these commands, because they make later replies unpredictable. After such a command, a real server
-// does not update its cluster state until some client sends another command.
+// The test omits these CLUSTER commands, because they make later replies unpredictable. After such a command, a real
+// server does not update its cluster state until some client sends another command.
 func afterBlockingCommand() func(command) bool {
 	blocked := false
 	return func(c command) bool {
@@ -78,7 +79,8 @@ func afterBlockingCommand() func(command) bool {
 	}
 }
 
-// runSupportedSteps is like runSteps, but without omitted commands.
+// runSupportedSteps is like runSteps, but skips the commands that the test must not send to embedded nodes: see
+// withoutOmitted.
 func (d *comparer) runSupportedSteps(g *generator, more func() bool) error {
 	if err := d.bumpEpochs(); err != nil {
 		return err

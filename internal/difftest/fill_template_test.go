@@ -31,7 +31,7 @@ var commandNames = func() (names []string) {
 	return names
 }()
 
-// fill returns the commands of a template with random arguments.
+// fill returns the commands of a template, with random values for the placeholders.
 func (g *generator) fill(s template) []command {
 	commands := []command{{mode: s.mode}}
 	for word := range strings.FieldsSeq(s.text) {
@@ -60,7 +60,7 @@ func (g *generator) word(word string) []string {
 	return args
 }
 
-// args returns the arguments for a word without alternatives.
+// args returns the command arguments for one word of a template. The word must not contain alternatives ("a|b").
 func (g *generator) args(word string) []string {
 	name, repeat := strings.CutSuffix(word, "+")
 	if placeholder.FindString(name) == name && name != "" {
@@ -147,8 +147,9 @@ func (g *generator) text(name string) string {
 
 // date returns a Unix time in seconds, decades in the future.
 //
-// Any two results are at least an hour apart. MIGRATE shifts a key's expiry time slightly, because it sends a relative
-// TTL. With a smaller gap, this shift could put the expiry times in a different order on the two sides.
+// Any two results are at least an hour apart, because MIGRATE sends a relative TTL and so shifts a key's expiry time
+// slightly. With a smaller gap, the two clusters under comparison could end up with their expiry times in a different
+// order.
 func (g *generator) date() int {
 	const year2100 = 4102444800
 	g.dates++

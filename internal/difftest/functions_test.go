@@ -55,8 +55,8 @@ func TestFunctionsReplyLikeRedis(t *testing.T) {
 	})
 }
 
-// The test restores the FUNCTION DUMP payloads instead of comparing them. They differ, because Redis compresses them
-// and the embedded node does not.
+// The test does not compare the FUNCTION DUMP payloads of the two nodes, because Redis compresses its payload and the
+// embedded node does not. Instead, both nodes restore each of the two payloads.
 func TestEachSideRestoresTheFunctionsOfTheOther(t *testing.T) {
 	p := dialPair(t, startReset(t), "2")
 	defer p.same("FUNCTION", "FLUSH")

@@ -17,8 +17,8 @@ var (
 	firstOwners = [4]int{0, 0, 1, 2}
 )
 
-// keyNames are the names of the keys in each slot. The first letter is the usual type of the
-// key.
+// keyNames are the names of the keys in each slot. The first letter of a name stands for the type that the key usually
+// has, for example l for a list.
 var keyNames = []string{"s0", "s1", "l0", "l1", "h0", "h1", "t0", "t1", "z0", "z1", "x0", "x1", "p0", "p1"}
 
 // generator creates random steps. It tracks the state that its planned steps should produce, such as the owner of each
@@ -122,10 +122,10 @@ func (g *generator) chooseConn() {
 	g.at = connID{node, g.src.IntN(randomConns)}
 }
 
-// maxPipeline is the maximum number of templates in one write.
+// maxPipeline is the maximum number of command templates from which one pipeline is generated.
 const maxPipeline = 8
 
-// pipeline returns commands for one connection.
+// pipeline returns a step that sends random commands on one connection, in one write.
 func (g *generator) pipeline() step {
 	g.chooseConn()
 	p := pipeline{at: g.at}

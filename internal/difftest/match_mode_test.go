@@ -15,12 +15,12 @@ type matchMode int
 
 const (
 	exact     matchMode = iota // the whole replies must be equal
-	sorted                     // all elements, but in any order
+	sorted                     // all elements must be equal, but their order may differ
 	pairs                      // all pairs of elements, but in any order
-	scan                       // a cursor, and elements in any order
+	scan                       // the cursor and all elements; the elements may be in any order
 	scanPairs                  // a cursor, and pairs in any order
 	kindOnly                   // the type, and the number of elements; the content is random
-	seconds                    // an integer, with a tolerance for delays of the test
+	seconds                    // an integer; small differences are allowed, because the test may be delayed
 	millis
 	nodesText // CLUSTER NODES without times, in any order
 	infoText  // CLUSTER INFO without message counters
@@ -32,7 +32,7 @@ const (
 // report.
 const clockTolerance = 30
 
-// same reports whether two replies to one command match.
+// The method `same` reports whether two replies to one command match.
 func (v matchMode) same(a, b value) bool {
 	if tolerance := v.tolerance(); tolerance > 0 && a.kind == resp.Int && b.kind == resp.Int {
 		return withinTolerance(a.text, b.text, tolerance)
@@ -98,8 +98,8 @@ func changeText(reply value, change func(string) string) string {
 	return format + ":" + change(text)
 }
 
-// sortGroups sorts the elements in groups of `width`. For example, a width of 2 keeps each field together with its
-// value.
+// sortGroups divides the elements into groups of `width` adjacent elements, and sorts the groups. For example, a width
+// of 2 keeps each field together with its value.
 //
 // In RESP3, each pair may already be a nested array. In that case, sortGroups ignores the width and sorts these
 // arrays.

@@ -82,7 +82,7 @@ func (g *generator) planOutage() {
 		return pipeline{connID{node, cleanConn}, []command{newCommand(exact, fmt.Sprint("CLUSTER DELSLOTS ", slot))}}
 	}}
 	for range 8 {
-		// Random steps might not use any key during the outage, so the plan has its own reads and writes.
+		// Plan explicit reads and writes, because the random steps might not use any key during the outage.
 		g.planned = append(g.planned, func() step {
 			return pipeline{connID{node, cleanConn}, []command{
 				newCommand(exact, "GET "+g.key("s")), newCommand(exact, "SET "+g.key("s")+" 1"),

@@ -114,8 +114,9 @@ func silenceBus(ctx context.Context, c *realcluster.Cluster) error {
 			return err
 		}
 	}
-	// Each node has now sent its last pings. Wait until these pings and all earlier messages have arrived. One round
-	// is not enough: on a new link, the message of the first round may be sent before the ping.
+	// Each node has now sent its last pings. Wait until these pings and all earlier messages have arrived. To find
+	// out, send test messages over the same links, in two rounds. One round is not enough: on a new link, the first
+	// test message may be sent before the ping.
 	for _, round := range []string{"first", "second"} {
 		if err := allReceiveMessages(ctx, c, round); err != nil {
 			return err
@@ -181,8 +182,8 @@ func waitsForPongs(ctx context.Context, c *realcluster.Cluster, addr string) err
 	return nil
 }
 
-// allReceiveMessages waits until every node has received a new message from every other node.
-// Links keep the order of messages, so all earlier messages have arrived too.
+// allReceiveMessages waits until every node has received a new message from every other node. Messages between two
+// nodes arrive in order, so all earlier messages have then arrived too.
 func allReceiveMessages(ctx context.Context, c *realcluster.Cluster, round string) error {
 	for _, addr := range c.Addrs() {
 		if err := receivesMessages(ctx, c, addr, round); err != nil {
@@ -192,8 +193,8 @@ func allReceiveMessages(ctx context.Context, c *realcluster.Cluster, round strin
 	return nil
 }
 
-// receivesMessages waits until the node at addr has received a new message from every node. Each call uses new
-// channels, so that a late message from an earlier call is not mistaken for a new one.
+// receivesMessages waits until the node at addr has received a new Pub/Sub message from every node. Each call uses new
+// channel names, so that a late message from an earlier call is not mistaken for a new one.
 func receivesMessages(ctx context.Context, c *realcluster.Cluster, addr, round string) error {
 	conn, err := dial(addr)
 	if err != nil {

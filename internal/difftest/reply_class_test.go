@@ -31,7 +31,8 @@ var requiredClasses = []string{
 	"null", "map", "set", "double", "verbatim",
 }
 
-// longCodes are the error classes that include some text after the error code. They are matched as prefixes.
+// longCodes lists the error classes that consist of an error code and some more text. An error belongs to a class if
+// it starts with that string.
 var longCodes = []string{
 	"CLUSTERDOWN Hash slot not served",
 	"CLUSTERDOWN The cluster is down and only accepts read commands",

@@ -5,7 +5,8 @@ import (
 	"encoding/hex"
 )
 
-// scripts holds the scripts for templates, by name. In a template, %name stands for a script, and #name for its SHA1.
+// The map `scripts` holds Lua scripts by name, for use in command templates. In a template, %name stands for the
+// script's text, and #name stands for its SHA1.
 var scripts = map[string]string{
 	"get":        `return redis.call('GET',KEYS[1])`,
 	"set":        `return redis.call('SET',KEYS[1],ARGV[1])`,
@@ -17,8 +18,8 @@ var scripts = map[string]string{
 	// Commands for lexicographic ranges need a sorted set in which all scores are equal. The script creates one first.
 	"lex": `redis.call('DEL',KEYS[1]) redis.call('ZADD',KEYS[1],0,'m1',0,'m3',0,'m5') ` +
 		`return redis.call(ARGV[1],KEYS[1],ARGV[2],ARGV[3])`,
-	// This script runs a command whose reply is compared including the order of its elements. The order in a hash
-	// table is random, so the script skips the command if the key has that encoding.
+	// This script is for commands whose replies must have the same order of elements on both servers. It skips the
+	// command if the key has the encoding "hashtable", because the order is random in that encoding.
 	"ordered":   `if redis.call('OBJECT','ENCODING',KEYS[1])~='hashtable' then return redis.call(ARGV[1],KEYS[1]) end`,
 	"call":      `return redis.pcall(unpack(ARGV))`,
 	"nocluster": "#!lua flags=no-cluster\nreturn 1",

@@ -17,7 +17,7 @@ func TestRealClustersDoNotDiffer(t *testing.T) {
 	compareRandomSteps(t, a, b, *stepsFlag, testseed.First(t))
 }
 
-// newReal returns a comparer for two real clusters that were reset.
+// newReal resets two real clusters and returns a comparer for them.
 func newReal(t *testing.T) *comparer {
 	t.Helper()
 	a, b := realPair(t)

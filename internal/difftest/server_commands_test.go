@@ -71,8 +71,8 @@ func (g *generator) serverStep(s serverTemplate) serverStep {
 
 // serverRound returns one round of random steps. The first step resets the node.
 //
-// Most steps are chosen from a small range of consecutive templates. Such templates are usually related, so their
-// commands affect each other.
+// Most steps come from a few templates that are next to each other in the list `all`. Such templates are usually
+// related, so their commands affect each other.
 func (g *generator) serverRound(all []serverTemplate, parameters []parameter) []serverStep {
 	const length, neighbours = 100, 16
 	steps := []serverStep{g.serverStep(serverTemplate{text: resetServer, admin: true})}

@@ -19,13 +19,13 @@ var masks = map[string]mask{
 	"pairs":     pairs.reduce,
 	"unordered": everywhere(sorted.reduce),
 
-	// These masks ignore the content, because it is random or is a time. The payload of FUNCTION DUMP differs too,
-	// because only Redis compresses it.
+	// These masks ignore the content of a reply. They are for random values, for times, and for the payload of
+	// FUNCTION DUMP. That payload differs because only Redis compresses it.
 	"types":  everywhere(func(v value) value { v.text = ""; return v }),
 	"length": func(v value) value { v.text = strconv.Itoa(len(v.text)); return v },
 
 	// Ignore addresses, ages and buffer sizes, which differ between any two servers. The pattern also removes any
-	// value that is only a number. This is for the age of an entry in ACL LOG.
+	// value that is only a number, in order to ignore the age of an entry in ACL LOG.
 	"clients": without(`\b(l?addr|fd|age|idle|qbuf|qbuf-free|\w+-mem|rbs|rbp|obl|oll|omem|events)=\S*|^[\d.]+$`),
 	"monitor": without(`^[\d.]+ \[0 \S+\]`),
 	"slowlog": everywhere(withoutSlowlogTimes),
@@ -41,7 +41,8 @@ var masks = map[string]mask{
 	"counters":  infoCounters,
 }
 
-// everywhere applies a mask to all nested elements of a reply, and then to the reply.
+// The function `everywhere` returns a mask that applies m to all nested elements of a reply, and then to the reply
+// itself.
 func everywhere(m mask) mask {
 	return func(v value) value {
 		for i, elem := range v.elems {

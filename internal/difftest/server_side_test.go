@@ -15,9 +15,9 @@ import (
 	"github.com/slotmesh/slotmesh/internal/resp"
 )
 
-// endMark is sent as a command after each step. No node knows this command, so every node replies with an error, in
-// every connection state. That error marks the end of the step's replies. Counting the replies would not work, because
-// some commands have no reply, or several.
+// endMark is a command name that no node knows. The test sends this command after each step, and the node replies with
+// an error, whatever the state of the connection. That error marks the end of the step's replies. Counting the replies
+// would not work, because some commands have no reply, or several.
 const endMark = "end-of-step"
 
 // connectionClosed is a placeholder that the test appends to the replies when the node has closed the connection.
@@ -27,7 +27,7 @@ var connectionClosed = value{kind: resp.Error, text: "<closed>"}
 type serverSide struct {
 	t            *testing.T
 	addr, nodeID string
-	clients      [2]*conn // nil if the node has closed the connection
+	clients      [2]*conn // an element is nil if the node has closed that connection
 	ids          [2]int
 }
 

@@ -15,7 +15,7 @@ type side struct {
 	ids   [nodes]string
 	ports map[string]string // maps each port to its placeholder
 
-	requests, replies *strings.Replacer // The replacer for requests turns placeholders into this side's values. The one for replies does the reverse.
+	requests, replies *strings.Replacer // `requests` replaces placeholders with this side's values; `replies` does the reverse
 
 	// epochs has the epoch of each node at the start of the run. These values can differ between the sides, because a
 	// cluster keeps its epochs from earlier runs.
@@ -52,7 +52,8 @@ func (s *side) learn() error {
 	return nil
 }
 
-// makeNames creates the placeholders.
+// makeNames builds the replacers for placeholders such as <id1>. In requests, placeholders are replaced with this
+// side's node IDs, hosts and ports. In replies, node IDs and addresses are replaced with placeholders.
 func (s *side) makeNames() {
 	var requests, replies []string
 	for i, addr := range s.addrs {
@@ -71,7 +72,7 @@ func portName(node int) string { return "<port" + strconv.Itoa(node+1) + ">" }
 
 // host returns the host of the nodes. All nodes have the same host.
 func (s *side) host() string {
-	host, _, _ := net.SplitHostPort(s.addrs[0]) // the method `learn` has already checked this address
+	host, _, _ := net.SplitHostPort(s.addrs[0]) // ignore the error: the method `learn` has already checked this address
 	return host
 }
 

@@ -13,8 +13,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/realcluster"
 )
 
-// BenchmarkBesideRedis sends pipelines of 100 commands to an embedded node and to redis-server in turn.
-// Run it with -cpu 1. The client waits while a server works, so each server has one core.
+// BenchmarkBesideRedis sends pipelines of 100 commands alternately to an embedded node and to redis-server. Run it
+// with -cpu 1. The client is idle while a server works, so each server can use one whole core.
 func BenchmarkBesideRedis(b *testing.B) {
 	const depth = 100
 	conns := []*conn{

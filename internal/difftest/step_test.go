@@ -1,6 +1,6 @@
 package difftest
 
-// step is a unit of work that runs on both sides.
+// A step is a unit of work that runs on both sides, that is, on the two deployments that are compared.
 type step interface {
 	// run executes the step. It returns an error if the sides differ.
 	run(d *comparer) error
@@ -17,8 +17,8 @@ func (p pipeline) run(d *comparer) error {
 	return err
 }
 
-// closingRequest is a step that sends certain bytes to a node, which then closes the connection. The step compares the
-// replies received up to that point.
+// closingRequest is a step that sends raw bytes which make the node close the connection. The step compares the
+// replies that arrived before the connection closed.
 type closingRequest struct {
 	at  connID
 	raw string

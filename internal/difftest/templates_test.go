@@ -235,7 +235,7 @@ var templates = []template{
 	{1, exact, `CLUSTER SAVECONFIG`},
 	{1, exact, `CLUSTER NOSUCH $k`},
 
-	// Most of these commands are rejected.
+	// The nodes reject most of the following commands.
 	{1, exact, `CLUSTER FORGET $me|zz`},
 	{1, exact, `CLUSTER REPLICATE $id`},
 	{1, exact, `CLUSTER FAILOVER ?FORCE|TAKEOVER|x`},

@@ -8,8 +8,8 @@ import (
 	"github.com/slotmesh/slotmesh"
 )
 
-// libraries has one test per library. Each test uses its library as a real service would, while a slot moves and a
-// master is replaced.
+// The table `libraries` has one test for each library. Each test uses its library as a real service would, while a
+// slot moves and a master is replaced.
 var libraries = []struct {
 	name string
 	use  func(t *testing.T, c *cluster, client *slotmesh.Client)

@@ -19,7 +19,8 @@ func TestRueidisCachesOnEmbeddedNodes(t *testing.T) {
 	require.NoError(t, err)
 	defer client.Close()
 
-	// This write bypasses rueidis. So rueidis keeps its cached value until the node sends an invalidation message.
+	// writeAndAwait writes the key without using rueidis. So rueidis keeps its cached value until the node sends an
+	// invalidation message.
 	writeAndAwait := func(value string) {
 		owner, err := c.Owner(ctx, hashtag.Slot(key))
 		require.NoError(t, err)

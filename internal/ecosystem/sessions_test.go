@@ -11,7 +11,8 @@ import (
 	"github.com/slotmesh/slotmesh"
 )
 
-// The store lists the sessions of all masters, and deletes one or all of them.
+// useFiberStorage checks that Fiber's session store lists the sessions on all masters. It also checks that the store
+// can delete one session or all sessions.
 func useFiberStorage(t *testing.T, c *cluster, client *slotmesh.Client) {
 	store := redis.NewFromConnection(client)
 	require.NoError(t, store.Reset())
@@ -19,7 +20,7 @@ func useFiberStorage(t *testing.T, c *cluster, client *slotmesh.Client) {
 	for n := range sessions {
 		require.NoError(t, store.Set(fmt.Sprint("session:", n), []byte("user"), time.Hour))
 	}
-	// missing returns the first session that the store does not list.
+	// The function `missing` returns the first session that the store does not list.
 	missing := func() (string, error) {
 		keys, err := store.Keys()
 		listed := make(map[string]bool)

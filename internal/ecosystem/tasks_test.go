@@ -18,7 +18,7 @@ import (
 // The variable `queues` contains the names of queues in different slots, with their priorities.
 var queues = map[string]int{"default": 3, "critical": 6, "low": 1}
 
-// Each task is processed exactly once. A cancelled task stops.
+// useAsynq checks that Asynq processes each task exactly once, and that a cancelled task stops.
 func useAsynq(t *testing.T, c *cluster, client *slotmesh.Client) {
 	producer, inspector := asynq.NewClientFromRedisClient(client), asynq.NewInspectorFromRedisClient(client)
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
@@ -49,8 +49,8 @@ func useAsynq(t *testing.T, c *cluster, client *slotmesh.Client) {
 		require.NoError(t, err)
 		require.NoError(t, await(ctx, func() bool { return len(started) == 1 }))
 		id := <-started
-		// The server receives the cancellation by pub/sub. If the server has not subscribed yet, the cancellation is
-		// lost, so the test repeats it.
+		// The task server receives the cancellation by pub/sub. If that server has not subscribed yet, the
+		// cancellation is lost, so the test repeats it.
 		require.NoError(t, await(ctx, func() bool {
 			require.NoError(t, inspector.CancelProcessing(id))
 			return len(cancelled) == 1

@@ -15,7 +15,7 @@ import (
 type command struct {
 	cmd  redis.StringCmd
 	args [2]any
-	key  string // args[1] points here, so it must not change
+	key  string // must not change, because args[1] points to this field
 }
 
 func newCommand(key string) *command {
@@ -24,7 +24,7 @@ func newCommand(key string) *command {
 	return c
 }
 
-// New returns a GET that has not run yet.
+// New returns a new GET command for the key. It does not send the command.
 func New(ctx context.Context, key string) *redis.StringCmd {
 	c := newCommand(key)
 	c.cmd = *redis.NewStringCmd(ctx, c.args[:]...)

@@ -59,8 +59,8 @@ func words(line string) (args []any) {
 	return args
 }
 
-// run executes the commands and returns their replies. It replaces each "@" with a key prefix that is built from
-// the given name. The test fails if a command fails.
+// run executes the commands and returns their replies. In the commands, it replaces each "@" with the key prefix
+// "{b}"+name, and each "%" with name. The test fails if a command fails.
 func (n *node) run(commands, name string) (replies []string) {
 	n.t.Helper()
 	for line := range strings.Lines(strings.NewReplacer("@", "{b}"+name, "%", name).Replace(commands)) {

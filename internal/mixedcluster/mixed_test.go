@@ -42,8 +42,8 @@ func TestEmbeddedMasterOwnsSlotsAndElectsARealReplica(t *testing.T) {
 	require.Equal(t, want, replica.run(reads, "moves"))
 }
 
-// requireExchange checks that a published message and an announced hostname travel over the cluster bus from one node
-// to another.
+// requireExchange checks that two things travel over the cluster bus from one node to the other: a published message
+// and an announced hostname.
 func requireExchange(from, to *node) {
 	t := from.t
 	sub := to.client.Subscribe(t.Context(), from.id)
@@ -101,8 +101,9 @@ func TestManualFailoversInBothDirectionsNeedNoCopy(t *testing.T) {
 			}
 			return !master.isMaster()
 		})
-		// After the failover, the old master must need only a partial resync. The test excuses a full resync if the
-		// failover was slow, because the old master may have added bytes to its replication stream in that time.
+		// After the failover, a partial resync must be enough for the old master. But if the failover was slow, the
+		// test also accepts a full resync. During a slow failover, the old master may have added bytes to its
+		// replication stream.
 		stalled := time.Since(start) > 4*time.Second
 		master, replica = replica, master
 		replica.awaitFollowing(master, master)

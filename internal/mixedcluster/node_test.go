@@ -19,8 +19,8 @@ import (
 const (
 	patience = 2 * time.Minute
 
-	// These are values for cluster-node-timeout. With the long calmTimeout, a busy machine cannot cause a failover.
-	// After a test has killed a node, it switches to quickTimeout to speed up the failover.
+	// These constants are values for cluster-node-timeout. calmTimeout is long, so that a busy machine cannot cause a
+	// failover. After a test has killed a node, the test switches to quickTimeout to speed up the failover.
 	calmTimeout  = 20 * time.Second
 	quickTimeout = time.Second
 )

@@ -37,8 +37,8 @@ func (p *Pool) Borrow() (*conn.Conn, *Opening) { return p.borrow(p.ctx, p.permit
 // borrowing fails immediately with ErrTooManyBlocked.
 func (p *Pool) BorrowToBlock() (*conn.Conn, *Opening) { return p.borrow(p.ctx, p.blockPermits) }
 
-// BorrowInBackground borrows a connection for an internal query of the client. See Borrow for the results. If a dial is
-// needed, IsBackground returns true for its context.
+// BorrowInBackground borrows a connection for an internal query of the client. See Borrow for the results. If a new
+// connection must be dialled, the context of the dial is marked as background work: see IsBackground.
 func (p *Pool) BorrowInBackground() (*conn.Conn, *Opening) {
 	return p.borrow(background(p.ctx), p.permits)
 }

@@ -140,8 +140,8 @@ func TestConnectionOfLeftBorrowerIsReused(t *testing.T) {
 		require.Same(t, a, c)
 		p.GiveBack(c)
 
-		// The dialer ignores its context, and returns a connection only after
-		// the borrower has given up.
+		// Make the dialer ignore its context. It returns a connection only after the caller that wanted to borrow one
+		// has given up.
 		require.NoError(t, n.conns[0].Close())
 		waitUntilClosed(a)
 		slow := make(chan struct{})
@@ -235,8 +235,9 @@ func TestRandomBorrowersStayWithinLimit(t *testing.T) {
 	}
 }
 
-// A borrower may give up just after its dial has failed. That dial has ended, so it must not count against
-// maxUnclaimed. Otherwise the pool would soon cancel every slow dial, and impatient borrowers would never be served.
+// A borrower may give up just after its dial has failed. The pool lets up to maxUnclaimed dials continue without a
+// borrower, but a dial that has already failed must not count towards this limit. Otherwise the pool would soon cancel
+// every slow dial, and borrowers with short timeouts would never get a connection.
 func TestSlowDialContinuesAfterBorrowersLeftFailedDials(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, p := newFakeNode(t, PoolOptions{})
@@ -246,7 +247,7 @@ func TestSlowDialContinuesAfterBorrowersLeftFailedDials(t *testing.T) {
 		for left := 0; left < maxUnclaimed; {
 			_, opening := p.Borrow()
 			synctest.Wait()
-			if _, err := opening.Wait(ended); errors.Is(err, context.Canceled) { // Wait may return either of the two errors
+			if _, err := opening.Wait(ended); errors.Is(err, context.Canceled) { // Wait may return the error of the context or the error of the dial
 				left++
 			}
 		}

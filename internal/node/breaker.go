@@ -16,8 +16,8 @@ type Breaker interface {
 	//   - the error of the attempt, in all other cases
 	Allow() (report func(error), err error)
 
-	// IsOpen reports whether the breaker is open. An open breaker forbids most
-	// attempts, and only allows a trial from time to time.
+	// IsOpen reports whether the breaker is open. An open breaker rejects attempts, except for an occasional trial
+	// attempt.
 	IsOpen() bool
 }
 
@@ -27,7 +27,7 @@ type BreakerState uint8
 const (
 	BreakerClosed   BreakerState = iota // allows all attempts
 	BreakerOpen                         // allows no attempt
-	BreakerHalfOpen                     // allows one attempt as a trial
+	BreakerHalfOpen                     // allows one trial attempt, to test whether the node has recovered
 )
 
 // trialEvery is how long an open breaker waits before it allows one attempt as a trial. This time is shorter than the

@@ -6,7 +6,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/conn"
 )
 
-// reconnectEvery limits Reconnect to once per interval. Further calls within the interval do nothing.
+// reconnectEvery is the minimum time between two effective calls of Reconnect. An earlier call does nothing.
 const reconnectEvery = time.Second
 
 // Reconnect replaces all connections, in case the node's host name now resolves to a new IP address. The old
@@ -102,7 +102,7 @@ func (p *Pool) Retire() {
 	}
 }
 
-// closeForNew stops the pool from providing connections, and returns all existing ones.
+// closeForNew stops the pool from handing out connections, and returns all its existing connections.
 func (p *Pool) closeForNew() []*conn.Conn {
 	p.mu.Lock()
 	defer p.mu.Unlock()

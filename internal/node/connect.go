@@ -45,9 +45,8 @@ func (p *Pool) connect(ctx context.Context, buffer int, onLate func(*conn.Conn, 
 	return c, err
 }
 
-// askBreaker asks the breaker for permission. After its attempt, the caller
-// must call the function `report` with the result. If the breaker forbids the
-// attempt, the error is an *UnavailableError.
+// askBreaker asks the circuit breaker whether an attempt to connect is allowed. If so, the caller must call the
+// function `report` with the result of the attempt. If not, the error is an *UnavailableError.
 func (p *Pool) askBreaker() (report func(error), err error) {
 	if p.opts.Breaker == nil {
 		return func(error) {}, nil

@@ -96,8 +96,8 @@ func TestFailedHandshakeIsConnectErrorWithoutSecrets(t *testing.T) {
 	}
 }
 
-// Neither callers nor Close wait for a dialer that ignores its context. If the dialer returns
-// a connection later, that connection is closed.
+// If a dialer ignores its context, neither the callers nor Close may wait for it. If the dialer returns a connection
+// later, the pool must close that connection.
 func TestDialerThatIgnoresContextDelaysNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, p := newFakeNode(t, PoolOptions{})

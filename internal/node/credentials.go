@@ -52,10 +52,11 @@ func (p *Pool) reauthenticate() {
 	}
 }
 
-// renewLogin fetches the current credentials, and authenticates c again if c has logged in with other ones.
+// renewLogin fetches the current credentials. If c has logged in with different credentials, renewLogin authenticates
+// c again.
 //
-// It is called if RenewCredentials ran during the handshake of c. RenewCredentials has missed c in that case, because
-// c was not in the pool yet.
+// It is called if RenewCredentials ran during the handshake of c. At that time c was not in the pool yet, so
+// RenewCredentials has missed it.
 func (p *Pool) renewLogin(ctx context.Context, c *conn.Conn) {
 	if p.opts.Handshake.Credentials == nil {
 		return
@@ -66,12 +67,12 @@ func (p *Pool) renewLogin(ctx context.Context, c *conn.Conn) {
 	}
 }
 
-// connsWithOtherLogin returns the shared connections that do not use the new credentials `as` yet. It has two side
-// effects:
+// connsWithOtherLogin returns the shared connections that are not yet logged in with the new credentials (the
+// parameter `as`). It has two side effects:
 //   - It stores the new credentials in the pool.
 //   - It starts to authenticate the idle connections with the new credentials.
 //
-// The caller must read p.renewals before it fetches the credentials, and pass that value as `renewals`.
+// The parameter `renewals` must be the value that p.renewals had before the caller fetched the credentials.
 func (p *Pool) connsWithOtherLogin(as conn.Login, renewals uint64) (shared []*conn.Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -121,9 +122,8 @@ func (p *Pool) authenticateIdle(c *conn.Conn, as conn.Login) {
 
 // hasOldLogin reports whether the credentials have changed since c was opened. The caller must hold p.mu.
 //
-// Two conditions must be true: the pool has renewed its credentials since c was opened, and the login of c differs
-// from the renewed credentials. Comparing the logins is not enough, because Handshake.Credentials may give each
-// connection its own token.
+// A login that differs from the pool's login does not prove a change, because Handshake.Credentials may give each
+// connection its own token. So hasOldLogin also checks that the pool has renewed its credentials since c was opened.
 func (p *Pool) hasOldLogin(c *conn.Conn) bool {
 	return c.Renewals < p.loginRenewals && c.Login() != p.login
 }

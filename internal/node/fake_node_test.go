@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A fakeNode is the node of a Pool. The test decides how the fakeNode serves each connection.
+// A fakeNode is the fake server to which the Pool under test connects. The test decides how it serves each connection.
 type fakeNode struct {
 	t     *testing.T
 	dials atomic.Int32

@@ -74,7 +74,7 @@ func (e *HandshakeError) Error() string {
 	return e.Step + ": " + e.Answer + e.hint()
 }
 
-// hint returns a suffix for the error message that tells the user which option to check.
+// hint returns a suffix for the error message. The suffix tells the user which option to check.
 func (e *HandshakeError) hint() string {
 	switch {
 	case strings.HasPrefix(e.Answer, "NOAUTH"):
@@ -96,8 +96,8 @@ func isRefusal(err error) bool {
 	return ok
 }
 
-// A callbackError is an error that Handshake.Credentials or Handshake.OnConnect has returned. It does not tell whether
-// the node is available.
+// A callbackError is an error from the callback Handshake.Credentials or Handshake.OnConnect. Such an error says
+// nothing about whether the node is available.
 type callbackError struct {
 	callback string
 	err      error

@@ -22,8 +22,8 @@ type identity struct {
 	needsAuth bool   // the reply was NOAUTH
 }
 
-// askIdentity returns the handshake step that sends CLUSTER MYID and stores the reply in *node. It returns nil if
-// h.CheckNode is not set.
+// askIdentity returns the handshake step that sends CLUSTER MYID. That step stores the reply in *node. askIdentity
+// returns nil if h.CheckNode is not set.
 func (h *Handshake) askIdentity(node *identity) []step {
 	if h.CheckNode == nil {
 		return nil

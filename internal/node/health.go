@@ -48,8 +48,8 @@ func (e *UnavailableError) Error() string {
 
 func (e *UnavailableError) Unwrap() error { return e.Err }
 
-// A healthState is the health of a node, and the state of the goroutine that watches it.
-// Pool.mu guards lateReplies.
+// A healthState holds the health of a node, and the state of the goroutine watchHealth. The mutex Pool.mu guards the
+// field lateReplies.
 type healthState struct {
 	unavailable atomic.Pointer[UnavailableError] // the error that callers get while the node is unavailable; nil if the node is Up
 	lastWanted  atomic.Int64                     // last time that a caller wanted to send something; Unix time in nanoseconds
@@ -174,8 +174,9 @@ func (p *Pool) applyHealth(next func(was Health) Health, cause error) HealthChan
 	return c
 }
 
-// suspendShared makes the shared connections reject new exchanges, and passes err to the callers that are waiting for
-// such a connection to open. If err is nil, the connections accept exchanges again. The caller must hold p.mu.
+// suspendShared suspends the shared connections, or resumes them if err is nil. A suspended connection rejects new
+// exchanges. When suspending, it also returns err to all callers that are waiting for a shared connection to open. The
+// caller must hold p.mu.
 func (p *Pool) suspendShared(err *UnavailableError) {
 	for i := range p.shared {
 		s := &p.shared[i]

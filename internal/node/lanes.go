@@ -14,9 +14,9 @@ import (
 type Lane uint8
 
 const (
-	MainLane       Lane = iota // the default; writes switch to the write lanes below once a write has risked waiting behind a large reply (conn.ErrRisky)
+	MainLane       Lane = iota // the default; small writes move to the write lanes after a connection returns conn.ErrRisky
 	ShortWriteLane             // writes that return a number or a status, and reads whose reply was recently small
-	OtherWriteLane             // other writes, such as LPOP and scripts
+	OtherWriteLane             // writes with any other kind of reply, such as LPOP and scripts
 	LargeWriteLane             // writes with a large request or reply
 	LargeReadLane              // reads with a large reply
 	HugeReadLane               // read commands whose reply occupies a connection for a long time
@@ -31,7 +31,7 @@ const (
 	lanes = iota
 )
 
-// IsHuge reports whether the replies in the lane occupy a connection for a long time.
+// IsHuge reports whether the lane is for huge replies, which occupy a connection for a long time.
 func (l Lane) IsHuge() bool { return l == HugeReadLane || l == TrackedHugeLane }
 
 const (
@@ -55,7 +55,8 @@ func (p *Pool) IfOpen(l Lane, repeatable bool) *conn.Conn {
 	return nil
 }
 
-// Large writes get their own lane once a connection has more than maxBacklog bytes of unanswered requests.
+// maxBacklog is a threshold for the unanswered requests on a connection, in bytes. Once a connection exceeds it, large
+// writes get a separate connection (LargeWriteLane).
 const maxBacklog = 2 << 20
 
 // HasManyLargeWrites reports whether there are enough large write requests to justify a separate connection in
@@ -74,8 +75,8 @@ func (p *Pool) HasManyLargeWrites() bool {
 
 // InLane returns a shared connection of lane l, or an Opening to wait for. The lane must not be MainLane.
 //
-// If the lane has no usable connection, either InLane or Opening.Wait returns (nil, nil). The caller must then fall
-// back to p.Shared.
+// If the lane has no usable connection, the result is (nil, nil). This result may also come later, from Opening.Wait.
+// In both cases, the caller must use p.Shared instead.
 func (p *Pool) InLane(l Lane, repeatable bool) (*conn.Conn, *Opening) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -93,7 +94,7 @@ func (p *Pool) InLane(l Lane, repeatable bool) (*conn.Conn, *Opening) {
 			return best, nil
 		case c.Accepts(repeatable) && (!l.IsHuge() || c.Unanswered() == 0):
 			return c, nil
-		case l < LargeWriteLane: // c is stalled: try the lane's next connection, or else let these small writes fall back to MainLane
+		case l < LargeWriteLane: // c is stalled; small writes then try the lane's next connection, and finally MainLane
 		case best == nil || c.Unanswered() < best.Unanswered():
 			best = c
 		}
@@ -101,8 +102,8 @@ func (p *Pool) InLane(l Lane, repeatable bool) (*conn.Conn, *Opening) {
 	return best, nil
 }
 
-// openOptional starts to open the connection s of an optional lane, unless a dial is already running. It returns the
-// Opening to wait for. The caller must hold p.mu.
+// openOptional starts a dial for s, a shared connection of the optional lane l. If a dial for s is already running, it
+// starts no second one. It returns the Opening on which callers can wait for the dial. The caller must hold p.mu.
 //
 // The result is nil in two cases, in which waiting is not worthwhile:
 //   - The running dial has already taken longer than maxLaneWait.
@@ -118,8 +119,8 @@ func (p *Pool) openOptional(l Lane, s *sharedConn) *Opening {
 			defer p.mu.Unlock()
 			s.endOpening(nil)
 		})
-		// This dial does not ask the breaker, and does not report to it. If the node is down, the breaker still finds
-		// out: the callers fall back to MainLane, whose dials use the breaker.
+		// This dial bypasses the circuit breaker: it needs no permission, and its result is not reported. The breaker
+		// still notices if the node is down, because the callers fall back to MainLane, whose dials use the breaker.
 		c, err := p.openInLane(l)
 		timer.Stop()
 		p.mu.Lock()

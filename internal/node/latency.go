@@ -17,7 +17,7 @@ type Latency struct {
 }
 
 const (
-	// usualShare is the quantile that Usual estimates.
+	// usualShare is the quantile of the latency that the method Usual estimates: the 95th percentile.
 	usualShare = 0.95
 
 	// minMeasured is the number of commands that must be measured before Usual returns a
@@ -84,7 +84,7 @@ func (l *Latency) adjustUsual(took int64) {
 	default:
 		usual -= int64(float64(step) * (1 - usualShare))
 	}
-	l.usual.Store(max(usual, int64(time.Microsecond))) // the steps of a much smaller estimate would be rounded to 0
+	l.usual.Store(max(usual, int64(time.Microsecond))) // at least 1 microsecond: for a much smaller estimate, the adjustments above would round to 0
 }
 
 // Usual returns the 95th percentile of recent command latencies, or 0 if too few commands were measured.
@@ -104,8 +104,8 @@ func (l *Latency) Counts() (counts [LatencyClasses]int64) {
 	return counts
 }
 
-// LatencyClasses is the number of classes (buckets) in the latency histogram. The range from 1 µs to 16 s is divided
-// into 24 powers of two, with four classes each. One more class holds all longer latencies.
+// LatencyClasses is the number of classes (buckets) in the latency histogram. From 1 µs to about 16 s, the latency
+// doubles 24 times, and each doubling is divided into four classes. One more class holds all longer latencies.
 const LatencyClasses = 4*24 + 1
 
 // LatencyBound returns the longest latency that belongs to class i.
@@ -116,7 +116,7 @@ func LatencyBound(i int) time.Duration {
 	return time.Microsecond << (i / 4) * time.Duration(4+i%4+1) / 4
 }
 
-// latencyClass returns the class of the latency d.
+// latencyClass returns the index of the histogram bucket for the latency d.
 func latencyClass(d time.Duration) int {
 	quarters := uint64(max(d-1, 0)) / uint64(time.Microsecond/4) // in units of 250 ns
 	if quarters < 4 {

@@ -7,8 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The upper bound of a latency class belongs to that class. Any longer latency belongs to a later
-// class.
+// Each latency class (a histogram bucket) includes its upper bound. Any longer latency belongs to a later class.
 func TestLatencyClasses(t *testing.T) {
 	for i := range LatencyClasses - 1 {
 		require.Equal(t, i, latencyClass(LatencyBound(i)))

@@ -12,8 +12,8 @@ type Endpoint struct {
 	Replica bool // the node is used as a replica: each connection begins with READONLY
 }
 
-// A Node is one node in one role, with its connections, its health and its statistics. It is
-// safe for concurrent use.
+// A Node represents one cluster node in one role: master or replica. It holds the node's connections, health and
+// statistics. It is safe for concurrent use.
 type Node struct {
 	Endpoint
 	Pool    *Pool
@@ -34,12 +34,13 @@ type Node struct {
 
 // Options configure a Node.
 type Options struct {
-	Pool PoolOptions // New sets the fields Breaker, Handshake.ReadOnly and Handshake.OnReadOnly
+	Pool PoolOptions // the function New fills in Pool.Breaker, Pool.Handshake.ReadOnly and Pool.Handshake.OnReadOnly
 
 	// RetryBudget is the number of retries per second. 0: no limit.
 	RetryBudget int
 
-	// BreakerFailures is the number of consecutive connection failures that opens the breaker. 0: no breaker.
+	// BreakerFailures is the number of consecutive connection failures after which the circuit breaker opens. 0
+	// disables the breaker.
 	BreakerFailures int
 
 	// OnBreakerChange is called for each change of the breaker's state. It must not block, and
@@ -61,13 +62,14 @@ func New(at Endpoint, opts Options) *Node {
 	return n
 }
 
-// IsUp reports whether the node answers, as far as is known.
+// IsUp reports whether the node is currently considered healthy. It does not contact the node.
 func (n *Node) IsUp() bool { return n.Pool.Health() == Up }
 
-// BreakerState returns the state of the breaker. Without a breaker it is BreakerClosed.
+// BreakerState returns the state of the node's circuit breaker. If the node has no breaker, the result is
+// BreakerClosed.
 func (n *Node) BreakerState() BreakerState { return n.breaker.State() }
 
-// Served reports whether any slot map so far has contained this node with this role (master or replica).
+// Served reports whether the node has ever appeared in a slot map with this role (master or replica).
 func (n *Node) Served() bool { return n.served.Load() }
 
 // SetZone sets the availability zone. An empty string means that the node has no zone.

@@ -71,7 +71,7 @@ type clientConn struct {
 	deadline time.Time
 }
 
-// Write only collects requests. Read sends them.
+// Write only stores the requests in a buffer. They are sent later, by the method Read.
 func (c *clientConn) Write(p []byte) (int, error) {
 	x := &c.written
 	x.Request = append(x.Request, p...)

@@ -16,8 +16,8 @@ type Opening struct {
 	conn        *conn.Conn // the fields `conn` and `err` are set before the channel `done` is closed
 	err         error
 	nodeAnswers bool             // true if the node has answered a probe, which shows that only this dial is slow; guarded by Pool.mu
-	onLeave     func(*conn.Conn) // called when the borrower gives up; nil for a shared connection
-	left        bool             // the borrower has given up; guarded by Pool.mu
+	onLeave     func(*conn.Conn) // called when the caller that wants to borrow the connection gives up; nil for a shared connection
+	left        bool             // the caller that wanted to borrow the connection has given up; guarded by Pool.mu
 }
 
 func (p *Pool) newOpening() *Opening {
@@ -36,9 +36,11 @@ func (o *Opening) deliver(c *conn.Conn, err error) {
 	close(o.done)
 }
 
-// Wait waits until the connection is open, and returns it. The error is ctx.Err(),
-// conn.ErrClosed, ErrPoolTimeout, ErrTooManyBlocked, an *UnavailableError or a *ConnectError. Each caller that
-// received the Opening must call Wait exactly once.
+// Wait waits until the connection is open, and returns it. Each caller that received the Opening must call Wait
+// exactly once.
+//
+// The possible errors are ctx.Err(), conn.ErrClosed, ErrPoolTimeout, ErrTooManyBlocked, *UnavailableError and
+// *ConnectError.
 func (o *Opening) Wait(ctx context.Context) (*conn.Conn, error) {
 	select {
 	case <-o.done:

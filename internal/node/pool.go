@@ -30,14 +30,14 @@ type Pool struct {
 	mu            sync.Mutex
 	closed        bool
 	idle          []*conn.Conn           // connections that can be borrowed; the most recently used connection is last
-	borrowed      map[*conn.Conn]permits // maps each borrowed connection to the semaphore that issued its permit
+	borrowed      map[*conn.Conn]permits // for each borrowed connection, the semaphore from which it took a permit
 	retired       []*conn.Conn           // connections that accept no new requests and close after their last reply
 	probeConn     *conn.Conn             // connection for the next probe; nil while a probe uses it
-	unclaimed     int                    // number of dials that are still running although their borrowers have given up
+	unclaimed     int                    // number of dials that are still running although the callers that wanted to borrow the connections have given up
 	renewing      bool                   // true while a goroutine is authenticating the connections with new credentials
-	renewAgain    bool                   // true if that goroutine must start over, because the credentials may have changed again
-	login         conn.Login             // the credentials that were read by the last renewal
-	loginRenewals uint64                 // value of the field `renewals` when the last renewal began
+	renewAgain    bool                   // true if the goroutine that renews the credentials must start over, because they may have changed again
+	login         conn.Login             // the credentials that the last renewal of the authentication has read
+	loginRenewals uint64                 // value of the field `renewals` just before `login` was fetched
 	health        healthState
 	goroutines    sync.WaitGroup
 

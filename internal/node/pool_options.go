@@ -19,7 +19,7 @@ type PoolOptions struct {
 	// limit.
 	DialTimeout time.Duration
 
-	// Handshake is done on each new connection.
+	// Handshake configures the handshake that runs on each new connection.
 	Handshake Handshake
 
 	// ReadTimeout and WriteTimeout apply to each connection: see conn.Options.
@@ -39,7 +39,8 @@ type PoolOptions struct {
 	// ReplyLimits apply to each connection: see conn.Options.
 	ReplyLimits resp.ReplyLimits
 
-	// BorrowTimeout limits how long a borrower waits when MaxBorrowed is reached. 0 or less: no limit.
+	// BorrowTimeout limits how long a caller waits to borrow a connection when MaxBorrowed connections are in use. 0
+	// or less: no limit.
 	BorrowTimeout time.Duration
 
 	// MaxInFlight and MaxInFlightBytes apply to each connection: see conn.Options.

@@ -15,8 +15,8 @@ const (
 	// twice as long before each further retransmission.
 	probeTimeout = 750 * time.Millisecond
 
-	// longProbeEvery says how often a probe gets a longer time limit. Every fourth probe may take as long as
-	// PoolOptions.DialTimeout, so that a slow node has time to answer.
+	// longProbeEvery means that every fourth probe gets a longer time limit, PoolOptions.DialTimeout. This gives a
+	// slow node time to answer.
 	longProbeEvery = 4
 )
 
@@ -26,8 +26,8 @@ const (
 // n is the number of earlier probes.
 func (p *Pool) probe(n int) error {
 	select {
-	// Discard the result of an earlier PING, if there is one. Such a result is left over when the previous call of
-	// this method saw another sign of life and returned before its PING had finished.
+	// Discard the result of an earlier PING, if there is one. A result is left over if the previous call of `probe`
+	// returned before its PING had finished, because the node showed another sign of life.
 	case <-p.health.probeResult:
 		p.health.probeResult = nil
 	default:
@@ -77,7 +77,7 @@ func latest(a, b time.Time) time.Time {
 	return a
 }
 
-// heardSince reports whether the node has sent anything since t on a shared connection.
+// heardSince reports whether any shared connection has received data from the node since t.
 func (p *Pool) heardSince(t time.Time) bool {
 	for i := range p.shared {
 		if c := p.shared[i].conn.Load(); c != nil && c.HeardSince(t) {
@@ -98,7 +98,7 @@ func (p *Pool) sendProbe(n int) (err error) {
 	defer cancel()
 	c, err := p.takeProbeConn(ctx)
 	if isCheckRefused(err) {
-		return nil // a node that says LOADING is not down
+		return nil // the node refused the cluster check, for example with LOADING, so it is alive
 	}
 	if err != nil {
 		return err

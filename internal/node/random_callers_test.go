@@ -75,7 +75,7 @@ func newModel(t *testing.T, seed uint64) *model {
 	return m
 }
 
-// The method `changed` checks that the From of each health change equals the To of the previous change.
+// The method `changed` checks that each health change starts from the health in which the previous change ended.
 func (m *model) changed(c HealthChange) {
 	if c.From != m.health || c.To == c.From || c.To == Up && c.Cause != nil || (c.Down > 0) != (c.To == Up) && c.To != Up {
 		m.t.Errorf("%v follows %v", c, m.health)
@@ -181,7 +181,7 @@ func (m *model) checkExecuted() {
 	}
 }
 
-// A caller is one of the callers that share the pool.
+// A caller is one of the concurrent users of the pool.
 type caller struct {
 	m    *model
 	name int
@@ -226,8 +226,8 @@ func (c *caller) context() (context.Context, func()) {
 	return ctx, cancel
 }
 
-// share sends an exchange over a shared connection. If this connection is stalled, share tries another
-// connection.
+// The method `share` sends an exchange over a shared connection. If this connection is stalled, the method tries
+// another one.
 func (c *caller) share(ctx context.Context) {
 	repeatable := c.r.IntN(2) == 0
 	for range maxShared {

@@ -36,11 +36,11 @@ func PoolOptionsFrom(o *redis.Options) PoolOptions {
 	}
 }
 
-// defaultDialTimeout is the default of go-redis.
+// defaultDialTimeout is the same as the default dial timeout of go-redis.
 const defaultDialTimeout = 5 * time.Second
 
-// timeout converts a timeout of go-redis: 0 means the default, and a negative value means no
-// limit.
+// timeout converts a go-redis timeout to the form used in this package. In go-redis, 0 selects the default and a
+// negative value means no limit. In the result, 0 means no limit.
 func timeout(d, byDefault time.Duration) time.Duration {
 	return min(max(0, cmp.Or(d, byDefault)), maxTimeout)
 }

@@ -15,8 +15,8 @@ const (
 )
 
 const (
-	// LargeBytes is the minimum size of a Large request or reply. Sharing a connection saves system calls, but from
-	// this size on, the saving is small.
+	// LargeBytes is the minimum size of a Large request or reply. Sharing a connection saves system calls, but this
+	// matters little for requests or replies of this size or more.
 	LargeBytes = 32 << 10
 
 	// HugeBytes is the minimum size of a Huge reply. At 100 Mbit/s, such a reply occupies the connection for 84 ms.
@@ -24,7 +24,7 @@ const (
 	HugeBytes = 1 << 20
 )
 
-// SizeOf returns the class of a reply of n bytes.
+// SizeOf classifies a reply of n bytes as Small, Large or Huge.
 func SizeOf(n int) Size {
 	switch {
 	case n < LargeBytes:
@@ -53,12 +53,12 @@ type sizeTable struct {
 	sets  []sizeSet                  // the length is a power of two
 }
 
-// A table takes between 1 KiB and 64 KiB.
+// These limits for the number of sets keep a sizeTable between 1 KiB and 64 KiB.
 const minSets, maxSets = 64, 4096
 
 // A sizeSet is one bucket of a sizeTable. Each entry has two parts:
-//   - upper 30 bits: the fingerprint of the request, which also selects the set
-//   - lower 2 bits (sizeMask): the Size of the reply, or Small if the entry is unused
+//   - upper 30 bits: the fingerprint of the request, which also selects the bucket
+//   - lower 2 bits (sizeMask): the Size of the reply; an unused entry has the Size Small
 type sizeSet [4]atomic.Uint32
 
 const sizeMask = 3
@@ -75,7 +75,7 @@ func (r *ReplySizes) InSlot(slot uint16) bool {
 	return t != nil && t.slots[slot/32].Load()&(1<<(slot%32)) != 0
 }
 
-// Last returns the size of the last reply to a request, or Small if it is not known.
+// Last returns the size of the last reply to the request with the given hash, or Small if the size is not known.
 func (r *ReplySizes) Last(hash uint64) Size {
 	t := r.table.Load()
 	if t == nil {
@@ -111,8 +111,10 @@ func (r *ReplySizes) Note(slot uint16, hash uint64, size Size) {
 
 func (t *sizeTable) setOf(id uint32) *sizeSet { return &t.sets[int(id>>2)&(len(t.sets)-1)] }
 
-// find returns the entry with the fingerprint id, and the size in it. If there is no such entry, find returns Small
-// and an unused entry of the same set. That entry is nil if the set is full.
+// find looks up the fingerprint `id`, and returns its entry and the recorded size.
+//
+// If the fingerprint is not in the table, the size is Small. The returned entry is then a free entry in which the
+// caller can store the fingerprint, or nil if t.setOf(id) has no free entry.
 func (t *sizeTable) find(id uint32) (entry *atomic.Uint32, size Size) {
 	set := t.setOf(id)
 	for i := range set {

@@ -26,7 +26,7 @@ type RetryBudget struct {
 // maxReserved is the maximum time that a retry may wait for its token.
 const maxReserved = 2 * time.Second
 
-// NewRetryBudget returns a budget that allows perSecond retries per second. The bucket is
+// NewRetryBudget returns a budget that allows perSecond retries per second. The budget is a token bucket, and starts
 // full. If perSecond is 0, there is no limit.
 func NewRetryBudget(perSecond int) *RetryBudget {
 	rate := float64(max(perSecond, 0))

@@ -28,10 +28,10 @@ type Set struct {
 	closed   bool
 }
 
-// A member is a node of a Set that was not removed.
+// A member is a node that belongs to a Set and has not been removed from it.
 type member struct {
 	node     *Node
-	followed time.Time // time of the last redirection to the node
+	followed time.Time // when the client last followed a redirection to the node
 }
 
 // NewSet returns an empty Set, which calls the function newNode to create its nodes. The
@@ -40,8 +40,7 @@ func NewSet(newNode func(Endpoint) *Node) *Set {
 	return &Set{make: newNode, sweeping: make(chan struct{}, 1), members: make(map[Endpoint]*member), draining: make(map[*Node]time.Time)}
 }
 
-// Master returns the node at addr in the role of a master. It returns nil if the set is
-// closed.
+// Master returns the Node that the client uses to access addr as a master. It returns nil if the set is closed.
 func (s *Set) Master(addr string) *Node {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -52,8 +51,8 @@ func (s *Set) Master(addr string) *Node {
 	return m.node
 }
 
-// Follow returns the master at addr, which is the target of a redirection. The node stays in the set for at least
-// keepUnlisted, even if no slot map lists it. Follow returns nil if the set is closed.
+// Follow returns the master at addr, which is the target of a redirection. The node stays in the set at least for the
+// duration keepUnlisted, even if no slot map lists it. Follow returns nil if the set is closed.
 func (s *Set) Follow(addr string) *Node {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -93,9 +92,8 @@ func (s *Set) member(at Endpoint) *member {
 
 // Update tells the set which addresses are in a new slot map. Nodes with other addresses stay until the next Sweep.
 //
-// Update calls the function `use` once, so that the caller can get the Nodes of the new map. `use` receives the
-// function `serving`, which returns the Node for an endpoint. If the set is closed, Update returns false without
-// calling `use`.
+// Update calls the callback `use` once. Inside the callback, call `serving` to get the Node for each endpoint of the
+// new map. If the set is closed, Update returns false and does not call the callback.
 func (s *Set) Update(addrs map[string]bool, use func(serving func(Endpoint) *Node)) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -107,7 +105,8 @@ func (s *Set) Update(addrs map[string]bool, use func(serving func(Endpoint) *Nod
 	return true
 }
 
-// serving returns the node for an endpoint in the slot map. The caller must hold s.mu.
+// serving returns the node for an endpoint, and records that the node has appeared in a slot map. The caller must hold
+// s.mu.
 func (s *Set) serving(at Endpoint) *Node {
 	n := s.member(at).node
 	n.served.Store(true)

@@ -16,7 +16,7 @@ func newTestSet(t *testing.T) *Set {
 	return s
 }
 
-// serve updates the set with a slot map that names exactly the nodes at addrs.
+// serve calls s.Update as if a new slot map contained exactly the nodes at addrs.
 func serve(s *Set, addrs ...string) bool {
 	listed := make(map[string]bool)
 	for _, addr := range addrs {

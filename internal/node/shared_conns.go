@@ -17,10 +17,11 @@ type sharedConn struct {
 	retryAt time.Time // earliest time for the next attempt to open the connection
 }
 
-// Shared returns a connection of MainLane. If none is usable, it returns an Opening instead, and the caller must
-// call Opening.Wait. For an unavailable node, Wait fails at once with an *UnavailableError.
+// Shared returns one of the shared connections in MainLane. If none is usable, Shared returns an Opening instead, and
+// the caller must call Opening.Wait to get a connection. If the node is unavailable, Wait fails at once with an
+// *UnavailableError.
 //
-// Pass the Repeatable field of the conn.Exchange as the argument.
+// For `repeatable`, pass the field Repeatable of the conn.Exchange that will be sent.
 func (p *Pool) Shared(repeatable bool) (*conn.Conn, *Opening) {
 	if c := p.shared[0].conn.Load(); c != nil && c.Accepts(repeatable) {
 		return c, nil

@@ -10,7 +10,7 @@ import (
 // writes, which saves system calls. The zero value is ready for use. SmallReads is safe for concurrent use.
 type SmallReads struct {
 	table      atomic.Pointer[smallTable] // nil while nothing is remembered; written under mu
-	distrusted atomic.Bool                // Distrust was called within the last distrustFor; written under mu
+	distrusted atomic.Bool                // true for the duration distrustFor after a call of the method Distrust; written under mu
 
 	mu     sync.Mutex
 	expiry *time.Timer // clears the fields `table` and `distrusted` when it fires
@@ -21,7 +21,8 @@ type SmallReads struct {
 type smallTable [1 << 15]atomic.Uint64
 
 const (
-	// smallFor limits how long a small reply is remembered, because values may grow.
+	// smallFor limits how long SmallReads remembers that a read had a small reply. The limit is needed because values
+	// may grow.
 	smallFor = time.Minute
 
 	// distrustFor is how long SmallReads stays disabled after a call to Distrust.
@@ -32,8 +33,8 @@ func (t *smallTable) find(hash uint64) (set *atomic.Uint64, fingerprint uint16) 
 	return &t[hash%uint64(len(t))], max(1, uint16(hash>>48))
 }
 
-// Has reports whether the read with this hash has recently had a small reply. False positives are possible: with a full
-// table, their rate is 1 in 16,384.
+// Has reports whether the read with this hash has recently had a small reply. The result may be a false positive. When
+// the table is full, this happens in 1 of 16,384 cases.
 func (s *SmallReads) Has(hash uint64) bool {
 	t := s.table.Load()
 	if t == nil {
@@ -44,14 +45,14 @@ func (s *SmallReads) Has(hash uint64) bool {
 	return uint16(v) == f || uint16(v>>16) == f || uint16(v>>32) == f || uint16(v>>48) == f
 }
 
-// Add records that the read has had a small reply.
+// Add records that the read with the given hash got a small reply.
 func (s *SmallReads) Add(hash uint64) {
 	if s.table.Load() == nil && !s.distrusted.Load() {
 		s.allocate()
 	}
 	if t := s.table.Load(); t != nil && !s.Has(hash) {
 		set, f := t.find(hash)
-		set.Store(set.Load()<<16 | uint64(f)) // not atomic, so a concurrent Add may be overwritten; forgetting a read is harmless
+		set.Store(set.Load()<<16 | uint64(f)) // may overwrite a concurrent Add; that only forgets one read, which is harmless
 	}
 }
 
@@ -63,18 +64,18 @@ func (s *SmallReads) allocate() {
 	}
 }
 
-// Distrust makes Has return false for all reads until distrustFor has passed.
+// Distrust makes the method Has return false for all reads, for the duration distrustFor.
 //
-// It is called when the node has sent or received a huge value. On such a node, earlier replies are not a safe guide:
-// a read that had a small reply last time may get a huge reply next time.
+// Distrust is called when the node has sent or received a huge value. On such a node, a read that had a small reply
+// last time may get a huge reply next time.
 func (s *SmallReads) Distrust() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.set(nil, distrustFor)
 }
 
-// The method `set` stores t in s.table, and removes it again after the duration d. If t is nil, Add does nothing
-// during that time. The caller must hold s.mu.
+// The method `set` stores t in s.table, and clears s.table after the duration d. If t is nil, SmallReads.Add does
+// nothing until d has passed. The caller must hold s.mu.
 func (s *SmallReads) set(t *smallTable, d time.Duration) {
 	if s.expiry != nil {
 		s.expiry.Stop()

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A silence makes a fake node withhold its replies until the channel is closed.
+// A silence is a channel that keeps a fake node from replying. Closing the channel ends the silence.
 type silence chan struct{}
 
 // serve sends no reply until the silence ends.

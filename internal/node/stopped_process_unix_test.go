@@ -16,9 +16,9 @@ func stopProcess(t *testing.T) {
 	require.NoError(t, exec.Command("/bin/sh", "-c", "kill -STOP $PPID; /bin/sleep 0.6; kill -CONT $PPID").Run())
 }
 
-// The client process is stopped while it waits for the reply to a probe. This silence must not make the node Suspect,
-// because a stopped client cannot read replies. The node becomes Suspect only if it is still silent after the process
-// has resumed.
+// The test stops the client process while the client waits for the reply to a probe. The missing reply must not make
+// the node Suspect, because a stopped client cannot read replies. The node becomes Suspect only if it is still silent
+// after the process has resumed.
 func TestStoppedProcessDoesNotMakeNodeSuspect(t *testing.T) {
 	const doubt = 300 * time.Millisecond
 	for _, answers := range []bool{true, false} {
@@ -32,7 +32,8 @@ func TestStoppedProcessDoesNotMakeNodeSuspect(t *testing.T) {
 		done := make(chan error, 1)
 		go func() { done <- do(t.Context(), c, exchange("a")) }()
 		require.Eventually(t, p.health.watching.Load, 10*time.Second, time.Millisecond, "the reply is late")
-		// Compute in advance when the process will resume, because stopProcess may return much later than that.
+		// Compute now when the process will resume. Reading the clock after stopProcess would be inexact, because
+		// stopProcess may return long after the process has resumed.
 		goesOn := time.Now().Add(600 * time.Millisecond)
 		stopProcess(t)
 		if answers {

@@ -11,11 +11,11 @@ import (
 )
 
 // OpenStream dials a node, does the handshake, and returns the raw network connection. The caller can then read data
-// that the node sends on its own, such as pub/sub messages.
+// that the node sends without a request, such as pub/sub messages.
 //
-// The second result is the name of the connection's ACL user. The error is a *ConnectError or ctx.Err().
+// The result `user` is the name of the connection's ACL user. The error is a *ConnectError or ctx.Err().
 func OpenStream(ctx context.Context, opts PoolOptions) (stream net.Conn, user string, err error) {
-	ctx = background(ctx) // this is a background dial, because Subscribe returns without waiting for it
+	ctx = background(ctx) // mark the dial as one for which no caller waits: Subscribe returns before it finishes
 	if opts.DialTimeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, opts.DialTimeout)
@@ -40,15 +40,15 @@ func OpenStream(ctx context.Context, opts PoolOptions) (stream net.Conn, user st
 	return nc, opts.Handshake.user(c), nil
 }
 
-// A lentConn lends a network connection to a conn.Conn for the handshake. Afterwards, OpenStream takes the connection
-// back for direct use.
+// A lentConn wraps a network connection that a conn.Conn uses only for the handshake. After the handshake, OpenStream
+// uses the network connection directly.
 type lentConn struct {
 	net.Conn
 	returned atomic.Bool // the conn.Conn must not use the network connection any more
 }
 
-// takeBack closes c, but leaves the underlying network connection open for the caller of OpenStream. No buffered data
-// is lost, because the node has sent nothing since the handshake.
+// takeBack closes c, but leaves the underlying network connection open for the caller of OpenStream. Closing c loses
+// no buffered data, because the node has sent nothing since the handshake.
 func (l *lentConn) takeBack(c *conn.Conn) error {
 	l.returned.Store(true)
 	if err := l.Conn.SetReadDeadline(time.Unix(1, 0)); err != nil { // interrupts the Read that c has started

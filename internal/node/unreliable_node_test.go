@@ -16,7 +16,7 @@ import (
 type unreliableNode struct {
 	mu        sync.Mutex
 	r         *rand.Rand
-	faultRate int // number of faulty replies among 1000
+	faultRate int // how many of every 1000 replies are faulty
 	conns     []*conntest.Peer
 	at        map[string]position
 	twice     []string
@@ -172,13 +172,13 @@ func (n *unreliableNode) close() {
 	}
 }
 
-// A testBreaker opens when the number of consecutive failures reaches `failures`. While it is open, it allows a
-// trial from time to time.
+// A testBreaker is a circuit breaker for tests. It opens when the number of consecutive failures reaches the field
+// `failures`. While it is open, it lets one trial attempt through from time to time.
 type testBreaker struct {
 	mu          sync.Mutex
 	failures    int
 	failedInRow int
-	inTrial     bool // a trial is running
+	inTrial     bool // the breaker is open, but has let one attempt through, which is still running
 	tried       time.Time
 	running     int
 }

@@ -10,8 +10,8 @@ import (
 //
 // There are two limits:
 //   - The number of waiting calls has a fixed maximum.
-//   - During a long outage, only a fraction of the running calls may wait. An outage does not count as long if the
-//     node has only just become Suspect, because the node may merely be slow.
+//   - During a long outage, only a fraction of the running calls may wait. An outage is long if the node is Down, or
+//     has been Suspect for maxSlowTime. Before that time, a Suspect node may merely be slow.
 //
 // One WaitLimit serves all nodes of a client. It is safe for concurrent use.
 type WaitLimit struct {
@@ -46,8 +46,8 @@ const (
 	strictFor = time.Second
 )
 
-// maxRejections is how many calls per second are rejected immediately. Further rejections are delayed, so that a retry
-// loop cannot keep the CPU busy.
+// maxRejections is the maximum number of calls per second that are rejected without delay. Above this rate, a rejected
+// call pauses before it returns, so that an application's retry loop cannot keep the CPU busy.
 const maxRejections = 50_000
 
 // NewWaitLimit returns a WaitLimit that allows at most max waiting calls. If max is 0, there
@@ -56,10 +56,11 @@ func NewWaitLimit(max int) *WaitLimit {
 	return &WaitLimit{max: max, rejections: NewRetryBudget(maxRejections)}
 }
 
-// Enter reports whether one more call may wait. If so, Leave must be called when the wait ends.
+// Enter reports whether one more call may wait for an unavailable node. If it returns true, the caller must call Leave
+// when the wait ends.
 //
-// longUnavailable is the result of Pool.LongUnavailable for the node. The function `running` returns the number of
-// running calls.
+// Pass the result of the node's Pool.LongUnavailable as longUnavailable. The function `running` must return the number
+// of calls in progress.
 func (l *WaitLimit) Enter(longUnavailable bool, running func() int64) bool {
 	if n := l.waiting.Add(1); l.allows(n, longUnavailable, running) {
 		return true

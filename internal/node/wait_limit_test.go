@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// enterAll calls Enter n times, and returns the number of calls that may wait.
+// enterAll calls Enter n times, and returns how often Enter returned true.
 func enterAll(l *WaitLimit, n int, longUnavailable bool, running int64) (waiting int) {
 	for range n {
 		if l.Enter(longUnavailable, func() int64 { return running }) {
@@ -51,8 +51,8 @@ func TestAllCallsMayWaitForNodeThatIsOnlySlow(t *testing.T) {
 	require.Equal(t, 100, enterAll(NewWaitLimit(0), 100, true, 100), "0 is no limit")
 }
 
-// In each second, the first rejected calls return immediately. Later ones pause, so that retry loops do not keep
-// the CPU busy.
+// In each second, only a limited number of rejected calls return immediately. Further rejected calls pause before they
+// return, so that retry loops do not keep the CPU busy.
 func TestManyRejectedCallsPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := NewWaitLimit(1)

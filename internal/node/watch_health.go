@@ -60,10 +60,10 @@ func (p *Pool) keepWatching() bool {
 }
 
 // isInDoubt reports whether the node may be unavailable. That is true in two cases:
-//   - A reply or a new connection is late.
-//   - The breaker is open, and a caller needs the node.
+//   - A reply is late, or opening a connection takes too long.
+//   - The breaker is open, and a client call needs the node.
 //
-// The caller of isInDoubt must hold p.mu.
+// p.mu must be locked.
 func (p *Pool) isInDoubt() bool {
 	return p.somethingIsLateLocked() || p.breakerIsOpen() && p.InDemand()
 }

@@ -15,7 +15,8 @@ type HedgeBudget struct {
 	Won   atomic.Int64 // number of reads to which the second node replied first
 }
 
-// hedgeBurst is the number of hedged reads that are allowed in addition to HedgeBudget.Share.
+// hedgeBurst is the number of extra hedged reads that a HedgeBudget allows, on top of the fraction set by its field
+// Share.
 const hedgeBurst = 10
 
 // Allows reports whether one more hedged read would be within the limit.

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// explore says how often a read is used to measure latency. Every 64th read goes to an arbitrary node instead of
-	// the fastest one, so that the latencies of all nodes are known.
+	// The constant `explore` says how often a read is used to measure latency. Every 64th read goes to an arbitrary
+	// node instead of the fastest one, so that the latencies of all nodes are known.
 	explore = 64
 
 	// decideEvery is the interval between two selections of the fastest node.
@@ -42,7 +42,7 @@ func (s *Snapshot) nearest(shard int, failed *node.Node, turn uint) int {
 }
 
 // nearby spreads reads over the nodes that are almost as fast as the fastest node. A node qualifies if its latency is
-// higher by at most s.near. The round-robin counter `turn` picks one of these nodes.
+// at most s.near above that of the fastest node. The round-robin counter `turn` picks one of these nodes.
 //
 // The argument `fastest` and the result are indexes within the shard.
 func (s *Snapshot) nearby(shard, fastest int, failed *node.Node, turn uint) int {
@@ -68,8 +68,8 @@ func toMeasure(of []*node.Node, failed *node.Node, turn uint) int {
 	return best(of, "", failed, turn)
 }
 
-// fastest returns the index of the fastest node in a shard, according to s.costs. It keeps the current choice, `at`,
-// unless another node's latency is more than 25% lower.
+// The method `fastest` returns the index of the fastest node in a shard, according to s.costs. The parameter `at` is
+// the index of the currently chosen node. That node stays chosen unless another node's latency is more than 25% lower.
 func (s *Snapshot) fastest(shard, at int, failed *node.Node) int {
 	cost := s.costs(shard, failed)
 	best, least := at, cost(at)

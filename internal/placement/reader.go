@@ -57,11 +57,12 @@ func (s *Snapshot) Reader(shard int, from ReadFrom, tried Tried, turn uint) int 
 // serves reports whether a read may go to n. The result is false if n is unavailable, has recently refused a read, or
 // has failed in the previous attempt.
 //
-// As a side effect, the client keeps probing n if n is unavailable.
+// If n is unavailable, calling serves also makes the client keep probing n.
 func serves(n, failed *node.Node) bool { return n.TakesReads() && n != failed }
 
-// best returns the index of a node that can serve the read, or -1. It prefers nodes in the given zone. If several nodes
-// are equally good, `turn` picks one. Only the first 64 nodes are considered.
+// best returns the index of a node that can serve the read, or -1 if there is none. It prefers nodes in the given
+// zone. If several nodes are equally good, the parameter `turn` selects one of them. Only the first 64 nodes are
+// considered.
 func best(of []*node.Node, zone string, failed *node.Node, turn uint) int {
 	var good, near uint64 // bit i represents the node at position i
 	for i, n := range of[:min(len(of), 64)] {

@@ -22,13 +22,13 @@ type Snapshot struct {
 	Slots    *slotmap.Map
 	Masters  []*node.Node
 	replicas [][]*node.Node
-	Shards   [][]*node.Node // the master, then its replicas
+	Shards   [][]*node.Node // for each shard: the master, then its replicas
 	Nodes    []*node.Node   // all nodes: first the masters, then the replicas, shard by shard
 	first    []int          // for each shard, the position of its first replica in Nodes
 	Index    map[string]int // maps the address of a master to its position in Masters
 	zone     string         // availability zone of the callers
 	choices  []choice       // for each shard, the node that ReadNearest uses
-	turns    []turnCounter  // one for each shard
+	turns    []turnCounter  // round-robin counters, one for each shard
 	near     time.Duration  // Options.NearestTolerance: a node gets reads if it is at most this much slower than the fastest node
 }
 
@@ -38,7 +38,7 @@ type choice struct {
 	due  atomic.Int64 // when to choose the node again, in Unix nanoseconds
 }
 
-// NewSnapshot returns the snapshot of a slot map. The function `at` returns the node for an address and a role.
+// NewSnapshot creates a Snapshot for a slot map. It calls the function `at` to get the Node for each address and role.
 func NewSnapshot(slots *slotmap.Map, zone string, near time.Duration, at func(node.Endpoint) *node.Node) *Snapshot {
 	shards := slots.Shards()
 	s := &Snapshot{

@@ -25,17 +25,18 @@ func newTurnCounters(shards int) []turnCounter {
 	return counters
 }
 
-// Turns makes all reads of one call use the same node of a shard. These reads can then be sent in one write, and stay
-// in order.
+// Turns makes sure that all reads of one call use the same node of a shard. These reads can then be sent in one write,
+// and stay in order.
 //
-// A turn is a value of a shard's round-robin counter. It selects one of several equally good nodes. The call takes a
-// turn at its first read from a shard, and Turns remembers that turn for the call's other reads from the shard.
+// Each shard has a round-robin counter, which selects one of several equally good nodes. A value of this counter is
+// called a turn. A call gets a turn at its first read from a shard. Turns remembers that value, and reuses it for the
+// call's other reads from the shard.
 //
 // The zero value has no turns. A Turns is not safe for concurrent use.
 type Turns struct {
-	last    turn   // turn for the most recently read shard; kept outside `earlier`, because most calls read only one shard
+	last    turn   // turn for the most recently read shard; stored apart from the slice `earlier`, because most calls read only one shard
 	shard   int    // index of the most recently read shard
-	earlier []turn // turns for the other shards that the call has read, indexed by shard
+	earlier []turn // the call's turns for the other shards that it has read, indexed by shard
 }
 
 type turn struct {
@@ -43,8 +44,9 @@ type turn struct {
 	taken bool
 }
 
-// Of returns the call's turn for the given shard of s. If the call has no turn for this shard yet, Of takes the next
-// value of the shard's counter.
+// Of returns the call's turn for the given shard of s. The turn is the number that selects the node to read from. At
+// the call's first read from a shard, Of takes the next value of the shard's round-robin counter. Later reads from
+// that shard get the same value.
 func (t *Turns) Of(s *Snapshot, shard int) uint {
 	if t.last.taken && t.shard != shard {
 		if missing := max(len(s.turns), t.shard+1) - len(t.earlier); missing > 0 {
@@ -58,8 +60,8 @@ func (t *Turns) Of(s *Snapshot, shard int) uint {
 	return uint(t.last.n)
 }
 
-// Explores reports whether the most recent result of Of selects a read for measuring latency. ReadNearest sends such a
-// read to an arbitrary node instead of the fastest one.
+// Explores reports whether the current read is used to measure latency. ReadNearest sends such a read to an arbitrary
+// node instead of the fastest one. The answer depends on the number that the method Of returned last.
 func (t *Turns) Explores() bool { return t.last.taken && t.last.n%explore == 0 }
 
 // Reset prepares t for another call.

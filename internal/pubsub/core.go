@@ -28,12 +28,12 @@ type core struct {
 
 	todo        []*placement               // placements that the method `settle` must check
 	withdrawn   commandList                // unsubscribe commands that were not sent yet
-	paused      map[*placement]struct{}    // placements that wait until placement.retryAt
+	paused      map[*placement]struct{}    // placements whose next attempt to subscribe waits until placement.retryAt
 	interrupted map[*subscription]struct{} // subscriptions that are waiting for a confirmation from a node
 	unused      map[*subscription]struct{} // subscriptions without Subscribers
 	due         time.Time                  // when c.tick must run next; zero if nothing is scheduled
-	refreshed   time.Time                  // last time that watchInterrupted requested a new slot map
-	variation   float64                    // jitter factor between 0.75 and 1.25: see `vary`
+	refreshed   time.Time                  // when watchInterrupted last requested a new slot map
+	variation   float64                    // random factor for retry delays, between 0.75 and 1.25: see core.vary
 
 	resubscribed int64 // how often an interrupted subscription was restored
 }
@@ -62,15 +62,16 @@ type subscription struct {
 
 	live     bool      // true if the subscription is confirmed on all nodes where it is needed
 	begun    bool      // the subscription has been live at least once
-	since    time.Time // when the current interruption began; only valid if `live` is false
+	since    time.Time // when the subscription stopped being live; only valid if `live` is false
 	unusedAt time.Time // when the last Subscriber left
 	reason   string    // why the last attempt failed
-	told     string    // the last error sent to the Subscribers during this interruption
-	toldBy   string    // the command, node and ACL user that caused the error in `told`; see the function `refuser`
+	told     string    // the last error sent to the Subscribers since the subscription was interrupted
+	toldBy   string    // if `told` is a permission error: the command, node and ACL user involved; see the function `refuser`
 	refused  bool      // a node has refused the subscription, for example because a permission is missing
 
-	// The field `gap` is true if a placement was confirmed or removed since the last confirmation to the Subscribers.
-	// Messages may be missing, so the Subscribers must get another confirmation before the next message.
+	// The field `gap` is true if the Subscribers may have missed messages. They must then get another confirmation
+	// before the next message. The field is set when a node confirms the subscription, or when the subscription is
+	// removed from a node.
 	gap bool
 }
 
@@ -91,7 +92,7 @@ type placement struct {
 	failures  int    // failed attempts since the last confirmation
 	retryAt   time.Time
 	alone     bool // subscribe to this topic in a command of its own, because the node refused a command that combined it with other topics
-	queued    bool // the placement is in core.todo
+	queued    bool // send this topic in its own command, because the node refused a command with several topics
 	dropped   bool // the placement is not needed any more
 }
 
@@ -174,7 +175,7 @@ func (c *core) end(sub *subscription) {
 	}
 }
 
-// drop marks p as no longer needed and unsubscribes it from its node.
+// drop marks p, a subscription on one node, as no longer needed. It unsubscribes from that node.
 func (c *core) drop(p *placement) {
 	p.dropped = true
 	delete(c.paused, p)
@@ -184,11 +185,11 @@ func (c *core) drop(p *placement) {
 	c.withdraw(p)
 }
 
-// plan creates the placements of a subscription. Keyspace notifications need a placement on every master. Other topics
-// need only one placement.
+// plan creates the placements of a subscription. A placement is the subscription on one node. Keyspace notifications
+// need a placement on every master. Other topics need only one placement.
 //
 // If the slot map is not loaded yet, the masters are unknown. Keyspace notifications then get one temporary placement
-// without a node. That placement makes c.settle request the slot map.
+// without a node. When c.settle finds that placement, it requests the slot map.
 func (c *core) plan(sub *subscription) {
 	shards := c.slots.Shards()
 	if !sub.topic.wantsKeyEvents() || len(shards) == 0 {
@@ -212,7 +213,7 @@ func (c *core) plan(sub *subscription) {
 			delete(masters, p.master)
 			placements = append(placements, p)
 		} else {
-			sub.gap = sub.gap || p.confirmed // the last notifications of this master may still be on their way
+			sub.gap = sub.gap || p.confirmed // notifications that this former master has already sent may be lost
 			c.drop(p)
 		}
 	}
@@ -245,9 +246,8 @@ func (c *core) setSlots(slots *slotmap.Map, now time.Time) {
 			c.judge(sub, now)
 			continue
 		}
-		// After a failover, move shard subscriptions to the new master. They could miss messages if they stayed on the
-		// old master, which is now a replica. The new master forwards messages to its replicas, but may not know yet
-		// that the old master is one of them.
+		// After a failover, move shard subscriptions to the new master. On the old master, which is now a replica,
+		// they could miss messages: the new master forwards messages only to the replicas that it already knows.
 		if p := sub.placements[0]; sub.topic.Kind == Shard && !sub.refused && !p.isAt(slots.Master(p.slot)) {
 			p.target = ""
 			c.check(p)
@@ -256,7 +256,7 @@ func (c *core) setSlots(slots *slotmap.Map, now time.Time) {
 	c.settle(now)
 }
 
-// isAt reports whether p is assigned to the node at addr, even if the connection to that node is not open yet.
+// isAt reports whether p is assigned to the node at addr. The connection to that node does not have to be open yet.
 func (p *placement) isAt(addr string) bool {
 	if p.waits != nil {
 		return p.waits.addr == addr
@@ -264,7 +264,8 @@ func (p *placement) isAt(addr string) bool {
 	return p.node != nil && p.node.addr == addr
 }
 
-// The method `judge` updates sub.live after one of the placements of sub has changed.
+// The method `judge` updates sub.live, which says whether the subscription is confirmed on all nodes where it is
+// needed. Call it whenever the state of the subscription on one node (a placement) has changed.
 func (c *core) judge(sub *subscription, now time.Time) {
 	for _, p := range sub.placements {
 		if !p.confirmed {
@@ -286,8 +287,11 @@ func (c *core) judge(sub *subscription, now time.Time) {
 	}
 }
 
-// tellGap repeats the confirmation if sub.gap is set. It skips Subscribers that still wait for their first
-// confirmation, because that one says that all nodes have the subscription.
+// tellGap warns the Subscribers that messages may be missing, by sending the subscription's confirmation again. It
+// does so only if sub.gap is set.
+//
+// It skips Subscribers that still wait for their first confirmation, because the first confirmation must mean that all
+// nodes have the subscription.
 func (sub *subscription) tellGap() {
 	if !sub.gap {
 		return

@@ -65,7 +65,7 @@ func (s *script) storeMoved(slot uint16, addr string, _ *slotmap.Map) {
 	s.moved = append(s.moved, fmt.Sprint(slot, " ", addr))
 }
 
-// accept opens all connections that the core waits for.
+// accept completes every connection attempt that s.core has started.
 func (s *script) accept() {
 	for _, n := range s.core.nodes {
 		if n.state == connecting {
@@ -102,7 +102,7 @@ func (s *script) reply(addr string, replies ...string) {
 	s.core.settle(s.now)
 }
 
-// wait advances the time by d, and calls core.tick whenever it is due.
+// wait advances the simulated time by d, and calls core.tick whenever a tick is due.
 func (s *script) wait(d time.Duration) {
 	for end := s.now.Add(d); s.now.Before(end); s.now = s.now.Add(10 * time.Millisecond) {
 		for addr, n := range s.core.nodes {
@@ -155,9 +155,9 @@ func TestOneCommandForEachSlot(t *testing.T) {
 	require.Contains(t, commands, "ssubscribe c")
 }
 
-// The core sends SUNSUBSCRIBE just when the slot moves away. So the node first sends an unrequested "sunsubscribe",
-// which looks like the reply. The real reply follows, and is a MOVED error. The core must not mistake this error for
-// the reply to its next command.
+// The core sends SUNSUBSCRIBE just when the slot moves away. Because of the move, the node first sends a
+// "sunsubscribe" message on its own. This message looks like the reply, but the real reply follows and is a MOVED
+// error. The core must not mistake this error for the reply to its next command.
 func TestSunsubscribeCrossesTheNoticeOfTheNode(t *testing.T) {
 	s, user := newScript(t, twoNodes(t)), newTestSubscriber()
 	s.core.subscribe(user, shardTopics("b", "c"), s.now)
@@ -238,7 +238,8 @@ func TestRefusalIsToldOnceAndTheOthersAreSubscribed(t *testing.T) {
 	require.Empty(t, received(user))
 }
 
-// The user may lack the permission for PING. The node then replies to PING with an error.
+// The ACL user may lack the permission for PING. The node then replies to PING with an error, which must count as the
+// reply to that PING.
 func TestRefusedPingIsAReply(t *testing.T) {
 	s, user := newScript(t, twoNodes(t)), newTestSubscriber()
 	s.core.subscribe(user, shardTopics("b"), s.now)
@@ -527,7 +528,8 @@ func TestGapInKeyEventsIsToldOnceIfNoMessageComesInBetween(t *testing.T) {
 	require.Equal(t, keyEventsConfirmed+keyEventMessage, received(user))
 }
 
-// The last notifications of a master can arrive after the slot map in which the master has no slots.
+// A master loses its last slot. Its last keyspace notifications can arrive after the client has already loaded the new
+// slot map. These notifications are lost, so the subscriber must get a new confirmation, which signals the gap.
 func TestGapInKeyEventsIsToldIfAMasterLosesItsLastSlot(t *testing.T) {
 	s, user := subscribeToKeyEvents(t)
 	slots, err := slotmap.Parse([]any{[]any{int64(0), int64(16383), []any{"10.0.0.1", int64(1), "one"}}}, one)

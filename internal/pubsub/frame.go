@@ -42,9 +42,9 @@ func (s *splitter) add(p []byte, f func(frame)) error {
 
 // A push is a parsed frame that a node sends to a subscriber.
 type push struct {
-	word    string // such as "message" or "subscribe"
+	word    string // kind of the push, such as "message" or "subscribe"
 	name    string // the channel or the pattern of the subscription
-	channel string // for a message that matches a pattern: its channel
+	channel string // the channel of the message; set only if the subscription is a pattern
 }
 
 // parsePush parses a push. It returns false if f is something else, such as an error. The strings in p share the memory

@@ -107,7 +107,8 @@ func (h *Hub) enter() (now time.Time) {
 	return now
 }
 
-// leave makes sure that the h.run goroutine is running if there are subscriptions. Then it unlocks h.mu.
+// leave unlocks h.mu. Before that, it starts the goroutine h.run if there are subscriptions and the goroutine is not
+// running yet.
 func (h *Hub) leave() {
 	if !h.running && !h.closed && len(h.core.topics) > 0 {
 		h.running = h.opts.Go(h.run)

@@ -11,8 +11,8 @@ const (
 	pingAfter = time.Second
 
 	// suspectAfter is how long a node may take to reply before it becomes suspect. The SUBSCRIBE and PSUBSCRIBE
-	// subscriptions of a suspect node move to another node. Its SSUBSCRIBE subscriptions stay, because they belong on
-	// the master of their slot, and this master may only be slow.
+	// subscriptions of a suspect node move to another node. The SSUBSCRIBE subscriptions do not move: they must be on
+	// the master of their slot, and that master may just be slow.
 	suspectAfter = time.Second
 
 	// minPause and maxPause limit the pause between two attempts to connect or to subscribe.
@@ -33,15 +33,15 @@ const (
 	connected
 )
 
-// A node is the state of one cluster node that is or was needed for a subscription.
+// A node holds the state of one cluster node that a subscription uses or has used.
 type node struct {
 	addr    string
 	state   nodeState
 	user    string // ACL user of the connection
 	session uint64 // identifies the current connection, so that events from earlier connections can be ignored
 
-	placements map[Topic]*placement    // placements that were requested on this connection
-	waiting    map[*placement]struct{} // placements that wait until the connection is open
+	placements map[Topic]*placement    // subscriptions that were requested on this connection
+	waiting    map[*placement]struct{} // subscriptions that wait until this connection is open
 	requests   []request               // requests without a reply, the oldest first
 
 	since    time.Time // when the connection was opened, or when the attempt to connect began
@@ -50,7 +50,7 @@ type node struct {
 	failures int       // number of connections that have failed in a row
 	retryAt  time.Time // no attempt to connect before this time
 
-	avoidUntil time.Time // end of the period after a connection failure in which SUBSCRIBE and PSUBSCRIBE prefer other nodes
+	avoidUntil time.Time // after a connection failure, SUBSCRIBE and PSUBSCRIBE prefer other nodes until this time
 }
 
 // The method `node` returns the node at addr. It creates the node if necessary.
@@ -88,7 +88,7 @@ func (c *core) connected(n *node, session uint64, now time.Time) {
 		c.check(p)
 	}
 	if home := c.nodes[c.home]; home != nil && home.state != connected && c.members[n.addr] {
-		c.setHome(n.addr) // the current home node is not connected, so use this master for channels and patterns
+		c.setHome(n.addr) // the node for SUBSCRIBE and PSUBSCRIBE (the home) is not connected, so use this master
 	}
 	c.settle(now)
 }
@@ -138,7 +138,8 @@ func (c *core) lose(n *node, err error, now time.Time) {
 	c.net.refresh()
 }
 
-// The method `close` resets the state of the connection. It returns the placements that were at the node.
+// The method `close` resets the state of the connection to n. It removes all placements (subscriptions on this node)
+// from n and returns them.
 func (n *node) close() (placements []*placement) {
 	n.state, n.suspect, n.requests = disconnected, false, nil
 	for _, p := range n.placements {

@@ -29,8 +29,8 @@ type Options struct {
 	// Refresh requests a new slot map, which is loaded in the background. It must not block.
 	Refresh func()
 
-	// Moved records in the slot map that the slot has moved to addr. `from` is the outdated slot map, which sent the
-	// Hub to the wrong node.
+	// Moved records in the slot map that the slot has moved to addr. The parameter `from` is the outdated slot map
+	// that made the Hub choose the wrong node.
 	Moved func(slot uint16, addr string, from *slotmap.Map)
 
 	// Go runs f in a goroutine. Closing the client cancels ctx and waits for the goroutine. If the client is already

@@ -11,8 +11,8 @@ import (
 // frameOverhead is the number of bytes that a queue counts for each frame, in addition to the length of the frame.
 const frameOverhead = 64
 
-// keepFrames limits the memory of an empty queue. An empty queue keeps the slice queue.frames for reuse only if its
-// capacity is at most keepFrames.
+// keepFrames limits the memory of an empty queue. When a queue becomes empty, it frees the slice queue.frames if the
+// capacity of this slice exceeds keepFrames.
 const keepFrames = 1 << 10
 
 // A queue holds the frames (messages and replies) that a redis.PubSub has not read yet.
@@ -45,8 +45,10 @@ func newQueue(limit int, dropped *atomic.Int64) *queue {
 	return q
 }
 
-// message queues a message for the topic t. If the queue is full, it drops the message, and later signals the loss by
-// confirming the subscription again. `count` is the number of subscriptions that this confirmation will report.
+// The method `message` queues the message f for the topic t.
+//
+// If the queue is full, the message is dropped. To signal the loss, the queue later sends the subscriber a new
+// confirmation of the subscription. `count` is the number of subscriptions that this confirmation will report.
 func (q *queue) message(t Topic, count int, f frame) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -73,7 +75,8 @@ func (q *queue) subscribed(t Topic, count int) {
 	q.confirm(t, count)
 }
 
-// unsubscribed adds f, which confirms the end of the subscription to t.
+// The method `unsubscribed` queues the frame f, which tells the subscriber that its subscription to the topic t has
+// ended.
 func (q *queue) unsubscribed(t Topic, f frame) {
 	q.mu.Lock()
 	delete(q.owed, t)
@@ -81,8 +84,8 @@ func (q *queue) unsubscribed(t Topic, f frame) {
 	q.reply(f)
 }
 
-// reply queues a reply or an error. Unlike a message, a reply is accepted even if the queue is full. It is dropped
-// only if the queue would exceed twice its limit. A queue grows that far only if the redis.PubSub keeps sending
+// The method `reply` queues a reply or an error. The queue accepts replies even when it is too full for messages. It
+// drops a reply only if it would grow beyond twice its limit. That happens only if the redis.PubSub keeps sending
 // commands without reading.
 func (q *queue) reply(f frame) {
 	q.mu.Lock()
@@ -98,7 +101,7 @@ func (q *queue) fits(f frame, limit int) bool {
 	return q.size == 0 || q.size+len(f)+frameOverhead <= limit
 }
 
-// confirm adds a confirmation of the subscription to the queue. The caller must hold q.mu.
+// confirm queues a message that confirms the subscription to t. The caller must hold q.mu.
 func (q *queue) confirm(t Topic, count int) {
 	delete(q.owed, t)
 	q.append(confirmation(kinds[t.Kind].subscribe, &t.Name, count))
@@ -116,8 +119,9 @@ func (q *queue) append(f frame) {
 
 // Read reads the next frames. It waits until a frame is available, the deadline has passed, or the queue is closed.
 //
-// After the deadline, Read still returns the rest of a frame that it has begun. go-redis keeps the connection after a
-// timeout, but forgets what it has parsed. It would take the rest of the frame for the next reply.
+// If Read has returned a part of a frame, it returns the rest even after the deadline. A timeout in the middle of a
+// frame would confuse go-redis: it keeps the connection but forgets what it has parsed, so it would treat the rest of
+// the frame as the next reply.
 func (q *queue) Read(p []byte) (n int, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -190,14 +194,14 @@ func (q *queue) SetReadDeadline(t time.Time) error {
 	return nil
 }
 
-// The method `wake` makes Read check its deadline.
+// The method `wake` wakes up a waiting Read, so that Read checks its deadline again.
 func (q *queue) wake() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.changed.Broadcast()
 }
 
-// The method `close` ends Read and drops all frames.
+// The method `close` drops all frames in the queue, and makes a blocked Read return.
 func (q *queue) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -11,13 +11,15 @@ import (
 // maxRedirects is the number of MOVED replies in a row that a subscription follows without a pause.
 const maxRedirects = 5
 
-// received processes a frame from n. It ignores the frame if the session number belongs to an earlier connection.
+// The method `received` processes a frame from the node n. It ignores the frame if the session number belongs to an
+// earlier connection.
 //
 // The caller must call c.settle afterwards, preferably once for a whole batch of frames. c.settle can then combine
 // several subscriptions in one command.
 //
-// received uses the channel and the kind in a reply to find the subscription. It cannot rely on the order of replies,
-// because a node may send an unrequested "sunsubscribe" at any time, which looks just like a reply.
+// A reply is matched to its subscription by the channel and the kind that the reply names. Matching by the order of
+// the replies would not work, because a node may send an unrequested "sunsubscribe" at any time, which looks just like
+// a reply.
 func (c *core) received(n *node, session uint64, f frame, now time.Time) {
 	if n.session != session || n.state != connected {
 		return
@@ -29,7 +31,7 @@ func (c *core) received(n *node, session uint64, f frame, now time.Time) {
 	}
 	got, ok := parsePush(f)
 	if !ok || got.word == "pong" {
-		c.answered(n, now) // a reply that is not a push is "+PONG", which a connection without subscriptions gets for PING
+		c.answered(n, now) // a reply to PING; without subscriptions, it is a plain "+PONG" instead of a push
 		return
 	}
 	if len(n.requests) > 0 && n.requests[0].word == got.word {
@@ -53,7 +55,7 @@ func (c *core) received(n *node, session uint64, f frame, now time.Time) {
 	}
 }
 
-// heard records the time at which data last arrived from n, even if the data is only part of a frame.
+// The method `heard` records the time at which data last arrived from n, even if the data is only part of a frame.
 func (c *core) heard(n *node, session uint64, now time.Time) {
 	if n.session == session {
 		n.heard = now
@@ -67,14 +69,14 @@ func (c *core) deliver(n *node, t Topic, channel string, f frame) {
 		return // the subscription has moved to another node
 	}
 	if p.master != "" && p != p.sub.placements[0] && !isKeyEvent(channel) {
-		return // this topic is subscribed on every master, so each master sends a copy of a published message; deliver only the first master's copy
+		return // the topic is subscribed on all masters, and each sends a copy: deliver only the first master's copy
 	}
-	p.sub.tellGap() // a master may be back while another one is still unavailable
+	p.sub.tellGap() // confirm again if messages may be missing: this master may have recovered while another is still unavailable
 	for _, s := range p.sub.users {
 		if !p.sub.live && !s.topics[p.sub.topic] && p.sub.told == "" {
-			// Drop the message, because this Subscriber has not received its confirmation yet: some masters have not
-			// confirmed the subscription. Messages start after the confirmation, or after an error that explains why
-			// it is missing.
+			// Drop the message, because this Subscriber is still waiting for its confirmation: some masters have not
+			// confirmed the subscription yet. A Subscriber gets messages only after it has received the confirmation,
+			// or an error that explains why the confirmation is missing.
 			continue
 		}
 		s.message(p.sub.topic, s.count(p.sub.topic.Kind), f)
@@ -92,11 +94,13 @@ func (c *core) confirmed(n *node, t Topic, now time.Time) {
 	c.judge(p.sub, now)
 }
 
-// ended handles a "sunsubscribe" message from n for the shard channel t. There are two cases:
-//   - The message is the reply to our SUNSUBSCRIBE. The core has already removed the placement from n, so there is
-//     nothing to do.
-//   - The node has ended the subscription on its own, after losing the slot or after a failover. The placement is
-//     still marked as confirmed, and the core subscribes again.
+// ended handles a "sunsubscribe" message from node n for the shard channel t. The map n.placements holds our
+// subscriptions on that node. There are two cases:
+//
+//   - The message is the reply to our SUNSUBSCRIBE. Then t was already removed from n.placements, and there is nothing
+//     to do.
+//   - The node has ended the subscription by itself, after losing the slot or after a failover. Then n.placements[t]
+//     is still marked as confirmed, and the core subscribes again.
 func (c *core) ended(n *node, t Topic, now time.Time) {
 	p := n.placements[t]
 	if p == nil || !p.confirmed {
@@ -109,11 +113,11 @@ func (c *core) ended(n *node, t Topic, now time.Time) {
 	c.net.refresh()
 }
 
-// failed handles an error reply from n. The error belongs to the oldest request.
+// The method `failed` handles an error reply from n. The error belongs to the oldest request.
 //
-// Each request consists of a command and a PING, so failed must first decide which of the two has failed. An error for
-// the PING ends the request, just as a PONG would. PING can fail because the node is loading, because it cannot save,
-// or because the user lacks permission.
+// Each request consists of a command and a PING, so the first step is to decide which of the two has failed. An error
+// for the PING ends the request, just as a PONG would. PING can fail because the node is loading, because it cannot
+// save, or because the user lacks permission.
 func (c *core) failed(n *node, text string, now time.Time) {
 	if len(n.requests) == 0 {
 		return
@@ -121,11 +125,11 @@ func (c *core) failed(n *node, text string, now time.Time) {
 	r, reply := &n.requests[0], c.opts.Parse(text, n.addr)
 	pinged := r.word == "" || r.replied
 	if r.word == kinds[Shard].unsubscribe {
-		// If a "sunsubscribe" has already arrived, it was normally the reply to SUNSUBSCRIBE. So the error belongs to
-		// the PING.
+		// Decide whether the error is the reply to SUNSUBSCRIBE or to the PING. If a "sunsubscribe" message has
+		// already arrived, that message was normally the reply to SUNSUBSCRIBE. So the error is the reply to the PING.
 		//
-		// MOVED and CLUSTERDOWN are exceptions, because PING never gets these errors. They are the real reply to
-		// SUNSUBSCRIBE. The earlier "sunsubscribe" was not a reply: the node sent it on its own when it lost the slot.
+		// MOVED and CLUSTERDOWN are exceptions. PING never gets these errors, so they are the reply to SUNSUBSCRIBE.
+		// In that case, the node sent the earlier "sunsubscribe" on its own when it lost the slot.
 		pinged = r.replied && !reply.Moved && !strings.HasPrefix(text, "CLUSTERDOWN")
 	}
 	if pinged || r.failed {
@@ -136,7 +140,8 @@ func (c *core) failed(n *node, text string, now time.Time) {
 	c.rejected(n, text, reply, now)
 }
 
-// rejected is called when the node n replies with an error to the command of its oldest request.
+// The method `rejected` handles an error reply from the node n. The reply belongs to the command in n.requests[0], the
+// oldest unanswered request.
 func (c *core) rejected(n *node, text string, reply Reply, now time.Time) {
 	temporary := reply.Temporary || reply.Moved
 	if reply.Moved {
@@ -171,7 +176,8 @@ func (c *core) rejected(n *node, text string, reply Reply, now time.Time) {
 	}
 }
 
-// answered is called when the node n has replied to a PING. This reply ends the oldest request.
+// The method `answered` is called when the node n has replied to a PING. It removes the oldest request of n. If n has
+// not confirmed a subscription of that request, the subscription is retried after a pause.
 func (c *core) answered(n *node, now time.Time) {
 	if len(n.requests) == 0 {
 		return
@@ -188,8 +194,8 @@ func (c *core) answered(n *node, now time.Time) {
 	}
 }
 
-// refuser returns the details that are appended to a permission error: the command, the node and the ACL user. The
-// server's own message omits some of these details. For other errors, refuser returns "".
+// refuser returns a text to append to a permission error. The text names the command, the node and the ACL user,
+// because the server's own message omits some of them. For other errors, refuser returns "".
 func refuser(n *node, t Topic, reply Reply) string {
 	if !reply.Denied {
 		return ""
@@ -197,8 +203,8 @@ func refuser(n *node, t Topic, reply Reply) string {
 	return fmt.Sprintf(", %s at %s, user %q", kinds[t.Kind].subscribe, n.addr, n.user)
 }
 
-// refuse tells the Subscribers that a node has refused their subscription, unless they already got this error. `by`
-// names the command, the node and the ACL user: see the function `refuser`.
+// refuse tells the Subscribers that a node has refused their subscription. It does not repeat an error that they have
+// already received. The parameter `by` names the command, the node and the ACL user: see the function `refuser`.
 //
 // The core keeps trying to subscribe, because the node's configuration may change.
 func (c *core) refuse(sub *subscription, text, by string) {
@@ -208,8 +214,8 @@ func (c *core) refuse(sub *subscription, text, by string) {
 	}
 }
 
-// tell sends an error to the Subscribers of sub. The argument `by` holds details such as the node: see the function
-// `refuser`.
+// tell sends the error `text` to the Subscribers of sub. The argument `by` holds details, such as the node that
+// refused the subscription. The function `refuser` builds these details.
 //
 // tell does nothing if the previous error had the same text, even if the details differ. So if two nodes refuse for
 // the same reason, the Subscribers get only one error.
@@ -224,7 +230,7 @@ func (c *core) tell(sub *subscription, text, by string) {
 	}
 }
 
-// refusal returns a frame with the last error that the Subscribers of sub have received.
+// refusal returns a frame that contains the last error that was sent to the Subscribers of sub.
 func refusal(sub *subscription) frame {
 	return errorFrame("%s (%s%s)", sub.told, sub.topic, sub.toldBy)
 }

@@ -15,14 +15,14 @@ const maxTopics = 500
 type request struct {
 	seq        uint64
 	word       string       // name of the command, such as "subscribe"; "" if the request is only a PING
-	placements []*placement // the subscriptions that the command starts; nil for all other commands
+	placements []*placement // the subscriptions that the command starts; nil unless it is a subscribe command
 	sent       time.Time
 
 	replied bool // the node has confirmed at least one topic of the command
 	failed  bool // the node has replied to the command with an error
 }
 
-// A commandKey groups topics: topics with the same key can be sent in one command. Shard channels can share a
+// A commandKey decides which topics can share a command: they must have equal commandKeys. Shard channels can share a
 // command only if they are in the same slot.
 type commandKey struct {
 	node  *node
@@ -96,7 +96,8 @@ func (c *core) settle(now time.Time) {
 	c.send(&list, now)
 }
 
-// place returns the address of the node that should have the subscription p, or "" if this node is unknown.
+// place returns the address of the node to which the subscribe command for p should go. It returns "" if that node is
+// unknown.
 func (c *core) place(p *placement) string {
 	switch {
 	case p.master != "":

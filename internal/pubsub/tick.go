@@ -113,13 +113,13 @@ func (c *core) watch(n *node, now time.Time) {
 	}
 }
 
-// tidy closes the connection to n if no subscription needs it.
+// keep dialing: if n connects first, it may get the SUBSCRIBE and PSUBSCRIBE subscriptions (see core.home)
 func (c *core) tidy(n *node) {
 	if len(n.placements)+len(n.waiting) > 0 {
 		return
 	}
 	if n.state == connecting && len(c.topics) > 0 {
-		return // let the dial finish, because this node may still become the home node if it connects before the others
+		return // let the dial finish: if this node connects first, it may become the node for SUBSCRIBE and PSUBSCRIBE (c.home)
 	}
 	if n.state != disconnected {
 		c.net.disconnect(n)

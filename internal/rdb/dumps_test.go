@@ -8,16 +8,17 @@ import (
 	"github.com/slotmesh/slotmesh/internal/rdb"
 )
 
-// A dump is a value that redis-server stores with a certain encoding.
+// A dump is a test case: a value that redis-server stores in a specific encoding.
 type dump struct {
 	name   string
-	config string // commands that must run first, one in each line
+	config string // commands to run before the value is stored, one per line
 	value  rdb.Value
 	starts string // the first bytes of the payload
 	large  bool   // the payload is too large for testdata
 }
 
-// defaults contains the commands that reset every parameter that dump.config may change.
+// The constant `defaults` contains commands that restore the default configuration. They reset every parameter that
+// dump.config may change.
 const defaults = `
 	CONFIG SET rdbcompression yes
 	CONFIG SET list-max-listpack-size -2

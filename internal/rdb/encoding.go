@@ -16,11 +16,11 @@ const (
 	typeListQuicklist  = 14 // list of ziplists
 	typeHashListpack   = 16
 	typeZSetListpack   = 17
-	typeListQuicklist2 = 18 // list of listpacks and large elements
+	typeListQuicklist2 = 18 // list whose items are listpacks or single large elements
 	typeSetListpack    = 20 // since Redis 7.2
 	typeStream         = 15
-	typeStream2        = 19 // with the counters for the lag of groups
-	typeStream3        = 21 // with the active time of consumers, since Redis 7.2
+	typeStream2        = 19 // adds the counters that give the lag of consumer groups
+	typeStream3        = 21 // adds the active time of each consumer; since Redis 7.2
 )
 
 // unsupportedTypes has the names of existing types that the package cannot read.

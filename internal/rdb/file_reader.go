@@ -33,7 +33,7 @@ type FileKey struct {
 	DB        int
 	Name      string
 	ExpiresAt int64  // Unix time in milliseconds; 0 if the key does not expire
-	Payload   []byte // for RESTORE; the caller owns it
+	Payload   []byte // the value in the format of RESTORE; the caller owns these bytes
 }
 
 // HasExpiringFields reports whether the key is a hash whose fields can expire. Such a key disappears when its last
@@ -175,7 +175,7 @@ func sealPayload(body []byte, written uint16) []byte {
 		written = min(written, 10)
 	case typ <= fileStream3:
 		written = min(written, 11)
-	case typ <= fileHashListpackTTL && written < 80: // the versions from 80 on belong to Valkey
+	case typ <= fileHashListpackTTL && written < 80: // RDB versions 80 and higher belong to Valkey
 		written = min(written, 12)
 	}
 	body = binary.LittleEndian.AppendUint16(body, written)

@@ -2,7 +2,7 @@ package rdb
 
 import "errors"
 
-// typeLibrary precedes the source code of a library of functions.
+// typeLibrary is the byte that precedes the source code of each function library in a payload.
 const typeLibrary = 245
 
 // AppendLibraries appends the payload of FUNCTION DUMP for libraries with the given source code.

@@ -21,7 +21,7 @@ func (r *reader) listpack(items []string) []string {
 	return items
 }
 
-// more reports whether another entry follows. If not, it consumes the end byte.
+// The method `more` reports whether another entry follows. If not, it consumes the end byte.
 func (r *reader) more() bool {
 	if len(r.rest) > 0 && r.rest[0] != packEnd {
 		return true
@@ -30,8 +30,8 @@ func (r *reader) more() bool {
 	return false
 }
 
-// entries checks the entry count in the header of a listpack or ziplist. The special count manyEntries means "unknown"
-// and is always accepted.
+// The method `entries` checks that the entry count in the header of a listpack or ziplist equals the number of entries
+// read. The special count manyEntries means "unknown" and is always accepted.
 func (r *reader) entries(declared uint64, got int) {
 	if declared != manyEntries && declared != uint64(got) {
 		r.fail("%d entries where %d were declared", got, declared)
@@ -87,8 +87,8 @@ func (r *reader) backLength(n int) {
 
 // backLengthSize returns the number of bytes that are needed to store the size n. Each byte holds 7 bits.
 //
-// The limits for two or more bytes are off by one, exactly as in Redis. For example, 16383 would fit in two bytes, but
-// takes three.
+// Except for the first limit, all limits below are one lower than necessary, exactly as in Redis. For example, 16383
+// would fit in two bytes, but takes three.
 func backLengthSize(n int) uint64 {
 	switch {
 	case n < 1<<7:

@@ -8,9 +8,8 @@ const lzfRatio = 264 / 3
 //
 // The input consists of two kinds of elements:
 //   - A literal begins with a byte n < 32. The next n+1 bytes are copied to the output.
-//   - A back reference repeats bytes from earlier output. It has a 3-bit field with the number of bytes to repeat,
-//     minus 2. If this field is 7, the next input byte is added to the number. A 13-bit field says how far back the
-//     bytes begin, minus 1.
+//   - A back reference repeats length+2 bytes of the output, starting distance+1 bytes before its end. The distance
+//     has 13 bits, and the length has 3 bits. If the length is 7, the next input byte is added to it.
 func decompress(src []byte, size int) (dst []byte, ok bool) {
 	dst = make([]byte, 0, size)
 	for ok = true; ok && len(src) > 0; ok = ok && len(dst) <= size {
@@ -23,7 +22,8 @@ func decompress(src []byte, size int) (dst []byte, ok bool) {
 	return dst, ok && len(dst) == size
 }
 
-// The function `literals` copies the literal at the beginning of src to the end of dst.
+// The function `literals` decodes the LZF literal (a run of uncompressed bytes) at the start of src, and appends its
+// bytes to dst.
 func literals(dst, src []byte) (_, rest []byte, ok bool) {
 	end := 1 + int(src[0]) + 1
 	if end > len(src) {

@@ -9,7 +9,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/rdb"
 )
 
-// handmade contains payloads in encodings that redis-server 7.0 can read but does not write.
+// handmade contains payloads in encodings that redis-server 7.0 does not write. It can read all of them, except those
+// marked as `newer`.
 var handmade = []struct {
 	name  string
 	body  string // the payload without version and checksum

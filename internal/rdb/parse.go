@@ -137,8 +137,8 @@ func (r *reader) parseScore(text string) float64 {
 	return score
 }
 
-// The function `packed` returns a decoder for items that are packed into one string, such as a listpack. The function
-// `read` decodes the contents of that string.
+// The function `packed` returns a decoder for items that are packed into one string, such as a listpack. The decoder
+// calls the parameter `read` to decode the contents of that string.
 func packed(read func(*reader, []string) []string) func(*reader) []string {
 	return func(r *reader) []string { return r.decodeInner(r.bytes(), nil, read) }
 }

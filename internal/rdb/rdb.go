@@ -80,7 +80,7 @@ type Value struct {
 	// Members contains the members of a ZSet in any order.
 	Members []Member
 
-	// Stream is the value of a Stream.
+	// Stream holds the data if the field Kind is Stream.
 	Stream *stream.Stream
 }
 

@@ -31,7 +31,7 @@ func (r *reader) end() {
 	}
 }
 
-// decodeInner decodes all of b with the given function, and appends the elements to items.
+// decodeInner decodes all of b with the function `read`, and appends the decoded elements to `items`.
 func (r *reader) decodeInner(b []byte, items []string, read func(*reader, []string) []string) []string {
 	if r.err != nil {
 		return nil

@@ -36,8 +36,7 @@ func (r *reader) ziplistEntry(previous uint64) string {
 	return r.ziplistValue()
 }
 
-// packLength reads a length. It is stored in one byte, or in four bytes after a
-// marker.
+// packLength reads a length. The length is either one byte, or the marker 0xfe followed by four bytes.
 func (r *reader) packLength() uint64 {
 	const wide = 0xfe
 	switch c := r.byte(); c {

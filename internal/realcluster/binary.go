@@ -57,7 +57,7 @@ func findTool(name string) (path string, err error) {
 	return "", fmt.Errorf("no %s beside the server that %s names: %w", names[0], serverVariable, err)
 }
 
-// Version is the kind and the version of a server.
+// Version identifies the product (Redis or Valkey) and the version number of a server.
 type Version = dialect.Version
 
 // Redis returns a version of Redis, for [RequireAtLeast].

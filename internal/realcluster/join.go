@@ -26,7 +26,8 @@ func (c *Cluster) join(ctx context.Context) (err error) {
 		}
 	}
 	for i, n := range c.nodes {
-		// One CLUSTER MEET per node would be enough, but then it would take longer until all nodes know each other.
+		// Introduce every pair of nodes. One CLUSTER MEET per node would be enough, but the nodes would then need
+		// longer to find each other.
 		if err := c.meet(ctx, n, c.nodes[i+1:]); err != nil {
 			return err
 		}
@@ -79,8 +80,9 @@ func (c *Cluster) meet(ctx context.Context, n *node, others []*node) error {
 	return nil
 }
 
-// announce makes nodes tell all others their role, slots and replication offset. A node ignores these facts during the
-// first handshake, and the next regular ping may be seconds away. A second MEET message delivers them at once.
+// announce makes each given node send its role, slots and replication offset to all other nodes. It uses a second MEET
+// message, which delivers these facts at once. This is needed because a node ignores these facts during the first
+// handshake, and the next regular ping may be seconds away.
 func (c *Cluster) announce(ctx context.Context, nodes []*node) error {
 	for _, n := range nodes {
 		if err := c.meet(ctx, n, c.nodes); err != nil {
@@ -127,7 +129,7 @@ func (c *Cluster) awaitSlots(ctx context.Context, n *node) error {
 	})
 }
 
-// attach makes the i-th replica a replica of master i mod len(masters), and tells all nodes.
+// attach assigns the replicas to the masters in round-robin order. Then it tells all nodes about the new roles.
 func (c *Cluster) attach(ctx context.Context, replicas, masters []*node) error {
 	for i, n := range replicas {
 		id, err := c.id(ctx, masters[i%len(masters)])
@@ -146,8 +148,8 @@ func (c *Cluster) attach(ctx context.Context, replicas, masters []*node) error {
 	return c.announce(ctx, replicas)
 }
 
-// raiseOffset returns when the replication offset of a replica is above 0. Until then, CLUSTER SLOTS does not list the
-// replica. It sends FLUSHDB to the empty master, because that is replicated but changes nothing.
+// raiseOffset raises the replication offset of a replica above 0, because CLUSTER SLOTS does not list a replica with
+// offset 0. To raise the offset, it sends FLUSHDB to the empty master. That command is replicated but changes nothing.
 func (c *Cluster) raiseOffset(ctx context.Context, replica, master *node) error {
 	return poll(ctx, func(ctx context.Context) (done bool, why error) {
 		if _, err := c.call(ctx, master, "FLUSHDB"); err != nil {

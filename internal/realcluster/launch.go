@@ -142,8 +142,7 @@ func exitError(n *node, p *process) error {
 	return fmt.Errorf("redis-server ended (%v), its log ends:\n%s", p.cmd.ProcessState, tail)
 }
 
-// checkProcess returns nil if the process p answers at the node's address. The check is needed because another
-// process may have taken the port.
+// checkProcess checks that the server at the node's address is the process p. Another process may have taken the port.
 func (c *Cluster) checkProcess(ctx context.Context, n *node, p *process) error {
 	if _, err := c.call(ctx, n, "PING"); err != nil {
 		return err

@@ -48,11 +48,11 @@ func (c *Cluster) onNode(verb, addr string, do func(*node) error) error {
 	return nil
 }
 
-// Restart starts a node again on the same port and in the same directory, and waits until it
-// answers PING. If it is still running, it is killed first.
+// Restart starts a node again on the same port and in the same directory, and waits until the node answers PING. If
+// the node is still running, Restart kills it first.
 //
-// The node keeps its ID and its place in the cluster. But its data is lost, unless ConfigLines
-// enable persistence. The node needs some time to rejoin the cluster: see [Cluster.WaitReady].
+// The node keeps its ID and its place in the cluster. But its data is lost, unless ConfigLines enable persistence. The
+// node needs some time to rejoin the cluster: see [Cluster.WaitReady].
 func (c *Cluster) Restart(ctx context.Context, addr string) error {
 	n, err := c.lookup(addr)
 	if err == nil {

@@ -271,7 +271,8 @@ func (c *Cluster) setSlot(ctx context.Context, n *node, slot uint16, state ...an
 	return err
 }
 
-// reserveSlot prevents a second migration of the slot while the first one starts.
+// reserveSlot marks the slot as migrating, so that no second migration of the slot can start. It returns an error if
+// the slot is already marked.
 func (c *Cluster) reserveSlot(slot uint16) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 // node is a member of the cluster, with a fixed address and directory. The process of a node
 // may end, and a new one may be started for the same node.
 type node struct {
-	// New sets these fields. They do not change afterwards.
+	// The function New sets these fields. They do not change afterwards.
 	host        string
 	port        int
 	reservation io.Closer // keeps other test clusters from using the port; see reservePort

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// repeatFailoverAfter is a little longer than the 5 s after which a server abandons a planned failover.
+// repeatFailoverAfter is how long Promote waits before it repeats CLUSTER FAILOVER. It is a little longer than the 5 s
+// after which a server abandons a planned failover.
 const repeatFailoverAfter = 6 * time.Second
 
 // Promote swaps the roles of a replica and its live master with CLUSTER FAILOVER, without losing writes. It returns

@@ -13,19 +13,23 @@ import (
 	"github.com/slotmesh/slotmesh/internal/dialect"
 )
 
-// A master does not change its state from "fail" to "ok" in the first two seconds after its start. A replica has no
-// such delay. So a future master starts as a replica, reaches the state "ok", and then becomes a master without
-// leaving that state.
+// This file shortens the start of a cluster. A master stays in the cluster state "fail" for the first two seconds
+// after it starts, but a replica has no such delay. So each future master starts as a replica and reaches the state
+// "ok". It then becomes a master, and keeps that state.
 //
-// This only saves time. If a node is not in the state "ok" when it becomes a master, the start takes the two seconds.
+// This trick is only an optimization. If a node is not yet in the state "ok" when it becomes a master, the start
+// simply takes the two seconds.
 
 const (
 	nodesFileName = "nodes.conf"
 	fullCoverage  = "cluster-require-full-coverage"
 )
 
-// startsAsReplica reports whether n is a future master that can avoid the delay. Valkey cannot: it considers a master
-// without an address failed, and after that it waits even longer.
+// startsAsReplica reports whether n is a future master that starts as a replica. This avoids the two seconds in which
+// a newly started master stays in the state "fail".
+//
+// The trick does not work with Valkey. The replica's fake master has no address, so Valkey marks that master as failed
+// and then waits even longer.
 func (c *Cluster) startsAsReplica(n *node) bool {
 	if c.cfg.Standalone || c.cfg.MayGoDown || c.version.Kind == dialect.KindValkey {
 		return false
@@ -33,8 +37,8 @@ func (c *Cluster) startsAsReplica(n *node) bool {
 	return slices.Contains(c.nodes[:c.cfg.Masters], n)
 }
 
-// writeReplicaFile makes the node start as the replica of a master that has all slots. That master does not exist. It has
-// no address, so the node never tries to connect to it.
+// writeReplicaFile writes a nodes.conf that makes the node start as a replica. Its master is fictitious and owns all
+// slots. That master has no address, so the node never tries to connect to it.
 func (n *node) writeReplicaFile() error {
 	self, master := strings.Repeat("1", 40), strings.Repeat("2", 40)
 	content := fmt.Sprintf("%s :0@0 myself,slave %s 0 0 0 connected\n", self, master) +
@@ -43,9 +47,11 @@ func (n *node) writeReplicaFile() error {
 	return os.WriteFile(filepath.Join(n.dir, nodesFileName), []byte(content), 0o600)
 }
 
-// becomeMaster resets a node to a new master with a random ID, and runs the commands
-// that give it slots. The node must not require full coverage before it knows the other masters, so becomeMaster
-// switches that off. It returns the previous value of the setting.
+// becomeMaster resets a node, so that it becomes a new master with a random ID. Then it runs the given commands, which
+// assign slots to the node.
+//
+// becomeMaster also switches off cluster-require-full-coverage, because the node does not know the other masters yet.
+// It returns the previous value of that setting.
 func (c *Cluster) becomeMaster(ctx context.Context, n *node, commands ...[]any) (coverage string, err error) {
 	err = c.withClient(ctx, n, func(client *redis.Client) error {
 		config, err := client.ConfigGet(ctx, fullCoverage).Result()
@@ -53,7 +59,8 @@ func (c *Cluster) becomeMaster(ctx context.Context, n *node, commands ...[]any) 
 			return err
 		}
 		coverage = config[fullCoverage]
-		// In a transaction, the node cannot notice that it has no slots after the reset.
+		// Use a transaction. Otherwise the node could notice that it has no slots, between the reset and the commands
+		// that give it slots.
 		_, err = client.TxPipelined(ctx, func(tx redis.Pipeliner) error {
 			tx.ConfigSet(ctx, fullCoverage, "no")
 			tx.ClusterResetHard(ctx)

@@ -35,7 +35,8 @@ func (c *Cluster) awaitReady(ctx context.Context) error {
 	})
 }
 
-// whyNotReady returns the first condition of WaitReady that is not met, or nil.
+// whyNotReady checks the conditions that WaitReady waits for. It returns an error for the first one that is not met,
+// or nil.
 func (c *Cluster) whyNotReady(ctx context.Context, live []*node) error {
 	if len(live) == 0 {
 		return errors.New("no node is live")
@@ -99,8 +100,8 @@ func (c *Cluster) stateOK(ctx context.Context, n *node) error {
 	return nil
 }
 
-// whyReplicaNotReady returns the first of WaitReady's conditions for replicas that n does not meet. It returns nil if
-// n meets them all, or is a master.
+// whyReplicaNotReady checks n against the conditions that WaitReady has for replicas. It returns an error for the
+// first condition that n does not meet. It returns nil if n meets all conditions, or is a master.
 func (c *Cluster) whyReplicaNotReady(ctx context.Context, n *node, agreed view, isLive func(string) bool) error {
 	info, err := c.info(ctx, n, "replication")
 	if err != nil {

@@ -41,8 +41,9 @@ type Config struct {
 	// 10mb". They override the directives that this package sets.
 	ConfigLines []string
 
-	// MayGoDown makes the start take at least two seconds. Set it if the test puts a master into the state "fail" and expects
-	// it to recover at once. A master cannot recover in the first two seconds after its start.
+	// MayGoDown must be set if the test puts a master into the state "fail" and expects it to recover at once. A
+	// master cannot recover in the first two seconds after its start, so with this option the start of the cluster
+	// takes at least two seconds.
 	MayGoDown bool
 
 	// Standalone starts a single server without cluster mode. Masters and Replicas are ignored.

@@ -63,7 +63,8 @@ func TestClusterFailsOver(t *testing.T) {
 	requireOwner(t, c, 0, c.Addrs()[3])
 }
 
-// The masters do not require full coverage while they start. That must not outlast the start.
+// During startup, the masters have cluster-require-full-coverage switched off. After startup, the setting must have
+// its configured value again.
 func TestNodesHaveConfiguredCoverageAndOwnIDs(t *testing.T) {
 	t.Parallel()
 	for want, lines := range map[string][]string{"yes": nil, "no": {fullCoverage + " no"}} {

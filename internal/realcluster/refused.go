@@ -9,8 +9,8 @@ import (
 // the address, so no server can listen there. All calls return the same address.
 func RefusedAddr() string { return selfConnection().client.LocalAddr().String() }
 
-// connection holds the client connection and the listener, so that the garbage collector does
-// not close them.
+// The type `connection` keeps references to the client connection and the listener. Without these references, the
+// garbage collector would close both.
 type connection struct {
 	client net.Conn
 	server net.Listener

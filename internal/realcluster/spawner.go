@@ -25,7 +25,7 @@ func newSpawner() *spawner {
 
 func (s *spawner) run() {
 	defer close(s.stopped)
-	runtime.LockOSThread() // The thread is not unlocked, so it ends with the goroutine.
+	runtime.LockOSThread() // Never unlock the thread, so that it ends together with the goroutine.
 	for job := range s.jobs {
 		job()
 	}

@@ -23,8 +23,8 @@ type blockedClient struct {
 	reply   []byte
 }
 
-// An attempt tries to run a command without blocking. If the command has to wait, the attempt
-// appends no reply and returns false.
+// An attempt is a function that tries to run a blocking command without waiting. If the command would have to wait,
+// the function appends no reply and returns false.
 type attempt func(r *request) (served bool)
 
 // blockedClients are the blocked clients of a node. Clients that wait for the same key are

@@ -93,7 +93,8 @@ func (r *request) blockOnCommand(at int, kind, name string, args func(*request) 
 	})
 }
 
-// moveArgs returns a callback for blockOnCommand. The callback passes r.args[from:to] to the non-blocking command.
+// moveArgs returns a callback for blockOnCommand. The callback returns r.args[from:to], which become the arguments of
+// the non-blocking command.
 func moveArgs(from, to int) func(*request) [][]byte {
 	return func(r *request) [][]byte { return r.args[from:to] }
 }

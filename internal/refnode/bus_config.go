@@ -66,8 +66,8 @@ func (cfg *Config) listen(ctx context.Context) (clients, peers net.Listener, err
 	}
 	// No suitable pair of ports was found, so use any two free ports.
 	//
-	// This can happen on systems that assign ports in ascending order. There, every attempt may get a client port
-	// above 55535, and adding BusPortOffset to such a port exceeds 65535.
+	// This can happen if the operating system assigns ports in ascending order. Every attempt may then get a client
+	// port above 55535. The bus port, which is BusPortOffset higher, would exceed 65535.
 	if peers, err = cfg.Bus.Network.Listen(ctx, cfg.Addr); err != nil {
 		return nil, nil, err
 	}

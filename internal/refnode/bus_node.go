@@ -21,7 +21,7 @@ type clusterBus struct {
 	pausesWrites bool   // a manual failover has paused the clients
 }
 
-// startBus is called before the node accepts clients.
+// startBus starts the cluster bus. It is called before the node accepts clients.
 func (n *Node) startBus(listener net.Listener) {
 	cfg := n.cfg.Bus
 	n.stream = newStream()
@@ -88,8 +88,8 @@ func (n *Node) busNumber(name string) int64 {
 	return number
 }
 
-// flushBus starts or stops replication to match the changed view, and then performs the pending actions of
-// the bus.Machine.
+// flushBus applies changes of the view. It starts or stops replication if necessary, and then performs the pending
+// actions of the bus.Machine.
 func (n *Node) flushBus(changes view.Changes) {
 	n.updateRole(changes)
 	out := n.machine().Flush(changes)

@@ -6,7 +6,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/dialect"
 )
 
-// libraryHandlers are the commands that client libraries send to newer servers when they connect.
+// libraryHandlers handles the commands that client libraries send when they connect to a newer server.
 var libraryHandlers = map[string]handler{
 	"client|setinfo":  (*request).clientSetInfo,
 	"client|no-touch": func(r *request) { r.switchFlag(&r.session.noTouch) },
@@ -29,7 +29,7 @@ func (r *request) clientSetInfo() {
 	}
 }
 
-// libraryFields returns the client library fields that end the session's line in CLIENT LIST.
+// libraryFields returns the fields lib-name and lib-ver, which come last in the session's line in CLIENT LIST.
 func (s *session) libraryFields() string {
 	if !s.node.has(dialect.ClientInfo) {
 		return ""

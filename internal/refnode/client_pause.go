@@ -139,7 +139,7 @@ func (n *Node) unpauseWhenDue() {
 	}
 }
 
-// unpauseClients ends the pause, if one is active.
+// unpauseClients ends the current CLIENT PAUSE, if there is one.
 func (n *Node) unpauseClients() {
 	if n.pause.kind == pauseNone {
 		return

@@ -115,7 +115,7 @@ func TestCloseEndsClientPause(t *testing.T) {
 	})
 }
 
-// CLIENT REPLY SKIP drops the reply to SET, although SET runs only after the pause.
+// CLIENT REPLY SKIP must suppress the reply to SET, even though CLIENT PAUSE delays the SET.
 func TestReplySkipAppliesToPausedCommand(t *testing.T) {
 	inBubble(t, func(t *testing.T, s server, _ *Node) {
 		a := s.dial(t)

@@ -33,7 +33,7 @@ var clusterHandlers = map[string]handler{
 	"cluster|count-failure-reports": (*request).failureReports,
 }
 
-// currentView returns the node's view with the current replication offset.
+// currentView updates the node's own replication offset in its view of the cluster, and returns the view.
 func (r *request) currentView() *view.View {
 	r.node.view.Myself().Offset = r.node.offset
 	return r.node.view

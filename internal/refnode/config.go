@@ -109,7 +109,8 @@ func (r *request) configSet() {
 	r.ok()
 }
 
-// settings parses the arguments of CONFIG SET. It replies with an error if any of the parameters cannot be changed.
+// The method `settings` parses the arguments of CONFIG SET. It replies with an error if any of the parameters cannot
+// be changed.
 func (r *request) settings() (wanted []setting, ok bool) {
 	seen := map[string]bool{}
 	for i := 2; i < len(r.args); i += 2 {

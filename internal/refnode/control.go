@@ -46,7 +46,7 @@ func (n *Node) Do(ctx context.Context, args ...any) (reply []byte, err error) {
 		return nil, errors.New("the command would block")
 	}
 	if n.ctx.Err() != nil {
-		return nil, ErrClosed // the node was closed during the command; do not report success, because the replicas may have missed the write
+		return nil, ErrClosed // closed during the command; the replicas may have missed the write, so do not report success
 	}
 	return s.out.pending, nil
 }

@@ -77,7 +77,8 @@ func (r *request) debugObject() {
 
 func lruClock(unixMillis int64) int64 { return unixMillis / 1000 % (1 << 24) }
 
-// debugPopulate runs DEBUG POPULATE count [prefix [size]]. As in Redis, it ignores slots and replicas.
+// debugPopulate runs DEBUG POPULATE count [prefix [size]]. As in Redis, the command creates the keys even if this node
+// does not own their slots, and does not send them to replicas.
 func (r *request) debugPopulate() {
 	const maxBytes, keyOverhead = 1 << 30, 256
 	args := append(slices.Clone(r.args[2:]), toBytes("key", "0")[len(r.args)-3:]...)

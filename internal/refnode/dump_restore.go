@@ -77,8 +77,8 @@ func (r *request) restore() {
 	r.ok()
 }
 
-// restoring parses the options of RESTORE. It checks them in the same order as Redis, because only the first error is
-// reported.
+// The method `restoring` parses the options of RESTORE. It checks them in the same order as Redis, because only the
+// first error is reported.
 func (r *request) restoring() (how restoring, refusal string) {
 	how.idle, how.frequency = -1, -1
 	for i := 4; i < len(r.args); i++ {

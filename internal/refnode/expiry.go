@@ -72,8 +72,8 @@ func (h *deadlineHeap) Pop() any {
 
 // expireFields removes the expired fields of a hash, and returns the time at which the key must be checked again.
 //
-// On a node with a bus, it removes nothing if the node is a replica or is in a manual failover. Whole keys follow the
-// same rule: see replicateExpiry for the reasons.
+// A node that uses the cluster bus removes nothing while it is a replica, or while a manual failover pauses its
+// writes. The same rule applies to expired keys: see replicateExpiry for the reasons.
 func (n *Node) expireFields(key string, now time.Time) (next time.Time) {
 	const recheck = 100 * time.Millisecond
 	if n.stream != nil && (n.stream.master != nil || n.bus.pausesWrites) {
@@ -86,7 +86,7 @@ func (n *Node) expireFields(key string, now time.Time) (next time.Time) {
 		n.expiredLocally[key] = struct{}{}
 	}
 	if n.stream != nil && n.stream.batch.IsEmpty() {
-		defer n.commitBatch() // replicate the expiry in a batch of its own, because the next command may use keys of another slot
+		defer n.commitBatch() // replicate the expiry separately: the next command may use another slot
 	}
 	n.record(n.keys.data.ExpireFields(key, now), now)
 	return n.keys.data.NextExpiry(key)

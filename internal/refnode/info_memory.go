@@ -93,7 +93,7 @@ func (n *Node) infoScriptMemory(i *info, m memoryReport) {
 }
 
 func (r *request) memoryStats() {
-	const fields = 27 // not counting the field "db.0", which is present only if the node has keys
+	const fields = 27 // number of fields, without "db.0", which is present only if the node has keys
 	m, keys := r.node.memoryReport(), r.node.keys.count
 	r.pairs(fields + min(keys, 1))
 	r.label("peak.allocated").int(m.peak)

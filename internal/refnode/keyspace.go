@@ -20,7 +20,7 @@ type keyspace struct {
 	deadlines *deadlines
 	watchers  map[string]map[*session]struct{}
 	tracking  *tracking
-	lazy      bool // set by DEBUG SET-ACTIVE-EXPIRE 0: a key expires only when a command needs it
+	lazy      bool // true after DEBUG SET-ACTIVE-EXPIRE 0: an expired key is removed only when a command needs it
 
 	onExpire func(key string) // called before an expired key is removed
 	onChange func(key string) // called after a key has changed
@@ -112,7 +112,7 @@ func (k *keyspace) flush() {
 	k.deadlines = newDeadlines()
 }
 
-// expire removes all keys that have expired, unless expiry is lazy.
+// expire removes all keys that have expired. It does nothing if active expiry is switched off (k.lazy).
 func (k *keyspace) expire(now time.Time) {
 	if !k.lazy {
 		k.expireAll(now)

@@ -9,9 +9,10 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/command"
 )
 
-// A spikes value is the history of one LATENCY event. A spike is a duration of at least latency-monitor-threshold.
+// The type `spikes` is the history of one LATENCY event. A spike is a duration that reaches the setting
+// latency-monitor-threshold.
 type spikes struct {
-	samples []spike // at most one for each second; the newest is last
+	samples []spike // at most one spike per second; the newest is last
 	longest int64
 }
 
@@ -61,8 +62,8 @@ func (r *request) latencyReset() {
 	r.int(int64(before - len(all)))
 }
 
-// selects reports whether a LATENCY subcommand asks for any of the given names. That is the case if one of the names
-// is an argument of the subcommand, or if the subcommand has no arguments.
+// selects reports whether a LATENCY subcommand asks for any of the given names. A subcommand asks for the names in its
+// arguments. Without arguments, it asks for all names.
 func (r *request) selects(names ...string) bool {
 	return len(r.args) == 2 || slices.ContainsFunc(r.args[2:], func(arg []byte) bool { return equalsAny(string(arg), names...) })
 }

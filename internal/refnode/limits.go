@@ -32,12 +32,13 @@ func (n *Node) lacksReplicas() bool {
 	return n.settings.minReplicas > 0 && !n.isReplica() && n.goodReplicas() < n.settings.minReplicas
 }
 
-// refuseByLimits applies maxmemory, min-replicas-to-write and replica-serve-stale-data. It returns an error text, or "".
+// refuseByLimits checks the request against the settings maxmemory, min-replicas-to-write and
+// replica-serve-stale-data. It returns the text of the error reply, or "" if the request is allowed.
 func (r *request) refuseByLimits() (refusal string) {
 	n, tx := r.node, r.session.tx
 	if n.isFull() && !n.isBusy() {
 		n.evict()
-		if r.session.tracker == nil || len(r.out) == 0 { // if this client uses tracking and r.out still holds a reply, send the invalidations later, so that they do not overtake that reply
+		if r.session.tracker == nil || len(r.out) == 0 { // delay invalidations if a tracking client has an unsent reply: they must not overtake it
 			n.sendInvalidations()
 		}
 	}

@@ -200,8 +200,8 @@ func (m *migration) read(conn net.Conn) (replies []string, err error) {
 	return replies, nil
 }
 
-// readGreetings reads the replies to AUTH and SELECT, if these were sent. It returns the text
-// of the first error reply.
+// readGreetings reads the replies to AUTH and SELECT, if these commands were sent. It returns the text of the first
+// error reply.
 func (m *migration) readGreetings(in *replyLines) (refused string, err error) {
 	for _, sent := range []bool{m.auth, m.db != 0} {
 		if !sent {

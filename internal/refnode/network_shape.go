@@ -24,7 +24,7 @@ type shaper struct {
 // applies to requests that arrive after this call.
 func (n *Node) SetLatency(d time.Duration) { n.shaper.change(func(s *shaper) { s.latency = d }) }
 
-// SetJitter adds a random time below d to the latency of each batch of requests.
+// SetJitter adds a random delay of less than d to the latency of each batch of requests.
 func (n *Node) SetJitter(d time.Duration) { n.shaper.change(func(s *shaper) { s.jitter = d }) }
 
 // SetBandwidth limits the combined send rate of all connections of the node. 0 means no limit.

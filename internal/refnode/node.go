@@ -229,7 +229,7 @@ func (n *Node) Close() error {
 			_ = n.bus.listener.Close()
 		}
 		// Close the client connections before canceling the context. After the cancellation, writes no longer wait for
-		// replicas. So a client that was still connected could get OK for a write that was never replicated.
+		// replicas. So with the opposite order, a client could get OK for a write that was never replicated.
 		n.sessions.close()
 		n.cancel()
 		n.goroutines.Wait()
@@ -262,8 +262,7 @@ var (
 	ErrNotReplica = errors.New("the node does not name this master in its view")
 )
 
-// View calls f with the node's view of the cluster. After f has returned, the
-// view must not be used any more.
+// View calls f with the node's view of the cluster. The view may be used only until f returns.
 func (n *Node) View(f func(*view.View)) error {
 	if !n.acquire() {
 		return ErrClosed

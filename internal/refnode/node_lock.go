@@ -15,8 +15,8 @@ func (n *Node) acquire() bool {
 	}
 }
 
-// keepLock is called by a goroutine that has just taken the lock. If the node is closed, it
-// releases the lock and returns false.
+// keepLock must be called right after taking the node's lock. If the node is closed, keepLock releases the lock and
+// returns false.
 func (n *Node) keepLock() bool {
 	if n.retired.Load() {
 		<-n.lock
@@ -33,7 +33,7 @@ func (n *Node) release() {
 }
 
 // lockForever takes the lock of a closed node and never releases it, so that nothing can change the node any more. If
-// the node is paused, Pause already holds the lock, so lockForever returns without waiting for it.
+// the node is paused, lockForever returns without taking the lock, because Pause already holds it.
 func (n *Node) lockForever() {
 	n.retired.Store(true)
 	select {

@@ -28,8 +28,8 @@ func memoryOrPercent(value string) (kept, problem string) {
 	return value, ""
 }
 
-// clamped returns a validator that validates a number with `check`, and then clamps the number to the range [least,
-// most].
+// clamped returns a validator for numbers. The validator first calls `check`, and then limits the number to the range
+// from `least` to `most`.
 func clamped(check validator, least, most int64) validator {
 	return func(value string) (kept, problem string) {
 		if kept, problem = check(value); problem != "" {

@@ -83,7 +83,7 @@ var parameters = []parameter{
 	{name: "timeout", initial: "0", validate: integer(0, math.MaxInt32)},
 }
 
-// viewFlag returns a yes/no parameter that is stored in the settings of the view.
+// viewFlag returns a yes/no configuration parameter whose value is stored in a field of view.Settings.
 func viewFlag(name string, field func(*view.Settings) *bool) parameter {
 	return parameter{
 		name: name, validate: yesNo,

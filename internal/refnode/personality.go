@@ -21,7 +21,7 @@ type Personality struct {
 	// ZeroPorts makes CLUSTER SLOTS report the port 0.
 	ZeroPorts bool
 
-	// Seed decides the node ID and the random choices of the node. By default it is random.
+	// Seed determines the node ID and the random choices of the node. The default is a random seed.
 	Seed uint64
 }
 
@@ -60,7 +60,7 @@ func (n *Node) applyPersonality() error {
 		if name == "" || strings.ContainsAny(name, " \x00") {
 			return fmt.Errorf("user %q: a name must be one word", name)
 		}
-		if err := n.users.Set(name, rules); err != nil { // do not wrap err: it quotes the rule, which may be a mistyped password
+		if err := n.users.Set(name, rules); err != nil { // leave err out of the message: it quotes the rule, which may be a mistyped password
 			return fmt.Errorf("user %q: ACL SETUSER refuses the rules; valid ones look like: on >password ~key:* +@read", name)
 		}
 	}
@@ -87,7 +87,7 @@ func (n *Node) infoVersion(i *info) {
 	i.add("server_mode", "cluster")
 }
 
-// infoBuild reports that the node was not built from the source of Redis.
+// infoBuild adds the build fields of INFO. They are all zero, because the node was not built from the source of Redis.
 func infoBuild(i *info) {
 	i.add("redis_git_sha1", "00000000")
 	i.zeros("redis_git_dirty", "redis_build_id")

@@ -31,8 +31,8 @@ func (n *Node) replicateExpiry(name string) {
 	n.propagateDelete(name)
 }
 
-// deleteHiddenKeys sends the replicas a DEL for each expired key whose deletion replicateExpiry has postponed. It does
-// nothing on a replica.
+// deleteHiddenKeys sends the replicas a DEL for each hidden key. A hidden key has expired, but replicateExpiry has
+// postponed its deletion. On a replica, deleteHiddenKeys does nothing.
 func (n *Node) deleteHiddenKeys() {
 	if n.stream.master == nil {
 		for name := range n.stream.hidden {
@@ -77,8 +77,8 @@ func (n *Node) applyFromStream(c replication.Command) error {
 	return nil
 }
 
-// discardHistory drops the replication backlog, which forces a full resynchronization on PSYNC. It is
-// called when the node's data no longer matches the replication stream.
+// discardHistory drops the replication backlog, so that the next PSYNC needs a full resynchronization. It is called
+// when the node's data no longer matches the replication stream.
 func (n *Node) discardHistory() {
 	n.stream.history = replication.History{Position: replication.Position{ID: randomID(), Offset: n.offset}}
 	n.stream.batch = replication.Batch{}

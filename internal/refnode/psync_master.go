@@ -31,7 +31,7 @@ type replicaSession struct {
 // syncCounts counts the synchronization requests of replicas by outcome, for INFO.
 type syncCounts struct{ full, partial, refused int64 }
 
-// replconf runs REPLCONF option value...
+// replconf runs the command REPLCONF, whose arguments are pairs of an option and a value.
 func (r *request) replconf() {
 	if len(r.args)%2 == 0 {
 		r.fail("ERR syntax error")
@@ -87,7 +87,7 @@ func (r *request) acknowledge(arg []byte) {
 	}
 }
 
-// psync runs PSYNC id offset, and SYNC.
+// psync runs the commands "PSYNC <id> <offset>" and SYNC.
 func (r *request) psync() {
 	switch n, s := r.node, r.session; {
 	case s.replica.online:

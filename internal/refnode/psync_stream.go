@@ -17,7 +17,7 @@ const maxReplicaBuffer = 256 << 20
 type replicationStream struct {
 	history   replication.History
 	batch     replication.Batch // the writes of the running command
-	lastWrite int64             // the offset after the last write; pings do not count
+	lastWrite int64             // replication offset after the last write command; pings do not change it
 	pingedAt  time.Time
 	replicas  []*session
 	master    *masterLink                // nil on a master
@@ -48,8 +48,9 @@ func (n *Node) commitBatch() {
 
 // propagateDelete replicates a deletion that no client asked for, such as an expiry.
 //
-// The DEL is sent immediately, unless the running command has already made writes. A delayed DEL would end up in one
-// transaction with the next command, whose keys may be in a different slot.
+// The DEL is sent to the replicas immediately. Otherwise it would be replicated in one transaction with the next
+// command, whose keys may be in a different slot. But if the running command has already made writes, the DEL is sent
+// together with those writes.
 func (n *Node) propagateDelete(key string) {
 	alone := n.stream != nil && n.stream.batch.IsEmpty()
 	n.propagate(n.now(), replication.NewCommand("del", key))

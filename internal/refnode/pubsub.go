@@ -16,7 +16,8 @@ const (
 	subscriptionKinds
 )
 
-// These arrays hold the first word of a confirmation message, for each kind of subscription.
+// These arrays hold the first word of the message that confirms a subscribe or unsubscribe command. They are indexed
+// by the kind of subscription.
 var (
 	subscribed   = [subscriptionKinds]string{"subscribe", "psubscribe", "ssubscribe"}
 	unsubscribed = [subscriptionKinds]string{"unsubscribe", "punsubscribe", "sunsubscribe"}

@@ -9,9 +9,9 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/transport"
 )
 
-// An attachedReplica is a master's record of one replica. It is used in clusters that run without the cluster bus.
-// There, replication does not use the network: the master runs each write directly on the replica, before it replies
-// to the client.
+// An attachedReplica is a master's record of one replica, in a cluster without the cluster bus. In such a cluster,
+// replication does not use the network: the master runs each write directly on the replica, and then replies to the
+// client.
 type attachedReplica struct {
 	node     *Node
 	link     *transport.Gate
@@ -21,8 +21,8 @@ type attachedReplica struct {
 
 // An attachment records which master a replica has. Hold the replica's lock to change it.
 //
-// A master that waits for the replica's lock must give up when the attachment ends. The reason is that the former
-// replica may now wait for the master's lock, which would be a deadlock.
+// When the attachment ends, a master that is waiting for the replica's lock must stop waiting. Otherwise there could
+// be a deadlock, because the former replica may now be waiting for the master's lock.
 type attachment struct {
 	master *Node
 	ended  chan struct{} // closed when the attachment ends
@@ -82,7 +82,7 @@ func (n *Node) propagate(at time.Time, args [][]byte) {
 // updateReplicas applies the pending writes to all reachable replicas. It forgets replicas
 // that are closed or have another master.
 func (n *Node) updateReplicas() {
-	if n.isBusy() || isClosed(n.closed) { // a closed node may have run only a part of a transaction
+	if n.isBusy() || isClosed(n.closed) { // a closed node must not replicate: it may have run only a part of a transaction
 		return
 	}
 	n.replicas = slices.DeleteFunc(n.replicas, func(f *attachedReplica) bool { return f.node.ctx.Err() != nil || !f.isAttached() })
@@ -130,8 +130,8 @@ func (f *attachedReplica) acquire(master *Node) bool {
 
 // applyPending runs the pending writes on the replica. The caller must hold the locks of both nodes.
 //
-// It also restores keys that have expired on the replica but still exist on the master. A key expires too early in
-// this way if the master extends its TTL while the replica is unreachable.
+// It also restores keys that have expired on the replica but still exist on the master. This can happen if the master
+// extends a key's TTL while the replica is unreachable.
 func (f *attachedReplica) applyPending(master *Node) {
 	size := int(f.lag())
 	master.traffic.add(replicationOutput, size)
@@ -175,7 +175,7 @@ func (n *Node) Attach(replica *Node, link *transport.Gate) error {
 	over := replica.setMaster(n)
 	replica.keys.flush()
 	err := errors.Join(n.copyTo(replica), replica.restoreLibraries(n.librarySources(), "flush"))
-	n.offset = max(n.offset, 1) // CLUSTER SLOTS does not list a replica with offset 0
+	n.offset = max(n.offset, 1) // an offset of 0 would hide the replica from CLUSTER SLOTS
 	replica.offset = n.offset
 	n.detach(replica)
 	n.replicas = append(n.replicas, &attachedReplica{node: replica, link: link, detached: over})
@@ -183,9 +183,10 @@ func (n *Node) Attach(replica *Node, link *transport.Gate) error {
 	return err
 }
 
-// isReplicaOf reports whether n replicates the given node, either directly or through a chain of replicas. Check this
-// before n waits for the lock of another node. A master waits for the locks of its replicas, so a replica that waited
-// for its master's lock could deadlock.
+// isReplicaOf reports whether n replicates the given node, either directly or through a chain of replicas.
+//
+// Call isReplicaOf before n waits for the lock of another node. A replica must not wait for its master's lock: a
+// master waits for the locks of its replicas, so the two could deadlock.
 //
 // As a side effect, isReplicaOf detaches n from its old master if n has been promoted.
 func (n *Node) isReplicaOf(master *Node) bool {
@@ -235,8 +236,8 @@ func (n *Node) detach(replica *Node) {
 	n.replicas = slices.DeleteFunc(n.replicas, func(f *attachedReplica) bool { return f.node == replica })
 }
 
-// UpdateReplicas applies the writes that replicas have missed while their link
-// was cut. If n is paused, UpdateReplicas returns ErrUnavailable at once.
+// UpdateReplicas applies the writes that the replicas of n missed while they were disconnected from n. If n is paused,
+// UpdateReplicas returns ErrUnavailable at once.
 func (n *Node) UpdateReplicas() error {
 	if !n.updateReplicasUnless(nil) {
 		return ErrUnavailable
@@ -244,7 +245,8 @@ func (n *Node) UpdateReplicas() error {
 	return nil
 }
 
-// updateReplicasUnless takes the lock and updates the replicas, unless giveUp is closed first.
+// updateReplicasUnless locks n and updates its replicas. It returns false without updating if n is paused or closed,
+// or if the channel giveUp is closed before it gets the lock.
 func (n *Node) updateReplicasUnless(giveUp <-chan struct{}) (updated bool) {
 	if !n.acquireUnlessPaused(giveUp) {
 		return false

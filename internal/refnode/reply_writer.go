@@ -33,7 +33,7 @@ type replyWriter struct {
 	held    []byte // messages that wait until releasePushes is called
 
 	unsent  atomic.Int64 // number of bytes that are queued, held or being written
-	holding atomic.Bool  // true while holdPushes is in effect: new messages go to `held`, not to the queue; lock mu to change it
+	holding atomic.Bool  // while true, new messages go to `held` and not to the queue; written under mu
 }
 
 // A segment is a group of replies that are sent together.

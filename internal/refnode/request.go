@@ -32,8 +32,8 @@ type request struct {
 	keys    []command.Key
 	now     time.Time
 	out     []byte // all replies so far
-	// mustNotBlock forbids the command to block. It is set inside EXEC, for commands from the master, and when the
-	// command of a blocked client is retried.
+	// If mustNotBlock is true, the command must not block. The field is set in three cases: inside EXEC, for a command
+	// from the master, and for the retry of a blocked client's command.
 	mustNotBlock bool
 	slot         int    // for scripts and EXEC: the slot of all keys so far, or -1 if there was no key
 	isRetry      bool   // the command is tried again for a blocked client
@@ -230,7 +230,7 @@ func (n *Node) mustNotWrite(r *request) bool {
 	return n.isReplica() && r.isWrite()
 }
 
-// run runs the command, and records it for INFO, SLOWLOG and MONITOR.
+// an earlier command of this transaction may have set an expiry time in the past
 func (r *request) run() {
 	n, spec, start := r.node, r.spec, len(r.out)
 	if len(n.keys.deadlines.byTime) > 0 && !n.isBusy() {
@@ -253,7 +253,7 @@ func (r *request) run() {
 }
 
 func (r *request) dispatch() {
-	if isClosed(r.node.closed) { // Close must not wait for the rest of a pipeline or transaction
+	if isClosed(r.node.closed) { // fail early, so that Node.Close need not wait for the rest of a pipeline or transaction
 		r.fail("ERR " + ErrClosed.Error())
 		return
 	}

@@ -21,10 +21,10 @@ const (
 	minScriptPause  = time.Millisecond
 	maxScriptPause  = time.Minute
 	shortPausesFor  = 200 * time.Millisecond
-	pausesPerLength = 16 // after shortPausesFor, a pause lasts (time since the script started - shortPausesFor) / 16
+	pausesPerLength = 16 // after shortPausesFor, pauses grow by 1 ms for every 16 ms that the script runs
 )
 
-// afterSteps is called after each lua.StepsPerCheck steps of the script.
+// afterSteps is called each time that the script has run another lua.StepsPerCheck steps.
 func (s *scriptRun) afterSteps() error {
 	now := s.request.node.cfg.Clock.Now()
 	if s.clockRuns = s.clockRuns || !now.Equal(s.resumedAt); s.clockRuns {
@@ -96,12 +96,12 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// lockLost is the value with which a script panics if the node is closed while the script runs. The request no longer
-// holds the node's lock then, so it must not touch the node. The panic skips the rest of the request, and
-// processUnlessClosed recovers from it.
+// lockLost is a panic value. A script panics with it if the node is closed while the script runs. At that point the
+// request no longer holds the node's lock, so the request must not touch the node. The panic skips the rest of the
+// request. processUnlessClosed recovers from the panic.
 type lockLost struct{}
 
-// The method `finish` is called after the script has ended.
+// The method `finish` cleans up after the script has ended.
 func (s *scriptRun) finish() {
 	if s.lostLock {
 		panic(lockLost{})

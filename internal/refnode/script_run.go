@@ -34,8 +34,8 @@ type scriptRun struct {
 
 	// Only the goroutine of the script uses these fields.
 	resumedAt time.Time
-	clockRuns bool // the clock is real, not virtual: it advanced while the script was computing
-	lostLock  bool // the node was closed, and the script no longer holds its lock
+	clockRuns bool // true once the clock has advanced while the script computed; a virtual clock never does that
+	lostLock  bool // the node was closed, so the script no longer holds the node's lock
 }
 
 func (r *request) runScript(p *script.Program, keys int) {
@@ -76,9 +76,10 @@ func (s *scriptRun) newRequest(args [][]byte) *request {
 	return &request{node: r.node, session: r.session, args: args, now: r.now, mustNotBlock: true, slot: -1}
 }
 
-// Command runs a command for the script.
+// also poll before each command, because a slow command counts as only a few Lua steps, and afterSteps would run too
+// rarely
 func (s *scriptRun) Command(args [][]byte, proto resp.Protocol, replicate bool) (reply []byte, err error) {
-	if err := s.poll(0); err != nil { // afterSteps alone would poll too rarely, because a slow command may count as only a few Lua steps
+	if err := s.poll(0); err != nil { // afterSteps also polls, but too rarely: a slow command may count as only a few Lua steps
 		return nil, err
 	}
 	inner := s.newRequest(args)
@@ -91,9 +92,9 @@ func (s *scriptRun) Command(args [][]byte, proto resp.Protocol, replicate bool) 
 	// called the script.
 	inner.session = &session{node: inner.node, proto: proto, authed: true, user: inner.session.user, remote: scriptAddress}
 	if name := inner.spec.Name; name == "publish" || name == "spublish" {
-		// Publish through s.request, not through `inner`, because the client that runs the script may be subscribed to
-		// this channel. A message for the publishing client is appended to the output of the publishing request. The
-		// output of s.request goes to the client, but the output of `inner` goes to the script.
+		// Publish through s.request, not through `inner`. The client that runs the script may itself be subscribed to
+		// this channel. Its copy of the message is then appended to the output of the request that publishes. The
+		// output of s.request goes to that client, but the output of `inner` would go to the script.
 		inner.int(int64(s.request.publish(Message{Channel: args[1], Payload: args[2], Sharded: name == "spublish"})))
 		inner.node.stats.countRun(inner.spec, inner.out, inner.node.now(), 0)
 		inner.showToMonitors()
@@ -103,8 +104,10 @@ func (s *scriptRun) Command(args [][]byte, proto resp.Protocol, replicate bool) 
 	inner.run()
 	s.localOnly = false
 	inner.node.tracking.noteRead(s.request, inner.spec)
-	// MIGRATE and DEBUG SLEEP are the only commands that can wait inside a script. A virtual clock may advance during
-	// such a wait. Call resume, or afterSteps would see that the clock has moved and conclude that it is real.
+	// Record the time after a command that may have waited. Only MIGRATE and DEBUG SLEEP can wait inside a script.
+	//
+	// A virtual clock may advance during the wait. Without the call to s.resume, s.afterSteps would see that the clock
+	// has moved, and would mistake it for a real clock.
 	if inner.spec.Name == "migrate" || inner.spec.Name == "debug" {
 		s.resume()
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// serverHandlers are the commands that concern the whole server.
+// serverHandlers contains the handlers of the commands that concern the whole server.
 var serverHandlers = map[string]handler{
 	"info":             (*request).info,
 	"config|get":       (*request).configGet,

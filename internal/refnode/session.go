@@ -38,7 +38,7 @@ type session struct {
 	name          string
 	authed        bool
 	user          *acl.User // nil for commands of the node itself, which are always allowed
-	asking        bool      // The client has sent ASKING. This affects only the next command, or all commands until EXEC in a transaction.
+	asking        bool      // the client sent ASKING; applies to the next command, or in a transaction until EXEC
 	readonly      bool
 	monitors      bool // the client has sent MONITOR
 	noEvict       bool
@@ -51,7 +51,7 @@ type session struct {
 	subscriptions subscriptions
 	tracker       *tracker
 	replica       replicaSession
-	slowSince     time.Time // when the number of unread bytes exceeded the soft limit; zero if it is not exceeded now
+	slowSince     time.Time // since when the unread output has exceeded the soft limit; zero if it is within the limit
 	// ownPushes holds push messages that the client's own requests have caused during CLIENT REPLY OFF or SKIP. These
 	// modes discard the normal output, but push messages must still be sent. See appendPush.
 	ownPushes []byte
@@ -75,9 +75,10 @@ func (n *Node) serve(conn net.Conn) {
 	} else {
 		s.run()
 	}
-	// After QUIT, disconnect only after removeSession. Otherwise CLIENT LIST could still show the closed connection.
+	// If the client has sent QUIT, remove the session first and disconnect afterwards. Otherwise CLIENT LIST could
+	// still show the closed connection.
 	//
-	// The order of the two conditions avoids a data race. If a blocked client has disconnected, another goroutine may
+	// Check s.ctx before s.quit, to avoid a data race. If a blocked client has disconnected, another goroutine may
 	// still set s.quit. In that case s.ctx has ended, so s.quit is not read.
 	if s.ctx.Err() == nil && s.quit {
 		defer s.disconnect()
@@ -230,8 +231,8 @@ func (s *session) runRequest(args [][]byte) bool {
 		if s.getsPushes() && !s.out.holdsPushes() {
 			s.out.flush() // Queue the reply while the node is still locked. Otherwise a message that is published later could overtake it.
 		}
-		// Read both fields before releasing the lock. After the release, another client could unblock this client and
-		// so change them.
+		// Copy these two fields before releasing the lock. After the release, another client could unblock this
+		// client, which changes the fields.
 		waiter, pause := s.req.blocked, s.node.pause.over
 		s.node.release()
 		switch verdict {

@@ -29,7 +29,8 @@ func (c *sessions) add(s *session) bool {
 	return true
 }
 
-// unlessClosed calls f unless c is closed, and reports whether f was called. While f runs, c.close blocks.
+// unlessClosed calls f only if c is still open, and reports whether it called f. A concurrent call of c.close waits
+// until f has returned.
 func (c *sessions) unlessClosed(f func()) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -24,10 +24,10 @@ type settings struct {
 	minReplicas, maxTrackedKeys   int
 	slowMicros, spikeMillis       int64
 
-	// debugInScripts lets scripts call DEBUG PROTOCOL and DEBUG SLEEP. Other commands with the "noscript" flag stay
-	// forbidden, because they need a connection.
+	// debugInScripts lets scripts call DEBUG PROTOCOL and DEBUG SLEEP. Scripts still cannot call other commands that
+	// have the "noscript" flag, because those commands need a connection.
 	debugInScripts bool
-	checksIdle     bool // the timer for closeIdle is set
+	checksIdle     bool // a timer that calls closeIdle is running
 }
 
 func defaultSettings() settings {

@@ -18,14 +18,14 @@ type stats struct {
 	commands    meter // commands that have run
 	expired     int64 // number of keys that have expired
 
-	evicted, hits, misses int64     // numbers of keys evicted, found and not found
-	refused               int64     // connections above maxclients
+	evicted, hits, misses int64     // number of evicted keys, of lookups that found their key, and of lookups that did not
+	refused               int64     // number of connections refused because of maxclients
 	full                  stopwatch // how long the memory usage has been above maxmemory
 	peakMemory            int64
 
-	// passedOn prevents an error from being counted twice. It is true if the script that has just ended called a
-	// command that failed. That error is already counted, so countRun does not count an error reply of the script
-	// itself.
+	// passedOn prevents an error from being counted twice. It is true if a command failed inside the script that has
+	// just ended. The error of that command is already counted. So if the script replies with an error too, countRun
+	// does not count that reply.
 	passedOn bool
 	failures int64             // number of error replies
 	byCode   map[string]*int64 // number of error replies for each error code, the first word of the reply

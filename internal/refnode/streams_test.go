@@ -64,7 +64,8 @@ func TestGroupMayBeNamedLikeAnOption(t *testing.T) {
 	})
 }
 
-// In Unicode, the Kelvin sign (U+212A) equals the letter k when case is ignored. Redis treats them as different.
+// Unicode case folding treats the Kelvin sign (U+212A) as the letter k. Redis does not, so an option that contains
+// this sign is a syntax error.
 func TestOptionsAreASCII(t *testing.T) {
 	inBubble(t, func(t *testing.T, s server, _ *Node) {
 		require.Equal(t, "-ERR syntax error\r\n", s.dial(t).line("XREAD bloc\u212a 10 STREAMS k $"))

@@ -22,7 +22,7 @@ import (
 // to the same connection.
 type tracking struct {
 	clients map[int64]*session            // clients with CLIENT TRACKING ON, by ID
-	readers map[string]map[int64]struct{} // for each key, the clients that have read it since it last changed
+	readers map[string]map[int64]struct{} // for each key, the IDs of the clients that have read it since its last change
 	writer  *session                      // the client whose command is running, or nil
 
 	due     []invalidation
@@ -43,14 +43,13 @@ func newTracking() *tracking {
 
 func (t *tracking) stop(s *session) {
 	s.tracker = nil
-	delete(t.clients, s.id) // as in Redis, its ID stays in t.readers until the keys change
+	delete(t.clients, s.id) // as in Redis, the client's ID stays in t.readers until the keys that it has read change
 }
 
-// noteRead records that the client has read the keys of r, if the client has tracking on. `ran` is the command that
-// has just run.
+// noteRead records that a client with CLIENT TRACKING has read the keys of r. `ran` is the command that has just run.
 //
-// For a command inside a script, pass the script's own request, such as EVAL, as r. All keys that the script declares
-// are then tracked, no matter which of them the command has read. Redis 7.0 does the same.
+// If a script called that command, r must be the request that started the script, such as EVAL. noteRead then tracks
+// all keys that the script declares, even those that the command did not read. Redis 7.0 does the same.
 func (t *tracking) noteRead(r *request, ran *command.Spec) {
 	s := r.session
 	if !s.tracker.remembersReads() || !ran.Flags.Has(command.ReadOnly) || isScript(ran.Name) {
@@ -150,7 +149,7 @@ func (i invalidation) append(dst []byte, proto resp.Protocol) []byte {
 	return dst
 }
 
-// scheduleExpiry sets a timer for the next key that expires.
+// scheduleExpiry sets a timer for the time when the next key expires.
 //
 // Without the timer, keys would expire only when a command runs. An idle client would then not get its cache
 // invalidation or keyspace event in time.
@@ -183,7 +182,7 @@ func (n *Node) expireWhenDue() {
 	}
 }
 
-// limitReaders invalidates tracked keys until their number is within the given limit. 0 means no limit.
+// limitReaders invalidates tracked keys until at most `most` keys remain. If `most` is 0, there is no limit.
 func (t *tracking) limitReaders(most int) {
 	for key := range t.readers {
 		if most == 0 || len(t.readers) <= most {

@@ -14,14 +14,14 @@ var trackingHandlers = map[string]handler{
 	"client|trackinginfo": (*request).clientTrackingInfo,
 }
 
-// A tracker has the options of CLIENT TRACKING for one client. It is nil while tracking is off.
+// A tracker holds the CLIENT TRACKING options of one client. The client's tracker is nil while tracking is off.
 type tracker struct {
 	broadcast, optIn, optOut, noLoop bool
 
 	prefixes       []string // sorted; only with BCAST
 	redirect       int64    // ID of the client that gets the invalidations, or 0
 	brokenRedirect bool
-	caching        bool // CLIENT CACHING applies to the next command or transaction
+	caching        bool // CLIENT CACHING was sent, and affects the next command or transaction
 }
 
 func (t *tracker) remembersReads() bool {

@@ -33,7 +33,8 @@ func (m *meter) add(now time.Time, amount int64) {
 	m.events++
 }
 
-// window returns the sum and the largest amount of the last rateIntervals intervals.
+// window returns the sum of the recent amounts, and the largest of these amounts. An amount is recent if it was added
+// during the last rateIntervals intervals.
 func (m *meter) window(now time.Time) (all interval) {
 	for _, i := range m.recent {
 		if now.UnixMilli()/rateIntervalMillis-i.number < rateIntervals {

@@ -126,8 +126,8 @@ func (r *Reader) makeRoom() {
 
 // nextSize returns the size to which the buffer grows. Normally the size doubles.
 //
-// Doubling would waste memory for a large argument, one that needs more than half of the buffer. In that case, the
-// buffer grows only up to `end`, the offset at which the argument ends.
+// There is an exception for a large argument, which needs more than half of the buffer. Doubling would then waste
+// memory, so the buffer grows only up to `end`, the offset at which the argument ends.
 func (r *Reader) nextSize(end int) int {
 	size := max(2*cap(r.buf), readSize)
 	if end > cap(r.buf) && r.want > cap(r.buf)/2 {

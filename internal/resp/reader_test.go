@@ -137,8 +137,8 @@ var readerCases = []struct {
 	{sent: `ECHO "\x4` + "\n", err: "unbalanced quotes in request"},
 	{sent: "PING\n" + `"` + "\n", want: [][]string{{"PING"}}, err: "unbalanced quotes in request"},
 
-	// These lines contain a NUL byte. The search for the line end stops there, so the Reader never finds a complete
-	// request.
+	// These lines contain a NUL byte. The search for the line end stops at that byte, so the Reader never finds a
+	// complete request.
 	{sent: "PI\x00NG\r\nPING\r\n"},
 	{sent: "*1\r\n$\x004\r\nPING\r\n"},
 	{sent: "PI\x00NG\r\n" + strings.Repeat("a", 1<<16-6), err: "too big inline request"},

@@ -17,7 +17,7 @@ var ErrReplyTooLarge = errors.New("reply too large")
 // minElement is the size of the shortest RESP element: a type byte and CRLF.
 const minElement = 3
 
-// checkBulk fails if a string of n bytes exceeds a limit.
+// checkBulk sets s.err if a bulk string of n bytes would exceed one of s.Limits.
 func (s *Scanner) checkBulk(n int) {
 	if limit := s.Limits.Bulk; limit > 0 && n > limit {
 		s.err = fmt.Errorf("%w: it has a string of %d bytes, but Options.Limits.BulkBytes is %d", ErrReplyTooLarge, n, limit)

@@ -98,7 +98,7 @@ func AppendBulk[T ~string | ~[]byte](dst []byte, text T) []byte {
 		dst = append(dst, text...)
 		return append(dst, "\r\n"...)
 	}
-	// Most texts are short. For them, this code is faster than AppendBulkHeader.
+	// Fast path for short texts, which are the most common. This code is faster than AppendBulkHeader.
 	at := len(dst)
 	dst = dst[:at+n+most]
 	tail := dst[at:]

@@ -35,7 +35,7 @@ type Scanner struct {
 	depth      int
 	attributes int // number of RESP3 attributes that precede the reply's value; each adds a nesting level
 	state      state
-	head       Kind // kind of the current element
+	head       Kind // kind of the RESP element that is being scanned
 	kind       Kind // kind of the reply itself, not of its attributes; 0 if not known yet
 	cr         bool // the last scanned byte of the line was '\r'
 	neg        bool // the length has a minus sign

@@ -5,9 +5,10 @@ import (
 	"math"
 )
 
-// wholeBulk measures the bulk string at the beginning of p. For "$3\r\nabc\r\n", n is 3 and size is 9.
+// wholeBulk measures the bulk string at the beginning of p. n is the length of the text, and size is the length of the
+// whole encoding. For "$3\r\nabc\r\n", n is 3 and size is 9.
 //
-// Both are 0 if the string is incomplete, null or invalid, or if its length has more than eight digits.
+// Both results are 0 if the string is incomplete, null or invalid, or if its length has more than eight digits.
 func wholeBulk(p []byte) (n, size int) {
 	for i, c := range p[1:min(len(p), 10)] {
 		if c-'0' <= 9 {
@@ -64,7 +65,7 @@ func (s *Scanner) isInt(p []byte, end int) bool {
 	return true
 }
 
-// readLength consumes a length: digits, a sign before them, and the '\r' at the end.
+// readLength consumes a length, which consists of an optional sign, digits and a final '\r'.
 func (s *Scanner) readLength(p []byte) int {
 	for i, c := range p {
 		switch first := s.line == 1; {
@@ -96,8 +97,8 @@ func (s *Scanner) digit(d int) {
 	s.checkLine()
 }
 
-// checkLine sets s.err and returns false if the current line is too long. It compares with >=, because MaxLine counts
-// the final '\n' and s.line does not count it yet.
+// checkLine sets s.err and returns false if the current line is too long. A length of exactly MaxLine is already too
+// long: the limit includes the final '\n', which s.line does not count yet.
 func (s *Scanner) checkLine() bool {
 	if s.line >= MaxLine {
 		s.fail("line longer than %d bytes", MaxLine)

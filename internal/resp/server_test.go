@@ -153,8 +153,8 @@ func TestInlineRequestsMatchServer(t *testing.T) {
 	}
 }
 
-// TestRepliesMatchServer compares the encoding of this package with the replies of a real server,
-// one reply of each type.
+// TestRepliesMatchServer checks that this package encodes replies as a real server does. It compares one reply of each
+// type.
 func TestRepliesMatchServer(t *testing.T) {
 	s := startServer(t, "enable-debug-command yes")
 	for _, p := range []resp.Protocol{resp.RESP2, resp.RESP3} {

@@ -6,7 +6,7 @@ import (
 	"unsafe"
 )
 
-// Value is a string, an integer or a null: a whole reply, or an element of a reply.
+// Value is a string, an integer or a null. It can be a whole reply, or one element of a reply.
 type Value struct {
 	Kind Kind  // Simple, Bulk, Int or Null; 0 for all other types
 	Int  int64 // the number, if Kind is Int
@@ -105,8 +105,9 @@ func ReadArray(raw []byte) (n, size int, ok bool) {
 	return n, end + 2, ok
 }
 
-// ReadCollection reads the header of the array, set or map at the beginning of raw. It returns the number of elements
-// (pairs for a map) and the size of the header. The kind is 0 if raw begins with anything else.
+// ReadCollection reads the header of the array, set or map at the beginning of `raw`. n is the number of elements, or
+// the number of pairs for a map. `size` is the size of the header in bytes. If `raw` begins with any other type,
+// `kind` is 0.
 func ReadCollection(raw []byte) (kind Kind, n, size int) {
 	end, ok := lineEnd(raw)
 	if !ok {

@@ -22,7 +22,8 @@ const (
 	maxScriptSize = 64 << 10 // larger scripts are not remembered
 )
 
-// Loaded is a set of scripts and libraries. The zero value is empty. It is safe for concurrent use.
+// Loaded is a set of scripts and function libraries that the client has loaded. The zero value is empty. Loaded is
+// safe for concurrent use.
 type Loaded struct {
 	mu        sync.Mutex
 	scripts   []loadedScript // guarded by mu; oldest first
@@ -35,15 +36,15 @@ type loadedScript struct {
 	request []byte
 }
 
-// Note updates the remembered scripts and libraries after a master has run cmd, which holds its reply. For example,
-// SCRIPT LOAD adds a script, and SCRIPT FLUSH removes all scripts. `name` is the command's name, in the form
-// "script|load".
+// Note updates the remembered scripts and libraries after a master has run cmd. For example, SCRIPT LOAD adds a
+// script, and SCRIPT FLUSH removes all scripts. The reply must already be stored in cmd. `name` is the command's name,
+// in the form "script|load".
 func (l *Loaded) Note(name string, cmd redis.Cmder) {
 	switch name {
 	case "script|load":
 		l.add(&l.scripts, maxScripts, textReply(cmd), cmd.Args())
 	case "function|load":
-		l.remove(&l.libraries, textReply(cmd)) // forget the old version even if the new one is too large to remember
+		l.remove(&l.libraries, textReply(cmd)) // forget the old version of the library, even if the new version is too large to store
 		// Store FUNCTION LOAD without the option REPLACE. The client may send this request much later, when a node
 		// already has a newer version of the library. That version must not be overwritten.
 		l.add(&l.libraries, maxLibraries, textReply(cmd), []any{"function", "load", lastArg(cmd)})

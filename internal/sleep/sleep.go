@@ -1,4 +1,4 @@
-// Package sleep provides a sleep that ends with its context.
+// Package sleep provides a sleep function that returns early when its context ends.
 package sleep
 
 import (

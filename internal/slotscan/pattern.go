@@ -6,7 +6,7 @@ import (
 	"github.com/slotmesh/slotmesh/hashtag"
 )
 
-// special lists the metacharacters of a key pattern.
+// The constant `special` lists the metacharacters of a key pattern.
 const special = `*?[\`
 
 // SlotOfPattern checks whether all keys that match the pattern must be in the same slot.

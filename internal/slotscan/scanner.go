@@ -51,8 +51,9 @@ const maxWindow = 4096
 // so this order spreads the load evenly.
 func slotAt(position int) uint16 { return bits.Reverse16(uint16(position)) >> 2 }
 
-// Next reads slots from the given position until it has about n keys. It never stops in the middle of a slot.
-// It returns the keys, which may contain duplicates, and the position at which the scan continues.
+// Next starts at the given position, and reads the keys of one slot after another until it has about n keys. It never
+// stops in the middle of a slot. It returns the keys, which may contain duplicates, and the position at which the scan
+// continues.
 func (s *Scanner) Next(ctx context.Context, position, n int) (keys []string, next int, err error) {
 	window := s.window(position, n)
 	counts, err := s.count(ctx, window)
@@ -74,8 +75,8 @@ func (s *Scanner) Next(ctx context.Context, position, n int) (keys []string, nex
 	return keys, position, err
 }
 
-// window returns the next slots to read, starting at the given position. It returns enough slots for an
-// estimated n keys.
+// window returns the next slots to read, starting at the given position. It chooses the number of slots so that they
+// probably hold about n keys.
 func (s *Scanner) window(position, n int) []uint16 {
 	size := min(maxWindow, End-position)
 	if density := int(s.density.Load()); density > 0 && n/density < size {
@@ -143,12 +144,12 @@ func (s *Scanner) keys(ctx context.Context, slots []slotCount, n int) ([]string,
 	return all, nil
 }
 
-// limit returns how many keys to request from a slot. The slot had n keys a moment ago, and limit adds a margin for
+// limit returns how many keys to request from a slot that had n keys a moment ago. The result includes a margin for
 // new keys.
 func limit(n int) int { return n + n/8 + 16 }
 
 // ask sends cmd(i) to the master of slots[i], for every i. In the result, complete[i] is true if that master has all
-// keys of the slot.
+// keys of the slot: it owns the slot and is not migrating it.
 func (s *Scanner) ask(ctx context.Context, slots []uint16, cmd func(i int) redis.Cmder) (complete []bool, err error) {
 	slotMap := s.SlotMap()
 	var txs []Transaction

@@ -47,15 +47,15 @@ func (s *Scanner) Slot(ctx context.Context, slot uint16) ([]string, error) {
 // errMoved means that a slot has moved while it was read, so some keys may be missing.
 var errMoved = errors.New("the slot has moved")
 
-// trySlot makes one attempt to read the keys of a slot. If the slot is migrating, it makes three reads and merges
+// trySlot makes one attempt to read the keys of a slot. If the slot is migrating, trySlot makes three reads and merges
 // their results:
 //   - It reads the old master.
-//   - It reads the new master, to find the keys that have left the old master. No key can be missing from both reads,
-//     because a migration copies a key before it deletes the original.
+//   - It reads the new master, to find the keys that have left the old master. Every key is found by one of these two
+//     reads, because a migration copies a key before it deletes the original.
 //   - It reads the old master again, in case keys have moved back.
 //
-// Normally the new master must be IMPORTING the slot, or trySlot returns errMoved. If `stuck` is true, trySlot also
-// accepts a new master that neither imports nor serves the slot.
+// trySlot returns errMoved if the new master is not IMPORTING the slot. The exception is if `stuck` is true: then
+// trySlot also accepts a new master that neither imports nor serves the slot.
 func (s *Scanner) trySlot(ctx context.Context, slot uint16, stuck bool) ([]string, error) {
 	first, err := s.snapshot(ctx, Transaction{Slot: slot})
 	switch {
@@ -83,14 +83,15 @@ func (s *Scanner) trySlot(ctx context.Context, slot uint16, stuck bool) ([]strin
 	return union(first.keys, second.keys, third.keys), nil
 }
 
-// A snapshot contains the keys that one node has in a slot, and the node's slot states at the same moment.
+// A snapshot contains the keys that one node has in a slot. It also contains what the node reported about its slots at
+// the same moment.
 type snapshot struct {
 	view
 	keys []string
 }
 
-// snapshot reads the keys of one slot from one node, in one transaction. to.Slot and to.Addr select the slot and the
-// node. Any commands in to.Cmds run at the end of the same transaction.
+// snapshot reads the keys of one slot from one node, in one transaction. The parameter `to` selects the slot (field
+// Slot) and the node (field Addr). If its field Cmds contains commands, they run at the end of the same transaction.
 func (s *Scanner) snapshot(ctx context.Context, to Transaction) (snapshot, error) {
 	slot, last := to.Slot, to.Cmds
 	for n := 0; ; {
@@ -112,9 +113,8 @@ func (s *Scanner) snapshot(ctx context.Context, to Transaction) (snapshot, error
 // toReceiver returns a Transaction that will run on the new master of a migrating slot. `id` is that master's node ID.
 //
 // Normally toReceiver looks up the new master's address in the slot map. If the map does not contain the ID, the
-// Transaction goes to the old master and provokes a redirect. For this, it contains an EXISTS for a nonexistent key,
-// which makes the old master reply with ASK and name the new master. The EXISTS works only if the ACL lets the user
-// read all keys.
+// Transaction goes to the old master instead, and includes an EXISTS for a nonexistent key. The old master then
+// replies with ASK, which names the new master. This fallback works only if the ACL lets the user read all keys.
 func (s *Scanner) toReceiver(ctx context.Context, slot uint16, id string) Transaction {
 	for _, n := range s.SlotMap().Nodes() {
 		if n.ID == id && id != "" {

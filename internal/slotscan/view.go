@@ -32,8 +32,8 @@ func parseView(cmd redis.Cmder) (view, error) {
 
 func (v *view) serves(slot uint16) bool { return v.claim.Serves(slot) }
 
-// gives reports whether this node is migrating the slot to another node. A node shows only its own migrations in
-// CLUSTER NODES.
+// gives reports whether this node is migrating the slot to another node. Migrations between other nodes do not affect
+// the result, because a node lists only its own migrations in CLUSTER NODES.
 func (v *view) gives(slot uint16) bool { return v.opens(slot, "->-") }
 
 // receiver returns the ID of the node to which the slot is moving.

@@ -10,7 +10,7 @@ type Block struct {
 	size    int // estimated bytes of the listpack
 }
 
-// Append adds an entry to the end of the block, and returns its estimated bytes.
+// Append adds an entry to the end of the block, and returns the estimated size of the entry in bytes.
 func (b *Block) Append(e Entry) (size int) {
 	const entryOverhead, textOverhead = 8, 2
 	withFields := len(b.Entries) == 0 || !b.HasFieldsOfFirst(e)

@@ -12,7 +12,7 @@ const Unknown = -1
 type Group struct {
 	Name        string
 	LastID      ID         // the last entry that was delivered
-	EntriesRead int64      // number of entries added since the stream was created, up to and including LastID; or Unknown
+	EntriesRead int64      // position of LastID among all entries ever added to the stream, or Unknown
 	Pending     []Pending  // sorted by ID
 	Consumers   []Consumer // sorted by name
 }
@@ -36,7 +36,7 @@ func (s *Stream) groupIndex(name string) (int, bool) {
 	return slices.BinarySearchFunc(s.Groups, name, func(g *Group, name string) int { return strings.Compare(g.Name, name) })
 }
 
-// Group returns a group, or nil. The stream may be nil.
+// Group returns the consumer group with the given name, or nil. The receiver may be nil.
 func (s *Stream) Group(name string) *Group {
 	if s == nil {
 		return nil
@@ -65,7 +65,8 @@ func (s *Stream) DeleteGroup(name string) bool {
 	return exists
 }
 
-// Advance records that the entry id was delivered to g. It must be the next entry after g.LastID.
+// Advance records that the entry with the given ID was delivered to the group g. That entry must be the next one after
+// g.LastID.
 func (s *Stream) Advance(g *Group, id ID) {
 	if g.EntriesRead != Unknown && !s.hasGapFrom(id) {
 		g.EntriesRead++
@@ -85,8 +86,8 @@ func (s *Stream) Lag(g *Group) (lag int64, known bool) {
 	return s.Added - read, read != Unknown
 }
 
-// hasGapFrom reports whether the stream has a gap at or after id. A gap is a deleted entry that comes after the first
-// remaining entry.
+// hasGapFrom reports whether an entry at or after id has been deleted. Deleted entries before the first remaining
+// entry do not count.
 func (s *Stream) hasGapFrom(id ID) bool {
 	return s.Length > 0 && !s.MaxDeletedID.IsZero() && !s.MaxDeletedID.Before(id) && !s.MaxDeletedID.Before(s.FirstID())
 }
@@ -133,7 +134,7 @@ func (g *Group) pendingIndex(id ID) (int, bool) {
 	return slices.BinarySearchFunc(g.Pending, id, func(p Pending, id ID) int { return p.ID.Compare(id) })
 }
 
-// FindPending returns a pending entry, or nil.
+// FindPending returns the pending entry with the given ID, or nil.
 func (g *Group) FindPending(id ID) *Pending {
 	if i, ok := g.pendingIndex(id); ok {
 		return &g.Pending[i]
@@ -141,7 +142,7 @@ func (g *Group) FindPending(id ID) *Pending {
 	return nil
 }
 
-// PendingFrom returns the part of Pending that begins at or after id.
+// PendingFrom returns the entries of g.Pending whose ID is id or greater.
 func (g *Group) PendingFrom(id ID) []Pending {
 	i, _ := g.pendingIndex(id)
 	return g.Pending[i:]

@@ -43,7 +43,7 @@ func (id ID) Bytes() []byte {
 // IsZero reports whether the ID is 0-0.
 func (id ID) IsZero() bool { return id == ID{} }
 
-// Compare returns -1, 0 or 1 if id is before, equal to or after other.
+// Compare returns -1 if id is before `other`, 0 if they are equal, and 1 if id is after `other`.
 func (id ID) Compare(other ID) int {
 	return cmp.Or(cmp.Compare(id.Millis, other.Millis), cmp.Compare(id.Seq, other.Seq))
 }

@@ -57,7 +57,8 @@ func (s *Stream) Find(id ID) *Entry {
 	return &entries[i]
 }
 
-// Range returns the first count entries between two IDs, both included. The count 0 means all.
+// Range returns the entries with IDs between `from` and `to`, both included. It returns at most the first `count`
+// entries; a count of 0 means no limit.
 func (s *Stream) Range(from, to ID, count int64) []Entry {
 	return s.collect(from, to, count, slices.All, slices.All)
 }
@@ -165,11 +166,12 @@ func (s *Stream) Clone() *Stream {
 	return &clone
 }
 
-// SetLastID sets LastID. The new ID may be lower than the current one, but not lower than the ID of any live entry.
+// SetLastID sets s.LastID to id. The new ID may be lower than the current one, but not lower than the ID of any live
+// entry.
 //
-// Deleted entries normally stay in their block, with the flag Deleted. SetLastID drops those whose ID is greater than
-// id. Otherwise a new entry could be appended after a deleted entry with a greater ID, and the block would not be
-// sorted.
+// SetLastID also drops the deleted entries whose ID is greater than id. (Normally, a deleted entry stays in its block,
+// with the flag Deleted.) If they stayed, a new entry with a lower ID could be appended after them, and the block
+// would no longer be sorted.
 func (s *Stream) SetLastID(id ID) {
 	s.LastID = id
 	for _, b := range s.Blocks[s.blockOf(id):] {

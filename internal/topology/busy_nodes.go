@@ -14,9 +14,9 @@ const (
 	// running a script answers nothing for the first 5 s, and only then starts to answer BUSY.
 	admitBusyFor = 10 * time.Second
 
-	// uncheckedLifetime is how long the client keeps a new connection to a node that answers BUSY. Such a connection
-	// is accepted without checking which cluster the node belongs to. After this time, the client reconnects so that
-	// the check can run.
+	// uncheckedLifetime is how long the client keeps a new connection to a node that answers BUSY. The client accepts
+	// such a connection without checking which cluster the node belongs to. When the time is over, the client
+	// reconnects, so that the check can run.
 	uncheckedLifetime = time.Second
 )
 
@@ -28,7 +28,7 @@ func (t *Tracker) AdmitBusyNodes() {
 }
 
 // admitsBusy reports whether a new connection to addr may be used, although the cluster membership check has failed
-// with err. This is allowed if err is a BUSY reply and AdmitBusyNodes is in effect.
+// with err. It returns true if err is a BUSY reply and AdmitBusyNodes was called recently.
 func (t *Tracker) admitsBusy(addr string, err error) bool {
 	until := t.admitBusyUntil.Load()
 	if until == nil || time.Now().After(*until) || !redis.HasErrorPrefix(err, "BUSY ") {

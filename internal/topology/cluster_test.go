@@ -26,9 +26,9 @@ type cluster struct {
 	replicas map[int][]string                   // maps a master's index to its replicas; every node lists them in its slot map
 	answers  map[string]func(redis.Cmder) error // maps an address to the function that replies for this node, if any
 	received []string                           // received commands, each in the form "address command"
-	// The field `reports` holds the slot map that each node reports, by the node's address. A slot map is written as a
-	// list of node indexes: {2, 0} means that node 2 serves part 0, and node 0 serves part 1. If the list is nil, the
-	// node replies with an error.
+	// The field `reports` maps a node's address to the slot map that the node reports. A slot map is a list with one
+	// node index for each equal part of the slots. For example, {2, 0} means that node 2 serves the first part, and
+	// node 0 serves the second part. If the list is nil, the node replies with an error.
 	reports   map[string][]int
 	claims    map[string]string // maps an address to this node's reply to CLUSTER NODES
 	roles     map[string]string // maps an address to the role that this node reports
@@ -224,7 +224,7 @@ func (c *cluster) count(name string) int {
 	return n
 }
 
-// slot returns the first slot of part i.
+// slot returns the first slot of range i. The slots are divided into equal ranges, one for each node.
 func (c *cluster) slot(i int) uint16 { return uint16(i * hashtag.Slots / len(c.addrs)) }
 
 // masters returns the index of the node that serves each slot range.

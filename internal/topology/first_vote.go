@@ -8,10 +8,11 @@ import (
 )
 
 // maxTimeForSeeds is how long the first load of the slot map waits for a majority of the seeds to answer. The time
-// starts at the first answer. When it is over, the vote decides with the answers that it has.
+// starts at the first answer. After that time, the client chooses the slot map from the answers received so far.
 const maxTimeForSeeds = time.Second
 
-// choosesCluster reports whether this vote decides which cluster the client uses.
+// choosesCluster reports whether this vote decides which cluster the client uses. This is true for the first load of
+// the slot map, unless the cluster membership check is off.
 func (v *vote) choosesCluster() bool { return v.known == nil && v.t.ChecksNodes() }
 
 // countSeed records a seed's slot map. If the seeds belong to different clusters, v.poll keeps only the maps

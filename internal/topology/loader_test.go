@@ -24,7 +24,8 @@ func TestUnavailableNodesAreQueriedLast(t *testing.T) {
 	})
 }
 
-// The seed is among the first four addresses, so it is queried early even if all known nodes are gone.
+// The seed must be among the first four addresses that the Tracker queries. So the Tracker reaches the seed quickly,
+// even if all known nodes are gone.
 func TestSeedIsQueriedEarly(t *testing.T) {
 	inBubble(t, 8, func(t *testing.T, _ *cluster, tracker *Tracker) {
 		tracker.opts.Seeds = []string{"seed.example:7000"}

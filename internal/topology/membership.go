@@ -47,12 +47,12 @@ type membership struct {
 	servers map[string]*server // by address
 }
 
-// A server holds the result of the cluster membership check for one address.
-// All fields except the channel are guarded by membership.mu.
+// A server holds the result of the cluster membership check for one address. The mutex membership.mu guards all fields
+// except `checking`.
 type server struct {
-	checking  chan struct{} // has capacity 1; lets one connection at a time query the server
-	unchecked nodeIDs       // IDs reported at this address before the cluster was known; membership.replace checks them later
-	foreign   bool          // the last check has failed
+	checking  chan struct{} // used as a lock (capacity 1), so that only one connection at a time queries the server
+	unchecked nodeIDs       // node IDs reported here before the cluster's IDs were known; membership.replace checks them later
+	foreign   bool          // the last membership check has failed
 	passed    time.Time     // when a new connection last passed the membership check
 	passedID  string        // node ID reported on the connection that last passed the check
 }
@@ -62,7 +62,7 @@ type server struct {
 // slot map, which can be large.
 const checkLasts = time.Second
 
-// ChecksNodes reports whether new connections must call CheckNode.
+// ChecksNodes reports whether each new connection must be checked with CheckNode before it is used.
 func (t *Tracker) ChecksNodes() bool { return t.opts.Load == nil && !t.opts.SkipClusterCheck }
 
 // CheckNode returns nil if a new connection to addr may be used. Pass the server's reply to CLUSTER MYID as id, or
@@ -160,9 +160,9 @@ func (m *membership) known() nodeIDs {
 
 // replace sets the node IDs of the cluster. It also forgets every server whose address is not in `keep`.
 //
-// Connections that were opened before the cluster was known could not be checked, so replace checks their node IDs
-// now. It returns the addresses whose ID is not in `ids`. These connections may lead to another cluster, so the caller
-// should reconnect.
+// Some connections were opened before the cluster's node IDs were known. replace checks these connections now, and
+// returns the addresses of those whose node ID is not in `ids`. The caller should reconnect to these addresses,
+// because the connections may lead to another cluster.
 func (m *membership) replace(ids nodeIDs, keep map[string]bool) (doubtful []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -180,8 +180,8 @@ func (m *membership) replace(ids nodeIDs, keep map[string]bool) (doubtful []stri
 	return doubtful
 }
 
-// accepts returns the stored check result for addr. It also reports whether a new connection, on which the server has
-// reported the given node ID, can be accepted without further queries.
+// accepts reports whether a new connection to addr can be accepted without further queries. `id` is the node ID that
+// the server has reported on that connection. The first result is the stored state of the membership check for addr.
 func (m *membership) accepts(addr, id string) (*server, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -204,7 +204,8 @@ func (m *membership) pass(addr, id string) {
 	s.foreign, s.passed, s.passedID = false, time.Now(), id
 }
 
-// fail marks the server at addr as foreign. It returns false if the server was marked before.
+// fail marks the server at addr as foreign, that is, as not part of this cluster. It returns false if the server was
+// already marked.
 func (m *membership) fail(addr string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -72,9 +72,11 @@ func (t *Tracker) awaitNewCluster(ctx context.Context) (seedGroup, bool) {
 	}
 }
 
-// confirmCluster checks whether the Tracker chose the right cluster at startup. It runs only if the Tracker had to
-// choose before most seeds had answered. It queries the seeds again, and if a majority belongs to another cluster, the
-// Tracker switches to that cluster.
+// confirmCluster checks whether the Tracker chose the right cluster at startup. The check is needed only if the
+// Tracker had to choose before most seeds had answered.
+//
+// confirmCluster queries the seeds again. If a majority of them belongs to another cluster, the Tracker switches to
+// that cluster.
 func (t *Tracker) confirmCluster(ctx context.Context) {
 	end := time.Now().Add(confirmFor)
 	for t.opts.NewClusterAfter >= 0 && sleep.For(ctx, seedPause) == nil && time.Now().Before(end) {
@@ -95,8 +97,8 @@ func (t *Tracker) confirmCluster(ctx context.Context) {
 // If follow switched directly, a load that is already running could finish later and restore the old cluster.
 func (t *Tracker) follow(ctx context.Context, seeds seedGroup) {
 	t.nextCluster.Store(&seeds)
-	// The first refreshes may fail, so try several times. The new nodes have the addresses of the old nodes, which the
-	// client has marked as down. The client uses these addresses again only after a probe has succeeded.
+	// Try several times, because the first refreshes may fail. The new nodes have the same addresses as the old nodes,
+	// and the client has marked these addresses as down. It uses them again only after a probe has succeeded.
 	for range maxFollowLoads {
 		if t.Refresh(ctx) == nil || sleep.For(ctx, nextQuery) != nil {
 			return

@@ -27,8 +27,8 @@ func parseSlots(reply []any, origin string) (*slotmap.Map, error) {
 	return slotmap.Parse(reply, origin)
 }
 
-// nodesIfNoneHasPort returns each node's [host, port, ...] entry if all ports in the reply are 0. Otherwise
-// it returns nil.
+// nodesIfNoneHasPort returns the [host, port, ...] entries of all nodes in a reply to CLUSTER SLOTS. It returns nil if
+// any node has a port other than 0.
 func nodesIfNoneHasPort(reply []any) (nodes [][]any) {
 	for _, entry := range reply {
 		fields, _ := entry.([]any)

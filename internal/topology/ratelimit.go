@@ -39,8 +39,9 @@ func (l *rateLimit) add() time.Time {
 	return now
 }
 
-// undo removes the query of the given time from the count, because it got no reply. It does nothing if this query is
-// not in the count, for example because it is older than queryWindow.
+// undo removes a query from the count, because the query got no reply. The argument is the time that `add` returned
+// for the query. If the query is no longer counted, for example because it is older than queryWindow, undo does
+// nothing.
 func (l *rateLimit) undo(sent time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

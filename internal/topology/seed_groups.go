@@ -17,8 +17,8 @@ type seedGroup struct {
 type seedGroups []seedGroup
 
 // add puts a seed into the group for its cluster. Two seeds are in the same cluster if their slot maps share a node
-// ID. If a slot map has no IDs, its cluster cannot be identified, so the seed is assumed to be in the same cluster as
-// all other seeds.
+// ID. A slot map without IDs does not identify its cluster. Such a seed counts as being in the same cluster as all
+// other seeds.
 func (gs *seedGroups) add(addr string, ids nodeIDs) {
 	joined := seedGroup{ids: make(nodeIDs)}
 	var others seedGroups

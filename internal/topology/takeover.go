@@ -53,7 +53,8 @@ func (t *Tracker) WatchTakeover(master string) {
 	})
 }
 
-// startWatch marks the master as watched. It returns false if there is already a watch for this master.
+// startWatch records that the client is watching for a failover of the given master. It returns false if the master is
+// already being watched.
 func (t *Tracker) startWatch(master string) bool {
 	t.watching.Lock()
 	defer t.watching.Unlock()

@@ -29,8 +29,8 @@ type Options struct {
 	// the nodes of the slot map. At least one seed is required.
 	Seeds []string
 
-	// Load, if set, returns the slot map. The Tracker then does not ask the
-	// nodes for it, and Seeds may be empty.
+	// Load is an optional function that supplies the slot map. If it is set, the Tracker does not ask the nodes for
+	// the map, and Seeds may be empty.
 	Load func(ctx context.Context) (*slotmap.Map, error)
 
 	// AllowStandalone makes the Tracker accept a server without cluster mode, if this server is the only seed. The slot
@@ -134,7 +134,7 @@ func (t *Tracker) LoadFirst(ctx context.Context) error {
 	return t.Refresh(ctx)
 }
 
-// source loads the slot map for the Cache. It is the slotmap.Source of the Cache.
+// The method `source` loads the slot map. The slotmap.Cache uses this method as its slotmap.Source.
 func (t *Tracker) source(ctx context.Context) (*slotmap.Map, error) {
 	if slots := t.first.Swap(nil); slots != nil {
 		return slots, nil

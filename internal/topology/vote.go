@@ -17,16 +17,15 @@ const (
 	// begin with only one node, so that the cluster is not overloaded when many clients refresh at the same time.
 	firstQueries = 3
 
-	// maxVoters is the maximum number of nodes to query when their answers differ. Failed queries are excluded
-	// from this limit.
+	// maxVoters is the maximum number of nodes to query when their answers differ. A query that fails does not count.
 	maxVoters = 5
 
 	// nextQuery is how long an undecided vote waits before it queries one more node.
 	nextQuery = 250 * time.Millisecond
 
-	// These constants limit how long a vote waits for more answers once it has its first answer. The normal limit is
-	// voteTime. The shorter firstVoteTime applies to the first load and to the load after a failover, because in these
-	// cases calls are blocked until the vote ends.
+	// These constants limit how long a vote on the slot map waits for more answers after the first one. The normal
+	// limit is voteTime. The shorter firstVoteTime applies when the map is loaded for the first time or after a
+	// failover, because calls are then blocked until the vote ends.
 	firstVoteTime = 50 * time.Millisecond
 	voteTime      = 1500 * time.Millisecond
 )
@@ -69,8 +68,8 @@ type answer struct {
 	err     error
 }
 
-// run queries nodes until the answers are sufficient or the time of the vote is over. It returns the resulting map, or
-// an error if no node has sent a map.
+// run asks nodes for their slot maps, until it has enough answers or the vote times out. It returns the map that
+// results from the vote, or an error if no node has sent a map.
 func (v *vote) run() (*slotmap.Map, error) {
 	if v.known != nil && !v.newMaster {
 		v.awaitRateLimit()
@@ -142,11 +141,13 @@ func (v *vote) duration() time.Duration {
 	return voteTime
 }
 
-// queryNext queries one more node. It does nothing if no node is left, or if enough nodes have been queried.
-// Once the vote has its first answer, a query that would exceed the rate limit is postponed.
+// queryNext queries one more node. It does nothing if no node is left, or if enough nodes have been queried. If the
+// query would exceed the rate limit, queryNext postpones it, but only if the vote already has an answer.
 //
-// The queries that v.limited exempts are never postponed. The first queries after a failover are sent before any
-// answer, and during the first load the rate limit has not counted any query yet.
+// Two kinds of queries are exempt from the rate limit (see v.limited). queryNext never postpones them, although it
+// does not check for them:
+//   - The first queries after a failover, because they are sent before any answer arrives.
+//   - The queries of the first load, because the rate limit has not counted any query yet.
 func (v *vote) queryNext() {
 	if v.queried == len(v.addrs) || v.poll.Len() > 0 && v.queried-v.failed >= maxVoters && !v.clusterIsUndecided() {
 		return
@@ -170,13 +171,13 @@ func (v *vote) queryNext() {
 	})
 }
 
-// limited reports whether the rate limit applies to the i-th query. It does not apply to the first load, or
-// to the first queries after a failover.
+// limited reports whether the rate limit applies to the i-th query of this vote. Two kinds of query are exempt: all
+// queries of the first slot map load, and the first queries after a failover.
 func (v *vote) limited(i int) bool {
 	return v.known != nil && (!v.newMaster || i >= v.atOnce())
 }
 
-// count handles an answer. If the answers are still not sufficient, it queries another node.
+// count records one node's answer in the vote. If the vote still needs more answers, count queries another node.
 func (v *vote) count(a answer) {
 	v.pending--
 	v.firstAnswered = v.firstAnswered || a.from == 0
@@ -202,7 +203,7 @@ func (v *vote) count(a answer) {
 	}
 }
 
-// The method `settled` returns true if the answers are sufficient.
+// The method `settled` reports whether the answers so far are enough to decide on a slot map.
 func (v *vote) settled() bool {
 	switch n := v.poll.Len(); {
 	case n == 0, v.clusterIsUndecided():
@@ -218,7 +219,7 @@ func (v *vote) settled() bool {
 	}
 }
 
-// nothingNew reports whether the first answer is equal to the known map.
+// nothingNew reports whether the first answer agrees with the slot map that the client already has.
 func (v *vote) nothingNew() bool {
 	var both slotmap.Poll
 	both.Add(v.first)

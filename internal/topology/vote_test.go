@@ -50,8 +50,8 @@ func TestMajorityChangesTheMap(t *testing.T) {
 	})
 }
 
-// A MOVED reply names a new master for a slot, but the only node that answers the refresh names the old master. That
-// is a tie, so the master with the higher config epoch gets the slot.
+// A MOVED reply names a new master for a slot. Only one node answers the refresh, and it names the old master. So each
+// master has one vote, and the master with the higher config epoch must get the slot.
 func TestGreaterConfigEpochWinsWithoutMajority(t *testing.T) {
 	for _, tc := range []struct {
 		name string
@@ -85,9 +85,9 @@ func TestGreaterConfigEpochWinsWithoutMajority(t *testing.T) {
 	}
 }
 
-// A MOVED reply has told the Tracker that a slot has a new master, but most nodes still report the old master. The
-// Tracker must keep the new master despite this majority. It must believe the two masters that took part in the move,
-// which both report the new master.
+// A MOVED reply has told the Tracker that a slot has a new master. The two masters that took part in the move confirm
+// this, but most nodes still report the old master. The Tracker must believe the two masters, and keep the new master
+// despite the majority.
 func TestMajorityDoesNotUndoARecentMoved(t *testing.T) {
 	for range 10 {
 		inBubble(t, 10, func(t *testing.T, c *cluster, tracker *Tracker) {

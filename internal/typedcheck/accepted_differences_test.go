@@ -58,7 +58,7 @@ var acceptedDifferences = []acceptedDifference{
 	},
 }
 
-// isAccepted reports whether the difference between the i-th outcomes is a known one.
+// isAccepted reports whether the difference between want[i] and got[i] is listed in acceptedDifferences.
 func isAccepted(i int, want, got []outcome) bool {
 	for _, d := range acceptedDifferences {
 		if d.match(i, want, got) {

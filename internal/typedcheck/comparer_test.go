@@ -22,7 +22,7 @@ const (
 	wrongType    variant = "data of another type"
 )
 
-// variantsOf returns the variants that are useful for the example.
+// variantsOf returns the kinds of data on which the example must be run.
 func variantsOf(f family, e example) []variant {
 	variants := []variant{matchingData}
 	if e.data != "" && !blockingMethods[e.method] {
@@ -73,7 +73,7 @@ type client interface {
 	TxPipelined(ctx context.Context, fn func(redis.Pipeliner) error) ([]redis.Cmder, error)
 }
 
-// commander has the methods that clients and pipelines share.
+// commander contains the methods that both a client and a pipeline have.
 type commander interface {
 	redis.Cmdable
 	Do(ctx context.Context, args ...any) *redis.Cmd
@@ -131,7 +131,7 @@ func (d comparer) goRedisFor(t *testing.T, r testCase) client {
 	return node
 }
 
-// results sets up the data of a test case, runs its command, and returns the command's outcome.
+// The method `results` sets up the data of a test case, runs its command, and returns the command's outcome.
 //
 // In a pipeline or a transaction, the command is sent between two other commands. There are then four outcomes: those
 // of the command, the whole pipeline, the preceding command and the following command.
@@ -156,7 +156,7 @@ func (d comparer) results(t *testing.T, client client, r testCase) []outcome {
 	return []outcome{outcomeOf(r.example, cmd), {err: err}, outcomeOf(example{}, first), outcomeOf(example{}, last)}
 }
 
-// prepareData deletes old data and creates the data of r.
+// prepareData deletes old data and creates the data for the test case r.
 func (d comparer) prepareData(t *testing.T, r testCase, keys []string) {
 	data, more := r.keys.lines("SET @around 7; RPUSH @aroundlist one two; " + r.example.data)
 	switch r.variant {

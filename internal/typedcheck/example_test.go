@@ -14,7 +14,7 @@ type example struct {
 	args   []any  // the method's arguments, without the context; "@x" and "=x" stand for keys (see keyPrefix)
 	data   string // commands that create the data, separated by "; "; an argument must not contain spaces
 
-	fails     bool                      // the call returns an error or redis.Nil, even if the data have the right type
+	fails     bool                      // the call returns an error or redis.Nil, even if the key has the right type
 	normalize func(values []any)        // removes differences that are allowed, such as the order of elements
 	extra     func(cmd redis.Cmder) any // returns other information that a caller may read from the command
 }

@@ -9,7 +9,7 @@ import (
 
 // outcome is everything that a caller receives from one command.
 type outcome struct {
-	values []any // the values of Result, without the error
+	values []any // the values that the command's method Result returns, without the error
 	extra  any
 	err    error
 }

@@ -96,7 +96,7 @@ func (s *servers) await(what string, holds func() bool) {
 	}
 }
 
-// number returns a field of INFO.
+// number returns the value of a numeric field in the node's reply to INFO.
 func (s *servers) number(node *redis.Client, section, field string) int {
 	_, rest, _ := strings.Cut(s.ask(node, "info", section), "\n"+field+":")
 	text, _, _ := strings.Cut(rest, "\r")

@@ -13,8 +13,8 @@ const (
 	goneData   = groupData + "; XDEL @a 1-1"
 )
 
-// claim holds arguments for XAUTOCLAIM: the consumer "carol" takes over the pending messages of "alice", starting with
-// the oldest.
+// The variable `claim` holds arguments for XAUTOCLAIM: the consumer "carol" takes over the pending messages of
+// "alice", starting with the oldest.
 var claim = redis.XAutoClaimArgs{Stream: a, Group: "g", Consumer: "carol", Start: "0", Count: 10}
 
 var ofStreams = family{name: "streams", wrong: "SET", examples: []example{

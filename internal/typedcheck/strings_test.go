@@ -146,8 +146,8 @@ type scanTarget struct {
 	Three float64 `redis:"f3"`
 }
 
-// scanInto returns a function that calls to() to create a destination, and scans the reply of a command into it. The
-// returned function's result is the destination together with the error of Scan.
+// scanInto returns a function that scans the reply of a command into a new destination, which to() creates. That
+// function returns the destination and the error of Scan.
 func scanInto(to func() any) func(redis.Cmder) any {
 	return func(cmd redis.Cmder) any {
 		dst := to()

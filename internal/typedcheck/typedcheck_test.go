@@ -24,7 +24,7 @@ var families = []family{
 
 func TestMain(m *testing.M) {
 	redis.SetLogger(noLog{})
-	_ = flag.Set("test.parallel", "4") // the tests often wait for servers
+	_ = flag.Set("test.parallel", "4") // run four tests in parallel, because they often just wait for servers
 	m.Run()
 }
 
@@ -72,7 +72,7 @@ func newComparer(t *testing.T, cluster *realcluster.Cluster, protocol int) compa
 	return comparer{goRedis: reference(), slotmesh: ours, setup: reference()}
 }
 
-// The method `commands` runs all tables, with a subtest for each method.
+// The method `commands` runs the examples of all command families, with a subtest for each client method.
 func (d comparer) commands(t *testing.T) {
 	for _, f := range families {
 		t.Run(f.name, func(t *testing.T) { d.family(t, f) })
@@ -94,7 +94,7 @@ func (d comparer) family(t *testing.T, f family) {
 	}
 }
 
-// compareAll runs an example with all variants and send modes.
+// compareAll runs the example e once for each combination of a variant and a send mode.
 func (d comparer) compareAll(t *testing.T, f family, e example, name string) {
 	for _, v := range variantsOf(f, e) {
 		for _, w := range sendModes {

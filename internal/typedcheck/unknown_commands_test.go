@@ -76,9 +76,9 @@ var specialArgs = map[string][]any{
 	"TSMAdd":       args([][]any{{a, 1, 2}, {b, 1, 2}}),
 }
 
-// unknownWithoutKey lists the methods in unknownMethods that take no key. They are not compared in pipelines or
-// transactions, because go-redis has no stable result there: it mistakes one of the arguments for a key, and routes
-// the command by the slot of that argument.
+// unknownWithoutKey lists the methods in unknownMethods that take no key. The test does not compare them in pipelines
+// or transactions, because the result of go-redis varies in these cases. The reason is that go-redis mistakes one of
+// the arguments for a key, and routes the command by the slot of that argument.
 var unknownWithoutKey = strings.Fields(`
 	FTAggregate FTAggregateWithArgs FTConfigGet FT_List TSMGet TSMGetWithArgs TSMRange
 	TSMRangeWithArgs TSMRevRange TSMRevRangeWithArgs TSQueryIndex TSQueryLabelValues
@@ -115,8 +115,8 @@ func methodOf(t *testing.T, name string) reflect.Type {
 	return m.Type
 }
 
-// sampleArgs returns sample arguments for a method of an interface. The context, which is the
-// first argument, is not included.
+// sampleArgs returns sample arguments for an interface method of type f. It leaves out the first argument, which is
+// the context.
 func sampleArgs(f reflect.Type) []any {
 	var list []any
 	for i := 1; i < f.NumIn(); i++ {

@@ -148,7 +148,8 @@ func occurrences(text string) func(*servers, redis.Cmder) any {
 	return func(_ *servers, cmd redis.Cmder) any { return strings.Count(fmt.Sprint(replyOf(cmd)), text) }
 }
 
-// nodesNamed returns a summary, such as "one node", of the nodes whose IDs appear in the reply to cmd.
+// nodesNamed finds the nodes whose IDs appear in the reply to cmd. It returns a summary of these nodes, such as "one
+// node".
 func nodesNamed(s *servers, cmd redis.Cmder) any {
 	return s.where(func(s *servers, node *redis.Client) bool {
 		return strings.Contains(fmt.Sprint(replyOf(cmd)), s.ask(node, "cluster", "myid"))

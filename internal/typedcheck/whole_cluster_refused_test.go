@@ -62,7 +62,7 @@ const (
 	dependsOnServer = answered + " | ERR" // old servers do not know the command
 )
 
-// refused marks each row as expecting ErrUnsupported from slotmesh, with the given reason, and returns the rows.
+// refused changes each row so that it expects ErrUnsupported from slotmesh, for the given reason. It returns the rows.
 func refused(reason string, rows []clusterRow) []clusterRow {
 	for i := range rows {
 		rows[i].ours, rows[i].reason = "ErrUnsupported", reason

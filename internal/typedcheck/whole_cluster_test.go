@@ -21,14 +21,14 @@ import (
 type clusterRow struct {
 	method string
 	args   []any
-	argsOf func(s *servers) []any // replaces `args` if the arguments depend on the servers
+	argsOf func(s *servers) []any // if set, returns the arguments instead of `args`; for arguments that depend on the servers
 
 	setup  func(s *servers)                          // runs before the call
 	show   func(s *servers, cmd redis.Cmder) any     // summarizes the reply for comparison; if nil, the reply's value is used
 	effect func(s *servers, node *redis.Client) bool // reports whether the call has changed the node
 
-	// ours is the expected result of slotmesh, in the form "<reply>" or "<reply> on <nodes>".
-	// Here <nodes> names the nodes that the call has changed. See clusterRow.effect.
+	// The field `ours` is the expected result of slotmesh, in the form "<reply>" or "<reply> on <nodes>". <nodes>
+	// lists the nodes that the call has changed: see clusterRow.effect.
 	ours string
 	// theirs is the expected result of go-redis, or "" if it is the same as for slotmesh. If the result depends on which
 	// node go-redis picks, list all possible results, separated by " | ".
@@ -61,8 +61,8 @@ func TestWholeCluster(t *testing.T) {
 	}
 }
 
-// run calls the method and returns the result in the format of r.ours: the reply, and the nodes that the call
-// changed.
+// run calls the method under test. It returns the reply and the nodes that the call has changed, as a text in the
+// format of r.ours.
 func (r clusterRow) run(s *servers, client commander) string {
 	if r.argsOf != nil {
 		r.args = r.argsOf(s)

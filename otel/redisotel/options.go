@@ -84,8 +84,8 @@ func WithMeterProvider(provider metric.MeterProvider) MetricsOption {
 	return metricsOption(func(o *metricsOptions) { o.Provider = provider })
 }
 
-// WithCloseChan ends the measurement when the channel is closed. Close the
-// channel before you close the client. Default: the measurement does not end.
+// WithCloseChan stops the collection of metrics when the channel is closed. Close the channel before you close the
+// client. Default: the collection never stops.
 func WithCloseChan(end chan struct{}) MetricsOption {
 	return metricsOption(func(o *metricsOptions) { o.end = end })
 }

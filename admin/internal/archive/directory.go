@@ -15,11 +15,12 @@ import (
 // draftName is the file name of the manifest while a backup is unfinished. A new backup may overwrite an old one only
 // if this file exists.
 //
-// A missing manifest would not prove that a backup is unfinished: somebody may have deleted the manifest of a finished
-// backup.
+// It would not be enough to check that the final manifest is missing, because somebody may have deleted the manifest
+// of a finished backup.
 const draftName = manifestName + partSuffix
 
-// CheckTarget accepts a directory that is missing, empty, or has an unfinished backup.
+// CheckTarget checks that a backup may be written to dir. The directory must be missing, be empty, or contain an
+// unfinished backup.
 func CheckTarget(dir string) error {
 	if dir == "" {
 		return errors.New("the name of the directory is empty")
@@ -61,7 +62,7 @@ func removeShards(dir string) error {
 	return err
 }
 
-// complete stores the manifest atomically, after the other files are on disk.
+// The function `complete` finishes an archive: it writes the manifest atomically, after the other files are on disk.
 func complete(dir string, manifest []byte) error {
 	draft := filepath.Join(dir, draftName)
 	f, err := create(draft)
@@ -90,15 +91,17 @@ func syncDir(dir string) {
 	}
 }
 
-// remnantPrefix and a random number are the name of a backup's directory during the last steps of Remove.
+// remnantPrefix starts the temporary name that Remove gives to a backup's directory just before deleting it. A random
+// number follows the prefix.
 const remnantPrefix = ".slotmesh-pruned-"
 
 var remnantName = regexp.MustCompile(`^` + regexp.QuoteMeta(remnantPrefix) + `[0-9a-f]{16}$`)
 
 // Remove deletes the files of a backup. It also deletes the directory, if no other files are left in it.
 //
-// If Remove is interrupted, the next run must recognize what is left. So the manifest is the last file to be deleted.
-// An empty directory could belong to anybody, so Remove first renames the directory to a name that only it uses.
+// If Remove is interrupted, the next run must recognize the leftovers as part of a backup. So Remove deletes the
+// manifest last. Before that step, it renames the directory to a name that starts with remnantPrefix. The name
+// identifies the directory even when the manifest is gone.
 func Remove(dir string) error {
 	if err := removeShards(dir); err != nil {
 		return err
@@ -121,7 +124,8 @@ func hasMoreThanManifest(dir string) (bool, error) {
 	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() != manifestName }), err
 }
 
-// isRemnant reports whether an interrupted Remove has left dir, and nobody has added a file since.
+// isRemnant reports whether dir is the leftover of an interrupted call of Remove. Such a directory has the temporary
+// name that Remove gave it, and contains at most the manifest.
 func isRemnant(dir string) bool {
 	if !remnantName.MatchString(filepath.Base(dir)) {
 		return false
@@ -130,7 +134,8 @@ func isRemnant(dir string) bool {
 	return err == nil && !foreign
 }
 
-// RemoveRemnant deletes a directory that Remove has renamed. It fails if the directory has any file but the manifest.
+// RemoveRemnant deletes a directory that the function Remove has renamed. It fails if the directory contains any file
+// other than the manifest.
 func RemoveRemnant(dir string) error {
 	for _, name := range []string{filepath.Join(dir, manifestName), dir} {
 		if err := os.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -140,7 +145,7 @@ func RemoveRemnant(dir string) error {
 	return nil
 }
 
-// A Stored describes a finished backup on disk.
+// The type Stored describes a finished backup on disk.
 type Stored struct {
 	Dir string
 	*Manifest
@@ -150,7 +155,7 @@ type Stored struct {
 type Listing struct {
 	Backups  []Stored // newest first
 	Remnants []string // directories that an interrupted Remove has left
-	Skipped  []error  // for each other directory, why it is not a backup
+	Skipped  []error  // one error for each remaining directory, which says why it is not a backup
 }
 
 // List examines the directories below parent.

@@ -88,7 +88,8 @@ func (f *Fetcher) look(ctx context.Context, slots []uint16) (c *survey.Cluster, 
 	return c, err
 }
 
-// confirm checks that the shard owned the slots during the whole transfer. It also verifies the saved file.
+// confirm checks that the shard owned the slots during the whole transfer of the snapshot. It also verifies the saved
+// file.
 func (f *Fetcher) confirm(ctx context.Context, shard survey.Shard, master *survey.Node, slots []uint16, s *Shard) error {
 	c, err := f.look(ctx, slots)
 	switch {
@@ -126,7 +127,7 @@ func (f *Fetcher) download(ctx context.Context, n *survey.Node, s *Shard) error 
 // requestSnapshot asks n for a snapshot, and reads from c up to the first byte of the RDB file.
 func requestSnapshot(ctx context.Context, c *link.Conn, n *survey.Node, s *Shard) error {
 	// With "rdb-only", the node sends only the snapshot and does not buffer later writes for this connection. The
-	// options are not essential, so error replies to them are ignored.
+	// snapshot also works without these REPLCONF options, so error replies to them are ignored.
 	options := []link.Cmd{{"REPLCONF", "capa", "eof"}, {"REPLCONF", "rdb-only", 1}}
 	if n.Info.IsValkey() { // without "REPLCONF version", Valkey sends an old RDB format, which lacks some data types
 		options = append(options, link.Cmd{"REPLCONF", "version", n.Info["valkey_version"]})

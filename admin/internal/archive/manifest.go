@@ -39,7 +39,7 @@ type Manifest struct {
 	Shards   []Shard   `json:"shards"`
 }
 
-// A Shard describes one file.
+// A Shard describes the backup file of one shard.
 type Shard struct {
 	File   string `json:"file"`
 	Bytes  int64  `json:"bytes"`
@@ -69,7 +69,7 @@ type envelope struct {
 
 func (e envelope) checksum() string {
 	var compact bytes.Buffer
-	_ = json.Compact(&compact, e.Backup) // if e.Backup is missing, the error shows later as a wrong checksum
+	_ = json.Compact(&compact, e.Backup) // ignore the error: a missing e.Backup is detected later, as a wrong checksum
 	return fmt.Sprintf("%x", sha256.Sum256(compact.Bytes()))
 }
 
@@ -78,7 +78,7 @@ func FileName(i int) string { return fmt.Sprintf("shard-%03d.rdb", i) }
 
 var shardFile = regexp.MustCompile(`^shard-\d+\.rdb$`)
 
-// Write completes the backup in dir.
+// Write stores the manifest in dir. This marks the backup as complete.
 func (m *Manifest) Write(dir string) (err error) {
 	if err := m.check(); err != nil {
 		return err

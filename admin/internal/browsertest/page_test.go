@@ -20,7 +20,7 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// A browser has one page open.
+// A browser controls a web browser that has one open page.
 type browser struct {
 	*testing.T
 	ctx context.Context

@@ -100,7 +100,8 @@ func (im *Import) differences(ctx context.Context, keys []string) (found []Diffe
 	return found, im.Pace.Wait(ctx, size)
 }
 
-// Copy writes the functions and the keys that the target lacks. With Replace it also writes the keys that differ.
+// Copy copies the function libraries and the keys that are missing on the target. If im.Replace is set, it also
+// overwrites keys whose values differ.
 func (im *Import) Copy(ctx context.Context) error {
 	libraries, err := im.Source.libraries(ctx)
 	if err = cmp.Or(err, im.loadFunctions(ctx, slices.Collect(maps.Values(libraries)), im.Replace)); err != nil {
@@ -125,8 +126,8 @@ func (im *Import) write(ctx context.Context, found []Difference) error {
 	if err := im.admit(ctx, len(found), size); err != nil {
 		return err
 	}
-	// Compute the TTLs just before each attempt. The wait for the rate limit or for a failover can be long, and the
-	// copies would expire that much later.
+	// Compute the TTLs just before each attempt. The wait for the rate limit or for a failover can be long. With TTLs
+	// from before the wait, the copies would expire too late.
 	_, err := im.runFresh(ctx, len(found), func(i int) link.Cmd { return found[i].restore() })
 	return err
 }
@@ -177,7 +178,8 @@ func (im *Import) Compare(ctx context.Context, report func(Difference)) error {
 	})
 }
 
-// Extra calls report for each key that only the target has. With `remove` it also deletes these keys.
+// Extra finds the keys that exist in the target but not in the source, and calls the function `report` for each. If
+// `remove` is true, Extra also deletes these keys.
 func (im *Import) Extra(ctx context.Context, remove bool, report func(key string)) error {
 	return im.scan(ctx, im.Match, func(keys []string) error {
 		extra, err := im.Source.missing(ctx, keys)

@@ -16,8 +16,9 @@ import (
 	"github.com/slotmesh/slotmesh/internal/rdb"
 )
 
-// markerKey exists in the cluster while a restore is unfinished. Its value is the ID of the backup. When a later
-// Restore finds keys in the cluster, the marker tells it that they come from this backup, so it may continue.
+// markerKey is the name of a key that exists in the cluster while a restore is unfinished. Its value is the ID of the
+// backup. If a later Restore finds the cluster not empty, the marker proves that the keys come from the same backup.
+// That Restore may then continue.
 const markerKey = "slotmesh:restore"
 
 // CheckRestorable returns an error unless the cluster is empty or holds an unfinished restore of the same backup.
@@ -38,8 +39,9 @@ func CheckRestorable(ctx context.Context, c *survey.Cluster, m *archive.Manifest
 	return nil
 }
 
-// CheckComplete returns a final error (see retry.Finalf) if a restore is unfinished, that is, if markerKey exists. It
-// also fails if the node does not answer the question. If the ACL user may not read markerKey, it returns nil.
+// CheckComplete returns an error if a restore is unfinished, that is, if markerKey exists. This error is not retried
+// (see retry.Finalf). CheckComplete also fails if the node does not answer. If the ACL user may not read markerKey,
+// the result is nil.
 func CheckComplete(ctx context.Context, c *survey.Cluster) error {
 	marker, err := c.Owner[hashtag.Slot(markerKey)].Do(ctx, "EXISTS", markerKey)
 	switch {
@@ -51,7 +53,7 @@ func CheckComplete(ctx context.Context, c *survey.Cluster) error {
 	return err
 }
 
-// Restore writes the keys and the functions of a backup. It never overwrites a key.
+// Restore writes the keys and the function libraries of a backup to the target. It never overwrites a key.
 func (t *Target) Restore(ctx context.Context, b archive.Stored, advance func(keys int64)) error {
 	if err := t.Surveyor.Until(ctx, func(c *survey.Cluster) error { return CheckRestorable(ctx, c, b.Manifest) }); err != nil {
 		return err

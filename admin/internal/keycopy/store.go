@@ -35,8 +35,9 @@ type Store struct {
 	Patience time.Duration
 }
 
-// maxWait limits how long the client retries within one attempt of Store.runFresh. The client sends the same bytes
-// again, and does not tell when each reply came. So this wait makes a TTL that is read or written less exact.
+// maxWait limits how long the client retries within one attempt of Store.runFresh. The limit is short because retries
+// make TTLs less exact. A retry writes the same TTL again, although time has passed. And for a TTL that was read, the
+// client does not report when the reply arrived.
 const maxWait = time.Second
 
 // A result is a command with its reply.
@@ -45,13 +46,14 @@ type result struct {
 	at time.Time // when the pipeline that got the reply ended
 }
 
-// run sends idempotent commands and retries until each command has a reply. Two kinds of reply are not treated as
-// errors: that a key is missing, and that a key already exists.
+// run sends idempotent commands and retries until each command has a reply. The replies redis.Nil (the key is missing)
+// and BUSYKEY (the key already exists) do not count as errors.
 func (s Store) run(ctx context.Context, cmds []link.Cmd) ([]result, error) {
 	return s.runFresh(ctx, len(cmds), func(i int) link.Cmd { return cmds[i] })
 }
 
-// runFresh is like run, for n commands that depend on the time. It builds them again for each attempt.
+// runFresh is like run, but for commands whose arguments depend on the current time. For each attempt, it builds the
+// commands again by calling build(i), where i is less than n.
 func (s Store) runFresh(ctx context.Context, n int, build func(i int) link.Cmd) ([]result, error) {
 	ctx = slotmesh.WithMaxWait(ctx, maxWait)
 	results := make([]result, n)
@@ -114,7 +116,7 @@ func (s Store) missing(ctx context.Context, keys []string) (missing []string, er
 	return missing, err
 }
 
-// scan calls f for batches of the keys that match.
+// scan finds the keys that match the pattern, and passes them to f in batches.
 func (s Store) scan(ctx context.Context, match string, f func(keys []string) error) error {
 	var keys []string
 	for key, err := range s.Client.ScanAll(ctx, match) {
@@ -132,7 +134,7 @@ func (s Store) reader(ctx context.Context) compare.Reader {
 	return func(args ...any) (link.Reply, error) {
 		value, err := s.Client.Do(ctx, args...).Result()
 		if err == redis.Nil || redis.HasErrorPrefix(err, "WRONGTYPE") || redis.HasErrorPrefix(err, "no such key") {
-			err = nil // another client has just deleted the key or changed its type; the comparison then reports a difference instead of failing
+			err = nil // the key was just deleted or changed its type; report a difference, not an error
 		}
 		return toReply(value), err
 	}
@@ -159,8 +161,8 @@ type Target struct {
 	checked time.Time
 }
 
-// admit waits until the rate limit allows more keys to be written, and checks that the masters have memory for them.
-// `size` is the total size of their payloads, in bytes.
+// admit waits until the rate limit allows the given number of keys to be written. It also checks that the masters have
+// enough memory for these keys. `size` is the total size of their payloads, in bytes.
 func (t *Target) admit(ctx context.Context, keys, size int) error {
 	const keyOverhead = 100
 	return cmp.Or(t.Pace.Wait(ctx, size), t.reserve(ctx, int64(size+keyOverhead*keys)))

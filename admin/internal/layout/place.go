@@ -59,7 +59,8 @@ func mastersFirst(places []Place, count int) (order []int) {
 	return append(order, rest...)
 }
 
-// swapReplicas swaps replicas between two shards, to lower the risk that the nodes of a shard fail together.
+// swapReplicas swaps replicas between the shards a and b. It keeps a swap only if the swap lowers the risk that the
+// nodes of one shard fail together.
 func swapReplicas(places []Place, a, b []int) (improved bool) {
 	for i := 1; i < len(a); i++ {
 		for j := 1; j < len(b); j++ {
@@ -74,8 +75,8 @@ func swapReplicas(places []Place, a, b []int) (improved bool) {
 	return improved
 }
 
-// risk scores how likely the nodes of a shard are to fail together. It sums closeness over all pairs of nodes;
-// pairs that include the master count twice.
+// risk scores how likely the nodes of a shard are to fail together. It adds up the results of the function `closeness`
+// for all pairs of nodes. Pairs that include the master count twice.
 func risk(places []Place, shard []int) (sum int) {
 	for i := 1; i < len(shard); i++ {
 		sum += closeness(places[shard[i]], places[shard[0]])

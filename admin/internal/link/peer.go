@@ -23,8 +23,8 @@ func (p Peer) Within(timeout time.Duration) Peer {
 
 // Beside returns a copy of p for use by a second goroutine.
 //
-// The pool normally keeps only one idle connection to a node, so two goroutines would often have to dial. For the
-// copy, the pool keeps a second idle connection.
+// The pool keeps a separate idle connection for the copy. Without it, two goroutines would often have to dial, because
+// the pool normally keeps only one idle connection to each node.
 func (p Peer) Beside() Peer {
 	p.beside = true
 	return p
@@ -117,7 +117,7 @@ func (p Peer) describe(cmd Cmd, err error) error {
 	return fmt.Errorf("%s at %s: %w", cmd.name(), p.addr, err)
 }
 
-// Connect opens a connection that belongs to the caller.
+// Connect opens a new connection that only the caller uses. The caller must close it.
 func (p Peer) Connect(ctx context.Context) (*Conn, error) {
 	dialing, cancel := context.WithTimeout(ctx, p.Timeout)
 	defer cancel()

@@ -30,7 +30,7 @@ type Pool struct {
 
 type endpoint struct {
 	addr, id string
-	beside   bool // see Peer.Beside
+	beside   bool // true for the extra connection that a second goroutine uses; see Peer.Beside
 }
 
 // Peer returns a Peer for the node at addr. The node must have the given ID. If id is empty, the ID is not checked.

@@ -59,7 +59,7 @@ func Unknown(err error) bool {
 // errorReply converts an error reply to an error. If retrying cannot help, the error is marked as final (see
 // retry.Finalf).
 func errorReply(text string) error {
-	// The reply to an unknown command repeats its arguments, which may contain a password.
+	// Cut off the arguments, which may contain a password. A server repeats them in its reply to an unknown command.
 	text, _, _ = strings.Cut(text, ", with args beginning with")
 	err := serverError(text)
 	if Unknown(err) || Refused(err, "NOPERM", "NOAUTH", "WRONGPASS", "OOM ", "payload version", "support disabled") {

@@ -40,9 +40,11 @@ func Contact(ctx context.Context, s *survey.Surveyor, addr string) (n *survey.No
 	return n, err
 }
 
-// CheckNew returns an error unless n is safe to add to a cluster. The node must have no keys, may serve only the given
-// slots, and may know only the nodes in `allowed`. If n belonged to another cluster, CLUSTER MEET would merge the two
-// clusters.
+// CheckNew returns an error unless the node n is safe to add to a cluster:
+//   - It must have no keys.
+//   - It may serve only the given slots.
+//   - It may know only the nodes in the list `allowed`. If n belonged to another cluster, CLUSTER MEET would merge the
+//     two clusters.
 func CheckNew(n *survey.Node, allowed []*survey.Node, slots []slotmap.Range) error {
 	if keys := n.Info.Keys(); keys > 0 {
 		return retry.Finalf("%v is %w: it has %d keys", n, ErrNotEmpty, keys)
@@ -72,13 +74,13 @@ func WasRemoved(c *survey.Cluster, n *survey.Node) bool {
 // The old ID is banned for a minute after CLUSTER FORGET. Newer servers spread this ban through the cluster, and drop
 // any node that joins with the banned ID.
 func Renew(ctx context.Context, s *survey.Surveyor, n *survey.Node) (*survey.Node, error) {
-	if err := n.Run(ctx, "CLUSTER", "RESET", "HARD"); err != nil { // this cannot delete a master's data: a master that has keys refuses the reset
+	if err := n.Run(ctx, "CLUSTER", "RESET", "HARD"); err != nil { // no risk to a master's data: a master that has keys refuses the reset
 		return nil, err
 	}
 	return Contact(ctx, s, n.Dialed())
 }
 
-// AskAgain returns the current state of nodes.
+// AskAgain queries the given nodes again, and returns their current state.
 func AskAgain(ctx context.Context, nodes []*survey.Node) ([]*survey.Node, error) {
 	now := make([]*survey.Node, len(nodes))
 	return now, retry.Each(nodes, func(i int, n *survey.Node) (err error) {
@@ -93,17 +95,19 @@ func Introduce(ctx context.Context, nodes []*survey.Node, patience time.Duration
 	return retry.Do(ctx, patience, func() error { return in.attempt(ctx, nodes) })
 }
 
-// Join returns when n and all members that are up know each other. It surveys the cluster for each attempt, so that it
-// does not wait for a member that fails meanwhile.
+// Join waits until the node n and all running members of the cluster know each other. It reads the state of the
+// cluster again for each attempt, so that it does not wait for a member that has failed in the meantime.
 func Join(ctx context.Context, s *survey.Surveyor, n *survey.Node) error {
 	var in introduction
 	return s.Until(ctx, func(c *survey.Cluster) error { return in.attempt(ctx, append(c.Up(), n)) })
 }
 
-// An introduction sends CLUSTER MEET to the nodes that need it, at most once a second.
+// An introduction makes nodes known to each other. It sends CLUSTER MEET to each node that does not know one of the
+// others, and repeats this at most once a second.
 type introduction struct{ lastMeet time.Time }
 
-// attempt returns nil if all nodes know each other.
+// attempt checks whether all nodes know each other, and returns nil if they do. Otherwise it sends CLUSTER MEET, at
+// most once a second, and returns an error.
 func (in *introduction) attempt(ctx context.Context, nodes []*survey.Node) error {
 	now, err := AskAgain(ctx, nodes)
 	if err != nil {

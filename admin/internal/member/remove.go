@@ -166,8 +166,8 @@ func reassignReplicas(ctx context.Context, c *survey.Cluster, ids []string) erro
 }
 
 // forget sends CLUSTER FORGET to all remaining nodes in parallel, because they must all get the command within a
-// minute. A node bans a forgotten ID for only that long. Afterwards it would learn the ID again from any node that
-// still knows it.
+// minute. A node ignores gossip about a forgotten ID for only one minute. After that, the node would learn the ID
+// again from any node that has not forgotten it yet.
 func forget(ctx context.Context, c *survey.Cluster, ids []string) error {
 	staying := c.Where(func(n *survey.Node) bool { return n.Up() && !slices.Contains(ids, n.ID) })
 	return retry.Each(staying, func(_ int, n *survey.Node) error {

@@ -13,8 +13,8 @@ import (
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
 )
 
-// Replicate turns empty masters into replicas and waits until they have synced. The map gives, for each node ID,
-// the shard that the node should join.
+// Replicate turns empty masters into replicas and waits until they have synced. The parameter `shards` maps each node
+// ID to the shard that the node should join.
 func Replicate(ctx context.Context, s *survey.Surveyor, shards map[string]survey.Shard) error {
 	return s.Until(ctx, func(c *survey.Cluster) error {
 		return retry.Each(slices.Sorted(maps.Keys(shards)), func(_ int, id string) error {
@@ -68,7 +68,7 @@ func AwaitReplicas(ctx context.Context, s *survey.Surveyor) error {
 		return retry.Each(c.Serving(), func(_ int, master *survey.Node) error {
 			for _, n := range c.SyncedReplicas(master) {
 				if err := n.AwaitOffset(ctx, master, s.Patience); err != nil {
-					return errors.New(err.Error()) // drop the "final" mark, so that s.Until retries: the replica may have failed, and the next attempt skips failed replicas
+					return errors.New(err.Error()) // return a plain error, so that s.Until retries; if the replica has failed, the next attempt skips it
 				}
 			}
 			return CheckReplicated(c, master)

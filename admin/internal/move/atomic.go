@@ -100,7 +100,8 @@ func (p *pair) checkJobMemory(ctx context.Context, g group) error {
 	return p.checkMemory(sample.Estimate(keys, g.keys))
 }
 
-// startJob starts the migration: on Valkey at the source, on Redis at the target.
+// startJob starts an atomic slot migration. On Valkey, the command goes to the source node. On Redis, it goes to the
+// target node.
 func (p *pair) startJob(ctx context.Context, slots []uint16) error {
 	var ranges []any
 	for _, r := range slotset.Ranges(slots) {
@@ -136,8 +137,9 @@ func (m *Mover) awaitJobs(ctx context.Context, nodes ...*survey.Node) error {
 	}
 }
 
-// cancelFailingJob cancels an atomic slot import of n that keeps failing. Redis would otherwise retry the import
-// forever. It cancels the import on n before the other nodes, because n is the node that starts the retries.
+// cancelFailingJob cancels an atomic slot import into the node n if the import keeps failing. Redis would otherwise
+// retry it forever. The cancel command goes to n first and then to the other nodes, because n is the node that starts
+// the retries.
 func cancelFailingJob(ctx context.Context, n *survey.Node, others []*survey.Node) error {
 	for _, job := range n.Jobs {
 		if job.Active && job.To == n.ID && job.Retries >= jobAttempts && job.Message != "" {

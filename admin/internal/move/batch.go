@@ -15,11 +15,11 @@ const (
 // A batchSize is the limit for the number of keys in the next MIGRATE.
 type batchSize int
 
-// adapt adjusts the batch size so that a batch takes about as long as `limit`. The last batch had `sent` keys, and its
-// duration was `took`.
+// adapt adjusts the batch size so that a batch takes about as long as `limit`. The parameters `sent` and `took` are
+// the number of keys and the duration of the last batch.
 //
-// Close to the limit, adapt changes the size only slightly. A single timing is noisy, and one batch that is too large
-// causes a delay that clients notice.
+// If the duration is close to the limit, adapt changes the size only slightly. A single timing is noisy, and even one
+// oversized batch causes a delay that clients notice.
 func (s *batchSize) adapt(sent int, took, limit time.Duration) {
 	size := int(*s)
 	switch {
@@ -36,16 +36,20 @@ func (s *batchSize) adapt(sent int, took, limit time.Duration) {
 	*s = batchSize(max(minBatch, min(size, maxBatch)))
 }
 
-// measuredBeside returns how many keys a preview measures with MEMORY USAGE in one pipeline. A client may have to wait
-// for both this pipeline and a MIGRATE. So the pipeline must block the source for much less time than a MIGRATE does.
+// measuredBeside returns how many keys to measure with MEMORY USAGE in one pipeline, while a MIGRATE may be running. A
+// client of the source node may have to wait for both the pipeline and the MIGRATE. So the pipeline must block the
+// node for much less time than a MIGRATE does.
 func (s batchSize) measuredBeside() int { return max(32, int(s)*3/2) }
 
-// measuredAlone is like measuredBeside, for a pipeline that runs while no MIGRATE does. It may then take nearly as long
-// as a MIGRATE, and larger pipelines save round trips. To measure a small key is about ten times as fast as to move it.
+// measuredAlone returns how many keys to measure with MEMORY USAGE in one pipeline while no MIGRATE is running.
+//
+// The result is larger than that of measuredBeside, which saves round trips. Without a concurrent MIGRATE, the
+// pipeline may take nearly as long as a MIGRATE would. In that time, it can measure about ten times as many small keys
+// as a MIGRATE moves.
 func (s batchSize) measuredAlone() int { return 4 * s.measuredBeside() }
 
-// cut returns how many of the keys go into the next MIGRATE. All keys of a batch are in the same slot, and a large
-// key gets a batch of its own.
+// cut returns how many keys from the start of the slice go into the next MIGRATE. These keys are all in the same slot.
+// A large key is migrated alone.
 func (s batchSize) cut(keys []sample.Key) int {
 	size := keys[0].Bytes
 	for n := 1; n < len(keys); n++ {

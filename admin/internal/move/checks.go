@@ -89,7 +89,7 @@ func (p *pair) awaitReplicas(ctx context.Context) error {
 			return nil
 		}
 	}
-	return errors.New(err.Error()) // drop the "final" mark, so that the move is retried: the replica may have failed, and the next attempt skips failed replicas
+	return errors.New(err.Error()) // keep only the text, so that the error is not final and the move is retried; if the replica has failed, the retry skips it
 }
 
 func (p *pair) checkDatabases() error {

@@ -31,8 +31,8 @@ func (m *Mover) Diagnose(ctx context.Context, c *survey.Cluster) (repairs []Repa
 			return nil, err
 		}
 	}
-	// Sort the moves so that a move comes last if it takes away all slots of its source. A master that loses its last
-	// slot drops all its keys. That includes keys that it is still importing, so its imports must finish first.
+	// A move that takes the last slots from its source must come last. A master that loses its last slot drops all its
+	// keys, even the keys that it is still importing. So the moves to that master must finish first.
 	left := func(t Transfer) int { return slotset.Count(t.From.Slots) - len(t.Slots) }
 	slices.SortStableFunc(d.found[finishMove], func(a, b Transfer) int { return left(b) - left(a) })
 	for kind, transfers := range d.found {
@@ -65,13 +65,13 @@ func (d *diagnosis) examine(ctx context.Context, slot uint16) error {
 	for _, n := range d.masters {
 		switch stray := n != target && slices.Contains(d.holders[slot], n); {
 		case stray && !d.ReturnStrays:
-			// Stray keys may be stale, so do not move them to the owner without permission. An IMPORTING mark on n
-			// does not prove that the keys are current: a node that restarts from an old data file also marks its
-			// former slots as importing.
+			// Stray keys are keys on a master that does not own their slot. They may be stale, so move them to the
+			// owner only if d.ReturnStrays allows it. Even if n has marked the slot as IMPORTING, the keys may be
+			// stale: a node that restarts from an old data file also marks its former slots in this way.
 			return strayError(n, []uint16{slot})
 		case stray && n.Importing[slot] == "" && owner.Migrating[slot] != "":
 			add(markStrays, n, owner)
-		case moving: // finish the move first; a later round repairs the nodes that are neither source nor target
+		case moving: // finish the slot's migration first; a later round repairs the other nodes
 		case stray:
 			add(returnKeys, n, owner)
 		case n.Migrating[slot] != "" || n.Importing[slot] != "":
@@ -81,12 +81,12 @@ func (d *diagnosis) examine(ctx context.Context, slot uint16) error {
 	return nil
 }
 
-// target returns the master that a slot is moving to, or nil.
+// ask the owner again: a late SETSLOT from a killed admin process may have reached it after the survey
 func (d *diagnosis) target(ctx context.Context, slot uint16) (*survey.Node, error) {
 	c, owner := d.cluster, d.cluster.Owner[slot]
 	id := owner.Migrating[slot]
 	if id == "" && len(d.holders[slot]) > 0 && !d.ReturnStrays {
-		now, err := owner.Again(ctx) // the survey may be outdated: a SETSLOT from a killed admin process may have reached the owner since then
+		now, err := owner.Again(ctx) // ask the owner again: a SETSLOT from a killed admin process may have arrived after the survey
 		if err != nil {
 			return nil, err
 		}
@@ -110,8 +110,9 @@ func (d *diagnosis) target(ctx context.Context, slot uint16) (*survey.Node, erro
 // goalOf returns the master that should get the slot according to d.Goals, but only if the slot is already moving to
 // that master's shard. Otherwise it returns nil.
 //
-// migratingTo is the target's ID, as reported by the source. After a failover of the source it may be empty, because
-// the promoted replica may not know of the move. goalOf then uses d.history to tell whether the move has begun.
+// migratingTo is the ID of the target node, as the source node reports it. The ID may be empty after a failover of the
+// source, because the promoted replica may not know of the move. goalOf then uses d.history to tell whether the move
+// has begun.
 func (d *diagnosis) goalOf(slot uint16, migratingTo string) *survey.Node {
 	for _, goal := range d.Goals {
 		_, wanted := slices.BinarySearch(goal.Slots, slot)
@@ -138,7 +139,7 @@ func (d *diagnosis) successor(ctx context.Context, slot uint16, dead *survey.Nod
 		}
 	}
 	if len(found) == 0 && !survey.Locked(ctx) {
-		found, _ = Hiding(ctx, d.cluster) // only a running plan can find out which slots have hidden keys; until then, assume that the hidden keys are the moved keys
+		found, _ = Hiding(ctx, d.cluster) // only a running plan can tell which slots hold hidden keys (see Hiding); while planning, assume that any hidden keys are the moved ones
 	}
 	found = slices.Compact(slices.DeleteFunc(found, func(n *survey.Node) bool { return n.Epoch <= dead.Epoch }))
 	if len(found) == 1 && len(d.cluster.Replicas(dead)) == 0 {

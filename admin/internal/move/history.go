@@ -12,14 +12,16 @@ import (
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
 )
 
-// A history records the slot migrations that this run has started. It exists only in memory, so it is lost if the run
-// is interrupted. The next run can still resume the work. But it stops with an error in some cases where the history
-// would have proved that it is safe to continue.
+// A history records the slot migrations that this run has started.
+//
+// The history exists only in memory, so it is lost if the run is interrupted. The next run can still resume the work.
+// But without the history, that run cannot always prove that it is safe to continue. In such a case it stops with an
+// error.
 type history struct {
 	mu          sync.Mutex
 	opened      map[uint16]opening
 	unconfirmed map[string]bool // keys whose MIGRATE failed; the target may have stored them anyway
-	restarts    error           // one error for each target that restarted during a migration; Mover.Run returns them
+	restarts    error           // joined errors, one per target that restarted during a migration; Mover.Run returns them
 }
 
 // A process identifies a server from its start to its exit. After a restart, `id` is the same but runID is different.
@@ -39,8 +41,9 @@ func (h *history) hasOpened(slot uint16) bool {
 	return ok
 }
 
-// track records that p is migrating the slots. It also compares the nodes with those of the previous call. If the
-// source has failed over or restarted, track reports an event. If the target has restarted, track records an error.
+// track records that p is migrating the slots. It also checks whether the source and the target are still the same
+// server processes as when the slots were last recorded. If the source has failed over or restarted, track reports an
+// event. If the target has restarted, track records an error.
 func (p *pair) track(slots []uint16) {
 	newSource, restarted := p.history.open(slots, opening{processOf(p.from), processOf(p.to), p.fresh})
 	if len(newSource) > 0 {
@@ -95,8 +98,9 @@ func (h *history) sent(keys []sample.Key, confirmed bool) {
 	}
 }
 
-// isEarlierCopy reports whether the target's copy of the key is certainly a leftover from a failed MIGRATE of this
-// run. Such a copy may be overwritten: after the failure, clients kept using the key on the source.
+// isEarlierCopy reports whether the target's copy of the key was certainly left behind by a MIGRATE that failed
+// earlier in this run. It is safe to overwrite such a copy, because clients kept using the key on the source after the
+// failure.
 func (h *history) isEarlierCopy(key sample.Key) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()

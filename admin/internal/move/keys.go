@@ -12,20 +12,20 @@ import (
 
 const (
 	// firstListing and nextListing limit how many keys CLUSTER GETKEYSINSLOT returns, because a long reply blocks the
-	// node.
+	// node. firstListing applies before a migration, and nextListing applies during it.
 	//
-	// The command has no cursor, so it cannot list further keys until the first ones have moved. As a result, only the
-	// first firstListing keys of a slot have their sizes checked before the migration starts.
+	// The command has no cursor, so it cannot list further keys until the first ones have moved. So before the
+	// migration starts, key sizes are checked for at most firstListing keys per slot.
 	firstListing = 20000
 	nextListing  = 2000
 
-	// nearby is the longest round-trip time for which pair.yield sends its PING. With a longer round trip, the PING is
-	// not needed: the gap between two batches already gives the source time to answer its clients.
+	// nearby is the round-trip time up to which pair.yield sends a PING between two batches. The PING gives the source
+	// time to answer its clients. With a longer round trip, the gap between two batches is already long enough.
 	nearby = 100 * time.Microsecond
 )
 
-// nextKeys lists keys that the source still has in the slots, with their sizes. `counts` has the number of keys that
-// are expected in each slot.
+// nextKeys lists the next keys to move: keys of the given slots that are still on the source, with their sizes.
+// `counts` gives the expected number of keys in each slot.
 func (p *pair) nextKeys(ctx context.Context, slots []uint16, counts []int64) ([]sample.Key, error) {
 	start := time.Now()
 	keys, err := sample.ListInParts(ctx, p.from, slots, counts, nextListing)
@@ -36,7 +36,8 @@ func (p *pair) nextKeys(ctx context.Context, slots []uint16, counts []int64) ([]
 	return keys, p.measure(ctx, keys)
 }
 
-// measure sets the sizes of the keys, and checks that none is too large. No MIGRATE of this pair runs meanwhile.
+// measure asks the source for the size of each key, and stores the sizes in `keys`. It returns an error if a key is
+// too large. Call it only while this pair is not running a MIGRATE.
 func (p *pair) measure(ctx context.Context, keys []sample.Key) error {
 	if err := sample.MeasureInParts(ctx, p.from, keys, p.returning, p.batch.measuredAlone()); err != nil {
 		return err
@@ -44,7 +45,7 @@ func (p *pair) measure(ctx context.Context, keys []sample.Key) error {
 	return p.checkSizes(keys)
 }
 
-// drain moves the given keys, and then all other keys of the group.
+// drain moves the given keys, and then all other keys in the slots of g.
 func (p *pair) drain(ctx context.Context, g group, keys []sample.Key) (err error) {
 	left := slices.Clone(g.counts)
 	for {
@@ -71,7 +72,7 @@ func (p *pair) drain(ctx context.Context, g group, keys []sample.Key) (err error
 	}
 }
 
-// send moves one batch.
+// send moves one batch of keys from the source to the target.
 func (p *pair) send(ctx context.Context, keys []sample.Key) error {
 	if p.returning && p.SetAsideStrays {
 		if err := p.renameStrays(ctx, keys); err != nil {
@@ -96,7 +97,8 @@ func (p *pair) send(ctx context.Context, keys []sample.Key) error {
 	return err
 }
 
-// migrateSmall moves a batch of small keys, and adapts the size of the next batch.
+// migrateSmall moves a batch of small keys. Then it adjusts the size of the next batch, based on how long this batch
+// took.
 func (p *pair) migrateSmall(ctx context.Context, keys []sample.Key) error {
 	start := time.Now()
 	err := p.migrate(ctx, keys)
@@ -108,8 +110,8 @@ func (p *pair) migrateSmall(ctx context.Context, keys []sample.Key) error {
 	return err
 }
 
-// yield sends a PING between two batches, so that the source can answer the clients that waited during the last
-// MIGRATE.
+// yield sends a PING to the source node between two batches. This gives the source time to answer the clients that
+// waited during the last MIGRATE.
 //
 // A server first runs all commands that have arrived, and only then writes the replies. If the next MIGRATE arrived at
 // once, the clients would have to wait for that batch too.
@@ -130,8 +132,8 @@ func (p *pair) migrate(ctx context.Context, keys []sample.Key, options ...any) e
 	return source.Run(ctx, cmd...)
 }
 
-// migration builds a MIGRATE command. It also returns a Peer for the source, with a timeout that is long enough for
-// this command.
+// The method `migration` builds a MIGRATE command. It also returns a Peer for the source node, with a timeout that is
+// long enough for this command.
 func (p *pair) migration(ctx context.Context, keys []sample.Key, options ...any) (link.Cmd, link.Peer, error) {
 	login, err := p.to.Login(ctx)
 	if err != nil {

@@ -15,12 +15,13 @@ import (
 const (
 	compression = "rdbcompression"
 
-	// To test whether a large string can be compressed, compressesInVain reads this many samples of this size.
+	// compressesInVain reads samples of a large string to test whether the string can be compressed. These constants
+	// are the number of samples and the size of each sample.
 	pieces    = 8
 	pieceSize = 8 << 10
 )
 
-// migrateLarge moves one large key, and reports how long it blocked the source.
+// migrateLarge moves one large key. It then reports an event that says how long the move blocked the source node.
 func (p *pair) migrateLarge(ctx context.Context, key sample.Key) (err error) {
 	inVain := p.compressesInVain(ctx, key)
 	start, ran := time.Now(), false
@@ -38,8 +39,8 @@ func (p *pair) migrateLarge(ctx context.Context, key sample.Key) (err error) {
 }
 
 // compressesInVain reports whether MIGRATE would waste time on compressing the key. This happens for a string that
-// cannot get smaller, such as an image or encrypted data. MIGRATE then blocks the source about twice as long as
-// without compression. On any error, the result is false.
+// cannot get smaller, such as an image or encrypted data. The useless compression makes MIGRATE block the source node
+// about twice as long. On any error, the result is false.
 func (p *pair) compressesInVain(ctx context.Context, key sample.Key) bool {
 	replies, err := p.from.All(ctx, link.Cmd{"CONFIG", "GET", compression}, link.Cmd{"TYPE", key.Name})
 	if err != nil || replies[0].Field(compression).Text != "yes" || replies[1].Text != "string" {
@@ -87,7 +88,7 @@ func (p *pair) migrateUncompressed(ctx context.Context, key sample.Key) (ran boo
 	if len(replies) == 0 {
 		return false, err
 	}
-	if replies[0].Field(compression).Text == "no" { // somebody else had just switched compression off, and the transaction switched it on; switch it off again
+	if replies[0].Field(compression).Text == "no" { // compression was already off, but the transaction switched it on; restore the setting
 		err = source.Run(ctx, off...)
 	}
 	return true, errors.Join(replies[2].Err, replies[3].Err, err)

@@ -25,7 +25,7 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// The conditions under which a move stops.
+// These errors stop a move.
 var (
 	ErrKeyTooLarge = errors.New("key is too large to move safely")
 	ErrNoMemory    = errors.New("not enough free memory")
@@ -43,7 +43,8 @@ type Options struct {
 	SetAsideConflicts bool
 }
 
-// An Event is a progress report of a Mover: the number of slots that have just moved, or a note for the operator.
+// An Event is a progress report of a Mover. It contains either the number of slots that have just moved, or a note for
+// the operator.
 type Event struct {
 	Slots int
 	Note  string
@@ -60,8 +61,8 @@ type Goal struct {
 // Fix holds the options that only admin.Fix sets. They permit repairs that other operations refuse to make.
 type Fix struct {
 	ReturnStrays   bool
-	SetAsideStrays bool            // stray keys get new names
-	GiveUp         []slotmap.Range // slots whose keys on unreachable nodes may be lost
+	SetAsideStrays bool            // rename keys that are on the wrong master
+	GiveUp         []slotmap.Range // slots in which the loss of keys on unreachable nodes is accepted
 }
 
 // A Mover first finishes or undoes all interrupted slot migrations, and then moves the slots listed in Goals. Run
@@ -91,7 +92,7 @@ func (m *Mover) Run(ctx context.Context) error {
 		}
 		return err
 	})
-	m.reportUnconfirmed() // report even after an error, because the next run will not know which keys were unconfirmed
+	m.reportUnconfirmed() // report even after an error: the next run cannot know which key moves were not confirmed
 	return errors.Join(err, m.history.restarts)
 }
 

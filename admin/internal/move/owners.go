@@ -16,9 +16,9 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// confirmAfter is how long to wait before checking again that a slot has no owner. During a failover, a single survey
-// can miss the owner: the new master may answer while it is still a replica, and the old master after it has become
-// one.
+// confirmAfter is how long to wait before checking again that a slot has no owner. One check is not enough, because a
+// survey of the nodes can miss the owner during a failover. The new master may answer before its promotion, and the
+// old master after its demotion. Then both say that they are replicas.
 const confirmAfter = 500 * time.Millisecond
 
 // Adoptions chooses a new master for each slot that has no reachable owner. In the returned transfers, From is nil.
@@ -70,7 +70,8 @@ func checkAdoption(c *survey.Cluster, slots []uint16, giveUp []slotmap.Range) er
 	return nil
 }
 
-// formerOwner returns a reachable master that owns the slot according to at least one node, or nil.
+// formerOwner returns a reachable master that at least one node lists as the owner of the slot. It returns nil if
+// there is no such master, or if c.Owner already has an owner for the slot.
 func formerOwner(c *survey.Cluster, slot uint16) *survey.Node {
 	if c.Owner[slot] != nil {
 		return nil
@@ -140,16 +141,17 @@ func adopt(ctx context.Context, c *survey.Cluster, adoptions []Transfer, planned
 			return err
 		}
 		if slices.ContainsFunc(t.Slots, func(slot uint16) bool { return c.Owner[slot] == nil }) {
-			break // assign no more slots until the next survey: the next master may be a former owner of these slots, and raising its epoch could give them back to it
+			break // wait for the next survey before assigning more: the next t.To may be a former owner of these slots, and could get them back when its epoch is raised
 		}
 	}
 	return nil
 }
 
-// convince corrects the nodes that list the wrong owner for a slot. It tells masters the true owner directly.
+// convince corrects the nodes that list the wrong owner for a slot. A master is told the true owner directly, with
+// CLUSTER SETSLOT NODE.
 //
-// Replicas learn owners only from the cluster bus, where the higher config epoch wins. To correct a replica,
-// convince gives the true owner a higher epoch than the wrong owner.
+// Replicas learn owners only from the cluster bus, where the higher config epoch wins. To correct a replica, convince
+// gives the true owner a higher epoch than the wrong owner.
 func convince(ctx context.Context, c *survey.Cluster) (acted bool, err error) {
 	for _, n := range c.Masters() {
 		told, err := inform(ctx, c, n, c.Disputed(n))
@@ -195,8 +197,8 @@ func informImporters(ctx context.Context, c *survey.Cluster) error {
 
 // raiseEpoch gives n the highest config epoch in the cluster.
 //
-// It returns an error instead if any node wrongly lists n as the owner of a slot. The higher epoch could make that
-// wrong claim win, and the true owner would then delete its keys in the slot.
+// If any node wrongly lists n as the owner of a slot, raiseEpoch changes nothing and returns an error. With the higher
+// epoch, n could win that slot, and the true owner would then delete its keys in the slot.
 func raiseEpoch(ctx context.Context, c *survey.Cluster, n *survey.Node) error {
 	for _, other := range c.Up() {
 		if e := other.View[n.ID]; e != nil {

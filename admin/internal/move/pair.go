@@ -29,8 +29,8 @@ type pair struct {
 
 	nodeTimeout time.Duration
 	roundTrip   time.Duration // shortest time that the source took to answer
-	batch       batchSize     // keys in the next MIGRATE
-	probed      bool          // probe has confirmed that the source can connect to the target
+	batch       batchSize     // number of keys for the next MIGRATE
+	probed      bool          // pair.probe has confirmed that the source can connect to the target
 	fresh       bool          // the target had no keys in the slots when their migration started
 	returning   bool          // true if stray keys are being moved back to their owner, so the slots do not change their owner
 }
@@ -56,12 +56,13 @@ func (m *Mover) newPair(ctx context.Context, c *survey.Cluster, t Transfer) (*pa
 // A group is a list of slots that change their owner together.
 type group struct {
 	slots  []uint16
-	counts []int64 // number of keys in each slot, when the transfer began
-	keys   int64   // sum of counts
-	next   *group  // the following group, which has no slots after the last one; its own next is nil
+	counts []int64 // number of keys in each slot at the start of the transfer
+	keys   int64   // the following group, or an empty group if there is none; next.next is always nil
+	next   *group  // the following group, or a group without slots if this is the last one; next.next is nil
 }
 
-// list returns the names of the group's keys at n, up to firstListing for each slot.
+// list returns the names of the keys that node n has in the group's slots. It returns at most firstListing keys per
+// slot.
 func (g group) list(ctx context.Context, n *survey.Node) ([]sample.Key, error) {
 	return sample.ListInParts(ctx, n, g.slots, g.counts, firstListing)
 }
@@ -115,8 +116,8 @@ func (p *pair) open(ctx context.Context, slots []uint16) error {
 	return setSlots(ctx, p.from, slots, "MIGRATING", p.to.ID)
 }
 
-// finish moves the remaining keys of migrating slots, and then makes the target their owner. It starts with
-// `keys`, whose sizes are already known.
+// finish moves the remaining keys of the migrating slots, and then makes the target the owner of these slots. It first
+// moves the keys in the parameter `keys`, whose sizes are already known.
 func (p *pair) finish(ctx context.Context, g group, keys []sample.Key) error {
 	if err := p.drain(ctx, g, keys); err != nil {
 		return err
@@ -133,8 +134,8 @@ func (p *pair) finish(ctx context.Context, g group, keys []sample.Key) error {
 	return p.release(ctx, g.slots)
 }
 
-// release ends the migration on the source. It first waits until the source has learned over the cluster bus that the
-// target owns the slots. This proves that the target is no longer the only node that knows of the change.
+// release ends the migration on the source. Before that, it waits until the source has learned over the cluster bus
+// that the target owns the slots. The wait ensures that at least one node besides the target knows the new owner.
 func (p *pair) release(ctx context.Context, slots []uint16) error {
 	var from *survey.Node
 	err := retry.Do(ctx, p.from.Timeout, func() (err error) {
@@ -144,7 +145,7 @@ func (p *pair) release(ctx context.Context, slots []uint16) error {
 		return err
 	})
 	if err != nil {
-		return errors.New(err.Error()) // drop the "final" mark, so that the move is retried: the source may have failed over, and the next attempt finds its new master
+		return errors.New(err.Error()) // return a plain error, so that the move is retried even if err forbids retries: the source may have failed over to a new master
 	}
 	if !from.IsMaster() || len(from.Migrating) == 0 { // nothing left to end; for example, the source lost its last slot and became a replica
 		return nil

@@ -26,7 +26,7 @@ type preview struct {
 // moveInGroups uses MIGRATE to move slots whose migration has not begun.
 func (p *pair) moveInGroups(ctx context.Context, slots []uint16) error {
 	var ahead *preview
-	quick := true // false if the last group took maxPreviewAge or longer to move; no preview is started then, because it would expire before its use
+	quick := true // the previous group moved in less than maxPreviewAge; if not, skip the preview, which would expire before its use
 	defer func() { ahead.stop() }()
 	return p.inGroups(ctx, slots, openSlots, openKeys, func(ctx context.Context, g group) error {
 		keys, err := p.firstKeys(ctx, g, ahead)
@@ -43,7 +43,8 @@ func (p *pair) moveInGroups(ctx context.Context, slots []uint16) error {
 	})
 }
 
-// firstKeys returns the keys of the preview v. If v is nil, has failed or is too old, it asks the source.
+// firstKeys returns the keys of the group g, with their sizes. It takes them from the preview v, which has fetched
+// them in advance. If v is nil, has failed or is too old, firstKeys asks the source node instead.
 func (p *pair) firstKeys(ctx context.Context, g group, v *preview) ([]sample.Key, error) {
 	if v != nil {
 		if <-v.done; v.err == nil && time.Since(v.started) < maxPreviewAge {

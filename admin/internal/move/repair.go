@@ -19,18 +19,19 @@ type Repair struct {
 
 type repairKind int
 
-// Repairs run in this order.
+// These are the kinds of repair, in the order in which they run.
 const (
-	markStrays repairKind = iota // set IMPORTING on From, which has stray keys, so that a later run still finds the slot and repairs it
-	closeSlots                   // clear a leftover MIGRATING or IMPORTING state on From
-	returnKeys                   // move stray keys back to their owner, To
-	finishMove                   // complete the migration from the current owner, From
+	markStrays repairKind = iota // set IMPORTING on the node From, which has stray keys, so that a later run can find and repair the slot
+	closeSlots                   // clear a leftover MIGRATING or IMPORTING state on the node Repair.From
+	returnKeys                   // move stray keys back to the slot's owner, Repair.To
+	finishMove                   // complete the migration; the field From is the current owner
 )
 
 // Finishes reports whether the repair changes the owner of its slots.
 func (r Repair) Finishes() bool { return r.kind == finishMove }
 
-// Reveals reports whether the repair handles stray keys, which clients cannot see until they are back on their owner.
+// Reveals reports whether the repair handles stray keys. These are keys on a node that does not own their slot.
+// Clients cannot see them until they are moved back to the owner.
 func (r Repair) Reveals() bool { return r.kind == returnKeys || r.kind == markStrays }
 
 // String describes the repair as a step of a plan.

@@ -18,8 +18,8 @@ func allSlots() []uint16 { return slotset.Where(func(uint16) bool { return true 
 // Hiding returns the masters that have hidden keys. Since Redis 8.4, a master hides its keys in slots that it neither
 // owns nor imports: it reports these slots as empty.
 //
-// Hiding only reads, so it may be called while planning. It cannot tell which slots have the hidden keys. countHidden
-// can tell, but it changes the state of slots for a moment, so only a running plan may call it.
+// Hiding changes nothing, so it may be called while planning. To find out which slots have the hidden keys, use
+// countHidden. That function changes the state of slots for a moment, so it may be called only while a plan runs.
 func Hiding(ctx context.Context, c *survey.Cluster) (found []*survey.Node, err error) {
 	for _, n := range c.Masters() {
 		if hides, err := hidesKeys(ctx, n); err != nil {
@@ -62,7 +62,7 @@ func strayError(n *survey.Node, slots []uint16) error {
 	return retry.Finalf("%w: %v has keys in %s without being the owner: run Fix first", ErrDataAtRisk, n, slotset.Describe(slots))
 }
 
-// strays returns the subset of slots in which n has keys without being the owner.
+// strays checks the given slots, and returns those in which n has keys although n does not own the slot.
 func strays(ctx context.Context, c *survey.Cluster, n *survey.Node, slots []uint16) (found []uint16, err error) {
 	if n.Info.Keys() == 0 {
 		return nil, nil
@@ -83,9 +83,10 @@ func strays(ctx context.Context, c *survey.Cluster, n *survey.Node, slots []uint
 	return found, nil
 }
 
-// hidesKeys reports whether n has hidden keys (see Hiding). It compares the node's total number of keys with the
-// number of keys in the slots that the node owns or imports. Both are counted in one transaction, so that client
-// writes cannot distort the result.
+// hidesKeys reports whether n has keys in slots that it neither owns nor imports. A node hides such keys: see Hiding.
+//
+// hidesKeys compares the node's total number of keys with the number of keys in the slots that the node owns or
+// imports. It reads both numbers in one transaction, so that client writes cannot distort the result.
 func hidesKeys(ctx context.Context, n *survey.Node) (bool, error) {
 	if !n.Info.MovesAtomically() || n.Info.IsValkey() || n.Busy() {
 		return false, nil
@@ -108,8 +109,9 @@ func hidesKeys(ctx context.Context, n *survey.Node) (bool, error) {
 	return hidden != 0, nil
 }
 
-// countHidden adds hidden keys to the counts. Since Redis 8.4, a node hides the keys of a slot unless it owns or
-// imports the slot. So countHidden briefly marks each slot as importing, inside a transaction.
+// countHidden adds the number of hidden keys in each slot to `counts`. Since Redis 8.4, a node hides the keys of a
+// slot unless it owns or imports the slot. To see these keys, countHidden briefly marks each slot as importing, inside
+// a transaction.
 func countHidden(ctx context.Context, c *survey.Cluster, n *survey.Node, slots []uint16, counts []int64) error {
 	others := slices.DeleteFunc(c.Masters(), func(other *survey.Node) bool { return other.ID == n.ID })
 	if hides, err := hidesKeys(ctx, n); !hides || len(others) == 0 {

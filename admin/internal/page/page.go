@@ -1,4 +1,5 @@
-// Package page serves the live page of a cluster: its files, and the data that its script loads.
+// Package page serves a web page that shows the live state of a cluster. It serves both the static files and the data
+// that the page's script loads.
 package page
 
 import (
@@ -39,7 +40,8 @@ type server struct {
 	pending atomic.Pointer[Change] // the last plan that was shown
 }
 
-// Handler returns the page. It looks only at the last element of the path, so it works below any prefix.
+// Handler returns an HTTP handler that serves the page. The handler looks only at the last element of the URL path, so
+// you can mount it under any prefix.
 func Handler(b Backend) http.Handler {
 	return http.NewCrossOriginProtection().Handler(&server{Backend: b})
 }

@@ -61,8 +61,8 @@ type Pace struct {
 	due       time.Time
 }
 
-// Wait sleeps until the rate limit allows n more units of work. Time in which the caller was idle is subtracted from
-// the sleep. At most 100 ms are subtracted, so that a long pause does not allow a large burst.
+// Wait sleeps until the rate limit allows n more units of work. If the caller has been idle, the sleep is shorter by
+// that idle time. At most 100 ms of idle time count, so that a long pause does not allow a large burst.
 func (p *Pace) Wait(ctx context.Context, n int) error {
 	if p.PerSecond <= 0 {
 		return ctx.Err()

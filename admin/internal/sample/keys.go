@@ -9,11 +9,11 @@ import (
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
 )
 
-// LargeKey is the size in bytes from which a key counts as large.
+// LargeKey is the minimum size of a large key, in bytes.
 const LargeKey = 1 << 20
 
-// elements is the SAMPLES argument of MEMORY USAGE. It is a compromise. With the default of 5, the estimate can be
-// wrong by a factor of 100. Sampling all elements would block the server.
+// The constant `elements` is the SAMPLES argument of MEMORY USAGE. It is a compromise: with the default of 5, the
+// estimate can be wrong by a factor of 100, but sampling all elements would block the server.
 const elements = 200
 
 // A Key is a key with its size in memory.
@@ -53,8 +53,8 @@ func List(ctx context.Context, n *survey.Node, slots []uint16, limit int64) (key
 	return keys, err
 }
 
-// listedAtOnce limits the keys that ListInParts asks for in one pipeline. The node serves no other client until it has
-// answered the whole pipeline.
+// listedAtOnce limits how many keys ListInParts requests in one pipeline. The limit is needed because the node serves
+// no other client until it has answered the whole pipeline.
 const listedAtOnce = 500
 
 // ListInParts is like List, but uses several pipelines if the slots have many keys. `counts` has the number of keys in
@@ -71,8 +71,9 @@ func ListInParts(ctx context.Context, n *survey.Node, slots []uint16, counts []i
 	return keys, nil
 }
 
-// Fit returns how many of the first slots have at most maxKeys keys together, and the number of their keys. `counts`
-// has the number of keys in each slot. The first slot is always included, even if it has more than maxKeys keys.
+// Fit returns how many slots, counted from the first, fit within a total of maxKeys keys. It also returns the number
+// of keys in these slots. The slice `counts` has the number of keys in each slot. The first slot is always included,
+// even if it has more than maxKeys keys.
 func Fit(counts []int64, maxKeys int64) (slots int, keys int64) {
 	for ; slots < len(counts) && (slots == 0 || keys+counts[slots] <= maxKeys); slots++ {
 		keys += counts[slots]

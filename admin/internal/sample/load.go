@@ -21,12 +21,12 @@ const maxListing = 20000
 // trafficInterval is how long MeasureTraffic watches the counters.
 const trafficInterval = time.Second
 
-// Load has the load of each slot. The slices are indexed by slot.
+// Load holds the measured load of each slot. The slices are indexed by slot.
 type Load struct {
 	Keys, Bytes []float64
-	Traffic     []float64 // fraction of the traffic of the cluster
+	Traffic     []float64 // each slot's fraction of the cluster's traffic
 	Sampled     [][]Key
-	SlotStats   bool // whether Traffic comes from CLUSTER SLOT-STATS instead of an estimate
+	SlotStats   bool // true if the field Traffic comes from CLUSTER SLOT-STATS; false if it is an estimate
 
 	cluster *survey.Cluster
 }
@@ -143,7 +143,7 @@ func BusiestSlots(limit int) link.Cmd {
 	return link.Cmd{"CLUSTER", "SLOT-STATS", "ORDERBY", "cpu-usec", "LIMIT", limit}
 }
 
-// SlotStats iterates over a reply to CLUSTER SLOT-STATS.
+// SlotStats iterates over a reply to CLUSTER SLOT-STATS. It yields each slot with its statistics.
 func SlotStats(reply link.Reply) iter.Seq2[uint16, link.Reply] {
 	return func(yield func(uint16, link.Reply) bool) {
 		for _, row := range reply.List {

@@ -1,4 +1,4 @@
-// Package slotset converts between lists of slots, ranges of slots, and their text.
+// Package slotset converts between three forms of a set of slots: a list, ranges, and text.
 package slotset
 
 import (
@@ -84,7 +84,7 @@ func Parse(text string) (ranges []slotmap.Range, err error) {
 	return ranges, Check(ranges)
 }
 
-// Format returns the text that Parse reads.
+// Format returns the ranges as text, in the format that Parse accepts.
 func Format(ranges []slotmap.Range) string {
 	words := make([]string, len(ranges))
 	for i, r := range ranges {
@@ -93,7 +93,7 @@ func Format(ranges []slotmap.Range) string {
 	return strings.Join(words, ",")
 }
 
-// Describe names slots in a message. It shortens a long list.
+// Describe formats a list of slots for a message to the user. It shortens a long list.
 func Describe(slots []uint16) string {
 	const shown = 6
 	switch ranges := Ranges(slots); {

@@ -18,8 +18,8 @@ func (c *Cluster) Disputed(n *Node) []uint16 {
 	return slotset.Where(func(slot uint16) bool { return c.Owner[slot] != nil && named[slot] != c.Owner[slot] })
 }
 
-// repeatsClaims reports whether the CLUSTER NODES reply of n shows, for every node, exactly the slots that this node
-// claims for itself.
+// repeatsClaims reports whether n agrees with every other node about that node's slots. It compares the CLUSTER NODES
+// reply of n with the slots that each node claims for itself.
 func (c *Cluster) repeatsClaims(n *Node) bool {
 	return !slices.ContainsFunc(c.Nodes, func(other *Node) bool {
 		e := n.View[other.ID]
@@ -61,7 +61,7 @@ func (c *Cluster) Covered() error {
 	return nil
 }
 
-// Agreed returns an error unless all nodes that are up name the same owners.
+// Agreed returns an error if the nodes that are up disagree about the owner of any slot.
 func (c *Cluster) Agreed() error {
 	for _, n := range c.Up() {
 		if slots := c.Disputed(n); len(slots) > 0 {

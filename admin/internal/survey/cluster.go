@@ -27,7 +27,7 @@ type Cluster struct {
 	Owner [hashtag.Slots]*Node
 }
 
-// NewCluster combines the answers of nodes.
+// NewCluster builds a Cluster from the information that the given nodes have reported.
 func NewCluster(nodes []*Node) *Cluster {
 	slices.SortFunc(nodes, func(a, b *Node) int { return cmp.Or(cmp.Compare(a.Addr, b.Addr), cmp.Compare(a.ID, b.ID)) })
 	c := &Cluster{Nodes: nodes, ByID: map[string]*Node{}}
@@ -86,7 +86,7 @@ func (c *Cluster) SyncedReplicas(master *Node) []*Node {
 	})
 }
 
-// SlotsOf returns the slots that n owns. For nil it returns the slots without an owner.
+// SlotsOf returns the slots that n owns. If n is nil, it returns the slots that have no owner.
 func (c *Cluster) SlotsOf(n *Node) []uint16 {
 	return slotset.Where(func(slot uint16) bool { return c.Owner[slot] == n })
 }

@@ -21,8 +21,7 @@ const lockChannel = "slotmesh:admin:lock"
 
 type lockedKey struct{}
 
-// Locked reports whether the caller runs inside WithLock. It tells this from a value that WithLock stores in the
-// context.
+// Locked reports whether the caller runs inside WithLock. It looks for a value that WithLock stores in the context.
 func Locked(ctx context.Context) bool { return ctx.Value(lockedKey{}) != nil }
 
 // WithLock calls `work` while holding a lock that excludes other admin operations. `list` returns the nodes to lock.
@@ -58,8 +57,8 @@ func WithLock(ctx context.Context, patience time.Duration, list func(context.Con
 	return err
 }
 
-// A lock has a subscribed connection to each node. The lock is held as long as at least one of these connections
-// is alive.
+// A lock excludes other admin operations. It consists of one connection to each node, subscribed to lockChannel. The
+// lock is held as long as at least one of these connections is alive.
 type lock []*link.Conn
 
 func acquire(ctx context.Context, nodes []*Node) (lock, error) {
@@ -86,7 +85,8 @@ func acquire(ctx context.Context, nodes []*Node) (lock, error) {
 	return l, err
 }
 
-// watch returns when all connections have failed, or ctx has ended.
+// watch keeps sending PING on the connections that hold the lock. It returns when all connections have failed, or ctx
+// has ended.
 func (l lock) watch(ctx context.Context) {
 	_ = retry.Each(l, func(_ int, c *link.Conn) (err error) {
 		c.Timeout = 5 * time.Minute // use a long timeout: a node that is only slow keeps the subscription, so the lock is still held

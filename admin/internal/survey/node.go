@@ -21,7 +21,7 @@ import (
 type Node struct {
 	*Entry
 	link.Peer
-	Addr string // as the cluster announces it
+	Addr string // the node's address, as the cluster announces it
 	Err  error
 	View View
 	Info Info
@@ -79,7 +79,7 @@ func Ask(ctx context.Context, peer link.Peer) (*Node, error) {
 	return n, nil
 }
 
-// Again queries n again and returns its current state.
+// Again sends a new query to the node n, and returns the node's current state.
 func (n *Node) Again(ctx context.Context) (*Node, error) {
 	now, err := Ask(ctx, n.Peer)
 	if err != nil {

@@ -17,17 +17,17 @@ import (
 	"github.com/slotmesh/slotmesh/admin/internal/retry"
 )
 
-// A Surveyor finds the nodes of one cluster. It is safe for concurrent use.
+// A Surveyor finds the nodes of one cluster and asks them for their state. It is safe for concurrent use.
 type Surveyor struct {
 	Pool      *link.Pool
-	Translate func(addr string) string // from an announced address to the address to dial
-	Patience  time.Duration            // how long Until waits without progress
+	Translate func(addr string) string // converts the address that a node announces to the address to dial
+	Patience  time.Duration            // how long Surveyor.Until keeps waiting if there is no progress
 	Seeds     []string
 
 	known atomic.Pointer[[]*Node] // the nodes of the last survey
 }
 
-// Remember makes the next survey start at the given nodes.
+// Remember stores the given nodes, so that the next survey begins by asking them.
 func (s *Surveyor) Remember(nodes []*Node) { s.known.Store(&nodes) }
 
 // Until surveys the cluster and passes the result to the function `step`. It repeats both until `step` succeeds.
@@ -71,12 +71,12 @@ func (s *Surveyor) TakeWithin(ctx context.Context, timeout time.Duration) (*Clus
 	return c, nil
 }
 
-// A walk is one survey in progress.
+// A walk holds the state of one running survey.
 type walk struct {
 	*Surveyor
 	timeout time.Duration
 	nodes   map[string]*Node   // by ID
-	tried   map[[2]string]bool // by ID and announced address
+	tried   map[[2]string]bool // nodes that were already asked; the key is {ID, announced address}
 }
 
 func (w *walk) ask(ctx context.Context, nodes []*Node) {
@@ -117,7 +117,7 @@ func (w *walk) bestConnected() (best *Node) {
 	return best
 }
 
-// askSeeds returns the node at which the survey starts.
+// askSeeds queries the seed addresses, and returns the seed node at which the survey starts.
 func (w *walk) askSeeds(ctx context.Context) (*Node, error) {
 	seeds := make([]*Node, len(w.Seeds))
 	err := retry.Each(w.Seeds, func(i int, addr string) (err error) {

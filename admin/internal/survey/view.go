@@ -17,7 +17,7 @@ import (
 // An Entry is one line of CLUSTER NODES. It holds what the replying node knows about itself or about another node.
 type Entry struct {
 	ID            string
-	IP            string // empty if the node does not know it
+	IP            string // empty if the replying node does not know the IP address
 	Port, BusPort int
 	Flags         []string
 	MasterID      string // empty for a master
@@ -38,7 +38,8 @@ func (e *Entry) IsMaster() bool { return e.Has("master") }
 
 func (e *Entry) addr() string { return net.JoinHostPort(e.IP, strconv.Itoa(e.Port)) }
 
-// A View is one node's reply to CLUSTER NODES, by ID. It omits nodes in a handshake, because their IDs are temporary.
+// A View is one node's reply to CLUSTER NODES, as a map from node ID to entry. It omits nodes in a handshake, because
+// their IDs are temporary.
 type View map[string]*Entry
 
 // ParseView reads a reply to CLUSTER NODES. The result `self` is the entry of the node that replied.

@@ -14,11 +14,11 @@ import (
 	"github.com/slotmesh/slotmesh/admin"
 )
 
-// An Operation plans something with the given Admin.
+// An Operation uses the given Admin to create a plan.
 type Operation func(context.Context, *admin.Admin) (*admin.Plan, error)
 
-// changes lists the words that identify a modifying request, at which Interrupt may crash the Admin. PSYNC counts as
-// modifying too, although it only fetches the data of a node.
+// The variable `changes` lists the words that identify a modifying request. Interrupt may crash the Admin at such a
+// request. PSYNC is included, although it only fetches the data of a node.
 var changes = []string{
 	"SETSLOT", "MIGRATE", "IMPORT", "MEET", "FORGET", "RESET", "REPLICATE", "FAILOVER", "ADDSLOTS", "EPOCH", "RESTORE", "PSYNC",
 	"EXEC", "FLUSHALL", "UNLINK", "\nLOAD", "\nSET\r",
@@ -58,7 +58,7 @@ func tapDialer(dial Dialer, tap func(request []byte) int) Dialer {
 	}
 }
 
-// Watched returns an Admin that shows each of its writes to f. Several goroutines may call f at the same time.
+// Watched returns an Admin that passes everything it sends to f. Several goroutines may call f at the same time.
 func (b *Bed) Watched(f func(request []byte)) *admin.Admin {
 	return b.tapped(func(request []byte) int { f(request); return len(request) })
 }
@@ -71,7 +71,8 @@ func (b *Bed) Before(nth int64, argument string, f func()) *admin.Admin {
 	return b.NewAdmin(o)
 }
 
-// DialerBefore is like Before, but returns only the Dialer, which a client can use too.
+// DialerBefore returns a Dialer whose connections call f just before they send the nth request that contains the given
+// argument. The method Before uses this Dialer for an Admin, but a client can use it too.
 func (b *Bed) DialerBefore(nth int64, argument string, f func()) Dialer {
 	var seen atomic.Int64
 	b.Cleanup(func() { assert.GreaterOrEqual(b, seen.Load(), nth, "writes with %s", argument) })

@@ -9,11 +9,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The background load pauses for loadPause between its calls. This saves CPU time, so that many long tests can run in
-// parallel.
+// The background load (see Bed.Load) sleeps for loadPause between its calls. This saves CPU time, so that many long
+// tests can run in parallel.
 //
-// The load must still be busy when the cluster changes. So during Interrupt, each modifying request of the Admin lets
-// the load make callsPerChange calls without a pause.
+// But the load must be active when the cluster changes. So during Interrupt, whenever the Admin sends a request that
+// changes the cluster, the load makes callsPerChange calls without sleeping.
 const (
 	loadPause      = 25 * time.Millisecond
 	callsPerChange = 3
@@ -26,7 +26,7 @@ func (b *Bed) Load(slots int) (stop func()) {
 	client, counts := b.Client(), map[string]int64{}
 	increment := func(ctx context.Context, key string) bool {
 		counts[key]++
-		if counts[key] == 2 && len(key)%2 == 0 { // delete some counters, to detect a move that brings deleted keys back: the next increment would then return a wrong value
+		if counts[key] == 2 && len(key)%2 == 0 { // delete some counters: if a move brings a deleted key back, the next increment returns a wrong value
 			counts[key] = 0
 			n, err := client.Del(ctx, key).Result()
 			return assert.NoError(b, err) && assert.EqualValues(b, 1, n, key)
@@ -46,8 +46,8 @@ func (b *Bed) Load(slots int) (stop func()) {
 	}
 }
 
-// repeat calls the function `call` in the background, again and again. It ends when `call` returns false or `stop` is
-// called.
+// repeat calls the function `call` in the background, again and again. The loop ends when `call` returns false, or
+// when the returned function `stop` is called.
 func (b *Bed) repeat(call func(ctx context.Context, i int) bool) (stop func()) {
 	running, end := context.WithCancel(b.Context())
 	var wg sync.WaitGroup
@@ -67,7 +67,7 @@ func (b *Bed) repeat(call func(ctx context.Context, i int) bool) (stop func()) {
 	return func() { end(); wg.Wait() }
 }
 
-// hurryLoad lets the load make its next calls without a pause.
+// hurryLoad makes the background callers skip the pause before their next few calls.
 func (b *Bed) hurryLoad() {
 	for range callsPerChange {
 		select {

@@ -25,8 +25,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testseed"
 )
 
-// Password is the password of all nodes. Because the nodes require it, every test also checks that the operations log
-// in.
+// Password is the password of all test nodes. Because the nodes require it, every test also checks that the admin
+// operations authenticate.
 const Password = "s3cret"
 
 // Shape describes the nodes of a test. With 0 masters there is no cluster, only spare nodes.
@@ -59,10 +59,10 @@ type Bed struct {
 
 	servers    map[string]Servers
 	random     *rand.Rand
-	extraCalls chan struct{} // each value in this channel lets the background load make one call without pausing first
+	extraCalls chan struct{} // each value lets the background load skip its pause before one call
 }
 
-// Soak reports whether the tests run in their long form.
+// Soak reports whether SLOTMESH_SOAK is 1, which selects the long-running versions of the tests.
 func Soak() bool { return os.Getenv("SLOTMESH_SOAK") == "1" }
 
 // Thorough reports whether to run the slow tests on real servers. They run if SLOTMESH_SOAK is 1 or SLOTMESH_SERVER
@@ -170,7 +170,7 @@ func (b *Bed) Kill(addrs ...string) {
 	}
 }
 
-// Do runs a command that must succeed at one node.
+// Do runs a command on the node at addr and returns the reply. The test fails if the command fails.
 func (b *Bed) Do(addr string, args ...any) any {
 	b.Helper()
 	reply, err := b.servers[addr].Do(b.Context(), addr, args...)
@@ -209,7 +209,7 @@ func (b *Bed) Await(check func() error) {
 	require.NoError(b, retry.Do(b.Context(), time.Minute, check))
 }
 
-// AwaitHealth waits until the health meets a condition, and returns it.
+// AwaitHealth waits until the health report of the cluster meets the given condition, and returns that report.
 func (b *Bed) AwaitHealth(holds func(*admin.Health) bool) (h *admin.Health) {
 	b.Helper()
 	b.Await(func() error {
@@ -221,7 +221,7 @@ func (b *Bed) AwaitHealth(holds func(*admin.Health) bool) (h *admin.Health) {
 	return h
 }
 
-// Health returns the current health.
+// Health returns the current health of the cluster.
 func (b *Bed) Health() *admin.Health {
 	b.Helper()
 	h, err := b.Admin.Health(b.Context())

@@ -16,7 +16,7 @@ import (
 type Writer struct {
 	bed   *Bed
 	end   func()
-	write func(ctx context.Context, round int) bool // reports false after it has failed the test
+	write func(ctx context.Context, round int) bool // returns false if it has marked the test as failed
 	check func()                                    // runs after the last round
 
 	mu    sync.Mutex // held during a round
@@ -36,19 +36,24 @@ func (w *Writer) next(ctx context.Context) bool {
 	return w.write(ctx, w.round)
 }
 
-// Step runs an extra round and waits for it. Call it after a crash, so that the next run certainly finds changed keys.
+// Step runs an extra round of writes and waits until the round has ended. Call Step after a crash, so that the
+// restarted operation is sure to find changed keys.
 func (w *Writer) Step() { require.True(w.bed, w.next(w.bed.Context())) }
 
-// Stop ends the load with a last round.
+// Stop ends the background load. Then it writes to all keys one last time, and runs the final check.
 func (w *Writer) Stop() {
 	w.end()
 	w.Step()
 	w.check()
 }
 
-// Edit gives the keys new values while an operation is copying them into the cluster. It never creates a key. Each key
-// must arrive with the value that Fill stored. The test fails if a key then disappears or loses a write, or if it is
-// still missing at Stop.
+// Edit keeps overwriting the keys while an operation copies them into the cluster. Edit skips a key until the key has
+// arrived, so it never creates a key.
+//
+// The test fails in these cases:
+//   - A key arrives with a different value than Fill stored.
+//   - A key disappears or loses a write after it has arrived.
+//   - A key is still missing when Stop is called.
 func (b *Bed) Edit(keys []string) *Writer {
 	client, written := b.Client(), map[string]string{}
 	return b.startWriter(func(ctx context.Context, round int) bool {
@@ -75,8 +80,8 @@ func (b *Bed) Edit(keys []string) *Writer {
 	})
 }
 
-// Churn deletes the keys and creates them again, with new values and with or without a time to live. In each round a
-// third of the keys gets each of these three changes.
+// Churn keeps deleting and rewriting the keys. In each round, it deletes a third of the keys, sets a third without a
+// time to live, and sets a third with a time to live.
 func (b *Bed) Churn(keys []string) *Writer {
 	client := b.Client()
 	return b.startWriter(func(ctx context.Context, round int) bool {

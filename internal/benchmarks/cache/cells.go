@@ -13,7 +13,7 @@ const (
 	roomy, tight = 2000, 10
 )
 
-// A cell is one benchmark workload, such as "hit" or "zipf" in the package comment.
+// A cell is one benchmark workload, such as "hit" or "zipf". The package comment describes the workloads.
 type cell struct {
 	name       string
 	callers    int
@@ -51,7 +51,7 @@ func misses(b *bench, c client, callers int) (result, error) { return readNew(b,
 
 func missesTwice(b *bench, c client, callers int) (result, error) { return readNew(b, c, callers, 2) }
 
-// readNew reads keys that were never read, each of them the given number of times.
+// readNew measures reads of keys that the client has not read before. It reads each key the given number of times.
 func readNew(b *bench, c client, callers, times int) (result, error) {
 	keys, err := warmUp(b, c, callers)
 	if err != nil {
@@ -69,8 +69,8 @@ func memory(b *bench, c client, callers int) (result, error) {
 		return result{}, err
 	}
 	before := heap()
-	// Each call gets a new copy of the key, as in a real service. If a cache keeps the copy, the measured memory
-	// includes it.
+	// Each call gets a new copy of the key, as in a real service. If a cache keeps that copy, the copy counts towards
+	// the cache's measured memory.
 	r, err := b.measure(callers, len(keys), func(i int) error { return b.get(c, strings.Clone(keys[i])) })
 	r[entryBytes] = (heap() - before) / float64(len(keys))
 	return r, err

@@ -41,9 +41,9 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	// Allocate 64 MiB to simulate the other data of a real service. The garbage collector runs less often if the heap
-	// is large. So without this memory, a client that wastes memory would cause fewer collections, and would seem
-	// faster.
+	// Allocate 64 MiB to simulate the other data of a real service. Without this memory, the comparison would be
+	// unfair. A client that wastes memory would have a larger heap, so the garbage collector would run less often, and
+	// that client would seem faster.
 	otherData := make([]byte, 64<<20)
 	if err := run(ctx, os.Stdout, *rounds, *keys, only); err != nil {
 		log.Fatal(err)

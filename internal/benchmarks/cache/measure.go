@@ -18,7 +18,7 @@ import (
 
 var value = strings.Repeat("v", 64)
 
-// A result has the figures of one measurement. Times are processor times, in nanoseconds for each call.
+// A result holds the figures of one measurement. The times in it are CPU time per call, in nanoseconds.
 type result [figures]float64
 
 const (
@@ -45,7 +45,7 @@ func newBench(ctx context.Context, cluster *realcluster.Cluster, keys int) *benc
 	return b
 }
 
-// run measures one cell with a new client.
+// run measures one workload (cell) with a new client.
 func (b *bench) run(c cell, k kind) (result, error) {
 	if err := b.reset(); err != nil {
 		return result{}, err
@@ -61,8 +61,8 @@ func (b *bench) run(c cell, k kind) (result, error) {
 	return c.run(b, opened, c.callers)
 }
 
-// reset writes all keys. A write also makes the server stop tracking the key (CLIENT TRACKING), so no tracking state
-// is left from the clients that were measured before.
+// reset writes all keys, to remove the CLIENT TRACKING state that earlier measurements have left on the servers. This
+// works because a server stops tracking a key when the key is written.
 func (b *bench) reset() error {
 	c, err := slotmesh.New(b.whole, slotmesh.Options{Addrs: b.cluster.Masters()})
 	if err != nil {
@@ -116,7 +116,7 @@ func (b *bench) measure(callers, n int, call func(i int) error) (r result, err e
 	return r, cmp.Or(err, errBefore, errAfter)
 }
 
-// serverLoad returns the processor time and the commands of all masters since their start.
+// serverLoad returns the processor time and the number of commands since the masters started, summed over all masters.
 func (b *bench) serverLoad() (sum result, err error) {
 	for _, addr := range b.cluster.Masters() {
 		info, err := b.cluster.Do(b.whole, addr, "info")

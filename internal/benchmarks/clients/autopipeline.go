@@ -21,7 +21,7 @@ func GoRedisHalfDuplex(_ context.Context, config Config) (Client, error) {
 	return newAutoPipeline(config, redis.DefaultBlockingAutoPipelineOptions(), redis.DefaultAutoPipelineOptions())
 }
 
-// GoRedisFullDuplex connects go-redis's auto-pipeliner with the option FullDuplex.
+// GoRedisFullDuplex returns a client that uses the auto-pipeliner of go-redis, with the option FullDuplex.
 func GoRedisFullDuplex(_ context.Context, config Config) (Client, error) {
 	full := &redis.AutoPipelineOptions{FullDuplex: true}
 	return newAutoPipeline(config, full, full)

@@ -40,8 +40,8 @@ func (g goRedisClient) PrepareReads(keys []string) ReadCall {
 	}
 }
 
-// visitValues calls the function `visit` with the value of each command. If the command comes from
-// the asynchronous auto-pipeliner, Result waits for its reply.
+// visitValues calls the function `visit` with each key and its value. With the asynchronous auto-pipeliner, a reply
+// may not have arrived yet; command.Result then waits for it.
 func visitValues(keys []string, commands []*redis.StringCmd, visit func(key, value string)) error {
 	for i, command := range commands {
 		value, err := command.Result()
@@ -78,7 +78,7 @@ func (g goRedisClient) BLPop(ctx context.Context, key string) error {
 
 func (g goRedisClient) Close() { _ = g.client.Close() }
 
-// goRedisPipeline prepares a pipeline or a transaction for any client with the go-redis API.
+// goRedisPipeline prepares a pipeline or a transaction. It works with any client that has the go-redis API.
 func goRedisPipeline(begin func() redis.Pipeliner, commands []PipelineCommand, value string) WriteCall {
 	return func(ctx context.Context) error {
 		pipe := begin()
@@ -115,8 +115,8 @@ func addToPipeline(ctx context.Context, pipe redis.Pipeliner, c PipelineCommand,
 	}
 }
 
-// valueSize returns the size of the value in a reply to GET or HGETALL. For any other reply it returns the expected
-// size, `want`. Such a reply contains no value, so it must always pass the caller's size check.
+// valueSize returns the size of the value in a reply to GET or HGETALL. Other replies contain no value. For them,
+// valueSize returns the expected size `want`, so that the caller's size check passes.
 func valueSize(reply redis.Cmder, want int) int {
 	switch reply := reply.(type) {
 	case *redis.StringCmd:

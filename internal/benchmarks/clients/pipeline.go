@@ -22,7 +22,7 @@ type PipelineCommand struct {
 	Key  string
 }
 
-// CommandKind is a command together with the type of its reply.
+// CommandKind identifies a command and the type of its reply.
 type CommandKind int
 
 // The kinds of commands in a pipeline.

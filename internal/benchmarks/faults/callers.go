@@ -24,7 +24,7 @@ type load struct {
 // A caller makes one call after the other.
 type caller struct {
 	counters countersByShard // counters that no other caller uses
-	shard    int             // if callers are pinned, this caller uses only this shard
+	shard    int             // the only shard that this caller uses, if callers are pinned to shards
 	// since is the time at which the current call began, measured from the start of the log.
 	// It is 0 while no call is running.
 	since atomic.Int64

@@ -25,10 +25,10 @@ type counterClient interface {
 	close()
 }
 
-// clientKind is a client with its default options.
+// clientKind describes a client library. The benchmark uses it with its default options.
 type clientKind struct {
 	name   string
-	module string // Go module whose version the reports show; "" for slotmesh
+	module string // Go module of the client; reports show its version; "" for slotmesh
 	open   func(ctx context.Context, addrs []string) (counterClient, error)
 }
 

@@ -18,8 +18,9 @@ import (
 // kindOf classifies an error for the statistics. It returns the cause if known, or else the error text without
 // numbers. For a timeout it returns "deadline" or "deadline after <cause>".
 //
-// `expired` says whether the call's own context had ended. It is needed only for ErrCircuitOpen. That error can look
-// like a timeout although the call did not time out, because it may wrap the timeout of an earlier health check.
+// The argument `expired` says whether the call's own context had ended. It is needed only for ErrCircuitOpen, which
+// may wrap the timeout of an earlier health check. The error then looks like a timeout, although the call itself did
+// not time out.
 func kindOf(err error, expired bool) string {
 	text := err.Error()
 	cause := causeOf(err, text)

@@ -1,6 +1,6 @@
 package main
 
-// increments has the number of increments for each outcome. The package comment explains the terms.
+// The type `increments` counts INCR calls by their outcome. The package comment explains the names of the fields.
 type increments struct {
 	acknowledged, unknown, refused int64
 
@@ -20,14 +20,14 @@ func (n *increments) add(o increments) {
 // counter, so each reply shows whether earlier increments were executed, lost or doubled.
 type incrementHistory struct {
 	value int64 // value after the latest reply
-	// unresolved is the number of increments whose outcome is still unknown. If a later reply shows that some of these
-	// increments were executed, they are subtracted.
+	// unresolved is the number of increments whose outcome is still unknown. The number decreases when a later reply
+	// shows that some of these increments were executed.
 	unresolved int64
 	counts     increments
 	rollbacks  []rollback
 }
 
-// rollback records that a counter went backwards: it was seen with a lower value than an earlier INCR had returned.
+// A rollback records that a counter went backwards: its value was lower than the result of an earlier INCR.
 type rollback struct {
 	value int64 // the value that the earlier INCR had returned
 	lost  int64 // number of increments that were missing afterwards
@@ -50,9 +50,10 @@ func (h *incrementHistory) addUnknown() {
 	h.unresolved++
 }
 
-// observe compares a new value of the counter with the last known value. A decrease is recorded as a rollback. An
-// increase of up to h.unresolved means that increments with an unknown outcome were executed. Any increase beyond that
-// counts as doubled increments.
+// observe compares a new value of the counter with the last known value:
+//   - If the counter has decreased, observe records a rollback.
+//   - If it has increased, observe assumes that increments with an unknown outcome were executed. There are
+//     h.unresolved such increments. If the increase is larger, the rest counts as increments that were executed twice.
 func (h *incrementHistory) observe(value int64) {
 	added := value - h.value
 	if added < 0 {
@@ -66,10 +67,10 @@ func (h *incrementHistory) observe(value int64) {
 }
 
 // finish returns the number of increments for each outcome. `value` is the final value of the counter. atLostMaster is
-// its value on the failed master, or unknownValue if no master failed.
+// the counter's value on the failed master, or unknownValue if no master failed.
 //
-// A missing increment normally counts as `lost`, which is an error. It counts as `replication` if the failed master
-// executed it but did not replicate it.
+// A missing increment is normally an error, and is counted in the field `lost`. But if the failed master executed the
+// increment and did not replicate it, it is counted in the field `replication`.
 func (h *incrementHistory) finish(value, atLostMaster int64) increments {
 	h.observe(value)
 	counts := h.counts

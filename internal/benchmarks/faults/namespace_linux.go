@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// runInNamespace runs this program in new user and network namespaces and returns its exit code. It
-// returns an error only if the program could not be started there.
+// runInNamespace runs this program in a new user namespace and a new network namespace, and returns its exit code. It
+// returns an error only if the program could not be started in these namespaces.
 func runInNamespace(ctx context.Context, args []string, stdout, stderr io.Writer) (code int, err error) {
 	// Keep this thread alive. With Pdeathsig, the child is killed as soon as the thread
 	// that started it ends.

@@ -30,8 +30,8 @@ type observedWrite struct {
 	ok         bool
 }
 
-// observe starts an observer, which writes to all nodes until its method stop is called. The array
-// `nodes` has the addresses of each shard.
+// observe starts an observer, which writes to all nodes until observer.stop is called. nodes[i] lists the node
+// addresses of shard i.
 func observe(ctx context.Context, log *callLog, nodes [shards][]string) *observer {
 	ctx, cancel := context.WithCancel(ctx)
 	o := &observer{log: log, cancel: cancel}
@@ -70,8 +70,8 @@ func (o *observer) add(w observedWrite) {
 	o.writes = append(o.writes, w)
 }
 
-// writableAt returns the time at which the first successful write to the shard ended. A write counts only if it began
-// at `since` or later, and did not go to the node `excluded`.
+// writableAt returns the time at which the first successful write to the shard ended. It ignores writes that began
+// before the time `since`, and writes to the node at the address `excluded`.
 func (o *observer) writableAt(shard int, since time.Duration, excluded string) (at time.Duration, ok bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

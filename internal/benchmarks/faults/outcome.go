@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// outcome has the results of one trial, or the medians of several trials. The package comment
-// explains the fields. Times are in seconds.
+// The type `outcome` holds the results of one trial, or the medians of several trials. The package comment explains
+// the fields. Times are in seconds.
 type outcome struct {
 	outage    float64
 	lastError float64 // time of the last failed call, or the special value noError or stillFailing
@@ -17,7 +17,7 @@ type outcome struct {
 	served    float64
 	gap       float64
 
-	victimErrors, healthyErrors, earlyErrors errorCounts // earlyErrors are errors before the fault
+	victimErrors, healthyErrors, earlyErrors errorCounts // earlyErrors counts the errors before the fault
 	increments                               increments
 }
 
@@ -26,8 +26,8 @@ var (
 	stillFailing = math.Inf(1)
 )
 
-// outcome computes the results of the trial. If there were several faults, it takes the worst value for each
-// result.
+// The method `outcome` computes the results of the trial. If there were several faults, it takes the worst value for
+// each result.
 func (t *trial) outcome(n increments) outcome {
 	log := t.load.log
 	first := t.phases[0]
@@ -52,10 +52,11 @@ func (t *trial) outcome(n increments) outcome {
 	return o
 }
 
-// lastErrorIn returns the end time of the last failed call to the affected shard. The time is in seconds, counted from
-// the moment when the shard became writable again. It is negative if the call ended before that moment.
+// lastErrorIn returns the time at which the last failed call to the shard p.shard ended. The time is in seconds,
+// counted from the moment when the shard became writable again. It is negative if the call ended before that moment.
 //
-// The result is noError if no call failed, and stillFailing if calls still failed at the end of the phase.
+// The result is the constant noError if no call failed. It is the constant stillFailing if calls were still failing at
+// the end of the phase.
 func (l *callLog) lastErrorIn(p phase) float64 {
 	last := noError
 	for _, f := range l.failures {
@@ -90,8 +91,8 @@ func (t *trial) countErrors(failures []failure) (early, victim, healthy errorCou
 	return early, victim, healthy
 }
 
-// medians returns an outcome with the median of each number, the mean of each error count, and the
-// sums of the increments.
+// medians combines several outcomes into one. It takes the median of each measurement, the mean of each error count,
+// and the sum of the increments.
 func medians(outcomes []outcome) outcome {
 	m := outcome{
 		outage:        median(outcomes, func(o outcome) float64 { return o.outage }),
@@ -111,8 +112,8 @@ func medians(outcomes []outcome) outcome {
 	return m
 }
 
-// median returns the middle value. If there are two middle values, it returns the greater one. Their mean could be
-// meaningless, because a value may be the marker noError instead of a measurement.
+// median returns the middle value. If there are two middle values, it returns the greater one. It does not take their
+// mean, because one of them may be the special value noError, which is not a measurement.
 func median(outcomes []outcome, field func(outcome) float64) float64 {
 	values := make([]float64, len(outcomes))
 	for i, o := range outcomes {

@@ -48,7 +48,8 @@ func printErrors(w io.Writer, title string, errors errorCounts) {
 	}
 }
 
-// formatInstant formats the time of the last error.
+// formatInstant formats the value of outcome.lastError: a time in seconds, or one of the special values noError and
+// stillFailing.
 func formatInstant(at float64) string {
 	switch at {
 	case noError:
@@ -66,7 +67,7 @@ func formatSeconds(seconds float64) string {
 	return fmt.Sprintf("%.2f s", seconds)
 }
 
-// formatCount formats a mean value. Small fractions get one decimal place.
+// formatCount formats a mean value. A value below 10 gets one decimal place, unless it is a whole number.
 func formatCount(n float64) string {
 	if n != math.Trunc(n) && n < 10 {
 		return fmt.Sprintf("%.1f", n)

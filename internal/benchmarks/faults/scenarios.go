@@ -12,8 +12,9 @@ import (
 type scenario struct {
 	name  string
 	title string
-	// losesMaster is set if the scenario removes a master for good, together with the data in its memory. That master
-	// then writes an append-only file, so that the trial can find out afterwards which commands it had executed.
+	// losesMaster is set if the scenario permanently removes a master, so that the data in its memory is lost. In such
+	// a scenario, the master runs with an append-only file. Afterwards, the trial reads that file to find out which
+	// commands the master executed.
 	losesMaster bool
 	// isolated is set if the master must run in a separate network namespace.
 	isolated bool

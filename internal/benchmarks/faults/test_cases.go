@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// testCase combines a scenario with one kind of callers: pinned (each caller uses only one shard) or unpinned.
+// testCase combines a scenario with a way of calling the cluster. If `pinned` is true, each caller uses only one
+// shard.
 type testCase struct {
 	scenario scenario
 	pinned   bool
@@ -31,9 +32,8 @@ type result struct {
 	median   outcome
 }
 
-// runAll runs all test cases with all clients, one round after the other, and prints its progress.
-// If a trial fails, runAll continues with the next trial. If ctx ends, it returns the results so
-// far.
+// runAll runs all test cases with all clients, one round after the other, and prints its progress. If a trial fails,
+// runAll continues with the next trial. If ctx ends, runAll returns the results that it has so far.
 func (s *settings) runAll(ctx context.Context, progress io.Writer) ([]*result, error) {
 	results := s.newResults()
 	var errs []error

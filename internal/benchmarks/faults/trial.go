@@ -17,7 +17,7 @@ const (
 
 	// ramp is the warm-up period of a trial. Successful calls are not counted during it.
 	ramp = 500 * time.Millisecond
-	// defaultQuiet is how long calls must run without a failure before a trial ends.
+	// defaultQuiet is the default length of the quiet period. A trial ends when no call has failed for this long.
 	defaultQuiet = 2 * time.Second
 	// maxOutage is the time limit for an outage. It is much longer than any election.
 	maxOutage = 20 * time.Second
@@ -45,7 +45,7 @@ type phase struct {
 	done     time.Duration // time at which fault.do returned
 	writable time.Duration // when the affected shard became writable again
 	end      time.Duration
-	quiet    time.Duration // the phase ends when no call has failed for this time
+	quiet    time.Duration // the phase ends after this much time without a failed call
 }
 
 // runTrial runs a test case with a client once.

@@ -9,13 +9,14 @@ import (
 // caller makes the calls of one goroutine during one time slice.
 type caller func(counter *counter) error
 
-// The type `calls` is a set of n prepared calls. Its function `do` makes the call with the index i.
+// The type `calls` is a set of n prepared calls. The field `do` is a function that makes call number i.
 type calls struct {
 	n  int
 	do func(ctx context.Context, i int) error
 }
 
-// callTimeout is so long that no call reaches it. Callers still set a deadline, because real programs do.
+// callTimeout is the timeout of each call. It is so long that it never expires. The benchmark sets a deadline anyway,
+// because real programs do.
 const callTimeout = time.Minute
 
 // closedLoop returns a caller that makes randomly chosen calls, one after the other without a pause. The caller makes
@@ -43,11 +44,11 @@ func (p calls) closedLoop(c Cell) caller {
 	}
 }
 
-// openLoop returns the caller with the given index. Together, the callers start calls on a fixed-rate schedule.
+// openLoop returns the function that caller number `index` runs. Together, the callers start calls at a fixed rate.
 //
-// Latency is measured from the scheduled start of a call, and no call is skipped. So if a client stalls, every
-// delayed call has a high latency. Leaving these calls out would hide the stall, a mistake that is known as
-// coordinated omission.
+// Latency is measured from the scheduled start of a call, and no call is skipped. So if a client stalls, every delayed
+// call has a high latency. Leaving these calls out would hide the stall, a mistake that is known as coordinated
+// omission.
 func (p calls) openLoop(c Cell, index int) caller {
 	return func(counter *counter) error {
 		m := counter.meter

@@ -19,7 +19,7 @@ const (
 	// CancelLimit is the time limit for a cancelled call to return.
 	CancelLimit = time.Second
 
-	maxLate = 3 // after this number of late calls, the worker makes no more calls
+	maxLate = 3 // the worker stops making calls once this many have returned late
 )
 
 func (w *worker) cancel(r *CancelRequest) (Response, error) {

@@ -14,7 +14,7 @@ type Cell struct {
 	Callers  int    // number of goroutines; each makes one call at a time
 	Network  string // TLS, Delayed, or empty for plain connections
 	OpenLoop bool   // true if calls start at a fixed rate
-	Spin     bool   // true if 2 x GOMAXPROCS other goroutines compute at the same time
+	Spin     bool   // true if 2 x GOMAXPROCS extra goroutines keep the CPUs busy
 	Procs    int    // GOMAXPROCS
 	MaxKeys  int    // maximum number of keys that the calls choose from
 }
@@ -22,12 +22,13 @@ type Cell struct {
 // Values of Cell.Network.
 const (
 	TLS     = "tls"
-	Delayed = "1ms" // a proxy adds 1 ms to each round trip
+	Delayed = "1ms" // connections go through a proxy that adds 1 ms to each round trip
 )
 
 const megabyte = 1 << 20
 
-// Name returns the unique name of the cell. It contains GOMAXPROCS only if that differs from the machine's default.
+// Name returns the unique name of the workload. The name includes GOMAXPROCS only if c.Procs differs from the
+// machine's default.
 func (c Cell) Name() string {
 	name := c.Command
 	if c.ManyKeys() {
@@ -67,10 +68,10 @@ func (c Cell) IsPipeline() bool { return c.Command == "pipeline" || c.Command ==
 // HasLargeValues reports whether a value has at least 64 KB.
 func (c Cell) HasLargeValues() bool { return c.Size >= 64<<10 }
 
-// IsHuge reports whether a single call has so much data that it can take seconds.
+// IsHuge reports whether a single call transfers so much data that the call can take seconds.
 func (c Cell) IsHuge() bool { return c.Keys*c.Size > 32*megabyte }
 
-// hasLongCalls reports whether a call takes a noticeable part of a time slice.
+// hasLongCalls reports whether one call takes a noticeable part of a measurement period (a time slice).
 func (c Cell) hasLongCalls() bool { return c.bytesInFlight() >= megabyte/2 }
 
 func (c Cell) bytesInFlight() int { return c.Keys * c.Size * c.Callers }
@@ -81,8 +82,8 @@ func (c Cell) isCollection() bool { return c.Command == "hgetall" || c.Command =
 
 func (c Cell) reads() bool { return c.Command == "get" || c.Command == "mget" }
 
-// latencyInterval returns n if the latency of every nth call is measured. The fastest calls are only sampled, because
-// reading the clock for each of them would slow them down.
+// latencyInterval says how often the latency is measured: a result of n means every nth call. For the fastest calls, n
+// is greater than 1, because reading the clock for each call would slow them down.
 func (c Cell) latencyInterval() int {
 	if c.ManyKeys() || c.hasLongCalls() || c.Spin || c.Network == Delayed {
 		return 1
@@ -90,8 +91,8 @@ func (c Cell) latencyInterval() int {
 	return 8
 }
 
-// Window returns how long to measure the cell in each round. Normally this is the duration `base`. Some cells would
-// make too few calls in that time for useful statistics, so they get a multiple of `base`.
+// Window returns how long to measure the workload c in each round. Normally this is the duration `base`. Some
+// workloads would make too few calls in that time for useful statistics, so they get a multiple of `base`.
 func (c Cell) Window(base time.Duration) time.Duration {
 	switch {
 	case c.bytesInFlight() > 8*megabyte || c.OpenLoop:

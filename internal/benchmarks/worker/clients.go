@@ -11,9 +11,9 @@ import (
 // Client is one of the compared client libraries, with a fixed set of options.
 type Client struct {
 	Name string
-	// Peer is set for the clients of other projects.
+	// Peer is true if the client comes from another project than slotmesh.
 	Peer bool
-	// Runs reports whether this client takes part in the given cell.
+	// Runs reports whether this client takes part in the given workload.
 	Runs func(Cell) bool
 
 	open func(ctx context.Context, config clients.Config) (runner, error)
@@ -45,19 +45,20 @@ var Clients = []Client{
 
 func always(Cell) bool { return true }
 
-// suitsRueidis reports whether rueidis should run the cell. It skips transactions and huge pipelines, because in those
-// cells slotmesh is compared only with go-redis.
+// suitsRueidis reports whether rueidis should run the benchmark case c. It returns false for transactions and huge
+// pipelines, because in those cases slotmesh is compared only with go-redis.
 func suitsRueidis(c Cell) bool { return c.Command != "tx" && !(c.IsPipeline() && c.IsHuge()) }
 
-// hasCallsToCombine reports whether a client can gain from sending the calls of several callers together.
+// hasCallsToCombine reports whether the workload c has concurrent calls that a client could send together to save
+// work.
 func hasCallsToCombine(c Cell) bool { return c.Callers > 1 && !c.IsPipeline() }
 
 func suitsFloor(c Cell) bool {
 	return (c.IsGetOrSet() || c.IsBatch()) && c.Size < megabyte && c.Network == "" && !c.OpenLoop
 }
 
-// runnerOf returns a function that connects a client and checks that the client writes and reads
-// the right values.
+// runnerOf returns a function that creates a runner. That function connects a client, and then checks that the client
+// writes and reads values correctly.
 func runnerOf(connect func(context.Context, clients.Config) (clients.Client, error)) func(context.Context, clients.Config) (runner, error) {
 	return func(ctx context.Context, config clients.Config) (runner, error) {
 		client, err := connect(ctx, config)

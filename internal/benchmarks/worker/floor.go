@@ -13,9 +13,8 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// floor sends requests that were encoded in advance, on one connection for each node, and only
-// counts the replies. Its processor time shows the minimum cost of sending and receiving, without
-// the work of a client.
+// The type `floor` measures the minimum CPU cost of sending and receiving, without the work of a client. It sends
+// requests that were encoded in advance, on one connection for each node. It only counts the replies.
 type floor struct {
 	slots *slotmap.Map
 	nodes []*floorNode
@@ -54,9 +53,10 @@ func (f *floor) close() {
 	}
 }
 
-// prepare returns one caller for each node, regardless of how many callers the cell has. To simulate the cell's
-// callers, each returned caller keeps several calls in flight. The exception is a cell with a single caller: for it,
-// prepare returns one caller that uses all nodes.
+// prepare returns the callers for the workload c. It returns one caller for each node, regardless of c.Callers. Each
+// of them keeps several calls in flight, to simulate many callers.
+//
+// If c.Callers is 1, prepare instead returns a single caller that uses all nodes.
 func (f *floor) prepare(c Cell) ([]caller, error) {
 	names := c.Dataset().names()
 	for _, n := range f.nodes {
@@ -81,8 +81,8 @@ func (f *floor) prepare(c Cell) ([]caller, error) {
 	return callers, nil
 }
 
-// shareOf divides total into parts whose sizes differ by at most one, and returns the size of the
-// part with the given index.
+// shareOf splits total as evenly as possible into `parts` parts, and returns the size of the part with the given
+// index.
 func shareOf(total, parts, index int) int { return (index+1)*total/parts - index*total/parts }
 
 // encode encodes one request for each key that the node serves, up to 8 MB in total.

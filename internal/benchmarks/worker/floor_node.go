@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// floorNode is a connection to one master, with encoded requests for this master.
+// floorNode holds a connection to one master, and the encoded requests to send to that master.
 type floorNode struct {
 	addr string
 	conn net.Conn
@@ -27,7 +27,7 @@ func dialFloorNode(addr string) (*floorNode, error) {
 	return &floorNode{addr: addr, conn: conn, buf: make([]byte, 256<<10)}, nil
 }
 
-// checkReply sends one request and checks the whole reply. Later replies are only counted.
+// checkReply sends one request and checks the whole reply. During the benchmark itself, replies are only counted.
 func (n *floorNode) checkReply() error {
 	if err := n.conn.SetDeadline(time.Now().Add(callTimeout)); err != nil {
 		return err
@@ -49,8 +49,8 @@ func (n *floorNode) checkReply() error {
 	return nil
 }
 
-// send sends the given number of requests, beginning with the index `next`. Requests that
-// are adjacent in memory are sent with one Write.
+// send sends the given number of requests, starting at the index n.next. Requests that are adjacent in memory are sent
+// with one Write.
 func (n *floorNode) send(requests int) error {
 	for requests > 0 {
 		first := n.next
@@ -68,9 +68,8 @@ func (n *floorNode) send(requests int) error {
 	return nil
 }
 
-// receive reads from the connection once, and returns the number of replies that are now complete. If the read ends in
-// the middle of a reply, receive sets *partial to the number of bytes of that reply that have arrived. Pass the same
-// pointer to the next call.
+// receive calls Read once, and returns the number of replies that this Read completed. If the last reply is
+// incomplete, *partial is set to the number of its bytes received so far. Pass the same pointer to the next call.
 func (n *floorNode) receive(partial *int) (replies int, err error) {
 	read, err := n.conn.Read(n.buf)
 	if err != nil {
@@ -85,8 +84,8 @@ func (n *floorNode) receive(partial *int) (replies int, err error) {
 	return replies, nil
 }
 
-// stream simulates the given number of concurrent calls. Each call has perCall requests to this node. When all
-// replies to a call have arrived, stream sends the next call.
+// stream simulates the given number of concurrent calls. Each call consists of perCall requests to this node. When all
+// replies to a call have arrived, the next call is sent.
 func (n *floorNode) stream(count *counter, perCall, calls int) error {
 	if err := n.conn.SetDeadline(time.Now().Add(callTimeout)); err != nil {
 		return err
@@ -140,7 +139,7 @@ func (s *sendTimes) push(n int) {
 	}
 }
 
-// pop removes the n oldest times and returns the first of them.
+// pop removes the n oldest send times and returns the oldest one.
 func (s *sendTimes) pop(n int) time.Time {
 	oldest := s.at[s.head]
 	s.head = (s.head + n) % len(s.at)

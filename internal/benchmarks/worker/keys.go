@@ -18,21 +18,21 @@ const collectionSize = 100
 // getScript is the script that EVALSHA runs.
 var getScript = redis.NewScript("return redis.call('GET', KEYS[1])")
 
-// Dataset describes the keys that a cell uses. Cells with equal datasets share their keys.
+// Dataset describes the keys that one workload (a Cell) uses. Workloads with equal datasets share their keys.
 type Dataset struct {
-	collection string // hgetall, zrange, or empty for strings
+	collection string // Redis command that reads the collection ("hgetall" or "zrange"); empty for strings
 	size       int    // size of a value in bytes
 	keys       int
 }
 
-// Dataset returns the keys of the cell. With large values there are fewer keys, to save memory.
+// Dataset describes the keys that the workload c uses. With large values there are fewer keys, to save memory.
 func (c Cell) Dataset() Dataset {
 	if c.isCollection() {
 		return Dataset{collection: c.Command, size: c.Size, keys: max(1, c.MaxKeys/collectionSize)}
 	}
 	keys := max(1, min(c.MaxKeys, 128*megabyte/c.Size))
 	if c.IsBatch() {
-		keys = max(keys, c.Keys) // the keys of one call must differ
+		keys = max(keys, c.Keys) // one call needs c.Keys distinct keys
 	}
 	return Dataset{size: c.Size, keys: keys}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/benchmarks/clients"
 )
 
-// runner runs cells.
+// A runner runs benchmark workloads. A Cell describes one workload.
 type runner interface {
 	// prepare returns one caller for each goroutine of the workload c. The callers are reusable.
 	prepare(c Cell) ([]caller, error)
@@ -37,9 +37,9 @@ func (r *clientRunner) prepare(c Cell) ([]caller, error) {
 	return callers, nil
 }
 
-// prepareCalls creates the calls in advance, so that this work is not measured. If the cell's command takes one key,
-// it creates one call for each key. If the command takes many keys, it creates up to 2,500 calls, each with random
-// keys.
+// prepareCalls creates the calls in advance, so that this work is not measured. If the command of the workload c takes
+// one key, prepareCalls creates one call for each key. If the command takes many keys, it creates up to 2,500 calls,
+// each with random keys.
 func (r *clientRunner) prepareCalls(c Cell, names []string) (calls, error) {
 	n := min(max(1, len(names)/c.Keys), 2_500)
 	switch {
@@ -69,7 +69,7 @@ func (r *clientRunner) prepareOneKey(c Cell, names []string) func(context.Contex
 	}
 }
 
-// prepareMixed prepares a GET or a SET for each key.
+// prepareMixed prepares one call for each key. The calls alternate between GET and SET.
 func (r *clientRunner) prepareMixed(c Cell, names []string) calls {
 	kinds := [...]func(context.Context, int) error{
 		r.prepareOneKey(Cell{Command: "get", Size: c.Size}, names),

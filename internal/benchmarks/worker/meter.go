@@ -10,7 +10,7 @@ import (
 // Sample has the measurements of one time slice, or the medians of several time slices.
 type Sample struct {
 	Calls    float64       // number of calls that ended in the measurement window
-	Elapsed  time.Duration // length of the measurement window, the part of a time slice that is measured
+	Elapsed  time.Duration // length of the measurement window (the measured part of a time slice)
 	PerSec   float64       // calls per second
 	P50, P99 time.Duration // median and 99th percentile of the latency
 	P999     time.Duration // 99.9th percentile of the latency
@@ -27,11 +27,11 @@ type counter struct {
 	_     [48]byte // padding, so that the counters of two callers are in different cache lines
 }
 
-// addKeys records that the replies for n more keys have arrived. The unit is keys, not calls, because of the baseline
-// client "floor". It splits a call among the nodes, and reports the replies of each node separately.
+// addKeys records that the replies for n more keys have arrived. It counts keys instead of calls, because the baseline
+// client "floor" splits a call among the nodes and reports the replies of each node separately.
 func (c *counter) addKeys(n int) { c.keys.Add(int64(n)) }
 
-// running reports whether the caller must continue.
+// running reports whether the caller must keep making calls. It returns false once the meter is stopped.
 func (c *counter) running() bool { return !c.meter.stopped.Load() }
 
 // addLatency records a call's latency, unless the call ended outside the measurement window.
@@ -41,7 +41,7 @@ func (c *counter) addLatency(d time.Duration) {
 	}
 }
 
-// meter measures one time slice.
+// A meter measures the calls during one time slice of a benchmark.
 type meter struct {
 	MeasureRequest
 	start    time.Time // when the callers started
@@ -77,8 +77,8 @@ func (m *meter) run(callers []caller) (Sample, error) {
 	return m.measureWindow(callers)
 }
 
-// measureWindow waits for the ramp-up, and then measures the calls that end within the window. If necessary, it
-// extends the window until one call has ended.
+// measureWindow waits for the warm-up time m.Ramp. It then measures the calls that end within the next m.Window. If no
+// call has ended by then, it keeps measuring until one has.
 func (m *meter) measureWindow(callers []caller) (Sample, error) {
 	m.startCallers(callers)
 	if err := m.wait(time.After(m.Ramp)); err != nil {
@@ -94,11 +94,11 @@ func (m *meter) measureWindow(callers []caller) (Sample, error) {
 	}
 }
 
-// measureAllCalls measures from the start of the first call to the end of the last call. It is used for open loops and
-// for long calls.
+// measureAllCalls measures from the start of the first call to the end of the last call. It is used for long calls,
+// and for open loops, where calls start at a fixed rate.
 //
-// measureWindow does not suit long calls. They often cross the start or the end of its fixed window, so only a part of
-// their work would be measured.
+// The alternative, measureWindow, measures during a fixed time window. Long calls often cross the start or the end of
+// that window, so only a part of their work would be measured.
 func (m *meter) measureAllCalls(callers []caller) (Sample, error) {
 	before := m.snapshot()
 	m.counting.Store(true)
@@ -192,8 +192,8 @@ func (m *meter) sample(before, after snapshot) Sample {
 	}
 	s.Allocs = float64(after.allocs-before.allocs) / s.Calls
 	s.Bytes = float64(after.bytes-before.bytes) / s.Calls
-	// With Spin, the processor time is left unknown, because most of it belongs to
-	// the spinning goroutines and not to the client.
+	// With Cell.Spin, other goroutines compute during the measurement and use most of the processor time. The client's
+	// share is then unknown, so s.CPU stays 0.
 	if !m.Cell.Spin {
 		s.CPU = time.Duration(float64(after.cpu-before.cpu) / s.Calls)
 	}

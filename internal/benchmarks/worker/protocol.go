@@ -14,22 +14,23 @@ type Request struct {
 	Traffic *TrafficRequest `json:",omitempty"`
 }
 
-// OpenRequest connects a client and checks that it writes and reads the right values.
+// OpenRequest tells a worker to connect a client, and to check that the client writes and reads the right values.
 type OpenRequest struct {
 	Client string
 	Config clients.Config
 }
 
-// MeasureRequest runs a cell for one time slice. All requests to a worker must have the same cell.
+// MeasureRequest asks a worker to run a workload (a Cell) for one time slice. All requests to the same worker must
+// have the same Cell.
 type MeasureRequest struct {
 	Cell    Cell
-	Ramp    time.Duration // time before the measurement starts; not used with long calls or in an open loop
+	Ramp    time.Duration // time before the measurement starts; not used with long calls or with a fixed call rate (open loop)
 	Window  time.Duration // duration of the measurement
 	Rate    float64       // calls per second in an open loop
 	Profile string        // file for a CPU profile, or empty
 }
 
-// CancelRequest makes one call after the other, and cancels each call while it waits for its reply.
+// CancelRequest tells the worker to make a series of calls, and to cancel each call while it waits for its reply.
 type CancelRequest struct {
 	Command string // get or blpop
 	Key     string
@@ -40,7 +41,7 @@ type CancelRequest struct {
 // TrafficRequest starts or stops callers that write and read keys. After a start, the next TrafficRequest must set
 // Stop.
 type TrafficRequest struct {
-	Every time.Duration // interval at which each caller starts its calls; 0 means no pause
+	Every time.Duration // time between the starts of one caller's calls; 0 means no pause
 	Stop  bool
 }
 
@@ -49,5 +50,5 @@ type Response struct {
 	Error   string         `json:",omitempty"`
 	Sample  *Sample        `json:",omitempty"` // the response to a MeasureRequest
 	Cancel  *CancelReport  `json:",omitempty"`
-	Traffic *TrafficReport `json:",omitempty"` // the response to a TrafficRequest that stops the callers
+	Traffic *TrafficReport `json:",omitempty"` // the response when a TrafficRequest stops the callers
 }

@@ -14,7 +14,7 @@ const (
 	plotTop, plotHeight       = 40, 200
 )
 
-// People with the common kinds of colour blindness can distinguish these colours.
+// These colours are chosen so that people with common kinds of colour blindness can distinguish them.
 var colors = []string{"#d55e00", "#0072b2", "#009e73", "#cc79a7", "#e69f00"}
 
 // A panel plots one column of the table against the number of nodes.

@@ -4,5 +4,6 @@ package main
 
 import "os"
 
-// lockFile does nothing on systems without flock. There the user must give each node its own directory.
+// lockFile does nothing on systems without flock. On these systems, the user must make sure that each node has its own
+// directory.
 func lockFile(*os.File) error { return nil }

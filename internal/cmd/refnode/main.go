@@ -95,9 +95,9 @@ func serve(ctx context.Context, cfg refnode.Config, logger *log.Logger) error {
 	return nil
 }
 
-// lockView takes a file lock, so that two processes cannot use the same nodes.conf. They would otherwise have the same
-// node ID. The lock is on a separate file, because each change replaces nodes.conf with a new file, which would not be
-// locked.
+// lockView takes a file lock, so that two processes cannot share one nodes.conf and thus one node ID. It locks a
+// separate file, not nodes.conf itself. Each change replaces nodes.conf with a new file, so a lock on nodes.conf would
+// be lost.
 func lockView(path string) (io.Closer, error) {
 	file, err := os.Create(path + ".lock")
 	if err != nil {
@@ -110,7 +110,8 @@ func lockView(path string) (io.Closer, error) {
 	return file, nil
 }
 
-// keepView makes the node load its view of the cluster from nodes.conf, and save each change there.
+// keepView configures the node to load its view of the cluster from the nodes.conf file at path, and to save each
+// change to that file.
 func keepView(cfg *refnode.Config, path string) error {
 	cfg.Bus.Save = func(text string) error { return replaceFile(path, text) }
 	text, err := os.ReadFile(path)

@@ -7,7 +7,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/command"
 )
 
-// A Reason is the kind of permission that a user lacks.
+// A Reason says why a command was denied: which kind of permission the user lacks.
 type Reason int
 
 // The node checks commands, keys and channels in this order.

@@ -15,7 +15,7 @@ type commandRules struct {
 	changed map[*command.Spec]struct{} // exceptions: denied if `all` is true, allowed if it is false
 	rules   []string                   // the rules since the last +@all or -@all, for ACL GETUSER
 
-	firstArgs map[*command.Spec][]string // a denied command may still run with these first arguments, as in +select|0
+	firstArgs map[*command.Spec][]string // first arguments with which a denied command is still allowed, as in the rule +select|0
 }
 
 func allowAll() commandRules { return commandRules{all: true} }
@@ -97,7 +97,7 @@ func (c *commandRules) allowFirstArg(table *command.Table, name string) bool {
 	return true
 }
 
-// namesSubcommand reports whether a rule has the form command|subcommand|argument.
+// namesSubcommand reports whether the ACL rule `name` has the form command|subcommand|argument.
 func namesSubcommand(table *command.Table, name string) bool {
 	words := bytes.Split([]byte(name), []byte("|"))
 	spec, _ := table.Find(words)

@@ -17,7 +17,7 @@ type pattern struct {
 // patterns lists the keys or channels that a user may use. An empty list allows nothing.
 type patterns []pattern
 
-// everything is the pattern of the rules ~* and &*, which allow all keys and all channels.
+// The variable `everything` is the pattern of the rules ~* and &*, which allow all keys and all channels.
 var everything = pattern{text: "*", use: command.Reads | command.Writes}
 
 func (p *patterns) add(added pattern) {
@@ -34,7 +34,7 @@ func (p *patterns) add(added pattern) {
 
 func (p patterns) allowEverything() bool { return len(p) > 0 && p[0] == everything }
 
-// allow reports whether any pattern matches the name and allows the given use.
+// allow reports whether at least one pattern matches the name and permits the kind of access in `use`.
 func (p patterns) allow(name []byte, use command.KeyUse) bool {
 	return slices.ContainsFunc(p, func(x pattern) bool {
 		return x.use&use == use && (x == everything || glob.Match([]byte(x.text), name))

@@ -25,8 +25,8 @@ var flagRules = map[string]func(*User){
 
 // apply applies one rule of ACL SETUSER to the user.
 //
-// The parameter `blank` holds the default permissions. A newly added selector starts with them, and the rule "reset"
-// restores them for the user.
+// The parameter `blank` holds the default permissions. Each new selector starts with these permissions, and the rule
+// "reset" restores them for the user.
 func (u *User) apply(rule string, blank Selector) error {
 	if strings.EqualFold(rule, "reset") {
 		*u = User{Name: u.Name, sanitizing: "sanitize-payload", Selector: blank}

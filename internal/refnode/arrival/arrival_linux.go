@@ -48,7 +48,7 @@ type conn struct {
 	raw      syscall.RawConn
 	fd       int32
 
-	current turn // the turn for processing the data that the last Read returned
+	current turn // this connection's turn to process the data from its last Read
 	next    turn // the turn reserved for data that has arrived but has not been read yet
 }
 
@@ -132,8 +132,8 @@ func (c *conn) Read(p []byte) (n int, err error) {
 // tryRead reads without blocking. If it gets data, the caller must wait until the channel `after` is closed before it
 // processes the data.
 //
-// The order of arrival must be recorded before the read, because epoll reports only unread data. tryRead holds the
-// listener's lock during both steps.
+// Before it reads, tryRead records the order in which data has arrived on the connections. It cannot do so afterwards,
+// because epoll reports only unread data. It holds the listener's lock during both steps.
 func (c *conn) tryRead(p []byte) (n int, after <-chan struct{}, err error) {
 	l := c.listener
 	l.mu.Lock()

@@ -3,7 +3,7 @@ package bus
 const (
 	electionDelay   = 500  // ms to wait before an election, so that the Fail message reaches all masters first
 	electionJitter  = 500  // maximum random extra delay, so that two replicas rarely ask for votes at the same time
-	rankDelay       = 1000 // extra delay for each replica that has more data than this node, so that the replica with the most data asks first
+	rankDelay       = 1000 // extra delay per replica that has more data, so that the most up-to-date replica asks first
 	minElectionTime = 2000
 )
 

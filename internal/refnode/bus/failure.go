@@ -1,6 +1,6 @@
 package bus
 
-// TickInterval is the time between two calls of [Machine.Tick].
+// TickInterval is the time between two calls of [Machine.Tick], in milliseconds.
 const TickInterval = 100
 
 const (
@@ -101,8 +101,8 @@ func (m *Machine) receivePong(p *peer) {
 	}
 }
 
-// addReport records that the master `reporter` cannot reach p. It marks p as FAIL once this node and a
-// majority of the masters agree that p is unreachable.
+// addReport records that the master `reporter` cannot reach p. It marks p as FAIL if this node cannot reach p either,
+// and a majority of the masters agree.
 func (m *Machine) addReport(p, reporter *peer) {
 	if p.reports == nil {
 		p.reports = map[*peer]int64{}
@@ -143,7 +143,8 @@ func (m *Machine) countReports(p *peer) int {
 	return len(p.reports)
 }
 
-// FailureReports returns how many other masters cannot reach a node, like CLUSTER COUNT-FAILURE-REPORTS.
+// FailureReports returns how many other masters have reported the given node as unreachable, like CLUSTER
+// COUNT-FAILURE-REPORTS.
 func (m *Machine) FailureReports(id string) int {
 	if p := m.byID[id]; p != nil {
 		return m.countReports(p)

@@ -23,8 +23,8 @@ func (m *Machine) ping(p *peer) {
 	m.send(p.out, m.heartbeat(Ping))
 }
 
-// heartbeat returns a Ping, Pong or Meet. Its gossip section describes a random tenth of the nodes, and all
-// nodes that are PFAIL.
+// heartbeat returns a Ping, Pong or Meet message. The gossip section of the message describes a random tenth of the
+// nodes, and all nodes that are PFAIL.
 func (m *Machine) heartbeat(t Type) *Message {
 	msg := m.message(t)
 	msg.Hostname = m.me.Hostname

@@ -1,9 +1,9 @@
 package bus
 
-// A Link is a connection to another node. Each pair of nodes has two links, because both nodes dial.
+// A Link is a connection to another node. Each pair of nodes has two links, because each node dials the other.
 //
-// A node sends messages on its outbound link, which is the link that it has dialled. The only exception is the answer
-// to a Ping, which is sent on the link on which the Ping arrived.
+// A node sends messages on its outbound link, which is the link that it has dialled. There is one exception: it
+// answers a Ping on the same link that delivered the Ping.
 type Link struct {
 	Conn    any // the driver's own state for this link; opaque to the Machine
 	Created int64
@@ -40,8 +40,9 @@ func (m *Machine) Accept(e *Endpoints) *Link {
 	return &Link{Created: m.now, Inbound: true, endpoints: e}
 }
 
-// Adopt is for simulations that start with nodes that are already connected. It creates the outbound link to the known
-// node with the given ID, but produces no Dial action. The driver must provide the connection.
+// Adopt creates the outbound link to the node with the given ID, which must be a known node. It produces no Dial
+// action, so the driver must provide the connection. Simulations use Adopt to start with nodes that are already
+// connected.
 func (m *Machine) Adopt(id string) *Link { return m.newLink(m.byID[id]) }
 
 func (m *Machine) newLink(p *peer) *Link {

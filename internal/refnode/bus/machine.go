@@ -49,10 +49,11 @@ type Data interface {
 
 // A Machine is one node's side of the cluster bus. It is not safe for concurrent use.
 type Machine struct {
-	Settings Settings // the driver may change them at any time
-	// Writing must be set to true by the driver while a script runs. The replication offset does not include the
-	// script's writes yet. So while Writing is true, the node does not tell its replica that the offset is final (see
-	// Message.Paused).
+	Settings Settings // the code that runs the Machine may change the settings at any time
+	// Writing says that a script is running. The code that drives the Machine must set this field.
+	//
+	// The replication offset does not include the writes of a running script yet. So while Writing is true, the node
+	// does not tell its replica that the offset is final (see Message.Paused).
 	Writing        bool
 	Sent, Received view.Messages // counters for CLUSTER INFO
 
@@ -76,8 +77,8 @@ type Machine struct {
 	down        bool  // the cluster state was "fail" at the last Flush
 	startedAt   int64 // when the node started; SkipDelays sets it to 0
 	minorityAt  int64 // when this node was last cut off from the majority
-	nextOrphans int64 // when to look for masters without replicas again
-	votedAt     int64 // when this node last voted for a replica that wants to replace this node
+	nextOrphans int64 // when to check again for masters that have no replicas
+	votedAt     int64 // when this node last voted for one of its own replicas
 	election    election
 	manual      manualFailover
 }
@@ -100,7 +101,7 @@ func New(v *view.View, data Data, seed uint64, now int64) *Machine {
 	return m
 }
 
-// SetTime tells the Machine the current time, which the following calls use. If the driver has added nodes to the
+// SetTime tells the Machine the current time. Later method calls use this time. If the caller has added nodes to the
 // view, SetTime also registers them as peers.
 func (m *Machine) SetTime(now int64) {
 	m.now = now
@@ -140,8 +141,8 @@ const (
 	maxRejoinDelay = 5000
 )
 
-// SkipDelays cancels the time that a master waits before it serves clients, after startup or a network partition. The
-// driver may call it only if the view is known to be up to date.
+// SkipDelays lets a master serve clients at once. Normally, a master first waits for a while after startup or after a
+// network partition. Call SkipDelays only if the view is known to be up to date.
 func (m *Machine) SkipDelays() { m.startedAt, m.minorityAt = 0, 0 }
 
 func (m *Machine) updateState() {

@@ -45,8 +45,8 @@ func (m *Machine) takeOver() {
 	m.report(Replaces, master.Node)
 }
 
-// PausesWrites reports whether this master waits for a replica to take over. While it waits, its
-// replication offset must not change.
+// PausesWrites reports whether this master has paused writes for a manual failover. The master then waits for a
+// replica to take over, and the master's replication offset must not change.
 func (m *Machine) PausesWrites() bool { return m.manual.replica != nil }
 
 func (m *Machine) pauseFor(replica *peer) {
@@ -66,7 +66,7 @@ func (m *Machine) masterHasPaused(offset int64) {
 func (m *Machine) manualFailoverIsReady() bool {
 	f := &m.manual
 	f.ready = f.ready || f.masterPaused && f.masterOffset == m.data.Offset() && m.data.MasterContact() != 0
-	return f.ready && m.now <= f.endsAt // a failover after endsAt could lose writes, because the master accepts writes again from then on
+	return f.ready && m.now <= f.endsAt // after endsAt the master accepts writes again, so a later failover could lose them
 }
 
 func (m *Machine) tickManualFailover() {

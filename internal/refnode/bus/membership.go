@@ -19,7 +19,7 @@ type peer struct {
 	index       int // position in Machine.peers
 	out, in     *Link
 	reports     map[*peer]int64 // when each master last reported that it cannot reach this peer
-	gossipRound int             // Machine.round of the last gossip message that mentioned this peer
+	gossipRound int             // value of Machine.round for the last gossip message that mentioned this peer
 
 	createdAt     int64
 	heardAt       int64 // when the last message arrived

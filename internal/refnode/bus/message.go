@@ -14,7 +14,7 @@ const (
 	Publish            // carries a message sent with PUBLISH
 	VoteRequest        // a replica wants to replace its master
 	Vote               // a master agrees to a VoteRequest
-	Update             // answers an outdated slot claim: the node in Message.Subject now owns the slots, with a higher epoch
+	Update             // answers an outdated claim to slots; says that the node in Message.Subject owns them, with a higher epoch
 	FailoverStart      // a replica asks its master to pause writes
 	Module             // belongs to a Redis module, and is ignored
 	PublishShard       // carries a message sent with SPUBLISH

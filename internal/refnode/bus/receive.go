@@ -41,9 +41,9 @@ func (m *Machine) learnAddresses(e *Endpoints, sender *peer, msg *Message) {
 
 func (m *Machine) receiveFrom(sender *peer, l *Link, msg *Message) {
 	sender.heardAt = m.now
-	// Store the sender's replication offset, unless it may be outdated. A message on the outbound link is a Pong, and
-	// a newer message on the inbound link may have overtaken that Pong. So accept the offset from the outbound link
-	// only if it is higher than the stored offset.
+	// Store the sender's replication offset, unless the offset may be outdated. That can happen on the outbound link,
+	// which receives only Pongs: a newer message may already have arrived on the inbound link. So accept an offset
+	// from the outbound link only if it is higher than the stored offset.
 	if l.Inbound || msg.Offset > sender.Offset {
 		sender.Offset = msg.Offset
 	}
@@ -113,8 +113,8 @@ func (m *Machine) setRole(p *peer, masterID string) {
 	m.replicaLeft(old)
 }
 
-// compareSlots checks the sender's slot claim against this node's view. A claim from a master is applied to the view.
-// If the claim is outdated, the sender gets an Update with the slot's new owner.
+// compareSlots compares the slots that the sender claims with this node's view. If the sender is a master, the claim
+// is applied to the view. If the claim is outdated, the sender gets an Update message that names the newer owner.
 func (m *Machine) compareSlots(sender *peer, claim Claim) {
 	owner, known := sender.Node, true
 	if sender.IsReplica() {
@@ -148,7 +148,8 @@ func (m *Machine) applyClaim(owner *peer, claim Claim) {
 	}
 }
 
-// Publish sends a message of PUBLISH to all nodes, or a message of SPUBLISH to the nodes of this shard.
+// Publish sends a PUBLISH message to all nodes. If `sharded` is true, it sends an SPUBLISH message to the nodes of
+// this shard instead.
 func (m *Machine) Publish(channel, payload []byte, sharded bool) {
 	msg := m.message(Publish)
 	msg.Channel, msg.Payload = bytes.Clone(channel), bytes.Clone(payload)

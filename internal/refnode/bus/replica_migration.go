@@ -6,9 +6,9 @@ import (
 )
 
 const (
-	// orphanDelay is how many milliseconds a master must be without replicas before it counts as orphaned. Without the
-	// delay, a newly promoted master would count as orphaned, because the other replicas need some time to switch to
-	// it.
+	// orphanDelay is how many milliseconds a master must be without replicas before it counts as orphaned. After a
+	// failover, the remaining replicas need some time to switch to the new master. Without the delay, the new master
+	// would count as orphaned during that time.
 	orphanDelay    = 5000
 	orphanInterval = 1000
 )
@@ -23,14 +23,16 @@ func (m *Machine) followChain() {
 	}
 }
 
-// hasReplica reports whether any of the selected masters has a replica. The function `of` selects masters by their ID.
+// hasReplica reports whether at least one of the selected masters has a replica. A master is selected if the function
+// `of` returns true for its ID.
 func (m *Machine) hasReplica(of func(masterID string) bool) bool {
 	return m.me.IsReplica() && of(m.me.MasterID) ||
 		slices.ContainsFunc(m.peers, func(p *peer) bool { return p.IsReplica() && of(p.MasterID) })
 }
 
-// replicaLeft is called when a replica leaves its master on purpose. If it was the last replica, we assume that the
-// operator wants this master to have no replicas. Replica migration then does not move another replica to it.
+// replicaLeft is called when a replica leaves its master on purpose. If the master has no other replica, we assume
+// that the operator wants it to have none. The cluster then does not automatically migrate another replica to this
+// master.
 func (m *Machine) replicaLeft(masterID string) {
 	if master := m.byID[masterID]; master != nil {
 		master.wantsReplicas = m.hasReplica(func(id string) bool { return id == masterID })
@@ -74,8 +76,8 @@ func (m *Machine) isSpare() bool {
 	return others >= max(m.Settings.MigrationBarrier, 1)
 }
 
-// findOrphan returns a master that has had no working replica for some time, or nil. working[id] is the number of
-// working replicas of the master with that ID.
+// findOrphan returns a master that has had no working replica for some time, or nil if there is no such master. The
+// map `working` gives the number of working replicas for each master ID.
 func (m *Machine) findOrphan(working map[string]int) (orphan *peer) {
 	for _, p := range m.peers {
 		if !p.wantsReplicas || p.Fail || p.Slots() == 0 || working[p.ID] > 0 {

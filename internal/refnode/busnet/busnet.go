@@ -35,7 +35,7 @@ type Driver struct {
 	BufferLimit, OverLimit int64
 }
 
-// A connection is the driver's side of a link.
+// A connection holds the Driver's state for one bus.Link.
 type connection struct {
 	ctx    context.Context
 	close  context.CancelFunc

@@ -7,7 +7,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/view"
 )
 
-// minTrafficTime is the shortest time over which Measure counts messages.
+// minTrafficTime is the shortest period over which Measure counts messages, in milliseconds.
 const minTrafficTime = 5000
 
 // A Cost holds the bus traffic and the propagation times measured for one cluster size.
@@ -20,7 +20,7 @@ type Cost struct {
 	Promote int64 // from the death of a master until all nodes know the new master
 }
 
-// Measure simulates a cluster in which each master has one replica. It must have at least 6 nodes.
+// Measure simulates a cluster in which each master has one replica. The parameter `nodes` must be at least 6.
 func Measure(nodes int, nodeTimeout int64, seed uint64) (c Cost, err error) {
 	s := New(Config{Masters: nodes / 2, Replicas: 1, NodeTimeout: nodeTimeout, Seed: seed})
 	s.Run(nodeTimeout) // warm up until ping traffic reaches its steady state

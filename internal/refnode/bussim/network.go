@@ -128,7 +128,7 @@ func (s *Sim) deliver(p packet) {
 
 func (s *Sim) isCut(from, to *Node) bool { return len(s.cut) > 0 && s.cut[[2]*Node{from, to}] }
 
-// Cut holds back the packets in one direction between two nodes.
+// Cut holds back all packets that the node `from` sends to the node `to`. The opposite direction is not affected.
 func (s *Sim) Cut(from, to *Node) { s.cut[[2]*Node{from, to}] = true }
 
 // Isolate cuts both directions between the given nodes and all other nodes.

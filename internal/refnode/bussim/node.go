@@ -19,8 +19,8 @@ type Node struct {
 	Machine *bus.Machine // nil while the node is down
 	Address bus.Address
 
-	// Shard identifies the shard whose data the node holds, or is -1 if the node holds the data of no shard. Shard i
-	// is the shard whose master was Sim.Nodes[i] at the start of the simulation.
+	// Shard says which shard's data the node holds. It is -1 if the node holds no shard's data. The shards are
+	// numbered by their first masters: at the start of the simulation, the master of shard i is Sim.Nodes[i].
 	Shard int
 
 	sim       *Sim

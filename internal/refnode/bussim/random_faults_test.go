@@ -191,11 +191,12 @@ func (s *story) checkStep(n *Node, out bus.Output) {
 	}
 }
 
-// replaceWitness records the given node as the new master of its shard. It also stops checking the owner of a slot if
-// this failover may undo the slot's move.
+// replaceWitness records the promoted node as the new master of its shard. If this failover may undo the move of a
+// slot, the test stops checking who owns that slot.
 //
-// A slot move is safe only while a majority of the masters know about it. A failover can break that majority, because
-// the new master may have missed a move that the old master knew about. See TestMoveIsUndoneIfItsWitnessesAreReplaced.
+// A slot move is safe only while a majority of the masters know about it. These masters are the move's witnesses. A
+// failover can break the majority, because the new master may have missed a move that the old master knew about. See
+// TestMoveIsUndoneIfItsWitnessesAreReplaced.
 func (s *story) replaceWitness(promoted *Node) {
 	s.masters[promoted.Shard] = promoted
 	for slot, shard := range s.shardOf {

@@ -21,7 +21,7 @@ type Config struct {
 	Masters     int
 	Replicas    int // replicas per master
 	NodeTimeout int64
-	MaxDelay    int64 // each message takes 1 ms to MaxDelay; defaults to 1
+	MaxDelay    int64 // the delay of each message is between 1 and MaxDelay ms; defaults to 1
 	Seed        uint64
 }
 
@@ -95,7 +95,7 @@ func (s *Sim) introduceTo(n *Node) {
 	n.Do((*bus.Machine).SkipDelays)
 }
 
-// Now returns the time since the start.
+// Now returns the milliseconds since the start of the simulation.
 func (s *Sim) Now() int64 { return s.now - startTime }
 
 // Run advances the simulation by d milliseconds.

@@ -3,7 +3,7 @@ package collection
 // A List is a sequence that grows and shrinks at both ends in amortized constant time.
 type List struct {
 	buffer []string
-	first  int // the buffer is unused before this index
+	first  int // index of the first element in buffer; earlier positions are unused
 	bytes  int
 }
 

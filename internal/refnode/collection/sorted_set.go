@@ -85,8 +85,8 @@ func (z *SortedSet) locate(reached func(Member) bool) (chunk, index int) {
 	return chunk, sort.Search(len(z.chunks[chunk]), func(i int) bool { return reached(z.chunks[chunk][i]) })
 }
 
-// Search returns the rank of the first member for which the given function is true. If no member qualifies, the
-// result is z.Len(). See [sort.Search].
+// Search returns the rank of the first member for which the function `reached` returns true. If there is no such
+// member, it returns z.Len(). See [sort.Search].
 func (z *SortedSet) Search(reached func(Member) bool) (rank int) {
 	if z.Len() == 0 {
 		return 0

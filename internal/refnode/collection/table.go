@@ -1,5 +1,5 @@
-// Package collection has the data structures behind lists, hashes, sets and sorted sets.
-// A nil collection can be read, and is empty. No type is safe for concurrent use.
+// Package collection has the data structures for lists, hashes, sets and sorted sets. A nil collection is empty, and
+// it is safe to read. The types are not safe for concurrent use.
 package collection
 
 import (
@@ -17,7 +17,7 @@ type Table[V any] struct {
 
 	// The following fields are set by the code that uses the table, not by the table itself. Clone copies them.
 	Sorted bool  // the names are integers in ascending order
-	Due    int64 // a lower bound for the expiry times of the values; 0 if no value expires
+	Due    int64 // no value expires before this time; 0 if no value expires at all
 
 	// SizeOf, if not nil, returns the size of a value in bytes.
 	SizeOf func(V) int
@@ -41,7 +41,7 @@ func (t *Table[V]) size(name string, value V) int {
 	return len(name) + t.SizeOf(value)
 }
 
-// Names returns all names by position. The slice is valid until the table changes.
+// Names returns all names, in the order of their positions in the table. The slice is valid until the table changes.
 func (t *Table[V]) Names() []string {
 	if t == nil {
 		return nil
@@ -67,7 +67,7 @@ func (t *Table[V]) Has(name string) bool {
 	return ok
 }
 
-// All iterates over the table by position.
+// All iterates over the names and values, in the order of their positions in the table.
 func (t *Table[V]) All() iter.Seq2[string, V] {
 	return func(yield func(string, V) bool) {
 		for i, name := range t.Names() {

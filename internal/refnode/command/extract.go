@@ -11,8 +11,8 @@ func sortKeys(args [][]byte, dst []Key) []Key {
 		case equalFold(args[i], "get"), equalFold(args[i], "by"):
 			i++
 		case equalFold(args[i], "store") && i+1 < len(args):
-			// The destination key is deliberately not skipped, to match Redis. So in "STORE limit", the next iteration
-			// also parses the key "limit" as the option LIMIT.
+			// Like Redis, do not skip the destination key: the next iteration parses it as a possible option. For
+			// example, in "STORE limit", the word "limit" is both the key and the option LIMIT.
 			store = i + 1
 		}
 	}

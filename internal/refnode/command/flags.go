@@ -45,8 +45,8 @@ var flagNames = [...]string{
 // Has reports whether f contains all the given flags.
 func (f Flags) Has(flags Flags) bool { return f&flags == flags }
 
-// KeyFlags describe what a command does with a key. They have the same order as in the reply
-// to COMMAND.
+// KeyFlags describe what a command does with a key. The constants are in the order in which the reply to COMMAND lists
+// the flags.
 type KeyFlags uint16
 
 const (
@@ -69,7 +69,7 @@ var keyFlagNames = [...]string{
 
 func (f KeyFlags) has(flags KeyFlags) bool { return f&flags == flags }
 
-// The method `changes` reports whether the command may change the key.
+// The method `changes` reports whether these flags allow a command to change the key.
 func (f KeyFlags) changes() bool { return f&(RW|OW|RM) != 0 }
 
 // appendFlags appends a set with the names of the given flags.

@@ -21,10 +21,11 @@ type Table struct {
 	subcommands map[string]*Spec // by full name, such as "cluster|slots"
 }
 
-// tables caches the *Table of each dialect.Version passed to For.
+// tables caches the results of the function For. It maps a dialect.Version to its *Table.
 var tables sync.Map
 
-// For returns the table of a version. The first call builds it, which takes less than a millisecond.
+// For returns the command table of a server version. The first call for a version builds the table, which takes less
+// than a millisecond.
 func For(v dialect.Version) *Table {
 	t, ok := tables.Load(v)
 	if !ok {

@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The test checks the flag MayReplicate against a real server, using CLIENT PAUSE WRITE. Of the commands that are not
-// writes, the server must delay exactly those that have the flag.
+// The test checks the flag MayReplicate against a real server. During CLIENT PAUSE WRITE, the server must delay a
+// non-write command if and only if the command has this flag.
 //
 // The commands are only queued in a transaction, so none of them is executed.
 func TestMayReplicateMatchesServer(t *testing.T) {
@@ -44,7 +44,7 @@ func TestMayReplicateMatchesServer(t *testing.T) {
 	}
 }
 
-// isNeverQueued reports whether the command s is executed immediately after MULTI, instead of being queued.
+// isNeverQueued reports whether the command s runs at once inside a transaction, instead of being queued.
 func isNeverQueued(s *Spec) bool {
 	return slices.Contains([]string{"exec", "discard", "multi", "watch", "quit", "reset"}, s.Name)
 }

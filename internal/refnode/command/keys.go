@@ -52,7 +52,7 @@ const (
 	counted                         // the keys follow a numkeys argument
 	streams                         // the keys follow the word STREAMS
 	sorted                          // for SORT: the option STORE may be at any position
-	sortedReadOnly                  // for SORT_RO: its KeySpec is incomplete
+	sortedReadOnly                  // for SORT_RO: the key is the first argument; its KeySpec is incomplete
 	radius                          // for GEORADIUS: the option STORE may be at any position
 	migrated                        // for MIGRATE: it has one key, or several keys after the option KEYS
 	set                             // for SET: with the option GET, it also reads the key
@@ -75,8 +75,8 @@ func keyFinderOf(s *Spec) keyFinder {
 	return keyFinders[s.Name]
 }
 
-// rangeKeys returns the keys at the positions given by s.First, s.Last and s.Step. The flags of a key come from the
-// nearest KeySpec that starts at or before the key.
+// rangeKeys returns the keys at the positions given by s.First, s.Last and s.Step. Each key gets the flags of the last
+// KeySpec that starts at or before the key's position.
 func (s *Spec) rangeKeys(args [][]byte, dst []Key) []Key {
 	if s.First == 0 {
 		return dst

@@ -89,7 +89,7 @@ func TestKeysOfRequests(t *testing.T) {
 	}
 }
 
-// markedKeys returns the keys. It adds "!" to keys that the command may change.
+// markedKeys returns the names of the keys. It appends "!" to each key that the command may change.
 func markedKeys(args [][]byte, keys []Key) []string {
 	var list []string
 	for _, key := range keys {
@@ -172,7 +172,7 @@ func TestGetKeysMatchesServer(t *testing.T) {
 	require.Greater(t, len(found), 150)
 }
 
-// wantReply returns the reply of this package to a COMMAND request.
+// wantReply returns the reply that this package generates for a COMMAND request.
 func wantReply(proto resp.Protocol, args [][]byte) string {
 	if _, err := Default().Find(args); err != nil {
 		return string(resp.AppendError(nil, "ERR "+err.Error()))

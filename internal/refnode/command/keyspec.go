@@ -2,8 +2,9 @@ package command
 
 import "strings"
 
-// listKeys returns the keys of a request with their flags, as COMMAND GETKEYS does. It uses the KeySpecs if they
-// are complete. Otherwise it falls back to the command-specific code in [Spec.Keys], if there is any.
+// listKeys returns the keys of a request with their flags, as COMMAND GETKEYS does. It uses s.KeySpecs if these
+// describe the keys completely. Otherwise it calls [Spec.Keys], provided that this method has special code for the
+// command.
 func (s *Spec) listKeys(args [][]byte) []Key {
 	if !s.anyKeySpec(func(k *KeySpec) bool { return k.Flags.has(VariableFlags) }) {
 		if keys, ok := s.specifiedKeys(args); ok {
@@ -16,7 +17,7 @@ func (s *Spec) listKeys(args [][]byte) []Key {
 	return nil
 }
 
-// listsKeys reports whether the command has keys according to COMMAND GETKEYS, which ignores channels.
+// listsKeys reports whether COMMAND GETKEYS considers s a command with keys. Channels do not count as keys.
 func (s *Spec) listsKeys() bool {
 	return s.keyFinder != byRange || s.anyKeySpec(func(k *KeySpec) bool { return !k.Flags.has(NotKey) })
 }

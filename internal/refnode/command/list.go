@@ -26,8 +26,8 @@ func (t *Table) AppendList(dst []byte, options [][]byte) []byte {
 	return dst
 }
 
-// appendNames appends the name of s and the names of its subcommands. It skips each command
-// for which the function `listed` returns false.
+// appendNames appends the name of s and the names of its subcommands. It appends a name only if the function `listed`
+// returns true for that command.
 func (s *Spec) appendNames(names []string, listed func(*Spec) bool) []string {
 	if listed(s) {
 		names = append(names, s.Name)

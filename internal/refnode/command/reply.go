@@ -81,7 +81,7 @@ func (s *Spec) append(dst []byte, proto resp.Protocol) []byte {
 		dst = s.KeySpecs[i].append(dst, proto)
 	}
 	if len(s.Subcommands) == 0 {
-		return proto.AppendSet(dst, 0) // Redis sends an empty list as a set, and any other list as an array
+		return proto.AppendSet(dst, 0) // Redis sends the subcommands as an array, but as a set if there are none
 	}
 	dst = resp.AppendArray(dst, len(s.Subcommands))
 	for i := range s.Subcommands {

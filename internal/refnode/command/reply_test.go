@@ -12,8 +12,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testseed"
 )
 
-// The replies must be equal byte for byte, except for the order of commands and subcommands.
-// In Redis this order depends on a hash table.
+// The replies to COMMAND must equal those of Redis byte for byte. Only the order of commands and subcommands may
+// differ, because in Redis this order depends on a hash table.
 func TestCommandMatchesServer(t *testing.T) {
 	s := startServer(t)
 	for _, proto := range []resp.Protocol{resp.RESP2, resp.RESP3} {

@@ -37,8 +37,8 @@ type Spec struct {
 	keyFinder keyFinder // set by newTable
 }
 
-// Keyed reports whether the command can have keys or shard channels. Other commands are never redirected, except for
-// EXEC, which is routed by the keys of the queued commands.
+// Keyed reports whether the command can have keys or shard channels. Only such commands and EXEC can be redirected.
+// EXEC is routed by the keys of the queued commands.
 func (s *Spec) Keyed() bool { return s.Flags.Has(MovableKeys) || len(s.KeySpecs) > 0 }
 
 // A KeySpec describes a group of keys in a command: where they are, and how they are used. The Redis documentation
@@ -71,8 +71,9 @@ type KeySpec struct {
 	// example, XREAD has Limit 2, because its keys are followed by the same number of IDs.
 	Last, Step, Limit int
 
-	// If Counted is true, an argument contains the number of keys. Count is the position of that argument, and
-	// FirstKey is the position of the first key. Both positions are relative to the start of the group (see KeySpec).
+	// If Counted is true, one argument contains the number of keys. The field Count is the position of that argument,
+	// and FirstKey is the position of the first key. Both positions are relative to the start of this group of keys
+	// (see KeySpec).
 	Counted         bool
 	Count, FirstKey int
 }

@@ -89,7 +89,8 @@ func (c *cmd) bitOperations() (all []bitOperation, err error) {
 	return all, nil
 }
 
-// parse reads the type in argument i, and then the offset and the operand.
+// parse reads one operation of BITFIELD, starting at argument i: the integer type (such as i16), the offset and the
+// operand.
 func (o *bitOperation) parse(c *cmd, i int) (err error) {
 	o.signed = strings.HasPrefix(c.args[i], "i")
 	digits, hasSign := strings.CutPrefix(c.args[i], choose(o.signed, "i", "u"))
@@ -140,7 +141,7 @@ func (o bitOperation) result(old int64) (value int64, ok bool) {
 		return o.wrap(sum), true
 	}
 	most := int64(1)<<choose(o.signed, o.width-1, o.width) - 1
-	if o.operand > 0 || o.verb == "set" && !o.signed { // the value is too high; this includes a negative value in SET, which an unsigned field treats as a very large number
+	if o.operand > 0 || o.verb == "set" && !o.signed { // the value is too high; an unsigned SET treats a negative value as very high
 		return most, o.overflow == "sat"
 	}
 	return choose(o.signed, -most-1, 0), o.overflow == "sat"

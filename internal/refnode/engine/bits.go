@@ -95,7 +95,7 @@ func (c *cmd) bitRange(i int, text []byte) (from, to int64, err error) {
 		}
 	}
 	n := len(text) * 8 / int(unit)
-	if c.name == "bitpos" && start < 0 { // for BITPOS, Redis converts a negative start to an index (at least 0) before it checks whether start > end
+	if c.name == "bitpos" && start < 0 { // BITPOS in Redis first converts a negative start to an index, and only then checks for start > end
 		start = max(start+int64(n), 0)
 	}
 	from, to = textRange(start, end, n)
@@ -216,7 +216,7 @@ func (c *cmd) selectedBits(i int) (text []byte, found bool, from, to int64, err 
 		err = errSyntax
 	case n > 1 && c.name == "bitcount" && !isInteger(c.args[i+1]):
 		err = errInteger
-	case n > 1 && c.name == "bitcount" && !c.has(dialect.EarlyBitChecks) && c.isReversedFromEnd(i): // keep the empty range; Redis replies in this case without validating the BYTE or BIT argument
+	case n > 1 && c.name == "bitcount" && !c.has(dialect.EarlyBitChecks) && c.isReversedFromEnd(i): // both indexes are negative and start > end: return an empty range; like Redis, do not check the BYTE or BIT argument
 	default:
 		from, to, err = c.bitRange(i, text)
 	}

@@ -55,7 +55,7 @@ type cmd struct {
 	now   int64 // Unix time in ms
 	out   []byte
 
-	interruptible bool // true while the handler runs: checkClosed may then abort the command with a panic
+	interruptible bool // true while the handler runs; only then may checkClosed abort the command with a panic
 	noTouch       bool
 }
 
@@ -222,8 +222,8 @@ func addBulk[T string | []byte](c *cmd, text T) {
 
 func (c *cmd) isOverfull() bool { return len(c.out) > c.Limits.ReplyBytes }
 
-// lower converts an option name to lower case. Unlike strings.ToLower, it never turns a non-ASCII letter into an ASCII
-// letter (for example, the Kelvin sign into "k"), because Redis does not do that.
+// lower converts an option name to lower case. Like Redis, it never turns a non-ASCII letter into an ASCII letter.
+// strings.ToLower alone would, for example, turn the Kelvin sign into "k".
 func lower(word string) string {
 	folded := strings.ToLower(word)
 	return choose(len(folded) == len(word), folded, word)

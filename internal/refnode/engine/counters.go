@@ -70,8 +70,8 @@ func (c *cmd) incrByFloat() error {
 	return c.bulk(sum)
 }
 
-// addFloat adds an increment to a stored float, and returns the sum in Redis's storage format. A value that was not
-// found counts as 0. If the value is not a float, addFloat returns the given error.
+// addFloat adds the floats in `text` and `by`, and returns the sum in Redis's storage format. If `found` is false,
+// `text` counts as 0. If `text` is not a float, addFloat returns the error `invalid`.
 func addFloat(text string, found bool, by string, invalid replyError) (sum string, err error) {
 	if !found {
 		text = "0"

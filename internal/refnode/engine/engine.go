@@ -69,7 +69,7 @@ type Call struct {
 // A Result describes what a command has done. Its slices are valid until the next command.
 type Result struct {
 	Changed []string // keys that WATCH and client-side caching must treat as modified
-	Events  []Event  // keyspace events in their order
+	Events  []Event  // keyspace events, in the order in which they happened
 
 	// Effects are the commands that replicas must run. They are deterministic: their result does not depend on
 	// the clock or on random numbers.

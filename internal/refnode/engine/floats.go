@@ -15,9 +15,8 @@ func parseFloat(text string) (f float64, ok bool) {
 	return f, err == nil && !math.IsNaN(f) && !strings.Contains(text, "_")
 }
 
-// parseLimit parses a limit of a score range. For these limits Redis uses strtod without
-// further checks: the empty string is 0, leading spaces are ignored, and a zero byte ends the
-// number.
+// parseLimit parses the minimum or maximum of a score range. Like Redis, it follows the rules of C's strtod, without
+// further checks. So the empty string means 0, leading spaces are ignored, and a zero byte ends the number.
 func parseLimit(text string) (f float64, ok bool) {
 	text = strings.TrimLeft(cString(text), " \t\n\v\f\r")
 	if text == "" {

@@ -27,7 +27,7 @@ type geosearch struct {
 	area               geohash.Area
 	from, by           string          // the names of the options that gave the center and the shape, for example FROMMEMBER and BYRADIUS
 	unit               float64         // length of the query's distance unit in meters, for example 1000 for km
-	with               map[string]bool // WITHDIST, WITHHASH and WITHCOORD
+	with               map[string]bool // the set of requested options: WITHDIST, WITHHASH and WITHCOORD
 	order              int             // 1 for ASC, -1 for DESC
 	count              int64           // 0 means all
 	any, storeDistance bool

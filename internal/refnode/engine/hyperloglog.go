@@ -16,12 +16,11 @@ var hyperLogLogCommands = map[string]handler{
 	"pfdebug": (*cmd).pfdebug,
 }
 
-// sketches returns the HyperLogLog of each key, or nil for a missing key. It stops at the first key that does not hold
-// a HyperLogLog, and returns an error together with the values read so far.
+// sketches returns the HyperLogLog of each key, or nil for a missing key. If a key holds something else, sketches
+// stops and returns an error together with the values read so far.
 //
-// Redis reports the error of the first bad key. sketches does not detect corrupted HyperLogLogs, so an earlier key may
-// be bad too. The caller must therefore check the returned values first. If one of them is corrupted, that error takes
-// priority over err.
+// sketches does not detect corrupted HyperLogLogs. The caller must check the returned values for corruption before it
+// reports err, because Redis reports the error of the first bad key.
 func (c *cmd) sketches(keys ...string) (values [][]byte, err error) {
 	for _, key := range keys {
 		value, found, err := c.str(key)
@@ -42,8 +41,8 @@ func (c *cmd) storeSketch(key string, value []byte) {
 	c.store(key, &str{bytes: value, edited: true})
 }
 
-// pfadd runs PFADD. If the value is corrupted, the command can fail after it has added some of the elements. As in
-// Redis, these elements stay in the value, but replicas do not receive them.
+// pfadd runs PFADD. If the stored HyperLogLog is corrupted, PFADD can fail after it has added some of the elements. As
+// in Redis, these elements stay in the HyperLogLog, but replicas do not receive them.
 func (c *cmd) pfadd() error {
 	values, err := c.sketches(c.args[1])
 	if err != nil {

@@ -1,6 +1,6 @@
 package engine
 
-// errInterrupted ends a command after Engine.Closed was closed.
+// errInterrupted is the error of a command that is aborted because the channel Engine.Closed is closed.
 const errInterrupted replyError = "ERR the node is closed"
 
 // checkClosed aborts the running command if the node is closed. Call it in long loops, but only before the command

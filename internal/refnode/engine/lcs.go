@@ -11,7 +11,7 @@ type lcsOptions struct {
 	minLength                        int64
 }
 
-// A commonRun is a part of the longest common subsequence that is contiguous in both strings.
+// A commonRun is a piece of the longest common subsequence. The piece appears without gaps in both strings.
 type commonRun struct{ inA, inB, length int }
 
 func (c *cmd) lcsOptions() (o lcsOptions, err error) {

@@ -33,7 +33,8 @@ func (c *cmd) ltrim() error {
 	return c.ok()
 }
 
-// listRange returns the command's list and a half-open range of its elements. Arguments 2 and 3 define the range.
+// listRange returns the list that the command's key holds, and the range [from, to) of the elements that arguments 2
+// and 3 select.
 func (c *cmd) listRange() (l *list, from, to int64, err error) {
 	start, end, err := c.ints(2)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 
 var scanCommands = map[string]handler{"sscan": scanner(scanSet), "hscan": scanner(scanHash), "zscan": scanner(scanSortedSet)}
 
-// A page is the request and the result of one SSCAN, HSCAN or ZSCAN.
+// A page holds the arguments and the result of one SSCAN, HSCAN or ZSCAN command.
 type page struct {
 	cursor, count uint64
 	pattern       string
@@ -44,7 +44,7 @@ func scanner[T any](fill func(*cmd, *T, *page)) handler {
 	}
 }
 
-// ParseCursor parses the cursor of a scan. Like Redis, it accepts a sign and an empty text.
+// ParseCursor parses the cursor of a scan. Like Redis, it accepts a leading + or -, and it accepts an empty string.
 func ParseCursor(text string) (cursor uint64, ok bool) {
 	text = cString(text)
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil || text == "" {

@@ -27,7 +27,8 @@ var setCommands = map[string]handler{
 	"srandmember": (*cmd).srandmember,
 }
 
-// intersect, unite and subtract return the members of a combination of sets. The result may have duplicates.
+// The methods intersect, unite and subtract return the intersection, the union and the difference of sets. The result
+// may contain duplicates.
 func (c *cmd) intersect(sets []*set) []string {
 	smallest := slices.MinFunc(sets, func(a, b *set) int { return a.Len() - b.Len() })
 	return slices.DeleteFunc(slices.Clone(smallest.Names()), func(name string) bool {
@@ -55,7 +56,8 @@ func (c *cmd) subtract(sets []*set) []string {
 	})
 }
 
-// combined applies the operation to the sets stored at the given keys. It returns an error if a key is not a set.
+// The method `combined` applies a set operation to the sets at the given keys. It returns an error if a key holds
+// another type.
 func (c *cmd) combined(keys []string, operation func([]*set) []string) (result *set, err error) {
 	sets := make([]*set, len(keys))
 	for i, key := range keys {

@@ -81,8 +81,8 @@ func (c *cmd) sortInput(o *sortOptions) ([]string, error) {
 		v.Compact = false // in Redis, SORT converts a sorted set from listpack to skiplist encoding
 		return namesOf(v.Members()), nil
 	case *set:
-		// Sort the elements, although the command did not ask for sorting. A set has no defined order, so without
-		// sorting, STORE could produce different lists on the master and on its replicas.
+		// With STORE, sort the elements even if the command did not ask for sorting. A set has no defined order, so
+		// without sorting, STORE could produce different lists on the master and on its replicas.
 		if o.unsorted && o.target != nil {
 			o.unsorted, o.alphabetic = false, true
 		}

@@ -92,7 +92,8 @@ func lookup[T any](c *cmd, key string) (*T, error) {
 	return typed, nil
 }
 
-// The function `on` returns a handler that looks up the key in argument 1 and passes its value to `run`.
+// The function `on` returns a handler for a command whose first argument is a key. The handler looks up the key's
+// value and passes the value to the function `run`.
 func on[T any](run func(c *cmd, value *T) error) handler {
 	return func(c *cmd) error {
 		value, err := lookup[T](c, c.args[1])
@@ -150,8 +151,8 @@ func (c *cmd) changed(class byte, event, key string) {
 	}
 }
 
-// shrunk is like cmd.changed, for a command that has removed elements from a key. It also deletes the key if no
-// element is left.
+// shrunk must be called instead of cmd.changed after a command has removed elements from a key. It calls cmd.changed,
+// and deletes the key if no element is left.
 func (c *cmd) shrunk(class byte, event, key string) {
 	c.changed(class, event, key)
 	if c.peek(key).(interface{ Len() int }).Len() == 0 {

@@ -140,9 +140,9 @@ func (c *cmd) trim(s *stream.Stream, o addOptions) (removed int64) {
 	}
 	if removed = s.Trim(o.trim); removed > 0 {
 		c.changed(streamEvent, "xtrim", c.args[1])
-		// Tell the replicas to trim to the exact resulting length. If they repeated an approximate trim (~), they
-		// could keep different entries. Such a trim removes whole blocks, and a replica may have split the stream into
-		// different blocks.
+		// Tell the replicas to trim to the exact resulting length. An approximate trim (~) could leave different
+		// entries on a replica. It removes whole blocks, and the replica may have split the stream into different
+		// blocks than the master.
 		c.replicate("xtrim", c.args[1], "MAXLEN", itoa(s.Length))
 	}
 	return removed

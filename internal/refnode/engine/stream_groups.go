@@ -21,7 +21,7 @@ func errNoKeyOrGroup(key, group string) replyError {
 	return replyError("NOGROUP No such key '" + cString(key) + "' or consumer group '" + cString(group) + "'")
 }
 
-// namedGroup returns the stream that argument 2 names and the consumer group that argument 3 names.
+// namedGroup returns the stream whose key is argument 2, and the consumer group whose name is argument 3.
 func (c *cmd) namedGroup(noKey replyError) (*stream.Stream, *stream.Group, error) {
 	s, err := lookup[stream.Stream](c, c.args[2])
 	if s == nil {

@@ -15,7 +15,7 @@ var pendingCommands = map[string]handler{
 	"xautoclaim": (*cmd).xautoclaim,
 }
 
-// streamAndGroup returns the stream that argument 1 names and the consumer group that argument 2 names.
+// streamAndGroup returns the stream whose key is argument 1, and the consumer group whose name is argument 2.
 func (c *cmd) streamAndGroup() (*stream.Stream, *stream.Group, error) {
 	s, err := lookup[stream.Stream](c, c.args[1])
 	g := s.Group(c.args[2])

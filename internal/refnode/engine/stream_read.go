@@ -31,7 +31,7 @@ type reading struct {
 	stream  *stream.Stream
 	group   *stream.Group
 	after   stream.ID
-	history bool // read the pending entries of the consumer
+	history bool // true if the command reads the consumer's pending entries instead of new entries
 	found   []stream.Entry
 }
 
@@ -200,7 +200,7 @@ func (o readOptions) wait(readings []reading) *Wait {
 	}
 	command = append(command, "count", itoa(choose(o.count > 0, o.count, defaultCount)), "streams")
 	w := &Wait{Millis: o.timeout, Retry: map[string][]string{}}
-	for _, r := range slices.Backward(readings) { // iterate backwards: if a key is listed twice, its first ID overwrites its second ID
+	for _, r := range slices.Backward(readings) { // iterate backwards, so that the first ID wins if a key is listed twice
 		w.Retry[r.key] = append(slices.Clone(command), r.key, choose(o.inGroup, ">", r.after.String()))
 	}
 	return w

@@ -101,7 +101,8 @@ func (c *cmd) newExpiry(s *setOptions) (int64, error) {
 	return c.positiveExpiry(s.at, s.expiry)
 }
 
-// positiveExpiry parses argument i as an expiry time in the format e. The number must be positive.
+// positiveExpiry parses argument i as an expiry time. The parameter e gives the format of the time. The number must be
+// positive.
 func (c *cmd) positiveExpiry(i int, e expiry) (int64, error) {
 	n, err := c.int(i)
 	if err != nil {
@@ -240,7 +241,7 @@ func (c *cmd) mget() error {
 	return nil
 }
 
-// str returns the bytes of a string key without a copy.
+// str returns the value of a string key. It does not copy the bytes.
 func (c *cmd) str(key string) (text []byte, found bool, err error) {
 	s, err := lookup[str](c, key)
 	if s == nil {

@@ -99,8 +99,8 @@ func (c *cmd) strlen() error {
 	return c.count(len(text))
 }
 
-// editable returns the bytes of a string so that the caller can modify them in place. It pads a short or
-// missing string with zeros.
+// editable returns the bytes of the string at key, for the caller to modify in place. If the string is missing or has
+// fewer than `size` bytes, editable first pads it with zeros to that size.
 func (c *cmd) editable(key string, size int) (text []byte, grown bool, err error) {
 	if text, _, err = c.str(key); err != nil {
 		return nil, false, err

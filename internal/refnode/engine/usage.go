@@ -13,7 +13,8 @@ type Usage struct {
 	Count int64
 }
 
-// Usage returns the usage of a key, or nil if the key is missing. The caller may change the usage through the pointer.
+// Usage returns the access statistics of a key, or nil if the key is missing. The caller may change the statistics
+// through the pointer.
 func (e *Engine) Usage(key string) *Usage {
 	if found := e.entries[key]; found != nil {
 		return &found.usage

@@ -30,7 +30,7 @@ const (
 type zsetRange struct {
 	first   int // index of the key in the arguments; the bounds follow the key
 	store   bool
-	fixed   bool // the command name implies the fields `by` and `reverse`, as in ZREVRANGEBYSCORE
+	fixed   bool // the command's name determines the fields `by` and `reverse`, as in ZREVRANGEBYSCORE
 	by      rangeBy
 	reverse bool
 
@@ -41,7 +41,7 @@ type zsetRange struct {
 // The method `options` parses the options after the bounds of the range.
 func (r *zsetRange) options(c *cmd) (err error) {
 	r.limit = -1
-	chosen := r.fixed // whether the type of the bounds is known
+	chosen := r.fixed // true once r.by is set, by the command name or by BYSCORE or BYLEX
 	for i := r.first + 3; i < len(c.args); i++ {
 		switch {
 		case !r.store && c.argIs(i, "withscores"):
@@ -124,7 +124,7 @@ func scoreLimit(text string) (score float64, open, ok bool) {
 	return score, open, ok
 }
 
-// A nameLimit is a bound of a range of names.
+// A nameLimit is one bound of a lexicographical range of members, as in ZRANGEBYLEX.
 type nameLimit struct {
 	end  int // -1: before all names; 1: after all names; 0: at the given name
 	name string
@@ -144,8 +144,8 @@ func parseNameLimit(text string) (l nameLimit, ok bool) {
 	}
 }
 
-// compare returns a negative number if the name is before the bound, 0 if it is
-// equal to the bound, and a positive number if it is after the bound.
+// compare returns a negative number if `name` sorts before the bound l. It returns 0 if `name` equals the bound, and a
+// positive number if `name` sorts after the bound.
 func (l nameLimit) compare(name string) int {
 	if l.end != 0 {
 		return -l.end

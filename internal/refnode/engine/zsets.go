@@ -29,8 +29,8 @@ func (e *Engine) scoreText(score float64) string {
 	return text[1 : len(text)-2]
 }
 
-// nestsPairs reports whether each member and its score are in a nested array in
-// the reply. This is true only in RESP3.
+// nestsPairs reports whether the reply wraps each member and its score in an array of their own. This is true only in
+// RESP3.
 func (c *cmd) nestsPairs() bool { return c.proto == resp.RESP3 }
 
 // withScores replies with members and their scores.
@@ -44,8 +44,7 @@ func (c *cmd) withScores(members []member) error {
 	return nil
 }
 
-// storeZSet stores the members as a sorted set. The name of the key is in
-// argument 1. storeZSet replies with the number of members.
+// storeZSet stores the members as a sorted set under the key c.args[1], and replies with the number of members.
 func (c *cmd) storeZSet(members []member) error {
 	return c.storeResult(c.args[1], c.newSortedSet(members), zsetEvent, c.name)
 }

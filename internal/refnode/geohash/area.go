@@ -51,8 +51,8 @@ func (a axis) neighbor(degrees float64, step int) uint64 {
 	return (a.cell(degrees) + uint64(step)) % a.cells()
 }
 
-// covers reports whether the center's cell and its two neighbors on this axis together contain the range
-// [center-reach, center+reach].
+// covers reports whether three adjacent grid cells on this axis contain the whole range [center-reach, center+reach].
+// These are the cell that contains `center`, and its two neighbors.
 func (a axis) covers(center, reach float64) bool {
 	return a.edge(a.neighbor(center, -1)) <= center-reach && a.edge(a.neighbor(center, 1)+1) >= center+reach
 }
@@ -66,7 +66,7 @@ func (a Area) gridBits() int {
 		radius = math.Hypot(a.East, a.North)
 	}
 	estimate := math.Ceil(math.Log2(halfEquator/radius)) - 1
-	for _, polar := range []float64{66, 80} { // cells are narrower near the poles
+	for _, polar := range []float64{66, 80} { // geohash cells are narrower near the poles
 		if latitude > polar {
 			estimate--
 		}

@@ -17,7 +17,7 @@ const (
 // A Position is a longitude and a latitude, in degrees.
 type Position struct{ Longitude, Latitude float64 }
 
-// IsValid reports whether p is on the grid.
+// IsValid reports whether p is within the limits of longitude and latitude that a geohash can encode.
 func (p Position) IsValid() bool {
 	return math.Abs(p.Longitude) <= maxLongitude && math.Abs(p.Latitude) <= maxLatitude
 }
@@ -59,7 +59,7 @@ func (p Position) code(mostLatitude float64) uint64 {
 	return interleave(axis{maxLongitude, scoreBits}.cell(p.Longitude), axis{mostLatitude, scoreBits}.cell(p.Latitude))
 }
 
-// Score returns the score of a member at p.
+// Score returns the sorted set score that encodes the position p.
 func (p Position) Score() float64 { return float64(p.code(maxLatitude)) }
 
 // FromScore returns the center of the cell with the given score.

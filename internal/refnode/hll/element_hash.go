@@ -19,7 +19,7 @@ const (
 func registerFor(element []byte) (index int, rank uint8) {
 	h := hash(element)
 	index = int(h % registerCount)
-	above := h>>indexBits | 1<<rankBits // the additional bit limits the rank to 51
+	above := h>>indexBits | 1<<rankBits // the added 1 bit limits the rank to 51, even if all other bits are 0
 	return index, uint8(bits.TrailingZeros64(above) + 1)
 }
 

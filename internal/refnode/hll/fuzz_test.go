@@ -36,7 +36,7 @@ func FuzzAdd(f *testing.F) {
 
 		union, err := hll.CountUnion(s)
 		if err != nil {
-			return // s is corrupted, but Add has not noticed this, because it does not read all runs
+			return // s is corrupted; Add has not noticed this, because it reads only a part of s
 		}
 		more, err := hll.CountUnion(out)
 		require.NoError(t, err)

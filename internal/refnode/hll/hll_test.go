@@ -58,7 +58,7 @@ func TestCountIsCached(t *testing.T) {
 	require.EqualValues(t, 2, n, "an element that is new ends that")
 }
 
-// All registers have the highest value that can be stored. PFADD can never produce this value.
+// In this test, all registers have the highest value that can be stored (63). PFADD can never produce this value.
 func TestCountOfImpossibleRegistersOverflows(t *testing.T) {
 	n, out, err := hll.Count(dense(func(int) byte { return 63 }))
 	require.NoError(t, err)

@@ -165,9 +165,8 @@ func TestRandomOperationsEqualRedis(t *testing.T) {
 	}
 }
 
-// The test adds elements one by one, so that runs are split and joined in many
-// ways. The local string and the string in Redis must become dense at the same
-// element.
+// The local HyperLogLog and the one in Redis must switch to the dense encoding at the same element. The test adds the
+// elements one by one, so that the runs of the sparse encoding are split and joined in many ways.
 func TestStringBecomesDenseAtSameElementAsInRedis(t *testing.T) {
 	m := startModel(t)
 	for i := 0; len(m.values["k"]) < denseSize; i++ {
@@ -198,8 +197,8 @@ func TestCountOfHighRegistersEqualsRedis(t *testing.T) {
 	}
 }
 
-// The sparse encoding cannot store a register value above 32. So the string must become dense
-// even if it is short.
+// The sparse encoding cannot store a register value above 32. So such a value must switch the HyperLogLog to the dense
+// encoding, even if its string is short.
 func TestHighRegisterMakesStringDenseAsInRedis(t *testing.T) {
 	m := startModel(t)
 	m.add("k", "a", "b")

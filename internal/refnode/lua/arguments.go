@@ -17,7 +17,7 @@ type Call struct {
 // Fail raises a Lua error. The message starts with the source position of the Lua code that made the call.
 func (c Call) Fail(format string, args ...any) { c.failAt(1, fmt.Sprintf(format, args...)) }
 
-// Require raises an error about argument i unless ok is true.
+// Require raises a Lua error about argument i if ok is false.
 func (c Call) Require(ok bool, i int, problem string) {
 	if ok {
 		return
@@ -45,7 +45,7 @@ func (c Call) requireType(ok bool, i int, want string) {
 // Arg returns argument i, or nil if it is missing.
 func (c Call) Arg(i int) Value { return at(c.Args, i-1) }
 
-// Any returns argument i, which must be present.
+// Any returns argument i, whatever its type. It raises an error if the argument is missing.
 func (c Call) Any(i int) Value {
 	c.Require(i <= len(c.Args), i, "value expected")
 	return c.Arg(i)

@@ -85,7 +85,7 @@ func Compile(name, source string) (code *Code, err error) {
 	return c.code, nil
 }
 
-// shortSource returns the name of a chunk for error texts.
+// shortSource shortens the name of a Lua chunk for use in error messages.
 func shortSource(name string) string {
 	if strings.HasPrefix(name, "@") || strings.HasPrefix(name, "=") {
 		return name[1:min(len(name), 60)]

@@ -20,7 +20,7 @@ const (
 	maxCoroutines  = 1000    // coroutines that have started but not finished; each uses a goroutine
 	maxSource      = 4 << 20 // source size in bytes; limited because the parser cannot be interrupted
 
-	// MaxResults is the maximum number of values that a native function handles, as in Lua.
+	// MaxResults limits how many values a native (Go) function may put on the Lua stack. Real Lua has the same limit.
 	MaxResults = 8000
 
 	bytesPerStep  = 32  // copying or comparing this many bytes costs one step
@@ -34,15 +34,16 @@ type Limits struct {
 	// Memory is the number of bytes that the code may hold. 0 means no limit.
 	Memory int
 
-	// Check, if not nil, is called regularly. An error ends the run, and pcall cannot catch it.
+	// Check, if not nil, is called regularly. If it returns an error, the run ends. Lua's pcall cannot catch this
+	// error.
 	Check func() error
 }
 
-// A budget tracks the steps and the memory that the current run has used.
+// A budget tracks how many execution steps and how much memory the current run of a script has used.
 type budget struct {
 	Limits
 	steps      int   // steps since the last call of Limits.Check
-	allocated  int64 // estimated bytes in this run, including garbage
+	allocated  int64 // estimated bytes allocated in this run, including garbage
 	measuredAt int64 // value of `allocated` when the heap was last measured
 	baseline   int64 // size of the heap at the first measurement
 }
@@ -76,13 +77,14 @@ func (s *State) Allocate(n int) {
 	s.Step(n / bytesPerStep)
 }
 
-// exceeded reports whether allocating n more bytes would exceed the memory limit. It returns true in two cases:
+// The method `exceeded` reports whether allocating n more bytes would exceed the memory limit. It returns true in two
+// cases:
 //   - n alone is above the limit.
 //   - This run has allocated more than the limit in total, and the live heap of the process would also have grown by
 //     more than the limit.
 //
-// The second case checks the heap because the total includes garbage. The total alone could stop a script that holds
-// little memory.
+// The second case checks the heap because the total includes garbage. A check of the total alone could stop a script
+// that holds little memory.
 func (b *budget) exceeded(n int64) bool {
 	limit := int64(b.Memory)
 	if n > limit {

@@ -2,10 +2,11 @@ package lua
 
 import "github.com/yuin/gopher-lua/ast"
 
-// A list is compiled code that evaluates to any number of values. The caller must not change these values.
+// A list is compiled code that evaluates to any number of values. The caller must not change the returned values.
 type list func(*frame) []Value
 
-// isMultiple reports whether e is a call or "..." without parentheses around it.
+// isMultiple reports whether e can yield several values. This is true of a function call and of "...", unless they are
+// in parentheses.
 func isMultiple(e ast.Expr) bool {
 	switch e := e.(type) {
 	case *ast.FuncCallExpr:
@@ -16,7 +17,7 @@ func isMultiple(e ast.Expr) bool {
 	return false
 }
 
-// The method `multiple` compiles a call or "...".
+// The method `multiple` compiles an expression that can have several values: a function call or "...".
 func (c *compiler) multiple(e ast.Expr) list {
 	if call, ok := e.(*ast.FuncCallExpr); ok {
 		prepare, name := c.callOperands(call)

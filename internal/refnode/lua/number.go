@@ -60,7 +60,7 @@ func Truncate(f float64) int64 {
 	return math.MinInt64
 }
 
-// TruncateUnsigned is like Truncate, for a cast to an unsigned integer.
+// TruncateUnsigned is like Truncate, but converts to an unsigned integer.
 func TruncateUnsigned(f float64) uint64 {
 	if f >= 1<<63 {
 		return uint64(Truncate(f-(1<<63))) ^ 1<<63

@@ -13,7 +13,7 @@ type matcher struct {
 	call          Call
 	text, pattern string
 	anchored      bool
-	start, end    int // the last match
+	start, end    int // position of the last match in the field `text`
 	captures      []capture
 }
 

@@ -8,7 +8,8 @@ import (
 
 // A State is one interpreter. It is not safe for concurrent use.
 type State struct {
-	// Globals contains the global variables of the functions that are loaded from now on.
+	// Globals is the table of global variables. A function uses the table that this field held when the function was
+	// loaded.
 	Globals *Table
 
 	stringMeta  *Table
@@ -79,7 +80,7 @@ func (s *State) catch(f func()) (err *Error) {
 	return nil
 }
 
-// Protect calls f and returns the error that f raised, if any. It does not catch [State.Abort].
+// Protect calls f and returns the error that f raised, if any. It does not catch an error from [State.Abort].
 func (s *State) Protect(f func()) *Error {
 	err := s.catch(f)
 	if err != nil {
@@ -115,7 +116,8 @@ func (s *State) newError(v Value, cause error) *Error {
 	return err
 }
 
-// fail raises an error for a failed operator, with the source position in the running function.
+// fail raises an error for an operator that has failed. The message starts with the current source position of the
+// running function.
 func (s *State) fail(format string, args ...any) { s.failAt(0, fmt.Sprintf(format, args...)) }
 
 func (s *State) failAt(level int, text string) {
@@ -150,7 +152,7 @@ func (s *State) newObject() object {
 	return object{s.lastID}
 }
 
-// NewFunction returns a function value for Go code.
+// NewFunction wraps a Go function, so that Lua code can call it.
 func (s *State) NewFunction(native Native) *Function {
 	return &Function{object: s.newObject(), native: native}
 }

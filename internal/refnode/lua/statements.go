@@ -6,7 +6,7 @@ import (
 	"github.com/yuin/gopher-lua/ast"
 )
 
-// A statement is compiled code without a value.
+// A statement is a compiled Lua statement. Unlike an expression, it produces no value.
 type statement func(*frame) flow
 
 // A flow says how execution continues after a statement, for example with a break or a return.
@@ -18,7 +18,7 @@ const (
 	leaveFunction
 )
 
-// nodesPerStep is the number of syntax nodes that together cost one step.
+// nodesPerStep is how many nodes of the syntax tree count as one step of work when a script runs: see State.Step.
 const nodesPerStep = 4
 
 func (c *compiler) block(all []ast.Stmt) statement {
@@ -115,7 +115,7 @@ func (c *compiler) definition(s *ast.FuncDefStmt) statement {
 	return c.assignment([]ast.Expr{name}, []ast.Expr{s.Func})
 }
 
-// A target is the left side of an assignment. For a variable, its table and key are nil.
+// A target is the left side of an assignment. If the target is a variable, the fields `table` and `key` are nil.
 type target struct {
 	table, key expression
 	store      func(f *frame, table, key, value Value)

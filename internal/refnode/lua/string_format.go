@@ -94,7 +94,7 @@ func (d directive) formatText(text string) string {
 		n, _ := strconv.Atoi(d.precision[1:]) // a dot without digits means 0
 		text = text[:min(n, len(text))]
 	}
-	if len(text) >= 100 { // like Lua, keep a string of 100 bytes or more unchanged; Lua formats a shorter string with C's sprintf, which stops at a zero byte
+	if len(text) >= 100 { // as in Lua: a long string stays unchanged; a shorter one goes through C's sprintf, which stops at a zero byte
 		return text
 	}
 	return d.pad(CString(text))

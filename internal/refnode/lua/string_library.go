@@ -37,8 +37,8 @@ func (s *State) own(part string) string {
 	return strings.Clone(part)
 }
 
-// absolute converts a negative position, which counts from the end of text, to a position from the start. Other
-// positions are returned unchanged.
+// The function `absolute` converts a negative position to a position from the start of the text. A negative position
+// counts from the end. Other positions are returned unchanged.
 func absolute(position int, text string) int {
 	if position < 0 {
 		return max(0, position+len(text)+1)

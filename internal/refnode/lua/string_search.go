@@ -92,7 +92,7 @@ func (m *matcher) expand(out []byte, template string) []byte {
 		case !found:
 			return out
 		case rest == "":
-			return m.call.Append(out, "\x00") // the template ends with "%"; Lua then copies the zero byte that terminates the C string
+			return m.call.Append(out, "\x00") // trailing "%": Lua copies the zero byte that ends the C string
 		case rest[0] == '0':
 			out = m.call.Append(out, m.text[m.start:m.end])
 		case inClass(rest[0], 'd'):

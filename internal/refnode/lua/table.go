@@ -17,7 +17,7 @@ type Table struct {
 	state   *State
 	array   []Value // the values of the keys 1 to len(array)
 	entries []entry // all other keys; the length is 0 or a power of two
-	free    int     // all of entries[free:] are in use, so the search for an unused entry starts at free-1 and goes down
+	free    int     // entries[free:] are all in use; the search for an unused entry goes down from free-1
 }
 
 // NewTable returns an empty table. It reserves space for the given number of list elements and for the given number of
@@ -75,7 +75,7 @@ func (t *Table) requireWritable() {
 	}
 }
 
-// Freeze makes t read-only, and also all tables that it refers to.
+// Freeze makes t and all tables that it refers to read-only.
 func (t *Table) Freeze() {
 	if t == nil || t.ReadOnly {
 		return
@@ -117,7 +117,7 @@ func (t *Table) countElements() (n int) {
 	return n
 }
 
-// All returns the keys and values in the order of `pairs`.
+// All returns the keys and values in the same order as the Lua function `pairs`.
 func (t *Table) All() iter.Seq2[Value, Value] {
 	return func(yield func(Value, Value) bool) {
 		key, value, next := t.scan(0)
@@ -143,7 +143,7 @@ func (t *Table) scan(from int) (key, value Value, next int) {
 	return nil, nil, 0
 }
 
-// positionAfter returns the position at which `scan` continues after a key.
+// positionAfter returns the position that follows the given key. Pass it to the method `scan` to get the next key.
 func (t *Table) positionAfter(key Value) int {
 	if i := listIndex(key); key == nil || i > 0 && i <= len(t.array) {
 		return i

@@ -109,7 +109,7 @@ func (t *Table) insert(key, value Value) bool {
 		t.entries[spare], first.next = entry{key, value, first.next}, spare
 		return true
 	}
-	// The entry at the home position belongs to another chain, so move that entry elsewhere.
+	// The new key's home position is occupied by an entry of another chain. Move that entry to the spare position.
 	for t.entries[before].next != home {
 		before = t.entries[before].next
 	}

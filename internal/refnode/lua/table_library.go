@@ -150,7 +150,8 @@ func (s sorter) sort(first, last int) {
 	}
 }
 
-// The method `partition` moves the middle element to its final index, and returns this index.
+// The method `partition` partitions the range first..last as in quicksort. The pivot is the element at index `middle`.
+// The result is the final index of the pivot.
 func (s sorter) partition(first, middle, last int) int {
 	pivot := s.list.At(middle)
 	s.swap(middle, last-1)

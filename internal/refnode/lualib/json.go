@@ -39,7 +39,7 @@ func newJSON(s *lua.State) *lua.Table {
 }
 
 // An option is a function that reads or changes one cjson setting. If argument i is not nil, the function stores that
-// argument as the new value. In any case, it then returns the value of the setting.
+// argument as the new value. The function always returns the current value of the setting.
 type option func(c lua.Call, i int) lua.Value
 
 func configure(options ...option) lua.Native {

@@ -26,7 +26,7 @@ const (
 	mpNegative = 0xe0
 )
 
-// maxPackDepth is the depth at which cmsgpack replaces a table with nil.
+// maxPackDepth limits how deeply tables may be nested. At this depth, cmsgpack encodes nil instead of a table.
 const maxPackDepth = 16
 
 func newMessagePack(s *lua.State) *lua.Table {
@@ -139,9 +139,8 @@ func unpackMessage(c lua.Call, limit, offset int) (values []lua.Value) {
 	}
 	u := unpacker{c, data[offset:]}
 	for u.rest != "" && (all || len(values) < limit) {
-		// Count the results so far towards the nesting depth, so that many results leave less room for nesting. Redis
-		// behaves this way because it keeps both the results and the nested values on the Lua stack, whose size is
-		// limited.
+		// The more values were already unpacked, the less deeply the next value may be nested. This imitates Redis,
+		// which keeps both the unpacked values and the nesting levels on a Lua stack of limited size.
 		values = append(values, u.value(len(values)/2))
 	}
 	switch {

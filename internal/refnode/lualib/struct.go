@@ -24,7 +24,8 @@ type field struct {
 
 var fieldSizes = map[byte]int{'b': 1, 'B': 1, 'h': 2, 'H': 2, 'i': 4, 'I': 4, 'l': 8, 'L': 8, 'T': 8, 'f': 4, 'd': 8, 'x': 1, 'c': 1, 's': 0, '!': 8}
 
-// The function `fields` returns the fields of the format in the first argument.
+// The function `fields` parses the format string in the first argument of the Lua call, and returns the fields that it
+// describes.
 func fields(c lua.Call) iter.Seq[field] {
 	return func(yield func(field) bool) {
 		f := field{alignment: 1}
@@ -83,7 +84,7 @@ func (f field) reorder(data []byte) string {
 
 func packStruct(c lua.Call) []lua.Value {
 	c.Text(1)
-	c.Args = append(slices.Clip(c.Args), nil) // with this extra nil, the error for a missing argument says "nil" rather than "no value", as in Redis
+	c.Args = append(slices.Clip(c.Args), nil) // as in Redis, the error for a missing argument must say "nil", not "no value"
 	var out []byte
 	arg := 1
 	for f := range fields(c) {
@@ -145,8 +146,8 @@ func unpackStruct(c lua.Call) (values []lua.Value) {
 	return append(values, float64(at+1))
 }
 
-// popSize implements the format "c0" of struct.unpack: a string whose size is the previously unpacked value. It
-// removes that last value from `values` and returns it as a size.
+// popSize returns the string size for the format "c0" of struct.unpack. In this format, the size is the value that was
+// unpacked last. popSize removes that value from the slice `values`.
 func popSize(c lua.Call, values []lua.Value) (size int, rest []lua.Value) {
 	last := max(0, len(values)-1)
 	n, ok := c.ToNumber(lua.First(values[last:]))

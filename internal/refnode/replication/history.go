@@ -14,8 +14,8 @@ type Position struct {
 type History struct {
 	Position
 
-	// Previous is the replication ID that was in use before the last call of Branch, with the offset at which that ID
-	// ended.
+	// Previous holds the replication ID that was in use before the last call of Branch. It also holds the offset at
+	// which that ID ended.
 	Previous Position
 
 	// Active becomes true when the node first gets a replica or a master. Writes are recorded only from then on.
@@ -24,7 +24,7 @@ type History struct {
 	backlog []byte
 }
 
-// Append adds bytes to the stream, and keeps the last `size` bytes.
+// Append adds p to the replication stream. Only the last `size` bytes of the stream are kept in the backlog.
 func (h *History) Append(p []byte, size int64) {
 	h.Offset += int64(len(p))
 	h.backlog = append(h.backlog, p...)
@@ -44,8 +44,8 @@ func (h *History) Branch(id string) {
 	}
 }
 
-// Since returns the bytes that a replica at the given position lacks. If ok is false, the replica needs a
-// full resynchronization.
+// Since returns the part of the replication stream that a replica at position p has not received yet. If ok is false,
+// the replica needs a full resynchronization.
 func (h *History) Since(p Position) (missing []byte, ok bool) {
 	related := p.ID == h.ID || p.ID != "" && p.ID == h.Previous.ID && p.Offset <= h.Previous.Offset
 	first := h.Offset - h.Len()

@@ -75,7 +75,8 @@ func errorTable(s *lua.State, text string) *lua.Table {
 	return tagged(s, "err", code+" "+strings.Trim(message, "\r\n"))
 }
 
-// The function `ensure` raises an error table unless ok is true.
+// The function `ensure` raises a Lua error if ok is false. The error value is a table of the form {err = "ERR
+// <problem>"}.
 func ensure(c lua.Call, ok bool, problem string) {
 	if !ok {
 		c.Raise(errorTable(c.State, "ERR "+problem))

@@ -78,9 +78,11 @@ func (r *replyReader) aggregate(kind resp.Kind, n int) lua.Value {
 	return t
 }
 
-// maxReplyDepth limits how deeply the result of a script can be nested. A nested array adds 1 to the depth, and a map
-// or set adds 3. These are the numbers of Lua stack entries that Redis needs to convert them. When its stack is full,
-// Redis replies with an error in place of the nested value.
+// maxReplyDepth limits how deeply the result of a script can be nested.
+//
+// Redis converts the result on the Lua stack. Each level of an array needs 1 stack entry, and each level of a map or
+// set needs 3. The depth is counted in these entries. When the stack is full, Redis puts an error in place of the
+// nested value.
 const maxReplyDepth = lua.MaxResults - 5
 
 // A replyWriter converts the result of a script to a reply. It calls no metamethods.

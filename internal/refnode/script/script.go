@@ -17,8 +17,8 @@ import (
 
 // A Host gives a running script access to the node.
 type Host interface {
-	// Command runs a command and returns its reply. The last argument says whether the command is also sent to
-	// replicas. Returning an error ends the script.
+	// Command runs a command and returns its reply. If `replicate` is true, the command is also sent to replicas. If
+	// Command returns an error, the script ends.
 	Command(args [][]byte, proto resp.Protocol, replicate bool) (reply []byte, err error)
 
 	// Permits reports whether the user may run a command, and whether the command exists.
@@ -37,7 +37,7 @@ type Call struct {
 type Program struct {
 	Name        string // the digest of a script, or the name of a function
 	Flags       Flags
-	Description *string // only a function can have one
+	Description *string // only a function can have a description; nil for a script
 	IsFunction  bool
 
 	interpreter *interpreter
@@ -62,7 +62,7 @@ func newInterpreter(forEval bool) *interpreter {
 	return in
 }
 
-// protect makes t read-only. Reading a missing key from t then also raises an error.
+// protect makes t read-only. It also makes t raise an error when a script reads a missing key.
 func (in *interpreter) protect(t *lua.Table) {
 	t.Meta = in.NewLibrary(map[string]lua.Native{"__index": func(c lua.Call) []lua.Value {
 		name, ok := lua.ToString(c.Arg(2))

@@ -9,7 +9,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/transport"
 )
 
-// benchOnEach runs the function `bench` on each network, with and without a gate.
+// benchOnEach runs the function `bench` on each network, with and without a transport.Gate.
 func benchOnEach(b *testing.B, bench func(b *testing.B, client, server net.Conn)) {
 	networks := []struct {
 		name    string

@@ -34,9 +34,9 @@ func (m *monitor) setDeadline(d *deadline, t time.Time) {
 
 // A deadline limits how long goroutines wait on a monitor. The monitor's mutex guards the deadline.
 //
-// Setting a deadline must be cheap, because clients set one for each command. So setting a deadline never touches the
-// timer. The timer is started only when a goroutine has to wait. If the deadline is extended later, the timer fires
-// too early, and the waiting goroutine starts it again.
+// Setting a deadline must be cheap, because clients set one for each command. So the timer is not changed when a
+// deadline is set. It is started only when a goroutine has to wait. If the deadline is extended while the timer runs,
+// the timer fires too early. The waiting goroutine then restarts the timer.
 type deadline struct {
 	at      time.Time // zero: no deadline
 	timer   *time.Timer
@@ -46,7 +46,7 @@ type deadline struct {
 // The method `passed` returns true if a deadline is set and has passed.
 func (d *deadline) passed() bool { return !d.at.IsZero() && time.Until(d.at) <= 0 }
 
-// arm makes sure that a timer wakes the waiting goroutines no later than the deadline.
+// arm sets a timer if necessary, so that the waiting goroutines wake up no later than the deadline.
 func (d *deadline) arm(m *monitor) {
 	if d.at.IsZero() || !d.firesBy.IsZero() && !d.at.Before(d.firesBy) {
 		return

@@ -17,17 +17,17 @@ type gatedConn struct {
 	monitor
 	readBy, writeBy deadline
 	closed          bool
-	abort           bool // set by SetLinger: Close resets the connection
+	abort           bool // if true, Close resets the connection; set by SetLinger
 
-	// These fields hold the result of a Conn.Read that returned while the gate was shut.
+	// These fields hold the result of a Conn.Read that returned while a gate of the Link was blocking the data.
 	late    []byte
 	lateErr error
 	hasLate atomic.Bool // `late` or `lateErr` is set; written only while the lock is held
 
-	// backlog holds data that was written while the gate was shut. The flush method sends it later.
+	// backlog holds data that was written while the gate was shut. The method `flush` sends this data later.
 	backlog ring
-	// holding is true while the backlog has data, or while Close is waiting for the backlog to be sent. Take the lock
-	// to change it.
+	// The field `holding` is true while the backlog has data, or while Close is waiting for the backlog to be sent. It
+	// may be changed only while the lock is held.
 	holding      atomic.Bool
 	directWrites atomic.Int32 // number of calls of Write that are now writing directly to Conn
 	flushing     bool         // the method `flush` is running
@@ -80,8 +80,8 @@ func (c *gatedConn) readLate(p []byte) (int, error) {
 	return 0, err
 }
 
-// storeLate stores what Read has received while the gate was shut: data and an
-// error.
+// storeLate stores the data and the error that Read received while the gate was shut. readLate returns them after the
+// gate opens.
 func (c *gatedConn) storeLate(p []byte, err error) {
 	c.Lock()
 	defer c.Unlock()
@@ -90,8 +90,8 @@ func (c *gatedConn) storeLate(p []byte, err error) {
 	c.hasLate.Store(len(c.late) > 0 || err != nil)
 }
 
-// timedOut returns the error to report when c.Conn has timed out. If c is closed, the result is net.ErrClosed instead
-// of err. In that case the timeout is not a real one: Close has set a deadline in the past to interrupt Read and
+// timedOut returns the error to report when c.Conn has timed out. Normally this is err. If c is closed, it is
+// net.ErrClosed, because Close causes the timeout on purpose: it sets a deadline in the past to interrupt Read and
 // Write.
 func (c *gatedConn) timedOut(op string, err error) error {
 	c.Lock()
@@ -122,8 +122,8 @@ func (c *gatedConn) gateOpened() {
 	c.changed.Broadcast()
 }
 
-// Close closes Conn. If the gate is shut or the backlog is not empty, the
-// method `flush` closes Conn later, after it has sent the backlog.
+// Close closes the wrapped connection, c.Conn. If the gate is shut or there is unsent data in the backlog, the closing
+// is delayed. The method `flush` then closes c.Conn after it has sent the backlog.
 func (c *gatedConn) Close() error {
 	c.Lock()
 	defer c.Unlock()
@@ -154,8 +154,8 @@ func (c *gatedConn) closeConn() error {
 	return c.Conn.Close()
 }
 
-// SetLinger defines what Close does. If sec is 0, Close resets the connection,
-// as for a *net.TCPConn. With any other value, Close works as usual.
+// SetLinger sets the behavior of Close. If sec is 0, Close resets the connection, like the Close of a *net.TCPConn.
+// With any other value, Close works as usual.
 func (c *gatedConn) SetLinger(sec int) error {
 	c.Lock()
 	defer c.Unlock()

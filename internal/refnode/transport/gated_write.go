@@ -24,8 +24,8 @@ func (c *gatedConn) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// directWriteDone is called after each Write that wrote directly to c.Conn. The backlog cannot be sent during such a
-// Write, so the last one to finish starts the flush.
+// directWriteDone is called after each Write that wrote directly to c.Conn. The backlog cannot be sent while such a
+// Write is running. So the last running Write starts sending the backlog when it finishes.
 func (c *gatedConn) directWriteDone() {
 	if c.directWrites.Add(-1) == 0 && c.holding.Load() {
 		c.Lock()
@@ -67,11 +67,11 @@ func (c *gatedConn) queuedWriteDone() {
 	c.changed.Broadcast()
 }
 
-// startFlush starts sending the backlog, if the backlog has data and the gate is open.
+// startFlush starts sending the backlog, that is, the data that was written while the gate was shut. It does nothing
+// if the backlog is empty or the gate is still shut.
 //
-// The bytes of the backlog must not mix with those of a Write that writes directly to c.Conn. So startFlush does
-// nothing while such a Write is in progress. Once the flush has started, c.holding makes new Writes add to the
-// backlog.
+// startFlush also does nothing while a Write is writing directly to c.Conn, because the bytes of that Write must not
+// mix with the backlog. During the flush, new Writes see that c.holding is set, and append their data to the backlog.
 func (c *gatedConn) startFlush() {
 	if c.holding.Load() && c.directWrites.Load() == 0 && !c.flushing && !c.link.Out.IsShut() {
 		c.flushing = true
@@ -79,10 +79,11 @@ func (c *gatedConn) startFlush() {
 	}
 }
 
-// flush sends the backlog while the gate is open. When the backlog is empty, there are three cases:
-//   - A Write is still adding data. That Write will start the next flush, so this one just returns.
-//   - Close was called. Then flush closes c.Conn.
-//   - In the normal case, later Writes may use c.Conn directly again.
+// flush sends the backlog (the buffered data) while the gate is open. Once the backlog is empty, there are three
+// cases:
+//   - If a Write is still adding data, flush just returns. That Write will start the next flush.
+//   - If Close was called, flush closes c.Conn.
+//   - Otherwise, later Writes may use c.Conn directly again.
 func (c *gatedConn) flush() {
 	buf := make([]byte, chunk)
 	c.Lock()

@@ -17,7 +17,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/transport"
 )
 
-// The client times out in virtual time, and works again after the gate opens.
+// A go-redis client must time out in virtual time while a gate blocks its traffic. It must work again after the gate
+// opens.
 func TestGoRedisWorksInVirtualTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		memory, gate := transport.NewMemory(), transport.NewGate()

@@ -129,7 +129,7 @@ func TestShutGateDelaysCloseForPeer(t *testing.T) {
 func TestCloseInterruptsCallsAtShutGate(t *testing.T) {
 	onEach(t, func(t *testing.T, network transport.Network) {
 		_, server, gate := connectGated(t, network)
-		inConn := async(func() error { // this Read is already blocked when the gate is shut
+		inConn := async(func() error { // this Read starts to block before gate.Shut is called
 			_, err := server.Read(make([]byte, 1))
 			return err
 		})

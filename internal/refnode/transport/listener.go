@@ -37,7 +37,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	return conn, nil
 }
 
-// Close interrupts Accept. It resets the connections that were not accepted yet.
+// Close interrupts any waiting call of Accept. It also resets the connections that were not accepted yet.
 func (l *listener) Close() error {
 	l.Lock()
 	if l.closed {

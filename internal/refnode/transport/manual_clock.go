@@ -13,7 +13,7 @@ type Manual struct {
 	timers []*manualTimer // active timers, sorted by expiry time, then by the order in which they were set
 }
 
-// NewManual returns a clock that shows the time `start` at first.
+// NewManual returns a manual clock that is set to the time `start`.
 func NewManual(start time.Time) *Manual { return &Manual{now: start} }
 
 // Now returns the time of the clock.

@@ -73,7 +73,7 @@ func (m *Memory) remove(at netip.AddrPort) {
 	delete(m.listeners, at)
 }
 
-// free returns an address with the next free port, or with port 0 if all ports are in use.
+// The method `free` returns an address with the next free port, or with port 0 if all ports are in use.
 func (m *Memory) free(ip netip.Addr) netip.AddrPort {
 	for range lastPort - firstListenPort + 1 {
 		at := netip.AddrPortFrom(ip, uint16(m.nextPort))
@@ -118,7 +118,8 @@ func (m *Memory) connect(ctx context.Context, at netip.AddrPort) (net.Conn, erro
 	return client, nil
 }
 
-// lookup returns the listener on an address, or nil. It also returns the port for the client.
+// lookup returns the listener at the given address, or nil if there is none. It also picks the source port for the
+// client's end of the new connection.
 func (m *Memory) lookup(at netip.AddrPort) (*listener, uint16) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

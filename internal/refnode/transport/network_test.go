@@ -30,7 +30,7 @@ func onEach(t *testing.T, test func(t *testing.T, network transport.Network)) {
 	})
 }
 
-// soon is a short timeout. It is short because tests over TCP wait for it in real time.
+// The constant `soon` is a timeout. It is short because tests over TCP wait for it in real time.
 const soon = 20 * time.Millisecond
 
 // The variable `past` is a deadline that has already passed.

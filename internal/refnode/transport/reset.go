@@ -2,7 +2,8 @@ package transport
 
 import "net"
 
-// Reset closes conn so that the peer gets syscall.ECONNRESET, even through a shut gate. Unsent data is lost.
+// Reset closes conn so that the peer gets syscall.ECONNRESET, even if a [Gate] is currently blocking the connection.
+// Unsent data is lost.
 //
 // For a wrapper such as *tls.Conn, it resets the innermost connection. A connection without a SetLinger method is
 // closed normally.

@@ -116,8 +116,8 @@ func (s *stream) closeReader(reset bool) (unread bool) {
 	return unread
 }
 
-// closeWriter closes the writing end. Later Writes on this end return the error `local`. The reader still gets the
-// remaining data. After that, it gets io.EOF, or ECONNRESET if `reset` is true.
+// closeWriter closes the writing end of the stream. Later Writes return the error given in `local`. The reader still
+// gets the remaining data. After that data, the reader gets ECONNRESET if `reset` is true, and io.EOF otherwise.
 func (s *stream) closeWriter(local error, reset bool) {
 	s.Lock()
 	defer s.Unlock()

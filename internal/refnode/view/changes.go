@@ -8,8 +8,8 @@ type Changes struct {
 	// to replicate this master and unblock all blocked clients.
 	Master *Node
 
-	// Promoted is set if this node was a replica and has become a master. The node must stop
-	// the replication.
+	// Promoted is set if this node was a replica and has become a master. The node must stop replicating its former
+	// master.
 	Promoted bool
 
 	// Flush is set if the node must delete all its data. This is necessary after the reset of

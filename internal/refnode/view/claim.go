@@ -50,8 +50,8 @@ func (v *View) losesSlot(slot uint16, epoch uint64) bool {
 	return owner == nil || v.unclaimed.Has(slot) || owner.ConfigEpoch < epoch
 }
 
-// markUnclaimed updates v.unclaimed for the slots of one node. A slot is unclaimed if the node owns it in this view,
-// but has left it out of its latest announcement.
+// markUnclaimed updates v.unclaimed for the slots of one node. A slot is unclaimed if this view lists the node as its
+// owner, but the node's latest announcement does not include the slot.
 func (v *View) markUnclaimed(owner *Node, owned, claimed *SlotSet) {
 	if owner.disowns {
 		for slot := range owned.All() {
@@ -65,7 +65,8 @@ func (v *View) markUnclaimed(owner *Node, owned, claimed *SlotSet) {
 	}
 }
 
-// NewerOwner returns a node that claims any of the slots with a config epoch above the given one, or nil.
+// NewerOwner looks for a node that claims one of the slots and has a config epoch above the given epoch. It returns
+// nil if there is no such node.
 func (v *View) NewerOwner(slots *SlotSet, epoch uint64) *Node {
 	for slot := range slots.All() {
 		if owner := v.owners[slot]; owner != nil && owner.ConfigEpoch > epoch && !v.unclaimed.Has(slot) {
@@ -75,10 +76,10 @@ func (v *View) NewerOwner(slots *SlotSet, epoch uint64) *Node {
 	return nil
 }
 
-// finishClaim updates the role of this node after the node `claimant` has claimed slots.
-//   - `loser` is the master of this node's shard.
-//   - `taken` is the number of slots that `loser` has lost to `claimant`.
-//   - `claimed` is the total number of slots in the claim.
+// finishClaim updates the role of this node after the node `claimant` has claimed slots. The other arguments are:
+//   - `loser`: the master of this node's shard
+//   - `taken`: the number of slots that `loser` has lost to `claimant`
+//   - `claimed`: the total number of slots in the claim
 func (v *View) finishClaim(claimant, loser *Node, taken, claimed int, dirty []uint16) {
 	deposed := taken > 0 && loser.slots == 0 && (v.settings.AllowReplicaMigration || claimed == taken)
 	switch grand := v.grandMaster(); {

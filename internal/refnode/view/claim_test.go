@@ -111,7 +111,7 @@ func TestWithoutReplicaMigrationOnlyFailoverChangesTheMaster(t *testing.T) {
 	require.Equal(t, nodeR.ID, v.Myself().MasterID, "R has exactly what was taken from me")
 }
 
-// The replica R learns that its master A has become a replica of S.
+// The replica R learns that its master A has become a replica of S. R must then replicate S directly.
 func TestReplicaOfReplicaMovesToTheRealMaster(t *testing.T) {
 	v := clusterOf(nodeR)
 	v.Meet(view.Node{ID: nodeS.ID, ConfigEpoch: 3})

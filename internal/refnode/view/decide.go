@@ -31,14 +31,14 @@ type Query struct {
 type Kind int
 
 const (
-	Serve        Kind = iota // this node runs the command
-	Moved                    // another node owns the slot
-	Ask                      // the slot is migrating, and the target already has the keys
-	TryAgain                 // only some of the keys are on this node
-	CrossSlot                // the keys are in different slots
-	Unserved                 // the slot has no owner
-	Down                     // the cluster is down
-	DownReadOnly             // the cluster is down and serves only reads, but the command is a write
+	Serve     Kind = iota // this node runs the command
+	Moved                 // another node owns the slot
+	Ask                   // the slot is migrating, and the target already has the keys
+	TryAgain              // only some of the keys are on this node
+	CrossSlot             // the keys are in different slots
+	Unserved              // the slot has no owner
+	Down
+	DownReadOnly // the cluster is down and serves only reads, but the command is a write
 )
 
 // A Decision says whether this node serves a command. For a refused command, it also gives the reason.
@@ -63,7 +63,7 @@ func (v *View) Decide(q *Query) Decision {
 		return Decision{Kind: Serve}
 	}
 
-	// Rule 2: while the cluster is down, the settings define which commands are served.
+	// Rule 2: while the cluster is down, the node's settings decide which commands it still serves.
 	if refusal := v.refusalWhenDown(q); v.State() == Fail && refusal != Serve {
 		return Decision{Kind: refusal}
 	}

@@ -202,7 +202,7 @@ func TestTheSameKeyTwiceIsOneKey(t *testing.T) {
 	})
 }
 
-// For EXEC the view receives the keys of all queued commands.
+// For EXEC, the View decides based on the keys of all commands in the transaction.
 func TestExecIsDecidedByAllQueuedKeys(t *testing.T) {
 	checkDecisions(t, clusterOf(nodeA), []decideCase{
 		{"one slot", view.Query{Keys: byteSlices("bar", "{bar}2"), QueuedWrite: true}, served},

@@ -3,11 +3,12 @@ package view
 // CurrentEpoch returns the highest epoch that this node has seen.
 func (v *View) CurrentEpoch() uint64 { return v.epoch }
 
-// RaiseEpoch sets the current epoch to the given epoch, if the given epoch is higher. Redis does
-// the same for every message from a known node.
+// RaiseEpoch raises the current epoch to the given value. It never lowers the epoch. Redis does the same for every
+// message from a known node.
 func (v *View) RaiseEpoch(epoch uint64) { v.epoch = max(v.epoch, epoch) }
 
-// RaiseConfigEpoch sets the config epoch of n to the given epoch, if the given epoch is higher.
+// RaiseConfigEpoch sets n.ConfigEpoch to `epoch`, unless it is already higher. It raises the view's current epoch in
+// the same way.
 func (v *View) RaiseConfigEpoch(n *Node, epoch uint64) {
 	n.ConfigEpoch = max(n.ConfigEpoch, epoch)
 	v.RaiseEpoch(epoch)
@@ -37,7 +38,7 @@ func (v *View) newEpoch() uint64 {
 }
 
 // ResolveCollision checks whether this node and the master with the given id have the same config epoch. If so, the
-// node with the smaller ID must take a new epoch. ResolveCollision reports whether this node has done so. Every master
+// node with the smaller ID must take a new epoch. The result is true if this node has taken a new epoch. Every master
 // follows this rule, so all masters end up with different epochs.
 func (v *View) ResolveCollision(id string) (bumped bool) {
 	n, ok := v.byID[id]

@@ -22,7 +22,7 @@ type Node struct {
 	Offset int64
 
 	Fail       bool // the cluster agrees that the node is down
-	PFail      bool // possible failure: the node that owns the View cannot reach this member
+	PFail      bool // possible failure: the View's own node cannot reach this node
 	NoFailover bool // the node is a replica that must not be promoted
 	Handshake  bool // the first contact with the node is still in progress, so its real ID is unknown; it is neither master nor replica
 	NoAddr     bool // the address is unknown: IP is empty, and the ports are 0
@@ -37,13 +37,13 @@ type Node struct {
 // ownership summarizes the slots of one node. It is derived from View.owners.
 type ownership struct {
 	slots int // number of slots that the node owns
-	// set caches the slots of the node. It is nil when it must be rebuilt.
-	// A cached set is never modified, only replaced.
+	// The field `set` caches the slots of the node. It is nil when it must be rebuilt. A cached set is never modified,
+	// only replaced.
 	set     *SlotSet
-	disowns bool // true if the node's last announcement left out slots that this view still assigns to the node
+	disowns bool // the node's last announcement omitted slots that this view still assigns to it
 }
 
-// UnknownMaster is the MasterID of a replica that has not named its master yet.
+// UnknownMaster is the MasterID of a replica that has not yet announced which node is its master.
 const UnknownMaster = "-"
 
 // IsMaster reports whether the node is a master, with or without slots.
@@ -55,5 +55,5 @@ func (n *Node) IsReplica() bool { return n.MasterID != "" }
 // Slots returns the number of slots of the node.
 func (n *Node) Slots() int { return n.slots }
 
-// listed reports whether the reply to CLUSTER SLOTS contains the replica n.
+// listed reports whether the replica n appears in the reply to CLUSTER SLOTS.
 func (n *Node) listed() bool { return !n.Fail && n.Offset != 0 }

@@ -117,14 +117,14 @@ func ParseReset(args [][]byte) (hard bool, err error) {
 	}
 }
 
-// A FailoverMode is the mode of CLUSTER FAILOVER.
+// A FailoverMode says which option CLUSTER FAILOVER has: none, FORCE or TAKEOVER.
 type FailoverMode int
 
 const (
 	Coordinated FailoverMode = iota // the master stops writes before the failover, so no write is lost
 	Force                           // the replica does not wait for its master, but asks for votes
 	Takeover                        // the replica neither waits for its master nor asks for votes
-	Handover                        // like Coordinated, but without votes; available only to tests, not as an option of CLUSTER FAILOVER
+	Handover                        // like Coordinated, but without votes; only for tests: CLUSTER FAILOVER has no such option
 )
 
 // ParseFailover parses the arguments of CLUSTER FAILOVER.

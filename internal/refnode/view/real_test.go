@@ -54,8 +54,8 @@ func (c rawConn) do(words ...string) string {
 	return string(reply)
 }
 
-// viewOf sends CLUSTER NODES to a redis-server and builds a View from the reply. It returns the View and the
-// reply. It uses other commands to get the offsets and the current epoch.
+// viewOf builds a View from the reply of a redis-server to CLUSTER NODES. It gets the offsets and the current epoch
+// with other commands. It returns the View and the text of the CLUSTER NODES reply.
 func viewOf(t *testing.T, c rawConn) (v *view.View, nodes string) {
 	t.Helper()
 	offsets := offsetsOf(t, c)
@@ -172,7 +172,7 @@ func TestViewAgreesWithRealCluster(t *testing.T) {
 		t.Run("redirections of node "+strconv.Itoa(i), func(t *testing.T) { compareRedirections(t, addr, source) })
 	}
 
-	// Compare only the replies of the node that gets the hostname, because the other nodes learn the hostname with a
+	// Give one node a hostname, and compare only the replies of that node. The other nodes learn the hostname with a
 	// delay.
 	require.Equal(t, "+OK\r\n", source.do("CONFIG", "SET", "cluster-announce-hostname", "source.example"))
 	t.Run("replies of a node with a hostname", func(t *testing.T) { compareReplies(t, c.Masters()[0]) })

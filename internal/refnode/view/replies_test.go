@@ -209,7 +209,7 @@ func TestClusterSlotsHasNullForUnknownEndpointInRESP3(t *testing.T) {
 func TestClusterShardsUsesPreferredEndpoint(t *testing.T) {
 	self := firstA
 	self.Hostname, self.Offset = "h.example", 189
-	self.PongReceived = firstNow / 1000 * 1000 // match the recording: the node is alone in it, but still shows a pong time from when it knew other nodes
+	self.PongReceived = firstNow / 1000 * 1000 // the recorded node has no peers, but still shows a pong time from when it had some
 	v := view.New(self)
 	captured := captures(t)
 	require.Equal(t, text(t, captured["lone hostname NODES"]), v.NodesText(firstNow))
@@ -226,7 +226,7 @@ func TestClusterShardsUsesPreferredEndpoint(t *testing.T) {
 	require.Contains(t, string(v.AppendShards(nil, resp.RESP2)), "$8\r\nendpoint\r\n$0\r\n\r\n$4\r\nrole\r\n")
 }
 
-// The zone is the last field. Nodes without a zone do not have this field.
+// The availability zone is the last field in the description of a node. Nodes without a zone do not have this field.
 func TestRepliesContainZones(t *testing.T) {
 	const zone = "$17\r\navailability-zone\r\n$6\r\nzone-b\r\n"
 	plain := afterMove(view.IP, func(a, b, r *view.Node) {})

@@ -41,7 +41,8 @@ func (v *View) follow(n *Node) {
 	v.changes.Master, v.changes.Promoted = n, false
 }
 
-// leaveShard is called when this node becomes a replica of n. It adds the slots of the old shard to Changes.Left.
+// leaveShard is called when this node becomes a replica of n. It records in Changes.Left the slots of the shard that
+// this node leaves.
 func (v *View) leaveShard(n *Node) {
 	if old := v.master(v.me); old != nil && old != n {
 		v.changes.Left = slices.AppendSeq(v.changes.Left, v.SlotsOf(old).All())

@@ -1,7 +1,7 @@
 package view
 
-// SetSlot runs CLUSTER SETSLOT. The command must have at least two arguments, and the first one is the slot.
-// The function hasKeys reports whether this node has keys in a slot. Errors have the type [Error].
+// SetSlot runs CLUSTER SETSLOT. args must have at least two elements, and args[0] is the slot. The function hasKeys
+// reports whether this node has keys in a slot. Errors have the type [Error].
 func (v *View) SetSlot(args [][]byte, hasKeys func(slot uint16) bool) error {
 	if err := v.checkSetSlot(); err != nil {
 		return err

@@ -45,8 +45,8 @@ func (v *View) appendRun(dst []byte, proto resp.Protocol, r Range, owner *Node, 
 // appendAddress appends the entry for n in the reply to CLUSTER SLOTS: the endpoint, the port, the node ID and a
 // metadata map.
 //
-// The endpoint is the IP address, the hostname or null, depending on Settings.Endpoint. The metadata has the zone. It
-// also has the IP address and the hostname, except for the one that is used as the endpoint.
+// The endpoint is the IP address, the hostname or null, depending on Settings.Endpoint. The metadata contains the
+// zone, the IP address and the hostname, but does not repeat the endpoint.
 func (v *View) appendAddress(dst []byte, proto resp.Protocol, n *Node) []byte {
 	preferred := v.settings.Endpoint
 	dst = resp.AppendArray(dst, 4)

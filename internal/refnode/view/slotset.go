@@ -30,7 +30,7 @@ func (s *SlotSet) Len() int {
 	return n
 }
 
-// words is the number of 64-bit words in a SlotSet.
+// The constant `words` is the number of 64-bit words in a SlotSet.
 const words = hashtag.Slots / 64
 
 func (s *SlotSet) word(i int) uint64 { return binary.LittleEndian.Uint64(s[8*i:]) }
@@ -82,8 +82,8 @@ func (v *View) ClaimedBy(n *Node) *SlotSet {
 	return claimed
 }
 
-// Agrees reports whether `slots` is exactly the set of slots that n owns in this view. It returns false if n no longer
-// claims one of its slots.
+// Agrees reports whether `slots` is exactly the set of slots that n owns in this view. It also returns false if n has
+// stopped announcing a slot that it still owns in this view.
 //
 // The view may keep the pointer `slots`, so the caller must never modify the set afterwards. Keeping the pointer saves
 // memory in simulations, where thousands of views can share one set per master.

@@ -71,7 +71,7 @@ func (v *View) Size() int {
 	return size
 }
 
-// majority returns how many masters have slots, and how many of them this node can reach.
+// majority returns the number of masters that have slots, and the number of those masters that this node can reach.
 func (v *View) majority() (size, reachable int) {
 	for _, n := range v.nodes {
 		if n.slots == 0 || !n.IsMaster() {

@@ -28,7 +28,7 @@ type View struct {
 
 	owners    [hashtag.Slots]*Node
 	assigned  int     // number of slots with an owner
-	unclaimed SlotSet // slots that their owner no longer claims
+	unclaimed SlotSet // slots that still have an owner in `owners`, although that node no longer claims them
 
 	migrating map[uint16]*Node // the target of each migrating slot
 	importing map[uint16]*Node // the source of each importing slot

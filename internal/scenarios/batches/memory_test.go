@@ -59,8 +59,8 @@ func TestBatchMemory(t *testing.T) {
 		c.RequireWorks(client)
 
 		const (
-			perKey   = 16 + 16 + 16 + 64 // size of a key and a value, each with its string header
-			inFlight = 16 << 20          // size of all requests in flight, which does not depend on the number of keys
+			perKey   = 16 + 16 + 16 + 64 // bytes per pair: the key, the value and their two string headers
+			inFlight = 16 << 20          // total size of the requests in flight; it does not depend on the number of keys
 		)
 		pairs, keys := make([]batch.Pair, n), make([]string, n)
 		for i := range pairs {

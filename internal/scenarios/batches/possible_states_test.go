@@ -11,7 +11,7 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// contents describes the value of a key.
+// The type `contents` describes the state of a key: whether it exists, its value, and whether it expires.
 type contents struct {
 	value          string
 	there, expires bool
@@ -40,9 +40,10 @@ func (t report) String() string {
 // possibleState is one of the states in which a key may be.
 type possibleState struct {
 	contents
-	ran uint // bit i is set if the write trackedKey.open[i] has run
-	// counted is the sum of this key's integer replies during the current call. Some calls, such as batch.Del, return
-	// only a total count. The test checks that total against the sums of all keys.
+	ran uint // bit i is set if write number i in trackedKey.open has run
+	// The field `counted` is the sum of the integer replies for this key during the current call. Some calls, such as
+	// batch.Del, return only one total for all keys. The test checks that total against the values of `counted` of all
+	// keys.
 	counted int
 }
 
@@ -66,7 +67,7 @@ func (k *trackedKey) String() string { return k.name }
 // learn updates the key's possible states with the results of one call. It returns an error if none of the possible
 // states can explain the results. Set inOrder if the requests ran in the given order.
 //
-// least and most are the bounds for the sum of the requests' integer replies.
+// The results `least` and `most` are the lowest and highest possible sum of the requests' integer replies.
 func (k *trackedKey) learn(all []report, inOrder bool) (least, most int, err error) {
 	var done []report
 	for _, t := range all {
@@ -116,8 +117,8 @@ func (k *trackedKey) contradiction(what string) error {
 	return fmt.Errorf("%v: %s; all reports:%s", k, what, &b)
 }
 
-// The method `after` returns all states that the key can be in after the requests in `left` have run. The key starts
-// in one of the states in `before`.
+// The method `after` returns all states that the key can be in once the requests in the slice `left` have run. The
+// parameter `before` holds the possible states at the start.
 func (k *trackedKey) after(before possibleStates, left []report, inOrder bool) possibleStates {
 	before = k.drift(before)
 	if len(left) == 0 {
@@ -135,8 +136,8 @@ func (k *trackedKey) after(before possibleStates, left []report, inOrder bool) p
 	return all
 }
 
-// drift returns the given states, plus all states that can result if some writes in k.open run now. The outcome of
-// those writes is unknown, so the server may still run them at any time.
+// drift returns the given states, plus all states that can result if some of the writes in k.open run now. k.open
+// holds the writes with an unknown outcome, which the server may still run at any time.
 func (k *trackedKey) drift(from possibleStates) possibleStates {
 	all := maps.Clone(from)
 	for next := slices.Collect(maps.Keys(from)); len(next) > 0; {
@@ -160,9 +161,10 @@ func (k *trackedKey) drift(from possibleStates) possibleStates {
 	return all
 }
 
-// The method `in` applies t's request to each state in `before`, and returns the resulting states. If the request
-// would get a reply other than t.reply in some state, the key cannot have been in that state. Such a state is left
-// out.
+// The method `in` applies the request of the report t to each state in `before`, and returns the resulting states.
+//
+// It skips a state if the request would get a reply other than t.reply in that state. The key cannot have been in such
+// a state.
 func (t report) in(before possibleStates) possibleStates {
 	after := make(possibleStates)
 	for w := range before {

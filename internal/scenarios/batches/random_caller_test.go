@@ -106,7 +106,7 @@ func (c *caller) pick(native bool) (keys []*trackedKey, opts []batch.Option) {
 	return keys, opts
 }
 
-// renew replaces keys that have too many writes with an unknown outcome.
+// renew gives up each key that has had too many writes with an unknown outcome, and uses a new key in its place.
 func (c *caller) renew() {
 	for _, group := range c.groups {
 		for i, k := range group {
@@ -125,13 +125,13 @@ func (c *caller) text() string {
 	return strconv.Itoa(1000 * c.texts)
 }
 
-// madeCall describes a call that has returned.
+// A madeCall describes a finished call and its results.
 type madeCall struct {
 	keys     []*trackedKey
 	requests []request // one request per key; a zero request means that nothing is sent for the key
 	outcomes *batch.Outcomes
 	reply    func(i int) string // returns the reply to the i-th request
-	count    func() int64       // used if reply is nil: returns the sum of all replies
+	count    func() int64       // returns the sum of all replies; used if the field `reply` is nil
 	inOrder  bool               // requests for one key run in order
 	once     bool               // requests must not run twice
 }
@@ -150,7 +150,7 @@ func (c *caller) check(call *madeCall, err error) {
 	}
 	ctx, cancel := c.deadline()
 	defer cancel()
-	// Even with a long deadline, Retry can fail for a call whose requests must not run twice. For example, a call has
+	// If the requests must not run twice, accept that Retry fails even with a long deadline. For example, a call has
 	// two writes to one key. The first write has failed, and the second may have run. Retry refuses to send the first
 	// write again, because it could undo the second.
 	c.hasTime = c.hasTime && !call.once
@@ -194,10 +194,10 @@ func (c *caller) checkError(err error, o *batch.Outcomes) {
 }
 
 // learn checks the results of a call against the possible states of its keys. It checks only the requests whose
-// indexes are in `at`.
+// indexes are in the slice `at`.
 //
-// `counted` is the value of call.count() before a retry, or 0 for the first attempt. call.count() adds up all
-// attempts, so learn subtracts `counted` to get the count of this attempt.
+// For the first attempt, pass 0 as `counted`. For a retry, pass the value that call.count() had before the retry.
+// call.count() is the sum over all attempts, so learn subtracts `counted` to check only this attempt.
 func (c *caller) learn(call *madeCall, at []int, counted int, twice bool) {
 	byKey := make(map[*trackedKey][]report)
 	for _, i := range at {
@@ -220,8 +220,8 @@ func (c *caller) learn(call *madeCall, at []int, counted int, twice bool) {
 	}
 }
 
-// teach passes each key's reported results to trackedKey.learn. It returns the lower and upper bounds for the sum of
-// all replies.
+// teach passes each key's reported results to trackedKey.learn. It returns the smallest and the largest value that the
+// sum of all replies may have.
 func (c *caller) teach(byKey map[*trackedKey][]report, inOrder bool) (least, most int) {
 	for k, all := range byKey {
 		l, m, err := k.learn(all, inOrder)

@@ -69,7 +69,7 @@ var (
 
 func setRequest(value string, expires bool) request {
 	return request{"set " + value, false, func(contents) (contents, string) {
-		return contents{value: value, there: true, expires: expires}, "1" // MSet returns the number of keys that it has set, so each key counts as 1
+		return contents{value: value, there: true, expires: expires}, "1" // "1" is this key's share of the total count that MSet returns
 	}}
 }
 
@@ -102,8 +102,8 @@ func (c *caller) mget(ctx context.Context, keys []*trackedKey, opts []batch.Opti
 	}, err)
 }
 
-// countingCall returns a makeCall for the batch function f. f has no reply per key: it only reports how many of the
-// keys existed.
+// countingCall returns a makeCall for the batch function f. The function f must be one that returns no reply per key,
+// but only the number of keys that existed.
 func countingCall(f func(context.Context, batch.Executor, []string, ...batch.Option) (*batch.Results, error), r request) makeCall {
 	return func(c *caller, ctx context.Context, keys []*trackedKey, opts []batch.Option) {
 		results, err := f(ctx, c.client, names(keys), opts...)
@@ -134,8 +134,8 @@ func (c *caller) pairs(keys []*trackedKey, expires bool) (pairs []batch.Pair, re
 	return pairs, requests
 }
 
-// checkPairs checks the results of a call that sets key-value pairs. If a key occurs in several pairs, only the last
-// one is sent, and the earlier ones share its outcome.
+// checkPairs checks the results of a call that sets key-value pairs. If a key occurs in several pairs, the call sends
+// only the last pair. The earlier pairs must report the same outcome as the last one.
 func (c *caller) checkPairs(keys []*trackedKey, requests []request, results *batch.Results, err error) {
 	last := make(map[*trackedKey]int)
 	for i, k := range keys {

@@ -20,7 +20,7 @@ import (
 //     accept it as a master.
 const electionPause = 4*nodeTimeout + time.Second
 
-// disturb moves slots and promotes replicas. It never fails over the source or the target of the current
+// disturb migrates slots and causes failovers. A failover never hits the source or the target of the current
 // migration, because that would stop the migration.
 func (m *round) disturb(random *rand.Rand) {
 	for i := range migrations {

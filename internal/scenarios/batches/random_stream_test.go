@@ -47,7 +47,7 @@ func (c *caller) unlinkSeq(ctx context.Context, keys []*trackedKey, opts []batch
 	s.write(batch.UnlinkSeq(ctx, c.client, taken(s, names(keys)), opts...))
 }
 
-// write reads the results of a stream of writes.
+// The method `write` consumes seq, which yields the results of a stream of write commands.
 func (s *stream) write(seq iter.Seq2[string, error]) {
 	for name, err := range seq {
 		if !s.takes(name, err, "") {
@@ -57,7 +57,7 @@ func (s *stream) write(seq iter.Seq2[string, error]) {
 	s.end(true)
 }
 
-// taken returns an iterator over the items. It counts the consumed items in s.taken.
+// The function `taken` returns an iterator over the items. The iterator counts the consumed items in s.taken.
 func taken[T any](s *stream, items []T) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		for _, item := range items {
@@ -83,7 +83,7 @@ func (s *stream) takes(name string, err error, reply string) bool {
 	return !s.left
 }
 
-// note records t as the result for the next key of the stream.
+// The method `note` records t as the result for the next key of the stream.
 func (s *stream) note(t report, err error) {
 	k := s.keys[s.yielded]
 	t.request, t.at = s.requests[s.yielded], time.Now()

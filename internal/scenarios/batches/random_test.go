@@ -159,7 +159,7 @@ func (m *round) errorf(format string, args ...any) {
 // refusals returns the number of commands that nodes have redirected or refused.
 func (m *round) refusals() int { return len(m.Events.Of(harness.Redirected, harness.Retried)) }
 
-// sum adds the events of the client to the tally.
+// sum adds the client's ASK redirects and TRYAGAIN replies to the counts in m.met.
 func (m *round) sum() {
 	for _, hop := range m.Events.TakeRedirects() {
 		if hop.Ask {
@@ -204,7 +204,7 @@ func (m *round) contents(addr, key string) contents {
 	return contents{value: value.(string), there: true, expires: left.(int64) > 0}
 }
 
-// shortDeadline returns a timeout close to the duration of one call.
+// shortDeadline returns a timeout that is about as long as one call takes.
 func (m *round) shortDeadline() time.Duration {
 	if m.Faults != nil {
 		return 4 * roundTrip

@@ -114,8 +114,9 @@ func TestLockIsReleasedOnlyIfItsScriptMayHaveRun(t *testing.T) {
 	}
 }
 
-// A second run of the script would find the lock of the first run, and wait until it expires. A delayed first run could
-// even recreate a lock that a DEL has revoked.
+// GetOrLoad must not retry the script that takes the lock, even if the context is marked as idempotent. The retry
+// would find the lock that the first attempt has taken, and would wait until that lock expires. If the first attempt
+// is delayed, it could even recreate a lock that a DEL has revoked.
 func TestLockIsNotRequestedTwiceWithAnIdempotentContext(t *testing.T) {
 	embedded(t, func(f *fixture) {
 		var db database
@@ -169,7 +170,8 @@ func TestGetOrLoadStoresValuesAndKeepsOtherData(t *testing.T) {
 	})
 }
 
-// Shutdown must let the leader store its value, and let the callers that wait for the leader read it.
+// Two callers want the same missing key. One loads the value from the database, and the other waits for it. Shutdown
+// must let the first caller store the value, and let the second caller read it.
 func TestShutdownLetsALoadFinish(t *testing.T) {
 	embedded(t, func(f *fixture) {
 		var db database

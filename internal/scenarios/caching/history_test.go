@@ -15,8 +15,8 @@ type history struct {
 	mu     sync.Mutex
 	writes []write
 	// The field `certain` is the index of the last write that the client is known to have seen. A read must not return
-	// the result of an earlier write. The only exception: shortly after a migration, a read may still report the key
-	// as missing after an earlier deletion.
+	// the result of an earlier write. There is one exception: shortly after a migration, a read may report the key as
+	// missing if one of the earlier writes deleted it.
 	certain  int
 	own      int       // index of the last write made by the caching client itself
 	migrates time.Time // end time of the slot's last migration; set to a future time while a migration runs
@@ -42,11 +42,10 @@ func (h *history) doneBefore(t time.Time) int {
 	return n
 }
 
-// expect must be called before a read. It returns a function that checks whether the result of the read is fresh
-// enough.
+// expect returns a function that checks whether the result of a read is fresh enough. Call expect before the read.
 //
-// `late` is the allowed delay. The read must see every write that ended more than `late` before the read began. It
-// must also see every earlier write of the caching client itself.
+// The parameter `late` of that function is the allowed delay: the read must see every write that ended more than this
+// delay before the read began. The read must also see every earlier write of the caching client itself.
 func (h *history) expect() func(value string, late time.Duration) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -23,11 +23,11 @@ const (
 	refreshEvery = 5 * time.Second
 )
 
-// missing stands for the value of a key that does not exist.
+// The constant `missing` stands for the value of a key that does not exist.
 const missing = "(nil)"
 
-// A fixture holds the caching client under test, in the field `cached`. The embedded Cluster has a second client,
-// Cluster.Client, without a cache. Tests use that second client to simulate other processes.
+// A fixture holds the caching client under test, in the field `cached`. The field Cluster.Client is a second client,
+// without a cache. Tests use that second client to simulate other processes.
 type fixture struct {
 	*harness.Cluster
 	ctx    context.Context
@@ -51,8 +51,8 @@ func embedded(t *testing.T, test func(f *fixture), change ...func(*slotmesh.Opti
 	harness.Embedded(t, func(c *harness.Cluster) { test(newFixture(c, change...)) })
 }
 
-// everywhere runs a test on both embedded nodes and real servers. The test must not require cache hits. Real servers
-// run in real time, where a stall of the machine can turn any hit into a miss.
+// The function `everywhere` runs a test on both embedded nodes and real servers. The test must not require cache hits.
+// Real servers run in real time, so a stall of the machine can turn any hit into a miss.
 func everywhere(t *testing.T, test func(f *fixture)) {
 	harness.Run(t, func(c *harness.Cluster) { test(newFixture(c, harness.RetryForever)) })
 }

@@ -17,7 +17,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testseed"
 )
 
-// Readers run while one goroutine writes and disturbs the cluster. Every value must be as fresh as the cache promises.
+// Several goroutines read through the cache, while one goroutine writes keys and disturbs the cluster. Every value
+// that is read must be as fresh as the cache promises.
 func TestNoValueIsOlderThanPromised(t *testing.T) {
 	seeds, steps := 1, 8_000
 	if harness.Soaks() {
@@ -46,8 +47,8 @@ type model struct {
 	random  *rand.Rand
 	keys    []*history
 	readers errgroup.Group
-	// oldMap is true if the client's slot map may still name a master that has been replaced. That node may no longer
-	// send invalidations. This field is used only with real servers.
+	// oldMap is true if the client's slot map may still name a master that has been replaced. The replaced master
+	// might have stopped sending invalidations. This field is used only with real servers.
 	oldMap bool
 }
 

@@ -77,8 +77,8 @@ func TestOptionsOfGoRedis(t *testing.T) {
 	embedded(t, func(f *fixture) {
 		for name, tc := range map[string]struct {
 			opts redis.ClusterOptions
-			// Whether the client caches a read: `plain` is for an ordinary read, and `asked` is for a read with
-			// redis.WithCache.
+			// These fields say whether the client is expected to cache a read. `plain` is for an ordinary read, and
+			// `asked` is for a read with redis.WithCache.
 			plain, asked bool
 		}{
 			"default":   {redis.ClusterOptions{}, true, true},

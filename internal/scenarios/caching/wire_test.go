@@ -81,7 +81,7 @@ func (w *wire) hold(data []byte) {
 	}
 }
 
-// delayNext delays the next invalidation, and all that follows it on its connection.
+// delayNext delays the next invalidation message by d. Later data on the same connection is also held back.
 func (w *wire) delayNext(d time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

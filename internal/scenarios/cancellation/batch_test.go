@@ -32,11 +32,13 @@ func TestCancelledSerialBatchKnowsEachKey(t *testing.T) {
 	})
 }
 
-// A cancelled batch must keep the replies that it has already received, even if the context ends early.
+// If the context of a batch ends before all nodes have replied, the batch must keep the replies that it has already
+// received.
 func TestCancelledBatchKeepsReplies(t *testing.T) {
 	keys := []string{harness.KeyOn(1, "0"), harness.KeyOn(0, "0"), harness.KeyOn(2, "0")}
 	want := map[string]string{keys[0]: keys[0], keys[2]: keys[2]}
-	// firstBatch returns the values of the first batch of a new client, while one master is paused.
+	// firstBatch creates a client, pauses one master, and runs the client's first batch. It returns the values that
+	// the batch has read.
 	firstBatch := func(c *harness.Cluster) map[string]string {
 		client := c.Connect(c.Direct)
 		for _, key := range keys {

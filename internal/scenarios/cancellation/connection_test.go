@@ -74,8 +74,8 @@ func TestCancelledDialsTakeNoConnections(t *testing.T) {
 	})
 }
 
-// useOpenConnections starts blocking calls until all open connections to the first node are in use, including any that
-// slotmesh.New has left open. It returns the number of calls that it has started.
+// useOpenConnections occupies every open connection to the first node with a blocking call. This includes any
+// connections that slotmesh.New has left open. It returns the number of calls that it has started.
 func useOpenConnections(c *harness.Cluster) (blocked int) {
 	for ; blocked == 0 || blocked < c.Network.Open(c.Masters()[0]); blocked++ {
 		poppers(1)(c)
@@ -83,10 +83,10 @@ func useOpenConnections(c *harness.Cluster) (blocked int) {
 	return blocked
 }
 
-// Two calls share a connection, and the contexts of both end:
-//   - Call A reads from the connection for both calls. A may return late, because it does not watch its context during
-//     the first 10 ms. Watching a context costs more than a short read, and most reads are short.
-//   - Call B only waits for A to deliver B's reply. B must return as soon as its context ends.
+// Two calls share a connection, and the contexts of both calls end:
+//   - Call A reads the replies for both calls. It may return late, because it ignores its context during the first 10
+//     ms. The reason is that most reads are short, and watching a context costs more than a short read.
+//   - Call B only waits for call A to deliver the reply. Call B must return as soon as its context ends.
 func TestContextOfAShortReadIsNotWatched(t *testing.T) {
 	const unwatched = 10 * time.Millisecond
 	for limit := time.Millisecond; limit <= 2*unwatched; limit += time.Millisecond / 2 {
@@ -104,8 +104,8 @@ func TestContextOfAShortReadIsNotWatched(t *testing.T) {
 	}
 }
 
-// limited starts a read with the given timeout, and reports its duration on the returned channel. The read goes to
-// the first node, and is expected to time out.
+// The function `limited` starts a read on the first node, with the given timeout. The read is expected to time out.
+// The returned channel receives the duration of the read.
 func limited(c *harness.Cluster, limit time.Duration) (took chan time.Duration) {
 	took = make(chan time.Duration, 1)
 	start := time.Now()

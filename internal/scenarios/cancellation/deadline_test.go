@@ -17,7 +17,7 @@ func TestDeadlineBoundsAllAttemptsTogether(t *testing.T) {
 		slot := c.NewSlot()
 		c.Unserve(slot)
 		client := c.Connect(harness.RetryForever, func(o *slotmesh.Options) { o.Retry.MaxBackoff = 8 * time.Millisecond })
-		deadline := 2*patience + c.Tolerance() // in real time, allow extra time: a busy machine needs longer to make enough retries
+		deadline := 2*patience + c.Tolerance() // a busy machine needs extra time to make enough retries
 		start := time.Now()
 		err := client.Incr(c.Within(deadline), harness.KeyIn(slot, "n")).Err()
 		require.True(c.T, slotmesh.SafeToRetry(err), "%v", err)

@@ -13,8 +13,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/scenarios/harness"
 )
 
-// The client sends a large value directly from the caller's memory, without a copy. The test uses different
-// deadlines, so that calls end before, while and after the value is sent.
+// The client sends a large value directly from the caller's memory, without a copy. The test uses different deadlines,
+// so that calls end before, during and after the sending of the value.
 func TestCallerMayChangeALargeValueAsSoonAsItsCallReturns(t *testing.T) {
 	harness.Real(t, func(c *harness.Cluster) {
 		client := c.Connect(c.Direct)

@@ -144,8 +144,8 @@ func transaction(ctx context.Context, c *harness.Cluster) []error {
 	return errs(cmds)
 }
 
-// wide sends a pipeline to all three nodes. It checks that the second and the third node reply. It returns the errors
-// of the commands for the first node, and the error of the pipeline.
+// The function `wide` sends a pipeline with commands for all three nodes. It checks that the commands for the second
+// and third node succeed. It returns the errors of the first node's commands, followed by the error of the pipeline.
 func wide(ctx context.Context, c *harness.Cluster) []error {
 	cmds, err := c.Client.Pipelined(ctx, incrs(2, 0, 1))
 	for _, i := range []int{0, 1, 4, 5} {
@@ -176,7 +176,7 @@ func mget(fail int) func(ctx context.Context, c *harness.Cluster) []error {
 	}
 }
 
-// isUnset checks that keys are missing on the first node.
+// isUnset returns a check that the given keys do not exist on the first node.
 func isUnset(names ...string) func(c *harness.Cluster) {
 	return func(c *harness.Cluster) {
 		for _, name := range names {
@@ -202,7 +202,7 @@ func answer(command, text string) func(c *harness.Cluster) {
 	}
 }
 
-var held *clustertest.ActiveHold // shared by those entries of `states` that delay replies
+var held *clustertest.ActiveHold // the hold on the delayed request; shared by the callbacks in `states`
 
 var states = map[string]state{
 	"queued":               {before: pauseAndFillBuffers, call: incr, after: readFirst, end: resumeFirst, check: isUnset("n"), want: routing.NotExecuted},

@@ -48,7 +48,8 @@ func endByContext(c *harness.Cluster, call func(ctx context.Context) error, wait
 	return cancelled, returnedAt(c, end, got)
 }
 
-// returnedAt checks that a call has finished by the given time. It returns the error of the call.
+// returnedAt waits for a call to return, and returns the call's error. It checks that the call has returned no later
+// than c.Tolerance() after the time `end`.
 func returnedAt(c *harness.Cluster, end time.Time, got chan error) error {
 	c.T.Helper()
 	select {
@@ -63,8 +64,8 @@ func returnedAt(c *harness.Cluster, end time.Time, got chan error) error {
 	}
 }
 
-// requireEnds runs endByContext. It also checks that each call returns the error of its context, with the outcome
-// `want`.
+// requireEnds checks that a call returns when its context is cancelled or expires (see endByContext). In both cases,
+// the call must return the error of its context, with the outcome `want`.
 func requireEnds(c *harness.Cluster, want routing.Outcome, call func(ctx context.Context) error, waits func() bool) {
 	c.T.Helper()
 	cancelled, expired := endByContext(c, call, waits)
@@ -76,7 +77,7 @@ func incrementing(client *slotmesh.Client, key string) func(ctx context.Context)
 	return func(ctx context.Context) error { return client.Incr(ctx, key).Err() }
 }
 
-// startCalls starts n calls in the background, which must all succeed. The returned function waits for them.
+// startCalls starts n calls in the background. All calls must succeed. The returned function waits for them.
 func startCalls(c *harness.Cluster, n int, call func(ctx context.Context) error) (wait func()) {
 	var callers sync.WaitGroup
 	ctx := c.Context()

@@ -46,7 +46,7 @@ func TestAutoPipelinesReachAllSlots(t *testing.T) {
 	}
 }
 
-// incrementAll adds 5 to each key, and reads all keys at once.
+// incrementAll increments each key five times, and then reads all keys with one MGET.
 func incrementAll(ctx context.Context, ap *redis.AutoPipeliner, keys []string) error {
 	errs := make([]error, len(keys))
 	var callers sync.WaitGroup

@@ -13,7 +13,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/scenarios/harness"
 )
 
-// refreshPeriodically restores the default, which the harness switches off.
+// refreshPeriodically turns the periodic refresh of the slot map back on. It is on by default, but the harness turns
+// it off.
 func refreshPeriodically(o *slotmesh.Options) { o.RefreshInterval = 0 }
 
 func TestCloseLeavesNoGoroutine(t *testing.T) {

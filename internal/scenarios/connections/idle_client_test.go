@@ -49,7 +49,7 @@ func openSeveral(c *harness.Cluster, client *slotmesh.Client) {
 	require.GreaterOrEqual(c.T, int(client.PoolStats().IdleConns), len(keys)*each)
 }
 
-// survive runs the given function, which breaks the connections of the idle client. Afterwards, survive sends
+// survive calls the function `happen`, which breaks the connections of the idle client. Afterwards, survive sends
 // commands of all kinds concurrently and checks that they succeed.
 func (i *idleClient) survive(what string, happen func()) {
 	i.T.Helper()
@@ -76,8 +76,9 @@ func (i *idleClient) survive(what string, happen func()) {
 
 const incrementsPerBurst = 20
 
-// burst uses a key with every kind of call: a single INCR, a pipeline, a transaction and so on. It also pushes an
-// element to a list and pops it again. n selects which kind of call comes first.
+// burst makes calls of several kinds. It increments the key with a single INCR, a pipeline and a transaction. It also
+// pushes an element to a list and pops it again, and sends an MSET to all masters. n selects which kind of call comes
+// first.
 func (i *idleClient) burst(ctx context.Context, key string, n int) (err error) {
 	list := key + "list"
 	pair := func(p redis.Pipeliner) error {
@@ -120,7 +121,8 @@ func (i *idleClient) restart() {
 	i.awaitProxies()
 }
 
-// timeOut makes the nodes close connections that are idle for a second.
+// timeOut makes the nodes close all idle connections. It sets their idle timeout to one second, waits until the
+// connections are closed, and switches the timeout off again.
 func (i *idleClient) timeOut() {
 	for _, addr := range i.Addrs() {
 		i.MustDo(addr, "config", "set", "timeout", 1)

@@ -67,8 +67,8 @@ func TestLostIdleConnectionsInMemoryCostNoError(t *testing.T) {
 	})
 }
 
-// TLS sends a close_notify alert before it closes a connection. From that moment, the client must send
-// nothing on the connection.
+// A TLS peer sends a close_notify alert before it closes a connection. Once this alert has arrived, the client must
+// send nothing more on the connection.
 func TestNothingIsSentAfterTheEndOfTLS(t *testing.T) {
 	harness.Config{Masters: 1}.Sockets(t, func(c *harness.Cluster) {
 		proxies := c.StartProxies(true)
@@ -85,8 +85,8 @@ func TestNothingIsSentAfterTheEndOfTLS(t *testing.T) {
 	})
 }
 
-// afterAnHour returns a function that sleeps for an hour of virtual time, calls happen, and then waits until the
-// client has noticed the effect. On real servers, the function only calls happen.
+// afterAnHour returns a function that sleeps for an hour of virtual time, calls the function `happen`, and then waits
+// until the client has noticed the effect. On real servers, the returned function only calls `happen`.
 func afterAnHour(c *harness.Cluster, happen func()) func() {
 	return func() {
 		if c.Faults == nil {
@@ -121,8 +121,8 @@ func TestRestartAfterAnHourCostsNoError(t *testing.T) {
 	})
 }
 
-// The client loads the slot map over separate connections. If these connections were closed while
-// the client was idle, the next refresh must still succeed.
+// The client has separate connections for loading the slot map. The next refresh must succeed even if these
+// connections were closed while the client was idle.
 func TestLostConnectionCostsNoRefreshAnError(t *testing.T) {
 	harness.Run(t, func(c *harness.Cluster) {
 		client, events := c.Watch(c.Direct)

@@ -48,7 +48,7 @@ func slotsOf(shard slotmap.Shard) (slots []any) {
 	return slots
 }
 
-// assign assigns slots to another master, without their keys, and waits until all nodes agree.
+// assign gives slots to another master without moving their keys. It waits until all nodes agree on the new owner.
 func assign(c *harness.Cluster, slots []any, from, to string) {
 	c.T.Helper()
 	ctx := context.Background()
@@ -74,7 +74,7 @@ func assign(c *harness.Cluster, slots []any, from, to string) {
 	})
 }
 
-// believes reports whether the node at addr thinks that the slot belongs to the given owner.
+// believes reports whether the node at addr lists `owner` as the master of the slot.
 func believes(c *harness.Cluster, addr string, slot uint16, owner string) bool {
 	reply, err := c.Do(context.Background(), addr, "cluster", "slots")
 	if err != nil {

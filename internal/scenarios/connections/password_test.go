@@ -35,7 +35,7 @@ func TestPasswordCanBeGivenInEachWay(t *testing.T) {
 	})
 }
 
-// The error must contain each seed and the reason, but never the password.
+// The error must name each seed and say why it failed. The error must never contain the password.
 func TestWrongPasswordIsAnErrorWithoutSecrets(t *testing.T) {
 	protected.Real(t, func(c *harness.Cluster) {
 		for name, tc := range map[string]struct {

@@ -57,8 +57,9 @@ func TestBlockedCommandOutlastsManyFailovers(t *testing.T) {
 	}
 }
 
-// Workers that have outlasted an outage block on a healthy node again. They must not use up the limit on waiting calls,
-// or the next outage of any node would reject all calls at once.
+// Workers wait through an outage, and then block in BLPOP on the recovered node. From then on, they must not count
+// towards the limit on calls that wait for unavailable nodes. Otherwise, in the next outage of any node, the client
+// would reject all calls at once.
 func TestWorkersThatBlockAgainDoNotCountAsWaiting(t *testing.T) {
 	const workers = 16
 	harness.Embedded(t, func(c *harness.Cluster) {

@@ -16,10 +16,12 @@ import (
 	"github.com/slotmesh/slotmesh/internal/scenarios/harness"
 )
 
-// electing is a cluster whose nodes replace a master by themselves, after the default node timeout of 15 s.
+// electing configures a cluster with automatic failover. Its nodes replace a failed master after the default node
+// timeout of 15 s.
 var electing = harness.Config{Replicas: 1, Elect: true, Seed: 1}
 
-// forEachFailure runs a test once for each kind of outage that is visible to the other nodes, not just to the client.
+// forEachFailure runs a test once for each kind of outage that the other nodes can notice. It leaves out outages that
+// only the client notices.
 func forEachFailure(t *testing.T, test func(c *harness.Cluster, outage harness.Outage)) {
 	isolated := harness.Outage{Name: "isolated", Begin: onAllLinks((*clustertest.Cluster).Cut), End: onAllLinks((*clustertest.Cluster).Heal)}
 	for _, outage := range []harness.Outage{harness.Outages[0], harness.Outages[1], isolated} {

@@ -92,7 +92,7 @@ func endOutages(c *harness.Cluster, outage harness.Outage, rounds int) {
 		var last time.Time
 		for i := range 3 { // a single command, a pipeline and a transaction
 			waiting.Go(func() {
-				time.Sleep(100*time.Millisecond + rand.N(time.Second)) // wait until the client has noticed the outage; before that, it could send the write to the failed node
+				time.Sleep(100*time.Millisecond + rand.N(time.Second)) // wait until the client has noticed the outage, so that the write is not sent to the failed node
 				if err := harness.Increments[[]string{"incr", "pipeline", "transaction"}[i]](ctx, client, harness.KeyOn(0, "n")); err != nil {
 					c.T.Errorf("a waiting call: %v", err)
 				}

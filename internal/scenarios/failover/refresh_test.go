@@ -19,8 +19,8 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// requireRefresh runs the given action and checks that the client reloads the slot map soon afterwards.
-// The client must not reload the map before the action.
+// requireRefresh calls the function `happen`, and checks that the client reloads the slot map soon afterwards. It also
+// checks that the client does not reload the map before that call.
 func requireRefresh(t *testing.T, happen func(c *harness.Cluster, client *slotmesh.Client), change ...func(*slotmesh.Options)) {
 	withReplicas.Embedded(t, func(c *harness.Cluster) {
 		client, events := c.WatchConnected(append(change, harness.RetryForever)...)
@@ -102,7 +102,7 @@ func TestOpeningBreakerRefreshesTheMap(t *testing.T) {
 		time.Sleep(time.Hour)
 		events.Forget()
 		require.NoError(c.T, c.Kill(c.Masters()[0]))
-		synctest.Wait() // let the client notice that the connection is closed, so that it does not send the INCR there
+		synctest.Wait() // let the client notice the closed connection, so that it does not use it for the INCR
 		require.ErrorIs(c.T, client.Incr(c.Within(3*time.Second), harness.KeyOn(0, "n")).Err(), routing.ErrCircuitOpen)
 		down := events.Of(harness.Down)
 		require.Len(c.T, down, 1)

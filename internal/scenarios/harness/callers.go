@@ -9,7 +9,7 @@ import (
 // KeysFilled is the number of keys that Fill writes on each master.
 const KeysFilled = 8
 
-// Fill writes keys on each master: KeyOn(i, "0"), KeyOn(i, "1") and so on. The value of each key is its
+// Fill writes keys on each master: KeyOn(i, "0"), KeyOn(i, "1") and so on. The value of each key is the key's own
 // name.
 func (c *Cluster) Fill() {
 	c.T.Helper()

@@ -44,7 +44,7 @@ type Config struct {
 	Lines    []string // additional lines of redis.conf; real clusters only
 	Password string   // password that clients need
 
-	// Client changes the options of Cluster.Client.
+	// The function Client changes the options with which Cluster.Client is created.
 	Client func(*slotmesh.Options)
 }
 
@@ -190,7 +190,7 @@ func (c *Cluster) Connect(change ...func(*slotmesh.Options)) *slotmesh.Client {
 	return client
 }
 
-// Watch is like Connect, but also returns an Events that records only this client.
+// Watch is like Connect, but also returns an Events that records only the events of the new client.
 func (c *Cluster) Watch(change ...func(*slotmesh.Options)) (*slotmesh.Client, *Events) {
 	c.T.Helper()
 	events := new(Events)
@@ -210,8 +210,8 @@ func (c *Cluster) Watch(change ...func(*slotmesh.Options)) (*slotmesh.Client, *E
 	return client, events
 }
 
-// Direct is an option for Connect. The client bypasses c.Network, so it gets unwrapped connections and can inspect
-// their sockets.
+// Direct is an option for Connect that makes the client bypass c.Network. The client's connections are then not
+// wrapped, so the client can inspect their sockets.
 func (c *Cluster) Direct(o *slotmesh.Options) { o.Dialer = c.Dialer }
 
 // Eventually waits until the given condition is true.

@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-// A Disturbance is a network fault that a test injects. The fault is triggered by a text: it starts on a connection
-// when the client writes that text there.
+// A Disturbance is a network fault that a test injects. The fault starts on a connection when the client writes a
+// given trigger text to that connection.
 type Disturbance struct {
 	text    string        // the trigger text, in lower case
-	arrived chan struct{} // receives an element for each reply that arrives
+	arrived chan struct{} // if not 0: after this many bytes were sent, the next Write breaks the connection
 	release chan struct{} // replies wait until this channel is closed; nil if replies do not wait
-	cut     int           // if not 0: a Write breaks the connection once at least this many bytes have been sent on it
+	cut     int           // if not 0: once this many bytes have been sent on the connection, the next Write breaks it
 }
 
 // HoldReplies delays replies until Release is called. It affects each connection on which the client later
@@ -40,7 +40,7 @@ func (n *Network) disturb(d *Disturbance) *Disturbance {
 	return d
 }
 
-// Await waits until a reply has arrived.
+// Await waits until a reply arrives on a connection that d affects.
 func (d *Disturbance) Await(t *testing.T) {
 	t.Helper()
 	select {
@@ -127,7 +127,7 @@ func (c *conn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// record saves the data of a Write, and reports whether the connection must break.
+// record saves the data of a Write. It reports whether the test wants the connection to break at this Write.
 func (c *conn) record(p []byte) (breaks bool) {
 	text := string(p)
 	n := c.network

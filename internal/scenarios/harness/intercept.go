@@ -17,8 +17,8 @@ func (n *Network) Intercept(answer func(addr string, args []string) (reply strin
 	n.answer = answer
 }
 
-// intercept reads requests from a connection and answers them. It returns the client's end of the
-// connection.
+// intercept returns a connection for the client to use instead of `node`. Each request on that connection is passed to
+// the function `answer`, which returns the reply. If `answer` returns "", the request is forwarded to the node.
 func intercept(node net.Conn, answer func(args []string) string) net.Conn {
 	ours, theirs := net.Pipe()
 	go func() {

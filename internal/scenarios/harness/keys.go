@@ -16,7 +16,8 @@ func KeyIn(slot uint16, name string) string { return "{" + hashtag.ForSlot(slot)
 // slot.
 func KeyOn(i int, name string) string { return KeyIn(SlotOn(i), name) }
 
-// SlotOn returns the slot of the keys that KeyOn returns.
+// SlotOn returns a slot that master i serves in a cluster of three masters. All keys from KeyOn(i, name) are in this
+// slot.
 func SlotOn(i int) uint16 { return uint16(i * 6000) }
 
 // Value returns the value of a key on the node that serves it, or "" if the key does not exist.

@@ -148,9 +148,11 @@ func (c *Cluster) RequireEachWriteOnce(client *slotmesh.Client, log *CallLog) {
 	}
 }
 
-// StartLoops starts callers that write in a loop, without a pause. Before each write, `next` chooses the node: i is
-// the number of the caller, and `turn` is how many writes that caller has made. Each write has the given deadline. The
-// returned function stops the callers and waits for them.
+// StartLoops starts callers that write in a loop, without a pause. Each write has the given deadline. The returned
+// function stops the callers and waits for them.
+//
+// Before each write, a caller calls next(i, turn) to choose the node. The argument i is the caller's number, and
+// `turn` is the number of writes that the caller has made so far.
 func (c *Cluster) StartLoops(client *slotmesh.Client, callers int, deadline time.Duration, next func(i, turn int) (node int)) (log *CallLog, stop func()) {
 	log = new(CallLog)
 	going, end := context.WithCancel(context.Background())

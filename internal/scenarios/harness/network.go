@@ -23,7 +23,7 @@ type Network struct {
 
 	mu           sync.Mutex
 	misdirected  map[string]string // the next dial of addr connects to misdirected[addr] instead
-	refused      map[string]int    // address -> number of dials that will fail
+	refused      map[string]int    // for each address, how many of the next dials will be refused
 	hanging      map[string]bool
 	dials        map[string]int
 	failures     map[string]int // address -> number of failed dials
@@ -155,14 +155,14 @@ func (n *Network) HoldDials() {
 	n.holdDials = true
 }
 
-// LetNewDials lets new dials proceed after HoldDials. Dials that are already blocked stay blocked.
+// LetNewDials ends the effect of HoldDials for new dials. Dials that are already blocked stay blocked.
 func (n *Network) LetNewDials() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.holdDials = false
 }
 
-// ReleaseDials undoes HoldDials: both blocked and new dials proceed.
+// ReleaseDials undoes HoldDials. The blocked dials continue, and new dials are no longer blocked.
 func (n *Network) ReleaseDials() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -204,7 +204,7 @@ func (n *Network) ResetOne(random *rand.Rand) bool {
 	return false
 }
 
-// Dials returns the number of dials of addr.
+// Dials returns how often addr was dialed.
 func (n *Network) Dials(addr string) int {
 	n.mu.Lock()
 	defer n.mu.Unlock()

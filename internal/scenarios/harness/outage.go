@@ -50,7 +50,7 @@ func (c *Cluster) SetLatency(d time.Duration) {
 	}
 }
 
-// WatchConnected is like Watch, but the client is already connected to all masters.
+// WatchConnected is like Watch, but it also opens the client's connections to all masters before it returns.
 func (c *Cluster) WatchConnected(change ...func(*slotmesh.Options)) (*slotmesh.Client, *Events) {
 	c.T.Helper()
 	client, events := c.Watch(change...)

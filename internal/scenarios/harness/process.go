@@ -59,7 +59,7 @@ func MeasureFootprint() Footprint {
 // measured heap size may include garbage that is not freed yet.
 const heapSlack = 4 << 20
 
-// RequireNoMore checks that, after a short time, the process uses no more resources than in the given Footprint.
+// RequireNoMore checks that the resource usage of the process soon falls to the level in `before`, or lower.
 func RequireNoMore(t *testing.T, before Footprint) {
 	t.Helper()
 	requireFootprint(t, before, func(now Footprint) bool {
@@ -102,8 +102,8 @@ func Goroutines() map[string]string {
 	return stacks
 }
 
-// Started returns the stack traces of the goroutines that have started since the map `before` was taken with
-// Goroutines. It returns only the traces that contain the given text.
+// Started returns the stack traces of new goroutines. It returns only the traces that contain the given text. A
+// goroutine is new if it is missing from `before`, which is an earlier result of Goroutines.
 func Started(before map[string]string, text string) string {
 	var found []string
 	for id, stack := range Goroutines() {

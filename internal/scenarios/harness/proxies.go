@@ -32,7 +32,8 @@ type Proxies struct {
 	work sync.WaitGroup
 }
 
-// StartProxies starts proxies that stop when the test ends. TLS needs a cluster that listens on sockets.
+// StartProxies starts proxies that stop when the test ends. If withTLS is true, the cluster must listen on real
+// sockets, not in memory.
 func (c *Cluster) StartProxies(withTLS bool) *Proxies {
 	c.T.Helper()
 	p := &Proxies{cluster: c, network: transport.TCP(), front: make(map[string]string), open: make(map[net.Conn]bool)}

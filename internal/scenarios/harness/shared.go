@@ -16,7 +16,7 @@ import (
 
 // sharedCluster is a real cluster that several tests of a package use, one after the other.
 type sharedCluster struct {
-	ready   chan struct{} // closed when cluster and err are set
+	ready   chan struct{} // closed when the fields `cluster` and `err` are set
 	cluster *realcluster.Cluster
 	err     error
 	slots   atomic.Int32
@@ -45,7 +45,7 @@ func (s *sharedCluster) stop() {
 	}
 }
 
-// The method `real` returns the configuration of the real cluster of this Config.
+// The method `real` converts cfg into the configuration for a cluster of real servers.
 func (cfg Config) real() realcluster.Config {
 	// Some tests leave one slot without a master. This setting makes the cluster keep serving the other slots.
 	lines := append([]string{"cluster-require-full-coverage no"}, cfg.Lines...)

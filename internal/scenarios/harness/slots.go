@@ -53,7 +53,7 @@ func (c *Cluster) OpenSlot(slot uint16, n int) (from, to string) {
 	return from, to
 }
 
-// Unserve removes a slot from all masters until the test ends.
+// Unserve leaves the slot without a master until the test ends. It runs CLUSTER DELSLOTS on every master.
 func (c *Cluster) Unserve(slot uint16) {
 	c.T.Helper()
 	owner, _, _ := c.OwnerAndOthers(slot)
@@ -63,8 +63,8 @@ func (c *Cluster) Unserve(slot uint16) {
 	c.T.Cleanup(func() { c.giveBack(slot, owner) })
 }
 
-// MakeBelieve gives nodes a wrong owner for an empty slot, until the test ends. For example, if owners is {A: B},
-// node A believes that node B serves the slot.
+// MakeBelieve makes nodes believe in a wrong owner of an empty slot, until the test ends. For example, if `owners` is
+// {A: B}, node A believes that node B serves the slot.
 func (c *Cluster) MakeBelieve(slot uint16, owners map[string]string) {
 	c.T.Helper()
 	home, _, _ := c.OwnerAndOthers(slot)

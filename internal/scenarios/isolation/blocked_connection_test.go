@@ -14,11 +14,11 @@ import (
 	"github.com/slotmesh/slotmesh/internal/scenarios/harness"
 )
 
-// Normally, all calls to a node share one connection. When its replies are late, the client tries a second connection.
-// If the node answers there, new commands use the second connection.
+// Normally, all calls to a node share one connection. When replies on that connection are late, the client tries a
+// second connection. If the node answers on the second connection, new commands use it.
 const (
 	detected  = 100 * time.Millisecond // time after which the client notices that replies are late
-	elsewhere = 150 * time.Millisecond // time after which other commands use another connection
+	elsewhere = 150 * time.Millisecond // time after which new commands use the second connection
 )
 
 const writesPaused = 800 * time.Millisecond
@@ -84,11 +84,11 @@ func TestReadsGoOnWhileARealNodePausesWrites(t *testing.T) {
 	})
 }
 
-// hugeSize is the size of a value whose transfer takes 384 ms over a throttled network.
+// hugeSize is the size of a huge value. Transferring this value over the throttled network takes 384 ms.
 const hugeSize = 24 << 20
 
-// readHuge reads a huge value from the first node while other goroutines read and write. It returns the log of those
-// goroutines' calls.
+// readHuge reads a huge value from the first node. Meanwhile, other goroutines read and write, and readHuge returns a
+// log of their calls.
 func readHuge(c *harness.Cluster) (calls *harness.CallLog, start, end time.Time) {
 	c.MustDo(c.Masters()[0], "set", harness.KeyOn(0, "huge"), strings.Repeat("x", hugeSize))
 	c.Network.Throttle()

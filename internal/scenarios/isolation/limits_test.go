@@ -16,7 +16,7 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// failFirst kills the first node, and returns when the client has noticed that.
+// failFirst kills the first master, and waits until the client has noticed the failure.
 func failFirst(c *harness.Cluster, client *slotmesh.Client, events *harness.Events) {
 	c.T.Helper()
 	require.NoError(c.T, c.Kill(c.Masters()[0]))
@@ -214,7 +214,8 @@ func TestOrderIsKeptUnderTightLimits(t *testing.T) {
 	})
 }
 
-// By default up to 16 callers may all wait for a failed node. Limits.Waiting keeps some of them free for other nodes.
+// By default, up to 16 callers may wait for a failed node. So if a program has few callers, all of them can get stuck.
+// A low Limits.Waiting keeps some callers free to use the other nodes.
 func TestLowWaitingLimitKeepsFewCallersWorking(t *testing.T) {
 	const callers = 8
 	for limit, waiting := range map[int]int64{0: callers, 2: 2} {

@@ -14,7 +14,7 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// slowness is a reason why a healthy node answers late.
+// A slowness describes one reason why a healthy node may answer late.
 type slowness struct {
 	name    string
 	lasts   time.Duration
@@ -112,7 +112,7 @@ local now
 repeat now = redis.call('time') until (now[1]-t0[1])*1000000 + now[2]-t0[2] > ARGV[1]*1000
 return 1`
 
-// keepBusy returns a function that blocks a real node for d. The method depends on the server version:
+// keepBusy returns a function that blocks a real node for d. How it blocks the node depends on the server version:
 //   - Older servers run a Lua loop that watches the clock.
 //   - Newer servers run DEBUG SLEEP. They freeze the clock during a script, so the Lua loop would never end.
 func keepBusy(d time.Duration) func(c *harness.Cluster, addr string) {

@@ -21,8 +21,8 @@ import (
 // big is the key of the large value. All keys of these tests are in its slot.
 var big = harness.KeyOn(0, "big")
 
-// undisturbed is the time limit, in virtual time, for a small call. The call must meet this limit even while a large
-// value is being transferred over the same network link, on another connection.
+// undisturbed is the time limit, in virtual time, for a small call. The limit applies even while another connection
+// transfers a large value over the same network link.
 const undisturbed = 25 * time.Millisecond
 
 // store sets a value without using the client under test.
@@ -57,7 +57,7 @@ func TestWritesDoNotWaitForTheFirstHugeReply(t *testing.T) {
 			harness.Embedded(t, func(c *harness.Cluster) {
 				size := 2 << 20
 				if name == "get" {
-					size = 16 << 20 // transferring this value takes longer than the timeout of the concurrent writes
+					size = 16 << 20 // the transfer of this value takes longer than the 1 s timeout of the concurrent INCRs
 				}
 				store(c, big, size)
 				client := connectSlowly(c)
@@ -96,7 +96,7 @@ func TestSmallCallsDoNotWaitForManyLargeValues(t *testing.T) {
 				callers.Go(func() { assert.NoError(c.T, client.Do(ctx, args...).Err()) })
 				synctest.Wait()
 			}
-			time.Sleep(500 * time.Millisecond) // wait for the first 2 MiB of the large requests to pass: they share a connection with the small calls
+			time.Sleep(500 * time.Millisecond) // wait until the first 2 MiB of the large requests are transferred, because these use the same connection as the small calls
 			stopReads, stopWrites := startReads(c, client), startIncrements(c, client, 2)
 			callers.Wait()
 			require.Less(c.T, max(stopReads(), stopWrites()), undisturbed, args[0])

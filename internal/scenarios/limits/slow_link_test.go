@@ -101,7 +101,8 @@ func startCallers(c *harness.Cluster, n int, call func(ctx context.Context, call
 	}
 }
 
-// startIncrements starts callers of INCR. Each call must run exactly once.
+// startIncrements starts n goroutines that each keep sending INCR for a counter of their own. The test fails unless
+// every INCR runs exactly once.
 func startIncrements(c *harness.Cluster, client *slotmesh.Client, n int) (stop func() time.Duration) {
 	return startCallers(c, n, func(ctx context.Context, caller, turn int) error {
 		count, err := client.Incr(ctx, harness.KeyOn(0, fmt.Sprint("n", caller))).Result()
@@ -112,7 +113,7 @@ func startIncrements(c *harness.Cluster, client *slotmesh.Client, n int) (stop f
 	})
 }
 
-// startReads starts callers that read a small value.
+// startReads starts goroutines that repeatedly read a small value.
 func startReads(c *harness.Cluster, client *slotmesh.Client) (stop func() time.Duration) {
 	small := harness.KeyOn(0, "small")
 	store(c, small, 1)

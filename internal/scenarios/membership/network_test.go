@@ -45,7 +45,7 @@ func (n *network) start(cfg clustertest.Config) *clustertest.Cluster {
 	return c
 }
 
-// give routes new connections for addr to the given host.
+// The method `give` assigns addr to the given host: new connections to addr go to that host.
 func (n *network) give(addr string, to host) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -59,7 +59,7 @@ func (n *network) dial(ctx context.Context, _, addr string) (net.Conn, error) {
 	return to.cluster.Dial(ctx, to.addr)
 }
 
-// connect returns a client and records its events in n.
+// connect returns a new client. The client's ForeignNode and NewCluster events are recorded in n.
 func (n *network) connect(o slotmesh.Options) *slotmesh.Client {
 	n.t.Helper()
 	o.Dialer = n.dial

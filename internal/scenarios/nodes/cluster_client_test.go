@@ -27,9 +27,9 @@ import (
 var methods = []struct {
 	name    string
 	run     func(ctx context.Context, client clusterClient) any
-	change  func(c *harness.Cluster, client clusterClient) any // used instead of run if the test case modifies the cluster
+	change  func(c *harness.Cluster, client clusterClient) any // replaces the field `run` if the test case modifies the cluster
 	differs string
-	ours    any // expected result with slotmesh; may be omitted if both clients return the same result
+	ours    any // expected result with slotmesh; optional if both clients return the same
 	theirs  any // expected result with go-redis; set only if it differs from the slotmesh result
 }{
 	{name: "AddHook", run: func(ctx context.Context, client clusterClient) any {
@@ -261,7 +261,7 @@ func visited(ctx context.Context, each func(context.Context, func(context.Contex
 	return results(all, err)
 }
 
-// received returns the first reply on sub, which is the subscription confirmation.
+// The function `received` returns the first reply on sub, which is the subscription confirmation.
 func received(ctx context.Context, sub *redis.PubSub) any {
 	defer sub.Close()
 	message, err := sub.Receive(ctx)

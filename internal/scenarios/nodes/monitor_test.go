@@ -14,7 +14,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/scenarios/harness"
 )
 
-// A monitoredConn passes everything on until MONITOR is sent. After that, `reply` takes the place of Read.
+// A monitoredConn acts as a normal connection until the client writes MONITOR. It drops that command. From then on,
+// Read calls the function `reply` instead of reading from the connection.
 type monitoredConn struct {
 	net.Conn
 	reply    func(c net.Conn, p []byte) (int, error)
@@ -36,7 +37,8 @@ func (c *monitoredConn) Read(p []byte) (int, error) {
 	return c.Conn.Read(p)
 }
 
-// startMonitor returns a client that runs MONITOR, and whose connection reads from `reply`.
+// startMonitor returns a client that runs MONITOR. After that command, the function `reply` handles each Read on the
+// connection.
 func startMonitor(c *harness.Cluster, reply func(net.Conn, []byte) (int, error)) *slotmesh.Client {
 	if raceDetector {
 		c.T.Skip("redis.MonitorCmd has a data race of its own")
@@ -54,7 +56,8 @@ func startMonitor(c *harness.Cluster, reply func(net.Conn, []byte) (int, error))
 	return client
 }
 
-// redis.MonitorCmd ignores read errors and reads again at once. This must not keep a processor busy.
+// redis.MonitorCmd ignores read errors and reads again at once. After the connection has broken, this loop must not
+// keep a processor busy.
 func TestMonitorPausesAfterItsConnectionHasBroken(t *testing.T) {
 	harness.Sockets(t, func(c *harness.Cluster) {
 		var reads atomic.Int64

@@ -18,7 +18,7 @@ import (
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
-// withReplicas is a cluster in which each master has a replica.
+// withReplicas is the configuration of a cluster in which each master has a replica.
 var withReplicas = harness.Config{Replicas: 1}
 
 // addrOf pings the node of the given client, and returns the address in the client's options.

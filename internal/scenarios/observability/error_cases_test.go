@@ -46,8 +46,8 @@ var wrappedReply = map[string]string{
 	"err.(net.Error)": isNetError, "err.(redis.Error)": wrapsReply, "err.Error() of a reply": wrapsReply,
 }
 
-// crossSlot lists how the slotmesh error differs from the go-redis error when a command has keys in several slots.
-// The slotmesh client rejects the command without sending it, and names the keys in its error.
+// crossSlot lists the differences between the errors of slotmesh and go-redis, for a command with keys in several
+// slots. The slotmesh client rejects the command without sending it, and names the keys in its error.
 var crossSlot = map[string]string{
 	"err.(net.Error)": isNetError, "err.(redis.Error)": wrapsReply, "err.Error() of a reply": wrapsReply, "err == redis.ErrCrossSlot": carriesOutcome,
 }
@@ -57,8 +57,8 @@ func set(ctx context.Context, client redis.UniversalClient) error {
 	return client.Set(ctx, "k", "v", 0).Err()
 }
 
-// The variable `rejected` is a value for errorCase.differs. It applies when the server aborts a transaction because a
-// watched key has changed, and EXEC replies with null.
+// The variable `rejected` lists the error checks that differ between slotmesh and go-redis when EXEC replies with
+// null. The server sends that reply if a watched key has changed. The variable is a value for errorCase.differs.
 var rejected = func() map[string]string {
 	differs, reason := make(map[string]string), "ClusterClient says redis.TxFailedErr only within Watch"
 	for _, idiom := range []string{
@@ -152,7 +152,7 @@ const (
 	noReply       = "none"  // the node never replies
 )
 
-// provoke causes the error with a new client, and returns it.
+// provoke creates a new client, makes it run into the error of this case, and returns that error.
 func (e *errorCase) provoke(c *harness.Cluster, connect newClient) error {
 	network, end := c.NewNetwork(), make(chan struct{})
 	defer close(end)

@@ -119,7 +119,7 @@ func nodesWithRole(c *harness.Cluster, role string) (addrs []string) {
 	return addrs
 }
 
-// failOver promotes a random replica. It decides at random whether to make the old master unavailable during the
+// failOver promotes a random replica. In some calls, chosen at random, it makes the old master unavailable during the
 // failover.
 func failOver(c *harness.Cluster, random *rand.Rand) {
 	c.T.Helper()
@@ -134,9 +134,9 @@ func failOver(c *harness.Cluster, random *rand.Rand) {
 		return
 	}
 	require.NoError(c.T, harness.Outages[outage].Begin(c, master))
-	// Keep the master unavailable until the client has noticed the outage. Otherwise messages could be lost without a
-	// warning, and the test would fail. The reason is that a paused embedded node, unlike a real one, drops the
-	// messages that other nodes send to it. The client warns the subscriber only about outages that it has noticed.
+	// Keep the master unavailable until the client has noticed the outage. A paused embedded node, unlike a real one,
+	// drops the messages that other nodes send to it. The client warns the subscriber about lost messages only if it
+	// has noticed the outage. A loss without a warning would fail the test.
 	time.Sleep(noticed + time.Duration(random.IntN(2000))*time.Millisecond)
 	require.NoError(c.T, c.Faults.Promote(ctx, replica))
 	time.Sleep(time.Duration(random.IntN(1000)) * time.Millisecond)

@@ -22,7 +22,7 @@ type journal struct {
 	mu       sync.Mutex
 	channels map[string]*record
 	errors   []string
-	silent   []gap // messages that were lost without a warning; the warning would be a new subscription confirmation
+	silent   []gap // lost messages that no new subscription confirmation has warned about
 	late     []gap // messages that arrived after a message with a higher number
 }
 
@@ -204,7 +204,7 @@ func (p *publisher) last(channel string) int {
 	return p.sent[channel]
 }
 
-// A send function publishes one message. Examples are the client methods SPublish and Publish.
+// The type `send` is a function that publishes one message. Examples are the client methods SPublish and Publish.
 type send func(ctx context.Context, channel string, message any) *redis.IntCmd
 
 // requireLive waits for a new message on each channel. Messages published before this call do not count.

@@ -42,8 +42,9 @@ func TestEachSubscriberReceivesEachMessageOnce(t *testing.T) {
 	})
 }
 
-// go-redis reads ahead, so its buffer often ends in the middle of a message. It keeps the connection after a timeout of
-// ReceiveTimeout, but not the part of a message that it has parsed.
+// A timeout in ReceiveTimeout must not lose a message. The risk is that go-redis reads ahead, so its buffer often ends
+// in the middle of a message. After a timeout, go-redis keeps using the connection, but discards the part of the
+// message that it has already parsed.
 func TestReceiveTimeoutLosesNoMessage(t *testing.T) {
 	harness.Run(t, func(c *harness.Cluster) {
 		const messages = 100

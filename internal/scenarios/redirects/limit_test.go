@@ -18,8 +18,8 @@ func TestTooManyRedirectsNameSlotAndHops(t *testing.T) {
 	harness.Run(t, func(c *harness.Cluster) {
 		slot := c.NewSlot()
 		a, b, _ := c.OwnerAndOthers(slot)
-		// Connect before the call of MakeBelieve, so that the client's slot map shows the true owner of the slot,
-		// master `a`.
+		// Connect before MakeBelieve gives the nodes wrong information. The client's slot map then shows the true
+		// owner of the slot, master `a`.
 		client := c.Connect(harness.NoRetries)
 		c.MakeBelieve(slot, map[string]string{a: b, b: a})
 		err := client.Incr(c.Context(), harness.KeyIn(slot, "n")).Err()
@@ -68,7 +68,7 @@ func TestRedirectsAndRetriesAreCountedSeparately(t *testing.T) {
 		there, back := fmt.Sprintf("MOVED %d %s", slot, b), fmt.Sprintf("MOVED %d %s", slot, a)
 		const wait = harness.Loading
 		c.AnswerErrors(clustertest.Selector{Command: "incr"}, wait, there, wait, back, wait, there, wait, back, wait, there)
-		c.AnswerErrors(clustertest.Selector{Command: "incr", Addr: b}, there) // node b redirects the client to b itself; the real owner of the slot is node a
+		c.AnswerErrors(clustertest.Selector{Command: "incr", Addr: b}, there) // node b redirects to itself, although node a owns the slot
 		err := client.Incr(c.Context(), harness.KeyIn(slot, "n")).Err()
 		require.ErrorIs(c.T, err, slotmesh.ErrTooManyRedirects)
 		require.Len(c.T, c.Events.TakeRedirects(), 5)

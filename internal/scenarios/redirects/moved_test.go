@@ -45,7 +45,7 @@ func TestMovedIsFollowedAtOnceAndCorrectsTheMap(t *testing.T) {
 	})
 }
 
-// An empty host in CLUSTER SLOTS, MOVED or ASK means the node that sent the reply.
+// If the host in CLUSTER SLOTS, MOVED or ASK is empty, the client must use the host of the node that sent the reply.
 func TestEmptyHostMeansTheNodeThatAnswered(t *testing.T) {
 	harness.Run(t, func(c *harness.Cluster) {
 		slot := c.NewSlot()
@@ -78,7 +78,7 @@ func TestUnknownHostIsLookedUpInTheMap(t *testing.T) {
 		require.EqualValues(c.T, 1, c.Client.Incr(ctx, key).Val())
 		from, to, _ := c.OwnerAndOthers(slot)
 		c.MoveSlot(slot, to)
-		preferEndpoint(c, "hostname", from) // this node announces "?", because it has no hostname
+		preferEndpoint(c, "hostname", from) // MOVED from this node now has the host "?", because the nodes have no hostnames
 		require.EqualValues(c.T, 2, c.Client.Incr(ctx, key).Val())
 		require.Empty(c.T, c.Events.TakeRedirects(), "nothing to follow")
 		require.NotEmpty(c.T, c.Events.TakeRetries())

@@ -18,7 +18,7 @@ import (
 // cluster is a test cluster with replicas. It counts the requests that each node has received.
 type cluster struct {
 	*harness.Cluster
-	earlier map[string]int // request counts at the last call of c.forget, keyed by node address and command
+	earlier map[string]int // request counts when c.forget was last called, by node address and command
 }
 
 const pollEvery = 5 * time.Millisecond
@@ -101,7 +101,7 @@ func (c *cluster) replicas(i int) (addrs []string) {
 	return addrs
 }
 
-// forget resets the counts that requestsTo returns.
+// forget resets the request counts that the method requestsTo returns.
 func (c *cluster) forget() {
 	c.earlier = make(map[string]int)
 	for _, addr := range c.Addrs() {

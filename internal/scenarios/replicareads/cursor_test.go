@@ -12,7 +12,8 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// Each node orders the elements of a key differently, so a cursor is valid only at the node that returned it.
+// Each node orders the elements of a hash, set or sorted set differently. So a scan cursor is valid only at the node
+// that returned it.
 func TestScanOfOneKeyReturnsAllElementsWhateverReadFromSays(t *testing.T) {
 	real(t, func(c *cluster) {
 		const n = 1000
@@ -36,7 +37,7 @@ func TestScanOfOneKeyReturnsAllElementsWhateverReadFromSays(t *testing.T) {
 				found[elements.Val()] = true
 			}
 			require.NoError(c.T, elements.Err())
-			delete(found, "1") // the value of each field, and the score of each member
+			delete(found, "1") // "1" is not an element: it is the value of each field and the score of each member
 			require.Equal(c.T, n, len(found), key)
 		}
 	}, readingFrom(routing.ReadRandom))

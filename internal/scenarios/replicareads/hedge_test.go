@@ -32,7 +32,7 @@ func hedged(t *testing.T, share float64, test func(c *cluster)) {
 	embedded(t, cfg, func(c *cluster) {
 		c.setLatencies(usual, usual, usual)
 		c.reads(c.T.Context(), 0, 700)
-		for share > 0 && !c.connectedToAll() { // cause slow reads until every node has a connection, because hedging needs an open connection
+		for share > 0 && !c.connectedToAll() { // hedging needs open connections: cause slow reads until all nodes are connected
 			c.faultNextRead(c.replicas(0)[0], clustertest.Pass, 20*time.Millisecond)
 			c.reads(c.T.Context(), 0, 1)
 			time.Sleep(time.Second)
@@ -67,7 +67,7 @@ func TestHedgingShortensTheTail(t *testing.T) {
 			rnd := rand.New(rand.NewPCG(1, 1))
 			took := make([]time.Duration, n)
 			for i := range took {
-				if rnd.IntN(60) == 0 { // the next read is slow, and later reads wait behind it
+				if rnd.IntN(60) == 0 { // delay the next read; later reads queue behind it
 					c.faultNextRead(c.replicas(0)[0], clustertest.Pass, stall)
 				}
 				begun := time.Now()
@@ -200,8 +200,8 @@ func (c *cluster) useUpFaults() {
 	}
 }
 
-// requireUsable checks that no request is in flight, and that reads use the same connections as before. If
-// broken is true, some connections may be new.
+// requireUsable checks that no request is in flight, and that reads use the same connections as before. If the
+// parameter `broken` is true, some connections may be new.
 func (c *cluster) requireUsable(before routing.Stats, broken bool) {
 	c.T.Helper()
 	for _, from := range []routing.ReadFrom{routing.ReadMaster, routing.ReadReplica, routing.PreferReplica} {
@@ -252,8 +252,8 @@ func TestContextEndsAHedgedRead(t *testing.T) {
 }
 
 // A hedged read goes to two nodes and returns the first reply. The request to the slower node stays in flight, so
-// later reads on that connection queue behind it. These later reads are hedged too, as far as Options.Hedge allows. The
-// others must return as soon as the slower node replies.
+// later reads on that connection queue behind it. These later reads are hedged too, up to the limit in Options.Hedge.
+// The reads that are not hedged must return as soon as the slower node replies.
 func TestSlowerOfTwoReadsDelaysNobody(t *testing.T) {
 	for _, share := range []float64{1, 0.02} {
 		hedged(t, share, func(c *cluster) {

@@ -102,9 +102,9 @@ func (c *cluster) readRandomly(rnd *rand.Rand, n int) {
 	}
 }
 
-// endOf returns the context error that a failed call is expected to have. This is normally ctx.Err(). If the deadline
-// is less than 30 ms away, the result is DeadlineExceeded, although ctx has not ended yet. The reason is that a call
-// gives up early when there is no time for another attempt.
+// endOf returns the context error that a failed call is expected to have. This is normally ctx.Err(). But a call gives
+// up early when there is no time for another attempt. So endOf already returns DeadlineExceeded when the deadline is
+// less than 30 ms away.
 func endOf(ctx context.Context) error {
 	if end, ok := ctx.Deadline(); ok && ctx.Err() == nil && time.Until(end) < 30*time.Millisecond {
 		return context.DeadlineExceeded

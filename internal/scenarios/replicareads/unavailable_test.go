@@ -57,7 +57,8 @@ func killReplica(c *cluster) {
 	}, harness.Timeout, 100*time.Millisecond, "it is read from again")
 }
 
-// silences lists situations in which a node does not answer.
+// silences lists the ways to make a node stop answering. Each has one function that begins the silence and one that
+// ends it.
 var silences = map[string]struct {
 	begin, end func(c *clustertest.Cluster, addr string) error
 }{
@@ -200,8 +201,8 @@ func redirectReads(c *cluster) {
 	require.EqualValues(c.T, 100, client.Stats().Moved)
 }
 
-// A replica moves to another shard. The client keeps sending it reads for the old shard, and gets redirects, until the
-// new slot map is loaded.
+// A replica moves to another shard. Until the client has loaded the new slot map, it still sends reads for the old
+// shard to this replica, and gets redirects.
 func TestReplicaThatChangesItsMasterIsLeft(t *testing.T) { real(t, changeMaster) }
 
 func changeMaster(c *cluster) {

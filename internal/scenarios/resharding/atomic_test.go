@@ -24,7 +24,7 @@ func withAtomicMigration(t *testing.T, test func(c *harness.Cluster, servers *re
 // The servers move slots to another master and back, while callers read, write and scan. No call may
 // fail, no write may be lost or run twice, and no scan may miss a key.
 func TestAtomicMigrationCostsNoError(t *testing.T) {
-	slots, groups := 384, 6 // three masters form six pairs of source and target; move one group for each pair
+	slots, groups := 384, 6 // one group of slots for each of the 6 source-target pairs of 3 masters
 	if harness.Soaks() {
 		slots, groups = 3072, 180
 	}
@@ -56,8 +56,8 @@ func TestAtomicMigrationCostsNoError(t *testing.T) {
 	})
 }
 
-// moveAtomically moves the slots of s while the given client scans the cluster. After the move, it waits for the
-// workers to make more calls, so that the new master receives traffic.
+// moveAtomically moves the slots of s while the client `scanner` scans the cluster. After the move, moveAtomically
+// waits until the workers have made more calls, so that the new master receives traffic.
 func (r *resharding) moveAtomically(ctx context.Context, servers *realcluster.Cluster, scanner *slotmesh.Client, s *shift) error {
 	ctx, cancel := context.WithTimeout(ctx, harness.Timeout)
 	defer cancel()

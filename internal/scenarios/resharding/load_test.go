@@ -15,7 +15,7 @@ import (
 	"github.com/slotmesh/slotmesh/batch"
 )
 
-// A worker makes calls, and all these calls must succeed.
+// A worker keeps making calls during the resharding. Every call must succeed.
 type worker struct {
 	*resharding
 	client *slotmesh.Client
@@ -66,8 +66,8 @@ func (w *worker) any() *movingSlot {
 	return w.slots[w.random.IntN(len(w.slots))]
 }
 
-// The method `mine` returns n random slots that belong to the worker. If the worker has a slot that is migrating, the
-// result includes that slot with a probability of at least 1/8.
+// The method `mine` returns n random slots that belong to the worker. It favors a slot that is migrating: if the
+// worker has such a slot, the result includes one with a probability of at least 1/8.
 func (w *worker) mine(n int) (slots []*movingSlot) {
 	if s := w.current.Load(); s != nil && w.random.IntN(8) == 0 {
 		for _, slot := range s.slots {
@@ -234,8 +234,8 @@ func (w *worker) native(ctx context.Context) error {
 	return w.read(ctx, s.written(), slices.Repeat([]string{s.text}, writtenKeys))
 }
 
-// pair reads two keys of a slot and checks that their values are equal. The two keys are always written together, in
-// one transaction.
+// The method `pair` reads two keys of a slot and checks that their values are equal. The two keys are always written
+// together, in one transaction.
 func (w *worker) pair(ctx context.Context) error {
 	s := w.any()
 	values, err := w.client.MGet(ctx, s.key("pair", 0), s.key("pair", 1)).Result()
@@ -245,7 +245,7 @@ func (w *worker) pair(ctx context.Context) error {
 	return err
 }
 
-// The method `settled` compares the final values on the nodes with the results of the calls.
+// The method `settled` checks that the final values on the nodes agree with the results of the calls.
 func (w *worker) settled(ctx context.Context) error {
 	var keys, want []string
 	add := func(key string, n int) {

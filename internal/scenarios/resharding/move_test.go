@@ -204,7 +204,8 @@ func (r *resharding) setSlots(ctx context.Context, node int, s *shift, state str
 	return err
 }
 
-// moveKeys moves the fraction 1/oneOf of the keys in each slot of s. It returns the number of keys moved.
+// moveKeys moves a part of the keys in each slot of s. For example, if oneOf is 3, it moves a third of them. It
+// returns the number of keys moved.
 func (r *resharding) moveKeys(ctx context.Context, s *shift, oneOf int) (moved int, err error) {
 	lists, err := r.nodes[s.from].Pipelined(ctx, func(p redis.Pipeliner) error {
 		for _, slot := range s.slots {
@@ -244,8 +245,8 @@ func (r *resharding) letWork(ctx context.Context) {
 	_ = poll(ctx, 30*time.Millisecond, func() (bool, error) { return r.calls.Load() >= enough, nil })
 }
 
-// awaitEpoch waits until all nodes know the current config epoch of the new master. The wait is needed because a node
-// that has missed this epoch could believe an outdated message from the old master, and give the slots back to it.
+// awaitEpoch waits until all nodes know the current config epoch of the new master. A node that has missed this epoch
+// could believe an outdated message from the old master, and assign the slots to the old master again.
 func (r *resharding) awaitEpoch(ctx context.Context, s *shift) error {
 	return poll(ctx, 10*time.Second, func() (bool, error) {
 		epochs := make(map[string]bool)

@@ -7,16 +7,16 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// redirects counts how many MOVED redirects one client follows for each slot move. A move is identified by its slot
-// and its target node, because a slot never moves to the same node twice.
+// The type `redirects` counts how many MOVED redirects one client follows for each slot move. The slot and the target
+// node are enough to identify a move, because a slot never moves to the same node twice.
 type redirects struct {
 	r       *resharding
 	workers []*worker // the workers that use this client
 
 	mu sync.Mutex
 	to map[hop]int
-	// The field `known` helps to detect late redirects: those of calls that began after the client had corrected its
-	// slot map. For each slot move, it holds every worker's call count at the time of the correction.
+	// The field `known` holds, for each slot move, how many calls each worker had made when the client corrected its
+	// slot map. These counts help to detect late redirects. A redirect is late if its call began after the correction.
 	known  map[hop][]int64
 	late   int // redirects of calls that began after the slot map was corrected
 	wrong  int // redirects to a node that does not serve the slot
@@ -44,8 +44,8 @@ func (h *redirects) redirect(m routing.Redirect) {
 	}
 }
 
-// allSince reports whether every worker has completed a call since an earlier moment. made[i] is the number of calls
-// that worker i had made at that moment.
+// allSince reports whether every worker has completed another call since the counts in `made` were taken. made[i] is
+// the earlier number of calls of worker i.
 func (h *redirects) allSince(made []int64) bool {
 	for i, w := range h.workers {
 		if w.calls.Load() == made[i] {
@@ -87,7 +87,8 @@ func (h *redirects) perMove() (mean float64, moves map[int]int) {
 	return float64(total) / float64(len(h.to)), moves
 }
 
-// The method `right` returns true if the node h.addr serves the slot h.slot, or will serve it next.
+// The method `right` reports whether h.addr is a correct node for h.slot: the node serves the slot, or will serve it
+// next.
 func (r *resharding) right(h hop) bool {
 	goal := r.goal[h.slot].Load()
 	return goal == nil || *goal == h.addr

@@ -130,7 +130,7 @@ func TestOnlyTheLastValueOfADuplicateKeyIsSent(t *testing.T) {
 	})
 }
 
-// Retry must not send a refused command again if a later command has written any of its keys.
+// Retry must not resend a refused command if a later command has written one of the refused command's keys.
 func TestRetryOfABatchComparesAllKeysOfItsCommands(t *testing.T) {
 	const a, b = "{k}a", "{k}b"
 	for name, tc := range map[string]struct {

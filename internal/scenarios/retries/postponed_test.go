@@ -82,7 +82,8 @@ func TestCommandThatABatchSkipsHasItsOwnError(t *testing.T) {
 	})
 }
 
-// Retry must not send a write that may have run, even if it postpones and resends other keys of the same batch.
+// Retry must not resend a write that may already have run. This also applies when Retry postpones other keys of the
+// same batch and resends them later.
 func TestRetryWithPostponedKeysDoesNotRepeatAnUnknownWrite(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		first := clustertest.Selector{Addr: c.Masters()[0], Command: "set"}

@@ -34,7 +34,7 @@ type caller struct {
 // The type `counts` has the number of writes that ran, and the number of writes that may have run.
 type counts struct{ done, perhaps int }
 
-// add records the outcome of a write. The only acceptable error is an unknown outcome.
+// add records the outcome of a write. The write may fail only with the outcome routing.Unknown.
 func (n *counts) add(c *caller, err error) {
 	var failed *slotmesh.Error
 	switch {

@@ -11,7 +11,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/scenarios/harness"
 )
 
-// brokenWriter returns an error from one of its writes.
+// A brokenWriter is an io.Writer for which one chosen call of Write fails.
 type brokenWriter struct {
 	bytes.Buffer
 	fails int // number of the Write call that fails, starting at 1; 0 means never

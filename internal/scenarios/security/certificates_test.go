@@ -44,7 +44,7 @@ func newKey(t *testing.T) *ecdsa.PrivateKey {
 	return key
 }
 
-// sign signs a certificate for key.
+// sign issues the certificate `cert` for the public part of `key`, signed by the authority.
 func (a *authority) sign(cert *x509.Certificate, key *ecdsa.PrivateKey) *x509.Certificate {
 	cert.SerialNumber = big.NewInt(time.Now().UnixNano())
 	cert.NotBefore, cert.NotAfter = time.Now().Add(-time.Hour), time.Now().Add(time.Hour)

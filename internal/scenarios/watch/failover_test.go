@@ -14,7 +14,7 @@ import (
 // master of each shard. No increment may be lost or counted twice.
 func TestCountersWhileMastersAreReplaced(t *testing.T) {
 	harness.Config{Replicas: 1}.Run(t, func(c *harness.Cluster) {
-		c.Discard() // later tests need a cluster with the original masters
+		c.Discard() // do not reuse this cluster: later tests expect the original masters
 		masters := slices.Clone(c.Masters())
 		slots := []uint16{harness.SlotOn(0), harness.SlotOn(1), harness.SlotOn(2)}
 		count(c, slots, len(slots), func(shard int) {
@@ -25,8 +25,8 @@ func TestCountersWhileMastersAreReplaced(t *testing.T) {
 	})
 }
 
-// masterOf returns the address of the node's master, or "" if the node is a
-// master itself.
+// masterOf returns the address of the master that the node at addr replicates. It returns "" if the node is a master
+// itself.
 func masterOf(c *harness.Cluster, addr string) string {
 	role := c.MustDo(addr, "role").([]any)
 	if role[0] != "slave" {

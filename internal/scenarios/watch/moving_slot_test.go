@@ -96,8 +96,9 @@ func TestCountersWhileSlotsMove(t *testing.T) {
 	})
 }
 
-// count increments one counter per slot from several goroutines. Meanwhile it calls disturb once per round, and lets
-// some transactions succeed between rounds. The only error allowed is redis.TxFailedErr.
+// The function `count` increments one counter per slot, in transactions from several goroutines. Meanwhile it calls
+// `disturb` once per round. Between rounds, it waits until some transactions have succeeded. The only error allowed is
+// redis.TxFailedErr.
 func count(c *harness.Cluster, slots []uint16, rounds int, disturb func(round int)) {
 	c.T.Helper()
 	if c.Faults != nil {

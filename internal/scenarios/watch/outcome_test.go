@@ -53,7 +53,7 @@ func TestConnectionBreaksBeforeExec(t *testing.T) {
 	t.Run("between two commands", func(t *testing.T) {
 		harness.Real(t, func(c *harness.Cluster) {
 			key, runs := harness.KeyIn(c.NewSlot(), "n"), 0
-			client := c.Connect(c.Direct) // connect without a wrapper: only on a raw socket can the client see immediately that the node has closed it
+			client := c.Connect(c.Direct) // no wrapper: the client needs the raw socket to notice at once that the node has closed it
 			require.NoError(c.T, add(c.Context(), client, key, func() {
 				if runs++; runs == 1 {
 					for _, addr := range c.Masters() {

@@ -74,7 +74,8 @@ func TestKeysOfSeveralSlots(t *testing.T) {
 	})
 }
 
-// Two transactions at the same time use two connections, so the EXEC of one does not end the WATCH of the other.
+// Two concurrent transactions must use separate connections. Otherwise the EXEC of one would end the WATCH of the
+// other.
 func TestTransactionsDoNotShareConnections(t *testing.T) {
 	harness.Run(t, func(c *harness.Cluster) {
 		t, ctx, slot := c.T, c.Context(), c.NewSlot()

@@ -128,7 +128,7 @@ func moveThereAndBack(ctx context.Context, c *harness.Cluster, slots int) <-chan
 			movers.SetLimit(8)
 			for i := range slots {
 				if i%(slots/len(masters)) < 2 {
-					continue // do not move this slot: Redis turns a master into a replica when it loses its last slot
+					continue // each master keeps two slots, because Redis turns a master without slots into a replica
 				}
 				if slot := uint16(i * hashtag.Slots / slots); int(slot)*len(masters)/hashtag.Slots == home {
 					movers.Go(func() error { return c.Migrate(ctx, slot, to) })

@@ -13,7 +13,7 @@ import (
 )
 
 // A master that joins the cluster later lacks the scripts that were loaded before. The client must load a missing
-// script there and repeat the command. The test simulates a new master with SCRIPT FLUSH.
+// script on that master and repeat the command. The test simulates a new master with SCRIPT FLUSH.
 func TestScriptThatOneMasterMissesIsLoadedThere(t *testing.T) {
 	harness.Run(t, func(c *harness.Cluster) {
 		ctx := c.Context()
@@ -53,13 +53,14 @@ func TestFunctionThatOneMasterMissesIsLoadedThere(t *testing.T) {
 	})
 }
 
-// library returns the code of a library with one function of the same name, which returns the version.
+// library returns the code of a library with one function. The library and the function have the given name, and the
+// function returns the given version.
 func library(name string, version int) string {
 	return fmt.Sprintf("#!lua name=%s\nredis.register_function('%[1]s', function() return %d end)", name, version)
 }
 
-// FUNCTION DELETE fails on a master that lacks the library, but the other masters delete it. The client must not load
-// it there again. It must still load the other libraries where they are missing.
+// After FUNCTION DELETE, the client must never reload the deleted library. This holds even if the command returned an
+// error because one master lacked the library. The client must still load other libraries on masters that lack them.
 func TestClientForgetsExactlyTheLibraryThatItDeletes(t *testing.T) {
 	for name, lacking := range map[string]bool{"all masters have it": false, "one master lacks it": true} {
 		t.Run(name, func(t *testing.T) {
@@ -84,7 +85,7 @@ func TestClientForgetsExactlyTheLibraryThatItDeletes(t *testing.T) {
 func TestReplacedVersionOfALibraryIsNeverLoadedAgain(t *testing.T) {
 	for name, tc := range map[string]struct {
 		code string
-		want any // nil if the client does not remember the new version
+		want any // expected reply to FCALL; nil if the client does not remember the new version
 	}{
 		"other first line":      {strings.Replace(library("lib", 2), "#!lua ", "#!lua  ", 1), int64(2)},
 		"too large to remember": {library("lib", 2) + strings.Repeat(" ", 64<<10), nil},

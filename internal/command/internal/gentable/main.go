@@ -85,7 +85,7 @@ type command struct {
 // spec is a key specification of the server.
 type spec struct {
 	flags       []string
-	begin, find string // types of begin_search and find_keys
+	begin, find string // the "type" fields of the sections begin_search and find_keys
 	bounds      map[string]any
 }
 
@@ -216,12 +216,12 @@ func (c *command) policy(field, tip string) string {
 	return ""
 }
 
-// clear reports whether s describes the positions of its keys completely.
+// The method `clear` reports whether s completely describes the positions of its keys.
 func (s *spec) clear() bool {
 	return s.begin != "unknown" && s.find != "unknown" && !slices.Contains(s.flags, "incomplete")
 }
 
-// single returns true if s describes exactly one key at a fixed position.
+// The method `single` returns true if s describes exactly one key at a fixed position.
 func (s *spec) single() bool {
 	return s.begin == "index" && s.find == "range" && s.bounds["lastkey"] == int64(0)
 }
