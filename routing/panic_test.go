@@ -21,8 +21,8 @@ func TestPanicOfTheCallersWriterLeavesNoOldReply(t *testing.T) {
 		require.Panics(t, func() {
 			_ = r.Process(t.Context(), redis.NewRawWriteToCmd(t.Context(), panickingWriter{}, "get", cluster.key(0)))
 		})
-		cmd := redis.NewCmd(t.Context(), "mget", cluster.key(0)) // this MGET takes the general path, like the call that panicked
-		_ = r.Process(t.Context(), cmd)
+		cmd := redis.NewCmd(t.Context(), "mget", cluster.key(0))
+		_ = r.ProcessPipeline(t.Context(), []redis.Cmder{cmd}) // a pipeline takes the general path, like the call that panicked
 		require.NotEqual(t, "value of "+cluster.key(0), cmd.Val(), "the reply to GET")
 	}
 	require.NoError(t, r.Shutdown(t.Context()), "no call is left")

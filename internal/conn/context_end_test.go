@@ -197,7 +197,7 @@ func TestLateCancellationAffectsNoOtherCaller(t *testing.T) {
 
 			third := doInBackground(t.Context(), c, exchange("c"))
 			w := <-third
-			require.ErrorIs(t, w.err, ErrSilent, "its timeout is neither later")
+			require.ErrorIs(t, w.err, ErrSilent)
 			requireTook(t, 119*time.Second, w.at.Sub(start)) // 59 s for "b", plus the full read timeout of 60 s for "c"
 		})
 	}
