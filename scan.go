@@ -86,8 +86,8 @@ func (c *Client) ScanAll(ctx context.Context, match string, opts ...ScanOption) 
 	}
 }
 
-// pageSize returns the number of keys to read at once. With WithScanRate, a page has at most about as many keys as the
-// rate allows in 100 ms. Small pages spread the load on the nodes evenly over time.
+// pageSize returns the number of keys to read at once. With WithScanRate, a page is limited to a tenth of the keys of
+// one second. Small pages spread the load on the nodes evenly over time.
 func (o *scanOptions) pageSize() int {
 	if o.rate == 0 {
 		return o.count

@@ -99,9 +99,9 @@ func TestFixGivesOwnersToSlots(t *testing.T) {
 		first, last := b.Masters[0], b.Masters[2]
 		keys := []string{testbed.Key(16000, 0), testbed.Key(16001, 0), testbed.Key(0, 0)}
 		check := b.Fill(keys)
-		// Leave slots 15000 and 16000 without an owner. To do this, send SETSLOT NODE only to the old owner, the
-		// master with the higher config epoch. The old owner gives the slots up, but the new owner is never told to
-		// take them. Slot 16000 contains a key.
+		// Leave slots 15000 and 16000 without an owner. Their owner is the master `last`, which has the highest config
+		// epoch. Tell only this master that `first` is the new owner. It gives the slots up, but `first` never takes
+		// them. Slot 16000 contains a key.
 		b.Open(16000, last, first, keys[0])
 		b.Do(last, "CLUSTER", "SETSLOT", 16000, "NODE", b.ID(first))
 		b.Do(last, "CLUSTER", "SETSLOT", 15000, "NODE", b.ID(first))

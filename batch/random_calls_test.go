@@ -183,7 +183,7 @@ func (g *randomCall) checkRequests(keys []string, s batch.Strategy, distinct boo
 	}
 }
 
-// checkResults checks that the result reported for each key matches the results of the requests for that key.
+// checkResults checks that the batch reports for each key what really happened to its requests.
 func (g *randomCall) checkResults(got keyOutcomes) {
 	reported := make(map[string][]keyResult)
 	for i := range got.Len() {

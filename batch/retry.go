@@ -16,9 +16,9 @@ import (
 //   - Writes that may have run. To retry them anyway, mark ctx with slotmesh.Idempotent. They may then run twice.
 //   - Requests that ran and were answered with an error, such as WRONGTYPE.
 //   - Entries of [Do] and [JSONMSet] that could undo a later write. For example, a failed "SET k 1" is not retried
-//     if a later "SET k 2" may have run. All keys of a command count, not only the first.
+//     if a later "SET k 2" may have run. For a command with several keys, Retry checks each of them.
 //
-// A key with the outcome Unknown keeps this outcome if its retry does not run.
+// If an earlier attempt of a key may have run, its outcome never changes to NotExecuted.
 //
 // The result must not be used by other goroutines while Retry runs.
 func (o *Outcomes) Retry(ctx context.Context, x Executor) error {

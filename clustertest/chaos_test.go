@@ -101,7 +101,7 @@ func repair(t *testing.T, c *clustertest.Cluster) {
 	require.NoError(t, c.CatchUp(addrs[0])) // CatchUp makes all nodes announce their slots again, now that no slot is importing
 }
 
-// openedSlots is the number of slots whose migration randomFaults may start.
+// openedSlots limits how many slots the function randomFaults starts to migrate.
 const openedSlots = 5
 
 // requireHealthy checks that all nodes know the same three masters, each with a replica, and

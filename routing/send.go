@@ -208,8 +208,8 @@ func (r *Router) groupElsewhere(snap *placement.Snapshot, all round, c *call, gr
 	return groups
 }
 
-// newExchange returns an exchange for sending requests of the round `all` to the node n. If no node was found, n is
-// nil and err says why.
+// newExchange returns an empty exchange with the node n, for some requests of the given round. If the requests have no
+// node, pass nil for n and the reason as err.
 func (r *Router) newExchange(all round, c *call, n *node.Node, err error) *exchange {
 	e := r.exchanges.get(n)
 	e.err = err

@@ -83,8 +83,8 @@ type Conn struct {
 	ticker         *time.Timer
 	ticking        bool
 	lastTickEnd    int64 // value of the field `appended` when Conn.tick last ran
-	// dozingEnd is an offset in the stream of submitted bytes. The method wakeDozing has already woken the callers of
-	// all exchanges before this offset. A sleeping caller ignores its context until wakeDozing wakes it.
+	// A waiting caller ignores its context at first, until wakeDozing wakes it. dozingEnd records how far wakeDozing
+	// has come, as an offset in the stream of submitted bytes.
 	dozingEnd int64
 	slowRead  bool  // the last reader waited longer than slowReadTime for its replies
 	tickTurn  int64 // value of readerTurns when Conn.tick last ran

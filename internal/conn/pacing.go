@@ -4,9 +4,9 @@ import "time"
 
 // pacing delays writes to a TLS node that cannot keep up, so that more requests share one TLS record.
 //
-// With TLS, a node reads and answers each record separately, even if more records are waiting. So many small records
-// cost the node more than one large record. Writes also tend to stay small: a small write gets few replies, these wake
-// few callers, and those callers make the next small write. Plain TCP needs no pacing, because there a node reads all
+// With TLS, a node reads and answers each record separately, even if more records are waiting. One large record
+// therefore costs the node less than many small ones. Without pacing, the records stay small: the reply to a small write
+// wakes only a few callers, so the next write is small too. Plain TCP needs no pacing, because there a node reads all
 // waiting requests together.
 //
 // The node counts as busy if several round trips in a row took much longer than the fastest one. Each write then waits

@@ -126,7 +126,9 @@ func (r *replies) growOwn(have, missing int) {
 	for size > maxTrusted && size/maxGrowth >= have {
 		size /= maxGrowth
 	}
-	size = max(size, 2*len(r.partial)) // grow to at least twice the size: the expected size of a RESP array may be far too low
+	// The length of a RESP array is not known in advance, so its buffer may grow many times. Doubling keeps this
+	// cheap.
+	size = max(size, 2*len(r.partial))
 	r.partial = append(uncleared(size), r.partial...)
 	r.ownMemory = true
 }

@@ -84,7 +84,9 @@ func (l *Latency) adjustUsual(took int64) {
 	default:
 		usual -= int64(float64(step) * (1 - usualShare))
 	}
-	l.usual.Store(max(usual, int64(time.Microsecond))) // at least 1 microsecond: for a much smaller estimate, the adjustments above would round to 0
+	// Each step is a small fraction of the estimate. Below a microsecond the steps would be rounded to 0, and the
+	// estimate could never change again.
+	l.usual.Store(max(usual, int64(time.Microsecond)))
 }
 
 // Usual returns the 95th percentile of recent command latencies, or 0 if too few commands were measured.

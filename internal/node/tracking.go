@@ -31,7 +31,7 @@ func (p *Pool) RefusesTracking() bool {
 	return until != nil && time.Now().Before(*until)
 }
 
-// openInLane opens a connection for an optional lane.
+// openInLane opens a shared connection for l, which is any Lane except MainLane.
 func (p *Pool) openInLane(l Lane) (*conn.Conn, error) {
 	if l < TrackedLane {
 		return p.open(p.ctx, 0, p.noteLateReply)

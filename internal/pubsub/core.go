@@ -66,7 +66,7 @@ type subscription struct {
 	unusedAt time.Time // when the last Subscriber left
 	reason   string    // why the last attempt failed
 	told     string    // the last error sent to the Subscribers since the subscription was interrupted
-	toldBy   string    // if `told` is a permission error: the command, node and ACL user involved; see the function `refuser`
+	toldBy   string    // who was refused what, if the last error was about a permission; see the function `refuser`
 	refused  bool      // a node has refused the subscription, for example because a permission is missing
 
 	// The field `gap` is true if the Subscribers may have missed messages. They must then get another confirmation

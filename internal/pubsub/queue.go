@@ -47,8 +47,8 @@ func newQueue(limit int, dropped *atomic.Int64) *queue {
 
 // The method `message` queues the message f for the topic t.
 //
-// If the queue is full, the message is dropped. To signal the loss, the queue later sends the subscriber a new
-// confirmation of the subscription. `count` is the number of subscriptions that this confirmation will report.
+// If the queue is full, the message is dropped. The subscriber later gets a repeated "subscribe" reply, which tells it
+// that messages are missing. That reply contains the number of subscriptions, so the caller passes it as `count`.
 func (q *queue) message(t Topic, count int, f frame) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -32,9 +32,9 @@ func (v *vote) countSeed(addr string, slots *slotmap.Map) {
 	}
 }
 
-// clusterIsUndecided reports whether the client needs answers from more seeds before it can choose a cluster. It
-// returns false once one of these conditions holds:
-//   - More than half of the seeds belong to one cluster. A seed whose query has failed is not counted at all.
+// clusterIsUndecided reports whether the client needs answers from more seeds before it can choose a cluster. Either
+// of these conditions decides the choice:
+//   - One cluster has more than half of the seeds that have not failed.
 //   - At least maxVoters seeds have answered, and all of them belong to the same cluster.
 func (v *vote) clusterIsUndecided() bool {
 	unanimous := len(v.groups) == 1 && v.poll.Len() >= maxVoters

@@ -68,7 +68,9 @@ func AwaitReplicas(ctx context.Context, s *survey.Surveyor) error {
 		return retry.Each(c.Serving(), func(_ int, master *survey.Node) error {
 			for _, n := range c.SyncedReplicas(master) {
 				if err := n.AwaitOffset(ctx, master, s.Patience); err != nil {
-					return errors.New(err.Error()) // return a plain error, so that s.Until retries; if the replica has failed, the next attempt skips it
+					// Keep only the text of the error, which removes the mark of retry.Finalf. s.Until then tries
+					// again, and skips the replica if it has failed.
+					return errors.New(err.Error())
 				}
 			}
 			return CheckReplicated(c, master)

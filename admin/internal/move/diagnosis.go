@@ -65,9 +65,11 @@ func (d *diagnosis) examine(ctx context.Context, slot uint16) error {
 	for _, n := range d.masters {
 		switch stray := n != target && slices.Contains(d.holders[slot], n); {
 		case stray && !d.ReturnStrays:
-			// Stray keys are keys on a master that does not own their slot. They may be stale, so move them to the
-			// owner only if d.ReturnStrays allows it. Even if n has marked the slot as IMPORTING, the keys may be
-			// stale: a node that restarts from an old data file also marks its former slots in this way.
+			// Stray keys are keys on a master that does not own their slot. They may be outdated, so they move to the
+			// owner only with d.ReturnStrays.
+			//
+			// The mark IMPORTING does not prove that keys are up to date. A node that restarts from an old data file
+			// sets this mark on its former slots.
 			return strayError(n, []uint16{slot})
 		case stray && n.Importing[slot] == "" && owner.Migrating[slot] != "":
 			add(markStrays, n, owner)

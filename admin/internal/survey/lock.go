@@ -89,7 +89,8 @@ func acquire(ctx context.Context, nodes []*Node) (lock, error) {
 // has ended.
 func (l lock) watch(ctx context.Context) {
 	_ = retry.Each(l, func(_ int, c *link.Conn) (err error) {
-		c.Timeout = 5 * time.Minute // use a long timeout: a node that is only slow keeps the subscription, so the lock is still held
+		// The lock is a subscription on this connection. A slow node still has it, so wait long before giving up.
+		c.Timeout = 5 * time.Minute
 		for err == nil && sleep.For(ctx, time.Second) == nil {
 			_, err = c.Exchange(ctx, link.Cmd{"PING"})
 		}

@@ -3,8 +3,8 @@ package command
 import "strings"
 
 // listKeys returns the keys of a request with their flags, as COMMAND GETKEYS does. It uses s.KeySpecs if these
-// describe the keys completely. Otherwise it calls [Spec.Keys], provided that this method has special code for the
-// command.
+// describe the keys completely. A few other commands have a function of their own that finds their keys; for these,
+// listKeys calls [Spec.Keys].
 func (s *Spec) listKeys(args [][]byte) []Key {
 	if !s.anyKeySpec(func(k *KeySpec) bool { return k.Flags.has(VariableFlags) }) {
 		if keys, ok := s.specifiedKeys(args); ok {

@@ -38,7 +38,7 @@ func TestContextEndsACallInAnyState(t *testing.T) {
 	}
 }
 
-// The method `test` makes a call reach the state st, and ends the call's context one second later.
+// The method `test` starts a call and waits until it is in the state st. One second later, it ends the call's context.
 func (st *state) test(t *testing.T, cause error, limit func(context.Context) context.Context) {
 	t.Helper()
 	cfg := harness.Config{Client: func(o *slotmesh.Options) {
