@@ -135,11 +135,23 @@ func (c *Conn) pollSocket() {
 	}
 }
 
-// newPoller returns the peeker that pollSocket uses to check the socket for data. It returns nil for a TLS connection,
-// because polling the socket would miss bytes that the TLS layer has already buffered.
+// readTLSBuffer reads bytes that the TLS layer has already taken from the socket, and reports whether there were any.
+// It never waits. The reader must empty this buffer before it polls, because pollSocket sees only the socket.
+//
+// c.mu must be locked. It is unlocked during the read.
+func (c *Conn) readTLSBuffer() bool {
+	before := c.lastRead
+	c.interruptRead() // with an expired deadline, TLS still returns what it has buffered
+	c.mu.Unlock()
+	c.readOnce()
+	c.mu.Lock()
+	return c.lastRead.After(before)
+}
+
+// newPoller returns a second peeker for the socket of p, for use by the reader. It returns nil if p is nil.
 func newPoller(p *peeker) *peeker {
-	if p == nil || p.tls {
+	if p == nil {
 		return nil
 	}
-	return peekerAt(p.raw, false)
+	return peekerAt(p.raw, p.tls)
 }

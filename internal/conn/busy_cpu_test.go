@@ -185,3 +185,39 @@ func TestFailedPollsStopPolling(t *testing.T) {
 	s.c.pollSocket()
 	require.Zero(t, s.c.failedPolls, "polling works again")
 }
+
+// TLS takes several records from the socket at once, but returns only one for each Read. A reader that polled the
+// socket for the other records would wait in vain.
+func TestReaderDoesNotPollForRepliesThatTLSHasBuffered(t *testing.T) {
+	s := connectTCP(t, true)
+	s.c.opts.BusyCPU.until.Store(time.Now().Add(time.Hour).UnixNano())
+	for range 20 {
+		x := exchange("a", "b", "c")
+		require.NoError(t, s.c.Submit(x))
+		for range 3 {
+			s.p.ReadRequest()
+		}
+		for _, text := range []string{"a", "b", "c"} {
+			s.p.Reply(bulk(text)) // each reply is a record of its own
+		}
+		require.NoError(t, s.c.Wait(t.Context(), x))
+		require.Equal(t, bulk("c"), string(x.Reply(2)))
+	}
+	s.c.mu.Lock()
+	defer s.c.mu.Unlock()
+	require.True(t, s.c.shouldPoll())
+	require.Zero(t, s.c.failedPolls)
+}
+
+func TestPollingReaderOfATLSConnectionObeysItsContext(t *testing.T) {
+	s := connectTCP(t, true)
+	s.c.opts.BusyCPU.until.Store(time.Now().Add(time.Hour).UnixNano())
+	ctx, cancel := context.WithCancel(t.Context())
+	call := doInBackground(ctx, s.c, exchange("a"))
+	s.p.ReadRequest()
+	cancel()
+	require.ErrorIs(t, (<-call).err, context.Canceled)
+
+	s.p.Reply(bulk("a"))
+	s.requireExchangeWorks(t)
+}
