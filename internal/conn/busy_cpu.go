@@ -148,9 +148,10 @@ func (c *Conn) readTLSBuffer() bool {
 	return c.lastRead.After(before)
 }
 
-// newPoller returns a second peeker for the socket of p, for use by the reader. It returns nil if p is nil.
+// newPoller returns a second peeker for the socket of p, for use by the reader. It returns nil if there is no
+// socket, or if this system cannot peek: every poll would then take the whole maxPollTime.
 func newPoller(p *peeker) *peeker {
-	if p == nil {
+	if p == nil || !systemPeeks {
 		return nil
 	}
 	return peekerAt(p.raw, p.tls)

@@ -213,11 +213,16 @@ func TestPollingReaderOfATLSConnectionObeysItsContext(t *testing.T) {
 	s := connectTCP(t, true)
 	s.c.opts.BusyCPU.until.Store(time.Now().Add(time.Hour).UnixNano())
 	ctx, cancel := context.WithCancel(t.Context())
-	call := doInBackground(ctx, s.c, exchange("a"))
+	call := doInBackground(ctx, s.c, exchange("abandoned"))
 	s.p.ReadRequest()
+	require.Eventually(t, func() bool {
+		s.c.mu.Lock()
+		defer s.c.mu.Unlock()
+		return s.c.reading
+	}, time.Minute, 50*time.Microsecond)
 	cancel()
 	require.ErrorIs(t, (<-call).err, context.Canceled)
 
-	s.p.Reply(bulk("a"))
+	s.p.Reply(bulk("abandoned"))
 	s.requireExchangeWorks(t)
 }

@@ -29,7 +29,7 @@ type Conn struct {
 	Generation uint64
 
 	peeker *peeker // inspects the socket without consuming data; nil if nc has no socket; guarded by mu
-	poller *peeker // used only by the reader, on a busy CPU; nil if nc has no socket
+	poller *peeker // used only by the reader, on a busy CPU; nil if polling is impossible
 
 	mu       sync.Mutex
 	closeErr error // why the connection was closed; nil while it is open
