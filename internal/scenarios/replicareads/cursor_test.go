@@ -33,8 +33,8 @@ func TestScanOfOneKeyReturnsAllElementsWhateverReadFromSays(t *testing.T) {
 		} {
 			found := make(map[string]bool)
 			elements := scan(ctx, key, 0, "", 10).Iterator()
-			for elements.Next(ctx) {
-				found[elements.Val()] = true
+			for element := range elements.Vals(ctx) {
+				found[element] = true
 			}
 			require.NoError(c.T, elements.Err())
 			delete(found, "1") // "1" is not an element: it is the value of each field and the score of each member
