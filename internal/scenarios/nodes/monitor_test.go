@@ -41,7 +41,7 @@ func (c *monitoredConn) Read(p []byte) (int, error) {
 // connection.
 func startMonitor(c *harness.Cluster, reply func(net.Conn, []byte) (int, error)) *slotmesh.Client {
 	if raceDetector {
-		c.T.Skip("redis.MonitorCmd has a data race of its own")
+		c.T.Skip("redis.MonitorCmd has a data race of its own: run this test without -race, as .ci/check test does")
 	}
 	client := c.Connect(func(o *slotmesh.Options) {
 		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
