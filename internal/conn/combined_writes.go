@@ -7,15 +7,6 @@ import (
 	"time"
 )
 
-// maxCallerWrite decides whether a caller or a background goroutine writes to the socket. It is compared with the
-// total size of all unanswered requests.
-//
-// Up to this size, a caller writes. The requests fit into the socket buffers, so Write does not block.
-//
-// Above this size, Write may block until the client has read some replies. A caller that is blocked in Write could not
-// read them. So a background goroutine writes instead.
-const maxCallerWrite = 64 << 10
-
 // maxSlice is the maximum number of bytes that the background goroutine writes at once. It
 // must be larger than MaxCopied.
 const maxSlice = 256 << 10
@@ -24,52 +15,6 @@ const maxSlice = 256 << 10
 // for new requests. It needs several, because callers fill some buffers while
 // others are being written.
 const maxFreeBuffers = 8
-
-// writeQueued writes queued requests. It runs on the goroutine of the caller that submitted x, and normally stops when
-// x has been written.
-//
-// If x.WaitsAtOnce is set, that caller has nothing else to do until its reply arrives. writeQueued then also writes
-// the requests of other callers, until x is answered or the caller becomes the connection's reader.
-//
-// writeQueued stops earlier if a Write might block. Whenever it stops, a background goroutine writes the rest of the
-// queue.
-//
-// The calling goroutine must be the connection's current writer. c.mu must be locked. The mutex is released during
-// each Write.
-func (c *Conn) writeQueued(x *Exchange) {
-	for len(c.queued) > 0 {
-		switch alone := c.unwritten(x) && !x.submittedAt.IsZero(); {
-		case !alone:
-			c.letOthersSubmit(&c.writeYield)
-		case !c.opts.BusyCPU.recentlyBusyAt(x.submittedAt): // yield to other callers only if the CPU is not busy; otherwise yielding takes too long
-			x.submittedAt = x.submittedAt.Add(c.letOthersSubmit(&c.writeYield))
-		}
-		if len(c.queued) == 0 {
-			break // the connection was closed
-		}
-		done := c.written >= c.requestEnd(x) && (!x.WaitsAtOnce || x.complete() || x.isReader)
-		if done || c.opts.BlockingWrites || c.mayBlock() || c.shouldPause() {
-			c.goroutines.Go(c.writeInBackground)
-			return
-		}
-		c.write(c.takeQueued())
-	}
-	c.writing = false
-}
-
-// mayBlock reports whether a Write of all queued requests might block. c.mu
-// must be locked.
-func (c *Conn) mayBlock() bool {
-	answered := c.written
-	if front := c.pending.front(); front != nil {
-		answered = min(front.start, c.written)
-	}
-	size := c.written - answered
-	for _, s := range c.queued {
-		size += int64(s.size)
-	}
-	return size > maxCallerWrite
-}
 
 // takeQueued returns all queued requests. c.mu must be locked.
 func (c *Conn) takeQueued() []segment {
@@ -187,16 +132,16 @@ func (c *Conn) writeBatch(batch []segment) (unsent []segment, err error) {
 func (c *Conn) writeSegment(s *segment) (nothingSent bool, err error) {
 	var sent int
 	if s.loan == nil {
-		if bytes := s.remaining(); len(bytes) > 0 {
+		if bytes := s.remaining()[s.sent:]; len(bytes) > 0 {
 			sent, err = c.stream.Write(bytes)
 		}
-	} else if w, ok := c.stream.(loanWriter); ok {
+	} else if w, ok := c.stream.(nonblockingWriter); ok {
 		err = w.writeLoan(s.loan, s.later, true)
 		sent = s.size + s.later - s.loan.unwritten
 	} else {
 		sent, err = s.loan.copyTo(c.stream, s.later)
 	}
-	return err != nil && sent == 0 && countsWrites(c.nc, runtime.GOOS), err
+	return err != nil && s.sent+sent == 0 && countsWrites(c.nc, runtime.GOOS), err
 }
 
 // countsWrites reports whether a failed Write on nc returns a reliable byte count. If so, a count of 0 proves that the

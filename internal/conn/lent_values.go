@@ -108,8 +108,13 @@ func (l *loan) consume(later int, take func(parts [][]byte, limit int) (int, err
 	return err
 }
 
-// A loanWriter is a stream that can write a loan without copying it.
-type loanWriter interface {
+// A nonblockingWriter is a stream that can write without waiting for the node. Only such a stream can write a loan
+// without copying it.
+type nonblockingWriter interface {
+	// writeAvailable writes as much of p as the socket accepts now, and returns the number of bytes. A full socket is
+	// no error.
+	writeAvailable(p []byte) (int, error)
+
 	// writeLoan writes the request l, except for its end: the parameter `later` is the number of bytes to leave
 	// unwritten. If `wait` is false, writeLoan also stops when the socket buffers are full.
 	writeLoan(l *loan, later int, wait bool) error
@@ -149,7 +154,7 @@ func (l *loan) copyTo(w io.Writer, later int) (int, error) {
 //   - The calling goroutine must have submitted x, and must be the connection's current writer.
 //   - c.mu must be locked. writeLarge unlocks it during the write.
 func (c *Conn) writeLarge(x *Exchange) (socketFull bool) {
-	w, ok := c.stream.(loanWriter)
+	w, ok := c.stream.(nonblockingWriter)
 	if !ok || x.Size() > maxLargeByCaller || len(c.queued) > 1 {
 		return false
 	}

@@ -45,6 +45,9 @@ func (c *Conn) readAsCaller(ctx context.Context, x *Exchange) error {
 	c.stopReading()
 	if x.complete() {
 		c.slowRead = c.lastRead.Sub(start) > slowReadTime
+		if x.Largest() >= largeReply {
+			c.readAhead(ctx)
+		}
 		c.releaseReader(x)
 		return nil
 	}
@@ -52,8 +55,8 @@ func (c *Conn) readAsCaller(ctx context.Context, x *Exchange) error {
 }
 
 // readOnce does one Read on the connection. It delivers the received bytes to the exchanges that are waiting for these
-// replies.
-func (c *Conn) readOnce() {
+// replies. It returns the number of bytes.
+func (c *Conn) readOnce() int {
 	buf, buffered := c.buf, c.direct == nil
 	if !buffered {
 		buf, c.direct = c.direct, nil
@@ -72,6 +75,7 @@ func (c *Conn) readOnce() {
 	if notify != nil {
 		notify()
 	}
+	return n
 }
 
 // growBuffer enlarges c.buf to save system calls. It is called only when a read has filled the buffer, so the buffer
@@ -112,23 +116,6 @@ func (c *Conn) handleRead(p []byte, err error) (notify func()) {
 	return c.checkLate(now)
 }
 
-// directMemory returns the memory that is reserved for the rest of a large reply. Reading directly into that memory
-// saves a copy.
-//
-// It returns nil if that memory is smaller than c.buf. Reading into c.buf is then better, because one read can fetch
-// more bytes. c.mu must be locked.
-func (c *Conn) directMemory() []byte {
-	x := c.pending.front()
-	if x == nil || x.abandoned || !x.replies.ownMemory {
-		return nil
-	}
-	free := x.replies.free()
-	if n := min(len(free), c.scan.Missing(), maxSlice); n >= len(c.buf) {
-		return free[:n]
-	}
-	return nil
-}
-
 // ErrProtocol means that the node has sent something that is not a valid reply, or a reply
 // that answers no request.
 var ErrProtocol = errors.New("invalid reply")
@@ -138,7 +125,7 @@ var errUnrequested = fmt.Errorf("%w: nobody asked for it", ErrProtocol)
 // deliver passes the bytes that were read to the exchanges that they answer.
 // c.mu must be locked.
 func (c *Conn) deliver(p []byte) error {
-	for len(p) > 0 {
+	for len(p) > 0 && c.closeErr == nil {
 		if !c.inReply {
 			c.expected = c.expectsReply()
 		}
@@ -220,6 +207,9 @@ const hugeReply = 1 << 20
 // complete, even if its caller gives up. So all pieces of one reply go to the same exchange.
 func (c *Conn) addPiece(x *Exchange, piece []byte, complete bool) {
 	missing := c.scan.Missing()
+	if len(piece) >= largeReply-missing && !c.reserve(x, len(piece), missing) {
+		return
+	}
 	if !x.abandoned {
 		x.store(piece, missing)
 	}

@@ -60,7 +60,9 @@ func (r *replies) add(piece []byte, missing, i, n int) {
 		if missing == 0 {
 			r.announced = 0
 		}
-		r.growOwn(len(r.partial)+len(piece), missing)
+		if size := r.ownSize(len(piece), missing); size > 0 {
+			r.moveTo(uncleared(size))
+		}
 	case !r.begun:
 		r.startSmall(size, i, n)
 	}
@@ -112,25 +114,28 @@ func (r *replies) startSmall(size, i, n int) {
 	r.partial, r.inChunk = r.chunk[:0], true
 }
 
-// growOwn gives the incomplete reply a buffer of its own, or grows that buffer. The argument `have` is the number of
-// bytes that have arrived. The argument `missing` is the minimum number of bytes that will follow.
-func (r *replies) growOwn(have, missing int) {
-	r.inChunk = false
+// ownSize returns the size of the buffer that a reply with memory of its own needs for its next piece. It returns 0 if
+// the current buffer is sufficient. The piece has n bytes, and at least `missing` bytes follow it.
+func (r *replies) ownSize(n, missing int) int {
+	have := len(r.partial) + n
 	if r.ownMemory && have <= cap(r.partial) {
-		return
+		return 0
 	}
 	// Choose the buffer size by dividing the expected size by maxGrowth as often as needed. For example, the buffer
 	// for a 64 MiB reply grows from 1 to 8 to 64 MiB. This way the final buffer fits exactly, and the last step copies
 	// only an eighth of the reply.
-	size := have + missing
+	size := have + min(missing, math.MaxInt-have)
 	for size > maxTrusted && size/maxGrowth >= have {
 		size /= maxGrowth
 	}
 	// The length of a RESP array is not known in advance, so its buffer may grow many times. Doubling keeps this
 	// cheap.
-	size = max(size, 2*len(r.partial))
-	r.partial = append(uncleared(size), r.partial...)
-	r.ownMemory = true
+	return max(size, 2*len(r.partial))
+}
+
+// moveTo moves the incomplete reply to an empty buffer, which then belongs to this reply alone.
+func (r *replies) moveTo(memory []byte) {
+	r.partial, r.inChunk, r.ownMemory = append(memory, r.partial...), false, true
 }
 
 // uncleared is like make([]byte, 0, n), but does not fill the memory with zeros. That saves 15 % of the CPU time for a

@@ -80,7 +80,19 @@ func (s *socket) Write(p []byte) (int, error) {
 	return t.done, s.wrapError("write", err, t.err)
 }
 
-// writeLoan writes the request l to the socket without copying it. It implements loanWriter.
+// writeAvailable implements nonblockingWriter.
+func (s *socket) writeAvailable(p []byte) (int, error) {
+	t := s.out
+	t.p, t.done, t.err = p, 0, nil
+	err := t.raw.Write(func(fd uintptr) bool {
+		t.write(fd)
+		return true
+	})
+	t.p = nil
+	return t.done, s.wrapError("write", err, t.err)
+}
+
+// writeLoan implements nonblockingWriter.
 func (s *socket) writeLoan(l *loan, later int, wait bool) error {
 	var callErr error
 	waitErr := s.out.raw.Write(func(fd uintptr) (done bool) {

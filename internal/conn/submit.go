@@ -17,6 +17,7 @@ type segment struct {
 	removed    []span // withdrawn requests that are still in the field `bytes`
 
 	removedBytes int // total size of the requests that were withdrawn because their callers gave up
+	sent         int // number of bytes that Conn.tryWrite has already written
 
 	loan  *loan // if not nil, the request is written directly from the caller's memory, and the field `bytes` is not used
 	later int   // if the lent request was split: its bytes that are left for later segments; otherwise 0
