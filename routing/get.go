@@ -7,7 +7,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/internal/cache"
 	"github.com/slotmesh/slotmesh/internal/command"
-	"github.com/slotmesh/slotmesh/internal/getcmd"
+	"github.com/slotmesh/slotmesh/internal/newcmd"
 )
 
 var getInfo, _ = command.Lookup("get")
@@ -28,10 +28,10 @@ func (r *Router) Get(ctx context.Context, key string) *redis.StringCmd {
 	if verdict == cache.Hit {
 		if text, ok := view.Text(); ok {
 			r.noteCacheRead(CacheRead{Op: "get", Keys: 1, Hit: true, Age: view.Age()})
-			return getcmd.Answered(ctx, key, text)
+			return newcmd.AnsweredGet(ctx, key, text)
 		}
 	}
-	cmd := getcmd.New(ctx, key)
+	cmd := newcmd.Get(ctx, key)
 	err, done := r.follow(ctx, cmd, getInfo, &view, verdict)
 	if !done {
 		err = r.process(ctx, cmd, false)

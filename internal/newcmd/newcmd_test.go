@@ -1,9 +1,10 @@
-package getcmd
+package newcmd
 
 import (
 	"runtime"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
@@ -11,14 +12,14 @@ import (
 
 func TestCommandEqualsThatOfGoRedis(t *testing.T) {
 	for _, key := range []string{"", "k", strings.Repeat("k", 5000)} {
-		require.Equal(t, redis.NewStringCmd(t.Context(), "get", key), New(t.Context(), key))
+		require.Equal(t, redis.NewStringCmd(t.Context(), "get", key), Get(t.Context(), key))
 	}
 }
 
 func TestKeyOutlivesItsCommand(t *testing.T) {
 	var keys []any
 	for i := range 100 {
-		args := New(t.Context(), strings.Repeat("k", i)).Args()
+		args := Get(t.Context(), strings.Repeat("k", i)).Args()
 		keys, args[1] = append(keys, args[1]), "replaced by a hook"
 	}
 	runtime.GC()
@@ -30,6 +31,10 @@ func TestKeyOutlivesItsCommand(t *testing.T) {
 func TestCommandIsOneAllocation(t *testing.T) {
 	ctx, key := t.Context(), t.Name()
 	var cmd *redis.StringCmd
-	require.Equal(t, 1.0, testing.AllocsPerRun(100, func() { cmd = New(ctx, key) }))
+	require.Equal(t, 1.0, testing.AllocsPerRun(100, func() { cmd = Get(ctx, key) }))
 	require.Equal(t, key, cmd.Args()[1])
+
+	var set *redis.StatusCmd
+	require.Equal(t, 1.0, testing.AllocsPerRun(100, func() { set = Set(ctx, key, "v", time.Minute) }))
+	require.Equal(t, key, set.Args()[1])
 }
