@@ -15,7 +15,7 @@ func (c *Conn) reserve(x *Exchange, n, missing int) (open bool) {
 	if x.abandoned {
 		return true
 	}
-	size := x.replies.ownSize(n, missing)
+	size := x.replies.ownSize(n, missing, c.largestReply)
 	if size == 0 {
 		return true
 	}

@@ -221,6 +221,7 @@ func (c *Conn) addPiece(x *Exchange, piece []byte, complete bool) {
 		return
 	}
 	x.received++
+	c.largestReply = max(c.largestReply, c.scan.Len())
 	c.noteReply()
 	if x.complete() {
 		c.pending.pop()
