@@ -119,6 +119,13 @@ func (e *exchange) noteSizes() {
 	}
 }
 
+// noteHugeRequest tells the pool if the encoded commands of e write huge values, which later reads may return.
+func (e *exchange) noteHugeRequest() {
+	if e.requestSize() == node.Huge {
+		e.node.Pool.SmallReads.Distrust()
+	}
+}
+
 // noteSize records the size of the reply to a call on the fast path. See exchange.noteSizes.
 func (f *fastCall) noteSize(cmd redis.Cmder) {
 	reply := f.wire.Reply(0)

@@ -65,7 +65,7 @@ type request struct {
 	cmd   redis.Cmder
 	block time.Duration
 	slot  int32
-	at    int32 // true if large arguments are sent without being copied; the field `bytes` then excludes them
+	at    int32 // position among the caller's commands
 	bytes int32 // estimated size in the wire format
 	flags OpFlags
 	once  bool

@@ -22,7 +22,11 @@ func (r *Router) send(ctx context.Context, snap *placement.Snapshot, all round, 
 		return r.finishOne(ctx, &c.exchange, c)
 	}
 	var few [8]*exchange
-	return r.sendAll(ctx, r.group(snap, all, c, few[:0]))
+	exchanges := r.group(snap, all, c, few[:0])
+	if slices.ContainsFunc(exchanges, (*exchange).isLong) {
+		return r.sendWithLong(ctx, exchanges)
+	}
+	return r.sendAll(ctx, exchanges)
 }
 
 // sendAll starts all exchanges, waits for the replies, and returns the ops of the failed requests.
@@ -80,17 +84,22 @@ func connect(ctx context.Context, exchanges []*exchange) {
 // The method `opens` returns true if e still waits for a connection to open.
 func (e *exchange) opens() bool { return e.conn == nil && e.err == nil }
 
-// start counts an exchange in the statistics and submits it. One in 16 exchanges is also timed.
-func (r *Router) start(e *exchange) {
-	if e.err != nil {
-		return
-	}
+// The method `count` counts an exchange in the statistics. One in 16 exchanges is also timed.
+func (r *Router) count(e *exchange) {
 	here := r.perCPU.Current()
 	n := here.Exchanges.Add(1)
 	here.Commands.Add(int64(len(e.items)))
 	if e.explores || n%sampled == 0 {
 		e.begun = time.Now()
 	}
+}
+
+// start counts an exchange and submits it.
+func (r *Router) start(e *exchange) {
+	if e.err != nil {
+		return
+	}
+	r.count(e)
 	if r.cache != nil {
 		r.addTicket(e)
 	}

@@ -112,17 +112,16 @@ func (tx *transaction) result() result {
 // decodeAll decodes the EXEC reply into the commands, and returns the first error. If the reply does not have exactly
 // one element per command, all commands fail.
 func (tx *transaction) decodeAll(raw []byte) error {
-	replies, err := decode.Cut(raw, len(tx.cmds))
-	if err != nil {
-		return setErrs(tx.cmds, err)
-	}
 	var first error
-	for i, cmd := range tx.cmds {
-		err := asExecuted(cutReply(tx.decoder.Reply(cmd, replies[i], false)))
-		cmd.SetErr(err)
-		if err != nil && first == nil {
+	err := decode.Cut(raw, len(tx.cmds), func(i int, reply []byte) {
+		err := asExecuted(cutReply(tx.decoder.Reply(tx.cmds[i], reply, false)))
+		tx.cmds[i].SetErr(err)
+		if first == nil {
 			first = err
 		}
+	})
+	if err != nil {
+		return setErrs(tx.cmds, err)
 	}
 	return first
 }

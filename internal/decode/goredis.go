@@ -86,24 +86,25 @@ var (
 	errLongReply = errors.New("reply holds more than was asked for")
 )
 
-// Cut splits raw into n replies. It returns an error if raw contains fewer or more replies.
-func Cut(raw []byte, n int) ([][]byte, error) {
-	replies := make([][]byte, n)
+// Cut splits raw into n replies, and calls visit for each. It returns an error if raw contains fewer or more replies.
+// It may have called visit by then.
+func Cut(raw []byte, n int, visit func(i int, reply []byte)) error {
 	var s resp.Scanner
-	for i := range replies {
+	for i := range n {
 		size, complete, err := s.Scan(raw)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		if !complete {
-			return nil, errCutReply
+			return errCutReply
 		}
-		replies[i], raw = raw[:size], raw[size:]
+		visit(i, raw[:size])
+		raw = raw[size:]
 	}
 	if len(raw) > 0 {
-		return nil, errLongReply
+		return errLongReply
 	}
-	return replies, nil
+	return nil
 }
 
 // noAddr is the address of a connection without a network.

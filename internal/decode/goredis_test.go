@@ -87,11 +87,7 @@ var decoder Decoder
 
 // decodeAll splits raw into replies and decodes one reply into each command.
 func decodeAll(t *testing.T, raw string, cmds ...redis.Cmder) {
-	replies, err := Cut([]byte(raw), len(cmds))
-	require.NoError(t, err)
-	for i, cmd := range cmds {
-		_ = decoder.Reply(cmd, replies[i], false)
-	}
+	require.NoError(t, Cut([]byte(raw), len(cmds), func(i int, reply []byte) { _ = decoder.Reply(cmds[i], reply, false) }))
 }
 
 // The test decodes the same bytes twice: with this package, and with go-redis reading from a connection. Both must
@@ -120,10 +116,9 @@ func TestManyRepliesAreDecodedAtOnce(t *testing.T) {
 	var callers sync.WaitGroup
 	for range 4 {
 		callers.Go(func() {
-			cut, _ := Cut([]byte(raw.String()), len(replies))
-			for i, test := range replies {
-				_ = decoder.Reply(test.cmd(context.Background(), "x"), cut[i], false)
-			}
+			_ = Cut([]byte(raw.String()), len(replies), func(i int, reply []byte) {
+				_ = decoder.Reply(replies[i].cmd(context.Background(), "x"), reply, false)
+			})
 		})
 	}
 	decodeAll(t, raw.String(), ours...)
@@ -138,8 +133,7 @@ func TestManyRepliesAreDecodedAtOnce(t *testing.T) {
 
 func TestCutNamesWrongNumbersOfReplies(t *testing.T) {
 	for _, raw := range []string{"", "+OK", "$5\r\nhel", "garbage\r\n", "*2\r\n:1\r\n", ":1\r\n:2\r\n"} {
-		_, err := Cut([]byte(raw), 1)
-		require.Error(t, err, "%q", raw)
+		require.Error(t, Cut([]byte(raw), 1, func(int, []byte) {}), "%q", raw)
 	}
 }
 
