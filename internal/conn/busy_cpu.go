@@ -12,7 +12,8 @@ import (
 // When the CPUs are busy, a goroutine that gives up its CPU must wait several time slices of 10 ms to run again. The
 // connections avoid this wait in two ways:
 //   - They do not yield, that is, they do not call runtime.Gosched.
-//   - The goroutine that reads replies polls the socket for a short time before it sleeps.
+//   - The goroutine that reads replies polls the socket for a short time before it sleeps. So does the writer of a
+//     huge value.
 //
 // The CPUs count as busy if yields take long. The methods letOthersSubmit and checkBusyCPU measure this.
 type BusyCPU struct {
@@ -91,12 +92,12 @@ func (b *BusyCPU) learn(took time.Duration, gained activity) {
 }
 
 // checkBusyCPU tests whether the CPU is busy, by measuring how long runtime.Gosched takes. It runs this test only if
-// the reply to x was slow, or if runtime.Gosched was slow in the previous test.
+// a wait for the node was slow, or if runtime.Gosched was slow in the previous test.
 //
-// The caller must pass an exchange x that was submitted to an idle connection.
-func (c *Conn) checkBusyCPU(x *Exchange) {
+// `began` is the start of a wait that has just ended, and that no other exchange has delayed.
+func (c *Conn) checkBusyCPU(began time.Time) {
 	busy, now := c.opts.BusyCPU, time.Now()
-	if now.Sub(x.submittedAt) < slowYield && busy.slow.Load() == 0 || busy.busyAt(now) {
+	if now.Sub(began) < slowYield && busy.slow.Load() == 0 || busy.busyAt(now) {
 		return
 	}
 	c.mu.Lock()
@@ -133,6 +134,28 @@ func (c *Conn) pollSocket() {
 			yielded = now
 		}
 	}
+}
+
+// writeLent writes a segment from the caller's memory, and waits if the socket is full. Only the writer calls it.
+//
+// A huge request fills the socket many times. On a busy CPU, a writer that sleeps would lose several time slices each
+// time, so it polls first. For a SET of 100 MB, that doubles the speed.
+func (c *Conn) writeLent(w nonblockingWriter, s *segment) error {
+	if s.later == 0 {
+		return w.writeLoan(s.loan, 0, true)
+	}
+	start := time.Now()
+	defer c.checkBusyCPU(start)
+	if c.failedWritePolls < maxFailedPolls && c.opts.BusyCPU.busyAt(start) {
+		for ; time.Since(start) < maxPollTime; yieldCPU() {
+			if err := w.writeLoan(s.loan, s.later, false); err != nil || s.loan.unwritten == s.later {
+				c.failedWritePolls = 0
+				return err
+			}
+		}
+		c.failedWritePolls++ // at the limit, the link counts as too slow, and the writer never polls again
+	}
+	return w.writeLoan(s.loan, s.later, true)
 }
 
 // readTLSBuffer reads bytes that the TLS layer has already taken from the socket, and reports whether there were any.

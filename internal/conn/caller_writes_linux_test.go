@@ -3,8 +3,11 @@
 package conn
 
 import (
+	"bytes"
+	"io"
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -76,4 +79,23 @@ func TestRequestIsUnsentIfItsCallerCouldWriteNothing(t *testing.T) {
 	require.Error(t, s.c.Wait(t.Context(), second))
 	require.False(t, s.c.Unsent(first, 0))
 	require.True(t, s.c.Unsent(second, 0))
+}
+
+func TestWriterOfAHugeValueStopsPollingOnASlowLink(t *testing.T) {
+	s := connectWithoutIdleReader(t)
+	require.NoError(t, s.ownSocket.SetWriteBuffer(32<<10))
+	require.NoError(t, s.peerSocket.SetReadBuffer(32<<10))
+	x := lending(randomBytes(4 * maxFailedPolls * maxSlice))
+	require.NoError(t, s.c.Submit(x))
+	var received bytes.Buffer
+	for received.Len() < x.Size() {
+		time.Sleep(3 * maxPollTime) // the slow link
+		_, err := io.CopyN(&received, s.peerSocket, int64(min(maxSlice, x.Size()-received.Len())))
+		require.NoError(t, err)
+	}
+	s.p.Reply("+OK\r\n")
+	require.NoError(t, s.c.Wait(t.Context(), x))
+	require.True(t, bytes.Contains(received.Bytes(), randomBytes(4*maxFailedPolls*maxSlice)))
+	s.c.Close()
+	require.Equal(t, maxFailedPolls, s.c.failedWritePolls)
 }

@@ -51,6 +51,8 @@ type Conn struct {
 	writeProgress time.Time // when bytes of the first unanswered request were last written
 	writeDeadline time.Time // write deadline of nc; used only by the goroutine that is writing
 
+	failedWritePolls int // how often in a row writeLent has polled in vain; used only by the goroutine that is writing
+
 	// writeBegan is the start time of the running Write, or 0 if no Write is running. The time is in nanoseconds since
 	// c.opened, plus 1 so that it is never 0. The writer sets the field without a lock.
 	writeBegan atomic.Int64

@@ -29,7 +29,7 @@ func (c *Conn) Wait(ctx context.Context, x *Exchange) error {
 		}
 	}
 	if !x.submittedAt.IsZero() {
-		c.checkBusyCPU(x)
+		c.checkBusyCPU(x.submittedAt)
 	}
 	return nil
 }
