@@ -3,6 +3,7 @@ package routing
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -26,17 +27,19 @@ const (
 	maxPortions = 16
 )
 
-// isLong reports whether e is sent in portions. It is if that saves memory. Such an exchange is always too large for a
-// shared connection.
+// isLong reports whether e is sent in portions. That saves memory if e needs more portions than may be unanswered. Such
+// an exchange is always too large for a shared connection.
 //
-// A pipeline is not cut if it blocks, because its read timeout is the sum for all commands. It is also not cut if it
-// has to copy its arguments before any reply is decoded: see commandRound.copies.
+// These pipelines are never cut:
+//   - One that blocks, because its read timeout is the sum for all commands.
+//   - One that must copy its arguments before any reply is decoded: see commandRound.copies.
+//   - One with a BinaryMarshaler. Its size is not known, and the user's code must run on the caller's goroutine.
 func (e *exchange) isLong() bool {
-	if len(e.items) <= maxPortions || e.err != nil || e.wire.Block != 0 {
+	if len(e.items) <= maxPortions || e.err != nil || e.wire.Block != 0 { // a portion has at least one command
 		return false
 	}
 	cs, ok := e.round.(*commandRound)
-	return ok && !cs.copies && cs.fitting(e.items, maxPortions*portionBytes) < len(e.items)
+	return ok && !cs.copies && !cs.marshals && cs.fitting(e.items, maxPortions*portionBytes) < len(e.items)
 }
 
 // fitting returns how many of the given commands fit into a buffer of the given size, counted from the first.
@@ -154,13 +157,23 @@ func (l *longExchange) submitBehind(ctx context.Context, e *exchange) {
 		e.conn = l.conn
 		return
 	}
-	l.finishAll(ctx)
-	if slices.ContainsFunc(l.failed, func(op *Op) bool { return !op.res.executed }) {
-		e.err = cmp.Or(l.rest.err, err)
-		return
+	switch l.finishAll(ctx); {
+	case l.rest.err != nil:
+		e.err = l.rest.err
+	case slices.ContainsFunc(l.failed, mayBeSentAgain):
+		e.err = errBehindRetry
+	default:
+		e.choose()
+		e.submit()
 	}
-	e.choose()
-	e.submit()
+}
+
+var errBehindRetry = errors.New("the connection has closed, and an earlier command of the pipeline has not run")
+
+// mayBeSentAgain reports whether the router may send op again after its first attempt has failed.
+func mayBeSentAgain(op *Op) bool {
+	rule := &rules[op.res.fault]
+	return !op.res.executed && (rule.retry || rule.follow)
 }
 
 // finishOldest waits for the replies to the oldest portion and decodes them. If replies are missing, it gives up the

@@ -199,3 +199,39 @@ func TestLongPipelineIsNotExecutedIfItsNodeIsDown(t *testing.T) {
 		requireOutcome(t, NotExecuted, cmd.Err())
 	}
 }
+
+func TestUndecodableReplyFailsOnlyItsCommandOfALongPipeline(t *testing.T) {
+	cluster := newCluster(t, 1)
+	opts := cluster.options()
+	opts.Policy.MaxRetries = 0
+	wrongType, writes := redis.NewIntCmd(t.Context(), "get", cluster.key(0)), longWrites(cluster.key(0))
+	require.Error(t, newRouter(t, opts).ProcessPipeline(t.Context(), append([]redis.Cmder{wrongType}, writes...)))
+	requireOutcome(t, Unknown, wrongType.Err())
+	for _, cmd := range writes {
+		require.NoError(t, cmd.Err())
+	}
+}
+
+// panicsWhenEncoded is an argument that passes the check before a pipeline is sent, and panics afterwards.
+type panicsWhenEncoded struct{ checked bool }
+
+func (p *panicsWhenEncoded) MarshalBinary() ([]byte, error) {
+	if p.checked {
+		panic("in MarshalBinary")
+	}
+	p.checked = true
+	return nil, nil
+}
+
+func TestCallerOfALongPipelineCanRecoverFromThePanicOfAnArgument(t *testing.T) {
+	cluster := newCluster(t, 1)
+	r := cluster.router(t)
+	cmds := append(longWrites(cluster.key(0)), redis.NewStatusCmd(t.Context(), "set", cluster.key(0), new(panicsWhenEncoded)))
+	require.PanicsWithValue(t, "in MarshalBinary", func() { _ = r.ProcessPipeline(t.Context(), cmds) })
+}
+
+// If a cancelled call could withdraw one portion, the next portion might still be written, and would run without it.
+func TestPortionIsNeverWithdrawn(t *testing.T) {
+	l := &longExchange{router: newCluster(t, 1).router(t), rest: &exchange{items: []int{0}}, round: commandRound{all: make([]request, 1)}}
+	require.True(t, l.nextPortion().wire.NeverWithdrawn)
+}

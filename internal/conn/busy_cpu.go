@@ -145,7 +145,10 @@ func (c *Conn) writeLent(w nonblockingWriter, s *segment) error {
 		return w.writeLoan(s.loan, 0, true)
 	}
 	start := time.Now()
-	defer c.checkBusyCPU(start)
+	defer func() {
+		c.writeBegan.Store(0) // the check may wait for a CPU, which must not count towards the read timeout
+		c.checkBusyCPU(start)
+	}()
 	if c.failedWritePolls < maxFailedPolls && c.opts.BusyCPU.busyAt(start) {
 		for ; time.Since(start) < maxPollTime; yieldCPU() {
 			if err := w.writeLoan(s.loan, s.later, false); err != nil || s.loan.unwritten == s.later {

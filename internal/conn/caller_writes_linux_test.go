@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -58,6 +59,7 @@ func TestRestOfAPartlyWrittenRequestComesBeforeLaterRequests(t *testing.T) {
 func TestRequestBehindAFullSocketIsUnsent(t *testing.T) {
 	s := connectTCP(t, false)
 	all, _ := s.fillSocket(t)
+	require.NoError(t, s.c.Submit(exchange(string(make([]byte, 2<<20))))) // keeps the socket full
 	later := exchange("later")
 	require.NoError(t, s.c.Submit(later))
 	s.c.Close()
@@ -98,4 +100,39 @@ func TestWriterOfAHugeValueStopsPollingOnASlowLink(t *testing.T) {
 	require.True(t, bytes.Contains(received.Bytes(), randomBytes(4*maxFailedPolls*maxSlice)))
 	s.c.Close()
 	require.Equal(t, maxFailedPolls, s.c.failedWritePolls)
+}
+
+// A breakingSocket takes all but the last byte of a request, and then fails every write.
+type breakingSocket struct{ *socket }
+
+func (s breakingSocket) writeAvailable(p []byte) (int, error) {
+	defer func() { _ = s.CloseWrite() }()
+	return s.socket.writeAvailable(p[:len(p)-1])
+}
+
+func TestRequestIsNotUnsentIfOnlyTheWriteOfTheRestFails(t *testing.T) {
+	s := connectWithoutIdleReader(t)
+	require.NoError(t, s.ownSocket.SetWriteBuffer(128<<10))
+	s.c.stream = breakingSocket{s.c.stream.(*socket)}
+	require.NoError(t, s.c.Submit(exchange(string(randomBytes(50_000)))))
+	x := exchange("complete", string(randomBytes(20_000)))
+	require.NoError(t, s.c.Submit(x))
+	require.Error(t, s.c.Wait(t.Context(), x))
+	require.False(t, s.c.Unsent(x, 0))
+}
+
+// The check may wait several time slices for a CPU. If a Write counted as running meanwhile, the read timeout could
+// close a healthy connection.
+func TestWriterOfAHugeValueChecksTheCPUAfterItsWriteHasEnded(t *testing.T) {
+	c := connectTCP(t, false).c
+	c.opts.BusyCPU.slow.Store(1) // makes the next check run
+	slice := &segment{loan: &loan{parts: [][]byte{make([]byte, 200)}, unwritten: 200}, size: 100, later: 100}
+	c.writeBegan.Store(1)
+	written := make(chan error, 1)
+	c.mu.Lock() // stops the check at its beginning
+	go func() { written <- c.writeLent(c.stream.(nonblockingWriter), slice) }()
+	assert.Eventually(t, func() bool { return c.writeBegan.Load() == 0 }, 10*time.Second, 100*time.Microsecond)
+	c.mu.Unlock()
+	require.NoError(t, <-written)
+	require.NotEqualValues(t, 1, c.opts.BusyCPU.slow.Load(), "the check has run")
 }

@@ -2,7 +2,7 @@ package conn
 
 import "context"
 
-// largeReply is the minimum size of a reply that this file treats specially.
+// largeReply is the minimum size of a reply for which the reader uses reserve and readAhead.
 const largeReply = 32 << 10
 
 // reserve allocates the memory that the reply to x needs for its next piece. The piece has n bytes, and at least
@@ -45,12 +45,13 @@ func (c *Conn) directMemory() []byte {
 	return nil
 }
 
-// maxReadAhead limits readAhead, in bytes. Reading this much takes about 2 ms.
+// maxReadAhead limits readAhead, in bytes. Reading this much takes about 2 ms. readAhead also stops at a reply that is
+// larger than this.
 const maxReadAhead = 4 << 20
 
 // readAhead reads the replies that have already arrived for other callers. The reader calls it after its own reply was
-// large. One Read then holds less than two replies, so without readAhead each caller would have to be scheduled before
-// the next reply is read. On a busy CPU, 1,024 callers of 64 KB would make half as many calls.
+// large. With large replies, one Read completes at most one reply. So without readAhead, another caller would have to
+// be scheduled for each reply. On a busy CPU, 1,024 callers of 64 KB would make half as many calls.
 //
 // readAhead must not block, because the caller has its reply. So it needs a plain socket: with TLS or a wrapper, bytes
 // in the socket do not prove that Read returns at once.
@@ -60,7 +61,10 @@ func (c *Conn) readAhead(ctx context.Context) {
 	if _, plain := c.stream.(nonblockingWriter); !plain {
 		return
 	}
-	for read := 0; read < maxReadAhead && c.waiters > 0 && ctx.Err() == nil && c.poller.state() == bytesToRead; {
+	for read := 0; read < maxReadAhead && c.scan.Missing() < maxReadAhead; {
+		if c.waiters == 0 || ctx.Err() != nil || c.poller.state() != bytesToRead {
+			return
+		}
 		c.setReadDeadline()
 		c.mu.Unlock()
 		read += max(c.readOnce(), len(c.buf)) // count small reads in full, so that their number is limited too

@@ -4,6 +4,7 @@ package conn
 
 import (
 	"context"
+	"math/rand/v2"
 	"strconv"
 	"strings"
 	"sync"
@@ -14,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/internal/conn/conntest"
+	"github.com/slotmesh/slotmesh/internal/testseed"
 )
 
 // connectWithoutIdleReader returns a socketPair whose CPU counts as busy, so that watchIdle does not begin to read.
@@ -32,6 +34,7 @@ func (s *socketPair) submitBehindReader(t *testing.T, n int) []*Exchange {
 	all := make([]*Exchange, n)
 	s.c.mu.Lock()
 	s.c.reading = true
+	s.c.ticking = true // keeps Conn.tick from waking the other callers
 	s.c.mu.Unlock()
 	for i := range all {
 		all[i] = exchange(strconv.Itoa(i))
@@ -77,27 +80,62 @@ func TestReaderOfASmallReplyDoesNotReadAhead(t *testing.T) {
 	require.Equal(t, 3, s.c.Unanswered())
 }
 
-// The lock is released while the memory of a large reply is allocated. Callers may give up at that moment, and the
-// connection may be closed.
-func TestLargeRepliesReachTheirCallersWhileOthersGiveUp(t *testing.T) {
+// With a small socket buffer, requests are written in parts and withdrawn while others are written. Callers also give
+// up while the memory for their large replies is allocated.
+func TestRepliesReachTheirCallersWhileOthersGiveUp(t *testing.T) {
 	s := connectTCP(t, false)
+	require.NoError(t, s.ownSocket.SetWriteBuffer(70<<10))
 	go s.p.Echo()
 	var callers sync.WaitGroup
-	for caller := range 8 {
+	seed := testseed.First(t)
+	for caller := range 16 {
+		random, patient := rand.New(rand.NewPCG(seed, uint64(caller))), caller%2 == 0
 		callers.Go(func() {
-			for turn := range 100 {
-				value := strings.Repeat(strconv.Itoa(caller), largeReply+997*turn)
-				ctx, cancel := context.WithTimeout(t.Context(), time.Duration(1+turn%10)*200*time.Microsecond)
-				x := exchange(value)
-				if err := do(ctx, s.c, x); err == nil && bulk(value) != string(x.Reply(0)) {
-					t.Errorf("caller %d got a wrong reply in turn %d", caller, turn)
+			for range 100 {
+				value := strings.Repeat(strconv.Itoa(random.IntN(1000)), 1+random.IntN(1<<(10+random.IntN(6))))
+				timeout := time.Minute
+				if !patient {
+					timeout = time.Duration(random.IntN(3)*random.IntN(500)) * time.Microsecond
 				}
+				ctx, cancel := context.WithTimeout(t.Context(), timeout)
+				x := exchange(value, "a")
+				x.WaitsAtOnce = random.IntN(2) == 0
+				err := do(ctx, s.c, x)
 				cancel()
-				if caller == 0 && turn == 90 {
-					s.c.Abort(ErrClosed)
+				if err == nil && string(x.Reply(0)) != bulk(value) || err != nil && patient {
+					t.Errorf("caller %d got a wrong reply or an error: %v", caller, err)
+					return
 				}
 			}
 		})
 	}
 	callers.Wait()
+}
+
+// Another goroutine gets the lock as soon as reserve releases it, unless the allocation is faster.
+func TestReserveLeavesAnExchangeAloneThatHasEndedMeanwhile(t *testing.T) {
+	for name, end := range map[string]func(*Conn, *Exchange){
+		"given up": (*Conn).abandon,
+		"closed":   func(c *Conn, _ *Exchange) { c.abortLocked(ErrClosed) },
+	} {
+		for range 20 {
+			c, x := connectTCP(t, false).c, exchange("a")
+			require.NoError(t, c.Submit(x))
+			var other sync.WaitGroup
+			var memory int
+			c.mu.Lock()
+			other.Go(func() {
+				c.mu.Lock()
+				defer c.mu.Unlock()
+				end(c, x)
+				memory = cap(x.replies.partial)
+			})
+			time.Sleep(2 * time.Millisecond) // a mutex is handed to a goroutine that has waited for a millisecond
+			open := c.reserve(x, 1, maxTrusted/2)
+			require.Equal(t, c.closeErr == nil, open, name)
+			c.mu.Unlock()
+			other.Wait()
+			require.Equal(t, memory, cap(x.replies.partial), name)
+		}
+	}
 }

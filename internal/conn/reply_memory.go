@@ -41,7 +41,7 @@ const (
 
 	// These constants prevent a huge allocation if a reply has a wrong length header. If a header announces at most
 	// maxTrusted bytes, the whole buffer is allocated immediately. A larger buffer grows in steps, and is at most
-	// maxGrowth times as large as the data received so far.
+	// maxGrowth times as large as the data received so far. See ownSize for an exception.
 	maxTrusted = 2 << 20
 	maxGrowth  = 8
 
