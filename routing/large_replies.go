@@ -119,7 +119,8 @@ func (e *exchange) noteSizes() {
 	}
 }
 
-// noteHugeRequest tells the pool if the encoded commands of e write huge values, which later reads may return.
+// noteHugeRequest disables the node's SmallReads if the encoded commands of e are huge. They may store huge values, so
+// a read that was small before may get a huge reply.
 func (e *exchange) noteHugeRequest() {
 	if e.requestSize() == node.Huge {
 		e.node.Pool.SmallReads.Distrust()

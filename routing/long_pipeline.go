@@ -11,14 +11,15 @@ import (
 	"github.com/slotmesh/slotmesh/internal/conn"
 )
 
-// If a pipeline has many megabytes of commands for one node, they are sent in portions. Only a few portions are encoded or
-// undecoded at any time, which saves memory. The node also begins to work while the client is still encoding.
+// If a pipeline has many megabytes of commands for one node, the router sends them in portions. It keeps the requests
+// and replies of only a few portions in memory. The node also begins to work while the client is still encoding.
 //
-// To the rest of the router, the portions behave like one exchange: the node gets the commands in order, and if the
-// connection fails, it has received a prefix of them.
+// The portions give the same guarantee as a single exchange. The node receives the commands in order and without gaps,
+// even if the connection fails.
 
 const (
-	// These are the limits of a portion. They let a portion reuse the buffers of earlier portions.
+	// portionBytes and portionCommands limit the size of a portion. Within these limits, a portion can reuse the
+	// buffers of earlier portions.
 	portionBytes    = 256<<10 - 1
 	portionCommands = keptEnds
 
@@ -27,7 +28,7 @@ const (
 	maxPortions = 16
 )
 
-// isLong reports whether e is sent in portions. That saves memory if e needs more portions than may be unanswered. Such
+// isLong reports whether e is sent in portions. Portions save memory only if e is larger than maxPortions portions. Such
 // an exchange is always too large for a shared connection.
 //
 // These pipelines are never cut:
@@ -82,8 +83,8 @@ type longExchange struct {
 	router *Router
 	round  commandRound // a copy, so that each goroutine notes its errors separately
 
-	// The field `rest` has the commands that are in no portion yet. It is never submitted. Once rest.err is set, these
-	// commands fail without being sent.
+	// The field `rest` has the commands that nextPortion has not taken yet. It is never submitted. Once rest.err is
+	// set, these commands fail without being sent.
 	rest *exchange
 
 	conn   *conn.Conn  // the borrowed connection that all unfinished portions use, or nil
@@ -176,8 +177,8 @@ func mayBeSentAgain(op *Op) bool {
 	return !op.res.executed && (rule.retry || rule.follow)
 }
 
-// finishOldest waits for the replies to the oldest portion and decodes them. If replies are missing, it gives up the
-// connection, and finishes all portions.
+// finishOldest waits for the replies to the oldest portion and decodes them. If replies are missing, it closes the
+// connection and finishes all portions.
 func (l *longExchange) finishOldest(ctx context.Context) {
 	n := 1
 	if broken := l.sent[0].wait(ctx); broken != nil {

@@ -21,8 +21,8 @@ const maxCallerWrite = 64 << 10
 // If x.WaitsAtOnce is set, that caller has nothing else to do until its reply arrives. writeQueued then also writes
 // the requests of other callers, until x is answered or the caller becomes the connection's reader.
 //
-// writeQueued never blocks, so it may stop earlier. Whenever it stops, a background goroutine writes the rest of the
-// queue.
+// writeQueued stops earlier if it cannot continue without blocking. If requests are still queued when it stops, a
+// background goroutine writes them.
 //
 // The calling goroutine must be the connection's current writer. c.mu must be locked. The mutex is released during
 // each Write.

@@ -83,18 +83,24 @@ func TestRequestIsUnsentIfItsCallerCouldWriteNothing(t *testing.T) {
 	require.True(t, s.c.Unsent(second, 0))
 }
 
+// A slowSocket takes the bytes of a loan only from a writer that waits. So every poll fails.
+type slowSocket struct{ *socket }
+
+func (s slowSocket) writeLoan(l *loan, later int, wait bool) error {
+	if !wait {
+		return nil
+	}
+	return s.socket.writeLoan(l, later, true)
+}
+
 func TestWriterOfAHugeValueStopsPollingOnASlowLink(t *testing.T) {
 	s := connectWithoutIdleReader(t)
-	require.NoError(t, s.ownSocket.SetWriteBuffer(32<<10))
-	require.NoError(t, s.peerSocket.SetReadBuffer(32<<10))
+	s.c.stream = slowSocket{s.c.stream.(*socket)}
 	x := lending(randomBytes(4 * maxFailedPolls * maxSlice))
 	require.NoError(t, s.c.Submit(x))
 	var received bytes.Buffer
-	for received.Len() < x.Size() {
-		time.Sleep(3 * maxPollTime) // the slow link
-		_, err := io.CopyN(&received, s.peerSocket, int64(min(maxSlice, x.Size()-received.Len())))
-		require.NoError(t, err)
-	}
+	_, err := io.CopyN(&received, s.peerSocket, int64(x.Size()))
+	require.NoError(t, err)
 	s.p.Reply("+OK\r\n")
 	require.NoError(t, s.c.Wait(t.Context(), x))
 	require.True(t, bytes.Contains(received.Bytes(), randomBytes(4*maxFailedPolls*maxSlice)))

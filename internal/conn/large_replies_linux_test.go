@@ -29,7 +29,7 @@ func connectWithoutIdleReader(t *testing.T) *socketPair {
 }
 
 // submitBehindReader submits n exchanges. The caller of the first one becomes the reader when it calls Wait. The
-// others count as sleeping, so their replies are read only if the reader reads ahead.
+// other callers are registered as waiting, but do not read. So only readAhead can read their replies.
 func (s *socketPair) submitBehindReader(t *testing.T, n int) []*Exchange {
 	all := make([]*Exchange, n)
 	s.c.mu.Lock()
@@ -80,8 +80,8 @@ func TestReaderOfASmallReplyDoesNotReadAhead(t *testing.T) {
 	require.Equal(t, 3, s.c.Unanswered())
 }
 
-// With a small socket buffer, requests are written in parts and withdrawn while others are written. Callers also give
-// up while the memory for their large replies is allocated.
+// Half of the callers have very short deadlines. They give up before their requests are written, or while the reader
+// allocates memory for their replies. The socket buffer is small, so many writes are partial.
 func TestRepliesReachTheirCallersWhileOthersGiveUp(t *testing.T) {
 	s := connectTCP(t, false)
 	require.NoError(t, s.ownSocket.SetWriteBuffer(70<<10))
@@ -112,30 +112,32 @@ func TestRepliesReachTheirCallersWhileOthersGiveUp(t *testing.T) {
 	callers.Wait()
 }
 
-// Another goroutine gets the lock as soon as reserve releases it, unless the allocation is faster.
+// The test holds the lock, so the other goroutine can end the exchange only while reserve allocates. The test repeats
+// reserve until that has happened.
 func TestReserveLeavesAnExchangeAloneThatHasEndedMeanwhile(t *testing.T) {
 	for name, end := range map[string]func(*Conn, *Exchange){
 		"given up": (*Conn).abandon,
 		"closed":   func(c *Conn, _ *Exchange) { c.abortLocked(ErrClosed) },
 	} {
-		for range 20 {
-			c, x := connectTCP(t, false).c, exchange("a")
-			require.NoError(t, c.Submit(x))
-			var other sync.WaitGroup
-			var memory int
+		c, x := connectWithoutIdleReader(t).c, exchange("a")
+		require.NoError(t, c.Submit(x))
+		var ended, open bool
+		var memory int
+		c.mu.Lock()
+		go func() {
 			c.mu.Lock()
-			other.Go(func() {
-				c.mu.Lock()
-				defer c.mu.Unlock()
-				end(c, x)
-				memory = cap(x.replies.partial)
-			})
-			time.Sleep(2 * time.Millisecond) // a mutex is handed to a goroutine that has waited for a millisecond
-			open := c.reserve(x, 1, maxTrusted/2)
-			require.Equal(t, c.closeErr == nil, open, name)
-			c.mu.Unlock()
-			other.Wait()
-			require.Equal(t, memory, cap(x.replies.partial), name)
+			defer c.mu.Unlock()
+			end(c, x)
+			ended, memory = true, cap(x.replies.partial)
+		}()
+		for giveUp := time.Now().Add(time.Minute); !ended && time.Now().Before(giveUp); {
+			x.replies.dropPartial()
+			open = c.reserve(x, 1, maxTrusted/2)
 		}
+		released, closeErr, memoryAfter := ended, c.closeErr, cap(x.replies.partial)
+		c.mu.Unlock()
+		require.True(t, released, "reserve never released the lock")
+		require.Equal(t, closeErr == nil, open, name)
+		require.Equal(t, memory, memoryAfter, name)
 	}
 }
