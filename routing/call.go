@@ -37,8 +37,6 @@ type call struct {
 	batch batchRound
 	keys  [8]int // scratch space for the indexes of a command's key arguments
 
-	blockEnd time.Time // when the blocking commands time out; only valid if the call has such a command
-
 	cached *cachedReads // nil until a call uses the cache
 }
 
@@ -129,7 +127,6 @@ func (r *Router) begin(ctx context.Context, c *call, all round) error {
 			c.turns.Reset()
 		}
 	}
-	c.noteBlockEnd(all)
 	c.snap = r.snapshot.Load()
 	return nil
 }
@@ -168,20 +165,18 @@ func (r *Router) retry(ctx context.Context, c *call, all round, failed []*Op) {
 			return
 		}
 		var err error
-		if due, err = r.awaitDue(ctx, open); err != nil {
-			r.abandon(open, err)
-			return
+		if due, err = r.awaitDue(ctx, open); err == nil {
+			err = r.endedByNow(ctx)
 		}
-		if err := r.endedByNow(ctx); err != nil {
-			r.abandon(open, err)
+		if err != nil {
+			r.abandon(r.runOwed(ctx, open), err)
 			return
 		}
 		snap = r.snapshot.Load()
 		r.leaveBeforeBlocking(c, snap, due)
 		sent := time.Now()
-		c.shortenBlocks(ctx, due, sent)
 		r.send(ctx, snap, (*opRound)(&due), c)
-		c.restartWaits(due, sent)
+		restartWaits(due, sent)
 	}
 }
 

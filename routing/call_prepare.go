@@ -35,6 +35,7 @@ func (r *Router) prepare(ctx context.Context, cmd redis.Cmder, cs *commandRound,
 	q := &cs.all[len(cs.all)-1]
 	positions, err := r.fill(ctx, cmd, q, keys)
 	if err == nil {
+		cs.blocks = cs.blocks || q.block != 0
 		switch q.kind {
 		case callsCode:
 			cs.hasCalls = true

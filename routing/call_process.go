@@ -43,7 +43,7 @@ func (r *Router) process(ctx context.Context, cmd redis.Cmder) error {
 	case s.requests != nil:
 		r.RunMany(ctx, s.requests)
 		err = s.finish()
-	case c.commands.hasCalls && isRaw(cmd) && r.markCodeAhead(&c.commands, true):
+	case c.commands.hasCalls && isRaw(cmd) && r.markCodeAhead(&c.commands, true), c.commands.blocks:
 		err = r.runSplits(ctx, &c.commands, nil)
 	default:
 		err = r.run(ctx, c, &c.commands)
@@ -107,7 +107,7 @@ func (r *Router) processPipeline(ctx context.Context, c *call, cmds []redis.Cmde
 	}
 	var err error
 	switch {
-	case c.commands.hasCalls && r.markCodeAhead(&c.commands, len(splits) == 0), len(splits) > 0:
+	case c.commands.hasCalls && r.markCodeAhead(&c.commands, len(splits) == 0), len(splits) > 0, c.commands.blocks:
 		err = r.runSplits(ctx, &c.commands, splits)
 	case len(c.commands.all) == 0:
 		err = c.commands.err
@@ -157,8 +157,8 @@ type splitAt struct {
 	before int // number of unsplit commands that precede this command
 }
 
-// runSplits runs a pipeline in which some commands were split into several requests, or need code ahead. It creates an Op
-// for each unsplit command and for each part, and runs them in pipeline order.
+// runSplits runs a pipeline in which some commands were split into several requests, need code ahead, or block. It creates
+// an Op for each unsplit command and for each part, and runs them in pipeline order.
 func (r *Router) runSplits(ctx context.Context, cs *commandRound, splits []splitAt) error {
 	whole := opsOf(cs)
 	ops, from := make([]*Op, 0, len(whole)), 0

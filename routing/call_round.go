@@ -53,6 +53,7 @@ type commandRound struct {
 	errAt   int32 // position of the command that has this error
 
 	hasCalls bool // some request is of the kind callsCode
+	blocks   bool // some request may block. It needs an Op from the start, to keep track of its timeout
 
 	// If `copies` is true, all arguments are copied into the request buffer. Otherwise, large arguments are sent
 	// directly from the caller's memory.

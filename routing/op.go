@@ -126,8 +126,8 @@ type retryState struct {
 	once       bool // the op gets no retry, because no caller waits for its result
 	outOfOrder bool // a retry would break the order of the commands for a key; see markOutOfOrder
 
-	waitsSince time.Time   // when the op first began to wait for a retry; zero until then
-	shortened  redis.Cmder // copy of a blocking command with its timeout reduced to the remaining time, or nil
+	waitsSince time.Time // when the op first began to wait for a retry; zero until then
+	block      blockState
 
 	// These fields record the state of the cluster at the last attempt. If the state changes, the pause before the
 	// retry can end early: see hasChanged.

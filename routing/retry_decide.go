@@ -58,7 +58,11 @@ func (r *Router) settle(ctx context.Context, snap *placement.Snapshot, open, sen
 		if v.now.IsZero() {
 			v.now, v.random = time.Now(), rand.Float64()
 		}
-		next = r.decide(ctx, &v, op, next)
+		if op.goesOn(&v) {
+			next = append(next, op)
+		} else {
+			next = r.decide(ctx, &v, op, next)
+		}
 	}
 	if len(v.moved) > 0 {
 		r.topology.MovedAll(v.moved, snap.Slots)
@@ -84,7 +88,7 @@ func (r *Router) decide(ctx context.Context, v *verdict, op *Op, next []*Op) []*
 	a, to := attempt(ctx, op)
 	reserved := v.reservation(s.node)
 	a.Rand, a.Budget = v.random, reserved.wait
-	a.Room = a.Fault == FaultNodeDown && r.mayWait(v.call, s.node)
+	a.Room = a.Fault == FaultNodeDown && (s.block.waited || r.mayWait(v.call, s.node))
 	step := r.nextStep(ctx, op, a, v.now)
 	reserved.used = reserved.used || step.Spends && step.Action != Stop
 	if op.res.fault == FaultMoved && a.Exact && to == s.addr {

@@ -33,6 +33,7 @@ func (r *Router) send(ctx context.Context, snap *placement.Snapshot, all round, 
 func (r *Router) sendAll(ctx context.Context, exchanges []*exchange) (failed []*Op) {
 	for _, e := range exchanges {
 		e.setDeadline(ctx)
+		r.planWaits(ctx, e)
 		r.start(e)
 	}
 	connect(ctx, exchanges)
@@ -55,6 +56,7 @@ func (r *Router) startOne(ctx context.Context, snap *placement.Snapshot, all rou
 	e.carry(all, c.reads, c.explores())
 	e.add(0, &to)
 	e.setDeadline(ctx)
+	r.planWaits(ctx, e)
 	r.start(e)
 }
 

@@ -4,22 +4,16 @@ import (
 	"context"
 	"sync"
 	"time"
-
-	"github.com/redis/go-redis/v9"
-
-	"github.com/slotmesh/slotmesh/internal/client/node"
 )
 
 // A request that was sent may run although its context has ended. If the router dropped the reply, a popped element
 // would be lost, or a lock would have no owner. So such requests linger: they wait a little longer for their replies.
 
 const (
-	// unblockLimit is how long a blocking command that takes data lingers at most. The time must be enough to open a
-	// connection for CLIENT UNBLOCK.
-	unblockLimit = 500 * time.Millisecond
-	// refusedLimit is how long it still lingers once it is clear that the node will not end the wait. Only a reply that
-	// is already on its way is worth waiting for.
-	refusedLimit = 100 * time.Millisecond
+	// lateStep is how long after the end of its timeout a step still waits for its reply.
+	lateStep = 750 * time.Millisecond
+	// lastReply is how long it then waits for a reply that is already on its way.
+	lastReply = 250 * time.Millisecond
 )
 
 // lingerAll ends the waits of several exchanges after ctx has ended. They linger at the same time, so that their limits
@@ -43,8 +37,7 @@ func (r *Router) linger(ctx context.Context, e *exchange) {
 	}
 	switch writes, takes := e.unanswered(answered); {
 	case takes:
-		e.unblocked, e.inTime = ctx.Err(), answered
-		r.unblock(e)
+		e.awaitPop()
 	case writes && grace > 0:
 		e.waitFor(context.Background(), grace)
 	}
@@ -64,68 +57,44 @@ func (e *exchange) unanswered(answered int) (writes, takes bool) {
 		if e.lastReply(n) < answered || to.flags&Repeatable != 0 {
 			continue
 		}
-		if writes = true; to.block != 0 && waitsForData(e.round.Op(i)) {
+		if writes = true; to.block != 0 && e.round.Op(i).isPop() {
 			return true, true
 		}
 	}
 	return writes, false
 }
 
-// waitsForData reports whether a blocking op waits for data, and not for replicas or for the target of a migration.
-func waitsForData(op *Op) bool {
-	return len(op.Tx) == 0 && !isWait(op.Name()) && op.Name() != "migrate"
-}
-
-// unblock has the node end the blocking commands of e, and waits for the replies. The node does one thing at a time, so
-// each command gets either its element or the reply of a timeout.
-func (r *Router) unblock(e *exchange) {
-	ctx, stop := context.WithTimeout(r.ctx, unblockLimit)
-	var asking sync.WaitGroup
-	n, id := e.node, e.conn.ID
-	asking.Go(func() {
-		if id != 0 {
-			r.repeatUnblock(ctx, n, id)
-		}
-		_ = r.wait(ctx, time.Now().Add(refusedLimit), nil)
-		stop()
-	})
-	_ = e.wait(ctx)
-	stop()
-	asking.Wait()
-	e.conn.Retire() // a CLIENT UNBLOCK may still be on its way, and must not hit the next user of the connection
-}
-
-// repeatUnblock sends CLIENT UNBLOCK until ctx ends or the node refuses it. Once is not enough: it may arrive before
-// the blocking command, and a pipeline may block several times.
-func (r *Router) repeatUnblock(ctx context.Context, n *node.Node, id int64) {
-	for pause := time.Millisecond; ; pause *= 2 {
-		cmd := redis.NewCmd(ctx, "client", "unblock", id)
-		ops := opRound{{Cmd: cmd, Slot: AnySlot, Flags: Repeatable}}
-		to := ops.route(0)
-		e := r.exchanges.get(n)
-		e.carry(&ops, ReadMaster, false)
-		e.add(0, &to)
-		e.start()
-		r.finish(ctx, e, nil)
-		if res := ops[0].res; res.answered && res.err != nil && !rules[res.fault].retry {
-			return
-		}
-		if cmd.Val() == int64(1) {
-			pause = time.Millisecond
-		}
-		if r.wait(ctx, time.Now().Add(pause), nil) != nil {
-			return
-		}
+// awaitPop waits for the reply to a pop whose context has ended.
+//
+// The reply may never come: the node may be silent or pause writes, and some versions forget the timeout of a command
+// that a pause has postponed. Closing only the sending half ends the wait too, and still delivers an element that is on
+// its way.
+func (e *exchange) awaitPop() {
+	wait := lateStep
+	if e.step != nil {
+		wait += time.Until(e.step.retry.block.due)
+	}
+	if !e.waitFor(context.Background(), wait) {
+		e.conn.CloseWrite()
+		e.waitFor(context.Background(), lastReply)
 	}
 }
 
-// gotNothing reports whether request i is a blocking command that has ended without data after e was unblocked. `last`
-// is the index of its reply. The caller must get the error of its context then, because redis.Nil would say that the
-// whole timeout has passed.
-func (e *exchange) gotNothing(last, i int) bool {
-	if last < e.inTime || last >= e.wire.Answered() || e.round.route(i).block == 0 {
-		return false
+// runOwed runs the commands behind a pop that has taken data after ctx had ended. If they failed, the pipeline would fail
+// too, and its caller might drop the data. It returns the other ops.
+func (r *Router) runOwed(ctx context.Context, open []*Op) (others []*Op) {
+	var owed []*Op
+	for _, op := range open {
+		if op.res.err == errNotDue && op.Block == 0 && op.retry.block.owed {
+			owed = append(owed, op)
+		} else {
+			others = append(others, op)
+		}
 	}
-	reply := string(e.wire.Reply(last)[:3])
-	return reply == "_\r\n" || reply == "*-1" || reply == "$-1"
+	if len(owed) > 0 {
+		ctx, cancel := context.WithTimeout(context.WithValue(context.WithoutCancel(ctx), heldKey{}, r), lateStep)
+		defer cancel()
+		_ = r.Run(ctx, owed)
+	}
+	return others
 }

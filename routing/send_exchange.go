@@ -41,10 +41,10 @@ type exchange struct {
 	err      error         // why the requests were not sent
 	broken   error         // why some replies are missing
 
-	// If the router has asked the node to end the blocking commands, `unblocked` is the error of the context, and
-	// `inTime` is the number of replies that had arrived before.
-	unblocked error
-	inTime    int
+	// These fields are set if the last request is a step of a pop: see planWaits.
+	step   *Op
+	goesOn bool  // the step ends before the timeout of its pop
+	behind []int // requests for this node that are left for the next round
 
 	lane     node.Lane // which class of shared connection to use (see send_lanes.go); ignored for dedicated connections
 	expected node.Size // expected size of the largest reply, based on the previous replies to the same requests
@@ -272,12 +272,6 @@ func (e *exchange) finish(decoder *decode.Decoder, failed []*Op) []*Op {
 	}
 	for n, i := range e.items {
 		last := e.lastReply(n)
-		if e.unblocked != nil && e.gotNothing(last, i) {
-			op := e.round.Op(i)
-			e.settle(op, unanswered(FaultUnsent, e.unblocked)) // it took nothing, so it is as if it had not been sent
-			failed = append(failed, op)
-			continue
-		}
 		if last < answered && e.round.take(e.wire, last, i) {
 			continue
 		}
@@ -289,7 +283,7 @@ func (e *exchange) finish(decoder *decode.Decoder, failed []*Op) []*Op {
 	if e.err == nil {
 		e.release()
 	}
-	return failed
+	return e.leaveBehind(failed)
 }
 
 // waitFor waits up to d for the replies. It returns true if all replies have arrived, or if the missing replies can no
@@ -372,6 +366,10 @@ func (e *exchange) replied(last int, op *Op, decoder *decode.Decoder) result {
 			res.err = firstFailure(res.err, err)
 		}
 		return e.checkAuth(res)
+	}
+	if op == e.step && e.endsEmpty(e.wire.Reply(last)) {
+		op.retry.block.waited = true
+		return unanswered(FaultUnsent, errNotDue)
 	}
 	if err := rawRejection(op, e.wire.Reply(last), decoder); err != nil {
 		return e.checkAuth(replied(e.explain(op.Name(), err)))

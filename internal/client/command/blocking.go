@@ -82,18 +82,24 @@ func (r *blockRule) position(args []any) int {
 // means no limit.
 const minBlock = 2 * time.Millisecond
 
-// WithBlockTimeout returns a copy of args with the timeout set to d. If the command does not wait for data, it returns
-// args unchanged. It also leaves MIGRATE unchanged, because the timeout of MIGRATE limits each step of the transfer,
-// not a wait for data.
+// HasBlockTimeout reports whether an argument of the command limits its whole wait. The timeout of MIGRATE does not: it
+// limits each step of the transfer.
+func (c *Info) HasBlockTimeout() bool { return c.block != nil && c.Name != "migrate" }
+
+// WithBlockTimeout returns a copy of args with the timeout set to d, rounded up to milliseconds. It returns args unchanged
+// if HasBlockTimeout is false.
 func (c *Info) WithBlockTimeout(args []any, d time.Duration) []any {
-	if c.block == nil || c.Name == "migrate" {
+	if !c.HasBlockTimeout() {
 		return args
 	}
 	if pos := c.block.position(args); pos > 0 {
-		d = max(d, minBlock).Truncate(time.Millisecond)
+		d = (max(d, minBlock) + time.Millisecond - 1).Truncate(time.Millisecond)
 		args = slices.Clone(args)
 		if args[pos] = d.Milliseconds(); c.block.unit == time.Second {
 			args[pos] = strconv.FormatFloat(d.Seconds(), 'f', 3, 64)
+			if d%time.Second == 0 {
+				args[pos] = int64(d / time.Second) // some proxies accept only whole seconds
+			}
 		}
 	}
 	return args

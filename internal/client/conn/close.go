@@ -3,6 +3,7 @@ package conn
 import (
 	"crypto/tls"
 	"errors"
+	"net"
 )
 
 // ErrClosed is the error of transfers on a connection that the client has closed.
@@ -71,19 +72,26 @@ func (c *Conn) abortLocked(cause error) {
 	if c.opts.Listener != nil {
 		c.opts.Listener.Closed(cause)
 	}
-	c.closeNetConn()
+	_ = c.transport().Close()
 	c.queued = nil
 	for x := c.pending.pop(); x != nil; x = c.pending.pop() {
 		x.fail(cause)
 	}
 }
 
-// closeNetConn closes the network connection. For TLS it closes the underlying TCP connection,
-// because tls.Conn.Close would write an alert, and this Write may block.
-func (c *Conn) closeNetConn() {
-	if secure, ok := c.nc.(*tls.Conn); ok {
-		_ = secure.NetConn().Close()
-		return
+// CloseWrite retires the connection and closes its sending half, if it has one. Replies still arrive.
+func (c *Conn) CloseWrite() {
+	c.Retire()
+	if half, ok := c.transport().(interface{ CloseWrite() error }); ok {
+		_ = half.CloseWrite()
 	}
-	_ = c.nc.Close()
+}
+
+// transport returns the connection to close. For TLS that is the underlying one, because tls.Conn would write an alert,
+// and this Write may block.
+func (c *Conn) transport() net.Conn {
+	if secure, ok := c.nc.(*tls.Conn); ok {
+		return secure.NetConn()
+	}
+	return c.nc
 }

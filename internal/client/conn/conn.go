@@ -22,8 +22,6 @@ type Conn struct {
 	// Generation and Renewals are stored here for package node, which uses them to recognize connections from before a
 	// reconnect, and connections with outdated credentials. This package does not use them.
 	Generation, Renewals uint64
-	// ID is the node's number for this connection, as in CLIENT ID, or 0 if it is unknown. The handshake sets it.
-	ID int64
 
 	mu            sync.Mutex // guards all fields below, except those of the reader
 	closeErr      error      // why the connection was closed; nil while it is open
@@ -115,6 +113,14 @@ func (c *Conn) Unanswered() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.pending.len()
+}
+
+// EndsSoon reports whether the next reply is for a transfer that is Brief.
+func (c *Conn) EndsSoon() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	front := c.pending.front()
+	return front != nil && front.Brief
 }
 
 // UnansweredBytes returns the size of the requests that wait for replies.

@@ -51,9 +51,8 @@ func (c *Conn) timeoutAt() time.Time {
 }
 
 // minAfterBlock is the minimum extra time that the client allows a command such as BLPOP, beyond the command's own
-// timeout. The extra time is needed because an idle server checks these timeouts only periodically. With the default
-// setting of "hz", it can reply 100 ms late.
-const minAfterBlock = time.Second
+// timeout, as in go-redis. A planned failover or a shutdown postpones such commands for up to 10 s.
+const minAfterBlock = 10 * time.Second
 
 // maxRechecks is the maximum number of additional reads after the read timeout has passed.
 const maxRechecks = 3

@@ -30,6 +30,9 @@ type Transfer struct {
 	// read timeout. A negative value switches the read timeout off.
 	Block time.Duration
 
+	// Brief means that the node ends the wait much sooner than Block allows, unless it pauses the command.
+	Brief bool
+
 	// Repeatable means that the transfer is safe to send again. For such a transfer, Submit and Wait return ErrStalled
 	// if an earlier reply on the connection is late. The caller can then retry on another connection.
 	Repeatable bool
@@ -64,7 +67,7 @@ type Transfer struct {
 // Reset prepares x for the next use. This invalidates the old replies, except those for which CanKeep returned true.
 func (x *Transfer) Reset() {
 	x.Request, x.Ends, x.loan = x.Request[:0], x.Ends[:0], nil
-	x.Block, x.Repeatable, x.AnyNode = 0, false, false
+	x.Block, x.Brief, x.Repeatable, x.AnyNode = 0, false, false, false
 	x.Risk, x.Deadline, x.Tag = LowRisk, time.Time{}, nil
 	x.replies.reset()
 	x.received, x.abandoned, x.unsent, x.ended = 0, false, false, false

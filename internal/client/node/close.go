@@ -136,12 +136,15 @@ func (p *Pool) Abort(cause error) {
 	}
 }
 
-// AbortBorrowed is like Abort, but only for the connections that are borrowed at the moment.
+// AbortBorrowed is like Abort, but only for the connections that are borrowed at the moment. It spares a
+// connection whose transfer is Brief, because the reply may contain data that the node has handed over.
 func (p *Pool) AbortBorrowed(cause error) {
 	p.mu.Lock()
 	borrowed := slices.Collect(maps.Keys(p.borrowed))
 	p.mu.Unlock()
 	for _, c := range borrowed {
-		c.Abort(cause)
+		if !c.EndsSoon() {
+			c.Abort(cause)
+		}
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 
 	"github.com/slotmesh/slotmesh/internal/client/conn"
@@ -66,28 +65,6 @@ func (h *Handshake) withoutHello(as conn.Login) (steps []step) {
 		steps = append(steps, step{name: "CLIENT SETNAME", args: []any{"CLIENT", "SETNAME", h.ClientName}})
 	}
 	return steps
-}
-
-// askID returns the step that sets c.ID, or nil if h.AskID is not set.
-func (h *Handshake) askID(c *conn.Conn) []step {
-	if !h.AskID {
-		return nil
-	}
-	return []step{{
-		name: "CLIENT ID", args: []any{"CLIENT", "ID"}, tolerates: always,
-		onReply: func(reply []byte) { c.ID = integerAfter(reply, ":") },
-	}}
-}
-
-// integerAfter returns the integer between the first `prefix` in a reply and the end of that line, or 0.
-func integerAfter(reply []byte, prefix string) int64 {
-	_, rest, _ := strings.Cut(string(reply), prefix)
-	digits, _, _ := strings.Cut(rest, "\r\n")
-	n, err := strconv.ParseInt(digits, 10, 64)
-	if err != nil {
-		return 0
-	}
-	return n
 }
 
 // authStep returns the step AUTH. It ignores the error of a node that has no password, so that an operator can add one to a

@@ -18,7 +18,7 @@ import (
 
 // A taker is a way to take something that exists only once: a job or a lock.
 type taker struct {
-	limit time.Duration // how long the call waits for its reply after the cancellation
+	limit time.Duration // how long a write waits for its reply after the cancellation; 0 for a pop, which must always get it
 	offer func(ctx context.Context, r *slotmesh.Client, key string) error
 	take  func(ctx context.Context, r *slotmesh.Client, key string) error
 	// The function `reset` removes the offer, and reports whether it was still there.
@@ -36,24 +36,23 @@ func deleteKey(ctx context.Context, r *slotmesh.Client, key string) (existed boo
 
 var takers = map[string]taker{
 	"BLPOP": {
-		limit: unblockLimit, offer: offerElement, reset: deleteKey,
+		offer: offerElement, reset: deleteKey,
 		take: func(ctx context.Context, r *slotmesh.Client, key string) error { return r.BLPop(ctx, 0, key).Err() },
 	},
 	"BLMOVE": {
-		limit: unblockLimit, offer: offerElement, reset: deleteKey,
+		offer: offerElement, reset: deleteKey,
 		take: func(ctx context.Context, r *slotmesh.Client, key string) error {
 			return r.BLMove(ctx, key, key+"taken", "left", "left", 0).Err()
 		},
 	},
 	"BZPOPMIN": {
-		limit: unblockLimit, reset: deleteKey,
+		reset: deleteKey,
 		offer: func(ctx context.Context, r *slotmesh.Client, key string) error {
 			return r.ZAdd(ctx, key, redis.Z{Member: "job"}).Err()
 		},
 		take: func(ctx context.Context, r *slotmesh.Client, key string) error { return r.BZPopMin(ctx, 0, key).Err() },
 	},
 	"XREADGROUP": {
-		limit: unblockLimit,
 		offer: func(ctx context.Context, r *slotmesh.Client, key string) error {
 			return r.XAdd(ctx, &redis.XAddArgs{Stream: key + "stream", Values: []string{"job", "1"}}).Err()
 		},
@@ -84,10 +83,7 @@ var takers = map[string]taker{
 // The offer, the call and its cancellation race with each other. Afterwards, either the caller has the thing, or it is
 // still there.
 func TestCancellationsLoseNothing(t *testing.T) {
-	cancellations := 50
-	if harness.Soaks() {
-		cancellations = 1000
-	}
+	const cancellations = 1000
 	for name, taker := range takers {
 		t.Run(name, func(t *testing.T) {
 			harness.Real(t, func(c *harness.Cluster) {
@@ -129,6 +125,7 @@ func (k taker) race(c *harness.Cluster, client *slotmesh.Client, key string) (ou
 		require.ErrorIs(c.T, err, context.Canceled)
 	}
 	if outcome = routing.OutcomeOf(err); outcome == routing.Unknown {
+		require.NotZero(c.T, k.limit, "%v", err)
 		// On a busy machine, even a healthy node can be silent for the whole limit.
 		require.GreaterOrEqual(c.T, returned.Sub(cancelled), k.limit, "it gave up early: %v", err)
 	} else {

@@ -179,11 +179,12 @@ func TestContextEndsABlockedCommand(t *testing.T) {
 		slot := c.NewSlot()
 		addr, _, _ := c.OwnerAndOthers(slot)
 		list := harness.KeyIn(slot, "list")
-		cancelled, expired := endByContext(c, func(ctx context.Context) error { return c.Client.BLPop(ctx, 0, list).Err() },
-			func() bool { return c.HasBlockedClient(addr) })
-		require.ErrorIs(c.T, cancelled, context.Canceled)
-		require.ErrorIs(c.T, expired, context.DeadlineExceeded)
-		c.Eventually("the node has noticed", func() bool { return !c.HasBlockedClient(addr) })
+		pop := func(ctx context.Context) error { return c.Client.BLPop(ctx, 0, list).Err() }
+		_, err := cancelAfter(c, patience, pop)
+		harness.RequireOutcome(c.T, err, context.Canceled, routing.NotExecuted)
+		_, err = expireAfter(c, patience, pop)
+		harness.RequireOutcome(c.T, err, context.DeadlineExceeded, routing.NotExecuted)
+		require.False(c.T, c.HasBlockedClient(addr))
 		require.NoError(c.T, c.Client.RPush(c.Context(), list, "x").Err())
 		require.Equal(c.T, []string{list, "x"}, c.Client.BLPop(c.Context(), 0, list).Val(), "the cancelled calls did not take it")
 	})

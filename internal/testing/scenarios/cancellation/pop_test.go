@@ -1,0 +1,215 @@
+package cancellation_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
+	"github.com/slotmesh/slotmesh/routing"
+)
+
+var (
+	jobs  = harness.KeyOn(0, "list")
+	blpop = clustertest.Selector{Command: "blpop"}
+)
+
+// pushAfter adds a job after d, without the client under test.
+func pushAfter(c *harness.Cluster, d time.Duration) {
+	c.Callers.Go(func() {
+		time.Sleep(d)
+		c.MustDo(c.Masters()[0], "rpush", jobs, "job")
+	})
+}
+
+func TestCancelledPopEndsWithItsStep(t *testing.T) {
+	key, other, stream := harness.KeyOn(0, "k"), harness.KeyOn(0, "other"), harness.KeyOn(0, "stream")
+	for _, protocol := range []int{2, 3} {
+		t.Run(fmt.Sprint("RESP", protocol), func(t *testing.T) {
+			harness.Embedded(t, func(c *harness.Cluster) {
+				client := c.Connect(func(o *slotmesh.Options) { o.Protocol = protocol })
+				require.NoError(c.T, client.XGroupCreateMkStream(c.Context(), stream, "g", "$").Err())
+				calls := []func(context.Context) error{func(ctx context.Context) error {
+					return client.Watch(ctx, func(tx *redis.Tx) error { return tx.BLPop(ctx, 0, key).Err() }, key)
+				}}
+				for _, args := range [][]any{
+					{"blpop", key, 0}, {"brpop", key, 60}, {"blmove", key, other, "left", "left", 0}, {"brpoplpush", key, other, 0},
+					{"blmpop", 0, 1, key, "left"}, {"bzpopmin", key, 0}, {"bzpopmax", key, 0}, {"bzmpop", 0, 1, key, "min"},
+					{"xreadgroup", "group", "g", "me", "block", 0, "streams", stream, ">"},
+				} {
+					calls = append(calls, func(ctx context.Context) error { return client.Do(ctx, args...).Err() })
+				}
+				for i, call := range calls {
+					late, err := cancelAfter(c, 2250*time.Millisecond, call)
+					harness.RequireOutcome(c.T, err, context.Canceled, routing.NotExecuted)
+					require.Equal(c.T, 750*time.Millisecond, late, "call %d", i)
+					late, err = expireAfter(c, 2250*time.Millisecond, call)
+					harness.RequireOutcome(c.T, err, context.DeadlineExceeded, routing.NotExecuted)
+					require.Zero(c.T, late, "call %d", i)
+				}
+				require.Zero(c.T, client.Stats().Retries)
+			})
+		})
+	}
+}
+
+func TestPopCostsOneCommandASecondOnlyIfItsContextCanEnd(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		for ctx, want := range map[context.Context]int{context.Background(): 1, c.T.Context(): 10} {
+			before, begun := len(c.Requests("blpop")), time.Now()
+			cmd := c.Client.BLPop(ctx, 10*time.Second, jobs)
+			require.Equal(c.T, redis.Nil, cmd.Err())
+			require.Equal(c.T, 10*time.Second, time.Since(begun))
+			require.Len(c.T, c.Requests("blpop"), before+want)
+			require.EqualValues(c.T, 10, cmd.Args()[2], "the caller's command is unchanged")
+		}
+	})
+}
+
+func TestCancelledPopReturnsTheElementOfItsLastStep(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		pushAfter(c, 5900*time.Millisecond)
+		_, err := cancelAfter(c, 5100*time.Millisecond, popFirst(c))
+		require.NoError(c.T, err)
+	})
+}
+
+func TestCommandsBehindAPopWaitForIt(t *testing.T) {
+	pipeline := func(ctx context.Context, p redis.Pipeliner) []error {
+		p.Incr(ctx, jobs+"before")
+		p.BLPop(ctx, 0, jobs)
+		p.Incr(ctx, jobs+"behind")
+		cmds, _ := p.Exec(ctx)
+		return errs(cmds)
+	}
+	harness.Embedded(t, func(c *harness.Cluster) {
+		pushAfter(c, 3500*time.Millisecond)
+		c.Callers.Go(func() {
+			time.Sleep(3 * time.Second)
+			require.Zero(c.T, c.MustDo(c.Masters()[0], "exists", jobs+"behind"))
+		})
+		require.Equal(c.T, make([]error, 3), pipeline(c.Context(), c.Client.Pipeline()))
+
+		pushAfter(c, 3500*time.Millisecond)
+		require.NoError(c.T, c.Client.Watch(c.Context(), func(tx *redis.Tx) error {
+			require.Equal(c.T, make([]error, 3), pipeline(c.Context(), tx.Pipeline()))
+			return nil
+		}, jobs))
+
+		pushAfter(c, 3500*time.Millisecond)
+		_, _ = cancelAfter(c, 3200*time.Millisecond, func(ctx context.Context) error {
+			require.Equal(c.T, make([]error, 3), pipeline(ctx, c.Client.Pipeline()), "a pipeline that has taken a job is finished")
+			return nil
+		})
+
+		results := pipeline(c.Within(2500*time.Millisecond), c.Client.Pipeline())
+		require.NoError(c.T, results[0])
+		for _, err := range results[1:] {
+			harness.RequireOutcome(c.T, err, context.DeadlineExceeded, routing.NotExecuted)
+		}
+		require.Equal(c.T, []string{"4", "3"}, []string{c.Value(jobs + "before"), c.Value(jobs + "behind")})
+	})
+}
+
+func TestCancelledPipelineEndsOnEachNode(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		var cmds []redis.Cmder
+		late, _ := cancelAfter(c, 10500*time.Millisecond, func(ctx context.Context) (err error) {
+			cmds, err = c.Client.Pipelined(ctx, func(p redis.Pipeliner) error {
+				p.BLPop(ctx, 2*time.Second, jobs)
+				p.Get(ctx, harness.KeyOn(0, "missing"))
+				for i := range 9 {
+					p.BLPop(ctx, 0, harness.KeyOn(i%3, "list"))
+				}
+				return nil
+			})
+			return err
+		})
+		require.LessOrEqual(c.T, late, popStep)
+		require.Equal(c.T, []error{redis.Nil, redis.Nil}, errs(cmds[:2]), "these had ended before")
+		for _, err := range errs(cmds[2:]) {
+			harness.RequireOutcome(c.T, err, context.Canceled, routing.NotExecuted)
+		}
+	})
+}
+
+func TestWaitingPopOutlastsWhatALongWaitWouldNotMeet(t *testing.T) {
+	for _, refusal := range []string{
+		harness.TryAgain, harness.Busy, "NOREPLICAS Not enough good replicas to write.", "OOM command not allowed when used memory > 'maxmemory'.",
+	} {
+		harness.Embedded(t, func(c *harness.Cluster) {
+			c.Callers.Go(func() {
+				time.Sleep(500 * time.Millisecond)
+				fault := c.AnswerAll(blpop, refusal)
+				time.Sleep(time.Minute)
+				fault.Remove()
+			})
+			pushAfter(c, 70*time.Second)
+			require.NoError(c.T, popFirst(c)(c.T.Context()), refusal)
+			require.LessOrEqual(c.T, len(c.Requests("blpop")), 72)
+		})
+	}
+}
+
+func TestWaitingPopOutlastsAWritePause(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		c.Callers.Go(func() {
+			time.Sleep(500 * time.Millisecond)
+			c.MustDo(c.Masters()[0], "client", "pause", 10_000, "write")
+		})
+		require.Equal(c.T, redis.Nil, c.Client.BLPop(c.Context(), 2*time.Second, jobs).Err())
+	})
+}
+
+func TestPopWhoseReplyWasLostIsNotRepeated(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		time.AfterFunc(1500*time.Millisecond, func() { c.Network.CutBeforeReply("blpop") })
+		require.Equal(c.T, routing.Unknown, routing.OutcomeOf(popFirst(c)(c.Context())))
+		require.Len(c.T, c.Requests("blpop"), 3)
+	})
+}
+
+func TestCancelledPopAtASilentNodeEndsWithUnknownOutcome(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		time.AfterFunc(100*time.Millisecond, func() { pauseFirst(c) })
+		late, err := cancelAfter(c, 200*time.Millisecond, popFirst(c))
+		harness.RequireOutcome(c.T, err, context.Canceled, routing.Unknown)
+		require.Equal(c.T, popStep+lateStep-200*time.Millisecond, late)
+		resumeAll(c)
+		synctest.Wait()
+		require.False(c.T, c.HasBlockedClient(c.Masters()[0]))
+	})
+}
+
+func TestEndOfAPopsContextDoesNotRepeatWatch(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		runs := 0
+		err := c.Client.Watch(c.Context(), func(tx *redis.Tx) error {
+			runs++
+			return tx.BLPop(c.Within(time.Second), 0, "empty").Err()
+		}, "empty")
+		require.ErrorIs(c.T, err, context.DeadlineExceeded)
+		require.Equal(c.T, 1, runs)
+	})
+}
+
+func TestOperatorCanEndAWaitingPop(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		require.NoError(c.T, c.Client.Watch(c.Context(), func(tx *redis.Tx) error {
+			id := tx.ClientID(c.Context()).Val()
+			c.Callers.Go(func() {
+				time.Sleep(2500 * time.Millisecond)
+				c.MustDo(c.Masters()[0], "client", "unblock", id)
+			})
+			require.Equal(c.T, redis.Nil, tx.BLPop(c.Context(), 0, jobs).Err())
+			return nil
+		}, jobs))
+	})
+}
