@@ -31,13 +31,13 @@ func ExampleFromClusterOptions() {
 	opts, err := slotmesh.FromClusterOptions(&redis.ClusterOptions{
 		Addrs:        []string{"10.0.0.1:7000"},
 		ReadTimeout:  2 * time.Second,
-		PoolSize:     50,
+		PoolFIFO:     true,
 		MinIdleConns: 10,
 	})
 	fmt.Println(err)
 	fmt.Println(opts.Addrs, opts.ReadTimeout)
 	// Output:
-	// slotmesh: cannot honour redis.ClusterOptions fields: PoolSize, MinIdleConns
+	// slotmesh: cannot honour redis.ClusterOptions fields: PoolFIFO, MinIdleConns
 	// [10.0.0.1:7000] 2s
 }
 

@@ -32,7 +32,9 @@ import (
 //	Username, Password, AuthEmptyPassword
 //	CredentialsProvider, CredentialsProviderContext, StreamingCredentialsProvider
 //	DisableIdentity, DisableIndentity, IdentitySuffix
-//	DialTimeout, ReadTimeout, WriteTimeout
+//	DialTimeout, ReadTimeout, WriteTimeout, ConnMaxIdleTime, ConnMaxLifetime, ConnMaxLifetimeJitter
+//	MaxActiveConns, PoolSize          limit the calls of Watch on each node, if they are set: Limits.Watching
+//	PoolTimeout                       how long a call waits at that limit
 //	AutoPipelineOptions
 //	ContextTimeoutEnabled             a write does not wait beyond its deadline. WriteGrace, which is 100 ms here,
 //	                                  then applies only to cancelled contexts
@@ -49,8 +51,8 @@ import (
 //
 // These fields have no effect, because the client does not need them:
 //
-//	PoolSize, PoolFIFO, PoolTimeout, MinIdleConns, MaxIdleConns, MaxActiveConns, MaxConcurrentDials, ConnMaxIdleTime,
-//	ConnMaxLifetime, ConnMaxLifetimeJitter, ConnMaxLifetimeReapInterval, PipelinePoolSize, PipelineMinIdleConns
+//	PoolFIFO, MinIdleConns, MaxIdleConns, MaxConcurrentDials, ConnMaxLifetimeReapInterval, PipelinePoolSize,
+//	PipelineMinIdleConns
 //	                                  callers share a few connections to each node
 //	ReadBufferSize, WriteBufferSize, PipelineReadBufferSize, PipelineWriteBufferSize
 //	                                  buffers have the size that the data needs
@@ -193,6 +195,12 @@ func convertFailover(from *redis.FailoverOptions) Options {
 		ReadTimeout:           from.ReadTimeout,
 		WriteTimeout:          from.WriteTimeout,
 		ContextTimeoutEnabled: from.ContextTimeoutEnabled,
+		ConnMaxIdleTime:       from.ConnMaxIdleTime,
+		ConnMaxLifetime:       from.ConnMaxLifetime,
+		ConnMaxLifetimeJitter: from.ConnMaxLifetimeJitter,
+		MaxActiveConns:        from.MaxActiveConns,
+		PoolSize:              from.PoolSize,
+		PoolTimeout:           from.PoolTimeout,
 		MinRetryBackoff:       from.MinRetryBackoff,
 		MaxRetryBackoff:       from.MaxRetryBackoff,
 

@@ -210,7 +210,7 @@ func TestOptionsOfThisClientMeanTheSame(t *testing.T) {
 		client := NewClusterClient(&from)
 		defer client.Close()
 		got := reflect.ValueOf(client.Options()).Elem().Field(i)
-		require.False(t, got.IsZero() && name != "DisableIndentity", name)
+		require.False(t, got.IsZero() && name != "DisableIndentity" && name != "PoolSize", name)
 		if kind := got.Kind(); kind != reflect.Func && kind != reflect.Interface {
 			again, err := convertWithGrace(client.Options()).withDefaults()
 			require.NoError(t, err)

@@ -96,6 +96,11 @@ func (c *Client) Options() *redis.ClusterOptions {
 		DialTimeout:                o.DialTimeout,
 		ReadTimeout:                o.ReadTimeout,
 		WriteTimeout:               o.WriteTimeout,
+		ConnMaxIdleTime:            o.ConnMaxIdleTime,
+		ConnMaxLifetime:            max(0, o.ConnMaxLifetime),
+		ConnMaxLifetimeJitter:      o.lifetimeJitter,
+		MaxActiveConns:             max(0, o.Limits.Watching),
+		PoolTimeout:                o.poolTimeout,
 		ContextTimeoutEnabled:      o.WriteGrace <= 0 || o.strictDeadlines,
 		ClusterStateReloadInterval: o.RefreshInterval,
 

@@ -134,10 +134,10 @@ func TestFromClusterOptionsValues(t *testing.T) {
 // secret. Despite the error, FromClusterOptions must return the Options, for callers who do not need these fields.
 func TestFromClusterOptionsNamesAll(t *testing.T) {
 	o, err := FromClusterOptions(&redis.ClusterOptions{
-		Addrs: []string{"h:1"}, Password: secret, PoolSize: 5, MaxRetries: 2, PoolFIFO: true,
+		Addrs: []string{"h:1"}, Password: secret, MinIdleConns: 5, MaxRetries: 2, PoolFIFO: true,
 	})
 	require.EqualError(t, err, "slotmesh: cannot honour redis.ClusterOptions fields: "+
-		"MaxRetries, PoolSize, PoolFIFO")
+		"MaxRetries, PoolFIFO, MinIdleConns")
 	require.Equal(t, Options{Addrs: []string{"h:1"}, Password: secret}, o)
 }
 

@@ -33,6 +33,10 @@ type Limits struct {
 	// Blocked is the maximum number of calls such as BLPOP that may block on one node. Each of them needs a connection.
 	// Further calls fail at once with ErrTooManyBlocked. Defaults to 1,000. -1: no limit.
 	Blocked int
+	// Watching is the maximum number of calls of Watch that may run on one node. Each of them needs a connection. A further
+	// call waits for up to ReadTimeout plus 1 s, and then fails with an error that matches redis.ErrPoolTimeout. Defaults to
+	// 1,000. -1: no limit.
+	Watching int
 	// BulkBytes is the maximum length in bytes of a string in a reply or in a pub/sub message. A command fails with
 	// ErrReplyTooLarge as soon as the node announces a longer string. Defaults to 512 MiB, like the server's
 	// proto-max-bulk-len. -1: no limit.
@@ -56,6 +60,7 @@ func (l Limits) withDefaults() (Limits, error) {
 		{"InFlight", &l.InFlight, 1_000_000},
 		{"InFlightBytes", &l.InFlightBytes, 512 << 20},
 		{"Blocked", &l.Blocked, 1000},
+		{"Watching", &l.Watching, 1000},
 		{"BulkBytes", &l.BulkBytes, 512 << 20},
 		{"ReplyBytes", &l.ReplyBytes, min(2<<30, math.MaxInt)},
 		{"PubSubBytes", &l.PubSubBytes, 32 << 20},
@@ -69,7 +74,7 @@ func (l Limits) withDefaults() (Limits, error) {
 }
 
 // applyTo copies the limits into the router's options. Limits uses -1 for "no limit", but the router uses 0, except in
-// MaxBlocked.
+// MaxBlocked and MaxWatching.
 func (l Limits) applyTo(o *routing.Options) {
 	o.MaxWaiting = max(0, l.Waiting)
 	o.MaxInFlight = max(0, l.InFlight)
@@ -78,6 +83,9 @@ func (l Limits) applyTo(o *routing.Options) {
 	o.MaxReplyBytes = max(0, l.ReplyBytes)
 	if o.MaxBlocked = l.Blocked; l.Blocked < 0 {
 		o.MaxBlocked = math.MaxInt // no limit; 0 would select the default here
+	}
+	if o.MaxWatching = l.Watching; l.Watching < 0 {
+		o.MaxWatching = math.MaxInt
 	}
 }
 

@@ -30,14 +30,14 @@ func TestDefaults(t *testing.T) {
 		Retry:        Retry{MaxRedirects: 5, MaxWait: 4 * time.Second, MinBackoff: 8 * time.Millisecond, MaxBackoff: 512 * time.Millisecond, Budget: 2000},
 		Breaker:      Breaker{Failures: 3, SuspectAfter: 300 * time.Millisecond},
 		Limits: Limits{Waiting: 10_000, InFlight: 1_000_000, InFlightBytes: 512 << 20,
-			Blocked: 1000, BulkBytes: 512 << 20, ReplyBytes: min(2<<30, math.MaxInt), PubSubBytes: 32 << 20},
+			Blocked: 1000, Watching: 1000, BulkBytes: 512 << 20, ReplyBytes: min(2<<30, math.MaxInt), PubSubBytes: 32 << 20},
 	}, o)
 
 	set := Options{
 		Addrs: []string{"h:1", "[::1]:65535"}, Protocol: 2, Username: "u", Password: secret, ClientName: "c",
 		DialTimeout: -1, ReadTimeout: 7 * time.Second, WriteTimeout: -1, RefreshInterval: -1,
 		Retry:   Retry{MaxRedirects: -1, MaxRetries: -1, MinBackoff: 1, MaxBackoff: 1, Budget: -1},
-		Breaker: Breaker{Failures: -1, SuspectAfter: -1}, Limits: Limits{Waiting: -1, InFlight: 1, InFlightBytes: -1, Blocked: 3, BulkBytes: 4, ReplyBytes: -1, PubSubBytes: 5},
+		Breaker: Breaker{Failures: -1, SuspectAfter: -1}, Limits: Limits{Waiting: -1, InFlight: 1, InFlightBytes: -1, Blocked: 3, Watching: 2, BulkBytes: 4, ReplyBytes: -1, PubSubBytes: 5},
 	}
 	o, err = set.withDefaults()
 	require.NoError(t, err)

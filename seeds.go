@@ -11,6 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/slotmesh/slotmesh/internal/client/await"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
@@ -133,7 +134,7 @@ func (o *Options) slotMapSource() func(context.Context) (*slotmap.Map, error) {
 		return nil
 	}
 	return func(ctx context.Context) (*slotmap.Map, error) {
-		slots, err := callClusterSlots(ctx, o.ClusterSlots)
+		slots, err := await.Call(ctx, o.ClusterSlots)
 		if invalid, ok := errors.AsType[*invalidOptionsError](err); ok {
 			return nil, invalid
 		}
@@ -148,25 +149,6 @@ func (o *Options) slotMapSource() func(context.Context) (*slotmap.Map, error) {
 			return nil, fmt.Errorf("result of Options.ClusterSlots: %w", err)
 		}
 		return m, nil
-	}
-}
-
-// callClusterSlots calls the function `load`. When ctx ends, callClusterSlots returns, even if `load` is still running.
-func callClusterSlots(ctx context.Context, load func(context.Context) ([]redis.ClusterSlot, error)) ([]redis.ClusterSlot, error) {
-	type result struct {
-		slots []redis.ClusterSlot
-		err   error
-	}
-	results := make(chan result, 1)
-	go func() {
-		slots, err := load(ctx)
-		results <- result{slots, err}
-	}()
-	select {
-	case r := <-results:
-		return r.slots, r.err
-	case <-ctx.Done():
-		return nil, ctx.Err()
 	}
 }
 

@@ -21,7 +21,8 @@ import (
 // go-redis's ParseClusterURL:
 //
 //	protocol, client_name, identity_suffix, disable_identity, auth_empty_password
-//	dial_timeout, read_timeout, write_timeout
+//	dial_timeout, read_timeout, write_timeout, conn_max_idle_time, conn_max_lifetime, conn_max_lifetime_jitter
+//	pool_size, max_active_conns, pool_timeout  for Watch only: see NewClusterClient
 //	read_only, route_by_latency, route_by_latency_tolerance, route_randomly
 //	max_redirects, max_retries, min_retry_backoff, max_retry_backoff
 //	skip_verify, tls_verify_node_host  only for rediss. If tls_verify_node_host is false, the certificate of each node
@@ -35,8 +36,8 @@ import (
 //	                                 overrides read_only, route_by_latency and route_randomly
 //	zone, hedge, refresh_interval, allow_standalone, standalone, new_cluster_after, skip_cluster_check
 //	                                 the fields of Options with these names
-//	max_waiting_calls, max_in_flight, max_in_flight_bytes, max_blocked, max_bulk_bytes, max_reply_bytes,
-//	max_pubsub_bytes
+//	max_waiting_calls, max_in_flight, max_in_flight_bytes, max_blocked, max_watching, max_bulk_bytes,
+//	max_reply_bytes, max_pubsub_bytes
 //	                                 the fields of Limits
 //
 // With the parameter master_name, the URL means the same as for go-redis's ParseFailoverURL. The hosts are Sentinels, and
@@ -45,7 +46,7 @@ import (
 //
 //	redis://sentinel1:26379,sentinel2:26379?master_name=mymaster&password=secret
 //
-// Parameters such as pool_size have no effect: see NewClusterClient. A duration is a number of seconds, or has the form
+// Parameters such as min_idle_conns have no effect: see NewClusterClient. A duration is a number of seconds, or has the form
 // of time.ParseDuration. As in Options, 0 means the default, and -1 means no limit. The error describes
 // the problem but never contains the password.
 func ParseURL(text string) (Options, error) {

@@ -43,6 +43,10 @@ func (o *Options) setParameters(text string) error {
 	o.DialTimeout = q.duration("dial_timeout")
 	o.ReadTimeout = q.duration("read_timeout")
 	o.WriteTimeout = q.duration("write_timeout")
+	o.ConnMaxIdleTime = q.duration("conn_max_idle_time")
+	o.ConnMaxLifetime = q.duration("conn_max_lifetime")
+	o.lifetimeJitter = q.duration("conn_max_lifetime_jitter")
+	o.poolTimeout = q.duration("pool_timeout")
 	o.Retry.MaxRedirects = q.int("max_redirects")
 	o.Retry.MaxRetries = q.int("max_retries")
 	o.Retry.MinBackoff = q.duration("min_retry_backoff")
@@ -99,6 +103,7 @@ func (o *Options) setLimits(q *query) {
 		InFlight:      q.int("max_in_flight"),
 		InFlightBytes: q.int("max_in_flight_bytes"),
 		Blocked:       q.int("max_blocked"),
+		Watching:      cmp.Or(q.int("max_watching"), poolLimit(q.int("pool_size"), q.int("max_active_conns"))),
 		BulkBytes:     q.int("max_bulk_bytes"),
 		ReplyBytes:    q.int("max_reply_bytes"),
 		PubSubBytes:   q.int("max_pubsub_bytes"),
@@ -202,12 +207,11 @@ func (q *query) duration(name string) time.Duration {
 
 // unused lists the go-redis URL parameters that this client ignores, grouped by type.
 var unused = struct{ ints, bools, durations string }{
-	ints: `dialer_retries read_buffer_size write_buffer_size pool_size max_concurrent_dials min_idle_conns max_idle_conns
-		max_active_conns pipeline_pool_size pipeline_min_idle_conns pipeline_read_buffer_size pipeline_write_buffer_size
+	ints: `dialer_retries read_buffer_size write_buffer_size max_concurrent_dials min_idle_conns max_idle_conns
+		pipeline_pool_size pipeline_min_idle_conns pipeline_read_buffer_size pipeline_write_buffer_size
 		failing_timeout_seconds`,
-	bools: "context_timeout_enabled pool_fifo",
-	durations: `dialer_retry_timeout pool_timeout conn_max_lifetime conn_max_lifetime_jitter
-		conn_max_lifetime_reap_interval conn_max_idle_time`,
+	bools:     "context_timeout_enabled pool_fifo",
+	durations: `dialer_retry_timeout conn_max_lifetime_reap_interval`,
 }
 
 // skipUnused parses the parameters that have no effect and discards their values. It parses them only to report

@@ -165,4 +165,6 @@ func restartWaits(ops []*Op, sent time.Time) {
 }
 
 // restart gives an op new limits for its waits and redirections.
-func (s *retryState) restart() { s.waitsSince, s.fresh, s.hops = time.Time{}, s.retries, hops{} }
+func (s *retryState) restart() {
+	s.waitsSince, s.fresh, s.hops, s.cuts = time.Time{}, s.retries, hops{}, 0
+}

@@ -1,6 +1,7 @@
 package routing
 
 import (
+	"bytes"
 	"context"
 	"slices"
 	"time"
@@ -18,7 +19,8 @@ import (
 //   - Normally it waits for the error, and then sends the command again, behind the code. That costs nothing as long as
 //     the nodes have the code.
 //   - Some commands cannot be sent again: those in a transaction or a Session, raw commands, and commands that a later
-//     one of their pipeline would have overtaken. For them the router loads the code ahead of every attempt.
+//     one of their pipeline would have overtaken. For them the router loads the code ahead. A script goes once
+//     over each connection, which cannot outlive its server. More often would flood the replicas of Redis 6.2.
 
 // replicaLoadPatience limits how long SCRIPT LOAD and SCRIPT FLUSH wait for replicas.
 const replicaLoadPatience = time.Second
@@ -64,7 +66,8 @@ func (r *Router) markCodeAhead(cs *commandRound, alone bool) (found bool) {
 // mayLoad reports whether the router may be able to load the code that cmd calls.
 func (r *Router) mayLoad(cmd redis.Cmder) bool {
 	name := cmd.Name()
-	return scripts.IsFunctionCall(name) || scripts.IsCall(name) && r.loaded.Script(scripts.Callee(cmd)) != nil
+	_, known := r.loaded.Script(scripts.Callee(cmd))
+	return scripts.IsFunctionCall(name) || scripts.IsCall(name) && known
 }
 
 // A codeLoader finds the code for the ops of one round. It searches for each function only once.
@@ -82,30 +85,18 @@ func (l *codeLoader) loadAhead(ctx context.Context, op *Op, addr string) {
 	if len(cmds) == 0 {
 		cmds = []redis.Cmder{op.Cmd}
 	}
-	s.load = nil
+	s.load, s.scripts = nil, nil
 	for _, cmd := range cmds {
-		if scripts.IsCall(cmd.Name()) && l.mayLack(ctx, op, cmd, addr) {
-			l.load(ctx, op, cmd)
+		switch name := cmd.Name(); {
+		case scripts.IsFunctionCall(name):
+			if l.lacksFunction(ctx, addr, scripts.Callee(cmd)) { // ask first, because a library cannot be loaded twice
+				l.load(ctx, op, cmd)
+			}
+		case scripts.IsCall(name):
+			if script, ok := l.r.loaded.Script(scripts.Callee(cmd)); ok {
+				s.scripts = append(s.scripts, script)
+			}
 		}
-	}
-}
-
-// mayLack reports whether the node that gets op may lack the code that cmd calls.
-//
-// A library cannot be loaded twice, so the master is asked for the function once. A script is simply loaded again,
-// because asking would take longer. The exception is a long script that the master has just run.
-func (l *codeLoader) mayLack(ctx context.Context, op *Op, cmd redis.Cmder, addr string) bool {
-	switch {
-	case scripts.IsFunctionCall(cmd.Name()):
-		return l.lacksFunction(ctx, addr, scripts.Callee(cmd))
-	case len(op.Tx) > 0: // the rest of the transaction would run without the script
-		return true
-	case op.retry.node != nil: // this is a retry, so the node may have restarted
-		return true
-	case op.Flags&FromReplica != 0 && l.r.readFrom(ctx) != ReadMaster:
-		return true
-	default:
-		return !l.r.loaded.JustSeen(scripts.Callee(cmd), addr)
 	}
 }
 
@@ -120,7 +111,7 @@ func (l *codeLoader) loadMissing(ctx context.Context, op *Op) (again bool) {
 	if s.reloaded || s.outOfOrder {
 		return false
 	}
-	s.load, s.ahead, s.reloaded = nil, false, true
+	s.load, s.scripts, s.ahead, s.reloaded = nil, nil, false, true
 	l.load(ctx, op, op.Cmd)
 	return len(s.load) > 0
 }
@@ -129,8 +120,8 @@ func (l *codeLoader) loadMissing(ctx context.Context, op *Op) (again bool) {
 func (l *codeLoader) load(ctx context.Context, op *Op, cmd redis.Cmder) {
 	s, callee := op.retry, scripts.Callee(cmd)
 	if !scripts.IsFunctionCall(cmd.Name()) {
-		if request := l.r.loaded.Script(callee); request != nil {
-			s.load = append(s.load, request)
+		if script, ok := l.r.loaded.Script(callee); ok {
+			s.load = append(s.load, script.Request)
 		}
 		return
 	}
@@ -196,14 +187,29 @@ func (r *Router) loadCodeAhead(ctx context.Context, ops []*Op) {
 	}
 }
 
-// noteLoadedCode notes the nodes that have run a long script that was sent ahead of an op.
-func (r *Router) noteLoadedCode(ops []*Op) {
-	for _, op := range ops {
-		s, res := op.retry, &op.res
-		if s != nil && len(op.Tx) == 0 && slices.ContainsFunc(s.load, scripts.IsLong) && res.executed && (res.err == nil || res.err == redis.Nil) {
-			r.loaded.Saw(scripts.Callee(op.Cmd), s.addr)
+// noteScripts notes whether the scripts of op have run on e.conn.
+func (e *exchange) noteScripts(op *Op, reply []byte) {
+	for _, s := range op.retry.scripts {
+		if bytes.Contains(reply, []byte("-NOSCRIPT ")) {
+			e.conn.Scripts.Delete(s.SHA)
+		} else if !hasRun(e.conn, s) {
+			e.conn.Scripts.Store(s.SHA, s.Doubts)
 		}
 	}
+}
+
+func hasRun(c *conn.Conn, s scripts.Script) bool {
+	doubts, _ := c.Scripts.Load(s.SHA)
+	return doubts == s.Doubts
+}
+
+// lacksScripts reports whether some scripts must be sent ahead of the requests on e.conn.
+func (e *exchange) lacksScripts() bool {
+	ops, ok := e.round.(*opRound)
+	return ok && slices.ContainsFunc(e.items, func(i int) bool {
+		s := (*ops)[i].retry
+		return s != nil && slices.ContainsFunc(s.scripts, func(s scripts.Script) bool { return !hasRun(e.conn, s) })
+	})
 }
 
 // noteMissingCode ends the trust that the nodes have their code, if op has missed some.
@@ -220,11 +226,18 @@ func (op *Op) lacksCode() bool {
 }
 
 // writeCode writes the requests that load the code of op, except those in `written`. It appends them to that slice.
-func (op *Op) writeCode(x *conn.Transfer, written [][]byte) [][]byte {
+// If the connection c is not known yet, it leaves out the scripts.
+func (op *Op) writeCode(x *conn.Transfer, c *conn.Conn, written [][]byte) [][]byte {
 	if op.retry == nil {
 		return written
 	}
-	for _, request := range op.retry.load {
+	requests := slices.Clip(op.retry.load)
+	for _, s := range op.retry.scripts {
+		if c != nil && !hasRun(c, s) {
+			requests = append(requests, s.Request)
+		}
+	}
+	for _, request := range requests {
 		if !slices.ContainsFunc(written, func(w []byte) bool { return &w[0] == &request[0] }) {
 			writeRaw(x, request)
 			written = append(written, request)

@@ -69,6 +69,9 @@ func (r *Router) attemptWatch(ctx context.Context, snap *placement.Snapshot, c *
 	s, err := r.openSession(ctx, snap, c, op)
 	if err != nil {
 		op.res = unsent(err, &r.decoder)
+		if t.once = op.res.fault == FaultPoolTimeout; t.once {
+			op.res.err = fmt.Errorf("%w (Watch is limited by slotmesh.Options.Limits.Watching, or by MaxActiveConns and PoolSize)", err)
+		}
 		return nil, true
 	}
 	if asking {
@@ -107,7 +110,7 @@ func (r *Router) openSession(ctx context.Context, snap *placement.Snapshot, c *c
 	if err := n.Pool.Unavailable(); err != nil {
 		return nil, err
 	}
-	conn, opening := n.Pool.Borrow()
+	conn, opening := n.Pool.BorrowToWatch()
 	if conn == nil {
 		if conn, err = opening.Wait(ctx); err != nil {
 			return nil, err

@@ -103,7 +103,6 @@ func (s *Session) runRound(ctx context.Context, ops opRound) (open opRound) {
 		}
 	}
 	s.send(ctx, ops)
-	s.r.noteLoadedCode(ops)
 	for _, op := range ops {
 		if op.res.err == errNotDue {
 			open = append(open, op)

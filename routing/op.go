@@ -9,6 +9,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/command"
 	"github.com/slotmesh/slotmesh/internal/client/idempotent"
 	"github.com/slotmesh/slotmesh/internal/client/node"
+	"github.com/slotmesh/slotmesh/internal/client/scripts"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
@@ -108,12 +109,13 @@ type retryState struct {
 	notBefore time.Time  // end of the pause before the next attempt; a change in the cluster may end the pause earlier
 
 	// These fields describe the next attempt: its node, and the requests that must be sent ahead of the op.
-	target string   // address that a redirection named; "" means the node in the slot map
-	load   [][]byte // requests that load missing scripts or functions on the node, before the op
-	asking bool     // ASKING must be sent before the op
-	hops   hops     // redirections so far
+	target  string           // address that a redirection named; "" means the node in the slot map
+	load    [][]byte         // requests that load missing scripts or functions on the node, before the op
+	scripts []scripts.Script // like `load`, but only for a connection on which they have not run yet
+	asking  bool             // ASKING must be sent before the op
+	hops    hops             // redirections so far
 
-	ahead    bool // the field `load` is set before each attempt, because the op cannot be sent again if code is missing
+	ahead    bool // the fields `load` and `scripts` are set before each attempt, because the op cannot be sent again if code is missing
 	reloaded bool // the op was already sent again because code was missing
 
 	// These counters are the input for Policy.Next. They are described in the type Attempt.
@@ -122,8 +124,10 @@ type retryState struct {
 	timeouts int
 	stalls   int
 
+	cuts int // how often the connection closed before the reply
+
 	postponed  bool // the retries were stopped early; the op is sent again at the end of the batch (see SharedWait)
-	once       bool // the op gets no retry, because no caller waits for its result
+	once       bool // the op gets no retry
 	outOfOrder bool // a retry would break the order of the commands for a key; see markOutOfOrder
 
 	waitsSince time.Time // when the op first began to wait for a retry; zero until then

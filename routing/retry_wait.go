@@ -56,7 +56,7 @@ const tlsPatience = 4 * time.Second
 // nextStep determines how long op may wait, and then asks the policy what to do after the failed attempt.
 func (r *Router) nextStep(ctx context.Context, op *Op, a Attempt, now time.Time) Step {
 	s := op.retry
-	if s.outOfOrder || s.once {
+	if s.outOfOrder || s.once || s.cuts >= maxCuts && r.policy.MaxRetries == NoRetryLimit {
 		step := Policy{}.Next(a)
 		return Step{Action: Stop, Outcome: step.Outcome, Refresh: step.Refresh}
 	}

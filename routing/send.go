@@ -19,7 +19,6 @@ import (
 func (r *Router) send(ctx context.Context, snap *placement.Snapshot, all round, c *call) (failed []*Op) {
 	if ops, ok := all.(*opRound); ok {
 		r.loadCodeAhead(ctx, *ops)
-		defer r.noteLoadedCode(*ops)
 	}
 	if all.Len() == 1 {
 		r.startOne(ctx, snap, all, c)
@@ -32,7 +31,6 @@ func (r *Router) send(ctx context.Context, snap *placement.Snapshot, all round, 
 // sendAll starts all exchanges, waits for the replies, and returns the ops of the failed requests.
 func (r *Router) sendAll(ctx context.Context, exchanges []*exchange) (failed []*Op) {
 	for _, e := range exchanges {
-		e.setDeadline(ctx)
 		r.planWaits(ctx, e)
 		r.start(e)
 	}
@@ -55,7 +53,6 @@ func (r *Router) startOne(ctx context.Context, snap *placement.Snapshot, all rou
 	e.node, e.err = r.node(snap, r.place(snap, &to, c), &to)
 	e.carry(all, c.reads, c.explores())
 	e.add(0, &to)
-	e.setDeadline(ctx)
 	r.planWaits(ctx, e)
 	r.start(e)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"slices"
 	"sync"
@@ -72,7 +73,7 @@ func (e *exchange) add(i int, to *route) {
 // require adjusts the settings of the exchange for one of its requests. For example, the request may need a dedicated
 // connection, a master, or a longer read timeout.
 func (e *exchange) require(to *route) {
-	if to.flags&Exclusive != 0 {
+	if to.flags&Exclusive != 0 || to.op != nil && to.op.retry != nil && to.op.retry.cuts >= cutsWhileShared {
 		e.borrow = true
 	}
 	if to.flags&Repeatable == 0 || to.once {
@@ -85,6 +86,10 @@ func (e *exchange) require(to *route) {
 		e.wire.Block = addBlockTimes(e.wire.Block, to.block)
 	}
 }
+
+// A server cuts a connection whose requests or replies exceed its limits, and does not say whose they were. So a request
+// that was cut off twice gets a connection of its own. By default it fails after as many attempts as in go-redis.
+const cutsWhileShared, maxCuts = 2, 4
 
 // addBlockTimes returns the sum of two blocking timeouts. A negative timeout means no limit.
 func addBlockTimes(a, b time.Duration) time.Duration {
@@ -115,7 +120,7 @@ func (e *exchange) writeEach(x *conn.Transfer) {
 	var code [][]byte
 	for n, i := range e.items {
 		if ops != nil {
-			code = (*ops)[i].writeCode(x, code)
+			code = (*ops)[i].writeCode(x, e.conn, code)
 		}
 		if e.err = e.round.write(x, i); e.err != nil {
 			return
@@ -174,7 +179,8 @@ func (e *exchange) choose() {
 	case e.borrow:
 		e.conn, e.opening = e.node.Pool.Borrow()
 	default:
-		e.chooseShared()
+		e.conn, e.opening = e.node.Pool.Shared(e.lane)
+		e.wire.Lane = uint8(e.lane)
 	}
 }
 
@@ -191,7 +197,11 @@ func (e *exchange) submit() {
 		// stalled). Do not set the flag in these cases:
 		//   - e.conn is already stalled. The pool chose it anyway, so there is no better connection to move to.
 		//   - The expected reply is huge. After a move, the node would send it twice.
-		e.wire.Repeatable = e.movable && !e.borrow && !e.lane.IsHuge() && e.conn.Accepts(true)
+		e.wire.Repeatable = e.movable && !e.borrow && !e.lane.IsHuge() && e.conn.Accepts()
+		if e.wire.Shared = !e.borrow; e.lacksScripts() {
+			e.wire.Request, e.wire.Ends, e.last = e.wire.Request[:0], e.wire.Ends[:0], nil
+			e.writeEach(e.wire)
+		}
 		err := e.conn.Submit(e.wire)
 		if err == nil {
 			return
@@ -200,9 +210,7 @@ func (e *exchange) submit() {
 			e.err = fmt.Errorf("the connection of the transaction has closed: %w", err)
 			return
 		}
-		if err == conn.ErrRisky {
-			e.lane = writeLane(e.wire.Risk)
-		} else if e.giveBack(); e.openings >= maxOpenings && err != conn.ErrStalled || err == conn.ErrFull {
+		if e.giveBack(); e.openings >= maxOpenings && err != conn.ErrStalled || err == conn.ErrFull {
 			e.err = err
 			return
 		}
@@ -223,11 +231,8 @@ func (e *exchange) giveBack() {
 func (e *exchange) connect(ctx context.Context) {
 	for e.conn == nil && e.err == nil {
 		e.openings++
-		if e.conn, e.err = e.awaitOpening(ctx); e.err != nil {
-			return
-		}
-		if e.conn == nil { // the connection for e.lane did not open in time, so use the main lane
-			e.lane = node.MainLane
+		if e.conn, e.err = e.awaitOpening(ctx); e.err != nil && e.lane >= node.TrackedLane && e.node.Pool.RefusesTracking() {
+			e.lane, e.err = node.ReadLane, nil
 			e.choose()
 		}
 		e.submit()
@@ -278,6 +283,9 @@ func (e *exchange) finish(decoder *decode.Decoder, failed []*Op) []*Op {
 		op := e.round.Op(i)
 		if e.settle(op, e.result(last, op, decoder)); op.res.err != nil {
 			failed = append(failed, op)
+		}
+		if op.retry != nil && op.res.executed {
+			e.noteScripts(op, e.wire.Reply(last-len(op.waits())))
 		}
 	}
 	if e.err == nil {
@@ -330,6 +338,11 @@ func (e *exchange) settle(op *Op, res result) {
 	if res.fault != FaultNodeDown || res.executed {
 		t.attempts++
 	}
+	// A server that drops replies closes the connection in order. A reset can mean a limit only in the middle of a request.
+	atLimit := res.fault == FaultUnsent || errors.Is(e.broken, io.EOF) || errors.Is(e.broken, io.ErrUnexpectedEOF)
+	if !res.answered && e.broken != nil && lost(e.broken) == FaultBroken && (t.cuts < cutsWhileShared || atLimit) {
+		t.cuts++
+	}
 }
 
 // result returns the result of an op. The parameter `last` is the index of the op's last command in the exchange.
@@ -339,6 +352,11 @@ func (e *exchange) result(last int, op *Op, decoder *decode.Decoder) result {
 		return unsent(e.err, decoder)
 	case last < e.wire.Answered():
 		return e.replied(last, op, decoder)
+	}
+	if n := e.wire.Answered() - 1; len(op.Tx) > 0 && n >= last-len(op.waits())-len(op.Tx) && n < last-len(op.waits()) {
+		if err := decoder.GoRedis(redis.NewCmd(context.Background()), e.wire.Reply(n)); isReply(err) && errtext.BadRequest(err.Error()) {
+			return result{answered: true, fault: FaultRefused, err: setErrs(op.Tx, err)} // the node has not read on to EXEC
+		}
 	}
 	why := e.broken
 	if last > e.wire.Answered() && errors.Is(why, ErrReplyTooLarge) {

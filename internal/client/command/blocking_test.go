@@ -59,7 +59,7 @@ func TestWithBlockTimeoutChangesOnlyACopy(t *testing.T) {
 	for _, line := range []string{"blpop a b 10", "blmpop 10 1 a left", "xread count 1 block 10000 streams s 0"} {
 		args := fields(line)
 		c, _ := LookupArgs(args)
-		for left, want := range map[time.Duration]time.Duration{1500*time.Millisecond + 7: 1500 * time.Millisecond, 0: minBlock, -time.Hour: minBlock} {
+		for left, want := range map[time.Duration]time.Duration{1500*time.Millisecond + 7: 1501 * time.Millisecond, 0: minBlock, -time.Hour: minBlock} {
 			d, _ := c.BlockTimeout(c.WithBlockTimeout(args, left))
 			require.Equal(t, want, d, line)
 		}

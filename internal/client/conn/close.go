@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"time"
 )
 
 // ErrClosed is the error of transfers on a connection that the client has closed.
@@ -22,6 +23,24 @@ func (c *Conn) retireLocked() {
 	}
 	c.state.Store(retiring)
 	c.closeIfUnused()
+}
+
+// Expire retires the connection if it has been idle for maxIdle, or open for Options.MaxLifetime. Call it before each use:
+// unlike a timer, that also works in a process that was frozen.
+func (c *Conn) Expire(maxIdle time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.expireLocked(maxIdle)
+}
+
+func (c *Conn) expireLocked(maxIdle time.Duration) {
+	var idle time.Duration
+	if c.pending.empty() { // otherwise the last read is recent enough to save a look at the clock
+		idle = time.Since(c.lastRead)
+	}
+	if maxIdle > 0 && idle >= maxIdle || c.opts.MaxLifetime > 0 && c.lastRead.Sub(c.opened)+idle >= c.opts.MaxLifetime {
+		c.retireLocked()
+	}
 }
 
 // closeIfUnused closes the connection after Retire, unless a caller still waits for a reply. c.mu must be locked.

@@ -15,6 +15,7 @@ type Conn struct {
 	nc         net.Conn
 	socket     *socket // nil unless nc is a plain TCP connection
 	opts       Options
+	opened     time.Time
 	state      atomic.Uint32             // one of the constants below; read without a lock, written under mu
 	writeBegan atomic.Pointer[time.Time] // start of the running Write if it may block, or nil
 	goroutines sync.WaitGroup
@@ -22,6 +23,8 @@ type Conn struct {
 	// Generation and Renewals are stored here for package node, which uses them to recognize connections from before a
 	// reconnect, and connections with outdated credentials. This package does not use them.
 	Generation, Renewals uint64
+	// Scripts is stored here for package routing, which notes the scripts that have run on this connection.
+	Scripts sync.Map
 
 	mu            sync.Mutex // guards all fields below, except those of the reader
 	closeErr      error      // why the connection was closed; nil while it is open
@@ -40,10 +43,6 @@ type Conn struct {
 	writeProgress time.Time     // when bytes of the first unanswered request were last written
 	writeDeadline time.Time     // write deadline of nc; used only by writeLoop
 	yield         yield
-
-	// riskierEnd[r] is the offset at which the newest transfer with a Risk above r ends. If that transfer is still
-	// pending, a new transfer with Risk r would wait behind a riskier one. See isRisky.
-	riskierEnd [HighRisk + 1]int64
 
 	// These fields are for the replies.
 	pending      queue // transfers that wait for replies, in the order of their requests
@@ -72,6 +71,16 @@ func (c *Conn) SetOnLate(onLate func(c *Conn, reply int64)) {
 	c.opts.OnLate = onLate
 }
 
+// Reassign sets Options.Lane if no transfer waits for a reply, and reports whether it has.
+func (c *Conn) Reassign(lane uint8) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.pending.empty() {
+		c.opts.Lane = lane
+	}
+	return c.pending.empty()
+}
+
 // New returns a connection that takes ownership of nc. The caller must call Close, which also closes nc.
 func New(nc net.Conn, opts Options) *Conn {
 	if opts.ReadBuffer <= 0 {
@@ -79,7 +88,7 @@ func New(nc net.Conn, opts Options) *Conn {
 	}
 	opts.ReadTimeout, opts.WriteTimeout = min(opts.ReadTimeout, maxTimeout), min(opts.WriteTimeout, maxTimeout)
 	c := &Conn{
-		nc: nc, socket: newSocket(nc), peeker: newPeeker(nc), opts: opts, lastRead: time.Now(),
+		nc: nc, socket: newSocket(nc), peeker: newPeeker(nc), opts: opts, opened: time.Now(), lastRead: time.Now(),
 		buf: make([]byte, min(minBuffer, opts.ReadBuffer)), wakeWriter: make(chan struct{}, 1),
 	}
 	c.scan.Limits = opts.ReplyLimits
@@ -89,12 +98,9 @@ func New(nc net.Conn, opts Options) *Conn {
 }
 
 // These are the states of a connection. The methods Usable and Closing depend on the order of these constants.
-//
-// Below, "read" stands for any Repeatable transfer, and "write" for any other transfer.
 const (
 	free      uint32 = iota // the connection accepts all transfers
-	stalled                 // the reply to a write is late; reads must use another connection; writes may stay, because the node may be delaying writes on all connections
-	blocked                 // the reply to a read is late; both reads and writes should use another connection
+	stalled                 // a reply is late although the node answers, so new transfers should use another connection
 	suspended               // the node does not answer; the connection accepts no transfers until the node answers again
 	retiring                // the connection accepts no transfers, and closes as soon as no caller waits for a reply
 	closed
@@ -133,15 +139,8 @@ func (c *Conn) UnansweredBytes() int64 {
 	return 0
 }
 
-// Accepts reports whether the connection can take a new transfer. Pass the transfer's field Repeatable as the
-// argument.
-//
-// The result is false if the connection is closed, closing or suspended. For a repeatable transfer, it is also false
-// while the connection is stalled by a late reply: see MarkStalled.
-func (c *Conn) Accepts(repeatable bool) bool {
-	s := c.state.Load()
-	return s == free || s == stalled && !repeatable
-}
+// Accepts reports whether the connection should get new transfers: it is not closed, closing, suspended or stalled.
+func (c *Conn) Accepts() bool { return c.state.Load() == free }
 
 // HeardSince reports whether the connection has received anything since t.
 func (c *Conn) HeardSince(t time.Time) bool {
@@ -167,10 +166,8 @@ func (c *Conn) refusal(x *Transfer) error {
 		return ErrClosed
 	case s == suspended:
 		return errSuspended
-	case x.Repeatable && (s == stalled || s == blocked):
+	case x.Repeatable && s == stalled, x.Shared && x.Lane != c.opts.Lane:
 		return ErrStalled
-	case !x.Deadline.IsZero() && c.isRisky(x):
-		return ErrRisky
 	case c.isFull(x):
 		return ErrFull
 	}

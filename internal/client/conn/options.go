@@ -16,6 +16,9 @@ type Options struct {
 	// the connection reuses one deadline for several calls of Write. 0 or less: no limit.
 	WriteTimeout time.Duration
 
+	// The connection expires when it has been idle for MaxIdleTime, or open for MaxLifetime. 0 or less: never.
+	MaxIdleTime, MaxLifetime time.Duration
+
 	// MaxInFlight limits the number of transfers that wait for replies. MaxInFlightBytes limits the total size of their
 	// requests. A value of 0 or less means no limit. When a limit is reached, Submit returns ErrFull.
 	//
@@ -40,6 +43,9 @@ type Options struct {
 
 	// Listener, if set, receives the push messages. Default: they are discarded.
 	Listener Listener
+
+	// Lane is the kind of the Shared transfers that the connection takes, until Reassign changes it.
+	Lane uint8
 
 	// ReadBuffer is the maximum size of the buffer for reads, in bytes. Default: 64 KiB.
 	ReadBuffer int

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/slotmesh/slotmesh/internal/client/errtext"
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
 
@@ -126,14 +127,29 @@ func (c *Conn) deliver(p []byte) error {
 				c.lastPiece, c.rechecks, c.overdue = c.lastRead, 0, 0
 			}
 			c.addPiece(c.pending.front(), p[:n], complete)
-		case kind == resp.Error && complete && c.written == 0 && n == c.scan.Len():
-			return &RejectedError{Reply: strings.TrimSpace(string(p[1:n]))}
+		case kind == resp.Error && complete && n == c.scan.Len():
+			return c.rejected(p[:n])
 		case kind != 0:
 			return errUnrequested
 		}
 		p = p[n:]
 	}
 	return nil
+}
+
+// rejected handles an error reply that has come before its request was complete. It returns the reason for closing the
+// connection. c.mu must be locked.
+func (c *Conn) rejected(reply []byte) error {
+	text := strings.TrimSpace(string(reply[1:]))
+	if c.written == 0 {
+		return &RejectedError{Reply: text}
+	}
+	x := c.pending.front()
+	if x == nil || c.unwritten(x) || !errtext.BadRequest(text) {
+		return errUnrequested
+	}
+	c.addPiece(x, reply, true)
+	return io.EOF
 }
 
 // errOtherTooLarge means that the reply to an earlier transfer exceeded Options.ReplyLimits. This closes the

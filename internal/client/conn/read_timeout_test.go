@@ -112,7 +112,7 @@ func TestBlockExtendsReadTimeout(t *testing.T) {
 		x = transfer("b")
 		x.Block = time.Minute
 		require.ErrorIs(t, c.Do(t.Context(), x), ErrSilent)
-		requireTook(t, time.Minute+3*time.Second, time.Since(start))
+		requireTook(t, time.Minute+minAfterBlock, time.Since(start))
 	})
 }
 

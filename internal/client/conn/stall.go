@@ -82,11 +82,8 @@ func (c *Conn) isLate(reply int64) bool {
 //   - The late transfer itself keeps waiting, because resending it would only make it slower.
 //   - All other Repeatable transfers fail with ErrStalled. Wait returns this error for pending transfers, and Submit
 //     for new ones.
-//   - Write commands, which are not Repeatable, do not get ErrStalled.
-//
-// If the late transfer is Repeatable, Conn.Accepts also tells new write commands to use another connection. It does
-// not do so if the late transfer is a write. In that case the node may be delaying all writes, and another connection
-// would not help.
+//   - Writes that are pending keep waiting. New ones should use another connection, because a gateway may have dropped
+//     this one. Submit still takes them, because the node may just as well be pausing all writes.
 func (c *Conn) MarkStalled(reply int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -94,14 +91,10 @@ func (c *Conn) MarkStalled(reply int64) {
 	if !c.isLate(reply) || front == nil {
 		return
 	}
-	switch s := c.state.Load(); {
-	case s == retiring: // keep the state: a retiring connection already rejects new transfers
-	case s != free:
-		return
-	case front.Repeatable:
-		c.state.Store(blocked)
-	default:
+	if s := c.state.Load(); s == free {
 		c.state.Store(stalled)
+	} else if s != retiring {
+		return
 	}
 	c.sendAwayBehind(front)
 }
@@ -126,7 +119,7 @@ func (c *Conn) noteReply() {
 	c.lastReply, c.lateReported = c.lastRead, false
 	c.replies++
 	switch c.state.Load() {
-	case stalled, blocked:
+	case stalled:
 		c.state.Store(free)
 	case suspended:
 		c.opts.OnSuspendedReply()

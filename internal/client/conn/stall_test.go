@@ -23,14 +23,14 @@ func TestLateReplyIsReportedOnce(t *testing.T) {
 		require.True(t, c.StillLate(late.reply))
 		time.Sleep(10 * time.Second)
 		require.Empty(t, reports, "it is reported once")
-		require.True(t, c.Accepts(true), "MarkStalled was not called")
+		require.True(t, c.Accepts(), "MarkStalled was not called")
 
 		p.ReadRequest()
 		p.Reply(bulk("a"))
 		first.requireReply(t, bulk("a"))
 		require.False(t, c.StillLate(late.reply))
 		c.MarkStalled(late.reply)
-		require.True(t, c.Accepts(true), "the late reply has arrived")
+		require.True(t, c.Accepts(), "the late reply has arrived")
 		behind.requireStillWaits(t)
 
 		second := <-reports
@@ -102,8 +102,7 @@ func TestStalledConnectionSendsRepeatableTransfersAway(t *testing.T) {
 		first.requireStillWaits(t)
 		third.requireStillWaits(t)
 		require.False(t, c.Unsent(second.x, 0), "it was written")
-		require.False(t, c.Accepts(true))
-		require.True(t, c.Accepts(false))
+		require.False(t, c.Accepts())
 		require.False(t, c.Closing())
 
 		go p.Echo()
@@ -111,7 +110,7 @@ func TestStalledConnectionSendsRepeatableTransfersAway(t *testing.T) {
 		first.requireReply(t, bulk("a"))
 		third.requireReply(t, bulk("c"))
 		require.Zero(t, second.x.Answered())
-		require.True(t, c.Accepts(true), "the next reply has ended the stall")
+		require.True(t, c.Accepts(), "the next reply has ended the stall")
 		require.NoError(t, c.Do(t.Context(), repeatable("g")))
 	})
 }
@@ -125,13 +124,12 @@ func TestConnectionStalledByRepeatableTransferAcceptsNothing(t *testing.T) {
 		c.MarkStalled((<-reports).reply)
 		first.requireStillWaits(t) // `first` is the slow request itself; it must keep waiting, because sending it twice would make it even slower
 		second.requireSentAway(t)
-		require.False(t, c.Accepts(true))
-		require.False(t, c.Accepts(false))
+		require.False(t, c.Accepts())
 
 		p.ReadRequest()
 		p.Reply(bulk("a"))
 		first.requireReply(t, bulk("a"))
-		require.True(t, c.Accepts(true))
+		require.True(t, c.Accepts())
 	})
 }
 
@@ -146,12 +144,12 @@ func TestAnyReplyEndsStall(t *testing.T) {
 		p.ReadRequest()
 		p.Reply("$1\r\n")
 		synctest.Wait()
-		require.False(t, c.Accepts(true))
+		require.False(t, c.Accepts())
 		p.Reply("a\r\n")
 		synctest.Wait()
-		require.True(t, c.Accepts(true))
+		require.True(t, c.Accepts())
 		c.MarkStalled(late)
-		require.True(t, c.Accepts(true), "the late reply has arrived")
+		require.True(t, c.Accepts(), "the late reply has arrived")
 		first.requireStillWaits(t)
 	})
 }

@@ -7,14 +7,17 @@ import "time"
 //
 // Submit fails in these cases:
 //   - The connection is closed, suspended or full.
-//   - The connection is stalled, and x is Repeatable (ErrStalled).
-//   - The deadline of x is near, and an earlier reply may be large (ErrRisky).
+//   - The connection is stalled, and x is Repeatable, or x is for another lane (ErrStalled).
+//   - The connection has expired, and x is Shared (ErrClosed).
 func (c *Conn) Submit(x *Transfer) error {
 	if x.result == nil {
 		x.result = make(chan error, 1)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if x.Shared {
+		c.expireLocked(c.opts.MaxIdleTime)
+	}
 	if c.mayBeClosed() {
 		c.checkClosedByNode()
 	}
@@ -25,7 +28,6 @@ func (c *Conn) Submit(x *Transfer) error {
 	c.appended += int64(x.Size())
 	c.enqueue(x)
 	c.pending.push(x)
-	c.noteRisk(x)
 	c.yield.noteTransfer()
 	if c.pending.len() == 1 {
 		c.setReadDeadline()

@@ -41,12 +41,10 @@ type Transfer struct {
 	// stopped answering, Wait returns ErrStalled immediately. The caller can then try another node.
 	AnyNode bool
 
-	// Deadline and Risk keep an urgent transfer from waiting behind a large reply.
-	//
-	// A transfer is urgent if its Deadline is set and is at most nearDeadline away. Its Risk says how likely its own
-	// reply is to be large. Submit rejects an urgent transfer with ErrRisky if a pending transfer has a higher Risk.
-	Deadline time.Time
-	Risk     Risk
+	// Shared means that any connection to the node will do, so Submit may retire this one if it has expired. It also
+	// returns ErrStalled unless the connection belongs to Lane.
+	Shared bool
+	Lane   uint8
 
 	// The following fields are private to the connection, and guarded by Conn.mu.
 	start     int64      // offset of the field Request among all bytes submitted on the connection
@@ -68,7 +66,7 @@ type Transfer struct {
 func (x *Transfer) Reset() {
 	x.Request, x.Ends, x.loan = x.Request[:0], x.Ends[:0], nil
 	x.Block, x.Brief, x.Repeatable, x.AnyNode = 0, false, false, false
-	x.Risk, x.Deadline, x.Tag = LowRisk, time.Time{}, nil
+	x.Shared, x.Tag = false, nil
 	x.replies.reset()
 	x.received, x.abandoned, x.unsent, x.ended = 0, false, false, false
 }

@@ -60,6 +60,9 @@ func (c *Conn) writePiece(wait bool) {
 		if s.sent == 0 && countsWrites(c.nc, runtime.GOOS) {
 			c.written -= int64(s.taken)
 		}
+		if wait && s.loan != nil && c.closeErr == nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+			c.awaitReason()
+		}
 		c.abortLocked(err)
 	case s.sent == s.length:
 		c.noteProgress()
@@ -68,6 +71,18 @@ func (c *Conn) writePiece(wait bool) {
 			c.queued = slices.Delete(c.queued, 0, 1)
 			s.recycle()
 		}
+	}
+}
+
+// awaitReason lets the reader finish after the node has cut off a large request, because the node may have said why.
+// Only writeLoop may call it. c.mu must be locked, and is unlocked meanwhile.
+func (c *Conn) awaitReason() {
+	c.state.Store(retiring)
+	c.mu.Unlock()
+	defer c.mu.Lock()
+	select {
+	case <-c.wakeWriter: // closed with the connection
+	case <-time.After(LateAfter):
 	}
 }
 

@@ -77,6 +77,10 @@ func NoPasswordSet(text string) bool {
 	return strings.Contains(text, "without any password configured") || strings.Contains(text, "no password is set")
 }
 
+// BadRequest reports whether the server has stopped reading a request, for example at a value above proto-max-bulk-len.
+// It then closes the connection.
+func BadRequest(text string) bool { return strings.HasPrefix(text, "ERR Protocol error") }
+
 // ClosesConnection reports whether the server closes the connection after this reply.
 func ClosesConnection(text string) bool {
 	return strings.HasPrefix(text, MaxClients) || strings.HasPrefix(text, "DENIED ")

@@ -11,8 +11,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/conn"
 )
 
-// ErrPoolTimeout means that the pool has reached PoolOptions.MaxBorrowed, and no connection became free within
-// PoolOptions.BorrowTimeout. It wraps redis.ErrPoolTimeout.
+// ErrPoolTimeout means that the pool has reached PoolOptions.MaxBorrowed or MaxWatching, and no connection became free
+// within PoolOptions.BorrowTimeout. It wraps redis.ErrPoolTimeout.
 var ErrPoolTimeout = fmt.Errorf("too many connections to the node are busy: %w", redis.ErrPoolTimeout)
 
 // ErrTooManyBlocked means that the number of blocked calls on the node has reached PoolOptions.MaxBlocked. With
@@ -38,14 +38,17 @@ func (p *Pool) Borrow() (*conn.Conn, *Opening) { return p.borrow(p.ctx, p.permit
 // borrowing fails immediately with ErrTooManyBlocked.
 func (p *Pool) BorrowToBlock() (*conn.Conn, *Opening) { return p.borrow(p.ctx, p.blockPermits) }
 
+// BorrowToWatch borrows a connection for WATCH. See Borrow for the results. Its limit is separate, because the user's
+// function may need other connections while it holds this one.
+func (p *Pool) BorrowToWatch() (*conn.Conn, *Opening) { return p.borrow(p.ctx, p.watchPermits) }
+
 // BorrowInBackground borrows a connection for an internal query of the client. See Borrow for the results. If a new
 // connection must be dialled, the context of the dial is marked as background work: see IsBackground.
 func (p *Pool) BorrowInBackground() (*conn.Conn, *Opening) {
 	return p.borrow(background(p.ctx), p.permits)
 }
 
-// borrow implements Borrow, BorrowToBlock and BorrowInBackground. It opens new connections with ctx, which must be
-// derived from p.ctx.
+// borrow implements Borrow and its variants. It opens new connections with ctx, which must be derived from p.ctx.
 func (p *Pool) borrow(ctx context.Context, from permits) (*conn.Conn, *Opening) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -74,12 +77,18 @@ func (p *Pool) takeIdle(from permits) *conn.Conn {
 		c := p.idle[n]
 		p.idle[n] = nil
 		p.idle = p.idle[:n]
-		if !c.Closing() {
+		if p.isReusable(c) {
 			p.borrowed[c] = from
 			return c
 		}
 	}
 	return nil
+}
+
+// isReusable reports whether an idle connection is still open and has not expired.
+func (p *Pool) isReusable(c *conn.Conn) bool {
+	c.Expire(p.opts.MaxIdleTime)
+	return !c.Closing()
 }
 
 // openBorrowed opens a connection for one borrower. The caller must hold p.mu.
@@ -132,7 +141,7 @@ func (p *Pool) openBorrowed(ctx context.Context, from permits, hasPermit bool) *
 // a new one.
 func (p *Pool) openWithPermit(ctx context.Context, from permits, hasPermit bool) (*conn.Conn, error) {
 	if !hasPermit {
-		if err := p.waitForPermit(ctx); err != nil {
+		if err := p.waitForPermit(ctx, from); err != nil {
 			return nil, err
 		}
 		p.mu.Lock()
@@ -142,7 +151,7 @@ func (p *Pool) openWithPermit(ctx context.Context, from permits, hasPermit bool)
 			return c, nil
 		}
 	}
-	c, err := p.connect(ctx, borrowedBuffer, nil)
+	c, err := p.connect(ctx, conn.Options{ReadBuffer: borrowedBuffer})
 	if err != nil {
 		<-from
 	}
@@ -150,15 +159,13 @@ func (p *Pool) openWithPermit(ctx context.Context, from permits, hasPermit bool)
 }
 
 // waitForPermit waits until one more connection may be borrowed.
-func (p *Pool) waitForPermit(ctx context.Context) error {
+func (p *Pool) waitForPermit(ctx context.Context, from permits) error {
 	var timeout <-chan time.Time
 	if p.opts.BorrowTimeout > 0 {
-		timer := time.NewTimer(p.opts.BorrowTimeout)
-		defer timer.Stop()
-		timeout = timer.C
+		timeout = time.After(p.opts.BorrowTimeout)
 	}
 	select {
-	case p.permits <- struct{}{}:
+	case from <- struct{}{}:
 		return nil
 	case <-timeout:
 		p.timeouts.Add(1)

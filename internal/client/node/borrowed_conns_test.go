@@ -32,7 +32,7 @@ func TestBorrowedConnectionsAreReused(t *testing.T) {
 		require.Same(t, c, mustBorrow(t, p))
 		require.Same(t, b, mustBorrow(t, p))
 		require.EqualValues(t, 3, n.dials.Load())
-		require.NotSame(t, a, mustShare(t, p, true), "a borrowed connection is not shared")
+		require.NotSame(t, a, mustShare(t, p), "a borrowed connection is not shared")
 	})
 }
 

@@ -19,7 +19,7 @@ func TestCloseEndsAllExchangesAndWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, p := newFakeNode(t, PoolOptions{MaxBorrowed: 2})
 		n.setServe(func(c *conntest.Peer) { _, _ = io.Copy(io.Discard, c) })
-		onShared := submitAndWait(t, mustShare(t, p, true), exchange("a"))
+		onShared := submitAndWait(t, mustShare(t, p), exchange("a"))
 		mustBorrow(t, p)
 		onBorrowed := submitAndWait(t, mustBorrow(t, p), exchange("b"))
 		waiting := make(chan error, 1)
@@ -31,7 +31,7 @@ func TestCloseEndsAllExchangesAndWaits(t *testing.T) {
 		require.ErrorIs(t, <-onShared.err, conn.ErrClosed)
 		require.ErrorIs(t, <-onBorrowed.err, conn.ErrClosed)
 		require.ErrorIs(t, <-waiting, conn.ErrClosed)
-		_, err := getShared(t.Context(), p, true)
+		_, err := getShared(t.Context(), p)
 		require.ErrorIs(t, err, conn.ErrClosed)
 		_, err = getBorrowed(t.Context(), p)
 		require.ErrorIs(t, err, conn.ErrClosed)
@@ -64,13 +64,13 @@ func TestRetiredPoolFinishesItsExchanges(t *testing.T) {
 		n, p := newFakeNode(t, PoolOptions{})
 		idle := mustBorrow(t, p)
 		n.setServe(func(c *conntest.Peer) { c.ReadRequest(); time.Sleep(conn.LateAfter / 2); c.Reply(bulk("a")); c.Echo() })
-		c, taken := mustShare(t, p, true), mustBorrow(t, p)
+		c, taken := mustShare(t, p), mustBorrow(t, p)
 		p.GiveBack(idle)
 		onShared, onBorrowed := submitAndWait(t, c, exchange("a")), submitAndWait(t, taken, exchange("a"))
 		p.Retire()
 		require.ErrorIs(t, idle.Err(), conn.ErrClosed)
 		for _, get := range []func() (*conn.Conn, error){
-			func() (*conn.Conn, error) { return getShared(t.Context(), p, true) },
+			func() (*conn.Conn, error) { return getShared(t.Context(), p) },
 			func() (*conn.Conn, error) { return getBorrowed(t.Context(), p) },
 		} {
 			_, err := get()
@@ -94,7 +94,7 @@ func TestCloseWhilePoolIsBusy(t *testing.T) {
 			for i := range 16 {
 				callers.Go(func() {
 					for {
-						c, err := getShared(t.Context(), p, true)
+						c, err := getShared(t.Context(), p)
 						if i%2 == 0 {
 							c, err = getBorrowed(t.Context(), p)
 						}

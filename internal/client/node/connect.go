@@ -7,6 +7,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/slotmesh/slotmesh/internal/client/await"
 	"github.com/slotmesh/slotmesh/internal/client/conn"
 	"github.com/slotmesh/slotmesh/internal/client/fairtime"
 )
@@ -28,7 +29,7 @@ func (e *ConnectError) Error() string {
 func (e *ConnectError) Unwrap() error { return e.Err }
 
 // connect opens a connection and does the handshake, if the breaker allows it.
-func (p *Pool) connect(ctx context.Context, buffer int, onLate func(*conn.Conn, int64)) (*conn.Conn, error) {
+func (p *Pool) connect(ctx context.Context, opts conn.Options) (*conn.Conn, error) {
 	p.health.lastWanted.Store(time.Now().UnixNano())
 	report, err := p.askBreaker()
 	if err != nil {
@@ -36,7 +37,7 @@ func (p *Pool) connect(ctx context.Context, buffer int, onLate func(*conn.Conn, 
 		p.startWatching()
 		return nil, err
 	}
-	c, err := p.open(ctx, buffer, onLate)
+	c, err := p.open(ctx, opts)
 	report(err)
 	if err == nil && p.Health() != Up {
 		p.noteSignOfLife()
@@ -77,13 +78,9 @@ func (p *Pool) outcome(err error) error {
 	}
 }
 
-// open opens a connection and does the handshake.
-func (p *Pool) open(ctx context.Context, buffer int, onLate func(*conn.Conn, int64)) (*conn.Conn, error) {
-	return p.openWith(ctx, buffer, onLate, nil)
-}
-
-// openWith is like open. If listener is not nil, it also enables CLIENT TRACKING on the connection.
-func (p *Pool) openWith(ctx context.Context, buffer int, onLate func(*conn.Conn, int64), listener conn.Listener) (*conn.Conn, error) {
+// open opens a connection and does the handshake. It adds the options that all connections have to opts. If there is a
+// Listener, it also enables CLIENT TRACKING.
+func (p *Pool) open(ctx context.Context, opts conn.Options) (*conn.Conn, error) {
 	p.dials.Add(1)
 	p.mu.Lock()
 	generation := p.generation
@@ -99,9 +96,7 @@ func (p *Pool) openWith(ctx context.Context, buffer int, onLate func(*conn.Conn,
 		return nil, p.orClosed(&ConnectError{Err: withHint(err)})
 	}
 	renewals := p.renewals.Load()
-	opts := p.connOptions(buffer, onLate)
-	opts.Listener = listener
-	c, _, err := Open(ctx, nc, p.opts.Handshake, opts)
+	c, _, err := Open(ctx, nc, p.opts.Handshake, p.connOptions(opts))
 	if err != nil {
 		p.failures.Add(1)
 		if err = withHint(err); !p.connected.Load() {
@@ -122,46 +117,21 @@ func (p *Pool) openWith(ctx context.Context, buffer int, onLate func(*conn.Conn,
 // dial calls PoolOptions.Dial. A dialer keeps the first deadline that it sees, although that of package fairtime moves.
 // So its timeout says nothing about the node if this process has lost more than a quarter of the time.
 func dial(ctx context.Context, open func(context.Context) (net.Conn, error)) (net.Conn, error) {
+	closeLate := func(nc net.Conn) { _ = nc.Close() }
 	deadline, limited := ctx.Deadline()
 	if !limited {
-		return awaitDial(ctx, open)
+		return await.CallOrUndo(ctx, open, closeLate)
 	}
 	allowed := time.Until(deadline)
 	fixed, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	nc, err := awaitDial(fixed, open)
+	nc, err := await.CallOrUndo(fixed, open, closeLate)
 	if timeout, ok := errors.AsType[net.Error](err); ok && timeout.Timeout() {
 		if moved, _ := ctx.Deadline(); moved.Sub(deadline) > max(0, allowed/4) {
 			err = fmt.Errorf("%w (%w: this process was too busy meanwhile)", err, ErrInconclusive)
 		}
 	}
 	return nc, err
-}
-
-// awaitDial calls PoolOptions.Dial, but stops waiting for it when ctx ends. If the abandoned call still produces a
-// connection, that connection is closed.
-func awaitDial(ctx context.Context, open func(context.Context) (net.Conn, error)) (net.Conn, error) {
-	type result struct {
-		nc  net.Conn
-		err error
-	}
-	results := make(chan result)
-	go func() {
-		nc, err := open(ctx)
-		select {
-		case results <- result{nc, err}:
-		case <-ctx.Done():
-			if nc != nil {
-				_ = nc.Close()
-			}
-		}
-	}()
-	select {
-	case r := <-results:
-		return r.nc, r.err
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
 }
 
 // orClosed returns err, or conn.ErrClosed if the pool was closed.

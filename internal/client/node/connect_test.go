@@ -21,7 +21,7 @@ import (
 
 func TestFailedDialIsConnectError(t *testing.T) {
 	for name, get := range map[string]func(context.Context, *Pool) (*conn.Conn, error){
-		"shared":   func(ctx context.Context, p *Pool) (*conn.Conn, error) { return getShared(ctx, p, true) },
+		"shared":   func(ctx context.Context, p *Pool) (*conn.Conn, error) { return getShared(ctx, p) },
 		"borrowed": getBorrowed,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -72,7 +72,7 @@ func TestFailedHandshakeIsConnectErrorWithoutSecrets(t *testing.T) {
 				node, p := newFakeNode(t, PoolOptions{Handshake: tc.h, ReadTimeout: 3 * time.Second})
 				node.setServe(tc.serve)
 				for _, get := range []func() (*conn.Conn, error){
-					func() (*conn.Conn, error) { return getShared(t.Context(), p, true) },
+					func() (*conn.Conn, error) { return getShared(t.Context(), p) },
 					func() (*conn.Conn, error) { return getBorrowed(t.Context(), p) },
 				} {
 					c, err := get()
@@ -113,7 +113,7 @@ func TestDialerThatIgnoresContextDelaysNobody(t *testing.T) {
 		})
 		start := time.Now()
 		for i, get := range []func(context.Context) (*conn.Conn, error){
-			func(ctx context.Context) (*conn.Conn, error) { return getShared(ctx, p, true) },
+			func(ctx context.Context) (*conn.Conn, error) { return getShared(ctx, p) },
 			func(ctx context.Context) (*conn.Conn, error) { return getBorrowed(ctx, p) },
 		} {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -123,7 +123,7 @@ func TestDialerThatIgnoresContextDelaysNobody(t *testing.T) {
 			require.Equal(t, time.Duration(i+1)*time.Second, time.Since(start))
 		}
 		waits := make(chan error, 2)
-		go func() { _, err := getShared(t.Context(), p, true); waits <- err }()
+		go func() { _, err := getShared(t.Context(), p); waits <- err }()
 		go func() { _, err := getBorrowed(t.Context(), p); waits <- err }()
 		synctest.Wait()
 		start = time.Now()

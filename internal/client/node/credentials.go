@@ -43,9 +43,7 @@ func (p *Pool) reauthenticate() {
 	ctx, cancel := context.WithTimeout(p.ctx, renewTimeout)
 	defer cancel()
 	renewals := p.renewals.Load()
-	user, password, err := p.opts.Handshake.askCredentials(ctx)
-	as := conn.Login{User: user, Password: password}
-	if err == nil {
+	if as, err := p.opts.Handshake.askCredentials(ctx); err == nil {
 		for _, c := range p.connsWithOtherLogin(as, renewals) {
 			authenticate(ctx, c, as)
 		}
@@ -61,8 +59,7 @@ func (p *Pool) renewLogin(ctx context.Context, c *conn.Conn) {
 	if p.opts.Handshake.Credentials == nil {
 		return
 	}
-	user, password, err := p.opts.Handshake.askCredentials(ctx)
-	if as := (conn.Login{User: user, Password: password}); err == nil && as != c.Login() {
+	if as, err := p.opts.Handshake.askCredentials(ctx); err == nil && as != c.Login() {
 		authenticate(ctx, c, as)
 	}
 }

@@ -75,7 +75,7 @@ func TestRenewCredentials(t *testing.T) {
 		}})
 		defer p.Close()
 		use := func() *conn.Conn {
-			c, opening := p.Shared(false)
+			c, opening := p.Shared(ReadLane)
 			if c == nil {
 				var err error
 				c, err = opening.Wait(t.Context())
@@ -134,7 +134,7 @@ func TestCredentialsChangeDuringHandshake(t *testing.T) {
 			},
 		}})
 		defer p.Close()
-		c := mustShare(t, p, false)
+		c := mustShare(t, p)
 		require.Equal(t, conn.Login{Password: "new"}, c.Login())
 		logins, dials := g.recorded()
 		require.Equal(t, []string{"old", "new"}, logins)

@@ -86,8 +86,8 @@ func (n *fakeNode) setDial(dial func(ctx context.Context) (net.Conn, error)) {
 func refuseDial(context.Context) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
 
 // getShared returns a shared connection, and waits for it if necessary.
-func getShared(ctx context.Context, p *Pool, repeatable bool) (*conn.Conn, error) {
-	c, opening := p.Shared(repeatable)
+func getShared(ctx context.Context, p *Pool) (*conn.Conn, error) {
+	c, opening := p.Shared(ReadLane)
 	if opening != nil {
 		return opening.Wait(ctx)
 	}
@@ -103,9 +103,9 @@ func getBorrowed(ctx context.Context, p *Pool) (*conn.Conn, error) {
 	return c, nil
 }
 
-func mustShare(t *testing.T, p *Pool, repeatable bool) *conn.Conn {
+func mustShare(t *testing.T, p *Pool) *conn.Conn {
 	t.Helper()
-	c, err := getShared(t.Context(), p, repeatable)
+	c, err := getShared(t.Context(), p)
 	require.NoError(t, err)
 	return c
 }

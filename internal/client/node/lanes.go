@@ -1,25 +1,21 @@
 package node
 
-import (
-	"time"
+import "github.com/slotmesh/slotmesh/internal/client/conn"
 
-	"github.com/slotmesh/slotmesh/internal/client/conn"
-)
-
-// A Lane is a group of shared connections for one kind of request. A request never waits behind the requests of
-// another lane.
+// A Lane is a group of shared connections for one kind of request.
 //
-// All lanes except MainLane are optional. If the pool cannot open a connection for an optional lane, the requests
-// use MainLane instead.
+// A large reply delays all replies behind it, and a server cuts a connection whose replies exceed its limits. Reads can then
+// be sent again, but writes cannot. So requests share a connection only with others of their kind.
 type Lane uint8
 
 const (
-	MainLane       Lane = iota // the default; small writes move to the write lanes after a connection returns conn.ErrRisky
+	ReadLane       Lane = iota // requests that can be sent again
 	ShortWriteLane             // writes that return a number or a status
-	OtherWriteLane             // writes with any other kind of reply, such as LPOP and scripts
+	ValueWriteLane             // writes that may return a value, such as LPOP and scripts
+	MixedLane                  // pipelines and transactions that write, and also read values
 	LargeWriteLane             // writes with a large request or reply
 	LargeReadLane              // reads with a large reply
-	HugeReadLane               // read commands whose reply occupies a connection for a long time
+	HugeReadLane               // reads whose reply occupies a connection for a long time
 
 	// The next three lanes are the tracked lanes, one for each reply Size: Small, Large and Huge. Their connections
 	// have CLIENT TRACKING enabled. A node tracks every key that is read on such a connection, so only reads for the
@@ -34,25 +30,28 @@ const (
 // IsHuge reports whether the lane is for huge replies, which occupy a connection for a long time.
 func (l Lane) IsHuge() bool { return l == HugeReadLane || l == TrackedHugeLane }
 
-const (
-	// maxLaneWait is how long callers wait for the connection of an optional lane to open. After that, they fall back
-	// to MainLane.
-	//
-	// The wait is longer than conn.LateAfter. So if a large reply is blocking MainLane, the pool has time to notice
-	// this before the callers fall back.
-	maxLaneWait = 2 * conn.LateAfter
-
-	// laneRetryPause is how long the pool waits before it dials again after a failed dial for an optional lane.
-	laneRetryPause = time.Second
-)
-
-// IfOpen returns the first connection of lane l, without taking a lock. It returns nil if that connection is not open,
-// or does not accept a new exchange. Pass the exchange's Repeatable field as `repeatable`.
-func (p *Pool) IfOpen(l Lane, repeatable bool) *conn.Conn {
-	if c := p.shared[l*maxShared].conn.Load(); c != nil && c.Accepts(repeatable) {
+// first returns the first connection of a lane if it accepts new requests, and otherwise nil. It takes no lock.
+func (p *Pool) first(l Lane) *conn.Conn {
+	if c := p.shared[l*maxShared].conn.Load(); c != nil && c.Accepts() {
 		return c
 	}
 	return nil
+}
+
+// takeOver moves the idle connection of another lane to s, the first connection of l, if there is one. So a program needs
+// several connections only if its calls overlap. The caller must hold p.mu.
+func (p *Pool) takeOver(l Lane, s *sharedConn) bool {
+	if l >= LargeWriteLane || s.opening != nil || p.closed {
+		return false
+	}
+	for other := range LargeWriteLane {
+		if c := p.first(other); c != nil && c.Reassign(uint8(l)) {
+			p.shared[other*maxShared].conn.Store(nil)
+			p.putShared(s, c)
+			return true
+		}
+	}
+	return false
 }
 
 // maxBacklog is a threshold for the unanswered requests on a connection, in bytes. Once a connection exceeds it, large
@@ -66,81 +65,27 @@ func (p *Pool) HasManyLargeWrites() bool {
 		return true
 	}
 	for l := range LargeWriteLane {
-		if c := p.IfOpen(l, false); c != nil && c.UnansweredBytes() > maxBacklog {
+		if c := p.first(l); c != nil && c.UnansweredBytes() > maxBacklog {
 			return true
 		}
 	}
 	return false
 }
 
-// InLane returns a shared connection of lane l, or an Opening to wait for. The lane must not be MainLane.
-//
-// If the lane has no usable connection, the result is (nil, nil). This result may also come later, from Opening.Wait.
-// In both cases, the caller must use p.Shared instead.
-func (p *Pool) InLane(l Lane, repeatable bool) (*conn.Conn, *Opening) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.closed || p.Health() != Up {
-		return nil, nil
+// substitute returns an open connection and its lane for a request whose lane has none, or nil.
+// A read joins writes only if the node
+// has refused a further connection, because it endangers them. A write endangers only itself.
+func (p *Pool) substitute(l Lane, refused bool) (*conn.Conn, Lane) {
+	order := []Lane{ReadLane, MixedLane, ValueWriteLane, ShortWriteLane}
+	if l > ReadLane && l <= LargeWriteLane {
+		order = []Lane{ValueWriteLane, ShortWriteLane, MixedLane, ReadLane}
+	} else if !refused {
+		order = order[:1]
 	}
-	var best *conn.Conn
-	for i := range Lane(maxShared) {
-		s := &p.shared[l*maxShared+i]
-		switch c := s.conn.Load(); {
-		case c == nil || c.Closing():
-			if o := p.openOptional(l, s); o != nil {
-				return nil, o
-			}
-			return best, nil
-		case c.Accepts(repeatable) && (!l.IsHuge() || c.Unanswered() == 0):
-			return c, nil
-		case l < LargeWriteLane: // c is stalled; small writes then try the lane's next connection, and finally MainLane
-		case best == nil || c.Unanswered() < best.Unanswered():
-			best = c
+	for _, other := range order {
+		if c := p.first(other); c != nil {
+			return c, other
 		}
 	}
-	return best, nil
-}
-
-// openOptional starts a dial for s, a shared connection of the optional lane l. If a dial for s is already running, it
-// starts no second one. It returns the Opening on which callers can wait for the dial. The caller must hold p.mu.
-//
-// The result is nil in two cases, in which waiting is not worthwhile:
-//   - The running dial has already taken longer than maxLaneWait.
-//   - A dial has failed recently.
-func (p *Pool) openOptional(l Lane, s *sharedConn) *Opening {
-	if s.dialing || time.Now().Before(s.retryAt) {
-		return s.opening
-	}
-	s.dialing, s.opening = true, p.newOpening()
-	p.goroutines.Go(func() {
-		timer := time.AfterFunc(maxLaneWait, func() {
-			p.mu.Lock()
-			defer p.mu.Unlock()
-			s.endOpening(nil)
-		})
-		// This dial bypasses the circuit breaker: it needs no permission, and its result is not reported. The breaker
-		// still notices if the node is down, because the callers fall back to MainLane, whose dials use the breaker.
-		c, err := p.openInLane(l)
-		timer.Stop()
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		if s.dialing = false; err != nil {
-			s.retryAt = time.Now().Add(laneRetryPause)
-		} else {
-			p.retireOutdated(c)
-			p.putShared(s, c)
-		}
-		s.endOpening(c)
-	})
-	return s.opening
-}
-
-// endOpening passes c, which may be nil, to the callers that are still waiting for a connection. The caller must
-// hold Pool.mu.
-func (s *sharedConn) endOpening(c *conn.Conn) {
-	if s.opening != nil {
-		s.opening.deliver(c, nil)
-		s.opening = nil
-	}
+	return nil, l
 }

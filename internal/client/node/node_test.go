@@ -37,7 +37,7 @@ func TestBreakerOpensAfterFailuresInARow(t *testing.T) {
 		defer n.Pool.Close()
 		for range 3 {
 			require.Equal(t, BreakerClosed, n.BreakerState())
-			_, err := getShared(t.Context(), n.Pool, true)
+			_, err := getShared(t.Context(), n.Pool)
 			require.Error(t, err)
 		}
 		require.Equal(t, BreakerOpen, n.BreakerState())
@@ -63,7 +63,7 @@ func TestReplicaConnectionsBeginWithReadOnly(t *testing.T) {
 		defer n.Pool.Close()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		_, err := getShared(ctx, n.Pool, true)
+		_, err := getShared(ctx, n.Pool)
 		require.NoError(t, err)
 		require.Equal(t, []string{"READONLY"}, <-requests)
 	})

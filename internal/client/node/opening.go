@@ -13,7 +13,8 @@ type Opening struct {
 	p           *Pool
 	start       time.Time
 	done        chan struct{}
-	conn        *conn.Conn // the fields `conn` and `err` are set before the channel `done` is closed
+	slow        <-chan struct{} // closed after maxLaneWait; only for a shared connection
+	conn        *conn.Conn      // the fields `conn` and `err` are set before the channel `done` is closed
 	err         error
 	nodeAnswers bool             // true if the node has answered a probe, which shows that only this dial is slow; guarded by Pool.mu
 	onLeave     func(*conn.Conn) // called when the caller that wants to borrow the connection gives up; nil for a shared connection

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -12,8 +13,8 @@ import (
 
 // A Pool holds the connections to one node in one role (master or replica). It is safe for concurrent use.
 //
-// Most requests use a single connection that all callers share. If a late reply stalls that connection, the pool opens
-// up to two more. Some kinds of requests have separate shared connections: see Lane.
+// Most requests use the connection that all callers share for their kind of request: see Lane. If a late reply stalls that
+// connection, the pool opens up to two more.
 //
 // A caller can also borrow a connection for exclusive use. Borrowing is for commands that may block, and for commands
 // that may change the state of the connection in unknown ways.
@@ -26,6 +27,7 @@ type Pool struct {
 	shared       [lanes * maxShared]sharedConn // maxShared connections for each Lane
 	permits      permits                       // for Borrow and BorrowInBackground
 	blockPermits permits                       // for BorrowToBlock
+	watchPermits permits                       // for BorrowToWatch
 
 	mu            sync.Mutex
 	closed        bool
@@ -81,14 +83,9 @@ const (
 
 // NewPool returns a Pool without connections. The caller must call Close.
 func NewPool(opts PoolOptions) *Pool {
-	if opts.MaxBorrowed <= 0 {
-		opts.MaxBorrowed = 1000
-	}
-	if opts.MaxBlocked <= 0 {
-		opts.MaxBlocked = 1000
-	}
+	limit := func(n int) permits { return make(permits, cmp.Or(max(0, n), 1000)) }
 	p := &Pool{
-		opts: opts, permits: make(permits, opts.MaxBorrowed), blockPermits: make(permits, opts.MaxBlocked),
+		opts: opts, permits: limit(opts.MaxBorrowed), blockPermits: limit(opts.MaxBlocked), watchPermits: limit(opts.MaxWatching),
 		borrowed: make(map[*conn.Conn]permits), signsOfLife: make(chan struct{}, 1),
 	}
 	p.ctx, p.cancel = context.WithCancel(context.Background())

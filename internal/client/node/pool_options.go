@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"math/rand/v2"
 	"net"
 	"time"
 
@@ -25,6 +26,10 @@ type PoolOptions struct {
 	// ReadTimeout and WriteTimeout apply to each connection: see conn.Options.
 	ReadTimeout, WriteTimeout time.Duration
 
+	// MaxIdleTime and MaxLifetime apply to each connection: see conn.Options. Its lifetime is shortened by a random time of
+	// up to LifetimeJitter.
+	MaxIdleTime, MaxLifetime, LifetimeJitter time.Duration
+
 	// MaxBorrowed is the maximum number of borrowed connections. Default: 1000.
 	MaxBorrowed int
 
@@ -32,11 +37,14 @@ type PoolOptions struct {
 	// Default: 1000.
 	MaxBlocked int
 
+	// MaxWatching is the maximum number of connections for WATCH. This limit is separate too. Default: 1000.
+	MaxWatching int
+
 	// ReplyLimits apply to each connection: see conn.Options.
 	ReplyLimits resp.ReplyLimits
 
-	// BorrowTimeout limits how long a caller waits to borrow a connection when MaxBorrowed connections are in use. 0
-	// or less: no limit.
+	// BorrowTimeout limits how long a caller waits to borrow a connection at MaxBorrowed or MaxWatching.
+	// 0 or less: no limit.
 	BorrowTimeout time.Duration
 
 	// MaxInFlight and MaxInFlightBytes apply to each connection: see conn.Options.
@@ -59,11 +67,14 @@ type PoolOptions struct {
 	OnChange func(HealthChange)
 }
 
-// connOptions returns the options for a new conn.Conn.
-func (p *Pool) connOptions(buffer int, onLate func(*conn.Conn, int64)) conn.Options {
-	return conn.Options{
-		ReadTimeout: p.opts.ReadTimeout, WriteTimeout: p.opts.WriteTimeout, OnLate: onLate, ReadBuffer: buffer,
-		MaxInFlight: p.opts.MaxInFlight, MaxInFlightBytes: p.opts.MaxInFlightBytes, OnSuspendedReply: p.noteSignOfLife,
-		ReplyLimits: p.opts.ReplyLimits,
+// connOptions adds the options that all connections have to o.
+func (p *Pool) connOptions(o conn.Options) conn.Options {
+	o.ReadTimeout, o.WriteTimeout, o.ReplyLimits = p.opts.ReadTimeout, p.opts.WriteTimeout, p.opts.ReplyLimits
+	o.MaxInFlight, o.MaxInFlightBytes = p.opts.MaxInFlight, p.opts.MaxInFlightBytes
+	o.MaxIdleTime, o.MaxLifetime = p.opts.MaxIdleTime, p.opts.MaxLifetime
+	if o.MaxLifetime > 0 && p.opts.LifetimeJitter > 0 {
+		o.MaxLifetime -= rand.N(min(p.opts.LifetimeJitter, o.MaxLifetime/2))
 	}
+	o.OnSuspendedReply = p.noteSignOfLife
+	return o
 }

@@ -132,10 +132,10 @@ func (p *Pool) takeProbeConn(ctx context.Context) (*conn.Conn, error) {
 	c := p.probeConn
 	p.probeConn = nil
 	p.mu.Unlock()
-	if c != nil && !c.Closing() {
+	if c != nil && p.isReusable(c) {
 		return c, nil
 	}
-	return p.open(ctx, borrowedBuffer, nil)
+	return p.open(ctx, conn.Options{ReadBuffer: borrowedBuffer})
 }
 
 // keepProbeConn keeps the connection for the next probe, if it can still be used.

@@ -31,7 +31,7 @@ func TestSilentNodeIsProbedUntilItAnswers(t *testing.T) {
 		waiting := submitAndWait(t, first, repeatable("b"))
 		time.Sleep(3 * probeTimeout)
 		waiting.requireStillWaits(t)
-		require.True(t, first.Accepts(true))
+		require.True(t, first.Accepts())
 		time.Sleep(time.Second)
 		waiting.requireSentAway(t)
 		require.EqualValues(t, 4, pings.Load())
@@ -46,7 +46,7 @@ func TestFailedProbesStopWhenReplyArrives(t *testing.T) {
 		n.setDial(refuseDial)
 		time.Sleep(10 * time.Second)
 		blocked.requireStillWaits(t)
-		require.True(t, first.Accepts(true))
+		require.True(t, first.Accepts())
 		require.NotZero(t, p.Counts().Failures)
 		close(over)
 		require.NoError(t, <-blocked.err)
@@ -66,7 +66,7 @@ func TestOnlyOneProbeRunsAtATime(t *testing.T) {
 				c.Reply(bulk(args[len(args)-1]))
 			}
 		})
-		c := mustShare(t, p, true)
+		c := mustShare(t, p)
 		var dialling atomic.Int32
 		n.setDial(func(ctx context.Context) (net.Conn, error) {
 			defer dialling.Add(-1)

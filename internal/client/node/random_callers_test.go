@@ -124,7 +124,7 @@ func (m *model) checkUsable() {
 	m.node.endFaults()
 	m.checkUp()
 	for _, get := range []func(context.Context) (*conn.Conn, error){
-		func(ctx context.Context) (*conn.Conn, error) { return getShared(ctx, m.p, true) },
+		func(ctx context.Context) (*conn.Conn, error) { return getShared(ctx, m.p) },
 		func(ctx context.Context) (*conn.Conn, error) { return getBorrowed(ctx, m.p) },
 	} {
 		c, err := get(m.t.Context())
@@ -140,7 +140,7 @@ func (m *model) checkUp() {
 	const soon = 2 * time.Second
 	start := time.Now()
 	for {
-		_, err := getShared(m.t.Context(), m.p, true)
+		_, err := getShared(m.t.Context(), m.p)
 		if err == nil {
 			break
 		}
@@ -231,7 +231,7 @@ func (c *caller) context() (context.Context, func()) {
 func (c *caller) share(ctx context.Context) {
 	repeatable := c.r.IntN(2) == 0
 	for range maxShared {
-		link, err := getShared(ctx, c.m.p, repeatable)
+		link, err := getShared(ctx, c.m.p)
 		if err != nil {
 			c.checkNoConn(ctx, err)
 			return

@@ -19,14 +19,14 @@ func TestReconnectReplacesConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, p := newFakeNode(t, PoolOptions{})
 		n.setServe(func(c *conntest.Peer) { c.ReadRequest(); time.Sleep(conn.LateAfter / 2); c.Reply(bulk("a")); c.Echo() })
-		first := mustShare(t, p, true)
+		first := mustShare(t, p)
 		x := submitAndWait(t, first, exchange("a"))
 		idle, taken := mustBorrow(t, p), mustBorrow(t, p)
 		p.GiveBack(idle)
 		n.setServe((*conntest.Peer).Echo)
 
 		p.Reconnect()
-		second := mustShare(t, p, true)
+		second := mustShare(t, p)
 		require.NotSame(t, first, second)
 		third := mustBorrow(t, p)
 		require.NotSame(t, idle, third)
@@ -47,7 +47,7 @@ func TestReconnectIsLimited(t *testing.T) {
 			before := n.dials.Load()
 			for range 100 {
 				p.Reconnect()
-				mustShare(t, p, true)
+				mustShare(t, p)
 			}
 			require.LessOrEqual(t, n.dials.Load()-before, int32(2))
 			time.Sleep(reconnectEvery)
@@ -60,7 +60,7 @@ func TestReconnectIsLimited(t *testing.T) {
 // address.
 func TestReconnectReplacesConnectionBeingOpened(t *testing.T) {
 	for name, get := range map[string]func(context.Context, *Pool) (*conn.Conn, error){
-		"shared":   func(ctx context.Context, p *Pool) (*conn.Conn, error) { return getShared(ctx, p, true) },
+		"shared":   func(ctx context.Context, p *Pool) (*conn.Conn, error) { return getShared(ctx, p) },
 		"borrowed": getBorrowed,
 	} {
 		t.Run(name, func(t *testing.T) {

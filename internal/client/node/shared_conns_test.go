@@ -21,7 +21,7 @@ func TestManyCallersShareOneDial(t *testing.T) {
 		conns := make(chan *conn.Conn, 100)
 		for range cap(conns) {
 			go func() {
-				c, err := getShared(t.Context(), p, true)
+				c, err := getShared(t.Context(), p)
 				if err != nil {
 					t.Error(err)
 				}
@@ -36,7 +36,7 @@ func TestManyCallersShareOneDial(t *testing.T) {
 		}
 		require.EqualValues(t, 1, n.dials.Load())
 		require.Equal(t, Counts{Open: 1, Dials: 1}, p.Counts())
-		require.Same(t, first, mustShare(t, p, false))
+		require.Same(t, first, mustShare(t, p))
 		require.NoError(t, do(t.Context(), first, exchange("a")))
 	})
 }
@@ -44,11 +44,11 @@ func TestManyCallersShareOneDial(t *testing.T) {
 func TestClosedConnectionIsReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, p := newFakeNode(t, PoolOptions{})
-		first := mustShare(t, p, true)
+		first := mustShare(t, p)
 		require.NoError(t, n.conns[0].Close())
 		waitUntilClosed(first)
 		require.Equal(t, Counts{Dials: 1}, p.Counts())
-		second := mustShare(t, p, true)
+		second := mustShare(t, p)
 		require.NotSame(t, first, second)
 		require.Equal(t, Counts{Open: 1, Dials: 2}, p.Counts())
 	})
@@ -59,11 +59,11 @@ func TestRetiredConnectionIsReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, p := newFakeNode(t, PoolOptions{})
 		n.setServe(func(c *conntest.Peer) { c.ReadRequest(); time.Sleep(conn.LateAfter / 2); c.Reply(bulk("a")); c.Echo() })
-		first := mustShare(t, p, true)
+		first := mustShare(t, p)
 		x := submitAndWait(t, first, exchange("a"))
 		first.Retire()
 		n.setServe((*conntest.Peer).Echo)
-		second := mustShare(t, p, true)
+		second := mustShare(t, p)
 		require.NotSame(t, first, second)
 		require.NoError(t, first.Err())
 		require.Equal(t, 2, p.Counts().Open)

@@ -28,7 +28,7 @@ func newStalledPool(t *testing.T, opts PoolOptions, by *conn.Transfer) (*fakeNod
 	n, p := newFakeNode(t, opts)
 	over := make(silence)
 	n.setServe(over.serve)
-	first := mustShare(t, p, true)
+	first := mustShare(t, p)
 	n.setServe((*conntest.Peer).Echo)
 	return n, p, first, submitAndWait(t, first, by), over
 }
@@ -41,19 +41,19 @@ func TestStalledConnectionOpensAnother(t *testing.T) {
 		time.Sleep(conn.LateAfter)
 		waiting.requireSentAway(t)
 		require.EqualValues(t, 2, n.dials.Load(), "one for the probe")
-		require.Same(t, first, mustShare(t, p, false), "other connections may be held back by the same cause")
+		require.Same(t, first, mustShare(t, p), "other connections may be held back by the same cause")
 
-		second := mustShare(t, p, true)
+		second := mustShare(t, p)
 		require.NotSame(t, first, second)
 		require.NoError(t, do(t.Context(), second, repeatable("b")))
-		require.Same(t, second, mustShare(t, p, true))
+		require.Same(t, second, mustShare(t, p))
 		require.EqualValues(t, 3, n.dials.Load())
 		require.Equal(t, 3, p.Counts().Open)
 
 		blocked.requireStillWaits(t)
 		close(over)
 		require.NoError(t, <-blocked.err)
-		require.Same(t, first, mustShare(t, p, true), "the first connection works again")
+		require.Same(t, first, mustShare(t, p), "the first connection works again")
 		require.EqualValues(t, 3, n.dials.Load())
 	})
 }
@@ -65,12 +65,12 @@ func TestConnectionStalledByRepeatableExchangeIsNotUsed(t *testing.T) {
 		_, p, first, blocked, over := newStalledPool(t, PoolOptions{ReadTimeout: time.Minute}, repeatable("a"))
 		time.Sleep(conn.LateAfter)
 		synctest.Wait()
-		second := mustShare(t, p, false)
+		second := mustShare(t, p)
 		require.NotSame(t, first, second)
-		require.Same(t, second, mustShare(t, p, true))
+		require.Same(t, second, mustShare(t, p))
 		close(over)
 		require.NoError(t, <-blocked.err)
-		require.Same(t, first, mustShare(t, p, false))
+		require.Same(t, first, mustShare(t, p))
 	})
 }
 
@@ -89,18 +89,18 @@ func TestLastSharedConnectionIsUsedIfAllAreStalled(t *testing.T) {
 		var all []*conn.Conn
 		var waiting []*waitingCaller
 		for range maxShared {
-			c := mustShare(t, p, true)
+			c := mustShare(t, p)
 			require.False(t, slices.Contains(all, c))
 			all, waiting = append(all, c), append(waiting, submitAndWait(t, c, repeatable("a")))
 			time.Sleep(conn.LateAfter)
 			synctest.Wait()
 		}
-		require.Same(t, all[maxShared-1], mustShare(t, p, true))
+		require.Same(t, all[maxShared-1], mustShare(t, p))
 		require.Equal(t, maxShared+1, p.Counts().Open)
 		close(over)
 		for _, s := range waiting {
 			require.NoError(t, <-s.err)
 		}
-		require.Same(t, all[0], mustShare(t, p, true))
+		require.Same(t, all[0], mustShare(t, p))
 	})
 }

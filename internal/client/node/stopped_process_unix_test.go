@@ -30,7 +30,7 @@ func TestStoppedProcessDoesNotMakeNodeSuspect(t *testing.T) {
 		})
 		over := make(silence)
 		n.setServe(over.serve)
-		c := mustShare(t, p, true)
+		c := mustShare(t, p)
 		done, start := make(chan error, 1), time.Now()
 		go func() { done <- do(t.Context(), c, exchange("a")) }()
 		require.Eventually(t, p.health.watching.Load, 10*time.Second, time.Millisecond, "the reply is late")

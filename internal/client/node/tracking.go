@@ -32,13 +32,13 @@ func (p *Pool) RefusesTracking() bool {
 	return until != nil && time.Now().Before(*until)
 }
 
-// openInLane opens a shared connection for l, which is any Lane except MainLane.
-func (p *Pool) openInLane(l Lane) (*conn.Conn, error) {
+// connectInLane opens a shared connection for l.
+func (p *Pool) connectInLane(l Lane) (*conn.Conn, error) {
 	if l < TrackedLane {
-		return p.open(p.ctx, 0, p.noteLateReply)
+		return p.connect(p.ctx, conn.Options{Lane: uint8(l), OnLate: p.noteLateReply})
 	}
 	tracker := p.opts.NewTracker()
-	c, err := p.openWith(p.ctx, 0, p.noteLateReply, tracker)
+	c, err := p.connect(p.ctx, conn.Options{Lane: uint8(l), OnLate: p.noteLateReply, Listener: tracker})
 	if err == nil {
 		p.untrackedUntil.Store(nil)
 		p.goroutines.Go(func() { tracker.KeepConfirmed(p.ctx, c) })

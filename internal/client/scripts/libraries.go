@@ -102,7 +102,5 @@ func (l *Loaded) Doubt() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.confirmed = nil
-	for _, s := range l.scripts {
-		clear(s.seen)
-	}
+	l.doubts++
 }

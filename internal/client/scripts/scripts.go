@@ -6,11 +6,9 @@
 package scripts
 
 import (
-	"maps"
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -33,13 +31,13 @@ type Loaded struct {
 	scripts   []loadedScript        // guarded by mu; oldest first
 	libraries []loadedScript        // guarded by mu; oldest first
 	confirmed map[Confirmation]bool // guarded by mu
+	doubts    int                   // guarded by mu; number of calls of Doubt
 }
 
 // A loadedScript is a script or a library, with the request that loads it.
 type loadedScript struct {
 	name    string // SHA-1 of the script, or the name of the library
 	request []byte
-	seen    map[string]time.Time // by address: when a node was last seen to have the script; only for long scripts
 }
 
 // Note updates the remembered scripts and libraries after a master has run cmd. For example, SCRIPT LOAD adds a
@@ -59,7 +57,7 @@ func (l *Loaded) Note(name string, cmd redis.Cmder) {
 	case "function|flush", "function|restore":
 		l.clear(&l.libraries)
 	}
-	if name == "function|load" || name == "function|delete" || name == "function|flush" || name == "function|restore" {
+	if name == "script|flush" || name == "function|load" || name == "function|delete" || name == "function|flush" || name == "function|restore" {
 		l.Doubt()
 	}
 }
@@ -94,7 +92,7 @@ func (l *Loaded) add(list *[]loadedScript, limit int, name string, args []any) {
 	if len(kept) == limit {
 		kept = slices.Delete(kept, 0, 1)
 	}
-	*list = append(kept, loadedScript{name, request, make(map[string]time.Time)})
+	*list = append(kept, loadedScript{name, request})
 }
 
 func (l *Loaded) remove(list *[]loadedScript, name string) {
@@ -113,50 +111,24 @@ func (l *Loaded) clear(list *[]loadedScript) {
 	*list = nil
 }
 
-// Script returns the request that loads the script with the given SHA-1, or nil if l does not remember it.
-func (l *Loaded) Script(sha string) []byte {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	return l.find(sha).request
+// A Script is a script that the client remembers.
+type Script struct {
+	SHA     string
+	Request []byte // loads the script
+	Doubts  int    // if this number changes, a node that had the script may have lost it
 }
 
-// find returns the zero value if l does not remember the script. l.mu must be locked.
-func (l *Loaded) find(sha string) loadedScript {
+// Script returns the script with the given SHA-1, or false if l does not remember it.
+func (l *Loaded) Script(sha string) (Script, bool) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
 	sha = strings.ToLower(sha)
 	for _, s := range l.scripts {
 		if s.name == sha {
-			return s
+			return Script{s.name, s.request, l.doubts}, true
 		}
 	}
-	return loadedScript{}
-}
-
-// A server hashes the source at each SCRIPT LOAD. Above longScript bytes, that takes longer than a simple EVALSHA. So the
-// client trusts for a short time that a node keeps such a script. Few restarts are faster than that.
-const (
-	longScript = 1 << 10
-	trustTime  = 100 * time.Millisecond
-)
-
-// IsLong reports whether a request that loads code is too costly to send with every call.
-func IsLong(request []byte) bool { return len(request) > longScript }
-
-// Saw notes that the node at addr has a script.
-func (l *Loaded) Saw(sha, addr string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if s := l.find(sha); IsLong(s.request) {
-		maps.DeleteFunc(s.seen, func(_ string, at time.Time) bool { return time.Since(at) >= trustTime })
-		s.seen[addr] = time.Now()
-	}
-}
-
-// JustSeen reports whether a script is long, and the node at addr had it a moment ago.
-func (l *Loaded) JustSeen(sha, addr string) bool {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	at, ok := l.find(sha).seen[addr]
-	return ok && time.Since(at) < trustTime
+	return Script{}, false
 }
 
 // IsCall reports whether a command runs code that the node must already have. `name` is in lower case.

@@ -18,9 +18,11 @@ func loadScript(t *testing.T, l *Loaded, sha, code string) {
 func TestScriptIsRememberedUntilAFlush(t *testing.T) {
 	var l Loaded
 	loadScript(t, &l, "abc", "return 1")
-	require.Equal(t, "*3\r\n$6\r\nscript\r\n$4\r\nload\r\n$8\r\nreturn 1\r\n", string(l.Script("ABC")))
+	script, _ := l.Script("ABC")
+	require.Equal(t, "*3\r\n$6\r\nscript\r\n$4\r\nload\r\n$8\r\nreturn 1\r\n", string(script.Request))
 	l.Note("script|flush", redis.NewStatusCmd(t.Context(), "script", "flush"))
-	require.Empty(t, l.Script("abc"))
+	_, known := l.Script("abc")
+	require.False(t, known)
 }
 
 func TestOldAndLargeScriptsAreForgotten(t *testing.T) {
@@ -30,7 +32,8 @@ func TestOldAndLargeScriptsAreForgotten(t *testing.T) {
 	}
 	loadScript(t, &l, "large", strings.Repeat(" ", maxScriptSize))
 	for sha, want := range map[string]bool{"0": false, "1": true, "large": false} {
-		require.Equal(t, want, l.Script(sha) != nil, sha)
+		_, known := l.Script(sha)
+		require.Equal(t, want, known, sha)
 	}
 }
 

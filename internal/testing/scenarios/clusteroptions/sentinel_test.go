@@ -173,7 +173,8 @@ func TestPlannedSentinelFailover(t *testing.T) {
 		if attempts++; attempts == 1 {
 			old, master, err = m.SentinelFailover(ctx)
 			require.NoError(t, err)
-			require.Equal(t, routing.Unknown, routing.OutcomeOf(<-popped), "the client has heard of it by itself")
+			m.do(master, "rpush", "jobs", "job")
+			require.NoError(t, <-popped, "the worker has followed by itself")
 		}
 		_, err = tx.TxPipelined(ctx, func(p redis.Pipeliner) error { return p.Set(ctx, "k", "after", 0).Err() })
 		return err

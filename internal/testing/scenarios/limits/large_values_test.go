@@ -149,14 +149,16 @@ func TestWritesDoNotWaitForAValueThatHasGrown(t *testing.T) {
 	}
 }
 
-func TestOnlyAWriteWithANearDeadlineOpensAConnection(t *testing.T) {
+func TestOnlyCallsThatOverlapOpenAConnection(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		client := connectSlowly(c)
 		before := c.Network.Dials(c.Masters()[0])
-		require.NoError(c.T, client.Incr(c.Within(time.Second), harness.KeyOn(0, "alone")).Err())
-		overlap(c, client, 11*time.Second)
+		for _, increment := range harness.Increments {
+			require.NoError(c.T, increment(c.Context(), client, harness.KeyOn(0, "alone")))
+			require.NoError(c.T, client.Get(c.Context(), harness.KeyOn(0, "alone")).Err())
+		}
 		require.Equal(c.T, before, c.Network.Dials(c.Masters()[0]))
-		overlap(c, client, 10*time.Second)
+		overlap(c, client, time.Minute)
 		overlap(c, client, time.Second)
 		require.Equal(c.T, before+1, c.Network.Dials(c.Masters()[0]))
 	})

@@ -83,7 +83,7 @@ func TestReadThatMayGoToAReplicaDoesNotStopTheRetryOfAWrite(t *testing.T) {
 func TestRestOfAPipelineIsNotSentAfterALostWait(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		ctx := c.Context()
-		c.Faults.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "exec"}, Delay: 10 * time.Second})
+		c.Faults.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "exec"}, Delay: 20 * time.Second})
 		pipe := c.Client.Pipeline()
 		pipe.Set(ctx, "k", "first", 0)
 		pipe.Do(ctx, "wait", 0, 1)

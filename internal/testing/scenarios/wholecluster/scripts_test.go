@@ -220,7 +220,7 @@ func TestCodeIsSentAheadOnlyWhereItCannotFollow(t *testing.T) {
 			_, err = pipe.Exec(ctx)
 			require.NoError(c.T, err)
 		}
-		require.Equal(c.T, 2, loads.Hits(), "once for each pipeline")
+		require.Equal(c.T, 1, loads.Hits(), "once for the connection")
 		require.Equal(c.T, 1, lists.Hits(), "once for the master")
 	})
 }
@@ -250,9 +250,9 @@ func TestMissingLibraryComesFromMemoryOnlyIfNoMasterHasIt(t *testing.T) {
 
 var longScript = harness.IncrementScript + " -- " + strings.Repeat("x", 4000)
 
-func TestLongScriptIsNotSentWithEveryCall(t *testing.T) {
-	for _, name := range []string{"raw", "pipeline", "in Watch"} {
-		send := callFaces[name]
+// Redis 6.2 replicates every SCRIPT LOAD.
+func TestScriptIsSentOnceForEachConnection(t *testing.T) {
+	for name, send := range callFaces {
 		t.Run(name, func(t *testing.T) {
 			harness.Embedded(t, func(c *harness.Cluster) {
 				key := harness.KeyOn(0, "n")
@@ -263,10 +263,11 @@ func TestLongScriptIsNotSentWithEveryCall(t *testing.T) {
 				}
 				require.LessOrEqual(c.T, loads.Hits(), 1)
 
-				time.Sleep(time.Second)
+				require.NoError(c.T, c.Restart(c.Context(), c.Masters()[0]))
 				c.MustDo(c.Masters()[0], "script", "flush")
+				c.MustDo(c.Masters()[0], "set", key, 0)
 				require.NoError(c.T, send(c, key, call))
-				require.Equal(c.T, "51", c.Value(key))
+				require.Equal(c.T, "1", c.Value(key))
 			})
 		})
 	}
@@ -290,27 +291,20 @@ func TestLongScriptFollowsItsSlotAtOnce(t *testing.T) {
 	}
 }
 
-func TestScriptThatWasJustFlushed(t *testing.T) {
-	for _, tc := range []struct {
-		name, face, script string
-		failsOnce          bool
-	}{
-		{"short, in a pipeline", "pipeline", harness.IncrementScript, false},
-		{"long, in a pipeline", "pipeline", longScript, true},
-		{"long, in a transaction", "transaction", longScript, false},
-		{"long, in a transaction in Watch", "transaction in Watch", longScript, false},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
+func TestFlushByAnotherClientFailsAtMostOneCall(t *testing.T) {
+	for name, send := range callFaces {
+		t.Run(name, func(t *testing.T) {
 			harness.Embedded(t, func(c *harness.Cluster) {
 				key := harness.KeyOn(0, "n")
-				call := []any{"evalsha", c.Client.ScriptLoad(c.Context(), tc.script).Val(), 1, key}
-				require.NoError(c.T, callFaces["pipeline"](c, key, call))
+				call := []any{"evalsha", c.Client.ScriptLoad(c.Context(), longScript).Val(), 1, key}
+				require.NoError(c.T, send(c, key, call))
 				c.MustDo(c.Masters()[0], "script", "flush")
-				if tc.failsOnce {
-					require.ErrorContains(c.T, callFaces[tc.face](c, key, call), "NOSCRIPT")
+				if err := send(c, key, call); err != nil {
+					require.ErrorContains(c.T, err, "NOSCRIPT")
 				}
-				require.NoError(c.T, callFaces[tc.face](c, key, call))
-				require.Equal(c.T, "2", c.Value(key))
+				c.MustDo(c.Masters()[0], "set", key, 0)
+				require.NoError(c.T, send(c, key, call))
+				require.Equal(c.T, "1", c.Value(key))
 			})
 		})
 	}
