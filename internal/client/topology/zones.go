@@ -16,18 +16,13 @@ const zoneTimeout = 2 * time.Second
 //
 // It calls found as soon as it knows a node's zone, possibly from several goroutines at once. The zone is "" if the
 // node has none. If a query fails temporarily, that node is skipped.
+//
+// Each node is asked for its own zone. CLUSTER SHARDS would have all zones on Valkey 9.1, but it can crash Redis 7.2.0 to
+// 7.2.3 while the cluster still has nodes of 7.0 (redis/redis#12695).
 func (t *Tracker) QueryZones(ctx context.Context, addrs []string, found func(addr, zone string)) {
-	slots := t.known.Load()
-	ids := make(map[string]string)
-	for _, n := range slots.Nodes() {
-		ids[n.Addr] = n.ID
-	}
-	zones := t.queryAllZones(ctx)
 	var queries sync.WaitGroup
 	for _, addr := range addrs {
-		if zone, ok := zones[ids[addr]]; ok {
-			found(addr, zone)
-		} else if t.opts.Available(addr) {
+		if t.opts.Available(addr) {
 			queries.Go(func() {
 				if zone, ok := t.queryZone(ctx, addr); ok {
 					found(addr, zone)
@@ -36,20 +31,6 @@ func (t *Tracker) QueryZones(ctx context.Context, addrs []string, found func(add
 		}
 	}
 	queries.Wait()
-}
-
-// queryAllZones returns the zones of all nodes, by node ID. It gets the list from the first master that replies.
-// This works with Valkey 9.1 and later, but not with Redis.
-func (t *Tracker) queryAllZones(ctx context.Context) map[string]string {
-	for _, s := range t.known.Load().Shards() {
-		if !t.opts.Available(s.Master.Addr) {
-			continue
-		}
-		if shards, err := t.queryAny(ctx, s.Master.Addr, "cluster", "shards"); err == nil {
-			return parseZones(shards)
-		}
-	}
-	return nil
 }
 
 // queryZone asks the node at addr for its own zone. The zone is "" if the node has none. queryZone returns false
@@ -86,22 +67,6 @@ func (t *Tracker) queryAny(ctx context.Context, addr string, args ...any) (any, 
 	cmd := redis.NewCmd(ctx, args...)
 	err := t.opts.Query(ctx, addr, cmd)
 	return cmd.Val(), err
-}
-
-// parseZones returns the zones in a reply to CLUSTER SHARDS, by node ID. Nodes that do not report a zone are left out.
-func parseZones(shards any) map[string]string {
-	zones := make(map[string]string)
-	list, _ := shards.([]any)
-	for _, shard := range list {
-		nodes, _ := field(shard, "nodes").([]any)
-		for _, n := range nodes {
-			id, _ := field(n, "id").(string)
-			if zone, ok := field(n, "availability-zone").(string); ok {
-				zones[id] = zone
-			}
-		}
-	}
-	return zones
 }
 
 // field looks up the given name in the reply m. The reply is a RESP3 map, or a RESP2 list of names and values.

@@ -10,14 +10,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// zoneAnswer returns a function that answers CLUSTER SHARDS and HELLO with the given replies.
+// zoneAnswer returns a function that answers every query with the given reply.
 // A nil reply stands for an "unknown command" error.
-func zoneAnswer(shards, hello any) func(redis.Cmder) error {
+func zoneAnswer(reply any) func(redis.Cmder) error {
 	return func(cmd redis.Cmder) error {
-		reply := hello
-		if cmd.Name() == "cluster" {
-			reply = shards
-		}
 		switch reply := reply.(type) {
 		case nil:
 			return errReply("ERR unknown command")
@@ -33,30 +29,9 @@ func TestQueryZones(t *testing.T) {
 	type resp3 = map[any]any
 	loading := errReply("LOADING Redis is loading the dataset in memory")
 	for name, tc := range map[string]struct {
-		shards func(c *cluster) any // reply of every node to CLUSTER SHARDS
-		hello  []any                // reply of each node to HELLO
-		want   map[int]string       // expected zone, by node index; a node has no entry if its query fails temporarily
+		hello []any          // reply of each node to HELLO
+		want  map[int]string // expected zone, by node index; a node has no entry if its query fails temporarily
 	}{
-		"one node knows all, RESP3": {
-			shards: func(c *cluster) any {
-				return []any{resp3{"nodes": []any{
-					resp3{"id": id(c.addrs[0]), "availability-zone": "a"},
-					resp3{"id": id(c.addrs[1]), "availability-zone": ""},
-				}}}
-			},
-			hello: []any{nil, nil},
-			want:  map[int]string{0: "a", 1: ""},
-		},
-		"one node knows all, RESP2": {
-			shards: func(c *cluster) any {
-				return []any{[]any{"slots", []any{}, "nodes", []any{
-					[]any{"id", id(c.addrs[0]), "availability-zone", "a"},
-					[]any{"id", id(c.addrs[1]), "availability-zone", "b"},
-				}}}
-			},
-			hello: []any{nil, nil},
-			want:  map[int]string{0: "a", 1: "b"},
-		},
 		"each node knows its own": {
 			hello: []any{resp3{"availability_zone": "a"}, []any{"proto", int64(2), "availability_zone", "b"}},
 			want:  map[int]string{0: "a", 1: "b"},
@@ -67,13 +42,9 @@ func TestQueryZones(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, 2, func(t *testing.T, c *cluster, tracker *Tracker) {
-				var shards any
-				if tc.shards != nil {
-					shards = tc.shards(c)
-				}
 				want := map[string]string{}
 				for i, addr := range c.addrs {
-					c.answers[addr] = zoneAnswer(shards, tc.hello[i])
+					c.answers[addr] = zoneAnswer(tc.hello[i])
 					if zone, ok := tc.want[i]; ok {
 						want[addr] = zone
 					}

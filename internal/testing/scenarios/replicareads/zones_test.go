@@ -106,7 +106,7 @@ func TestReplicasInTheZoneArePreferred(t *testing.T) {
 	}, zoned("b", routing.PreferReplica))
 }
 
-// The client gets the zones from CLUSTER SHARDS. If that fails, it asks each node for its zone with HELLO.
+// The client asks each node for its zone with HELLO.
 func TestZonesAreLearnedDespiteErrors(t *testing.T) {
 	cfg := harness.Config{Masters: 1, Replicas: 3, Zones: []string{"a", "a", "b", "a"}}
 	answer := func(c *cluster, command, addr, reply string, n int) {
@@ -119,27 +119,18 @@ func TestZonesAreLearnedDespiteErrors(t *testing.T) {
 		slow  bool // the client needs some time to get the zones
 		never bool
 	}{
-		"CLUSTER SHARDS is not known": {put: func(c *cluster) { answer(c, "cluster shards", "", "-ERR Unknown subcommand\r\n", -1) }},
-		"CLUSTER SHARDS is empty":     {put: func(c *cluster) { answer(c, "cluster shards", "", "*0\r\n", -1) }},
-		"CLUSTER SHARDS is something else": {put: func(c *cluster) {
-			answer(c, "cluster shards", "", "*2\r\n:1\r\n*2\r\n$5\r\nnodes\r\n*1\r\n$1\r\nx\r\n", -1)
-		}},
 		"a replica loads": {slow: true, put: func(c *cluster) {
-			answer(c, "cluster shards", "", "-LOADING x\r\n", 2)
 			answer(c, "hello", c.replicas(0)[1], "-LOADING x\r\n", 2)
 		}},
 		"a replica is paused": {slow: true, put: func(c *cluster) {
-			answer(c, "cluster shards", "", "-ERR no\r\n", -1)
 			require.NoError(c.T, c.Pause(c.replicas(0)[1]))
 			time.AfterFunc(3*time.Second, func() { _ = c.Resume(c.replicas(0)[1]) })
 		}},
 		"another one is paused": {put: func(c *cluster) {
-			answer(c, "cluster shards", "", "-ERR no\r\n", -1)
 			require.NoError(c.T, c.Pause(c.replicas(0)[0]))
 			time.AfterFunc(10*time.Second, func() { _ = c.Resume(c.replicas(0)[0]) })
 		}},
 		"no node says its zone": {never: true, put: func(c *cluster) {
-			answer(c, "cluster shards", "", "-ERR no\r\n", -1)
 			answer(c, "hello", "", "-ERR no\r\n", -1)
 			answer(c, "info", "", "-ERR no\r\n", -1)
 		}},

@@ -15,7 +15,6 @@ func TestZoneIsFoundWhereOnlyInfoReportsIt(t *testing.T) {
 	for name, hello := range map[string]string{"HELLO without zone": "*0\r\n", "no HELLO": "-ERR unknown command\r\n"} {
 		t.Run(name, func(t *testing.T) {
 			harness.Config{Masters: 1, Replicas: 2, Zones: []string{"a", "b", "c"}}.Embedded(t, func(c *harness.Cluster) {
-				c.AnswerAll(clustertest.Selector{Command: "cluster shards"}, "ERR unknown subcommand")
 				c.Faults.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "hello"}, Count: -1, Kind: clustertest.Answer, Reply: hello})
 				near := c.CountRequests(clustertest.Selector{Addr: c.Addrs()[2], Command: "exists"})
 				client := c.Connect(func(o *slotmesh.Options) { o.ReadFrom, o.Zone = slotmesh.PreferReplica, "c" })
