@@ -45,7 +45,7 @@ func (a *Admin) Backup(ctx context.Context, dir string, opts BackupOptions) (*Pl
 		}
 		for _, master := range c.Serving() {
 			source := archive.Source(c, master, 0)
-			p.step("save %s with %d keys from %v", slotset.Describe(c.SlotsOf(master)), master.Info.Keys(), source)
+			p.step("save %s with %d keys of %s from %v", slotset.Describe(c.SlotsOf(master)), master.Info.Keys(), databases(master.Info.Databases()), source)
 			if source == master {
 				p.warn("%v has no replica with its data, so the master itself forks", master)
 			}

@@ -3,16 +3,24 @@ package admin
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"syscall"
 
 	"github.com/slotmesh/slotmesh/admin/internal/link"
 	"github.com/slotmesh/slotmesh/admin/internal/retry"
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
+	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
 
-// CallOptions are the options of Call. With both fields or with none, all nodes get the command.
+// CallOptions are the options of Call. With both Masters and Replicas, or with neither, all nodes get the command.
 type CallOptions struct {
 	Masters  bool // send the command to the masters
 	Replicas bool // send the command to the replicas
+
+	// DB is the database for the command. A node that refuses to select it does not get the command.
+	DB int
 }
 
 // A CallResult is the outcome of a command at one node.
@@ -26,7 +34,8 @@ type CallResult struct {
 // Call sends one command to all nodes at the same time, and returns the results in the order of their addresses. It
 // makes no plan, takes no lock, and never sends the command twice.
 //
-// If the command fails at some nodes, their results say so. Call returns an error only if it has sent nothing.
+// If the command fails at some nodes, their results say so. Call returns an error only if it has sent nothing. The
+// reply of a node that closes the connection after SHUTDOWN is "OK".
 func (a *Admin) Call(ctx context.Context, command []string, opts CallOptions) ([]CallResult, error) {
 	if len(command) == 0 {
 		return nil, failed("call", errors.New("the command is empty"))
@@ -46,7 +55,7 @@ func (a *Admin) Call(ctx context.Context, command []string, opts CallOptions) ([
 	results := make([]CallResult, len(nodes))
 	_ = retry.Each(nodes, func(i int, n *survey.Node) error {
 		results[i] = CallResult{ID: n.ID, Addr: n.Addr}
-		if reply, err := call(ctx, n, cmd); err != nil {
+		if reply, err := call(ctx, n, opts.DB, cmd); err != nil {
 			results[i].Error = err.Error()
 		} else {
 			results[i].Reply = reply.Value()
@@ -57,7 +66,7 @@ func (a *Admin) Call(ctx context.Context, command []string, opts CallOptions) ([
 }
 
 // call uses a connection of its own, because a command such as MULTI or SUBSCRIBE changes the state of its connection.
-func call(ctx context.Context, n *survey.Node, cmd link.Cmd) (link.Reply, error) {
+func call(ctx context.Context, n *survey.Node, db int, cmd link.Cmd) (link.Reply, error) {
 	if n.Err != nil && !n.Loading() {
 		return link.Reply{}, n.Err
 	}
@@ -66,5 +75,17 @@ func call(ctx context.Context, n *survey.Node, cmd link.Cmd) (link.Reply, error)
 		return link.Reply{}, err
 	}
 	defer c.Close()
-	return c.Do(ctx, cmd...)
+	if db != 0 {
+		if _, err := c.Do(ctx, "SELECT", db); err != nil {
+			return link.Reply{}, fmt.Errorf("the command was not sent: select database %d: %w", db, err)
+		}
+	}
+	replies, err := c.Exchange(ctx, cmd)
+	switch {
+	case err == nil:
+		return replies[0], replies[0].Err
+	case strings.EqualFold(cmd[0].(string), "SHUTDOWN") && (errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)):
+		return link.Reply{Kind: resp.Simple, Text: "OK"}, nil // a server replies to SHUTDOWN only if it fails
+	}
+	return link.Reply{}, fmt.Errorf("no reply, but the command may have run: %w", err)
 }

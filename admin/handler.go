@@ -35,6 +35,9 @@ type HandlerOptions struct {
 //
 //	mux.Handle("/debug/cluster/", admin.Handler(a, admin.HandlerOptions{Client: client}))
 //
+// The nodes are asked only while somebody has the page open. If Options.Addrs has few of them, call [Admin.Health] when
+// your program starts: the Admin then knows all nodes, and the page works after those in Addrs have died.
+//
 // The page shows addresses and the names of keys. Like net/http/pprof, it does not check who asks: serve it only to
 // operators. The JSON that the page loads is not a stable interface.
 func Handler(a *Admin, opts HandlerOptions) http.Handler {

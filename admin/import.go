@@ -17,6 +17,10 @@ import (
 type ImportOptions struct {
 	CopyOptions
 
+	// DB is the database of this cluster that Import writes, compares and deletes from. A database other than 0 needs
+	// Valkey 9 with cluster-databases. The options of the source name the database that Import reads.
+	DB int
+
 	// Match selects keys with a pattern, as in SCAN. Defaults to all keys.
 	Match string
 
@@ -57,6 +61,8 @@ func (e *DifferenceError) Error() string {
 // To make the plan, Import looks at every key of the source. It returns [ErrDataAtRisk] if this cluster cannot hold some
 // of them (see CopyOptions.SkipUnsupported), or if Replace or DeleteExtra would rely on a source that may be out of date.
 //
+// Import holds the values of 256 keys in memory at a time. TTLs count as equal within 10 seconds.
+//
 // Import is not replication: if a key changes at the source after it was copied, the copy is not updated. To detect
 // this, the plan ends by comparing the source with this cluster. If they differ, Run returns a [*DifferenceError]. A
 // second run writes only the differences.
@@ -79,6 +85,9 @@ func (a *Admin) Import(ctx context.Context, source slotmesh.Options, opts Import
 		if job.capacity, err = keycopy.NewCapacity(ctx, a.surveyor, c); err != nil {
 			return err
 		}
+		if obstacle, err := job.capacity.LacksDatabase(ctx, opts.DB); err != nil || obstacle != "" {
+			return cmp.Or(err, fmt.Errorf("the cluster has no %s", obstacle))
+		}
 		return job.connect(ctx, func(im *keycopy.Import) error { return job.describe(ctx, p, c, im) })
 	})
 }
@@ -96,7 +105,7 @@ type importer struct {
 
 // connect opens clients for both sides, and passes them to the function `use`.
 func (job *importer) connect(ctx context.Context, use func(*keycopy.Import) error) error {
-	return job.admin.withTarget(ctx, job.capacity, job.CopyOptions, func(t *keycopy.Target) error {
+	return job.admin.withTarget(ctx, job.capacity, job.DB, job.CopyOptions, func(t *keycopy.Target) error {
 		store, err := job.admin.openStore(ctx, job.source)
 		if err != nil {
 			return fmt.Errorf("source: %w", err)
@@ -144,7 +153,7 @@ func (job *importer) describe(ctx context.Context, p *Plan, c *survey.Cluster, i
 	} else if job.Match != "" {
 		keys = 0 // the total for progress reports is unknown, because only some keys match
 	}
-	p.step("compare both sides")
+	p.step("compare both sides: database %d of the source, and database %d of this cluster", job.source.DB, job.DB)
 	job.addPhase(p, "compare keys", keys, job.compare)
 	if job.DeleteExtra {
 		return job.describeDeletion(ctx, p, im, keys)
@@ -170,7 +179,8 @@ func (job *importer) describeCopy(ctx context.Context, p *Plan, im *keycopy.Impo
 		return 0, err
 	}
 	keys = preview.Keys + preview.Misfits
-	p.step("copy the functions, and the %d keys of the source that match %q", preview.Keys, cmp.Or(job.Match, "*"))
+	p.step("copy the functions, and the %d keys of the source that match %q, from its database %d to database %d of this cluster",
+		preview.Keys, cmp.Or(job.Match, "*"), job.source.DB, job.DB)
 	job.addPhase(p, "copy keys", keys, func(ctx context.Context, im *keycopy.Import, _ *reporter) error { return im.Copy(ctx) })
 	return keys, p.accept(preview, job.capacity, job.CopyOptions)
 }
@@ -181,7 +191,7 @@ func (job *importer) describeDeletion(ctx context.Context, p *Plan, im *keycopy.
 	}
 	var extra int
 	err := im.Extra(ctx, func(keys []string) error { extra += len(keys); return nil })
-	p.step("delete the %d keys of this cluster that match and that the source does not have", extra)
+	p.step("delete the %d keys of this cluster that match and that the source does not have, in database %d", extra, job.DB)
 	p.warn("keys of this cluster that match and that the source does not have will be deleted")
 	return err
 }

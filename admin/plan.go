@@ -141,6 +141,17 @@ func (p *Plan) warn(format string, args ...any) {
 	}
 }
 
+// databases names databases in the text of a step. Without any, it names the default.
+func databases(numbers []int) string {
+	switch len(numbers) {
+	case 0:
+		return "database 0"
+	case 1:
+		return fmt.Sprint("database ", numbers[0])
+	}
+	return "databases " + strings.ReplaceAll(strings.Trim(fmt.Sprint(slices.Sorted(slices.Values(numbers))), "[]"), " ", ",")
+}
+
 // The method `do` adds an action to the plan. The action does not report how much of its work is done.
 func (p *Plan) do(phase string, run func(context.Context) error) {
 	p.count(phase, 0, "", func(ctx context.Context, _ *reporter) error { return run(ctx) })

@@ -45,6 +45,13 @@ type MoveOptions struct {
 	SetAsideConflicts bool
 }
 
+func (o MoveOptions) check() error {
+	if o.MaxStall < 0 || o.Parallel < 0 || o.MaxKeyBytes < 0 {
+		return errors.New("MaxStall, Parallel and MaxKeyBytes must not be negative")
+	}
+	return nil
+}
+
 // ParseSlots reads a list of slots and ranges, such as "0-99,200", "0-99 200" or "[0-99],[200]".
 func ParseSlots(text string) ([]slotmap.Range, error) { return slotset.Parse(text) }
 
@@ -121,8 +128,8 @@ func (m moves) mover(a *Admin) *move.Mover {
 }
 
 func (p *Plan) moveSlots(ctx context.Context, c *survey.Cluster, m moves) error {
-	if m.opts.MaxStall < 0 || m.opts.Parallel < 0 || m.opts.MaxKeyBytes < 0 {
-		return errors.New("MaxStall, Parallel and MaxKeyBytes must not be negative")
+	if err := m.opts.check(); err != nil {
+		return err
 	}
 	repairs, err := m.mover(p.admin).Diagnose(ctx, c)
 	if err != nil {
@@ -195,7 +202,12 @@ func (p *Plan) describeTransfer(ctx context.Context, c *survey.Cluster, t move.T
 	}
 	how := "key by key"
 	if move.Options(opts).Atomic(c) {
-		how = "atomically"
+		if how = "atomically"; t.From.Info.UsesOtherDatabases() {
+			how += ", in " + databases(t.From.Info.Databases()) + "; the number is that of database 0"
+		}
+		if opts.MaxStall != 0 || opts.MaxKeyBytes != 0 {
+			p.warn("MaxStall and MaxKeyBytes have no effect on slots that move atomically: KeyByKey selects the other way")
+		}
 	} else if err == nil {
 		err = t.CheckFormats(ctx)
 	}

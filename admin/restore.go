@@ -70,7 +70,7 @@ func (a *Admin) RestoreFiles(ctx context.Context, paths []string, opts CopyOptio
 			if s.Unread != "" {
 				return fmt.Errorf("%s: %s: use a newer release of slotmesh, or start a server from the file: %w", s.File, s.Unread, errors.ErrUnsupported)
 			}
-			p.step("restore %d keys from %s, written by %s", s.Keys+s.OtherDBKeys, s.File, s.Server)
+			p.step("restore %d keys from %s to %s, written by %s", s.Keys+s.OtherDBKeys, s.File, databases(s.Databases), s.Server)
 			p.Warnings = append(p.Warnings, omissions(s)...)
 		}
 		if !resumes && !opts.AllowEviction { // the keys of an earlier run would count twice
@@ -147,13 +147,13 @@ func (p *Plan) restore(b archive.Stored, content *keycopy.Content, capacity *key
 	// sent to a server.
 	p.do("verify the backup", func(ctx context.Context) error { _, err := b.Verify(ctx); return err })
 	p.count("restore keys", content.Keys, "keys", func(ctx context.Context, r *reporter) error {
-		return p.admin.withTarget(ctx, capacity, opts, func(t *keycopy.Target) error {
+		return p.admin.withTarget(ctx, capacity, 0, opts, func(t *keycopy.Target) error {
 			t.Advance, t.Skipped = r.advance, r.skipped
 			return t.Restore(ctx, b, content.Libraries)
 		})
 	})
 	p.count("check keys", content.Keys, "keys", func(ctx context.Context, r *reporter) error {
-		return p.admin.withTarget(ctx, capacity, opts, func(t *keycopy.Target) error {
+		return p.admin.withTarget(ctx, capacity, 0, opts, func(t *keycopy.Target) error {
 			t.Advance = r.advance
 			gone, err := t.Confirm(ctx, b)
 			if gone > 0 && opts.AllowEviction {
@@ -166,8 +166,8 @@ func (p *Plan) restore(b archive.Stored, content *keycopy.Content, capacity *key
 	})
 }
 
-// withTarget connects a keycopy.Target, which writes keys to the cluster, and passes it to the function `use`.
-func (a *Admin) withTarget(ctx context.Context, capacity *keycopy.Capacity, opts CopyOptions, use func(*keycopy.Target) error) error {
+// withTarget connects a keycopy.Target, which writes keys to the database db, and passes it to the function `use`.
+func (a *Admin) withTarget(ctx context.Context, capacity *keycopy.Capacity, db int, opts CopyOptions, use func(*keycopy.Target) error) error {
 	nodes, err := a.members(ctx)
 	if err != nil {
 		return err
@@ -182,11 +182,11 @@ func (a *Admin) withTarget(ctx context.Context, capacity *keycopy.Capacity, opts
 	}
 	o.Translate = func(addr string) string { return cmp.Or(working[addr], a.opts.Translate(addr)) }
 	t := &keycopy.Target{
-		Surveyor: a.surveyor, Capacity: capacity, Pace: retry.Pace{PerSecond: opts.BytesPerSecond},
+		Surveyor: a.surveyor, Capacity: capacity, DB: db, Pace: retry.Pace{PerSecond: opts.BytesPerSecond},
 		AllowEviction: opts.AllowEviction, SkipUnsupported: opts.SkipUnsupported,
 		Open: func(db int) (keycopy.Store, error) { o.DB = db; return a.openStore(ctx, o) },
 	}
-	if t.Store, err = t.Open(0); err != nil {
+	if t.Store, err = t.Open(db); err != nil {
 		return err
 	}
 	defer t.Close()

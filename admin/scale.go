@@ -48,7 +48,7 @@ func (a *Admin) Scale(ctx context.Context, shards int, opts ScaleOptions) (*Plan
 		}
 		s := scaler{a, opts, shards}
 		supplied, err := s.supplied(ctx)
-		if err = cmp.Or(err, c.Covered()); err != nil {
+		if err = cmp.Or(opts.check(), err, c.Covered()); err != nil {
 			return err
 		}
 		empty := len(c.Masters()) - len(c.Serving())

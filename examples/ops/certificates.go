@@ -28,6 +28,13 @@ func (f *tlsFlags) declare(flags *flag.FlagSet, prefix, envPrefix string) {
 	flags.StringVar(&f.key, prefix+"key", os.Getenv(envPrefix+"KEY"), "`file` with the key of the client certificate")
 }
 
+// adopt adds what a URL says about TLS. The configuration is nil for the scheme redis.
+func (f *tlsFlags) adopt(config *tls.Config) {
+	if config != nil {
+		f.on, f.insecure, f.name = true, f.insecure || config.InsecureSkipVerify, cmp.Or(f.name, config.ServerName)
+	}
+}
+
 func (f *tlsFlags) wanted() bool {
 	return f.on || f.insecure || cmp.Or(f.name, f.ca, f.cert, f.key) != ""
 }

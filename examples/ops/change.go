@@ -29,12 +29,12 @@ func create(s *session) work {
 
 func add(s *session) work {
 	master := s.flags.String("replica-of", "", "add the node as a replica of this `master`")
+	s.connection.finishers = append(s.connection.finishers, func() (err error) {
+		*master, err = s.connection.node(*master)
+		return err
+	})
 	return s.planned(func(ctx context.Context, args []string) (*admin.Plan, error) {
-		name, err := s.connection.node(*master)
-		if err != nil {
-			return nil, usageError{err}
-		}
-		return s.admin.AddNode(ctx, args[0], name)
+		return s.admin.AddNode(ctx, args[0], *master)
 	})
 }
 
@@ -61,10 +61,22 @@ func reshard(s *session) work {
 	s.moveFlags(&o)
 	count := s.flags.Int("count", 0, "move this many slots, from the masters that have the most")
 	from := s.flags.String("from", "", "with -count, take the slots only from these `masters`, with commas between them")
+	var sources []string
+	s.connection.finishers = append(s.connection.finishers, func() (err error) {
+		for _, name := range strings.Fields(strings.ReplaceAll(*from, ",", " ")) {
+			if name, err = s.connection.node(name); err != nil {
+				return err
+			}
+			if name != "all" { // as in redis-cli
+				sources = append(sources, name)
+			}
+		}
+		return nil
+	})
 	return s.planned(func(ctx context.Context, args []string) (*admin.Plan, error) {
 		named, to := strings.Join(args[:len(args)-1], " "), args[len(args)-1]
 		if *count != 0 && named == "" {
-			return s.reshardCount(ctx, to, *count, *from, o)
+			return s.reshardCount(ctx, to, *count, sources, o)
 		}
 		slots, err := admin.ParseSlots(named)
 		if err != nil {
@@ -77,16 +89,7 @@ func reshard(s *session) work {
 	})
 }
 
-func (s *session) reshardCount(ctx context.Context, to string, count int, from string, o admin.MoveOptions) (_ *admin.Plan, err error) {
-	var sources []string
-	for _, name := range strings.Fields(strings.ReplaceAll(from, ",", " ")) {
-		if name, err = s.connection.node(name); err != nil {
-			return nil, usageError{err}
-		}
-		if name != "all" { // as in redis-cli
-			sources = append(sources, name)
-		}
-	}
+func (s *session) reshardCount(ctx context.Context, to string, count int, sources []string, o admin.MoveOptions) (*admin.Plan, error) {
 	slots, err := s.admin.PickSlots(ctx, to, count, sources)
 	if err != nil {
 		return nil, err
@@ -112,17 +115,18 @@ func rebalance(s *session) work {
 	s.flags.StringVar((*string)(&o.By), "by", "slots", "slots, keys, memory or traffic")
 	s.flags.Float64Var(&o.Tolerance, "tolerance", 0, "accepted deviation, as a fraction (default 0 for slots, else 0.02)")
 	weights := pairs(s.flags, "weight", "the share of a master: `node=number`")
-	return s.planned(func(ctx context.Context, _ []string) (_ *admin.Plan, err error) {
+	s.connection.finishers = append(s.connection.finishers, func() (err error) {
 		for node, text := range weights {
 			if node, err = s.connection.node(node); err != nil {
-				return nil, usageError{err}
+				return err
 			}
 			if o.Weights[node], err = strconv.ParseFloat(text, 64); err != nil {
-				return nil, s.usage(fmt.Sprintf("the weight %q is not a number", text))
+				return fmt.Errorf("the weight %q is not a number", text)
 			}
 		}
-		return s.admin.Rebalance(ctx, o)
+		return nil
 	})
+	return s.planned(func(ctx context.Context, _ []string) (*admin.Plan, error) { return s.admin.Rebalance(ctx, o) })
 }
 
 func fix(s *session) work {

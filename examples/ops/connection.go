@@ -6,7 +6,9 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"net"
+	"net/url"
 	"os"
 	"regexp"
 	"slices"
@@ -27,7 +29,13 @@ type connection struct {
 
 	addrs, host, port, url     string
 	urlUser, urlPassword       string
+	db                         *int     // nil unless a URL names a database
+	parameters                 []string // the names of the parameters in the URLs
 	translations, hosts, zones map[string]string
+
+	// finishers run after the flags are parsed, and before the first connection. They read flags that name nodes,
+	// because the URL of a node also says how to connect.
+	finishers []func() error
 
 	resolved sync.Map // the IP addresses of each host name
 }
@@ -76,7 +84,9 @@ func (c *connection) given(name string) (found bool) {
 func (c *connection) addFlags() error {
 	if c.host != "" || c.port != "" {
 		c.Addrs = append(c.Addrs, net.JoinHostPort(cmp.Or(strings.Trim(c.host, "[]"), loopback), cmp.Or(c.port, defaultPort)))
-		if _, _, err := net.SplitHostPort(c.host); err == nil && c.port == "" {
+		if _, _, err := net.SplitHostPort(c.host); err == nil && c.port != "" {
+			return errors.New("-h has a port already: leave out -p")
+		} else if err == nil {
 			c.Addrs = []string{c.host}
 		}
 	}
@@ -118,14 +128,40 @@ func (c *connection) add(list string) error {
 	return nil
 }
 
-// parseURL returns the addresses in a URL, and remembers its credentials and its scheme.
+// parseURL returns the addresses in a URL, and remembers its other parts, which apply to all nodes.
 func (c *connection) parseURL(text string) ([]string, error) {
 	o, err := slotmesh.ParseURL(text)
-	if c.urlUser, c.urlPassword = cmp.Or(o.Username, c.urlUser), cmp.Or(o.Password, c.urlPassword); o.TLSConfig != nil {
-		c.tls.on, c.tls.insecure = true, c.tls.insecure || o.TLSConfig.InsecureSkipVerify
+	differ := func(a, b string) bool { return a != "" && b != "" && a != b }
+	namesDB, parameters := urlParts(text)
+	switch {
+	case err != nil:
+		return nil, err
+	case o.MasterName != "":
+		return nil, errors.New("a URL with master_name leads to Sentinels, which can only be the source of ops import")
+	case differ(o.Username, c.urlUser) || differ(o.Password, c.urlPassword):
+		return nil, errors.New("the URLs have different credentials, but ops logs in to all nodes with the same")
+	case namesDB && c.db != nil && *c.db != o.DB:
+		return nil, fmt.Errorf("the URLs name both database %d and database %d", *c.db, o.DB)
+	case namesDB:
+		c.db = &o.DB
 	}
-	return o.Addrs, err
+	c.urlUser, c.urlPassword = cmp.Or(o.Username, c.urlUser), cmp.Or(o.Password, c.urlPassword)
+	c.parameters = append(c.parameters, parameters...)
+	c.tls.adopt(o.TLSConfig)
+	return o.Addrs, nil
 }
+
+// urlParts tells what the options of a valid URL do not show: whether it names a database, and which parameters it has.
+func urlParts(text string) (namesDB bool, parameters []string) {
+	_, rest, _ := strings.Cut(strings.TrimSpace(text), "://")
+	rest, query, _ := strings.Cut(rest, "?")
+	_, path, _ := strings.Cut(rest, "/")
+	values, _ := url.ParseQuery(query)
+	return strings.Trim(path, "/") != "", slices.Sorted(maps.Keys(values))
+}
+
+// database returns the database that the URLs name, or 0.
+func (c *connection) database() int { return *cmp.Or(c.db, new(int)) }
 
 // node returns the name of a node as package admin takes it: an ID, or host:port.
 func (c *connection) node(name string) (string, error) {
@@ -158,7 +194,6 @@ func (c *connection) options(ctx context.Context) (o admin.Options, err error) {
 		o.Username = cmp.Or(c.urlUser, os.Getenv("OPS_USER"))
 	}
 	o.Password = cmp.Or(o.Password, c.urlPassword, os.Getenv("OPS_PASSWORD"), os.Getenv("REDISCLI_AUTH"), os.Getenv("VALKEYCLI_AUTH"))
-	o.Translate = func(addr string) string { return cmp.Or(c.translations[addr], addr) }
 	o.Locate = func(addr string) (string, string) {
 		return c.placeOf(ctx, c.hosts, addr), c.placeOf(ctx, c.zones, addr)
 	}
@@ -196,42 +231,4 @@ func (c *connection) resolve(ctx context.Context, host string) []string {
 		c.resolved.Store(host, ips)
 	}
 	return ips.([]string)
-}
-
-// sourceFlags declares the flags for the source of an import. It returns a function that builds the options for the
-// source's URL or address.
-func (c *connection) sourceFlags(flags *flag.FlagSet) func(url string) (slotmesh.Options, error) {
-	var secure tlsFlags
-	secure.declare(flags, "source-", "OPS_SOURCE_")
-	user := flags.String("source-user", "", "ACL user of the source (default $OPS_SOURCE_USER); its password is in $OPS_SOURCE_PASSWORD")
-	translations := pairs(flags, "source-translate", "dial another address of the source: `announced=dialled`")
-	return func(url string) (slotmesh.Options, error) {
-		if !strings.Contains(url, "://") && isAddress(url) {
-			addr, _ := c.node(url)
-			url = "redis://" + cmp.Or(addr, url)
-		}
-		o, err := slotmesh.ParseURL(url)
-		if err != nil {
-			return o, usageError{err}
-		}
-		o.Username, o.Password = cmp.Or(*user, o.Username, os.Getenv("OPS_SOURCE_USER")), cmp.Or(o.Password, os.Getenv("OPS_SOURCE_PASSWORD"))
-		if len(translations) > 0 {
-			o.Translate = func(addr string) string { return cmp.Or(translations[addr], addr) }
-		}
-		if o.TLSConfig == nil && !secure.wanted() {
-			return o, nil
-		}
-		if o.TLSConfig != nil {
-			secure.name, secure.insecure = cmp.Or(secure.name, o.TLSConfig.ServerName), secure.insecure || o.TLSConfig.InsecureSkipVerify
-		}
-		// Source and target often have the same authority, so the files of the target are the defaults.
-		if secure.cert == "" && secure.key == "" {
-			secure.cert, secure.key = c.tls.cert, c.tls.key
-		}
-		secure.extraCA = c.tls.ca
-		if o.TLSConfig, err = secure.load(); err != nil {
-			return o, fmt.Errorf("source: %w", err)
-		}
-		return o, nil
-	}
 }

@@ -5,8 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"regexp"
-	"strings"
 	"time"
 
 	"github.com/slotmesh/slotmesh/admin"
@@ -60,16 +58,6 @@ func restore(s *session) work {
 	})
 }
 
-var connectionFlag = regexp.MustCompile(` -(user|tls|ca|cert|server-name)\b`)
-
-// forSource corrects the flags in the message of an import that cannot connect to its source.
-func forSource(message string) string {
-	if !strings.HasPrefix(message, "admin: import: source: ") {
-		return message
-	}
-	return connectionFlag.ReplaceAllString(strings.ReplaceAll(message, "OPS_PASSWORD", "OPS_SOURCE_PASSWORD"), " -source-$1")
-}
-
 func importKeys(s *session) work {
 	var o admin.ImportOptions
 	s.copyFlags(&o.CopyOptions)
@@ -77,8 +65,14 @@ func importKeys(s *session) work {
 	s.flags.BoolVar(&o.Replace, "replace", false, "overwrite keys that differ")
 	s.flags.BoolVar(&o.DeleteExtra, "delete-extra", false, "delete the keys that match and that the source does not have")
 	s.flags.BoolVar(&o.CompareOnly, "compare-only", false, "write nothing")
-	sourceOptions := s.connection.sourceFlags(s.flags)
+	sourceOptions := s.sourceFlags()
 	return s.planned(func(ctx context.Context, args []string) (*admin.Plan, error) {
+		if o.DB = s.connection.database(); o.Match == "" && s.given["match"] != nil && o.DeleteExtra {
+			return nil, s.usage(`-match is empty, so -delete-extra would apply to all keys: write -match "*" if you mean that`)
+		}
+		if o.CompareOnly {
+			s.unused("beside -compare-only", "replace", "delete-extra", "allow-eviction")
+		}
 		source, err := sourceOptions(args[0])
 		if err != nil {
 			return nil, err

@@ -9,6 +9,8 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/slotmesh/slotmesh/admin"
@@ -109,11 +111,32 @@ func serve(s *session) work {
 		}
 		server := &http.Server{Handler: onlyHost(*addr, admin.Handler(s.admin, o)), ReadHeaderTimeout: 10 * time.Second}
 		defer context.AfterFunc(ctx, func() { _ = server.Close() })()
+		if _, err := s.admin.Health(ctx); err != nil { // the cluster may start later
+			s.warn("%s", admin.ForOperators(strings.TrimPrefix(err.Error(), "admin: health: ")))
+		}
+		var watcher sync.WaitGroup
+		defer watcher.Wait()
+		watching, stop := context.WithCancel(ctx)
+		defer stop()
+		watcher.Go(func() { followNodes(watching, s.admin) })
 		fmt.Fprintf(s.stderr, "http://%s/\n", listener.Addr())
 		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
 			return err
 		}
 		return nil
+	}
+}
+
+// followNodes keeps the list of nodes current while nobody has the page open. The first viewer often comes because a
+// node has died, and that may be the only one that the command line names.
+func followNodes(ctx context.Context, a *admin.Admin) {
+	for tick := time.Tick(30 * time.Second); ; {
+		select {
+		case <-tick:
+			_, _ = a.Metrics(ctx) // the page shows its own errors
+		case <-ctx.Done():
+			return
+		}
 	}
 }
 

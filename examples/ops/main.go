@@ -96,6 +96,14 @@ func (c command) standsAlone() bool {
 	return slices.Contains([]string{"create", "verify", "prune"}, c.name)
 }
 
+// connects reports whether the command talks to servers.
+func (c command) connects() bool { return c.name != "verify" && c.name != "prune" }
+
+// locates reports whether the command considers the hosts and zones of nodes.
+func (c command) locates() bool {
+	return slices.Contains([]string{"create", "add", "add-node", "scale", "health", "check", "info", "serve"}, c.name)
+}
+
 // takesPaths reports whether the arguments of the command are files or directories.
 func (c command) takesPaths() bool {
 	return slices.Contains([]string{"DIR", "PATH...", "PARENT"}, c.args)

@@ -63,7 +63,7 @@ func TestCommandsAndExitCodes(t *testing.T) {
 	ops(exitCritical, "health", "-json")
 }
 
-func TestServeAnswersOnlyForItsOwnHost(t *testing.T) {
+func TestServeOutlivesItsSeedAndAnswersOnlyForItsOwnHost(t *testing.T) {
 	c := clustertest.Start(t, clustertest.Config{})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -72,8 +72,9 @@ func TestServeAnswersOnlyForItsOwnHost(t *testing.T) {
 	go func() { code <- run(ctx, []string{"serve", "-listen", "127.0.0.1:0", "-addrs", c.Addrs()[0]}, in, in) }()
 	address, err := bufio.NewReader(out).ReadString('\n')
 	require.NoError(t, err)
+	require.NoError(t, c.Kill(c.Addrs()[0]))
 	for host, status := range map[string]int{"localhost": http.StatusOK, "other.invalid": http.StatusForbidden} {
-		request, err := http.NewRequest("GET", strings.TrimSpace(address), nil)
+		request, err := http.NewRequest("GET", strings.TrimSpace(address)+"state", nil)
 		require.NoError(t, err)
 		request.Host = host
 		response, err := http.DefaultClient.Do(request)

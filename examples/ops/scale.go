@@ -26,6 +26,7 @@ func scale(s *session) work {
 	policy := s.policyFlags()
 	return s.planned(func(ctx context.Context, args []string) (*admin.Plan, error) {
 		if nodes.dir = args[0]; *shards != 0 {
+			s.unused("beside -shards", "min", "max", "memory", "ops", "connections", "watch")
 			return s.admin.Scale(ctx, *shards, o)
 		}
 		d, err := s.decide(ctx, *policy, watch)

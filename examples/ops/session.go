@@ -21,12 +21,16 @@ type session struct {
 	admin          *admin.Admin
 	stdout, stderr io.Writer
 	json           bool
+
+	given    map[string][]string // the values of each flag on the command line
+	warnings []func()            // print what is known only at the end of the command
 }
 
 // declare declares the flags that every command has.
 func (s *session) declare(name string) {
 	s.flags = flag.NewFlagSet(name, flag.ContinueOnError)
 	s.flags.SetOutput(io.Discard)
+	s.given = map[string][]string{}
 	s.flags.BoolVar(&s.json, "json", false, "print JSON, one value on each line")
 	s.connection = newConnection(s.flags)
 }
@@ -54,16 +58,24 @@ func (s *session) run(ctx context.Context, c command, words []string) error {
 	if len(s.connection.Addrs) == 0 && !c.standsAlone() {
 		return s.usage("name a node of the cluster with -addrs, -h and -p, -u, or OPS_ADDRS")
 	}
+	if err := s.checkInputs(c, args); err != nil {
+		return usageError{err}
+	}
 	opts, err := s.connection.options(ctx)
 	if err != nil {
 		return err
 	}
+	opts.Translate = s.translator("-translate", s.connection.translations)
 	if s.admin, err = admin.New(opts); err != nil {
 		return err
 	}
 	defer s.admin.Close()
 	s.warnOfUnusedPlaces(ctx, c, args)
-	return do(ctx, args)
+	err = do(ctx, args)
+	for _, warn := range s.warnings {
+		warn()
+	}
+	return err
 }
 
 // parse parses the flags in `words`, and returns the remaining words, which are the arguments. Flags may come before
@@ -73,7 +85,7 @@ func (s *session) parse(c command, words []string) (args []string, err error) {
 		words = []string{"-help"}
 	}
 	for len(words) > 0 {
-		name, _, hasValue := strings.Cut(strings.TrimLeft(words[0], "-"), "=")
+		name, value, hasValue := strings.Cut(strings.TrimLeft(words[0], "-"), "=")
 		known, length := s.flags.Lookup(name), 1
 		switch {
 		case words[0] == "--":
@@ -87,7 +99,12 @@ func (s *session) parse(c command, words []string) (args []string, err error) {
 		if err := s.flags.Parse(words[:length]); err != nil {
 			return nil, s.refuseFlag(c, name, known != nil, err)
 		}
-		words = words[length:]
+		if length == 2 {
+			value = words[1]
+		} else if !hasValue {
+			value = "true"
+		}
+		s.given[mainName(known)], words = append(s.given[mainName(known)], value), words[length:]
 	}
 	return args, nil
 }
@@ -96,6 +113,38 @@ func isSwitch(f *flag.Flag) bool {
 	value, ok := f.Value.(interface{ IsBoolFlag() bool })
 	return ok && value.IsBoolFlag()
 }
+
+// cliFlags says what ops has instead of a flag of redis-cli or valkey-cli.
+var cliFlags = map[string]string{
+	"n":                      "name the database in the URL: -u redis://host:port/NUMBER",
+	"cluster-slots":          reshardAdvice,
+	"cluster-to":             reshardAdvice,
+	"cluster-from":           reshardAdvice + ", or ops import URL",
+	"cluster-slave":          replicaAdvice,
+	"cluster-replica":        replicaAdvice,
+	"cluster-master-id":      replicaAdvice,
+	"cluster-primaries-id":   replicaAdvice,
+	"cluster-weight":         "use ops rebalance -weight NODE=NUMBER, once for each node",
+	"cluster-threshold":      "use ops rebalance -tolerance FRACTION, such as 0.02 for 2 %",
+	"cluster-simulate":       "leave out -yes, and ops only prints its plan",
+	"cluster-pipeline":       "use -max-stall DURATION, which decides the size of a batch",
+	"cluster-timeout":        "use -timeout and -patience, with a unit such as 5s",
+	"cluster-copy":           "ops import always leaves the source as it is",
+	"cluster-replace":        "use -replace with ops import, and -set-aside-conflicts when slots move",
+	"cluster-from-user":      "use -source-user",
+	"cluster-from-pass":      "set OPS_SOURCE_PASSWORD",
+	"cluster-only-primaries": "use -masters",
+
+	"cluster-use-empty-masters":            "ops rebalance always gives slots to empty masters",
+	"cluster-use-empty-primaries":          "ops rebalance always gives slots to empty masters",
+	"cluster-search-multiple-owners":       "ops health and ops fix always look for keys at the wrong master",
+	"cluster-fix-with-unreachable-masters": "use ops fix -give-up SLOTS, which loses their keys",
+}
+
+const (
+	reshardAdvice = "use ops reshard -count N [-from MASTERS] MASTER"
+	replicaAdvice = "use ops add -replica-of MASTER ADDR"
+)
 
 // refuseFlag prints the help, or what is wrong with a flag.
 func (s *session) refuseFlag(c command, name string, known bool, err error) error {
@@ -108,19 +157,23 @@ func (s *session) refuseFlag(c command, name string, known bool, err error) erro
 	var names []string
 	s.flags.VisitAll(func(f *flag.Flag) { names = append(names, f.Name) })
 	text := err.Error()
-	if similar := closest(name, names); !known && similar != "" {
+	if advice, ok := cliFlags[name]; ok && !known {
+		text += "; " + advice
+	} else if similar := closest(strings.TrimPrefix(name, "cluster-"), names); !known && similar != "" {
 		text += "; did you mean -" + similar + "?"
 	}
 	return s.usage(fmt.Sprintf("%s\n\"ops %s -help\" lists the flags.", text, c.name))
 }
 
 func (s *session) usage(text string) error {
-	fmt.Fprintln(s.stderr, "usage:", credentialsInURL.ReplaceAllString(text, "://...@"))
+	fmt.Fprintln(s.stderr, "usage:", hideCredentials(text))
 	return exitCode(exitUsage)
 }
 
 // credentialsInURL matches the user and the password of a URL, which may stand in any argument by mistake.
 var credentialsInURL = regexp.MustCompile(`://.*@`)
+
+func hideCredentials(text string) string { return credentialsInURL.ReplaceAllString(text, "://...@") }
 
 // takeAddresses decides at which nodes the command begins. It returns the arguments without the address of the
 // cluster, and with the names of nodes in the form that package admin takes.
@@ -135,9 +188,15 @@ func (s *session) takeAddresses(c command, args []string) (_ []string, err error
 		}
 		args = slices.Delete(args, i, i+1)
 	}
-	if len(conn.Addrs) == 0 && !conn.given("addrs") && !conn.given("u") { // an empty flag must not lead to another cluster
+	// An empty flag must not lead to another cluster.
+	if len(conn.Addrs) == 0 && !conn.given("addrs") && !conn.given("u") && c.connects() {
 		if err := conn.add(os.Getenv("OPS_ADDRS")); err != nil {
 			return nil, fmt.Errorf("OPS_ADDRS: %w", err)
+		}
+	}
+	for _, finish := range conn.finishers {
+		if err := finish(); err != nil {
+			return nil, err
 		}
 	}
 	if !slices.ContainsFunc([]string{"ADDR", "NODE", "REPLICA", "MASTER"}, func(word string) bool { return strings.Contains(c.args, word) }) {
@@ -153,28 +212,4 @@ func (s *session) takeAddresses(c command, args []string) (_ []string, err error
 		conn.Addrs = []string{args[last]}
 	}
 	return args, nil
-}
-
-// warnOfUnusedPlaces reports each -host and -zone that names no node, because a plan would silently ignore it.
-func (s *session) warnOfUnusedPlaces(ctx context.Context, c command, args []string) {
-	if len(s.connection.hosts)+len(s.connection.zones) == 0 {
-		return
-	}
-	addrs := slices.DeleteFunc(slices.Clone(args), func(arg string) bool { return !isAddress(arg) })
-	if !c.standsAlone() {
-		h, err := s.admin.Health(ctx)
-		if err != nil {
-			return // the command itself reports this
-		}
-		for _, n := range h.Nodes {
-			addrs = append(addrs, n.Addr)
-		}
-	}
-	for name, places := range map[string]map[string]string{"-host": s.connection.hosts, "-zone": s.connection.zones} {
-		for key := range places {
-			if !slices.ContainsFunc(addrs, func(addr string) bool { return s.connection.sameAddress(ctx, key, addr) }) {
-				fmt.Fprintf(s.stderr, "warning: %s %s has no effect: no node has this address\n", name, key)
-			}
-		}
-	}
 }

@@ -69,13 +69,18 @@ func (d *duration) Set(text string) error {
 	return nil
 }
 
+const repeatable = "; may be repeated"
+
 // pairs declares a flag of the form name=value that may be repeated.
 func pairs(flags *flag.FlagSet, name, usage string) map[string]string {
 	values := map[string]string{}
-	flags.Func(name, usage+"; may be repeated", func(text string) error {
+	flags.Func(name, usage+repeatable, func(text string) error {
 		name, value, ok := strings.Cut(text, "=")
 		if !ok {
 			return errors.New("the = is missing")
+		}
+		if old, ok := values[name]; ok && old != value {
+			return errors.New("this name has another value already")
 		}
 		values[name] = value
 		return nil
@@ -85,7 +90,17 @@ func pairs(flags *flag.FlagSet, name, usage string) map[string]string {
 
 // alias declares another name for a flag.
 func alias(flags *flag.FlagSet, name, same string) {
-	flags.Var(flags.Lookup(same).Value, name, "the same as -"+same)
+	flags.Var(flags.Lookup(same).Value, name, aliasUsage+same)
+}
+
+const aliasUsage = "the same as -"
+
+// mainName returns the name of a flag, or that of the flag for which it is an alias.
+func mainName(f *flag.Flag) string {
+	if same, ok := strings.CutPrefix(f.Usage, aliasUsage); ok {
+		return same
+	}
+	return f.Name
 }
 
 // closest returns the candidate that a mistyped word most likely means, or "".

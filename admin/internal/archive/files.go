@@ -12,6 +12,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/slotmesh/slotmesh/admin/internal/retry"
 	"github.com/slotmesh/slotmesh/admin/internal/slotset"
@@ -118,6 +119,9 @@ func (c *Contents) count(key rdb.FileKey, served []bool) bool {
 		c.OtherDBKeys++
 	default:
 		c.Keys++
+	}
+	if !slices.Contains(c.Databases, key.DB) {
+		c.Databases = append(c.Databases, key.DB)
 	}
 	return true
 }

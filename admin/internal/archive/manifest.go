@@ -78,6 +78,7 @@ type Contents struct {
 	// keys are not counted.
 	Unread string `json:"unread,omitempty"`
 
+	Databases []int             `json:"-"` // those that have keys
 	Libraries []string          `json:"-"` // the source code of the functions
 	Aux       map[string]string `json:"-"` // what the server says about the file, such as "ctime"
 }

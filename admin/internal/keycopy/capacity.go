@@ -65,11 +65,8 @@ type fitting struct {
 // The value is still written with one RESTORE. With ordinary commands, clients could see half of it, and an interrupted
 // run would leave a key that looks complete.
 func (c *Capacity) fit(ctx context.Context, db int, payload []byte) (f fitting, err error) {
-	if db != 0 {
-		obstacle := fmt.Sprintf("database %d (it needs Valkey 9 with cluster-databases)", db)
-		if ok, err := c.accepts(ctx, obstacle, func(*survey.Node) link.Cmd { return link.Cmd{"SELECT", db} }); !ok {
-			return fitting{obstacle: obstacle}, err
-		}
+	if obstacle, err := c.LacksDatabase(ctx, db); obstacle != "" {
+		return fitting{obstacle: obstacle}, err
 	}
 	kind, opaque := rdb.Opaque(payload)
 	if f.payload = payload; !opaque {
@@ -89,6 +86,18 @@ func (c *Capacity) fit(ctx context.Context, db int, payload []byte) (f fitting, 
 		}
 	}
 	return f, nil
+}
+
+// LacksDatabase returns "" if all masters have the database. Otherwise it names the database and what it needs.
+func (c *Capacity) LacksDatabase(ctx context.Context, db int) (obstacle string, err error) {
+	if db == 0 {
+		return "", nil
+	}
+	obstacle = fmt.Sprintf("database %d (it needs Valkey 9 with cluster-databases)", db)
+	if ok, err := c.accepts(ctx, obstacle, func(*survey.Node) link.Cmd { return link.Cmd{"SELECT", db} }); !ok {
+		return obstacle, err
+	}
+	return "", nil
 }
 
 // accepts reports whether all masters accept a command. It asks them only once about each subject.

@@ -168,7 +168,8 @@ func toReply(value any) (reply link.Reply) {
 // A Target is the cluster that receives keys. It is not safe for concurrent use.
 type Target struct {
 	Store
-	Open            func(db int) (Store, error) // connects to a database; Store is database 0
+	Open            func(db int) (Store, error) // connects to a database
+	DB              int                         // the database of Store
 	Surveyor        *survey.Surveyor
 	Capacity        *Capacity
 	Pace            retry.Pace // rate limit in bytes per second
@@ -178,13 +179,13 @@ type Target struct {
 	Advance func(keys int64)
 	Skipped func(key, obstacle string) // receives the keys that the cluster cannot hold
 
-	others  map[int]Store // the databases above 0 that were opened
+	others  map[int]Store // the other databases that were opened
 	room    int64         // bytes that can still be written without filling any master
 	checked time.Time
 }
 
 func (t *Target) database(db int) (Store, error) {
-	if db == 0 {
+	if db == t.DB {
 		return t.Store, nil
 	}
 	if _, ok := t.others[db]; !ok {

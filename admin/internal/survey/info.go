@@ -56,6 +56,17 @@ func (i Info) Keys() (n int64) {
 	return n
 }
 
+// Databases returns the databases that have keys, in no order.
+func (i Info) Databases() (numbers []int) {
+	for name := range i {
+		if digits, ok := strings.CutPrefix(name, "db"); ok && i.Parts(name).Int("keys") > 0 {
+			db, _ := strconv.Atoi(digits)
+			numbers = append(numbers, db)
+		}
+	}
+	return numbers
+}
+
 // UsesOtherDatabases reports whether the node has keys outside database 0. Valkey 9 allows this in a cluster.
 func (i Info) UsesOtherDatabases() bool { return i.Keys() > i.Parts("db0").Int("keys") }
 
