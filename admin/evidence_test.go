@@ -183,6 +183,33 @@ func TestForcedFailoverReplacesAMasterBeforeTheClusterNotices(t *testing.T) {
 	})
 }
 
+func TestForcedFailoverWaitsForAHungMasterOnce(t *testing.T) {
+	t.Parallel()
+	for _, isSeed := range []bool{false, true} {
+		shape{Masters: 3, Replicas: 1, NodeTimeout: time.Hour}.Embedded(t, func(b *bed) {
+			b.AwaitReplicas()
+			assert.NoError(b, b.Server(b.Masters[0]).Pause(b.Masters[0]))
+			if !isSeed {
+				b.Options.Addrs = b.Masters[1:]
+			}
+			start := time.Now() // in virtual time, with the default Timeout of 5 s
+			b.Apply(b.NewAdmin(b.Options).ForceFailover(b.Context(), b.Replicas[0], admin.ForceOptions{}))
+			require.Less(b, time.Since(start), 10*time.Second)
+			require.Contains(b, b.SlotCounts(), b.Replicas[0])
+		})
+	}
+}
+
+func TestForcedFailoverStopsIfTheMasterAnswersAgain(t *testing.T) {
+	t.Parallel()
+	shape{Masters: 3, Replicas: 1, NodeTimeout: time.Hour}.Embedded(t, func(b *bed) {
+		assert.NoError(b, b.Server(b.Masters[0]).Pause(b.Masters[0]))
+		plan, err := b.Admin.ForceFailover(b.Context(), b.Replicas[0], admin.ForceOptions{})
+		assert.NoError(b, b.Server(b.Masters[0]).Resume(b.Masters[0]))
+		require.ErrorIs(b, b.Try(plan, err), admin.ErrDataAtRisk)
+	})
+}
+
 func TestFailoverOfAMasterSaysThatNothingChanges(t *testing.T) {
 	t.Parallel()
 	shape{Masters: 1, Replicas: 1}.Embedded(t, func(b *bed) {

@@ -22,6 +22,7 @@ type Plan struct {
 
 	admin   *Admin
 	actions []action
+	silent  []string                                      // the IDs of the nodes that did not answer when the plan was made
 	locked  func(context.Context) ([]*survey.Node, error) // lists the nodes to lock; nil if the plan needs no lock
 }
 
@@ -89,6 +90,7 @@ func (p *Plan) Run(ctx context.Context, progress func(Progress)) error {
 	if progress == nil {
 		progress = func(Progress) {}
 	}
+	ctx = survey.WithSilent(ctx, p.silent)
 	work := func(ctx context.Context) error { return p.runActions(ctx, progress) }
 	if p.locked == nil || len(p.actions) == 0 {
 		return failed(p.Operation, work(ctx))
@@ -119,6 +121,9 @@ func (a *Admin) plan(ctx context.Context, operation string, build func(*Plan, *s
 	}
 	if err != nil {
 		return nil, failed(operation, err)
+	}
+	for _, n := range c.Where(func(n *survey.Node) bool { return n.Err != nil }) {
+		p.silent = append(p.silent, n.ID)
 	}
 	return p, nil
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"net"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -73,12 +74,27 @@ func (s *Surveyor) TakeWithin(ctx context.Context, timeout time.Duration) (*Clus
 	return c, nil
 }
 
+type silentKey struct{}
+
+// WithSilent returns a context whose surveys wait only briefly for the nodes with these IDs, as long as they do not
+// answer. The caller has waited for them once, and has decided to do without them.
+func WithSilent(ctx context.Context, ids []string) context.Context {
+	return context.WithValue(ctx, silentKey{}, ids)
+}
+
+func wasSilent(ctx context.Context, id string) bool {
+	ids, _ := ctx.Value(silentKey{}).([]string)
+	return slices.Contains(ids, id)
+}
+
 // A walk holds the state of one running survey.
 type walk struct {
 	*Surveyor
 	timeout time.Duration
 	nodes   map[string]*Node   // by ID
 	tried   map[[2]string]bool // nodes that were already asked; the key is {ID, announced address}
+
+	silentSeeds map[string]bool // the seed addresses for which this survey has already waited in vain
 }
 
 func (w *walk) ask(ctx context.Context, nodes []*Node) {
@@ -109,8 +125,8 @@ func (w *walk) reach(ctx context.Context, old *Node) *Node {
 		routes = append(routes, w.Pool.Peer(w.Translate(n.namedAddr()), n.ID))
 	}
 	timeout := w.timeout
-	if old.givenUp { // an operation takes many surveys, and a node that hangs would delay each by the full timeout
-		timeout /= 10
+	if old.givenUp || old.View == nil && (wasSilent(ctx, n.ID) || w.silentSeeds[n.Dialed()]) {
+		timeout /= 10 // an operation takes many surveys, and a node that hangs would delay each by the full timeout
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -149,13 +165,19 @@ func (w *walk) bestConnected() (best *Node) {
 
 // askSeeds queries the seed addresses, and returns the seed node at which the survey starts.
 func (w *walk) askSeeds(ctx context.Context) (*Node, error) {
-	seeds := make([]*Node, len(w.Seeds))
+	seeds, hung := make([]*Node, len(w.Seeds)), make([]bool, len(w.Seeds))
 	err := retry.Each(w.Seeds, func(i int, addr string) (err error) {
 		if seeds[i], err = Ask(ctx, w.Pool.Peer(addr, "").Within(w.timeout)); err == nil && seeds[i].Alone() {
 			return fmt.Errorf("%s belongs to no cluster: use Create or AddNode", addr)
 		}
+		timeout, ok := errors.AsType[net.Error](err)
+		hung[i] = ok && timeout.Timeout()
 		return err
 	})
+	w.silentSeeds = map[string]bool{}
+	for i, addr := range w.Seeds {
+		w.silentSeeds[addr] = hung[i]
+	}
 	if seeds = slices.DeleteFunc(seeds, func(n *Node) bool { return !n.Up() }); len(seeds) == 0 {
 		if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
 			err = fmt.Errorf("%w (if the node accepts only TLS, set Options.TLSConfig)", err)
