@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/slotmesh/slotmesh/admin/internal/layout"
+	"github.com/slotmesh/slotmesh/admin/internal/link"
 	"github.com/slotmesh/slotmesh/admin/internal/member"
 	"github.com/slotmesh/slotmesh/admin/internal/move"
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
@@ -20,7 +21,8 @@ import (
 // synced.
 //
 // If replicaOf is "", the node becomes a master and gets the function libraries of the other masters. It has no
-// slots yet: use Rebalance or Reshard next.
+// slots yet: use Rebalance or Reshard next. If min-replicas-to-write makes it refuse the libraries, the first move
+// copies them.
 //
 // AddNode returns [ErrNotEmpty] for a node that has keys or belongs to another cluster.
 func (a *Admin) AddNode(ctx context.Context, addr, replicaOf string) (*Plan, error) {
@@ -104,12 +106,17 @@ func (p *Plan) addMaster(n *survey.Node) error {
 		return fmt.Errorf("%v is %w: it is a replica of %.8s: remove it first", n, ErrNotEmpty, n.MasterID)
 	}
 	p.step("copy the libraries of functions to %v", n)
-	p.do("copy functions", func(ctx context.Context) error {
+	p.count("copy functions", 0, "", func(ctx context.Context, r *reporter) error {
 		return p.admin.surveyor.Until(ctx, func(c *survey.Cluster) error {
 			if err := c.Covered(); err != nil {
 				return err
 			}
-			return member.CopyFunctions(ctx, c.Owner[0], n)
+			err := member.CopyFunctions(ctx, c.Owner[0], n)
+			if link.Refused(err, "NOREPLICAS") { // the master can get a replica only after it has joined
+				r.note(fmt.Sprintf("warning: %v has no functions yet, because of min-replicas-to-write: give it a replica with AddNode, and the first move of slots copies them", n))
+				return nil
+			}
+			return err
 		})
 	})
 	return nil

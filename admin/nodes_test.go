@@ -124,3 +124,15 @@ func TestNodeOfAnInterruptedRemovalJoinsWithANewID(t *testing.T) {
 		require.Len(b, b.Health().Nodes, 2)
 	})
 }
+
+func TestMasterThatNeedsAReplicaJoinsAndGetsItsFunctionsLater(t *testing.T) {
+	shape{Masters: 1, Spares: 2}.Run(t, func(b *bed) {
+		ctx, master := b.Context(), b.Spares[0]
+		b.Do(b.Masters[0], "FUNCTION", "LOAD", library)
+		b.Do(master, "CONFIG", "SET", "min-replicas-to-write", 1)
+		require.Contains(b, b.Apply(b.Admin.AddNode(ctx, master, ""))[0].Note, "has no functions yet")
+		b.Apply(b.Admin.AddNode(ctx, b.Spares[1], master))
+		b.Apply(b.Admin.Reshard(ctx, master, firstSlots(1), admin.MoveOptions{}))
+		require.EqualValues(b, 42, b.Do(master, "FCALL", "answer", 0))
+	})
+}

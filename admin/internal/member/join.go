@@ -196,9 +196,20 @@ func announce(ctx context.Context, c *survey.Cluster, n *survey.Node) (err error
 	return err
 }
 
+// rejoinDelay is the longest time for which a master reports cluster_state:fail after it has met the majority.
+const rejoinDelay = 5 * time.Second
+
 // AwaitReady waits until all nodes agree on roles and slots, and serve commands.
 func AwaitReady(ctx context.Context, s *survey.Surveyor) error {
+	start := time.Now()
 	return UntilKnown(ctx, s, func(c *survey.Cluster) error {
-		return cmp.Or(c.Acquainted(), c.Covered(), c.Agreed(), c.StateOK())
+		if err := cmp.Or(c.Acquainted(), c.Covered(), c.Agreed()); err != nil {
+			return err
+		}
+		err := c.StateOK()
+		if err != nil && time.Since(start) < rejoinDelay { // the servers' own timer does not count against the patience
+			return fmt.Errorf("%w: %w", err, retry.ErrProgress)
+		}
+		return err
 	})
 }
