@@ -14,6 +14,7 @@ import (
 	"github.com/slotmesh/slotmesh/admin/internal/retry"
 	"github.com/slotmesh/slotmesh/admin/internal/slotset"
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
+	"github.com/slotmesh/slotmesh/slotmap"
 )
 
 // ErrInvalidBackup means that a backup is unfinished, damaged, or in the format of a later release.
@@ -37,7 +38,8 @@ type BackupOptions struct {
 // of the backup to its end, the backup contains that key. Backup returns an error if slots are moving.
 //
 // The directory must be new, be empty, or contain an interrupted backup. For any other directory, the error wraps
-// [fs.ErrExist]. An interrupted backup is redone from the start.
+// [fs.ErrExist]. A backup that fails deletes its files. If its process dies, the next Backup to dir starts again, and
+// [Prune] deletes the files after a day.
 func (a *Admin) Backup(ctx context.Context, dir string, opts BackupOptions) (*Plan, error) {
 	return a.plan(ctx, "backup", func(p *Plan, c *survey.Cluster) error {
 		if err := cmp.Or(checkRate(opts.BytesPerSecond), archive.CheckTarget(dir), archive.CheckStill(c)); err != nil {
@@ -83,9 +85,10 @@ func (a *Admin) backup(ctx context.Context, dir string, opts BackupOptions, r *r
 	}); err != nil {
 		return err
 	}
-	if err := archive.Begin(dir); err != nil {
-		return err
-	}
+	return archive.Create(dir, func() error { return a.saveShards(ctx, c, dir, opts, r) })
+}
+
+func (a *Admin) saveShards(ctx context.Context, c *survey.Cluster, dir string, opts BackupOptions, r *reporter) error {
 	m := archive.Manifest{Started: time.Now().UTC(), Nodes: slices.Sorted(maps.Keys(c.ByID))}
 	fetcher := archive.Fetcher{
 		Surveyor: a.surveyor, Dir: dir, Compress: opts.Compress, Pace: retry.Pace{PerSecond: opts.BytesPerSecond}, Received: r.advance,
@@ -112,10 +115,18 @@ func omissions(s archive.Shard) (texts []string) {
 	if s.Aux["aof-base"] == "1" {
 		texts = append(texts, s.File+" is the base of an append-only file, and lacks the writes that followed it")
 	}
+	if s.AppendOnly != "" {
+		texts = append(texts, fmt.Sprintf("%s lies beside the append-only file %s, which Restore does not read and which may have newer data", s.File, s.AppendOnly))
+	}
 	if s.ModuleData {
 		texts = append(texts, s.File+" has data of modules that belongs to no key, such as indexes, which Restore skips")
 	}
 	return texts
+}
+
+// emptySlotsWarning is the text for Stored.EmptySlots.
+func emptySlotsWarning(slots []uint16) string {
+	return fmt.Sprintf("no file has a key in %s, which is unlikely with so many keys elsewhere: the file of a shard seems to be missing", slotset.Describe(slots))
 }
 
 // conditions describes what could keep Restore from loading the shard's file.
@@ -142,6 +153,10 @@ type BackupInfo struct {
 	// their keys, and Restore of this release refuses them.
 	Unchecked []string `json:"unchecked,omitempty"`
 
+	// EmptySlots is set for plain RDB files that have no key in so many adjacent slots that the file of a shard seems
+	// to be missing.
+	EmptySlots []slotmap.Range `json:"empty_slots,omitempty"`
+
 	// Warnings says what Restore leaves out, and what it needs.
 	Warnings []string `json:"warnings,omitempty"`
 }
@@ -162,7 +177,10 @@ func VerifyFiles(ctx context.Context, paths []string) (*BackupInfo, error) {
 	if err != nil {
 		return nil, failed("verify", err)
 	}
-	info := &BackupInfo{Started: b.Started, Finished: b.Finished}
+	info := &BackupInfo{Started: b.Started, Finished: b.Finished, EmptySlots: slotset.Ranges(b.EmptySlots)}
+	if len(b.EmptySlots) > 0 {
+		info.Warnings = append(info.Warnings, emptySlotsWarning(b.EmptySlots))
+	}
 	for _, s := range files {
 		info.Files, info.Keys, info.Bytes = append(info.Files, s.File), info.Keys+s.Keys+s.OtherDBKeys, info.Bytes+s.Bytes
 		if info.Warnings = slices.Concat(info.Warnings, omissions(s), conditions(s)); s.Unread != "" {

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 	"unicode/utf16"
 
 	"github.com/stretchr/testify/assert"
@@ -53,6 +54,68 @@ func TestPlainFilesAreOneBackup(t *testing.T) {
 		b.RequireKeys(testbed.Keys(50))
 		requireTypes(b)
 	})
+}
+
+func TestOldDumpBesideAnAppendOnlyFileIsNotTakenInSilence(t *testing.T) {
+	for _, name := range []string{"appendonly.aof", "any/appendonly.aof.1.incr.aof", "any/appendonly.aof.2.base.rdb"} {
+		dir := t.TempDir()
+		dump, appendOnly := filepath.Join(dir, "dump.rdb"), filepath.Join(dir, name)
+		require.NoError(t, os.MkdirAll(filepath.Dir(appendOnly), 0o700))
+		require.NoError(t, os.WriteFile(appendOnly, []byte("*1\r\n$8\r\nFLUSHALL\r\n"), 0o600))
+		_, err := admin.Verify(t.Context(), dir)
+		require.ErrorContains(t, err, "has only an append-only file")
+
+		require.NoError(t, os.WriteFile(dump, readFile(t, golden, "shard-000.rdb"), 0o600))
+		warns := func(path string) {
+			info, err := admin.Verify(t.Context(), path)
+			require.NoError(t, err)
+			require.Contains(t, strings.Join(info.Warnings, "\n"), "beside the append-only file "+appendOnly)
+		}
+		warns(dir) // a copy of the directory may have lost the times of its files
+		require.NoError(t, os.Chtimes(dump, time.Time{}, time.Now().Add(-time.Hour)))
+		_, err = admin.Verify(t.Context(), dir)
+		require.ErrorIs(t, err, admin.ErrInvalidBackup)
+		require.ErrorContains(t, err, appendOnly+" is newer")
+		warns(dump)
+	}
+}
+
+func TestRestorePlanTellsTheAgeOfItsDataAndWhatItLacks(t *testing.T) {
+	shape{Masters: 3}.Embedded(t, func(b *bed) {
+		ctx, dir, client := b.Context(), b.TempDir(), b.Client()
+		b.Fill(testbed.Keys(300))
+		require.NoError(b, client.Set(ctx, testbed.Key(0, 0), "", time.Minute).Err())
+		b.Apply(b.Admin.Backup(ctx, dir, admin.BackupOptions{}))
+		require.NoError(b, client.FlushAll(ctx).Err())
+		time.Sleep(3 * time.Minute)
+		files, _ := filepath.Glob(dir + "/*.rdb")
+		plan, err := b.Admin.Restore(ctx, dir, admin.CopyOptions{})
+		require.NoError(b, err)
+		require.Regexp(b, `to database 0, written by .* at 2000-01-01T\S+, 3m\d+s ago`, plan.Steps[0].Text)
+		plan, err = b.Admin.RestoreFiles(ctx, files, admin.CopyOptions{})
+		require.NoError(b, err)
+		require.Equal(b, []string{"1 of the keys have expired since, and will not be restored"}, plan.Warnings)
+
+		info, err := admin.VerifyFiles(ctx, files[:2])
+		require.NoError(b, err)
+		require.Len(b, info.EmptySlots, 1)
+		require.GreaterOrEqual(b, info.EmptySlots[0].Len(), 5461)
+		plan, err = b.Admin.RestoreFiles(ctx, files[:2], admin.CopyOptions{})
+		notes := b.Apply(plan, err)
+		require.Contains(b, plan.String(), "seems to be missing")
+		require.Contains(b, notes[len(notes)-1].Note, "seems to be missing")
+	})
+}
+
+func TestPathThatIsNoBackupIsCalledWhatItIs(t *testing.T) {
+	dir := t.TempDir()
+	_, err := admin.Verify(t.Context(), filepath.Join(dir, "dumb.rdb"))
+	require.ErrorIs(t, err, os.ErrNotExist)
+	require.NotContains(t, err.Error(), "manifest")
+	_, err = admin.Verify(t.Context(), dir)
+	require.ErrorContains(t, err, "has neither")
+	_, err = admin.Verify(t.Context(), os.DevNull)
+	require.ErrorContains(t, err, "a pipe or a device")
 }
 
 func restoreReadsTheBackupOfRedisCLI(b *bed) {

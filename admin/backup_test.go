@@ -29,6 +29,9 @@ const (
 	// golden is a backup that holds the keys written by fillTypes and by testbed.Keys(50). Never change these files:
 	// they prove that later releases can still read this format.
 	golden = "testdata/backup-format-1"
+
+	// goldenCompressed holds the same keys. It was written by "ops backup -compress" of commit c7447005.
+	goldenCompressed = "testdata/backup-format-2"
 )
 
 func fillTypes(b *bed) {
@@ -117,12 +120,57 @@ func requireServersStartFrom(b *bed, dir string, info *admin.BackupInfo) {
 	require.Equal(b, info.Keys, keys)
 }
 
-func TestBackupOfFormat1Restores(t *testing.T) {
-	shape{Masters: 2}.Run(t, func(b *bed) {
-		b.Apply(b.Admin.Restore(b.Context(), golden, admin.CopyOptions{}))
-		b.RequireKeys(testbed.Keys(50))
-		requireTypes(b)
+func TestBackupOfEachFormatRestores(t *testing.T) {
+	for format, dir := range map[string]string{"1": golden, "2": goldenCompressed} {
+		t.Run(format, func(t *testing.T) {
+			require.Contains(t, string(readFile(t, dir, "manifest.json")), `"format": `+format)
+			shape{Masters: 2}.Run(t, func(b *bed) {
+				b.Apply(b.Admin.Restore(b.Context(), dir, admin.CopyOptions{}))
+				b.RequireKeys(testbed.Keys(50))
+				requireTypes(b)
+			})
+		})
+	}
+}
+
+func TestFailedBackupLeavesNothing(t *testing.T) {
+	shape{Masters: 2}.Embedded(t, func(b *bed) {
+		parent := b.TempDir()
+		for _, dir := range []string{filepath.Join(parent, "new"), parent} {
+			ctx, cancel := context.WithCancel(b.Context())
+			defer cancel()
+			plan, err := b.Before(2, "PSYNC", cancel).Backup(ctx, dir, admin.BackupOptions{})
+			require.NoError(b, err)
+			require.ErrorIs(b, plan.Run(ctx, nil), context.Canceled)
+			left, err := os.ReadDir(parent)
+			require.NoError(b, err)
+			require.Empty(b, left)
+		}
 	})
+}
+
+func TestPruneDeletesTheBackupOfADeadProcessAfterADay(t *testing.T) {
+	parent := t.TempDir()
+	write := func(name string, age time.Duration) {
+		name = filepath.Join(parent, name)
+		require.NoError(t, os.MkdirAll(filepath.Dir(name), 0o700))
+		require.NoError(t, os.WriteFile(name, nil, 0o600))
+		require.NoError(t, os.Chtimes(name, time.Time{}, time.Now().Add(-age)))
+	}
+	for _, dir := range []string{"dead", "running", "resumed", "with-notes"} {
+		write(dir+"/manifest.json.part", 25*time.Hour)
+		write(dir+"/shard-000.rdb", 25*time.Hour)
+	}
+	write("running/shard-001.rdb", time.Hour)
+	write("with-notes/notes.txt", 25*time.Hour)
+	write("without-manifest/shard-000.rdb", 25*time.Hour)
+	plan, err := admin.Prune(t.Context(), parent, admin.Retention{Last: 1})
+	require.NoError(t, err)
+	write("resumed/manifest.json.part", 0)
+	require.NoError(t, plan.Run(t.Context(), nil))
+	require.NoDirExists(t, filepath.Join(parent, "dead"))
+	left, _ := fs.Glob(os.DirFS(parent), "*/shard-000.rdb")
+	require.Len(t, left, 4)
 }
 
 func TestDamagedBackupIsRefusedWithItsReason(t *testing.T) {

@@ -19,7 +19,7 @@ type Retention struct {
 }
 
 // Prune plans to delete old backups. Each backup is a subdirectory of `parent`. Files that are not part of a backup
-// are left alone.
+// are left alone. An unfinished backup is deleted a day after its last write.
 //
 // The rules apply to each cluster by itself. Backups come from the same cluster if they have most nodes in common, so
 // the last backups of a cluster that no longer exists stay until you delete them.
@@ -39,6 +39,15 @@ func Prune(ctx context.Context, parent string, keep Retention) (*Plan, error) {
 				return err
 			}
 			return archive.RemoveRemnant(dir)
+		})
+	}
+	for _, dir := range found.Abandoned {
+		p.step("delete %s, an unfinished backup that nothing has written to for a day", dir)
+		p.do("delete "+dir, func(ctx context.Context) error {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			return archive.RemoveAbandoned(dir)
 		})
 	}
 	clusters := found.ByCluster()

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"time"
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/admin/internal/archive"
@@ -32,7 +33,8 @@ type CopyOptions struct {
 }
 
 // Restore plans to load a backup into the cluster. The parameter `dir` names the directory that Backup has written, an
-// RDB file, or a directory of RDB files such as that of "redis-cli --cluster backup".
+// RDB file, or a directory of RDB files such as that of "redis-cli --cluster backup". It reads no append-only
+// file, and refuses a directory in which such a file is newer than the RDB file.
 //
 // The cluster may have another number of shards than the backup, and run another product or version. Restore verifies
 // the backup first, and checks that the cluster can hold every key: see CopyOptions.SkipUnsupported. At the end it
@@ -70,8 +72,14 @@ func (a *Admin) RestoreFiles(ctx context.Context, paths []string, opts CopyOptio
 			if s.Unread != "" {
 				return fmt.Errorf("%s: %s: use a newer release of slotmesh, or start a server from the file: %w", s.File, s.Unread, errors.ErrUnsupported)
 			}
-			p.step("restore %d keys from %s to %s, written by %s", s.Keys+s.OtherDBKeys, s.File, databases(s.Databases), s.Server)
+			p.step("restore %d keys from %s to %s, written by %s %s", s.Keys+s.OtherDBKeys, s.File, databases(s.Databases), s.Server, when(cmp.Or(s.Written(), b.Started)))
 			p.Warnings = append(p.Warnings, omissions(s)...)
+		}
+		if len(b.EmptySlots) > 0 {
+			p.warn("%s", emptySlotsWarning(b.EmptySlots))
+		}
+		if content.Expired > 0 {
+			p.warn("%d of the keys have expired since, and will not be restored", content.Expired)
 		}
 		if !resumes && !opts.AllowEviction { // the keys of an earlier run would count twice
 			if err := content.CheckMemory(c); err != nil {
@@ -89,6 +97,21 @@ func (a *Admin) RestoreFiles(ctx context.Context, paths []string, opts CopyOptio
 		p.restore(b, content, capacity, opts)
 		return p.accept(&content.Preview, capacity, opts)
 	})
+}
+
+// when tells the time of a snapshot, and its age.
+func when(at time.Time) string {
+	const day = 24 * time.Hour
+	switch age := time.Since(at).Round(time.Second); {
+	case at.IsZero():
+		return "at an unknown time"
+	case age < 0:
+		return fmt.Sprintf("at %s, which is ahead of this machine's clock", at.Format(time.RFC3339))
+	case age >= 2*day:
+		return fmt.Sprintf("at %s, %d days ago", at.Format(time.RFC3339), age/day)
+	default:
+		return fmt.Sprintf("at %s, %v ago", at.Format(time.RFC3339), age)
+	}
 }
 
 func existingLibraries(ctx context.Context, c *survey.Cluster) (names []string) {
@@ -160,6 +183,9 @@ func (p *Plan) restore(b archive.Stored, content *keycopy.Content, capacity *key
 				r.note(fmt.Sprintf("%d keys have expired or were evicted", gone))
 			} else if gone > 0 {
 				r.note(fmt.Sprintf("%d keys have expired since the backup", gone))
+			}
+			if len(b.EmptySlots) > 0 { // the plan may have scrolled out of sight
+				r.note("warning: " + emptySlotsWarning(b.EmptySlots))
 			}
 			return err
 		})

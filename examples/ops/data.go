@@ -24,12 +24,21 @@ func verify(s *session) work {
 			return err
 		}
 		verdict, code := "intact", error(nil)
+		if len(info.EmptySlots) > 0 {
+			if verdict = "readable, but only a part of a cluster"; len(info.Files) > 1 { // one file is checked for its own sake
+				code = exitCode(exitWarning)
+			}
+		}
 		if len(info.Unchecked) > 0 {
 			verdict, code = "checked only in part", exitCode(exitWarning)
 		}
+		written := "an unknown time"
+		if !info.Started.IsZero() {
+			written = info.Started.Format(time.RFC3339)
+		}
 		reword(info.Warnings)
 		return cmp.Or(s.table(info, func(w io.Writer) {
-			fmt.Fprintf(w, "%s: %d keys in %d files, %s, of %s\n", verdict, info.Keys, len(info.Files), size(info.Bytes), info.Started.Format(time.RFC3339))
+			fmt.Fprintf(w, "%s: %d keys in %d files, %s, of %s\n", verdict, info.Keys, len(info.Files), size(info.Bytes), written)
 			for _, text := range info.Warnings {
 				fmt.Fprintln(w, "  warning:", text)
 			}

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"time"
 )
 
 // draftName is the file name of the manifest while a backup is unfinished. A new backup may overwrite an old one only
@@ -38,18 +39,58 @@ func CheckTarget(dir string) error {
 	return err
 }
 
-// Begin prepares dir for a new backup.
-func Begin(dir string) error {
+// Create prepares dir for a new backup, and calls `write`. If that fails, Create deletes what was written, because the
+// next backup starts from the beginning. A directory that existed before stays.
+func Create(dir string, write func() error) error {
 	if err := CheckTarget(dir); err != nil {
 		return err
 	}
+	_, missing := os.Stat(dir)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	if err := os.WriteFile(filepath.Join(dir, draftName), nil, 0o600); err != nil {
+	err := cmp.Or(os.WriteFile(filepath.Join(dir, draftName), nil, 0o600), removeShards(dir))
+	if err == nil {
+		err = write()
+	}
+	if err != nil && CheckTarget(dir) == nil { // otherwise somebody else has written there
+		if removeDraft(dir) == nil && missing != nil {
+			_ = os.Remove(dir)
+		}
+	}
+	return err
+}
+
+// removeDraft deletes the files of an unfinished backup. The draft goes last, because it identifies the others.
+func removeDraft(dir string) error {
+	if err := removeShards(dir); err != nil {
 		return err
 	}
-	return removeShards(dir)
+	return os.Remove(filepath.Join(dir, draftName))
+}
+
+// abandonedAfter is how long nothing must have been written to an unfinished backup, so that no process can still be
+// working on it.
+const abandonedAfter = 24 * time.Hour
+
+// unfinished reports whether dir holds only an unfinished backup, and whether that is abandoned.
+func unfinished(dir string) (is, abandoned bool) {
+	entries, _ := os.ReadDir(dir)
+	if len(entries) == 0 || CheckTarget(dir) != nil {
+		return false, false
+	}
+	return true, !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		info, err := e.Info()
+		return err != nil || time.Since(info.ModTime()) < abandonedAfter
+	})
+}
+
+// RemoveAbandoned deletes a directory of Listing.Abandoned, unless a backup has used it since.
+func RemoveAbandoned(dir string) error {
+	if _, abandoned := unfinished(dir); !abandoned {
+		return nil
+	}
+	return cmp.Or(removeDraft(dir), os.Remove(dir))
 }
 
 func removeShards(dir string) error {
@@ -153,9 +194,10 @@ type Stored struct {
 
 // A Listing describes the directories below one parent.
 type Listing struct {
-	Backups  []Stored // newest first
-	Remnants []string // directories that an interrupted Remove has left
-	Skipped  []error  // one error for each remaining directory, which says why it is not a backup
+	Backups   []Stored // newest first
+	Remnants  []string // directories that an interrupted Remove has left
+	Abandoned []string // unfinished backups whose process has died
+	Skipped   []error  // one error for each remaining directory, which says why it is not a backup
 }
 
 // List examines the directories below parent.
@@ -167,6 +209,10 @@ func List(parent string) (l Listing, err error) {
 		}
 		if dir := filepath.Join(parent, e.Name()); isRemnant(dir) {
 			l.Remnants = append(l.Remnants, dir)
+		} else if is, abandoned := unfinished(dir); abandoned {
+			l.Abandoned = append(l.Abandoned, dir)
+		} else if is {
+			l.Skipped = append(l.Skipped, fmt.Errorf("%s is unfinished and may be running: Prune deletes it a day after its last write", dir))
 		} else if m, err := Read(dir); err != nil {
 			l.Skipped = append(l.Skipped, err)
 		} else {

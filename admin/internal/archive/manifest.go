@@ -17,6 +17,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 	"unicode/utf16"
@@ -48,6 +49,8 @@ type Manifest struct {
 	Finished time.Time `json:"finished"`
 	Shards   []Shard   `json:"shards"`
 	Nodes    []string  `json:"nodes,omitempty"` // the IDs of all nodes of the cluster
+
+	EmptySlots []uint16 `json:"-"` // for plain files: see unlikelyGaps
 }
 
 // A Shard describes the backup file of one shard.
@@ -62,6 +65,8 @@ type Shard struct {
 	Epoch         uint64 `json:"epoch"`
 	ReplicationID string `json:"replication_id"`
 	Offset        int64  `json:"offset"`
+
+	AppendOnly string `json:"-"` // for a plain file: an append-only file beside it
 }
 
 // Contents is what reading a file shows.
@@ -81,6 +86,15 @@ type Contents struct {
 	Databases []int             `json:"-"` // those that have keys
 	Libraries []string          `json:"-"` // the source code of the functions
 	Aux       map[string]string `json:"-"` // what the server says about the file, such as "ctime"
+}
+
+// Written returns when the snapshot in the file was taken. The time is zero if the file does not say.
+func (c Contents) Written() time.Time {
+	seconds, err := strconv.ParseInt(c.Aux["ctime"], 10, 64)
+	if err != nil {
+		return time.Time{}
+	}
+	return time.Unix(seconds, 0).UTC()
 }
 
 // An envelope is the content of the manifest file. The checksum is computed from the JSON text of the field Backup,

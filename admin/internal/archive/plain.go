@@ -12,9 +12,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/slotmesh/slotmesh/admin/internal/slotset"
 	"github.com/slotmesh/slotmesh/hashtag"
@@ -60,10 +58,16 @@ func Open(ctx context.Context, paths []string) (Stored, error) {
 // plainFiles returns the RDB files at path. It returns none for a directory that this package has written, even if the
 // manifest is missing: a shard may be missing too.
 func plainFiles(path string) (files []Shard, err error) {
-	if stat, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	} else if err != nil || !stat.IsDir() {
-		return []Shard{{File: path, Slots: allSlots}}, err
+	switch stat, err := os.Stat(path); {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
+	case err != nil:
+		return nil, err
+	case stat.Mode().IsRegular():
+		appendOnly, _ := appendOnlyBeside(path)
+		return []Shard{{File: path, Slots: allSlots, AppendOnly: appendOnly}}, nil
+	case !stat.IsDir():
+		return nil, fmt.Errorf("%s is a pipe or a device, but a backup is read more than once: save it to a file, which may have gzip", path)
 	}
 	entries, err := os.ReadDir(path)
 	var fromCLI bool
@@ -75,8 +79,11 @@ func plainFiles(path string) (files []Shard, err error) {
 			files, fromCLI = append(files, Shard{File: filepath.Join(path, name), Slots: allSlots}), fromCLI || cliFile.MatchString(name)
 		}
 	}
-	if err != nil || !fromCLI {
-		return files, err
+	if err != nil {
+		return nil, err
+	}
+	if !fromCLI {
+		return files, checkDataDirectory(path, files)
 	}
 	if files, err = filesOfMasters(path, files); err != nil {
 		return nil, fmt.Errorf("%w: %s: this is not one complete backup of redis-cli; name its files to use them anyway: %w", ErrInvalid, path, err)
@@ -137,8 +144,7 @@ func describeFiles(ctx context.Context, files []Shard) (Stored, error) {
 			return Stored{}, err
 		}
 		s.Server, sums = writer(s.Aux), append(sums, s.SHA256)
-		if seconds, err := strconv.ParseInt(s.Aux["ctime"], 10, 64); err == nil {
-			at := time.Unix(seconds, 0).UTC()
+		if at := s.Written(); !at.IsZero() {
 			if m.Started.IsZero() || at.Before(m.Started) {
 				m.Started = at
 			}
@@ -146,6 +152,9 @@ func describeFiles(ctx context.Context, files []Shard) (Stored, error) {
 				m.Finished = at
 			}
 		}
+	}
+	if files[0].Slots == allSlots { // otherwise the list of nodes has shown that no file is missing
+		m.EmptySlots = unlikelyGaps(func(slot uint16) bool { return lastFile[slot] == 0 })
 	}
 	slices.Sort(sums)
 	m.ID = fmt.Sprintf("%x", sha256.Sum256([]byte(strings.Join(sums, ""))))

@@ -70,6 +70,7 @@ type Content struct {
 	Preview
 	Files     []archive.Shard
 	Libraries []string
+	Expired   int64 // keys whose expiry time has passed
 
 	slotBytes []int64 // the size of the names and payloads in each slot
 }
@@ -90,7 +91,9 @@ func (c *Capacity) Examine(ctx context.Context, b archive.Stored) (content *Cont
 		if !expired || f.obstacle == "" {
 			content.add(key.Name, f)
 		}
-		if !expired {
+		if expired {
+			content.Expired++
+		} else {
 			content.slotBytes[hashtag.Slot(key.Name)] += int64(len(key.Name) + len(f.payload))
 		}
 		return err
