@@ -94,7 +94,7 @@ func TestPageShowsAFailoverAndAReshard(t *testing.T) {
 	tab.await("events", "failover: "+b.Replicas[2])
 	b.Kill(b.Masters[2])
 	tab.await("findings", "does not answer")
-	defer b.Load(hashtag.Slots)()
+	stopLoad := b.Load(hashtag.Slots)
 
 	watched := b.Before(1, "NODE", func() { tab.await("moves", from+" → "+to); tab.screenshot() })
 	b.Apply(watched.Reshard(t.Context(), to, []slotmap.Range{{First: 0, Last: 99}}, admin.MoveOptions{KeyByKey: true}))
@@ -112,6 +112,15 @@ func TestPageShowsAFailoverAndAReshard(t *testing.T) {
 	tab.await("plan", "done")
 	b.RequireSettled()
 
+	stopLoad()
+
+	// A dead shard has the color of a critical finding, and no finding needs scrolling.
+	b.Kill(b.Replicas[1], b.Masters[1])
+	tab.await("findings", "critical")
+	require.Equal(t, tab.eval(`getComputedStyle(document.querySelector("#findings .critical")).color`),
+		tab.eval(`getComputedStyle(document.querySelector("#ring .down")).stroke`))
+	require.Equal(t, tab.eval("findings.scrollHeight"), tab.eval("findings.clientHeight"))
+
 	tab.run(chromedp.EmulateViewport(360, 700))
 	b.Await(func() error { // poll, because the browser may acknowledge the resize before applying it
 		if tab.eval("document.documentElement.scrollWidth <= 360") != "true" {
@@ -121,4 +130,12 @@ func TestPageShowsAFailoverAndAReshard(t *testing.T) {
 	})
 	server.Close()
 	tab.await("status", "no current data")
+
+	o := b.Options
+	o.Addrs = b.Masters[1:2]
+	blind := httptest.NewServer(admin.Handler(b.NewAdmin(o), admin.HandlerOptions{}))
+	defer blind.Close()
+	tab.run(chromedp.Navigate(blind.URL))
+	tab.await("findings", "found no cluster")
+	require.NotContains(t, tab.eval(`getComputedStyle(findings, "::after").content`), "no problem")
 }

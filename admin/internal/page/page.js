@@ -84,18 +84,25 @@ function point(slot, radius) {
   return [radius * Math.sin(angle), -radius * Math.cos(angle)];
 }
 
-function drawShard(master) {
-  // Each range has two arcs, because one arc cannot be a full circle.
+// arcs returns the path for ranges of slots. Each range has two arcs, because one arc cannot be a full circle.
+function arcs(ranges) {
   const arc = slot => `A90,90 0 0 1 ${point(slot, 90)}`;
-  const d = master.slots.map(r => `M${point(r.First, 90)}${arc((r.First + r.Last + 1) / 2)}${arc(r.Last + 1)}`).join("");
-  const stroke = `hsl(${70 + master.shard * 137.5} 48% ${master.shard % 2 ? 42 : 64}%)`;
+  return ranges.map(r => `M${point(r.First, 90)}${arc((r.First + r.Last + 1) / 2)}${arc(r.Last + 1)}`).join("");
+}
+
+const drawUncovered = finding => svg("path", { d: arcs(finding.slots), class: "down" }, svg("title", {}, finding.text));
+
+function drawShard(master) {
+  const d = arcs(master.slots);
+  // Shades of blue only tell the shards apart. Green, yellow and red would be read as their health.
+  const stroke = `hsl(${195 + ((master.shard * 23) % 60)} 48% ${master.shard % 2 ? 42 : 68}%)`;
   const wide = master.slots.filter(r => r.Last - r.First > 250);
   return [
     svg("path", { d, stroke, class: master.error ? "down" : "" }, svg("title", {}, `${master.addr}: ${slotCount(master)} slots`)),
     ...wide.flatMap(r => {
       const [x, y] = point(middle([r]), 110);
       return [
-        svg("text", { x, y }, master.shard + (master.error ? SIGNS.critical : "")),
+        svg("text", { x, y, class: master.error ? "critical" : "" }, master.shard + (master.error ? SIGNS.critical : "")),
         svg("path", { class: "edge", d: `M${point(r.First, 79)}L${point(r.First, 101)}` }),
       ];
     }),
@@ -173,7 +180,10 @@ function show(state) {
   $("updated").textContent = `${state.nodes.length} nodes, ${state.masters.length} shards, as of ${time}`;
   $("changes").hidden = !state.allow_changes;
   showFindings(state.findings);
-  $("ring").replaceChildren(...state.masters.flatMap(drawShard), ...state.moves.flatMap(m => drawMove(state, m)));
+  $("findings").dataset.empty = "The checks found no problem.";
+  $("moves").dataset.empty = "No slot is moving.";
+  const uncovered = state.findings.filter(f => f.code === "uncovered").map(drawUncovered);
+  $("ring").replaceChildren(...state.masters.flatMap(drawShard), ...uncovered, ...state.moves.flatMap(m => drawMove(state, m)));
   $("moves").replaceChildren(...state.moves.map(m => html("li", {}, `${m.text}: ${addr(m.from)} → ${addr(m.to)}`)));
   showTotals(state);
   showNodes(state);
@@ -196,7 +206,8 @@ async function poll() {
   try {
     if (!document.hidden || !previous) show(await request("state", { signal: AbortSignal.timeout(30000) }));
   } catch (error) {
-    showStatus("critical", `no current data: ${error.message}`);
+    showStatus("critical", "no current data");
+    showFindings([{ severity: "critical", text: error.message, remedy: "check that this page's server is running and reaches a node" }]);
   }
   setTimeout(poll, previous?.interval_ms ?? 2000);
 }
