@@ -59,6 +59,9 @@ func ParseSlots(text string) ([]slotmap.Range, error) { return slotset.Parse(tex
 //
 // An earlier run or another tool may have left incomplete migrations. Every plan that moves slots finishes or undoes
 // those first.
+//
+// If samples of a large string cannot be compressed, the plan switches rdbcompression off for that one MIGRATE. It does
+// this inside a transaction, so an interruption cannot leave it off. If the server refuses, the key moves as usual.
 func (a *Admin) Reshard(ctx context.Context, to string, slots []slotmap.Range, opts MoveOptions) (*Plan, error) {
 	return a.plan(ctx, "reshard", func(p *Plan, c *survey.Cluster) error {
 		target, err := c.FindMaster(ctx, to)
