@@ -25,7 +25,7 @@ func verify(s *session) work {
 		}
 		verdict, code := "intact", error(nil)
 		if len(info.EmptySlots) > 0 {
-			if verdict = "readable, but only a part of a cluster"; len(info.Files) > 1 { // one file is checked for its own sake
+			if verdict = "readable, but probably only a part of a cluster"; len(info.Files) > 1 { // one file is checked for its own sake
 				code = exitCode(exitWarning)
 			}
 		}

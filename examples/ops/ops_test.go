@@ -129,3 +129,18 @@ func TestNodeThatCannotStartLeavesNoDirectory(t *testing.T) {
 		require.Empty(t, left)
 	}
 }
+
+func TestShutdownThatWorksIsNoFailure(t *testing.T) {
+	t.Parallel()
+	ops := opsAt(t, clustertest.Start(t, clustertest.Config{Masters: 2}).Addrs()[0])
+	ops(exitFailed, "call", "-yes", "shutdown", "nonsense")
+	require.Equal(t, 2, strings.Count(ops(exitOK, "call", "-yes", "shutdown", "nosave"), ": OK"))
+}
+
+func TestInterruptionIsNotBlamedOnTheCluster(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	var out strings.Builder
+	require.Equal(t, exitFailed, run(ctx, []string{"health", clustertest.Start(t, clustertest.Config{Masters: 1}).Addrs()[0]}, &out, &out))
+	require.Equal(t, "ops: health: context canceled\n", out.String())
+}

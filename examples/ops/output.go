@@ -56,7 +56,9 @@ func (s *session) planned(makePlan func(ctx context.Context, args []string) (*ad
 		}
 		bar := progressBar{session: s, terminal: isTerminal(s.stderr) && !s.json, verbose: *verbose}
 		err = plan.Run(ctx, bar.show)
-		if bar.endList(); err != nil {
+		if bar.endList(); err != nil && ctx.Err() != nil {
+			return fmt.Errorf("%w (interrupted: the same command continues, unless the plan names another)", err)
+		} else if err != nil {
 			return err
 		}
 		return s.table(map[string]bool{"finished": true}, func(w io.Writer) { fmt.Fprintln(w, "finished") })

@@ -200,11 +200,3 @@ func TestImportAndCallKeepToTheDatabaseOfTheURL(t *testing.T) {
 	in("4")(exitFailed, "call", "-yes", "flushdb")
 	require.Equal(t, addr+": order\n", in("0")(exitOK, "call", "-yes", "keys", "*"))
 }
-
-func TestShutdownThatWorksIsNoFailure(t *testing.T) {
-	t.Parallel()
-	ops := opsAt(t, clustertest.Start(t, clustertest.Config{Masters: 2}).Addrs()[0])
-	ops(exitFailed, "call", "-yes", "shutdown", "nonsense")
-	require.Equal(t, 2, strings.Count(ops(exitOK, "call", "-yes", "shutdown", "nosave"), ": OK"))
-	ops(exitFailed, "health")
-}

@@ -62,6 +62,9 @@ func (s *Surveyor) TakeWithin(ctx context.Context, timeout time.Duration) (*Clus
 	if start == nil {
 		var err error
 		if start, err = w.askSeeds(ctx); err != nil {
+			if ctx.Err() == context.Canceled { // the nodes are not at fault
+				return nil, ctx.Err()
+			}
 			return nil, err
 		}
 	}
