@@ -144,8 +144,11 @@ func (n *Node) MaxPayload(ctx context.Context) (size int64, setting string, err 
 type Ports struct{ Plain, TLS int }
 
 // Ports returns the ports of the nodes that n knows, by ID. CLUSTER NODES shows only one port of each node. The result
-// is empty if n refuses CLUSTER SHARDS.
+// is empty if n refuses CLUSTER SHARDS, or could crash: Redis 7.2.0 to 7.2.3 do so while the cluster has a node of 7.0.
 func (n *Node) Ports(ctx context.Context) (map[string]Ports, error) {
+	if slices.Contains([]string{"7.2.0", "7.2.1", "7.2.2", "7.2.3"}, n.Info["redis_version"]) {
+		return nil, nil
+	}
 	replies, err := n.Try(ctx, link.Cmd{"CLUSTER", "SHARDS"})
 	if err != nil {
 		return nil, err
