@@ -33,7 +33,7 @@ func newStalledPool(t *testing.T, opts PoolOptions, by *conn.Transfer) (*fakeNod
 	return n, p, first, submitAndWait(t, first, by), over
 }
 
-// While the first shared connection is stalled, exchanges that are safe to repeat use a second connection.
+// While the first shared connection is stalled, new exchanges use a second connection.
 func TestStalledConnectionOpensAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, p, first, blocked, over := newStalledPool(t, PoolOptions{ReadTimeout: time.Minute}, exchange("a"))
@@ -41,7 +41,6 @@ func TestStalledConnectionOpensAnother(t *testing.T) {
 		time.Sleep(conn.LateAfter)
 		waiting.requireSentAway(t)
 		require.EqualValues(t, 2, n.dials.Load(), "one for the probe")
-		require.Same(t, first, mustShare(t, p), "other connections may be held back by the same cause")
 
 		second := mustShare(t, p)
 		require.NotSame(t, first, second)

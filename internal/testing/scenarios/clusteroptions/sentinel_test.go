@@ -19,7 +19,6 @@ import (
 	"github.com/slotmesh/slotmesh/batch"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
-	"github.com/slotmesh/slotmesh/routing"
 )
 
 // monitored is a master with one replica, and their Sentinels.
