@@ -84,6 +84,27 @@ func TestServiceLinksNoTestCode(t *testing.T) {
 	}
 }
 
+// A package that can reach a large type of go-redis, such as Client, compiles about 3,000 unused methods. Each such
+// package adds seconds to a user's build: see docs/architecture.md.
+func TestFewPackagesCompileTheLargeTypesOfGoRedis(t *testing.T) {
+	if testing.Short() {
+		t.Skip("compiles the client: run without -short")
+	}
+	out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", "-export", "-f", "{{.ImportPath}} {{.Export}}", ".").Output()
+	require.NoError(t, err)
+	var costly []string
+	for line := range strings.Lines(string(out)) {
+		if pkg, archive, _ := strings.Cut(strings.TrimSpace(line), " "); ours(pkg) {
+			symbols, err := exec.CommandContext(t.Context(), "go", "tool", "nm", archive).Output()
+			require.NoError(t, err, pkg)
+			if strings.Count(string(symbols), " T go.shape.") > 1000 {
+				costly = append(costly, short(pkg))
+			}
+		}
+	}
+	require.Subset(t, []string{".", "routing", "internal/client/decode"}, costly)
+}
+
 // goList returns the packages that go list finds for args. For each package, it returns the imports of its code,
 // without the imports of its tests.
 func goList(t *testing.T, args ...string) map[string][]string {
