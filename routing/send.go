@@ -50,6 +50,7 @@ func (r *Router) startOne(ctx context.Context, snap *placement.Snapshot, all rou
 	if e.wire == nil { // an earlier call with missing replies sets e.wire to nil, because its connection may still use that memory
 		e.wire = &conn.Transfer{}
 	}
+	e.owner = &r.exchanges
 	e.node, e.err = r.node(snap, r.place(snap, &to, c), &to)
 	e.carry(all, c.reads, c.explores())
 	e.add(0, &to)

@@ -21,6 +21,7 @@ import (
 // An exchange is one round trip to one node: a group of requests, sent in one write, and their replies.
 // The router starts all exchanges of a round before it waits for any reply, so the nodes work in parallel.
 type exchange struct {
+	owner *exchanges
 	node  *node.Node
 	round round
 	items []int // indexes, within e.round, of the requests that this exchange sends
@@ -427,8 +428,11 @@ func hasWriter(cmd redis.Cmder) bool {
 	return false
 }
 
-// The type `exchanges` is a pool of reusable exchanges.
-type exchanges struct{ idle sync.Pool }
+// The type `exchanges` holds what all exchanges of a router share.
+type exchanges struct {
+	idle  sync.Pool // exchanges that can be reused
+	sizes node.ReplySizes
+}
 
 // get returns an empty exchange for the node n.
 func (es *exchanges) get(n *node.Node) *exchange {
@@ -439,7 +443,7 @@ func (es *exchanges) get(n *node.Node) *exchange {
 	if e.wire == nil {
 		e.wire = &conn.Transfer{}
 	}
-	e.node = n
+	e.owner, e.node = es, n
 	return e
 }
 

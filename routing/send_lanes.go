@@ -141,7 +141,7 @@ func identify(of round, i int) (slot uint16, cmd redis.Cmder) {
 // expectedSize predicts the size of the largest reply in this exchange. The prediction is based on the last replies to
 // the same requests.
 func (e *exchange) expectedSize() (size node.Size) {
-	sizes := &e.node.Pool.Sizes
+	sizes := &e.owner.sizes
 	if _, isBatch := e.round.(*batchRound); !sizes.Any() || isBatch && !e.movable {
 		return node.Small
 	}
@@ -181,6 +181,6 @@ func (e *exchange) noteSizes() {
 			// could not switch to another connection when its connection stalls.
 			size = min(size, node.Large)
 		}
-		e.node.Pool.Sizes.Note(slot, requestHash(slot, cmd), size)
+		e.owner.sizes.Note(slot, requestHash(slot, cmd), size)
 	}
 }

@@ -45,9 +45,6 @@ type Pool struct {
 	health        healthState
 	goroutines    sync.WaitGroup
 
-	// Sizes remembers the requests to which the node has sent large replies.
-	Sizes ReplySizes
-
 	signsOfLife chan struct{} // signals that an unavailable node has sent data or accepted a connection; capacity 1
 	notifying   sync.Mutex    // held during a health change and its OnChange call, so that changes are reported in order
 
