@@ -156,7 +156,7 @@ func (*invalidOptionsError) Permanent() bool { return true }
 //
 //	MasterName, SentinelAddrs, SentinelUsername, SentinelPassword, SentinelAuthEmptyPassword, DB
 //	ReplicaOnly              PreferReplica. Unlike with go-redis, writes go to the master
-//	UseDisconnectedReplicas  no effect: a replica gets reads if it has data and answers
+//	UseDisconnectedReplicas  no effect: a replica without a link gets reads if no server is more current
 //	OnConnect                does not run on connections to Sentinels
 func NewFailoverClient(opts *redis.FailoverOptions) *Client {
 	if opts == nil {

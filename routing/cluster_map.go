@@ -47,24 +47,36 @@ func (r *Router) newTopology(built <-chan struct{}) *topology.Tracker {
 // query sends cmd directly to the node at addr, ignoring slots, and returns cmd.Err(). It uses a separate connection,
 // so that cmd does not queue behind stuck commands.
 func (r *Router) query(ctx context.Context, addr string, cmd redis.Cmder) error {
-	return r.queryNode(ctx, r.nodes.Master(addr), cmd)
+	if err := r.queryNode(ctx, r.nodes.Master(addr), cmd); err != nil {
+		return err
+	}
+	return cmd.Err()
 }
 
-// queryNode is like query. If n is nil, the router is closed.
-func (r *Router) queryNode(ctx context.Context, n *node.Node, cmd redis.Cmder) error {
+// queryNode is like query, for several commands in one write. It stores error replies in their commands, and returns an
+// error only if a reply is missing. If n is nil, the router is closed.
+func (r *Router) queryNode(ctx context.Context, n *node.Node, cmds ...redis.Cmder) error {
 	if n == nil {
 		return ErrClosed
 	}
-	op := &Op{Cmd: cmd, Slot: AnySlot, Flags: Repeatable | Exclusive}
-	ops := opRound{op}
-	to := ops.route(0)
+	ops := make(opRound, len(cmds))
 	e := r.exchanges.get(n)
 	e.carry(&ops, ReadMaster, false)
-	e.add(0, &to)
+	for i, cmd := range cmds {
+		ops[i] = &Op{Cmd: cmd, Slot: AnySlot, Flags: Repeatable | Exclusive}
+		to := ops.route(i)
+		e.add(i, &to)
+	}
 	e.query = true
 	e.start()
 	r.finish(ctx, e, nil)
-	return op.res.err
+	for _, op := range ops {
+		if !op.res.answered && op.res.err != nil {
+			return op.res.err
+		}
+		op.Cmd.SetErr(op.res.err)
+	}
+	return nil
 }
 
 // needsTakeover reports whether callers are waiting for a failover of the given master. Three things must be true:

@@ -30,7 +30,9 @@ func (r *Router) newNode(at node.Endpoint) *node.Node {
 	var n *node.Node
 	pool := r.checkedPoolOptions(at.Addr)
 	pool.OnChange = func(c node.HealthChange) { r.healthChanged(n, c) }
-	pool.Handshake.CheckRole = r.opts.MasterName != ""
+	if pool.Handshake.CheckRole = r.opts.MasterName != ""; pool.Handshake.CheckRole && !at.Replica {
+		pool.Dial = r.confirming(pool.Dial)
+	}
 	if r.cache != nil {
 		pool.NewTracker = func() node.Tracker { return r.cache.NewLink(at.Addr, at.Replica) }
 	}

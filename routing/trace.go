@@ -40,6 +40,9 @@ type Trace struct {
 	ForeignNode func(ForeignNode)
 	// NewCluster is called when the Router switches to another cluster: see Options.NewClusterAfter.
 	NewCluster func(NewCluster)
+	// SentinelRefused is called when a Sentinel begins to refuse the subscription to its events. The Router then asks it
+	// every second, so a planned failover may lose the writes of that time.
+	SentinelRefused func(NodeChange)
 	// CacheRead is called for each hit and each miss of the client-side cache.
 	CacheRead func(CacheRead)
 
@@ -81,6 +84,7 @@ func (t *Trace) With(other *Trace) *Trace {
 		CacheChange: both(t.CacheChange, other.CacheChange),
 		Slow:        both(t.slower(), other.slower()),
 	}
+	joined.SentinelRefused = both(t.SentinelRefused, other.SentinelRefused)
 	if joined.Slow != nil {
 		joined.SlowAfter = min(t.slowAfter(), other.slowAfter())
 	}
@@ -155,6 +159,12 @@ func (t *Trace) breaker(c BreakerChange) {
 func (t *Trace) foreignNode(n ForeignNode) {
 	if t != nil && t.ForeignNode != nil {
 		t.ForeignNode(n)
+	}
+}
+
+func (t *Trace) sentinelRefused(c NodeChange) {
+	if t != nil && t.SentinelRefused != nil {
+		t.SentinelRefused(c)
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 // LogTrace returns a Trace that logs events, with attribute names in snake_case. It uses these levels:
 //
 //   - Warn: suspect, down or foreign nodes; a replaced cluster; failed slot map loads; slow calls; nodes that refuse
-//     to track keys for the cache
+//     to track keys for the cache; Sentinels that refuse the subscription
 //   - Info: recovered nodes; slot map changes
 //   - Debug: redirections; retries; slot map loads; circuit breaker changes; cache changes
 //
@@ -38,6 +38,8 @@ func LogTrace(to *slog.Logger) *Trace {
 		NewCluster:  l.newCluster,
 		CacheChange: l.cacheChange,
 		Slow:        l.slow,
+
+		SentinelRefused: func(c NodeChange) { l.nodeChange(slog.LevelWarn, "Sentinel refuses the subscription to its events", c) },
 	}
 }
 

@@ -135,13 +135,22 @@ func (h *Handshake) readOnly() step {
 }
 
 // hasData is the step that rejects a replica which has restarted without its data. Until its first synchronization, such
-// a replica says that no key exists. A replica that has only lost its master keeps its offset, and serves reads.
+// a replica says that no key exists. A replica that has only lost its master, or has loaded its files, serves reads.
+//
+// The replication offset does not tell: an append-only file restores the data without it, and from Redis 7.2 it also
+// rises on an empty server that has such a file.
 var hasData = step{
 	name:      "INFO",
-	args:      []any{"INFO", "replication"},
+	args:      []any{"INFO"},
 	tolerates: func(answer string) bool { return !errtext.ClosesConnection(answer) },
 	rejects: func(reply []byte) string {
-		if info := string(reply); strings.Contains(info, "\nmaster_link_status:down\r") && strings.Contains(info, "\nmaster_repl_offset:0\r") {
+		neverLinked, hasKeys := false, false
+		for line := range strings.Lines(string(reply)) {
+			name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
+			neverLinked = neverLinked || name == "master_link_down_since_seconds" && value == "-1"
+			hasKeys = hasKeys || strings.HasPrefix(name, "db") && strings.HasPrefix(value, "keys=") // only databases with keys are listed
+		}
+		if neverLinked && !hasKeys {
 			return "LOADING the replica has not received the data of its master yet"
 		}
 		return ""
@@ -150,12 +159,33 @@ var hasData = step{
 
 // wrongRole checks the role in a reply to HELLO or ROLE.
 func (h *Handshake) wrongRole(reply []byte) string {
-	says := func(role string) bool { return strings.Contains(string(reply), "\r\n"+role+"\r\n") }
-	switch {
-	case h.ReadOnly && says("master"):
+	switch role := roleIn(reply); {
+	case h.ReadOnly && role == "master":
 		return "LOADING the server is not a replica yet"
-	case !h.ReadOnly && (says("replica") || says("slave")):
+	case !h.ReadOnly && (role == "replica" || role == "slave"):
 		return "READONLY the server is not the master"
+	}
+	return ""
+}
+
+// roleIn returns the first element of a reply to ROLE, or the field "role" of a reply to HELLO 3. It returns "" if the
+// reply has no role.
+func roleIn(reply []byte) string {
+	kind, n, size := resp.ReadCollection(reply)
+	next := func() string {
+		value := resp.ReadValue(reply[size:])
+		var element resp.Scanner
+		length, _, _ := element.Scan(reply[size:])
+		size += length
+		return value.Text(false)
+	}
+	if kind == resp.Array && n > 0 {
+		return next()
+	}
+	for ; kind == resp.Map && n > 0; n-- {
+		if name, value := next(), next(); name == "role" {
+			return value
+		}
 	}
 	return ""
 }

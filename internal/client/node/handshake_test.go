@@ -103,8 +103,8 @@ func TestHandshakeFallsBackToRESP2(t *testing.T) {
 		all = append(all, strings.Join(args, " "))
 	}
 	require.Equal(t, []string{
-		"HELLO 3 AUTH default secret SETNAME me", "SELECT 2", "READONLY", "INFO replication",
-		"AUTH secret", "CLIENT SETNAME me", "SELECT 2", "READONLY", "INFO replication",
+		"HELLO 3 AUTH default secret SETNAME me", "SELECT 2", "READONLY", "INFO",
+		"AUTH secret", "CLIENT SETNAME me", "SELECT 2", "READONLY", "INFO",
 	}, all)
 }
 

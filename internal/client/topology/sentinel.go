@@ -1,21 +1,17 @@
 package topology
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/slotmesh/slotmesh/internal/client/fairtime"
+	"github.com/slotmesh/slotmesh/internal/shared/sleep"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
@@ -24,238 +20,323 @@ import (
 type SentinelOptions struct {
 	// MasterName is the name under which the Sentinels monitor the master.
 	MasterName string
-	// Query is like Options.Query, for a Sentinel.
-	Query func(ctx context.Context, addr string, cmd redis.Cmder) error
+	// Query sends the commands to a Sentinel in one write. An error reply is only stored in its command. Query returns
+	// an error if a reply is missing.
+	Query func(ctx context.Context, addr string, cmds ...redis.Cmder) error
 	// Dial returns a connection to a Sentinel, after the handshake.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	// OnChange is called with the addresses of all Sentinels that the Tracker uses from now on.
 	OnChange func(addrs []string)
+	// OnRefusal is called when a Sentinel begins to refuse the subscription to its events.
+	OnRefusal func(addr string, err error)
 }
 
 // sentinels is what a Tracker knows about its Sentinels.
+//
+// A load asks all of them, and ends as soon as chooseMaster has enough answers. The other queries go on, and an answer
+// that brings news starts the next load. So neither a frozen Sentinel delays a load, nor is a distant one overheard.
 type sentinels struct {
-	notified atomic.Bool // a Sentinel has announced a new master since the last load began
-
-	mu        sync.Mutex
-	current   report                        // the report from which the slot map was made
-	listeners map[string]context.CancelFunc // for each Sentinel in use, the function that ends Tracker.listen
+	mu      sync.Mutex
+	all     []*sentinel   // sorted by address
+	ours    report        // the report from which the slot map was made
+	round   uint64        // counts the loads
+	loading int           // number of loads that are waiting for answers
+	moves   uint64        // counts the answers in which a Sentinel names another master than before
+	urgent  bool          // such an answer has come since the last load began
+	changed chan struct{} // closed and replaced when a query ends
+	loaded  time.Time     // when the last load ended
+	polling bool          // a load is scheduled: see pollSoon
 }
 
-// A report is what one Sentinel says about the master.
-type report struct {
-	from     string
-	epoch    int64 // the config epoch: each failover increases it
-	master   string
-	replicas []string
-	others   []string // the other Sentinels
-	err      error
+// A sentinel is one address of a Sentinel. sentinels.mu guards its fields.
+type sentinel struct {
+	addr          string
+	last          report
+	named         string // the master in the last answer that had one
+	round         uint64 // the load during or after which the query for `last` began
+	asking, again bool   // a query is running; another must follow it
+	stopListening context.CancelFunc
 }
 
-// loadFromSentinels returns the slot map of the Sentinel with the newest knowledge.
+// loadFromSentinels asks the Sentinels, and returns the slot map of the master that chooseMaster chooses.
 func (t *Tracker) loadFromSentinels(ctx context.Context) (*slotmap.Map, error) {
 	s := &t.sentinels
-	if t.known.Load() != nil && !s.notified.Swap(false) {
-		if err := t.queries.wait(ctx); err != nil {
-			return nil, err
-		}
-		t.queries.add()
-	}
 	s.mu.Lock()
-	current := s.current
-	s.mu.Unlock()
-	reports, err := t.askSentinels(ctx, current)
-	if err != nil {
+	defer s.mu.Unlock()
+	if err := t.awaitTurn(ctx); err != nil {
 		return nil, err
 	}
-	best := slices.MaxFunc(reports, func(a, b report) int {
-		return cmp.Or(cmp.Compare(a.epoch, b.epoch), cmp.Compare(t.seedsNaming(a.master, reports), t.seedsNaming(b.master, reports)))
-	})
-	if current.master != "" && best.epoch <= current.epoch {
-		switch {
-		case t.sentinelsWereReplaced(ctx, best, reports, current):
-		case best.master == current.master:
-			best.epoch = current.epoch
-		default:
-			return nil, fmt.Errorf("the Sentinel at %s is outdated: it names the master %s of epoch %d, but %s is the master of epoch %d",
-				best.from, best.master, best.epoch, current.master, current.epoch)
+	s.round++
+	s.loading++
+	defer func() { s.loading, s.loaded, s.urgent = s.loading-1, time.Now(), false }()
+	for _, one := range s.all {
+		t.ask(one)
+	}
+	ctx, cancel := context.WithCancel(ctx) // ends the queries for roles
+	defer cancel()
+	round, moves, roles := s.round, s.moves, make(map[string]role)
+	var patience <-chan time.Time
+	for expired := false; ; {
+		if moves != s.moves { // the roles may be from before a failover
+			moves, roles = s.moves, make(map[string]role)
+		}
+		e := evidence{s.ours, t.opinions(round, expired), roles}
+		c := chooseMaster(e)
+		if c.final && len(c.needs) == 0 {
+			return t.adopt(c.master, e)
+		}
+		t.askRoles(ctx, c.needs, roles)
+		if patience == nil && c.master != "" {
+			patience = t.patienceWithSentinels(ctx)
+		}
+		expired = s.await(ctx, patience) || expired
+		if ctx.Err() != nil {
+			t.pollSoon()
+			return nil, fmt.Errorf("%w: %w", ctx.Err(), failures(t.opinions(round, true)))
 		}
 	}
-	slots, err := oneShard(best.master, best.replicas...)
+}
+
+// awaitTurn waits until the limit on queries allows a load, or a Sentinel names another master. The caller must hold
+// sentinels.mu.
+func (t *Tracker) awaitTurn(ctx context.Context) error {
+	s := &t.sentinels
+	for s.ours.master != "" && !s.urgent && ctx.Err() == nil {
+		delay := t.queries.delay()
+		if delay <= 0 {
+			t.queries.add()
+			break
+		}
+		s.await(ctx, time.After(delay))
+	}
+	return ctx.Err()
+}
+
+// await releases s.mu until a query ends, ctx ends, or the timer fires. It reports whether the timer has fired.
+func (s *sentinels) await(ctx context.Context, timer <-chan time.Time) bool {
+	changed := s.changed
+	s.mu.Unlock()
+	defer s.mu.Lock()
+	select {
+	case <-timer:
+		return true
+	case <-changed:
+	case <-ctx.Done():
+	}
+	return false
+}
+
+func (s *sentinels) notify() {
+	close(s.changed)
+	s.changed = make(chan struct{})
+}
+
+// patienceWithSentinels returns a timer after which a load does without the missing answers. At the start, calls wait
+// for the load. Later there is a master, and a wrong move is worse than a late one.
+func (t *Tracker) patienceWithSentinels(ctx context.Context) <-chan time.Time {
+	if t.sentinels.ours.master == "" {
+		return time.After(timeForSeeds(ctx))
+	}
+	if deadline, ok := ctx.Deadline(); ok {
+		return time.After(time.Until(deadline) / 2)
+	}
+	return nil // each query has a timeout
+}
+
+// opinions returns the last answers. If the load has waited long enough, a missing answer counts as a failure.
+func (t *Tracker) opinions(round uint64, expired bool) (all []opinion) {
+	for _, one := range t.sentinels.all {
+		o := opinion{one.last, slices.Contains(t.opts.Seeds, one.addr), one.round < round}
+		if o.waiting && expired {
+			o.report, o.waiting = report{from: one.addr, err: fmt.Errorf("no answer: %w", context.DeadlineExceeded)}, false
+		}
+		all = append(all, o)
+	}
+	return all
+}
+
+// askRoles adds the roles of the given servers to the map, in the background. sentinels.mu guards the map.
+func (t *Tracker) askRoles(ctx context.Context, addrs []string, roles map[string]role) {
+	s := &t.sentinels
+	for _, addr := range addrs {
+		if _, begun := roles[addr]; begun {
+			continue
+		}
+		roles[addr] = unasked
+		t.opts.Go(func(context.Context) {
+			role := t.askRole(ctx, addr)
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			roles[addr] = role
+			s.notify()
+		})
+	}
+}
+
+// ask starts a query, or lets one follow that which is running. The caller must hold sentinels.mu.
+func (t *Tracker) ask(one *sentinel) {
+	s := &t.sentinels
+	if one.again = one.asking; one.asking {
+		return
+	}
+	one.asking = true
+	round := s.round
+	t.opts.Go(func(ctx context.Context) {
+		r := t.askSentinel(ctx, one.addr)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		t.noteAnswer(one, r)
+		if one.round, one.asking = round, false; one.again && slices.Contains(s.all, one) {
+			t.ask(one)
+		}
+		s.notify()
+	})
+}
+
+// askAgain asks the Sentinel at addr outside a load.
+func (t *Tracker) askAgain(addr string) {
+	s := &t.sentinels
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if i := slices.IndexFunc(s.all, func(one *sentinel) bool { return one.addr == addr }); i >= 0 {
+		t.ask(s.all[i])
+	}
+}
+
+// noteAnswer stores r, and starts a load if it has news that no running load will see. The caller must hold
+// sentinels.mu.
+func (t *Tracker) noteAnswer(one *sentinel, r report) {
+	s, old := &t.sentinels, one.last
+	one.last = r
+	moved := r.master != "" && r.master != one.named && r.master != s.ours.master && s.ours.master != ""
+	if r.master != "" {
+		one.named = r.master
+	}
+	if moved {
+		s.moves++
+	}
+	switch {
+	case s.loading > 0 || s.ours.master == "":
+	case moved:
+		s.urgent = true
+		t.opts.Go(func(ctx context.Context) { _ = t.Refresh(ctx) }) // Options.Refresh.OnRefresh reports the error
+	case r.master != old.master || r.epoch != old.epoch || r.unlinked != old.unlinked ||
+		!slices.Equal(r.replicas, old.replicas) || !maps.Equal(r.others, old.others):
+		t.RefreshSoon()
+	}
+}
+
+// adopt ends a load with the chosen master. The caller must hold sentinels.mu.
+func (t *Tracker) adopt(master string, e evidence) (*slotmap.Map, error) {
+	best := bestReport(e.opinions, master)
+	if len(e.roles) > 0 || best.unlinked { // no event tells when a role changes or a link returns
+		t.pollSoon()
+	}
+	if best.master == "" {
+		return nil, failures(e.opinions)
+	}
+	slots, err := oneShard(master, best.replicas...)
 	if err != nil {
 		return nil, fmt.Errorf("the Sentinel at %s: %w", best.from, err)
 	}
-	for _, r := range reports { // no Sentinel lists itself, so the list of one would change with each load
-		if r.from != best.from && r.master == best.master {
-			best.others = append(best.others, r.others...)
+	s := &t.sentinels
+	s.ours = best
+	addrs := t.useSentinels(t.learntSentinels(master, e.opinions))
+	for _, one := range s.all {
+		if one.stopListening == nil {
+			one.stopListening = t.startListening(one.addr)
 		}
 	}
-	t.useReport(best)
+	t.opts.Sentinel.OnChange(addrs)
 	return slots, nil
 }
 
-// sentinelsWereReplaced decides about a report without a higher epoch than the known one. Its Sentinel may have
-// missed a failover. Or all Sentinels were set up again, and count epochs from 0.
+// failures explains why no Sentinel confirms a master.
+func failures(opinions []opinion) (errs loadError) {
+	for _, o := range opinions {
+		if o.err == nil {
+			o.err = fmt.Errorf("it names the master %s, but too few Sentinels agree", o.master)
+		}
+		errs = append(errs, fmt.Errorf("the Sentinel at %s: %w", o.from, o.err))
+	}
+	return errs
+}
+
+// pollSoon starts a load after pollEvery. The caller must hold sentinels.mu.
+func (t *Tracker) pollSoon() {
+	s := &t.sentinels
+	if s.polling {
+		return
+	}
+	s.polling = true
+	t.opts.Go(func(ctx context.Context) {
+		_ = sleep.For(ctx, pollEvery)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.polling = false
+		t.RefreshSoon()
+	})
+}
+
+// learntSentinels returns the Sentinels of the master, except those that are seeds under another address. A single seed
+// is no such exception: it is often a service address, at which each connection reaches another Sentinel.
+func (t *Tracker) learntSentinels(master string, opinions []opinion) (addrs []string) {
+	ids, ofSeeds := make(map[string]string), make(map[string]bool)
+	for _, o := range opinions {
+		if o.master == master {
+			maps.Copy(ids, o.others)
+			ids[o.from] = o.id // no Sentinel lists itself
+		}
+		if o.seed && o.id != "" && len(t.opts.Seeds) > 1 {
+			ofSeeds[o.id] = true
+		}
+	}
+	maps.DeleteFunc(ids, func(_, id string) bool { return ofSeeds[id] })
+	return slices.Sorted(maps.Keys(ids))[:min(len(ids), maxInstances)]
+}
+
+// useSentinels makes the Tracker use the seeds and the given Sentinels, and returns their addresses. The caller must
+// hold sentinels.mu.
+func (t *Tracker) useSentinels(learnt []string) (addrs []string) {
+	s := &t.sentinels
+	addrs = slices.Compact(slices.Sorted(slices.Values(slices.Concat(t.opts.Seeds, learnt))))
+	all := make([]*sentinel, len(addrs))
+	for _, one := range s.all {
+		if i, kept := slices.BinarySearch(addrs, one.addr); kept {
+			all[i] = one
+		} else {
+			one.stopListening()
+		}
+	}
+	for i, addr := range addrs {
+		if all[i] == nil {
+			all[i] = &sentinel{addr: addr, last: report{from: addr}}
+		}
+	}
+	s.all = all
+	return addrs
+}
+
+// confirmedFor is how long a load confirms the master for new connections. Many of them often open together.
+const confirmedFor = 250 * time.Millisecond
+
+// ConfirmMaster asks the Sentinels before a new connection to the master is used, as Redis's guidelines for clients
+// demand. The server may be an old master that has restarted, and the event about its successor may have been lost.
 //
-// A failover needs a majority of the Sentinels, so those that have missed it are a minority. That is not true for a
-// moment after SENTINEL FAILOVER. So the Sentinel that has named the current master must agree, or that master must have
-// stopped being one.
-func (t *Tracker) sentinelsWereReplaced(ctx context.Context, r report, all []report, current report) bool {
-	if 2*t.seedsNaming(r.master, all) <= len(t.opts.Seeds) {
-		return false
-	}
-	convinced := slices.ContainsFunc(all, func(other report) bool { return other.from == current.from && other.master == r.master })
-	if r.master == current.master || convinced && len(t.opts.Seeds) > 1 { // a single address may lead to several Sentinels
-		return true
-	}
-	ctx, cancel := fairtime.WithTimeout(ctx, queryTimeout)
-	defer cancel()
-	hello, _ := t.queryAny(ctx, current.master, "hello")
-	return textOf(hello, "role") != "master" && t.queryRole(ctx, current.master) != "master"
-}
-
-// seedsNaming counts the seeds that name the given master. Other Sentinels do not count, because they may be seeds
-// under another address.
-func (t *Tracker) seedsNaming(master string, reports []report) (n int) {
-	for _, r := range reports {
-		if r.master == master && slices.Contains(t.opts.Seeds, r.from) {
-			n++
-		}
-	}
-	return n
-}
-
-// askSentinels asks all Sentinels at once, and returns at least one report. It does not wait long for a silent Sentinel
-// once another has answered.
-func (t *Tracker) askSentinels(ctx context.Context, current report) (reports []report, err error) {
-	ctx, cancel := fairtime.WithTimeout(ctx, queryTimeout)
-	defer cancel()
-	addrs := t.sentinelsOf(current)
-	answers := make(chan report, len(addrs))
-	for _, addr := range addrs {
-		t.opts.Go(func(context.Context) { answers <- t.askSentinel(ctx, addr) })
-	}
-	var errs loadError
-	var closing <-chan time.Time
-	for pending := slices.Clone(addrs); len(pending) > 0; {
-		select {
-		case r := <-answers:
-			pending = slices.DeleteFunc(pending, func(addr string) bool { return addr == r.from })
-			if r.err != nil {
-				errs = append(errs, fmt.Errorf("the Sentinel at %s: %w", r.from, r.err))
-				continue
-			}
-			reports = append(reports, r)
-			switch first := current.master == ""; {
-			case !first && r.epoch > current.epoch:
-				return reports, nil // callers may be waiting for the new master
-			case !first || 2*len(reports) > len(addrs):
-				closing = time.After(firstVoteTime)
-			case closing == nil:
-				closing = time.After(timeForSeeds(ctx))
-			}
-		case <-closing:
-			return reports, nil
-		case <-ctx.Done():
-			for _, addr := range pending {
-				errs = append(errs, fmt.Errorf("the Sentinel at %s: no answer: %w", addr, ctx.Err()))
-			}
-			pending = nil
-		}
-	}
-	if len(reports) == 0 {
-		return nil, errs
-	}
-	return reports, nil
-}
-
-// sentinelsOf returns the seeds, the author of r, and the Sentinels that r lists.
-func (t *Tracker) sentinelsOf(r report) []string {
-	addrs := slices.Concat(t.opts.Seeds, r.others)
-	if r.from != "" {
-		addrs = append(addrs, r.from)
-	}
-	slices.Sort(addrs)
-	return slices.Compact(addrs)
-}
-
-// askSentinel returns the report of one Sentinel.
-//
-// The address of the master needs its own query. The Sentinel that leads a failover raises the epoch when the replica
-// is promoted, but SENTINEL MASTER shows the old address until the failover has ended.
-func (t *Tracker) askSentinel(ctx context.Context, addr string) report {
-	r, name := report{from: addr}, t.opts.Sentinel.MasterName
-	ask := func(subcommand string) (any, error) {
-		cmd := redis.NewCmd(ctx, "sentinel", subcommand, name)
-		err := t.opts.Sentinel.Query(ctx, addr, cmd)
-		return cmd.Val(), err
-	}
-	state, err := ask("master")
-	if _, replied := err.(redis.Error); replied {
-		r.err = fmt.Errorf("asking for the master %q: %w", name, err)
-		return r
-	}
-	var master any
-	if err == nil {
-		master, err = ask("get-master-addr-by-name")
-	}
-	pair, _ := master.([]any)
-	if err == nil && len(pair) != 2 {
-		err = errors.New("the reply has no address of a master")
-	}
-	if r.err = err; err != nil {
-		return r
-	}
-	r.epoch, _ = strconv.ParseInt(textOf(state, "config-epoch"), 10, 64)
-	r.master = net.JoinHostPort(fmt.Sprint(pair[0]), fmt.Sprint(pair[1]))
-	list := func(subcommand string) []string { // the client works without these lists, so an ACL may refuse them
-		instances, err := ask(subcommand)
-		if t.mayAnswerLater(err) {
-			r.err = err
-		}
-		return liveAddrs(instances)
-	}
-	r.replicas = slices.DeleteFunc(list("replicas"), func(addr string) bool { return addr == r.master })
-	r.others = list("sentinels")
-	return r
-}
-
-// maxInstances limits the replicas and the Sentinels that the client takes from a report.
-const maxInstances = 64
-
-// liveAddrs returns the sorted addresses in a reply to SENTINEL REPLICAS or SENTINEL SENTINELS. It leaves out the
-// instances that are down, because a Sentinel never forgets one.
-func liveAddrs(instances any) (addrs []string) {
-	list, _ := instances.([]any)
-	for _, instance := range list {
-		if !strings.Contains(textOf(instance, "flags"), "s_down") && len(addrs) < maxInstances {
-			addrs = append(addrs, net.JoinHostPort(textOf(instance, "ip"), textOf(instance, "port")))
-		}
-	}
-	slices.Sort(addrs)
-	return slices.Compact(addrs)
-}
-
-func textOf(m any, name string) string {
-	text, _ := field(m, name).(string)
-	return text
-}
-
-// useReport makes r the current report, and listens to its Sentinels instead of those of the last one.
-func (t *Tracker) useReport(r report) {
-	s, addrs := &t.sentinels, t.sentinelsOf(r)
+// It waits for a limited time, and not at all if no Sentinel has answered last time: the client then keeps its master.
+func (t *Tracker) ConfirmMaster(ctx context.Context) {
+	s := &t.sentinels
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.current = r
-	listeners := make(map[string]context.CancelFunc, len(addrs))
-	for _, addr := range addrs {
-		if listeners[addr] = s.listeners[addr]; listeners[addr] == nil {
-			listeners[addr] = t.startListening(addr)
-		}
-		delete(s.listeners, addr)
+	recent := time.Since(s.loaded) < confirmedFor
+	silent := !slices.ContainsFunc(s.all, func(one *sentinel) bool { return one.last.master != "" })
+	s.mu.Unlock()
+	switch {
+	case recent:
+	case silent:
+		t.RefreshSoon()
+	default:
+		ctx, cancel := context.WithTimeout(ctx, timeForSeeds(ctx))
+		defer cancel()
+		_ = t.Refresh(ctx) // Options.Refresh.OnRefresh reports the error
 	}
-	for _, stop := range s.listeners {
-		stop()
-	}
-	s.listeners = listeners
-	t.opts.Sentinel.OnChange(addrs)
 }

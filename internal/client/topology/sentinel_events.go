@@ -3,6 +3,7 @@ package topology
 import (
 	"bufio"
 	"context"
+	"errors"
 	"math/rand/v2"
 	"net"
 	"slices"
@@ -17,41 +18,54 @@ import (
 // seconds before +switch-master.
 var (
 	newMasterEvents = []any{"+promoted-slave", "+switch-master"}
-	otherEvents     = []any{"+slave", "+sentinel", "+sdown", "-sdown"}
+	otherEvents     = []any{"+slave", "+sentinel", "+sdown", "-sdown", "+monitor"}
 )
 
 const (
 	// pingSentinelEvery is how long a subscription may be silent before it gets a PING, and how long the reply may take.
 	pingSentinelEvery = 5 * time.Second
-	// subscribePause is the shortest pause between two attempts to subscribe at a Sentinel.
-	subscribePause = time.Second
+	// pollEvery is the pause between two queries for changes that no event announces, and between
+	// two attempts to subscribe at a Sentinel.
+	pollEvery = time.Second
+	// pollsAfterRefusal is how many queries follow a refused subscription before the next attempt.
+	pollsAfterRefusal = 60
 )
 
-// startListening subscribes to the events of the Sentinel at addr, until the client closes or `stop` is called.
+// startListening subscribes to the events of the Sentinel at addr, until the client closes or `stop` is called. If the
+// Sentinel refuses that, it is asked every second.
 //
-// The client listens to every Sentinel, because any of them may be cut off from the others. An event only triggers a
-// load of the slot map, so an outdated Sentinel cannot do harm.
+// The client listens to every Sentinel, because any of them may be cut off from the others. An event only triggers
+// queries, so an outdated Sentinel cannot do harm.
 func (t *Tracker) startListening(addr string) (stop context.CancelFunc) {
 	ctx, stop := context.WithCancel(context.Background())
 	t.opts.Go(func(client context.Context) {
 		defer context.AfterFunc(client, stop)()
-		for {
-			if nc, err := t.opts.Sentinel.Dial(ctx, addr); err == nil {
-				t.listen(ctx, nc)
+		for reported := false; ctx.Err() == nil; {
+			nc, err := t.opts.Sentinel.Dial(ctx, addr)
+			if err == nil {
+				refusal := t.listen(ctx, addr, nc)
+				if refusal != nil && !reported {
+					t.opts.Sentinel.OnRefusal(addr, refusal)
+				}
+				reported = refusal != nil
+				for i := 0; reported && i < pollsAfterRefusal && ctx.Err() == nil; i++ {
+					t.askAgain(addr)
+					_ = sleep.For(ctx, pollEvery-rand.N(pollEvery/4))
+				}
+				t.askAgain(addr) // a proxy may answer queries, but close subscriptions
 			}
-			if sleep.For(ctx, subscribePause+rand.N(subscribePause)) != nil {
-				return
-			}
+			_ = sleep.For(ctx, pollEvery-rand.N(pollEvery/4))
 		}
 	})
 	return stop
 }
 
-// listen reads events from nc until the connection fails or ctx ends, and closes nc.
+// listen reads events from nc until the connection fails or ctx ends, and closes nc. It returns an error only if the
+// Sentinel has refused the subscription.
 //
 // Only the names in the events matter. Each is on a line of its own in both versions of RESP, so lines are all that
 // listen parses.
-func (t *Tracker) listen(ctx context.Context, nc net.Conn) {
+func (t *Tracker) listen(ctx context.Context, addr string, nc net.Conn) (refusal error) {
 	defer nc.Close()
 	defer context.AfterFunc(ctx, func() { _ = nc.Close() })()
 	send := func(args ...any) {
@@ -66,19 +80,22 @@ func (t *Tracker) listen(ctx context.Context, nc net.Conn) {
 	var event string
 	for lines, first := bufio.NewScanner(nc), true; lines.Scan(); first = false {
 		switch line := lines.Text(); {
+		case first && strings.HasPrefix(line, "-"):
+			return errors.New(line[1:])
 		case first:
-			t.RefreshSoon() // for the events that came before the subscription
+			t.askAgain(addr) // for the events that came before the subscription
 		case strings.HasPrefix(line, "$"):
 		case !strings.Contains(line, " "):
 			event = line
 		case !slices.Contains(strings.Fields(line), t.opts.Sentinel.MasterName):
 		case slices.Contains(newMasterEvents, any(event)):
-			t.sentinels.notified.Store(true)
-			_ = t.Refresh(ctx) // Options.Refresh.OnRefresh reports the error
+			t.askAgain(addr)
+			t.RefreshSoon() // behind a service address, the queries may reach another Sentinel
 		default:
 			t.RefreshSoon()
 		}
 		expect()
 		ping.Reset(pingSentinelEvery)
 	}
+	return nil
 }

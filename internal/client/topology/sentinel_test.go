@@ -2,133 +2,185 @@ package topology
 
 import (
 	"context"
-	"errors"
-	"net"
 	"strconv"
-	"sync"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 )
 
-const oldMaster, newMaster = "10.0.0.1:7000", "10.0.0.2:7000"
-
-// A belief is what a fake Sentinel reports. With the zero belief, it is silent.
-type belief struct {
-	master string
-	epoch  int
-	delay  time.Duration
-	other  string // another Sentinel that it knows
+// parseOpinion parses "KIND MASTER EPOCH OTHER-SERVERS [ID]". Each server is one letter. The kind is seed or learnt, with
+// a question mark if the query is running. A kind alone stands for a failed query.
+func parseOpinion(text string) (o opinion) {
+	f := append(strings.Fields(text), "")
+	o.seed, o.waiting = strings.HasPrefix(f[0], "seed"), strings.HasSuffix(f[0], "?")
+	if len(f) == 2 {
+		o.err = errConnectionRefused
+		return o
+	}
+	o.master, o.servers, o.id = f[1], strings.Split(f[1]+f[3], ""), f[4]
+	o.epoch, _ = strconv.ParseInt(f[2], 10, 64)
+	return o
 }
 
-// withSentinels runs a test in virtual time. The seeds are a:1, b:1 and c:1.
-func withSentinels(t *testing.T, beliefs map[string]belief, test func(c *cluster, tracker *Tracker, believe func(map[string]belief))) {
+func TestChoiceOfTheMaster(t *testing.T) {
+	for _, c := range []struct {
+		name, ours, opinions string
+		masters, replicas    string // the roles of the servers; the others are unreachable
+		want                 string // with a question mark if the load must wait
+	}{
+		{"one Sentinel reports a promotion", "A 0 B", "seed? A 0 B, seed? A 0 B, learnt B 1 A", "AB", "", "B"},
+		{"a late answer reports it", "A 0 B", "seed A 0 B, seed A 0 B, seed? B 1 A", "AB", "", "B"},
+		{"the others have not heard of it yet", "B 1 A", "seed A 0 B, seed A 0 B, seed B 1 A", "AB", "", "B"},
+		{"nor have they at the start", "", "seed A 0 B, seed A 0 B, seed B 1 A", "AB", "", "B"},
+		{"a later promotion has undone it", "A 0 B", "seed B 1 A, seed A 2 B, seed A 2 B", "AB", "", "A"},
+		{"the replica is not promoted", "A 0 B", "seed A 0 B, seed A 0 B, seed B 3 A", "A", "B", "A"},
+		{"a foreign master has the address of our replica", "A 0 B", "seed A 0 B, seed A 0 B, seed B 9 X", "B", "", "A"},
+		{"a foreign Sentinel while our master is dead", "A 0 B", "seed A 0 B, seed, seed F 9 -", "F", "B", "A"},
+		{"a foreign Sentinel alone", "A 0 B", "seed, seed, seed F 9 -", "AF", "B", "A"},
+		{"a foreign Sentinel answers first", "A 0 B", "seed? A 0 B, seed? A 0 B, seed F 9 -", "F", "", "F?"},
+		{"a foreign Sentinel with two addresses", "A 0 B", "seed A 0 B 1, seed F 9 - 2, seed F 9 - 2", "AF", "", "A"},
+		{"a foreign seed against learnt Sentinels", "A 0 B", "seed, seed, seed F 9 -, learnt A 0 B, learnt A 0 B", "F", "", "A"},
+		{"our Sentinels are divided", "A -1 -", "seed A -1 -, seed B -1 -, seed C -1 -, seed F 9 -, seed F 9 -", "BF", "", "A"},
+		{"the only seed is foreign", "A 0 B", "seed F 9 -, learnt A 0 B", "AF", "", "A"},
+		{"the client has begun at a foreign master", "F 9 -", "seed A 0 B, seed A 0 B, seed F 9 -", "AF", "", "A"},
+		{"the master of most seeds is dead at the start", "", "seed A 0 B, seed A 0 B, seed F 9 -", "F", "", "A"},
+		{"an outdated Sentinel alone", "B 1 A", "seed A 0 B, seed, seed", "A", "", "B"},
+		{"an outdated minority", "B 1 A", "seed A 0 B, seed A 0 B, seed, seed, seed", "AB", "", "B"},
+		{"Sentinels that were set up again", "B 7 A", "seed A 0 B, seed A 0 B, seed", "AB", "", "A"},
+		{"three old and three new seeds", "A 4 -", "seed, seed, seed, seed N 0 -, seed N 0 -, seed N 0 -", "AN", "", "N"},
+		{"a service address", "A 0 -", "seed N 0 - 1, learnt N 0 - 1, learnt N 0 - 2", "AN", "", "N"},
+		{"a leftover of the old deployment", "A 1 -", "seed N 0 -, learnt A 1 -", "N", "", "N"},
+		{"Sentinels that name replicas", "", "seed B 0 -, seed C 0 -, seed A 0 -", "A", "BC", "A"},
+		{"most Sentinels name one replica", "B 0 -", "seed B 0 -, seed B 0 -, seed A 0 B", "A", "B", "A"},
+		{"no epochs", "A -1 -", "seed B -1 -, seed B -1 -, seed A -1 -", "AB", "", "B"},
+		{"a Sentinel that was silent last time", "A 0 B", "seed A 0 B, seed?", "", "", "A"},
+	} {
+		e := evidence{roles: map[string]role{}}
+		if c.ours != "" {
+			e.ours = parseOpinion("seed " + c.ours).report
+		}
+		for text := range strings.SplitSeq(c.opinions, ",") {
+			e.opinions = append(e.opinions, parseOpinion(text))
+		}
+		got := chooseMaster(e)
+		for ; len(got.needs) > 0; got = chooseMaster(e) {
+			for _, addr := range got.needs {
+				switch e.roles[addr] = unreachable; {
+				case strings.Contains(c.masters, addr):
+					e.roles[addr] = isMaster
+				case strings.Contains(c.replicas, addr):
+					e.roles[addr] = isReplica
+				}
+			}
+		}
+		if !got.final {
+			got.master += "?"
+		}
+		require.Equal(t, c.want, got.master, c.name)
+	}
+}
+
+func TestReplicaThatIsCutOffGetsNoReadsWhileOthersAreCurrent(t *testing.T) {
+	up, killed := []any{"flags", "master", "last-ok-ping-reply", "300"}, []any{"flags", "master,disconnected", "last-ok-ping-reply", "300"}
+	frozen := []any{"flags", "master", "last-ok-ping-reply", "20000"}
+	for _, c := range []struct {
+		master          []any
+		downTimes, want string
+	}{
+		{up, "0 3000 25000 -1000", "0:1 1:1"},
+		{up, "25000", ""},
+		{frozen, "21000 90000", "0:1"},
+		{killed, "90000 91000 900000 -1000", "0:1 1:1"},
+		{killed, "-1000", "0:1"},
+		{nil, "25000", "0:1"},
+	} {
+		var replicas []any
+		for i, down := range strings.Fields(c.downTimes) {
+			replicas = append(replicas, []any{"ip", strconv.Itoa(i), "port", "1", "master-link-down-time", down})
+		}
+		var r report
+		r.addServers(c.master, replicas)
+		require.Equal(t, c.want, strings.Join(r.replicas, " "), c)
+	}
+}
+
+// withSentinels runs a test in virtual time. Three seeds monitor old:1 and its replica new:1.
+func withSentinels(t *testing.T, prepare func(*fakeSentinel), test func(t *testing.T, w *world, tracker *Tracker)) {
 	synctest.Test(t, func(t *testing.T) {
-		var mu sync.Mutex
-		query := func(ctx context.Context, addr string, cmd redis.Cmder) error {
-			mu.Lock()
-			b := beliefs[addr]
-			mu.Unlock()
-			if b.master == "" {
-				b.delay = time.Hour
-			}
-			select {
-			case <-time.After(b.delay):
-			case <-ctx.Done():
-				return ctx.Err()
-			}
-			switch reply := cmd.(*redis.Cmd); {
-			case cmd.Args()[1] == "master":
-				reply.SetVal([]any{"config-epoch", strconv.Itoa(b.epoch)})
-			case cmd.Args()[1] == "get-master-addr-by-name":
-				host, port, _ := net.SplitHostPort(b.master)
-				reply.SetVal([]any{host, port})
-			case cmd.Args()[1] == "sentinels" && b.other != "":
-				reply.SetVal([]any{[]any{"ip", b.other, "port", "1", "flags", "sentinel"}})
-			}
-			return nil
+		w, seeds := newWorld(), []string{"a:1", "b:1", "c:1"}
+		w.servers["old:1"], w.servers["new:1"] = &plainServer{role: "master"}, &plainServer{role: "master"}
+		for _, addr := range seeds {
+			s := &fakeSentinel{id: addr, master: "old:1", replicas: []string{"new:1"}, others: []string{"ip-a:1", "ip-b:1", "ip-c:1"}}
+			prepare(s)
+			w.sentinels[addr], w.sentinels["ip-"+addr] = s, s
 		}
-		c := newCluster(2)
-		opts := c.options()
-		opts.Seeds = []string{"a:1", "b:1", "c:1"}
-		opts.Query = func(_ context.Context, addr string, cmd redis.Cmder) error {
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			if hello, ok := cmd.(*redis.Cmd); ok && c.roles[addr] != "" {
-				hello.SetVal([]any{"role", c.roles[addr]})
-				return nil
-			}
-			return errors.New("unreachable")
-		}
-		opts.Sentinel = &SentinelOptions{
-			MasterName: "main", Query: query, OnChange: func([]string) {},
-			Dial: func(context.Context, string) (net.Conn, error) { return nil, errors.New("no events") },
-		}
-		c.run(t, opts, func(_ *testing.T, c *cluster, tracker *Tracker) {
-			test(c, tracker, func(now map[string]belief) {
-				mu.Lock()
-				defer mu.Unlock()
-				beliefs = now
-			})
+		tracker, closeIt := w.connect(seeds...)
+		defer closeIt()
+		require.NoError(t, tracker.LoadFirst(t.Context()))
+		time.Sleep(3 * time.Second)
+		test(t, w, tracker)
+	})
+}
+
+func TestQuietSentinelsGetOneSubscriptionAndNoQueries(t *testing.T) {
+	withSentinels(t, func(*fakeSentinel) {}, func(t *testing.T, w *world, tracker *Tracker) {
+		w.change(func() { w.queries = 0 })
+		time.Sleep(time.Minute)
+		w.change(func() { require.Zero(t, w.queries) })
+		require.Len(t, tracker.sentinels.all, 3, "each is known by its name and by its IP address")
+	})
+}
+
+func TestPromotionIsFollowedAtOnceWhileALoadWaitsForFrozenSentinels(t *testing.T) {
+	withSentinels(t, func(*fakeSentinel) {}, func(t *testing.T, w *world, tracker *Tracker) {
+		w.change(func() { w.sentinels["a:1"].frozen, w.sentinels["b:1"].frozen = true, true })
+		tracker.RefreshSoon()
+		synctest.Wait()
+		w.change(func() { w.sentinels["c:1"].switchTo("new:1", 1) })
+		synctest.Wait()
+		require.Equal(t, "new:1", tracker.Load().Master(0))
+	})
+}
+
+func TestRefusedSubscriptionIsReportedAndReplacedByQueries(t *testing.T) {
+	withSentinels(t, func(s *fakeSentinel) { s.noEvents, s.onlyAddress = true, true }, func(t *testing.T, w *world, tracker *Tracker) {
+		time.Sleep(5 * time.Minute)
+		w.change(func() {
+			require.ElementsMatch(t, []string{"a:1", "b:1", "c:1"}, w.refusals)
+			w.sentinels["a:1"].switchTo("new:1", 1)
+			w.sentinels["b:1"].switchTo("new:1", 1)
 		})
+		time.Sleep(pollEvery)
+		synctest.Wait()
+		require.Equal(t, "new:1", tracker.Load().Master(0))
 	})
 }
 
-func TestFirstLoadOutwaitsAQuickOutdatedSentinel(t *testing.T) {
-	beliefs := map[string]belief{"a:1": {master: oldMaster}, "b:1": {master: newMaster, epoch: 1, delay: 100 * time.Millisecond}}
-	withSentinels(t, beliefs, func(_ *cluster, tracker *Tracker, _ func(map[string]belief)) {
-		require.Equal(t, newMaster, tracker.Load().Master(0))
-	})
-}
+func TestNewConnectionWaitsForSentinelsOnlyWhileSomeAnswer(t *testing.T) {
+	withSentinels(t, func(*fakeSentinel) {}, func(t *testing.T, w *world, tracker *Tracker) {
+		w.change(func() {
+			for _, s := range w.sentinels {
+				s.master = "new:1" // without an event
+			}
+		})
+		tracker.ConfirmMaster(context.Background())
+		require.Equal(t, "new:1", tracker.Load().Master(0))
 
-func TestOutdatedSentinelCannotBringBackTheOldMaster(t *testing.T) {
-	withSentinels(t, map[string]belief{"b:1": {master: newMaster, epoch: 1}}, func(c *cluster, tracker *Tracker, believe func(map[string]belief)) {
-		believe(map[string]belief{"a:1": {master: oldMaster}})
-		require.ErrorContains(t, tracker.Refresh(context.Background()), "a:1 is outdated", "although the new master is unreachable")
-		c.roles[newMaster] = "master"
-		believe(map[string]belief{"a:1": {master: oldMaster}, "c:1": {master: oldMaster}})
-		require.ErrorContains(t, tracker.Refresh(context.Background()), "is outdated", "the new master still is one")
-		require.Equal(t, newMaster, tracker.Load().Master(0))
-	})
-}
-
-func TestSentinelsThatWereSetUpAgainAreFollowed(t *testing.T) {
-	withSentinels(t, map[string]belief{"b:1": {master: newMaster, epoch: 7}}, func(c *cluster, tracker *Tracker, believe func(map[string]belief)) {
-		follows := func(b belief) {
-			t.Helper()
-			believe(map[string]belief{"a:1": b, "b:1": b})
-			require.NoError(t, tracker.Refresh(context.Background()))
-			require.Equal(t, b.master, tracker.Load().Master(0))
+		time.Sleep(time.Minute)
+		w.change(func() {
+			for _, s := range w.sentinels {
+				s.frozen = true
+			}
+		})
+		for _, want := range []time.Duration{maxTimeForSeeds, 0} {
+			time.Sleep(time.Minute)
+			begun := time.Now()
+			tracker.ConfirmMaster(context.Background())
+			require.Equal(t, want, time.Since(begun))
 		}
-		c.roles[newMaster] = "replica"
-		follows(belief{master: oldMaster})
-		c.roles[oldMaster] = "master"
-		follows(belief{master: newMaster, epoch: 1})
-		c.roles[newMaster] = "master"
-		follows(belief{master: newMaster})
-		follows(belief{master: oldMaster, epoch: 1}) // the old master of a planned failover is still a master
-	})
-}
-
-func TestSentinelsThatNowMonitorAnotherServerAreFollowed(t *testing.T) {
-	all := func(b belief) map[string]belief { return map[string]belief{"a:1": b, "b:1": b, "c:1": b} }
-	withSentinels(t, all(belief{master: oldMaster}), func(c *cluster, tracker *Tracker, believe func(map[string]belief)) {
-		c.roles[oldMaster] = "master"
-		believe(all(belief{master: newMaster}))
-		require.NoError(t, tracker.Refresh(context.Background()))
-		require.Equal(t, newMaster, tracker.Load().Master(0))
-	})
-}
-
-func TestSentinelThatIsNoSeedTakesOverFromSilentSeeds(t *testing.T) {
-	withSentinels(t, map[string]belief{"a:1": {master: oldMaster, other: "d"}}, func(_ *cluster, tracker *Tracker, believe func(map[string]belief)) {
-		believe(map[string]belief{"d:1": {master: newMaster, epoch: 1}})
-		begun := time.Now()
-		require.NoError(t, tracker.Refresh(context.Background()))
-		require.Equal(t, newMaster, tracker.Load().Master(0))
-		require.Zero(t, time.Since(begun))
+		require.Equal(t, "new:1", tracker.Load().Master(0))
 	})
 }

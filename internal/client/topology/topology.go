@@ -129,6 +129,10 @@ func New(opts Options) *Tracker {
 	opts.Seeds = slices.Compact(slices.Sorted(slices.Values(opts.Seeds))) // remove duplicates, so that no seed votes twice
 	t := &Tracker{opts: opts, watched: make(map[string]bool)}
 	t.members.servers = make(map[string]*server)
+	if opts.Sentinel != nil {
+		t.sentinels.changed = make(chan struct{})
+		t.useSentinels(nil)
+	}
 	t.checks.master = rand.N(1 << 30)
 	t.queries.unlimited = opts.Refresh.MinInterval < 0
 	t.Cache = slotmap.NewCache(t.source, opts.Refresh)
@@ -151,7 +155,7 @@ func (t *Tracker) LoadFirst(ctx context.Context) error {
 
 // The method `source` loads the slot map. The slotmap.Cache uses this method as its slotmap.Source.
 func (t *Tracker) source(ctx context.Context) (*slotmap.Map, error) {
-	if slots := t.first.Swap(nil); slots != nil {
+	if slots := t.first.Swap(nil); slots != nil && t.known.Load() == nil { // a map that was loaded meanwhile may be newer
 		return slots, nil
 	}
 	return t.load(ctx)

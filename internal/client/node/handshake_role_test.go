@@ -1,0 +1,31 @@
+package node
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestRoleComesFromItsField(t *testing.T) {
+	for reply, want := range map[string]string{
+		"*3\r\n$6\r\nmaster\r\n:0\r\n*1\r\n*3\r\n$7\r\nreplica\r\n$1\r\n1\r\n$1\r\n0\r\n":                  "master",
+		"*5\r\n$5\r\nslave\r\n$6\r\nmaster\r\n:1\r\n$9\r\nconnected\r\n:0\r\n":                             "slave",
+		"%3\r\n+modules\r\n*1\r\n%1\r\n+role\r\n+master\r\n+server\r\n+role\r\n$4\r\nrole\r\n+replica\r\n": "replica",
+		"%1\r\n+server\r\n+master\r\n": "",
+		"*0\r\n":                       "",
+		"-NOPERM role\r\n":             "",
+	} {
+		require.Equal(t, want, roleIn([]byte(reply)), reply)
+	}
+}
+
+func TestReplicaIsEmptyWhateverItsOffset(t *testing.T) {
+	for info, empty := range map[string]bool{
+		"master_link_down_since_seconds:-1\r\nmaster_repl_offset:7\r\n# Keyspace\r\n":                         true,
+		"master_link_down_since_seconds:-1\r\nmaster_repl_offset:0\r\n# Keyspace\r\ndb2:keys=1,expires=0\r\n": false,
+		"master_link_down_since_seconds:3\r\nmaster_repl_offset:0\r\n# Keyspace\r\n":                          false,
+		"master_link_status:up\r\nmaster_repl_offset:0\r\n# Keyspace\r\n":                                     false,
+	} {
+		require.Equal(t, empty, hasData.rejects([]byte(bulk("# Replication\r\n"+info))) != "", info)
+	}
+}

@@ -1,0 +1,166 @@
+package topology
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/slotmesh/slotmesh/internal/client/fairtime"
+)
+
+// A report is what one Sentinel says about the master. If the query has failed, only `from` and `err` are set.
+type report struct {
+	from     string
+	id       string // the Sentinel's run ID; "" if it does not tell
+	master   string
+	epoch    int64             // the config epoch, which each failover increases; or noEpoch
+	servers  []string          // all servers that the Sentinel knows, dead ones too
+	replicas []string          // the replicas that may get reads
+	unlinked bool              // a replica has no link to its master
+	others   map[string]string // run IDs of the other Sentinels, by address
+	err      error
+}
+
+const noEpoch = -1
+
+// errNoSuchMaster stands for the null reply to GET-MASTER-ADDR-BY-NAME. It has the words of the other subcommands.
+type errNoSuchMaster struct{}
+
+func (errNoSuchMaster) Error() string { return "ERR No such master with that name" }
+func (errNoSuchMaster) RedisError()   {}
+
+// askSentinel returns the report of one Sentinel. Only the address of the master is required: an ACL or a managed
+// service may refuse the other queries.
+//
+// The Sentinel that leads a failover raises the epoch when the replica is promoted, but SENTINEL MASTER shows the old
+// address until the failover has ended. The epoch is asked first, so that a new epoch never comes with an old address.
+func (t *Tracker) askSentinel(ctx context.Context, addr string) report {
+	ctx, cancel := fairtime.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	name := t.opts.Sentinel.MasterName
+	ask := func(subcommand string) *redis.Cmd { return redis.NewCmd(ctx, "sentinel", subcommand, name) }
+	state, master, replicas, others := ask("master"), ask("get-master-addr-by-name"), ask("replicas"), ask("sentinels")
+	id := redis.NewCmd(ctx, "sentinel", "myid")
+	err := t.opts.Sentinel.Query(ctx, addr, state, master, replicas, others, id)
+	pair, _ := master.Val().([]any)
+	switch {
+	case err != nil:
+		return report{from: addr, err: err}
+	case master.Err() != nil && master.Err() != redis.Nil:
+		return report{from: addr, err: fmt.Errorf("asking for the master %q: %w", name, master.Err())}
+	case len(pair) != 2:
+		return report{from: addr, err: fmt.Errorf("asking for the master %q: %w", name, errNoSuchMaster{})}
+	}
+	r := report{from: addr, master: net.JoinHostPort(fmt.Sprint(pair[0]), fmt.Sprint(pair[1])), others: make(map[string]string)}
+	if _, err := oneShard(r.master); err != nil {
+		return report{from: addr, err: err}
+	}
+	r.id, _ = id.Val().(string)
+	r.epoch = numberOf(state.Val(), "config-epoch", noEpoch)
+	r.addServers(state.Val(), instances(replicas.Val()))
+	for _, other := range instances(others.Val()) {
+		if !hasFlag(other, "s_down") { // a Sentinel never forgets another
+			r.others[addrOf(other)] = textOf(other, "runid")
+		}
+	}
+	return r
+}
+
+// maxLinkDown is how much longer than the most current server a replica may be cut off, and still get reads. A link
+// that breaks is usually back within a second or two.
+const maxLinkDown = 10 * time.Second
+
+// addServers takes the servers from the replies to SENTINEL MASTER and SENTINEL REPLICAS.
+func (r *report) addServers(master any, replicas []any) {
+	const unknown = math.MaxInt64
+	r.servers = []string{r.master, addrOf(master)}
+	ages := make(map[string]int64) // for how many milliseconds each replica has missed the writes
+	least := int64(unknown)
+	if !hasFlag(master, "s_down") && !hasFlag(master, "disconnected") {
+		least = numberOf(master, "last-ok-ping-reply", unknown)
+	}
+	for _, replica := range replicas {
+		addr := addrOf(replica)
+		if r.servers = append(r.servers, addr); addr == r.master || hasFlag(replica, "s_down") {
+			continue
+		}
+		age := numberOf(replica, "master-link-down-time", 0)
+		if age < 0 { // it has had no link since its start
+			age = unknown
+		}
+		if age != 0 || textOf(replica, "master-link-status") == "ok" { // otherwise the Sentinel has not seen it as a replica yet
+			least = min(least, age)
+		}
+		ages[addr], r.unlinked = age, r.unlinked || age != 0
+	}
+	for addr, age := range ages {
+		if age-least <= maxLinkDown.Milliseconds() {
+			r.replicas = append(r.replicas, addr)
+		}
+	}
+	slices.Sort(r.replicas)
+}
+
+// maxInstances limits the replicas and the Sentinels that the client takes from a report.
+const maxInstances = 64
+
+// instances returns the elements of a reply to SENTINEL REPLICAS or SENTINEL SENTINELS. Those that are down come last,
+// because they pile up where addresses change.
+func instances(reply any) []any {
+	list, _ := reply.([]any)
+	var up, down []any
+	for _, instance := range list {
+		if hasFlag(instance, "s_down") {
+			down = append(down, instance)
+		} else {
+			up = append(up, instance)
+		}
+	}
+	return append(up, down...)[:min(len(list), maxInstances)]
+}
+
+func addrOf(instance any) string {
+	return net.JoinHostPort(textOf(instance, "ip"), textOf(instance, "port"))
+}
+
+func hasFlag(instance any, flag string) bool {
+	return slices.Contains(strings.Split(textOf(instance, "flags"), ","), flag)
+}
+
+func textOf(m any, name string) string {
+	text, _ := field(m, name).(string)
+	return text
+}
+
+func numberOf(m any, name string, missing int64) int64 {
+	n, err := strconv.ParseInt(textOf(m, name), 10, 64)
+	if err != nil {
+		return missing
+	}
+	return n
+}
+
+// askRole asks the server at addr for its role. It tries HELLO first, which no ACL can refuse.
+func (t *Tracker) askRole(ctx context.Context, addr string) role {
+	ctx, cancel := fairtime.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	hello := redis.NewCmd(ctx, "hello")
+	if t.mayAnswerLater(t.opts.Query(ctx, addr, hello)) {
+		return unreachable
+	}
+	name := textOf(hello.Val(), "role")
+	if name == "" {
+		name = t.queryRole(ctx, addr)
+	}
+	if name == "replica" || name == "slave" {
+		return isReplica
+	}
+	return isMaster // a server that does not tell is what the Sentinels say
+}
