@@ -148,6 +148,7 @@ func opsOf(all round) []*Op {
 func (r *Router) complete(ctx context.Context, c *call, all round, failed []*Op) error {
 	if len(failed) > 0 {
 		r.retry(ctx, c, all, failed)
+		r.restoreReads(failed)
 	}
 	err := all.firstError(failed)
 	if !c.begun.IsZero() {

@@ -20,6 +20,7 @@ import (
 type split struct {
 	requests Requests     // nil if the command was not split
 	finish   func() error // stores the combined reply in the command and returns the command's error
+	asOps    bool         // the ops of the requests have state that their first attempt needs
 
 	run func(ctx context.Context, cmd redis.Cmder) error // runs the command and stores the reply in cmd; the caller must set the returned error on cmd
 
@@ -152,7 +153,7 @@ func (r *Router) slotOf(info *command.Info, args []any, keys []int) (int, error)
 		return command.SlotOf(info, args, keys)
 	}
 	slot, err := command.SlotOf(info, args, keys[:min(1, len(keys))])
-	if slot != AnySlot {
+	if slot != AnySlot || r.opts.MasterName != "" && followsReads(info.Name) {
 		slot = 0
 	}
 	return slot, err

@@ -40,6 +40,9 @@ func (r *Router) process(ctx context.Context, cmd redis.Cmder) error {
 	case err != nil:
 	case s.run != nil:
 		err = r.runSteps(ctx, cmd, s)
+	case s.asOps:
+		_ = r.Run(ctx, Ops(s.requests))
+		err = s.finish()
 	case s.requests != nil:
 		r.RunMany(ctx, s.requests)
 		err = s.finish()

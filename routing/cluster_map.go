@@ -28,6 +28,7 @@ func (r *Router) newTopology(built <-chan struct{}) *topology.Tracker {
 		AllowStandalone:  r.opts.AllowStandalone,
 		Standalone:       r.opts.Standalone,
 		Sentinel:         r.sentinelOptions(built),
+		Endpoint:         r.endpointOptions(),
 		StandaloneAdvice: r.standaloneAdvice(),
 		SkipClusterCheck: r.opts.SkipClusterCheck,
 		NewClusterAfter:  r.opts.NewClusterAfter,
@@ -47,15 +48,18 @@ func (r *Router) newTopology(built <-chan struct{}) *topology.Tracker {
 // query sends cmd directly to the node at addr, ignoring slots, and returns cmd.Err(). It uses a separate connection,
 // so that cmd does not queue behind stuck commands.
 func (r *Router) query(ctx context.Context, addr string, cmd redis.Cmder) error {
-	if err := r.queryNode(ctx, r.nodes.Master(addr), cmd); err != nil {
+	if err := r.queryNode(ctx, r.nodes.Master(addr), ownConnection, cmd); err != nil {
 		return err
 	}
 	return cmd.Err()
 }
 
+// ownConnection are the flags of a query that must not queue behind commands.
+const ownConnection = Repeatable | Exclusive
+
 // queryNode is like query, for several commands in one write. It stores error replies in their commands, and returns an
 // error only if a reply is missing. If n is nil, the router is closed.
-func (r *Router) queryNode(ctx context.Context, n *node.Node, cmds ...redis.Cmder) error {
+func (r *Router) queryNode(ctx context.Context, n *node.Node, flags OpFlags, cmds ...redis.Cmder) error {
 	if n == nil {
 		return ErrClosed
 	}
@@ -63,11 +67,11 @@ func (r *Router) queryNode(ctx context.Context, n *node.Node, cmds ...redis.Cmde
 	e := r.exchanges.get(n)
 	e.carry(&ops, ReadMaster, false)
 	for i, cmd := range cmds {
-		ops[i] = &Op{Cmd: cmd, Slot: AnySlot, Flags: Repeatable | Exclusive}
+		ops[i] = &Op{Cmd: cmd, Slot: AnySlot, Flags: flags}
 		to := ops.route(i)
 		e.add(i, &to)
 	}
-	e.query = true
+	e.query = flags == ownConnection
 	e.start()
 	r.finish(ctx, e, nil)
 	for _, op := range ops {
@@ -109,9 +113,10 @@ const (
 // current map stays in use.
 //
 // Call it before a command that runs on all nodes. With an old map, the command would silently skip a new node. Such a
-// command has no keys, so no MOVED reply would show that the map is outdated.
+// command has no keys, so no MOVED reply would show that the map is outdated. Without slots there is only one
+// master, and the command must not wait for Sentinels.
 func (r *Router) refreshOldMap(ctx context.Context) {
-	if last := r.refreshedAt.Load(); last != nil && time.Since(*last) < oldMapAge {
+	if last := r.refreshedAt.Load(); !r.opts.hasSlots() || last != nil && time.Since(*last) < oldMapAge {
 		return
 	}
 	r.tryRefresh(ctx)

@@ -43,7 +43,8 @@ func (r *Router) newNode(at node.Endpoint) *node.Node {
 		OnBreakerChange: func(from, to node.BreakerState) {
 			r.trace.breaker(BreakerChange{Addr: at.Addr, Replica: at.Replica, From: BreakerState(from), To: BreakerState(to)})
 		},
-		Faults: int(faults),
+		OnReadOnlyReply: r.topology.FollowEndpoint,
+		Faults:          int(faults),
 	})
 	return n
 }

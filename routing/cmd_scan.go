@@ -34,9 +34,13 @@ func (r *Router) runScanRequests(ctx context.Context, requests ...*slotscan.Requ
 					return ErrClosed
 				}
 			}
+			flags := Repeatable | Exclusive
+			if r.readsFromReplicas(ctx) {
+				flags, rare.prefers = flags|FromReplica, func(addr string) bool { return addr == q.Prefer }
+			}
 			for _, cmd := range q.Cmds {
 				cmd.SetErr(nil)
-				op := &Op{Cmd: cmd, Slot: int(q.Slot), Flags: Repeatable | Exclusive, progress: progress{rare: rare}}
+				op := &Op{Cmd: cmd, Slot: int(q.Slot), Flags: flags, progress: progress{rare: rare}}
 				op.state() // the router then records the node and the number of attempts
 				ops = append(ops, op)
 			}
@@ -117,12 +121,23 @@ func (r *Router) splitKeyScan(ctx context.Context, q *request) (split, bool) {
 	}
 	cmd, op := q.cmd, &Op{Cmd: scan.Cmd, Slot: int(q.slot), Flags: q.flags}
 	op.state() // the router then records which node has replied
-	return split{requests: oneRequest{op}, finish: func() error {
-		if op.Err == nil {
-			scan.Finish(r.nodeName(op.retry.addr))
+	if r.readsFromReplicas(ctx) {
+		op.Flags, op.rare = op.Flags|FromReplica, &rareState{prefers: scan.IsAt}
+	}
+	return split{requests: oneRequest{op}, asOps: op.rare != nil, finish: func() error {
+		err, name := op.Err, ""
+		switch {
+		case err != nil || !scan.NeedsName():
+		case r.topology.IsEndpoint(r.SlotMap()):
+			name, err = r.endpointName(ctx, op.retry.node)
+		default:
+			name = r.nodeName(op.retry.addr)
 		}
-		cmd.SetErr(op.Err)
-		return op.Err
+		if err == nil {
+			scan.Finish(name)
+		}
+		cmd.SetErr(err)
+		return err
 	}}, true
 }
 

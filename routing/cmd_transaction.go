@@ -34,7 +34,9 @@ func (r *Router) prepareTransaction(ctx context.Context, cmds []redis.Cmder) (*O
 	positions := make([]int, 0, 8)
 	for _, cmd := range cmds {
 		info, keys, slot, err := r.resolve(ctx, cmd, positions)
-		if err != nil {
+		if _, whole := err.(*wholeClusterError); whole && !r.opts.hasSlots() {
+			r.noteCodeAfter(op) // the only master can run the command
+		} else if err != nil {
 			return nil, refuse(cmd, err)
 		}
 		if info.Flags&command.ReadOnly == 0 {
@@ -57,6 +59,22 @@ func (r *Router) prepareTransaction(ctx context.Context, cmds []redis.Cmder) (*O
 		r.topology.CheckSoon() // as for a single PUBLISH
 	}
 	return op, nil
+}
+
+// noteCodeAfter makes the router remember the scripts and libraries that the transaction loads, for the next master.
+func (r *Router) noteCodeAfter(op *Op) {
+	if op.rare == nil {
+		op.rare = new(rareState)
+	}
+	op.rare.executed = func() {
+		for _, cmd := range op.Tx {
+			if info, ok := command.LookupArgs(cmd.Args()); ok && info.Flags&command.Keyless != 0 {
+				if cmd = cmd.Clone(); cmd.Err() == nil { // Err of the caller's command may wait for this call
+					r.loaded.Note(info.Name, cmd)
+				}
+			}
+		}
+	}
 }
 
 // A transaction holds the replies to MULTI, to the queued commands and to EXEC. Each reply before EXEC is only a

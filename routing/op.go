@@ -79,6 +79,9 @@ type progress struct {
 type rareState struct {
 	only  *node.Node    // if set, the op may run only on this node
 	waits []redis.Cmder // the commands WAIT and WAITAOF that are sent after the transaction, on the same connection
+
+	prefers  func(addr string) bool // if set, a read stays at the node for which it is true, while that node takes reads
+	executed func()                 // if set, it is called when the transaction has run
 }
 
 // The method `only` returns the node on which op must run, or nil if the router may choose the node.
@@ -105,6 +108,7 @@ type retryState struct {
 	reply     reply      // the last error reply
 	doubt     error      // error of an earlier attempt with an unknown outcome; nil if there was no such attempt
 	parts     []*Op      // the parts that replaced the op when it was split
+	setAside  []byte     // the last reply to a read that is repeated with an earlier write: see exchange.setAside
 	notBefore time.Time  // end of the pause before the next attempt; a change in the cluster may end the pause earlier
 
 	// These fields describe the next attempt: its node, and the requests that must be sent ahead of the op.

@@ -106,7 +106,8 @@ const maxStalls = 8
 // Repeatable.
 func (p Policy) Next(a Attempt) Step {
 	r := rules[a.Fault]
-	if r.text && a.Flags&Distrusted != 0 && !(a.Exact && r.trustExact) {
+	readOnly := a.Flags&FromReplica != 0 // such a script has changed nothing, whoever has written the text
+	if r.text && a.Flags&Distrusted != 0 && !(a.Exact && (r.trustExact || readOnly)) {
 		return Step{Action: Stop, Outcome: Done}
 	}
 	step := Step{Outcome: r.outcome, Refresh: r.refresh, Stay: r.sameNode}

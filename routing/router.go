@@ -48,6 +48,7 @@ type Router struct {
 	topology  *topology.Tracker
 	nodes     *node.Set
 	sentinels *node.Set // empty without Options.MasterName
+	serverRun atomic.Pointer[serverRun]
 	decoder   decode.Decoder
 	pubsub    *pubsub.Hub
 	exchanges exchanges

@@ -265,6 +265,7 @@ func (e *exchange) lastReply(n int) int {
 // For each request that got an error reply or no reply, finish appends an op to the slice `failed`. It returns the
 // extended slice.
 func (e *exchange) finish(decoder *decode.Decoder, failed []*Op) []*Op {
+	var refused *Op // the last write that a former master has refused
 	answered := 0
 	if e.err == nil {
 		answered = e.wire.Answered()
@@ -278,12 +279,21 @@ func (e *exchange) finish(decoder *decode.Decoder, failed []*Op) []*Op {
 			failed = append(failed, op)
 			continue
 		}
+		if refused != nil && last < answered {
+			if op := e.setAside(i, last, refused); op != nil {
+				failed = append(failed, op)
+				continue
+			}
+		}
 		if last < answered && e.round.take(e.wire, last, i) {
 			continue
 		}
 		op := e.round.Op(i)
 		if e.settle(op, e.result(last, op, decoder)); op.res.err != nil {
 			failed = append(failed, op)
+		}
+		if op.awaitsMaster() {
+			refused = op
 		}
 	}
 	if e.err == nil {
@@ -323,7 +333,7 @@ func (e *exchange) settle(op *Op, res result) {
 		op.Err, op.Outcome = res.err, Done
 	}
 	if res.answered && res.err != nil && res.err != redis.Nil && !e.node.Replica && errtext.ReadOnly(res.err.Error()) {
-		e.node.Pool.Reconnect() // the host name may already lead to the new master, as the endpoint of a managed service does
+		e.node.NoteReadOnlyReply()
 	}
 	if op.retry == nil && res.executed {
 		return
@@ -363,6 +373,9 @@ func (e *exchange) replied(last int, op *Op, decoder *decode.Decoder) result {
 		exec := last - len(op.waits())
 		tx := transaction{cmds: op.Tx, slot: op.Slot, replies: e.wire, first: exec - len(op.Tx) - 1, decoder: decoder, explain: e.explain}
 		res := tx.result()
+		if res.executed && op.rare != nil && op.rare.executed != nil {
+			op.rare.executed()
+		}
 		for i, cmd := range op.waits() {
 			err := e.explain(cmd.Name(), decoder.Reply(cmd, e.wire.Reply(exec+1+i), false))
 			if !res.executed {

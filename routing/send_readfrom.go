@@ -15,7 +15,8 @@ import (
 // The following always go to masters:
 //   - transactions
 //   - scripts that may write
-//   - TOUCH, HSCAN, SSCAN, ZSCAN and CLUSTERSCAN
+//   - TOUCH and CLUSTERSCAN
+//   - in a cluster, the scans and the commands without keys
 //
 // A replica may be behind its master, so a read may not see the latest write. While a slot migrates, the replica may
 // lack keys that have already moved to another shard.
@@ -89,6 +90,11 @@ func (c *call) reader(snap *placement.Snapshot, shard int, op *Op) int {
 		refused := op.res.answered || op.res.fault == FaultLoading // LOADING can also end a handshake
 		if r := &rules[op.res.fault]; tried.Failed != nil && refused && r.retry && !r.ofKeys {
 			tried.Failed.AvoidReads(avoidFor)
+		}
+	}
+	if op != nil && op.rare != nil && op.rare.prefers != nil {
+		if at := snap.Preferred(shard, op.rare.prefers, tried); at >= 0 {
+			return at
 		}
 	}
 	return snap.Reader(shard, placement.ReadFrom(c.reads), tried, c.turns.Of(snap, shard))

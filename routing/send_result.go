@@ -116,7 +116,7 @@ func rawRejection(op *Op, raw []byte, decoder *decode.Decoder) error {
 	}
 	reply := parseReply(err.Error())
 	rule := &rules[reply.fault]
-	mayBeOfScript := op.Flags&Distrusted != 0 && !(rule.trustExact && op.believes(reply))
+	mayBeOfScript := op.Flags&Distrusted != 0 && !((rule.trustExact || op.Flags&FromReplica != 0) && op.believes(reply))
 	if mayBeOfScript || !rule.follow && !rule.retry {
 		return nil
 	}

@@ -23,8 +23,11 @@ var Refusals = map[string][]string{
 		"Redis is loading the dataset in memory",
 		"Valkey is loading the dataset in memory",
 	},
-	"MASTERDOWN ": {"Link with MASTER is down and replica-serve-stale-data is set to 'no'."},
-	"READONLY ":   {"You can't write against a read only replica."},
+	"MASTERDOWN ": {
+		"Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
+		"Link with MASTER is down, replica-serve-stale-data is set to 'no' and 'allow-stale' flag is not set on the script.",
+	},
+	"READONLY ": {"You can't write against a read only replica."},
 	"BUSY ": {
 		"Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.",
 		"Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN NOSAVE.",

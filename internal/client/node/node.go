@@ -20,6 +20,8 @@ type Node struct {
 	Retries *RetryBudget
 	breaker *CircuitBreaker // nil if the node has no breaker
 
+	onReadOnlyReply func()
+
 	served     atomic.Bool            // true once the node has appeared in a slot map with this role
 	Refusing   atomic.Bool            // the last reply of the node was CLUSTERDOWN, LOADING or a similar error
 	Demoted    atomic.Bool            // Sentinels have replaced this master, but it may still accept writes
@@ -48,6 +50,9 @@ type Options struct {
 	// must not call the node.
 	OnBreakerChange func(from, to BreakerState)
 
+	// OnReadOnlyReply is called by Node.NoteReadOnlyReply. It must not block.
+	OnReadOnlyReply func()
+
 	// Faults is the number of different kinds of faults. It becomes the length of Node.Faults.
 	Faults int
 }
@@ -55,12 +60,21 @@ type Options struct {
 // New returns a node without connections. The caller must call Pool.Close.
 func New(at Endpoint, opts Options) *Node {
 	n := &Node{Endpoint: at, Retries: NewRetryBudget(opts.RetryBudget), Faults: make([]atomic.Int64, opts.Faults)}
+	n.onReadOnlyReply = opts.OnReadOnlyReply
 	opts.Pool.Handshake.ReadOnly, opts.Pool.Handshake.OnReadOnly = at.Replica, n.noteReadOnly
 	if n.breaker = NewCircuitBreaker(opts.BreakerFailures, opts.OnBreakerChange); n.breaker != nil {
 		opts.Pool.Breaker = n.breaker
 	}
 	n.Pool = NewPool(opts.Pool)
 	return n
+}
+
+// NoteReadOnlyReply is called when the node, used as a master, has refused a write as a replica does. Its host name may
+// already lead to the new master, as the endpoint of a managed service does.
+func (n *Node) NoteReadOnlyReply() {
+	if n.Pool.Reconnect(); n.onReadOnlyReply != nil {
+		n.onReadOnlyReply()
+	}
 }
 
 // IsUp reports whether the node is currently considered healthy. It does not contact the node.

@@ -41,6 +41,23 @@ func OpenStream(ctx context.Context, opts PoolOptions) (stream net.Conn, user st
 	return nc, opts.Handshake.user(c), nil
 }
 
+// ReachesMaster opens a connection and closes it again. It reports whether the server has accepted the connection, and
+// is no replica.
+func ReachesMaster(ctx context.Context, opts PoolOptions) bool {
+	ctx, cancel := fairtime.WithTimeout(ctx, max(opts.DialTimeout, 5*time.Second))
+	defer cancel()
+	nc, err := dial(background(ctx), opts.Dial)
+	if err != nil {
+		return false
+	}
+	opts.Handshake.CheckRole = true
+	c, _, err := Open(ctx, nc, opts.Handshake, conn.Options{ReadBuffer: borrowedBuffer, ReplyLimits: opts.ReplyLimits})
+	if err == nil {
+		c.Close()
+	}
+	return err == nil
+}
+
 // A lentConn wraps a network connection that a conn.Conn uses only for the handshake. After the handshake, OpenStream
 // uses the network connection directly.
 type lentConn struct {

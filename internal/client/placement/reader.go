@@ -57,6 +57,17 @@ func (s *Snapshot) Reader(shard int, from ReadFrom, tried Tried, turn uint) int 
 	}
 }
 
+// Preferred returns the position in s.Nodes of the shard's node whose address is wanted, or -1 if no such node takes the
+// read.
+func (s *Snapshot) Preferred(shard int, wanted func(addr string) bool, tried Tried) int {
+	for i, n := range s.Shards[shard] {
+		if wanted(n.Addr) && serves(n, tried.Failed) {
+			return s.position(shard, i)
+		}
+	}
+	return -1
+}
+
 // serves reports whether a read may go to n. The result is false if n is unavailable, has recently refused a read, or
 // has failed in the previous attempt.
 //

@@ -67,6 +67,20 @@ func (h *Hub) SetSlots(slots *slotmap.Map) {
 	h.signal()
 }
 
+// Reconnect replaces all connections. The Subscribers are told, as after any broken connection.
+func (h *Hub) Reconnect(cause error) {
+	now := h.enter()
+	defer h.leave()
+	for n := range h.links {
+		h.core.net.disconnect(n)
+		if n.state != disconnected {
+			h.core.lose(n, cause, now)
+		}
+	}
+	h.core.settle(now)
+	h.signal()
+}
+
 // Stats returns the current counters.
 func (h *Hub) Stats() Stats {
 	h.mu.Lock()

@@ -92,8 +92,8 @@ func (s *Scanner) resume(ctx context.Context, cursor uint64, filter Filter) (pro
 		return progress{todo: wanted}, nil
 	case hasOurLayout(cursor):
 		return s.decode(ctx, cursor, filter)
-	case isPlain(s.SlotMap()): // the cursor is that of the server
-		return s.inPass(ctx, wanted, cursor)
+	case isPlain(s.SlotMap()): // the cursor is that of the master
+		return s.inPass(ctx, wanted, cursor, s.SlotMap().Master(0))
 	case cursor < hashtag.Slots:
 		unread := slotsFromPosition(uint16(cursor))
 		return progress{todo: unread.and(&wanted)}, nil
@@ -103,8 +103,8 @@ func (s *Scanner) resume(ctx context.Context, cursor uint64, filter Filter) (pro
 }
 
 // inPass returns the progress of a scan that has reached `cursor` on the master of the lowest slot in todo.
-func (s *Scanner) inPass(ctx context.Context, todo slotSet, cursor uint64) (progress, error) {
-	master, err := s.masterOf(ctx, todo.first())
+func (s *Scanner) inPass(ctx context.Context, todo slotSet, cursor uint64, prefer string) (progress, error) {
+	master, err := s.masterOf(ctx, todo.first(), prefer)
 	if err != nil {
 		return progress{}, err
 	}
@@ -138,12 +138,18 @@ func (s *Scanner) decode(ctx context.Context, cursor uint64, filter Filter) (p p
 	if form == formTooLarge { // the next client could not continue a new pass either
 		return progress{todo: fallback, bySlot: true, restarts: maxRestarts}, nil
 	}
+	nodes := []slotmap.Node{{}}
+	if isPlain(m) { // the scan may be at any replica, or at the master
+		nodes = append(slices.Clone(m.Shards()[0].Replicas), m.Shards()[0].Master)
+	}
 	for _, todo := range guesses {
-		if p = (progress{todo: todo}); value != 0 {
-			p, err = s.inPass(ctx, todo, value)
-		}
-		if err != nil || p.fingerprint() == cursor>>fingerprintShift {
-			return p, err
+		for _, n := range nodes {
+			if p = (progress{todo: todo}); value != 0 {
+				p, err = s.inPass(ctx, todo, value, n.Addr)
+			}
+			if err != nil || p.fingerprint() == cursor>>fingerprintShift {
+				return p, err
+			}
 		}
 	}
 	return progress{todo: fallback, bySlot: true}, nil

@@ -44,7 +44,7 @@ func (p *pass) route(m *slotmap.Map) uint16 {
 func (c *call) continuePass(ctx context.Context, n int) error {
 	p := c.pass
 	cmd := c.filter.Command(ctx, c.cursor, n)
-	request := Request{Slot: p.route(c.SlotMap()), Cmds: []redis.Cmder{cmd}}
+	request := Request{Slot: p.route(c.SlotMap()), Cmds: []redis.Cmder{cmd}, Prefer: p.addr}
 	if err := c.run(ctx, &request); err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ func (c *call) continuePass(ctx context.Context, n int) error {
 // endPass notes which slots the pass has read. Then it reads the slots that the master is migrating.
 func (c *call) endPass(ctx context.Context) error {
 	p := c.pass
-	master, err := c.look(ctx, p.route(c.SlotMap()))
+	master, err := c.look(ctx, p.route(c.SlotMap()), p.addr)
 	if err != nil {
 		return err
 	}

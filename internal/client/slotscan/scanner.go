@@ -24,6 +24,10 @@ type Request struct {
 	Slot uint16 // the commands go to the master of this slot
 	Addr string // if set, they go to this node instead; afterwards it is the node that has replied
 	Cmds []redis.Cmder
+
+	// Prefer is the node at which the scan has begun. It matters behind Sentinels, where Run may use a replica in place of
+	// the master.
+	Prefer string
 }
 
 // A Scanner reads the keys of a cluster. Several scans may use it at the same time.
@@ -108,7 +112,7 @@ func (c *call) step(ctx context.Context, n int) error {
 				"work only once and only in the client that has returned them: start it again. Reading slot by slot failed: %w", err)
 		}
 	}
-	master, err := c.masterOf(ctx, c.todo.first())
+	master, err := c.masterOf(ctx, c.todo.first(), "")
 	if err != nil {
 		return err
 	}

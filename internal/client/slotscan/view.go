@@ -27,7 +27,7 @@ type view struct {
 	// assumed is true if CLUSTER NODES is not available. The view then comes from the slot map, which shows
 	// neither epochs nor migrations.
 	assumed bool
-	plain   bool // see isPlain; such a view is always assumed
+	plain   bool // the node is the master of a map for which isPlain is true; such a view is always assumed
 }
 
 // isPlain reports whether the slot map stands for a server without cluster mode: one master that has no ID. The Scanner
@@ -90,10 +90,10 @@ func (v *view) noteMigration(field string) {
 	}
 }
 
-// look returns the view of the node to which the slot map assigns the slot.
-func (s *Scanner) look(ctx context.Context, slot uint16) (*view, error) {
+// look returns the view of the node to which the slot map assigns the slot. For `prefer`, see Request.
+func (s *Scanner) look(ctx context.Context, slot uint16, prefer string) (*view, error) {
 	nodes, info := newNodesCmd(ctx), redis.NewStringCmd(ctx, "info", "server")
-	request := Request{Slot: slot, Cmds: []redis.Cmder{nodes, info}}
+	request := Request{Slot: slot, Cmds: []redis.Cmder{nodes, info}, Prefer: prefer}
 	plain := isPlain(s.SlotMap())
 	if plain {
 		request.Cmds = []redis.Cmder{info}
@@ -103,7 +103,7 @@ func (s *Scanner) look(ctx context.Context, slot uint16) (*view, error) {
 	}
 	v, err := parseView(nodes.Val())
 	if plain {
-		v = &view{owned: slotsFrom(0), assumed: true, plain: true}
+		v = &view{owned: slotsFrom(0), assumed: true, plain: request.Addr == s.SlotMap().Master(0)}
 	} else if err != nil {
 		if v, err = s.assumeView(ctx, request.Addr); err != nil {
 			return nil, err
@@ -131,9 +131,9 @@ func (s *Scanner) assumeView(ctx context.Context, addr string) (*view, error) {
 }
 
 // masterOf returns the view of the node that says that it serves the slot.
-func (s *Scanner) masterOf(ctx context.Context, slot uint16) (v *view, err error) {
+func (s *Scanner) masterOf(ctx context.Context, slot uint16, prefer string) (v *view, err error) {
 	err = s.follow(ctx, slot, func(int) error {
-		if v, err = s.look(ctx, slot); err == nil && !v.owned.has(slot) {
+		if v, err = s.look(ctx, slot, prefer); err == nil && !v.owned.has(slot) {
 			return errMoved
 		}
 		return err

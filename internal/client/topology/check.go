@@ -47,9 +47,15 @@ type checks struct {
 // Check compares CLUSTER INFO of a master and of the given replicas with the last reply, and loads the slot map only
 // if they differ. The size of that reply does not depend on the cluster. A master speaks for all masters, because it
 // must lose its slots before it can leave. A replica can leave at any time.
+//
+// A plain server is asked for its role instead.
 func (t *Tracker) Check(replicas ...string) {
 	t.checks.begun.Store(new(time.Now()))
 	known := t.known.Load()
+	if t.IsEndpoint(known) {
+		t.opts.Go(func(ctx context.Context) { t.checkEndpoint(ctx, known.Master(0)) })
+		return
+	}
 	if !slices.ContainsFunc(known.Nodes(), func(n slotmap.Node) bool { return n.ID != "" }) {
 		return // there is no map yet, or the servers have no cluster mode
 	}

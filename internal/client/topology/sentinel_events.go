@@ -24,7 +24,7 @@ var (
 const (
 	// pingSentinelEvery is how long a subscription may be silent before it gets a PING, and how long the reply may take.
 	pingSentinelEvery = 5 * time.Second
-	// pollEvery is the pause between two queries for changes that no event announces, and between
+	// pollEvery is the pause between two queries for changes that no event announces. It is also the longest pause between
 	// two attempts to subscribe at a Sentinel.
 	pollEvery = time.Second
 	// pollsAfterRefusal is how many queries follow a refused subscription before the next attempt.
@@ -40,25 +40,30 @@ func (t *Tracker) startListening(addr string) (stop context.CancelFunc) {
 	ctx, stop := context.WithCancel(context.Background())
 	t.opts.Go(func(client context.Context) {
 		defer context.AfterFunc(client, stop)()
-		for reported := false; ctx.Err() == nil; {
-			nc, err := t.opts.Sentinel.Dial(ctx, addr)
-			if err == nil {
+		var lost time.Time // when the last subscription that has lasted for a while ended
+		for refused := false; ctx.Err() == nil; {
+			if nc, err := t.opts.Sentinel.Dial(ctx, addr); err == nil {
+				begun := time.Now()
 				refusal := t.listen(ctx, addr, nc)
-				if refusal != nil && !reported {
+				if refusal != nil && !refused {
 					t.opts.Sentinel.OnRefusal(addr, refusal)
 				}
-				reported = refusal != nil
-				for i := 0; reported && i < pollsAfterRefusal && ctx.Err() == nil; i++ {
-					t.askAgain(addr)
-					_ = sleep.For(ctx, pollEvery-rand.N(pollEvery/4))
+				if refused = refusal != nil; time.Since(begun) > pollEvery {
+					lost = time.Now()
 				}
 				t.askAgain(addr) // a proxy may answer queries, but close subscriptions
+				for i := 0; refused && i < pollsAfterRefusal && pause(ctx, pollEvery); i++ {
+					t.askAgain(addr)
+				}
 			}
-			_ = sleep.For(ctx, pollEvery-rand.N(pollEvery/4))
+			pause(ctx, min(max(time.Since(lost)/4, pollEvery/10), pollEvery)) // a Sentinel that restarts is soon back
 		}
 	})
 	return stop
 }
+
+// pause sleeps for up to d, so that clients do not act in step. It returns false if ctx has ended.
+func pause(ctx context.Context, d time.Duration) bool { return sleep.For(ctx, d-rand.N(d/4)) == nil }
 
 // listen reads events from nc until the connection fails or ctx ends, and closes nc. It returns an error only if the
 // Sentinel has refused the subscription.

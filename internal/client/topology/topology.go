@@ -46,6 +46,9 @@ type Options struct {
 	// Sentinel, if set, makes the Tracker get the slot map from Sentinels.
 	Sentinel *SentinelOptions
 
+	// Endpoint is required with Standalone and AllowStandalone.
+	Endpoint EndpointOptions
+
 	// StandaloneAdvice is the setting that the error about a server without cluster mode recommends.
 	StandaloneAdvice string
 
@@ -111,6 +114,7 @@ type Tracker struct {
 	first atomic.Pointer[slotmap.Map]
 
 	sentinels      sentinels
+	endpoint       endpoint
 	members        membership
 	watchingSeeds  atomic.Bool               // the goroutine of watchSeeds is running
 	nextCluster    atomic.Pointer[seedGroup] // cluster to switch to when the slot map is next loaded; usually nil

@@ -1,10 +1,6 @@
 package clusteroptions
 
 import (
-	"context"
-	"net"
-	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
@@ -17,34 +13,15 @@ import (
 // After a failover, the name leads to the new master. The old one keeps its connections, as a replica.
 func TestWritesFollowTheNameOfAPlainServer(t *testing.T) {
 	t.Parallel()
-	old, oldAddr := startStandalone(t)
-	next, nextAddr := startStandalone(t)
-	ctx := within(t)
-	var target atomic.Pointer[string]
-	target.Store(&oldAddr)
-	connect := func() *slotmesh.Client {
-		client := slotmesh.NewUniversalClient(&redis.UniversalOptions{
-			Addrs: []string{"primary.test:6379"},
-			Dialer: func(ctx context.Context, network, _ string) (net.Conn, error) {
-				return new(net.Dialer).DialContext(ctx, network, *target.Load())
-			},
-		})
-		t.Cleanup(func() { _ = client.Close() })
-		require.NoError(t, client.Set(ctx, "k", 0, 0).Err())
-		return client
-	}
-	commands, scripts := connect(), connect()
-	_, err := old.Do(ctx, oldAddr, "replicaof", "127.0.0.1", strings.Split(nextAddr, ":")[1])
-	require.NoError(t, err)
-	target.Store(&nextAddr)
+	e := startEndpoint(t)
+	ctx, commands, scripts := within(t), e.connect(), e.connect()
+	e.move()
 
 	require.NoError(t, commands.Incr(ctx, "n").Err())
 	script := func() error { return scripts.Eval(ctx, "return redis.call('incr', KEYS[1])", []string{"n"}).Err() }
 	require.Error(t, script(), "the script may have done something before it was refused")
 	require.NoError(t, script())
-	n, err := next.Do(ctx, nextAddr, "get", "n")
-	require.NoError(t, err)
-	require.Equal(t, "2", n)
+	require.Equal(t, "2", e.next.Get(ctx, "n").Val())
 }
 
 func TestPlainServerIsRecognizedWhateverItSaysToCluster(t *testing.T) {

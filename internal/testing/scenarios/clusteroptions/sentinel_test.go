@@ -288,6 +288,8 @@ func (w *writer) run(stop context.Context, client redis.Cmdable, caller int) {
 // The log of this test has the figures of docs/sentinel.md.
 func TestWritesDuringSentinelFailovers(t *testing.T) {
 	t.Parallel()
+	const writers = 4
+	const lostSlack = 50 * writers // a quarter of a second, by which either client may happen to subscribe again later
 	newMaster := func(m monitored) {
 		downAfter := func(d time.Duration) {
 			for _, addr := range m.Sentinels() {
@@ -343,7 +345,7 @@ func TestWritesDuringSentinelFailovers(t *testing.T) {
 			var callers sync.WaitGroup
 			defer callers.Wait()
 			defer stop()
-			for i := range 4 {
+			for i := range writers {
 				callers.Go(func() { ours.run(ctx, client, i) })
 				callers.Go(func() { theirs.run(ctx, theirClient, i) })
 			}
@@ -364,6 +366,7 @@ func TestWritesDuringSentinelFailovers(t *testing.T) {
 			stop()
 			callers.Wait()
 
+			lost := map[*writer]int{}
 			for _, w := range []*writer{ours, theirs} {
 				runs := map[string]int{}
 				for _, value := range m.do(master, "lrange", w.name, 0, -1).([]any) {
@@ -374,16 +377,24 @@ func TestWritesDuringSentinelFailovers(t *testing.T) {
 					doubled += n - 1
 				}
 				for value, begun := range w.acknowledged {
-					if begun.After(learnt) && runs[value] == 0 {
-						lostLate++
+					if runs[value] == 0 {
+						if lost[w]++; begun.After(learnt) {
+							lostLate++
+						}
 					}
 				}
-				t.Logf("%s: %d errors, the last %v after the switch; %d doubled; %d lost after slotmesh knew the new master (%v after the switch)",
-					w.name, w.errors, max(0, w.lastError.Sub(switched)).Round(time.Millisecond), doubled, lostLate, learnt.Sub(switched).Round(time.Millisecond))
+				t.Logf("%s: %d errors, the last %v after the switch; %d doubled; %d lost, %d after slotmesh knew the new master (%v after the switch)",
+					w.name, w.errors, max(0, w.lastError.Sub(switched)).Round(time.Millisecond), doubled, lost[w], lostLate, learnt.Sub(switched).Round(time.Millisecond))
 				if w == ours {
 					assert.Zero(t, doubled)
 					assert.Zero(t, lostLate)
 				}
+			}
+			// The callers of the two clients are not in step, so each may be a call ahead of its counterpart.
+			assert.LessOrEqual(t, ours.errors, theirs.errors+writers, "errors")
+			assert.LessOrEqual(t, lost[ours], lost[theirs]+lostSlack, "lost writes")
+			if strings.HasPrefix(name, "planned") {
+				assert.Zero(t, ours.errors)
 			}
 			assert.Equal(t, master, client.SlotMap().Master(0))
 		})

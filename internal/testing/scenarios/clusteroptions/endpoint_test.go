@@ -1,0 +1,134 @@
+package clusteroptions
+
+import (
+	"context"
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
+	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
+)
+
+// An endpoint is a name that leads to one of two plain servers. As with DNS, a change concerns only new connections.
+type endpoint struct {
+	t         *testing.T
+	old, next *redis.Client
+	target    atomic.Pointer[redis.Client]
+}
+
+func startEndpoint(t *testing.T) *endpoint {
+	start := func() *redis.Client {
+		server := realcluster.Start(t, realcluster.Config{Standalone: true, ConfigLines: []string{"notify-keyspace-events Ex"}})
+		client := redis.NewClient(&redis.Options{Addr: server.Addrs()[0]})
+		t.Cleanup(func() { _ = client.Close() })
+		return client
+	}
+	e := &endpoint{t: t, old: start(), next: start()}
+	e.target.Store(e.old)
+	return e
+}
+
+func (e *endpoint) connect() *slotmesh.Client {
+	client := slotmesh.NewUniversalClient(&redis.UniversalOptions{
+		Addrs: []string{"primary.test:6379"},
+		Dialer: func(ctx context.Context, network, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, network, e.target.Load().Options().Addr)
+		},
+	})
+	e.t.Cleanup(func() { _ = client.Close() })
+	require.NoError(e.t, client.Set(within(e.t), "k", 0, 0).Err())
+	return client
+}
+
+func (e *endpoint) demote() {
+	_, port, _ := strings.Cut(e.next.Options().Addr, ":")
+	require.NoError(e.t, e.old.Do(within(e.t), "replicaof", "127.0.0.1", port).Err())
+}
+
+func (e *endpoint) move() {
+	e.demote()
+	e.target.Store(e.next)
+}
+
+func TestPipelineFollowsAnEndpoint(t *testing.T) {
+	t.Parallel()
+	e := startEndpoint(t)
+	ctx, client := within(t), e.connect()
+	var between, after *redis.IntCmd
+	count := func(ctx context.Context) error {
+		_, err := client.Pipelined(ctx, func(p redis.Pipeliner) error {
+			p.RPush(ctx, "list", 1)
+			between = p.LLen(ctx, "list")
+			p.RPush(ctx, "list", 2)
+			after = p.LLen(ctx, "list")
+			return nil
+		})
+		return err
+	}
+	e.demote()
+	require.ErrorContains(t, count(slotmesh.WithMaxWait(ctx, 50*time.Millisecond)), "READONLY")
+	require.NoError(t, after.Err(), "without a master, a read keeps the reply of the replica")
+
+	e.target.Store(e.next)
+	require.NoError(t, count(ctx))
+	require.Equal(t, []int64{1, 2, 2}, []int64{between.Val(), after.Val(), e.next.LLen(ctx, "list").Val()})
+}
+
+func TestSubscribersAndPublishersFollowAnEndpoint(t *testing.T) {
+	t.Parallel()
+	e := startEndpoint(t)
+	ctx := within(t)
+	writer, reader, publisher := e.connect(), e.connect(), e.connect()
+	listen := func(c redis.UniversalClient, channel string) <-chan *redis.Message {
+		sub := c.Subscribe(ctx, channel)
+		t.Cleanup(func() { _ = sub.Close() })
+		_, err := sub.Receive(ctx)
+		require.NoError(t, err)
+		return sub.Channel()
+	}
+	const expired = "__keyevent@0__:expired"
+	inboxes := []<-chan *redis.Message{listen(writer, expired), listen(reader, expired), listen(e.next, "news")}
+	e.move()
+	for i, inbox := range inboxes {
+		require.Eventually(t, func() bool {
+			writer.Set(ctx, "token", 1, time.Millisecond)
+			writer.Get(ctx, "token")
+			publisher.Publish(ctx, "news", "hello")
+			time.Sleep(2 * time.Millisecond)
+			writer.Get(ctx, "token")
+			return len(inbox) > 0
+		}, harness.Timeout, 10*time.Millisecond, "inbox %d", i)
+	}
+}
+
+func TestSetScanStartsAgainWhenAnEndpointMoves(t *testing.T) {
+	t.Parallel()
+	e := startEndpoint(t)
+	ctx, client := within(t), e.connect()
+	for _, server := range []*redis.Client{e.old, e.next} {
+		require.NoError(t, server.Eval(ctx, "for i = 1, ARGV[1] do redis.call('sadd', 'set', 'm' .. i) end return 1", nil, members).Err())
+	}
+	for _, moves := range []bool{false, true} {
+		seen, n := map[string]bool{}, 0
+		scan := client.SScan(ctx, "set", 0, "", 100).Iterator()
+		for member := range scan.Vals(ctx) {
+			seen[member] = true
+			if n++; n == members/2 {
+				if moves {
+					e.target.Store(e.next)
+				}
+				require.NoError(t, e.old.ClientKillByFilter(ctx, "type", "normal").Err())
+			}
+		}
+		require.NoError(t, scan.Err())
+		require.Len(t, seen, members)
+		require.Equal(t, moves, n > members, "it starts again only at another server")
+	}
+}

@@ -1,0 +1,94 @@
+package routing
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/slotmesh/slotmesh/internal/client/node"
+	"github.com/slotmesh/slotmesh/internal/client/topology"
+)
+
+// errMoved ends the connections for subscriptions when the address of a plain server leads to a new master.
+var errMoved = errors.New("the address leads to a new master")
+
+func (r *Router) endpointOptions() topology.EndpointOptions {
+	return topology.EndpointOptions{
+		Query: func(ctx context.Context, addr string, cmd redis.Cmder) error {
+			if err := r.queryNode(ctx, r.nodes.Master(addr), 0, cmd); err != nil {
+				return err
+			}
+			return cmd.Err()
+		},
+		ReachesMaster: func(ctx context.Context, addr string) bool {
+			return node.ReachesMaster(ctx, r.opts.poolOptions(addr))
+		},
+		OnMove: func(addr string) {
+			r.reconnect(addr)
+			r.pubsub.Reconnect(errMoved)
+			if n := r.nodes.Master(addr); n != nil {
+				r.recovered(n)
+			}
+		},
+	}
+}
+
+// A serverRun is the run ID of a plain server. It holds until the client opens another connection.
+type serverRun struct {
+	id    string
+	dials uint64
+}
+
+// endpointName returns the run ID of the plain server n, or its address if it does not tell. The address alone does not
+// name the server, because it leads to another one after a failover.
+func (r *Router) endpointName(ctx context.Context, n *node.Node) (string, error) {
+	dials := n.Pool.Dials()
+	if run := r.serverRun.Load(); run != nil && run.dials == dials {
+		return run.id, nil
+	}
+	info := redis.NewStringCmd(ctx, "info", "server")
+	if err := r.Run(context.WithValue(ctx, heldKey{}, r), []*Op{{Cmd: info, Flags: Repeatable}}); err != nil && !isFinalReply(err) {
+		return "", err
+	}
+	run := serverRun{n.Addr, dials}
+	for line := range strings.Lines(info.Val()) {
+		if id, ok := strings.CutPrefix(line, "run_id:"); ok {
+			run.id = strings.TrimSpace(id)
+		}
+	}
+	r.serverRun.Store(&run)
+	return run.id, nil
+}
+
+// setAside makes request i share the fate of an earlier write of its exchange, if a former master has refused that write
+// and request i is a read. It returns nil otherwise. `last` is the index of the read's reply.
+//
+// The read has missed the write. If its reply counted, the write could not be sent to the new master, because the two
+// would have run in the wrong order.
+func (e *exchange) setAside(i, last int, write *Op) *Op {
+	to := e.round.route(i)
+	if to.flags&Repeatable == 0 || to.once || to.op != nil && len(to.op.Tx) > 0 || e.pinned || isErrorReply(e.wire.Reply(last)) {
+		return nil
+	}
+	op := e.round.Op(i)
+	e.settle(op, write.res)
+	op.retry.setAside = bytes.Clone(e.wire.Reply(last))
+	return op
+}
+
+// awaitsMaster reports whether op was refused by a replica, and will be sent again.
+func (op *Op) awaitsMaster() bool {
+	return op.res.answered && !op.res.executed && op.res.fault == FaultReadOnly && op.Flags&Distrusted == 0
+}
+
+// restoreReads gives the reads that were set aside their replies, if no master was found.
+func (r *Router) restoreReads(ops []*Op) {
+	for _, op := range ops {
+		if s := op.retry; s != nil && s.setAside != nil && op.res.fault == FaultReadOnly && !op.res.executed {
+			op.setErr(r.decoder.Reply(op.Cmd, s.setAside, false), Done)
+		}
+	}
+}
