@@ -158,11 +158,25 @@ func (c *chooser) vote() (winner tally, votes int) {
 // replica. It counts for the master of which another Sentinel knows this replica.
 func (c *chooser) meantBy(r report) string {
 	for _, v := range c.voters {
+		if v.master != r.master && 2*c.seedsNaming(v.master) > c.seeds {
+			return r.master // this vote changes nothing, and its server may be slow to tell its role
+		}
+	}
+	for _, v := range c.voters {
 		if v.master != r.master && slices.Contains(v.servers, r.master) && c.role(r.master) == isReplica && c.role(v.master) == isMaster {
 			return v.master
 		}
 	}
 	return r.master
+}
+
+func (c *chooser) seedsNaming(master string) (n int) {
+	for _, v := range c.voters {
+		if v.seed && v.master == master {
+			n++
+		}
+	}
+	return n
 }
 
 func (c *chooser) rankInTie(master string) int {

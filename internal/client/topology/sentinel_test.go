@@ -145,6 +145,22 @@ func TestPromotionIsFollowedAtOnceWhileALoadWaitsForFrozenSentinels(t *testing.T
 	})
 }
 
+func TestOutdatedSentinelWithAFrozenMasterDelaysNoLoad(t *testing.T) {
+	withSentinels(t, func(*fakeSentinel) {}, func(t *testing.T, w *world, tracker *Tracker) {
+		w.change(func() {
+			w.servers["old:1"].frozen = true
+			w.sentinels["a:1"].switchTo("new:1", 1)
+			w.sentinels["b:1"].switchTo("new:1", 1)
+			w.sentinels["b:1"].delay = time.Millisecond
+		})
+		time.Sleep(time.Minute)
+		begun := time.Now()
+		require.NoError(t, tracker.Refresh(t.Context()))
+		require.Less(t, time.Since(begun), queryTimeout)
+		require.Equal(t, "new:1", tracker.Load().Master(0))
+	})
+}
+
 func TestRefusedSubscriptionIsReportedAndReplacedByQueries(t *testing.T) {
 	withSentinels(t, func(s *fakeSentinel) { s.noEvents, s.onlyAddress = true, true }, func(t *testing.T, w *world, tracker *Tracker) {
 		time.Sleep(5 * time.Minute)
