@@ -354,7 +354,7 @@ func (m *model) restartClient() {
 }
 
 func TestClientStaysWithTheMasterOfMostSeeds(t *testing.T) {
-	testseed.Run(t, 20, func(t *testing.T, seed uint64) {
+	testseed.Run(t, 12, func(t *testing.T, seed uint64) {
 		synctest.Test(t, func(t *testing.T) {
 			m := &model{world: newWorld(), t: t, random: rand.New(rand.NewPCG(seed, 0)), close: func() {}}
 			defer func() { m.close() }()

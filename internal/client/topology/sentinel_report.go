@@ -59,8 +59,8 @@ func (t *Tracker) askSentinel(ctx context.Context, addr string) report {
 		return report{from: addr, err: fmt.Errorf("asking for the master %q: %w", name, errNoSuchMaster{})}
 	}
 	r := report{from: addr, master: net.JoinHostPort(fmt.Sprint(pair[0]), fmt.Sprint(pair[1])), others: make(map[string]string)}
-	if _, err := oneShard(r.master); err != nil {
-		return report{from: addr, err: err}
+	if _, err := strconv.ParseUint(fmt.Sprint(pair[1]), 10, 16); err != nil {
+		return report{from: addr, err: fmt.Errorf("port of the master %q: %w", name, err)}
 	}
 	r.id, _ = id.Val().(string)
 	r.epoch = numberOf(state.Val(), "config-epoch", noEpoch)

@@ -130,6 +130,8 @@ func TestQuietSentinelsGetOneSubscriptionAndNoQueries(t *testing.T) {
 		w.change(func() { w.queries = 0 })
 		time.Sleep(time.Minute)
 		w.change(func() { require.Zero(t, w.queries) })
+		tracker.sentinels.mu.Lock()
+		defer tracker.sentinels.mu.Unlock()
 		require.Len(t, tracker.sentinels.all, 3, "each is known by its name and by its IP address")
 	})
 }
