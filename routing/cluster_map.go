@@ -28,6 +28,7 @@ func (r *Router) newTopology(built <-chan struct{}) *topology.Tracker {
 		AllowStandalone:  r.opts.AllowStandalone,
 		Standalone:       r.opts.Standalone,
 		Sentinel:         r.sentinelOptions(built),
+		Endpoint:         r.endpointOptions(),
 		StandaloneAdvice: r.standaloneAdvice(),
 		SkipClusterCheck: r.opts.SkipClusterCheck,
 		NewClusterAfter:  r.opts.NewClusterAfter,
@@ -47,24 +48,39 @@ func (r *Router) newTopology(built <-chan struct{}) *topology.Tracker {
 // query sends cmd directly to the node at addr, ignoring slots, and returns cmd.Err(). It uses a separate connection,
 // so that cmd does not queue behind stuck commands.
 func (r *Router) query(ctx context.Context, addr string, cmd redis.Cmder) error {
-	return r.queryNode(ctx, r.nodes.Master(addr), cmd)
+	if err := r.queryNode(ctx, r.nodes.Master(addr), ownConnection, cmd); err != nil {
+		return err
+	}
+	return cmd.Err()
 }
 
-// queryNode is like query. If n is nil, the router is closed.
-func (r *Router) queryNode(ctx context.Context, n *node.Node, cmd redis.Cmder) error {
+// ownConnection are the flags of a query that must not queue behind commands.
+const ownConnection = Repeatable | Exclusive
+
+// queryNode is like query, for several commands in one write. It stores error replies in their commands, and returns an
+// error only if a reply is missing. If n is nil, the router is closed.
+func (r *Router) queryNode(ctx context.Context, n *node.Node, flags OpFlags, cmds ...redis.Cmder) error {
 	if n == nil {
 		return ErrClosed
 	}
-	op := &Op{Cmd: cmd, Slot: AnySlot, Flags: Repeatable | Exclusive}
-	ops := opRound{op}
-	to := ops.route(0)
+	ops := make(opRound, len(cmds))
 	e := r.exchanges.get(n)
 	e.carry(&ops, ReadMaster, false)
-	e.add(0, &to)
-	e.query = true
+	for i, cmd := range cmds {
+		ops[i] = &Op{Cmd: cmd, Slot: AnySlot, Flags: flags}
+		to := ops.route(i)
+		e.add(i, &to)
+	}
+	e.query = flags == ownConnection
 	e.start()
 	r.finish(ctx, e, nil)
-	return op.res.err
+	for _, op := range ops {
+		if !op.res.answered && op.res.err != nil {
+			return op.res.err
+		}
+		op.Cmd.SetErr(op.res.err)
+	}
+	return nil
 }
 
 // needsTakeover reports whether callers are waiting for a failover of the given master. Three things must be true:
@@ -97,9 +113,10 @@ const (
 // current map stays in use.
 //
 // Call it before a command that runs on all nodes. With an old map, the command would silently skip a new node. Such a
-// command has no keys, so no MOVED reply would show that the map is outdated.
+// command has no keys, so no MOVED reply would show that the map is outdated. Without slots there is only one
+// master, and the command must not wait for Sentinels.
 func (r *Router) refreshOldMap(ctx context.Context) {
-	if last := r.refreshedAt.Load(); last != nil && time.Since(*last) < oldMapAge {
+	if last := r.refreshedAt.Load(); !r.opts.hasSlots() || last != nil && time.Since(*last) < oldMapAge {
 		return
 	}
 	r.tryRefresh(ctx)

@@ -30,7 +30,9 @@ func (r *Router) newNode(at node.Endpoint) *node.Node {
 	var n *node.Node
 	pool := r.checkedPoolOptions(at.Addr)
 	pool.OnChange = func(c node.HealthChange) { r.healthChanged(n, c) }
-	pool.Handshake.CheckRole = r.opts.MasterName != ""
+	if pool.Handshake.CheckRole = r.opts.MasterName != ""; pool.Handshake.CheckRole && !at.Replica {
+		pool.Dial = r.confirming(pool.Dial)
+	}
 	if r.cache != nil {
 		pool.NewTracker = func() node.Tracker { return r.cache.NewLink(at.Addr, at.Replica) }
 	}
@@ -41,7 +43,8 @@ func (r *Router) newNode(at node.Endpoint) *node.Node {
 		OnBreakerChange: func(from, to node.BreakerState) {
 			r.trace.breaker(BreakerChange{Addr: at.Addr, Replica: at.Replica, From: BreakerState(from), To: BreakerState(to)})
 		},
-		Faults: int(faults),
+		OnReadOnlyReply: r.topology.FollowEndpoint,
+		Faults:          int(faults),
 	})
 	return n
 }

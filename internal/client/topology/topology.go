@@ -46,6 +46,9 @@ type Options struct {
 	// Sentinel, if set, makes the Tracker get the slot map from Sentinels.
 	Sentinel *SentinelOptions
 
+	// Endpoint is required with Standalone and AllowStandalone.
+	Endpoint EndpointOptions
+
 	// StandaloneAdvice is the setting that the error about a server without cluster mode recommends.
 	StandaloneAdvice string
 
@@ -111,6 +114,7 @@ type Tracker struct {
 	first atomic.Pointer[slotmap.Map]
 
 	sentinels      sentinels
+	endpoint       endpoint
 	members        membership
 	watchingSeeds  atomic.Bool               // the goroutine of watchSeeds is running
 	nextCluster    atomic.Pointer[seedGroup] // cluster to switch to when the slot map is next loaded; usually nil
@@ -129,6 +133,10 @@ func New(opts Options) *Tracker {
 	opts.Seeds = slices.Compact(slices.Sorted(slices.Values(opts.Seeds))) // remove duplicates, so that no seed votes twice
 	t := &Tracker{opts: opts, watched: make(map[string]bool)}
 	t.members.servers = make(map[string]*server)
+	if opts.Sentinel != nil {
+		t.sentinels.changed = make(chan struct{})
+		t.useSentinels(nil)
+	}
 	t.checks.master = rand.N(1 << 30)
 	t.queries.unlimited = opts.Refresh.MinInterval < 0
 	t.Cache = slotmap.NewCache(t.source, opts.Refresh)
@@ -151,7 +159,7 @@ func (t *Tracker) LoadFirst(ctx context.Context) error {
 
 // The method `source` loads the slot map. The slotmap.Cache uses this method as its slotmap.Source.
 func (t *Tracker) source(ctx context.Context) (*slotmap.Map, error) {
-	if slots := t.first.Swap(nil); slots != nil {
+	if slots := t.first.Swap(nil); slots != nil && t.known.Load() == nil { // a map that was loaded meanwhile may be newer
 		return slots, nil
 	}
 	return t.load(ctx)
