@@ -34,7 +34,7 @@ import (
 //	DisableIdentity, DisableIndentity, IdentitySuffix
 //	DialTimeout, ReadTimeout, WriteTimeout, ConnMaxIdleTime, ConnMaxLifetime, ConnMaxLifetimeJitter
 //	MaxActiveConns, PoolSize          limit the calls of Watch on each node, if they are set: Limits.Watching
-//	PoolTimeout                       how long a call waits at that limit
+//	PoolTimeout                       a call waits at that limit for up to four times this long, as in go-redis
 //	AutoPipelineOptions
 //	ContextTimeoutEnabled             a write does not wait beyond its deadline. WriteGrace, which is 100 ms here,
 //	                                  then applies only to cancelled contexts

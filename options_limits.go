@@ -34,7 +34,7 @@ type Limits struct {
 	// Further calls fail at once with ErrTooManyBlocked. Defaults to 1,000. -1: no limit.
 	Blocked int
 	// Watching is the maximum number of calls of Watch that may run on one node. Each of them needs a connection. A further
-	// call waits for up to ReadTimeout plus 1 s, and then fails with an error that matches redis.ErrPoolTimeout. Defaults to
+	// call waits as in go-redis, up to four times ReadTimeout plus 1 s, and then fails with an error that matches redis.ErrPoolTimeout. Defaults to
 	// 1,000. -1: no limit.
 	Watching int
 	// BulkBytes is the maximum length in bytes of a string in a reply or in a pub/sub message. A command fails with

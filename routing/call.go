@@ -170,7 +170,7 @@ func (r *Router) retry(ctx context.Context, c *call, all round, failed []*Op) {
 			err = r.endedByNow(ctx)
 		}
 		if err != nil {
-			r.abandon(r.runOwed(ctx, open), err)
+			r.abandon(open, err)
 			return
 		}
 		snap = r.snapshot.Load()

@@ -71,7 +71,7 @@ func (r *Router) queryNode(ctx context.Context, n *node.Node, flags OpFlags, cmd
 		to := ops.route(i)
 		e.add(i, &to)
 	}
-	e.query = flags == ownConnection
+	e.query, e.oldest = flags == ownConnection, flags != ownConnection
 	e.start()
 	r.finish(ctx, e, nil)
 	for _, op := range ops {

@@ -1,8 +1,10 @@
 package routing
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -25,68 +27,129 @@ const (
 	endless = 100 * 365 * 24 * time.Hour
 )
 
-// errNotDue is the result of a step that has taken nothing, and of the commands behind a step. They go into the next round.
-var errNotDue = errors.New("the command has not run yet")
+// errEmptyStep is the result of a step that has taken nothing.
+var errEmptyStep = errors.New("the step has timed out")
 
-// blockState is the state of an op that blocks, or that is behind a step.
+// blockState is the state of an op that blocks.
 type blockState struct {
 	end       time.Time   // when the caller's timeout ends; zero before the first attempt
-	due       time.Time   // when the timeout of the last attempt ends
-	shortened redis.Cmder // copy of the command with that timeout, or nil
+	shortened redis.Cmder // copy of the command with the timeout of this attempt, or nil
 	waited    bool        // a step has ended without data
-	owed      bool        // the op is behind a pop that has taken data
-}
-
-// planWaits gives each blocking command of e the time that is left of its timeout. Timeouts in a pipeline add up: two
-// BLPOPs of 5 s each end after 10 s.
-//
-// If a pop has to wait in steps, the requests behind it are left for the next round, or else they would overtake it.
-// Steps are needed if ctx can end, and behind Sentinel, which cuts the connections of a master that it demotes.
-func (r *Router) planWaits(ctx context.Context, e *exchange) {
-	if e.wire.Block == 0 {
-		return
-	}
-	now := time.Now()
-	e.wire.Block = 0
-	for n, i := range e.items {
-		if e.round.route(i).block == 0 {
-			continue
-		}
-		op := e.round.Op(i)
-		b, timeout := &op.state().block, op.Block
-		if timeout < 0 {
-			timeout = endless
-		}
-		if b.end.IsZero() {
-			b.end = now.Add(max(0, e.wire.Block)).Add(timeout)
-		}
-		info, known := command.LookupArgs(op.Cmd.Args())
-		if !known || !info.HasBlockTimeout() {
-			e.wire.Block = addBlockTimes(e.wire.Block, op.Block)
-			continue
-		}
-		wait := max(time.Millisecond, min(timeout, b.end.Sub(now)))
-		e.wire.Block = addBlockTimes(e.wire.Block, min(wait, op.Block)) // not just a step, which is late while writes are paused
-		shorten := op.Block > 0 && wait < timeout-blockTolerance
-		if op.isPop() && (ctx.Done() != nil || r.opts.MasterName != "") {
-			e.step, e.wire.Brief = op, true
-			if limit := min(popStep, timeLeft(ctx)); limit < wait {
-				wait, shorten, e.goesOn = limit, true, true
-			}
-		}
-		if b.due, b.shortened = now.Add(wait), nil; shorten {
-			b.shortened = redis.NewCmd(ctx, info.WithBlockTimeout(op.Cmd.Args(), wait)...)
-		}
-		if e.step != nil {
-			e.items, e.behind = e.items[:n+1], e.items[n+1:]
-			return
-		}
-	}
 }
 
 // isPop reports whether op blocks until it can take data. WAIT and MIGRATE block for other reasons.
 func (op *Op) isPop() bool {
 	return op.Block != 0 && op.Flags&Repeatable == 0 && len(op.Tx) == 0 && !isWait(op.Name()) && op.Name() != "migrate"
+}
+
+// timeout returns how long op may block, and the command's properties if that time can be changed.
+func (op *Op) timeout() (d time.Duration, info *command.Info) {
+	if d = op.Block; d < 0 {
+		d = endless
+	}
+	if info, known := command.LookupArgs(op.Cmd.Args()); known && info.HasBlockTimeout() {
+		return d, info
+	}
+	return d, nil
+}
+
+// needsSteps reports whether ops contain a pop that may have to end early: because ctx ends, or because a Sentinel cuts the
+// connections of the master that it demotes.
+func (r *Router) needsSteps(ctx context.Context, ops []*Op) bool {
+	return slices.ContainsFunc(ops, (*Op).isPop) && (ctx.Done() != nil || r.opts.MasterName != "")
+}
+
+// sendInSteps sends the requests of an exchange that has not been started, as if they were one pipeline whose pops wait
+// for their whole timeout. It returns the ops that have failed.
+func (r *Router) sendInSteps(ctx context.Context, whole *exchange) (failed []*Op) {
+	defer r.exchanges.put(whole)
+	sending := ctx
+	for items := whole.items; len(items) > 0; {
+		e := r.exchanges.get(whole.node)
+		e.carry(whole.round, ReadMaster, false)
+		e.conn, e.pinned, e.borrow = whole.conn, whole.pinned, whole.pinned
+		e.stepping, e.err = ctx, cmp.Or(whole.err, r.endedByNow(sending))
+		n := e.addStep(items)
+		r.start(e)
+		r.finish(sending, e, nil)
+		last := whole.round.Op(items[n-1])
+		again := r.awaitNextStep(ctx, last)
+		if again {
+			n--
+		}
+		for _, i := range items[:n] {
+			op := whole.round.Op(i)
+			if op.res.err != nil {
+				failed = append(failed, op)
+			} else if op.isPop() && sending == ctx && n < len(items) {
+				var stop func()
+				sending, stop = withGrace(ctx) // if the rest failed, the caller might drop the data that op has taken
+				defer stop()
+			}
+		}
+		if items = items[n:]; !again && !last.res.answered {
+			return whole.failUnsent(items, last, failed)
+		}
+	}
+	return failed
+}
+
+// addStep adds as many of the requests to e as can be sent together, and returns their number. Their pops wait for at most
+// one step in all. A pop that needs more steps comes last, because later requests would overtake it.
+func (e *exchange) addStep(items []int) (n int) {
+	step := min(popStep, timeLeft(e.stepping))
+	for left := step; n < len(items); {
+		op := e.round.Op(items[n])
+		var wait time.Duration
+		if op.Block != 0 {
+			wait, _ = op.timeout()
+		}
+		if op.isPop() && wait > left && left < step {
+			break // it begins the next step
+		}
+		to := e.round.route(items[n])
+		e.add(items[n], &to)
+		if n, left = n+1, max(left-wait, -endless); op.isPop() && left < 0 {
+			break
+		}
+	}
+	return n
+}
+
+// planWaits gives each blocking command of e the time that is left of its timeout, and the last one at most a step.
+// Timeouts in a pipeline add up: two BLPOPs of 5 s each end after 10 s.
+func (e *exchange) planWaits() {
+	now := time.Now()
+	e.wire.Block, e.wire.Brief, e.due, e.cutShort = 0, e.stepping != nil, now, nil
+	for n, i := range e.items {
+		if e.round.route(i).block == 0 {
+			continue
+		}
+		op := e.round.Op(i)
+		timeout, info := op.timeout()
+		b := &op.state().block
+		if b.end.IsZero() {
+			b.end = e.due.Add(timeout)
+		}
+		if info == nil || !op.isPop() {
+			e.wire.Brief = false
+		}
+		if b.shortened = nil; info == nil {
+			e.wire.Block = addBlockTimes(e.wire.Block, op.Block)
+			continue
+		}
+		wait := max(time.Millisecond, min(timeout, b.end.Sub(now)))
+		e.wire.Block = addBlockTimes(e.wire.Block, min(wait, op.Block)) // not just a step, which is late while writes are paused
+		if e.wire.Brief && n == len(e.items)-1 {
+			if step := min(popStep, timeLeft(e.stepping)); step < wait {
+				wait, e.cutShort = step, op
+			}
+		}
+		if e.cutShort != nil || op.Block > 0 && wait < timeout-blockTolerance {
+			b.shortened = redis.NewCmd(context.Background(), info.WithBlockTimeout(op.Cmd.Args(), wait)...)
+		}
+		e.due = e.due.Add(wait)
+	}
 }
 
 // The method `request` returns the command to send: op.Cmd, or a copy with a shorter timeout. The reply always goes to
@@ -98,45 +161,38 @@ func (op *Op) request() redis.Cmder {
 	return op.Cmd
 }
 
-// endsEmpty reports whether a reply only says that the step of e has timed out. If it comes much too early, somebody has
-// ended the whole wait with CLIENT UNBLOCK.
-func (e *exchange) endsEmpty(reply []byte) bool {
+// isEmptyStep reports whether the reply to e.cutShort only says that its step has timed out. If it comes much too early,
+// somebody has ended the whole wait with CLIENT UNBLOCK.
+func (e *exchange) isEmptyStep(reply []byte) bool {
 	kind := string(reply[:3])
-	return e.goesOn && (kind == "_\r\n" || kind == "*-1" || kind == "$-1") && time.Until(e.step.retry.block.due) <= blockTolerance
+	return (kind == "_\r\n" || kind == "*-1" || kind == "$-1") && time.Until(e.due) <= blockTolerance
 }
 
-// leaveBehind gives a result to the requests that were not sent because of a step, and appends them to `failed`.
-func (e *exchange) leaveBehind(failed []*Op) []*Op {
-	for _, i := range e.behind {
-		op := e.round.Op(i)
-		if e.err != nil {
-			e.settle(op, e.step.res)
-		} else {
-			op.res, op.state().block.owed = unanswered(FaultUnsent, errNotDue), e.step.res.executed
-		}
-		failed = append(failed, op)
-	}
-	return failed
-}
-
-// goesOn reports whether op simply goes into the next round, which is no retry. Once a pop waits, it also goes on after
-// refusals that a single long wait would not have met.
-func (op *Op) goesOn(v *verdict) bool {
-	s := op.state()
-	switch left := s.block.end.Sub(v.now); {
-	case s.outOfOrder:
+// awaitNextStep reports whether op needs another step. Once a pop waits, it also outlasts the refusals that a single long
+// wait would not have met.
+func (r *Router) awaitNextStep(ctx context.Context, op *Op) bool {
+	if op.retry == nil {
 		return false
-	case op.res.err == errNotDue:
-	case s.block.waited && left > 0 && refusesOnlyNewCommands(&op.res):
-		s.notBefore = v.now.Add(min(left, popStep))
+	}
+	s, ended := op.retry, error(nil)
+	switch {
+	case op.res.err == errEmptyStep:
+		s.block.waited, s.attempts = true, 1
+		s.restart()
+	case s.block.waited && refusesOnlyNewCommands(&op.res):
+		ended = r.wait(ctx, time.Now().Add(min(popStep, time.Until(s.block.end))), nil)
 	default:
 		return false
 	}
-	if s.routed = v.slots; s.block.waited {
-		s.restart()
-		s.target, s.asking, s.attempts = "", false, 1
+	if ended == nil && !time.Now().Before(s.block.end) {
+		op.res = replied(r.decoder.Reply(op.Cmd, []byte("*-1\r\n"), false))
+		op.Err, op.Outcome = op.res.err, Done
+		return false
 	}
-	return true
+	if ended = r.endedByNow(ctx); ended != nil {
+		op.res = unanswered(FaultUnsent, ended) // it took nothing, so it is as if it had not been sent
+	}
+	return ended == nil
 }
 
 func refusesOnlyNewCommands(res *result) bool {
@@ -145,6 +201,19 @@ func refusesOnlyNewCommands(res *result) bool {
 		return code == "OOM" || code == "MISCONF" || errors.Is(res.err, ErrTooManyBlocked)
 	}
 	return res.fault == FaultTryAgain || res.fault == FaultNoReplicas || res.fault == FaultBusy
+}
+
+// failUnsent fails the requests that were to follow an op without a reply, and appends them to `failed`.
+func (e *exchange) failUnsent(items []int, cause *Op, failed []*Op) []*Op {
+	res := cause.res
+	if e.recovered = cause.retry.recovered; rules[res.fault].outcome != NotExecuted {
+		res = unanswered(FaultUnsent, res.err)
+	}
+	for _, i := range items {
+		failed = append(failed, e.round.Op(i))
+		e.settle(e.round.Op(i), res)
+	}
+	return failed
 }
 
 // restartWaits gives blocking commands new retry limits for each outage. A BLPOP can block for days, and its node may

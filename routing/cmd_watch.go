@@ -8,6 +8,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/client/command"
+	"github.com/slotmesh/slotmesh/internal/client/node"
 	"github.com/slotmesh/slotmesh/internal/client/placement"
 )
 
@@ -69,9 +70,7 @@ func (r *Router) attemptWatch(ctx context.Context, snap *placement.Snapshot, c *
 	s, err := r.openSession(ctx, snap, c, op)
 	if err != nil {
 		op.res = unsent(err, &r.decoder)
-		if t.once = op.res.fault == FaultPoolTimeout; t.once {
-			op.res.err = fmt.Errorf("%w (Watch is limited by slotmesh.Options.Limits.Watching, or by MaxActiveConns and PoolSize)", err)
-		}
+		t.once = op.res.fault == FaultPoolTimeout
 		return nil, true
 	}
 	if asking {
@@ -93,7 +92,9 @@ func (r *Router) attemptWatch(ctx context.Context, snap *placement.Snapshot, c *
 	if err == nil || s.changed || s.failure == nil {
 		return err, false
 	}
-	op.res = *s.failure
+	if op.res = *s.failure; op.res.cut {
+		t.cuts++
+	}
 	return err, true
 }
 
@@ -110,14 +111,24 @@ func (r *Router) openSession(ctx context.Context, snap *placement.Snapshot, c *c
 	if err := n.Pool.Unavailable(); err != nil {
 		return nil, err
 	}
-	conn, opening := n.Pool.BorrowToWatch()
-	if conn == nil {
-		if conn, err = opening.Wait(ctx); err != nil {
+	for retries := min(r.policy.MaxRetries, poolRetries); ; retries-- {
+		conn, opening := n.Pool.BorrowToWatch()
+		if err = nil; conn == nil {
+			conn, err = opening.Wait(ctx)
+		}
+		switch {
+		case err == nil:
+			return &Session{r: r, slot: op.Slot, node: n, conn: conn}, nil
+		case err != node.ErrPoolTimeout:
 			return nil, err
+		case retries == 0:
+			return nil, fmt.Errorf("%w (Watch is limited by slotmesh.Options.Limits.Watching, or by MaxActiveConns and PoolSize)", err)
 		}
 	}
-	return &Session{r: r, slot: op.Slot, node: n, conn: conn}, nil
 }
+
+// poolRetries is how often go-redis waits again after its PoolTimeout. Programs that set a short one rely on that.
+const poolRetries = 3
 
 // watchError builds the final error of Router.Watch from two errors: `why` is the reason for giving up, and `last` is
 // the callback's last error, or nil. If both have the same cause, only `why` is returned.

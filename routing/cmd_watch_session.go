@@ -70,27 +70,20 @@ func (s *Session) checkSlot(op *Op) error {
 
 // The method `run` sends ops and stores their results. s.mu must be locked.
 func (s *Session) run(ctx context.Context, ops opRound) {
-	for len(ops) > 0 {
-		ops = s.runRound(ctx, ops)
-	}
-}
-
-// runRound sends one round. It returns a pop that needs another step, and the ops behind it.
-func (s *Session) runRound(ctx context.Context, ops opRound) (open opRound) {
 	err := s.r.endedByNow(ctx)
 	if s.conn == nil {
 		err = errSessionEnded
 	}
 	if err != nil {
 		s.r.abandon(ops, err)
-		return nil
+		return
 	}
 	if s.migrating != nil {
 		for _, op := range ops {
 			if err := s.migrating.check(ctx, s.r, op); err != nil {
 				s.failure = &result{fault: FaultTryAgain, err: err}
 				s.r.abandon(ops, err)
-				return nil
+				return
 			}
 			t := op.state()
 			t.target, t.asking = s.node.Addr, true
@@ -104,13 +97,8 @@ func (s *Session) runRound(ctx context.Context, ops opRound) (open opRound) {
 	}
 	s.send(ctx, ops)
 	for _, op := range ops {
-		if op.res.err == errNotDue {
-			open = append(open, op)
-		} else {
-			s.finish(ctx, op)
-		}
+		s.finish(ctx, op)
 	}
-	return open
 }
 
 // send sends ops in one write and waits for the replies.
@@ -122,7 +110,10 @@ func (s *Session) send(ctx context.Context, ops opRound) {
 		e.add(i, &to)
 	}
 	e.conn, e.borrow, e.pinned = s.conn, true, true
-	s.r.planWaits(ctx, e)
+	if s.r.needsSteps(ctx, ops) {
+		s.r.sendInSteps(ctx, e)
+		return
+	}
 	s.r.start(e)
 	s.r.finish(ctx, e, nil)
 }

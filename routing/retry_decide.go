@@ -58,11 +58,7 @@ func (r *Router) settle(ctx context.Context, snap *placement.Snapshot, open, sen
 		if v.now.IsZero() {
 			v.now, v.random = time.Now(), rand.Float64()
 		}
-		if op.goesOn(&v) {
-			next = append(next, op)
-		} else {
-			next = r.decide(ctx, &v, op, next)
-		}
+		next = r.decide(ctx, &v, op, next)
 	}
 	if len(v.moved) > 0 {
 		r.topology.MovedAll(v.moved, snap.Slots)

@@ -18,7 +18,9 @@ import (
 // work in parallel, although send does not need a goroutine for each of them.
 func (r *Router) send(ctx context.Context, snap *placement.Snapshot, all round, c *call) (failed []*Op) {
 	if ops, ok := all.(*opRound); ok {
-		r.loadCodeAhead(ctx, *ops)
+		if r.loadCodeAhead(ctx, *ops); r.needsSteps(ctx, *ops) {
+			return r.sendAllInSteps(ctx, r.group(snap, all, c, nil))
+		}
 	}
 	if all.Len() == 1 {
 		r.startOne(ctx, snap, all, c)
@@ -31,7 +33,6 @@ func (r *Router) send(ctx context.Context, snap *placement.Snapshot, all round, 
 // sendAll starts all exchanges, waits for the replies, and returns the ops of the failed requests.
 func (r *Router) sendAll(ctx context.Context, exchanges []*exchange) (failed []*Op) {
 	for _, e := range exchanges {
-		r.planWaits(ctx, e)
 		r.start(e)
 	}
 	connect(ctx, exchanges)
@@ -44,6 +45,18 @@ func (r *Router) sendAll(ctx context.Context, exchanges []*exchange) (failed []*
 	return failed
 }
 
+// sendAllInSteps is like sendAll, for a round with pops. Each node takes its steps at its own pace.
+func (r *Router) sendAllInSteps(ctx context.Context, exchanges []*exchange) []*Op {
+	failed := make([][]*Op, len(exchanges))
+	var others sync.WaitGroup
+	for i, e := range exchanges[1:] {
+		others.Go(func() { failed[i+1] = r.sendInSteps(ctx, e) })
+	}
+	failed[0] = r.sendInSteps(ctx, exchanges[0])
+	others.Wait()
+	return slices.Concat(failed...)
+}
+
 // startOne sends the only request of a round.
 func (r *Router) startOne(ctx context.Context, snap *placement.Snapshot, all round, c *call) {
 	e, to := &c.exchange, all.route(0)
@@ -54,7 +67,6 @@ func (r *Router) startOne(ctx context.Context, snap *placement.Snapshot, all rou
 	e.node, e.err = r.node(snap, r.place(snap, &to, c), &to)
 	e.carry(all, c.reads, c.explores())
 	e.add(0, &to)
-	r.planWaits(ctx, e)
 	r.start(e)
 }
 

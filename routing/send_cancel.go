@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/slotmesh/slotmesh/internal/shared/sleep"
 )
 
 // A request that was sent may run although its context has ended. If the router dropped the reply, a popped element
@@ -70,31 +72,19 @@ func (e *exchange) unanswered(answered int) (writes, takes bool) {
 // that a pause has postponed. Closing only the sending half ends the wait too, and still delivers an element that is on
 // its way.
 func (e *exchange) awaitPop() {
-	wait := lateStep
-	if e.step != nil {
-		wait += time.Until(e.step.retry.block.due)
-	}
-	if !e.waitFor(context.Background(), wait) {
+	if !e.waitFor(context.Background(), min(popStep, time.Until(e.due))+lateStep) {
 		e.conn.CloseWrite()
 		e.waitFor(context.Background(), lastReply)
 	}
 }
 
-// runOwed runs the commands behind a pop that has taken data after ctx had ended. If they failed, the pipeline would fail
-// too, and its caller might drop the data. It returns the other ops.
-func (r *Router) runOwed(ctx context.Context, open []*Op) (others []*Op) {
-	var owed []*Op
-	for _, op := range open {
-		if op.res.err == errNotDue && op.Block == 0 && op.retry.block.owed {
-			owed = append(owed, op)
-		} else {
-			others = append(others, op)
+// withGrace returns a context that ends lateStep after ctx has, or after now if ctx has already ended.
+func withGrace(ctx context.Context) (graced context.Context, stop func()) {
+	graced, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	forget := context.AfterFunc(ctx, func() {
+		if sleep.For(graced, lateStep) == nil {
+			cancel()
 		}
-	}
-	if len(owed) > 0 {
-		ctx, cancel := context.WithTimeout(context.WithValue(context.WithoutCancel(ctx), heldKey{}, r), lateStep)
-		defer cancel()
-		_ = r.Run(ctx, owed)
-	}
-	return others
+	})
+	return graced, func() { forget(); cancel() }
 }

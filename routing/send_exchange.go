@@ -32,8 +32,10 @@ type exchange struct {
 	ofCall   bool // the exchange is embedded in a call struct, so it must not be put into the pool of exchanges
 	borrow   bool // the exchange needs a dedicated connection, which it borrows from the pool
 	pinned   bool // the exchange must use e.conn, which belongs to a Session
+	oldest   bool // the exchange asks about the server to which the oldest shared connection leads
 	query    bool // an internal query, such as CLUSTER SLOTS, which needs a separate connection
 	movable  bool // all requests are safe to repeat, so they may be resent on another connection
+	writes   bool // some request may change data
 	over     bool // the exchange is no longer waiting for replies
 	explores bool // ReadNearest chose this node to measure its latency, so the exchange must be timed
 	openings int  // number of new connections that the exchange has waited for
@@ -43,10 +45,10 @@ type exchange struct {
 	err      error         // why the requests were not sent
 	broken   error         // why some replies are missing
 
-	// These fields are set if the last request is a step of a pop: see planWaits.
-	step   *Op
-	goesOn bool  // the step ends before the timeout of its pop
-	behind []int // requests for this node that are left for the next round
+	// These fields are for blocking commands: see planWaits.
+	stepping context.Context // context of the call, if its pops wait in steps
+	cutShort *Op             // the last request, if it is a step that ends before the timeout of its pop
+	due      time.Time       // when all timeouts have ended
 
 	lane     node.Lane // which class of shared connection to use (see send_lanes.go); ignored for dedicated connections
 	expected node.Size // expected size of the largest reply, based on the previous replies to the same requests
@@ -77,7 +79,7 @@ func (e *exchange) require(to *route) {
 	if to.flags&Exclusive != 0 || to.op != nil && to.op.retry != nil && to.op.retry.cuts >= cutsWhileShared {
 		e.borrow = true
 	}
-	if to.flags&Repeatable == 0 || to.once {
+	if e.writes = e.writes || to.flags&Repeatable == 0; e.writes || to.once {
 		e.movable = false
 	}
 	if to.flags&FromReplica == 0 || to.once {
@@ -107,12 +109,14 @@ const maxSharedRequest = 1 << 20
 // encode writes the requests in the wire format.
 func (e *exchange) encode() {
 	x := e.wire
+	if x.Block != 0 {
+		e.planWaits()
+	}
 	e.allocate()
 	e.writeEach(x)
 	if len(x.Ends) == 1 {
 		x.Ends = x.Ends[:0] // x.Ends is needed only if the exchange has several commands
 	}
-	e.borrow = e.borrow || x.Size() > maxSharedRequest
 }
 
 // writeEach writes the requests of e to x, one by one. A request may consist of several commands.
@@ -161,7 +165,7 @@ func (e *exchange) start() {
 	if e.encode(); e.err != nil {
 		return
 	}
-	if !e.borrow {
+	if e.borrow = e.borrow || e.wire.Size() > maxSharedRequest; !e.borrow {
 		e.chooseLane()
 	}
 	e.choose()
@@ -199,9 +203,9 @@ func (e *exchange) submit() {
 		//   - e.conn is already stalled. The pool chose it anyway, so there is no better connection to move to.
 		//   - The expected reply is huge. After a move, the node would send it twice.
 		e.wire.Repeatable = e.movable && !e.borrow && !e.lane.IsHuge() && e.conn.Accepts()
-		if e.wire.Shared = !e.borrow; e.lacksScripts() {
+		if e.wire.Shared = !e.borrow; e.lacksScripts() || e.wire.Block != 0 && e.openings > 0 { // connecting has taken time
 			e.wire.Request, e.wire.Ends, e.last = e.wire.Request[:0], e.wire.Ends[:0], nil
-			e.writeEach(e.wire)
+			e.encode()
 		}
 		err := e.conn.Submit(e.wire)
 		if err == nil {
@@ -302,7 +306,7 @@ func (e *exchange) finish(decoder *decode.Decoder, failed []*Op) []*Op {
 	if e.err == nil {
 		e.release()
 	}
-	return e.leaveBehind(failed)
+	return failed
 }
 
 // waitFor waits up to d for the replies. It returns true if all replies have arrived, or if the missing replies can no
@@ -349,9 +353,7 @@ func (e *exchange) settle(op *Op, res result) {
 	if res.fault != FaultNodeDown || res.executed {
 		t.attempts++
 	}
-	// A server that drops replies closes the connection in order. A reset can mean a limit only in the middle of a request.
-	atLimit := res.fault == FaultUnsent || errors.Is(e.broken, io.EOF) || errors.Is(e.broken, io.ErrUnexpectedEOF)
-	if !res.answered && e.broken != nil && lost(e.broken) == FaultBroken && (t.cuts < cutsWhileShared || atLimit) {
+	if res.cut || res.fault == FaultBroken && t.cuts < cutsWhileShared {
 		t.cuts++
 	}
 }
@@ -364,7 +366,7 @@ func (e *exchange) result(last int, op *Op, decoder *decode.Decoder) result {
 	case last < e.wire.Answered():
 		return e.replied(last, op, decoder)
 	}
-	if n := e.wire.Answered() - 1; len(op.Tx) > 0 && n >= last-len(op.waits())-len(op.Tx) && n < last-len(op.waits()) {
+	if n := e.wire.Answered() - 1; len(op.Tx) > 0 && n >= last-len(op.waits())-len(op.Tx)-1 && n < last-len(op.waits()) {
 		if err := decoder.GoRedis(redis.NewCmd(context.Background()), e.wire.Reply(n)); isReply(err) && errtext.BadRequest(err.Error()) {
 			return result{answered: true, fault: FaultRefused, err: setErrs(op.Tx, err)} // the node has not read on to EXEC
 		}
@@ -374,9 +376,9 @@ func (e *exchange) result(last int, op *Op, decoder *decode.Decoder) result {
 		why = e.conn.Err() // an earlier request had the oversized reply; this op failed only because the connection was then closed
 	}
 	if e.conn.Unsent(e.wire, last-len(op.waits())) { // check whether EXEC was sent, and ignore any WAIT after it: once EXEC is sent, the transaction may have run
-		return unanswered(FaultUnsent, why)
+		return result{fault: FaultUnsent, err: why, cut: lost(why) == FaultBroken && e.wire.Size() > maxSharedRequest}
 	}
-	return unanswered(lost(why), why)
+	return result{fault: lost(why), err: why, cut: errors.Is(why, io.EOF) || errors.Is(why, io.ErrUnexpectedEOF)}
 }
 
 // The method `replied` returns the result of op. All replies of op must have arrived. `last` is the index of op's last
@@ -399,9 +401,8 @@ func (e *exchange) replied(last int, op *Op, decoder *decode.Decoder) result {
 		}
 		return e.checkAuth(res)
 	}
-	if op == e.step && e.endsEmpty(e.wire.Reply(last)) {
-		op.retry.block.waited = true
-		return unanswered(FaultUnsent, errNotDue)
+	if op == e.cutShort && e.isEmptyStep(e.wire.Reply(last)) {
+		return unanswered(FaultUnsent, errEmptyStep)
 	}
 	if err := rawRejection(op, e.wire.Reply(last), decoder); err != nil {
 		return e.checkAuth(replied(e.explain(op.Name(), err)))

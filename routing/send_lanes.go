@@ -17,13 +17,15 @@ import (
 func (e *exchange) chooseLane() {
 	x := e.wire
 	switch e.expected = e.expectedSize(); {
+	case e.oldest:
+		e.lane = e.node.Pool.OldestLane()
 	case x.Tag != nil:
 		e.lane = node.TrackedLane + node.Lane(e.expected)
-	case e.movable && e.expected == node.Huge:
+	case !e.writes && e.expected == node.Huge:
 		e.lane = node.HugeReadLane
-	case e.movable && e.expected == node.Large:
+	case !e.writes && (e.expected == node.Large || !e.movable): // a read into the caller's buffer is made for large values
 		e.lane = node.LargeReadLane
-	case e.movable:
+	case !e.writes:
 		e.lane = node.ReadLane
 	case e.expected == node.Huge:
 		e.borrow = true
@@ -34,7 +36,7 @@ func (e *exchange) chooseLane() {
 	}
 }
 
-// writeLane returns the lane for an exchange that must not run twice. The command with the least certain reply decides.
+// writeLane returns the lane for an exchange that writes. The command with the least certain reply decides.
 func (e *exchange) writeLane() node.Lane {
 	lane := node.ShortWriteLane // the writes of a batch, such as MSET and DEL, return no values
 	for _, i := range e.items {
@@ -64,7 +66,11 @@ func writeLaneOf(cmd redis.Cmder) node.Lane {
 	case *redis.IntCmd, *redis.BoolCmd, *redis.FloatCmd, *redis.DurationCmd:
 		return node.ShortWriteLane
 	}
-	if info, ok := command.LookupArgs(args); ok && info.Flags&command.ReadOnly != 0 {
+	switch info, ok := command.LookupArgs(args); {
+	case !ok:
+	case info.Flags&command.ReadOnly != 0:
+		return node.MixedLane
+	case info.Name == "sort", info.Name == "georadius", info.Name == "georadiusbymember": // writes only with STORE
 		return node.MixedLane
 	}
 	return node.ValueWriteLane

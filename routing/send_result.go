@@ -16,6 +16,7 @@ import (
 type result struct {
 	answered bool  // the node replied; if the reply is an error, err contains it
 	executed bool  // the node executed the op, even if the reply is an error such as WRONGTYPE
+	cut      bool  // the connection closed as it does at a limit of the server: in order, or in the middle of a huge request
 	fault    Fault // why the op was not executed; only valid if executed is false
 	err      error
 }

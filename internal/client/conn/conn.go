@@ -15,7 +15,6 @@ type Conn struct {
 	nc         net.Conn
 	socket     *socket // nil unless nc is a plain TCP connection
 	opts       Options
-	opened     time.Time
 	state      atomic.Uint32             // one of the constants below; read without a lock, written under mu
 	writeBegan atomic.Pointer[time.Time] // start of the running Write if it may block, or nil
 	goroutines sync.WaitGroup
@@ -29,6 +28,7 @@ type Conn struct {
 	mu            sync.Mutex // guards all fields below, except those of the reader
 	closeErr      error      // why the connection was closed; nil while it is open
 	beforeSuspend uint32     // state before the connection was suspended
+	opened        time.Time  // when the handshake ended
 	login         Login
 	peeker        *peeker // inspects the socket without consuming data; nil if that is not possible
 
@@ -64,11 +64,18 @@ type Conn struct {
 	overdue   int         // bytes of push messages since the read timeout expired; see isDrowned
 }
 
-// SetOnLate sets Options.OnLate.
-func (c *Conn) SetOnLate(onLate func(c *Conn, reply int64)) {
+// Ready is called at the end of the handshake. It sets Options.OnLate, and starts the connection's lifetime.
+func (c *Conn) Ready(onLate func(c *Conn, reply int64)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.opts.OnLate = onLate
+	c.opts.OnLate, c.opened, c.lastRead = onLate, time.Now(), time.Now()
+}
+
+// Opened returns when the connection became ready.
+func (c *Conn) Opened() time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.opened
 }
 
 // Reassign sets Options.Lane if no transfer waits for a reply, and reports whether it has.

@@ -1,6 +1,10 @@
 package node
 
-import "github.com/slotmesh/slotmesh/internal/client/conn"
+import (
+	"time"
+
+	"github.com/slotmesh/slotmesh/internal/client/conn"
+)
 
 // A Lane is a group of shared connections for one kind of request.
 //
@@ -30,6 +34,17 @@ const (
 // IsHuge reports whether the lane is for huge replies, which occupy a connection for a long time.
 func (l Lane) IsHuge() bool { return l == HugeReadLane || l == TrackedHugeLane }
 
+// small returns the lane for the small requests of the same kind as those of l.
+func (l Lane) small() Lane {
+	switch {
+	case l == LargeWriteLane:
+		return ValueWriteLane
+	case l > LargeWriteLane:
+		return ReadLane
+	}
+	return l
+}
+
 // first returns the first connection of a lane if it accepts new requests, and otherwise nil. It takes no lock.
 func (p *Pool) first(l Lane) *conn.Conn {
 	if c := p.shared[l*maxShared].conn.Load(); c != nil && c.Accepts() {
@@ -38,20 +53,28 @@ func (p *Pool) first(l Lane) *conn.Conn {
 	return nil
 }
 
-// takeOver moves the idle connection of another lane to s, the first connection of l, if there is one. So a program needs
-// several connections only if its calls overlap. The caller must hold p.mu.
-func (p *Pool) takeOver(l Lane, s *sharedConn) bool {
-	if l >= LargeWriteLane || s.opening != nil || p.closed {
-		return false
-	}
-	for other := range LargeWriteLane {
+// takeOver moves the idle connection of another lane to l, if l has none. So a program needs several connections only if
+// its calls overlap. It returns the first connection of l, or nil. The caller must hold p.mu.
+func (p *Pool) takeOver(l Lane) *conn.Conn {
+	s := &p.shared[l*maxShared]
+	for other := Lane(0); other < LargeWriteLane && l < LargeWriteLane && s.isVacant() && !p.closed; other++ {
 		if c := p.first(other); c != nil && c.Reassign(uint8(l)) {
 			p.shared[other*maxShared].conn.Store(nil)
 			p.putShared(s, c)
-			return true
 		}
 	}
-	return false
+	return p.first(l)
+}
+
+// OldestLane returns the lane whose first connection has been open longest, among the lanes for small requests.
+func (p *Pool) OldestLane() (oldest Lane) {
+	since := time.Now()
+	for l := range LargeWriteLane {
+		if c := p.first(l); c != nil && !c.Opened().After(since) {
+			oldest, since = l, c.Opened()
+		}
+	}
+	return oldest
 }
 
 // maxBacklog is a threshold for the unanswered requests on a connection, in bytes. Once a connection exceeds it, large
@@ -72,17 +95,9 @@ func (p *Pool) HasManyLargeWrites() bool {
 	return false
 }
 
-// substitute returns an open connection and its lane for a request whose lane has none, or nil.
-// A read joins writes only if the node
-// has refused a further connection, because it endangers them. A write endangers only itself.
-func (p *Pool) substitute(l Lane, refused bool) (*conn.Conn, Lane) {
-	order := []Lane{ReadLane, MixedLane, ValueWriteLane, ShortWriteLane}
-	if l > ReadLane && l <= LargeWriteLane {
-		order = []Lane{ValueWriteLane, ShortWriteLane, MixedLane, ReadLane}
-	} else if !refused {
-		order = order[:1]
-	}
-	for _, other := range order {
+// anyOpen returns an open connection and its lane, or nil. It prefers the kind of l, and then the lanes for writes.
+func (p *Pool) anyOpen(l Lane) (*conn.Conn, Lane) {
+	for _, other := range []Lane{l.small(), MixedLane, ValueWriteLane, ShortWriteLane, ReadLane} {
 		if c := p.first(other); c != nil {
 			return c, other
 		}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
@@ -17,12 +18,22 @@ type sharedConn struct {
 	retryAt time.Time
 }
 
-const (
-	// maxLaneWait is how long callers wait for a connection to open if there is a substitute.
-	maxLaneWait = 2 * conn.LateAfter
+func (s *sharedConn) isVacant() bool {
+	c := s.conn.Load()
+	return c == nil || c.Closing()
+}
 
-	// laneRetryPause is how long they then keep to the substitute, if the connection was refused.
+const (
+	// maxLaneWait is how long callers wait for a connection to open before they look for another, every lookAgain.
+	maxLaneWait = 2 * conn.LateAfter
+	lookAgain   = 10 * time.Millisecond
+
+	// laneRetryPause is the pause after the node has refused a further connection.
 	laneRetryPause = time.Second
+
+	// spareFor is how long the second and third connection of a lane may be idle. Whatever drops the first one silently may
+	// have dropped an older spare too.
+	spareFor = time.Second
 )
 
 // Shared returns a shared connection of a lane, or an Opening to pass to AwaitShared.
@@ -41,12 +52,12 @@ func (p *Pool) Shared(l Lane) (*conn.Conn, *Opening) {
 	for i := range Lane(maxShared) {
 		s := &p.shared[l*maxShared+i]
 		c := s.conn.Load()
-		if c != nil && i > 0 {
-			c.Expire(surplusFor) // whatever has silently dropped the first connection may have dropped an unused one too
+		if c != nil && i > 0 && !l.IsHuge() {
+			c.Expire(spareFor)
 		}
 		switch {
 		case c == nil || c.Closing():
-			if i == 0 && p.takeOver(l, s) {
+			if i == 0 && s.opening == nil && p.takeOver(l) != nil {
 				return s.conn.Load(), nil
 			}
 			return nil, p.openShared(l, s)
@@ -59,45 +70,57 @@ func (p *Pool) Shared(l Lane) (*conn.Conn, *Opening) {
 	return best, nil
 }
 
-// AwaitShared waits for an Opening that Shared has returned for the lane l. It returns a connection of another lane,
-// and that lane, if the node refuses the new one, or if that takes maxLaneWait or a quarter of the time that is left in ctx.
+// AwaitShared waits for an Opening that Shared has returned for the lane l. It returns a connection and its lane.
+//
+// After maxLaneWait, or a quarter of the time that is left in ctx, it also takes a connection that is idle, or that has
+// small requests of the same kind. Kinds mix only if the node refuses a further connection.
 func (p *Pool) AwaitShared(ctx context.Context, l Lane, o *Opening) (*conn.Conn, Lane, error) {
-	var hurry <-chan time.Time
+	var look <-chan time.Time
 	if deadline, ok := ctx.Deadline(); ok {
-		hurry = time.After(time.Until(deadline) / 4)
+		look = time.After(time.Until(deadline) / 4)
 	}
-	select {
-	case <-o.done:
-	case <-o.slow:
-	case <-hurry:
-	case <-ctx.Done():
-	}
-	select {
-	case <-o.done:
-	default:
-		if c, other := p.substitute(l, false); c != nil && ctx.Err() == nil {
-			return c, other, nil
+	for slow := o.slow; ; slow, look = nil, time.After(lookAgain) {
+		select {
+		case <-o.done:
+		case <-slow:
+		case <-look:
+		case <-ctx.Done():
+			return nil, l, ctx.Err()
+		}
+		select {
+		case <-o.done:
+			if c, other := p.anyOpen(l); o.err != nil && c != nil {
+				return c, other, nil
+			}
+			return o.conn, l, o.err
+		default:
+		}
+		p.mu.Lock()
+		c := p.takeOver(l.small())
+		p.mu.Unlock()
+		if c != nil {
+			return c, l.small(), nil
 		}
 	}
-	c, err := o.Wait(ctx)
-	if err != nil && ctx.Err() == nil {
-		if c, other := p.substitute(l, true); c != nil {
-			return c, other, nil
-		}
-	}
-	return c, l, err
 }
 
-// openShared opens a connection for s, unless one is already being opened. The caller must hold p.mu.
+// openShared returns the Opening for s, and starts a dial if it is time for one. After a refusal, callers do not wait for
+// the next dial while another connection is open. The caller must hold p.mu.
 func (p *Pool) openShared(l Lane, s *sharedConn) *Opening {
-	switch other, _ := p.substitute(l, true); {
-	case s.opening != nil:
-		return s.opening
-	case p.closed:
-		return p.failedOpening(conn.ErrClosed)
-	case time.Now().Before(s.retryAt) && other != nil:
-		return s.refused
+	if other, _ := p.anyOpen(l); other == nil {
+		s.refused = nil
 	}
+	if p.closed {
+		return p.failedOpening(conn.ErrClosed)
+	}
+	if s.opening == nil && (s.refused == nil || !time.Now().Before(s.retryAt)) {
+		p.dialShared(l, s)
+	}
+	return cmp.Or(s.refused, s.opening)
+}
+
+// dialShared begins to open a connection for s. The caller must hold p.mu.
+func (p *Pool) dialShared(l Lane, s *sharedConn) {
 	o := p.newOpening()
 	slow, stop := fairtime.WithTimeout(p.ctx, maxLaneWait)
 	s.opening, o.slow = o, slow.Done()
@@ -109,9 +132,9 @@ func (p *Pool) openShared(l Lane, s *sharedConn) *Opening {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.retireOutdated(c)
-		if c != nil {
-			p.putShared(s, c)
-		} else if other, _ := p.substitute(l, true); other != nil {
+		if s.refused = nil; c != nil {
+			p.putShared(p.placeFor(l, s, c), c)
+		} else if other, _ := p.anyOpen(l); other != nil {
 			s.refused, s.retryAt = o, time.Now().Add(laneRetryPause)
 		}
 		// Deliver the result only if the callers are still waiting. If the node became unavailable during the dial,
@@ -121,7 +144,17 @@ func (p *Pool) openShared(l Lane, s *sharedConn) *Opening {
 			o.deliver(c, err)
 		}
 	})
-	return o
+}
+
+// placeFor returns where to keep a new connection for s. If s has taken over another lane's connection meanwhile, the new
+// one replaces that. The caller must hold p.mu.
+func (p *Pool) placeFor(l Lane, s *sharedConn, c *conn.Conn) *sharedConn {
+	for other := Lane(0); other < LargeWriteLane && l < LargeWriteLane && !s.isVacant(); other++ {
+		if vacant := &p.shared[other*maxShared]; vacant.isVacant() && c.Reassign(uint8(other)) {
+			return vacant
+		}
+	}
+	return s
 }
 
 // putShared stores c in s. If s already has a usable connection, putShared closes c. The caller

@@ -15,7 +15,7 @@ import (
 // EndpointOptions let a Tracker follow the address of a plain server, such as the primary endpoint of a managed service.
 // After a failover, new connections reach the new master, but open ones stay at the old master, which is a replica now.
 type EndpointOptions struct {
-	// Query is like Options.Query, but uses the connection that writes use.
+	// Query is like Options.Query, but uses the oldest connection that commands use.
 	Query func(ctx context.Context, addr string, cmd redis.Cmder) error
 	// ReachesMaster reports whether a new connection to addr reaches a master.
 	ReachesMaster func(ctx context.Context, addr string) bool

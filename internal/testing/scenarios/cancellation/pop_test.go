@@ -213,3 +213,87 @@ func TestOperatorCanEndAWaitingPop(t *testing.T) {
 		}, jobs))
 	})
 }
+
+func TestRefusedPopKeepsItsTimeoutAndItsPlaceInThePipeline(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		time.AfterFunc(500*time.Millisecond, func() { c.AnswerAll(blpop, harness.TryAgain) })
+		begun := time.Now()
+		cmds, _ := c.Client.Pipelined(c.Context(), func(p redis.Pipeliner) error {
+			p.BLPop(c.Context(), 3*time.Second, jobs)
+			p.Incr(c.Context(), harness.KeyIn(harness.SlotOn(0)+1, "behind"))
+			return nil
+		})
+		require.Equal(c.T, []error{redis.Nil, nil}, errs(cmds))
+		require.Equal(c.T, 3*time.Second, time.Since(begun))
+		require.Equal(c.T, time.Now(), c.Requests("behind")[0].At)
+	})
+}
+
+func TestCancelledPipelineSkipsNoCommand(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		pushAfter(c, 900*time.Millisecond)
+		_, _ = cancelAfter(c, 100*time.Millisecond, func(ctx context.Context) error {
+			cmds, _ := c.Client.Pipelined(ctx, func(p redis.Pipeliner) error {
+				p.BLPop(ctx, 0, jobs)
+				p.BLPop(ctx, 0, jobs)
+				p.Incr(ctx, jobs+"behind")
+				return nil
+			})
+			require.NoError(c.T, cmds[0].Err())
+			for _, err := range errs(cmds[1:]) {
+				harness.RequireOutcome(c.T, err, context.Canceled, routing.NotExecuted)
+			}
+			return nil
+		})
+	})
+}
+
+func TestTimeoutOfAPopBeginsWithItsTurn(t *testing.T) {
+	for _, block := range []time.Duration{0, time.Minute} {
+		harness.Embedded(t, func(c *harness.Cluster) {
+			ctx, stream, begun := c.Context(), jobs+"stream", time.Now()
+			c.MustDo(c.Masters()[0], "xadd", stream, "*", "f", "v")
+			cmds, _ := c.Client.Pipelined(ctx, func(p redis.Pipeliner) error {
+				p.XRead(ctx, &redis.XReadArgs{Streams: []string{stream, "0"}, Block: block})
+				p.BLPop(ctx, 2*time.Second, jobs)
+				p.BLPop(ctx, 3*time.Second, jobs)
+				return nil
+			})
+			require.Equal(c.T, []error{nil, redis.Nil, redis.Nil}, errs(cmds))
+			require.Equal(c.T, 5*time.Second, time.Since(begun))
+		})
+	}
+}
+
+func TestShortPopsShareARoundTripAndNodesDoNotWaitForEachOther(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		ctx, ready := c.Context(), harness.KeyOn(1, "ready")
+		for range 21 {
+			c.MustDo(c.Masters()[1], "rpush", ready, "job")
+		}
+		require.NoError(c.T, c.Client.BLPop(ctx, 0, ready).Err()) // opens the connection
+		c.SetLatency(10 * time.Millisecond)
+		begun := time.Now()
+		_, _ = c.Client.Pipelined(ctx, func(p redis.Pipeliner) error {
+			p.BLPop(ctx, 5*time.Second, jobs)
+			for range 20 {
+				p.Do(ctx, "blpop", ready, 0.1)
+			}
+			p.Incr(ctx, ready+"behind")
+			return nil
+		})
+		require.Less(c.T, c.Requests("behind")[0].At.Sub(begun), 40*time.Millisecond)
+	})
+}
+
+func TestConnectingDoesNotLengthenTheDeadlineOfAPop(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		client := c.Connect(func(o *slotmesh.Options) {
+			o.Addrs = c.Masters()[1:2]
+			o.OnConnect = func(context.Context, *redis.Conn) error { time.Sleep(800 * time.Millisecond); return nil }
+		})
+		late, err := expireAfter(c, time.Second, func(ctx context.Context) error { return client.BLPop(ctx, 0, jobs).Err() })
+		harness.RequireOutcome(c.T, err, context.DeadlineExceeded, routing.NotExecuted)
+		require.Zero(c.T, late)
+	})
+}

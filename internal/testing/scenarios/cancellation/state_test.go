@@ -19,7 +19,7 @@ func TestContextEndsACallInAnyState(t *testing.T) {
 		t.Run(name+", cancelled", func(t *testing.T) {
 			st.test(t, context.Canceled, func(ctx context.Context) context.Context {
 				ctx, cancel := context.WithCancel(ctx)
-				time.AfterFunc(time.Second, cancel)
+				time.AfterFunc(time.Second-1, cancel) // before a pop begins its second step
 				return ctx
 			})
 		})
@@ -57,12 +57,12 @@ func (st *state) test(t *testing.T, cause error, limit func(context.Context) con
 		go func() { got <- st.call(ctx, c) }()
 		synctest.Wait()
 		run(c, st.after)
-		time.Sleep(time.Second - 1)
+		time.Sleep(time.Second - 2)
 		synctest.Wait()
 		require.Empty(c.T, got, "the call is in the state")
 
 		errs := <-got
-		require.Equal(c.T, time.Second, time.Since(start), "it returns when its context ends")
+		require.InDelta(c.T, time.Second, time.Since(start), 1, "it returns when its context ends")
 		for _, err := range errs {
 			harness.RequireOutcome(c.T, err, cause, st.want)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"testing/synctest"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
@@ -212,7 +213,7 @@ var states = map[string]state{
 	"queued, transaction":  {before: pauseAndFillBuffers, call: transaction, after: readFirst, end: resumeFirst, check: isUnset("n", "m"), want: routing.NotExecuted},
 	"queued, cut off":      {before: cutOffAndFillBuffers, call: incr, after: readFirst, end: heal, check: isUnset("n"), want: routing.NotExecuted},
 	"writing":              {before: pauseFirst, call: setLarge, after: readFirst, end: resumeFirst, check: isSet("mine", harness.LargeValue)},
-	"writing, others read": {before: pauseAndRead, call: setLarge, after: readFirst, end: resumeFirst, check: isSet("mine", harness.LargeValue)},
+	"writing, others read": {before: func(c *harness.Cluster) { openForReadsAndWrites(c); pauseAndRead(c) }, call: setLarge, after: readFirst, end: resumeFirst, check: isSet("mine", harness.LargeValue)},
 	"reading":              {before: pauseFirst, call: get, end: resumeFirst},
 	"reading, a write":     {before: pauseFirst, call: incr, end: resumeFirst, check: isSet("n", "1")},
 	"reading for others":   {before: pauseFirst, call: get, after: readFirst, end: resumeFirst},
@@ -273,4 +274,13 @@ var states = map[string]state{
 			return []error{c.Client.Do(ctx, "module.command", harness.KeyOn(0, "0")).Err()}
 		},
 	},
+}
+
+// openForReadsAndWrites lets a read and a write overlap, so that each has a connection from then on.
+func openForReadsAndWrites(c *harness.Cluster) {
+	read := c.Faults.Hold(clustertest.Selector{Command: "exists"})
+	c.StartCall(func(ctx context.Context) error { return c.Client.Exists(ctx, harness.KeyOn(0, "absent")).Err() })
+	require.NoError(c.T, c.Client.Del(c.Context(), harness.KeyOn(0, "absent")).Err())
+	read.Release()
+	synctest.Wait()
 }

@@ -85,8 +85,10 @@ func writeSteadily(c *harness.Cluster, d, deadline time.Duration) int {
 func TestWritesLeaveAConnectionThatWasDroppedSilently(t *testing.T) {
 	behindGateway(t, redis.ClusterOptions{}, func(c *harness.Cluster, g *gateway) {
 		useEachKind(c)
+		c.MustDo(c.Masters()[0], "client", "pause", 800, "write") // leaves spare connections
+		require.Zero(c.T, writeSteadily(c, 2*time.Second, time.Second))
 		g.forgetAll()
-		require.LessOrEqual(c.T, writeSteadily(c, 7*time.Second, time.Second), 6, "those of the first 100 ms")
+		require.LessOrEqual(c.T, writeSteadily(c, 7*time.Second, time.Second), 21, "those of the first 400 ms, since the probe is lost too")
 	})
 }
 
@@ -159,8 +161,17 @@ func TestWatchKeepsToTheLimitOnConnections(t *testing.T) {
 			require.NoError(c.T, c.Client.Set(c.Context(), "huge", make([]byte, 2<<20), 0).Err(), "other borrowers do not wait")
 			require.NoError(c.T, c.Client.Refresh(c.Context()))
 			require.ErrorIs(c.T, watch(0), redis.ErrPoolTimeout)
-			require.Equal(c.T, o.PoolTimeout, time.Since(begun))
+			require.Equal(c.T, 4*o.PoolTimeout, time.Since(begun), "go-redis waits as often")
 			c.Callers.Wait()
 		})
 	}
+}
+
+func TestHandshakeDoesNotCountAsLifetime(t *testing.T) {
+	slow := func(context.Context, *redis.Conn) error { time.Sleep(1100 * time.Millisecond); return nil }
+	behindGateway(t, redis.ClusterOptions{ConnMaxLifetime: time.Second, OnConnect: slow}, func(c *harness.Cluster, _ *gateway) {
+		require.NoError(c.T, c.Client.Incr(c.Context(), "n").Err())
+		require.NoError(c.T, c.Client.Close())
+		time.Sleep(2 * time.Second) // Close does not wait for OnConnect
+	})
 }

@@ -238,3 +238,14 @@ func TestWritesDoNotWaitForTheOldValueOfASet(t *testing.T) {
 		require.Less(c.T, stop(), undisturbed)
 	})
 }
+
+func TestWriteDoesNotJoinAReadBecauseItsDialIsSlow(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		store(c, big, 8<<20)
+		client := connectSlowly(c)
+		c.Network.HangDials(c.Masters()[0])
+		c.StartCall(func(ctx context.Context) error { return client.Get(ctx, big).Err() })
+		require.True(c.T, slotmesh.SafeToRetry(client.Incr(c.Within(400*time.Millisecond), big+"n").Err()), "it was not sent")
+		require.NoError(c.T, client.Incr(c.Within(time.Second), big+"n").Err(), "it takes the connection once that is idle")
+	})
+}
