@@ -38,7 +38,9 @@ func ExampleLoader() {
 			}
 			return rows, nil
 		},
-		TTL: time.Hour,
+		TTL:         time.Hour,
+		LoadTimeout: 5 * time.Second, // a query goes on for this long, even if its callers give up
+		MaxLoads:    16,              // queries at once
 
 		// The other options have defaults.
 		AbsentTTL: 30 * time.Second, Jitter: 0.2, Codec: batch.JSONCodec[User]{}, CacheWait: 10 * time.Second,
@@ -61,7 +63,10 @@ func ExampleLoader() {
 		log.Fatal(err)
 	}
 	show(users.Get(ctx, []int{1, 2, 3}))
-	fmt.Printf("%+v\n", client.Stats().Loader)
+	fmt.Println(users.GetOne(ctx, 1))
+	fmt.Println(users.GetMap(ctx, []int{1, 2, 3}))
+	stats := client.Stats().Loader
+	fmt.Println(stats.Hits, "hits,", stats.Misses, "misses")
 	// Output:
 	// query for [1 2 3]
 	//   "Ada", exists: true, hit: false
@@ -71,7 +76,9 @@ func ExampleLoader() {
 	//   "Ada", exists: true, hit: true
 	//   "Grace", exists: true, hit: false
 	//   "", exists: false, hit: true
-	// {Hits:2 Misses:4 Loads:4 UncachedLoads:0}
+	// {Ada} true <nil>
+	// map[1:{Ada} 2:{Grace}] <nil>
+	// 6 hits, 4 misses
 }
 
 // If a shard is down, its IDs come from the source, unless RequireCache is set.
@@ -95,7 +102,7 @@ func ExampleLoader_failedShard() {
 		names, err := slotmesh.NewLoader(client, slotmesh.LoaderOptions[int, string]{
 			Key:  func(id int) string { return fmt.Sprint("name:", id) },
 			Load: func(context.Context, []int) (map[int]string, error) { return map[int]string{1: "Ada"}, nil },
-			TTL:  time.Hour, MaxUncachedLoads: 4, RequireCache: required,
+			TTL:  time.Hour, LoadTimeout: 5 * time.Second, MaxUncachedLoads: 4, RequireCache: required,
 		})
 		if err != nil {
 			log.Fatal(err)

@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"runtime/debug"
+	"slices"
 	"time"
 
 	"github.com/slotmesh/slotmesh/batch"
@@ -14,7 +16,8 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// LoaderOptions configure a Loader for values of type V that have IDs of type ID. Key, Load and TTL are required.
+// LoaderOptions configure a Loader for values of type V that have IDs of type ID. Key, Load and TTL are required, and a
+// service should also set LoadTimeout.
 type LoaderOptions[ID comparable, V any] struct {
 	// Key returns the Redis key of an ID. Different IDs must have different keys.
 	Key func(id ID) string
@@ -22,12 +25,28 @@ type LoaderOptions[ID comparable, V any] struct {
 	// Load reads values from the source, such as a database. It gets at least one ID and none twice, and must leave
 	// the IDs that do not exist out of its result. If it returns an error or panics, all these IDs fail.
 	//
-	// Load runs on the goroutine and with the context of one call of Get, but other calls receive its values too. So
-	// they must not depend on who asks. Load must be safe for concurrent use, and must not call Get of the same Loader.
+	// Other calls of Get receive its values too, so they must not depend on who asks. Load must be safe for concurrent
+	// use, and must not call Get of the same Loader.
 	Load func(ctx context.Context, ids []ID) (map[ID]V, error)
+
+	// LoadTimeout is how long a call of Load may take. If it is set, a load belongs to the Loader: it has its own
+	// goroutine, and fills the cache even if its callers give up. Its context has the values of one caller's context,
+	// but ends only after LoadTimeout or with Client.Close. So Load must not use the transaction of a request.
+	//
+	// With 0, Load runs on the goroutine and with the context of one call of Get. A query that takes longer than its
+	// callers wait is then cancelled each time, and never fills the cache.
+	LoadTimeout time.Duration
+
+	// MaxLoads is how many calls of Load may run at once. Further calls of Get wait for their turn, until their context
+	// ends. If the oldest of them has no time left for a query, the newest goes first. Defaults to no limit.
+	MaxLoads int
 
 	// TTL is how long a value stays in the cache: at least 1 ms, or -1 for no expiry.
 	TTL time.Duration
+
+	// TTLOf, if set, gives a loaded value a shorter time than TTL. With less than 1 ms, the value is not stored. It must
+	// be safe for concurrent use.
+	TTLOf func(id ID, value V) time.Duration
 
 	// AbsentTTL is how long the cache remembers that the source does not have an ID. Defaults to one minute, or to TTL
 	// if that is shorter. -1: absent IDs are not remembered.
@@ -37,7 +56,8 @@ type LoaderOptions[ID comparable, V any] struct {
 	// together. It is a fraction of at most 1. Defaults to 0.1, so one hour becomes 54 to 60 minutes. -1: no jitter.
 	Jitter float64
 
-	// Codec converts the values for Redis. Defaults to batch.JSONCodec.
+	// Codec converts the values for Redis. A cached value that it cannot decode is loaded again. Defaults to
+	// batch.JSONCodec.
 	Codec batch.Codec[V]
 
 	// CacheWait is how long a shard may take for one round trip. After that time it counts as failed, and its IDs are
@@ -48,16 +68,20 @@ type LoaderOptions[ID comparable, V any] struct {
 	// has until its deadline. Waiting for the load of another caller does not count.
 	CacheWait time.Duration
 
-	// MaxUncachedLoads is how many calls of Load may run at once for IDs whose shard has failed. Further calls of Get
-	// wait for their turn, until their context ends. Defaults to 8.
+	// MaxUncachedLoads is how many calls of Load may run at once for IDs whose shard has failed. They also count for
+	// MaxLoads, and further calls of Get wait in the same way. Defaults to 8.
 	MaxUncachedLoads int
 
 	// RequireCache makes the IDs of a failed shard fail, instead of loading them without the cache. Set it if the
 	// source cannot take the requests of a shard.
 	RequireCache bool
+
+	// Logger gets a warning if the Loader cannot use the cache for another reason than an outage, such as a wrong
+	// password. Each problem is logged once a minute, without keys or values. Defaults to slog.Default().
+	Logger *slog.Logger
 }
 
-// withDefaults validates the options and fills in the defaults. In the result, 0 means "off".
+// withDefaults validates the options and fills in the defaults. In the result, 0 means "off", except for TTL.
 func (o LoaderOptions[ID, V]) withDefaults() (LoaderOptions[ID, V], error) {
 	switch {
 	case o.Key == nil:
@@ -70,6 +94,10 @@ func (o LoaderOptions[ID, V]) withDefaults() (LoaderOptions[ID, V], error) {
 		return o, fmt.Errorf("bad LoaderOptions.AbsentTTL %v: want at least time.Millisecond, 0 for the default or -1 for off", o.AbsentTTL)
 	case o.CacheWait != 0 && o.CacheWait < time.Millisecond:
 		return o, fmt.Errorf("bad LoaderOptions.CacheWait %v: want at least time.Millisecond, or 0 for the default", o.CacheWait)
+	case o.LoadTimeout != 0 && o.LoadTimeout < time.Millisecond:
+		return o, fmt.Errorf("bad LoaderOptions.LoadTimeout %v: want at least time.Millisecond, or 0 to load with the caller's context", o.LoadTimeout)
+	case o.MaxLoads < 0:
+		return o, fmt.Errorf("bad LoaderOptions.MaxLoads %d: want a positive number, or 0 for no limit", o.MaxLoads)
 	case o.Jitter != -1 && !(o.Jitter >= 0 && o.Jitter <= 1):
 		return o, fmt.Errorf("bad LoaderOptions.Jitter %v: want a fraction of at most 1, 0 for the default or -1 for off", o.Jitter)
 	case o.MaxUncachedLoads < 0:
@@ -78,8 +106,7 @@ func (o LoaderOptions[ID, V]) withDefaults() (LoaderOptions[ID, V], error) {
 	if o.Codec == nil {
 		o.Codec = batch.JSONCodec[V]{}
 	}
-	o.TTL = max(0, o.TTL)
-	o.AbsentTTL = max(0, cmp.Or(o.AbsentTTL, min(o.TTL, time.Minute), time.Minute))
+	o.AbsentTTL = max(0, cmp.Or(o.AbsentTTL, min(max(0, o.TTL), time.Minute), time.Minute))
 	o.Jitter = max(0, cmp.Or(o.Jitter, 0.1))
 	o.CacheWait = cmp.Or(o.CacheWait, 250*time.Millisecond)
 	if o.MaxUncachedLoads = cmp.Or(o.MaxUncachedLoads, 8); o.RequireCache {
@@ -92,11 +119,10 @@ func (o LoaderOptions[ID, V]) withDefaults() (LoaderOptions[ID, V], error) {
 // missing values together, and each of them only once, however many callers in all processes need it.
 //
 // Create one Loader for each kind of value when your service starts, and share it: its callers share their loads and
-// the limit MaxUncachedLoads. It is safe for concurrent use, and needs no Close.
+// its limits. It is safe for concurrent use, and needs no Close.
 type Loader[ID comparable, V any] struct {
-	client *Client
-	opts   LoaderOptions[ID, V]
-	cache  *cacheaside.Cache
+	opts  LoaderOptions[ID, V]
+	cache *cacheaside.Cache
 }
 
 // NewLoader returns a Loader, or an error that names an invalid option. It sends nothing.
@@ -108,8 +134,11 @@ func NewLoader[ID comparable, V any](client *Client, opts LoaderOptions[ID, V]) 
 	if err != nil {
 		return nil, fmt.Errorf("slotmesh: %w", err)
 	}
-	cache := cacheaside.New(client, &client.loads, cacheaside.Options{Wait: opts.CacheWait, MaxUncached: opts.MaxUncachedLoads, KnowsAbsent: true})
-	return &Loader[ID, V]{client: client, opts: opts, cache: cache}, nil
+	cache := cacheaside.New(client, &client.loads, cacheaside.Options{
+		Wait: opts.CacheWait, LoadTimeout: opts.LoadTimeout, MaxLoads: opts.MaxLoads, MaxUncached: opts.MaxUncachedLoads,
+		KnowsAbsent: true, Logger: opts.Logger,
+	})
+	return &Loader[ID, V]{opts: opts, cache: cache}, nil
 }
 
 // Loaded is the result of Loader.Get for one ID. If Err is not nil, the ID has failed. Otherwise OK tells whether it
@@ -122,8 +151,8 @@ type Loaded[V any] struct {
 	// Hit is true if the cache had the value, or remembered that the ID does not exist. It is false if this call or
 	// another one had to load the ID first.
 	Hit bool
-	// CacheErr is not nil if the ID was loaded without the cache, or if the shard refused to store the result. It says
-	// why. That is no failure of the ID.
+	// CacheErr is not nil if the ID was loaded without the cache, or if the shard has not stored the result in time. It
+	// says why. That is no failure of the ID.
 	CacheErr error
 }
 
@@ -131,14 +160,15 @@ type Loaded[V any] struct {
 // error, and neither is an empty list.
 //
 // If some IDs fail, the error is a *batch.PartialError, and the results of the others are still there. An ID fails if
-// Load fails for it, if ctx ends first, if the codec rejects its value, if its key has another type, if the ACL refuses
-// a command, or if the client is closed. A shard that is down or slow is no failure: see LoaderOptions.CacheWait.
+// Load fails for it, if ctx ends first, if the codec rejects its loaded value, if its key has another type or is also
+// that of another ID, if the ACL refuses a command, or if the client is closed. A shard that is down or slow is no
+// failure: see LoaderOptions.CacheWait.
 //
 // If all values are cached, Get takes one round trip. Otherwise it locks the missing keys, calls Load once, and stores
-// the values: three round trips. After that it waits for the keys that other callers are loading. If these callers are
-// cancelled or die, it calls Load again. The locks are those of Client.GetOrLoad.
+// the values: three round trips. It also waits for the keys that other callers are loading. If their load fails or
+// their process dies, it calls Load again. The locks are those of Client.GetOrLoad.
 //
-// If ctx ends, Get may take up to 200 ms more to return, because it releases its locks first.
+// Without LoadTimeout, Get waits for its call of Load even if ctx ends, and then up to 200 ms to release its locks.
 func (l *Loader[ID, V]) Get(ctx context.Context, ids []ID) ([]Loaded[V], error) {
 	results := make([]Loaded[V], len(ids))
 	if ctx == nil {
@@ -148,32 +178,99 @@ func (l *Loader[ID, V]) Get(ctx context.Context, ids []ID) ([]Loaded[V], error) 
 		}
 		return results, err
 	}
-	if len(ids) == 0 {
-		return results, nil
-	}
 	keys := l.keys(ids)
-	load := func(ctx context.Context, positions []int) ([]cacheaside.Row, error) {
-		return l.load(ctx, ids, keys, positions)
+	if shared := sharedKeys(ids, keys); shared == nil {
+		l.get(ctx, ids, keys, results)
+	} else {
+		l.getExcept(ctx, ids, keys, results, shared)
 	}
 	var failed []batch.KeyError
-	for i, got := range l.cache.Get(ctx, keys, load) {
-		r := &results[i]
-		r.Hit, r.Err, r.CacheErr = got.Hit, got.Err, got.CacheErr
-		// Values that were just loaded are decoded too. So they look the same as after a hit, and no two calls share one.
-		if got.Found {
-			err := l.opts.Codec.Decode(got.Value, &r.Value)
-			if r.OK = err == nil; err != nil {
-				*r = Loaded[V]{Hit: r.Hit, CacheErr: r.CacheErr, Err: fmt.Errorf("decode key %q: %w", keys[i], err)}
-			}
-		}
-		if r.Err != nil {
-			failed = append(failed, batch.KeyError{Index: i, Key: keys[i], Outcome: routing.OutcomeOf(got.Err), Err: r.Err})
+	for i := range results {
+		if err := results[i].Err; err != nil {
+			failed = append(failed, batch.KeyError{Index: i, Key: keys[i], Outcome: routing.OutcomeOf(err), Err: err})
 		}
 	}
 	if failed != nil {
 		return results, &batch.PartialError{Op: "load", Total: len(ids), Failed: failed}
 	}
 	return results, nil
+}
+
+// GetOne is like Get for one ID. It reports whether the ID exists. The error is that of the ID.
+func (l *Loader[ID, V]) GetOne(ctx context.Context, id ID) (value V, ok bool, err error) {
+	results, _ := l.Get(ctx, []ID{id})
+	return results[0].Value, results[0].OK, results[0].Err
+}
+
+// GetMap is like Get, but returns the values by ID. The map lacks the IDs that do not exist, and those that the error
+// lists as failed.
+func (l *Loader[ID, V]) GetMap(ctx context.Context, ids []ID) (map[ID]V, error) {
+	results, err := l.Get(ctx, ids)
+	values := make(map[ID]V, len(ids))
+	for i := range results {
+		if results[i].OK {
+			values[ids[i]] = results[i].Value
+		}
+	}
+	return values, err
+}
+
+// get fills in the result for each ID.
+func (l *Loader[ID, V]) get(ctx context.Context, ids []ID, keys []string, results []Loaded[V]) {
+	if l.opts.LoadTimeout > 0 {
+		ids = slices.Clone(ids) // the caller may reuse its slice while the load goes on
+	}
+	query := func(ctx context.Context, positions []int) ([]cacheaside.Row, error) {
+		return l.load(ctx, ids, keys, positions)
+	}
+	// Values that were just loaded are decoded too. So they look the same as after a hit, and no two calls share one.
+	decode := func(i int, data string) error {
+		err := l.opts.Codec.Decode(data, &results[i].Value)
+		if err != nil {
+			results[i] = Loaded[V]{}
+		}
+		return err
+	}
+	for i, got := range l.cache.Get(ctx, keys, query, decode) {
+		r := &results[i]
+		r.OK, r.Hit, r.Err, r.CacheErr = got.Found, got.Hit, got.Err, got.CacheErr
+	}
+}
+
+// sharedKeys returns the keys that belong to different IDs, or nil.
+func sharedKeys[ID comparable](ids []ID, keys []string) (shared map[string]bool) {
+	owners := make(map[string]ID, len(keys))
+	for i, key := range keys {
+		if owner, taken := owners[key]; !taken {
+			owners[key] = ids[i]
+		} else if owner != ids[i] {
+			if shared == nil {
+				shared = make(map[string]bool)
+			}
+			shared[key] = true
+		}
+	}
+	return shared
+}
+
+// getExcept is like get, but fails the IDs of the shared keys. One of them would get the row of another.
+func (l *Loader[ID, V]) getExcept(ctx context.Context, ids []ID, keys []string, results []Loaded[V], shared map[string]bool) {
+	var goodIDs []ID
+	var goodKeys []string
+	for i, key := range keys {
+		if !shared[key] {
+			goodIDs, goodKeys = append(goodIDs, ids[i]), append(goodKeys, key)
+		}
+	}
+	good := make([]Loaded[V], len(goodIDs))
+	l.get(ctx, goodIDs, goodKeys, good)
+	for i, key := range keys {
+		if shared[key] {
+			results[i].Err = fmt.Errorf("different IDs have the key %q: LoaderOptions.Key must give each ID its own", key)
+		} else {
+			results[i], good = good[0], good[1:]
+		}
+	}
 }
 
 // load calls LoaderOptions.Load for the IDs at the given positions, and encodes the values.
@@ -198,18 +295,39 @@ func (l *Loader[ID, V]) load(ctx context.Context, ids []ID, keys []string, posit
 		} else if data, err := l.opts.Codec.Encode(value); err != nil {
 			rows[n].Err = fmt.Errorf("encode key %q: %w", keys[i], err)
 		} else {
-			rows[n] = cacheaside.Row{Value: data, Found: true, TTL: jitter.Shorten(l.opts.TTL, l.opts.Jitter)}
+			rows[n] = cacheaside.Row{Value: data, Found: true, TTL: l.ttl(ids[i], value)}
 		}
 	}
 	return rows, nil
+}
+
+// ttl returns the TTL of a value as cacheaside.Row wants it.
+func (l *Loader[ID, V]) ttl(id ID, value V) time.Duration {
+	ttl := l.opts.TTL
+	if l.opts.TTLOf != nil {
+		own := l.opts.TTLOf(id, value)
+		if own < time.Millisecond {
+			return 0
+		}
+		if ttl == -1 || own < ttl {
+			ttl = own
+		}
+	}
+	if ttl == -1 {
+		return cacheaside.NoExpiry
+	}
+	return jitter.Shorten(ttl, l.opts.Jitter)
 }
 
 // Invalidate deletes the keys of the IDs. Call it after you have committed an insert, an update or a delete in the
 // source. A Get that starts after Invalidate has succeeded sees the change, even if an older load is still running.
 // Reads from replicas and the client-side cache add their usual delays, and a failover can lose the deletion.
 //
-// Invalidate waits for a failed shard like any other call, not only for CacheWait. If it fails, the old values may be
-// returned until they expire, so call it again. The error is a *batch.PartialError.
+// Invalidate waits for a failed shard like any other call, not only for CacheWait. It tries for 100 ms even if ctx has
+// ended, so you can pass the context of a request.
+//
+// If it fails, the error wraps a *batch.PartialError. The client then keeps trying until it is closed, for up to 100,000
+// keys. Meanwhile its loaders treat these keys like those of a failed shard, but other clients may return the old values.
 func (l *Loader[ID, V]) Invalidate(ctx context.Context, ids ...ID) error {
 	if ctx == nil {
 		return errors.New("slotmesh: nil context")
@@ -217,8 +335,7 @@ func (l *Loader[ID, V]) Invalidate(ctx context.Context, ids ...ID) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	_, err := batch.Del(Idempotent(ctx), l.client, l.keys(ids))
-	return err
+	return l.cache.Invalidate(ctx, l.keys(ids))
 }
 
 func (l *Loader[ID, V]) keys(ids []ID) []string {
@@ -237,7 +354,7 @@ func (l *Loader[ID, V]) keys(ids []ID) []string {
 // While `load` runs, the key holds a lock instead of the value. The lock is a Redis hash, so during this time GET
 // returns WRONGTYPE and MGET returns nil for the key. If the loading process dies, the lock expires within 3 s and
 // another caller takes over. If ctx ends, GetOrLoad may take up to 100 ms more to return, because it releases the lock
-// first.
+// first. A `load` that ignores the end of ctx loses the lock after 10 s.
 //
 // When the source data changes, delete the key. This is safe even while `load` is running: its result may be outdated,
 // so GetOrLoad does not store it.

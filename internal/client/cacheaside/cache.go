@@ -1,24 +1,31 @@
 // Package cacheaside implements slotmesh.Loader and Client.GetOrLoad. It loads missing keys from a source such as a
 // database, and ensures that only one caller across all processes loads each key.
 //
-// Within a Cache, the first caller for a key becomes its leader, and the other callers follow it: see flight.go. The
-// leaders of different caches compete for a lock in Redis: see lock.go. The lock is stored in the missing key itself,
-// until the loaded value replaces it.
+// A call first reads the cache. For each key that is missing, it then goes through these steps:
 //
-// Calls cannot deadlock, because they wait in a fixed order. A call waits for the locks of others only while it holds
-// no lock itself, and it follows other calls only while it leads no key.
+//	flight.go  It waits in the flight of the key, with all other calls of this Cache that need the key.
+//	queue.go   One of these calls gets a turn, and claims all its flights that nobody else has claimed.
+//	load.go    That call locks the keys, queries the source and stores the rows. The flights get the results.
+//	lock.go    The lock is in Redis, in the missing key itself. If another process has it, the waiting calls poll.
+//
+// Two rules hold everywhere. A call takes only a result that was read or confirmed after the call began, so it sees
+// every earlier deletion. And a call that waits holds neither a turn nor a lock, so calls cannot deadlock, and a call
+// that never gets a turn delays no other.
 package cacheaside
 
 import (
+	"container/list"
 	"context"
-	"errors"
 	"fmt"
-	"slices"
+	"log/slog"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/batch"
+	"github.com/slotmesh/slotmesh/internal/client/errtext"
 	"github.com/slotmesh/slotmesh/internal/client/fairtime"
 	"github.com/slotmesh/slotmesh/routing"
 )
@@ -36,25 +43,36 @@ type Client interface {
 // Options configure a Cache. The zero value has the behaviour of GetOrLoad.
 type Options struct {
 	// Wait limits each round trip to the cluster. With 0, only the client's usual limits apply, no key is loaded
-	// without the cache, and a failed store is not reported.
+	// without the cache, and neither a failed store nor a mistake is reported.
 	Wait time.Duration
+	// LoadTimeout gives each load its own goroutine and this timeout. With 0, a load runs on the goroutine and with the
+	// context of a call.
+	LoadTimeout time.Duration
+	// MaxLoads is the number of loads that may run at once. With 0, there is no limit.
+	MaxLoads int
 	// MaxUncached is the number of loads that may run at once for keys whose shard has failed. With 0, these keys fail.
 	MaxUncached int
 	// KnowsAbsent makes the mark of an absent row an answer. Otherwise the key is loaded again.
 	KnowsAbsent bool
+	// Logger gets the mistakes. With nil, the default logger gets them.
+	Logger *slog.Logger
 }
 
-// A Load reads the rows for the keys at the given positions of a call. It returns one Row for each position.
-type Load func(ctx context.Context, positions []int) ([]Row, error)
+// A Query reads the rows for the keys at the given positions of a call. It returns one Row for each position. With
+// Options.LoadTimeout, it may run after the call has returned.
+type Query func(ctx context.Context, positions []int) ([]Row, error)
 
 // A Row is what the source has for one key.
 type Row struct {
 	Value string
 	Found bool
-	// TTL is how long the value or the absence is cached. With 0, a value never expires and an absence is not cached.
+	// TTL is how long the value or the absence is cached. With 0 it is not cached. A value may also have NoExpiry.
 	TTL time.Duration
 	Err error
 }
+
+// NoExpiry is the TTL of a value that never expires.
+const NoExpiry time.Duration = -1
 
 // A Result is the answer for one key.
 type Result struct {
@@ -63,26 +81,49 @@ type Result struct {
 	Hit      bool  // the cache had the answer, and the call waited for no load of this key
 	Err      error // there is no answer
 	CacheErr error // why the key was loaded without the cache, or was not stored
+
+	loaded bool // the answer comes from a query of this Cache
 }
 
 // A Cache reads keys, and loads those that are missing. It is safe for concurrent use.
 type Cache struct {
-	client   Client
-	group    *Group
-	opts     Options
-	uncached chan struct{} // has an element for each running load without the cache
-	flights  flights
+	client Client
+	group  *Group
+	opts   Options
+
+	// clock orders events. A call reads it when it begins, and whoever reads or confirms a row advances it first.
+	clock  atomic.Uint64
+	logged sync.Map // for each message, when it was last logged
+
+	// mu guards the fields below, all flights, and the calls that wait in them. No I/O and no code of the user runs
+	// under it. Release it with the method unlock.
+	mu      sync.Mutex
+	flights map[flightKey]*flight
+	queue   queue
+	touched []*call // calls whose flights have changed since mu was locked
 }
 
 // New returns a Cache. The group must be that of the client.
 func New(client Client, group *Group, opts Options) *Cache {
-	return &Cache{client: client, group: group, opts: opts, uncached: make(chan struct{}, opts.MaxUncached)}
+	return &Cache{client: client, group: group, opts: opts, flights: make(map[flightKey]*flight)}
 }
 
-// Get returns a result for each key. There must be at least one key.
-func (c *Cache) Get(ctx context.Context, keys []string, load Load) []Result {
-	call, all := c.newCall(ctx, keys, load)
-	return call.complete(ctx, call.read(ctx, all))
+// Get returns a result for each key. It passes each value to `decode`, on the goroutine of the caller. If that rejects
+// a cached value, Get loads the key again.
+func (c *Cache) Get(ctx context.Context, keys []string, query Query, decode func(position int, value string) error) []Result {
+	call, all := c.newCall(ctx, keys, query)
+	call.fill(ctx, call.read(ctx, all))
+	if bad := call.decode(all, decode); len(bad) > 0 {
+		c.group.Undecodable.Add(int64(len(bad)))
+		c.warn("a cached value cannot be decoded, and is loaded again")
+		call.fill(ctx, call.discard(ctx, bad))
+
+		// Another release may have been quicker, and have stored its own format again. Do not compete with it.
+		bad = call.decode(bad, decode)
+		call.fill(ctx, call.bypassAll(ctx, bad, errOtherFormat))
+		call.decode(bad, decode)
+	}
+	return call.count()
 }
 
 // GetOne is like Get for one key, but its hits cost no more than a GET. It ignores Options.Wait for that GET, and never
@@ -93,15 +134,18 @@ func (c *Cache) GetOne(ctx context.Context, key string, ttl time.Duration, load 
 	case err == nil:
 		c.group.Hits.Add(1)
 		return value, nil
-	case err != redis.Nil && !redis.HasErrorPrefix(err, "WRONGTYPE"): // a lock or a mark is a hash, which GET refuses
+	case err != redis.Nil && !errtext.WrongType(replyText(err)): // a lock or a mark is a hash, which GET refuses
 		c.group.Misses.Add(1)
 		return "", err
+	case ttl == 0:
+		ttl = NoExpiry
 	}
 	call, all := c.newCall(ctx, []string{key}, func(ctx context.Context, _ []int) ([]Row, error) {
 		value, err := load(ctx)
 		return []Row{{Value: value, Found: true, TTL: ttl}}, err
 	})
-	result := call.complete(ctx, all)[0]
+	call.fill(ctx, all)
+	result := call.count()[0]
 	return result.Value, result.Err
 }
 
@@ -109,17 +153,26 @@ func (c *Cache) GetOne(ctx context.Context, key string, ttl time.Duration, load 
 type call struct {
 	*Cache
 	keys    []string
-	results []Result
-	load    Load
-
+	query   Query
+	began   uint64        // the Cache's clock when the call began
 	maxWait time.Duration // upper limit for each round trip, from the caller's deadline; 0 if there is none
-	began   uint64        // number of the last flight that started before the call
-	flight  []*flight     // for each position, the flight that the call leads or follows at the moment, or nil
+
+	// While the call waits in flights, Cache.mu guards the fields below.
+	results   []Result
+	waits     []*wait
+	wake      chan struct{}
+	isTouched bool
+	load      *load // the load that the call must start, or that runs on its goroutine
+
+	since, deadline time.Time     // of the wait; the deadline may be zero
+	setbacks        int           // failed loads of other calls that this call has waited for
+	place           *list.Element // in the queue, or nil
+	onlyUncached    bool          // the call is in the queue only for keys whose shard has failed
 }
 
 // newCall returns a call, and the positions of all its keys.
-func (c *Cache) newCall(ctx context.Context, keys []string, load Load) (*call, []int) {
-	call := &call{Cache: c, keys: keys, results: make([]Result, len(keys)), load: load, began: c.flights.started.Load()}
+func (c *Cache) newCall(ctx context.Context, keys []string, query Query) (*call, []int) {
+	call := &call{Cache: c, keys: keys, results: make([]Result, len(keys)), query: query, began: c.clock.Load()}
 	if deadline, ok := ctx.Deadline(); ok && c.opts.MaxUncached > 0 {
 		call.maxWait = time.Until(deadline) / 2 // the other half is for the load
 	}
@@ -132,8 +185,10 @@ func (c *Cache) newCall(ctx context.Context, keys []string, load Load) (*call, [
 
 // read reads keys from the cache. It returns the positions that have neither a value nor an error.
 func (c *call) read(ctx context.Context, at []int) (missing []int) {
+	at, outdated := c.group.deletions.split(c.keys, at)
+	missing = c.bypassAll(ctx, outdated, errNotDeleted)
 	if len(at) == 0 {
-		return nil
+		return missing
 	}
 	keys := make([]string, len(at))
 	for n, i := range at {
@@ -147,21 +202,37 @@ func (c *call) read(ctx context.Context, at []int) (missing []int) {
 		switch err := values.Err(n); {
 		case found:
 			c.results[i].Value, c.results[i].Found = value, true
-		case err == nil, redis.HasErrorPrefix(err, "TRYAGAIN"):
+		case err == nil, errtext.WrongType(replyText(err)), redis.HasErrorPrefix(err, "TRYAGAIN"):
 			// An MGET within one slot is refused while the slot migrates. The script for the lock reads each key alone.
 			missing = append(missing, i)
-		case c.bypass(ctx, i, err):
-			missing = append(missing, i)
+		default:
+			c.noteMistake(err)
+			missing = append(missing, c.bypassAll(ctx, at[n:n+1], err)...)
 		}
 	}
 	return missing
 }
 
-// complete finds the results for the keys that the cache did not have, and returns the results of all keys.
-func (c *call) complete(ctx context.Context, missing []int) []Result {
-	if len(missing) > 0 {
-		c.fill(ctx, missing)
+// decode passes the values to the caller's function. It returns the positions of the cached values that this rejects.
+// A loaded value that it rejects is an error.
+func (c *call) decode(at []int, decode func(int, string) error) (bad []int) {
+	for _, i := range at {
+		r := &c.results[i]
+		if !r.Found {
+			continue
+		}
+		switch err := decode(i, r.Value); {
+		case err != nil && r.loaded:
+			*r = Result{Err: fmt.Errorf("decode key %q: %w", c.keys[i], err), CacheErr: r.CacheErr}
+		case err != nil:
+			bad = append(bad, i)
+		}
 	}
+	return bad
+}
+
+// count adds the results to the counters, and returns them.
+func (c *call) count() []Result {
 	hits := 0
 	for i := range c.results {
 		if c.results[i].Hit {
@@ -171,59 +242,6 @@ func (c *call) complete(ctx context.Context, missing []int) []Result {
 	c.group.Hits.Add(int64(hits))
 	c.group.Misses.Add(int64(len(c.keys) - hits))
 	return c.results
-}
-
-// fill loads each missing key, or waits until another caller has loaded it.
-func (c *call) fill(ctx context.Context, missing []int) {
-	ctx, release, err := c.client.Hold(ctx) // keeps a shutdown from interrupting a load between two of its commands
-	if err != nil {
-		c.fail(missing, fmt.Errorf("slotmesh: load: %w", err))
-		return
-	}
-	defer release()
-	first := make(map[string]int, len(missing)) // a key that is given twice is loaded once
-	var open []int
-	for _, i := range missing {
-		if _, twice := first[c.keys[i]]; !twice {
-			first[c.keys[i]], open = i, append(open, i)
-		}
-	}
-	c.flight = make([]*flight, len(c.keys))
-	for again := false; len(open) > 0; again = true {
-		led, followed := c.join(open)
-		c.lead(ctx, led)
-		open = c.follow(ctx, followed, again)
-	}
-	for _, i := range missing {
-		c.results[i] = c.results[first[c.keys[i]]]
-	}
-}
-
-func (c *call) fail(at []int, err error) {
-	for _, i := range at {
-		c.results[i] = Result{Err: err, CacheErr: c.results[i].CacheErr}
-	}
-}
-
-// bypass handles an error of the cache. It returns true if the key must be loaded without the cache. Otherwise the key
-// has failed.
-func (c *call) bypass(ctx context.Context, i int, err error) bool {
-	switch {
-	case isMistake(err) || ended(ctx) || c.opts.Wait == 0:
-		c.results[i] = Result{Err: err}
-	case c.opts.MaxUncached == 0:
-		c.results[i] = Result{Err: fmt.Errorf("the cache has failed (see LoaderOptions.RequireCache and CacheWait): %w", err)}
-	default:
-		c.results[i] = Result{CacheErr: err}
-	}
-	return c.results[i].Err == nil
-}
-
-// isMistake reports whether err is caused by the program or its configuration. Loading without the cache would hide it.
-func isMistake(err error) bool {
-	// The last two are what different servers say if the ACL refuses a command inside a script.
-	replies := []string{"WRONGTYPE", "NOPERM", "The user executing the script", "ACL failure in script"}
-	return errors.Is(err, routing.ErrClosed) || slices.ContainsFunc(replies, func(r string) bool { return redis.HasErrorPrefix(err, r) })
 }
 
 // patience returns how long a round trip for n keys may take, or 0 if there is no limit. It grows with n, so that a
@@ -244,16 +262,23 @@ func (c *call) limit(ctx context.Context, n int) (context.Context, context.Cance
 	}
 	// A node that is known to be unavailable gets less time, because each call would spend it throughout the outage.
 	// The timeout is a fair one, so that a busy process does not turn its hits into queries.
-	return fairtime.WithTimeout(routing.WithMaxWait(ctx, d/5), d)
+	fair, cancel := fairtime.WithTimeout(routing.WithMaxWait(ctx, d/5), d)
+	return steadyContext{fair, ctx}, cancel
 }
 
-// ended reports whether ctx has ended. It also looks at the clock, because ctx.Err can still be nil shortly after the
-// deadline.
-func ended(ctx context.Context) bool { return timeLeft(ctx) <= 0 || ctx.Err() != nil }
+// A steadyContext ends with a fair timeout, but reports the deadline of the parent. The deadline of a fair timeout moves,
+// which package context forbids, and the user's hooks get this context.
+type steadyContext struct {
+	context.Context
+	parent context.Context
+}
 
-func timeLeft(ctx context.Context) time.Duration {
-	if deadline, ok := ctx.Deadline(); ok {
-		return time.Until(deadline)
+func (s steadyContext) Deadline() (time.Time, bool) { return s.parent.Deadline() }
+
+// ended is like ctx.Err. It also looks at the clock, because ctx.Err can still be nil shortly after the deadline.
+func ended(ctx context.Context) error {
+	if deadline, ok := ctx.Deadline(); ok && ctx.Err() == nil && time.Until(deadline) <= 0 {
+		return context.DeadlineExceeded
 	}
-	return routing.NoDeadline
+	return ctx.Err()
 }

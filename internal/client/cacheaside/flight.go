@@ -1,194 +1,319 @@
 package cacheaside
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"sync"
-	"sync/atomic"
+	"math"
+	"slices"
 	"time"
 
-	"github.com/slotmesh/slotmesh/internal/shared/sleep"
+	"github.com/slotmesh/slotmesh/routing"
 )
 
-// While another process holds a lock, the leader polls with exponential backoff between these limits.
-const firstPause, maxPause = 2 * time.Millisecond, 100 * time.Millisecond
+// Calls that must not use the cache for a key have their own flight, so that they never get a result from the cache.
+type flightKey struct {
+	key      string
+	uncached bool
+}
 
-// A flight is one call's attempt to get the result for a missing key. This call is the leader. Other calls that need
-// the key follow it: they wait until the channel `done` is closed, and may then read the result.
+// A flight is one attempt to get the result for a missing key. It belongs to no call: any call that waits in it may
+// load the key or poll its lock, and any may leave. Cache.mu guards it.
 type flight struct {
-	number  uint64 // flights that start later have greater numbers
-	done    chan struct{}
-	revoked chan struct{} // closed if the leader loses the lock during its load
-	result  Result
-	valid   bool // followers may use the result; false if the leader panicked or ran out of time
+	flightKey
+	state flightState
+	waits []*wait
+
+	missed   bool   // the key had or has a lock, so the result is no hit
+	queried  uint64 // the Cache's clock when the query began; until then, the highest number
+	unstored bool   // the result will not be stored, so it is useless for calls that begin after the query
+
+	lockedSince time.Time
+	nextPoll    time.Time // zero if nobody has asked Redis yet
 }
 
-// The type `flights` holds the running flights of a Cache.
-type flights struct {
-	started atomic.Uint64 // number of the latest flight
-	mu      sync.Mutex
-	byKey   map[string]*flight // guarded by mu
+type flightState int
+
+const (
+	unclaimed flightState = iota // waits until one of its calls gets a turn
+	claimed                      // is part of a load
+	locked                       // waits for the load of another process
+)
+
+// A wait is the need of one call for one key.
+type wait struct {
+	call     *call
+	position int
+	flight   *flight // nil when the wait is over
+	index    int     // in flight.waits
+	retried  bool    // an attempt of another call has failed
+	answered bool    // the call has the row, and waits only until it is stored
 }
 
-// remove lets the next caller for the key start a new flight.
-func (fs *flights) remove(key string, f *flight) {
-	fs.mu.Lock()
-	defer fs.mu.Unlock()
-	if fs.byKey[key] == f {
-		delete(fs.byKey, key)
-	}
-}
+func (w *wait) result() *Result { return &w.call.results[w.position] }
 
-// join starts a flight for each key that has none, and makes the call a follower for the others. It handles all keys in
-// one step, so that calls with the same keys do not divide them into many small loads.
-func (c *call) join(at []int) (led, followed []int) {
-	fs := &c.flights
-	fs.mu.Lock()
-	defer fs.mu.Unlock()
-	if fs.byKey == nil {
-		fs.byKey = make(map[string]*flight)
-	}
-	number := fs.started.Add(1)
-	for _, i := range at {
-		if c.flight[i] = fs.byKey[c.keys[i]]; c.flight[i] != nil {
-			followed = append(followed, i)
-			continue
-		}
-		c.flight[i] = &flight{number: number, done: make(chan struct{}), revoked: make(chan struct{})}
-		fs.byKey[c.keys[i]], led = c.flight[i], append(led, i)
-	}
-	return led, followed
-}
-
-// land ends the flights that the call leads at these positions, unless they have ended. If ownLimit is true, an error
-// is caused by the leader's context. The followers do not get such an error, because they may have more time.
-func (c *call) land(at []int, ownLimit bool) {
-	for _, i := range at {
-		if f := c.flight[i]; f != nil {
-			f.result, f.valid = c.results[i], c.results[i].Err == nil || !ownLimit
-			c.flights.remove(c.keys[i], f)
-			c.flight[i] = nil
-			close(f.done)
-		}
-	}
-}
-
-var errAbandoned = errors.New("the load was abandoned")
-
-// lead finds the results for the keys that the call leads. It ends each flight as soon as it has the result.
-func (c *call) lead(ctx context.Context, at []int) {
-	var open, bypassed []int
-	for _, i := range at {
-		if c.results[i].CacheErr == nil {
-			open = append(open, i)
-		} else {
-			bypassed = append(bypassed, i)
-		}
-	}
-	defer func() { // flights are left only if the load has panicked
-		for n, i := range at {
-			if c.flight[i] != nil {
-				c.fail(at[n:n+1], errAbandoned)
-			}
-		}
-		c.land(at, true)
-	}()
-	for pause := firstPause; ; pause = min(2*pause, maxPause) {
-		held, busy, failed := c.acquire(ctx, open)
-		c.loadLocked(ctx, held)
-		c.land(held.at, ended(ctx))
-		c.loadUncached(ctx, append(bypassed, failed...))
-		if open, bypassed = busy, nil; len(open) == 0 {
-			return
-		}
-		if sleep.For(ctx, pause) != nil {
-			c.fail(open, waitError(ctx))
-			c.land(open, true)
-			return
-		}
-	}
-}
-
-// loadUncached loads keys whose shard has failed. It does not store them: without a lock, it would not notice that a
-// key was deleted meanwhile.
-func (c *call) loadUncached(ctx context.Context, at []int) {
-	if len(at) == 0 {
+// fill finds the results for the keys that the cache did not have.
+func (c *call) fill(ctx context.Context, missing []int) {
+	if len(missing) == 0 {
 		return
 	}
-	select {
-	case c.uncached <- struct{}{}:
-		defer func() { <-c.uncached }()
-		c.group.UncachedLoads.Add(int64(len(at)))
-		c.loadRows(ctx, at)
-	case <-ctx.Done():
-		c.fail(at, fmt.Errorf("slotmesh: the cache has failed, and %d other loads run without it (see LoaderOptions.MaxUncachedLoads): %w", cap(c.uncached), ctx.Err()))
-	}
-	c.land(at, ended(ctx))
-}
-
-// loadRows calls the caller's function, and records the results. It returns nil if the function has failed.
-func (c *call) loadRows(ctx context.Context, at []int) []Row {
-	c.group.Loads.Add(int64(len(at)))
-	rows, err := c.load(ctx, at)
+	ctx, release, err := c.client.Hold(ctx) // keeps a shutdown from interrupting a load between two of its commands
 	if err != nil {
-		c.fail(at, err)
-		return nil
+		c.bypassAll(context.Background(), missing, fmt.Errorf("slotmesh: load: %w", err))
+		return
 	}
-	for n, i := range at {
-		c.results[i] = Result{Value: rows[n].Value, Found: rows[n].Found, Err: rows[n].Err, CacheErr: c.results[i].CacheErr}
+	defer release()
+	first := make(map[string]int, len(missing)) // a key that is given twice is loaded once
+	var distinct []int
+	for _, i := range missing {
+		if _, twice := first[c.keys[i]]; !twice {
+			first[c.keys[i]], distinct = i, append(distinct, i)
+		}
 	}
-	return rows
+	c.await(ctx, distinct)
+	for _, i := range missing {
+		c.results[i] = c.results[first[c.keys[i]]]
+	}
 }
 
-// follow waits for the flights of other calls. It returns the positions that still have no result.
-//
-// The call takes no error from the first flights that it follows: the cause may have passed, or may be another key of
-// the leader. It takes errors if `again` is true, so that a source that is down gets no query from every caller.
-func (c *call) follow(ctx context.Context, at []int, again bool) (open []int) {
-	var reread []int
-	for _, i := range at {
-		f, mine := c.flight[i], &c.results[i]
-		// A flight that started before the call could miss a change that the caller has made in the source just before
-		// calling. Its result counts only if it is in the cache, so that the caller has not deleted it.
-		fresh := f.number > c.began
-		revoked := f.revoked
-		if fresh {
-			revoked = nil // the result is new enough even if it is not stored, so frequent deletes starve no caller
-		}
-		select {
-		case <-f.done:
-		case <-revoked:
-			c.flights.remove(c.keys[i], f)
-		case <-ctx.Done():
-		}
-		landed := isClosed(f.done)
-		hit := mine.Hit && landed && f.result.Hit
+// await waits in the flights of the keys, and works for them when it is this call's turn. It returns when all have a
+// result, when ctx ends, or when the client is closed.
+func (c *call) await(ctx context.Context, at []int) {
+	c.enter(ctx, at)
+	defer c.leave(ctx)
+	closed := c.group.context()
+	for ended(ctx) == nil && closed.Err() == nil {
+		load, poll, done := c.next()
 		switch {
-		case landed && fresh && f.valid && (f.result.Err == nil || again):
-			*mine = f.result
-		case ctx.Err() != nil:
-			mine.Err = waitError(ctx)
-			hit = false
-		case mine.CacheErr != nil:
-			open = append(open, i)
+		case done:
+			return
+		case load != nil:
+			load.start(ctx)
+		case len(poll.sample) > 0:
+			c.poll(ctx, poll)
 		default:
-			reread = append(reread, i)
+			var due <-chan time.Time
+			if !poll.next.IsZero() {
+				due = time.After(time.Until(poll.next))
+			}
+			select {
+			case <-c.wake:
+			case <-due:
+			case <-ctx.Done():
+			case <-closed.Done():
+			}
 		}
-		mine.Hit = hit
 	}
-	return append(open, c.read(ctx, reread)...)
 }
 
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
+// enter joins all flights in one step, so that calls with the same keys do not divide them into many small loads.
+func (c *call) enter(ctx context.Context, at []int) {
+	deadline, _ := ctx.Deadline()
+	c.mu.Lock()
+	defer c.unlock()
+	c.wake, c.since, c.deadline = make(chan struct{}, 1), time.Now(), deadline
+	for _, i := range at {
+		w := &wait{call: c, position: i}
+		c.waits = append(c.waits, w)
+		c.join(w)
+	}
+}
+
+// next returns what the call has to do.
+func (c *call) next() (l *load, p poll, done bool) {
+	c.mu.Lock()
+	defer c.unlock()
+	c.waits = slices.DeleteFunc(c.waits, func(w *wait) bool { return w.flight == nil })
+	if c.askForTurn(); c.load != nil {
+		c.load.started = true
+		return c.load, poll{}, false
+	}
+	return nil, c.planPoll(), len(c.waits) == 0
+}
+
+// leave fails the keys that still have no result.
+func (c *call) leave(ctx context.Context) {
+	cause := cmp.Or(ended(ctx), routing.ErrClosed)
+	c.mu.Lock()
+	defer c.unlock()
+	c.dequeue()
+	if l := c.load; l != nil && !l.started {
+		l.giveBack()
+	}
+	var errs [3]error // by the state of the flight
+	for _, w := range c.waits {
+		f := w.flight
+		if f == nil {
+			continue
+		}
+		if errs[f.state] == nil {
+			errs[f.state] = c.waitError(f, cause)
+		}
+		if c.detach(w); !w.answered {
+			*w.result() = Result{Err: errs[f.state], CacheErr: w.result().CacheErr}
+		}
+	}
+	if cause == context.Canceled && c.deadline.IsZero() {
+		c.queue.cancelledAfter = time.Since(c.since)
+	}
+	c.waits, c.load = nil, nil
+}
+
+func (c *call) waitError(f *flight, cause error) error {
+	switch {
+	case f.state == unclaimed && !c.hasTurn(false):
+		return fmt.Errorf("slotmesh: waiting while %d other loads run (see LoaderOptions.MaxLoads): %w", c.queue.loads, cause)
+	case f.state == unclaimed && !c.hasTurn(f.uncached):
+		return fmt.Errorf("slotmesh: the cache has failed, and %d other loads run without it (see LoaderOptions.MaxUncachedLoads): %w", c.queue.uncached, cause)
+	case f.state == locked:
+		return fmt.Errorf("slotmesh: waiting for the load of another caller: %w", cause)
 	default:
-		return false
+		return fmt.Errorf("slotmesh: waiting for a load: %w", cause)
 	}
 }
 
-func waitError(ctx context.Context) error {
-	return fmt.Errorf("slotmesh: waiting for the load of another caller: %w", ctx.Err())
+// The methods below need Cache.mu.
+
+// join adds a wait to the flight of its key. It starts a flight if there is none that the call can use.
+func (c *Cache) join(w *wait) {
+	key := flightKey{w.call.keys[w.position], w.result().CacheErr != nil}
+	f := c.flights[key]
+	if f == nil || f.unstored && f.queried <= w.call.began {
+		f = &flight{flightKey: key, queried: math.MaxUint64, unstored: key.uncached}
+		c.flights[key] = f
+	}
+	if f.state == unclaimed {
+		f.nextPoll = time.Time{} // another process may have loaded the key since the last poll
+	}
+	w.flight, w.index, f.waits = f, len(f.waits), append(f.waits, w)
+	c.touch(w.call)
+}
+
+// detach removes a wait from its flight.
+func (c *Cache) detach(w *wait) {
+	f, last := w.flight, len(w.flight.waits)-1
+	f.waits[w.index], f.waits[last].index = f.waits[last], w.index
+	f.waits, w.flight = slices.Delete(f.waits, last, last+1), nil
+	if f.missed {
+		w.result().Hit = false
+	}
+	if last == 0 && f.state != claimed {
+		c.remove(f)
+	}
+}
+
+func (c *Cache) remove(f *flight) {
+	if c.flights[f.flightKey] == f {
+		delete(c.flights, f.flightKey)
+	}
+}
+
+func (c *Cache) setState(f *flight, state flightState) {
+	if f.state != state {
+		f.state = state
+		for _, w := range f.waits {
+			c.touch(w.call)
+		}
+	}
+	if len(f.waits) == 0 && state != claimed {
+		c.remove(f)
+	}
+}
+
+// end ends a flight. The function `settle` either sets the result of a wait and returns true, or returns false to
+// make the wait join the next flight.
+func (c *Cache) end(f *flight, settle func(*wait) bool) {
+	c.remove(f)
+	for len(f.waits) > 0 {
+		w := f.waits[len(f.waits)-1]
+		if c.detach(w); settle(w) {
+			c.touch(w.call)
+		} else {
+			c.join(w)
+		}
+	}
+}
+
+// land ends a flight with a result that was current when the clock showed `asOf`. A call that began later could miss
+// a change that its caller has made just before, so it tries again.
+func (c *Cache) land(f *flight, result Result, asOf uint64) {
+	c.end(f, func(w *wait) bool {
+		if w.call.began >= asOf {
+			return false
+		}
+		w.take(result)
+		return true
+	})
+}
+
+// take gives the call its result. It keeps what the call itself has seen of the cache.
+func (w *wait) take(r Result) {
+	mine := w.result()
+	r.Hit, r.CacheErr = r.Hit && mine.Hit, cmp.Or(r.CacheErr, mine.CacheErr)
+	*mine = r
+}
+
+// fail ends flights after a failed attempt of this call, which gets the error. If `private` is true, the cause was the
+// context or a panic of this call, so all others try again.
+//
+// Otherwise they try again once, because the cause may have passed. Then they share the error, so that a source that is
+// down gets no query from every caller. But a call never gets the error of a query with keys that it has not asked for,
+// because one of these may be the cause.
+func (c *call) fail(flights []*flight, err error, private bool) {
+	asked := make(map[*call]int)
+	for _, f := range flights {
+		for _, w := range f.waits {
+			if asked[w.call]++; asked[w.call] == 1 && !private {
+				w.call.setbacks++
+			}
+		}
+	}
+	for _, f := range flights {
+		c.end(f, func(w *wait) bool {
+			if w.call == c || !private && w.retried && asked[w.call] == len(flights) {
+				w.take(Result{Err: err})
+				return true
+			}
+			w.retried = true
+			return false
+		})
+	}
+}
+
+// revoke records that the result of a claimed flight will not be stored, because its key was deleted. Calls that began
+// before the query stay, so that frequent deletions starve no caller. The others need not wait for it.
+func (c *Cache) revoke(f *flight) {
+	f.unstored = true
+	for _, w := range slices.Clone(f.waits) {
+		if w.call.began >= f.queried {
+			c.detach(w)
+			c.join(w)
+		}
+	}
+}
+
+// touch notes that a flight of the call has changed. The method unlock acts on that.
+func (c *Cache) touch(call *call) {
+	if !call.isTouched {
+		call.isTouched, c.touched = true, append(c.touched, call)
+	}
+}
+
+// unlock releases Cache.mu. First it lets the touched calls ask for turns, and wakes them. If they did that themselves,
+// chance would decide which of them takes over a flight.
+func (c *Cache) unlock() {
+	defer c.mu.Unlock()
+	for len(c.touched) > 0 {
+		calls := c.touched
+		c.touched = nil
+		c.queue.sortForTakeover(calls)
+		for _, call := range calls {
+			call.askForTurn()
+			call.isTouched = false
+			select {
+			case call.wake <- struct{}{}:
+			default:
+			}
+		}
+	}
 }

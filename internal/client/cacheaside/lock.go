@@ -2,10 +2,7 @@ package cacheaside
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
-	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -19,13 +16,17 @@ import (
 )
 
 const (
-	// lockLife is the TTL of a lock. Each renewal resets it.
-	lockLife   = 3 * time.Second
-	renewEvery = lockLife / 4
+	// lockLife is the TTL of a lock. A renewal resets it whenever a quarter has passed.
+	lockLife = 3 * time.Second
 
-	// releaseWait is how long a call waits for the release of its locks, and for a store after its context has ended.
+	// releaseWait is how long a call waits for the release of its locks, and for a store or a deletion after its context
+	// has ended.
 	releaseWait = 100 * time.Millisecond
 )
+
+// lockLifeFor returns the TTL of the locks of a load with n keys. It grows with n, because the first lock must last until
+// the last one is taken, and the last one until all rows are stored.
+func lockLifeFor(n int) time.Duration { return lockLife * time.Duration(1+n/10_000) }
 
 // A key holds one of three things. Other releases of this package read them too, so they must not change:
 //
@@ -42,11 +43,12 @@ const (
 // Each script first reads the token of the lock's owner into the Lua variable `holder`. If the key holds a value
 // instead of a lock, this HGET fails. `holder` is then an error table instead of a string.
 const (
-	readHolder = `local holder = redis.pcall('hget', KEYS[1], 'slotmesh:loading') `
-	ifHeld     = readHolder + `if holder ~= ARGV[1] then return 0 end `
+	readHolder = `local holder = redis.pcall('hget', KEYS[1], 'slotmesh:loading')
+if type(holder) == 'table' and not string.find(holder.err, 'WRONGTYPE') then return holder end `
+	ifHeld = readHolder + `if holder ~= ARGV[1] then return 0 end `
 
 	// acquireScript returns the value of the key if there is one, and otherwise one of the numbers below. It replaces
-	// a mark with the lock unless ARGV[3] is 1.
+	// a mark with the lock unless ARGV[3] is 1. If ARGV[2], the life of the lock, is 0, it changes nothing.
 	acquireScript = readHolder + `
 if type(holder) == 'string' then return 0 end
 local exists = redis.call('exists', KEYS[1]) == 1
@@ -54,6 +56,7 @@ if exists then
 	if holder or not redis.call('hget', KEYS[1], 'slotmesh:absent') then return redis.pcall('get', KEYS[1]) end
 	if ARGV[3] == '1' then return 2 end
 end
+if ARGV[2] == '0' then return 3 end
 redis.call('hset', KEYS[1], 'slotmesh:loading', ARGV[1])
 if exists then redis.call('hdel', KEYS[1], 'slotmesh:absent') end
 local done = redis.pcall('pexpire', KEYS[1], ARGV[2])
@@ -67,6 +70,10 @@ return done`
 redis.call('hset', KEYS[1], 'slotmesh:absent', '1')
 redis.call('hdel', KEYS[1], 'slotmesh:loading')
 return redis.call('pexpire', KEYS[1], ARGV[2])`
+
+	// discardScript deletes a key if it has the value ARGV[2]. A plain DEL could hit the lock of a caller that is already
+	// replacing this value.
+	discardScript = `if redis.pcall('get', KEYS[1]) ~= ARGV[2] then return 0 end return redis.call('del', KEYS[1])`
 )
 
 // Replies of acquireScript.
@@ -74,220 +81,261 @@ const (
 	heldByOther int64 = 0
 	acquired    int64 = 1
 	marked      int64 = 2
+	free        int64 = 3
 )
 
-// The type `locks` names the keys that one round trip has locked. A lock gives the right to load and store its key.
+// lockLost is the reply of the scripts that need the lock, if the caller no longer has it.
+const lockLost int64 = 0
+
+// The type `locks` describes the locks of one load. A lock gives the right to store its key.
 type locks struct {
-	token string
-	at    []int
+	token   string
+	life    time.Duration
+	renewed time.Time // when the last scripts were sent that took or renewed all locks
+
+	stopRenewal func()
 }
 
-// script returns the command that runs a script for the key at position i.
-func (c *call) script(source string, i int, token string, args ...any) redis.Cmder {
-	return redis.NewCmd(context.Background(), append([]any{"eval", source, 1, c.keys[i], token}, args...)...)
-}
-
-// run sends scripts, each to the master of its key. The value of `repeatable` says whether they may run twice. It
-// overrides slotmesh.Idempotent, if the caller has used it.
-func (c *call) run(ctx context.Context, repeatable bool, scripts []redis.Cmder) *batch.Results {
-	results, _ := batch.Do(idempotent.With(ctx, repeatable), c.client, scripts) // the scripts are valid, and each has its own error
-	return results
+func script(source, key, token string, args ...any) redis.Cmder {
+	return redis.NewCmd(context.Background(), append([]any{"eval", source, 1, key, token}, args...)...)
 }
 
 func replyOf(script redis.Cmder) any { return script.(*redis.Cmd).Val() }
 
-// acquire tries once to lock each key. It ends the flights of the keys that have an answer or an error. Of the other
-// keys, it returns those that it has locked, those that another caller has locked, and those whose shard has failed.
-func (c *call) acquire(ctx context.Context, at []int) (held locks, busy, failed []int) {
-	if len(at) == 0 {
-		return locks{}, nil, nil
+// run sends at least one script, each to the master of its key. The value of `repeatable` says whether they may run
+// twice. It overrides slotmesh.Idempotent, if the caller has used it.
+func (c *Cache) run(ctx context.Context, repeatable bool, scripts []redis.Cmder) *batch.Results {
+	results, _ := batch.Do(idempotent.With(ctx, repeatable), c.client, scripts) // the scripts are valid, and each has its own error
+	return results
+}
+
+// An answer is what acquireScript has found for a key.
+type answer struct {
+	reply   any    // nil if the script has failed
+	asOf    uint64 // the Cache's clock when the script was sent
+	failure Result // from bypass, if the script has failed
+	private bool   // it has failed because the call has no time left
+}
+
+// acquire tries once to lock each key. If `life` is 0, it only looks at the keys.
+func (c *call) acquire(ctx context.Context, flights []*flight, token string, life time.Duration) []answer {
+	if len(flights) == 0 {
+		return nil
 	}
-	held.token = rand.Text()
-	doubtful := locks{token: held.token} // the script may have taken these locks despite its error
-	scripts := make([]redis.Cmder, len(at))
-	for n, i := range at {
-		scripts[n] = c.script(acquireScript, i, held.token, lockLife.Milliseconds(), c.opts.KnowsAbsent)
+	scripts := make([]redis.Cmder, len(flights))
+	for n, f := range flights {
+		scripts[n] = script(acquireScript, f.key, token, life.Milliseconds(), c.opts.KnowsAbsent)
 	}
-	// If too little time is left for a retry, the client returns DeadlineExceeded before ctx ends.
-	patience := c.patience(len(at))
-	ownDeadline := patience <= 0 || timeLeft(ctx) <= patience
-	limited, cancel := c.limit(ctx, len(at))
-	// The script must not be retried. A delayed duplicate could recreate the lock after a DEL has revoked it.
-	sent := c.run(limited, false, scripts)
+	asOf := c.clock.Add(1)
+	limited, cancel := c.limit(ctx, len(flights))
+	// Taking a lock must not be retried. A delayed duplicate could recreate the lock after a DEL has revoked it.
+	sent := c.run(limited, life == 0, scripts)
 	cancel()
-	var errored []int
-	timedOut := false
-	for n, i := range at {
-		result, reply := &c.results[i], replyOf(scripts[n])
-		switch err := sent.Err(n); {
-		case err != nil:
-			if sent.Outcome(n) != routing.NotExecuted {
-				doubtful.at = append(doubtful.at, i)
-			}
-			if c.bypass(ctx, i, err) {
-				failed = append(failed, i)
-			} else {
-				errored, timedOut = append(errored, i), timedOut || errors.Is(err, context.DeadlineExceeded)
-			}
-		case reply == heldByOther:
-			result.Hit, busy = false, append(busy, i)
-		case reply == acquired:
-			result.Hit, held.at = false, append(held.at, i)
-		case reply == marked:
-			c.land(at[n:n+1], false)
-		default:
-			result.Value, result.Found = reply.(string)
-			c.land(at[n:n+1], false)
+
+	answers, bypassed := make([]answer, len(flights)), false
+	var doubtful []*flight // the script may have taken these locks despite its error
+	for n, f := range flights {
+		err := sent.Err(n)
+		if err == nil {
+			answers[n] = answer{reply: replyOf(scripts[n]), asOf: asOf}
+			continue
+		}
+		c.noteMistake(err)
+		// If too little time is left for a retry, the client returns DeadlineExceeded before ctx ends.
+		private := ended(ctx) != nil || c.opts.Wait == 0 && errors.Is(err, context.DeadlineExceeded)
+		if c.group.context().Err() != nil {
+			err = routing.ErrClosed
+		}
+		answers[n] = answer{failure: c.bypass(ctx, err), private: private}
+		bypassed = bypassed || answers[n].failure.Err == nil
+		if life > 0 && sent.Outcome(n) != routing.NotExecuted {
+			doubtful = append(doubtful, f)
 		}
 	}
-	if len(doubtful.at) > 0 {
-		if done := c.unlock(ctx, doubtful, nil); len(failed) == 0 { // do not wait again for a shard that has failed
-			awaitRelease(done)
-		}
+	if done := c.release(ctx, doubtful, token); !bypassed { // do not wait again for a shard that has failed
+		awaitRelease(done)
 	}
-	c.land(errored, ended(ctx) || timedOut && ownDeadline)
-	return held, busy, failed
+	return answers
 }
 
-// loadLocked loads the keys, and keeps renewing their locks meanwhile. Then it replaces the locks with the rows.
-func (c *call) loadLocked(ctx context.Context, l locks) {
-	if len(l.at) == 0 {
-		return
+// apply acts on an answer other than `acquired`. It needs Cache.mu.
+func (c *call) apply(f *flight, a answer) {
+	switch now := time.Now(); {
+	case a.failure.Err != nil:
+		c.fail([]*flight{f}, a.failure.Err, a.private)
+	case a.failure.CacheErr != nil:
+		c.end(f, func(w *wait) bool {
+			if w.call.patience(1) <= 2*c.patience(1) { // for a call with much more time, the shard may be quick enough
+				w.take(a.failure)
+			}
+			return false
+		})
+	case a.reply == heldByOther:
+		if f.state != locked {
+			f.missed, f.lockedSince = true, now
+		}
+		waited := now.Sub(f.lockedSince)
+		f.nextPoll = now.Add(min(max(waited, firstPause), maxPause))
+		c.setState(f, locked)
+		if c.opts.LoadTimeout > 0 && waited > c.opts.LoadTimeout+lockLife { // that process may have no timeout
+			c.apply(f, answer{failure: c.bypass(context.Background(), errLockedLong)})
+		}
+	case a.reply == free:
+		c.setState(f, unclaimed)
+	default:
+		value, found := a.reply.(string)
+		c.land(f, Result{Value: value, Found: found, Hit: true}, a.asOf)
 	}
-	var rows []Row
+}
+
+// keepLocks renews the locks of the load until stopRenewal is called.
+func (l *load) keepLocks(ctx context.Context) {
+	c := l.call
+	held := slices.DeleteFunc(slices.Clone(l.flights), func(f *flight) bool { return f.uncached })
+	ctx, cancel := c.detached(ctx)
 	var renewing sync.WaitGroup
-	loading, stop := context.WithCancel(ctx)
-	renewing.Go(func() { c.renew(loading, l) })
-	defer func() { // also runs after a panic
-		stop()
-		renewing.Wait()
-		if done := c.unlock(ctx, l, rows); rows == nil {
-			awaitRelease(done)
-		} else {
-			c.reportStore(c.awaitStore(ctx, done, len(rows)))
+	renewing.Go(func() {
+		for len(held) > 0 && sleep.For(ctx, l.locks.life/4) == nil {
+			held = l.renew(ctx, held)
 		}
-	}()
-	rows = c.loadRows(ctx, l.at)
+	})
+	l.locks.stopRenewal = func() {
+		cancel()
+		renewing.Wait()
+	}
 }
 
-// renew keeps the locks until ctx ends or they are lost.
-func (c *call) renew(ctx context.Context, l locks) {
-	for at := slices.Clone(l.at); len(at) > 0 && sleep.For(ctx, renewEvery) == nil; {
-		scripts := make([]redis.Cmder, len(at))
-		for n, i := range at {
-			scripts[n] = c.script(renewScript, i, l.token, lockLife.Milliseconds())
+// renew renews locks once, and returns those that are not known to be lost.
+func (l *load) renew(ctx context.Context, flights []*flight) (kept []*flight) {
+	c, began := l.call, time.Now()
+	scripts := make([]redis.Cmder, len(flights))
+	for n, f := range flights {
+		scripts[n] = script(renewScript, f.key, l.locks.token, l.locks.life.Milliseconds())
+	}
+	ctx, cancel := context.WithTimeout(ctx, l.locks.life/2) // a failed shard must not let the locks on other shards expire
+	defer cancel()
+	if c.run(ctx, true, scripts).Count() == int64(len(scripts)) && !l.locks.mayHaveExpired() {
+		l.locks.renewed = began
+	}
+	c.mu.Lock()
+	defer c.unlock()
+	for n, f := range flights {
+		if replyOf(scripts[n]) == lockLost {
+			c.revoke(f)
+		} else {
+			kept = append(kept, f)
 		}
-		limited, cancel := context.WithTimeout(ctx, 2*renewEvery) // a failed shard must not let the locks on other shards expire
-		c.run(limited, true, scripts)
-		cancel()
-		kept := at[:0]
-		for n, i := range at {
-			if replyOf(scripts[n]) == int64(0) {
-				close(c.flight[i].revoked)
-			} else {
-				kept = append(kept, i)
+	}
+	return kept
+}
+
+func (l locks) mayHaveExpired() bool { return time.Since(l.renewed) >= l.life }
+
+// A storeOutcome says what became of one row. Without a lock and without an error, the key was deleted during the load.
+type storeOutcome struct {
+	hadLock bool
+	err     error
+}
+
+// store replaces each lock with its row, or releases it if there is nothing to store. It waits only as long as a round
+// trip may take. But the work goes on, because a lock that stays behind makes all callers wait until it expires.
+func (l *load) store(ctx context.Context, rows []Row) []storeOutcome {
+	c, token := l.call, l.locks.token
+	var scripts []redis.Cmder
+	var at []int
+	for n, f := range l.flights {
+		var cmd redis.Cmder
+		switch row := rows[n]; {
+		case f.uncached: // without a lock, the store would not notice that the key was deleted meanwhile
+			continue
+		case row.TTL == 0:
+			cmd = script(releaseScript, f.key, token)
+		case row.TTL == NoExpiry:
+			cmd = script(storeScript, f.key, token, row.Value)
+		case row.Found:
+			cmd = script(storeScript, f.key, token, row.Value, "px", row.TTL.Milliseconds())
+		default:
+			cmd = script(markScript, f.key, token, row.TTL.Milliseconds())
+		}
+		scripts, at = append(scripts, cmd), append(at, n)
+	}
+	outcomes := make([]storeOutcome, len(rows))
+	if len(scripts) == 0 {
+		return outcomes
+	}
+	done := c.inBackground(ctx, l.locks.life, func(ctx context.Context) {
+		sent := c.run(ctx, true, scripts)
+		var failed []*flight
+		for k, n := range at {
+			switch err := sent.Err(k); {
+			case err != nil:
+				c.noteMistake(err)
+				outcomes[n].err, failed = err, append(failed, l.flights[n])
+			case replyOf(scripts[k]) != lockLost:
+				outcomes[n].hadLock = true
+			case l.locks.mayHaveExpired():
+				outcomes[n].err = errLockExpired
 			}
 		}
-		at = kept
-	}
-}
-
-// unlock replaces each lock with its row. It releases the locks for which there is nothing to store, which is all of
-// them if rows is nil. When it has finished, the returned channel gets the result of `store`, or nil.
-//
-// A lock that stays behind makes all callers of its key wait until it expires. So unlock works in the background, and
-// goes on if the caller's context ends or a shard is slow.
-func (c *call) unlock(ctx context.Context, l locks, rows []Row) <-chan map[int]error {
-	done := make(chan map[int]error, 1)
-	ctx, release, err := c.client.Hold(context.WithoutCancel(ctx))
-	if err != nil {
-		close(done)
-		return done
-	}
-	c.group.spawn(func() {
-		var failed map[int]error
-		defer func() { done <- failed }()
-		defer release()
-		ctx, cancel := context.WithTimeout(ctx, lockLife)
-		defer cancel()
-		if rows != nil {
-			failed = c.store(ctx, l, rows)
-			l.at = slices.Sorted(maps.Keys(failed))
-		}
-		c.release(ctx, l)
+		awaitRelease(c.release(ctx, failed, token))
 	})
-	return done
-}
-
-// awaitRelease receives from the channel of unlock, but waits only for releaseWait.
-func awaitRelease(done <-chan map[int]error) {
-	select {
-	case <-done:
-	case <-time.After(releaseWait):
-	}
-}
-
-// awaitStore receives from the channel of unlock, but waits only as long as a round trip for n keys may take.
-func (c *call) awaitStore(ctx context.Context, done <-chan map[int]error, n int) (failed map[int]error) {
-	limited, cancel := c.limit(ctx, n)
+	limited, cancel := c.limit(ctx, len(scripts))
 	defer cancel()
 	select {
-	case failed = <-done:
+	case <-done:
+		return outcomes
 	case <-limited.Done():
-		if ctx.Err() != nil {
-			awaitRelease(done)
+		if ctx.Err() != nil && awaitRelease(done) {
+			return outcomes
 		}
-	}
-	return failed
-}
-
-// reportStore records why rows were not stored. Otherwise a cache that stores nothing would look healthy.
-func (c *call) reportStore(failed map[int]error) {
-	if c.opts.Wait == 0 {
-		return // GetOrLoad returns such a value without an error
-	}
-	for i, err := range failed {
-		switch err = fmt.Errorf("store key %q: %w", c.keys[i], err); {
-		case c.results[i].Err != nil: // the row has its own error, and only its lock was to be released
-		case isMistake(err) && !errors.Is(err, routing.ErrClosed):
-			c.results[i] = Result{Err: err}
-		default:
-			c.results[i].CacheErr = err
-		}
+		return slices.Repeat([]storeOutcome{{err: errSlowStore}}, len(rows))
 	}
 }
 
-// store replaces each lock with its row. It returns the errors by position.
-func (c *call) store(ctx context.Context, l locks, rows []Row) map[int]error {
-	scripts := make([]redis.Cmder, len(rows))
-	for n, i := range l.at {
-		switch row := rows[n]; {
-		case row.Found && row.TTL > 0:
-			scripts[n] = c.script(storeScript, i, l.token, row.Value, "px", row.TTL.Milliseconds())
-		case row.Found:
-			scripts[n] = c.script(storeScript, i, l.token, row.Value)
-		case row.TTL > 0:
-			scripts[n] = c.script(markScript, i, l.token, row.TTL.Milliseconds())
-		default:
-			scripts[n] = c.script(releaseScript, i, l.token)
+// release removes locks in the background. If that fails, they expire.
+func (c *Cache) release(ctx context.Context, flights []*flight, token string) (done <-chan struct{}) {
+	var scripts []redis.Cmder
+	for _, f := range flights {
+		if !f.uncached {
+			scripts = append(scripts, script(releaseScript, f.key, token))
 		}
 	}
-	sent, failed := c.run(ctx, true, scripts), make(map[int]error)
-	for n, i := range l.at {
+	if len(scripts) == 0 {
+		return nil
+	}
+	return c.inBackground(ctx, lockLifeFor(len(scripts)), func(ctx context.Context) { c.run(ctx, true, scripts) })
+}
+
+// awaitRelease waits for work in the background, if there is any, but only for releaseWait. It reports whether the work
+// is done.
+func awaitRelease(done <-chan struct{}) bool {
+	if done == nil {
+		return true
+	}
+	select {
+	case <-done:
+		return true
+	case <-time.After(releaseWait):
+		return false
+	}
+}
+
+// discard deletes the values that the call has read at these positions. It returns the positions that must be loaded.
+func (c *call) discard(ctx context.Context, at []int) (missing []int) {
+	scripts := make([]redis.Cmder, len(at))
+	for n, i := range at {
+		scripts[n] = script(discardScript, c.keys[i], "", c.results[i].Value)
+	}
+	limited, cancel := c.limit(ctx, len(at))
+	defer cancel()
+	sent := c.run(limited, true, scripts)
+	for n, i := range at {
 		if err := sent.Err(n); err != nil {
-			failed[i] = err
+			c.noteMistake(err)
+			missing = append(missing, c.bypassAll(ctx, at[n:n+1], err)...)
+		} else {
+			c.results[i], missing = Result{}, append(missing, i)
 		}
 	}
-	return failed
-}
-
-// release removes the locks. If that fails, they expire.
-func (c *call) release(ctx context.Context, l locks) {
-	scripts := make([]redis.Cmder, len(l.at))
-	for n, i := range l.at {
-		scripts[n] = c.script(releaseScript, i, l.token)
-	}
-	if len(scripts) > 0 {
-		c.run(ctx, true, scripts)
-	}
+	return missing
 }

@@ -46,6 +46,7 @@ func TestAllProcessesLoadOnce(t *testing.T) {
 		}
 		f.Callers.Wait()
 		require.EqualValues(f.T, 1, db.queries.Load())
+		require.Equal(f.T, "v", load(f.ctx, f.cached, db.query(1, "", nil)))
 		require.Zero(f.T, f.sent(func() { load(f.ctx, f.cached, db.query(1, "", nil)) }))
 	})
 }
@@ -73,7 +74,7 @@ func TestFrequentDeletesStarveNoCaller(t *testing.T) {
 			require.NoError(f.T, f.Client.Del(f.ctx, "k").Err())
 		}
 		f.Callers.Wait()
-		require.EqualValues(f.T, 2, db.queries.Load())
+		require.LessOrEqual(f.T, db.queries.Load(), int64(2), "one query, and one for the callers that came during it")
 	})
 }
 

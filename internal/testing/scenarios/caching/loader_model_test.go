@@ -1,6 +1,7 @@
 package caching_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
@@ -21,9 +23,9 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testing/testseed"
 )
 
-// Several processes read overlapping IDs through loaders, while rows change, callers give up, processes die, slots move
-// and masters fail. No result may be older than the last Invalidate before its call, no row may be loaded more often
-// than it was invalidated, and no call may hang.
+// Several processes read overlapping IDs through loaders, while rows change, callers give up, queries are slow, hang or
+// fail, clients are closed, slots move and masters fail. No result may be older than the last Invalidate before its
+// call, no row may be loaded more often than it was invalidated, and no call may hang.
 func TestLoadersKeepTheirPromises(t *testing.T) {
 	seeds, steps := 1, 2_000
 	if harness.Soaks() {
@@ -49,6 +51,7 @@ func TestLoadersKeepTheirPromisesOnRealServers(t *testing.T) {
 const (
 	modelRows     = 36
 	stepsPerPhase = 100
+	modelTimeout  = 8 * time.Second // LoadTimeout; longer than each query that does not hang
 )
 
 type loadModel struct {
@@ -57,8 +60,11 @@ type loadModel struct {
 	random    *rand.Rand
 	processes []*loadingProcess
 	calls     errgroup.Group
+	started   int  // processes
+	hangs     bool // queries of this phase may hang
 
-	mu   sync.Mutex // guards the rows, and loadingProcess.loads
+	mu   sync.Mutex // guards the fields below, and loadingProcess.loads
+	hung bool       // a query of this phase has hung
 	rows [modelRows]modelRow
 }
 
@@ -72,11 +78,12 @@ type modelRow struct {
 func existsIn(version int) bool { return version%4 != 3 }
 
 type loadingProcess struct {
-	client *slotmesh.Client
-	loader *loader
-	ctx    context.Context // ends when the process is killed
-	kill   context.CancelFunc
-	loads  [modelRows]int // successful loads in this phase
+	client     *slotmesh.Client
+	loader     *loader
+	ctx        context.Context // ends when the process is killed
+	kill       context.CancelFunc
+	loads      [modelRows]int // successful loads in this phase
+	hasTimeout bool
 }
 
 var errQuery = errors.New("the query failed")
@@ -106,7 +113,15 @@ func (m *loadModel) start() *loadingProcess {
 		Key: modelKey, TTL: -1, AbsentTTL: 1000 * time.Hour,
 		Load: func(ctx context.Context, ids []int) (map[int]int, error) { return m.query(ctx, p, ids) },
 	}
+	// The four combinations of LoadTimeout and MaxLoads come up in turn.
+	if m.started++; m.started%2 == 1 {
+		o.LoadTimeout, p.hasTimeout = modelTimeout, true
+	}
+	if m.started%4 >= 2 {
+		o.MaxLoads = 3
+	}
 	if m.servers != nil {
+		o.LoadTimeout *= 10
 		longWait(&o)
 	}
 	var err error
@@ -117,8 +132,10 @@ func (m *loadModel) start() *loadingProcess {
 
 // A queryPlan in the context of a call says how its queries behave.
 type queryPlan struct {
-	takes time.Duration
-	fails bool
+	takes   time.Duration
+	fails   bool
+	hangs   bool // the query ignores its context, and returns when its rows are long outdated
+	hurried bool // the deadline may be too short for a round trip, so the query may be one without the cache
 }
 
 type queryPlanKey struct{}
@@ -134,11 +151,20 @@ func (m *loadModel) query(ctx context.Context, p *loadingProcess, ids []int) (ma
 	}
 	m.mu.Unlock()
 	plan, _ := ctx.Value(queryPlanKey{}).(queryPlan)
+	if plan.hangs {
+		m.mu.Lock()
+		m.hung = true
+		m.mu.Unlock()
+		return values, sleep.For(m.T.Context(), plan.takes+3*modelTimeout/2)
+	}
 	if err := sleep.For(ctx, plan.takes); err != nil {
 		return nil, err
 	}
 	if plan.fails {
 		return nil, errQuery
+	}
+	if plan.hurried {
+		return values, nil
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -153,8 +179,11 @@ func (m *loadModel) run(steps int) {
 	defer m.calls.Wait()
 	phases := []struct {
 		event      func()
-		extraLoads bool // the event may make shards fail, and so cause loads without the cache
-	}{{event: func() {}}, {event: m.migrate}, {event: m.failOver, extraLoads: true}, {event: m.killProcess}, {event: m.pauseMaster, extraLoads: true}}
+		extraLoads bool // the event may cause loads that are not stored
+	}{
+		{event: func() {}}, {event: m.migrate}, {event: m.failOver, extraLoads: true}, {event: m.killProcess}, {event: m.pauseMaster, extraLoads: true},
+		{event: m.hangQueries, extraLoads: true},
+	}
 	for id := range m.rows {
 		m.rows[id].invalidations = 1 // the cache is empty
 	}
@@ -167,18 +196,24 @@ func (m *loadModel) run(steps int) {
 		phase.event()
 		m.steps(stepsPerPhase / 2)
 		require.NoError(m.T, m.calls.Wait(), "phase %d", i)
+		if m.servers == nil {
+			time.Sleep(2 * modelTimeout) // loads that have outlived their callers count for this phase
+		}
 		m.warm()
 		counts := !phase.extraLoads && (m.servers == nil || !locksMayHaveExpired(m.Cluster, start))
+		m.mu.Lock() // the load of a caller that has given up may still run
 		for id := range m.rows {
 			loads := 0
 			for _, p := range m.processes {
 				loads, p.loads[id] = loads+p.loads[id], 0
 			}
 			if counts {
-				require.LessOrEqual(m.T, loads, m.rows[id].invalidations, "loads of row %d in phase %d", id, i)
+				assert.LessOrEqual(m.T, loads, m.rows[id].invalidations, "loads of row %d in phase %d", id, i)
 			}
 			m.rows[id].invalidations = 0
 		}
+		m.hung = false
+		m.mu.Unlock()
 		m.Events.Forget()
 	}
 	stats := m.processes[0].client.Stats()
@@ -206,12 +241,19 @@ func (m *loadModel) steps(n int) {
 		if m.random.IntN(5) == 0 {
 			m.calls.Go(func() error { return m.update(ids[:1+len(ids)/4]) })
 		} else {
-			plan := queryPlan{takes: m.duration(17), fails: m.random.IntN(30) == 0}
-			var giveUp time.Duration
-			if m.random.IntN(8) == 0 {
+			plan := queryPlan{takes: m.duration(17), fails: m.random.IntN(30) == 0, hangs: m.hangs && m.random.IntN(6) == 0}
+			var giveUp, deadline time.Duration
+			switch m.random.IntN(10) {
+			case 0:
 				giveUp = m.duration(12)
+			case 1:
+				deadline = m.duration(14)
+				plan.hurried = true
 			}
-			m.calls.Go(func() error { return m.get(p, ids, plan, giveUp) })
+			if plan.hangs {
+				deadline = time.Second
+			}
+			m.calls.Go(func() error { return m.get(p, ids, plan, giveUp, deadline) })
 		}
 		time.Sleep(m.duration(10) / 2)
 	}
@@ -248,9 +290,9 @@ func (m *loadModel) update(ids []int) error {
 	return nil
 }
 
-// get makes one call and checks its results. The caller cancels it after giveUp, unless that is 0.
-func (m *loadModel) get(p *loadingProcess, ids []int, plan queryPlan, giveUp time.Duration) error {
-	ctx, cancel := context.WithTimeout(context.WithValue(p.ctx, queryPlanKey{}, plan), harness.Timeout)
+// get makes one call and checks its results. The caller cancels it after giveUp, and has the deadline, unless these are 0.
+func (m *loadModel) get(p *loadingProcess, ids []int, plan queryPlan, giveUp, deadline time.Duration) error {
+	ctx, cancel := context.WithTimeout(context.WithValue(p.ctx, queryPlanKey{}, plan), cmp.Or(deadline, 10*harness.Timeout))
 	defer cancel()
 	if giveUp > 0 {
 		defer time.AfterFunc(giveUp, cancel).Stop()
@@ -268,7 +310,8 @@ func (m *loadModel) get(p *loadingProcess, ids []int, plan queryPlan, giveUp tim
 			possible = possible || !r.OK && !existsIn(version)
 		}
 		if r.Err != nil {
-			possible = r.Err == errQuery || ctx.Err() == context.Canceled || p != m.processes[0] && errors.Is(r.Err, slotmesh.ErrClosed)
+			possible = r.Err == errQuery || ctx.Err() == context.Canceled || p != m.processes[0] && errors.Is(r.Err, slotmesh.ErrClosed) ||
+				errors.Is(r.Err, context.DeadlineExceeded) && (deadline > 0 || p.hasTimeout && m.hung)
 		}
 		if !possible {
 			return fmt.Errorf("row %d has had the versions %d to %d during the call, but the result is %+v", ids[i], oldest, newest, r)
@@ -326,11 +369,20 @@ func (m *loadModel) pauseMaster() {
 	require.NoError(m.T, <-resumed)
 }
 
+// hangQueries does nothing on real servers, where each hang would take many seconds.
+func (m *loadModel) hangQueries() {
+	m.hangs = m.servers == nil
+	m.steps(30)
+	m.hangs = false
+}
+
 // killProcess replaces a process, whose locks stay behind. Its loads no longer count, because it may not have stored
 // them.
 func (m *loadModel) killProcess() {
 	i := 1 + m.random.IntN(len(m.processes)-1)
 	require.NoError(m.T, m.processes[i].client.Close())
-	m.processes[i].kill()
+	if !m.processes[i].hasTimeout { // otherwise Close alone must end the calls and the queries
+		m.processes[i].kill()
+	}
 	m.processes[i] = m.start()
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"slices"
 	"strconv"
@@ -16,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/batch"
 	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/internal/shared/sleep"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
@@ -71,13 +73,26 @@ func rowKey(id int) string {
 }
 
 func (tb *table) loader(t *testing.T, client *slotmesh.Client, change ...func(*loaderOptions)) *loader {
-	o := loaderOptions{Key: rowKey, Load: tb.load, TTL: time.Hour}
+	o := loaderOptions{Key: rowKey, Load: tb.load, TTL: time.Hour, Logger: slog.New(slog.DiscardHandler)}
 	for _, apply := range change {
 		apply(&o)
 	}
 	l, err := slotmesh.NewLoader(client, o)
 	require.NoError(t, err)
 	return l
+}
+
+// inBothModes runs a test with loads that belong to their callers, and with loads that belong to the loader.
+func inBothModes(t *testing.T, test func(c *harness.Cluster, mode func(*loaderOptions))) {
+	for name, timeout := range map[string]time.Duration{"without LoadTimeout": 0, "with LoadTimeout": 20 * time.Second} {
+		t.Run(name, func(t *testing.T) {
+			harness.Embedded(t, func(c *harness.Cluster) { test(c, loadTimeout(timeout)) })
+		})
+	}
+}
+
+func loadTimeout(d time.Duration) func(*loaderOptions) {
+	return func(o *loaderOptions) { o.LoadTimeout = d }
 }
 
 // longWait keeps a stall of the machine from counting as a failed shard.
@@ -194,11 +209,11 @@ func TestLoaderGivesValuesAndAbsentIDsTheirOwnTimes(t *testing.T) {
 
 // The loads take much longer than CacheWait and than the life of a lock.
 func TestOverlappingCallsLoadEachKeyOnceInAnyOrder(t *testing.T) {
-	harness.Embedded(t, func(c *harness.Cluster) {
+	inBothModes(t, func(c *harness.Cluster, mode func(*loaderOptions)) {
 		c.SetLatency(time.Millisecond)
 		tb := table{takes: 10 * time.Second}
 		for process := range 3 {
-			l := tb.loader(c.T, c.Connect())
+			l := tb.loader(c.T, c.Connect(), mode)
 			for caller := range 4 {
 				ids := upTo(30)[2*(3*caller+process):][:8]
 				if caller%2 == 1 {
@@ -277,6 +292,16 @@ func TestFailedLoadReleasesItsKeysAndKeepsTheHits(t *testing.T) {
 	}
 }
 
+// noZero is a codec that cannot decode all that it encodes.
+type noZero struct{ batch.JSONCodec[float64] }
+
+func (c noZero) Decode(data string, value *float64) error {
+	if data == "0" {
+		return errors.New("zero")
+	}
+	return c.JSONCodec.Decode(data, value)
+}
+
 func TestBadValueOrKeyFailsOnlyItsID(t *testing.T) {
 	harness.Run(t, func(c *harness.Cluster) {
 		ctx := c.Context()
@@ -284,9 +309,9 @@ func TestBadValueOrKeyFailsOnlyItsID(t *testing.T) {
 		require.NoError(c.T, c.Client.HSet(ctx, rowKey(1), "a", "b").Err())
 		require.NoError(c.T, c.Client.RPush(ctx, rowKey(2), "a").Err())
 		l, err := slotmesh.NewLoader(c.Client, slotmesh.LoaderOptions[int, float64]{
-			Key: rowKey, TTL: time.Hour, CacheWait: harness.Timeout,
+			Key: rowKey, TTL: time.Hour, CacheWait: harness.Timeout, Codec: noZero{}, Logger: slog.New(slog.DiscardHandler),
 			Load: func(context.Context, []int) (map[int]float64, error) {
-				return map[int]float64{3: math.NaN(), 4: 4}, nil
+				return map[int]float64{0: 0, 3: math.NaN(), 4: 4}, nil
 			},
 		})
 		require.NoError(c.T, err)
@@ -336,9 +361,9 @@ func TestFailedShardIsBypassedAfterAShortWait(t *testing.T) {
 }
 
 func TestLoadsWithoutTheCacheAreBoundedAndShared(t *testing.T) {
-	harness.Embedded(t, func(c *harness.Cluster) {
+	inBothModes(t, func(c *harness.Cluster, mode func(*loaderOptions)) {
 		tb := table{takes: time.Second}
-		l := tb.loader(c.T, c.Client, func(o *loaderOptions) { o.MaxUncachedLoads = 2 })
+		l := tb.loader(c.T, c.Client, mode, func(o *loaderOptions) { o.MaxUncachedLoads = 2 })
 		require.NoError(c.T, c.Kill(c.Masters()[0]))
 		for caller := range 100 {
 			c.Callers.Go(func() { getRows(c.Context(), c.T, l, caller%10*3) })
@@ -367,7 +392,7 @@ func TestSlowScriptNeitherHoldsUpTheCallNorLeavesALock(t *testing.T) {
 				} else {
 					c.Faults.Fault(slow)
 				}
-				require.Equal(c.T, 251*time.Millisecond, timeOf(func() { getRows(c.Context(), c.T, l, 1) }))
+				require.Equal(c.T, 251*time.Millisecond, timeOf(func() { require.Error(c.T, getRows(c.Context(), c.T, l, 1)[0].CacheErr) }))
 				pass(time.Second)
 				require.Equal(c.T, wantType, c.Client.Type(c.Context(), rowKey(1)).Val())
 			})
@@ -403,7 +428,7 @@ func TestFailedStoreIsReportedWithTheValue(t *testing.T) {
 
 func TestMissingPermissionIsReportedAndNotBypassed(t *testing.T) {
 	harness.Run(t, func(c *harness.Cluster) {
-		for _, refused := range []string{"eval", "hset", "set", "hdel"} {
+		for _, refused := range []string{"eval", "hget", "hset", "set", "hdel"} {
 			for _, addr := range c.Masters() {
 				c.MustDo(addr, "acl", "setuser", "loader", "reset", "on", ">secret", "~*", "+@all", "-"+refused)
 				defer c.MustDo(addr, "acl", "deluser", "loader")
@@ -416,6 +441,7 @@ func TestMissingPermissionIsReportedAndNotBypassed(t *testing.T) {
 				return
 			}
 			require.Error(c.T, err, refused)
+			require.NotContains(c.T, err.Error(), "WRONGTYPE", refused)
 			require.Equal(c.T, refused == "set" || refused == "hdel", len(tb.queries) > 0, "only the store needs SET and HDEL")
 			require.NoError(c.T, c.Client.Del(c.Context(), rowKey(1), rowKey(-1)).Err())
 		}
@@ -486,12 +512,36 @@ func TestOlderReleasesShareLocksAndTakeNoMarkForAValue(t *testing.T) {
 }
 
 func TestShutdownLetsALoaderStore(t *testing.T) {
-	harness.Embedded(t, func(c *harness.Cluster) {
+	inBothModes(t, func(c *harness.Cluster, mode func(*loaderOptions)) {
 		tb, client := table{takes: time.Second}, c.Connect()
-		c.Callers.Go(func() { getRows(c.Context(), c.T, tb.loader(c.T, client), 1, 2) })
+		c.Callers.Go(func() { getRows(c.Context(), c.T, tb.loader(c.T, client, mode), 1, 2) })
 		pass(time.Millisecond)
 		require.NoError(c.T, client.Shutdown(c.Context()).Err())
 		require.Equal(c.T, "20", c.Value(rowKey(2)))
+	})
+}
+
+func TestGetOneGetMapAndTTLOf(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		ctx := c.Context()
+		l := new(table).loader(c.T, c.Client, func(o *loaderOptions) {
+			o.Jitter, o.TTLOf = -1, func(_, value int) time.Duration { return time.Duration(value) * time.Minute }
+		})
+		values, err := l.GetMap(ctx, []int{-1, 0, 1, 1, 7})
+		require.NoError(c.T, err)
+		require.Equal(c.T, map[int]int{0: 0, 1: 10, 7: 70}, values)
+		for id, want := range map[int]time.Duration{0: -2, 1: 10 * time.Minute, 7: time.Hour} {
+			require.Equal(c.T, want, c.Client.PTTL(ctx, rowKey(id)).Val(), "ID %d", id)
+		}
+
+		require.NoError(c.T, c.Client.RPush(ctx, rowKey(2), "a").Err())
+		for id, want := range map[int][]any{1: {10, true, false}, -1: {0, false, false}, 2: {0, false, true}} {
+			value, ok, err := l.GetOne(ctx, id)
+			require.Equal(c.T, want, []any{value, ok, err != nil}, "ID %d", id)
+		}
+		values, err = l.GetMap(ctx, []int{1, 2})
+		require.ErrorContains(c.T, err, "1 of 2 keys failed")
+		require.Equal(c.T, map[int]int{1: 10}, values)
 	})
 }
 
@@ -503,6 +553,8 @@ func TestLoaderNamesABadOption(t *testing.T) {
 			"bad LoaderOptions.TTL 0s":              func(o *loaderOptions) { o.TTL = 0 },
 			"bad LoaderOptions.AbsentTTL 60ns":      func(o *loaderOptions) { o.AbsentTTL = 60 },
 			"bad LoaderOptions.CacheWait -1ns":      func(o *loaderOptions) { o.CacheWait = -1 },
+			"bad LoaderOptions.LoadTimeout 5ns":     func(o *loaderOptions) { o.LoadTimeout = 5 },
+			"bad LoaderOptions.MaxLoads -1":         func(o *loaderOptions) { o.MaxLoads = -1 },
 			"bad LoaderOptions.Jitter 10":           func(o *loaderOptions) { o.Jitter = 10 },
 			"bad LoaderOptions.MaxUncachedLoads -1": func(o *loaderOptions) { o.MaxUncachedLoads = -1 },
 		} {

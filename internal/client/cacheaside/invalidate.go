@@ -1,0 +1,169 @@
+package cacheaside
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/slotmesh/slotmesh/batch"
+	"github.com/slotmesh/slotmesh/internal/client/idempotent"
+	"github.com/slotmesh/slotmesh/internal/shared/sleep"
+	"github.com/slotmesh/slotmesh/routing"
+)
+
+const (
+	// maxDeletions is how many failed deletions a client remembers.
+	maxDeletions = 100_000
+	// deleteEvery is the pause between two attempts to delete them.
+	deleteEvery = 500 * time.Millisecond
+)
+
+// The type `deletions` holds the keys that Invalidate could not delete. Their values are not served.
+type deletions struct {
+	count    atomic.Int64  // len(keys), so that hits need no lock while it is 0
+	failures atomic.Uint64 // number of the latest failure
+
+	mu       sync.RWMutex
+	keys     map[string]uint64 // for each key, the number of its latest failure
+	retrying bool              // a goroutine works on the keys
+}
+
+// Invalidate deletes at least one key. If that fails, the client keeps trying in the background.
+//
+// The source has changed whether or not the caller still waits, so the deletion gets releaseWait even if ctx has ended.
+func (c *Cache) Invalidate(ctx context.Context, keys []string) error {
+	attempt, cancel := outlast(ctx, releaseWait)
+	defer cancel()
+	failed, err := c.delete(attempt, keys)
+
+	c.mu.Lock()
+	for _, key := range keys {
+		if f := c.flights[flightKey{key: key}]; f != nil && f.state == claimed {
+			c.revoke(f) // the next renewal would notice that too, but later
+		}
+	}
+	c.unlock()
+
+	if err == nil || errors.Is(err, routing.ErrClosed) {
+		return err
+	}
+	forgotten, start := c.group.deletions.add(failed)
+	if start {
+		c.group.spawn(c.retryDeletions)
+	}
+	if forgotten > 0 {
+		c.warn("too many keys wait for their deletion, so old values may return")
+		return fmt.Errorf("slotmesh: %d keys will not be tried again, because %d others wait for their deletion: %w", forgotten, maxDeletions, err)
+	}
+	return err
+}
+
+// outlast returns a context that has at least d, and that ends d after ctx is cancelled.
+func outlast(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+	longer, stopTimer := context.WithoutCancel(ctx), func() {}
+	if deadline, ok := ctx.Deadline(); ok {
+		longer, stopTimer = context.WithTimeout(longer, max(time.Until(deadline), d))
+	}
+	longer, cancel := context.WithCancel(longer)
+	stop := context.AfterFunc(ctx, func() {
+		if ctx.Err() == context.Canceled && sleep.For(longer, d) == nil {
+			cancel()
+		}
+	})
+	return longer, func() {
+		stop()
+		stopTimer()
+		cancel()
+	}
+}
+
+// delete sends DEL, and returns the keys for which that has failed.
+func (c *Cache) delete(ctx context.Context, keys []string) (failed []string, err error) {
+	d := &c.group.deletions
+	before := d.failures.Load()
+	results, err := batch.Del(idempotent.With(ctx, true), c.client, keys)
+	if err == nil && d.count.Load() == 0 {
+		return nil, nil
+	}
+	for i, key := range keys {
+		if err := results.Err(i); err != nil {
+			c.noteMistake(err)
+			failed = append(failed, key)
+		}
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for i, key := range keys {
+		if results.Err(i) == nil && d.keys[key] <= before { // a later failure may be about a later change of the source
+			delete(d.keys, key)
+		}
+	}
+	d.count.Store(int64(len(d.keys)))
+	return failed, err
+}
+
+// retryDeletions runs until all keys are deleted, or the client is closed.
+func (c *Cache) retryDeletions() {
+	ctx := routing.WithMaxWait(c.group.context(), deleteEvery)
+	for pause := time.Duration(0); sleep.For(ctx, pause) == nil; pause = deleteEvery {
+		keys := c.group.deletions.due()
+		if len(keys) == 0 {
+			return
+		}
+		attempt, cancel := context.WithTimeout(ctx, lockLifeFor(len(keys))) // a silent shard must not delay later keys for long
+		_, _ = c.delete(attempt, keys)                                      // the keys that fail stay in the set
+		cancel()
+	}
+}
+
+// add remembers keys. It returns how many did not fit, and whether the caller must start retryDeletions.
+func (d *deletions) add(keys []string) (forgotten int, start bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.keys == nil {
+		d.keys = make(map[string]uint64)
+	}
+	failure := d.failures.Add(1)
+	for _, key := range keys {
+		if _, known := d.keys[key]; known || len(d.keys) < maxDeletions {
+			d.keys[key] = failure
+		} else {
+			forgotten++
+		}
+	}
+	d.count.Store(int64(len(d.keys)))
+	start, d.retrying = !d.retrying, true
+	return forgotten, start
+}
+
+// due returns the keys. If there are none, retryDeletions must end.
+func (d *deletions) due() []string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if len(d.keys) == 0 {
+		d.keys, d.retrying = nil, false
+	}
+	return slices.Collect(maps.Keys(d.keys))
+}
+
+// split separates the positions whose keys wait for their deletion from the others.
+func (d *deletions) split(keys []string, at []int) (others, outdated []int) {
+	if d.count.Load() == 0 {
+		return at, nil
+	}
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	for _, i := range at {
+		if _, waits := d.keys[keys[i]]; waits {
+			outdated = append(outdated, i)
+		} else {
+			others = append(others, i)
+		}
+	}
+	return others, outdated
+}

@@ -1,0 +1,265 @@
+package cacheaside
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/slotmesh/slotmesh/routing"
+)
+
+// overtime is how long a query without Options.LoadTimeout keeps its locks and its turn after its context has ended. A
+// query that ignores the context may still finish, and is then stored. But it may also hang for ever.
+const overtime = 10 * time.Second
+
+var errAbandoned = errors.New("slotmesh: the load was abandoned")
+
+// A load is one turn of a call: it locks keys, queries the source and stores the rows.
+type load struct {
+	call *call
+
+	// Cache.mu guards these fields. The flights and their positions in the call do not change once the query has begun.
+	flights   []*flight
+	positions []int
+	uncached  bool // the load has a turn for keys whose shard has failed
+	started   bool
+	turnEnded bool
+
+	locks    locks
+	queried  uint64    // the Cache's clock when the query began
+	finished sync.Once // by the end of the query or by its timeout, whichever comes first
+	cleanUp  func()    // runs when the flights have ended
+}
+
+// claim adds the unclaimed flights of the call to the load, as far as its turn allows. It needs Cache.mu.
+func (l *load) claim(uncached bool) {
+	c := l.call
+	for _, w := range c.waits {
+		f := w.flight
+		if f == nil || f.state != unclaimed || f.uncached != uncached {
+			continue
+		}
+		if uncached && !l.uncached {
+			if c.queue.uncached == c.opts.MaxUncached {
+				return
+			}
+			l.uncached = true
+			c.queue.uncached++
+		}
+		l.flights, l.positions = append(l.flights, f), append(l.positions, w.position)
+		c.setState(f, claimed)
+	}
+}
+
+// giveBack undoes a load that has not started. It needs Cache.mu.
+func (l *load) giveBack() {
+	for _, f := range l.flights {
+		l.call.setState(f, unclaimed)
+	}
+	l.endTurn()
+}
+
+// start runs the load. With Options.LoadTimeout it does so in the background, and only the values of ctx matter.
+func (l *load) start(ctx context.Context) {
+	c := l.call
+	defer func() {
+		c.mu.Lock()
+		defer c.unlock()
+		c.load = nil
+	}()
+	if l.cleanUp = func() {}; c.opts.LoadTimeout == 0 {
+		l.run(ctx)
+		return
+	}
+	ctx, l.cleanUp = c.detached(ctx)
+	go l.run(ctx) // Close does not wait for this goroutine, because the query may hang
+}
+
+func (l *load) run(ctx context.Context) {
+	if l.lock(ctx); len(l.flights) == 0 {
+		l.cleanUp()
+		return
+	}
+	l.keepLocks(ctx)
+
+	c, queryCtx := l.call, ctx
+	inCall := c.opts.LoadTimeout == 0
+	if !inCall {
+		var cancel func()
+		queryCtx, cancel = context.WithTimeout(ctx, c.opts.LoadTimeout)
+		defer cancel()
+	}
+	returned := make(chan struct{})
+	stop := context.AfterFunc(queryCtx, func() { l.giveUp(queryCtx, returned) })
+
+	rows, err, began := []Row(nil), errAbandoned, time.Now()
+	defer func() { // also runs after a panic
+		stop()
+		close(returned)
+		c.mu.Lock()
+		c.queue.record(time.Since(began), err == nil)
+		l.endTurn()
+		c.unlock()
+		switch {
+		case err == nil:
+			if !l.finish(func() { l.deliver(ctx, rows) }) && inCall {
+				for n, i := range l.positions { // it is too late for the cache and for other calls, but not for this one
+					c.results[i] = rows[n].result()
+				}
+			}
+		case inCall:
+			l.abort(ctx, err, err == errAbandoned || ended(ctx) != nil)
+		case ended(queryCtx) != nil:
+			l.abort(ctx, c.timeoutError(queryCtx), false)
+		default:
+			l.abort(ctx, err, false)
+		}
+	}()
+	rows, err = c.query(queryCtx, l.positions)
+}
+
+// giveUp runs when the context of a query has ended. It limits the harm of a query that ignores this.
+func (l *load) giveUp(ctx context.Context, returned <-chan struct{}) {
+	c, grace := l.call, overtime
+	if c.opts.LoadTimeout > 0 {
+		l.abort(ctx, c.timeoutError(ctx), false)
+		grace = c.opts.LoadTimeout // the source may still be working, so the turn is not free yet
+	}
+	select {
+	case <-returned:
+	case <-c.group.context().Done():
+	case <-time.After(grace):
+		l.abort(ctx, ctx.Err(), true)
+		c.mu.Lock()
+		defer c.unlock()
+		l.endTurn()
+	}
+}
+
+// timeoutError says why the context of a load with Options.LoadTimeout has ended.
+func (c *Cache) timeoutError(ctx context.Context) error {
+	if ctx.Err() == context.Canceled {
+		return routing.ErrClosed
+	}
+	return fmt.Errorf("slotmesh: the load took longer than %v (see LoaderOptions.LoadTimeout): %w", c.opts.LoadTimeout, context.DeadlineExceeded)
+}
+
+// lock tries once to lock the keys. The load keeps the flights that need a query, and ends its turn if there are none.
+func (l *load) lock(ctx context.Context) {
+	c := l.call
+	flights, positions := l.flights, l.positions
+	cached := slices.DeleteFunc(slices.Clone(flights), func(f *flight) bool { return f.uncached })
+	l.locks.token, l.locks.life, l.locks.renewed = rand.Text(), lockLifeFor(len(cached)), time.Now()
+	answers := c.acquire(ctx, cached, l.locks.token, l.locks.life)
+
+	c.mu.Lock()
+	defer c.unlock()
+	l.flights, l.positions = nil, nil
+	for n, f := range flights {
+		if !f.uncached {
+			a := answers[0]
+			if answers = answers[1:]; a.reply != acquired {
+				c.apply(f, a)
+				continue
+			}
+			f.missed = true
+		}
+		l.flights, l.positions = append(l.flights, f), append(l.positions, positions[n])
+	}
+	l.claim(true) // a shard may have failed just now
+	if len(l.flights) == 0 {
+		l.endTurn()
+	}
+	l.queried = c.clock.Add(1)
+	for _, f := range l.flights {
+		if f.queried = l.queried; f.uncached {
+			c.group.UncachedLoads.Add(1)
+		}
+	}
+	c.group.Loads.Add(int64(len(l.flights)))
+}
+
+func (r Row) result() Result { return Result{Value: r.Value, Found: r.Found, Err: r.Err, loaded: true} }
+
+// finish calls the function that ends the flights, unless they have ended. It reports whether it has done so.
+func (l *load) finish(end func()) (first bool) {
+	l.finished.Do(func() {
+		first = true
+		l.locks.stopRenewal()
+		end()
+		l.cleanUp()
+	})
+	return first
+}
+
+// abort releases the locks, and then fails the flights.
+func (l *load) abort(ctx context.Context, err error, private bool) {
+	l.finish(func() {
+		c := l.call
+		awaitRelease(c.release(ctx, l.flights, l.locks.token))
+		c.mu.Lock()
+		defer c.unlock()
+		c.fail(l.flights, err, private)
+	})
+}
+
+// deliver stores the rows, and then lands the flights.
+func (l *load) deliver(ctx context.Context, rows []Row) {
+	c := l.call
+
+	// A call that has no time to wait for the store still gets its row.
+	c.mu.Lock()
+	for n, f := range l.flights {
+		for _, w := range f.waits {
+			if w.answered = w.call.began < l.queried; w.answered {
+				w.take(c.afterStore(f, rows[n], errSlowStore))
+			}
+		}
+	}
+	c.unlock()
+
+	// If a key still has its lock, nobody has deleted it since the query. So its row is current for later calls too.
+	confirmed := c.clock.Add(1)
+	outcomes := l.store(ctx, rows)
+
+	c.mu.Lock()
+	defer c.unlock()
+	for n, f := range l.flights {
+		for _, w := range f.waits {
+			if !f.uncached {
+				w.result().CacheErr = nil // the outcome replaces errSlowStore
+			}
+		}
+		asOf := l.queried
+		if outcomes[n].hadLock {
+			asOf = confirmed
+		}
+		c.land(f, c.afterStore(f, rows[n], outcomes[n].err), asOf)
+	}
+}
+
+// afterStore returns the result for a row, and says why it was not stored. Otherwise a cache that stores nothing would
+// look healthy. GetOrLoad returns such a value without an error.
+func (c *Cache) afterStore(f *flight, row Row, err error) Result {
+	result := row.result()
+	if err == nil || row.Err != nil || f.uncached || c.opts.Wait == 0 {
+		return result
+	}
+	result.CacheErr = storeError{f.key, err}
+	if isFatal(err) && !errors.Is(err, routing.ErrClosed) {
+		return Result{Err: result.CacheErr}
+	}
+	return result
+}
+
+type storeError struct {
+	key string
+	err error
+}
+
+func (e storeError) Error() string { return fmt.Sprintf("store key %q: %v", e.key, e.err) }
+func (e storeError) Unwrap() error { return e.err }

@@ -1,0 +1,149 @@
+package cacheaside
+
+import (
+	"cmp"
+	"container/list"
+	"math"
+	"slices"
+	"time"
+)
+
+// A queue decides which call may start a load. The right to do so is called a turn. Cache.mu guards the queue, and all
+// methods in this file need it.
+//
+// Calls get their turns in order, as long as the oldest one has time for a load. If it has not, the source is overloaded.
+// In order, each call would then get its turn just before its deadline, and none would succeed. So the newest goes first.
+type queue struct {
+	calls           list.List // of *call, the oldest first
+	loads, uncached int       // turns in use; those for loads without the cache count in both
+
+	slow  time.Duration // about the longest of the recent queries, even if they were cancelled
+	quick time.Duration // about the shortest of the recent successful queries; 0 if there was none
+	// cancelledAfter is how long the last call without a deadline had waited when it was cancelled. An HTTP server
+	// cancels a request when its client gives up, and tells no deadline.
+	cancelledAfter time.Duration
+}
+
+// record notes the duration of a query. Each estimate follows its extreme at once, and returns from it slowly.
+func (q *queue) record(took time.Duration, succeeded bool) {
+	q.slow = max(took, q.slow+(took-q.slow)/8)
+	if succeeded {
+		q.quick = min(took, cmp.Or(q.quick, took)+(took-q.quick)/8)
+	}
+}
+
+// timeLeft returns how much longer the call will probably wait.
+func (q *queue) timeLeft(c *call, now time.Time) time.Duration {
+	switch waited := now.Sub(c.since); {
+	case !c.deadline.IsZero():
+		return c.deadline.Sub(now)
+	case waited < 2*q.cancelledAfter:
+		return q.cancelledAfter - waited
+	default:
+		return math.MaxInt64
+	}
+}
+
+// hasTime reports whether the call has time even for a slow query.
+func (q *queue) hasTime(c *call, now time.Time) bool { return q.timeLeft(c, now) > q.slow*3/2 }
+
+// tooLate reports whether the call has no time even for a quick query. A call in the first half of its time is never too
+// late: otherwise no query would show that the source is quick again. Nor is a call of GetOrLoad, whose functions have
+// nothing in common.
+func (c *call) tooLate(now time.Time) bool {
+	return !c.deadline.IsZero() && c.opts.Wait > 0 && c.deadline.Sub(now) < min(c.queue.quick, now.Sub(c.since))
+}
+
+// hasTurn reports whether a turn is free.
+func (c *Cache) hasTurn(uncached bool) bool {
+	q := &c.queue
+	return (c.opts.MaxLoads == 0 || q.loads < c.opts.MaxLoads) && (!uncached || q.uncached < c.opts.MaxUncached)
+}
+
+// askForTurn gives the call a load if it needs one and a turn is free. If none is free, it puts the call in the queue.
+func (c *call) askForTurn() {
+	needs, onlyUncached := false, true
+	for _, w := range c.waits {
+		if f := w.flight; f != nil && f.state == unclaimed {
+			needs, onlyUncached = true, onlyUncached && f.uncached
+		}
+	}
+	switch c.onlyUncached = onlyUncached; {
+	case !needs || c.load != nil || c.tooLate(time.Now()):
+		c.dequeue()
+	case c.hasTurn(onlyUncached):
+		c.dequeue()
+		c.load = &load{call: c}
+		c.queue.loads++
+		c.load.claim(false)
+		c.load.claim(true)
+	case c.place == nil:
+		c.place = c.queue.calls.PushBack(c)
+	}
+}
+
+func (c *call) dequeue() {
+	if c.place != nil {
+		c.queue.calls.Remove(c.place)
+		c.place = nil
+	}
+}
+
+// endTurn passes the turn of a load to the queue. It may be called more than once.
+func (l *load) endTurn() {
+	if l.turnEnded {
+		return
+	}
+	wasLast := !l.call.hasTurn(l.uncached)
+	c, q := l.call.Cache, &l.call.queue
+	l.turnEnded, q.loads = true, q.loads-1
+	if l.uncached {
+		q.uncached--
+	}
+	for wasLast && c.hasTurn(false) {
+		next := c.choose(time.Now())
+		if next == nil {
+			return
+		}
+		next.askForTurn()
+	}
+}
+
+// choose returns the call in the queue that should get a free turn, or nil.
+func (c *Cache) choose(now time.Time) (best *call) {
+	q := &c.queue
+	for e := q.calls.Front(); e != nil; e = e.Next() {
+		if oldest := e.Value.(*call); c.hasTurn(oldest.onlyUncached) {
+			if q.hasTime(oldest, now) {
+				return oldest
+			}
+			break
+		}
+	}
+	for e := q.calls.Back(); e != nil; e = e.Prev() {
+		switch call := e.Value.(*call); {
+		case !c.hasTurn(call.onlyUncached) || call.tooLate(now):
+		case q.hasTime(call, now):
+			return call
+		case best == nil || q.timeLeft(call, now) > q.timeLeft(best, now):
+			best = call
+		}
+	}
+	return best
+}
+
+// sortForTakeover puts the calls first that should take over a flight.
+//
+// After a failed query, these are the calls that have waited for the most failures, so that callers who keep asking for
+// a bad row cannot starve the others. Few keys are less likely to include that row. Otherwise the call with the most time
+// takes over, because the load may end with its context.
+func (q *queue) sortForTakeover(calls []*call) {
+	now := time.Now()
+	slices.SortFunc(calls, func(a, b *call) int {
+		order := cmp.Compare(b.setbacks, a.setbacks)
+		if order == 0 && a.setbacks > 0 {
+			order = cmp.Compare(len(a.keys), len(b.keys))
+		}
+		return cmp.Or(order, cmp.Compare(q.timeLeft(b, now), q.timeLeft(a, now)), b.since.Compare(a.since))
+	})
+}
