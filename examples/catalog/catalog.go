@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"encoding/json"
 	"fmt"
-	"sync/atomic"
 	"time"
 
 	"github.com/slotmesh/slotmesh"
@@ -17,33 +16,37 @@ type Product struct {
 	Cents int
 }
 
-// A catalog serves products from a database, with the cluster as its cache. This file is what a service would copy.
-type catalog struct {
-	db       *sql.DB
-	products *slotmesh.Loader[int, Product]
-	queries  atomic.Int64
+// A database has the methods of *sql.DB that a catalog needs.
+type database interface {
+	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
 }
 
-func newCatalog(db *sql.DB, client *slotmesh.Client, prefix string) (c *catalog, err error) {
+// maxQueries is how many queries the database gets at once.
+const maxQueries = 4
+
+// A catalog serves products from a database, with the cluster as its cache. This file is what a service would copy.
+type catalog struct {
+	db       database
+	products *slotmesh.Loader[int, Product]
+}
+
+func newCatalog(db database, client *slotmesh.Client, prefix string) (c *catalog, err error) {
 	c = &catalog{db: db}
 	c.products, err = slotmesh.NewLoader(client, slotmesh.LoaderOptions[int, Product]{
 		Key:  func(id int) string { return fmt.Sprint(prefix, id) },
 		Load: c.query,
 		TTL:  10 * time.Minute,
+
+		LoadTimeout: 30 * time.Second,
+		MaxLoads:    maxQueries,
 	})
 	return c, err
 }
 
 // page returns the products with these IDs, without those that do not exist.
 func (c *catalog) page(ctx context.Context, ids []int) (map[int]Product, error) {
-	results, err := c.products.Get(ctx, ids)
-	page := make(map[int]Product)
-	for i, r := range results {
-		if r.OK {
-			page[ids[i]] = r.Value
-		}
-	}
-	return page, err
+	return c.products.GetMap(ctx, ids)
 }
 
 // raisePrices changes the database first and the cache second. In the other order, a reader could cache the old prices
@@ -58,7 +61,6 @@ func (c *catalog) raisePrices(ctx context.Context, ids []int, cents int) error {
 
 // query reads products from the database.
 func (c *catalog) query(ctx context.Context, ids []int) (map[int]Product, error) {
-	c.queries.Add(1)
 	rows, err := c.db.QueryContext(ctx, `SELECT id, name, cents FROM products WHERE id IN (SELECT value FROM json_each(?))`, list(ids))
 	if err != nil {
 		return nil, err

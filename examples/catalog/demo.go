@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -31,61 +32,93 @@ type demo struct {
 	out     io.Writer
 	cluster *clustertest.Cluster // nil with -addrs
 	client  *slotmesh.Client
+	db      *slowDB
 	catalog *catalog
 	raised  atomic.Bool // the update of prices has finished
 }
 
-// An event happens while the requests of one second run.
-type event struct {
-	text string
-	do   func(context.Context) error
+// A step has the requests that start in one second. The next step begins when they have ended.
+type step struct {
+	text  string
+	event func(context.Context) error // happens while the requests run
+	slow  bool                        // each query takes 50 ms, and requests give up after a second
 }
 
-func (d *demo) events() []event {
-	events := []event{{text: "cold start"}, {}, {}, {fmt.Sprintf("the prices of IDs 1 to %d change", raisedIDs), d.raisePrices}, {}}
+func (d *demo) steps() []step {
+	steps := []step{
+		{text: "cold start"}, {},
+		{text: fmt.Sprintf("the prices of IDs 1 to %d change", raisedIDs), event: d.raisePrices}, {},
+		{text: "the cache is emptied, and queries take 50 ms: at most 80 a second", event: d.emptyCache, slow: true}, {slow: true}, {slow: true},
+		{text: "the database is quick again"},
+	}
 	if d.cluster == nil {
-		return events
+		return steps
 	}
 	master := d.cluster.Masters()[0]
 	replica := d.cluster.Replicas(master)[0]
-	return append(events,
-		event{"a master dies", func(context.Context) error { return d.cluster.Kill(master) }}, event{},
-		event{"its replica takes over", func(ctx context.Context) error { return d.cluster.Promote(ctx, replica) }}, event{})
+	return append(steps,
+		step{text: "a master dies", event: func(context.Context) error { return d.cluster.Kill(master) }},
+		step{text: "queries take 50 ms as well", slow: true}, step{slow: true},
+		step{text: "the database is quick, and the replica takes over", event: func(ctx context.Context) error { return d.cluster.Promote(ctx, replica) }},
+		step{})
 }
 
 func (d *demo) run(ctx context.Context) error {
-	fmt.Fprintf(d.out, "Each request reads a page of %d products, out of %d.\n\n", pageSize, productIDs)
-	fmt.Fprintln(d.out, "second  requests  hit rate  queries  IDs queried  without cache")
-	for i, e := range d.events() {
-		before, queries := d.client.Stats().Loader, d.catalog.queries.Load()
-		if err := d.oneSecond(ctx, e); err != nil {
+	fmt.Fprintf(d.out, "Each request reads a page of %d products, out of %d. The database gets %d queries at once.\n\n", pageSize, productIDs, maxQueries)
+	fmt.Fprintln(d.out, "second  requests  served  hit rate  queries  IDs queried  without cache")
+	for i, s := range d.steps() {
+		before, queries := d.client.Stats().Loader, d.db.queries.Load()
+		served, err := d.oneSecond(ctx, s)
+		if err != nil {
 			return err
 		}
 		now := d.client.Stats().Loader
 		hits, misses := now.Hits-before.Hits, now.Misses-before.Misses
-		fmt.Fprintf(d.out, "%6d  %8d  %6.1f %%  %7d  %11d  %13d  %s\n", i+1, d.requests, 100*float64(hits)/float64(hits+misses),
-			d.catalog.queries.Load()-queries, now.Loads-before.Loads, now.UncachedLoads-before.UncachedLoads, e.text)
+		fmt.Fprintf(d.out, "%6d  %8d  %6d  %6.1f %%  %7d  %11d  %13d  %s\n", i+1, d.requests, served, 100*float64(hits)/float64(hits+misses),
+			d.db.queries.Load()-queries, now.Loads-before.Loads, now.UncachedLoads-before.UncachedLoads, s.text)
+	}
+	if d.db.tooMany.Load() {
+		return fmt.Errorf("the database got more than %d queries at once", maxQueries)
 	}
 	return d.checkAll(ctx)
 }
 
-// oneSecond starts requests at a steady rate, and waits for them and for the event.
-func (d *demo) oneSecond(ctx context.Context, e event) error {
-	running, ctx := errgroup.WithContext(ctx)
-	if e.do != nil {
-		running.Go(func() error { return e.do(ctx) })
+// oneSecond starts requests at a steady rate, and waits for them and for the event. It returns how many were served. A
+// request may time out only while the database is slow.
+func (d *demo) oneSecond(ctx context.Context, s step) (int64, error) {
+	delay, timeout := time.Duration(0), 30*time.Second
+	if s.slow {
+		delay, timeout = d.second/20, d.second
 	}
+	d.db.delay.Store(int64(delay))
+	running, ctx := errgroup.WithContext(ctx)
+	if s.event != nil {
+		running.Go(func() error { return s.event(ctx) })
+	}
+	var served atomic.Int64
 	start := time.Now()
 	for i := 0; i < d.requests && ctx.Err() == nil; i++ {
-		running.Go(func() error { return d.request(ctx) })
+		running.Go(func() error {
+			err := d.request(ctx, timeout)
+			if err == nil {
+				served.Add(1)
+			} else if s.slow && err == errTimeout {
+				return nil
+			}
+			return err
+		})
 		time.Sleep(time.Until(start.Add(d.second * time.Duration(i+1) / time.Duration(d.requests))))
 	}
-	return running.Wait()
+	err := running.Wait()
+	return served.Load(), err
 }
 
+var errTimeout = errors.New("a request has timed out")
+
 // request reads a page, and checks that it has no price from before a finished update.
-func (d *demo) request(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+func (d *demo) request(ctx context.Context, timeout time.Duration) error {
+	deadline := time.Now().Add(timeout)
+	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	ids := make([]int, pageSize)
 	for i := range ids {
@@ -98,6 +131,9 @@ func (d *demo) request(ctx context.Context) error {
 			return fmt.Errorf("product %d has the outdated price %d", id, p.Cents)
 		}
 	}
+	if err != nil && !time.Now().Before(deadline) {
+		return errTimeout
+	}
 	return err
 }
 
@@ -105,6 +141,10 @@ func (d *demo) raisePrices(ctx context.Context) error {
 	err := d.catalog.raisePrices(ctx, allIDs()[:raisedIDs], raiseCents)
 	d.raised.Store(err == nil)
 	return err
+}
+
+func (d *demo) emptyCache(ctx context.Context) error {
+	return d.catalog.products.Invalidate(ctx, allIDs()...)
 }
 
 func (d *demo) checkAll(ctx context.Context) error {
@@ -123,7 +163,7 @@ func (d *demo) checkAll(ctx context.Context) error {
 		}
 		products += len(stored)
 	}
-	fmt.Fprintf(d.out, "\nNo request failed. All %d products and %d absent IDs agree with the database.\n", products, productIDs-products)
+	fmt.Fprintf(d.out, "\nNo request failed while the database was quick. All %d products and %d absent IDs agree with the database.\n", products, productIDs-products)
 	return nil
 }
 

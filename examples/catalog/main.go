@@ -1,6 +1,6 @@
 // Catalog serves product pages from a SQLite database, with a cluster as its cache. Each second it prints the requests,
-// the hit rate and the queries at the database: after a cold start, during an update of prices, and with a dead master.
-// At the end it compares every product in the cache with the database.
+// the hit rate and the queries at the database: after a cold start, during an update of prices, with a slow database,
+// and with a dead master. At the end it compares every product in the cache with the database.
 //
 //	go run -C examples/catalog .                          a cluster in this process
 //	go run -C examples/catalog . -addrs 127.0.0.1:7000    your cluster; no node is killed
@@ -66,7 +66,10 @@ func run(ctx context.Context, set settings, out io.Writer) (err error) {
 		return err
 	}
 	defer d.client.Close()
+	return d.runOnNewDatabase(ctx)
+}
 
+func (d *demo) runOnNewDatabase(ctx context.Context) (err error) {
 	dir, err := os.MkdirTemp("", "catalog-")
 	if err != nil {
 		return err
@@ -77,12 +80,13 @@ func run(ctx context.Context, set settings, out io.Writer) (err error) {
 		return err
 	}
 	defer db.Close()
-	db.SetMaxOpenConns(4)
+	db.SetMaxOpenConns(maxQueries)
 	if err := createProducts(ctx, db); err != nil {
 		return err
 	}
 
-	if d.catalog, err = newCatalog(db, d.client, "catalog:"+rand.Text()[:8]+":"); err != nil {
+	d.db = &slowDB{DB: db}
+	if d.catalog, err = newCatalog(d.db, d.client, "catalog:"+rand.Text()[:8]+":"); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, d.catalog.products.Invalidate(context.WithoutCancel(ctx), allIDs()...)) }()
