@@ -268,8 +268,10 @@ func (c *call) fail(flights []*flight, err error, private bool) {
 			}
 		}
 	}
+	again := false // the query has failed before, and all calls would send it once more
 	for _, f := range flights {
 		c.end(f, func(w *wait) bool {
+			again = again || w.retried
 			if w.call == c || !private && w.retried && asked[w.call] == len(flights) {
 				w.take(Result{Err: err})
 				return true
@@ -277,6 +279,25 @@ func (c *call) fail(flights []*flight, err error, private bool) {
 			w.retried = true
 			return false
 		})
+	}
+	for _, n := range asked {
+		again = again && n == len(flights)
+	}
+	if again && !private && len(flights) > 1 {
+		c.yield(flights)
+	}
+}
+
+// yield keeps the keys of a query unlocked until other processes have polled them. It is for a query that has failed
+// twice, and that the remaining calls would only repeat. They would hold the locks all the time, and lock out a caller
+// of another process who needs only the good rows.
+func (c *Cache) yield(failed []*flight) {
+	now := time.Now()
+	for _, old := range failed {
+		if f := c.flights[old.flightKey]; f != nil && f.state == unclaimed && !f.uncached {
+			f.lockedSince, f.nextPoll = now, now.Add(maxPause*3/2)
+			c.setState(f, locked)
+		}
 	}
 }
 

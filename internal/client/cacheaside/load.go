@@ -55,7 +55,7 @@ func (l *load) claim(uncached bool) {
 	}
 }
 
-// giveBack undoes a load that has not started. It needs Cache.mu.
+// giveBack undoes a load that has locked nothing. It needs Cache.mu.
 func (l *load) giveBack() {
 	for _, f := range l.flights {
 		l.call.setState(f, unclaimed)
@@ -154,7 +154,16 @@ func (l *load) lock(ctx context.Context) {
 	flights, positions := l.flights, l.positions
 	cached := slices.DeleteFunc(slices.Clone(flights), func(f *flight) bool { return f.uncached })
 	l.locks.token, l.locks.life, l.locks.renewed = rand.Text(), lockLifeFor(len(cached)), time.Now()
+	answered := false
+	defer func() {
+		if !answered { // a hook has panicked
+			c.mu.Lock()
+			defer c.unlock()
+			l.giveBack()
+		}
+	}()
 	answers := c.acquire(ctx, cached, l.locks.token, l.locks.life)
+	answered = true
 
 	c.mu.Lock()
 	defer c.unlock()

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -150,6 +151,53 @@ func TestBadRowFailsOnlyTheCallersWhoAskForIt(t *testing.T) {
 			}
 			return nil
 		})
+	})
+}
+
+func TestBadRowOfOneProcessDoesNotLockOutAnother(t *testing.T) {
+	inBothModes(t, func(c *harness.Cluster, mode func(*loaderOptions)) {
+		c.SetLatency(time.Millisecond)
+		tb := table{takes: 100 * time.Millisecond}
+		failing := tb.loader(c.T, c.Client, mode, func(o *loaderOptions) {
+			o.Load = func(ctx context.Context, ids []int) (map[int]int, error) {
+				_, _ = tb.load(ctx, ids)
+				return nil, errQuery
+			}
+		})
+		other := tb.loader(c.T, c.Connect(), mode)
+		offer(c, 200, 10*time.Millisecond, func(i int) error {
+			if i%50 == 20 {
+				getRows(c.Within(600*time.Millisecond), c.T, other, 1+i/100)
+			}
+			return getWithin(time.Second, failing, 1, 2, 0)
+		})
+	})
+}
+
+// A hookFunc runs before each pipeline.
+type hookFunc struct {
+	passHook
+	before func(context.Context, []redis.Cmder)
+}
+
+func (h hookFunc) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		h.before(ctx, cmds)
+		return next(ctx, cmds)
+	}
+}
+
+func TestPanicOfAHookFreesTheKeyAndTheTurn(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		var panicked atomic.Bool
+		c.Client.AddHook(hookFunc{before: func(_ context.Context, cmds []redis.Cmder) {
+			if cmds[0].Name() == "eval" && !panicked.Swap(true) {
+				panic("bug")
+			}
+		}})
+		l := new(table).loader(c.T, c.Client, func(o *loaderOptions) { o.MaxLoads = 1 })
+		require.Panics(c.T, func() { getRowsOrNot(l, 1) })
+		getRows(c.Within(time.Second), c.T, l, 1)
 	})
 }
 
