@@ -229,7 +229,7 @@ func (l *load) renew(ctx context.Context, flights []*flight) (kept []*flight) {
 	return kept
 }
 
-func (l locks) mayHaveExpired() bool { return time.Since(l.renewed) >= l.life }
+func (l *locks) mayHaveExpired() bool { return time.Since(l.renewed) >= l.life }
 
 // A storeOutcome says what became of one row. Without a lock and without an error, the key was deleted during the load.
 type storeOutcome struct {
