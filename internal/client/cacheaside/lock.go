@@ -92,6 +92,7 @@ type locks struct {
 	token   string
 	life    time.Duration
 	renewed time.Time // when the last scripts were sent that took or renewed all locks
+	deleted bool      // all keys were deleted before their locks could expire, so the renewal has ended
 
 	stopRenewal func()
 }
@@ -197,6 +198,7 @@ func (l *load) keepLocks(ctx context.Context) {
 	renewing.Go(func() {
 		for len(held) > 0 && sleep.For(ctx, l.locks.life/4) == nil {
 			held = l.renew(ctx, held)
+			l.locks.deleted = len(held) == 0 && !l.locks.mayHaveExpired()
 		}
 	})
 	l.locks.stopRenewal = func() {
@@ -229,7 +231,7 @@ func (l *load) renew(ctx context.Context, flights []*flight) (kept []*flight) {
 	return kept
 }
 
-func (l *locks) mayHaveExpired() bool { return time.Since(l.renewed) >= l.life }
+func (l *locks) mayHaveExpired() bool { return !l.deleted && time.Since(l.renewed) >= l.life }
 
 // A storeOutcome says what became of one row. Without a lock and without an error, the key was deleted during the load.
 type storeOutcome struct {
