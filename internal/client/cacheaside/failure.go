@@ -19,7 +19,7 @@ import (
 var (
 	errNotDeleted  = errors.New("the cached value may be outdated, because Invalidate could not delete it yet")
 	errOtherFormat = errors.New("another process keeps storing a value that the codec cannot decode")
-	errLockedLong  = errors.New("another process has held the lock for longer than LoaderOptions.LoadTimeout")
+	errLockedLong  = errors.New("other loads have kept the key locked for longer than LoaderOptions.LoadTimeout")
 	errLockExpired = errors.New("its lock has expired")
 	errSlowStore   = errors.New("the shard has not confirmed it in time")
 )

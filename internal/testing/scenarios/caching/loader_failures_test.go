@@ -82,7 +82,7 @@ func TestLoadTimeoutEndsTheWaitOfACallerWithoutDeadline(t *testing.T) {
 		c.Callers.Go(func() { getRowsOrNot(tb.loader(c.T, c.Connect(), hang), 2) })
 		pass(time.Second)
 		results := getRows(context.Background(), c.T, tb.loader(c.T, c.Client, loadTimeout(time.Second)), 2)
-		require.ErrorContains(c.T, results[0].CacheErr, "held the lock")
+		require.ErrorContains(c.T, results[0].CacheErr, "kept the key locked")
 	})
 }
 

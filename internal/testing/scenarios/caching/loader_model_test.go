@@ -51,7 +51,11 @@ func TestLoadersKeepTheirPromisesOnRealServers(t *testing.T) {
 const (
 	modelRows     = 36
 	stepsPerPhase = 100
-	modelTimeout  = 8 * time.Second // LoadTimeout; longer than each query that does not hang
+
+	slowestQuery = 7 * time.Second
+	// modelTimeout is the LoadTimeout. It outlasts several slow queries in a row, because a caller that finds its key
+	// locked for that long loads it without the cache.
+	modelTimeout = 4 * slowestQuery
 )
 
 type loadModel struct {
@@ -121,7 +125,6 @@ func (m *loadModel) start() *loadingProcess {
 		o.MaxLoads = 3
 	}
 	if m.servers != nil {
-		o.LoadTimeout *= 10
 		longWait(&o)
 	}
 	var err error
@@ -197,7 +200,7 @@ func (m *loadModel) run(steps int) {
 		m.steps(stepsPerPhase / 2)
 		require.NoError(m.T, m.calls.Wait(), "phase %d", i)
 		if m.servers == nil {
-			time.Sleep(2 * modelTimeout) // loads that have outlived their callers count for this phase
+			time.Sleep(slowestQuery) // loads that have outlived their callers count for this phase
 		}
 		m.warm()
 		counts := !phase.extraLoads && (m.servers == nil || !locksMayHaveExpired(m.Cluster, start))
