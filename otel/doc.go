@@ -81,10 +81,13 @@
 //
 // Metrics of slotmesh.Loader and GetOrLoad, reported once they have been used. They count keys:
 //
-//	slotmesh.loader.hits            keys that were in the cache
-//	slotmesh.loader.misses          all other keys
-//	slotmesh.loader.loads           keys that were passed to a load function
-//	slotmesh.loader.loads.uncached  those that were loaded without the cache, because their shard had failed
+//	slotmesh.loader.hits             keys that were in the cache
+//	slotmesh.loader.misses           all other keys
+//	slotmesh.loader.loads            keys that were passed to a load function
+//	slotmesh.loader.loads.uncached   those that were loaded without the cache, because their shard had failed
+//	slotmesh.loader.mistakes         keys whose command failed for another reason than an outage, such as a wrong password
+//	slotmesh.loader.undecodable      keys whose cached value could not be decoded
+//	slotmesh.loader.deletes.pending  current number of keys that Invalidate could not delete yet
 //
 // Metrics of each node, by server.address, server.port and slotmesh.role. The role is "replica" for connections that
 // are used to read from a replica, and "master" for all others:

@@ -8,6 +8,9 @@ var loaderSeries = []series[routing.Stats]{
 	{"slotmesh.loader.misses", "{key}", "Keys that a loader did not find in the cache.", false, nil, func(s *routing.Stats) int64 { return s.Loader.Misses }},
 	{"slotmesh.loader.loads", "{key}", "Keys that were passed to a load function.", false, nil, func(s *routing.Stats) int64 { return s.Loader.Loads }},
 	{"slotmesh.loader.loads.uncached", "{key}", "Keys that were loaded without the cache, because their shard had failed.", false, nil, func(s *routing.Stats) int64 { return s.Loader.UncachedLoads }},
+	{"slotmesh.loader.mistakes", "{key}", "Keys whose command failed for another reason than an outage.", false, nil, func(s *routing.Stats) int64 { return s.Loader.Mistakes }},
+	{"slotmesh.loader.undecodable", "{key}", "Keys whose cached value could not be decoded.", false, nil, func(s *routing.Stats) int64 { return s.Loader.Undecodable }},
+	{"slotmesh.loader.deletes.pending", "{key}", "Keys that Invalidate could not delete yet.", true, nil, func(s *routing.Stats) int64 { return s.Loader.PendingDeletes }},
 }
 
 // observeLoader records the metrics of loaders. It records nothing if the client has never used one.

@@ -34,8 +34,13 @@ func TestMetricsOfLoaders(t *testing.T) {
 
 		get(1, 2, 2)
 		get(1, 2)
+		require.NoError(t, client.Set(ctx, "2", "old", 0).Err())
+		get(2)
 		require.NoError(t, cluster.Kill(cluster.Masters()[0]))
 		get(1)
-		require.Equal(t, map[string]float64{"hits": 2, "misses": 4, "loads": 3, "loads.uncached": 1}, metricsBelow(t, reader, "slotmesh.loader."))
+		require.Error(t, loader.Invalidate(ctx, 1))
+		require.Equal(t, map[string]float64{
+			"hits": 2, "misses": 5, "loads": 4, "loads.uncached": 1, "mistakes": 0, "undecodable": 1, "deletes.pending": 1,
+		}, metricsBelow(t, reader, "slotmesh.loader."))
 	})
 }

@@ -49,6 +49,10 @@ type LoaderStats struct {
 	Misses        int64 // all other keys, including those that another caller loaded and those that failed
 	Loads         int64 // keys that were passed to a load function
 	UncachedLoads int64 // those of Loads that were loaded without the cache, because their shard had failed
+
+	Mistakes       int64 // keys whose command failed for another reason than an outage, such as a wrong password; GetOrLoad counts none
+	Undecodable    int64 // keys whose cached value could not be decoded, and was loaded again
+	PendingDeletes int64 // keys that Invalidate could not delete yet; unlike the others, this number also falls
 }
 
 // NodeStats contains the state and the counters of one node.

@@ -9,10 +9,8 @@ import (
 
 // A Group is the state that all caches of one client share. The zero value is ready for use.
 type Group struct {
-	// These counters count keys. routing.LoaderStats describes the first four.
-	Hits, Misses, Loads, UncachedLoads atomic.Int64
-	Mistakes                           atomic.Int64 // keys for which a command met a mistake, and not an outage
-	Undecodable                        atomic.Int64 // keys whose cached value the codec has rejected
+	// These counters count keys. routing.LoaderStats describes them.
+	Hits, Misses, Loads, UncachedLoads, Mistakes, Undecodable atomic.Int64
 
 	deletions deletions
 

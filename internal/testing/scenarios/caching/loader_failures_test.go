@@ -239,6 +239,7 @@ func TestUndecodableValueIsLoadedAgainOnce(t *testing.T) {
 		require.Equal(c.T, []int{1}, tb.rows())
 		require.Equal(c.T, "10", c.Value(rowKey(1)))
 		require.Zero(c.T, c.Client.Stats().Loader.Hits)
+		require.Positive(c.T, c.Client.Stats().Loader.Undecodable)
 	})
 }
 
@@ -344,6 +345,7 @@ func TestMistakesAreLoggedButOutagesAreNot(t *testing.T) {
 				require.Error(c.T, getRows(c.Within(time.Second), c.T, l, 1)[0].CacheErr, test.want)
 				pass(10 * time.Second)
 			}
+			require.Equal(c.T, test.want != "", client.Stats().Loader.Mistakes > 0, test.want)
 			if test.want == "" {
 				require.Empty(c.T, log.String())
 			} else {
