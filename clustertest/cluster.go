@@ -31,6 +31,11 @@ type Config struct {
 	// Replicas is the number of replicas of each master. Defaults to 0.
 	Replicas int
 
+	// Standalone starts one master without cluster mode, and its replicas. There are no slots, so a command may use any
+	// keys, and there are 16 databases. Masters must be 0 or 1, and Elect must be false. The entry "cluster-enabled": "no"
+	// in Parameters has the same effect.
+	Standalone bool
+
 	// Port is the port of the first node. The other nodes use the ports that follow. By
 	// default each node uses a free port.
 	Port int
@@ -94,6 +99,9 @@ type Config struct {
 }
 
 func (cfg Config) withDefaults() (Config, error) {
+	if err := cfg.checkStandalone(); err != nil {
+		return cfg, err
+	}
 	if err := cfg.checkImitation(); err != nil {
 		return cfg, err
 	}
@@ -144,6 +152,7 @@ type Cluster struct {
 	nodeLinks  map[[2]*member]*transport.Gate // the links between nodes; the key is the pair of connected nodes
 	migrations map[uint16]migration           // the migrations in progress, by slot
 	gossipDue  bool                           // Cluster.gossip is scheduled but has not started, so gossipLater need not schedule it again
+	promotion  promotion
 	closed     bool
 }
 
@@ -212,6 +221,7 @@ func (c *Cluster) start() error {
 		}
 		c.members = append(c.members, m)
 	}
+	c.notePromotion(c.members[0])
 	for i, m := range c.founders() {
 		if err := c.assignRole(i, m); err != nil {
 			return err

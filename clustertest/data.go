@@ -14,8 +14,8 @@ import (
 // Set stores a string value on the master that serves the key. This also works during a migration started by
 // BeginMigration. If another method is changing slots or roles, Set waits for it.
 //
-// Like Keys and Flush, Set bypasses the network. Injected faults and ACL rules therefore do not apply, and the
-// write does not appear in [Cluster.Commands].
+// Set and Keys use database 0. Like Keys and Flush, Set bypasses the network. Injected faults and ACL rules
+// therefore do not apply, and the write does not appear in [Cluster.Commands].
 func (c *Cluster) Set(ctx context.Context, key, value string) error {
 	done, err := c.lockTopology(ctx)
 	if err != nil {

@@ -34,6 +34,7 @@ type member struct {
 // start starts the node, which must be down.
 func (m *member) start(ctx context.Context) error {
 	cfg := refnode.Config{
+		Standalone:       m.cluster.cfg.Standalone,
 		Addr:             m.addr,
 		View:             m.savedView,
 		Password:         m.cluster.cfg.Password,

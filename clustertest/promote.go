@@ -43,6 +43,7 @@ func (c *Cluster) Promote(ctx context.Context, addr string) error {
 			return fmt.Errorf("clustertest: promote %s: %w", addr, err)
 		}
 	}
+	c.notePromotion(m)
 	c.gossip()
 	c.events.add("%s was promoted", addr)
 	return nil

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"net"
 	"strconv"
 
@@ -88,6 +89,8 @@ func (n *Node) setParameters() error {
 			return fmt.Errorf("parameter %s is unknown", name)
 		case value == p.value(n):
 			continue
+		case name == "databases" && n.cfg.Standalone: // can be set only at the start
+			p = &parameter{name: name, validate: integer(1, math.MaxInt32)}
 		case p.validate == nil:
 			return fmt.Errorf("parameter %s: this node supports only '%s'", name, p.value(n))
 		}

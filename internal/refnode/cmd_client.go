@@ -68,10 +68,10 @@ func (s *session) listLine(now time.Time) string {
 		last = s.last.Name
 	}
 	remote, local := s.addrs()
-	return fmt.Sprintf("id=%d addr=%s laddr=%s fd=-1 name=%s age=%d idle=%d flags=%s db=0 sub=%d psub=%d ssub=%d multi=%d "+
+	return fmt.Sprintf("id=%d addr=%s laddr=%s fd=-1 name=%s age=%d idle=%d flags=%s db=%d sub=%d psub=%d ssub=%d multi=%d "+
 		"qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r "+
 		"cmd=%s user=%s redir=%d resp=%d%s\n",
-		s.id, remote, local, s.name, seconds(now.Sub(s.since)), seconds(now.Sub(idleSince)), s.flags(),
+		s.id, remote, local, s.name, seconds(now.Sub(s.since)), seconds(now.Sub(idleSince)), s.flags(), s.db,
 		len(s.subscriptions[toChannel]), len(s.subscriptions[toPattern]), len(s.subscriptions[toShardChannel]), queued, last, s.userName(), s.tracker.redirectID(), s.proto, s.libraryFields())
 }
 

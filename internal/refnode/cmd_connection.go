@@ -1,7 +1,6 @@
 package refnode
 
 import (
-	"math"
 	"strings"
 
 	"github.com/slotmesh/slotmesh/internal/refnode/acl"
@@ -58,19 +57,16 @@ func (r *request) reset() {
 	r.node.pubsub.unsubscribeAll(s)
 	s.asking, s.readonly, s.noTouch = false, false, false
 	s.noEvict = s.noEvict && !r.node.has(dialect.ResetEndsNoEvict)
-	s.proto, s.name = resp.RESP2, ""
+	s.proto, s.name, s.db = resp.RESP2, "", 0
 	s.resetUser()
 	s.replyMode.reset()
 	r.simple("RESET")
 }
 
+// selectDB runs SELECT in cluster mode.
 func (r *request) selectDB() {
-	db, ok := decimal.Parse(r.args[1])
-	switch {
+	switch db, ok := r.int32Arg(1); {
 	case !ok:
-		r.fail("ERR value is not an integer or out of range")
-	case db < math.MinInt32 || db > math.MaxInt32:
-		r.fail("ERR value is out of range, value must between -2147483648 and 2147483647")
 	case db != 0:
 		r.fail(r.node.dialect.SelectError)
 	default:
@@ -194,7 +190,7 @@ func (r *request) replyHello() {
 	r.bulk("id")
 	r.int(r.session.id)
 	r.bulk("mode")
-	r.bulk("cluster")
+	r.bulk(r.node.mode())
 	r.bulk("role")
 	r.bulk(map[bool]string{true: "replica", false: "master"}[r.node.isReplica()])
 	r.bulk("modules")

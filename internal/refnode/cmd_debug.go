@@ -30,7 +30,7 @@ var debugCommands = map[string]debugCommand{
 	"reload":            {0, 0, (*request).debugReload},
 	"digest":            {0, 0, func(r *request) { r.simple(r.node.keys.data.Digest()) }},
 	"digest-value":      {0, math.MaxInt, (*request).debugDigestValues},
-	"set-active-expire": {1, 1, func(r *request) { r.setFlag(&r.node.keys.lazy, r.arg(2) == "0") }},
+	"set-active-expire": {1, 1, (*request).debugActiveExpire},
 
 	"set-disable-deny-scripts": {1, 1, func(r *request) { r.setFlag(&r.node.settings.debugInScripts, r.arg(2) != "0") }},
 
@@ -116,6 +116,13 @@ func (r *request) debugReload() {
 		}
 		at, _ := r.node.keys.data.Deadline(key)
 		r.node.setValue(key, v, at)
+	}
+	r.ok()
+}
+
+func (r *request) debugActiveExpire() {
+	for _, k := range r.node.databases {
+		k.lazy = r.arg(2) == "0"
 	}
 	r.ok()
 }

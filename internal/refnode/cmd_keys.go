@@ -16,8 +16,8 @@ var keyHandlers = map[string]handler{
 	"dbsize":    func(r *request) { r.int(int64(r.node.keys.count)) },
 	"randomkey": (*request).randomKey,
 	"scan":      (*request).scan,
-	"flushall":  (*request).flushAll,
-	"flushdb":   (*request).flushAll,
+	"flushall":  (*request).flush,
+	"flushdb":   (*request).flush,
 	"move":      func(r *request) { r.fail(r.node.dialect.MoveError) },
 }
 
@@ -34,12 +34,18 @@ func (r *request) randomKey() {
 	r.null()
 }
 
-func (r *request) flushAll() {
+// flush runs FLUSHALL and FLUSHDB.
+func (r *request) flush() {
 	if len(r.args) > 2 || len(r.args) == 2 && !equalsAny(r.arg(1), "async", "sync") {
 		r.fail("ERR syntax error")
 		return
 	}
-	r.node.keys.flush()
+	if r.spec.Name == "flushall" {
+		r.node.flushAll()
+	} else {
+		r.node.tracking.noteFlush()
+		r.node.keys.clear()
+	}
 	r.node.propagate(r.now, r.args)
 	r.ok()
 }

@@ -42,7 +42,7 @@ func (r *request) showToMonitors() {
 		return
 	}
 	now := n.cfg.Clock.Now()
-	line := fmt.Appendf(nil, "+%d.%06d [0 %s]", now.Unix(), now.Nanosecond()/1000, r.session.remote)
+	line := fmt.Appendf(nil, "+%d.%06d [%d %s]", now.Unix(), now.Nanosecond()/1000, r.session.db, r.session.remote)
 	for _, arg := range r.redactedArgs() {
 		line = appendQuoted(append(line, ' '), arg)
 	}

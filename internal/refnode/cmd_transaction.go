@@ -163,9 +163,10 @@ func (k *keyspace) watch(s *session, key string) {
 // unwatch removes all watched keys of the session s.
 func (n *Node) unwatch(s *session) {
 	for key := range s.watch.keys {
-		delete(n.keys.watchers[key], s)
-		if len(n.keys.watchers[key]) == 0 {
-			delete(n.keys.watchers, key)
+		for _, k := range n.databases {
+			if delete(k.watchers[key], s); len(k.watchers[key]) == 0 {
+				delete(k.watchers, key)
+			}
 		}
 	}
 	s.watch = watch{}

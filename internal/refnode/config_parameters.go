@@ -37,7 +37,7 @@ var parameters = []parameter{
 		load:  func(n *Node) string { return n.view.Myself().Hostname },
 		store: func(n *Node, value string) { n.view.Myself().Hostname = value },
 	},
-	{name: "cluster-enabled", initial: "yes"},
+	{name: "cluster-enabled", load: func(n *Node) string { return yesOrNo(!n.cfg.Standalone) }},
 	{name: "cluster-link-sendbuf-limit", initial: "0", validate: memory(0)},
 	{name: "cluster-migration-barrier", initial: "1", validate: integer(0, math.MaxInt32)},
 	{name: "cluster-node-timeout", initial: "15000", validate: integer(0, math.MaxInt64)},

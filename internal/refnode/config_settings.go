@@ -65,6 +65,9 @@ func (n *Node) applySettings() {
 		IntsetEntries: s.count("set-max-intset-entries"), SparseBytes: s.count("hll-sparse-max-bytes"),
 		StringBytes: min(s.count("proto-max-bulk-len"), maxStringBytes), ReplyBytes: n.keys.data.Limits.ReplyBytes,
 	}
+	for _, k := range n.databases {
+		k.data.Limits = n.keys.data.Limits
+	}
 	n.scheduleIdleCheck()
 }
 

@@ -35,4 +35,7 @@
 // Without a bus, the caller must connect the nodes, as package clustertest does. The caller forwards each
 // [Announcement] and [Message] to the other nodes. It changes roles with [Node.Attach], [Node.FailOverTo] and
 // [Node.TakeOver].
+//
+// With Config.Standalone, clients see a server without cluster mode. The node still keeps its role in a view, so the
+// caller connects such nodes in the same way, as one shard that has all slots.
 package refnode

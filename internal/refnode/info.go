@@ -26,7 +26,7 @@ var infoSections = []infoSection{
 	{title: "Commandstats", onRequest: true, write: (*Node).infoCommands},
 	{title: "Errorstats", write: (*Node).infoErrors},
 	{title: "Latencystats", onRequest: true, write: (*Node).infoLatencies},
-	{title: "Cluster", write: func(_ *Node, i *info) { i.add("cluster_enabled", 1) }},
+	{title: "Cluster", write: func(n *Node, i *info) { i.add("cluster_enabled", map[bool]int{false: 1}[n.cfg.Standalone]) }},
 	{title: "Keyspace", write: (*Node).infoKeyspace},
 }
 
@@ -137,7 +137,7 @@ func (n *Node) infoPersistence(i *info) {
 	i.zeros("loading", "async_loading", "current_cow_peak", "current_cow_size", "current_cow_size_age")
 	i.decimal("current_fork_perc", 0)
 	i.zeros("current_save_keys_processed", "current_save_keys_total")
-	i.add("rdb_changes_since_last_save", n.keys.changes)
+	i.add("rdb_changes_since_last_save", n.totals().changes)
 	i.add("rdb_bgsave_in_progress", 0)
 	i.add("rdb_last_save_time", n.started.Unix())
 	i.add("rdb_last_bgsave_status", "ok")
@@ -164,14 +164,16 @@ func (n *Node) infoErrors(i *info) {
 // infoKeyspace writes the Keyspace section of INFO. If there are no keys, the section must stay empty, because that is
 // how redis-cli recognizes an empty node.
 func (n *Node) infoKeyspace(i *info) {
-	if n.keys.count == 0 {
-		return
-	}
-	expires, left, now := 0, 0.0, n.now()
-	for key := range n.keys.deadlines.byKey {
-		if at, ok := n.keys.data.Deadline(key); ok {
-			expires, left = expires+1, left+float64(max(at.Sub(now).Milliseconds(), 0))
+	for _, k := range n.databases {
+		if k.count == 0 {
+			continue
 		}
+		expires, left, now := 0, 0.0, n.now()
+		for key := range k.deadlines.byKey {
+			if at, ok := k.data.Deadline(key); ok {
+				expires, left = expires+1, left+float64(max(at.Sub(now).Milliseconds(), 0))
+			}
+		}
+		i.add("db"+strconv.Itoa(k.id), fmt.Sprintf("keys=%d,expires=%d,avg_ttl=%.0f", k.count, expires, left/float64(max(expires, 1))))
 	}
-	i.add("db0", fmt.Sprintf("keys=%d,expires=%d,avg_ttl=%.0f", n.keys.count, expires, left/float64(max(expires, 1))))
 }

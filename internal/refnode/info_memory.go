@@ -21,7 +21,7 @@ type memoryReport struct {
 }
 
 func (n *Node) memoryReport() memoryReport {
-	m := memoryReport{used: n.usedMemory(), dataset: n.keys.data.TotalSize(), scripts: n.scripts.Bytes(), backlog: n.history().Len()}
+	m := memoryReport{used: n.usedMemory(), dataset: n.totals().bytes, scripts: n.scripts.Bytes(), backlog: n.history().Len()}
 	m.peak = n.stats.peakMemory // read the peak only now, because the call of usedMemory above may have raised it
 	for _, l := range n.libraries.All() {
 		m.functions += int64(len(l.Source))
@@ -94,7 +94,7 @@ func (n *Node) infoScriptMemory(i *info, m memoryReport) {
 
 func (r *request) memoryStats() {
 	const fields = 27 // number of fields, without "db.0", which is present only if the node has keys
-	m, keys := r.node.memoryReport(), r.node.keys.count
+	m, keys := r.node.memoryReport(), r.node.totals().keys
 	r.pairs(fields + min(keys, 1))
 	r.label("peak.allocated").int(m.peak)
 	r.label("total.allocated").int(m.used)
@@ -124,7 +124,7 @@ func (r *request) memoryOverheads(m memoryReport) {
 	r.label("aof.buffer").int(0)
 	r.label("lua.caches").int(m.scripts)
 	r.label("functions.caches").int(m.functions)
-	if r.node.keys.count > 0 {
+	if r.node.totals().keys > 0 {
 		r.label("db.0").pairs(3)
 		for _, table := range []string{"main", "expires", "slot-to-keys"} {
 			r.label("overhead.hashtable." + table).int(0) // always 0, because this overhead is already counted in the size of each key

@@ -10,9 +10,10 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/engine"
 )
 
-// A keyspace contains the data of a node and an index of its keys. The index records which keys are in each slot,
+// A keyspace contains the data of one database and an index of its keys. The index records which keys are in each slot,
 // when they expire, and which clients watch them.
 type keyspace struct {
+	id        int // the number of the database
 	data      *engine.Engine
 	slots     [hashtag.Slots]map[string]struct{}
 	count     int
@@ -22,14 +23,12 @@ type keyspace struct {
 	tracking  *tracking
 	lazy      bool // true after DEBUG SET-ACTIVE-EXPIRE 0: an expired key is removed only when a command needs it
 
+	expiredLocally map[string]struct{} // on a replica: keys that have expired here, but not yet on the master
+
 	onExpire func(key string) // called before an expired key is removed
 	onChange func(key string) // called after a key has changed
 
 	onFieldsExpire func(key string, now time.Time) (next time.Time) // removes the expired fields of a hash
-}
-
-func newKeyspace(data *engine.Engine) *keyspace {
-	return &keyspace{data: data, deadlines: newDeadlines(), watchers: map[string]map[*session]struct{}{}}
 }
 
 func (k *keyspace) has(key string) bool {
@@ -93,8 +92,22 @@ func (k *keyspace) remove(key string) bool {
 	return true
 }
 
-func (k *keyspace) flush() {
-	k.tracking.noteFlush()
+// swap exchanges the keys of two databases. Clients stay in their database, so the watchers do not move.
+func (k *keyspace) swap(other *keyspace) {
+	for _, watchers := range []map[string]map[*session]struct{}{k.watchers, other.watchers} {
+		for key, sessions := range watchers {
+			for s := range sessions {
+				s.watch.dirty = s.watch.dirty || k.has(key) || other.has(key)
+			}
+		}
+	}
+	*k, *other = *other, *k
+	k.id, other.id = other.id, k.id
+	k.watchers, other.watchers = other.watchers, k.watchers
+}
+
+// clear removes all keys. The caller must invalidate the caches of the clients.
+func (k *keyspace) clear() {
 	if k.count == 0 {
 		return
 	}
@@ -112,10 +125,12 @@ func (k *keyspace) flush() {
 	k.deadlines = newDeadlines()
 }
 
-// expire removes all keys that have expired. It does nothing if active expiry is switched off (k.lazy).
-func (k *keyspace) expire(now time.Time) {
-	if !k.lazy {
-		k.expireAll(now)
+// expire removes the expired keys of all databases. It does nothing if active expiry is switched off.
+func (n *Node) expire(now time.Time) {
+	for k := range n.eachDatabase() {
+		if !k.lazy {
+			k.expireAll(now)
+		}
 	}
 }
 

@@ -1,6 +1,9 @@
 package refnode
 
-import "strings"
+import (
+	"fmt"
+	"strings"
+)
 
 // These are the classes of keyspace events that the node itself emits. Package engine emits all other
 // classes.
@@ -20,10 +23,10 @@ func (n *Node) notify(class byte, event, key string) {
 		return
 	}
 	if strings.Contains(wanted, "K") {
-		n.deliver(nil, Message{Channel: []byte("__keyspace@0__:" + key), Payload: []byte(event)})
+		n.deliver(nil, Message{Channel: fmt.Appendf(nil, "__keyspace@%d__:%s", n.keys.id, key), Payload: []byte(event)})
 	}
 	if strings.Contains(wanted, "E") {
-		n.deliver(nil, Message{Channel: []byte("__keyevent@0__:" + event), Payload: []byte(key)})
+		n.deliver(nil, Message{Channel: fmt.Appendf(nil, "__keyevent@%d__:%s", n.keys.id, event), Payload: []byte(key)})
 	}
 }
 

@@ -13,7 +13,7 @@ const baseMemory = 1 << 20
 
 // usedMemory estimates the bytes that Redis would need for the data of this node.
 func (n *Node) usedMemory() int64 {
-	used := baseMemory + n.keys.data.TotalSize()
+	used := baseMemory + n.totals().bytes
 	n.stats.peakMemory = max(n.stats.peakMemory, used)
 	return used
 }
@@ -26,19 +26,36 @@ func (n *Node) isFull() bool {
 // evict removes keys until the node is no longer full. The setting maxmemory-policy decides which keys are removed.
 func (n *Node) evict() {
 	for n.isFull() && n.script == nil && n.pause.kind == pauseNone {
-		key, ok := n.evictionCandidate()
+		db, key, ok := n.nextEviction()
 		if !ok {
 			return
 		}
-		n.keys.remove(key)
-		n.stats.evicted++
-		n.notify(evictedEvent, "evicted", key)
-		n.propagateDelete(key)
-
+		n.inDatabase(db, func() {
+			n.keys.remove(key)
+			n.stats.evicted++
+			n.notify(evictedEvent, "evicted", key)
+			n.propagateDelete(key)
+		})
 	}
 }
 
-// evictionCandidate returns the key to evict next. Like Redis, it examines only a sample of the keys.
+// nextEviction chooses among the candidates of all databases.
+func (n *Node) nextEviction() (db int, key string, found bool) {
+	_, rule, _ := strings.Cut(n.settings.values["maxmemory-policy"], "-")
+	var least int64
+	for k := range n.eachDatabase() {
+		candidate, ok := n.evictionCandidate()
+		if !ok {
+			continue
+		}
+		if worth := n.worth(candidate, rule); !found || worth < least {
+			db, key, least, found = k.id, candidate, worth, true
+		}
+	}
+	return db, key, found
+}
+
+// evictionCandidate returns the key of the selected database to evict next. Like Redis, it examines only a sample of the keys.
 func (n *Node) evictionCandidate() (best string, ok bool) {
 	const maxSamples = 64
 	scope, rule, evicts := strings.Cut(n.settings.values["maxmemory-policy"], "-")
@@ -72,6 +89,8 @@ func (n *Node) worth(key, rule string) int64 {
 		return n.keys.data.Usage(key).At
 	case "lfu":
 		return n.keys.data.Usage(key).Count
+	case "random":
+		return -int64(n.keys.count) // decides only between databases: the largest gives up a key
 	}
 	at, _ := n.keys.data.Deadline(key)
 	return at.UnixMilli()

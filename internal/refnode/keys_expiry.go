@@ -83,7 +83,7 @@ func (n *Node) expireFields(key string, now time.Time) (next time.Time) {
 		return now.Add(recheck)
 	}
 	if n.hasMaster() {
-		n.expiredLocally[key] = struct{}{}
+		n.keys.expiredLocally[key] = struct{}{}
 	}
 	if n.stream != nil && n.stream.batch.IsEmpty() {
 		defer n.commitBatch() // replicate the expiry separately: the next command may use another slot

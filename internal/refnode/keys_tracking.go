@@ -154,13 +154,16 @@ func (i invalidation) append(dst []byte, proto resp.Protocol) []byte {
 // Without the timer, keys would expire only when a command runs. An idle client would then not get its cache
 // invalidation or keyspace event in time.
 func (n *Node) scheduleExpiry() {
-	t, next := n.tracking, n.keys.deadlines.byTime
-	if len(next) == 0 || n.keys.lazy || t.expiry != nil && !next[0].at.Before(t.expiryAt) {
-		return
+	t := n.tracking
+	for _, k := range n.databases {
+		next := k.deadlines.byTime
+		if len(next) == 0 || k.lazy || t.expiry != nil && !next[0].at.Before(t.expiryAt) {
+			continue
+		}
+		t.stopTimer()
+		t.expiryAt = next[0].at
+		t.expiry = n.cfg.Clock.AfterFunc(max(t.expiryAt.Sub(n.cfg.Clock.Now()), time.Nanosecond), n.expireWhenDue)
 	}
-	t.stopTimer()
-	t.expiryAt = next[0].at
-	t.expiry = n.cfg.Clock.AfterFunc(max(t.expiryAt.Sub(n.cfg.Clock.Now()), time.Nanosecond), n.expireWhenDue)
 }
 
 func (t *tracking) stopTimer() {
@@ -176,7 +179,7 @@ func (n *Node) expireWhenDue() {
 	}
 	defer n.release()
 	if n.tracking.stopTimer(); !n.isBusy() {
-		n.keys.expire(n.now())
+		n.expire(n.now())
 		n.serveBlocked(n.now())
 		n.updateReplicas()
 	}

@@ -26,6 +26,10 @@ import (
 type Config struct {
 	Personality
 
+	// Standalone switches cluster mode off: there are no redirections, and there are several databases. It cannot be
+	// combined with Bus.
+	Standalone bool
+
 	// Addr is the address on which the node listens. Defaults to a free port of 127.0.0.1.
 	Addr string
 
@@ -97,7 +101,8 @@ type Node struct {
 
 	// The channel `lock` guards these fields.
 	view          *view.View
-	keys          *keyspace
+	databases     []*keyspace // those that have been used, sorted by number
+	keys          *keyspace   // the database on which the node is working; in cluster mode always 0
 	scripts       script.Cache
 	libraries     script.Libraries
 	script        *scriptRun // the script that is running, or nil
@@ -111,15 +116,14 @@ type Node struct {
 	pause         pause
 	// userPause is the pause requested with CLIENT PAUSE. The pause in effect, Node.pause, can differ, because failovers
 	// and shutdowns also pause clients.
-	userPause      pause
-	replicas       []*attachedReplica
-	bus            *clusterBus        // nil without Config.Bus
-	stream         *replicationStream // nil without Config.Bus
-	shuttingDown   bool
-	stats          stats
-	diagnostics    diagnostics
-	offset         int64               // replication offset in bytes
-	expiredLocally map[string]struct{} // on a replica: keys that have expired here, but not yet on the master
+	userPause    pause
+	replicas     []*attachedReplica
+	bus          *clusterBus        // nil without Config.Bus
+	stream       *replicationStream // nil without Config.Bus
+	shuttingDown bool
+	stats        stats
+	diagnostics  diagnostics
+	offset       int64 // replication offset in bytes
 
 	sessions   *sessions
 	inbox      inbox
@@ -175,25 +179,25 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 func newNode(cfg Config, listener net.Listener) *Node {
 	addr := listener.Addr().(*net.TCPAddr)
 	n := &Node{
-		cfg:            cfg,
-		addr:           addr.String(),
-		listener:       listener,
-		runID:          randomID(),
-		started:        cfg.Clock.Now(),
-		lock:           make(chan struct{}, 1),
-		view:           cfg.View,
-		keys:           newKeyspace(engine.New()),
-		users:          acl.NewUsers(cfg.Password),
-		settings:       defaultSettings(),
-		sessions:       newSessions(),
-		blocked:        newBlockedClients(),
-		pubsub:         newPubsub(),
-		tracking:       newTracking(),
-		expiredLocally: map[string]struct{}{},
+		cfg:      cfg,
+		addr:     addr.String(),
+		listener: listener,
+		runID:    randomID(),
+		started:  cfg.Clock.Now(),
+		lock:     make(chan struct{}, 1),
+		view:     cfg.View,
+		users:    acl.NewUsers(cfg.Password),
+		settings: defaultSettings(),
+		sessions: newSessions(),
+		blocked:  newBlockedClients(),
+		pubsub:   newPubsub(),
+		tracking: newTracking(),
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.closed = n.ctx.Done()
-	n.keys.data.Closed = n.closed
+	n.keys = n.newKeyspace(0, engine.New())
+	n.databases = []*keyspace{n.keys}
+	n.keys.data.Closed, n.keys.data.Standalone = n.closed, cfg.Standalone
 	n.traffic.clock = cfg.Clock
 	n.resetPaused()
 	n.masterRequest = request{node: n, session: &session{node: n, proto: resp.RESP2, authed: true}}
@@ -203,10 +207,6 @@ func newNode(cfg Config, listener net.Listener) *Node {
 		})
 	}
 	n.view.Myself().Zone = cfg.Zone
-	n.keys.onExpire = n.keyExpired
-	n.keys.tracking = n.tracking
-	n.keys.onFieldsExpire = n.expireFields
-	n.keys.onChange = n.keyChanged
 	return n
 }
 

@@ -77,14 +77,14 @@ func (n *Node) infoVersion(i *info) {
 	if v.Kind == dialect.KindRedis {
 		i.add("redis_version", v.Number())
 		infoBuild(i)
-		i.add("redis_mode", "cluster")
+		i.add("redis_mode", n.mode())
 		return
 	}
 	i.add("redis_version", "7.2.4")
 	i.add("server_name", "valkey")
 	i.add("valkey_version", v.Number())
 	infoBuild(i)
-	i.add("server_mode", "cluster")
+	i.add("server_mode", n.mode())
 }
 
 // infoBuild adds the build fields of INFO. They are all zero, because the node was not built from the source of Redis.

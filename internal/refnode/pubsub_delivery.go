@@ -21,7 +21,12 @@ type Message struct {
 // publish sends a message to the local subscribers and to other nodes. The result counts only the local subscribers.
 func (r *request) publish(m Message) (receivers int) {
 	receivers = r.node.deliver(r, m)
-	r.node.sendToPeers(m)
+	if r.node.cfg.Standalone { // without a cluster bus, only replication carries messages
+		name := map[bool]string{false: "publish", true: "spublish"}[m.Sharded]
+		r.node.propagate(r.now, [][]byte{[]byte(name), m.Channel, m.Payload})
+	} else {
+		r.node.sendToPeers(m)
+	}
 	return receivers
 }
 
@@ -135,7 +140,7 @@ func (n *Node) closeOverflowed() {
 // endShardSubscriptions ends all subscriptions to shard channels in the given slots. It is called when the slots
 // have left this shard. Each subscriber gets a "sunsubscribe" message.
 func (n *Node) endShardSubscriptions(slots []uint16) {
-	if len(slots) == 0 || len(n.pubsub.subscribers[toShardChannel]) == 0 {
+	if n.cfg.Standalone || len(slots) == 0 || len(n.pubsub.subscribers[toShardChannel]) == 0 {
 		return
 	}
 	var lost view.SlotSet

@@ -26,7 +26,7 @@ func (n *Node) replicateExpiry(name string) {
 		return
 	}
 	if n.hasMaster() {
-		n.expiredLocally[name] = struct{}{} // applyPending restores the key if it has not expired on the master
+		n.keys.expiredLocally[name] = struct{}{} // applyPending restores the key if it has not expired on the master
 	}
 	n.propagateDelete(name)
 }
@@ -88,7 +88,7 @@ func (n *Node) discardHistory() {
 // replaceData replaces all keys, and begins a new replication history at the given position.
 func (n *Node) replaceData(at replication.Position, keys []replication.Key) {
 	n.resyncReplicas()
-	n.keys.flush()
+	n.flushAll()
 	clear(n.stream.hidden)
 	for _, key := range keys {
 		n.setValue(key.Name, key.Value, key.ExpiresAt)

@@ -94,7 +94,7 @@ func (n *Node) resyncReplicas() { n.dropReplicas(func(*session) bool { return tr
 func (n *Node) tickReplication() {
 	s, now := n.stream, n.now()
 	timeout := time.Duration(n.busNumber("repl-timeout")) * time.Second
-	n.keys.expire(now)
+	n.expire(now)
 	n.dropReplicas(func(s *session) bool { return s.replica.sendsAcks && now.Sub(s.replica.ackedAt) > timeout })
 	if now.Sub(s.pingedAt).Milliseconds() >= n.bus.machine.Settings.ReplPingPeriod {
 		s.pingedAt = now

@@ -47,7 +47,9 @@ func (n *Node) setMaster(master *Node) (over <-chan struct{}) {
 	if old := n.attachment.Swap(next); old != nil {
 		close(old.ended)
 	}
-	clear(n.expiredLocally)
+	for _, k := range n.databases {
+		clear(k.expiredLocally)
+	}
 	return over
 }
 
@@ -55,6 +57,7 @@ func (n *Node) setMaster(master *Node) (over <-chan struct{}) {
 // master.
 type replicatedCommand struct {
 	at   time.Time
+	db   int
 	args [][]byte
 }
 
@@ -69,7 +72,7 @@ func (n *Node) propagate(at time.Time, args [][]byte) {
 	if len(n.replicas) == 0 {
 		return
 	}
-	e := replicatedCommand{at: at, args: make([][]byte, len(args))}
+	e := replicatedCommand{at: at, db: n.keys.id, args: make([][]byte, len(args))}
 	for i, arg := range args {
 		e.args[i] = slices.Clone(arg)
 		n.offset += int64(len(arg))
@@ -137,14 +140,18 @@ func (f *attachedReplica) applyPending(master *Node) {
 	master.traffic.add(replicationOutput, size)
 	f.node.traffic.add(replicationInput, size)
 	for _, e := range f.pending {
+		f.node.masterRequest.session.db = e.db
 		f.node.apply(e.at, e.args)
 	}
 	f.pending = nil
 	f.node.offset = master.offset
-	for key := range f.node.expiredLocally {
-		f.node.apply(master.now(), master.restoreCommand(key))
+	for _, k := range f.node.databases {
+		f.node.masterRequest.session.db = k.id
+		for key := range k.expiredLocally {
+			master.inDatabase(k.id, func() { f.node.apply(master.now(), master.restoreCommand(key)) })
+		}
+		clear(k.expiredLocally)
 	}
-	clear(f.node.expiredLocally)
 }
 
 // Attach starts replication from n to the given replica, after detaching the replica from its previous master. It
@@ -173,8 +180,11 @@ func (n *Node) Attach(replica *Node, link *transport.Gate) error {
 		return ErrNotReplica
 	}
 	over := replica.setMaster(n)
-	replica.keys.flush()
-	err := errors.Join(n.copyTo(replica), replica.restoreLibraries(n.librarySources(), "flush"))
+	replica.flushAll()
+	err := replica.restoreLibraries(n.librarySources(), "flush")
+	for k := range n.eachDatabase() {
+		replica.inDatabase(k.id, func() { err = errors.Join(err, n.copyTo(replica)) })
+	}
 	n.offset = max(n.offset, 1) // an offset of 0 would hide the replica from CLUSTER SLOTS
 	replica.offset = n.offset
 	n.detach(replica)
@@ -201,7 +211,7 @@ func (n *Node) isReplicaOf(master *Node) bool {
 	return false
 }
 
-// copyTo copies all keys to the replica.
+// copyTo copies all keys of the selected database to the replica.
 func (n *Node) copyTo(replica *Node) error {
 	if n.keys.count == 0 {
 		return nil

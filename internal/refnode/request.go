@@ -51,7 +51,7 @@ func (n *Node) process(s *session, args [][]byte) outcome {
 	r.args, r.out, r.mustNotBlock, r.blocked, r.slot = args, s.out.pending, false, nil, -1
 	r.now = n.now()
 	if !n.isBusy() {
-		n.keys.expire(r.now)
+		n.expire(r.now)
 	}
 	n.tracking.writer = s
 	v := r.checkAndRun()
@@ -158,6 +158,9 @@ func (r *request) reject(text string) {
 
 // redirect checks whether this node serves the keys. If not, it replies with an error such as MOVED, and returns true.
 func (r *request) redirect() (refused bool) {
+	if r.node.cfg.Standalone {
+		return false
+	}
 	if r.spec.Name == "exec" && r.session.tx != nil {
 		return r.redirectExec()
 	}
@@ -224,15 +227,17 @@ func isShardPubSub(name string) bool {
 	return name == "ssubscribe" || name == "sunsubscribe" || name == "spublish"
 }
 
-// mustNotWrite reports whether r is a write command and this node is a replica. This check mainly catches writes
+// mustNotWrite reports whether r writes and this node is a replica. In cluster mode, this check mainly catches writes
 // without keys, such as FLUSHALL. Writes with keys are redirected to the master before the check.
 func (n *Node) mustNotWrite(r *request) bool {
-	return n.isReplica() && r.isWrite()
+	tx := r.session.tx
+	return n.isReplica() && (r.isWrite() || r.spec.Name == "exec" && tx != nil && tx.writes)
 }
 
-// an earlier command of this transaction may have set an expiry time in the past
+// run runs the command in the database of its client.
 func (r *request) run() {
 	n, spec, start := r.node, r.spec, len(r.out)
+	n.keys = n.database(r.session.db)
 	if len(n.keys.deadlines.byTime) > 0 && !n.isBusy() {
 		n.keys.expireNeeded(r) // An earlier command in the same transaction may have set an expiry time in the past, so check for expired keys.
 	}
@@ -261,7 +266,7 @@ func (r *request) dispatch() {
 		r.fail(fmt.Sprintf("OOM a node of clustertest holds at most %d MiB", r.node.settings.maxData>>20))
 		return
 	}
-	if run, ok := handlers[r.spec.Name]; ok {
+	if run := r.node.handlerOf(r.spec.Name); run != nil {
 		run(r)
 		return
 	}

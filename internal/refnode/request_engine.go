@@ -62,7 +62,7 @@ func (n *Node) keyChanged(key string) { n.blocked.keyChanged(key) }
 func (n *Node) apply(at time.Time, args [][]byte) {
 	r := &n.masterRequest
 	r.args, r.out, r.now, r.mustNotBlock = args, r.out[:0], at, true
-	n.keys.expire(at)
+	n.expire(at)
 	if refusal := r.identify(); refusal != "" {
 		return
 	}

@@ -76,7 +76,7 @@ const (
 // bytes, it refuses every command that may add data. This includes commands that scripts call.
 func (r *request) exceedsData() bool {
 	n := r.node
-	return n.keys.data.TotalSize() > n.settings.maxData && r.spec.Flags.Has(command.DenyOOM) && r != &n.masterRequest
+	return n.totals().bytes > n.settings.maxData && r.spec.Flags.Has(command.DenyOOM) && r != &n.masterRequest
 }
 
 // exceedsOutput reports whether a client has too many unread replies.

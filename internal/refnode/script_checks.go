@@ -51,7 +51,7 @@ func (s *scriptRun) checkWrite(inner *request) (refusal string) {
 // checkKeys checks whether this node serves the keys of a command that the script calls. The
 // rules are the same as for a command of a client.
 func (s *scriptRun) checkKeys(inner *request, write bool) (refusal string) {
-	if len(inner.keys) == 0 {
+	if len(inner.keys) == 0 || inner.node.cfg.Standalone {
 		return ""
 	}
 	inner.queryKeys = appendKeys(nil, inner.args, inner.keys)

@@ -19,6 +19,7 @@ const maxScriptMemory = 256 << 20
 type scriptRun struct {
 	request  *request
 	program  *script.Program
+	db       int  // SELECT in a script does not affect its client
 	readOnly bool // write commands return an error
 	oneSlot  bool // all keys must be in the same slot
 	// nodeFull is true if the node was over maxmemory when the script started. It is always false for a script with
@@ -41,7 +42,7 @@ type scriptRun struct {
 func (r *request) runScript(p *script.Program, keys int) {
 	n := r.node
 	switch {
-	case p.Flags.HasAny(script.NoCluster):
+	case p.Flags.HasAny(script.NoCluster) && !n.cfg.Standalone:
 		r.fail("ERR Can not run script on cluster, 'no-cluster' flag is set.")
 		return
 	case declaresWrites(p.Flags) && r.isReadOnlyScript():
@@ -52,7 +53,7 @@ func (r *request) runScript(p *script.Program, keys int) {
 	}
 	now := n.cfg.Clock.Now()
 	s := &scriptRun{
-		request: r, program: p, started: now, resumedAt: now, killed: make(chan struct{}),
+		request: r, program: p, db: r.session.db, started: now, resumedAt: now, killed: make(chan struct{}),
 		readOnly: r.isReadOnlyScript() || p.Flags.HasAny(script.NoWrites),
 		oneSlot:  !p.Flags.HasAny(script.Undeclared | script.AllowCrossSlotKeys),
 		nodeFull: n.isFull() && !p.Flags.HasAny(script.AllowOOM),
@@ -90,7 +91,7 @@ func (s *scriptRun) Command(args [][]byte, proto resp.Protocol, replicate bool) 
 	}
 	// Run the command in a separate session, so that it cannot change the connection state of the client that
 	// called the script.
-	inner.session = &session{node: inner.node, proto: proto, authed: true, user: inner.session.user, remote: scriptAddress}
+	inner.session = &session{node: inner.node, proto: proto, db: s.db, authed: true, user: inner.session.user, remote: scriptAddress}
 	if name := inner.spec.Name; name == "publish" || name == "spublish" {
 		// Publish through s.request, not through `inner`. The client that runs the script may itself be subscribed to
 		// this channel. Its copy of the message is then appended to the output of the request that publishes. The
@@ -102,7 +103,7 @@ func (s *scriptRun) Command(args [][]byte, proto resp.Protocol, replicate bool) 
 	}
 	s.localOnly = !replicate
 	inner.run()
-	s.localOnly = false
+	s.localOnly, s.db = false, inner.session.db
 	inner.node.tracking.noteRead(s.request, inner.spec)
 	// Record the time after a command that may have waited. Only MIGRATE and DEBUG SLEEP can wait inside a script.
 	//

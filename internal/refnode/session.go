@@ -36,6 +36,7 @@ type session struct {
 	// These fields are guarded by the node's lock.
 	proto         resp.Protocol
 	name          string
+	db            int // the selected database
 	authed        bool
 	user          *acl.User // nil for commands of the node itself, which are always allowed
 	asking        bool      // the client sent ASKING; applies to the next command, or in a transaction until EXEC

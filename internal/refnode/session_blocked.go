@@ -108,6 +108,8 @@ func (n *Node) serveBlocked(now time.Time) {
 				continue // skip a disconnected client: its command would pop an element that nobody receives
 			}
 			r := request{node: n, session: w.session, args: w.args, spec: w.spec, keys: w.keys, now: now, mustNotBlock: true, isRetry: true, changedKey: key}
+			// If the key has changed in another database, the attempt finds nothing, and the client stays blocked.
+			n.keys = n.database(w.session.db)
 			if w.attempt(&r) {
 				n.unblock(w, r.out)
 				r.noteDuration(0)
@@ -154,6 +156,9 @@ func (s *session) awaitReply(w *blockedClient, muted bool) bool {
 // redirectBlocked finds the blocked clients that wait for a key that this node no longer serves. It unblocks each of
 // them with an error such as MOVED.
 func (n *Node) redirectBlocked() {
+	if n.cfg.Standalone {
+		return
+	}
 	for w := range n.blocked.all {
 		if w.waitsForReplicas() {
 			continue

@@ -24,6 +24,8 @@ type Engine struct {
 	Limits  Limits
 	Random  *rand.Rand // source of randomness for SPOP and similar commands
 
+	Standalone bool // there are no slots, so the patterns of SORT may name any key
+
 	// Closed may be nil. When this channel is closed, a long-running command ends early with an error.
 	Closed <-chan struct{}
 
@@ -52,6 +54,14 @@ func New() *Engine {
 			StreamEntries: 100, StreamBytes: 4096, SparseBytes: 3000, StringBytes: 512 << 20, ReplyBytes: 1 << 30,
 		},
 		Random:  rand.New(rand.NewPCG(rand.Uint64(), 0)),
+		entries: map[string]*entry{},
+	}
+}
+
+// Sibling returns an empty engine with the settings of e, for another database of the same node.
+func (e *Engine) Sibling() *Engine {
+	return &Engine{
+		Version: e.Version, Limits: e.Limits, Random: e.Random, Standalone: e.Standalone, Closed: e.Closed,
 		entries: map[string]*entry{},
 	}
 }

@@ -151,9 +151,9 @@ func (o *sortOptions) addPattern(c *cmd, option, pattern string) error {
 	fixed := pattern[:strings.IndexAny(pattern+"*", `*?[\`)]
 	hasTag := hashtag.Slot(fixed+"a") == hashtag.Slot(fixed+"b")
 	switch {
-	case !c.has(dialect.SortPatterns):
+	case !c.Standalone && !c.has(dialect.SortPatterns):
 		return denied + "."
-	case pattern != itself && (!hasTag || hashtag.Slot(fixed) != hashtag.Slot(c.args[1])):
+	case !c.Standalone && pattern != itself && (!hasTag || hashtag.Slot(fixed) != hashtag.Slot(c.args[1])):
 		return denied + " when keys formed by the pattern may be in different slots."
 	case option == "by":
 		o.by = pattern

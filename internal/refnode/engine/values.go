@@ -119,6 +119,14 @@ func (e *Engine) Install(key string, v rdb.Value) {
 	e.measure(key)
 }
 
+// CopyTo copies key, which must exist, to the key `target` of the engine dst, together with its expiry time.
+func (e *Engine) CopyTo(dst *Engine, key, target string) {
+	from := e.entries[key]
+	dst.Delete(target)
+	dst.entries[target] = &entry{value: cloneValue(from.value), deadline: from.deadline, usage: from.usage}
+	dst.measure(target)
+}
+
 func (e *Engine) importValue(v rdb.Value) any {
 	switch v.Kind {
 	case rdb.List:
