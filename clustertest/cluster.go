@@ -36,6 +36,11 @@ type Config struct {
 	// in Parameters has the same effect.
 	Standalone bool
 
+	// Sentinels is the number of Sentinels, which monitor the master under the name "mymaster". It implies Standalone.
+	// The Sentinels do not elect: they announce the master that Promote has chosen. Password and TLS apply to them too,
+	// but Users and Parameters do not. Defaults to 0.
+	Sentinels int
+
 	// Port is the port of the first node. The other nodes use the ports that follow. By
 	// default each node uses a free port.
 	Port int
@@ -112,7 +117,7 @@ func (cfg Config) withDefaults() (Config, error) {
 		return cfg, err
 	}
 	cfg.NodeTimeout = cmp.Or(cfg.NodeTimeout, defaultNodeTimeout)
-	nodes := cfg.Masters*(1+cfg.Replicas) + cfg.Spares
+	nodes := cfg.servers() + cfg.Sentinels
 	switch {
 	case cfg.Masters < 0 || cfg.Masters > hashtag.Slots:
 		return cfg, fmt.Errorf("clustertest: %d masters: there must be 1 to %d", cfg.Masters, hashtag.Slots)
@@ -123,6 +128,9 @@ func (cfg Config) withDefaults() (Config, error) {
 	}
 	return cfg, nil
 }
+
+// servers returns the number of nodes that are not Sentinels.
+func (cfg *Config) servers() int { return cfg.Masters*(1+cfg.Replicas) + cfg.Spares }
 
 func (cfg Config) zone(i int) string {
 	if len(cfg.Zones) == 0 {
@@ -137,13 +145,14 @@ type Cluster struct {
 	cfg          *Config // a pointer, so that fmt prints no password even if it cannot call Format
 	network      transport.Network
 	identity     *identity // nil without TLS
-	members      []*member // first the masters, then the replicas, then the spares; the slice never changes
+	members      []*member // first the masters, then the replicas, then the spares or Sentinels; the slice never changes
 	events       eventLog
 	topologyLock chan struct{} // held while roles or slots change
 	// gossipLock is held while Cluster.gossip runs. It is a channel, because a mutex would not work with synctest:
 	// virtual time does not advance while a goroutine waits for a mutex.
-	gossipLock chan struct{}
-	background sync.WaitGroup
+	gossipLock   chan struct{}
+	sentinelLock chan struct{} // held while Cluster.informSentinels runs
+	background   sync.WaitGroup
 
 	tb            testing.TB // nil unless the cluster comes from Start
 	startedFaults faults     // all faults that change a request, even after they have ended; only with tb
@@ -192,8 +201,9 @@ func New(cfg Config) (*Cluster, error) {
 	}
 	c := &Cluster{
 		cfg: &cfg, network: transport.TCP(), topologyLock: make(chan struct{}, 1), gossipLock: make(chan struct{}, 1),
-		gossipDue: true, // c.start runs the first gossip itself; until then, gossipLater must not schedule one
-		nodeLinks: map[[2]*member]*transport.Gate{}, migrations: map[uint16]migration{},
+		sentinelLock: make(chan struct{}, 1),
+		gossipDue:    true, // c.start runs the first gossip itself; until then, gossipLater must not schedule one
+		nodeLinks:    map[[2]*member]*transport.Gate{}, migrations: map[uint16]migration{},
 	}
 	c.events.report = cfg.OnEvent
 	if cfg.InMemory {
@@ -211,7 +221,7 @@ func New(cfg Config) (*Cluster, error) {
 
 // start starts all nodes, and then assigns their roles and slots.
 func (c *Cluster) start() error {
-	for i := range c.cfg.Masters*(1+c.cfg.Replicas) + c.cfg.Spares {
+	for i := range c.cfg.servers() + c.cfg.Sentinels {
 		m := &member{cluster: c, zone: c.cfg.zone(i), index: i, clientLink: transport.NewGate(), pauseLock: make(chan struct{}, 1)}
 		if c.cfg.Port > 0 {
 			m.addr = net.JoinHostPort("127.0.0.1", strconv.Itoa(c.cfg.Port+i))
@@ -221,7 +231,7 @@ func (c *Cluster) start() error {
 		}
 		c.members = append(c.members, m)
 	}
-	c.notePromotion(c.members[0])
+	c.promotion = promotion{master: c.members[0]}
 	for i, m := range c.founders() {
 		if err := c.assignRole(i, m); err != nil {
 			return err
@@ -301,7 +311,7 @@ func (c *Cluster) isClosed() bool {
 }
 
 // Addrs returns the addresses of the nodes, as "127.0.0.1:port". It includes nodes that are down, but not
-// [Cluster.Spares].
+// [Cluster.Spares] or [Cluster.Sentinels].
 //
 // The original masters come first, in slot order, followed by their replicas. For masters A and B with two replicas
 // each, the order is A, B, A1, B1, A2, B2.

@@ -6,7 +6,7 @@
 //   - Fail a master over: [Cluster.Kill] and [Cluster.Promote].
 //   - Move a slot: [Cluster.Migrate].
 //   - Make a request fail or wait: [Cluster.Fault] and [Cluster.Hold].
-//   - Run a server without cluster mode: [Config.Standalone].
+//   - Run a server without cluster mode: [Config.Standalone] and [Config.Sentinels].
 //   - Choose the version, TLS, ACL users or virtual time: [Config].
 //
 // For example:

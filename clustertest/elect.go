@@ -29,7 +29,7 @@ func (cfg Config) checkElect() error {
 
 // Spares returns the addresses of the spare nodes: see [Config.Spares]. You can pass them to any method that takes a
 // node address. A spare stays in the list after it joins a cluster.
-func (c *Cluster) Spares() []string { return addrsOf(c.members[len(c.founders()):]) }
+func (c *Cluster) Spares() []string { return addrsOf(c.members[len(c.founders()):c.cfg.servers()]) }
 
 // founders returns the nodes that form the cluster at its start.
 func (c *Cluster) founders() []*member { return c.members[:c.cfg.Masters*(1+c.cfg.Replicas)] }

@@ -31,13 +31,14 @@ func (c *Cluster) gossip() {
 	if attached {
 		c.announceAll() // announce again: CLUSTER SLOTS lists a replica only once it is attached to its master
 	}
+	c.informSentinels()
 }
 
 // updateSavedView updates the saved cluster view of the stopped node m, which m loads when it restarts. The update
 // matters if m was a master and its replica has taken over. With the old view, m would briefly serve its former slots
 // after the restart.
 func (c *Cluster) updateSavedView(m *member) {
-	for _, from := range c.members {
+	for _, from := range c.founders() {
 		if a, err := from.announcement(); err == nil && c.canHear(m, from) {
 			a.ApplyTo(m.savedView)
 		}

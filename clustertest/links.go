@@ -42,6 +42,7 @@ func (c *Cluster) setLink(a, b string, cut bool) error {
 	}
 	if cut {
 		gate.Shut()
+		c.informSentinels()
 		c.events.add("the link between %s and %s was cut", a, b)
 		return nil
 	}

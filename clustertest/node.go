@@ -24,17 +24,21 @@ type member struct {
 	faults     faults
 	commands   commandLog
 	pauseLock  chan struct{} // held while the method `pause` runs
+	follows    promotion     // of a Sentinel: the last promotion that it has learned of; guarded by Cluster.sentinelLock
 
-	mu        sync.Mutex
-	node      *refnode.Node // nil while the node is down
-	savedView *view.View    // the node's view of the cluster when it stopped
-	resume    func()        // nil unless the node is paused
+	mu         sync.Mutex
+	instanceID string            // under which Sentinels list the node
+	monitored  refnode.Monitored // of a Sentinel: what it was last told
+	node       *refnode.Node     // nil while the node is down
+	savedView  *view.View        // the node's view of the cluster when it stopped
+	resume     func()            // nil unless the node is paused
 }
 
 // start starts the node, which must be down.
 func (m *member) start(ctx context.Context) error {
 	cfg := refnode.Config{
 		Standalone:       m.cluster.cfg.Standalone,
+		HasSentinels:     m.cluster.cfg.Sentinels > 0,
 		Addr:             m.addr,
 		View:             m.savedView,
 		Password:         m.cluster.cfg.Password,
@@ -51,6 +55,9 @@ func (m *member) start(ctx context.Context) error {
 		m.addBus(&cfg)
 	}
 	cfg.Parameters = m.cluster.cfg.parameters(cfg.Parameters)
+	if m.isSentinel() {
+		m.makeSentinel(&cfg)
+	}
 	node, err := refnode.Start(ctx, cfg)
 	if err != nil {
 		return fmt.Errorf("clustertest: %w", err)
@@ -63,7 +70,7 @@ func (m *member) start(ctx context.Context) error {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.node = node
+	m.node, m.instanceID = node, node.InstanceID()
 	return nil
 }
 
@@ -82,7 +89,10 @@ func (m *member) stop() (wasUp bool, err error) {
 func (m *member) shutDown(error) {
 	if node, err := m.running(); err == nil {
 		m.cluster.events.add("%s shuts down", m.addr)
-		m.cluster.background.Go(func() { _, _ = m.stopNode(node) })
+		m.cluster.background.Go(func() {
+			_, _ = m.stopNode(node)
+			m.cluster.informSentinels()
+		})
 	}
 }
 

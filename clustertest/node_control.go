@@ -17,6 +17,7 @@ func (c *Cluster) Kill(addr string) error {
 	}
 	wasUp, err := m.stop()
 	if wasUp {
+		c.informSentinels()
 		c.events.add("%s was killed", addr)
 	}
 	return err
@@ -39,7 +40,7 @@ func (c *Cluster) Restart(ctx context.Context, addr string) error {
 	if _, err := m.stop(); err != nil {
 		return err
 	}
-	if !c.cfg.Elect {
+	if !c.cfg.Elect && !m.isSentinel() {
 		c.updateSavedView(m)
 	}
 	if err := m.start(ctx); err != nil {
@@ -60,6 +61,7 @@ func (c *Cluster) Pause(addr string) error {
 	}
 	paused, err := m.pause()
 	if paused {
+		c.informSentinels()
 		c.events.add("%s was paused", addr)
 	}
 	return err
@@ -100,7 +102,7 @@ func (c *Cluster) Latency(addr string, d time.Duration) error {
 // changes. Its data and client connections are not affected.
 //
 // With [Config.Elect], Lag disconnects the node from the cluster bus. The other nodes therefore regard it as failed
-// after the node timeout.
+// after the node timeout. A Sentinel that lags keeps naming its master after Promote.
 func (c *Cluster) Lag(addr string) error { return c.setLag(addr, true) }
 
 // CatchUp ends the effect of Lag. The node receives all changes that it has missed.

@@ -18,12 +18,17 @@ import (
 //
 // If the old master is unreachable, the replica takes over with the data that it has. Writes that it has not
 // received are lost. The old master becomes a replica when it is reachable again.
+//
+// With [Config.Sentinels], the Sentinels announce the new master, and the servers close the connections of their clients.
 func (c *Cluster) Promote(ctx context.Context, addr string) error {
 	m, done, err := c.lockTopologyFor(ctx, addr)
 	if err != nil {
 		return err
 	}
 	defer done()
+	if m.isSentinel() {
+		return fmt.Errorf("clustertest: promote %s: it is a Sentinel", addr)
+	}
 	node, err := m.running()
 	if err != nil {
 		return err

@@ -19,7 +19,7 @@ import (
 // a command of some version of Redis or Valkey, or have a dot in its name, as those of modules do.
 // If the cluster comes from Start, the test then fails. If it comes from New, the method panics.
 type Selector struct {
-	Addr    string // address of the node; "" matches all nodes
+	Addr    string // address of the node; "" matches all nodes except Sentinels
 	Command string // name of the command in upper or lower case, with or without subcommand: "get", "cluster slots"
 	Key     string // any key of the command, or the first argument after its name
 	Client  string // name that the client set with CLIENT SETNAME or HELLO
@@ -73,7 +73,7 @@ func (c *Cluster) addFault(f Fault, until chan struct{}) *ActiveFault {
 		c.startedFaults.add(h)
 	}
 	for _, m := range c.members {
-		if f.Match.Addr == "" || f.Match.Addr == m.addr {
+		if f.Match.Addr == "" && !m.isSentinel() || f.Match.Addr == m.addr {
 			m.faults.add(h)
 		}
 	}
@@ -88,7 +88,7 @@ func (c *Cluster) checkSelector(s Selector) error {
 		}
 	}
 	words := strings.Fields(s.Command)
-	if len(words) == 0 || strings.Contains(words[0], ".") {
+	if len(words) == 0 || strings.Contains(words[0], ".") || strings.EqualFold(words[0], "sentinel") && slices.Contains(c.Sentinels(), s.Addr) {
 		return nil
 	}
 	// Ask the client's table, not the node's: clients also send commands that the imitated version lacks.

@@ -69,10 +69,12 @@ func TestStandaloneEvictsFromAllDatabases(t *testing.T) {
 
 func TestStandaloneRefusesWhatNeedsClusterMode(t *testing.T) {
 	for want, cfg := range map[string]clustertest.Config{
-		"3 masters":    {Standalone: true, Masters: 3},
-		"remove Elect": {Standalone: true, Elect: true},
-		"OneEndpoint":  {Standalone: true, Managed: clustertest.OneEndpoint},
-		"databases":    {Standalone: true, Parameters: map[string]string{"databases": "0"}},
+		"Sentinels is -1": {Sentinels: -1},
+		"last port":       {Sentinels: 3, Port: 65533},
+		"3 masters":       {Standalone: true, Masters: 3},
+		"remove Elect":    {Standalone: true, Elect: true},
+		"OneEndpoint":     {Standalone: true, Managed: clustertest.OneEndpoint},
+		"databases":       {Standalone: true, Parameters: map[string]string{"databases": "0"}},
 	} {
 		_, err := clustertest.New(cfg)
 		require.ErrorContains(t, err, want)

@@ -180,6 +180,10 @@ func (r *request) replyHello() {
 	if zone != "" {
 		fields++
 	}
+	hasRole := r.node.cfg.Sentinel == nil
+	if !hasRole {
+		fields--
+	}
 	r.out = proto.AppendMap(r.out, fields)
 	r.bulk("server")
 	r.bulk(strings.ToLower(string(r.node.cfg.Version.Kind)))
@@ -191,8 +195,10 @@ func (r *request) replyHello() {
 	r.int(r.session.id)
 	r.bulk("mode")
 	r.bulk(r.node.mode())
-	r.bulk("role")
-	r.bulk(map[bool]string{true: "replica", false: "master"}[r.node.isReplica()])
+	if hasRole {
+		r.bulk("role")
+		r.bulk(map[bool]string{true: "replica", false: "master"}[r.node.isReplica()])
+	}
 	r.bulk("modules")
 	r.array(0)
 	if zone != "" {

@@ -37,5 +37,6 @@
 // [Node.TakeOver].
 //
 // With Config.Standalone, clients see a server without cluster mode. The node still keeps its role in a view, so the
-// caller connects such nodes in the same way, as one shard that has all slots.
+// caller connects such nodes in the same way, as one shard that has all slots. With Config.Sentinel, the node is a
+// Sentinel that reports what the caller passes to [Node.Observe].
 package refnode

@@ -45,7 +45,11 @@ func (i *info) add(name string, value any) { fmt.Fprintf(&i.text, "%s:%v\r\n", n
 // The method `info` runs INFO [section...].
 func (r *request) info() {
 	var i info
-	for _, section := range infoSections {
+	sections := infoSections
+	if r.node.cfg.Sentinel != nil {
+		sections = sentinelInfoSections
+	}
+	for _, section := range sections {
 		if !section.wanted(r.args[1:]) {
 			continue
 		}

@@ -30,6 +30,13 @@ type Config struct {
 	// combined with Bus.
 	Standalone bool
 
+	// Sentinel, if not nil, makes the node a Sentinel that starts with this knowledge. See [Node.Observe]. It needs
+	// Standalone.
+	Sentinel *Monitored
+
+	// HasSentinels makes a server close the connections of its clients when it is promoted or gets another master.
+	HasSentinels bool
+
 	// Addr is the address on which the node listens. Defaults to a free port of 127.0.0.1.
 	Addr string
 
@@ -120,6 +127,7 @@ type Node struct {
 	replicas     []*attachedReplica
 	bus          *clusterBus        // nil without Config.Bus
 	stream       *replicationStream // nil without Config.Bus
+	monitored    Monitored          // only on a Sentinel
 	shuttingDown bool
 	stats        stats
 	diagnostics  diagnostics
@@ -207,6 +215,9 @@ func newNode(cfg Config, listener net.Listener) *Node {
 		})
 	}
 	n.view.Myself().Zone = cfg.Zone
+	if cfg.Sentinel != nil {
+		n.observe(*cfg.Sentinel)
+	}
 	return n
 }
 
@@ -293,6 +304,9 @@ func (n *Node) viewChanged() {
 			n.keys.remove(key)
 			n.propagateDelete(key)
 		}
+	}
+	if n.cfg.HasSentinels && (changes.Master != nil || changes.Promoted) {
+		n.disconnectClients()
 	}
 	if changes.Master != nil {
 		n.unblockAll()

@@ -52,6 +52,9 @@ func (n *Node) applyPersonality() error {
 	p := n.cfg.Personality
 	n.keys.data.Version, n.keys.data.Random, n.shaper.random = p.Version, p.random(engineSequence), p.random(jitterSequence)
 	n.commands, n.dialect = command.For(p.Version), dialect.Nearest(p.Version)
+	if n.cfg.Sentinel != nil {
+		n.commands = command.ForSentinel(p.Version)
+	}
 	n.users.UseCommands(n.commands)
 	s := n.view.Settings()
 	s.ZeroPorts = p.ZeroPorts

@@ -26,6 +26,8 @@ var standaloneHandlers = map[string]handler{
 func (n *Node) handlerOf(name string) handler {
 	switch {
 	case !n.cfg.Standalone:
+	case n.cfg.Sentinel != nil && sentinelHandlers[name] != nil:
+		return sentinelHandlers[name]
 	case strings.HasPrefix(name, "cluster|"):
 		return (*request).refuseClusterCommand
 	case standaloneHandlers[name] != nil:
@@ -36,7 +38,10 @@ func (n *Node) handlerOf(name string) handler {
 
 // mode returns the mode that HELLO and INFO report.
 func (n *Node) mode() string {
-	if n.cfg.Standalone {
+	switch {
+	case n.cfg.Sentinel != nil:
+		return "sentinel"
+	case n.cfg.Standalone:
 		return "standalone"
 	}
 	return "cluster"

@@ -49,7 +49,9 @@ func newTable(specs []Spec) *Table {
 		}
 	}
 	for _, name := range mayReplicate {
-		t.commands[name].Flags |= MayReplicate
+		if s := t.commands[name]; s != nil { // a Sentinel lacks most of them
+			s.Flags |= MayReplicate
+		}
 	}
 	return t
 }
