@@ -31,6 +31,16 @@ type Config struct {
 	// Replicas is the number of replicas of each master. Defaults to 0.
 	Replicas int
 
+	// Standalone starts one master without cluster mode, and its replicas. There are no slots, so a command may use any
+	// keys, and there are 16 databases. Masters must be 0 or 1, and Elect must be false. The entry "cluster-enabled": "no"
+	// in Parameters has the same effect.
+	Standalone bool
+
+	// Sentinels is the number of Sentinels, which monitor the master under the name "mymaster". It implies Standalone.
+	// The Sentinels do not elect: they announce the master that Promote has chosen. Password and TLS apply to them too,
+	// but Users and Parameters do not. Defaults to 0.
+	Sentinels int
+
 	// Port is the port of the first node. The other nodes use the ports that follow. By
 	// default each node uses a free port.
 	Port int
@@ -94,6 +104,9 @@ type Config struct {
 }
 
 func (cfg Config) withDefaults() (Config, error) {
+	if err := cfg.checkStandalone(); err != nil {
+		return cfg, err
+	}
 	if err := cfg.checkImitation(); err != nil {
 		return cfg, err
 	}
@@ -104,7 +117,7 @@ func (cfg Config) withDefaults() (Config, error) {
 		return cfg, err
 	}
 	cfg.NodeTimeout = cmp.Or(cfg.NodeTimeout, defaultNodeTimeout)
-	nodes := cfg.Masters*(1+cfg.Replicas) + cfg.Spares
+	nodes := cfg.servers() + cfg.Sentinels
 	switch {
 	case cfg.Masters < 0 || cfg.Masters > hashtag.Slots:
 		return cfg, fmt.Errorf("clustertest: %d masters: there must be 1 to %d", cfg.Masters, hashtag.Slots)
@@ -115,6 +128,9 @@ func (cfg Config) withDefaults() (Config, error) {
 	}
 	return cfg, nil
 }
+
+// servers returns the number of nodes that are not Sentinels.
+func (cfg *Config) servers() int { return cfg.Masters*(1+cfg.Replicas) + cfg.Spares }
 
 func (cfg Config) zone(i int) string {
 	if len(cfg.Zones) == 0 {
@@ -129,13 +145,14 @@ type Cluster struct {
 	cfg          *Config // a pointer, so that fmt prints no password even if it cannot call Format
 	network      transport.Network
 	identity     *identity // nil without TLS
-	members      []*member // first the masters, then the replicas, then the spares; the slice never changes
+	members      []*member // first the masters, then the replicas, then the spares or Sentinels; the slice never changes
 	events       eventLog
 	topologyLock chan struct{} // held while roles or slots change
 	// gossipLock is held while Cluster.gossip runs. It is a channel, because a mutex would not work with synctest:
 	// virtual time does not advance while a goroutine waits for a mutex.
-	gossipLock chan struct{}
-	background sync.WaitGroup
+	gossipLock   chan struct{}
+	sentinelLock chan struct{} // held while Cluster.informSentinels runs
+	background   sync.WaitGroup
 
 	tb            testing.TB // nil unless the cluster comes from Start
 	startedFaults faults     // all faults that change a request, even after they have ended; only with tb
@@ -144,6 +161,7 @@ type Cluster struct {
 	nodeLinks  map[[2]*member]*transport.Gate // the links between nodes; the key is the pair of connected nodes
 	migrations map[uint16]migration           // the migrations in progress, by slot
 	gossipDue  bool                           // Cluster.gossip is scheduled but has not started, so gossipLater need not schedule it again
+	promotion  promotion
 	closed     bool
 }
 
@@ -183,8 +201,9 @@ func New(cfg Config) (*Cluster, error) {
 	}
 	c := &Cluster{
 		cfg: &cfg, network: transport.TCP(), topologyLock: make(chan struct{}, 1), gossipLock: make(chan struct{}, 1),
-		gossipDue: true, // c.start runs the first gossip itself; until then, gossipLater must not schedule one
-		nodeLinks: map[[2]*member]*transport.Gate{}, migrations: map[uint16]migration{},
+		sentinelLock: make(chan struct{}, 1),
+		gossipDue:    true, // c.start runs the first gossip itself; until then, gossipLater must not schedule one
+		nodeLinks:    map[[2]*member]*transport.Gate{}, migrations: map[uint16]migration{},
 	}
 	c.events.report = cfg.OnEvent
 	if cfg.InMemory {
@@ -202,7 +221,7 @@ func New(cfg Config) (*Cluster, error) {
 
 // start starts all nodes, and then assigns their roles and slots.
 func (c *Cluster) start() error {
-	for i := range c.cfg.Masters*(1+c.cfg.Replicas) + c.cfg.Spares {
+	for i := range c.cfg.servers() + c.cfg.Sentinels {
 		m := &member{cluster: c, zone: c.cfg.zone(i), index: i, clientLink: transport.NewGate(), pauseLock: make(chan struct{}, 1)}
 		if c.cfg.Port > 0 {
 			m.addr = net.JoinHostPort("127.0.0.1", strconv.Itoa(c.cfg.Port+i))
@@ -212,6 +231,7 @@ func (c *Cluster) start() error {
 		}
 		c.members = append(c.members, m)
 	}
+	c.promotion = promotion{master: c.members[0]}
 	for i, m := range c.founders() {
 		if err := c.assignRole(i, m); err != nil {
 			return err
@@ -291,7 +311,7 @@ func (c *Cluster) isClosed() bool {
 }
 
 // Addrs returns the addresses of the nodes, as "127.0.0.1:port". It includes nodes that are down, but not
-// [Cluster.Spares].
+// [Cluster.Spares] or [Cluster.Sentinels].
 //
 // The original masters come first, in slot order, followed by their replicas. For masters A and B with two replicas
 // each, the order is A, B, A1, B1, A2, B2.
