@@ -68,12 +68,16 @@ func (r *Router) sendInSteps(ctx context.Context, whole *exchange) (failed []*Op
 		e := r.exchanges.get(whole.node)
 		e.carry(whole.round, ReadMaster, false)
 		e.conn, e.pinned, e.borrow = whole.conn, whole.pinned, whole.pinned
-		e.stepping, e.err = ctx, cmp.Or(whole.err, r.endedByNow(sending))
-		n := e.addStep(items)
+		e.stepping = ctx
+		n, until := e.addStep(items), sending
+		if e.wire.Block != 0 {
+			until = ctx // the grace is not for waiting
+		}
+		e.err = cmp.Or(whole.err, r.endedByNow(until))
 		r.start(e)
-		r.finish(sending, e, nil)
+		r.finish(until, e, nil)
 		last := whole.round.Op(items[n-1])
-		again := r.awaitNextStep(ctx, last)
+		again := r.awaitNextStep(ctx, last, n < len(items))
 		if again {
 			n--
 		}
@@ -103,6 +107,7 @@ func (e *exchange) addStep(items []int) (n int) {
 		var wait time.Duration
 		if op.Block != 0 {
 			wait, _ = op.timeout()
+			wait = max(wait, blockTolerance)
 		}
 		if op.isPop() && wait > left && left < step {
 			break // it begins the next step
@@ -148,7 +153,9 @@ func (e *exchange) planWaits() {
 		if e.cutShort != nil || op.Block > 0 && wait < timeout-blockTolerance {
 			b.shortened = redis.NewCmd(context.Background(), info.WithBlockTimeout(op.Cmd.Args(), wait)...)
 		}
-		e.due = e.due.Add(wait)
+		if e.due = e.due.Add(wait); n < len(e.items)-1 {
+			e.due = e.due.Add(max(0, blockTolerance-wait))
+		}
 	}
 }
 
@@ -169,8 +176,8 @@ func (e *exchange) isEmptyStep(reply []byte) bool {
 }
 
 // awaitNextStep reports whether op needs another step. Once a pop waits, it also outlasts the refusals that a single long
-// wait would not have met.
-func (r *Router) awaitNextStep(ctx context.Context, op *Op) bool {
+// wait would not have met. ASK is one of them if the pop has followers, which would overtake it at this node.
+func (r *Router) awaitNextStep(ctx context.Context, op *Op, hasFollowers bool) bool {
 	if op.retry == nil {
 		return false
 	}
@@ -179,9 +186,12 @@ func (r *Router) awaitNextStep(ctx context.Context, op *Op) bool {
 	case op.res.err == errEmptyStep:
 		s.block.waited, s.attempts = true, 1
 		s.restart()
-	case s.block.waited && refusesOnlyNewCommands(&op.res):
+	case s.block.waited && !op.res.executed && (refusesOnlyNewCommands(&op.res) || hasFollowers && op.res.fault == FaultAsk):
 		ended = r.wait(ctx, time.Now().Add(min(popStep, time.Until(s.block.end))), nil)
 	default:
+		if !s.block.waited && !op.res.executed && rules[op.res.fault].follow {
+			s.block.end = time.Time{} // its timeout begins at the right node
+		}
 		return false
 	}
 	if ended == nil && !time.Now().Before(s.block.end) {

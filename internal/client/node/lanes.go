@@ -58,12 +58,21 @@ func (p *Pool) first(l Lane) *conn.Conn {
 func (p *Pool) takeOver(l Lane) *conn.Conn {
 	s := &p.shared[l*maxShared]
 	for other := Lane(0); other < LargeWriteLane && l < LargeWriteLane && s.isVacant() && !p.closed; other++ {
-		if c := p.first(other); c != nil && c.Reassign(uint8(l)) {
+		if c := p.first(other); c != nil && p.isTrusted(c, s) && c.Reassign(uint8(l)) {
 			p.shared[other*maxShared].conn.Store(nil)
 			p.putShared(s, c)
 		}
 	}
 	return p.first(l)
+}
+
+// isTrusted reports whether c may replace the connection of s. If that one has gone silent, a gateway may have dropped all
+// connections that were idle meanwhile.
+func (p *Pool) isTrusted(c *conn.Conn, s *sharedConn) bool {
+	if old := s.conn.Load(); old != nil && old.Err() == conn.ErrSilent {
+		c.Expire(p.opts.ReadTimeout)
+	}
+	return c.Accepts()
 }
 
 // OldestLane returns the lane whose first connection has been open longest, among the lanes for small requests.

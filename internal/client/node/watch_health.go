@@ -110,16 +110,20 @@ func (p *Pool) noteFailure(cause error) {
 		cause = nil // the breaker did not allow the attempt, so there is no new cause
 	}
 	p.updateHealth(func(was Health) Health {
-		if p.breakerIsOpen() && !p.hasUsableShared() {
+		if p.breakerIsOpen() && !p.hasWorkingConn() {
 			return Down
 		}
 		return was
 	}, cause)
 }
 
-// hasUsableShared reports whether any shared connection is usable. If so, the node is not Down, even if new
-// connections fail.
-func (p *Pool) hasUsableShared() bool {
+// hasWorkingConn reports whether a shared connection is usable, or another one has just had a reply, as that of a waiting
+// worker does every second. If so, the node is not Down, even if new connections fail. The caller must hold p.mu.
+func (p *Pool) hasWorkingConn() bool {
+	recently := time.Now().Add(-2 * time.Second)
+	if slices.ContainsFunc(p.allConns(), func(c *conn.Conn) bool { return c.Usable() && c.HeardSince(recently) }) {
+		return true
+	}
 	for i := range p.shared {
 		if c := p.shared[i].conn.Load(); c != nil && c.Usable() {
 			return true

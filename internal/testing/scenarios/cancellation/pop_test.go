@@ -2,12 +2,14 @@ package cancellation_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh"
@@ -295,5 +297,50 @@ func TestConnectingDoesNotLengthenTheDeadlineOfAPop(t *testing.T) {
 		late, err := expireAfter(c, time.Second, func(ctx context.Context) error { return client.BLPop(ctx, 0, jobs).Err() })
 		harness.RequireOutcome(c.T, err, context.DeadlineExceeded, routing.NotExecuted)
 		require.Zero(c.T, late)
+	})
+}
+
+func TestSlotThatMovesLetsNothingOvertakeAWaitingPop(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		ctx, result, to := c.Context(), jobs+"result", c.Masters()[1]
+		require.NoError(c.T, c.Client.Set(ctx, result, "old", 0).Err())
+		c.Callers.Go(func() {
+			time.Sleep(500 * time.Millisecond)
+			assert.NoError(c.T, c.Faults.BeginMigration(ctx, harness.SlotOn(0), to))
+			time.Sleep(3 * time.Second)
+			assert.NoError(c.T, c.Client.Set(ctx, result, "new", 0).Err())
+			assert.NoError(c.T, c.Client.RPush(ctx, jobs, "job").Err())
+			_, err := c.Faults.MoveKeys(ctx, harness.SlotOn(0), 10)
+			assert.NoError(c.T, errors.Join(err, c.Faults.FinishMigration(ctx, harness.SlotOn(0))))
+		})
+		p := c.Client.Pipeline()
+		p.BLPop(ctx, 10*time.Second, jobs)
+		got := p.GetDel(ctx, result)
+		_, err := p.Exec(ctx)
+		require.NoError(c.T, err)
+		require.Equal(c.T, "new", got.Val())
+	})
+}
+
+func TestRedirectDoesNotUseUpTheTimeoutsOfAPipeline(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		c.MoveSlot(harness.SlotOn(0), c.Masters()[1])
+		ctx, begun := c.Context(), time.Now()
+		_, err := c.Client.Pipelined(ctx, func(p redis.Pipeliner) error {
+			p.BLPop(ctx, 5*time.Second, jobs)
+			p.BLPop(ctx, 5*time.Second, jobs)
+			return nil
+		})
+		require.Equal(c.T, redis.Nil, err)
+		require.InDelta(c.T, 10, time.Since(begun).Seconds(), 0.1)
+	})
+}
+
+func TestWaitingPopOutlastsFailedDialsOfOthers(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		c.StartCall(popFirst(c))
+		c.Network.Refuse(c.Masters()[0], 1000)
+		require.Error(c.T, c.Client.Incr(c.Within(8*time.Second), jobs+"n").Err())
+		pushAfter(c, 0)
 	})
 }

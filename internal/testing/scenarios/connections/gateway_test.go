@@ -175,3 +175,15 @@ func TestHandshakeDoesNotCountAsLifetime(t *testing.T) {
 		time.Sleep(2 * time.Second) // Close does not wait for OnConnect
 	})
 }
+
+func TestWritesDoNotMoveToAnotherDroppedConnection(t *testing.T) {
+	behindGateway(t, redis.ClusterOptions{}, func(c *harness.Cluster, g *gateway) {
+		c.SetLatency(10 * time.Millisecond) // so calls overlap, and each kind gets a connection
+		c.Callers.Go(func() { _ = c.Client.Get(c.Context(), "n").Err() })
+		c.Callers.Go(func() { _ = c.Client.LPop(c.Context(), "jobs").Err() })
+		require.Zero(c.T, writeSteadily(c, time.Second, time.Second))
+		g.forgetAll()
+		writeSteadily(c, time.Second, time.Second)
+		require.Zero(c.T, writeSteadily(c, 20*time.Second, time.Second))
+	})
+}
