@@ -7,6 +7,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/internal/client/errtext"
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 	"github.com/slotmesh/slotmesh/routing"
 )
@@ -83,7 +84,7 @@ func (r *reads) store(op *routing.Op, keys []int) {
 		switch {
 		case op.Err == nil:
 			v.set(keys[0], cmd.Val())
-		case op.Err == redis.Nil, redis.HasErrorPrefix(op.Err, "WRONGTYPE"): // as with MGET, a key of another type is reported as missing
+		case op.Err == redis.Nil, errtext.WrongType(op.Err.Error()): // as with MGET, a key of another type is reported as missing
 		default:
 			v.fail(keys, op.Err, op.Outcome)
 		}

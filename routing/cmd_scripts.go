@@ -10,6 +10,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/hashtag"
 	"github.com/slotmesh/slotmesh/internal/client/conn"
+	"github.com/slotmesh/slotmesh/internal/client/errtext"
 	"github.com/slotmesh/slotmesh/internal/client/node"
 	"github.com/slotmesh/slotmesh/internal/client/scripts"
 )
@@ -214,7 +215,7 @@ func (e *exchange) lacksScripts() bool {
 
 // noteMissingCode ends the trust that the nodes have their code, if op has missed some.
 func (r *Router) noteMissingCode(op *Op) {
-	if err := op.res.err; err != nil && isReply(err) && scripts.IsMissing(err.Error()) {
+	if err := op.res.err; err != nil && isReply(err) && errtext.MissingCode(err.Error()) {
 		r.loaded.Doubt()
 	}
 }
@@ -222,7 +223,7 @@ func (r *Router) noteMissingCode(op *Op) {
 // lacksCode reports whether op failed because its node lacks a script or function.
 func (op *Op) lacksCode() bool {
 	res := &op.res
-	return op.Flags&Distrusted != 0 && len(op.Tx) == 0 && res.executed && res.err != nil && scripts.IsMissing(res.err.Error())
+	return op.Flags&Distrusted != 0 && len(op.Tx) == 0 && res.executed && res.err != nil && errtext.MissingCode(res.err.Error())
 }
 
 // writeCode writes the requests that load the code of op, except those in `written`. It appends them to that slice.

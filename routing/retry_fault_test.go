@@ -141,3 +141,17 @@ func TestPermissionErrorsOfNewerServersAreKnown(t *testing.T) {
 	require.True(t, errtext.LacksPermission("NOPERM No permissions to access a channel"))
 	require.False(t, errtext.LacksPermission("NOPERM No permissions to access a key script: 1f, on @user_script:1."))
 }
+
+// A script is sent again only after a refusal whose words are known.
+func TestRefusalsOfOtherProductsAreExact(t *testing.T) {
+	for text, fault := range map[string]Fault{
+		"LOADING Dragonfly is loading the dataset in memory":                             FaultLoading,
+		"LOADING kvrocks is restoring the db from backup":                                FaultLoading,
+		"READONLY You can't write against a read only slave.":                            FaultReadOnly,
+		"READONLY Can not run script with write flag on readonly replica":                FaultReadOnly,
+		"MASTERDOWN Link with MASTER is down and slave-serve-stale-data is set to 'no'.": FaultMasterDown,
+		"CLUSTERDOWN The cluster is not initialized":                                     FaultClusterDown,
+	} {
+		require.Equal(t, reply{fault: fault, exact: true}, parseReply(text), text)
+	}
+}

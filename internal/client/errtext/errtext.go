@@ -18,16 +18,24 @@ var Refusals = map[string][]string{
 		"Hash slot not served",
 		"The cluster is down",
 		"The cluster is down and only accepts read commands",
+		"The cluster is not initialized", // Kvrocks
 	},
 	"LOADING ": {
 		"Redis is loading the dataset in memory",
 		"Valkey is loading the dataset in memory",
+		"Dragonfly is loading the dataset in memory",
+		"kvrocks is restoring the db from backup",
 	},
 	"MASTERDOWN ": {
 		"Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
 		"Link with MASTER is down, replica-serve-stale-data is set to 'no' and 'allow-stale' flag is not set on the script.",
+		"Link with MASTER is down and slave-serve-stale-data is set to 'no'.", // Kvrocks
 	},
-	"READONLY ": {"You can't write against a read only replica."},
+	"READONLY ": {
+		"You can't write against a read only replica.",
+		"You can't write against a read only slave.", // Kvrocks
+		"Can not run script with write flag on readonly replica",
+	},
 	"BUSY ": {
 		"Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.",
 		"Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN NOSAVE.",
@@ -72,8 +80,16 @@ func ReadOnly(text string) bool {
 }
 
 // NoClusterMode reports whether the reply to a command such as CLUSTER SLOTS or READONLY proves that the server runs
-// without cluster mode. Only Redis and Valkey say so in these words.
-func NoClusterMode(text string) bool { return strings.Contains(text, "cluster support disabled") }
+// without cluster mode. It knows the words of Redis, Valkey and Kvrocks.
+func NoClusterMode(text string) bool {
+	return strings.Contains(text, "cluster support disabled") || text == "ERR Cluster mode is not enabled"
+}
+
+// MissingCode reports whether the server lacks a script or function. That proves that the command was not executed.
+func MissingCode(text string) bool {
+	return strings.HasPrefix(text, "NOSCRIPT No matching script.") || text == "ERR Function not found" ||
+		strings.HasPrefix(text, "ERR No such function name found in storage") // Kvrocks
+}
 
 // NoPasswordSet reports whether AUTH has failed because the server has no password.
 func NoPasswordSet(text string) bool {

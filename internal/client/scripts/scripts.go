@@ -146,12 +146,3 @@ func Callee(cmd redis.Cmder) string {
 	}
 	return ""
 }
-
-// Error replies of a node that does not have a script or a function. They prove that the command was not executed.
-const (
-	noScript   = "NOSCRIPT No matching script."
-	noFunction = "ERR Function not found"
-)
-
-// IsMissing reports whether the text of an error reply says that the node lacks a script or function.
-func IsMissing(text string) bool { return strings.HasPrefix(text, noScript) || text == noFunction }

@@ -56,6 +56,10 @@ func TestKvrocksRunsModuleCommandsAcrossSlots(t *testing.T) {
 			require.NoError(t, scan.Err())
 			require.ElementsMatch(t, keys, scanned)
 
+			others, err := batch.MGet(ctx, client, keys[:1])
+			require.NoError(t, err)
+			require.NoError(t, others.Err(0), "a key of another type counts as missing")
+
 			for _, key := range []string{"a", "b", "c"} { // one on each master
 				require.NoError(t, client.BFAdd(ctx, "{"+key+"}filter", "member").Err())
 				require.True(t, client.BFExists(ctx, "{"+key+"}filter", "member").Val())
