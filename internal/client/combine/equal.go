@@ -11,29 +11,70 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/command"
 )
 
+var errDiffer = fmt.Errorf("%w: the replies of the nodes differ: use ForEachMaster, or the client that MasterForKey returns", command.ErrUnsupported)
+
 // useCommon stores the nodes' common reply in cmd. It returns an error if their replies differ.
+//
+// FUNCTION LIST has the libraries of all masters, because one that has joined gets a library only when a call needs it.
 func useCommon(cmd redis.Cmder, parts []redis.Cmder) error {
 	var replies []any
 	switch cmd := cmd.(type) {
 	case *redis.MapStringStringCmd:
 		each(parts, func(part *redis.MapStringStringCmd) { cmd.SetVal(part.Val()); replies = append(replies, part.Val()) })
 	case *redis.FunctionListCmd:
-		each(parts, func(part *redis.FunctionListCmd) {
-			sortLibraries(part.Val())
-			cmd.SetVal(part.Val())
-			replies = append(replies, part.Val())
-		})
+		all := []redis.Library{}
+		each(parts, func(part *redis.FunctionListCmd) { all = append(all, part.Val()...) })
+		sortLibraries(all)
+		all, err := oneOfEach(all, func(l redis.Library) (string, any) { return l.Name, l })
+		cmd.SetVal(all)
+		return err
 	case *redis.Cmd:
+		if cmd.Name() == "function" {
+			all := []any{}
+			each(parts, func(part *redis.Cmd) { list, _ := part.Val().([]any); all = append(all, list...) })
+			all, err := oneOfEach(all, func(l any) (string, any) { return libraryName(l), unordered(l) })
+			cmd.SetVal(all)
+			return err
+		}
 		each(parts, func(part *redis.Cmd) { cmd.SetVal(part.Val()); replies = append(replies, unordered(part.Val())) })
 	default:
 		return errCannotCombine
 	}
 	for _, reply := range replies {
 		if !reflect.DeepEqual(reply, replies[0]) {
-			return fmt.Errorf("%w: the replies of the nodes differ: use ForEachMaster, or the client that MasterForKey returns", command.ErrUnsupported)
+			return errDiffer
 		}
 	}
 	return nil
+}
+
+// oneOfEach keeps the first library of each name. It returns an error if two libraries with one name differ.
+func oneOfEach[T any](libraries []T, describe func(T) (name string, content any)) (kept []T, err error) {
+	seen := make(map[string]any)
+	kept = slices.DeleteFunc(libraries, func(library T) bool {
+		name, content := describe(library)
+		first, again := seen[name]
+		if !again {
+			seen[name] = content
+		} else if !reflect.DeepEqual(first, content) {
+			err = fmt.Errorf("library %q: %w", name, errDiffer)
+		}
+		return again
+	})
+	return kept, err
+}
+
+// libraryName returns the name in an element of the untyped reply to FUNCTION LIST.
+func libraryName(library any) string {
+	switch fields := library.(type) {
+	case map[any]any:
+		return fmt.Sprint(fields["library_name"])
+	case []any:
+		if len(fields) > 1 && fields[0] == "library_name" {
+			return fmt.Sprint(fields[1])
+		}
+	}
+	return unordered(library)
 }
 
 // sortLibraries sorts the reply to FUNCTION LIST, because the order differs between nodes.

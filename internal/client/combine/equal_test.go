@@ -29,3 +29,28 @@ func TestRepliesOfNodesMayDifferOnlyInOrder(t *testing.T) {
 		}
 	}
 }
+
+func TestFunctionListHasTheLibrariesOfAllMasters(t *testing.T) {
+	forms := map[string]func(libraries ...redis.Library) redis.Cmder{
+		"typed": func(libraries ...redis.Library) redis.Cmder {
+			cmd := redis.NewFunctionListCmd(t.Context(), "function", "list")
+			cmd.SetVal(libraries)
+			return cmd
+		},
+		"untyped": func(libraries ...redis.Library) redis.Cmder {
+			cmd, list := redis.NewCmd(t.Context(), "function", "list"), []any{}
+			for _, l := range libraries {
+				list = append(list, []any{"library_name", l.Name, "library_code", l.Code})
+			}
+			cmd.SetVal(list)
+			return cmd
+		},
+	}
+	a, b, otherA := redis.Library{Name: "a"}, redis.Library{Name: "b"}, redis.Library{Name: "a", Code: "new"}
+	for name, reply := range forms {
+		got := reply()
+		require.NoError(t, useCommon(got, []redis.Cmder{reply(a), reply(b, a), reply()}), name)
+		require.Equal(t, reply(a, b), got, name)
+		require.ErrorContains(t, useCommon(got, []redis.Cmder{reply(a, b), reply(otherA)}), `library "a"`, name)
+	}
+}
