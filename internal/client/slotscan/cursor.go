@@ -19,9 +19,11 @@ import (
 // another client to continue:
 //
 //	bits 37 to 52  fingerprint of the unread slots and of the pass; never 0
-//	bits 35 to 36  the form; never 0
+//	bits 35 to 36  the form
 //	bits 28 to 34  the group of 128 slots that contains the lowest unread slot
 //	bits 0 to 27   a value that depends on the form
+//
+// In formWithSlot, bits 0 to 34 are the master's cursor instead.
 //
 // It has only 53 bits, because programs pass cursors through JSON. A rounded cursor would skip keys.
 const (
@@ -36,16 +38,23 @@ const (
 
 // The forms of a cursor.
 const (
-	formBySlot   = iota + 1 // the value is the lowest unread slot
-	formByMaster            // the value is the master's cursor, or 0 between two passes
-	formTooLarge            // the master's cursor does not fit, and the value is a random number
+	// Since Redis 7.4 and in Valkey, the lowest 14 bits of a master's cursor are a slot. That makes it long, but also names
+	// the master, so the group is not needed.
+	formWithSlot = iota
+	formBySlot   // the value is the lowest unread slot
+	formByMaster // the value is the master's cursor, or 0 between two passes
+	formTooLarge // the master's cursor does not fit, and the value is a random number
 )
 
 func formOf(cursor uint64) uint64 { return cursor % (1 << fingerprintShift) >> formShift }
 
-// hasOurLayout reports whether a cursor could come from progress.encode.
-func hasOurLayout(cursor uint64) bool {
-	return cursor>>cursorBits == 0 && cursor>>fingerprintShift != 0 && formOf(cursor) != 0
+// hasOurLayout reports whether a cursor could come from progress.encode. A plain server has no formWithSlot, because its
+// own cursors can look like that.
+func hasOurLayout(cursor uint64, plain bool) bool {
+	if formOf(cursor) == formWithSlot && (plain || cursor%(1<<formShift) < valueLimit) {
+		return false
+	}
+	return cursor>>cursorBits == 0 && cursor>>fingerprintShift != 0
 }
 
 // encode returns the cursor for p, or 0 at the end of the scan.
@@ -59,8 +68,10 @@ func (p *progress) encode() uint64 {
 	case p.bySlot:
 		form, value = formBySlot, first
 	case p.cursor < valueLimit:
-	case p.pass.plain && !hasOurLayout(p.cursor):
+	case p.pass.plain && !hasOurLayout(p.cursor, true):
 		return p.cursor // every client can continue with it, but only this one notices a new master
+	case !p.pass.assumed && p.cursor>>formShift == 0 && p.pass.slots.has(uint16(p.cursor%hashtag.Slots)):
+		return p.fingerprint()<<fingerprintShift | p.cursor
 	default:
 		form, value = formTooLarge, rand.Uint64N(valueLimit)
 	}
@@ -90,7 +101,7 @@ func (s *Scanner) resume(ctx context.Context, cursor uint64, filter Filter) (pro
 	switch {
 	case cursor == 0:
 		return progress{todo: wanted}, nil
-	case hasOurLayout(cursor):
+	case hasOurLayout(cursor, isPlain(s.SlotMap())):
 		return s.decode(ctx, cursor, filter)
 	case isPlain(s.SlotMap()): // the cursor is that of the master
 		return s.inPass(ctx, wanted, cursor, s.SlotMap().Master(0))
@@ -120,6 +131,9 @@ func (s *Scanner) decode(ctx context.Context, cursor uint64, filter Filter) (p p
 		return progress{todo: unread.and(&wanted), bySlot: true}, nil
 	}
 	low := uint16(cursor % (1 << formShift) >> groupShift * groupSize) // all lower slots are read
+	if form == formWithSlot {
+		value, low = cursor%(1<<formShift), 0
+	}
 
 	// In a quiet cluster, the scan has read whole masters, in the order of their first slots. The fingerprint says
 	// whether that is so, which master is next, and whether its cursor is still valid.
@@ -127,7 +141,8 @@ func (s *Scanner) decode(ctx context.Context, cursor uint64, filter Filter) (p p
 	if _, single := filter.slot(); !single {
 		guesses, fallback = nil, slotsOfMastersFrom(m, firstSlotOfMastersWith(m, low))
 		for _, shard := range m.Shards() {
-			if first := shard.Ranges[0].First; first/groupSize == low/groupSize {
+			if first := shard.Ranges[0].First; form == formWithSlot && shard.Master.Addr == m.Master(uint16(value%hashtag.Slots)) ||
+				form != formWithSlot && first/groupSize == low/groupSize {
 				guesses = append(guesses, slotsOfMastersFrom(m, first))
 			}
 		}

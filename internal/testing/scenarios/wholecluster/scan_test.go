@@ -107,3 +107,25 @@ func TestScanOfAStandaloneServer(t *testing.T) {
 	}
 	require.GreaterOrEqual(t, n, 1111)
 }
+
+// Since Redis 7.4 and in Valkey, a server's cursor contains the slot, so one large slot makes it long.
+func TestTwoClientsTakeTurnsWithThePagesOfALargeSlot(t *testing.T) {
+	cluster := realcluster.Start(t, realcluster.Config{})
+	var clients [2]*slotmesh.Client
+	for i := range clients {
+		clients[i] = slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: cluster.Addrs()})
+		defer clients[i].Close()
+	}
+	const keys = 20_000
+	ctx := t.Context()
+	require.NoError(t, clients[0].Eval(ctx, "for i = 1, ARGV[1] do redis.call('set', KEYS[1] .. i, 1) end return 1", []string{"{c}"}, keys).Err())
+	require.NoError(t, clients[0].MSet(ctx, "a", 1, "b", 1).Err()) // on the other masters
+	total := 0
+	for turn, cursor := 0, uint64(0); turn == 0 || cursor != 0; turn++ {
+		page, next, err := clients[turn%2].Scan(ctx, cursor, "", 500).Result()
+		require.NoError(t, err)
+		require.Less(t, len(page), 2000)
+		total, cursor = total+len(page), next
+	}
+	require.Equal(t, keys+2, total)
+}
