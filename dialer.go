@@ -112,7 +112,7 @@ func (d *loopbackDialer) dialInHalfTheTime(ctx context.Context, network, addr st
 func isLoopback(addr string) bool {
 	host, _, _ := net.SplitHostPort(addr)
 	ip, err := netip.ParseAddr(host)
-	return err == nil && ip.IsLoopback() || strings.EqualFold(host, "localhost")
+	return err == nil && ip.IsLoopback() || strings.EqualFold(host, "localhost") || isSocket(addr)
 }
 
 // A tlsDialer opens TLS connections. If ServerName is not set, it accepts a certificate for the node's host or for the

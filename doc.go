@@ -25,8 +25,9 @@
 // with Do. Package batch offers the same operations with a result for each key and a choice of strategies.
 // A [Loader] uses the cluster as a cache for a database: it reads typed values, and loads the missing ones together.
 //
-// [NewUniversalClient] also accepts a single redis-server without cluster mode, and [NewFailoverClient] a master behind
-// Sentinels. Subscribe, Watch, Scan and ForEachMaster work as in go-redis, and adapt when slots move or nodes change.
+// [NewClient] and [NewUniversalClient] accept a single redis-server without cluster mode, and [NewFailoverClient] a master
+// behind Sentinels. [NewWith] adds Options to those of go-redis. Subscribe,
+// Watch, Scan and ForEachMaster work as in go-redis, and adapt when slots move or nodes change.
 //
 // # Redirections and retries
 //

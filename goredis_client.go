@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net"
 	"strings"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -19,8 +18,7 @@ import (
 // Blanks around a seed are ignored, and an element of Addrs may list several seeds with commas. As in go-redis, a
 // malformed seed does no harm if there is a valid one.
 //
-// Some errors name a field of slotmesh.Options that the options of go-redis lack, such as a limit. To set it, use
-// FromClusterOptions and New.
+// Some errors name a field of slotmesh.Options that the options of go-redis lack, such as a limit. To set it, use NewWith.
 //
 // You can reuse the options of a go-redis client: NewClusterClient(old.Options()). The defaults of go-redis are
 // then replaced by those of slotmesh. For example, MaxRedirects becomes 5 instead of 3. This also happens if you wrote
@@ -40,6 +38,9 @@ import (
 //	                                  then applies only to cancelled contexts
 //	MaxRedirects                      limits redirections only: Retry.MaxRedirects. Retries have a limit of their own
 //	MinRetryBackoff, MaxRetryBackoff  Retry.MinBackoff and Retry.MaxBackoff
+//	MaxRetries, DialerRetries, DialerRetryTimeout, DialerRetryBackoff
+//	                                  raise Retry.MaxWait, if go-redis would try for more than 4 s. Small values change
+//	                                  nothing, because a failover takes longer: but see NewClient
 //	ClusterStateReloadInterval        RefreshInterval
 //	ReadOnly                          PreferReplica
 //	RouteByLatency                    ReadNearest, with RouteByLatencyTolerance
@@ -56,65 +57,100 @@ import (
 //	                                  callers share a few connections to each node
 //	ReadBufferSize, WriteBufferSize, PipelineReadBufferSize, PipelineWriteBufferSize
 //	                                  buffers have the size that the data needs
-//	MaxRetries, DialerRetries, DialerRetryTimeout, DialerRetryBackoff
-//	                                  Options.Retry limits all retries, including those of connections
 //	FailingTimeoutSeconds             the client sends probes to a node that fails: see Breaker
 //	DisableRoutingPolicies, CommandMetadata, ShardPicker
-//	                                  the client has its own routing
+//	                                  the client has its own routing, and asks the server about new commands
 //	ClientSideCacheStrategy, ClientSideCacheRefreshOnInvalidate, ClientSideCacheCoalesceMisses,
 //	ClientSideCacheInvalidationBatchWindow
 //	                                  invalidations apply at once, and the next callers of the key share one read
-//	PushNotificationProcessor, MaintNotificationsConfig
-//	                                  the client ignores push messages, except those of pub/sub and of its cache
-//	OTelRecorder                      Options.Trace, Stats and the module otel replace it
+//	MaintNotificationsConfig          the client does not ask for these notices, so it meets a maintenance as a failover
 //	UnstableResp3                     it has no effect in go-redis either
+//
+// These two have no effect either, and a program that relies on them needs a change:
+//
+//	OTelRecorder                      use the module otel, Options.Trace or Stats
+//	PushNotificationProcessor         gets no messages. For invalidations, use the client-side cache
 func NewClusterClient(opts *redis.ClusterOptions) *Client {
 	if opts == nil {
 		panic("slotmesh: NewClusterClient: nil options")
 	}
-	return newLazyClient(convertWithGrace(opts), "Options.", "ClusterOptions.", "ParseURL", "redis.ParseClusterURL")
+	return NewWith(opts, nil)
 }
 
-// NewUniversalClient is like NewClusterClient, but also works with one standalone server. The same program can
-// therefore use a cluster in production, and a plain server on a laptop or in CI.
+// NewClient creates a client for one server without cluster mode. There are no slots: see Options.Standalone. A cluster
+// with only one shard is accepted too.
 //
-// The client applies the rules of a cluster even to a standalone server. For example, a command with keys in several
-// slots is split or rejected.
+// The options mean the same as those of NewClusterClient, with these additions:
 //
-// A standalone server is accepted only if Addrs has a single address and IsClusterMode is not set. Without Addrs, that
-// address is 127.0.0.1:6379.
+//	Addr, Network, DB  as in go-redis. An address that begins with a slash is a Unix socket
+//	MaxRetries         -1: a call does not wait for a server that is down, unless DialerRetries is set above 1
+//	Limiter            is asked once for each command or pipeline of this client, also if the cache answers
+//	ClientSideCache    switches the built-in cache on. The given cache stays empty
+//	NodeAddress        no effect: it only serves MaintNotificationsConfig
+func NewClient(opts *redis.Options) *Client {
+	if opts == nil {
+		panic("slotmesh: NewClient: nil options")
+	}
+	return NewWith(opts, nil)
+}
+
+// NewUniversalClient chooses the kind of client as go-redis does:
 //
-// DB selects the database of a standalone server. As in go-redis, DB is ignored if Addrs has several addresses or if
-// IsClusterMode is set.
+//   - With MasterName, Addrs are Sentinels: see NewFailoverClient.
+//   - With several addresses or IsClusterMode, they are nodes of a cluster, and DB is ignored: see NewClusterClient.
+//   - One address is a plain server without slots: see NewClient. Without Addrs, it is 127.0.0.1:6379.
 //
-// If MasterName is set, Addrs are Sentinels, and the client is that of NewFailoverClient.
+// Unlike with go-redis, the one address may also be a node of a cluster. The client then uses the whole cluster.
 func NewUniversalClient(opts *redis.UniversalOptions) *Client {
 	if opts == nil {
 		panic("slotmesh: NewUniversalClient: nil options")
 	}
-	names := []string{"Options.", "UniversalOptions.", "ParseURL", "redis.ParseURL"}
-	with := *opts // a copy, because the methods Failover and Cluster change the options
-	if opts.MasterName != "" {
-		return newLazyClient(convertFailover(with.Failover()), names...)
-	}
-	o := convertWithGrace(with.Cluster())
-	if o.AllowStandalone = len(o.Addrs) == 1 && len(opts.Addrs) <= 1 && !opts.IsClusterMode; o.AllowStandalone {
-		o.DB = opts.DB
-	}
-	return newLazyClient(o, names...)
+	return NewWith(opts, nil)
 }
 
-// convertWithGrace converts the options of a program that was written for go-redis. go-redis reads the reply to a sent
-// command even after the context has ended, so such programs take a context's error to mean that nothing has happened.
-func convertWithGrace(from *redis.ClusterOptions) Options {
-	o := convert(from)
-	o.WriteGrace, o.strictDeadlines = 100*time.Millisecond, from.ContextTimeoutEnabled
-	return o
+// NewFailoverClient creates a client for a master that Sentinels monitor. It replaces both NewFailoverClient and
+// NewFailoverClusterClient of go-redis. Options.MasterName describes how the client works with Sentinels.
+//
+// The options mean the same as those of NewClusterClient, with these additions:
+//
+//	MasterName, SentinelAddrs, SentinelUsername, SentinelPassword, SentinelAuthEmptyPassword, DB
+//	ReplicaOnly              PreferReplica. Unlike with go-redis, writes go to the master
+//	UseDisconnectedReplicas  no effect: a replica without a link gets reads if no server is more current
+//	OnConnect                does not run on connections to Sentinels
+func NewFailoverClient(opts *redis.FailoverOptions) *Client {
+	if opts == nil {
+		panic("slotmesh: NewFailoverClient: nil options")
+	}
+	return NewWith(opts, nil)
 }
 
-// newLazyClient returns a client that does not use the network before the first command. If an option is invalid, the
-// error has the names of go-redis, because the caller has not used ours. `names` are pairs of our name and theirs.
-func newLazyClient(o Options, names ...string) *Client {
+// NewWith is like NewClient, NewClusterClient, NewFailoverClient or NewUniversalClient, depending on the type of opts.
+// It passes the converted options to adjust, which may set what go-redis lacks, such as Trace or Limits. adjust may be
+// nil.
+func NewWith[T redis.Options | redis.ClusterOptions | redis.FailoverOptions | redis.UniversalOptions](opts *T, adjust func(*Options)) *Client {
+	if opts == nil {
+		panic("slotmesh: NewWith: nil options")
+	}
+	var o Options
+	var names []string // pairs of our name and that of go-redis
+	switch from := any(opts).(type) {
+	case *redis.Options:
+		o, names = convertPlain(from), []string{"Options.Addrs", "Options.Addr", "ParseURL", "redis.ParseURL"}
+	case *redis.ClusterOptions:
+		o, names = convertCluster(from), []string{"Options.", "ClusterOptions.", "ParseURL", "redis.ParseClusterURL"}
+	case *redis.UniversalOptions:
+		o, names = convertUniversal(from), []string{"Options.", "UniversalOptions.", "ParseURL", "redis.ParseURL"}
+	case *redis.FailoverOptions:
+		if from.MasterName == "" {
+			return newInvalidClient(errNoMasterName("FailoverOptions"))
+		}
+		o = convertFailover(from)
+		names = []string{"Options.Addrs", "FailoverOptions.SentinelAddrs", "Options.", "FailoverOptions.", "ParseURL", "redis.ParseFailoverURL"}
+	}
+	if adjust != nil {
+		adjust(&o)
+		names = nil // the caller knows our names, and the invalid field may have no other
+	}
 	if _, err := o.withDefaults(); err != nil {
 		return newInvalidClient(errors.New(strings.NewReplacer(names...).Replace(err.Error())))
 	}
@@ -150,72 +186,3 @@ func (e *invalidOptionsError) Unwrap() error { return e.err }
 
 // Permanent tells package routing that further attempts to load the slot map will fail too.
 func (*invalidOptionsError) Permanent() bool { return true }
-
-// NewFailoverClient creates a client for a master that Sentinels monitor. It replaces both NewFailoverClient and
-// NewFailoverClusterClient of go-redis. Options.MasterName describes how the client works with Sentinels.
-//
-// The options mean the same as those of NewClusterClient, with these additions:
-//
-//	MasterName, SentinelAddrs, SentinelUsername, SentinelPassword, SentinelAuthEmptyPassword, DB
-//	ReplicaOnly              PreferReplica. Unlike with go-redis, writes go to the master
-//	UseDisconnectedReplicas  no effect: a replica without a link gets reads if no server is more current
-//	OnConnect                does not run on connections to Sentinels
-func NewFailoverClient(opts *redis.FailoverOptions) *Client {
-	if opts == nil {
-		panic("slotmesh: NewFailoverClient: nil options")
-	}
-	if opts.MasterName == "" {
-		return newInvalidClient(errNoMasterName("FailoverOptions"))
-	}
-	return newLazyClient(convertFailover(opts), "Options.Addrs", "FailoverOptions.SentinelAddrs", "Options.", "FailoverOptions.",
-		"ParseURL", "redis.ParseFailoverURL")
-}
-
-func convertFailover(from *redis.FailoverOptions) Options {
-	o := convertWithGrace(&redis.ClusterOptions{
-		Addrs: from.SentinelAddrs,
-
-		Username:                     from.Username,
-		Password:                     from.Password,
-		AuthEmptyPassword:            from.AuthEmptyPassword,
-		CredentialsProvider:          from.CredentialsProvider,
-		CredentialsProviderContext:   from.CredentialsProviderContext,
-		StreamingCredentialsProvider: from.StreamingCredentialsProvider,
-
-		ClientName:     from.ClientName,
-		IdentitySuffix: from.IdentitySuffix,
-		//lint:ignore SA1019 old code may still set the misspelt field
-		DisableIdentity: from.DisableIdentity || from.DisableIndentity,
-		OnConnect:       from.OnConnect,
-		Protocol:        from.Protocol,
-		TLSConfig:       from.TLSConfig,
-		Dialer:          from.Dialer,
-
-		DialTimeout:           from.DialTimeout,
-		ReadTimeout:           from.ReadTimeout,
-		WriteTimeout:          from.WriteTimeout,
-		ContextTimeoutEnabled: from.ContextTimeoutEnabled,
-		ConnMaxIdleTime:       from.ConnMaxIdleTime,
-		ConnMaxLifetime:       from.ConnMaxLifetime,
-		ConnMaxLifetimeJitter: from.ConnMaxLifetimeJitter,
-		MaxActiveConns:        from.MaxActiveConns,
-		PoolSize:              from.PoolSize,
-		PoolTimeout:           from.PoolTimeout,
-		MinRetryBackoff:       from.MinRetryBackoff,
-		MaxRetryBackoff:       from.MaxRetryBackoff,
-
-		ReadOnly:                from.ReplicaOnly,
-		RouteByLatency:          from.RouteByLatency,
-		RouteByLatencyTolerance: from.RouteByLatencyTolerance,
-		RouteRandomly:           from.RouteRandomly,
-
-		AutoPipelineOptions:         from.AutoPipelineOptions,
-		ClientSideCacheConfig:       from.ClientSideCacheConfig,
-		ClientSideCacheTrackingMode: from.ClientSideCacheTrackingMode,
-		ClientSideCacheable:         from.ClientSideCacheable,
-	})
-	o.MasterName, o.DB = from.MasterName, from.DB
-	o.SentinelUsername, o.SentinelPassword = from.SentinelUsername, from.SentinelPassword
-	o.sentinelAuthEmptyPassword = from.SentinelAuthEmptyPassword
-	return o
-}

@@ -205,14 +205,14 @@ func TestOptionsOfThisClientMeanTheSame(t *testing.T) {
 		}
 		from := redis.ClusterOptions{Addrs: []string{"h:1"}}
 		if name != "Addrs" {
-			setField(t, &from, i)
+			setValue(t, reflect.ValueOf(&from).Elem().Field(i))
 		}
 		client := NewClusterClient(&from)
 		defer client.Close()
 		got := reflect.ValueOf(client.Options()).Elem().Field(i)
 		require.False(t, got.IsZero() && name != "DisableIndentity" && name != "PoolSize", name)
 		if kind := got.Kind(); kind != reflect.Func && kind != reflect.Interface {
-			again, err := convertWithGrace(client.Options()).withDefaults()
+			again, err := convertCluster(client.Options()).withDefaults()
 			require.NoError(t, err)
 			require.Equal(t, *client.opts, again, name)
 		}

@@ -17,9 +17,8 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// setField gives the i-th field of o a value that is not zero.
-func setField(t *testing.T, o *redis.ClusterOptions, i int) {
-	f := reflect.ValueOf(o).Elem().Field(i)
+// setValue gives f a value that is not zero.
+func setValue(t *testing.T, f reflect.Value) {
 	switch f.Kind() {
 	case reflect.String:
 		f.SetString("some text")
@@ -45,6 +44,8 @@ func setField(t *testing.T, o *redis.ClusterOptions, i int) {
 			struct{ push.NotificationProcessor }{},
 			usedShardPicker(t),
 			struct{ redis.OTelRecorder }{},
+			struct{ redis.Limiter }{},
+			struct{ redis.Cache }{},
 		} {
 			if reflect.TypeOf(v).Implements(f.Type()) {
 				f.Set(reflect.ValueOf(v))
@@ -87,7 +88,7 @@ func TestFromClusterOptionsLosesNoField(t *testing.T) {
 		}
 		t.Run(name, func(t *testing.T) {
 			var from redis.ClusterOptions
-			setField(t, &from, i)
+			setValue(t, reflect.ValueOf(&from).Elem().Field(i))
 			o, err := FromClusterOptions(&from)
 			if err != nil {
 				require.EqualError(t, err, "slotmesh: cannot honour redis.ClusterOptions fields: "+name)

@@ -21,6 +21,7 @@ type hooks struct {
 	base  chain
 	mu    sync.Mutex
 	users []redis.Hook // guarded by mu; the first hook is called first
+	inner int          // how many hooks at the end of `users` stay there
 	chain atomic.Pointer[chain]
 
 	added bool // true after facade.AddHook(h) has returned; see ProcessHook
@@ -44,9 +45,15 @@ func (h *hooks) init(process redis.ProcessHook, pipeline redis.ProcessPipelineHo
 func (h *hooks) add(hook redis.Hook) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.users = append(h.users, hook)
+	h.users = slices.Insert(h.users, len(h.users)-h.inner, hook)
 	c := h.aroundLocked(h.base)
 	h.chain.Store(&c)
+}
+
+// addInnermost adds a hook that is also called after the hooks that are added later. The client must not be in use yet.
+func (h *hooks) addInnermost(hook redis.Hook) {
+	h.add(hook)
+	h.inner++
 }
 
 // around returns a chain that calls the user's hooks first, and then `process` for a command or `pipeline` for a
@@ -120,3 +127,31 @@ func (h *hooks) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Proces
 // client) dials. The hooks run instead when the router connects to a node. They still see every connection, because
 // the facade dials only for pub/sub, and gets those connections from the router.
 func (h *hooks) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+// A limiterHook asks the Limiter of redis.Options before each command or pipeline.
+type limiterHook struct{ redis.Limiter }
+
+func (limiterHook) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+func (l limiterHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		return l.run(func() error { return next(ctx, cmd) }, cmd)
+	}
+}
+
+func (l limiterHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		return l.run(func() error { return next(ctx, cmds) }, cmds...)
+	}
+}
+
+func (l limiterHook) run(send func() error, cmds ...redis.Cmder) (err error) {
+	if err = l.Allow(); err != nil {
+		for _, cmd := range cmds {
+			cmd.SetErr(err)
+		}
+		return err
+	}
+	defer func() { l.ReportResult(err) }() // a Limiter may count the running calls, so a panic must not skip this
+	return send()
+}

@@ -128,6 +128,8 @@ type Retry struct {
 	MaxWait time.Duration
 }
 
+const defaultMaxWait = 4 * time.Second
+
 // WithMaxWait returns a context that limits the retry time of each call to d. If d is 0, there are no retries. If d is
 // -1, there is no limit. The limit overrides Retry.MaxWait, and applies even if ctx has a later deadline.
 //
@@ -181,7 +183,7 @@ func (r Retry) withDefaults() (Retry, error) {
 		r.MaxRedirects = routing.DefaultMaxRedirects
 	}
 	if r.MaxRetries == 0 && r.MaxWait == 0 {
-		r.MaxWait = 4 * time.Second
+		r.MaxWait = defaultMaxWait
 	}
 	if r.Budget == 0 {
 		r.Budget = 2000

@@ -76,7 +76,12 @@ func dialable(addr string) (string, error) {
 }
 
 // mayHoldSecret reports whether addr looks like a URL or a part of one.
-func mayHoldSecret(addr string) bool { return strings.ContainsAny(addr, "@/") }
+func mayHoldSecret(addr string) bool { return strings.ContainsAny(addr, "@/") && !isSocket(addr) }
+
+// isSocket reports whether addr is the path of a Unix socket. Two slashes begin the rest of a URL.
+func isSocket(addr string) bool {
+	return strings.HasPrefix(addr, "/") && !strings.HasPrefix(addr, "//")
+}
 
 // isNumber reports whether text has only digits. As an address, it is a port without a host.
 func isNumber(text string) bool { return text != "" && strings.Trim(text, "0123456789") == "" }
@@ -84,9 +89,12 @@ func isNumber(text string) bool { return text != "" && strings.Trim(text, "01234
 // localhost is the host for an address that has only a port, such as ":7000". Package net uses the same default.
 const localhost = "127.0.0.1"
 
-// checkAddr returns an error unless addr has the form host:port or :port. If addr may contain credentials, the error
-// does not quote it.
+// checkAddr returns an error unless addr has the form host:port or :port, or is a Unix socket. If addr may contain
+// credentials, the error does not quote it.
 func checkAddr(addr string) error {
+	if isSocket(addr) {
+		return nil
+	}
 	if mayHoldSecret(addr) {
 		return errors.New("not host:port")
 	}

@@ -40,9 +40,14 @@ import (
 //	max_reply_bytes, max_pubsub_bytes
 //	                                 the fields of Limits
 //
+// The scheme unix names a socket. Such a URL sets Standalone and AllowStandalone, unless it has one of their parameters.
+// The parameter db sets Options.DB, with any scheme:
+//
+//	unix://user:password@/run/redis.sock?db=1
+//
 // With the parameter master_name, the URL means the same as for go-redis's ParseFailoverURL. The hosts are Sentinels, and
 // the credentials before them are those of the Sentinels. The parameters username and password are for the master and
-// the replicas, and db and replica_only are allowed too:
+// the replicas, and replica_only is allowed too:
 //
 //	redis://sentinel1:26379,sentinel2:26379?master_name=mymaster&password=secret
 //
@@ -83,23 +88,26 @@ func parseURL(text string) (o Options, err error) {
 		return o, errMalformedURL
 	}
 	switch u.Scheme {
-	case "redis":
+	case "redis", "unix":
 	case "rediss":
 		o.TLSConfig = &tls.Config{MinVersion: tls.VersionTLS12}
 	default:
-		return o, fmt.Errorf("scheme %q: want redis or rediss", u.Scheme)
+		return o, fmt.Errorf("scheme %q: want redis, rediss or unix", u.Scheme)
 	}
 	if strings.HasSuffix(authority, ":") && strings.HasPrefix(tail, "//") {
 		return o, errors.New("several URLs: want one URL with all hosts, such as redis://host:port,host2:port2")
+	}
+	if u.User != nil {
+		o.Username = u.User.Username()
+		o.Password, _ = u.User.Password()
+	}
+	if u.Scheme == "unix" {
+		return withSocket(o, authority[at:], u)
 	}
 	if db := strings.Trim(u.Path, "/"); db != "" {
 		if o.DB, err = strconv.Atoi(db); err != nil || o.DB < 0 {
 			return o, fmt.Errorf("database %q: want a number, such as /0", db)
 		}
-	}
-	if u.User != nil {
-		o.Username = u.User.Username()
-		o.Password, _ = u.User.Password()
 	}
 	hosts := strings.Split(authority[at:], ",")
 	for _, host := range hosts {
@@ -116,6 +124,22 @@ func parseURL(text string) (o Options, err error) {
 		return o, err
 	}
 	_, err = o.withDefaults()
+	return o, err
+}
+
+// withSocket completes the options for a URL with the scheme unix.
+func withSocket(o Options, host string, u *url.URL) (Options, error) {
+	if host != "" || !isSocket(u.Path) {
+		return o, errors.New("no socket: want an absolute path, such as unix:///run/redis.sock")
+	}
+	o.Addrs = []string{u.Path}
+	if err := o.setParameters(u.RawQuery); err != nil {
+		return o, err
+	}
+	if q := u.Query(); len(o.Addrs) == 1 && o.MasterName == "" && !q.Has("standalone") && !q.Has("allow_standalone") {
+		o.Standalone, o.AllowStandalone = true, true
+	}
+	_, err := o.withDefaults()
 	return o, err
 }
 

@@ -35,6 +35,7 @@ func (o *Options) setParameters(text string) error {
 		o.Addrs = append(o.Addrs, addr)
 	}
 	delete(params, "addr")
+	o.DB = cmp.Or(q.int("db"), o.DB)
 	o.Protocol = q.int("protocol")
 	o.ClientName = q.string("client_name")
 	o.IdentitySuffix = q.string("identity_suffix")
@@ -83,7 +84,6 @@ func (o *Options) setDiscovery(q *query) {
 	if o.MasterName = q.string("master_name"); o.MasterName != "" { // as in go-redis's ParseFailoverURL
 		o.SentinelUsername, o.SentinelPassword = o.Username, o.Password
 		o.Username, o.Password = q.string("username"), q.string("password")
-		o.DB = cmp.Or(q.int("db"), o.DB)
 		if q.bool("replica_only") && o.ReadFrom == ReadMaster {
 			o.ReadFrom = PreferReplica
 		}

@@ -129,7 +129,7 @@ func (r *Router) noteCacheRead(read CacheRead) {
 }
 
 func (r *Router) invalidate(slot int, cmds ...redis.Cmder) {
-	if !r.opts.hasSlots() {
+	if !r.hasSlots() {
 		slot = AnySlot // a script may then write to any key
 	}
 	for _, cmd := range cmds {

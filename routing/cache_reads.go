@@ -61,7 +61,7 @@ func (r *Router) fetch(ctx context.Context, cmd redis.Cmder, info *command.Info,
 	slot, err := command.KeySlot(args[1])
 	elsewhere := func(key any) bool {
 		other, err := command.KeySlot(key)
-		return err != nil || other != slot && r.opts.hasSlots()
+		return err != nil || other != slot && r.hasSlots()
 	}
 	if err != nil || info.Name == "mget" && slices.ContainsFunc(args[2:], elsewhere) {
 		return nil, false

@@ -24,7 +24,7 @@ type split struct {
 
 	run func(ctx context.Context, cmd redis.Cmder) error // runs the command and stores the reply in cmd; the caller must set the returned error on cmd
 
-	waits bool // the command is WAIT or WAITAOF, which cannot run alone; prepare has set its error to errWaitAlone
+	inParts bool // the command is WAIT, WAITAOF or MULTI, which cannot run alone; prepare has set its error
 }
 
 // prepare appends cmd to the round cs, or returns an error if cmd cannot be sent. If cmd needs several nodes, prepare
@@ -69,7 +69,7 @@ func (r *Router) prepare(ctx context.Context, cmd redis.Cmder, cs *commandRound,
 	err = refuse(cmd, err)
 	cmd.SetErr(err)
 	cs.note(int32(at), err)
-	return split{waits: errors.Is(err, errWaitAlone)}, err
+	return split{inParts: errors.Is(err, errWaitAlone) || cmd.Name() == "multi"}, err
 }
 
 // Op turns cmd into an Op that can be passed to Run. If the command is unknown, Op asks a node about it.
@@ -77,6 +77,11 @@ func (r *Router) prepare(ctx context.Context, cmd redis.Cmder, cs *commandRound,
 // If cmd cannot be sent, the error is an *Error. Keys in several slots always cause ErrCrossSlot: unlike Process, Op
 // does not split commands such as MGET.
 func (r *Router) Op(ctx context.Context, cmd redis.Cmder) (Op, error) {
+	if r.undecided() {
+		if err := r.awaitSlotMap(ctx); err != nil {
+			return Op{}, refuse(cmd, err)
+		}
+	}
 	var q request
 	if _, err := r.fill(ctx, cmd, &q, nil); err != nil {
 		return Op{}, refuse(cmd, err)
@@ -139,6 +144,11 @@ func (r *Router) resolve(ctx context.Context, cmd redis.Cmder, buf []int) (info 
 		return nil, nil, 0, err
 	}
 	if keys, err = info.AppendKeys(buf, args); err != nil {
+		// The server judges: it may lack the command, and programs probe for that. But a node of a cluster checks the
+		// slots right after the least number of arguments, so its answer could be a misleading CROSSSLOT.
+		if slot, several := r.slotOf(&command.Info{}, args, keys); several == nil && (len(keys) > 0 || info.LacksArgs(args) || !r.hasSlots()) {
+			return command.Malformed, keys, slot, nil
+		}
 		return nil, nil, 0, err
 	}
 	slot, err = r.slotOf(info, args, keys)
@@ -150,7 +160,7 @@ func (r *Router) resolve(ctx context.Context, cmd redis.Cmder, buf []int) (info 
 
 // slotOf returns the slot of a command's keys. Without slots, that is slot 0 for all keys.
 func (r *Router) slotOf(info *command.Info, args []any, keys []int) (int, error) {
-	if r.opts.hasSlots() {
+	if r.hasSlots() {
 		return command.SlotOf(info, args, keys)
 	}
 	slot, err := command.SlotOf(info, args, keys[:min(1, len(keys))])
@@ -169,7 +179,7 @@ func (r *Router) runsAnywhere(info *command.Info) bool {
 		return true
 	}
 	container, _, _ := strings.Cut(info.Name, "|")
-	return !r.opts.hasSlots() && !isWait(info.Name) && container != "scan" && container != "script" && container != "function"
+	return !r.hasSlots() && !isWait(info.Name) && container != "scan" && container != "script" && container != "function"
 }
 
 // errKeyless returns the error of a command that has no keys but cannot run on an arbitrary node.
@@ -188,11 +198,7 @@ func errKeyless(info *command.Info) error {
 
 // refuse builds the error for a command that cannot be sent.
 func refuse(cmd redis.Cmder, cause error) error {
-	err := &Error{Op: cmd.Name(), Slot: AnySlot, Outcome: NotExecuted, Err: cause}
-	if count, ok := errors.AsType[*command.CountError](cause); ok {
-		return countError{count.Command, err}
-	}
-	return err
+	return &Error{Op: cmd.Name(), Slot: AnySlot, Outcome: NotExecuted, Err: cause}
 }
 
 // lookup returns the properties of the command in args. If the command is not in the command table, lookup asks a node.
@@ -220,7 +226,7 @@ func (r *Router) lookup(ctx context.Context, args []any) (*command.Info, error) 
 		if err == nil || !endedByMaxWait(errors.Unwrap(err)) {
 			return info, err
 		}
-		step, _ := retries.next(ctx, r.policy)
+		step, _ := retries.next(r.limitWait(ctx), r.policy)
 		if step.Action == Stop {
 			return nil, err
 		}

@@ -16,6 +16,9 @@ var errNilContext = errors.New("nil context")
 // Process sends one command to the node that serves its keys, and waits for the reply. It stores the reply in
 // cmd and returns cmd's error.
 func (r *Router) Process(ctx context.Context, cmd redis.Cmder) error {
+	if r.undecided() {
+		return r.afterFirstMap(ctx, func(ctx context.Context) error { return r.Process(ctx, cmd) }, cmd)
+	}
 	if r.cache != nil {
 		if err, done := r.readCached(ctx, cmd); done {
 			return err
@@ -67,12 +70,11 @@ func (r *Router) ProcessPipeline(ctx context.Context, cmds []redis.Cmder) error 
 	if ctx == nil {
 		return setErrs(cmds, errNilContext)
 	}
+	if r.undecided() {
+		return r.afterFirstMap(ctx, func(ctx context.Context) error { return r.ProcessPipeline(ctx, cmds) }, cmds...)
+	}
 	if isTransaction(cmds) {
-		op, err := r.prepareTransaction(ctx, cmds)
-		if err != nil {
-			return setErrs(cmds, err)
-		}
-		return r.Run(ctx, []*Op{op})
+		return r.runTransaction(ctx, cmds)
 	}
 	if len(cmds) == 1 {
 		if r.cache != nil && cache.IsBatch(ctx) {
@@ -95,8 +97,8 @@ func (r *Router) processPipeline(ctx context.Context, c *call, cmds []redis.Cmde
 	for i, cmd := range cmds {
 		c.commands.copies = c.commands.copies || hasWriter(cmd)
 		switch s, _ := r.prepare(ctx, cmd, &c.commands, i, c.keys[:0]); {
-		case s.waits:
-			return r.runBeforeWaits(ctx, cmds) // it is safe to start over, because no command of the pipeline was sent yet
+		case s.inParts:
+			return r.runInParts(ctx, cmds) // it is safe to start over, because no command of the pipeline was sent yet
 		case s.run != nil:
 			steps = append(steps, splitAt{split: s, at: i})
 		case s.requests != nil:

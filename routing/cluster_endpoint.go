@@ -15,6 +15,40 @@ import (
 // errMoved ends the connections for subscriptions when the address of a plain server leads to a new master.
 var errMoved = errors.New("the address leads to a new master")
 
+// hasSlots reports whether the keys of a command must be in one slot. If not, the router puts all keys into slot 0.
+func (r *Router) hasSlots() bool { return !r.noSlots.Load() }
+
+// detectsSlots reports whether the seed may be a plain server without slots, or a node of a cluster.
+func (o *Options) detectsSlots() bool { return o.Standalone && o.AllowStandalone }
+
+// undecided reports whether a call must wait for the first slot map before it can tell the slots of its keys.
+func (r *Router) undecided() bool { return r.opts.detectsSlots() && r.snapshot.Load() == nil }
+
+// afterFirstMap calls run once there is a slot map. If none comes, cmds fail.
+func (r *Router) afterFirstMap(ctx context.Context, run func(context.Context) error, cmds ...redis.Cmder) error {
+	held, release, err := r.Hold(ctx)
+	if err == nil {
+		defer release()
+		if err = r.awaitSlotMap(held); err == nil {
+			return run(held)
+		}
+	}
+	ops := make([]*Op, len(cmds))
+	for i, cmd := range cmds {
+		ops[i] = &Op{Cmd: cmd, Slot: AnySlot}
+	}
+	r.abandon(ops, err)
+	return firstError(ops)
+}
+
+// limitWait applies Options.NoStandaloneWait to the context of a call that has failed.
+func (r *Router) limitWait(ctx context.Context) context.Context {
+	if r.opts.NoStandaloneWait && r.opts.Standalone && !r.hasSlots() && maxWaitOf(ctx) == 0 {
+		return WithMaxWait(ctx, 0)
+	}
+	return ctx
+}
+
 func (r *Router) endpointOptions() topology.EndpointOptions {
 	return topology.EndpointOptions{
 		Query: func(ctx context.Context, addr string, cmd redis.Cmder) error {

@@ -66,7 +66,7 @@ func (r *Router) awaitSlotMap(ctx context.Context) error {
 			return ErrClosed
 		}
 		var step Step
-		switch step, end = retries.next(ctx, r.policy); {
+		switch step, end = retries.next(r.limitWait(ctx), r.policy); {
 		case step.TooLong:
 			return waitError{*failure}
 		case step.Action == Stop:

@@ -26,7 +26,7 @@ func (r *Router) newTopology(built <-chan struct{}) *topology.Tracker {
 		Seeds:            r.opts.Seeds,
 		Load:             r.opts.LoadSlotMap,
 		AllowStandalone:  r.opts.AllowStandalone,
-		Standalone:       r.opts.Standalone,
+		Standalone:       r.opts.Standalone && !r.opts.AllowStandalone,
 		Sentinel:         r.sentinelOptions(built),
 		Endpoint:         r.endpointOptions(),
 		StandaloneAdvice: r.standaloneAdvice(),
@@ -116,7 +116,7 @@ const (
 // command has no keys, so no MOVED reply would show that the map is outdated. Without slots there is only one
 // master, and the command must not wait for Sentinels.
 func (r *Router) refreshOldMap(ctx context.Context) {
-	if last := r.refreshedAt.Load(); !r.opts.hasSlots() || last != nil && time.Since(*last) < oldMapAge {
+	if last := r.refreshedAt.Load(); !r.hasSlots() || last != nil && time.Since(*last) < oldMapAge {
 		return
 	}
 	r.tryRefresh(ctx)
@@ -151,7 +151,7 @@ func (r *Router) refreshed(slots *slotmap.Map, took time.Duration, err error) {
 // clients that were created from the options of go-redis, which have no field AllowStandalone.
 func (r *Router) standaloneAdvice() string {
 	if r.opts.Lazy {
-		return "NewUniversalClient without IsClusterMode"
+		return "NewClient, or NewUniversalClient without IsClusterMode,"
 	}
 	return "Options.AllowStandalone"
 }

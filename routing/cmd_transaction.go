@@ -2,11 +2,13 @@ package routing
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -17,24 +19,45 @@ import (
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
 
-// isTransaction reports whether cmds are wrapped in MULTI and EXEC, as go-redis's TxPipeline sends them.
+// isTransaction reports whether cmds are one transaction from MULTI to EXEC, as go-redis's TxPipeline sends them.
 func isTransaction(cmds []redis.Cmder) bool {
-	return len(cmds) > 2 && cmds[0].Name() == "multi" && cmds[len(cmds)-1].Name() == "exec"
+	last := len(cmds) - 1
+	return last > 1 && cmds[0].Name() == "multi" && isExecCommand(cmds[last]) && (!byHand(cmds[last]) || !slices.ContainsFunc(cmds[:last], isExecCommand))
+}
+
+func isExecCommand(cmd redis.Cmder) bool { return cmd.Name() == "exec" }
+
+// byHand reports whether the caller has queued an EXEC with Do, and so reads its reply. Nobody reads that of TxPipeline.
+func byHand(exec redis.Cmder) bool {
+	_, ok := exec.(*redis.Cmd)
+	return ok
+}
+
+func (r *Router) runTransaction(ctx context.Context, cmds []redis.Cmder) error {
+	op, err := r.prepareTransaction(ctx, cmds)
+	if err != nil {
+		return setErrs(cmds, err)
+	}
+	return r.Run(ctx, []*Op{op})
 }
 
 // prepareTransaction returns the op for a transaction. The commands must start with MULTI and end with EXEC, and all
 // their keys must be in one slot.
 func (r *Router) prepareTransaction(ctx context.Context, cmds []redis.Cmder) (*Op, error) {
-	exec, cmds := cmds[len(cmds)-1], cmds[1:len(cmds)-1]
-	op := &Op{Cmd: exec, Slot: AnySlot, Flags: Repeatable}
+	multi, exec, cmds := cmds[0], cmds[len(cmds)-1], cmds[1:len(cmds)-1]
+	op := &Op{Cmd: exec, Slot: AnySlot, Flags: Repeatable, progress: progress{noSlots: !r.hasSlots()}}
 	cmds = op.moveWaits(cmds)
 	op.Tx = cmds
+	if byHand(exec) {
+		op.rare = cmp.Or(op.rare, new(rareState))
+		op.rare.multi = multi
+	}
 	var first redis.Cmder         // the first command with a key
 	firstKey := make([]int, 0, 1) // position of that key
 	positions := make([]int, 0, 8)
 	for _, cmd := range cmds {
 		info, keys, slot, err := r.resolve(ctx, cmd, positions)
-		if _, whole := err.(*wholeClusterError); whole && !r.opts.hasSlots() {
+		if _, whole := err.(*wholeClusterError); whole && !r.hasSlots() {
 			r.noteCodeAfter(op) // the only master can run the command
 		} else if err != nil {
 			return nil, refuse(cmd, err)
@@ -82,6 +105,7 @@ func (r *Router) noteCodeAfter(op *Op) {
 type transaction struct {
 	cmds    []redis.Cmder // without MULTI and EXEC
 	slot    int           // slot of the commands' keys
+	noSlots bool
 	replies *conn.Transfer
 	first   int // index of the reply to MULTI in the slice `replies`
 	decoder *decode.Decoder
@@ -134,6 +158,19 @@ func (tx *transaction) result() result {
 		err = tx.decodeAll(replies)
 	}
 	return result{answered: true, executed: true, err: err}
+}
+
+// answerByHand stores the replies to MULTI and EXEC, if the caller has queued them. As in go-redis, a missing key is then
+// only an element of EXEC's reply, and no error of the pipeline.
+func (tx *transaction) answerByHand(op *Op, res *result) {
+	if op.rare == nil || op.rare.multi == nil {
+		return
+	}
+	op.rare.multi.SetErr(tx.decoder.GoRedis(op.rare.multi, tx.reply(0)))
+	op.Cmd.SetErr(tx.decoder.GoRedis(op.Cmd, tx.reply(len(tx.cmds)+1)))
+	if res.err == redis.Nil {
+		res.err = nil
+	}
 }
 
 // decodeAll decodes the EXEC reply into the commands, and returns the first error. If the reply does not have exactly
@@ -198,7 +235,8 @@ func (tx *transaction) refused(exec error) result {
 			why = err
 		}
 	}
-	if why == nil {
+	// For a mistake in a command, go-redis's Client returns the error of EXEC, and its ClusterClient that of the command.
+	if why == nil || tx.noSlots && redis.IsExecAbortError(exec) && parseReply(why.Error()).fault == FaultReply {
 		why = exec
 	}
 	res := replied(why)
@@ -216,10 +254,14 @@ func setErrs(cmds []redis.Cmder, err error) error {
 
 // errWaitAlone is the error for a WAIT or WAITAOF that has no write before it in the same pipeline or transaction.
 var errWaitAlone = fmt.Errorf("%w: WAIT and WAITAOF count the replicas that have the writes of their own connection: "+
-	"put them into the same pipeline or transaction, behind the writes to one slot", ErrUnsupported)
+	"put them into the same pipeline or transaction, behind the writes to one slot: "+
+	`p := client.Pipeline(); p.Set(...); p.Do(ctx, "wait", replicas, milliseconds); p.Exec(ctx)`, ErrUnsupported)
 
-// errBehindLostWrite is the error for the rest of a pipeline after a WAIT whose reply was lost.
-var errBehindLostWrite = errors.New("the commands before WAIT have an unknown outcome, and could still run after this one")
+// errNoExec is the error for MULTI and the rest of its pipeline, if they are no transaction.
+var errNoExec = fmt.Errorf("%w: MULTI needs commands and EXEC behind it, in the same pipeline: use TxPipeline", ErrUnsupported)
+
+// errBehindLostWrite is the error for the rest of a pipeline after a WAIT or an EXEC whose reply was lost.
+var errBehindLostWrite = errors.New("the commands before WAIT or EXEC have an unknown outcome, and could still run after this one")
 
 func isWait(name string) bool { return name == "wait" || name == "waitaof" }
 
@@ -250,25 +292,32 @@ func (op *Op) moveWaits(cmds []redis.Cmder) []redis.Cmder {
 	return cmds[:n]
 }
 
-// runBeforeWaits runs a pipeline that contains WAIT or WAITAOF.
-//
-// WAIT waits only for writes that were sent on the same connection. So the router wraps the commands before WAIT in a
-// transaction, and sends the transaction and WAIT together as one Op. The writes and WAIT then always share a
-// connection, even if the Op is resent because the slot has moved.
-func (r *Router) runBeforeWaits(ctx context.Context, cmds []redis.Cmder) error {
+// runInParts runs a pipeline that contains WAIT, WAITAOF or MULTI, one part after the other.
+func (r *Router) runInParts(ctx context.Context, cmds []redis.Cmder) error {
 	ctx, release := r.holdSteps(ctx)
 	defer release()
 	var first error
 	for len(cmds) > 0 {
-		n := slices.IndexFunc(cmds, isWaitCommand)
-		if n < 0 {
+		n := slices.IndexFunc(cmds, func(cmd redis.Cmder) bool { return isWaitCommand(cmd) || cmd.Name() == "multi" })
+		inMulti := n == 0 && !isWaitCommand(cmds[0])
+		if inMulti {
+			if n = slices.IndexFunc(cmds, isExecCommand) + 1; n < 3 {
+				return firstFailure(first, setErrs(cmds, refuse(cmds[0], errNoExec)))
+			}
+		} else if n < 0 {
 			n = len(cmds)
 		}
 		end := n
 		for end < len(cmds) && isWaitCommand(cmds[end]) {
 			end++
 		}
-		err := r.runAndWait(ctx, cmds[:n], cmds[n:end])
+		var err error
+		if inMulti {
+			cmds[0].SetErr(nil)
+			err = r.runTransaction(ctx, slices.Concat(cmds[:n-1], cmds[n:end], cmds[n-1:n]))
+		} else {
+			err = r.runAndWait(ctx, cmds[:n], cmds[n:end])
+		}
 		first, cmds = firstFailure(first, err), cmds[end:]
 		if lost, ok := errors.AsType[*Error](err); ok && lost.Outcome == Unknown {
 			for _, cmd := range cmds {
@@ -282,6 +331,9 @@ func (r *Router) runBeforeWaits(ctx context.Context, cmds []redis.Cmder) error {
 
 // runAndWait runs cmds as one transaction, and then the given WAIT or WAITAOF commands. If a transaction is not
 // possible, cmds still run, but the wait commands fail.
+//
+// WAIT waits only for writes that were sent on the same connection. As one Op, the writes and WAIT always share a
+// connection, even if the Op is resent because the slot has moved.
 func (r *Router) runAndWait(ctx context.Context, cmds, waits []redis.Cmder) error {
 	if len(waits) == 0 {
 		return r.ProcessPipeline(ctx, cmds)
@@ -291,7 +343,10 @@ func (r *Router) runAndWait(ctx context.Context, cmds, waits []redis.Cmder) erro
 		tx := slices.Concat([]redis.Cmder{redis.NewStatusCmd(ctx, "multi")}, cmds, waits, []redis.Cmder{redis.NewSliceCmd(ctx, "exec")})
 		op, err := r.prepareTransaction(ctx, tx)
 		if err == nil {
-			return r.Run(ctx, []*Op{op})
+			if err = r.Run(ctx, []*Op{op}); op.Outcome == NotExecuted && redis.IsOOMError(err) {
+				return r.runOnOneConnection(ctx, max(0, op.Slot), tx[1:len(tx)-1])
+			}
+			return err
 		}
 		why = fmt.Errorf("%w, but: %w", errWaitAlone, err)
 	}
@@ -304,5 +359,18 @@ func (r *Router) runAndWait(ctx context.Context, cmds, waits []redis.Cmder) erro
 		cmd.SetErr(refused)
 		err = firstFailure(err, refused)
 	}
+	return err
+}
+
+// runOnOneConnection runs cmds at the master of a slot, without a transaction. Up to Redis 7.2, a server with full memory
+// refuses every command in a transaction, even a DEL.
+func (r *Router) runOnOneConnection(ctx context.Context, slot int, cmds []redis.Cmder) error {
+	c, op := r.calls.get(), &Op{Cmd: cmds[len(cmds)-1], Slot: slot, Flags: Repeatable}
+	err := r.watch(ctx, c, op, func(s *Session) error {
+		_ = setErrs(cmds, nil)
+		return s.ProcessPipeline(ctx, cmds)
+	})
+	c.begun = time.Time{}
+	r.calls.put(c)
 	return err
 }

@@ -16,7 +16,7 @@ import (
 // slots.
 func (r *Router) watchOp(cmd redis.Cmder) (*Op, error) {
 	args := cmd.Args()
-	if len(args) < 2 && r.opts.hasSlots() {
+	if len(args) < 2 && r.hasSlots() {
 		return nil, errors.New("no keys: Watch needs at least one key, which also selects the node")
 	}
 	keys := make([]int, len(args)-1)

@@ -191,23 +191,6 @@ func OutcomeOf(err error) Outcome {
 	}
 }
 
-// countError means that a command was not sent because it has the wrong number of arguments. It is a redis.Error with
-// the same text that a server would reply, because applications may check for that text. It wraps an *Error with the
-// details.
-type countError struct {
-	command string
-	err     *Error
-}
-
-func (e countError) Error() string {
-	return fmt.Sprintf("ERR wrong number of arguments for '%s' command", e.command)
-}
-
-func (e countError) Unwrap() error { return e.err }
-
-// RedisError makes countError implement redis.Error.
-func (countError) RedisError() {}
-
 // handshakeError means that a command got no connection, because the node refused a step of the handshake. It
 // also wraps the node's reply, so that redis.IsAuthError and similar functions recognize the error.
 type handshakeError struct {

@@ -71,6 +71,7 @@ type Op struct {
 type progress struct {
 	res      result // result of the last attempt
 	settling bool   // the op was sent in the current round, and Router.settle has not handled its result yet
+	noSlots  bool   // the op is a transaction for a server without slots
 	at       int32  // index of the command in the caller's pipeline, if the op came from one
 	retry    *retryState
 	rare     *rareState // rarely used fields; nil unless this op needs them
@@ -80,6 +81,7 @@ type progress struct {
 type rareState struct {
 	only  *node.Node    // if set, the op may run only on this node
 	waits []redis.Cmder // the commands WAIT and WAITAOF that are sent after the transaction, on the same connection
+	multi redis.Cmder   // the MULTI of a transaction that the caller has queued by hand
 
 	prefers  func(addr string) bool // if set, a read stays at the node for which it is true, while that node takes reads
 	executed func()                 // if set, it is called when the transaction has run

@@ -174,6 +174,9 @@ func (r *Router) Watch(ctx context.Context, keys []string, fn func(*Session) err
 		args = append(args, key)
 	}
 	cmd := redis.NewStatusCmd(ctx, args...)
+	if r.undecided() {
+		return r.afterFirstMap(ctx, func(ctx context.Context) error { return r.Watch(ctx, keys, fn) }, cmd)
+	}
 	op, err := r.watchOp(cmd)
 	if err != nil {
 		return refuse(cmd, err)

@@ -274,7 +274,9 @@ func (r *Router) stop(ctx context.Context, op *Op, step Step) {
 	case len(op.Tx) > 0:
 		// Each command of the transaction already has its own reply.
 		op.Err, op.Outcome = res.err, outcome
-		op.Cmd.SetErr(res.err)
+		if !res.executed || !byHand(op.Cmd) {
+			op.Cmd.SetErr(res.err)
+		}
 		_ = setErrs(op.waits(), res.err)
 	case step.Outcome == Done:
 		op.setErr(asExecuted(res.err), Done)

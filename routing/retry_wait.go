@@ -60,7 +60,7 @@ func (r *Router) nextStep(ctx context.Context, op *Op, a Attempt, now time.Time)
 		step := Policy{}.Next(a)
 		return Step{Action: Stop, Outcome: step.Outcome, Refresh: step.Refresh}
 	}
-	if a.MaxWait = maxWaitOf(ctx); !s.waitsSince.IsZero() {
+	if a.MaxWait = maxWaitOf(r.limitWait(ctx)); !s.waitsSince.IsZero() {
 		a.Waited = now.Sub(s.waitsSince)
 	}
 	d, short := r.shortWait(op)

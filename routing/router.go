@@ -49,6 +49,7 @@ type Router struct {
 	nodes     *node.Set
 	sentinels *node.Set // empty without Options.MasterName
 	serverRun atomic.Pointer[serverRun]
+	noSlots   atomic.Bool
 	decoder   decode.Decoder
 	pubsub    *pubsub.Hub
 	exchanges exchanges
@@ -105,6 +106,7 @@ func New(ctx context.Context, opts Options) (*Router, error) {
 	r := &Router{opts: opts, cache: newCache(&opts), policy: opts.Policy, trace: opts.Trace, perCPU: new(counters.PerCPU), drained: make(chan struct{}, 1)}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.waitLimit = node.NewWaitLimit(opts.MaxWaiting)
+	r.noSlots.Store(opts.Standalone || opts.MasterName != "")
 	r.hedge.Share = opts.Hedge
 	r.scanner = r.newScanner()
 	r.nodes, r.sentinels = node.NewSet(r.newNode), node.NewSet(r.newSentinel)
@@ -114,6 +116,9 @@ func New(ctx context.Context, opts Options) (*Router, error) {
 	r.topology.Subscribe(func(d slotmap.Delta) {
 		if snap := r.newSnapshotOf(d.To); snap != nil {
 			r.leaveDemoted(d)
+			if opts.detectsSlots() {
+				r.noSlots.Store(r.topology.IsEndpoint(d.To))
+			}
 			r.snapshot.Store(snap)
 			if r.cache != nil {
 				r.cache.MapChanged(d)

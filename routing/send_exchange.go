@@ -386,8 +386,9 @@ func (e *exchange) result(last int, op *Op, decoder *decode.Decoder) result {
 func (e *exchange) replied(last int, op *Op, decoder *decode.Decoder) result {
 	if len(op.Tx) > 0 {
 		exec := last - len(op.waits())
-		tx := transaction{cmds: op.Tx, slot: op.Slot, replies: e.wire, first: exec - len(op.Tx) - 1, decoder: decoder, explain: e.explain}
+		tx := transaction{cmds: op.Tx, slot: op.Slot, noSlots: op.noSlots, replies: e.wire, first: exec - len(op.Tx) - 1, decoder: decoder, explain: e.explain}
 		res := tx.result()
+		tx.answerByHand(op, &res)
 		if res.executed && op.rare != nil && op.rare.executed != nil {
 			op.rare.executed()
 		}

@@ -49,6 +49,9 @@ func (p *parser) node(v any) (Node, error) {
 
 // addr returns the address that a client can dial, or "" if the reply does not contain one.
 func (p *parser) addr(host string, port int, meta metadata) (string, error) {
+	if port == 0 && host == "" && strings.HasPrefix(p.origin, "/") {
+		return p.origin, nil // the node that answered on a Unix socket
+	}
 	if port == 0 {
 		return "", nil
 	}

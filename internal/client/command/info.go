@@ -21,17 +21,9 @@ var (
 	ErrUnsupported    = errors.New("command not supported by the cluster client")
 )
 
-// A CountError means that a command has a wrong number of arguments: too few, or an incomplete group, such as a key
-// without its value. Every server rejects such a command. The error wraps ErrArguments.
-type CountError struct {
-	Command string // name of the command, as in Info.Name
-	err     error
-}
-
-func (e *CountError) Error() string { return e.err.Error() }
-
-// Unwrap returns an error that wraps ErrArguments.
-func (e *CountError) Unwrap() error { return e.err }
+// Malformed stands for a command whose keys cannot be found. The server is expected to reject it, but nothing relies
+// on that: it is not repeated, and shares no connection.
+var Malformed = &Info{Name: "malformed"}
 
 // Info describes one command or subcommand. For example, "config" and "config|get" each have their own Info.
 //

@@ -21,9 +21,8 @@ func Keys(args []any) ([]int, error) {
 // AppendKeys appends the positions of the keys in args to dst, in ascending order. If args are malformed, it returns
 // ErrArguments, and the returned slice may then contain some of the positions.
 func (c *Info) AppendKeys(dst []int, args []any) ([]int, error) {
-	if len(args) < max(c.Arity, -c.Arity) {
-		err := fmt.Errorf("%w of %s: %d of them, want at least %d", ErrArguments, c.Name, len(args)-1, max(c.Arity, -c.Arity)-1)
-		return dst, &CountError{c.Name, err}
+	if c.LacksArgs(args) {
+		return dst, fmt.Errorf("%w of %s: %d of them, want at least %d", ErrArguments, c.Name, len(args)-1, max(c.Arity, -c.Arity)-1)
 	}
 	switch {
 	case c.Key > 0:
@@ -39,6 +38,9 @@ func (c *Info) AppendKeys(dst []int, args []any) ([]int, error) {
 	}
 	return dst, nil
 }
+
+// LacksArgs reports whether args are fewer than the command needs.
+func (c *Info) LacksArgs(args []any) bool { return len(args) < max(c.Arity, -c.Arity) }
 
 // malformed returns the error for the argument at position pos. The error does not contain the argument itself, because
 // the argument may be a misplaced secret.
@@ -112,7 +114,7 @@ func (s *keySpec) appendKeys(c *Info, dst []int, args []any) ([]int, error) {
 			last = first + (len(args)-first)/s.limit + s.last
 		}
 		if (last-first+1)%s.step != 0 {
-			return dst, &CountError{c.Name, c.malformed(len(args)-1, fmt.Sprintf("want groups of %d arguments, each with a key", s.step))}
+			return appendRange(dst, first, last, s.step), c.malformed(len(args)-1, fmt.Sprintf("want groups of %d arguments, each with a key", s.step))
 		}
 	}
 	return appendRange(dst, first, last, s.step), nil

@@ -53,7 +53,8 @@ const exclusive = `
 // connection. Each text gives the reason and names an alternative.
 var refusals = []struct{ names, text string }{
 	{"asking", "ASKING is sent by the client itself when it follows an ASK redirection"},
-	{"auth", "AUTH concerns one connection: use Options.Username and Options.Password, or Options.CredentialsProvider"},
+	{"auth", "AUTH concerns one connection: set Options.Username and Options.Password. If they change, set " +
+		"Options.CredentialsProvider: func() (username, password string), which also renews open connections"},
 	{"client|caching client|tracking", "tracking of keys concerns one connection: use a redis.Client of its own for the node"},
 	{"client|capa client|import-source client|maint_notifications", "what a connection can do is agreed by the client itself when it connects"},
 	{"client|no-evict client|no-touch", "CLIENT NO-EVICT and NO-TOUCH concern one connection: use a redis.Client of its own for the node"},
@@ -70,7 +71,7 @@ var refusals = []struct{ names, text string }{
 	{"readonly readwrite", "READONLY and READWRITE concern one connection: use Options.ReadFrom or ClusterOptions.ReadOnly to read from replicas"},
 	{"reset", "RESET would undo what the client agreed when it connected: connections need no reset between uses"},
 	{"script|debug", "SCRIPT DEBUG takes over the connection: use redis-cli --ldb"},
-	{"select", "SELECT concerns one connection: use slotmesh.Options.DB or UniversalOptions.DB (a cluster needs Valkey 9 with cluster-databases for it), or key prefixes"},
+	{"select", "SELECT concerns one connection: use slotmesh.Options.DB, redis.Options.DB or UniversalOptions.DB (a cluster needs Valkey 9 with cluster-databases for it), or key prefixes"},
 	{"ssubscribe", "SSUBSCRIBE turns the connection into a stream: use Client.SSubscribe"},
 	{"subscribe", "SUBSCRIBE turns the connection into a stream: use Client.Subscribe"},
 	{"sunsubscribe", "use PubSub.SUnsubscribe of what Client.SSubscribe returned"},

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"strconv"
+	"strings"
 
 	"github.com/redis/go-redis/v9"
 
@@ -81,7 +82,14 @@ func (t *Tracker) loadStandalone(ctx context.Context) (*slotmap.Map, error) {
 	case mode == "sentinel":
 		return nil, wrongServerError{fmt.Errorf("%s: %w", addr, errSentinel)}
 	case mode == "cluster":
-		return nil, wrongServerError{fmt.Errorf("%s is a node of a cluster: remove Options.Standalone", addr)}
+		// Managed services offer clusters of one shard, which programs use like a plain server.
+		slots := redis.NewSliceCmd(ctx, "cluster", "slots")
+		if err := t.opts.Query(ctx, addr, slots); t.mayAnswerLater(err) {
+			return nil, loadError{fmt.Errorf("%s: %w", addr, err)}
+		}
+		if m, err := parseSlots(slots.Val(), addr); err != nil || len(m.Shards()) != 1 {
+			return nil, wrongServerError{fmt.Errorf("%s is a node of a cluster: remove Options.Standalone, or replace NewClient with NewClusterClient", addr)}
+		}
 	}
 	return oneShard(addr)
 }
@@ -96,6 +104,10 @@ func (wrongServerError) Permanent() bool { return true }
 func oneShard(master string, replicas ...string) (*slotmap.Map, error) {
 	entry := []any{int64(0), int64(hashtag.Slots - 1)}
 	for _, addr := range append([]string{master}, replicas...) {
+		if strings.HasPrefix(addr, "/") { // a Unix socket: slotmap.Parse takes the path from the origin
+			entry = append(entry, []any{"", int64(0)})
+			continue
+		}
 		host, service, err := net.SplitHostPort(addr)
 		if err != nil {
 			return nil, err

@@ -19,6 +19,8 @@ type acceptedDifference struct {
 	name   string
 	match  func(i int, want, got []outcome) bool
 	reason string
+
+	onlyInCluster bool
 }
 
 var acceptedDifferences = []acceptedDifference{
@@ -31,13 +33,20 @@ var acceptedDifferences = []acceptedDifference{
 		reason: "slotmesh wraps the error to tell that the command ran, so that it is not repeated",
 	},
 	{
-		name: "missing arguments",
+		name: "arguments in which no keys can be found", onlyInCluster: true,
 		match: func(i int, want, got []outcome) bool {
 			err, ok := errors.AsType[*slotmesh.Error](got[i].err)
 			return ok && err.Outcome == routing.NotExecuted && strings.HasPrefix(err.Err.Error(), "malformed arguments") &&
 				(isReply(want[i].err) || want[i].err != nil && strings.HasPrefix(want[i].err.Error(), "redis: cannot determine the routing key"))
 		},
 		reason: "slotmesh rejects invalid arguments before it sends anything, including the whole transaction",
+	},
+	{
+		name: "missing arguments", onlyInCluster: true,
+		match: func(i int, want, got []outcome) bool {
+			return want[i].err != nil && !isReply(want[i].err) && isReply(got[i].err) && strings.HasPrefix(want[i].err.Error(), "redis: ")
+		},
+		reason: "go-redis's ClusterClient refuses to route the command, and slotmesh returns the server's answer",
 	},
 	{
 		name: "a reply that go-redis cannot decode",
@@ -59,9 +68,9 @@ var acceptedDifferences = []acceptedDifference{
 }
 
 // isAccepted reports whether the difference between want[i] and got[i] is listed in acceptedDifferences.
-func isAccepted(i int, want, got []outcome) bool {
-	for _, d := range acceptedDifferences {
-		if d.match(i, want, got) {
+func (d comparer) isAccepted(i int, want, got []outcome) bool {
+	for _, a := range acceptedDifferences {
+		if !(a.onlyInCluster && d.noSlots) && a.match(i, want, got) {
 			return true
 		}
 	}

@@ -81,9 +81,11 @@ type commander interface {
 
 // comparer compares two clients of the same cluster.
 type comparer struct {
-	goRedis  *redis.ClusterClient
+	goRedis  redis.UniversalClient
 	slotmesh redis.UniversalClient
-	setup    redis.UniversalClient // client that creates the data of the test cases
+	setup    redis.UniversalClient    // client that creates the data of the test cases
+	noSlots  bool                     // the server has no cluster mode
+	skips    func(method string) bool // if set, selects the examples that another comparer runs
 }
 
 // compare runs the test case r with both clients and compares the outcomes. It returns the
@@ -101,7 +103,7 @@ func (d comparer) compare(t *testing.T, r testCase) (want []outcome) {
 		return want
 	}
 	for i := range want {
-		if want[i].same(got[i]) || isAccepted(i, want, got) {
+		if want[i].same(got[i]) || d.isAccepted(i, want, got) {
 			continue
 		}
 		t.Errorf("%s: %s\nwant %v\ngot  %v", r, parts[i], want[i], got[i])
@@ -122,11 +124,11 @@ const (
 // goRedisFor returns the go-redis client to compare with. For DEBUG OBJECT it returns a single-node client, because
 // ClusterClient routes that command by the wrong argument.
 func (d comparer) goRedisFor(t *testing.T, r testCase) client {
-	if r.example.method != "DebugObject" {
+	if r.example.method != "DebugObject" || d.noSlots {
 		return d.goRedis
 	}
 	around, _ := r.keys.key("@around")
-	node, err := d.goRedis.MasterForKey(t.Context(), around)
+	node, err := d.goRedis.(*redis.ClusterClient).MasterForKey(t.Context(), around)
 	require.NoError(t, err)
 	return node
 }

@@ -17,6 +17,8 @@
 //
 // Known differences between the clients are listed in accepted_differences_test.go.
 //
+// plain_test.go repeats the comparison on a plain server and behind Sentinel, with each constructor.
+//
 // programs_test.go compares whole programs: concurrent callers that use pipelines, transactions, Watch,
 // auto-pipeliners, scripts and hooks at random.
 package typedcheck

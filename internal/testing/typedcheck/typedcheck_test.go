@@ -44,6 +44,7 @@ func TestTyped(t *testing.T) {
 			t.Run("blocking commands", d.blockingCommands)
 			t.Run("OBJECT FREQ", func(t *testing.T) { d.objectFreq(t, cluster) })
 			t.Run("unknown commands", func(t *testing.T) { d.unknownCommands(t, cluster) })
+			t.Run("wrong arguments", d.wrongArguments)
 			t.Run("slots", d.slots)
 			t.Run("across slots", d.acrossSlots)
 			t.Run("iterators", d.iterators)
@@ -85,6 +86,9 @@ func (d comparer) family(t *testing.T, f family) {
 		byMethod[e.method] = append(byMethod[e.method], e)
 	}
 	for method, examples := range byMethod {
+		if d.skips != nil && d.skips(method) || d.noSlots && method == "Move" { // Move would leave its key in another database
+			continue
+		}
 		t.Run(method, func(t *testing.T) {
 			t.Parallel()
 			for i, e := range examples {
@@ -100,7 +104,7 @@ func (d comparer) compareAll(t *testing.T, f family, e example, name string) {
 		for _, w := range sendModes {
 			r := testCase{family: f, example: e, variant: v, mode: w, keys: prefixOf(name, v, w)}
 			got := d.compare(t, r)
-			if v == matchingData && w == alone && len(got) > 0 {
+			if v == matchingData && w == alone && len(got) > 0 && !d.noSlots { // example.fails is about a cluster
 				requireReply(t, r, got[0])
 			}
 		}

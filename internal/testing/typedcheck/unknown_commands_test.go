@@ -89,6 +89,9 @@ var unknownWithoutKey = strings.Fields(`
 func (d comparer) unknownCommands(t *testing.T, cluster *realcluster.Cluster) {
 	old := strings.HasPrefix(version(t, cluster), "7.0.")
 	for _, method := range unknownMethods {
+		if d.skips != nil && d.skips(method) {
+			continue
+		}
 		t.Run(method, func(t *testing.T) {
 			t.Parallel()
 			e := example{method: method, args: specialArgs[method]}
