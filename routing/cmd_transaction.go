@@ -343,10 +343,12 @@ func (r *Router) runAndWait(ctx context.Context, cmds, waits []redis.Cmder) erro
 		tx := slices.Concat([]redis.Cmder{redis.NewStatusCmd(ctx, "multi")}, cmds, waits, []redis.Cmder{redis.NewSliceCmd(ctx, "exec")})
 		op, err := r.prepareTransaction(ctx, tx)
 		if err == nil {
-			if err = r.Run(ctx, []*Op{op}); op.Outcome == NotExecuted && redis.IsOOMError(err) {
-				return r.runOnOneConnection(ctx, max(0, op.Slot), tx[1:len(tx)-1])
+			if !slices.ContainsFunc(cmds, blocks) {
+				if err = r.Run(ctx, []*Op{op}); op.Outcome != NotExecuted || !redis.IsOOMError(err) {
+					return err
+				}
 			}
-			return err
+			return r.runOnOneConnection(ctx, max(0, op.Slot), tx[1:len(tx)-1])
 		}
 		why = fmt.Errorf("%w, but: %w", errWaitAlone, err)
 	}
@@ -362,14 +364,23 @@ func (r *Router) runAndWait(ctx context.Context, cmds, waits []redis.Cmder) erro
 	return err
 }
 
-// runOnOneConnection runs cmds at the master of a slot, without a transaction. Up to Redis 7.2, a server with full memory
-// refuses every command in a transaction, even a DEL.
+func blocks(cmd redis.Cmder) bool {
+	info, known := command.LookupArgs(cmd.Args())
+	return known && blockTime(info, cmd.Args()) != 0
+}
+
+// runOnOneConnection runs cmds at the master of a slot, without a transaction. In a transaction, no command blocks. And up
+// to Redis 7.2, a server with full memory refuses every command there, even a DEL.
 func (r *Router) runOnOneConnection(ctx context.Context, slot int, cmds []redis.Cmder) error {
 	c, op := r.calls.get(), &Op{Cmd: cmds[len(cmds)-1], Slot: slot, Flags: Repeatable}
+	sent := false
 	err := r.watch(ctx, c, op, func(s *Session) error {
-		_ = setErrs(cmds, nil)
+		sent, _ = true, setErrs(cmds, nil)
 		return s.ProcessPipeline(ctx, cmds)
 	})
+	if !sent {
+		_ = setErrs(cmds, err)
+	}
 	c.begun = time.Time{}
 	r.calls.put(c)
 	return err

@@ -134,7 +134,7 @@ func (s *Session) finish(ctx context.Context, op *Op) {
 	case name == "unwatch" && op.Err == nil, len(op.Tx) > 0 && (op.res.executed || op.Err == redis.TxFailedErr):
 		s.armed = false
 	}
-	if op.Outcome != NotExecuted && (op.Flags&Repeatable == 0 || len(op.Tx) > 0) {
+	if op.Outcome != NotExecuted && !isWait(name) && (op.Flags&Repeatable == 0 || len(op.Tx) > 0) {
 		s.changed = true
 	}
 }

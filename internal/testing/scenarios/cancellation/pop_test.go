@@ -344,3 +344,21 @@ func TestWaitingPopOutlastsFailedDialsOfOthers(t *testing.T) {
 		pushAfter(c, 0)
 	})
 }
+
+func TestPopBeforeWaitBlocksAndFollowsItsSlot(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		ctx, to := c.Context(), c.Masters()[1]
+		c.Callers.Go(func() {
+			time.Sleep(1500 * time.Millisecond)
+			assert.NoError(c.T, c.Migrate(ctx, harness.SlotOn(0), to))
+			time.Sleep(2 * time.Second)
+			c.MustDo(to, "rpush", jobs, "job")
+		})
+		p := c.Client.Pipeline()
+		job := p.BLMove(ctx, jobs, jobs+"taken", "left", "left", 10*time.Second)
+		p.Do(ctx, "wait", 0, 100)
+		_, err := p.Exec(ctx)
+		require.NoError(c.T, err)
+		require.Equal(c.T, "job", job.Val())
+	})
+}
