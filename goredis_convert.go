@@ -48,21 +48,20 @@ func patience(o redis.ClusterOptions) time.Duration {
 
 func convertPlain(with *redis.Options) Options {
 	from := plainWithoutDefaults(*with)
-	addr := cmp.Or(from.Addr, "localhost:6379")
 	common := sharedFields(&from)
-	common.Addrs = []string{addr}
+	common.Addrs = []string{cmp.Or(from.Addr, "localhost:6379")}
 	o := convertCluster(common)
 	o.Standalone, o.network, o.limiter = true, from.Network, from.Limiter
 	o.setPlain(&from)
-	if (from.Dialer != nil || from.Network == "unix") && checkAddr(addr) != nil {
-		o.Addrs, o.dialAddr = []string{"dialer.invalid:6379"}, addr
-	}
 	return o
 }
 
 // setPlain sets the options that go-redis has only for a plain server.
 func (o *Options) setPlain(from *redis.Options) {
 	o.DB = from.DB
+	if (from.Dialer != nil || from.Network == "unix") && from.Addr != "" && (len(o.Addrs) != 1 || checkAddr(o.Addrs[0]) != nil) {
+		o.Addrs, o.dialAddr = []string{"dialer.invalid:6379"}, from.Addr
+	}
 	o.noStandaloneWait = from.MaxRetries < 0 && from.DialerRetries <= 1
 	if from.ClientSideCache != nil && o.Cache == nil {
 		cached := sharedFields(from)

@@ -120,3 +120,14 @@ func TestDialerGetsNetworkAndAddrAsTheyWereGiven(t *testing.T) {
 		require.NoError(t, c.Close())
 	}
 }
+
+func TestUniversalClientLeavesAnyAddressToItsDialer(t *testing.T) {
+	dialed := make(chan string, 100)
+	c := NewUniversalClient(&redis.UniversalOptions{
+		Addrs: []string{"project:region:instance"}, MaxRetries: -1,
+		Dialer: func(_ context.Context, _, addr string) (net.Conn, error) { dialed <- addr; return nil, net.ErrClosed },
+	})
+	defer c.Close()
+	require.ErrorIs(t, c.Ping(t.Context()).Err(), net.ErrClosed)
+	require.Equal(t, "project:region:instance", <-dialed)
+}

@@ -96,7 +96,9 @@ func (r *Router) processPipeline(ctx context.Context, c *call, cmds []redis.Cmde
 	var splits, steps []splitAt
 	for i, cmd := range cmds {
 		c.commands.copies = c.commands.copies || hasWriter(cmd)
-		switch s, _ := r.prepare(ctx, cmd, &c.commands, i, c.keys[:0]); {
+		switch s, err := r.prepare(ctx, cmd, &c.commands, i, c.keys[:0]); {
+		case err != nil && guardsLaterCommands(cmd):
+			return setErrs(cmds, err)
 		case s.inParts:
 			return r.runInParts(ctx, cmds) // it is safe to start over, because no command of the pipeline was sent yet
 		case s.run != nil:

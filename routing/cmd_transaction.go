@@ -292,12 +292,22 @@ func (op *Op) moveWaits(cmds []redis.Cmder) []redis.Cmder {
 	return cmds[:n]
 }
 
+// guardsLaterCommands reports whether the commands behind cmd would do harm without it: they would write to the wrong
+// database, or commit unchecked. The router refuses such a command, and its whole pipeline with it.
+func guardsLaterCommands(cmd redis.Cmder) bool {
+	return cmd.Name() == "select" || cmd.Name() == "watch"
+}
+
 // runInParts runs a pipeline that contains WAIT, WAITAOF or MULTI, one part after the other.
 func (r *Router) runInParts(ctx context.Context, cmds []redis.Cmder) error {
 	ctx, release := r.holdSteps(ctx)
 	defer release()
+	if i := slices.IndexFunc(cmds, guardsLaterCommands); i >= 0 {
+		_, err := r.Op(ctx, cmds[i])
+		return setErrs(cmds, err)
+	}
 	var first error
-	for len(cmds) > 0 {
+	for elsewhere := false; len(cmds) > 0; { // true once a part has run without WAIT, so a later WAIT would not count it
 		n := slices.IndexFunc(cmds, func(cmd redis.Cmder) bool { return isWaitCommand(cmd) || cmd.Name() == "multi" })
 		inMulti := n == 0 && !isWaitCommand(cmds[0])
 		if inMulti {
@@ -311,14 +321,18 @@ func (r *Router) runInParts(ctx context.Context, cmds []redis.Cmder) error {
 		for end < len(cmds) && isWaitCommand(cmds[end]) {
 			end++
 		}
-		var err error
+		var err, refused error
+		waits := cmds[n:end]
+		if elsewhere && len(waits) > 0 {
+			waits, refused = nil, setErrs(waits, refuse(waits[0], fmt.Errorf("%w, with all of them inside MULTI or none", errWaitAlone)))
+		}
 		if inMulti {
 			cmds[0].SetErr(nil)
-			err = r.runTransaction(ctx, slices.Concat(cmds[:n-1], cmds[n:end], cmds[n-1:n]))
+			err = r.runTransaction(ctx, slices.Concat(cmds[:n-1], waits, cmds[n-1:n]))
 		} else {
-			err = r.runAndWait(ctx, cmds[:n], cmds[n:end])
+			err = r.runAndWait(ctx, cmds[:n], waits)
 		}
-		first, cmds = firstFailure(first, err), cmds[end:]
+		first, cmds, elsewhere = firstFailure(firstFailure(first, err), refused), cmds[end:], len(waits) == 0
 		if lost, ok := errors.AsType[*Error](err); ok && lost.Outcome == Unknown {
 			for _, cmd := range cmds {
 				cmd.SetErr(refuse(cmd, errBehindLostWrite))
@@ -344,7 +358,7 @@ func (r *Router) runAndWait(ctx context.Context, cmds, waits []redis.Cmder) erro
 		op, err := r.prepareTransaction(ctx, tx)
 		if err == nil {
 			if !slices.ContainsFunc(cmds, blocks) {
-				if err = r.Run(ctx, []*Op{op}); op.Outcome != NotExecuted || !redis.IsOOMError(err) {
+				if err = r.Run(ctx, []*Op{op}); op.Outcome != NotExecuted || !failsOnlyTogether(err) {
 					return err
 				}
 			}
@@ -364,13 +378,18 @@ func (r *Router) runAndWait(ctx context.Context, cmds, waits []redis.Cmder) erro
 	return err
 }
 
+// failsOnlyTogether reports whether some commands of a refused transaction might run on their own: because only one of
+// them is wrong, or because up to Redis 7.2 a server with full memory refuses every command there, even a DEL.
+func failsOnlyTogether(err error) bool {
+	return isReply(err) && (redis.IsOOMError(err) || redis.IsExecAbortError(err) || parseReply(err.Error()).fault == FaultReply)
+}
+
 func blocks(cmd redis.Cmder) bool {
 	info, known := command.LookupArgs(cmd.Args())
 	return known && blockTime(info, cmd.Args()) != 0
 }
 
-// runOnOneConnection runs cmds at the master of a slot, without a transaction. In a transaction, no command blocks. And up
-// to Redis 7.2, a server with full memory refuses every command there, even a DEL.
+// runOnOneConnection runs cmds at the master of a slot, without a transaction. In a transaction, no command blocks.
 func (r *Router) runOnOneConnection(ctx context.Context, slot int, cmds []redis.Cmder) error {
 	c, op := r.calls.get(), &Op{Cmd: cmds[len(cmds)-1], Slot: slot, Flags: Repeatable}
 	sent := false

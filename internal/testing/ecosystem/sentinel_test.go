@@ -33,11 +33,17 @@ func TestLibrariesWorkBehindSentinel(t *testing.T) {
 }
 
 func failOver(ctx context.Context, servers *realcluster.Cluster, client *slotmesh.Client) error {
+	channels := func(addr string) int {
+		reply, _ := servers.Do(ctx, addr, "pubsub", "channels", "[^_]*") // without that of the Sentinels
+		list, _ := reply.([]any)
+		return len(list)
+	}
+	subscribed := channels(client.SlotMap().Master(0))
 	_, master, err := servers.SentinelFailover(ctx)
 	if err != nil {
 		return err
 	}
-	return await(ctx, func() bool { return client.SlotMap().Master(0) == master })
+	return await(ctx, func() bool { return client.SlotMap().Master(0) == master && channels(master) >= subscribed })
 }
 
 // A gate is a hook that can hold back all calls. A Sentinel does not stop the old master during a failover, so writes of
