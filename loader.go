@@ -3,6 +3,7 @@ package slotmesh
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -160,13 +161,14 @@ type Loaded[V any] struct {
 // error, and neither is an empty list.
 //
 // If some IDs fail, the error is a *batch.PartialError, and the results of the others are still there. An ID fails if
-// Load fails for it, if ctx ends first, if the codec rejects its loaded value, if its key has another type or is also
-// that of another ID, if the ACL refuses a command, or if the client is closed. A shard that is down or slow is no
-// failure: see LoaderOptions.CacheWait.
+// Load fails for it, if ctx ends first, if the codec rejects its loaded value, if its key has another type, if the
+// ACL refuses a command, or if the client is closed. A shard that is down or slow is no failure: see
+// LoaderOptions.CacheWait.
 //
 // If all values are cached, Get takes one round trip. Otherwise it locks the missing keys, calls Load once, and stores
 // the values: three round trips. It also waits for the keys that other callers are loading. If their load fails or
-// their process dies, it calls Load again. The locks are those of Client.GetOrLoad.
+// their process dies, it calls Load again. It may also do so if they hold it up for half of the time until its deadline.
+// The locks are those of Client.GetOrLoad.
 //
 // Without LoadTimeout, Get waits for its call of Load even if ctx ends, and then up to 200 ms to release its locks.
 func (l *Loader[ID, V]) Get(ctx context.Context, ids []ID) ([]Loaded[V], error) {
@@ -179,11 +181,7 @@ func (l *Loader[ID, V]) Get(ctx context.Context, ids []ID) ([]Loaded[V], error) 
 		return results, err
 	}
 	keys := l.keys(ids)
-	if shared := sharedKeys(ids, keys); shared == nil {
-		l.get(ctx, ids, keys, results)
-	} else {
-		l.getExcept(ctx, ids, keys, results, shared)
-	}
+	l.get(ctx, ids, keys, results)
 	var failed []batch.KeyError
 	for i := range results {
 		if err := results[i].Err; err != nil {
@@ -224,53 +222,46 @@ func (l *Loader[ID, V]) get(ctx context.Context, ids []ID, keys []string, result
 		return l.load(ctx, ids, keys, positions)
 	}
 	// Values that were just loaded are decoded too. So they look the same as after a hit, and no two calls share one.
-	decode := func(i int, data string) error {
-		err := l.opts.Codec.Decode(data, &results[i].Value)
-		if err != nil {
-			results[i] = Loaded[V]{}
-		}
-		return err
+	decode := func(i int, data string) (err error) {
+		defer func() {
+			if p := recover(); p != nil {
+				err = fmt.Errorf("panic while decoding: %v\n%s", p, debug.Stack())
+			}
+			if err != nil {
+				results[i] = Loaded[V]{}
+			}
+		}()
+		return l.opts.Codec.Decode(data, &results[i].Value)
 	}
-	for i, got := range l.cache.Get(ctx, keys, query, decode) {
+	names, shared := separate(ids, keys)
+	for i, got := range l.cache.Get(ctx, names, shared, query, decode) {
 		r := &results[i]
 		r.OK, r.Hit, r.Err, r.CacheErr = got.Found, got.Hit, got.Err, got.CacheErr
 	}
 }
 
-// sharedKeys returns the keys that belong to different IDs, or nil.
-func sharedKeys[ID comparable](ids []ID, keys []string) (shared map[string]bool) {
+// separate finds the keys that belong to different IDs, of which one would get the row of another. It replaces them with
+// names that no other ID or call has. If there are none, `shared` is nil.
+func separate[ID comparable](ids []ID, keys []string) (names []string, shared []bool) {
 	owners := make(map[string]ID, len(keys))
+	suffixes := make(map[ID]string)
 	for i, key := range keys {
 		if owner, taken := owners[key]; !taken {
 			owners[key] = ids[i]
 		} else if owner != ids[i] {
-			if shared == nil {
-				shared = make(map[string]bool)
-			}
-			shared[key] = true
+			suffixes[owner], suffixes[ids[i]] = rand.Text(), rand.Text()
 		}
 	}
-	return shared
-}
-
-// getExcept is like get, but fails the IDs of the shared keys. One of them would get the row of another.
-func (l *Loader[ID, V]) getExcept(ctx context.Context, ids []ID, keys []string, results []Loaded[V], shared map[string]bool) {
-	var goodIDs []ID
-	var goodKeys []string
-	for i, key := range keys {
-		if !shared[key] {
-			goodIDs, goodKeys = append(goodIDs, ids[i]), append(goodKeys, key)
+	if len(suffixes) == 0 {
+		return keys, nil
+	}
+	names, shared = slices.Clone(keys), make([]bool, len(keys))
+	for i, id := range ids {
+		if suffix := suffixes[id]; suffix != "" {
+			names[i], shared[i] = keys[i]+" #"+suffix, true
 		}
 	}
-	good := make([]Loaded[V], len(goodIDs))
-	l.get(ctx, goodIDs, goodKeys, good)
-	for i, key := range keys {
-		if shared[key] {
-			results[i].Err = fmt.Errorf("different IDs have the key %q: LoaderOptions.Key must give each ID its own", key)
-		} else {
-			results[i], good = good[0], good[1:]
-		}
-	}
+	return names, shared
 }
 
 // load calls LoaderOptions.Load for the IDs at the given positions, and encodes the values.
@@ -354,7 +345,7 @@ func (l *Loader[ID, V]) keys(ids []ID) []string {
 // While `load` runs, the key holds a lock instead of the value. The lock is a Redis hash, so during this time GET
 // returns WRONGTYPE and MGET returns nil for the key. If the loading process dies, the lock expires within 3 s and
 // another caller takes over. If ctx ends, GetOrLoad may take up to 100 ms more to return, because it releases the lock
-// first. A `load` that ignores the end of ctx loses the lock after 10 s.
+// first. A `load` that ignores the end of ctx loses the lock after 3 s.
 //
 // When the source data changes, delete the key. This is safe even while `load` is running: its result may be outdated,
 // so GetOrLoad does not store it.
@@ -365,6 +356,8 @@ func (l *Loader[ID, V]) keys(ids []ID) []string {
 //   - If `load` fails, nothing is stored. If other callers on this client are waiting for the key, one of them calls
 //     `load` again, and the rest keep waiting.
 //   - If the loaded value cannot be stored, GetOrLoad returns the value without an error.
+//   - If the server's memory is full, or Loader.Invalidate could not delete the key yet, GetOrLoad calls `load` without
+//     a lock, and stores nothing.
 //   - If the cluster is unavailable, GetOrLoad returns an error and does not call `load`.
 func (c *Client) GetOrLoad(ctx context.Context, key string, ttl time.Duration, load func(context.Context) (string, error)) (string, error) {
 	switch {

@@ -7,6 +7,7 @@
 //	queue.go   One of these calls gets a turn, and claims all its flights that nobody else has claimed.
 //	load.go    That call locks the keys, queries the source and stores the rows. The flights get the results.
 //	lock.go    The lock is in Redis, in the missing key itself. If another process has it, the waiting calls poll.
+//	spare.go   If the load of another call holds it up, the call also loads the key without the cache.
 //
 // Two rules hold everywhere. A call takes only a result that was read or confirmed after the call began, so it sees
 // every earlier deletion. And a call that waits holds neither a turn nor a lock, so calls cannot deadlock, and a call
@@ -42,8 +43,8 @@ type Client interface {
 
 // Options configure a Cache. The zero value has the behaviour of GetOrLoad.
 type Options struct {
-	// Wait limits each round trip to the cluster. With 0, only the client's usual limits apply, no key is loaded
-	// without the cache, and neither a failed store nor a mistake is reported.
+	// Wait limits each round trip to the cluster. With 0, only the client's usual limits apply, no key of a failed
+	// shard is loaded without the cache, and neither a failed store nor a mistake is reported.
 	Wait time.Duration
 	// LoadTimeout gives each load its own goroutine and this timeout. With 0, a load runs on the goroutine and with the
 	// context of a call.
@@ -105,14 +106,26 @@ type Cache struct {
 
 // New returns a Cache. The group must be that of the client.
 func New(client Client, group *Group, opts Options) *Cache {
-	return &Cache{client: client, group: group, opts: opts, flights: make(map[flightKey]*flight)}
+	return &Cache{client: client, group: group, opts: opts, flights: make(map[flightKey]*flight), queue: queue{running: make(map[flightKey][]*flight)}}
 }
 
 // Get returns a result for each key. It passes each value to `decode`, on the goroutine of the caller. If that rejects
-// a cached value, Get loads the key again.
-func (c *Cache) Get(ctx context.Context, keys []string, query Query, decode func(position int, value string) error) []Result {
+// a cached value, Get loads the key again. The keys for which `shared` is true stand for no key in Redis: they are only loaded.
+func (c *Cache) Get(ctx context.Context, keys []string, shared []bool, query Query, decode func(position int, value string) error) []Result {
 	call, all := c.newCall(ctx, keys, query)
-	call.fill(ctx, call.read(ctx, all))
+	cached, uncached := all, []int(nil)
+	if shared != nil {
+		c.warn("different IDs have the same key, and are loaded without the cache")
+		cached = nil
+		for i := range keys {
+			if shared[i] {
+				call.results[i], uncached = Result{CacheErr: errSharedKey}, append(uncached, i)
+			} else {
+				cached = append(cached, i)
+			}
+		}
+	}
+	call.fill(ctx, append(call.read(ctx, cached), uncached...))
 	if bad := call.decode(all, decode); len(bad) > 0 {
 		c.group.Undecodable.Add(int64(len(bad)))
 		c.warn("a cached value cannot be decoded, and is loaded again")
@@ -129,12 +142,13 @@ func (c *Cache) Get(ctx context.Context, keys []string, query Query, decode func
 // GetOne is like Get for one key, but its hits cost no more than a GET. It ignores Options.Wait for that GET, and never
 // loads the key if the GET fails. The value never expires if ttl is 0.
 func (c *Cache) GetOne(ctx context.Context, key string, ttl time.Duration, load func(context.Context) (string, error)) (string, error) {
+	outdated := c.group.deletions.has(key)
 	value, err := c.client.Get(ctx, key).Result()
 	switch {
-	case err == nil:
+	case err == nil && !outdated:
 		c.group.Hits.Add(1)
 		return value, nil
-	case err != redis.Nil && !errtext.WrongType(replyText(err)): // a lock or a mark is a hash, which GET refuses
+	case err != nil && err != redis.Nil && !errtext.WrongType(replyText(err)): // a lock or a mark is a hash, which GET refuses
 		c.group.Misses.Add(1)
 		return "", err
 	case ttl == 0:
@@ -144,6 +158,9 @@ func (c *Cache) GetOne(ctx context.Context, key string, ttl time.Duration, load 
 		value, err := load(ctx)
 		return []Row{{Value: value, Found: true, TTL: ttl}}, err
 	})
+	if outdated {
+		call.results[0] = Result{CacheErr: errNotDeleted}
+	}
 	call.fill(ctx, all)
 	result := call.count()[0]
 	return result.Value, result.Err

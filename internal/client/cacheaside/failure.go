@@ -20,6 +20,8 @@ var (
 	errNotDeleted  = errors.New("the cached value may be outdated, because Invalidate could not delete it yet")
 	errOtherFormat = errors.New("another process keeps storing a value that the codec cannot decode")
 	errLockedLong  = errors.New("other loads have kept the key locked for longer than LoaderOptions.LoadTimeout")
+	errHeldUp      = errors.New("the loads of other callers have taken half of the time of the call")
+	errSharedKey   = errors.New("different IDs have this key: LoaderOptions.Key should give each ID its own")
 	errLockExpired = errors.New("its lock has expired")
 	errSlowStore   = errors.New("the shard has not confirmed it in time")
 )
@@ -28,6 +30,8 @@ var (
 // and the key must be loaded without the cache.
 func (c *Cache) bypass(ctx context.Context, err error) Result {
 	switch {
+	case c.opts.Wait == 0 && errtext.OutOfMemory(replyText(err)): // the shard is there, but has no room for a lock
+		return Result{CacheErr: err}
 	case isFatal(err) || ended(ctx) != nil || c.opts.Wait == 0:
 		return Result{Err: err}
 	case c.opts.MaxUncached == 0:

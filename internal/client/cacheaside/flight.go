@@ -15,6 +15,7 @@ import (
 type flightKey struct {
 	key      string
 	uncached bool
+	spare    bool // see spare.go
 }
 
 // A flight is one attempt to get the result for a missing key. It belongs to no call: any call that waits in it may
@@ -28,6 +29,7 @@ type flight struct {
 	queried  uint64 // the Cache's clock when the query began; until then, the highest number
 	unstored bool   // the result will not be stored, so it is useless for calls that begin after the query
 
+	owner       owner // the load that has the key, if the flight is claimed or locked
 	lockedSince time.Time
 	nextPoll    time.Time // zero if nobody has asked Redis yet
 }
@@ -48,6 +50,10 @@ type wait struct {
 	index    int     // in flight.waits
 	retried  bool    // an attempt of another call has failed
 	answered bool    // the call has the row, and waits only until it is stored
+
+	owners int   // how many loads of other processes it has seen
+	spare  bool  // see spare.go
+	twin   *wait // the other one of a wait and its spare
 }
 
 func (w *wait) result() *Result { return &w.call.results[w.position] }
@@ -124,11 +130,15 @@ func (c *call) next() (l *load, p poll, done bool) {
 	c.mu.Lock()
 	defer c.unlock()
 	c.waits = slices.DeleteFunc(c.waits, func(w *wait) bool { return w.flight == nil })
+	again := c.addSpares()
 	if c.askForTurn(); c.load != nil {
 		c.load.started = true
 		return c.load, poll{}, false
 	}
-	return nil, c.planPoll(), len(c.waits) == 0
+	if p = c.planPoll(); p.next.IsZero() || !again.IsZero() && again.Before(p.next) {
+		p.next = again
+	}
+	return nil, p, len(c.waits) == 0
 }
 
 // leave fails the keys that still have no result.
@@ -149,7 +159,7 @@ func (c *call) leave(ctx context.Context) {
 		if errs[f.state] == nil {
 			errs[f.state] = c.waitError(f, cause)
 		}
-		if c.detach(w); !w.answered {
+		if c.detach(w); !w.answered && (w.twin == nil || !w.twin.answered) {
 			*w.result() = Result{Err: errs[f.state], CacheErr: w.result().CacheErr}
 		}
 	}
@@ -176,7 +186,7 @@ func (c *call) waitError(f *flight, cause error) error {
 
 // join adds a wait to the flight of its key. It starts a flight if there is none that the call can use.
 func (c *Cache) join(w *wait) {
-	key := flightKey{w.call.keys[w.position], w.result().CacheErr != nil}
+	key := flightKey{w.call.keys[w.position], w.spare || w.result().CacheErr != nil, w.spare}
 	f := c.flights[key]
 	if f == nil || f.unstored && f.queried <= w.call.began {
 		f = &flight{flightKey: key, queried: math.MaxUint64, unstored: key.uncached}
@@ -227,7 +237,9 @@ func (c *Cache) end(f *flight, settle func(*wait) bool) {
 	for len(f.waits) > 0 {
 		w := f.waits[len(f.waits)-1]
 		if c.detach(w); settle(w) {
-			c.touch(w.call)
+			if c.touch(w.call); w.twin != nil && w.twin.flight != nil {
+				c.detach(w.twin)
+			}
 		} else {
 			c.join(w)
 		}
@@ -250,6 +262,9 @@ func (c *Cache) land(f *flight, result Result, asOf uint64) {
 func (w *wait) take(r Result) {
 	mine := w.result()
 	r.Hit, r.CacheErr = r.Hit && mine.Hit, cmp.Or(r.CacheErr, mine.CacheErr)
+	if w.spare {
+		r.CacheErr = cmp.Or(r.CacheErr, errHeldUp)
+	}
 	*mine = r
 }
 
@@ -330,6 +345,9 @@ func (c *Cache) unlock() {
 		c.queue.sortForTakeover(calls)
 		for _, call := range calls {
 			call.askForTurn()
+			if l := call.load; l != nil && l.cancel != nil && !slices.ContainsFunc(call.waits, func(w *wait) bool { return w.flight != nil }) {
+				l.cancel()
+			}
 			call.isTouched = false
 			select {
 			case call.wake <- struct{}{}:

@@ -25,8 +25,9 @@ const (
 
 // The type `deletions` holds the keys that Invalidate could not delete. Their values are not served.
 type deletions struct {
-	count    atomic.Int64  // len(keys), so that hits need no lock while it is 0
-	failures atomic.Uint64 // number of the latest failure
+	count    atomic.Int64                    // len(keys), so that hits need no lock while it is 0
+	failures atomic.Uint64                   // number of the latest failure
+	held     atomic.Pointer[context.Context] // lets deletions pass during a graceful shutdown
 
 	mu       sync.RWMutex
 	keys     map[string]uint64 // for each key, the number of its latest failure
@@ -86,6 +87,9 @@ func outlast(ctx context.Context, d time.Duration) (context.Context, context.Can
 func (c *Cache) delete(ctx context.Context, keys []string) (failed []string, err error) {
 	d := &c.group.deletions
 	before := d.failures.Load()
+	if held := d.held.Load(); held != nil {
+		ctx = heldContext{ctx, *held}
+	}
 	results, err := batch.Del(idempotent.With(ctx, true), c.client, keys)
 	if err == nil && d.count.Load() == 0 {
 		return nil, nil
@@ -107,18 +111,60 @@ func (c *Cache) delete(ctx context.Context, keys []string) (failed []string, err
 	return failed, err
 }
 
-// retryDeletions runs until all keys are deleted, or the client is closed.
+// retryDeletions runs until all keys are deleted, or the client is closed. Up to six attempts overlap, so that a silent
+// shard does not delay the keys of the others.
 func (c *Cache) retryDeletions() {
-	ctx := routing.WithMaxWait(c.group.context(), deleteEvery)
-	for pause := time.Duration(0); sleep.For(ctx, pause) == nil; pause = deleteEvery {
+	ctx := c.group.context()
+	for pause := time.Duration(0); sleep.For(ctx, pause) == nil; {
 		keys := c.group.deletions.due()
 		if len(keys) == 0 {
 			return
 		}
-		attempt, cancel := context.WithTimeout(ctx, lockLifeFor(len(keys))) // a silent shard must not delay later keys for long
-		_, _ = c.delete(attempt, keys)                                      // the keys that fail stay in the set
-		cancel()
+		c.group.spawn(func() { c.retry(ctx, keys) })
+		pause = lockLifeFor(len(keys)) / (lockLife / deleteEvery)
 	}
+}
+
+// retry makes one attempt. The keys that fail stay in the set.
+func (c *Cache) retry(ctx context.Context, keys []string) {
+	ctx, cancel := context.WithTimeout(routing.WithMaxWait(ctx, deleteEvery), lockLifeFor(len(keys)))
+	defer cancel()
+	_, _ = c.delete(ctx, keys)
+}
+
+// BeginShutdown lets the deletions of all caches of the client pass a graceful shutdown, and makes that wait for a last
+// attempt at the pending ones.
+func (c *Cache) BeginShutdown() {
+	held, release, err := c.client.Hold(c.group.context())
+	if err != nil {
+		return
+	}
+	d := &c.group.deletions
+	d.held.Store(&held)
+	d.mu.RLock()
+	keys := slices.Collect(maps.Keys(d.keys))
+	d.mu.RUnlock()
+	if len(keys) == 0 {
+		release()
+		return
+	}
+	c.group.spawn(func() {
+		defer release()
+		c.retry(held, keys)
+	})
+}
+
+// A heldContext also has the values of a context from Client.Hold.
+type heldContext struct {
+	context.Context
+	held context.Context
+}
+
+func (h heldContext) Value(key any) any {
+	if value := h.Context.Value(key); value != nil {
+		return value
+	}
+	return h.held.Value(key)
 }
 
 // add remembers keys. It returns how many did not fit, and whether the caller must start retryDeletions.
@@ -151,15 +197,24 @@ func (d *deletions) due() []string {
 	return slices.Collect(maps.Keys(d.keys))
 }
 
+// has reports whether a key waits for its deletion.
+func (d *deletions) has(key string) bool {
+	if d.count.Load() == 0 {
+		return false
+	}
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	_, waits := d.keys[key]
+	return waits
+}
+
 // split separates the positions whose keys wait for their deletion from the others.
 func (d *deletions) split(keys []string, at []int) (others, outdated []int) {
 	if d.count.Load() == 0 {
 		return at, nil
 	}
-	d.mu.RLock()
-	defer d.mu.RUnlock()
 	for _, i := range at {
-		if _, waits := d.keys[keys[i]]; waits {
+		if d.has(keys[i]) {
 			outdated = append(outdated, i)
 		} else {
 			others = append(others, i)

@@ -2,7 +2,6 @@ package cacheaside
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
@@ -12,8 +11,8 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// overtime is how long a query without Options.LoadTimeout keeps its locks and its turn after its context has ended. A
-// query that ignores the context may still finish, and is then stored. But it may also hang for ever.
+// overtime is how long a query without Options.LoadTimeout keeps its turn after its context has ended. A query that
+// ignores the context may still burden the source. But it may also hang for ever.
 const overtime = 10 * time.Second
 
 var errAbandoned = errors.New("slotmesh: the load was abandoned")
@@ -28,6 +27,7 @@ type load struct {
 	uncached  bool // the load has a turn for keys whose shard has failed
 	started   bool
 	turnEnded bool
+	cancel    func() // if set, it frees the goroutine of a call that no longer needs its spare load
 
 	locks    locks
 	queried  uint64    // the Cache's clock when the query began
@@ -40,18 +40,20 @@ func (l *load) claim(uncached bool) {
 	c := l.call
 	for _, w := range c.waits {
 		f := w.flight
-		if f == nil || f.state != unclaimed || f.uncached != uncached {
+		if f == nil || f.state != unclaimed || f.uncached != uncached || f.spare && c.crowded(f) {
 			continue
 		}
 		if uncached && !l.uncached {
-			if c.queue.uncached == c.opts.MaxUncached {
+			if c.opts.MaxUncached > 0 && c.queue.uncached == c.opts.MaxUncached {
 				return
 			}
 			l.uncached = true
 			c.queue.uncached++
 		}
 		l.flights, l.positions = append(l.flights, f), append(l.positions, w.position)
-		c.setState(f, claimed)
+		if c.setState(f, claimed); uncached {
+			c.queue.running[f.flightKey] = append(c.queue.running[f.flightKey], f)
+		}
 	}
 }
 
@@ -92,6 +94,14 @@ func (l *load) run(ctx context.Context) {
 		var cancel func()
 		queryCtx, cancel = context.WithTimeout(ctx, c.opts.LoadTimeout)
 		defer cancel()
+	} else if slices.ContainsFunc(l.flights, func(f *flight) bool { return f.spare }) {
+		var cancel func()
+		queryCtx, cancel = context.WithCancel(ctx)
+		defer cancel()
+		c.mu.Lock()
+		l.cancel = cancel
+		c.touch(c)
+		c.unlock()
 	}
 	returned := make(chan struct{})
 	stop := context.AfterFunc(queryCtx, func() { l.giveUp(queryCtx, returned) })
@@ -101,7 +111,7 @@ func (l *load) run(ctx context.Context) {
 		stop()
 		close(returned)
 		c.mu.Lock()
-		c.queue.record(time.Since(began), err == nil)
+		c.queue.record(time.Since(began))
 		l.endTurn()
 		c.unlock()
 		switch {
@@ -112,7 +122,7 @@ func (l *load) run(ctx context.Context) {
 				}
 			}
 		case inCall:
-			l.abort(ctx, err, err == errAbandoned || ended(ctx) != nil)
+			l.abort(ctx, err, err == errAbandoned || ended(queryCtx) != nil)
 		case ended(queryCtx) != nil:
 			l.abort(ctx, c.timeoutError(queryCtx), false)
 		default:
@@ -124,16 +134,23 @@ func (l *load) run(ctx context.Context) {
 
 // giveUp runs when the context of a query has ended. It limits the harm of a query that ignores this.
 func (l *load) giveUp(ctx context.Context, returned <-chan struct{}) {
-	c, grace := l.call, overtime
-	if c.opts.LoadTimeout > 0 {
-		l.abort(ctx, c.timeoutError(ctx), false)
-		grace = c.opts.LoadTimeout // the source may still be working, so the turn is not free yet
+	c := l.call
+	hangsFor := func(d time.Duration) bool {
+		select {
+		case <-returned:
+		case <-c.group.context().Done():
+		case <-time.After(d):
+			return true
+		}
+		return false
 	}
-	select {
-	case <-returned:
-	case <-c.group.context().Done():
-	case <-time.After(grace):
+	grace := c.opts.LoadTimeout // the source may still be working, so the turn is not free yet
+	if grace > 0 {
+		l.abort(ctx, c.timeoutError(ctx), false)
+	} else if grace = overtime - lockLife; hangsFor(lockLife) { // others wait no longer than for a dead process
 		l.abort(ctx, ctx.Err(), true)
+	}
+	if hangsFor(grace) {
 		c.mu.Lock()
 		defer c.unlock()
 		l.endTurn()
@@ -153,7 +170,7 @@ func (l *load) lock(ctx context.Context) {
 	c := l.call
 	flights, positions := l.flights, l.positions
 	cached := slices.DeleteFunc(slices.Clone(flights), func(f *flight) bool { return f.uncached })
-	l.locks.token, l.locks.life, l.locks.renewed = rand.Text(), lockLifeFor(len(cached)), time.Now()
+	l.locks.token, l.locks.life, l.locks.renewed = newToken(len(flights)), lockLifeFor(len(cached)), time.Now()
 	answered := false
 	defer func() {
 		if !answered { // a hook has panicked
@@ -185,6 +202,7 @@ func (l *load) lock(ctx context.Context) {
 	}
 	l.queried = c.clock.Add(1)
 	for _, f := range l.flights {
+		f.owner = owner{l.locks.token, len(l.flights)}
 		if f.queried = l.queried; f.uncached {
 			c.group.UncachedLoads.Add(1)
 		}

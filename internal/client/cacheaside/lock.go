@@ -47,10 +47,10 @@ const (
 if type(holder) == 'table' and not string.find(holder.err, 'WRONGTYPE') then return holder end `
 	ifHeld = readHolder + `if holder ~= ARGV[1] then return 0 end `
 
-	// acquireScript returns the value of the key if there is one, and otherwise one of the numbers below. It replaces
-	// a mark with the lock unless ARGV[3] is 1. If ARGV[2], the life of the lock, is 0, it changes nothing.
+	// acquireScript returns the value of the key, a list with the token of its lock, or one of the numbers below. It
+	// replaces a mark with the lock unless ARGV[3] is 1. If ARGV[2], the life of the lock, is 0, it changes nothing.
 	acquireScript = readHolder + `
-if type(holder) == 'string' then return 0 end
+if type(holder) == 'string' then return {holder} end
 local exists = redis.call('exists', KEYS[1]) == 1
 if exists then
 	if holder or not redis.call('hget', KEYS[1], 'slotmesh:absent') then return redis.pcall('get', KEYS[1]) end
@@ -78,10 +78,9 @@ return redis.call('pexpire', KEYS[1], ARGV[2])`
 
 // Replies of acquireScript.
 const (
-	heldByOther int64 = 0
-	acquired    int64 = 1
-	marked      int64 = 2
-	free        int64 = 3
+	acquired int64 = 1
+	marked   int64 = 2
+	free     int64 = 3
 )
 
 // lockLost is the reply of the scripts that need the lock, if the caller no longer has it.
@@ -118,6 +117,14 @@ type answer struct {
 	private bool   // it has failed because the call has no time left
 }
 
+// holder returns the token of the lock, if another load has one.
+func (a answer) holder() (token string, locked bool) {
+	if list, _ := a.reply.([]any); len(list) == 1 {
+		token, locked = list[0].(string)
+	}
+	return token, locked
+}
+
 // acquire tries once to lock each key. If `life` is 0, it only looks at the keys.
 func (c *call) acquire(ctx context.Context, flights []*flight, token string, life time.Duration) []answer {
 	if len(flights) == 0 {
@@ -134,7 +141,8 @@ func (c *call) acquire(ctx context.Context, flights []*flight, token string, lif
 	cancel()
 
 	answers, bypassed := make([]answer, len(flights)), false
-	var doubtful []*flight // the script may have taken these locks despite its error
+	var doubtful []*flight   // the script may have taken these locks despite its error
+	var unanswered []*flight // or it may still do so
 	for n, f := range flights {
 		err := sent.Err(n)
 		if err == nil {
@@ -150,8 +158,13 @@ func (c *call) acquire(ctx context.Context, flights []*flight, token string, lif
 		answers[n] = answer{failure: c.bypass(ctx, err), private: private}
 		bypassed = bypassed || answers[n].failure.Err == nil
 		if life > 0 && sent.Outcome(n) != routing.NotExecuted {
-			doubtful = append(doubtful, f)
+			if doubtful = append(doubtful, f); replyText(err) == "" {
+				unanswered = append(unanswered, f)
+			}
 		}
+	}
+	if len(unanswered) > 0 {
+		c.group.spawn(func() { c.keepReleasing(unanswered, token, life) })
 	}
 	if done := c.release(ctx, doubtful, token); !bypassed { // do not wait again for a shard that has failed
 		awaitRelease(done)
@@ -161,6 +174,7 @@ func (c *call) acquire(ctx context.Context, flights []*flight, token string, lif
 
 // apply acts on an answer other than `acquired`. It needs Cache.mu.
 func (c *call) apply(f *flight, a answer) {
+	token, held := a.holder()
 	switch now := time.Now(); {
 	case a.failure.Err != nil:
 		c.fail([]*flight{f}, a.failure.Err, a.private)
@@ -171,7 +185,8 @@ func (c *call) apply(f *flight, a answer) {
 			}
 			return false
 		})
-	case a.reply == heldByOther:
+	case held:
+		c.setOwner(f, token)
 		if f.state != locked {
 			f.missed, f.lockedSince = true, now
 		}
@@ -242,55 +257,71 @@ type storeOutcome struct {
 // store replaces each lock with its row, or releases it if there is nothing to store. It waits only as long as a round
 // trip may take. But the work goes on, because a lock that stays behind makes all callers wait until it expires.
 func (l *load) store(ctx context.Context, rows []Row) []storeOutcome {
-	c, token := l.call, l.locks.token
-	var scripts []redis.Cmder
+	c, outcomes := l.call, make([]storeOutcome, len(rows))
 	var at []int
 	for n, f := range l.flights {
-		var cmd redis.Cmder
-		switch row := rows[n]; {
-		case f.uncached: // without a lock, the store would not notice that the key was deleted meanwhile
-			continue
-		case row.TTL == 0:
-			cmd = script(releaseScript, f.key, token)
-		case row.TTL == NoExpiry:
-			cmd = script(storeScript, f.key, token, row.Value)
-		case row.Found:
-			cmd = script(storeScript, f.key, token, row.Value, "px", row.TTL.Milliseconds())
-		default:
-			cmd = script(markScript, f.key, token, row.TTL.Milliseconds())
+		if !f.uncached { // without a lock, the store would not notice that the key was deleted meanwhile
+			at = append(at, n)
 		}
-		scripts, at = append(scripts, cmd), append(at, n)
 	}
-	outcomes := make([]storeOutcome, len(rows))
-	if len(scripts) == 0 {
+	if len(at) == 0 {
 		return outcomes
 	}
-	done := c.inBackground(ctx, l.locks.life, func(ctx context.Context) {
+	send := func(ctx context.Context, at []int, outcomes []storeOutcome) (failed []int) {
+		scripts := make([]redis.Cmder, len(at))
+		for k, n := range at {
+			scripts[k] = rows[n].script(l.flights[n].key, l.locks.token)
+		}
 		sent := c.run(ctx, true, scripts)
-		var failed []*flight
 		for k, n := range at {
 			switch err := sent.Err(k); {
 			case err != nil:
-				c.noteMistake(err)
-				outcomes[n].err, failed = err, append(failed, l.flights[n])
+				outcomes[n].err, failed = err, append(failed, n)
 			case replyOf(scripts[k]) != lockLost:
 				outcomes[n].hadLock = true
 			case l.locks.mayHaveExpired():
 				outcomes[n].err = errLockExpired
 			}
 		}
-		awaitRelease(c.release(ctx, failed, token))
-	})
-	limited, cancel := c.limit(ctx, len(scripts))
+		return failed
+	}
+	attempt, stop := outlast(ctx, releaseWait)
+	defer stop()
+	attempt, expire := context.WithTimeout(attempt, l.locks.life)
+	defer expire()
+	attempt, cancel := c.limit(attempt, len(at))
 	defer cancel()
-	select {
-	case <-done:
-		return outcomes
-	case <-limited.Done():
-		if ctx.Err() != nil && awaitRelease(done) {
-			return outcomes
+	tried := make(chan []int, 1)
+	done := c.inBackground(ctx, l.locks.life, func(ctx context.Context) {
+		failed := send(attempt, at, outcomes)
+		if tried <- failed; len(failed) > 0 {
+			var left []*flight
+			for _, n := range send(ctx, failed, make([]storeOutcome, len(rows))) {
+				left = append(left, l.flights[n])
+			}
+			awaitRelease(c.release(ctx, left, l.locks.token))
 		}
-		return slices.Repeat([]storeOutcome{{err: errSlowStore}}, len(rows))
+	})
+	for _, n := range <-tried {
+		if c.noteMistake(outcomes[n].err); replyText(outcomes[n].err) == "" {
+			done = nil // do not wait again for a shard that has failed
+		}
+	}
+	awaitRelease(done)
+	return outcomes
+}
+
+// script returns the script that replaces a lock with the row.
+func (r Row) script(key, token string) redis.Cmder {
+	switch {
+	case r.TTL == 0:
+		return script(releaseScript, key, token)
+	case r.TTL == NoExpiry:
+		return script(storeScript, key, token, r.Value)
+	case r.Found:
+		return script(storeScript, key, token, r.Value, "px", r.TTL.Milliseconds())
+	default:
+		return script(markScript, key, token, r.TTL.Milliseconds())
 	}
 }
 
@@ -306,6 +337,20 @@ func (c *Cache) release(ctx context.Context, flights []*flight, token string) (d
 		return nil
 	}
 	return c.inBackground(ctx, lockLifeFor(len(scripts)), func(ctx context.Context) { c.run(ctx, true, scripts) })
+}
+
+// keepReleasing repeats a release for the life of a lock. The first one may have overtaken the script that takes the
+// lock, on another connection. A shutdown does not wait for this.
+func (c *Cache) keepReleasing(flights []*flight, token string, life time.Duration) {
+	ctx, cancel := context.WithTimeout(c.group.context(), life)
+	defer cancel()
+	for sleep.For(ctx, life/8) == nil {
+		scripts := make([]redis.Cmder, len(flights))
+		for n, f := range flights {
+			scripts[n] = script(releaseScript, f.key, token)
+		}
+		c.run(ctx, true, scripts)
+	}
 }
 
 // awaitRelease waits for work in the background, if there is any, but only for releaseWait. It reports whether the work

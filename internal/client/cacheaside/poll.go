@@ -20,7 +20,7 @@ const (
 type poll struct {
 	sample []*flight
 	rest   []*flight // are looked at if a key of the sample has no lock
-	next   time.Time // when the next poll is due; zero if the call waits for no lock
+	next   time.Time // when the call must look at its flights again; zero if it is woken
 }
 
 // planPoll chooses the flights for a poll. It needs Cache.mu.
@@ -53,7 +53,10 @@ func (c *call) planPoll() (p poll) {
 
 func (c *call) poll(ctx context.Context, p poll) {
 	flights, answers := p.sample, c.acquire(ctx, p.sample, "", 0)
-	if slices.ContainsFunc(answers, func(a answer) bool { return a.reply != nil && a.reply != heldByOther }) {
+	if slices.ContainsFunc(answers, func(a answer) bool {
+		_, locked := a.holder()
+		return a.reply != nil && !locked
+	}) {
 		flights, answers = append(flights, p.rest...), append(answers, c.acquire(ctx, p.rest, "", 0)...)
 	}
 	c.mu.Lock()

@@ -17,20 +17,16 @@ type queue struct {
 	calls           list.List // of *call, the oldest first
 	loads, uncached int       // turns in use; those for loads without the cache count in both
 
-	slow  time.Duration // about the longest of the recent queries, even if they were cancelled
-	quick time.Duration // about the shortest of the recent successful queries; 0 if there was none
+	running map[flightKey][]*flight // the flights without the cache whose queries have a turn
+
+	slow time.Duration // about the longest of the recent queries, even if they were cancelled
 	// cancelledAfter is how long the last call without a deadline had waited when it was cancelled. An HTTP server
 	// cancels a request when its client gives up, and tells no deadline.
 	cancelledAfter time.Duration
 }
 
-// record notes the duration of a query. Each estimate follows its extreme at once, and returns from it slowly.
-func (q *queue) record(took time.Duration, succeeded bool) {
-	q.slow = max(took, q.slow+(took-q.slow)/8)
-	if succeeded {
-		q.quick = min(took, cmp.Or(q.quick, took)+(took-q.quick)/8)
-	}
-}
+// record notes the duration of a query. The estimate follows a slow one at once, and returns from it slowly.
+func (q *queue) record(took time.Duration) { q.slow = max(took, q.slow+(took-q.slow)/8) }
 
 // timeLeft returns how much longer the call will probably wait.
 func (q *queue) timeLeft(c *call, now time.Time) time.Duration {
@@ -47,29 +43,30 @@ func (q *queue) timeLeft(c *call, now time.Time) time.Duration {
 // hasTime reports whether the call has time even for a slow query.
 func (q *queue) hasTime(c *call, now time.Time) bool { return q.timeLeft(c, now) > q.slow*3/2 }
 
-// tooLate reports whether the call has no time even for a quick query. A call in the first half of its time is never too
-// late: otherwise no query would show that the source is quick again. Nor is a call of GetOrLoad, whose functions have
-// nothing in common.
-func (c *call) tooLate(now time.Time) bool {
-	return !c.deadline.IsZero() && c.opts.Wait > 0 && c.deadline.Sub(now) < min(c.queue.quick, now.Sub(c.since))
-}
-
 // hasTurn reports whether a turn is free.
 func (c *Cache) hasTurn(uncached bool) bool {
 	q := &c.queue
-	return (c.opts.MaxLoads == 0 || q.loads < c.opts.MaxLoads) && (!uncached || q.uncached < c.opts.MaxUncached)
+	return (c.opts.MaxLoads == 0 || q.loads < c.opts.MaxLoads) && (!uncached || c.opts.MaxUncached == 0 || q.uncached < c.opts.MaxUncached)
+}
+
+// crowded reports whether the key of a flight is in so many queries that it may not start another. Without a lock, each
+// call needs a query that began after it, so one slow row would take all turns. It gets half of them, and one as a spare.
+func (c *Cache) crowded(f *flight) bool {
+	turns := min(cmp.Or(c.opts.MaxUncached, 8), cmp.Or(c.opts.MaxLoads, math.MaxInt))
+	n := len(c.queue.running[f.flightKey])
+	return n > 0 && (f.spare || n >= turns/2)
 }
 
 // askForTurn gives the call a load if it needs one and a turn is free. If none is free, it puts the call in the queue.
 func (c *call) askForTurn() {
 	needs, onlyUncached := false, true
 	for _, w := range c.waits {
-		if f := w.flight; f != nil && f.state == unclaimed {
+		if f := w.flight; f != nil && f.state == unclaimed && !c.crowded(f) {
 			needs, onlyUncached = true, onlyUncached && f.uncached
 		}
 	}
 	switch c.onlyUncached = onlyUncached; {
-	case !needs || c.load != nil || c.tooLate(time.Now()):
+	case !needs || c.load != nil:
 		c.dequeue()
 	case c.hasTurn(onlyUncached):
 		c.dequeue()
@@ -100,6 +97,16 @@ func (l *load) endTurn() {
 	if l.uncached {
 		q.uncached--
 	}
+	for _, f := range l.flights {
+		if next := c.flights[f.flightKey]; next != nil && next.state == unclaimed && c.crowded(next) {
+			for _, w := range next.waits {
+				c.touch(w.call)
+			}
+		}
+		if q.running[f.flightKey] = slices.DeleteFunc(q.running[f.flightKey], func(g *flight) bool { return g == f }); len(q.running[f.flightKey]) == 0 {
+			delete(q.running, f.flightKey)
+		}
+	}
 	for wasLast && c.hasTurn(false) {
 		next := c.choose(time.Now())
 		if next == nil {
@@ -122,7 +129,7 @@ func (c *Cache) choose(now time.Time) (best *call) {
 	}
 	for e := q.calls.Back(); e != nil; e = e.Prev() {
 		switch call := e.Value.(*call); {
-		case !c.hasTurn(call.onlyUncached) || call.tooLate(now):
+		case !c.hasTurn(call.onlyUncached):
 		case q.hasTime(call, now):
 			return call
 		case best == nil || q.timeLeft(call, now) > q.timeLeft(best, now):

@@ -36,6 +36,9 @@ func Outage(text string) bool {
 		"MISCONF ", MaxClients, "non local key", "while the cluster is down", "Script killed")
 }
 
+// OutOfMemory reports whether the server refuses a write because its memory is full.
+func OutOfMemory(text string) bool { return mentions(text, "OOM ") }
+
 // mentions reports whether text contains one of the phrases. It ignores the reply to an unknown command, which quotes the
 // arguments.
 func mentions(text string, phrases ...string) bool {

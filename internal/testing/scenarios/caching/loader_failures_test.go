@@ -2,7 +2,6 @@ package caching_test
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"slices"
 	"strings"
@@ -358,17 +357,20 @@ func TestMistakesAreLoggedButOutagesAreNot(t *testing.T) {
 	}
 }
 
-func TestIDsWithOneKeyFail(t *testing.T) {
-	harness.Embedded(t, func(c *harness.Cluster) {
-		l := new(table).loader(c.T, c.Client, func(o *loaderOptions) { o.Key = func(id int) string { return rowKey(id % 10) } })
-		for range 2 { // the key is missing, and then cached
-			results, err := l.Get(c.Context(), []int{1, 2, 11, 2})
-			require.ErrorContains(c.T, err, "2 of 4 keys failed")
-			require.ErrorContains(c.T, errors.Join(results[0].Err, results[2].Err), "LoaderOptions.Key")
-			require.Equal(c.T, []int{0, 20, 0, 20}, []int{results[0].Value, results[1].Value, results[2].Value, results[3].Value})
-			getRows(c.Context(), c.T, l, 1)
-		}
-	})
+func TestIDsWithOneKeyGetTheirOwnRows(t *testing.T) {
+	for _, strict := range []bool{false, true} {
+		harness.Embedded(t, func(c *harness.Cluster) {
+			l := new(table).loader(c.T, c.Client, func(o *loaderOptions) {
+				o.RequireCache, o.Key = strict, func(id int) string { return rowKey(id % 10) }
+			})
+			for range 2 { // the key is missing, and then cached
+				results := getRows(c.Context(), c.T, l, 11, 2, 1, 2, 11)
+				require.ErrorContains(c.T, results[0].CacheErr, "LoaderOptions.Key")
+				require.NoError(c.T, results[1].CacheErr)
+				getRows(c.Context(), c.T, l, 1)
+			}
+		})
+	}
 }
 
 func TestRowWhoseLockHasExpiredIsReported(t *testing.T) {

@@ -132,7 +132,7 @@ func TestQuerySlowerThanItsCallersFillsTheCache(t *testing.T) {
 
 func TestQueryThatIgnoresItsContextIsStoredWithoutLoadTimeout(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
-		tb := table{takes: 5 * time.Second}
+		tb := table{takes: 3500 * time.Millisecond}
 		hotRow(c, &tb, func(o *loaderOptions) {
 			o.Load = func(ctx context.Context, ids []int) (map[int]int, error) {
 				return tb.load(context.WithoutCancel(ctx), ids)

@@ -1,0 +1,185 @@
+package caching_test
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/batch"
+	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/shared/sleep"
+	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
+)
+
+const slowID = 666
+
+// slowRow makes the queries for slowID take 2 s.
+func slowRow(o *loaderOptions) {
+	load := o.Load
+	o.Load = func(ctx context.Context, ids []int) (map[int]int, error) {
+		if slices.Contains(ids, slowID) {
+			_ = sleep.For(ctx, 2*time.Second)
+		}
+		return load(ctx, ids)
+	}
+}
+
+func TestSlowRowDoesNotFailTheCallersOfOtherRows(t *testing.T) {
+	inBothModes(t, func(c *harness.Cluster, mode func(*loaderOptions)) {
+		tb := table{takes: time.Millisecond}
+		here, there := tb.loader(c.T, c.Client, mode, slowRow), tb.loader(c.T, c.Connect(), mode, slowRow)
+		c.Callers.Go(func() { getRows(c.Context(), c.T, here, 1, 2, slowID) })
+		pass(time.Millisecond)
+		require.Error(c.T, getRows(c.Within(500*time.Millisecond), c.T, here, 1)[0].CacheErr)
+		require.Error(c.T, getRows(c.Within(500*time.Millisecond), c.T, there, 2)[0].CacheErr)
+		c.Callers.Wait()
+	})
+}
+
+func TestCallerThatLoadsASpareStillGetsTheFirstResult(t *testing.T) {
+	inBothModes(t, func(c *harness.Cluster, mode func(*loaderOptions)) {
+		tb := table{takes: 700 * time.Millisecond}
+		l := tb.loader(c.T, c.Client, mode)
+		c.Callers.Go(func() { getRows(c.Context(), c.T, l, 1, 2) })
+		pass(time.Millisecond)
+		ctx := c.Within(time.Second)
+		require.NoError(c.T, getRows(ctx, c.T, l, 1)[0].CacheErr)
+		require.NoError(c.T, ctx.Err())
+		pass(time.Second)
+	})
+}
+
+func TestKeyThatIsNeverStoredStarvesNoProcess(t *testing.T) {
+	inBothModes(t, func(c *harness.Cluster, mode func(*loaderOptions)) {
+		c.SetLatency(time.Millisecond)
+		tb := table{takes: 100 * time.Millisecond}
+		var loaders []*loader
+		for range 3 {
+			loaders = append(loaders, tb.loader(c.T, c.Connect(), mode, func(o *loaderOptions) {
+				o.TTLOf = func(int, int) time.Duration { return 0 }
+			}))
+		}
+		require.Equal(c.T, 200, offer(c, 200, 10*time.Millisecond, func(i int) error { return getWithin(time.Second, loaders[i%3], 1) }))
+		pass(time.Second)
+	})
+}
+
+func TestSlowRowOfADeadShardLeavesTurnsForOthers(t *testing.T) {
+	inBothModes(t, func(c *harness.Cluster, mode func(*loaderOptions)) {
+		l := new(table).loader(c.T, c.Client, mode, slowRow, func(o *loaderOptions) { o.MaxLoads = 4 })
+		require.NoError(c.T, c.Kill(c.Masters()[0]))
+		for range 8 {
+			c.Callers.Go(func() { getRows(c.Within(10*time.Second), c.T, l, slowID) })
+			pass(100 * time.Millisecond)
+		}
+		getRows(c.Within(500*time.Millisecond), c.T, l, 1)
+		c.Callers.Wait()
+	})
+}
+
+func TestCallerWithLittleTimeLeftTakesOverWhileTheDatabaseIsIdle(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		l := new(table).loader(c.T, c.Client, slowRow, func(o *loaderOptions) { o.RequireCache = true })
+		getRows(c.Context(), c.T, l, slowID)
+		require.NoError(c.T, l.Invalidate(c.Context(), slowID))
+		c.Callers.Go(func() { assert.Error(c.T, getWithin(600*time.Millisecond, l, 1, slowID)) })
+		pass(time.Millisecond)
+		getRows(c.Within(time.Second), c.T, l, 1)
+	})
+}
+
+func TestHungHolderLosesItsLockLikeADeadOne(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		c.Callers.Go(func() {
+			load(c.Within(100*time.Millisecond), c.Client, func(context.Context) (string, error) { return "late", sleep.For(c.T.Context(), 5*time.Second) })
+		})
+		pass(time.Millisecond)
+		require.Equal(c.T, "v", load(c.Within(3500*time.Millisecond), c.Connect(), new(database).query(1, "v", nil)))
+		c.Callers.Wait()
+	})
+}
+
+func TestSlowStoreIsReportedOnlyForItsShard(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		l := new(table).loader(c.T, c.Client, func(o *loaderOptions) {
+			o.Load = func(ctx context.Context, ids []int) (map[int]int, error) {
+				c.Faults.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "eval", Key: rowKey(1)}, Delay: time.Second})
+				return new(table).load(ctx, ids)
+			}
+		})
+		results := getRows(c.Context(), c.T, l, 1, 2)
+		require.Error(c.T, results[0].CacheErr)
+		require.NoError(c.T, results[1].CacheErr)
+	})
+}
+
+func TestPendingDeletionHidesTheRowFromGetOrLoadAndOutlastsShutdown(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		require.NoError(c.T, c.Client.MSet(c.Context(), rowKey(1), "old", rowKey(2), "old").Err())
+		client := c.Connect()
+		l := new(table).loader(c.T, client, slowRow)
+		refusal := c.AnswerAll(clustertest.Selector{Command: "del"}, "NOREPLICAS Not enough good replicas to write.")
+		require.Error(c.T, l.Invalidate(c.Within(time.Second), 1))
+		value, err := client.GetOrLoad(c.Context(), rowKey(1), 0, new(database).query(1, "new", nil))
+		require.NoError(c.T, err)
+		require.Equal(c.T, "new", value)
+		pass(600 * time.Millisecond)
+		refusal.Remove()
+		require.NoError(c.T, client.Shutdown(c.Context()).Err())
+		require.Empty(c.T, c.Value(rowKey(1)))
+
+		client = c.Connect()
+		l = new(table).loader(c.T, client, slowRow)
+		c.Callers.Go(func() { getRows(c.Context(), c.T, l, slowID) })
+		pass(time.Millisecond)
+		c.Callers.Go(func() { assert.NoError(c.T, client.Shutdown(c.Context()).Err()) })
+		pass(time.Millisecond)
+		require.NoError(c.T, l.Invalidate(c.Context(), 2))
+		require.Empty(c.T, c.Value(rowKey(2)))
+		c.Callers.Wait()
+	})
+}
+
+func TestSilentShardDoesNotDelayOtherDeletions(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		require.NoError(c.T, c.Client.Set(c.Context(), rowKey(1), "old", 0).Err())
+		l := new(table).loader(c.T, c.Client)
+		c.Faults.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "del", Key: rowKey(0)}, Count: -1, Delay: 10 * time.Second})
+		refusal := c.AnswerAll(clustertest.Selector{Command: "del", Key: rowKey(1)}, "ERR refused")
+		require.Error(c.T, l.Invalidate(c.Within(time.Millisecond), 0, 1))
+		pass(100 * time.Millisecond)
+		refusal.Remove()
+		pass(500 * time.Millisecond)
+		require.Empty(c.T, c.Value(rowKey(1)))
+	})
+}
+
+func TestGetOrLoadGoesOnIfMemoryIsFull(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		c.AnswerAll(clustertest.Selector{Command: "eval"}, "OOM command not allowed when used memory > 'maxmemory'.")
+		require.Equal(c.T, "v", load(c.Context(), c.Client, new(database).query(1, "v", nil)))
+	})
+}
+
+// touchyCodec panics for the value 0.
+type touchyCodec struct{ batch.JSONCodec[int] }
+
+func (c touchyCodec) Decode(data string, value *int) error {
+	if data == "0" {
+		panic("bug")
+	}
+	return c.JSONCodec.Decode(data, value)
+}
+
+func TestPanicOfDecodeIsAnErrorOfItsValue(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		require.NoError(c.T, c.Client.Set(c.Context(), rowKey(1), "0", 0).Err())
+		results, _ := new(table).loader(c.T, c.Client, func(o *loaderOptions) { o.Codec = touchyCodec{} }).Get(c.Context(), []int{0, 1})
+		require.ErrorContains(c.T, results[0].Err, "panic while decoding: bug")
+		require.Equal(c.T, loaded{Value: 10, OK: true}, results[1])
+	})
+}
