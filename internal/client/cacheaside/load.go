@@ -38,9 +38,11 @@ type load struct {
 // claim adds the unclaimed flights of the call to the load, as far as its turn allows. It needs Cache.mu.
 func (l *load) claim(uncached bool) {
 	c := l.call
+	// A crowded key starts no query, but it may be part of one that runs anyway.
+	runs := len(l.flights) > 0 || slices.ContainsFunc(c.waits, (*wait).needsQuery)
 	for _, w := range c.waits {
 		f := w.flight
-		if f == nil || f.state != unclaimed || f.uncached != uncached || f.spare && c.crowded(f) {
+		if f == nil || f.state != unclaimed || f.uncached != uncached || c.crowded(f) && (f.spare || !runs) {
 			continue
 		}
 		if uncached && !l.uncached {

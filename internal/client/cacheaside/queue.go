@@ -57,12 +57,16 @@ func (c *Cache) crowded(f *flight) bool {
 	return n > 0 && (f.spare || n >= turns/2)
 }
 
+func (w *wait) needsQuery() bool {
+	return w.flight != nil && w.flight.state == unclaimed && !w.call.crowded(w.flight)
+}
+
 // askForTurn gives the call a load if it needs one and a turn is free. If none is free, it puts the call in the queue.
 func (c *call) askForTurn() {
 	needs, onlyUncached := false, true
 	for _, w := range c.waits {
-		if f := w.flight; f != nil && f.state == unclaimed && !c.crowded(f) {
-			needs, onlyUncached = true, onlyUncached && f.uncached
+		if w.needsQuery() {
+			needs, onlyUncached = true, onlyUncached && w.flight.uncached
 		}
 	}
 	switch c.onlyUncached = onlyUncached; {

@@ -68,17 +68,23 @@ func TestKeyThatIsNeverStoredStarvesNoProcess(t *testing.T) {
 	})
 }
 
-func TestSlowRowOfADeadShardLeavesTurnsForOthers(t *testing.T) {
-	inBothModes(t, func(c *harness.Cluster, mode func(*loaderOptions)) {
-		l := new(table).loader(c.T, c.Client, mode, slowRow, func(o *loaderOptions) { o.MaxLoads = 4 })
-		require.NoError(c.T, c.Kill(c.Masters()[0]))
-		for range 8 {
-			c.Callers.Go(func() { getRows(c.Within(10*time.Second), c.T, l, slowID) })
-			pass(100 * time.Millisecond)
-		}
-		getRows(c.Within(500*time.Millisecond), c.T, l, 1)
-		c.Callers.Wait()
-	})
+func TestSlowRowOfAFailedShardLeavesTurnsForOthers(t *testing.T) {
+	for _, dead := range []bool{false, true} {
+		inBothModes(t, func(c *harness.Cluster, mode func(*loaderOptions)) {
+			l := new(table).loader(c.T, c.Client, mode, slowRow, func(o *loaderOptions) { o.MaxLoads = 4 })
+			if dead {
+				require.NoError(c.T, c.Kill(c.Masters()[0]))
+			} else {
+				c.AnswerAll(clustertest.Selector{Command: "eval"}, "OOM command not allowed when used memory > 'maxmemory'.")
+			}
+			for range 8 {
+				c.Callers.Go(func() { getRows(c.Within(10*time.Second), c.T, l, slowID) })
+				pass(100 * time.Millisecond)
+			}
+			getRows(c.Within(500*time.Millisecond), c.T, l, 1)
+			c.Callers.Wait()
+		})
+	}
 }
 
 func TestCallerWithLittleTimeLeftTakesOverWhileTheDatabaseIsIdle(t *testing.T) {
