@@ -45,6 +45,7 @@ type sentinels struct {
 	urgent  bool          // such an answer has come since the last load began
 	changed chan struct{} // closed and replaced when a query ends
 	loaded  time.Time     // when the last load ended
+	lostAt  time.Time     // since when the loads have found our master unreachable; or zero
 	polling bool          // a load is scheduled: see pollSoon
 }
 
@@ -52,11 +53,21 @@ type sentinels struct {
 type sentinel struct {
 	addr          string
 	last          report
-	named         string // the master in the last answer that had one
-	round         uint64 // the load during or after which the query for `last` began
-	asking, again bool   // a query is running; another must follow it
+	named         string    // the master in the last answer that had one
+	namedAt       time.Time // when `named` last changed
+	round         uint64    // the load during or after which the query for `last` began
+	asking, again bool      // a query is running; another must follow it
 	stopListening context.CancelFunc
 }
+
+const (
+	// promotionLasts is how long the word of one Sentinel counts against most seeds. Sentinels tell each other of a
+	// promotion every 2 s.
+	promotionLasts = 3 * time.Second
+
+	// lostAfter is how long our master must be unreachable before the client follows the last Sentinel to an older one.
+	lostAfter = 5 * time.Second
+)
 
 // loadFromSentinels asks the Sentinels, and returns the slot map of the master that chooseMaster chooses.
 func (t *Tracker) loadFromSentinels(ctx context.Context) (*slotmap.Map, error) {
@@ -80,7 +91,7 @@ func (t *Tracker) loadFromSentinels(ctx context.Context) (*slotmap.Map, error) {
 		if moves != s.moves { // the roles may be from before a failover
 			moves, roles = s.moves, make(map[string]role)
 		}
-		e := evidence{s.ours, t.opinions(round, expired), roles}
+		e := evidence{s.ours, t.opinions(round, expired), roles, !s.lostAt.IsZero() && time.Since(s.lostAt) >= lostAfter}
 		c := chooseMaster(e)
 		if c.final && len(c.needs) == 0 {
 			return t.adopt(c.master, e)
@@ -132,10 +143,11 @@ func (s *sentinels) notify() {
 }
 
 // patienceWithSentinels returns a timer after which a load does without the missing answers. At the start, calls wait
-// for the load. Later there is a master, and a wrong move is worse than a late one.
+// for the load, but a caller's short deadline is no reason to believe a minority. Later there is a master, and a wrong
+// move is worse than a late one.
 func (t *Tracker) patienceWithSentinels(ctx context.Context) <-chan time.Time {
 	if t.sentinels.ours.master == "" {
-		return time.After(timeForSeeds(ctx))
+		return time.After(maxTimeForSeeds)
 	}
 	if deadline, ok := ctx.Deadline(); ok {
 		return time.After(time.Until(deadline) / 2)
@@ -146,7 +158,7 @@ func (t *Tracker) patienceWithSentinels(ctx context.Context) <-chan time.Time {
 // opinions returns the last answers. If the load has waited long enough, a missing answer counts as a failure.
 func (t *Tracker) opinions(round uint64, expired bool) (all []opinion) {
 	for _, one := range t.sentinels.all {
-		o := opinion{one.last, slices.Contains(t.opts.Seeds, one.addr), one.round < round}
+		o := opinion{one.last, slices.Contains(t.opts.Seeds, one.addr), one.round < round, time.Since(one.namedAt) >= promotionLasts}
 		if o.waiting && expired {
 			o.report, o.waiting = report{from: one.addr, err: fmt.Errorf("no answer: %w", context.DeadlineExceeded)}, false
 		}
@@ -209,8 +221,8 @@ func (t *Tracker) noteAnswer(one *sentinel, r report) {
 	s, old := &t.sentinels, one.last
 	one.last = r
 	moved := r.master != "" && r.master != one.named && r.master != s.ours.master && s.ours.master != ""
-	if r.master != "" {
-		one.named = r.master
+	if r.master != "" && r.master != one.named {
+		one.named, one.namedAt = r.master, time.Now()
 	}
 	if moved {
 		s.moves++
@@ -228,7 +240,12 @@ func (t *Tracker) noteAnswer(one *sentinel, r report) {
 
 // adopt ends a load with the chosen master. The caller must hold sentinels.mu.
 func (t *Tracker) adopt(master string, e evidence) (*slotmap.Map, error) {
-	best := bestReport(e.opinions, master)
+	s, best := &t.sentinels, bestReport(e.opinions, master)
+	if e.roles[master] != unreachable {
+		s.lostAt = time.Time{}
+	} else if s.lostAt.IsZero() {
+		s.lostAt = time.Now()
+	}
 	if len(e.roles) > 0 || best.unlinked { // no event tells when a role changes or a link returns
 		t.pollSoon()
 	}
@@ -239,7 +256,6 @@ func (t *Tracker) adopt(master string, e evidence) (*slotmap.Map, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the Sentinel at %s: %w", best.from, err)
 	}
-	s := &t.sentinels
 	s.ours = best
 	addrs := t.useSentinels(t.learntSentinels(master, e.opinions))
 	for _, one := range s.all {
@@ -287,7 +303,7 @@ func (t *Tracker) learntSentinels(master string, opinions []opinion) (addrs []st
 			maps.Copy(ids, o.others)
 			ids[o.from] = o.id // no Sentinel lists itself
 		}
-		if o.seed && o.id != "" && len(t.opts.Seeds) > 1 {
+		if o.seed && o.master == master && o.id != "" && len(t.opts.Seeds) > 1 {
 			ofSeeds[o.id] = true
 		}
 	}
@@ -315,6 +331,13 @@ func (t *Tracker) useSentinels(learnt []string) (addrs []string) {
 	}
 	s.all = all
 	return addrs
+}
+
+// ReportedRunID returns the run ID that the Sentinels have last reported for the server at addr, or "".
+func (t *Tracker) ReportedRunID(addr string) string {
+	t.sentinels.mu.Lock()
+	defer t.sentinels.mu.Unlock()
+	return t.sentinels.ours.runIDs[addr]
 }
 
 // confirmedFor is how long a load confirms the master for new connections. Many of them often open together.

@@ -20,6 +20,7 @@ type opinion struct {
 	report
 	seed    bool
 	waiting bool // the current query has not ended, so the report is from an earlier one
+	settled bool // the Sentinel has named this master for promotionLasts
 }
 
 // evidence is all that the choice of the master depends on.
@@ -27,6 +28,7 @@ type evidence struct {
 	ours     report // the report behind the current slot map; the zero value at the start
 	opinions []opinion
 	roles    map[string]role
+	lost     bool // our master has been unreachable for lostAfter
 }
 
 // A choice is the result of chooseMaster.
@@ -59,7 +61,8 @@ func (c *chooser) countSentinels() {
 	for _, seed := range []bool{true, false} {
 		for _, o := range c.opinions {
 			answered := !o.waiting && o.master != ""
-			if o.seed != seed || answered && o.id != "" && slices.ContainsFunc(c.voters, func(v opinion) bool { return v.id == o.id }) {
+			same := func(v opinion) bool { return v.id == o.id && v.master == o.master } // an ID may be derived from a pod's name
+			if o.seed != seed || answered && o.id != "" && slices.ContainsFunc(c.voters, same) {
 				continue
 			}
 			if seed {
@@ -103,11 +106,26 @@ func (c *chooser) choose() (master string, final bool) {
 // writes that will be lost. The answer to an earlier query counts too, so that a slow Sentinel is heard.
 func (c *chooser) afterPromotions(r report) string {
 	for _, o := range c.opinions {
-		if o.succeeds(r) && c.role(o.master) == isMaster {
+		if o.succeeds(r) && !c.overruled(o, r.master) && c.role(o.master) == isMaster {
 			return c.afterPromotions(o.report)
 		}
 	}
 	return r.master
+}
+
+// overruled reports whether most seeds stay with the old master, although they have had the time to learn of the
+// promotion that o reports, or they take the promoted server for down. The epoch of o is then from an earlier setup.
+func (c *chooser) overruled(o opinion, old string) bool {
+	seeds, against := 0, 0
+	for _, v := range c.opinions {
+		if !v.seed {
+			continue
+		}
+		if seeds++; v.master == old && (o.settled || slices.Contains(v.down, o.master)) {
+			against++
+		}
+	}
+	return 2*against > seeds
 }
 
 // succeeds reports whether r describes the same servers as old, after a failover.
@@ -132,7 +150,7 @@ func (c *chooser) hasMostSeeds(t tally) bool { return 2*t.seeds > c.seeds }
 func (c *chooser) vote() (winner tally, votes int) {
 	var tallies []tally
 	for _, v := range c.voters {
-		master := c.meantBy(v.report)
+		master := c.usualName(c.meantBy(v.report))
 		i := slices.IndexFunc(tallies, func(t tally) bool { return t.master == master })
 		if i < 0 {
 			i, tallies = len(tallies), append(tallies, tally{master: master})
@@ -170,6 +188,24 @@ func (c *chooser) meantBy(r report) string {
 	return r.master
 }
 
+// usualName returns one address for a master that the Sentinels know under several, such as a name and an IP address.
+func (c *chooser) usualName(master string) string {
+	id := bestReport(c.voters, master).runIDs[master]
+	var names []string
+	for _, v := range c.voters {
+		if id != "" && v.runIDs[v.master] == id {
+			names = append(names, v.master)
+		}
+	}
+	switch {
+	case len(names) == 0:
+		return master
+	case slices.Contains(names, c.ours.master):
+		return c.ours.master
+	}
+	return names[0]
+}
+
 func (c *chooser) seedsNaming(master string) (n int) {
 	for _, v := range c.voters {
 		if v.seed && v.master == master {
@@ -199,7 +235,8 @@ func (c *chooser) mayLeave(winner tally, votes int) bool {
 		opposed := slices.ContainsFunc(c.voters, func(v opinion) bool { return v.master == c.ours.master })
 		return !alone || !opposed || c.role(c.ours.master) != isMaster
 	case alone && outdated, 2*winner.votes < votes:
-		return c.role(c.ours.master) == isReplica
+		ours := c.role(c.ours.master)
+		return ours == isReplica || ours == unreachable && c.lost && len(c.voters) == 1 && c.role(winner.master) == isMaster
 	case alone || outdated:
 		return c.role(c.ours.master) != isMaster
 	default:
@@ -215,11 +252,17 @@ func (c *chooser) role(addr string) role {
 	return c.roles[addr]
 }
 
-// bestReport returns the best informed report that names the master, or the zero value. A Sentinel that is new, or cut
-// off from the servers, knows fewer replicas.
+// bestReport returns the best informed report that names the master, or the zero value. A Sentinel that is new knows
+// fewer replicas, and one that is cut off from the master cannot tell which of them are behind.
 func bestReport(opinions []opinion, master string) (best report) {
+	sight := func(r report) int {
+		if slices.Contains(r.down, master) {
+			return len(r.replicas)
+		}
+		return len(r.replicas) + maxInstances + 1
+	}
 	for _, o := range opinions {
-		if o.master == master && (best.master == "" || cmp.Or(cmp.Compare(o.epoch, best.epoch), cmp.Compare(len(o.replicas), len(best.replicas))) > 0) {
+		if o.master == master && (best.master == "" || cmp.Or(cmp.Compare(o.epoch, best.epoch), cmp.Compare(sight(o.report), sight(best))) > 0) {
 			best = o.report
 		}
 	}

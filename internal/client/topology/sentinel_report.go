@@ -22,6 +22,8 @@ type report struct {
 	master   string
 	epoch    int64             // the config epoch, which each failover increases; or noEpoch
 	servers  []string          // all servers that the Sentinel knows, dead ones too
+	down     []string          // those of them that it takes for down
+	runIDs   map[string]string // their run IDs, by address
 	replicas []string          // the replicas that may get reads
 	unlinked bool              // a replica has no link to its master
 	others   map[string]string // run IDs of the other Sentinels, by address
@@ -81,6 +83,12 @@ const maxLinkDown = 10 * time.Second
 func (r *report) addServers(master any, replicas []any) {
 	const unknown = math.MaxInt64
 	r.servers = []string{r.master, addrOf(master)}
+	r.runIDs = make(map[string]string)
+	for _, server := range append([]any{master}, replicas...) {
+		if r.runIDs[addrOf(server)] = textOf(server, "runid"); hasFlag(server, "s_down") {
+			r.down = append(r.down, addrOf(server))
+		}
+	}
 	ages := make(map[string]int64) // for how many milliseconds each replica has missed the writes
 	least := int64(unknown)
 	if !hasFlag(master, "s_down") && !hasFlag(master, "disconnected") {

@@ -25,6 +25,55 @@ func parseOpinion(text string) (o opinion) {
 	return o
 }
 
+func TestChoiceWithTimeAndDetails(t *testing.T) {
+	const stale, last = "seed A 0 B, seed A 0 B, seed B 3 A", "seed A 0 B, seed, seed"
+	for _, c := range []struct {
+		name, ours, opinions, want string
+		change                     func(e *evidence)
+	}{
+		{"a lone promotion lapses", "B 3 A", stale, "A", func(e *evidence) { e.opinions[2].settled = true }},
+		{"most seeds take the promoted server for down", "A 0 B", stale, "A", func(e *evidence) {
+			e.opinions[0].down, e.opinions[1].down = []string{"B"}, []string{"B"}
+		}},
+		{"one seed does", "A 0 B", stale, "B", func(e *evidence) { e.opinions[0].down = []string{"B"} }},
+		{"a master with two names", "", "seed A 0 -, seed N 0 -, seed B 3 -", "A", func(e *evidence) {
+			e.opinions[0].runIDs, e.opinions[1].runIDs = map[string]string{"A": "1"}, map[string]string{"N": "1"}
+		}},
+		{"our master is lost", "B 1 A", last, "A", func(e *evidence) { e.roles["B"], e.lost = unreachable, true }},
+		{"our master is back", "B 1 A", last, "B", func(e *evidence) { e.lost = true }},
+	} {
+		e := evidence{roles: map[string]role{"A": isMaster, "B": isMaster, "N": isMaster}}
+		if c.ours != "" {
+			e.ours = parseOpinion("seed " + c.ours).report
+		}
+		for text := range strings.SplitSeq(c.opinions, ",") {
+			e.opinions = append(e.opinions, parseOpinion(text))
+		}
+		c.change(&e)
+		require.Equal(t, c.want, chooseMaster(e).master, c.name)
+	}
+}
+
+func TestReportOfCutOffSentinelComesLast(t *testing.T) {
+	cutOff := opinion{report: report{from: "cut off", master: "A", replicas: []string{"B"}, down: []string{"A"}}}
+	require.Equal(t, "near", bestReport([]opinion{cutOff, {report: report{from: "near", master: "A"}}}, "A").from)
+}
+
+func TestShortDeadlineDoesNotElectAMinority(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		w.put("a:1", &fakeSentinel{id: "a", master: "foreign:1"})
+		w.put("b:1", &fakeSentinel{id: "b", master: "ours:1", delay: 400 * time.Millisecond})
+		w.put("c:1", &fakeSentinel{id: "c", master: "ours:1", delay: 400 * time.Millisecond})
+		tracker, closeIt := w.connect("a:1", "b:1", "c:1")
+		defer closeIt()
+		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
+		defer cancel()
+		require.NoError(t, tracker.LoadFirst(ctx))
+		require.Equal(t, "ours:1", tracker.Load().Master(0))
+	})
+}
+
 func TestChoiceOfTheMaster(t *testing.T) {
 	for _, c := range []struct {
 		name, ours, opinions string
@@ -55,6 +104,7 @@ func TestChoiceOfTheMaster(t *testing.T) {
 		{"a leftover of the old deployment", "A 1 -", "seed N 0 -, learnt A 1 -", "N", "", "N"},
 		{"Sentinels that name replicas", "", "seed B 0 -, seed C 0 -, seed A 0 -", "A", "BC", "A"},
 		{"most Sentinels name one replica", "B 0 -", "seed B 0 -, seed B 0 -, seed A 0 B", "A", "B", "A"},
+		{"a foreign Sentinel with the ID of ours", "", "seed F 9 - 1, seed A 0 B 1, seed A 0 B 2", "AF", "", "A"},
 		{"no epochs", "A -1 -", "seed B -1 -, seed B -1 -, seed A -1 -", "AB", "", "B"},
 		{"a Sentinel that was silent last time", "A 0 B", "seed A 0 B, seed?", "", "", "A"},
 	} {
