@@ -103,6 +103,10 @@ func (r *Router) processPipeline(ctx context.Context, c *call, cmds []redis.Cmde
 			splits = append(splits, splitAt{s, i, len(c.commands.all)})
 		}
 	}
+	if len(steps)+len(splits) > 0 && r.readsFromReplicas(ctx) &&
+		slices.ContainsFunc(c.commands.all, func(q request) bool { return q.slot != AnySlot && q.flags&FromReplica == 0 }) {
+		ctx = WithReadFrom(ctx, ReadMaster) // a scan must find what the pipeline has written
+	}
 	if len(steps) > 0 {
 		var release func()
 		ctx, release = r.holdSteps(ctx)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"strings"
 
 	"github.com/redis/go-redis/v9"
 
@@ -23,12 +22,14 @@ func (r *Router) endpointOptions() topology.EndpointOptions {
 			}
 			return cmd.Err()
 		},
-		ReachesMaster: func(ctx context.Context, addr string) bool {
+		ReachesMaster: func(ctx context.Context, addr string) (string, bool) {
 			return node.ReachesMaster(ctx, r.opts.poolOptions(addr))
 		},
-		OnMove: func(addr string) {
+		OnMove: func(addr, runID string) {
 			r.reconnect(addr)
-			r.pubsub.Reconnect(errMoved)
+			if r.subscribedAt.Load().ReplacedBy(runID) { // the address may be meant to lead to replicas too
+				r.pubsub.Reconnect(errMoved)
+			}
 			if n := r.nodes.Master(addr); n != nil {
 				r.recovered(n)
 			}
@@ -36,31 +37,25 @@ func (r *Router) endpointOptions() topology.EndpointOptions {
 	}
 }
 
-// A serverRun is the run ID of a plain server. It holds until the client opens another connection.
-type serverRun struct {
-	id    string
-	dials uint64
-}
-
-// endpointName returns the run ID of the plain server n, or its address if it does not tell. The address alone does not
-// name the server, because it leads to another one after a failover.
-func (r *Router) endpointName(ctx context.Context, n *node.Node) (string, error) {
+// runID returns the run ID of the plain server n, or its address if it does not tell. The address alone does not name
+// the server, because it leads to another one after a failover or a restart.
+func (r *Router) runID(ctx context.Context, n *node.Node) (string, error) {
 	dials := n.Pool.Dials()
-	if run := r.serverRun.Load(); run != nil && run.dials == dials {
-		return run.id, nil
+	if run := n.Run.Load(); run != nil && run.Dials == dials {
+		return run.ID, nil
 	}
 	info := redis.NewStringCmd(ctx, "info", "server")
-	if err := r.Run(context.WithValue(ctx, heldKey{}, r), []*Op{{Cmd: info, Flags: Repeatable}}); err != nil && !isFinalReply(err) {
+	op := &Op{Cmd: info, Flags: Repeatable}
+	if r.opts.MasterName != "" {
+		op.rare = &rareState{only: n}
+	}
+	if err := r.Run(context.WithValue(ctx, heldKey{}, r), []*Op{op}); err != nil && !isFinalReply(err) {
 		return "", err
 	}
-	run := serverRun{n.Addr, dials}
-	for line := range strings.Lines(info.Val()) {
-		if id, ok := strings.CutPrefix(line, "run_id:"); ok {
-			run.id = strings.TrimSpace(id)
-		}
-	}
-	r.serverRun.Store(&run)
-	return run.id, nil
+	id := node.Identity{RunID: n.Addr}
+	id.ReadInfo(info.Val())
+	n.Run.Store(&node.Run{ID: id.RunID, Dials: dials})
+	return id.RunID, nil
 }
 
 // setAside makes request i share the fate of an earlier write of its exchange, if a former master has refused that write

@@ -35,7 +35,15 @@ func (r *Router) newPubSub() *pubsub.Hub {
 	limits := r.opts.poolOptions("")
 	return pubsub.New(pubsub.Options{
 		Connect: func(ctx context.Context, addr string) (net.Conn, string, error) {
-			return node.OpenStream(ctx, r.checkedPoolOptions(addr))
+			opts := r.checkedPoolOptions(addr)
+			if r.topology.IsEndpoint(r.SlotMap()) {
+				opts.Handshake.Identity = new(node.Identity)
+			}
+			nc, user, err := node.OpenStream(ctx, opts)
+			if err == nil {
+				r.subscribedAt.Store(opts.Handshake.Identity)
+			}
+			return nc, user, err
 		},
 		Refused: func(err error) string {
 			if refusal, ok := errors.AsType[*node.HandshakeError](err); ok && !isTemporary(parseReply(refusal.Answer).fault) {

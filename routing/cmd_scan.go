@@ -7,6 +7,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/slotmesh/slotmesh/internal/client/node"
 	"github.com/slotmesh/slotmesh/internal/client/slotscan"
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
@@ -122,14 +123,23 @@ func (r *Router) splitKeyScan(ctx context.Context, q *request) (split, bool) {
 	cmd, op := q.cmd, &Op{Cmd: scan.Cmd, Slot: int(q.slot), Flags: q.flags}
 	op.state() // the router then records which node has replied
 	if r.readsFromReplicas(ctx) {
-		op.Flags, op.rare = op.Flags|FromReplica, &rareState{prefers: scan.IsAt}
+		op.Flags, op.rare = op.Flags|FromReplica, &rareState{prefers: func(addr string) bool {
+			if scan.IsAt(addr) || scan.IsAt(r.topology.ReportedRunID(addr)) {
+				return true
+			}
+			// The Sentinels may not have seen a restart yet.
+			return slices.ContainsFunc(r.nodes.All(), func(n *node.Node) bool {
+				run := n.Run.Load()
+				return n.Addr == addr && run != nil && scan.IsAt(run.ID)
+			})
+		}}
 	}
 	return split{requests: oneRequest{op}, asOps: op.rare != nil, finish: func() error {
 		err, name := op.Err, ""
 		switch {
 		case err != nil || !scan.NeedsName():
-		case r.topology.IsEndpoint(r.SlotMap()):
-			name, err = r.endpointName(ctx, op.retry.node)
+		case r.opts.MasterName != "" || r.topology.IsEndpoint(r.SlotMap()):
+			name, err = r.runID(ctx, op.retry.node)
 		default:
 			name = r.nodeName(op.retry.addr)
 		}

@@ -40,21 +40,21 @@ import (
 
 // Router sends commands to the nodes that serve their slots. It is safe for concurrent use. Use New to create one.
 type Router struct {
-	opts      Options
-	policy    Policy
-	trace     *Trace
-	cache     *cache.Store // nil without Options.Cache
-	stats     statistics
-	topology  *topology.Tracker
-	nodes     *node.Set
-	sentinels *node.Set // empty without Options.MasterName
-	serverRun atomic.Pointer[serverRun]
-	decoder   decode.Decoder
-	pubsub    *pubsub.Hub
-	exchanges exchanges
-	calls     calls
-	snapshot  atomic.Pointer[placement.Snapshot]
-	next      atomic.Uint64 // counter that distributes commands without keys over the masters
+	opts         Options
+	policy       Policy
+	trace        *Trace
+	cache        *cache.Store // nil without Options.Cache
+	stats        statistics
+	topology     *topology.Tracker
+	nodes        *node.Set
+	sentinels    *node.Set                     // empty without Options.MasterName
+	subscribedAt atomic.Pointer[node.Identity] // the plain server that has the subscriptions
+	decoder      decode.Decoder
+	pubsub       *pubsub.Hub
+	exchanges    exchanges
+	calls        calls
+	snapshot     atomic.Pointer[placement.Snapshot]
+	next         atomic.Uint64 // counter that distributes commands without keys over the masters
 
 	learned command.Learned // properties of commands that are not in the command table
 	loaded  scripts.Loaded  // scripts and functions to load on nodes that do not have them

@@ -11,11 +11,26 @@ func TestRoleComesFromItsField(t *testing.T) {
 		"*3\r\n$6\r\nmaster\r\n:0\r\n*1\r\n*3\r\n$7\r\nreplica\r\n$1\r\n1\r\n$1\r\n0\r\n":                  "master",
 		"*5\r\n$5\r\nslave\r\n$6\r\nmaster\r\n:1\r\n$9\r\nconnected\r\n:0\r\n":                             "slave",
 		"%3\r\n+modules\r\n*1\r\n%1\r\n+role\r\n+master\r\n+server\r\n+role\r\n$4\r\nrole\r\n+replica\r\n": "replica",
-		"%1\r\n+server\r\n+master\r\n": "",
-		"*0\r\n":                       "",
-		"-NOPERM role\r\n":             "",
+		"%1\r\n+server\r\n+master\r\n":                     "",
+		"*4\r\n+server\r\n+redis\r\n+role\r\n+replica\r\n": "replica",
+		"*2\r\n+server\r\n+redis\r\n":                      "",
+		"*0\r\n":                                           "",
+		"-NOPERM role\r\n":                                 "",
 	} {
 		require.Equal(t, want, roleIn([]byte(reply)), reply)
+	}
+}
+
+func TestOnlyAFormerMasterIsReplaced(t *testing.T) {
+	for info, want := range map[string]bool{
+		"run_id:old\r\nrole:master\r\n": true,
+		"run_id:new\r\nrole:master\r\n": false,
+		"run_id:old\r\nrole:slave\r\n":  false,
+		"-NOPERM info\r\n":              false,
+	} {
+		var id Identity
+		id.ReadInfo(info)
+		require.Equal(t, want, id.ReplacedBy("new"), info)
 	}
 }
 

@@ -87,6 +87,9 @@ func (h *Handshake) settings() (steps []step) {
 	if h.ReadOnly {
 		steps = append(steps, hasData)
 	}
+	if h.Identity != nil {
+		steps = append(steps, h.Identity.steps()...)
+	}
 	if h.Library.Name != "" {
 		steps = append(steps, step{name: "CLIENT SETINFO", args: []any{"CLIENT", "SETINFO", "LIB-NAME", h.Library.Name}, tolerates: always})
 	}
@@ -145,7 +148,7 @@ func (h *Handshake) wrongRole(reply []byte) string {
 	return ""
 }
 
-// roleIn returns the first element of a reply to ROLE, or the field "role" of a reply to HELLO 3. It returns "" if the
+// roleIn returns the first element of a reply to ROLE, or the field "role" of a reply to HELLO. It returns "" if the
 // reply has no role.
 func roleIn(reply []byte) string {
 	kind, n, size := resp.ReadCollection(reply)
@@ -157,7 +160,11 @@ func roleIn(reply []byte) string {
 		return value.Text(false)
 	}
 	if kind == resp.Array && n > 0 {
-		return next()
+		start := size
+		if first := next(); first == "master" || first == "slave" || first == "replica" {
+			return first
+		}
+		kind, n, size = resp.Map, n/2, start // HELLO in RESP2
 	}
 	for ; kind == resp.Map && n > 0; n-- {
 		if name, value := next(), next(); name == "role" {

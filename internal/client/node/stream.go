@@ -42,20 +42,22 @@ func OpenStream(ctx context.Context, opts PoolOptions) (stream net.Conn, user st
 }
 
 // ReachesMaster opens a connection and closes it again. It reports whether the server has accepted the connection, and
-// is no replica.
-func ReachesMaster(ctx context.Context, opts PoolOptions) bool {
+// does not say that it is a replica.
+func ReachesMaster(ctx context.Context, opts PoolOptions) (runID string, ok bool) {
 	ctx, cancel := fairtime.WithTimeout(ctx, max(opts.DialTimeout, 5*time.Second))
 	defer cancel()
 	nc, err := dial(background(ctx), opts.Dial)
 	if err != nil {
-		return false
+		return "", false
 	}
-	opts.Handshake.CheckRole = true
+	id := new(Identity)
+	opts.Handshake.CheckRole, opts.Handshake.Identity = true, id
 	c, _, err := Open(ctx, nc, opts.Handshake, conn.Options{ReadBuffer: borrowedBuffer, ReplyLimits: opts.ReplyLimits})
-	if err == nil {
-		c.Close()
+	if err != nil {
+		return "", false
 	}
-	return err == nil
+	c.Close()
+	return id.RunID, id.Role != "slave" && id.Role != "replica"
 }
 
 // A lentConn wraps a network connection that a conn.Conn uses only for the handshake. After the handshake, OpenStream

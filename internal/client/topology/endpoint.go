@@ -17,10 +17,10 @@ import (
 type EndpointOptions struct {
 	// Query is like Options.Query, but uses the oldest connection that commands use.
 	Query func(ctx context.Context, addr string, cmd redis.Cmder) error
-	// ReachesMaster reports whether a new connection to addr reaches a master.
-	ReachesMaster func(ctx context.Context, addr string) bool
+	// ReachesMaster reports whether a new connection to addr reaches a master, and the run ID if that tells it.
+	ReachesMaster func(ctx context.Context, addr string) (runID string, ok bool)
 	// OnMove is called when open connections to addr have led to a replica, and new ones lead to a master.
-	OnMove func(addr string)
+	OnMove func(addr, runID string)
 }
 
 type endpoint struct {
@@ -51,12 +51,15 @@ func (t *Tracker) FollowEndpoint() {
 	t.opts.Go(func(ctx context.Context) {
 		defer t.endpoint.following.Store(false)
 		addr := known.Master(0)
-		for begun := time.Now(); !t.opts.Endpoint.ReachesMaster(ctx, addr); {
+		for begun := time.Now(); ; {
+			if runID, ok := t.opts.Endpoint.ReachesMaster(ctx, addr); ok {
+				t.opts.Endpoint.OnMove(addr, runID)
+				break
+			}
 			if sleep.For(ctx, min(max(checkEvery, time.Since(begun)/4), maxEndpointPause)) != nil {
 				return
 			}
 		}
-		t.opts.Endpoint.OnMove(addr)
 		_ = sleep.For(ctx, checkEvery) // the old connections may still deliver refusals
 	})
 }

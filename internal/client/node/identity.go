@@ -1,0 +1,37 @@
+package node
+
+import "strings"
+
+// An Identity is what a plain server says about itself. A field is empty if the server does not tell.
+type Identity struct{ Role, RunID string }
+
+// steps returns the steps that fill id. No ACL can refuse HELLO, but not every server has it, or a role in it.
+func (id *Identity) steps() []step {
+	return []step{
+		{name: "HELLO", args: []any{"HELLO"}, tolerates: always, onReply: func(reply []byte) { id.Role = roleIn(reply) }},
+		{name: "INFO", args: []any{"INFO"}, tolerates: always, onReply: func(reply []byte) { id.ReadInfo(string(reply)) }},
+	}
+}
+
+// ReadInfo takes the fields that a reply to INFO has.
+func (id *Identity) ReadInfo(info string) {
+	for line := range strings.Lines(info) {
+		switch name, value, _ := strings.Cut(strings.TrimSpace(line), ":"); name {
+		case "role":
+			id.Role = value
+		case "run_id":
+			id.RunID = value
+		}
+	}
+}
+
+// ReplacedBy reports whether the server was a master, and is not known to be the master that has the given run ID.
+func (id *Identity) ReplacedBy(runID string) bool {
+	return id != nil && id.Role == "master" && (runID == "" || runID != id.RunID)
+}
+
+// A Run is the run ID of a plain server. It holds while Pool.Dials stays the same.
+type Run struct {
+	ID    string
+	Dials uint64
+}
