@@ -144,3 +144,37 @@ func TestScriptLoadNeedsNoSentinelAndWorksInATransaction(t *testing.T) {
 	require.NoError(t, client.ScriptLoad(ctx, "return 2").Err())
 	require.Equal(t, loads, client.Stats().Refreshes)
 }
+
+func TestSetScanStartsAgainAfterItsReplicaHasRestarted(t *testing.T) {
+	t.Parallel()
+	m, replicaOnly := startWithTwoReplicas(t)
+	ctx, seen, n := within(t), map[string]bool{}, 0
+	scan := replicaOnly().SScan(ctx, "set", 0, "", 100).Iterator()
+	for member := range scan.Vals(ctx) {
+		seen[member] = true
+		if n++; n != members/2 {
+			continue
+		}
+		for _, addr := range m.Addrs()[1:3] {
+			require.NoError(t, m.Restart(ctx, addr))
+			m.eventually("the replica is back", func() bool { size, _ := m.Do(ctx, addr, "dbsize"); return size == int64(members) })
+		}
+	}
+	require.NoError(t, scan.Err())
+	require.Len(t, seen, members)
+}
+
+func TestScanInAPipelineSeesItsWrite(t *testing.T) {
+	t.Parallel()
+	m, replicaOnly := startWithTwoReplicas(t)
+	ctx, p := within(t), replicaOnly().Pipeline()
+	for _, addr := range m.Addrs()[1:3] {
+		m.do(addr, "client", "pause", time.Minute.Milliseconds(), "write") // so it applies nothing from its master
+	}
+	p.SAdd(ctx, "new", "member")
+	scan := p.SScan(ctx, "new", 0, "", 10)
+	_, err := p.Exec(ctx)
+	require.NoError(t, err)
+	found, _ := scan.Val()
+	require.Equal(t, []string{"member"}, found)
+}
