@@ -16,6 +16,7 @@ type flightKey struct {
 	key      string
 	uncached bool
 	spare    bool // see spare.go
+	size     int  // for a spare, the number of keys of its calls
 }
 
 // A flight is one attempt to get the result for a missing key. It belongs to no call: any call that waits in it may
@@ -186,7 +187,10 @@ func (c *call) waitError(f *flight, cause error) error {
 
 // join adds a wait to the flight of its key. It starts a flight if there is none that the call can use.
 func (c *Cache) join(w *wait) {
-	key := flightKey{w.call.keys[w.position], w.spare || w.result().CacheErr != nil, w.spare}
+	key := flightKey{w.call.keys[w.position], w.spare || w.result().CacheErr != nil, w.spare, 0}
+	if w.spare {
+		key.size = len(w.call.keys)
+	}
 	f := c.flights[key]
 	if f == nil || f.unstored && f.queried <= w.call.began {
 		f = &flight{flightKey: key, queried: math.MaxUint64, unstored: key.uncached}
@@ -288,7 +292,11 @@ func (c *call) fail(flights []*flight, err error, private bool) {
 		c.end(f, func(w *wait) bool {
 			again = again || w.retried
 			if w.call == c || !private && w.retried && asked[w.call] == len(flights) {
-				w.take(Result{Err: err})
+				if w.spare && w.twin.flight != nil {
+					w.twin = nil // the first wait goes on
+				} else {
+					w.take(Result{Err: err})
+				}
 				return true
 			}
 			w.retried = true
@@ -345,9 +353,6 @@ func (c *Cache) unlock() {
 		c.queue.sortForTakeover(calls)
 		for _, call := range calls {
 			call.askForTurn()
-			if l := call.load; l != nil && l.cancel != nil && !slices.ContainsFunc(call.waits, func(w *wait) bool { return w.flight != nil }) {
-				l.cancel()
-			}
 			call.isTouched = false
 			select {
 			case call.wake <- struct{}{}:

@@ -141,6 +141,7 @@ func (c *Cache) BeginShutdown() {
 	}
 	d := &c.group.deletions
 	d.held.Store(&held)
+	time.AfterFunc(lockLife, func() { d.held.Store(nil) }) // or deletions that overlap would keep the shutdown waiting for ever
 	d.mu.RLock()
 	keys := slices.Collect(maps.Keys(d.keys))
 	d.mu.RUnlock()

@@ -27,7 +27,6 @@ type load struct {
 	uncached  bool // the load has a turn for keys whose shard has failed
 	started   bool
 	turnEnded bool
-	cancel    func() // if set, it frees the goroutine of a call that no longer needs its spare load
 
 	locks    locks
 	queried  uint64    // the Cache's clock when the query began
@@ -96,14 +95,6 @@ func (l *load) run(ctx context.Context) {
 		var cancel func()
 		queryCtx, cancel = context.WithTimeout(ctx, c.opts.LoadTimeout)
 		defer cancel()
-	} else if slices.ContainsFunc(l.flights, func(f *flight) bool { return f.spare }) {
-		var cancel func()
-		queryCtx, cancel = context.WithCancel(ctx)
-		defer cancel()
-		c.mu.Lock()
-		l.cancel = cancel
-		c.touch(c)
-		c.unlock()
 	}
 	returned := make(chan struct{})
 	stop := context.AfterFunc(queryCtx, func() { l.giveUp(queryCtx, returned) })

@@ -180,6 +180,9 @@ func (c *call) apply(f *flight, a answer) {
 		c.fail([]*flight{f}, a.failure.Err, a.private)
 	case a.failure.CacheErr != nil:
 		c.end(f, func(w *wait) bool {
+			if w.twin != nil && w.twin.answered {
+				return true // the call has its row
+			}
 			if w.call.patience(1) <= 2*c.patience(1) { // for a call with much more time, the shard may be quick enough
 				w.take(a.failure)
 			}

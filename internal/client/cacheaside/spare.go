@@ -33,9 +33,10 @@ func (c *Cache) setOwner(f *flight, token string) {
 // Cache.mu.
 //
 // A spare needs a reason to be quicker: the other query has keys that this call does not need, or two loads have ended
-// without a value. It also needs a free turn. So a source that is slow for everybody gets few of them.
+// without a value. It also needs a free turn. So a source that is slow for everybody gets few of them. Without
+// LoadTimeout there are none: the query would occupy the caller, and perhaps its transaction.
 func (c *call) addSpares() (again time.Time) {
-	if c.deadline.IsZero() || c.opts.MaxUncached == 0 {
+	if c.deadline.IsZero() || c.opts.MaxUncached == 0 || c.opts.LoadTimeout == 0 {
 		return time.Time{}
 	}
 	now := time.Now()

@@ -2,6 +2,7 @@ package caching_test
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -29,7 +30,8 @@ func slowRow(o *loaderOptions) {
 }
 
 func TestSlowRowDoesNotFailTheCallersOfOtherRows(t *testing.T) {
-	inBothModes(t, func(c *harness.Cluster, mode func(*loaderOptions)) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		mode := loadTimeout(20 * time.Second)
 		tb := table{takes: time.Millisecond}
 		here, there := tb.loader(c.T, c.Client, mode, slowRow), tb.loader(c.T, c.Connect(), mode, slowRow)
 		c.Callers.Go(func() { getRows(c.Context(), c.T, here, 1, 2, slowID) })
@@ -54,7 +56,8 @@ func TestCallerThatLoadsASpareStillGetsTheFirstResult(t *testing.T) {
 }
 
 func TestKeyThatIsNeverStoredStarvesNoProcess(t *testing.T) {
-	inBothModes(t, func(c *harness.Cluster, mode func(*loaderOptions)) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		mode := loadTimeout(20 * time.Second)
 		c.SetLatency(time.Millisecond)
 		tb := table{takes: 100 * time.Millisecond}
 		var loaders []*loader
@@ -187,5 +190,40 @@ func TestPanicOfDecodeIsAnErrorOfItsValue(t *testing.T) {
 		results, _ := new(table).loader(c.T, c.Client, func(o *loaderOptions) { o.Codec = touchyCodec{} }).Get(c.Context(), []int{0, 1})
 		require.ErrorContains(c.T, results[0].Err, "panic while decoding: bug")
 		require.Equal(c.T, loaded{Value: 10, OK: true}, results[1])
+	})
+}
+
+func TestFailedSpareLeavesTheFirstResult(t *testing.T) {
+	inBothModes(t, func(c *harness.Cluster, mode func(*loaderOptions)) {
+		tb := table{takes: 600 * time.Millisecond}
+		l := tb.loader(c.T, c.Client, mode, func(o *loaderOptions) {
+			load := o.Load
+			o.Load = func(ctx context.Context, ids []int) (map[int]int, error) {
+				if len(ids) == 1 {
+					return nil, errors.New("too many connections")
+				}
+				return load(ctx, ids)
+			}
+		})
+		c.Callers.Go(func() { getRows(c.Context(), c.T, l, 1, 2) })
+		pass(time.Millisecond)
+		getRows(c.Within(time.Second), c.T, l, 1)
+	})
+}
+
+func TestInvalidationsDoNotKeepShutdownWaiting(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		var tb table
+		l := tb.loader(c.T, c.Client)
+		c.SetLatency(20 * time.Millisecond)
+		for id := range 4 {
+			c.Callers.Go(func() {
+				for l.Invalidate(c.T.Context(), id) == nil {
+					time.Sleep(time.Millisecond)
+				}
+			})
+			time.Sleep(7 * time.Millisecond)
+		}
+		require.NoError(c.T, c.Client.Shutdown(c.Within(5*time.Second)).Err())
 	})
 }
