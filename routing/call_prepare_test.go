@@ -18,7 +18,7 @@ func TestCommandThatCannotBeRoutedIsNotSent(t *testing.T) {
 		"two slots, mget": {newCmd("mget", "{a}x", "{b}y"), ErrCrossSlot, []string{`"{a}x"`, `"{b}y"`}},
 		"eval":            {newCmd("eval", "return 1", 2, "{a}x", "{b}y"), ErrCrossSlot, nil},
 		"one node only":   {newCmd("client", "id"), ErrUnsupported, []string{"client id", "ForEachMaster", "MasterForKey"}},
-		"select":          {newCmd("select", 1), ErrUnsupported, nil},
+		"reset":           {newCmd("reset"), ErrUnsupported, nil},
 		"empty":           {newCmd(), nil, []string{"empty command"}},
 		"bad argument":    {newCmd("get", struct{}{}), nil, nil},
 	} {

@@ -332,8 +332,10 @@ func (r *Router) runInParts(ctx context.Context, cmds []redis.Cmder) error {
 		} else {
 			err = r.runAndWait(ctx, cmds[:n], waits)
 		}
-		first, cmds, elsewhere = firstFailure(firstFailure(first, err), refused), cmds[end:], len(waits) == 0
-		if lost, ok := errors.AsType[*Error](err); ok && lost.Outcome == Unknown {
+		lost := err != nil && end < len(cmds) && slices.ContainsFunc(cmds[:end], isLost)
+		elsewhere = len(waits) == 0 || n > 0 && errors.Is(waits[0].Clone().Err(), errWaitAlone)
+		first, cmds = firstFailure(firstFailure(first, err), refused), cmds[end:]
+		if lost {
 			for _, cmd := range cmds {
 				cmd.SetErr(refuse(cmd, errBehindLostWrite))
 			}
@@ -341,6 +343,12 @@ func (r *Router) runInParts(ctx context.Context, cmds []redis.Cmder) error {
 		}
 	}
 	return first
+}
+
+// isLost reports whether cmd has an unknown outcome, and so could still run.
+func isLost(cmd redis.Cmder) bool {
+	e, ok := errors.AsType[*Error](cmd.Clone().Err()) // Err of the caller's command may wait for this call
+	return ok && e.Outcome == Unknown
 }
 
 // runAndWait runs cmds as one transaction, and then the given WAIT or WAITAOF commands. If a transaction is not
@@ -357,7 +365,8 @@ func (r *Router) runAndWait(ctx context.Context, cmds, waits []redis.Cmder) erro
 		tx := slices.Concat([]redis.Cmder{redis.NewStatusCmd(ctx, "multi")}, cmds, waits, []redis.Cmder{redis.NewSliceCmd(ctx, "exec")})
 		op, err := r.prepareTransaction(ctx, tx)
 		if err == nil {
-			if !slices.ContainsFunc(cmds, blocks) {
+			// Without a transaction, a slot that moves could leave several commands half run.
+			if !slices.ContainsFunc(cmds, blocks) || len(cmds) > 1 && r.hasSlots() {
 				if err = r.Run(ctx, []*Op{op}); op.Outcome != NotExecuted || !failsOnlyTogether(err) {
 					return err
 				}
@@ -394,7 +403,7 @@ func (r *Router) runOnOneConnection(ctx context.Context, slot int, cmds []redis.
 	c, op := r.calls.get(), &Op{Cmd: cmds[len(cmds)-1], Slot: slot, Flags: Repeatable}
 	sent := false
 	err := r.watch(ctx, c, op, func(s *Session) error {
-		sent, _ = true, setErrs(cmds, nil)
+		sent, s.plain, _ = true, true, setErrs(cmds, nil)
 		return s.ProcessPipeline(ctx, cmds)
 	})
 	if !sent {

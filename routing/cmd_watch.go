@@ -74,7 +74,11 @@ func (r *Router) attemptWatch(ctx context.Context, snap *placement.Snapshot, c *
 		return nil, true
 	}
 	if asking {
-		s.migrating = newArrivedKeys(from, s.node.Addr, op.Cmd.Args()[1:])
+		var keys []any
+		if op.Name() == "watch" {
+			keys = op.Cmd.Args()[1:]
+		}
+		s.migrating = newArrivedKeys(from, s.node.Addr, keys)
 	}
 	t.attempts++
 	func() {

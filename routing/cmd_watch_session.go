@@ -154,14 +154,14 @@ func (s *Session) fail(ctx context.Context, op *Op) {
 	if rule := &rules[op.res.fault]; s.failure != nil || op.Outcome == Done || !rule.follow && !rule.retry {
 		return
 	}
-	if op.res.fault == FaultUnsent && op.res.err == ctx.Err() {
+	if op.res.fault == FaultUnsent && op.res.err == contextEnded(ctx) {
 		return // only the context of this command has ended, and a new Session would not mend that
 	}
 	if op.Name() == "unwatch" {
 		return // do not retry the transaction for a failed UNWATCH: it is sent only after the callback has returned
 	}
 	failure := op.res
-	if failure.fault == FaultAsk && (s.armed || op.Name() != "watch") {
+	if failure.fault == FaultAsk && !s.plain && (s.armed || op.Name() != "watch") {
 		// Some keys of the transaction have already moved to another node. The transaction can only run when all its
 		// keys are on the same node, so treat the ASK like TRYAGAIN: wait and retry instead of following it.
 		failure.fault, failure.answered = FaultTryAgain, false

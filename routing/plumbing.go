@@ -207,6 +207,7 @@ type Session struct {
 	// The callback of Watch may send commands from several goroutines. This mutex makes them run one after the other.
 	mu      sync.Mutex
 	conn    *conn.Conn // nil after the session has ended
+	plain   bool       // the session only keeps commands on one connection, and never sends WATCH
 	armed   bool       // WATCH was sent, and the server may still be watching the keys
 	changed bool       // a command other than a read may have been executed, so the callback must not run again
 	failure *result    // the first failure that a retry with a new Session could fix, or nil

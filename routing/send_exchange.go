@@ -363,7 +363,7 @@ func (e *exchange) result(last int, op *Op, decoder *decode.Decoder) result {
 	switch {
 	case e.err != nil:
 		return unsent(e.err, decoder)
-	case last < e.wire.Answered():
+	case last-len(op.waits()) < e.wire.Answered(): // the reply to EXEC counts, even if that to WAIT is missing
 		return e.replied(last, op, decoder)
 	}
 	if n := e.wire.Answered() - 1; len(op.Tx) > 0 && n >= last-len(op.waits())-len(op.Tx)-1 && n < last-len(op.waits()) {
@@ -393,7 +393,12 @@ func (e *exchange) replied(last int, op *Op, decoder *decode.Decoder) result {
 			op.rare.executed()
 		}
 		for i, cmd := range op.waits() {
-			err := e.explain(cmd.Name(), decoder.Reply(cmd, e.wire.Reply(exec+1+i), false))
+			var err error
+			if exec+1+i < e.wire.Answered() {
+				err = asExecuted(e.explain(cmd.Name(), decoder.Reply(cmd, e.wire.Reply(exec+1+i), false)))
+			} else {
+				err = &Error{Op: cmd.Name(), Addr: e.node.Addr, Slot: op.Slot, Attempts: 1, Outcome: Unknown, Err: e.broken}
+			}
 			if !res.executed {
 				err = res.err
 			}
