@@ -6,7 +6,7 @@ replace github.com/slotmesh/slotmesh => ../..
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/slotmesh/slotmesh v0.0.0-20261226005507-e9b41d8bf316
+	github.com/slotmesh/slotmesh v0.0.0-20261226143216-c939f059599b
 	github.com/stretchr/testify v1.12.1
 )
 
