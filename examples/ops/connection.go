@@ -136,6 +136,8 @@ func (c *connection) parseURL(text string) ([]string, error) {
 	switch {
 	case err != nil:
 		return nil, err
+	case strings.HasPrefix(o.Addrs[0], "/"):
+		return nil, errors.New("a Unix socket can only be the source of ops import: the nodes of a cluster need host:port")
 	case o.MasterName != "":
 		return nil, errors.New("a URL with master_name leads to Sentinels, which can only be the source of ops import")
 	case differ(o.Username, c.urlUser) || differ(o.Password, c.urlPassword):
@@ -157,7 +159,7 @@ func urlParts(text string) (namesDB bool, parameters []string) {
 	rest, query, _ := strings.Cut(rest, "?")
 	_, path, _ := strings.Cut(rest, "/")
 	values, _ := url.ParseQuery(query)
-	return strings.Trim(path, "/") != "", slices.Sorted(maps.Keys(values))
+	return strings.Trim(path, "/") != "" || values.Has("db"), slices.Sorted(maps.Keys(values))
 }
 
 // database returns the database that the URLs name, or 0.

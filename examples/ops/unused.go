@@ -60,7 +60,7 @@ func (s *session) checkInputs(c command, args []string) error {
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(conn.parameters))) {
 		if strings.HasSuffix(name, "_timeout") {
 			s.warn("the parameter %s of the URL has no effect: use -timeout", name)
-		} else if !slices.Contains([]string{"addr", "skip_verify", "tls_verify_node_host"}, name) {
+		} else if !slices.Contains([]string{"addr", "db", "skip_verify", "tls_verify_node_host"}, name) {
 			s.warn("the parameter %s of the URL has no effect", name)
 		}
 	}
