@@ -104,7 +104,7 @@ func (e *exchange) setAside(i, last int, write *Op) *Op {
 	}
 	op := e.round.Op(i)
 	e.settle(op, write.res)
-	op.retry.setAside = bytes.Clone(e.wire.Reply(last))
+	op.retry.setAside, op.retry.doubt = bytes.Clone(e.wire.Reply(last)), write.res.err // it has run, so it never counts as not executed
 	return op
 }
 

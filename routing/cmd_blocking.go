@@ -133,7 +133,7 @@ func (e *exchange) planWaits() {
 		op := e.round.Op(i)
 		timeout, info := op.timeout()
 		b := &op.state().block
-		if b.end.IsZero() {
+		if b.end.IsZero() || e.conn != nil && op.retry.attempts == 0 { // opening the first connection does not count
 			b.end = e.due.Add(timeout)
 		}
 		if info == nil || !op.isPop() {

@@ -429,11 +429,11 @@ func (e *exchange) replied(last int, op *Op, decoder *decode.Decoder) result {
 
 // checkAuth takes the connection out of use if res is one of these replies:
 //   - NOAUTH: the connection is no longer authenticated.
-//   - UNBLOCKED: the node is about to close the connection.
+//   - UNBLOCKED, or a protocol error: the node is about to close the connection.
 //
 // It always returns res unchanged.
 func (e *exchange) checkAuth(res result) result {
-	if (res.fault == FaultNoAuth || res.fault == FaultUnblocked) && !res.executed {
+	if (res.fault == FaultNoAuth || res.fault == FaultUnblocked) && !res.executed || res.fault == FaultReply && errtext.BadRequest(res.err.Error()) {
 		e.conn.Retire()
 	}
 	return res

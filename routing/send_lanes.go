@@ -21,14 +21,14 @@ func (e *exchange) chooseLane() {
 		e.lane = e.node.Pool.OldestLane()
 	case x.Tag != nil:
 		e.lane = node.TrackedLane + node.Lane(e.expected)
-	case !e.writes && e.expected == node.Huge:
+	case e.movable && e.expected == node.Huge:
 		e.lane = node.HugeReadLane
+	case e.expected == node.Huge:
+		e.borrow = true
 	case !e.writes && (e.expected == node.Large || !e.movable): // a read into the caller's buffer is made for large values
 		e.lane = node.LargeReadLane
 	case !e.writes:
 		e.lane = node.ReadLane
-	case e.expected == node.Huge:
-		e.borrow = true
 	case e.expected == node.Large, x.Size() >= node.LargeBytes*max(1, len(x.Ends)) && e.node.Pool.HasManyLargeWrites():
 		e.lane = node.LargeWriteLane
 	default:

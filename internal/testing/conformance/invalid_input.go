@@ -34,7 +34,6 @@ func testInvalidInput(t *testing.T, c Cluster) {
 			return err
 		}, slotmesh.ErrCrossSlot, []string{"5001", "5002"}},
 		{"odd MSET arguments", func() error { return client.MSet(ctx, a, 1, b).Err() }, nil, []string{"mset"}},
-		{"MGET without keys", func() error { return client.MGet(ctx).Err() }, nil, []string{"mget"}},
 		{"EVAL with more keys than arguments", func() error { return client.Do(ctx, "eval", "return 1", 3, a).Err() }, nil, []string{"eval"}},
 		{"a command for one node", func() error { return client.ClientID(ctx).Err() }, slotmesh.ErrUnsupported, []string{"client id", "ForEachMaster"}},
 		{"WAIT without a write", func() error { return client.Do(ctx, "wait", 1, 10).Err() }, slotmesh.ErrUnsupported, []string{"pipeline"}},
@@ -74,6 +73,7 @@ func testInvalidInput(t *testing.T, c Cluster) {
 			}, slotmesh.ErrUnsupported, []string{say}},
 		}...)
 	}
+	require.EqualError(t, client.MGet(ctx).Err(), "ERR wrong number of arguments for 'mget' command", "the server's own answer")
 	for _, tc := range cases {
 		t.Run(tc.name, func(t *testing.T) {
 			before := client.Stats().Commands

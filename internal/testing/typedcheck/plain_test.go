@@ -99,7 +99,7 @@ func (d comparer) multiByHand(t *testing.T) {
 	for i, pipeline := range [][]string{
 		{"multi", "incr n", "get missing", "exec"},
 		{"incr n", "multi", "incr n", "incr m", "exec", "get n"},
-		{"multi", "incr n", "exec", "multi", "incr n", "exec", "wait 0 1"},
+		{"multi", "incr n", "exec", "wait 0 1", "multi", "incr n", "exec", "multi", "incr n", "exec"},
 		{"multi", "incr n", "lpop n", "exec"},
 		{"multi", "incr n", "get", "exec", "get n"},
 	} {

@@ -194,6 +194,7 @@ func TestCommandsInFlightLeaveANodeThatLostItsSlots(t *testing.T) {
 		wrote, read := make(chan error, 1), make(chan *redis.StringCmd, 1)
 		ctx := c.Context()
 		go func() { wrote <- client.Incr(ctx, harness.KeyOn(0, "wrote")).Err() }()
+		synctest.Wait() // the write takes the open connection
 		go func() { read <- client.Get(ctx, harness.KeyOn(0, "value")) }()
 		time.Sleep(3 * time.Second)
 		synctest.Wait()
