@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -56,9 +57,15 @@ func (p *Pool) askBreaker() (report func(error), err error) {
 	}
 	reportOutcome, err := p.opts.Breaker.Allow()
 	if err != nil {
-		return nil, &UnavailableError{Health: Down, Since: time.Now(), Err: err}
+		return nil, &UnavailableError{Health: Down, Since: time.Now(), Err: cmp.Or(p.health.lastFailure(), err)}
 	}
-	return func(err error) { reportOutcome(p.outcome(err)) }, nil
+	return func(err error) {
+		outcome := p.outcome(err)
+		if outcome != ErrInconclusive {
+			p.health.lastOutcome.Store(&outcome)
+		}
+		reportOutcome(outcome)
+	}, nil
 }
 
 // ErrInconclusive means that a probe or connection attempt ended without showing whether the node is available, for

@@ -53,6 +53,7 @@ func (e *UnavailableError) Unwrap() error { return e.Err }
 type healthState struct {
 	unavailable atomic.Pointer[UnavailableError] // the error that callers get while the node is unavailable; nil if the node is Up
 	lastWanted  atomic.Int64                     // last time that a caller wanted to send something; Unix time in nanoseconds
+	lastOutcome atomic.Pointer[error]            // what the breaker was last told
 	watching    atomic.Bool                      // watchHealth is running; written under Pool.mu
 	lateReplies []lateReply
 	quiet       bool // blocked calls wait for a sign of life from the node
@@ -67,6 +68,14 @@ func (c *healthState) current() Health {
 		return err.Health
 	}
 	return Up
+}
+
+// lastFailure returns why the last probe or attempt to connect has failed, or nil if it has succeeded.
+func (c *healthState) lastFailure() error {
+	if err := c.lastOutcome.Load(); err != nil {
+		return *err
+	}
+	return nil
 }
 
 // Health returns the health of the node.

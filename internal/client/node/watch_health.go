@@ -107,7 +107,7 @@ func (p *Pool) noteAnswer() {
 // noteFailure records that a connection or a probe has failed.
 func (p *Pool) noteFailure(cause error) {
 	if _, forbidden := cause.(*UnavailableError); forbidden {
-		cause = nil // the breaker did not allow the attempt, so there is no new cause
+		cause = p.health.lastFailure() // the breaker did not allow the attempt, so there is no new cause
 	}
 	p.updateHealth(func(was Health) Health {
 		if p.breakerIsOpen() && !p.hasWorkingConn() {
