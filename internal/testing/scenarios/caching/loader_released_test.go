@@ -33,7 +33,7 @@ func buildReleased(t *testing.T) string {
 		require.NoError(t, err, "%s: %s", cmd, out)
 	}
 	if exec.Command("git", "cat-file", "-e", firstLoader+"^{commit}").Run() != nil {
-		t.Skip("needs a clone with the commit", firstLoader)
+		t.Skipf("needs the commit %s: run git fetch --unshallow", firstLoader)
 	}
 	run("../../../..", "git", "archive", "-o", filepath.Join(dir, "tree.tar"), firstLoader)
 	run(dir, "tar", "-xf", "tree.tar")

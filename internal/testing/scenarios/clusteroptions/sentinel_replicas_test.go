@@ -98,7 +98,7 @@ func TestReadOnlyScriptMovesToAnotherReplica(t *testing.T) {
 	ctx, client, cut := within(t), replicaOnly(), m.Addrs()[1]
 	script := func() error { return client.EvalRO(ctx, "return redis.call('get', KEYS[1])", []string{"2"}).Err() }
 	if err := script(); redis.HasErrorPrefix(err, "unknown command") {
-		t.Skip("the server has no EVAL_RO")
+		t.Skip("the server has no EVAL_RO: set SLOTMESH_SERVER to Redis 7.0 or later")
 	}
 	require.NoError(t, script()) // now both replicas have a connection
 	for _, setting := range [][]any{{"replica-serve-stale-data", "no"}, {"masteruser", "nobody"}, {"masterauth", "wrong"}} {
