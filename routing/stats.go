@@ -39,7 +39,7 @@ type Stats struct {
 	// connections for using a node as a master and as a replica, so one node may have two entries. The entry for the
 	// master comes first.
 	Nodes []NodeStats
-	// HotSlots contains the slots with the most commands, in descending order. There are at most ten.
+	// HotSlots contains the slots with the most commands in the last minutes, in descending order. There are at most ten.
 	HotSlots []SlotLoad
 }
 
@@ -78,7 +78,7 @@ type NodeStats struct {
 // SlotLoad is the number of commands for one slot.
 type SlotLoad struct {
 	Slot    uint16
-	Samples int64   // number of commands for this slot in the measured exchanges (one in 16)
+	Samples int64   // number of commands for this slot in the measured exchanges (one in 16), halved every minute
 	Share   float64 // fraction of all measured commands that are for the slot, between 0 and 1
 }
 
@@ -234,9 +234,10 @@ const sampled = 16
 
 // countSlots counts the commands of a measured exchange, for Stats.HotSlots.
 func (c *statistics) countSlots(e *exchange) {
+	c.slots.Age(e.begun)
 	for _, i := range e.items {
 		if slot := e.round.route(i).slot; slot != AnySlot {
-			c.slots[slot].Add(1)
+			c.slots.Add(slot)
 		}
 	}
 }

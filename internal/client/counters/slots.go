@@ -2,13 +2,40 @@ package counters
 
 import (
 	"sync/atomic"
+	"time"
 
 	"github.com/slotmesh/slotmesh/hashtag"
 )
 
 // Slots counts the commands for each slot. The counts are a sample: package routing counts the commands of only one
-// exchange in 16.
-type Slots [hashtag.Slots]atomic.Uint32
+// exchange in 16. They are halved every minute, so they describe the recent past.
+type Slots struct {
+	counts [hashtag.Slots]atomic.Uint32
+	halved atomic.Pointer[time.Time] // when the counts were last halved, or first used
+}
+
+const halfLife = time.Minute
+
+// Add counts a command. Call Age first.
+func (l *Slots) Add(slot int) { l.counts[slot].Add(1) }
+
+// Age halves the counts once for each minute that has passed.
+func (l *Slots) Age(now time.Time) {
+	last := l.halved.Load()
+	if last == nil {
+		l.halved.CompareAndSwap(nil, new(now))
+		return
+	}
+	times := now.Sub(*last) / halfLife
+	if times <= 0 || !l.halved.CompareAndSwap(last, new(last.Add(times*halfLife))) {
+		return
+	}
+	for slot := range l.counts {
+		if n := l.counts[slot].Load(); n > 0 {
+			l.counts[slot].Store(n >> times) // a sample can do without a command that is counted meanwhile
+		}
+	}
+}
 
 // SlotLoad is the number of commands for one slot.
 type SlotLoad struct {
@@ -22,8 +49,9 @@ func (l *Slots) Hottest() []SlotLoad {
 	const most = 10
 	var hot []SlotLoad
 	total := int64(0)
-	for slot := range l {
-		n := int64(l[slot].Load())
+	l.Age(time.Now())
+	for slot := range l.counts {
+		n := int64(l.counts[slot].Load())
 		total += n
 		if n == 0 || len(hot) == most && n <= hot[most-1].Samples {
 			continue

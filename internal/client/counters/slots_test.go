@@ -22,10 +22,10 @@ func TestHottestSlotsAreThoseOfACompleteSort(t *testing.T) {
 		var all []SlotLoad
 		for range random.IntN(40) {
 			slot, n := random.IntN(hashtag.Slots), 1+random.IntN(20)
-			l[slot].Add(uint32(n))
+			l.counts[slot].Add(uint32(n))
 		}
-		for slot := range l {
-			if n := int(l[slot].Load()); n > 0 {
+		for slot := range l.counts {
+			if n := int(l.counts[slot].Load()); n > 0 {
 				total += n
 				all = append(all, SlotLoad{Slot: uint16(slot), Samples: int64(n)})
 			}
@@ -36,7 +36,7 @@ func TestHottestSlotsAreThoseOfACompleteSort(t *testing.T) {
 		require.Len(t, got, len(all), "seed %d", seed)
 		for i := range got {
 			require.Equal(t, all[i].Samples, got[i].Samples, "seed %d", seed)
-			require.EqualValues(t, got[i].Samples, l[got[i].Slot].Load(), "seed %d", seed)
+			require.EqualValues(t, got[i].Samples, l.counts[got[i].Slot].Load(), "seed %d", seed)
 			require.InDelta(t, float64(got[i].Samples)/float64(total), got[i].Share, 1e-9)
 		}
 	}
