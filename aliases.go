@@ -49,7 +49,7 @@ var (
 )
 
 // SafeToRetry reports whether a command that returned err can be sent again. This is the case if the command was
-// certainly not executed, and another attempt may succeed.
+// certainly not executed. Another attempt need not help: the result is also true if the node has refused the password.
 func SafeToRetry(err error) bool { return routing.SafeToRetry(err) }
 
 // Idempotent returns a context that marks commands as safe to run twice. If the connection breaks before the reply

@@ -3,6 +3,7 @@ package routing
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -158,10 +159,12 @@ func (r *Router) sendCached(ctx context.Context, c *call, all cachedRound) (fail
 	if failed = r.sendMisses(ctx, c, nil); len(reads.waiting) == 0 {
 		return failed
 	}
-	until := cache.WaitLimit(ctx)
+	c.times.endRound()
+	since, until := time.Now(), cache.WaitLimit(ctx)
 	for _, i := range reads.waiting {
 		reads.Await(ctx, &reads.Reads[i], until)
 	}
+	c.times.account.add(delay{cause: cause{what: forCacheFill}, took: time.Since(since)})
 	if err := r.ended(ctx); err != nil {
 		unsent := r.newExchange(all, c, nil, err)
 		unsent.items = append(unsent.items, reads.waiting...)

@@ -28,7 +28,7 @@ type call struct {
 	snap  *placement.Snapshot // slot map and nodes used for the first attempt
 	reads ReadFrom            // selects the nodes to which the call sends its reads
 	turns placement.Turns     // decides which replica gets each read; only valid if the call may read from replicas
-	begun time.Time           // start time; only set if Trace.Slow is set
+	begun time.Time           // start time; only set if slow or failed calls are reported
 
 	waits    bool // the call is waiting for an unavailable node and counts towards Options.MaxWaiting
 	rejected bool // the call was rejected because too many calls were waiting for unavailable nodes
@@ -38,6 +38,16 @@ type call struct {
 	keys  [8]int // scratch space for the indexes of a command's key arguments
 
 	cached *cachedReads // nil until a call uses the cache
+
+	times callTimes
+}
+
+// timed returns c.times if the call is timed, and otherwise nil.
+func (c *call) timed() *callTimes {
+	if c.begun.IsZero() {
+		return nil
+	}
+	return &c.times
 }
 
 // The type `calls` is a pool of reusable calls.
@@ -68,6 +78,7 @@ func (cs *calls) put(c *call) {
 	c.commands = commandRound{}
 	c.one[0] = request{}
 	c.snap, c.waits, c.rejected = nil, false, false
+	c.times = callTimes{}
 	if c.batch.Requests != nil {
 		c.batch = batchRound{}
 	}
@@ -108,19 +119,14 @@ func (r *Router) begin(ctx context.Context, c *call, all round) error {
 	err := r.enter(ctx)
 	if err == nil {
 		if err = r.ended(ctx); err == nil {
-			err = r.awaitSlotMap(ctx)
+			err = r.awaitStart(ctx, c)
 		}
 		if err != nil {
 			r.leave()
 		}
 	}
 	if err != nil {
-		ops := opsOf(all)
-		r.abandon(ops, err)
-		return cmp.Or(all.firstError(ops), err)
-	}
-	if r.trace.times() {
-		c.begun = time.Now()
+		return cmp.Or(r.failAtStart(ctx, c, all, err), err)
 	}
 	if c.reads = ReadMaster; all.Len() != 1 || all.route(0).flags&FromReplica != 0 {
 		if c.reads = r.readFrom(ctx); c.reads != ReadMaster {
@@ -129,6 +135,30 @@ func (r *Router) begin(ctx context.Context, c *call, all round) error {
 	}
 	c.snap = r.snapshot.Load()
 	return nil
+}
+
+// awaitStart notes the start of a call, and waits for the first slot map if there is none.
+func (r *Router) awaitStart(ctx context.Context, c *call) error {
+	if r.timesCalls() {
+		c.begun = time.Now()
+	}
+	if r.snapshot.Load() != nil {
+		return nil
+	}
+	since := time.Now()
+	err := r.awaitSlotMap(ctx)
+	c.times.slotMap = time.Since(since)
+	return err
+}
+
+// failAtStart fails all requests of a call that could not start, and returns the first error.
+func (r *Router) failAtStart(ctx context.Context, c *call, all round, why error) error {
+	ops := opsOf(all)
+	c.times.chargeSlotMap(ops)
+	r.abandon(ops, why)
+	err := all.firstError(ops)
+	r.report(ctx, c, all, ops, err)
+	return err
 }
 
 // opsOf returns all requests of a round as ops.
@@ -148,10 +178,7 @@ func (r *Router) complete(ctx context.Context, c *call, all round, failed []*Op)
 		r.restoreReads(failed)
 	}
 	err := all.firstError(failed)
-	if !c.begun.IsZero() {
-		r.trace.slow(all, time.Since(c.begun), err)
-		c.begun = time.Time{}
-	}
+	r.report(ctx, c, all, failed, err)
 	return err
 }
 
@@ -160,13 +187,16 @@ func (r *Router) retry(ctx context.Context, c *call, all round, failed []*Op) {
 	defer r.leaveWaitLimit(ctx, c)
 	open := all.open(failed)
 	snap, due := c.snap, open
+	c.times.chargeSlotMap(failed)
 	for {
+		c.times.chargeRound(due)
+		c.times.endRound()
 		r.markOutOfOrder(ctx, c, all, failed, open)
 		if open = r.settle(ctx, snap, open, due, c); len(open) == 0 {
 			return
 		}
 		var err error
-		if due, err = r.awaitDue(ctx, open); err == nil {
+		if due, err = r.pause(ctx, c, open); err == nil {
 			err = r.endedByNow(ctx)
 		}
 		if err != nil {
@@ -179,6 +209,14 @@ func (r *Router) retry(ctx context.Context, c *call, all round, failed []*Op) {
 		r.send(ctx, snap, (*opRound)(&due), c)
 		restartWaits(due, sent)
 	}
+}
+
+// pause is awaitDue, and adds its time to the accounts.
+func (r *Router) pause(ctx context.Context, c *call, open []*Op) (due []*Op, err error) {
+	since := time.Now()
+	due, err = r.awaitDue(ctx, open)
+	c.times.chargePause(open, due, time.Since(since))
+	return due, err
 }
 
 // firstError returns the first error in the order of ops. If an op was split, its error and outcome are computed from
@@ -212,7 +250,7 @@ func (op *Op) asWhole(err error) error {
 	}
 	whole := &Error{Op: op.Name(), Slot: op.Slot, Outcome: Unknown, Err: err}
 	if e, ok := errors.AsType[*Error](err); ok {
-		whole.Addr, whole.Attempts, whole.Err = e.Addr, e.Attempts, e.Err
+		whole.Addr, whole.Attempts, whole.Err, whole.waited = e.Addr, e.Attempts, e.Err, e.waited
 	}
 	return whole
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -52,7 +53,7 @@ func (r *Router) watch(ctx context.Context, c *call, op *Op, fn func(*Session) e
 		if halfMoved {
 			op.retry.target, op.retry.asking = "", false // after TRYAGAIN, retry at the slot's master, because that node knows which keys have moved
 		}
-		if _, ended := r.awaitDue(ctx, all); ended != nil {
+		if _, ended := r.pause(ctx, c, all); ended != nil {
 			r.abandon(all, ended)
 			return watchError(op.Err, err)
 		}
@@ -118,7 +119,11 @@ func (r *Router) openSession(ctx context.Context, snap *placement.Snapshot, c *c
 	for retries := min(r.policy.MaxRetries, poolRetries); ; retries-- {
 		conn, opening := n.Pool.BorrowToWatch()
 		if err = nil; conn == nil {
+			since := time.Now()
 			conn, err = opening.Wait(ctx)
+			d := delay{cause: cause{what: forConnection, addr: n.Addr}, took: time.Since(since)}
+			t.account.add(d)
+			c.times.account.add(d)
 		}
 		switch {
 		case err == nil:

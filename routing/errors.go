@@ -76,10 +76,12 @@ type Error struct {
 	Attempts int     // number of times that the command was sent
 	Outcome  Outcome // whether the command was executed
 	Err      error   // cause
+
+	waited *account // a pointer, so that Error is comparable; nil if the command has not waited
 }
 
-// Error returns the error text. The text names the command, the slot, the node, the attempts and the outcome. It ends
-// with the cause.
+// Error returns the error text. The text names the command, the slot, the node, the attempts, what the command has
+// waited for, and the outcome. It ends with the cause.
 func (e *Error) Error() string {
 	var b strings.Builder
 	b.WriteString(e.Op)
@@ -91,6 +93,9 @@ func (e *Error) Error() string {
 	}
 	if e.Attempts > 1 {
 		fmt.Fprintf(&b, ", %d attempts", e.Attempts)
+	}
+	if e.waited != nil {
+		fmt.Fprintf(&b, " (waited %v)", *e.waited)
 	}
 	if b.Len() > 0 {
 		b.WriteString(", ")
@@ -132,10 +137,11 @@ func timedOut(err error) bool {
 	return false
 }
 
-// SafeToRetry reports whether a command that returned err can be sent again. It returns true if the command was
-// certainly not executed, and another attempt may succeed. It returns false if:
+// SafeToRetry reports whether a command that returned err can be sent again without the risk that it runs twice. It
+// does not say that another attempt will help: it is also true if the node has refused the password. It returns false if:
 //   - err is nil;
 //   - err is the result of the command, such as WRONGTYPE or redis.Nil;
+//   - the command itself was rejected, as with NOPERM or ErrCrossSlot, or the client is closed;
 //   - it is unknown whether the command was executed.
 func SafeToRetry(err error) bool {
 	if err == nil || errors.Is(err, ErrCrossSlot) || errors.Is(err, ErrUnsupported) || errors.Is(err, ErrArguments) || errors.Is(err, ErrClosed) {

@@ -138,6 +138,8 @@ type retryState struct {
 
 	waitsSince time.Time // when the op first began to wait for a retry; zero until then
 	block      blockState
+	account    account   // what the op has waited for so far
+	ended      time.Time // end of the last attempt
 
 	// These fields record the state of the cluster at the last attempt. If the state changes, the pause before the
 	// retry can end early: see hasChanged.

@@ -53,7 +53,7 @@ func requireTooManyRedirects(t *testing.T, cluster *scriptedCluster, err error, 
 		sent += len(n.requests())
 	}
 	require.Equal(t, requests, sent)
-	require.Equal(t, 6, strings.Count(err.Error(), "10.0.0.")/2, "want the first five redirections and the last: %v", err)
+	require.Equal(t, 12, strings.Count(e.Err.Error(), "10.0.0."), "want the first five redirections and the last: %v", err)
 	require.ErrorContains(t, err, fmt.Sprint(requests-6, " more among these nodes"))
 }
 

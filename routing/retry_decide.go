@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/slotmesh/slotmesh/internal/client/placement"
@@ -207,7 +208,7 @@ func (r *Router) split(op *Op) []*Op {
 	r.stats.splits.Add(1)
 	for _, part := range s.parts {
 		inherited := *s
-		inherited.parts = nil
+		inherited.parts, inherited.account = nil, slices.Clone(s.account)
 		part.progress = op.progress
 		part.retry = &inherited
 	}
@@ -302,6 +303,10 @@ func (r *Router) fail(op *Op, last Outcome, cause error) {
 	if s.postponed {
 		cause = postponedError{cause}
 	}
+	var waited *account
+	if largest := s.account.largest(0); len(largest) > 0 {
+		waited = new(largest)
+	}
 	op.setErr(&Error{
 		Op:       op.Name(),
 		Addr:     s.addr,
@@ -309,6 +314,7 @@ func (r *Router) fail(op *Op, last Outcome, cause error) {
 		Attempts: s.attempts,
 		Outcome:  outcome,
 		Err:      cause,
+		waited:   waited,
 	}, outcome)
 }
 

@@ -43,6 +43,7 @@ type Router struct {
 	opts         Options
 	policy       Policy
 	trace        *Trace
+	onSlowCall   atomic.Pointer[[]func(context.Context, Slow)]
 	cache        *cache.Store // nil without Options.Cache
 	stats        statistics
 	topology     *topology.Tracker
@@ -264,6 +265,7 @@ func (r *Router) Close() {
 	r.stopped = true
 	r.spawning.Unlock()
 	r.spawned.Wait()
+	r.trace.flush()
 }
 
 // own registers a goroutine, so that Close waits for it. The goroutine must call r.spawned.Done when it ends.

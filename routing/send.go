@@ -63,7 +63,7 @@ func (r *Router) startOne(ctx context.Context, snap *placement.Snapshot, all rou
 	if e.wire == nil { // an earlier call with missing replies sets e.wire to nil, because its connection may still use that memory
 		e.wire = &conn.Transfer{}
 	}
-	e.owner = &r.exchanges
+	e.owner, e.times = &r.exchanges, c.timed()
 	e.node, e.err = r.node(snap, r.place(snap, &to, c), &to)
 	e.carry(all, c.reads, c.explores())
 	e.add(0, &to)
@@ -208,7 +208,7 @@ func (r *Router) groupElsewhere(snap *placement.Snapshot, all round, c *call, gr
 // node, pass nil for n and the reason as err.
 func (r *Router) newExchange(all round, c *call, n *node.Node, err error) *exchange {
 	e := r.exchanges.get(n)
-	e.err = err
+	e.err, e.times = err, &c.times
 	e.carry(all, c.reads, c.explores())
 	return e
 }

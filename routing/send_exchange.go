@@ -24,7 +24,8 @@ type exchange struct {
 	owner *exchanges
 	node  *node.Node
 	round round
-	items []int // indexes, within e.round, of the requests that this exchange sends
+	times *callTimes // of the call; nil if nobody needs them
+	items []int      // indexes, within e.round, of the requests that this exchange sends
 	// last[n] is the index of the last reply to the request items[n]. It is needed because one request, such as a
 	// transaction, can have several replies. The slice is nil if each request has exactly one reply.
 	last []int
@@ -52,6 +53,8 @@ type exchange struct {
 
 	lane     node.Lane // which class of shared connection to use (see send_lanes.go); ignored for dedicated connections
 	expected node.Size // expected size of the largest reply, based on the previous replies to the same requests
+
+	connecting time.Duration // how long the exchange has waited for connections
 
 	recovered uint64    // value of the node's Recoveries counter when the exchange began
 	begun     time.Time // start time; only set if the latency is measured
@@ -236,10 +239,12 @@ func (e *exchange) giveBack() {
 func (e *exchange) connect(ctx context.Context) {
 	for e.conn == nil && e.err == nil {
 		e.openings++
+		since := time.Now()
 		if e.conn, e.err = e.awaitOpening(ctx); e.err != nil && e.lane >= node.TrackedLane && e.node.Pool.RefusesTracking() {
 			e.lane, e.err = node.ReadLane, nil
 			e.choose()
 		}
+		e.connecting += time.Since(since)
 		e.submit()
 	}
 }
@@ -277,6 +282,9 @@ func (e *exchange) lastReply(n int) int {
 func (e *exchange) finish(decoder *decode.Decoder, failed []*Op) []*Op {
 	var refused *Op // the last write that a former master has refused
 	answered := 0
+	if e.times != nil {
+		e.times.noteTrip(e.trip())
+	}
 	if e.err == nil {
 		answered = e.wire.Answered()
 		e.noteSizes()
@@ -350,6 +358,11 @@ func (e *exchange) settle(op *Op, res result) {
 		return
 	}
 	t.addr = e.node.Addr
+	if e.over || e.err != nil {
+		trip := e.trip()
+		t.account.addTrip(&trip)
+		t.ended = trip.Ended
+	}
 	if res.fault != FaultNodeDown || res.executed {
 		t.attempts++
 	}

@@ -2,6 +2,7 @@ package routing
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/slotmesh/slotmesh/internal/client/node"
@@ -55,6 +56,12 @@ type Trace struct {
 	Slow func(Slow)
 	// SlowAfter is the minimum duration of a slow call. The default is 100 ms.
 	SlowAfter time.Duration
+	// Failed is called after each call in which a command got no reply, or was refused because of the state of its node, as
+	// with OOM or a wrong password. It is not called for errors of the command, such as WRONGTYPE, for a cancelled call, or
+	// for a blocking command that waits until its deadline. Err, Addr and Waited describe the first such command.
+	Failed func(Slow)
+
+	logs []*repeats // of LogTrace; closing the Router writes what they hold back
 }
 
 // With combines two Traces, for example one that logs events and one that counts them. For each event, the combined
@@ -83,6 +90,8 @@ func (t *Trace) With(other *Trace) *Trace {
 		CacheRead:   both(t.CacheRead, other.CacheRead),
 		CacheChange: both(t.CacheChange, other.CacheChange),
 		Slow:        both(t.slower(), other.slower()),
+		Failed:      both(t.Failed, other.Failed),
+		logs:        slices.Concat(t.logs, other.logs),
 	}
 	joined.SentinelRefused = both(t.SentinelRefused, other.SentinelRefused)
 	if joined.Slow != nil {
@@ -123,7 +132,7 @@ func (t *Trace) slowAfter() time.Duration {
 	if t.Slow == nil {
 		return 1<<63 - 1
 	}
-	return cmp.Or(t.SlowAfter, defaultSlowAfter)
+	return t.threshold()
 }
 
 func (t *Trace) redirect(r Redirect) {
@@ -192,19 +201,29 @@ func (t *Trace) health(n *node.Node, to node.Health, down time.Duration, cause e
 }
 
 // The method `times` reports whether call durations must be measured.
-func (t *Trace) times() bool { return t != nil && t.Slow != nil }
+func (t *Trace) times() bool { return t != nil && (t.Slow != nil || t.Failed != nil) }
 
-// The method `slow` calls t.Slow for a finished call if the call took at least t.SlowAfter.
+// The method `slow` calls t.Slow for a finished call of Watch if it took at least t.SlowAfter.
 func (t *Trace) slow(all round, took time.Duration, err error) {
-	if took < t.slowAfter() || all.Len() == 0 {
-		return
+	if t != nil && took >= t.slowAfter() {
+		t.Slow(Slow{Op: all.Name(), Ops: all.Len(), Slot: all.route(0).slot, Took: took, Err: err})
 	}
-	for i := range all.Len() {
-		if all.route(i).block != 0 {
-			return
+}
+
+// threshold returns the duration from which a call is slow.
+func (t *Trace) threshold() time.Duration {
+	if t == nil {
+		return defaultSlowAfter
+	}
+	return cmp.Or(t.SlowAfter, defaultSlowAfter)
+}
+
+func (t *Trace) flush() {
+	if t != nil {
+		for _, log := range t.logs {
+			log.flush()
 		}
 	}
-	t.Slow(Slow{Op: all.Name(), Ops: all.Len(), Slot: all.route(0).slot, Took: took, Err: err})
 }
 
 const defaultSlowAfter = 100 * time.Millisecond
@@ -236,13 +255,25 @@ type NewCluster struct {
 	Seeds []string // seeds that belong to the new cluster
 }
 
-// Slow describes a call that took at least Trace.SlowAfter.
+// Slow describes a call that took at least Trace.SlowAfter, or one that has failed.
 type Slow struct {
 	Op   string        // lower-case name of the first command
 	Ops  int           // number of commands
 	Slot int           // slot of the first command's keys, or AnySlot
 	Took time.Duration // duration, including all retries and pauses
 	Err  error         // first error, or nil
+
+	// Addr is the node that has held up the call longest, or has made it fail. It is "" if that was no node.
+	Addr string
+	// Waited says in words where the time went, the longest wait first. It is "" if no wait had a tenth of the time. The
+	// wording may change.
+	Waited string
+
+	// These fields are for the log.
+	awaited  awaited // the longest wait
+	failed   bool    // only for Trace.Slow: Trace.Failed is called next
+	failedAt string  // the Addr that it gets
+	fault    Fault   // only for Trace.Failed
 }
 
 // Redirect describes a MOVED or ASK redirection that the client follows.

@@ -5,26 +5,33 @@ import (
 	"errors"
 	"log/slog"
 	"strings"
+	"time"
+	"unicode"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/slotmesh/slotmesh/internal/client/errtext"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
 // LogTrace returns a Trace that logs events, with attribute names in snake_case. It uses these levels:
 //
-//   - Warn: suspect, down or foreign nodes; a replaced cluster; failed slot map loads; slow calls; nodes that refuse
-//     to track keys for the cache; Sentinels that refuse the subscription
+//   - Warn: suspect, down or foreign nodes; a replaced cluster; failed slot map loads; slow and failed calls; nodes
+//     that refuse to track keys for the cache; Sentinels that refuse the subscription
 //   - Info: recovered nodes; slot map changes
 //   - Debug: redirections; retries; slot map loads; circuit breaker changes; cache changes
 //
-// Keys, values and other arguments are never logged. For an error reply, only the code is logged, because the text may
-// quote arguments. Cache hits and misses are not logged.
+// Keys, values and other arguments are never logged. Of an error reply, only words that servers are known to send are
+// logged, because the rest may quote arguments. Cache hits and misses are not logged.
+//
+// A warning about a call, a load of the slot map or the cache is written at once. Its repeats for the same node and cause
+// become one line every 10 s, which shows the slowest of them and has their number in the attribute "repeats".
 //
 // You may modify the returned Trace: set a function to nil to leave out that event, or change SlowAfter.
 // Use Trace.With to combine it with another Trace.
 func LogTrace(to *slog.Logger) *Trace {
-	l := traceLog{to}
+	l := traceLog{to, &repeats{recent: make(map[warning]*repeated)}}
+	l.repeats.write = func(message string, attrs ...slog.Attr) { l.log(slog.LevelWarn, message, attrs...) }
 	return &Trace{
 		Redirect:    l.redirect,
 		Retry:       l.retry,
@@ -38,13 +45,18 @@ func LogTrace(to *slog.Logger) *Trace {
 		NewCluster:  l.newCluster,
 		CacheChange: l.cacheChange,
 		Slow:        l.slow,
+		Failed:      l.failed,
+		logs:        []*repeats{l.repeats},
 
 		SentinelRefused: func(c NodeChange) { l.nodeChange(slog.LevelWarn, "Sentinel refuses the subscription to its events", c) },
 	}
 }
 
 // traceLog logs the events of a Trace.
-type traceLog struct{ to *slog.Logger }
+type traceLog struct {
+	to      *slog.Logger
+	repeats *repeats
+}
 
 func (l traceLog) log(level slog.Level, what string, attrs ...slog.Attr) {
 	l.to.LogAttrs(context.Background(), level, "slotmesh: "+what, attrs...)
@@ -63,12 +75,12 @@ func (l traceLog) redirect(r Redirect) {
 func (l traceLog) retry(r Retry) {
 	l.log(slog.LevelDebug, "retry",
 		slog.String("op", r.Op), slotAttr(r.Slot), slog.String("addr", r.Addr), slog.String("fault", r.Fault.String()),
-		errAttr(r.Err), slog.Duration("pause", r.Pause), slog.Int("retry", r.Retry))
+		slog.Any("error", loggable(r.Err)), slog.Duration("pause", r.Pause), slog.Int("retry", r.Retry))
 }
 
 func (l traceLog) refresh(r Refresh) {
 	if r.Err != nil {
-		l.log(slog.LevelWarn, "slot map could not be loaded", slog.Duration("took", r.Took), slog.Any("error", r.Err))
+		l.warn(warning{message: "slot map could not be loaded"}, r.Took, r.Err, slog.Duration("took", r.Took))
 		return
 	}
 	l.log(slog.LevelDebug, "slot map loaded", slog.Duration("took", r.Took))
@@ -106,18 +118,55 @@ func (l traceLog) newCluster(c NewCluster) {
 
 func (l traceLog) cacheChange(c CacheChange) {
 	if c.Cause == CacheRefused {
-		l.log(slog.LevelWarn, "reads of the node are not cached", slog.String("addr", c.Addr), slog.Any("error", c.Err))
+		l.warn(warning{message: "reads of the node are not cached", addr: c.Addr}, 0, c.Err, slog.String("addr", c.Addr))
 		return
 	}
 	l.log(slog.LevelDebug, "cache changed", slog.String("cause", string(c.Cause)), slog.String("addr", c.Addr), slog.Int64("bytes", c.Bytes))
 }
 
 func (l traceLog) slow(s Slow) {
-	attrs := []slog.Attr{slog.String("op", s.Op), slog.Int("ops", s.Ops), slotAttr(s.Slot), slog.Duration("took", s.Took)}
-	if s.Err != nil {
-		attrs = append(attrs, errAttr(s.Err))
+	switch {
+	case s.failed && (s.Addr == s.failedAt || s.Addr == ""): // the line of the failure says it all
+	case s.failed, s.Err == nil, s.Err == redis.Nil:
+		l.call("slow call", s, nil)
+	case isReply(s.Err), errors.As(s.Err, new(*Error)):
+		l.call("slow call", s, loggable(s.Err))
+	default:
+		l.call("slow call", s, errNotLogged) // it comes from the caller, such as the function of Watch
 	}
-	l.log(slog.LevelWarn, "slow call", attrs...)
+}
+
+func (l traceLog) failed(s Slow) {
+	if s.fault == FaultBadReply && !errors.Is(s.Err, ErrReplyTooLarge) {
+		l.call("call failed", s, errors.New(s.fault.String())) // the error quotes the reply
+		return
+	}
+	l.call("call failed", s, loggable(s.Err))
+}
+
+// call logs a slow or failed call, with err in place of s.Err.
+func (l traceLog) call(message string, s Slow, err error) {
+	attrs := []slog.Attr{slog.String("op", s.Op), slog.Int("ops", s.Ops)}
+	if s.Ops == 1 { // otherwise the first slot may be a healthy one
+		attrs = append(attrs, slotAttr(s.Slot))
+	}
+	attrs = append(attrs, slog.Duration("took", s.Took))
+	if s.Addr != "" {
+		attrs = append(attrs, slog.String("addr", s.Addr))
+	}
+	if s.Waited != "" {
+		attrs = append(attrs, slog.String("waited", s.Waited))
+	}
+	l.warn(warning{message: message, addr: s.Addr, awaited: s.awaited}, s.Took, err, attrs...)
+}
+
+// warn logs a warning that may come many times a second. err may be nil.
+func (l traceLog) warn(w warning, took time.Duration, err error, attrs ...slog.Attr) {
+	if err != nil {
+		w.reason = strings.Join(strings.FieldsFunc(err.Error(), unicode.IsDigit), "")
+		attrs = append(attrs, slog.Any("error", err))
+	}
+	l.repeats.warn(w, took, attrs...)
 }
 
 // slotAttr returns an attribute for the given slot, or an empty one for AnySlot.
@@ -128,12 +177,24 @@ func slotAttr(slot int) slog.Attr {
 	return slog.Int("slot", slot)
 }
 
-// errAttr returns an attribute for err. For an error reply it contains only the code, because the text may quote
-// arguments.
-func errAttr(err error) slog.Attr {
-	if reply, ok := errors.AsType[redis.Error](err); ok {
-		code, _, _ := strings.Cut(reply.Error(), " ")
-		return slog.String("error", code)
+var errNotLogged = errors.New("not logged, because the text may quote keys or values")
+
+// loggable returns the cause of a command's error, without any text that may quote its arguments.
+func loggable(err error) error {
+	reply, ok := errors.AsType[redis.Error](err)
+	switch {
+	case !ok:
+		if e, ok := errors.AsType[*Error](err); ok {
+			return e.Err
+		}
+		return err
+	case reply == redis.TxFailedErr, reply == ErrCrossSlot:
+		return reply
+	case errors.Is(err, ErrTooManyRedirects):
+		return ErrTooManyRedirects
 	}
-	return slog.Any("error", err)
+	if known := errtext.Loggable(reply.Error()); known != "" {
+		return errors.New(known)
+	}
+	return errNotLogged
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/slotmap"
@@ -90,8 +91,8 @@ func TestLogTraceLogsOneLineForEachHook(t *testing.T) {
 			`level=DEBUG msg="slotmesh: breaker changed" addr=a:1 replica=false from=open to=half-open`,
 		},
 		{
-			func(tr *Trace) { tr.Slow(Slow{Op: "get", Ops: 3, Slot: 7, Took: time.Second}) },
-			`level=WARN msg="slotmesh: slow call" op=get ops=3 slot=7 took=1s`,
+			func(tr *Trace) { tr.Slow(Slow{Op: "get", Ops: 1, Slot: 7, Took: time.Second}) },
+			`level=WARN msg="slotmesh: slow call" op=get ops=1 slot=7 took=1s`,
 		},
 	} {
 		require.Equal(t, c.want, logged(slog.LevelDebug, c.call))
@@ -101,12 +102,28 @@ func TestLogTraceLogsOneLineForEachHook(t *testing.T) {
 	}
 }
 
-// The text of an error reply must not be logged, because it may quote the arguments of the command.
-func TestLogTraceDoesNotLogTheTextOfErrorReplies(t *testing.T) {
-	reply := serverError("ERR unknown command 'sett', with args beginning with: 'password'")
-	for _, err := range []error{reply, &Error{Op: "sett", Err: reply}} {
-		line := logged(slog.LevelDebug, func(tr *Trace) { tr.Slow(Slow{Op: "sett", Ops: 1, Slot: AnySlot, Took: time.Second, Err: err}) })
-		require.Equal(t, `level=WARN msg="slotmesh: slow call" op=sett ops=1 took=1s error=ERR`, line)
-		require.NotContains(t, logged(slog.LevelDebug, func(tr *Trace) { tr.Retry(Retry{Err: err}) }), "password")
+// The text of an error reply may quote the arguments of the command, and a script can return any text.
+func TestLogTraceLogsOnlyKnownWordsOfErrorReplies(t *testing.T) {
+	for text, want := range map[string]string{
+		"ERR unknown command 'sett', with args beginning with: 'SECRET'": "ERR unknown command",
+		"LOADING Redis is loading the dataset in memory":                 "LOADING Redis is loading the dataset in memory",
+		"ERR max number of clients reached":                              "ERR max number of clients reached",
+		"BUSY SECRET":                                                    "BUSY",
+		"SECRET":                                                         errNotLogged.Error(),
+	} {
+		for _, err := range []error{serverError(text), &Error{Op: "sett", Err: serverError(text)}} {
+			for _, call := range []func(*Trace){
+				func(tr *Trace) { tr.Slow(Slow{Err: err}) },
+				func(tr *Trace) { tr.Failed(Slow{Err: err}) },
+				func(tr *Trace) { tr.Retry(Retry{Err: err}) },
+			} {
+				line := logged(slog.LevelDebug, call)
+				require.Contains(t, line, want)
+				require.NotContains(t, line, "SECRET")
+			}
+		}
 	}
+	require.NotContains(t, logged(slog.LevelWarn, func(tr *Trace) { tr.Slow(Slow{Err: redis.Nil}) }), "error")
+	undecodable := Slow{Err: &Error{Err: errors.New(`parsing "SECRET"`)}, fault: FaultBadReply}
+	require.NotContains(t, logged(slog.LevelWarn, func(tr *Trace) { tr.Failed(undecodable) }), "SECRET")
 }

@@ -66,7 +66,7 @@ func TestWithAcceptsNilAndMissingHooks(t *testing.T) {
 	} {
 		calls = nil
 		callAll(joined)
-		require.Len(t, calls, reflect.TypeFor[Trace]().NumField()-1, "each hook is called once")
+		require.Len(t, calls, reflect.TypeFor[Trace]().NumField()-2, "each hook is called once")
 	}
 	require.Equal(t, &Trace{}, nothing.With(nil))
 	require.Equal(t, &Trace{}, (&Trace{SlowAfter: 5}).With(&Trace{SlowAfter: 3}))
@@ -80,9 +80,8 @@ func TestWithKeepsBothSlowAfter(t *testing.T) {
 	var afterMilli, afterSecond, afterDefault int
 	joined := slow(time.Millisecond, &afterMilli).With(slow(time.Second, &afterSecond)).With(slow(0, &afterDefault))
 	require.Equal(t, time.Millisecond, joined.SlowAfter)
-	slowCall := &opRound{{Cmd: get("k")}}
 	for _, took := range []time.Duration{time.Microsecond, time.Millisecond, defaultSlowAfter, time.Second} {
-		joined.slow(slowCall, took, nil)
+		joined.Slow(Slow{Took: took})
 	}
 	require.Equal(t, []int{3, 1, 2}, []int{afterMilli, afterSecond, afterDefault})
 }

@@ -93,7 +93,9 @@ func (c *Conn) abortLocked(cause error) {
 	}
 	_ = c.transport().Close()
 	c.queued = nil
+	now := time.Now()
 	for x := c.pending.pop(); x != nil; x = c.pending.pop() {
+		c.stopClock(x, now)
 		x.fail(cause)
 	}
 }

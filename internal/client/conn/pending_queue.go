@@ -9,7 +9,8 @@ import (
 type queue struct {
 	all       []*Transfer
 	head      int
-	withdrawn int // number of withdrawn transfers in all[head:]
+	withdrawn int   // number of withdrawn transfers in all[head:]
+	meter     meter // measures what the transfers wait for
 }
 
 // noteWithdrawn counts a transfer that was withdrawn before it was sent. It removes all withdrawn transfers from the

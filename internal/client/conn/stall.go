@@ -118,6 +118,9 @@ func (c *Conn) sendAway(leaves func(*Transfer) bool) {
 func (c *Conn) noteReply() {
 	c.lastReply, c.lateReported = c.lastRead, false
 	c.replies++
+	if x := c.pending.front(); x.complete() {
+		c.stopClock(x, c.lastRead)
+	}
 	switch c.state.Load() {
 	case stalled:
 		c.state.Store(free)

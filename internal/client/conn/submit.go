@@ -13,6 +13,7 @@ func (c *Conn) Submit(x *Transfer) error {
 	if x.result == nil {
 		x.result = make(chan error, 1)
 	}
+	x.clock = clock{Timing: Timing{Began: time.Now()}}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if x.Shared {
@@ -24,7 +25,7 @@ func (c *Conn) Submit(x *Transfer) error {
 	if err := c.refusal(x); err != nil {
 		return err
 	}
-	x.start = c.appended
+	x.start, x.clock.mark = c.appended, c.pending.meter.flow
 	c.appended += int64(x.Size())
 	c.enqueue(x)
 	c.pending.push(x)

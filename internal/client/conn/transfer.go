@@ -53,6 +53,7 @@ type Transfer struct {
 	unsent    bool       // it was abandoned before any byte was written, so the requests are never sent
 	ended     bool       // the connection has sent the result of Wait, or is about to
 	result    chan error // receives the result of Wait, once; capacity 1
+	clock     clock
 
 	// The connection stores replies here until Wait returns. Replies that arrive later are
 	// dropped.

@@ -92,6 +92,7 @@ func (c *Conn) abandon(x *Transfer, cause error) {
 	if x.ended {
 		return
 	}
+	c.stopClockEarly(x, cause)
 	x.abandoned = true
 	x.replies.dropPartial()
 	if c.unwritten(x) {

@@ -16,6 +16,8 @@ type yield struct {
 	paid      bool // the last yield was worth its time
 	skip      int  // number of writes until the next yield
 	penalty   int  // value with which `skip` began
+
+	since time.Time // start of the running yield, or zero
 }
 
 const (
@@ -57,11 +59,13 @@ func (c *Conn) shouldYield() bool {
 
 // letOthersSubmit yields once. c.mu must be locked, and is unlocked meanwhile.
 func (c *Conn) letOthersSubmit() {
-	c.yield.submitted = 0
-	c.mu.Unlock()
 	start, before := time.Now(), allSubmitted.Load()
+	c.yield.submitted, c.yield.since = 0, start
+	c.mu.Unlock()
 	runtime.Gosched()
 	took, all := time.Since(start), allSubmitted.Load()-before
 	c.mu.Lock()
+	c.noteYield(took)
+	c.yield.since = time.Time{}
 	c.yield.learn(took, all)
 }

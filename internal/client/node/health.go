@@ -1,7 +1,6 @@
 package node
 
 import (
-	"fmt"
 	"sync/atomic"
 	"time"
 )
@@ -36,7 +35,7 @@ type UnavailableError struct {
 }
 
 func (e *UnavailableError) Error() string {
-	text := fmt.Sprintf("the node is %s", e.Health)
+	text := "the node is down"
 	if e.Health == Suspect {
 		text = "the node answers nothing, not even a probe"
 	}

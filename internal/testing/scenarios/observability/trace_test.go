@@ -127,7 +127,10 @@ func TestSlowCallsAreReported(t *testing.T) {
 
 		require.NoError(c.T, c.Faults.Latency(c.Masters()[0], 100*time.Millisecond))
 		require.NoError(c.T, c.Read(c.Within(time.Second), 0, 0))
-		require.Equal(c.T, []routing.Slow{{Op: "get", Ops: 1, Slot: 0, Took: 100 * time.Millisecond}}, slow)
+		require.EqualExportedValues(c.T, []routing.Slow{{
+			Op: "get", Ops: 1, Slot: 0, Took: 100 * time.Millisecond,
+			Addr: c.Masters()[0], Waited: "100ms for a reply from " + c.Masters()[0],
+		}}, slow)
 
 		require.ErrorIs(c.T, c.Client.BLPop(ctx, time.Second, harness.KeyOn(0, "list")).Err(), redis.Nil)
 		require.Len(c.T, slow, 1)

@@ -1,0 +1,247 @@
+package routing
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/slotmesh/slotmesh/internal/client/conn"
+	"github.com/slotmesh/slotmesh/internal/client/node"
+)
+
+// An account says where the time of an op or of a call went. It has only waits that were measured, so its sum may be less than
+// the whole time. An op gets one when an attempt fails. A call gets one when it has to retry, or turns out to be slow.
+type account []delay
+
+// A delay is the time that was spent waiting for one thing.
+type delay struct {
+	cause
+	took  time.Duration
+	count int64 // bytes or retries
+}
+
+// A cause is what was waited for, and where.
+type cause struct {
+	what  awaited
+	fault Fault // only for forRetry
+	addr  string
+}
+
+type awaited uint8
+
+const (
+	forSlotMap awaited = iota + 1
+	forCacheFill
+	forConnection
+	forReply
+	forOtherReplies
+	forOwnReply
+	forRetry
+	forDownNode
+	forSuspectNode
+	forProcess
+)
+
+// String completes the sentence "it waited 1s for". The manual lists these texts, in troubleshooting.md.
+func (d delay) String() string {
+	switch d.what {
+	case forSlotMap:
+		return "the slot map"
+	case forCacheFill:
+		return "another call that fills the cache"
+	case forConnection:
+		return "a connection to " + d.addr
+	case forReply:
+		return "a reply from " + d.addr
+	case forOtherReplies:
+		return fmt.Sprintf("%d KiB of replies to other calls from %s", d.count>>10, d.addr)
+	case forOwnReply:
+		return fmt.Sprintf("%d KiB of its own reply from %s", d.count>>10, d.addr)
+	case forDownNode:
+		return d.addr + ", which was down"
+	case forSuspectNode:
+		return d.addr + ", which answered nothing"
+	case forProcess:
+		return "this process, which was busy or had no processor"
+	}
+	text := fmt.Sprintf("%d retries after %v", d.count, d.fault)
+	if d.count <= 1 {
+		text = "a retry after " + d.fault.String()
+	}
+	if d.addr != "" {
+		text += " at " + d.addr
+	}
+	return text
+}
+
+// add adds a delay. It drops one below a millisecond, so that a redirection costs no memory.
+func (a *account) add(d delay) {
+	if i := slices.IndexFunc(*a, func(old delay) bool { return old.cause == d.cause }); i >= 0 {
+		(*a)[i].took += d.took
+		(*a)[i].count += d.count
+	} else if d.took >= time.Millisecond {
+		*a = append(*a, d)
+	}
+}
+
+// largest returns the delays that matter, the longest first: those with at least a tenth of the whole time. Pass 0 if only
+// the account knows that time.
+func (a account) largest(whole time.Duration) account {
+	var sum time.Duration
+	for _, d := range a {
+		sum += d.took
+	}
+	a = slices.DeleteFunc(slices.Clone(a), func(d delay) bool { return d.took < max(whole, sum)/10 })
+	slices.SortStableFunc(a, func(x, y delay) int { return cmp.Compare(y.took, x.took) })
+	return a
+}
+
+// String returns a text such as "2s for 10.0.0.1:7000, which was down; 300ms for a reply from 10.0.0.2:7000".
+func (a account) String() string {
+	texts := make([]string, len(a))
+	for i, d := range a {
+		texts[i] = fmt.Sprintf("%v for %v", d.took.Round(time.Millisecond), d)
+	}
+	return strings.Join(texts, "; ")
+}
+
+// A trip holds the times of a finished exchange.
+type trip struct {
+	conn.Timing
+	connecting time.Duration // wait for a connection
+	node       *node.Node
+}
+
+// The method `trip` returns the times of e. Call e.wait first.
+func (e *exchange) trip() trip {
+	t := trip{connecting: e.connecting, node: e.node}
+	if e.err == nil && e.wire.Block == 0 { // a blocking command waits on purpose
+		t.Timing = *e.wire.Timing()
+	}
+	if t.Ended.IsZero() {
+		now := time.Now()
+		t.Timing = conn.Timing{Began: now, Ended: now}
+	}
+	return t
+}
+
+func (t *trip) took() time.Duration { return t.connecting + t.Ended.Sub(t.Began) }
+
+// largeFlow is the least number of bytes that can explain a delay. With fewer, the node or the network has stopped in the
+// middle of a reply.
+const largeFlow = 64 << 10
+
+// addTrip divides the time of an exchange among its causes.
+func (a *account) addTrip(t *trip) {
+	if t.node == nil {
+		return
+	}
+	left := t.Ended.Sub(t.Began)
+	take := func(of cause, d time.Duration, bytes int64) {
+		d = min(d, left)
+		left -= d
+		a.add(delay{of, d, bytes})
+	}
+	at := func(what awaited) cause { return cause{what: what, addr: t.node.Addr} }
+	a.add(delay{cause: at(forConnection), took: t.connecting})
+	take(cause{what: forProcess}, t.Lost, 0)
+	if t.Own.Bytes >= largeFlow {
+		take(at(forOwnReply), t.Own.Took, t.Own.Bytes)
+	}
+	if t.Ahead.Bytes >= largeFlow {
+		take(at(forOtherReplies), t.Ahead.Took, t.Ahead.Bytes)
+	}
+	take(at(forReply), left, 0)
+}
+
+// pause returns the delay of an op that has waited for the time d after a failed attempt.
+func (op *Op) pause(d time.Duration) delay {
+	of := cause{what: forRetry, fault: op.res.fault, addr: op.retry.addr}
+	if e, ok := op.res.err.(circuitError); ok {
+		if of.what = forDownNode; e.away.Health == node.Suspect {
+			of.what = forSuspectNode
+		}
+	}
+	return delay{cause: of, took: d}
+}
+
+// callTimes follows what holds up a call: in each round the slowest exchange, and between rounds the op that is due first.
+type callTimes struct {
+	account account
+	slotMap time.Duration // wait for the first slot map
+	blocks  bool          // the Session of the call has sent a blocking command
+
+	// These fields describe the current round. A round with a single request sets them only if the call is timed.
+	slowest trip
+	ended   time.Time // end of its last exchange
+}
+
+// noteTrip notes a finished exchange of the current round.
+func (c *callTimes) noteTrip(t trip) {
+	if c.ended.IsZero() || t.took() > c.slowest.took() {
+		c.slowest = t
+	}
+	if t.Ended.After(c.ended) {
+		c.ended = t.Ended
+	}
+}
+
+// endRound adds the current round to the account. Since its last reply, the call has only waited for a processor, or decoded.
+func (c *callTimes) endRound() {
+	if !c.ended.IsZero() {
+		c.account.addTrip(&c.slowest)
+		c.account.add(delay{cause: cause{what: forProcess}, took: time.Since(c.ended)})
+		c.ended = time.Time{}
+	}
+}
+
+// chargeRound is for the ops of the current round that need another attempt. They have had to wait for its slowest exchange.
+func (c *callTimes) chargeRound(ops []*Op) {
+	if c.ended.IsZero() {
+		return
+	}
+	var slowest account
+	slowest.addTrip(&c.slowest)
+	if slowest = slowest.largest(0); len(slowest) == 0 {
+		return
+	}
+	for _, op := range ops {
+		s, rule := op.retry, &rules[op.res.fault]
+		if op.res.executed || s == nil || s.ended.IsZero() || !rule.follow && !rule.retry {
+			continue
+		}
+		if d := slowest[0]; c.slowest.Ended.After(s.ended) {
+			d.took = min(d.took, c.slowest.Ended.Sub(s.ended))
+			s.account.add(d)
+		}
+	}
+}
+
+// chargeSlotMap adds the call's wait for the slot map to the accounts of its failed ops.
+func (c *callTimes) chargeSlotMap(ops []*Op) {
+	if c.slotMap == 0 {
+		return
+	}
+	for _, op := range ops {
+		op.state().account.add(delay{cause: cause{what: forSlotMap}, took: c.slotMap})
+	}
+}
+
+// chargePause adds a pause to the accounts of the call and of its open ops. `due` are the ops that it ends for.
+func (c *callTimes) chargePause(open, due []*Op, d time.Duration) {
+	for _, op := range open {
+		op.retry.account.add(op.pause(d))
+	}
+	if len(due) == 0 {
+		due = open
+	}
+	for i, op := range due {
+		retry := delay{cause: op.pause(0).cause, count: 1}
+		if op.retry.account.add(retry); i == 0 {
+			retry.took = d
+			c.account.add(retry)
+		}
+	}
+}

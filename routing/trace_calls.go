@@ -1,0 +1,112 @@
+package routing
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/slotmesh/slotmesh/internal/client/errtext"
+)
+
+// OnSlowCall adds a function that is called for each call that is slow or fails, as Trace.Slow and Trace.Failed define that.
+// Unlike those, it gets the context of the call, and can be added at any time. The rules for the functions of a Trace apply.
+func (r *Router) OnSlowCall(f func(context.Context, Slow)) {
+	for {
+		old, all := r.onSlowCall.Load(), []func(context.Context, Slow){f}
+		if old != nil {
+			all = slices.Concat(*old, all)
+		}
+		if r.onSlowCall.CompareAndSwap(old, &all) {
+			return
+		}
+	}
+}
+
+// timesCalls reports whether anybody wants to know of slow or failed calls.
+func (r *Router) timesCalls() bool { return r.trace.times() || r.onSlowCall.Load() != nil }
+
+// report ends the timing of a call, and reports it if it was slow or has failed. `failed` are the ops that have had an error.
+func (r *Router) report(ctx context.Context, c *call, all round, failed []*Op, err error) {
+	if c.begun.IsZero() {
+		return
+	}
+	took := time.Since(c.begun)
+	c.begun = time.Time{}
+	slow := took >= r.trace.threshold() && all.Len() > 0 && !mayBlock(all) && !c.times.blocks
+	failure := firstNodeFailure(failed)
+	if !slow && failure == nil {
+		return
+	}
+	s := Slow{Op: all.Name(), Ops: all.Len(), Slot: all.route(0).slot, Took: took, Err: err}
+	f := s
+	if failure != nil {
+		f.Err, f.fault = failure.Err, failure.res.fault
+		f.explain(failure.retry.account, failure.retry.addr)
+		s.failed, s.failedAt = true, f.Addr
+	}
+	if slow {
+		c.times.endRound()
+		c.times.account.add(delay{cause: cause{what: forSlotMap}, took: c.times.slotMap})
+		if s.explain(c.times.account, ""); r.trace != nil && r.trace.Slow != nil {
+			r.trace.Slow(s)
+		}
+	}
+	if failure != nil {
+		if s = f; r.trace != nil && r.trace.Failed != nil {
+			r.trace.Failed(f)
+		}
+	}
+	if hooks := r.onSlowCall.Load(); hooks != nil {
+		for _, hook := range *hooks {
+			hook(ctx, s)
+		}
+	}
+}
+
+// explain sets s.Waited and s.Addr from an account. `last` is the node at which the call has failed, if it has.
+func (s *Slow) explain(a account, last string) {
+	a = a.largest(s.Took)
+	if s.Waited, s.Addr, s.awaited = a.String(), last, 0; len(a) == 0 {
+		return
+	}
+	if s.awaited = a[0].what; last == "" || timedOut(s.Err) { // a timeout is not the fault of the last node
+		s.Addr = a[0].addr
+	}
+}
+
+// mayBlock reports whether some request may wait at its node on purpose.
+func mayBlock(all round) bool {
+	for i := range all.Len() {
+		if all.route(i).block != 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// firstNodeFailure returns the first op that has failed for another reason than its command or its caller, or nil.
+func firstNodeFailure(ops []*Op) *Op {
+	for _, op := range ops {
+		if parts := op.parts(); len(parts) > 0 {
+			if part := firstNodeFailure(parts); part != nil {
+				return part
+			}
+		} else if op.isNodeFailure() {
+			return op
+		}
+	}
+	return nil
+}
+
+func (op *Op) isNodeFailure() bool {
+	switch err := op.Err; {
+	case err == nil, op.retry == nil, op.res.executed, errors.Is(err, context.Canceled), errors.Is(err, ErrClosed):
+		return false
+	case isReply(err):
+		return errtext.Outage(err.Error()) || errtext.BadCredentials(err.Error())
+	default:
+		// A deadline is a usual end of a blocking command.
+		return op.Block == 0 || op.res.fault != FaultContext && op.res.err != context.DeadlineExceeded && op.res.err != errEmptyStep
+	}
+}
