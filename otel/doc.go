@@ -39,6 +39,9 @@
 //     slotmesh.attempts, slotmesh.slot, and the last node that was tried, in network.peer.address and
 //     network.peer.port.
 //   - For a *batch.PartialError there are slotmesh.keys.failed and slotmesh.keys.total.
+//   - A slow or failed call adds the event slotmesh.held_up. It has the node in network.peer.address and
+//     network.peer.port, and says in slotmesh.waited where the time went. Slow means Trace.SlowAfter, or 100 ms.
+//     A call without a span of its own adds the event to the span of its context.
 //
 // Spans contain the arguments of commands only if TracingOptions.QueryText is set. They never contain the error text
 // of a command, because that text may quote arguments. The error text of a dial is recorded.

@@ -61,6 +61,21 @@ func InstrumentTracing(client *slotmesh.Client, o TracingOptions) {
 		database:       databaseAttrs(client),
 		namesServer:    slices.ContainsFunc(o.Attributes, func(a attribute.KeyValue) bool { return a.Key == semconv.ServerAddressKey }),
 	})
+	client.Router().OnSlowCall(recordWaits)
+}
+
+// recordWaits adds an event to the span of a slow or failed call, which says what has held it up. It is an event and not a
+// set of attributes, because one span may cover several calls, as that of a SCAN does.
+func recordWaits(ctx context.Context, s slotmesh.Slow) {
+	span := trace.SpanFromContext(ctx)
+	if !span.IsRecording() || s.Addr == "" && s.Waited == "" {
+		return
+	}
+	attrs := peerAttrs(s.Addr)
+	if s.Waited != "" {
+		attrs = append(attrs, attribute.String("slotmesh.waited", s.Waited))
+	}
+	span.AddEvent("slotmesh.held_up", trace.WithAttributes(attrs...))
 }
 
 // tracing is the hook that creates the spans.
