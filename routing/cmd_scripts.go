@@ -20,8 +20,7 @@ import (
 //   - Normally it waits for the error, and then sends the command again, behind the code. That costs nothing as long as
 //     the nodes have the code.
 //   - Some commands cannot be sent again: those in a transaction or a Session, raw commands, and commands that a later
-//     one of their pipeline would have overtaken. For them the router loads the code ahead. A script goes once
-//     over each connection, which cannot outlive its server. More often would flood the replicas of Redis 6.2.
+//     one of their pipeline would have overtaken. For them the router loads the code ahead.
 
 // replicaLoadPatience limits how long SCRIPT LOAD and SCRIPT FLUSH wait for replicas.
 const replicaLoadPatience = time.Second
@@ -188,32 +187,47 @@ func (r *Router) loadCodeAhead(ctx context.Context, ops []*Op) {
 	}
 }
 
+// A server hashes the source at each SCRIPT LOAD. Above longScript bytes, that takes longer than a simple EVALSHA. Before
+// Redis 7 it also replicates the source. Where a load is that costly, the client trusts for a short time that the node
+// keeps the script.
+const (
+	longScript = 1 << 10
+	trustTime  = 100 * time.Millisecond
+)
+
+// mayLeaveOut reports whether loading s costs too much to do it ahead of each op. A transaction gets even a long script,
+// because its other commands would run without it.
+func (op *Op) mayLeaveOut(c *conn.Conn, s scripts.Script) bool {
+	return c.MajorVersion < 7 || len(s.Request) > longScript && len(op.Tx) == 0
+}
+
+// needsScript reports whether s must be sent on c, ahead of op.
+func (op *Op) needsScript(c *conn.Conn, s scripts.Script) bool {
+	ran, ok := c.Scripts.Load(s.SHA)
+	return !ok || !op.mayLeaveOut(c, s) || time.Since(ran.(time.Time)) >= trustTime
+}
+
 // noteScripts notes whether the scripts of op have run on e.conn.
 func (e *exchange) noteScripts(op *Op, reply []byte) {
 	for _, s := range op.retry.scripts {
 		if bytes.Contains(reply, []byte("-NOSCRIPT ")) {
 			e.conn.Scripts.Delete(s.SHA)
-		} else if !hasRun(e.conn, s) {
-			e.conn.Scripts.Store(s.SHA, s.Doubts)
+		} else if op.mayLeaveOut(e.conn, s) && op.needsScript(e.conn, s) {
+			e.conn.Scripts.Store(s.SHA, time.Now())
 		}
 	}
-}
-
-func hasRun(c *conn.Conn, s scripts.Script) bool {
-	doubts, _ := c.Scripts.Load(s.SHA)
-	return doubts == s.Doubts
 }
 
 // lacksScripts reports whether some scripts must be sent ahead of the requests on e.conn.
 func (e *exchange) lacksScripts() bool {
 	ops, ok := e.round.(*opRound)
 	return ok && slices.ContainsFunc(e.items, func(i int) bool {
-		s := (*ops)[i].retry
-		return s != nil && slices.ContainsFunc(s.scripts, func(s scripts.Script) bool { return !hasRun(e.conn, s) })
+		op := (*ops)[i]
+		return op.retry != nil && slices.ContainsFunc(op.retry.scripts, func(s scripts.Script) bool { return op.needsScript(e.conn, s) })
 	})
 }
 
-// noteMissingCode ends the trust that the nodes have their code, if op has missed some.
+// noteMissingCode ends the trust that the nodes have their functions, if op has missed some code.
 func (r *Router) noteMissingCode(op *Op) {
 	if err := op.res.err; err != nil && isReply(err) && errtext.MissingCode(err.Error()) {
 		r.loaded.Doubt()
@@ -234,7 +248,7 @@ func (op *Op) writeCode(x *conn.Transfer, c *conn.Conn, written [][]byte) [][]by
 	}
 	requests := slices.Clip(op.retry.load)
 	for _, s := range op.retry.scripts {
-		if c != nil && !hasRun(c, s) {
+		if c != nil && op.needsScript(c, s) {
 			requests = append(requests, s.Request)
 		}
 	}

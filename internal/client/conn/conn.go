@@ -22,8 +22,10 @@ type Conn struct {
 	// Generation and Renewals are stored here for package node, which uses them to recognize connections from before a
 	// reconnect, and connections with outdated credentials. This package does not use them.
 	Generation, Renewals uint64
-	// Scripts is stored here for package routing, which notes the scripts that have run on this connection.
+	// Scripts is stored here for package routing, which notes when a script has run on this connection.
 	Scripts sync.Map
+	// MajorVersion is the first number of the server's version, or 0 if the handshake has not learnt it.
+	MajorVersion int
 
 	mu            sync.Mutex // guards all fields below, except those of the reader
 	closeErr      error      // why the connection was closed; nil while it is open

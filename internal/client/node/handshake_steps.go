@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/slotmesh/slotmesh/internal/client/conn"
@@ -151,27 +152,37 @@ func (h *Handshake) wrongRole(reply []byte) string {
 // roleIn returns the first element of a reply to ROLE, or the field "role" of a reply to HELLO. It returns "" if the
 // reply has no role.
 func roleIn(reply []byte) string {
-	kind, n, size := resp.ReadCollection(reply)
-	next := func() string {
-		value := resp.ReadValue(reply[size:])
-		var element resp.Scanner
-		length, _, _ := element.Scan(reply[size:])
-		size += length
-		return value.Text(false)
+	if all := elements(reply); len(all) > 0 && (all[0] == "master" || all[0] == "slave" || all[0] == "replica") {
+		return all[0]
 	}
-	if kind == resp.Array && n > 0 {
-		start := size
-		if first := next(); first == "master" || first == "slave" || first == "replica" {
-			return first
-		}
-		kind, n, size = resp.Map, n/2, start // HELLO in RESP2
-	}
-	for ; kind == resp.Map && n > 0; n-- {
-		if name, value := next(), next(); name == "role" {
-			return value
+	return helloField(reply, "role")
+}
+
+// helloField returns a field of a reply to HELLO, or "".
+func helloField(reply []byte, name string) string {
+	for pair := range slices.Chunk(elements(reply), 2) {
+		if pair[0] == name && len(pair) == 2 {
+			return pair[1]
 		}
 	}
 	return ""
+}
+
+// elements returns the texts of the elements of an array, or of the keys and values of a map.
+func elements(reply []byte) (texts []string) {
+	kind, n, size := resp.ReadCollection(reply)
+	if kind == resp.Map {
+		n *= 2
+	} else if kind != resp.Array {
+		return nil
+	}
+	for range n {
+		var element resp.Scanner
+		length, _, _ := element.Scan(reply[size:])
+		value := resp.ReadValue(reply[size:])
+		texts, size = append(texts, value.Text(false)), size+length
+	}
+	return texts
 }
 
 // mayWorkWithoutHello reports whether err is a rejection of HELLO after which the handshake should try RESP2.

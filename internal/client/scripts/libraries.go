@@ -97,10 +97,9 @@ func (l *Loaded) Lacks(ctx context.Context, addr string, c Confirmation, query Q
 	return false
 }
 
-// Doubt forgets which code the nodes were seen to have.
+// Doubt forgets which functions the masters were seen to have.
 func (l *Loaded) Doubt() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.confirmed = nil
-	l.doubts++
 }

@@ -31,7 +31,6 @@ type Loaded struct {
 	scripts   []loadedScript        // guarded by mu; oldest first
 	libraries []loadedScript        // guarded by mu; oldest first
 	confirmed map[Confirmation]bool // guarded by mu
-	doubts    int                   // guarded by mu; number of calls of Doubt
 }
 
 // A loadedScript is a script or a library, with the request that loads it.
@@ -57,7 +56,7 @@ func (l *Loaded) Note(name string, cmd redis.Cmder) {
 	case "function|flush", "function|restore":
 		l.clear(&l.libraries)
 	}
-	if name == "script|flush" || name == "function|load" || name == "function|delete" || name == "function|flush" || name == "function|restore" {
+	if name == "function|load" || name == "function|delete" || name == "function|flush" || name == "function|restore" {
 		l.Doubt()
 	}
 }
@@ -115,7 +114,6 @@ func (l *Loaded) clear(list *[]loadedScript) {
 type Script struct {
 	SHA     string
 	Request []byte // loads the script
-	Doubts  int    // if this number changes, a node that had the script may have lost it
 }
 
 // Script returns the script with the given SHA-1, or false if l does not remember it.
@@ -125,7 +123,7 @@ func (l *Loaded) Script(sha string) (Script, bool) {
 	sha = strings.ToLower(sha)
 	for _, s := range l.scripts {
 		if s.name == sha {
-			return Script{s.name, s.request, l.doubts}, true
+			return Script{s.name, s.request}, true
 		}
 	}
 	return Script{}, false

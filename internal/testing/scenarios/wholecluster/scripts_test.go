@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
+	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 	"github.com/slotmesh/slotmesh/routing"
@@ -220,7 +221,7 @@ func TestCodeIsSentAheadOnlyWhereItCannotFollow(t *testing.T) {
 			_, err = pipe.Exec(ctx)
 			require.NoError(c.T, err)
 		}
-		require.Equal(c.T, 1, loads.Hits(), "once for the connection")
+		require.Equal(c.T, 2, loads.Hits(), "once for each pipeline")
 		require.Equal(c.T, 1, lists.Hits(), "once for the master")
 	})
 }
@@ -250,11 +251,14 @@ func TestMissingLibraryComesFromMemoryOnlyIfNoMasterHasIt(t *testing.T) {
 
 var longScript = harness.IncrementScript + " -- " + strings.Repeat("x", 4000)
 
-// Redis 6.2 replicates every SCRIPT LOAD.
-func TestScriptIsSentOnceForEachConnection(t *testing.T) {
+func TestCostlyLoadIsLeftOutForAShortTime(t *testing.T) {
+	withoutVersion := func(o *slotmesh.Options) { o.Protocol = 2 } // it may be Redis 6.2, which replicates every load
 	for name, send := range callFaces {
 		t.Run(name, func(t *testing.T) {
 			harness.Embedded(t, func(c *harness.Cluster) {
+				if strings.HasPrefix(name, "transaction") {
+					c.Client = c.Connect(withoutVersion)
+				}
 				key := harness.KeyOn(0, "n")
 				call := []any{"evalsha", c.Client.ScriptLoad(c.Context(), longScript).Val(), 1, key}
 				loads := c.CountRequests(clustertest.Selector{Command: "script load"})
@@ -268,6 +272,10 @@ func TestScriptIsSentOnceForEachConnection(t *testing.T) {
 				c.MustDo(c.Masters()[0], "set", key, 0)
 				require.NoError(c.T, send(c, key, call))
 				require.Equal(c.T, "1", c.Value(key))
+
+				c.MustDo(c.Masters()[0], "script", "flush")
+				time.Sleep(100 * time.Millisecond) // virtual time
+				require.NoError(c.T, send(c, key, call))
 			})
 		})
 	}
@@ -291,17 +299,17 @@ func TestLongScriptFollowsItsSlotAtOnce(t *testing.T) {
 	}
 }
 
-func TestFlushByAnotherClientFailsAtMostOneCall(t *testing.T) {
+func TestFlushByAnotherClientFailsNoCall(t *testing.T) {
 	for name, send := range callFaces {
 		t.Run(name, func(t *testing.T) {
 			harness.Embedded(t, func(c *harness.Cluster) {
-				key := harness.KeyOn(0, "n")
-				call := []any{"evalsha", c.Client.ScriptLoad(c.Context(), longScript).Val(), 1, key}
+				key, script := harness.KeyOn(0, "n"), harness.IncrementScript
+				if strings.HasPrefix(name, "transaction") {
+					script = longScript
+				}
+				call := []any{"evalsha", c.Client.ScriptLoad(c.Context(), script).Val(), 1, key}
 				require.NoError(c.T, send(c, key, call))
 				c.MustDo(c.Masters()[0], "script", "flush")
-				if err := send(c, key, call); err != nil {
-					require.ErrorContains(c.T, err, "NOSCRIPT")
-				}
 				c.MustDo(c.Masters()[0], "set", key, 0)
 				require.NoError(c.T, send(c, key, call))
 				require.Equal(c.T, "1", c.Value(key))
