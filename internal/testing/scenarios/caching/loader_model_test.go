@@ -190,7 +190,8 @@ func (m *loadModel) run(steps int) {
 	for id := range m.rows {
 		m.rows[id].invalidations = 1 // the cache is empty
 	}
-	for i := 0; i*stepsPerPhase < steps; i++ {
+	counted := false // a phase in which locks may have expired proves nothing about the number of loads, so more follow
+	for i := 0; i*stepsPerPhase < steps || !counted; i++ {
 		if m.servers == nil {
 			m.SetLatency(time.Duration(m.random.IntN(2000)) * time.Microsecond)
 		}
@@ -203,7 +204,8 @@ func (m *loadModel) run(steps int) {
 			time.Sleep(slowestQuery) // loads that have outlived their callers count for this phase
 		}
 		m.warm()
-		counts := !phase.extraLoads && (m.servers == nil || !locksMayHaveExpired(m.Cluster, start))
+		counts := !phase.extraLoads && (m.servers == nil || !locksMayHaveExpired(start))
+		counted = counted || counts
 		m.mu.Lock() // the load of a caller that has given up may still run
 		for id := range m.rows {
 			loads := 0

@@ -28,44 +28,46 @@ func TestThousandCallersInFourProcessesLoadEachRowOnce(t *testing.T) {
 		return
 	}
 	harness.Real(t, func(c *harness.Cluster) {
-		var starts []io.Closer
-		var outputs []*bufio.Reader
-		for range 4 {
-			cmd := exec.CommandContext(c.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
-			cmd.Env = append(os.Environ(), stampedeSeed+"="+c.Masters()[0])
-			in, err := cmd.StdinPipe()
-			require.NoError(t, err)
-			out, err := cmd.StdoutPipe()
-			require.NoError(t, err)
-			require.NoError(t, cmd.Start())
-			output := bufio.NewReader(out)
-			defer func() {
-				_ = in.Close()
-				rest, _ := io.ReadAll(output)
-				assert.NoError(t, cmd.Wait(), "%s", rest)
-			}()
-			starts, outputs = append(starts, in), append(outputs, output)
-		}
-		for _, output := range outputs {
-			_, err := fmt.Fscanf(output, "ready\n")
-			require.NoError(t, err)
-		}
-		began := time.Now()
-		for _, start := range starts {
-			require.NoError(t, start.Close())
-		}
-		total := 0
-		for _, output := range outputs {
-			var rows int
-			_, err := fmt.Fscanf(output, "%d rows\n", &rows)
-			require.NoError(t, err)
-			total += rows
-		}
-		require.GreaterOrEqual(t, total, 100)
-		if harness.Soaks() || !locksMayHaveExpired(c, began) {
-			require.Equal(t, 100, total)
-		}
+		var rows int
+		withinALockLife(c, func() { rows = runStampede(c, t.Name()) })
+		require.Equal(t, 100, rows)
 	})
+}
+
+// runStampede runs the given test as four processes, and returns how many rows they have loaded in all.
+func runStampede(c *harness.Cluster, test string) (total int) {
+	var starts []io.Closer
+	var outputs []*bufio.Reader
+	for range 4 {
+		cmd := exec.CommandContext(c.Context(), os.Args[0], "-test.run=^"+test+"$")
+		cmd.Env = append(os.Environ(), stampedeSeed+"="+c.Masters()[0])
+		in, err := cmd.StdinPipe()
+		require.NoError(c.T, err)
+		out, err := cmd.StdoutPipe()
+		require.NoError(c.T, err)
+		require.NoError(c.T, cmd.Start())
+		output := bufio.NewReader(out)
+		defer func() {
+			_ = in.Close()
+			rest, _ := io.ReadAll(output)
+			assert.NoError(c.T, cmd.Wait(), "%s", rest)
+		}()
+		starts, outputs = append(starts, in), append(outputs, output)
+	}
+	for _, output := range outputs {
+		_, err := fmt.Fscanf(output, "ready\n")
+		require.NoError(c.T, err)
+	}
+	for _, start := range starts {
+		require.NoError(c.T, start.Close())
+	}
+	for _, output := range outputs {
+		var rows int
+		_, err := fmt.Fscanf(output, "%d rows\n", &rows)
+		require.NoError(c.T, err)
+		total += rows
+	}
+	return total
 }
 
 // In virtual time no lock expires because the machine is slow, so the count always holds.

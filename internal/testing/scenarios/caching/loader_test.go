@@ -106,14 +106,21 @@ func outlastStalls(o *slotmesh.Options) {
 
 // locksMayHaveExpired reports whether the life of a lock has passed since `start`. A stall of the machine may then have
 // cost a caller its locks, so that rows were not stored or were loaded twice.
-func locksMayHaveExpired(c *harness.Cluster, start time.Time) bool {
+func locksMayHaveExpired(start time.Time) bool {
 	const lockLife, margin = 3 * time.Second, 100 * time.Millisecond
-	took := time.Since(start)
-	if took < lockLife-margin {
-		return false
+	return time.Since(start) >= lockLife-margin
+}
+
+// withinALockLife runs `calls`. If locks may have expired meanwhile, it empties the cluster and runs them again.
+func withinALockLife(c *harness.Cluster, calls func()) {
+	for range 5 {
+		start := time.Now()
+		if calls(); !locksMayHaveExpired(start) {
+			return
+		}
+		require.NoError(c.T, c.Client.FlushAll(c.Context()).Err())
 	}
-	c.T.Logf("locks may have expired within %v, so what depends on them is not checked", took)
-	return true
+	c.T.Fatal("the calls took longer than a lock lives, five times")
 }
 
 func upTo(n int) (ids []int) {
@@ -250,7 +257,8 @@ func TestCancelledCallerDoesNotFailThoseWhoWait(t *testing.T) {
 
 func TestInvalidateDiscardsARunningLoadAndAMark(t *testing.T) {
 	harness.Run(t, func(c *harness.Cluster) {
-		ctx, rows, start := c.Context(), map[int]int{1: 1}, time.Now()
+		ctx := c.Context()
+		var rows map[int]int
 		var l *loader
 		l = new(table).loader(c.T, c.Client, longWait, func(o *loaderOptions) {
 			o.Load = func(context.Context, []int) (map[int]int, error) {
@@ -261,13 +269,16 @@ func TestInvalidateDiscardsARunningLoadAndAMark(t *testing.T) {
 				return rows, nil
 			}
 		})
-		results, err := l.Get(ctx, []int{1, 2, 3})
-		require.NoError(c.T, err)
-		require.Equal(c.T, []loaded{{Value: 1, OK: true}, {}, {}}, results)
-		results, err = l.Get(ctx, []int{1, 2, 3})
-		require.NoError(c.T, err)
-		require.Equal(c.T, []loaded{{Value: 10, OK: true}, {Value: 20, OK: true}}, results[:2])
-		require.True(c.T, results[2] == loaded{Hit: true} || locksMayHaveExpired(c, start), "%+v", results[2])
+		var results [2][]loaded
+		withinALockLife(c, func() {
+			rows = map[int]int{1: 1}
+			for i := range results {
+				var err error
+				results[i], err = l.Get(ctx, []int{1, 2, 3})
+				require.NoError(c.T, err)
+			}
+		})
+		require.Equal(c.T, [2][]loaded{{{Value: 1, OK: true}, {}, {}}, {{Value: 10, OK: true}, {Value: 20, OK: true}, {Hit: true}}}, results)
 		require.NoError(c.T, l.Invalidate(ctx, 3))
 		getRows(ctx, c.T, new(table).loader(c.T, c.Client, longWait), 3)
 	})
@@ -435,11 +446,8 @@ func TestMissingPermissionIsReportedAndNotBypassed(t *testing.T) {
 			}
 			var tb table
 			client := c.Connect(func(o *slotmesh.Options) { o.Username, o.Password = "loader", "secret" })
-			start := time.Now()
-			_, err := tb.loader(c.T, client, longWait).Get(c.Context(), []int{1, -1})
-			if locksMayHaveExpired(c, start) {
-				return
-			}
+			var err error
+			withinALockLife(c, func() { _, err = tb.loader(c.T, client, longWait).Get(c.Context(), []int{1, -1}) })
 			require.Error(c.T, err, refused)
 			require.NotContains(c.T, err.Error(), "WRONGTYPE", refused)
 			require.Equal(c.T, refused == "set" || refused == "hdel", len(tb.queries) > 0, "only the store needs SET and HDEL")
@@ -481,33 +489,33 @@ func TestOlderReleasesShareLocksAndTakeNoMarkForAValue(t *testing.T) {
 		oldAcquire := func(id int) *redis.Cmd {
 			return c.Client.Eval(ctx, firstAcquireScript, []string{rowKey(id)}, "old", 60_000)
 		}
-		require.EqualValues(c.T, 1, oldAcquire(1).Val())
-		var tb table
+		var tb *table
 		var duringLoad any
-		l := tb.loader(c.T, c.Client, longWait, func(o *loaderOptions) {
+		l := new(table).loader(c.T, c.Client, longWait, func(o *loaderOptions) {
 			o.Load = func(ctx context.Context, ids []int) (map[int]int, error) {
 				duringLoad = oldAcquire(2).Val()
 				assert.NoError(c.T, c.Client.Set(ctx, rowKey(1), "10", 0).Err()) // the old release stores its value
 				return tb.load(ctx, ids)
 			}
 		})
-		start := time.Now()
-		getRows(ctx, c.T, l, 1, 2, -1)
-		if locksMayHaveExpired(c, start) {
-			return
-		}
+		withinALockLife(c, func() {
+			tb = new(table)
+			require.EqualValues(c.T, 1, oldAcquire(1).Val())
+			getRows(ctx, c.T, l, 1, 2, -1)
+		})
 		require.Equal(c.T, int64(0), duringLoad, "the old release waits for the new one")
 		require.Equal(c.T, []int{-1, 2}, tb.rows(), "the new release waits for the old one")
 		require.Equal(c.T, "20", oldAcquire(2).Val())
 		require.ErrorContains(c.T, c.Client.Get(ctx, rowKey(-1)).Err(), "WRONGTYPE")
 		require.ErrorContains(c.T, oldAcquire(-1).Err(), "WRONGTYPE")
 
-		value, err := c.Client.GetOrLoad(ctx, rowKey(-1), 0, new(database).query(1, "v", nil))
-		require.NoError(c.T, err)
-		require.Equal(c.T, "v", value)
-		if !locksMayHaveExpired(c, start) {
-			require.Equal(c.T, "v", c.Value(rowKey(-1)), "today's GetOrLoad replaces a mark")
-		}
+		withinALockLife(c, func() {
+			getRows(ctx, c.T, new(table).loader(c.T, c.Client, longWait), -1)
+			value, err := c.Client.GetOrLoad(ctx, rowKey(-1), 0, new(database).query(1, "v", nil))
+			require.NoError(c.T, err)
+			require.Equal(c.T, "v", value)
+		})
+		require.Equal(c.T, "v", c.Value(rowKey(-1)), "today's GetOrLoad replaces a mark")
 	})
 }
 
