@@ -15,7 +15,7 @@ import (
 )
 
 func TestCommandsThatNeedOneSlotAreNotSent(t *testing.T) {
-	harness.Run(t, func(c *harness.Cluster) {
+	harness.Config{Tap: true}.Run(t, func(c *harness.Cluster) {
 		ctx := c.Context()
 		const near, far = 800, 9800
 		a, b := harness.KeyIn(near, "cross-a"), harness.KeyIn(far, "cross-b")

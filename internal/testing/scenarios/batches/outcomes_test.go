@@ -13,7 +13,7 @@ import (
 )
 
 func TestOnlyKeysOfABrokenConnectionAreUnknown(t *testing.T) {
-	harness.Run(t, func(c *harness.Cluster) {
+	harness.Config{Tap: true}.Run(t, func(c *harness.Cluster) {
 		ctx := c.Context()
 		var pairs []batch.Pair
 		for i := range 9 {

@@ -103,7 +103,7 @@ func connectAndPause(c *harness.Cluster, slot uint16, change ...func(*slotmesh.O
 }
 
 func TestContextEndsAQueuedCall(t *testing.T) {
-	harness.Real(t, func(c *harness.Cluster) {
+	harness.Config{Tap: true}.Real(t, func(c *harness.Cluster) {
 		slot := c.NewSlot()
 		c.Network.SmallBuffers()
 		client, resume := connectAndPause(c, slot)
@@ -120,7 +120,7 @@ func TestContextEndsAQueuedCall(t *testing.T) {
 }
 
 func TestContextEndsACallThatIsBeingWritten(t *testing.T) {
-	harness.Real(t, func(c *harness.Cluster) {
+	harness.Config{Tap: true}.Real(t, func(c *harness.Cluster) {
 		slot := c.NewSlot()
 		c.Network.SmallBuffers()
 		client, resume := connectAndPause(c, slot)
@@ -135,7 +135,7 @@ func TestContextEndsACallThatIsBeingWritten(t *testing.T) {
 }
 
 func TestContextEndsACallThatWaitsForItsReply(t *testing.T) {
-	harness.Real(t, func(c *harness.Cluster) {
+	harness.Config{Tap: true}.Real(t, func(c *harness.Cluster) {
 		slot := c.NewSlot()
 		client, resume := connectAndPause(c, slot)
 		requireEnds(c, routing.Unknown, incrementing(client, harness.KeyIn(slot, "read")), c.Network.HasWritten("read"))
@@ -145,7 +145,7 @@ func TestContextEndsACallThatWaitsForItsReply(t *testing.T) {
 }
 
 func TestContextEndsACallThatReadsForOthers(t *testing.T) {
-	harness.Real(t, func(c *harness.Cluster) {
+	harness.Config{Tap: true}.Real(t, func(c *harness.Cluster) {
 		slot := c.NewSlot()
 		client, resume := connectAndPause(c, slot)
 		var others func()

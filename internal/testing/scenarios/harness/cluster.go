@@ -44,6 +44,10 @@ type Config struct {
 	Lines    []string // additional lines of redis.conf; real clusters only
 	Password string   // password that clients need
 
+	// Tap lets Cluster.Network record and disturb the data also on sockets. It must wrap the connections for that, so the
+	// client no longer takes the path of production, on which it uses the socket itself.
+	Tap bool
+
 	// The function Client changes the options with which Cluster.Client is created.
 	Client func(*slotmesh.Options)
 }
@@ -159,7 +163,9 @@ func (cfg Config) onReal(t *testing.T, shared *sharedCluster, test func(c *Clust
 func (c *Cluster) run(t *testing.T, cfg Config, test func(c *Cluster)) {
 	t.Helper()
 	c.T, c.Events, c.password = t, new(Events), cfg.Password
-	c.Network = c.NewNetwork()
+	if c.Network = c.NewNetwork(); !c.virtual && !cfg.Tap {
+		c.Network.Unwrap()
+	}
 	t.Cleanup(c.Callers.Wait)
 	c.Client = c.Connect(cfg.client())
 	t.Cleanup(c.Network.ReleaseDials)
@@ -213,8 +219,7 @@ func (c *Cluster) Watch(change ...func(*slotmesh.Options)) (*slotmesh.Client, *E
 	return client, events
 }
 
-// Direct is an option for Connect that makes the client bypass c.Network. The client's connections are then not
-// wrapped, so the client can inspect their sockets.
+// Direct is an option for Connect that makes the client bypass c.Network.
 func (c *Cluster) Direct(o *slotmesh.Options) { o.Dialer = c.Dialer }
 
 // Eventually waits until the given condition is true.

@@ -13,7 +13,7 @@ import (
 // given trigger text to that connection.
 type Disturbance struct {
 	text    string        // the trigger text, in lower case
-	arrived chan struct{} // if not 0: after this many bytes were sent, the next Write breaks the connection
+	arrived chan struct{} // receives a value for each reply that arrives on a disturbed connection
 	release chan struct{} // replies wait until this channel is closed; nil if replies do not wait
 	cut     int           // if not 0: once this many bytes have been sent on the connection, the next Write breaks it
 }
@@ -36,6 +36,7 @@ func (n *Network) disturb(d *Disturbance) *Disturbance {
 	d.arrived = make(chan struct{}, 100)
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	n.mustTap()
 	n.disturbance = d
 	return d
 }
@@ -71,6 +72,7 @@ func (n *Network) HoldLargeWrites() (release func()) {
 	held := make(chan struct{})
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	n.mustTap()
 	n.largeWrites = held
 	return func() { close(held) }
 }
@@ -87,7 +89,12 @@ func (n *Network) heldWrites(p []byte) chan struct{} {
 }
 
 // Throttle makes clients wait a millisecond for every 64 KiB that they read.
-func (n *Network) Throttle() { n.throttled.Store(true) }
+func (n *Network) Throttle() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.mustTap()
+	n.throttled.Store(true)
+}
 
 // conn wraps a client's connection. It does not implement syscall.Conn, so the client cannot access the socket
 // directly and bypass Read and Write.

@@ -189,6 +189,13 @@ func (n *Network) Unwrap() {
 	n.unwrapped = true
 }
 
+// mustTap ends a test that asks for what only wrapped connections can do. n.mu must be locked.
+func (n *Network) mustTap() {
+	if n.unwrapped {
+		panic("the network does not see the data of its connections: set Config.Tap")
+	}
+}
+
 // ResetOne resets one open connection, and reports whether there was an open connection.
 func (n *Network) ResetOne(random *rand.Rand) bool {
 	n.mu.Lock()
@@ -222,6 +229,7 @@ func (n *Network) FailedDials(addr string) int {
 func (n *Network) Open(addr string) int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	n.mustTap()
 	return n.open[addr]
 }
 
@@ -230,6 +238,7 @@ func (n *Network) Open(addr string) int {
 func (n *Network) Written(text string) (found []string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	n.mustTap()
 	for _, write := range n.writes {
 		if write = strings.ToLower(write); strings.Contains(write, text) {
 			found = append(found, write)

@@ -58,7 +58,7 @@ func TestReadsGoOnWhileWritesArePaused(t *testing.T) {
 // This test runs in real time, so it checks no durations. It only checks which calls are answered while the node
 // pauses writes.
 func TestReadsGoOnWhileARealNodePausesWrites(t *testing.T) {
-	harness.Real(t, func(c *harness.Cluster) {
+	harness.Config{Tap: true}.Real(t, func(c *harness.Cluster) {
 		client := c.Connect(c.Direct)
 		calls, stop := c.StartLoad(client)
 		calls.Await(c.T, 600)
@@ -119,7 +119,7 @@ func TestHugeReplyDelaysOthersOnlyBriefly(t *testing.T) {
 }
 
 func TestOthersHaveRepliesBeforeTheHugeReplyOfARealNode(t *testing.T) {
-	harness.Real(t, func(c *harness.Cluster) {
+	harness.Config{Tap: true}.Real(t, func(c *harness.Cluster) {
 		calls, start, end := readHuge(c)
 		for _, write := range []bool{false, true} {
 			n := calls.Within(0, write, start.Add(detected), end)

@@ -13,7 +13,7 @@ import (
 // ASKING applies only to the next command on the connection, so no other command may come between
 // ASKING and the redirected command. An ASK does not change the slot map.
 func TestAskingAndCommandAreOneWrite(t *testing.T) {
-	harness.Run(t, func(c *harness.Cluster) {
+	harness.Config{Tap: true}.Run(t, func(c *harness.Cluster) {
 		slot := c.NewSlot()
 		ctx := c.Context()
 		keys := []string{harness.KeyIn(slot, "a"), harness.KeyIn(slot, "b")}

@@ -13,7 +13,7 @@ import (
 // A refresh starts, then a MOVED reply names the slot's new master, and then the refresh returns the old master. This
 // stale result must not overwrite the new master in the slot map.
 func TestOlderRefreshDoesNotUndoMoved(t *testing.T) {
-	harness.Run(t, func(c *harness.Cluster) {
+	harness.Config{Tap: true}.Run(t, func(c *harness.Cluster) {
 		slot := c.NewSlot()
 		ctx := c.Context()
 		key := harness.KeyIn(slot, "n")
@@ -34,7 +34,7 @@ func TestOlderRefreshDoesNotUndoMoved(t *testing.T) {
 }
 
 func TestLateMovedDoesNotUndoNewerMap(t *testing.T) {
-	harness.Run(t, func(c *harness.Cluster) {
+	harness.Config{Tap: true}.Run(t, func(c *harness.Cluster) {
 		slot := c.NewSlot()
 		ctx := c.Context()
 		key := harness.KeyIn(slot, "n")

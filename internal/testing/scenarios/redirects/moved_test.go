@@ -17,7 +17,7 @@ const mapQuery = "\r\nslots\r\n" // identifies a CLUSTER SLOTS request in the by
 // The client follows a MOVED without a pause, corrects the slot in its map, and starts a refresh in the
 // background.
 func TestMovedIsFollowedAtOnceAndCorrectsTheMap(t *testing.T) {
-	harness.Run(t, func(c *harness.Cluster) {
+	harness.Config{Tap: true}.Run(t, func(c *harness.Cluster) {
 		slot := c.NewSlot()
 		ctx := c.Context()
 		key := harness.KeyIn(slot, "k")

@@ -111,7 +111,7 @@ func TestBatchRepeatsOnlyWhatWasRefused(t *testing.T) {
 }
 
 func TestOnlyTheLastValueOfADuplicateKeyIsSent(t *testing.T) {
-	harness.Run(t, func(c *harness.Cluster) {
+	harness.Config{Tap: true}.Run(t, func(c *harness.Cluster) {
 		slot := c.NewSlot()
 		ctx := c.Context()
 		_, to, _ := c.OwnerAndOthers(slot)

@@ -18,7 +18,7 @@ import (
 )
 
 func TestWriteIsNeverRepeatedAfterBrokenConnection(t *testing.T) {
-	harness.Run(t, func(c *harness.Cluster) {
+	harness.Config{Tap: true}.Run(t, func(c *harness.Cluster) {
 		slot := c.NewSlot()
 		ctx := c.Context()
 		for way, increment := range harness.Increments {
@@ -70,7 +70,7 @@ func TestUnknownWriteMayRunLater(t *testing.T) {
 }
 
 func TestReadsAndIdempotentWritesAreRepeated(t *testing.T) {
-	harness.Run(t, func(c *harness.Cluster) {
+	harness.Config{Tap: true}.Run(t, func(c *harness.Cluster) {
 		slot := c.NewSlot()
 		ctx := c.Context()
 		key := harness.KeyIn(slot, "again")
@@ -116,7 +116,7 @@ func TestCommandIsRepeatedAfterAFailedDial(t *testing.T) {
 }
 
 func TestTransactionIsRepeatedIfExecWasNotSent(t *testing.T) {
-	harness.Run(t, func(c *harness.Cluster) {
+	harness.Config{Tap: true}.Run(t, func(c *harness.Cluster) {
 		slot := c.NewSlot()
 		ctx := c.Context()
 		counter := harness.KeyIn(slot, "unwritten")
