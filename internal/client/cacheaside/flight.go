@@ -15,8 +15,13 @@ import (
 type flightKey struct {
 	key      string
 	uncached bool
-	spare    bool // see spare.go
-	size     int  // for a spare, the number of keys of its calls
+	spare    bool   // see spare.go
+	set      uint64 // for a spare, a hash of the keys that its calls are waiting for
+}
+
+// row returns the key under which the queries of a flight are counted.
+func (k flightKey) row() flightKey {
+	return flightKey{key: k.key, uncached: k.uncached, spare: k.spare}
 }
 
 // A flight is one attempt to get the result for a missing key. It belongs to no call: any call that waits in it may
@@ -52,9 +57,11 @@ type wait struct {
 	retried  bool    // an attempt of another call has failed
 	answered bool    // the call has the row, and waits only until it is stored
 
-	owners int   // how many loads of other processes it has seen
-	spare  bool  // see spare.go
-	twin   *wait // the other one of a wait and its spare
+	owners    int    // how many loads of other processes it has seen
+	spare     bool   // see spare.go
+	set       uint64 // see flightKey
+	claimedBy *load  // the last load of the call that has claimed the flight
+	twin      *wait  // the other one of a wait and its spare
 }
 
 func (w *wait) result() *Result { return &w.call.results[w.position] }
@@ -187,10 +194,7 @@ func (c *call) waitError(f *flight, cause error) error {
 
 // join adds a wait to the flight of its key. It starts a flight if there is none that the call can use.
 func (c *Cache) join(w *wait) {
-	key := flightKey{w.call.keys[w.position], w.spare || w.result().CacheErr != nil, w.spare, 0}
-	if w.spare {
-		key.size = len(w.call.keys)
-	}
+	key := flightKey{w.call.keys[w.position], w.spare || w.result().CacheErr != nil, w.spare, w.set}
 	f := c.flights[key]
 	if f == nil || f.unstored && f.queried <= w.call.began {
 		f = &flight{flightKey: key, queried: math.MaxUint64, unstored: key.uncached}
@@ -244,8 +248,8 @@ func (c *Cache) end(f *flight, settle func(*wait) bool) {
 			if c.touch(w.call); w.twin != nil && w.twin.flight != nil {
 				c.detach(w.twin)
 			}
-		} else {
-			c.join(w)
+		} else if c.join(w); f.state == locked && w.flight.lockedSince.IsZero() {
+			w.flight.lockedSince = f.lockedSince // a poll of a call without time does not restart the wait of the others
 		}
 	}
 }
@@ -253,6 +257,7 @@ func (c *Cache) end(f *flight, settle func(*wait) bool) {
 // land ends a flight with a result that was current when the clock showed `asOf`. A call that began later could miss
 // a change that its caller has made just before, so it tries again.
 func (c *Cache) land(f *flight, result Result, asOf uint64) {
+	f.lockedSince = time.Time{}
 	c.end(f, func(w *wait) bool {
 		if w.call.began >= asOf {
 			return false

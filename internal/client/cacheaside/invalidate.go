@@ -2,7 +2,6 @@ package cacheaside
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -50,8 +49,8 @@ func (c *Cache) Invalidate(ctx context.Context, keys []string) error {
 	}
 	c.unlock()
 
-	if err == nil || errors.Is(err, routing.ErrClosed) {
-		return err
+	if err == nil {
+		return nil
 	}
 	forgotten, start := c.group.deletions.add(failed)
 	if start {

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/slotmesh/slotmesh/routing"
@@ -28,21 +28,24 @@ type load struct {
 	started   bool
 	turnEnded bool
 
-	locks    locks
-	queried  uint64    // the Cache's clock when the query began
-	finished sync.Once // by the end of the query or by its timeout, whichever comes first
-	cleanUp  func()    // runs when the flights have ended
+	locks     locks
+	queried   uint64        // the Cache's clock when the query began
+	finishing atomic.Bool   // by the end of the query or by its timeout, whichever comes first
+	finished  chan struct{} // no sync.Once, because a wait for that stops the clock of package synctest
+	cleanUp   func()        // runs when the flights have ended
 }
 
 // claim adds the unclaimed flights of the call to the load, as far as its turn allows. It needs Cache.mu.
 func (l *load) claim(uncached bool) {
 	c := l.call
-	// A crowded key starts no query, but it may be part of one that runs anyway.
 	runs := len(l.flights) > 0 || slices.ContainsFunc(c.waits, (*wait).needsQuery)
 	for _, w := range c.waits {
 		f := w.flight
-		if f == nil || f.state != unclaimed || f.uncached != uncached || c.crowded(f) && (f.spare || !runs) {
+		if f == nil || f.state != unclaimed || f.uncached != uncached || c.crowded(f) && !(runs && c.mayRideAlong(f)) {
 			continue
+		}
+		if w.twin != nil && w.twin.claimedBy == l {
+			continue // a query gets no key twice
 		}
 		if uncached && !l.uncached {
 			if c.opts.MaxUncached > 0 && c.queue.uncached == c.opts.MaxUncached {
@@ -51,9 +54,9 @@ func (l *load) claim(uncached bool) {
 			l.uncached = true
 			c.queue.uncached++
 		}
-		l.flights, l.positions = append(l.flights, f), append(l.positions, w.position)
+		l.flights, l.positions, w.claimedBy = append(l.flights, f), append(l.positions, w.position), l
 		if c.setState(f, claimed); uncached {
-			c.queue.running[f.flightKey] = append(c.queue.running[f.flightKey], f)
+			c.queue.running[f.row()] = append(c.queue.running[f.row()], f)
 		}
 	}
 }
@@ -207,13 +210,15 @@ func (r Row) result() Result { return Result{Value: r.Value, Found: r.Found, Err
 
 // finish calls the function that ends the flights, unless they have ended. It reports whether it has done so.
 func (l *load) finish(end func()) (first bool) {
-	l.finished.Do(func() {
-		first = true
-		l.locks.stopRenewal()
-		end()
-		l.cleanUp()
-	})
-	return first
+	if l.finishing.Swap(true) {
+		<-l.finished
+		return false
+	}
+	defer close(l.finished)
+	l.locks.stopRenewal()
+	end()
+	l.cleanUp()
+	return true
 }
 
 // abort releases the locks, and then fails the flights.

@@ -190,8 +190,8 @@ func (c *call) apply(f *flight, a answer) {
 		})
 	case held:
 		c.setOwner(f, token)
-		if f.state != locked {
-			f.missed, f.lockedSince = true, now
+		if f.missed = true; f.lockedSince.IsZero() {
+			f.lockedSince = now
 		}
 		waited := now.Sub(f.lockedSince)
 		f.nextPoll = now.Add(min(max(waited, firstPause), maxPause))
@@ -200,6 +200,7 @@ func (c *call) apply(f *flight, a answer) {
 			c.apply(f, answer{failure: c.bypass(context.Background(), errLockedLong)})
 		}
 	case a.reply == free:
+		f.lockedSince = time.Time{}
 		c.setState(f, unclaimed)
 	default:
 		value, found := a.reply.(string)
@@ -273,7 +274,11 @@ func (l *load) store(ctx context.Context, rows []Row) []storeOutcome {
 	send := func(ctx context.Context, at []int, outcomes []storeOutcome) (failed []int) {
 		scripts := make([]redis.Cmder, len(at))
 		for k, n := range at {
-			scripts[k] = rows[n].script(l.flights[n].key, l.locks.token)
+			key, row := l.flights[n].key, rows[n]
+			if c.group.deletions.has(key) { // Invalidate could not revoke the lock
+				row.TTL = 0
+			}
+			scripts[k] = row.script(key, l.locks.token)
 		}
 		sent := c.run(ctx, true, scripts)
 		for k, n := range at {
@@ -356,17 +361,14 @@ func (c *Cache) keepReleasing(flights []*flight, token string, life time.Duratio
 	}
 }
 
-// awaitRelease waits for work in the background, if there is any, but only for releaseWait. It reports whether the work
-// is done.
-func awaitRelease(done <-chan struct{}) bool {
+// awaitRelease waits for work in the background, if there is any, but only for releaseWait.
+func awaitRelease(done <-chan struct{}) {
 	if done == nil {
-		return true
+		return
 	}
 	select {
 	case <-done:
-		return true
 	case <-time.After(releaseWait):
-		return false
 	}
 }
 

@@ -49,12 +49,26 @@ func (c *Cache) hasTurn(uncached bool) bool {
 	return (c.opts.MaxLoads == 0 || q.loads < c.opts.MaxLoads) && (!uncached || c.opts.MaxUncached == 0 || q.uncached < c.opts.MaxUncached)
 }
 
+func (c *Cache) uncachedTurns() int {
+	return min(cmp.Or(c.opts.MaxUncached, 8), cmp.Or(c.opts.MaxLoads, math.MaxInt))
+}
+
 // crowded reports whether the key of a flight is in so many queries that it may not start another. Without a lock, each
-// call needs a query that began after it, so one slow row would take all turns. It gets half of them, and one as a spare.
+// call needs a query that began after it, so one slow row would take all turns. It gets half of them, and a quarter
+// as spares, one for each set of keys that calls are waiting for.
 func (c *Cache) crowded(f *flight) bool {
-	turns := min(cmp.Or(c.opts.MaxUncached, 8), cmp.Or(c.opts.MaxLoads, math.MaxInt))
-	n := len(c.queue.running[f.flightKey])
-	return n > 0 && (f.spare || n >= turns/2)
+	turns := c.uncachedTurns()
+	running := c.queue.running[f.row()]
+	if f.spare {
+		return len(running) >= max(1, turns/4) || slices.ContainsFunc(running, func(g *flight) bool { return g.set == f.set })
+	}
+	return len(running) >= max(1, turns/2)
+}
+
+// mayRideAlong reports whether a crowded key may be part of a query that runs anyway. It gets up to three quarters of the
+// turns that way.
+func (c *Cache) mayRideAlong(f *flight) bool {
+	return !f.spare && len(c.queue.running[f.row()]) < max(2, c.uncachedTurns()*3/4)
 }
 
 func (w *wait) needsQuery() bool {
@@ -74,7 +88,7 @@ func (c *call) askForTurn() {
 		c.dequeue()
 	case c.hasTurn(onlyUncached):
 		c.dequeue()
-		c.load = &load{call: c}
+		c.load = &load{call: c, finished: make(chan struct{})}
 		c.queue.loads++
 		c.load.claim(false)
 		c.load.claim(true)
@@ -102,13 +116,13 @@ func (l *load) endTurn() {
 		q.uncached--
 	}
 	for _, f := range l.flights {
-		if next := c.flights[f.flightKey]; next != nil && next.state == unclaimed && c.crowded(next) {
+		if next := c.flights[f.row()]; next != nil && next.state == unclaimed && c.crowded(next) {
 			for _, w := range next.waits {
 				c.touch(w.call)
 			}
 		}
-		if q.running[f.flightKey] = slices.DeleteFunc(q.running[f.flightKey], func(g *flight) bool { return g == f }); len(q.running[f.flightKey]) == 0 {
-			delete(q.running, f.flightKey)
+		if q.running[f.row()] = slices.DeleteFunc(q.running[f.row()], func(g *flight) bool { return g == f }); len(q.running[f.row()]) == 0 {
+			delete(q.running, f.row())
 		}
 	}
 	for wasLast && c.hasTurn(false) {

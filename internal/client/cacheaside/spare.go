@@ -2,10 +2,13 @@ package cacheaside
 
 import (
 	"crypto/rand"
+	"hash/maphash"
 	"strconv"
 	"strings"
 	"time"
 )
+
+var seed = maphash.MakeSeed()
 
 // An owner is a load that others wait for.
 type owner struct {
@@ -45,12 +48,14 @@ func (c *call) addSpares() (again time.Time) {
 	}
 	if c.load == nil && c.hasTurn(true) {
 		needed := make(map[owner]int)
+		var set uint64
 		for _, w := range c.waits {
 			needed[c.blocker(w.flight)]++
+			set += maphash.String(seed, w.flight.key)
 		}
 		for _, w := range c.waits {
 			if o := c.blocker(w.flight); w.twin == nil && !w.answered && o.token != "" && (needed[o] < o.keys || w.owners > 2) {
-				w.twin = &wait{call: c, position: w.position, spare: true, twin: w}
+				w.twin = &wait{call: c, position: w.position, spare: true, set: set, twin: w}
 				c.waits = append(c.waits, w.twin)
 				c.join(w.twin)
 			}
@@ -65,7 +70,7 @@ func (c *Cache) blocker(f *flight) owner {
 	case f.state != unclaimed:
 		return f.owner
 	case c.crowded(f):
-		return c.queue.running[f.flightKey][0].owner
+		return c.queue.running[f.row()][0].owner
 	default:
 		return owner{}
 	}

@@ -385,3 +385,28 @@ func TestRowWhoseLockHasExpiredIsReported(t *testing.T) {
 		require.ErrorContains(c.T, getRows(c.Context(), c.T, l, 1)[0].CacheErr, "lock has expired")
 	})
 }
+
+func TestLoadThatOutlastsAShutdownStoresNoInvalidatedRow(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		tb, client := table{takes: 5 * time.Second}, c.Connect()
+		l := tb.loader(c.T, client, loadTimeout(20*time.Second))
+		c.Callers.Go(func() { getRows(c.Context(), c.T, l, 1, 2) })
+		pass(time.Millisecond)
+		c.Callers.Go(func() { assert.NoError(c.T, client.Shutdown(c.Context()).Err()) })
+		pass(4 * time.Second)
+		require.ErrorIs(c.T, l.Invalidate(c.Context(), 1), slotmesh.ErrClosed)
+		c.Callers.Wait()
+		require.Equal(c.T, []string{"", "20"}, []string{c.Value(rowKey(1)), c.Value(rowKey(2))})
+		require.EqualValues(c.T, 1, client.Stats().Loader.PendingDeletes)
+	})
+}
+
+// A wait for a mutex would stop the virtual time of users' tests.
+func TestLoadTimeoutPassesInVirtualTimeWithLatency(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		tb := table{takes: time.Minute}
+		c.SetLatency(time.Millisecond)
+		require.ErrorContains(c.T, getWithin(2*time.Second, tb.loader(c.T, c.Client, loadTimeout(time.Second)), 1), "LoadTimeout")
+		pass(time.Second)
+	})
+}

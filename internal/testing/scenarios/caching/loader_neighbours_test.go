@@ -227,3 +227,81 @@ func TestInvalidationsDoNotKeepShutdownWaiting(t *testing.T) {
 		require.NoError(c.T, c.Client.Shutdown(c.Within(5*time.Second)).Err())
 	})
 }
+
+func TestPagesThatShareASlowRowLeaveTurnsForOthers(t *testing.T) {
+	inBothModes(t, func(c *harness.Cluster, mode func(*loaderOptions)) {
+		l := new(table).loader(c.T, c.Client, mode, slowRow)
+		for _, addr := range c.Masters() {
+			require.NoError(c.T, c.Kill(addr))
+		}
+		served := offer(c, 60, 50*time.Millisecond, func(i int) error {
+			c.Callers.Go(func() { _ = getWithin(10*time.Second, l, slowID, 1000+i) })
+			return getWithin(500*time.Millisecond, l, 2000+i)
+		})
+		require.Equal(c.T, 60, served)
+		pass(20 * time.Second)
+	})
+}
+
+func TestSparesOfASlowRowHoldUpNoGoodRows(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		l := new(table).loader(c.T, c.Client, loadTimeout(20*time.Second), slowRow, func(o *loaderOptions) { o.MaxLoads = 8 })
+		cached := upTo(10)
+		getRows(c.Context(), c.T, l, cached...)
+		for _, ids := range [][]int{{slowID, 11, 12}, {slowID, 11}} {
+			c.Callers.Go(func() { _ = getWithin(time.Second, l, ids...) })
+			pass(time.Millisecond)
+		}
+		for n := range cached {
+			c.Callers.Go(func() { _ = getWithin(time.Second, l, append([]int{slowID}, cached[:n]...)...) })
+			pass(time.Millisecond)
+		}
+		getRows(c.Within(time.Second), c.T, l, 11, 12)
+		getRows(c.Within(100*time.Millisecond), c.T, l, 13)
+		pass(5 * time.Second)
+	})
+}
+
+func TestQueryGetsNoIDTwiceForAWaitAndItsSpare(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		tb := table{takes: 700 * time.Millisecond}
+		l := tb.loader(c.T, c.Client, loadTimeout(20*time.Second), func(o *loaderOptions) {
+			o.MaxLoads = 3
+			o.Load = func(ctx context.Context, ids []int) (map[int]int, error) {
+				if slices.Contains(ids, slowID) {
+					return nil, errors.Join(sleep.For(ctx, 1100*time.Millisecond), errors.New("bad row"))
+				}
+				return tb.load(ctx, ids)
+			}
+		})
+		// The first query fails while all turns are taken. The third call then waits for a turn, and so does its spare.
+		for _, call := range []struct {
+			after, limit time.Duration // in milliseconds
+			ids          []int
+		}{{0, 9000, []int{1, slowID}}, {10, 1000, []int{1}}, {510, 1000, []int{1}}, {530, 9000, []int{7}}, {10, 9000, []int{8}}} {
+			pass(call.after * time.Millisecond)
+			c.Callers.Go(func() { _ = getWithin(call.limit*time.Millisecond, l, call.ids...) })
+		}
+		pass(time.Minute)
+		require.NotContains(c.T, tb.queries, []int{1, 1})
+	})
+}
+
+func TestHastyCallersDoNotProlongTheWaitForAForeignLock(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		require.NoError(c.T, c.Client.HSet(c.Context(), rowKey(1), "slotmesh:loading", "stranger").Err())
+		l := new(table).loader(c.T, c.Client, loadTimeout(time.Second))
+		c.SetLatency(2 * time.Millisecond)
+		hasty, stop := context.WithCancel(c.Context())
+		defer stop()
+		c.Callers.Go(func() {
+			for i := 0; sleep.For(hasty, 7*time.Millisecond) == nil; i++ {
+				c.Callers.Go(func() { _ = getWithin(time.Duration(3000+i*997%30000)*time.Microsecond, l, 1) })
+			}
+		})
+		began := time.Now()
+		require.NoError(c.T, getWithin(time.Minute/2, l, 1)) // a caller with so much time has no spare before 15 s
+		stop()
+		require.Less(c.T, time.Since(began), 5*time.Second)
+	})
+}
