@@ -38,6 +38,7 @@ func TestPlainFilesAreOneBackup(t *testing.T) {
 		for i, name := range []string{"a.rdb", "b.rdb", "dump.rdb"} {
 			require.NoError(b, os.WriteFile(filepath.Join(dir, name), readFile(b, files[i]), 0o600))
 		}
+		require.NoError(b, os.WriteFile(filepath.Join(dir, "temp-42.rdb"), []byte("REDIS0010"), 0o600))
 		want, err := admin.Verify(ctx, golden)
 		require.NoError(b, err)
 		info, err := admin.Verify(ctx, dir)
@@ -71,8 +72,10 @@ func TestOldDumpBesideAnAppendOnlyFileIsNotTakenInSilence(t *testing.T) {
 			require.NoError(t, err)
 			require.Contains(t, strings.Join(info.Warnings, "\n"), "beside the append-only file "+appendOnly)
 		}
-		warns(dir) // a copy of the directory may have lost the times of its files
-		require.NoError(t, os.Chtimes(dump, time.Time{}, time.Now().Add(-time.Hour)))
+		require.NoError(t, os.Chtimes(appendOnly, time.Time{}, time.Unix(1, 0)))
+		warns(dir)
+		require.NoError(t, os.Chtimes(appendOnly, time.Time{}, time.Now()))
+		require.NoError(t, os.Chtimes(dump, time.Time{}, time.Now().Add(time.Hour))) // a save or a copy has ended later
 		_, err = admin.Verify(t.Context(), dir)
 		require.ErrorIs(t, err, admin.ErrInvalidBackup)
 		require.ErrorContains(t, err, appendOnly+" is newer")

@@ -55,6 +55,10 @@ func (a *Admin) Call(ctx context.Context, command []string, opts CallOptions) ([
 	results := make([]CallResult, len(nodes))
 	_ = retry.Each(nodes, func(i int, n *survey.Node) error {
 		results[i] = CallResult{ID: n.ID, Addr: n.Addr}
+		// Such a node refuses to tell its ID, but takes the command that ends the script.
+		if link.Refused(n.Err, "BUSY ") && len(command) == 2 && strings.EqualFold(command[1], "KILL") {
+			n = &survey.Node{Peer: a.surveyor.Pool.Peer(n.Dialed(), "")}
+		}
 		if reply, err := call(ctx, n, opts.DB, cmd); err != nil {
 			results[i].Error = err.Error()
 		} else {

@@ -124,6 +124,9 @@ func (e *examination) checkNode(n *survey.Node) {
 // checkSilent reports a node that does not answer. Only the other nodes can tell whether it is down.
 func (e *examination) checkSilent(n *survey.Node, flags string) {
 	c := e.cluster
+	if link.Refused(n.Err, "BUSY ") {
+		defer e.setRemedy("send SCRIPT KILL or FUNCTION KILL to the node; if the script has written, run ForceFailover for a replica")
+	}
 	switch slots, failed := c.SlotsOf(n), c.Failed(n); {
 	case !failed && link.Rejected(n.Err):
 		e.warn("unreachable", n, "is running, but cannot be asked from here: %v", n.Err)

@@ -111,8 +111,16 @@ func (job *importer) connect(ctx context.Context, use func(*keycopy.Import) erro
 			return fmt.Errorf("source: %w", err)
 		}
 		defer store.Client.Close()
+		zero := store
+		if o := job.source; job.DeleteExtra && o.DB != 0 {
+			o.DB = 0
+			if zero, err = job.admin.openStore(ctx, o); err != nil {
+				return fmt.Errorf("source: %w", err)
+			}
+			defer zero.Client.Close()
+		}
 		return use(&keycopy.Import{
-			Target: t, Source: store, SourceDB: job.source.DB, Planned: job.servers,
+			Target: t, Source: store, SourceZero: zero, SourceDB: job.source.DB, Planned: job.servers,
 			Match: job.Match, Replace: job.Replace, SkipFunctions: job.skipFunctions,
 		})
 	})

@@ -198,6 +198,11 @@ func (p *Plan) describeRepairs(c *survey.Cluster, repairs []move.Repair) (_ *sur
 }
 
 func (p *Plan) describeTransfer(ctx context.Context, c *survey.Cluster, t move.Transfer, opts MoveOptions) error {
+	// Redis 8 would hand over the slots all the same. INFO has the field only if min-replicas-to-write is in effect.
+	const good = "min_slaves_good_slaves"
+	if t.To.Info[good] == "0" && t.From.Info[good] != "0" && len(c.SyncedReplicas(t.To)) == 0 {
+		return fmt.Errorf("%v would refuse all writes to its slots, because of min-replicas-to-write: first give it a replica with AddNode", t.To)
+	}
 	counts, err := sample.Count(ctx, t.From, t.Slots)
 	var keys int64
 	for _, n := range counts {

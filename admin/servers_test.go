@@ -29,6 +29,7 @@ func TestOnRealServers(t *testing.T) {
 		{"MetricsCountCommands", metricsCountCommands},
 		{"SkewNamesItsCause", skewNamesItsCause},
 		{"FullTargetIsRefused", fullTargetIsRefused},
+		{"TargetThatRefusesWritesGetsNoSlots", targetThatRefusesWritesGetsNoSlots},
 		{"ToolsAcceptEachOther", toolsAcceptEachOther},
 		{"ImportReadsAPlainServer", importReadsAPlainServer},
 		{"RestoreReadsTheBackupOfRedisCLI", restoreReadsTheBackupOfRedisCLI},
@@ -83,6 +84,14 @@ func fullTargetIsRefused(b *bed) {
 	b.Do(b.Masters[0], "SETRANGE", testbed.Key(0, 0), 8<<20, "x")
 	require.ErrorIs(b, b.Try(b.Admin.Reshard(b.Context(), to, firstSlots(1), admin.MoveOptions{})), admin.ErrNoMemory)
 	b.RequireSettled()
+}
+
+func targetThatRefusesWritesGetsNoSlots(b *bed) {
+	to := b.Masters[1]
+	b.Do(to, "CONFIG", "SET", "min-replicas-to-write", 1)
+	defer b.Do(to, "CONFIG", "SET", "min-replicas-to-write", 0)
+	_, err := b.Admin.Reshard(b.Context(), to, firstSlots(1), admin.MoveOptions{})
+	require.ErrorContains(b, err, "min-replicas-to-write")
 }
 
 func cli(b *bed, args ...string) (string, error) {

@@ -130,7 +130,7 @@ func (c *connection) add(list string) error {
 
 // parseURL returns the addresses in a URL, and remembers its other parts, which apply to all nodes.
 func (c *connection) parseURL(text string) ([]string, error) {
-	o, err := slotmesh.ParseURL(text)
+	o, err := parseURL(text)
 	differ := func(a, b string) bool { return a != "" && b != "" && a != b }
 	namesDB, parameters := urlParts(text)
 	switch {
@@ -151,6 +151,26 @@ func (c *connection) parseURL(text string) ([]string, error) {
 	c.parameters = append(c.parameters, parameters...)
 	c.tls.adopt(o.TLSConfig)
 	return o.Addrs, nil
+}
+
+// parseURL is slotmesh.ParseURL, but refuses a URL that names several databases, of which that takes one.
+func parseURL(text string) (slotmesh.Options, error) {
+	o, err := slotmesh.ParseURL(text)
+	if err != nil {
+		return o, err
+	}
+	base, query, _ := strings.Cut(strings.TrimSpace(text), "?")
+	values, _ := url.ParseQuery(query)
+	named := values["db"]
+	if parts := strings.SplitN(base, "/", 4); len(parts) == 4 && !strings.HasPrefix(o.Addrs[0], "/") {
+		named = append(named, strings.Trim(parts[3], "/"))
+	}
+	for _, name := range named {
+		if db, err := strconv.Atoi(name); err == nil && db != o.DB {
+			return o, fmt.Errorf("the URL names both database %d and database %d", db, o.DB)
+		}
+	}
+	return o, nil
 }
 
 // urlParts tells what the options of a valid URL do not show: whether it names a database, and which parameters it has.

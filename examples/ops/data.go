@@ -76,8 +76,8 @@ func importKeys(s *session) work {
 	s.flags.BoolVar(&o.CompareOnly, "compare-only", false, "write nothing")
 	sourceOptions := s.sourceFlags()
 	return s.planned(func(ctx context.Context, args []string) (*admin.Plan, error) {
-		if o.DB = s.connection.database(); o.Match == "" && s.given["match"] != nil && o.DeleteExtra {
-			return nil, s.usage(`-match is empty, so -delete-extra would apply to all keys: write -match "*" if you mean that`)
+		if o.DB = s.connection.database(); o.Match == "" && s.given["match"] != nil && (o.DeleteExtra || o.Replace) {
+			return nil, s.usage(`-match is empty, so -replace or -delete-extra would apply to all keys: write -match "*" if you mean that`)
 		}
 		if o.CompareOnly {
 			s.unused("beside -compare-only", "replace", "delete-extra", "allow-eviction")

@@ -144,3 +144,32 @@ func TestInterruptionIsNotBlamedOnTheCluster(t *testing.T) {
 	require.Equal(t, exitFailed, run(ctx, []string{"health", clustertest.Start(t, clustertest.Config{Masters: 1}).Addrs()[0]}, &out, &out))
 	require.Equal(t, "ops: health: context canceled\n", out.String())
 }
+
+func TestEndlessScriptIsNamedAndCanBeKilled(t *testing.T) {
+	t.Parallel()
+	c := realcluster.Start(t, realcluster.Config{Masters: 2, ConfigLines: []string{"lua-time-limit 50"}})
+	ops, busy := opsAt(t, c.Addrs()[0]), c.Addrs()[1]
+	ended := make(chan error, 1)
+	go func() {
+		_, err := c.Do(t.Context(), busy, "EVAL", "while true do end", 0)
+		ended <- err
+	}()
+	require.Eventually(t, func() bool {
+		_, out := typed(t, "health "+c.Addrs()[0])
+		return strings.Contains(out, "SCRIPT KILL or FUNCTION KILL to the node")
+	}, time.Minute, 50*time.Millisecond)
+	require.Contains(t, ops(exitFailed, "call", "-yes", "script", "kill"), busy+": OK", "the other node runs no script")
+	require.ErrorContains(t, <-ended, "killed")
+}
+
+func TestForcedFailoverNeedsNoSeedButTheReplica(t *testing.T) {
+	t.Parallel()
+	c := clustertest.Start(t, clustertest.Config{Replicas: 1, Elect: true, NodeTimeout: time.Hour})
+	master := c.Masters()[0]
+	replica := c.Replicas(master)[0]
+	require.NoError(t, c.Kill(master))
+	opsAt(t, master)(exitOK, "failover", "-force", "-yes", replica)
+	role, err := c.Do(t.Context(), replica, "ROLE")
+	require.NoError(t, err)
+	require.Contains(t, role, "master")
+}

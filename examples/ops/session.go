@@ -210,6 +210,8 @@ func (s *session) takeAddresses(c command, args []string) (_ []string, err error
 	// A member of the cluster is as good a start as any. But "remove A B" might mean to remove only B, as in redis-cli.
 	if last := len(args) - 1; len(conn.Addrs) == 0 && last >= 0 && !strings.Contains(c.args, "ADDR") && isAddress(args[last]) && (c.name != "remove" || last == 0) {
 		conn.Addrs = []string{args[last]}
+	} else if c.name == "failover" && last == 0 && isAddress(args[0]) && len(conn.translations) == 0 && (conn.given("force") || conn.given("takeover")) {
+		conn.Addrs = append(conn.Addrs, args[0]) // the only other seed may be the master that is gone
 	}
 	return args, nil
 }

@@ -23,7 +23,7 @@ func (s *session) sourceFlags() func(url string) (slotmesh.Options, error) {
 			addr, _ := c.node(url)
 			url = "redis://" + cmp.Or(addr, url)
 		}
-		o, err := slotmesh.ParseURL(url)
+		o, err := parseURL(url)
 		if err != nil {
 			return o, usageError{err}
 		}
@@ -70,5 +70,7 @@ func forSource(message string) string {
 	if !strings.HasPrefix(message, "admin: import: source: ") {
 		return message
 	}
-	return connectionFlag.ReplaceAllString(strings.ReplaceAll(message, "OPS_PASSWORD", "OPS_SOURCE_PASSWORD"), " -source-$1")
+	words := strings.NewReplacer("OPS_PASSWORD", "OPS_SOURCE_PASSWORD", " -addrs", " the source's URL",
+		"Options.DB", "the database in the source's URL", "needs Options.AllowStandalone and ", "")
+	return connectionFlag.ReplaceAllString(words.Replace(message), " -source-$1")
 }

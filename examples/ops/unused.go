@@ -44,6 +44,11 @@ func (s *session) checkInputs(c command, args []string) error {
 			s.warn("-%s has several values, and all but the last have no effect", name)
 		}
 	}
+	for _, name := range []string{"from", "replica-of"} { // an empty variable must not change what the command does
+		if slices.Contains(s.given[name], "") {
+			return fmt.Errorf("-%s is empty: name a master, or leave the flag out", name)
+		}
+	}
 	if !c.connects() {
 		var bare session
 		bare.declare("")

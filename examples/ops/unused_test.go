@@ -157,9 +157,14 @@ func TestInputsThatAnotherOverridesAreReported(t *testing.T) {
 		"reshard -count 1 -from redis://:s3cret@FIRST SECOND":         "move slot 0",
 		imports + " -match a -match b":                                "usage: -match has several values",
 		imports + " -match= -delete-extra":                            "usage: -match is empty",
+		imports + " -match= -replace":                                 "usage: -match is empty",
+		imports + "/1?db=2":                                           "usage: the URL names both",
+		"call -u redis://FIRST/3?db=0 dbsize":                         "usage: the URL names both",
+		"add SPARE FIRST -replica-of=":                                "usage: -replica-of is empty",
+		"reshard -count 1 -from= SECOND":                              "usage: -from is empty",
 		imports + " -compare-only -delete-extra":                      "-delete-extra has no effect",
 		imports + "?read_only=true":                                   "read_only of the source's URL has no effect",
-		imports + "/3":                                                "source: ",
+		imports + "/3":                                                "source: .*the database in the source's URL",
 		"reshard FIRST --cluster-slots 10":                            "ops reshard -count",
 		"add-node SPARE FIRST --cluster-slave":                        "-replica-of",
 		"rebalance FIRST --cluster-weight a=2":                        "-weight NODE=NUMBER",
@@ -193,6 +198,9 @@ func TestImportAndCallKeepToTheDatabaseOfTheURL(t *testing.T) {
 	}
 	plan := in("3")(exitOK, "import", "-replace", "-delete-extra", "-yes", "redis://"+addr+"/1")
 	require.Contains(t, plan, "from its database 1 to database 3")
+	in("0")(exitOK, "call", "-yes", "set", "slotmesh:restore", "id")
+	in("3")(exitFailed, "import", "-delete-extra", "redis://"+addr+"/1")
+	in("0")(exitOK, "call", "-yes", "del", "slotmesh:restore")
 	require.Equal(t, addr+": session\n", in("3")(exitOK, "call", "-yes", "keys", "*"))
 	dir := filepath.Join(t.TempDir(), "backup")
 	require.Contains(t, in("0")(exitOK, "backup", dir), "3 keys of databases 0,1,3")

@@ -66,7 +66,8 @@ type Shard struct {
 	ReplicationID string `json:"replication_id"`
 	Offset        int64  `json:"offset"`
 
-	AppendOnly string `json:"-"` // for a plain file: an append-only file beside it
+	AppendOnly string    `json:"-"` // for a plain file: an append-only file beside it
+	appended   time.Time // when that was last written; zero if the caller has named the RDB file itself
 }
 
 // Contents is what reading a file shows.

@@ -15,10 +15,9 @@ import (
 
 // Plain RDB files have no manifest that says what belongs to them. This file looks for signs of data that they lack.
 
-const adviseImport = "start a server on a copy of the directory, and run Import from it"
+const adviseImport = "start a server with --appendonly yes and without cluster mode on a copy of the directory, and run Import from it"
 
-// checkDataDirectory returns an error if the RDB files of dir are not what a server would load from there. Otherwise
-// it sets their field AppendOnly.
+// checkDataDirectory returns an error if dir has no RDB file. Otherwise it notes the append-only file beside each.
 func checkDataDirectory(dir string, files []Shard) error {
 	if len(files) == 0 {
 		if name, _ := appendOnlyBeside(filepath.Join(dir, "dump.rdb")); name != "" {
@@ -27,15 +26,21 @@ func checkDataDirectory(dir string, files []Shard) error {
 		return fmt.Errorf("%w: %s has neither %s nor a file named *.rdb or *.rdb.gz", ErrInvalid, dir, manifestName)
 	}
 	for i, s := range files {
-		stat, err := os.Stat(s.File)
-		if err != nil {
-			return err
-		}
-		name, written := appendOnlyBeside(s.File)
-		if files[i].AppendOnly = name; name != "" && written.After(stat.ModTime()) {
-			return fmt.Errorf("%w: the append-only file %s is newer than %s, and Restore does not read it: %s; or name the RDB file to accept its older data",
-				ErrInvalid, name, s.File, adviseImport)
-		}
+		files[i].AppendOnly, files[i].appended = appendOnlyBeside(s.File)
+	}
+	return nil
+}
+
+// checkNewest returns an error if a file that was found in a directory is older than the append-only file beside it.
+// The file's own time is that of the end of the save, or of a copy, so the time of the snapshot counts too.
+func (s Shard) checkNewest() error {
+	stat, err := os.Stat(s.File)
+	if err != nil {
+		return err
+	}
+	if at := s.Written(); s.appended.After(stat.ModTime()) || !at.IsZero() && s.appended.After(at.Add(time.Second)) {
+		return fmt.Errorf("%w: the append-only file %s is newer than %s, and Restore does not read it: %s; or name the RDB file to accept its older data",
+			ErrInvalid, s.AppendOnly, s.File, adviseImport)
 	}
 	return nil
 }

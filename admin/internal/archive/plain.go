@@ -23,6 +23,9 @@ import (
 // The command "redis-cli --cluster backup" writes a file for each master, and then the list of nodes.
 var cliFile = regexp.MustCompile(`^(redis|valkey)-node-`)
 
+// A server that dies while it saves leaves such a file, and never loads it.
+var tempFile = regexp.MustCompile(`^temp-[\d.]+\.rdb$`)
+
 const cliNodesName = "nodes.json"
 
 const allSlots = "0-16383"
@@ -75,7 +78,7 @@ func plainFiles(path string) (files []Shard, err error) {
 		switch name := e.Name(); {
 		case name == manifestName || name == draftName || shardFile.MatchString(name):
 			return nil, nil
-		case !e.IsDir() && strings.HasSuffix(strings.TrimSuffix(name, gzipSuffix), ".rdb"):
+		case !e.IsDir() && !tempFile.MatchString(name) && strings.HasSuffix(strings.TrimSuffix(name, gzipSuffix), ".rdb"):
 			files, fromCLI = append(files, Shard{File: filepath.Join(path, name), Slots: allSlots}), fromCLI || cliFile.MatchString(name)
 		}
 	}
@@ -141,6 +144,9 @@ func describeFiles(ctx context.Context, files []Shard) (Stored, error) {
 			lastFile[slot] = i + 1
 			return nil
 		}); err != nil {
+			return Stored{}, err
+		}
+		if err := s.checkNewest(); err != nil {
 			return Stored{}, err
 		}
 		s.Server, sums = writer(s.Aux), append(sums, s.SHA256)

@@ -26,6 +26,7 @@ const ttlTolerance = 10 * time.Second
 type Import struct {
 	*Target
 	Source        Store
+	SourceZero    Store   // database 0 of the source, which has the marker of an unfinished restore
 	Planned       Servers // the state of the source when the plan was made
 	SourceDB      int
 	Match         string

@@ -75,7 +75,7 @@ func (im *Import) CheckDeletion(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	marker, err := im.Source.reader(ctx).Do("EXISTS", markerKey)
+	marker, err := im.SourceZero.reader(ctx).Do("EXISTS", markerKey)
 	if err != nil && !unavailable(err) {
 		return err
 	}
