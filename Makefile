@@ -57,7 +57,7 @@ short: ## go test -short, root module: no real servers, no long tests
 	go test -short ./...
 
 .PHONY: race
-race: ## go test with the race detector, for the client; fails without a redis-server
+race: ## go test with the race detector, for the client, admin and clustertest; fails without a redis-server
 	@.ci/check race
 
 .PHONY: servers

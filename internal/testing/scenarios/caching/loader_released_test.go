@@ -32,10 +32,10 @@ func buildReleased(t *testing.T) string {
 		out, err := cmd.CombinedOutput()
 		require.NoError(t, err, "%s: %s", cmd, out)
 	}
-	if exec.Command("git", "cat-file", "-e", firstLoader+"^{commit}").Run() != nil {
+	if exec.Command("git", "-c", "safe.directory=*", "cat-file", "-e", firstLoader+"^{commit}").Run() != nil {
 		t.Skipf("needs the commit %s: run git fetch --unshallow", firstLoader)
 	}
-	run("../../../..", "git", "archive", "-o", filepath.Join(dir, "tree.tar"), firstLoader)
+	run("../../../..", "git", "-c", "safe.directory=*", "archive", "-o", filepath.Join(dir, "tree.tar"), firstLoader)
 	run(dir, "tar", "-xf", "tree.tar")
 	require.NoError(t, os.CopyFS(filepath.Join(dir, "released"), os.DirFS("testdata/released")))
 	run(dir, "go", "build", "-o", "program", "./released")

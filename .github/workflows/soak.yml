@@ -1,0 +1,26 @@
+name: Soak
+
+on:
+  schedule:
+    - cron: "17 2 * * 6" # every Saturday
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  soak:
+    runs-on: ubuntu-latest
+    timeout-minutes: 360
+    container:
+      image: golang:1.26-bookworm
+      options: --init # reaps the servers that tests kill
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # a test builds a released client
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2 # .ci/servers installs newer servers with it
+        with:
+          init-shell: none
+      - run: .ci/run make soak
