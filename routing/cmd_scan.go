@@ -94,7 +94,8 @@ func (r *Router) scanKeys(ctx context.Context, position uint64, n int, filter sl
 	return KeyPage(page), err
 }
 
-// minScanCount is the least number of keys that SCAN reads, unless it reaches the end of the scan.
+// minScanCount is the least number of keys that SCAN reads, unless it reaches the end of the scan. Without slots, it is
+// only the default: programs that were written for one server use COUNT as the size of the pages that they show.
 const minScanCount = 500
 
 // scan runs the command SCAN over the whole cluster. The cursor is a position for ScanKeys.
@@ -103,7 +104,10 @@ func (r *Router) scan(ctx context.Context, cmd redis.Cmder) error {
 	if err != nil {
 		return err
 	}
-	page, err := r.ScanKeys(ctx, s.Cursor, max(s.Count, minScanCount), KeyFilter{Match: s.Match, Type: s.Type})
+	if s.Count == 0 || r.hasSlots() {
+		s.Count = max(s.Count, minScanCount)
+	}
+	page, err := r.ScanKeys(ctx, s.Cursor, s.Count, KeyFilter{Match: s.Match, Type: s.Type})
 	if err != nil {
 		return err
 	}
