@@ -49,6 +49,10 @@ import (
 //	                                  Cache, with limits per master. Without MaxStaleness, Cache.MaxAge has its default
 //	NewClient                         creates the clients for single nodes, such as those of ForEachMaster. The
 //	                                  commands of this client itself do not use them
+//	OTelRecorder                      gets the duration and the error of each command and pipeline, but no ConnInfo.
+//	                                  For connections, retries and pub/sub, use the module otel or Stats
+//	PushNotificationProcessor         its handlers get the messages that OnConnect has asked for, as with CLIENT TRACKING.
+//	                                  They run concurrently, and their NotificationHandlerContext is empty
 //
 // These fields have no effect, because the client does not need them:
 //
@@ -65,11 +69,6 @@ import (
 //	                                  invalidations apply at once, and the next callers of the key share one read
 //	MaintNotificationsConfig          the client does not ask for these notices, so it meets a maintenance as a failover
 //	UnstableResp3                     it has no effect in go-redis either
-//
-// These two have no effect either, and a program that relies on them needs a change:
-//
-//	OTelRecorder                      use the module otel, Options.Trace or Stats
-//	PushNotificationProcessor         gets no messages. For invalidations, use the client-side cache
 func NewClusterClient(opts *redis.ClusterOptions) *Client {
 	if opts == nil {
 		panic("slotmesh: NewClusterClient: nil options")

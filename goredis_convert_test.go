@@ -24,7 +24,7 @@ var withoutEffect = strings.Fields(`
 	ReadBufferSize WriteBufferSize PipelineReadBufferSize PipelineWriteBufferSize FailingTimeoutSeconds
 	DisableRoutingPolicies CommandMetadata ShardPicker ClientSideCacheStrategy ClientSideCacheRefreshOnInvalidate
 	ClientSideCacheCoalesceMisses ClientSideCacheInvalidationBatchWindow MaintNotificationsConfig UnstableResp3
-	OTelRecorder PushNotificationProcessor NodeAddress UseDisconnectedReplicas`)
+	NodeAddress UseDisconnectedReplicas`)
 
 // A field that go-redis adds later fails this test, until it is converted or its lack of effect is explained.
 func TestEveryOptionOfGoRedisWorksOrIsExplained(t *testing.T) {

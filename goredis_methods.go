@@ -78,6 +78,9 @@ func (c *Client) Options() *redis.ClusterOptions {
 		ClusterSlots: o.ClusterSlots,
 		NewClient:    o.newNodeClient,
 
+		OTelRecorder:              o.recorder,
+		PushNotificationProcessor: o.pushProcessor,
+
 		Username:                     o.Username,
 		Password:                     o.Password,
 		AuthEmptyPassword:            o.AuthEmptyPassword,

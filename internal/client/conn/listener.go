@@ -17,7 +17,7 @@ type Listener interface {
 	Closed(cause error)
 }
 
-// listen passes a piece of a push message or of a reply to the Listener. c.mu must be locked.
+// listen passes a piece of a push message or of a reply to the Listener and to OnPush. c.mu must be locked.
 func (c *Conn) listen(piece []byte, isPush, complete bool) {
 	switch {
 	case isPush && !complete:
@@ -26,8 +26,13 @@ func (c *Conn) listen(piece []byte, isPush, complete bool) {
 		if c.push != nil {
 			piece, c.push = append(c.push, piece...), nil
 		}
-		c.opts.Listener.Pushed(piece)
-	case complete && c.expected:
+		if c.opts.Listener != nil {
+			c.opts.Listener.Pushed(piece)
+		}
+		if c.opts.OnPush != nil {
+			c.opts.OnPush(piece)
+		}
+	case complete && c.expected && c.opts.Listener != nil:
 		if x := c.pending.front(); x.received == 0 && !x.abandoned && x.Tag != nil {
 			c.opts.Listener.Answered(x.Tag)
 		}

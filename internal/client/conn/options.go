@@ -44,6 +44,10 @@ type Options struct {
 	// Listener, if set, receives the push messages. Default: they are discarded.
 	Listener Listener
 
+	// OnPush, if set, receives the push messages too, under the rules of Listener.Pushed. Unlike a Listener, it suits
+	// connections for any request.
+	OnPush func(message []byte)
+
 	// Lane is the kind of the Shared transfers that the connection takes, until Reassign changes it.
 	Lane uint8
 

@@ -116,7 +116,7 @@ func (c *Conn) deliver(p []byte) error {
 			return c.rejectReply(err)
 		}
 		c.inReply = !complete
-		if c.opts.Listener != nil {
+		if c.opts.Listener != nil || c.opts.OnPush != nil {
 			c.listen(p[:n], c.scan.Kind() == resp.Push, complete)
 		}
 		switch kind := c.scan.Kind(); {

@@ -62,6 +62,9 @@ type PoolOptions struct {
 	// lanes (see TrackedLane) must not be used.
 	NewTracker func() Tracker
 
+	// OnPush applies to each connection: see conn.Options.
+	OnPush func(message []byte)
+
 	// OnChange, if set, is called when the health of the node changes. The pool never makes two of
 	// these calls at the same time. OnChange must not block.
 	OnChange func(HealthChange)
@@ -75,6 +78,6 @@ func (p *Pool) connOptions(o conn.Options) conn.Options {
 	if o.MaxLifetime > 0 && p.opts.LifetimeJitter > 0 {
 		o.MaxLifetime -= rand.N(min(p.opts.LifetimeJitter, o.MaxLifetime/2))
 	}
-	o.OnSuspendedReply = p.noteSignOfLife
+	o.OnSuspendedReply, o.OnPush = p.noteSignOfLife, p.opts.OnPush
 	return o
 }
