@@ -11,6 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/slotmesh/slotmesh/internal/client/fairtime"
 	"github.com/slotmesh/slotmesh/internal/shared/sleep"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
@@ -60,12 +61,15 @@ type sentinel struct {
 	stopListening context.CancelFunc
 }
 
+// Both times are measured up to the start of a load. So they have passed before its queries were sent, however late this
+// process gets to read the answers.
 const (
 	// promotionLasts is how long the word of one Sentinel counts against most seeds. Sentinels tell each other of a
 	// promotion every 2 s.
 	promotionLasts = 3 * time.Second
 
 	// lostAfter is how long our master must be unreachable before the client follows the last Sentinel to an older one.
+	// Writes to that server are lost if ours returns, so a short loss of the network must not be enough.
 	lostAfter = 5 * time.Second
 )
 
@@ -86,24 +90,27 @@ func (t *Tracker) loadFromSentinels(ctx context.Context) (*slotmap.Map, error) {
 	ctx, cancel := context.WithCancel(ctx) // ends the queries for roles
 	defer cancel()
 	round, moves, roles := s.round, s.moves, make(map[string]role)
-	var patience <-chan time.Time
+	begun := time.Now()
+	var patience <-chan struct{}
 	for expired := false; ; {
 		if moves != s.moves { // the roles may be from before a failover
 			moves, roles = s.moves, make(map[string]role)
 		}
-		e := evidence{s.ours, t.opinions(round, expired), roles, !s.lostAt.IsZero() && time.Since(s.lostAt) >= lostAfter}
+		e := evidence{s.ours, t.opinions(round, begun, expired), roles, !s.lostAt.IsZero() && begun.Sub(s.lostAt) >= lostAfter}
 		c := chooseMaster(e)
 		if c.final && len(c.needs) == 0 {
 			return t.adopt(c.master, e)
 		}
 		t.askRoles(ctx, c.needs, roles)
 		if patience == nil && c.master != "" {
-			patience = t.patienceWithSentinels(ctx)
+			limit, stop := t.patienceWithSentinels(ctx)
+			defer stop()
+			patience = limit.Done()
 		}
 		expired = s.await(ctx, patience) || expired
 		if ctx.Err() != nil {
 			t.pollSoon()
-			return nil, fmt.Errorf("%w: %w", ctx.Err(), failures(t.opinions(round, true)))
+			return nil, fmt.Errorf("%w: %w", ctx.Err(), failures(t.opinions(round, begun, true)))
 		}
 	}
 }
@@ -118,13 +125,15 @@ func (t *Tracker) awaitTurn(ctx context.Context) error {
 			t.queries.add()
 			break
 		}
-		s.await(ctx, time.After(delay))
+		turn, stop := context.WithTimeout(ctx, delay)
+		s.await(turn, nil)
+		stop()
 	}
 	return ctx.Err()
 }
 
 // await releases s.mu until a query ends, ctx ends, or the timer fires. It reports whether the timer has fired.
-func (s *sentinels) await(ctx context.Context, timer <-chan time.Time) bool {
+func (s *sentinels) await(ctx context.Context, timer <-chan struct{}) bool {
 	changed := s.changed
 	s.mu.Unlock()
 	defer s.mu.Lock()
@@ -142,23 +151,23 @@ func (s *sentinels) notify() {
 	s.changed = make(chan struct{})
 }
 
-// patienceWithSentinels returns a timer after which a load does without the missing answers. At the start, calls wait
-// for the load, but a caller's short deadline is no reason to believe a minority. Later there is a master, and a wrong
-// move is worse than a late one.
-func (t *Tracker) patienceWithSentinels(ctx context.Context) <-chan time.Time {
+// patienceWithSentinels returns a context after whose end a load does without the missing answers. At the start, calls
+// wait for the load, but a caller's short deadline is no reason to believe a minority, and neither is a busy processor.
+// Later there is a master, and a wrong move is worse than a late one.
+func (t *Tracker) patienceWithSentinels(ctx context.Context) (context.Context, context.CancelFunc) {
 	if t.sentinels.ours.master == "" {
-		return time.After(maxTimeForSeeds)
+		return fairtime.WithTimeout(ctx, maxTimeForSeeds)
 	}
 	if deadline, ok := ctx.Deadline(); ok {
-		return time.After(time.Until(deadline) / 2)
+		return fairtime.WithTimeout(ctx, time.Until(deadline)/2)
 	}
-	return nil // each query has a timeout
+	return context.WithCancel(ctx) // each query has a timeout
 }
 
 // opinions returns the last answers. If the load has waited long enough, a missing answer counts as a failure.
-func (t *Tracker) opinions(round uint64, expired bool) (all []opinion) {
+func (t *Tracker) opinions(round uint64, begun time.Time, expired bool) (all []opinion) {
 	for _, one := range t.sentinels.all {
-		o := opinion{one.last, slices.Contains(t.opts.Seeds, one.addr), one.round < round, time.Since(one.namedAt) >= promotionLasts}
+		o := opinion{one.last, slices.Contains(t.opts.Seeds, one.addr), one.round < round, begun.Sub(one.namedAt) >= promotionLasts}
 		if o.waiting && expired {
 			o.report, o.waiting = report{from: one.addr, err: fmt.Errorf("no answer: %w", context.DeadlineExceeded)}, false
 		}
@@ -358,7 +367,7 @@ func (t *Tracker) ConfirmMaster(ctx context.Context) {
 	case silent:
 		t.RefreshSoon()
 	default:
-		ctx, cancel := context.WithTimeout(ctx, timeForSeeds(ctx))
+		ctx, cancel := fairtime.WithTimeout(ctx, timeForSeeds(ctx))
 		defer cancel()
 		_ = t.Refresh(ctx) // Options.Refresh.OnRefresh reports the error
 	}
