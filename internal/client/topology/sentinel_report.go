@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"net"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -82,9 +83,10 @@ const maxLinkDown = 10 * time.Second
 // addServers takes the servers from the replies to SENTINEL MASTER and SENTINEL REPLICAS.
 func (r *report) addServers(master any, replicas []any) {
 	const unknown = math.MaxInt64
-	r.servers = []string{r.master, addrOf(master)}
+	r.servers = []string{r.master}
 	r.runIDs = make(map[string]string)
 	for _, server := range append([]any{master}, replicas...) {
+		r.servers = append(r.servers, addrOf(server))
 		if r.runIDs[addrOf(server)] = textOf(server, "runid"); hasFlag(server, "s_down") {
 			r.down = append(r.down, addrOf(server))
 		}
@@ -96,7 +98,7 @@ func (r *report) addServers(master any, replicas []any) {
 	}
 	for _, replica := range replicas {
 		addr := addrOf(replica)
-		if r.servers = append(r.servers, addr); addr == r.master || hasFlag(replica, "s_down") {
+		if addr == r.master || hasFlag(replica, "s_down") || r.followsOthers(replica) {
 			continue
 		}
 		age := numberOf(replica, "master-link-down-time", 0)
@@ -114,6 +116,16 @@ func (r *report) addServers(master any, replicas []any) {
 		}
 	}
 	slices.Sort(r.replicas)
+}
+
+// followsOthers reports whether the replica copies a server that the Sentinel does not know. The address of a dead replica
+// may have gone to another deployment, and the Sentinel leaves that alone until its failover-timeout has passed.
+//
+// Only IP addresses count, because a name may stand for one of our servers.
+func (r *report) followsOthers(replica any) bool {
+	isName := func(addr string) bool { _, err := netip.ParseAddrPort(addr); return err != nil }
+	source := net.JoinHostPort(textOf(replica, "master-host"), textOf(replica, "master-port"))
+	return !isName(source) && !isName(r.master) && !slices.Contains(r.servers, source)
 }
 
 // maxInstances limits the replicas and the Sentinels that the client takes from a report.

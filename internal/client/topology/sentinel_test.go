@@ -157,6 +157,26 @@ func TestReplicaThatIsCutOffGetsNoReadsWhileOthersAreCurrent(t *testing.T) {
 	}
 }
 
+func TestReplicaOfAnotherDeploymentGetsNoReads(t *testing.T) {
+	for _, c := range []struct {
+		master, source string
+		reads          bool
+	}{
+		{"10.0.0.1", "10.0.0.1", true},
+		{"10.0.0.1", "10.0.0.9", false},
+		{"10.0.0.1", "10.0.0.3", true}, // a chain, or a failover that the Sentinel has not seen yet
+		{"10.0.0.1", "name", true},
+		{"name", "10.0.0.1", true},
+	} {
+		r := report{master: c.master + ":1"}
+		r.addServers([]any{"ip", c.master, "port", "1"}, []any{
+			[]any{"ip", "10.0.0.2", "port", "1", "master-host", c.source, "master-port", "1"},
+			[]any{"ip", "10.0.0.3", "port", "1", "flags", "s_down"},
+		})
+		require.Equal(t, c.reads, len(r.replicas) == 1, c)
+	}
+}
+
 // withSentinels runs a test in virtual time. Three seeds monitor old:1 and its replica new:1.
 func withSentinels(t *testing.T, prepare func(*fakeSentinel), test func(t *testing.T, w *world, tracker *Tracker)) {
 	synctest.Test(t, func(t *testing.T) {
