@@ -46,6 +46,7 @@ func (r *Router) newNode(at node.Endpoint) *node.Node {
 		OnReadOnlyReply: r.topology.FollowEndpoint,
 		Faults:          int(faults),
 	})
+	n.Pool.ShareConnectTime(&r.nodes.ConnectTime)
 	return n
 }
 

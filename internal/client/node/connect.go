@@ -97,6 +97,7 @@ func (p *Pool) open(ctx context.Context, opts conn.Options) (*conn.Conn, error) 
 		ctx, cancel = fairtime.WithTimeout(ctx, p.opts.DialTimeout)
 		defer cancel()
 	}
+	begun := time.Now()
 	nc, err := dial(ctx, p.opts.Dial)
 	if err != nil {
 		p.failures.Add(1)
@@ -114,6 +115,8 @@ func (p *Pool) open(ctx context.Context, opts conn.Options) (*conn.Conn, error) 
 		return nil, p.orClosed(&ConnectError{Dialed: true, Err: err})
 	}
 	p.connected.Store(true)
+	p.connectTime.add(time.Since(begun))
+	p.anyConnectTime.add(time.Since(begun))
 	c.Generation, c.Renewals = generation, renewals
 	if p.renewals.Load() != renewals {
 		p.renewLogin(ctx, c)

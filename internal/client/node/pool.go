@@ -55,6 +55,9 @@ type Pool struct {
 	connected                 atomic.Bool   // true once the pool has connected successfully
 	renewals                  atomic.Uint64 // number of calls of RenewCredentials
 
+	connectTime    ConnectTime
+	anyConnectTime *ConnectTime // see ShareConnectTime
+
 	untrackedUntil atomic.Pointer[time.Time] // when to try CLIENT TRACKING again after the node has refused it, or nil
 }
 
@@ -83,7 +86,7 @@ func NewPool(opts PoolOptions) *Pool {
 	limit := func(n int) permits { return make(permits, cmp.Or(max(0, n), 1000)) }
 	p := &Pool{
 		opts: opts, permits: limit(opts.MaxBorrowed), blockPermits: limit(opts.MaxBlocked), watchPermits: limit(opts.MaxWatching),
-		borrowed: make(map[*conn.Conn]permits), signsOfLife: make(chan struct{}, 1),
+		borrowed: make(map[*conn.Conn]permits), signsOfLife: make(chan struct{}, 1), anyConnectTime: new(ConnectTime),
 	}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	return p

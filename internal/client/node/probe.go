@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// probeTimeout is the time limit for a probe, including the time to connect.
+	// probeTimeout is the time limit for a probe, besides the time that a new connection always takes.
 	//
 	// The limit is short, so that the pool notices quickly when a node has recovered. A new probe reaches the
 	// recovered node immediately. An old probe reaches it only when TCP retransmits the lost packet, and TCP waits
@@ -38,6 +38,7 @@ func (h *healthState) endSilence() {
 
 // probe sends a PING, and returns nil as soon as the node shows a sign of life. A sign of life is the reply to the
 // PING, any other data, or an accepted connection. If the node stays silent for SuspectAfter, it becomes Suspect.
+// The probe may need a new connection, so a distant node gets the time for that too.
 //
 // n is the number of earlier probes.
 func (p *Pool) probe(n int) error {
@@ -55,7 +56,7 @@ func (p *Pool) probe(n int) error {
 	}
 	if p.health.silence == nil {
 		p.health.silence = &unanswered{since: time.Now()}
-		p.health.silence.tooLong, p.health.silence.stop = fairtime.WithTimeout(p.ctx, p.opts.SuspectAfter)
+		p.health.silence.tooLong, p.health.silence.stop = fairtime.WithTimeout(p.ctx, p.opts.SuspectAfter+p.timeToConnect())
 	}
 	var suspect <-chan struct{}
 	if p.opts.SuspectAfter > 0 && p.Health() == Up {
@@ -98,7 +99,7 @@ func (p *Pool) sendProbe(n int) (err error) {
 		return err
 	}
 	defer func() { report(err) }()
-	ctx, cancel := fairtime.WithTimeout(background(p.ctx), p.probeTimeout(n))
+	ctx, cancel := fairtime.WithTimeout(background(p.ctx), p.probeTimeout(n)+p.timeToConnect())
 	defer cancel()
 	c, err := p.takeProbeConn(ctx)
 	if isCheckRefused(err) {

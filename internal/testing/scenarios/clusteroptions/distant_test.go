@@ -2,9 +2,11 @@ package clusteroptions
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -12,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
@@ -70,4 +73,27 @@ func TestDefaultsWorkWithDistantNodes(t *testing.T) {
 		c.MoveSlot(harness.SlotOn(1), c.Masters()[2])
 		use()
 	})
+}
+
+func TestSlowDialsMakeNoNodeSuspect(t *testing.T) {
+	harness.RequireEmbedded(t)
+	for name, cfg := range map[string]clustertest.Config{"cluster": {}, "plain": {Standalone: true}, "Sentinels": {Sentinels: 3}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				cfg.InMemory = true
+				servers := clustertest.Start(t, cfg)
+				client := servers.Client(t, func(o *slotmesh.Options) {
+					o.Retry.MaxRetries = -1
+					o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+						time.Sleep(1500 * time.Millisecond)
+						return servers.Dialer(ctx, network, addr)
+					}
+				})
+				for i := range 10 {
+					require.NoError(t, client.Incr(t.Context(), fmt.Sprint(i)).Err())
+				}
+				time.Sleep(time.Minute) // the last dials end
+			})
+		})
+	}
 }
