@@ -5,13 +5,16 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
+	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
 const members = 3000
@@ -132,17 +135,19 @@ func TestScriptLoadNeedsNoSentinelAndWorksInATransaction(t *testing.T) {
 		require.EqualValues(t, i, call(client).Val(), "the client has remembered the script")
 	}
 	require.NoError(t, m.Resume(m.Sentinels()[0]))
-	require.NoError(t, client.Refresh(ctx))
+}
 
-	// The slot map gets old, which makes a client of a cluster load it before such a command.
-	var loads int64
-	m.eventually("a second without a load", func() bool {
-		loads = client.Stats().Refreshes
-		time.Sleep(1100 * time.Millisecond)
-		return client.Stats().Refreshes == loads
+func TestScriptLoadAsksNoSentinel(t *testing.T) {
+	harness.RequireEmbedded(t)
+	synctest.Test(t, func(t *testing.T) {
+		servers := clustertest.Start(t, clustertest.Config{Sentinels: 1, Replicas: 1, InMemory: true})
+		client := servers.Client(t, func(o *slotmesh.Options) { o.RefreshInterval = -1 })
+		require.NoError(t, client.Set(t.Context(), "k", 1, 0).Err())
+		time.Sleep(time.Minute) // a client of a cluster would load so old a slot map before the command
+		loads := client.Stats().Refreshes
+		require.NoError(t, client.ScriptLoad(t.Context(), "return 2").Err())
+		require.Equal(t, loads, client.Stats().Refreshes)
 	})
-	require.NoError(t, client.ScriptLoad(ctx, "return 2").Err())
-	require.Equal(t, loads, client.Stats().Refreshes)
 }
 
 func TestSetScanStartsAgainAfterItsReplicaHasRestarted(t *testing.T) {
