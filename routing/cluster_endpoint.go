@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"sync/atomic"
 
 	"github.com/redis/go-redis/v9"
 
@@ -49,7 +50,9 @@ func (r *Router) limitWait(ctx context.Context) context.Context {
 }
 
 func (r *Router) endpointOptions() topology.EndpointOptions {
+	var checked atomic.Value // the run ID of the server in the last check
 	return topology.EndpointOptions{
+		Protocol: func(addr string) int { return int(r.opts.poolOptions(addr).Handshake.Protocol) },
 		Query: func(ctx context.Context, addr string, cmd redis.Cmder) error {
 			if err := r.queryNode(ctx, r.nodes.Master(addr), 0, cmd); err != nil {
 				return err
@@ -58,6 +61,16 @@ func (r *Router) endpointOptions() topology.EndpointOptions {
 		},
 		ReachesMaster: func(ctx context.Context, addr string) (string, bool) {
 			return node.ReachesMaster(ctx, r.opts.poolOptions(addr))
+		},
+		OnMaster: func(ctx context.Context, addr string) {
+			n, at := r.nodes.Master(addr), r.subscribedAt.Load()
+			if n == nil || at == nil {
+				return
+			}
+			// A mere difference is no move: the address may be balanced over several masters.
+			if runID, err := r.runID(ctx, n); err == nil && checked.Swap(runID) == at.RunID && at.ReplacedBy(runID) {
+				r.pubsub.Reconnect(errMoved)
+			}
 		},
 		OnMove: func(addr, runID string) {
 			r.reconnect(addr)
@@ -93,13 +106,18 @@ func (r *Router) runID(ctx context.Context, n *node.Node) (string, error) {
 }
 
 // setAside makes request i share the fate of an earlier write of its exchange, if a former master has refused that write
-// and request i is a read. It returns nil otherwise. `last` is the index of the read's reply.
+// and request i has had no effect. It returns nil otherwise. `last` is the index of the request's reply.
 //
-// The read has missed the write. If its reply counted, the write could not be sent to the new master, because the two
-// would have run in the wrong order.
+// A read has missed the write. If its reply counted, the write could not be sent to the new master, because the two
+// would have run in the wrong order. A message that nobody has received would be lost.
 func (e *exchange) setAside(i, last int, write *Op) *Op {
 	to := e.round.route(i)
-	if to.flags&Repeatable == 0 || to.once || to.op != nil && len(to.op.Tx) > 0 || e.pinned || isErrorReply(e.wire.Reply(last)) {
+	if to.once || to.op != nil && len(to.op.Tx) > 0 || e.pinned || isErrorReply(e.wire.Reply(last)) {
+		return nil
+	}
+	// A node of a cluster counts only its own subscribers. But it answers a write to a key with MOVED, not with READONLY.
+	unheard := write.Slot != AnySlot && isPublish(to.command()) && string(e.wire.Reply(last)) == ":0\r\n"
+	if to.flags&Repeatable == 0 && !unheard {
 		return nil
 	}
 	op := e.round.Op(i)
@@ -110,7 +128,8 @@ func (e *exchange) setAside(i, last int, write *Op) *Op {
 
 // awaitsMaster reports whether op was refused by a replica, and will be sent again.
 func (op *Op) awaitsMaster() bool {
-	return op.res.answered && !op.res.executed && op.res.fault == FaultReadOnly && op.Flags&Distrusted == 0
+	return op.res.answered && !op.res.executed && op.res.fault == FaultReadOnly &&
+		(op.Flags&Distrusted == 0 || op.believes(parseReply(op.res.err.Error())))
 }
 
 // restoreReads gives the reads that were set aside their replies, if no master was found.

@@ -93,15 +93,22 @@ func (r *Router) pubSubStats() PubSubStats { return PubSubStats(r.pubsub.Stats()
 
 func isPublish(cmd redis.Cmder) bool { return cmd != nil && cmd.Name() == "publish" }
 
+// command returns the command of a request. It returns nil for the first attempt of a batch.
+func (to *route) command() redis.Cmder {
+	if to.op != nil {
+		return to.op.Cmd
+	}
+	return to.cmd
+}
+
 // publishesAt returns the position of the master that should run a request without keys, if the request publishes a
 // message. The position may exceed the number of masters.
 //
 // Messages keep their order only if they pass the same node. So each channel uses the master of its slot. The channel
 // is still no key: any master can publish, so a retry goes to the next one, and a transaction may mix slots.
 func (to *route) publishesAt(slots *slotmap.Map) (at uint64, ok bool) {
-	cmd, retries := to.cmd, 0
+	cmd, retries := to.command(), 0
 	if op := to.op; op != nil {
-		cmd = op.Cmd
 		if i := slices.IndexFunc(op.Tx, isPublish); i >= 0 {
 			cmd = op.Tx[i]
 		}

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/slotmesh/slotmesh/internal/client/command"
 	"github.com/slotmesh/slotmesh/internal/client/errtext"
 )
@@ -98,7 +100,7 @@ var rules = [faults]rule{
 	FaultClusterDown: {name: "CLUSTERDOWN", outcome: NotExecuted, retry: true, refresh: true, anyMap: true, text: true, trustExact: true},
 	FaultLoading:     {name: "LOADING", outcome: NotExecuted, retry: true, sameNode: true, text: true, trustExact: true},
 	FaultMasterDown:  {name: "MASTERDOWN", outcome: NotExecuted, retry: true, refresh: true, anyMap: true, text: true},
-	FaultReadOnly:    {name: "READONLY", outcome: NotExecuted, retry: true, refresh: true, text: true},
+	FaultReadOnly:    {name: "READONLY", outcome: NotExecuted, retry: true, refresh: true, text: true, trustExact: true},
 	FaultBusy:        {name: "BUSY", outcome: NotExecuted, retry: true, sameNode: true, text: true},
 	FaultMaxClients:  {name: "max clients", outcome: NotExecuted, retry: true, sameNode: true, text: true},
 	FaultNoAuth:      {name: "NOAUTH", outcome: NotExecuted, retry: true, once: true, atOnce: true, text: true},
@@ -235,11 +237,21 @@ func (r reply) matches(slot int) bool {
 // believes is like reply.matches, for a reply to op. If the command is not in the command table, its slot may be a wrong
 // guess, so a redirection may name any slot.
 func (op *Op) believes(r reply) bool {
+	if r.fault == FaultReadOnly && op.Flags&(Distrusted|FromReplica) == Distrusted && !declaresWrites(op.Cmd) {
+		return false // a script may have published a message, and then returned the error of redis.pcall
+	}
 	if matches := r.matches(op.Slot); matches || !r.exact || len(op.Tx) > 0 {
 		return matches
 	}
 	_, known := command.LookupArgs(op.Cmd.Args())
 	return !known
+}
+
+// declaresWrites reports whether cmd calls a function, or a script that begins with "#!". Such code has flags, by which a
+// replica refuses it before it begins. EVALSHA does not show which kind of script it calls.
+func declaresWrites(cmd redis.Cmder) bool {
+	args := cmd.Args()
+	return cmd.Name() == "fcall" || cmd.Name() == "eval" && len(args) > 1 && strings.HasPrefix(command.Text(args[1]), "#!")
 }
 
 // target returns the address that r redirects to, or "" if the replying node does not know the address.

@@ -34,7 +34,7 @@ var faultActions = []struct {
 	{fault: FaultClusterDown, outcome: NotExecuted, write: Again, read: Again, scriptExact: Again, divisible: Again, refresh: true},
 	{fault: FaultLoading, outcome: NotExecuted, write: Again, read: Again, scriptExact: Again, divisible: Again, stay: true},
 	{fault: FaultMasterDown, outcome: NotExecuted, write: Again, read: Again, divisible: Again, refresh: true},
-	{fault: FaultReadOnly, outcome: NotExecuted, write: Again, read: Again, divisible: Again, refresh: true},
+	{fault: FaultReadOnly, outcome: NotExecuted, write: Again, read: Again, scriptExact: Again, divisible: Again, refresh: true},
 	{fault: FaultBusy, outcome: NotExecuted, write: Again, read: Again, divisible: Again, stay: true},
 	{fault: FaultMaxClients, outcome: NotExecuted, write: Again, read: Again, divisible: Again, stay: true},
 	{fault: FaultNoAuth, outcome: NotExecuted, write: Again, read: Again, divisible: Again, lateDeadline: Again},

@@ -15,17 +15,22 @@ import (
 // EndpointOptions let a Tracker follow the address of a plain server, such as the primary endpoint of a managed service.
 // After a failover, new connections reach the new master, but open ones stay at the old master, which is a replica now.
 type EndpointOptions struct {
+	// Protocol returns the version of RESP that the connections to addr ask for.
+	Protocol func(addr string) int
 	// Query is like Options.Query, but uses the oldest connection that commands use.
 	Query func(ctx context.Context, addr string, cmd redis.Cmder) error
 	// ReachesMaster reports whether a new connection to addr reaches a master, and the run ID if that tells it.
 	ReachesMaster func(ctx context.Context, addr string) (runID string, ok bool)
+	// OnMaster is called when a check has found the connections for commands at a master. If they were lost and opened
+	// again, that may be another server than the one that has the subscriptions.
+	OnMaster func(ctx context.Context, addr string)
 	// OnMove is called when open connections to addr have led to a replica, and new ones lead to a master.
 	OnMove func(addr, runID string)
 }
 
 type endpoint struct {
 	following atomic.Bool  // the goroutine of FollowEndpoint is running
-	skips     atomic.Int32 // how many of the next checks ask nothing, because the server has refused ROLE
+	skips     atomic.Int32 // how many of the next checks ask nothing, because the server does not tell its role
 }
 
 // maxEndpointPause limits the pause between two connections that look for the master. The address may be meant to lead
@@ -73,11 +78,27 @@ func (t *Tracker) checkEndpoint(ctx context.Context, addr string) {
 	}
 	ctx, cancel := fairtime.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	role := redis.NewSliceCmd(ctx, "role")
-	switch err := t.opts.Endpoint.Query(ctx, addr, role); {
-	case err != nil && !t.mayAnswerLater(err):
-		t.endpoint.skips.Store(loadsAfterRefusal)
-	case err == nil && len(role.Val()) > 0 && (role.Val()[0] == "slave" || role.Val()[0] == "replica"):
+	switch role, err := t.endpointRole(ctx, addr); {
+	case role == "slave" || role == "replica":
 		t.FollowEndpoint()
+	case role == "master":
+		t.opts.Endpoint.OnMaster(ctx, addr)
+	case !t.mayAnswerLater(err):
+		t.endpoint.skips.Store(loadsAfterRefusal)
 	}
+}
+
+// endpointRole tries HELLO first, which no ACL can refuse. With the version that the connection has, it changes nothing.
+func (t *Tracker) endpointRole(ctx context.Context, addr string) (string, error) {
+	hello := redis.NewCmd(ctx, "hello", t.opts.Endpoint.Protocol(addr))
+	err := t.opts.Endpoint.Query(ctx, addr, hello)
+	role := textOf(hello.Val(), "role")
+	if role != "" || t.mayAnswerLater(err) {
+		return role, err
+	}
+	cmd := redis.NewSliceCmd(ctx, "role")
+	if err = t.opts.Endpoint.Query(ctx, addr, cmd); len(cmd.Val()) > 0 {
+		role, _ = cmd.Val()[0].(string)
+	}
+	return role, err
 }

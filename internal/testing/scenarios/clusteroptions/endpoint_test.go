@@ -35,13 +35,17 @@ func startEndpoint(t *testing.T) *endpoint {
 	return e
 }
 
-func (e *endpoint) connect() *slotmesh.Client {
-	client := slotmesh.NewUniversalClient(&redis.UniversalOptions{
+func (e *endpoint) connect(change ...func(*redis.UniversalOptions)) *slotmesh.Client {
+	o := &redis.UniversalOptions{
 		Addrs: []string{"primary.test:6379"},
 		Dialer: func(ctx context.Context, network, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, network, e.target.Load().Options().Addr)
 		},
-	})
+	}
+	for _, f := range change {
+		f(o)
+	}
+	client := slotmesh.NewUniversalClient(o)
 	e.t.Cleanup(func() { _ = client.Close() })
 	require.NoError(e.t, client.Set(within(e.t), "k", 0, 0).Err())
 	return client
@@ -81,31 +85,92 @@ func TestPipelineFollowsAnEndpoint(t *testing.T) {
 	require.Equal(t, []int64{1, 2, 2}, []int64{between.Val(), after.Val(), e.next.LLen(ctx, "list").Val()})
 }
 
+func (e *endpoint) listen(c redis.UniversalClient, channel string) <-chan *redis.Message {
+	sub := c.Subscribe(within(e.t), channel)
+	e.t.Cleanup(func() { _ = sub.Close() })
+	_, err := sub.Receive(within(e.t))
+	require.NoError(e.t, err)
+	return sub.Channel()
+}
+
+func TestMessageBehindARefusedWriteIsRepeatedOnlyIfNobodyHasReceivedIt(t *testing.T) {
+	t.Parallel()
+	e := startEndpoint(t)
+	ctx, p := within(t), e.connect().Pipeline()
+	e.listen(e.old, "heard")
+	inbox := e.listen(e.next, "unheard")
+	e.move()
+	p.Incr(ctx, "n")
+	heard, unheard := p.Publish(ctx, "heard", "hello"), p.Publish(ctx, "unheard", "hello")
+	_, err := p.Exec(ctx)
+	require.NoError(t, err)
+	require.Equal(t, []int64{1, 1}, []int64{heard.Val(), unheard.Val()})
+	require.Equal(t, "hello", (<-inbox).Payload)
+	require.Contains(t, e.next.Info(ctx, "commandstats").Val(), "cmdstat_publish:calls=1,")
+}
+
+func TestScriptFollowsAnEndpointOnlyIfItHasNotBegun(t *testing.T) {
+	t.Parallel()
+	e := startEndpoint(t)
+	ctx, keys := within(t), []string{"n"}
+	const body = "redis.call('publish', 'news', 'hello'); return redis.pcall('incr', KEYS[1])"
+	for _, server := range []*redis.Client{e.old, e.next} {
+		err := server.FunctionLoad(ctx, "#!lua name=lib\nredis.register_function('f', function(KEYS) "+body+" end)").Err()
+		if redis.HasErrorPrefix(err, "unknown command") {
+			t.Skip("the server has no functions: set SLOTMESH_SERVER to Redis 7.0 or later")
+		}
+		require.NoError(t, err)
+	}
+	function, declared, begun := e.connect(), e.connect().Pipeline(), e.connect()
+	e.move()
+	require.EqualValues(t, 1, function.FCall(ctx, "f", keys).Val())
+	declared.Eval(ctx, "#!lua\n"+body, keys)
+	read := declared.Get(ctx, "n")
+	_, err := declared.Exec(ctx)
+	require.NoError(t, err)
+	require.Equal(t, "2", read.Val())
+
+	require.ErrorContains(t, begun.Eval(ctx, body, keys).Err(), "READONLY")
+	require.Equal(t, "2", e.next.Get(ctx, "n").Val())
+}
+
+// Only a master announces that a key has expired.
+const expired = "__keyevent@0__:expired"
+
 func TestSubscribersAndPublishersFollowAnEndpoint(t *testing.T) {
 	t.Parallel()
 	e := startEndpoint(t)
 	ctx := within(t)
-	writer, reader, publisher := e.connect(), e.connect(), e.connect()
-	listen := func(c redis.UniversalClient, channel string) <-chan *redis.Message {
-		sub := c.Subscribe(ctx, channel)
-		t.Cleanup(func() { _ = sub.Close() })
-		_, err := sub.Receive(ctx)
-		require.NoError(t, err)
-		return sub.Channel()
+	for _, server := range []*redis.Client{e.old, e.next} {
+		require.NoError(t, server.Do(ctx, "acl", "setuser", "app", "on", ">secret", "~*", "&*", "+@all", "-@dangerous").Err())
 	}
-	const expired = "__keyevent@0__:expired"
-	inboxes := []<-chan *redis.Message{listen(writer, expired), listen(reader, expired), listen(e.next, "news")}
+	writer, reader, publisher := e.connect(), e.connect(), e.connect()
+	withoutRole := e.connect(func(o *redis.UniversalOptions) { o.Username, o.Password, o.Protocol = "app", "secret", 2 })
+	inboxes := []<-chan *redis.Message{e.listen(writer, expired), e.listen(reader, expired), e.listen(withoutRole, expired), e.listen(e.next, "news")}
 	e.move()
 	for i, inbox := range inboxes {
 		require.Eventually(t, func() bool {
-			writer.Set(ctx, "token", 1, time.Millisecond)
-			writer.Get(ctx, "token")
+			writer.SetNX(ctx, "token", 1, time.Millisecond)
 			publisher.Publish(ctx, "news", "hello")
-			time.Sleep(2 * time.Millisecond)
-			writer.Get(ctx, "token")
 			return len(inbox) > 0
 		}, harness.Timeout, 10*time.Millisecond, "inbox %d", i)
 	}
+}
+
+func TestSubscriptionFollowsCommandsThatHaveLostTheirConnection(t *testing.T) {
+	t.Parallel()
+	e := startEndpoint(t)
+	ctx, inbox := within(t), e.listen(e.connect(), expired)
+	require.Eventually(t, func() bool {
+		return strings.Contains(e.old.Do(ctx, "client", "list", "type", "normal").String(), "cmd=info")
+	}, harness.Timeout, 10*time.Millisecond, "the client has asked which server it uses")
+	e.target.Store(e.next)
+	require.NoError(t, e.old.ClientKillByFilter(ctx, "type", "normal").Err())
+	e.demote()
+	require.Eventually(t, func() bool {
+		e.next.SetNX(ctx, "token", 1, time.Millisecond)
+		return len(inbox) > 0
+	}, harness.Timeout, 10*time.Millisecond)
 }
 
 func TestSetScanStartsAgainWhenAnEndpointMoves(t *testing.T) {
