@@ -89,10 +89,10 @@ func TestSlowDialsMakeNoNodeSuspect(t *testing.T) {
 						return servers.Dialer(ctx, network, addr)
 					}
 				})
+				defer time.Sleep(time.Minute) // Close does not wait for a Dialer
 				for i := range 10 {
 					require.NoError(t, client.Incr(t.Context(), fmt.Sprint(i)).Err())
 				}
-				time.Sleep(time.Minute) // the last dials end
 			})
 		})
 	}
