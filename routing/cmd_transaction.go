@@ -46,6 +46,9 @@ func (r *Router) runTransaction(ctx context.Context, cmds []redis.Cmder) error {
 func (r *Router) prepareTransaction(ctx context.Context, cmds []redis.Cmder) (*Op, error) {
 	multi, exec, cmds := cmds[0], cmds[len(cmds)-1], cmds[1:len(cmds)-1]
 	op := &Op{Cmd: exec, Slot: AnySlot, Flags: Repeatable, progress: progress{noSlots: !r.hasSlots()}}
+	if r.opts.MasterName != "" {
+		op.Flags |= FromReplica // see readsFromReplicas
+	}
 	cmds = op.moveWaits(cmds)
 	op.Tx = cmds
 	if byHand(exec) {
@@ -64,6 +67,9 @@ func (r *Router) prepareTransaction(ctx context.Context, cmds []redis.Cmder) (*O
 		}
 		if info.Flags&command.ReadOnly == 0 {
 			op.Flags &^= Repeatable
+		}
+		if slot == AnySlot || opFlags(info.Flags)&FromReplica == 0 {
+			op.Flags &^= FromReplica
 		}
 		op.Flags |= opFlags(info.Flags) & Exclusive
 		if scripts.IsCall(info.Name) {
@@ -280,7 +286,7 @@ func (op *Op) moveWaits(cmds []redis.Cmder) []redis.Cmder {
 	}
 	op.rare = &rareState{waits: cmds[n:]}
 	for _, cmd := range cmds[n:] {
-		op.Flags = op.Flags&^Repeatable | Exclusive
+		op.Flags = op.Flags&^(Repeatable|FromReplica) | Exclusive
 		if info, ok := command.LookupArgs(cmd.Args()); ok {
 			if d, blocks := info.BlockTimeout(cmd.Args()); blocks && d == 0 {
 				op.Block = -1
