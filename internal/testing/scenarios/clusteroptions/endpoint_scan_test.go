@@ -1,0 +1,48 @@
+package clusteroptions
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
+)
+
+// A blocking read takes the scan's connection for a while. So the scan begins and ends at one server, and some of its pages
+// come from the other.
+func TestScanMissesNoKeyWhileAnEndpointLeadsToTwoServers(t *testing.T) {
+	t.Parallel()
+	e := startEndpoint(t)
+	ctx, client := within(t), e.connect()
+	for _, server := range []*redis.Client{e.old, e.next} {
+		require.NoError(t, server.Eval(ctx, "for i = 2, ARGV[1] do redis.call('set', i, 1) end return redis.call('set', 'k', 1)", nil, members).Err())
+	}
+	seen, cursor := map[string]bool{}, uint64(0)
+	page := func() {
+		keys, next, err := client.Scan(ctx, cursor, "", 500).Result()
+		require.NoError(t, err)
+		for _, key := range keys {
+			seen[key] = true
+		}
+		cursor = next
+	}
+	page()
+	e.target.Store(e.next)
+	read := make(chan error, 1)
+	go func() { read <- client.XRead(ctx, &redis.XReadArgs{Streams: []string{"stream", "$"}}).Err() }()
+	require.Eventually(t, func() bool {
+		return strings.Contains(e.old.Info(ctx, "clients").Val(), "blocked_clients:1")
+	}, harness.Timeout, time.Millisecond)
+	page()
+	page()
+	require.NoError(t, e.old.XAdd(ctx, &redis.XAddArgs{Stream: "stream", Values: []string{"a", "b"}}).Err())
+	require.NoError(t, <-read)
+	for cursor != 0 {
+		page()
+	}
+	delete(seen, "stream")
+	require.Equal(t, members, len(seen))
+}
