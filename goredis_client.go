@@ -76,8 +76,8 @@ func NewClusterClient(opts *redis.ClusterOptions) *Client {
 	return NewWith(opts, nil)
 }
 
-// NewClient creates a client for one server without cluster mode. There are no slots: see Options.Standalone. A cluster
-// with only one shard is accepted too.
+// NewClient creates a client for one server. There are no slots: see Options.Standalone. The server may also be a Sentinel
+// or a node of a cluster. All commands go to that node first, and follow its redirections.
 //
 // The options mean the same as those of NewClusterClient, with these additions:
 //

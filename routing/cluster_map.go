@@ -27,6 +27,7 @@ func (r *Router) newTopology(built <-chan struct{}) *topology.Tracker {
 		Load:             r.opts.LoadSlotMap,
 		AllowStandalone:  r.opts.AllowStandalone,
 		Standalone:       r.opts.Standalone && !r.opts.AllowStandalone,
+		AnyServer:        r.opts.Lazy, // as with NewClient of go-redis
 		Sentinel:         r.sentinelOptions(built),
 		Endpoint:         r.endpointOptions(),
 		StandaloneAdvice: r.standaloneAdvice(),

@@ -69,7 +69,7 @@ var errSentinel = errors.New("this is a Sentinel: use NewFailoverClient, or set 
 // loadStandalone returns the slot map for Options.Standalone. The first load checks the server.
 func (t *Tracker) loadStandalone(ctx context.Context) (*slotmap.Map, error) {
 	addr := t.opts.Seeds[0]
-	if t.known.Load() != nil {
+	if t.opts.AnyServer || t.known.Load() != nil {
 		return oneShard(addr)
 	}
 	ctx, cancel := fairtime.WithTimeout(ctx, queryTimeout)
@@ -88,10 +88,24 @@ func (t *Tracker) loadStandalone(ctx context.Context) (*slotmap.Map, error) {
 			return nil, loadError{fmt.Errorf("%s: %w", addr, err)}
 		}
 		if m, err := parseSlots(slots.Val(), addr); err != nil || len(m.Shards()) != 1 {
-			return nil, wrongServerError{fmt.Errorf("%s is a node of a cluster: remove Options.Standalone, or replace NewClient with NewClusterClient", addr)}
+			return nil, wrongServerError{fmt.Errorf("%s is a node of a cluster: remove Options.Standalone", addr)}
 		}
 	}
 	return oneShard(addr)
+}
+
+// Moved is like MovedAll, for one slot.
+func (t *Tracker) Moved(slot uint16, addr string, from *slotmap.Map) bool {
+	return t.MovedAll([]slotmap.Moved{{Slot: slot, Addr: addr}}, from) > 0
+}
+
+// MovedAll stores redirections in the slot map, except with Options.Standalone. There the map must keep its one server,
+// or else a command such as FLUSHALL could reach another node of that server's cluster.
+func (t *Tracker) MovedAll(moved []slotmap.Moved, from *slotmap.Map) int {
+	if t.opts.Standalone {
+		return 0
+	}
+	return t.Cache.MovedAll(moved, from)
 }
 
 // A wrongServerError means that the options are for another kind of server.

@@ -43,6 +43,9 @@ type Options struct {
 	// Standalone says that the only seed is a server without cluster mode. The Tracker does not ask it for a slot map.
 	Standalone bool
 
+	// AnyServer lets the seed of Standalone be any one server, such as a Sentinel or a node of a cluster.
+	AnyServer bool
+
 	// Sentinel, if set, makes the Tracker get the slot map from Sentinels.
 	Sentinel *SentinelOptions
 

@@ -2,13 +2,16 @@ package services_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/hashtag"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
+	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
 func TestScanOfAPlainServerHasTheServersPages(t *testing.T) {
@@ -30,4 +33,38 @@ func TestScanOfAPlainServerHasTheServersPages(t *testing.T) {
 		cursor = next
 	}
 	require.Len(t, seen, 100)
+}
+
+func TestNewClientStaysWithItsNodeOfACluster(t *testing.T) {
+	harness.Run(t, func(c *harness.Cluster) {
+		ctx, here, elsewhere := c.Context(), harness.KeyOn(1, "k"), "{06S}k"
+		require.Zero(c.T, hashtag.Slot(elsewhere), "the slot that stands for all keys of a client without slots")
+		client := slotmesh.NewClient(&redis.Options{Addr: c.Client.SlotMap().Master(hashtag.Slot(here)), Dialer: c.Dialer})
+		defer client.Close()
+		require.NoError(c.T, client.Set(ctx, here, 1, 0).Err())
+		require.NoError(c.T, client.Set(ctx, elsewhere, 2, 0).Err())
+		require.Equal(c.T, []string{here}, client.Keys(ctx, "*").Val())
+		keys, _ := client.Scan(ctx, 0, "", 0).Val()
+		require.Equal(c.T, []string{here}, keys)
+		require.Contains(c.T, client.ClusterNodes(ctx).Val(), "myself")
+		for range 6 {
+			require.NoError(c.T, client.FlushAll(ctx).Err())
+		}
+		require.Equal(c.T, []any{nil, "2"}, c.Client.MGet(ctx, here, elsewhere).Val())
+	})
+}
+
+func TestNewClientTalksToASentinel(t *testing.T) {
+	t.Parallel()
+	ctx, servers := t.Context(), realcluster.Start(t, realcluster.Config{Standalone: true, Sentinels: 1})
+	client := slotmesh.NewClient(&redis.Options{Addr: servers.Sentinels()[0]})
+	defer client.Close()
+	master, err := client.Do(ctx, "sentinel", "get-master-addr-by-name", realcluster.MasterName).StringSlice()
+	require.NoError(t, err)
+	require.Equal(t, servers.Addrs()[0], strings.Join(master, ":"))
+	events := client.Subscribe(ctx, "+reset-master")
+	defer events.Close()
+	require.NoError(t, client.Do(ctx, "sentinel", "reset", "*").Err())
+	_, err = events.ReceiveMessage(ctx)
+	require.NoError(t, err)
 }
