@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"runtime"
 	"sync/atomic"
 
 	"github.com/redis/go-redis/v9"
@@ -41,9 +42,20 @@ func (r *Router) afterFirstMap(ctx context.Context, run func(context.Context) er
 	return firstError(ops)
 }
 
+// neverWaits reports whether Options.NoStandaloneWait is in effect.
+func (r *Router) neverWaits() bool {
+	return r.opts.NoStandaloneWait && r.opts.Standalone && !r.hasSlots()
+}
+
+// breakerTolerates lets calls that never wait dial as often as go-redis does with its default pool size. Behind an open
+// breaker they would fail until the next probe, although the server is back.
+func (r *Router) breakerTolerates(failures int) bool {
+	return r.neverWaits() && failures < 10*runtime.GOMAXPROCS(0)
+}
+
 // limitWait applies Options.NoStandaloneWait to the context of a call that has failed.
 func (r *Router) limitWait(ctx context.Context) context.Context {
-	if r.opts.NoStandaloneWait && r.opts.Standalone && !r.hasSlots() && maxWaitOf(ctx) == 0 {
+	if r.neverWaits() && maxWaitOf(ctx) == 0 {
 		return WithMaxWait(ctx, 0)
 	}
 	return ctx

@@ -37,9 +37,10 @@ func (r *Router) newNode(at node.Endpoint) *node.Node {
 		pool.NewTracker = func() node.Tracker { return r.cache.NewLink(at.Addr, at.Replica) }
 	}
 	n = node.New(at, node.Options{
-		Pool:            pool,
-		RetryBudget:     r.opts.RetryBudget,
-		BreakerFailures: r.opts.BreakerFailures,
+		Pool:             pool,
+		RetryBudget:      r.opts.RetryBudget,
+		BreakerFailures:  r.opts.BreakerFailures,
+		BreakerTolerates: r.breakerTolerates,
 		OnBreakerChange: func(from, to node.BreakerState) {
 			r.trace.breaker(BreakerChange{Addr: at.Addr, Replica: at.Replica, From: BreakerState(from), To: BreakerState(to)})
 		},

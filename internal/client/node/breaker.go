@@ -44,14 +44,18 @@ type CircuitBreaker struct {
 
 // NewCircuitBreaker returns a breaker that opens after the given number of failures in a row. If that number is 0,
 // it returns nil. The breaker calls onChange whenever its state changes. This callback must not call the breaker.
-func NewCircuitBreaker(failures int, onChange func(from, to BreakerState)) *CircuitBreaker {
+// For tolerates, see Options.BreakerTolerates.
+func NewCircuitBreaker(failures int, tolerates func(failures int) bool, onChange func(from, to BreakerState)) *CircuitBreaker {
 	if failures <= 0 {
 		return nil
 	}
 	return &CircuitBreaker{gobreaker.NewTwoStepCircuitBreaker[struct{}](gobreaker.Settings{
-		Timeout:     trialEvery,
-		ReadyToTrip: func(c gobreaker.Counts) bool { return c.ConsecutiveFailures >= uint32(failures) },
-		IsExcluded:  func(err error) bool { return errors.Is(err, ErrInconclusive) },
+		Timeout: trialEvery,
+		ReadyToTrip: func(c gobreaker.Counts) bool {
+			n := int(c.ConsecutiveFailures)
+			return n >= failures && (tolerates == nil || !tolerates(n))
+		},
+		IsExcluded: func(err error) bool { return errors.Is(err, ErrInconclusive) },
 		OnStateChange: func(_ string, from, to gobreaker.State) {
 			onChange(breakerState(from), breakerState(to))
 		},

@@ -47,6 +47,9 @@ type Options struct {
 	// disables the breaker.
 	BreakerFailures int
 
+	// BreakerTolerates, if set, can keep the breaker closed beyond BreakerFailures. It must not block.
+	BreakerTolerates func(failures int) bool
+
 	// OnBreakerChange is called for each change of the breaker's state. It must not block, and
 	// must not call the node.
 	OnBreakerChange func(from, to BreakerState)
@@ -63,7 +66,7 @@ func New(at Endpoint, opts Options) *Node {
 	n := &Node{Endpoint: at, Retries: NewRetryBudget(opts.RetryBudget), Faults: make([]atomic.Int64, opts.Faults)}
 	n.onReadOnlyReply = opts.OnReadOnlyReply
 	opts.Pool.Handshake.ReadOnly, opts.Pool.Handshake.OnReadOnly = at.Replica, n.noteReadOnly
-	if n.breaker = NewCircuitBreaker(opts.BreakerFailures, opts.OnBreakerChange); n.breaker != nil {
+	if n.breaker = NewCircuitBreaker(opts.BreakerFailures, opts.BreakerTolerates, opts.OnBreakerChange); n.breaker != nil {
 		opts.Pool.Breaker = n.breaker
 	}
 	n.Pool = NewPool(opts.Pool)

@@ -1,8 +1,12 @@
 package services_test
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
@@ -67,4 +71,26 @@ func TestNewClientTalksToASentinel(t *testing.T) {
 	require.NoError(t, client.Do(ctx, "sentinel", "reset", "*").Err())
 	_, err = events.ReceiveMessage(ctx)
 	require.NoError(t, err)
+}
+
+func TestCallWithoutRetriesFindsTheServerThatIsBack(t *testing.T) {
+	t.Parallel()
+	ctx, addr := t.Context(), realcluster.Start(t, realcluster.Config{Standalone: true}).Addrs()[0]
+	var down atomic.Bool
+	o := &redis.UniversalOptions{Addrs: []string{addr}, MaxRetries: -1,
+		Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			if down.Load() {
+				return nil, syscall.ECONNREFUSED
+			}
+			return new(net.Dialer).DialContext(ctx, network, addr)
+		}}
+	for _, client := range []*slotmesh.Client{slotmesh.NewClient(o.Simple()), slotmesh.NewUniversalClient(o)} {
+		defer client.Close()
+		down.Store(true)
+		for range 4 {
+			require.ErrorIs(t, client.Ping(ctx).Err(), syscall.ECONNREFUSED)
+		}
+		down.Store(false)
+		require.NoError(t, client.Ping(ctx).Err())
+	}
 }
