@@ -37,16 +37,20 @@ func (r *Router) prepare(ctx context.Context, cmd redis.Cmder, cs *commandRound,
 	positions, err := r.fill(ctx, cmd, q, keys)
 	if err == nil {
 		cs.blocks = cs.blocks || q.block != 0
+		var s split
+		var ok bool
 		switch q.kind {
 		case callsCode:
 			cs.hasCalls = true
 		case scansKey:
-			if s, ok := r.splitKeyScan(ctx, q); ok {
-				cs.all = cs.all[:len(cs.all)-1]
-				return s, nil
-			}
+			s, ok = r.splitKeyScan(ctx, q)
+		case publishes:
+			s, ok = r.splitPublish(q)
 		}
-		return split{}, nil
+		if ok {
+			cs.all = cs.all[:len(cs.all)-1]
+		}
+		return s, nil
 	}
 	cs.all = cs.all[:len(cs.all)-1]
 	if r.opts.Split != nil && errors.Is(err, ErrCrossSlot) {
@@ -106,6 +110,8 @@ func (r *Router) fill(ctx context.Context, cmd redis.Cmder, q *request, buf []in
 	}
 	if info.Flags&(command.Opaque|command.MasterOnly) != 0 {
 		q.kind = kindOf(info.Name)
+	} else if info.Name == "spublish" || info.Name == "publish" && !r.hasSlots() { // in a cluster, PUBLISH counts at one node
+		q.kind = publishes
 	}
 	return keys, nil
 }

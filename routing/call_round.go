@@ -82,6 +82,7 @@ type requestKind uint8
 
 const (
 	scansKey       requestKind = iota + 1 // HSCAN, SSCAN or ZSCAN
+	publishes                             // PUBLISH or SPUBLISH
 	callsCode                             // EVALSHA or FCALL
 	needsCodeAhead                        // like callsCode, after Router.markCodeAhead has selected the command
 )

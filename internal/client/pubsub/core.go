@@ -26,14 +26,15 @@ type core struct {
 	seq        uint64           // sequence number of the last request sent to any node
 	placements int              // counter for placement.number
 
-	todo        []*placement               // placements that the method `settle` must check
-	withdrawn   commandList                // unsubscribe commands that were not sent yet
-	paused      map[*placement]struct{}    // placements whose next attempt to subscribe waits until placement.retryAt
-	interrupted map[*subscription]struct{} // subscriptions that are waiting for a confirmation from a node
-	unused      map[*subscription]struct{} // subscriptions without Subscribers; see core.leave
-	due         time.Time                  // when c.tick must run next; zero if nothing is scheduled
-	refreshed   time.Time                  // when watchSubscriptions last requested or checked the slot map
-	variation   float64                    // random factor for retry delays, between 0.75 and 1.25: see core.vary
+	todo        []*placement                // placements that the method `settle` must check
+	withdrawn   commandList                 // unsubscribe commands that were not sent yet
+	paused      map[*placement]struct{}     // placements whose next attempt to subscribe waits until placement.retryAt
+	interrupted map[*subscription]struct{}  // subscriptions that are waiting for a confirmation from a node
+	unused      map[*subscription]struct{}  // subscriptions without Subscribers; see core.leave
+	shared      [3]map[string]*subscription // subscriptions with several Subscribers, by Kind and name
+	due         time.Time                   // when c.tick must run next; zero if nothing is scheduled
+	refreshed   time.Time                   // when watchSubscriptions last requested or checked the slot map
+	variation   float64                     // random factor for retry delays, between 0.75 and 1.25: see core.vary
 
 	resubscribed int64 // how often an interrupted subscription was restored
 }
@@ -104,7 +105,7 @@ func newCore(net network, opts Options) *core {
 		net: net, opts: opts,
 		topics: make(map[Topic]*subscription), nodes: make(map[string]*node), paused: make(map[*placement]struct{}),
 		interrupted: make(map[*subscription]struct{}), unused: make(map[*subscription]struct{}),
-		variation: 0.75 + rand.Float64()/2,
+		shared: [3]map[string]*subscription{{}, {}, {}}, variation: 0.75 + rand.Float64()/2,
 	}
 }
 
@@ -126,7 +127,9 @@ func (c *core) subscribe(s *Subscriber, topics []Topic, now time.Time) {
 		if _, ok := s.topics[t]; !ok {
 			s.topics[t] = false
 			sub.users = append(sub.users, s)
-			delete(c.unused, sub)
+			if delete(c.unused, sub); len(sub.users) > 1 {
+				c.shared[t.Kind][t.Name] = sub
+			}
 		}
 		if sub.live {
 			s.confirm(t)

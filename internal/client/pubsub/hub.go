@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/slotmesh/slotmesh/internal/shared/glob"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
@@ -95,6 +96,24 @@ func (h *Hub) Stats() Stats {
 		}
 	}
 	return s
+}
+
+// Uncounted returns how many receivers of a message to the channel or shard channel t a server does not count, because
+// they share a subscription.
+func (h *Hub) Uncounted(t Topic) (n int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if sub := h.core.shared[t.Kind][t.Name]; sub != nil && sub.live {
+		n = len(sub.users) - 1
+	}
+	if t.Kind == Channel {
+		for pattern, sub := range h.core.shared[Pattern] {
+			if sub.live && glob.Match([]byte(pattern), []byte(t.Name)) {
+				n += len(sub.users) - 1
+			}
+		}
+	}
+	return n
 }
 
 // Close closes all Subscribers and the connections to all nodes. The Hub's goroutines end later, when the client

@@ -26,7 +26,7 @@ func (c *core) unsubscribe(s *Subscriber, kind Kind, topics []Topic, now time.Ti
 		s.departing[t]++
 		confirmed, subscribed := s.topics[t]
 		d.counted[i] = confirmed
-		if sub := c.topics[t]; subscribed && sub.remove(s) {
+		if sub := c.topics[t]; subscribed && c.remove(sub, s) {
 			for _, p := range sub.placements {
 				if p.node != nil && !p.node.suspect {
 					nodes[p.node] = struct{}{}
@@ -52,7 +52,7 @@ func (c *core) unsubscribe(s *Subscriber, kind Kind, topics []Topic, now time.Ti
 func (c *core) leave(s *Subscriber, mayReturn bool, now time.Time) {
 	for t := range s.topics {
 		switch sub := c.topics[t]; {
-		case !sub.remove(s):
+		case !c.remove(sub, s):
 		case mayReturn:
 			sub.unusedAt = now
 			c.unused[sub] = struct{}{}
@@ -65,10 +65,12 @@ func (c *core) leave(s *Subscriber, mayReturn bool, now time.Time) {
 }
 
 // remove removes s from the subscription. It reports whether s was the last Subscriber.
-func (sub *subscription) remove(s *Subscriber) (last bool) {
+func (c *core) remove(sub *subscription, s *Subscriber) (last bool) {
 	delete(s.topics, sub.topic)
 	i := slices.Index(sub.users, s)
-	sub.users = slices.Delete(sub.users, i, i+1)
+	if sub.users = slices.Delete(sub.users, i, i+1); len(sub.users) < 2 {
+		delete(c.shared[sub.topic.Kind], sub.topic.Name)
+	}
 	return len(sub.users) == 0
 }
 

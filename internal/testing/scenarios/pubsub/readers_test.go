@@ -26,7 +26,8 @@ func TestEachSubscriberReceivesEachMessageOnce(t *testing.T) {
 			awaitSubscriptions(c, ps, 2)
 			all = append(all, ps)
 		}
-		require.EqualValues(t, 1, c.Client.SPublish(ctx, "shard", 1).Val(), "the node has one subscriber: the client")
+		require.EqualValues(t, 1, c.Client.PubSubShardNumSub(ctx, "shard").Val()["shard"], "the node has one subscriber: the client")
+		require.EqualValues(t, 5, c.Client.SPublish(ctx, "shard", 1).Val())
 		require.NoError(t, c.Client.SPublish(ctx, "shard", 2).Err())
 		for _, ps := range all {
 			require.Equal(t, "1", receive(c, ps).Payload)

@@ -94,3 +94,28 @@ func TestCallWithoutRetriesFindsTheServerThatIsBack(t *testing.T) {
 		require.NoError(t, client.Ping(ctx).Err())
 	}
 }
+
+func TestPublishCountsThePubSubsThatShareASubscription(t *testing.T) {
+	t.Parallel()
+	ctx, addr := t.Context(), realcluster.Start(t, realcluster.Config{Standalone: true}).Addrs()[0]
+	counts := func(client redis.UniversalClient, name string) (got []any) {
+		defer client.Close()
+		all := []*redis.PubSub{
+			client.Subscribe(ctx, name), client.Subscribe(ctx, name), client.Subscribe(ctx, name),
+			client.PSubscribe(ctx, name+"*"), client.PSubscribe(ctx, name+"*"), client.PSubscribe(ctx, "x*"), client.PSubscribe(ctx, "x*"),
+		}
+		for _, ps := range all {
+			defer ps.Close()
+			_, err := ps.Receive(ctx)
+			require.NoError(t, err)
+		}
+		require.NoError(t, all[0].Unsubscribe(ctx))
+		_, err := all[0].Receive(ctx)
+		require.NoError(t, err)
+		p := client.Pipeline()
+		raw, typed, wrong := p.Do(ctx, "PUBLISH", name, 1), p.Publish(ctx, name+"2", 1), p.Do(ctx, "publish", name)
+		_, _ = p.Exec(ctx)
+		return []any{client.Publish(ctx, name, 1).Val(), raw.Val(), typed.Val(), wrong.Err(), client.Do(ctx, "publish").Err()}
+	}
+	require.Equal(t, counts(redis.NewClient(&redis.Options{Addr: addr}), "a"), counts(slotmesh.NewClient(&redis.Options{Addr: addr}), "b"))
+}
