@@ -22,10 +22,12 @@ import (
 // isTransaction reports whether cmds are one transaction from MULTI to EXEC, as go-redis's TxPipeline sends them.
 func isTransaction(cmds []redis.Cmder) bool {
 	last := len(cmds) - 1
-	return last > 1 && cmds[0].Name() == "multi" && isExecCommand(cmds[last]) && (!byHand(cmds[last]) || !slices.ContainsFunc(cmds[:last], isExecCommand))
+	return last > 1 && cmds[0].Name() == "multi" && isExecCommand(cmds[last]) && (!byHand(cmds[last]) || !slices.ContainsFunc(cmds[:last], endsMulti))
 }
 
 func isExecCommand(cmd redis.Cmder) bool { return cmd.Name() == "exec" }
+
+func endsMulti(cmd redis.Cmder) bool { return isExecCommand(cmd) || cmd.Name() == "discard" }
 
 // byHand reports whether the caller has queued an EXEC with Do, and so reads its reply. Nobody reads that of TxPipeline.
 func byHand(exec redis.Cmder) bool {
@@ -264,7 +266,7 @@ var errWaitAlone = fmt.Errorf("%w: WAIT and WAITAOF count the replicas that have
 	`p := client.Pipeline(); p.Set(...); p.Do(ctx, "wait", replicas, milliseconds); p.Exec(ctx)`, ErrUnsupported)
 
 // errNoExec is the error for MULTI and the rest of its pipeline, if they are no transaction.
-var errNoExec = fmt.Errorf("%w: MULTI needs commands and EXEC behind it, in the same pipeline: use TxPipeline", ErrUnsupported)
+var errNoExec = fmt.Errorf("%w: MULTI needs EXEC or DISCARD behind it, in the same pipeline: use TxPipeline", ErrUnsupported)
 
 // errBehindLostWrite is the error for the rest of a pipeline after a WAIT or an EXEC whose reply was lost.
 var errBehindLostWrite = errors.New("the commands before WAIT or EXEC have an unknown outcome, and could still run after this one")
@@ -317,8 +319,12 @@ func (r *Router) runInParts(ctx context.Context, cmds []redis.Cmder) error {
 		n := slices.IndexFunc(cmds, func(cmd redis.Cmder) bool { return isWaitCommand(cmd) || cmd.Name() == "multi" })
 		inMulti := n == 0 && !isWaitCommand(cmds[0])
 		if inMulti {
-			if n = slices.IndexFunc(cmds, isExecCommand) + 1; n < 3 {
+			switch n = slices.IndexFunc(cmds, endsMulti) + 1; {
+			case n == 0:
 				return firstFailure(first, setErrs(cmds, refuse(cmds[0], errNoExec)))
+			case n == 2 || !isExecCommand(cmds[n-1]):
+				first, cmds = firstFailure(first, r.skipTransaction(cmds[:n])), cmds[n:]
+				continue
 			}
 		} else if n < 0 {
 			n = len(cmds)
@@ -347,6 +353,22 @@ func (r *Router) runInParts(ctx context.Context, cmds []redis.Cmder) error {
 			}
 			break
 		}
+	}
+	return first
+}
+
+// skipTransaction answers a transaction that is empty or ends with DISCARD. It runs nothing, so it needs no server.
+func (r *Router) skipTransaction(cmds []redis.Cmder) (first error) {
+	for i, cmd := range cmds {
+		reply := "+QUEUED\r\n"
+		if isExecCommand(cmd) {
+			reply = "*0\r\n"
+		} else if i == 0 || i == len(cmds)-1 {
+			reply = resp.OK
+		}
+		err := r.decoder.GoRedis(cmd, []byte(reply))
+		cmd.SetErr(err)
+		first = firstFailure(first, err)
 	}
 	return first
 }

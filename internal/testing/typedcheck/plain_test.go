@@ -100,6 +100,9 @@ func (d comparer) multiByHand(t *testing.T) {
 		{"multi", "incr n", "get missing", "exec"},
 		{"incr n", "multi", "incr n", "incr m", "exec", "get n"},
 		{"multi", "incr n", "exec", "wait 0 1", "multi", "incr n", "exec", "multi", "incr n", "exec"},
+		{"multi", "exec"},
+		{"incr n", "multi", "incr n", "discard", "get n"},
+		{"multi", "incr n", "discard", "multi", "incr n", "exec"},
 		{"multi", "incr n", "lpop n", "exec"},
 		{"multi", "incr n", "get", "exec", "get n"},
 	} {
@@ -110,12 +113,12 @@ func (d comparer) multiByHand(t *testing.T) {
 				p.Do(t.Context(), wordsOf(command)...)
 			}
 			cmds, err := p.Exec(t.Context())
-			if i < 3 { // the others have a command that fails, which only slotmesh reports first
+			if i < 6 { // the others have a command that fails, which only slotmesh reports first
 				require.NoError(t, err)
 			}
 			queued := false // go-redis gives these commands the reply QUEUED, and slotmesh their results
 			for _, cmd := range cmds {
-				if queued = queued && cmd.Name() != "exec"; !queued && cmd.Name() != "wait" {
+				if queued = queued && cmd.Name() != "exec" && cmd.Name() != "discard"; !queued && cmd.Name() != "wait" {
 					results = append(results, fmt.Sprint(cmd.Name(), cmd.(*redis.Cmd).Val(), cmd.Err()))
 				}
 				queued = queued || cmd.Name() == "multi"

@@ -166,7 +166,6 @@ func TestMultiWithoutExecRunsNothing(t *testing.T) {
 	p := client.Pipeline()
 	p.Do(ctx, "multi")
 	p.Incr(ctx, "n")
-	p.Do(ctx, "discard")
 	_, err := p.Exec(ctx)
 	require.ErrorIs(t, err, slotmesh.ErrUnsupported)
 	require.Equal(t, redis.Nil, client.Get(ctx, "n").Err())
