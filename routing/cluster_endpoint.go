@@ -64,7 +64,12 @@ func (r *Router) limitWait(ctx context.Context) context.Context {
 func (r *Router) endpointOptions() topology.EndpointOptions {
 	var checked atomic.Value // the run ID of the server in the last check
 	return topology.EndpointOptions{
-		Protocol: func(addr string) int { return int(r.opts.poolOptions(addr).Handshake.Protocol) },
+		Protocol: func(addr string) int {
+			if h := r.opts.poolOptions(addr).Handshake; h.OnConnect == nil { // which may have logged in after a refused HELLO
+				return int(h.Protocol)
+			}
+			return 0
+		},
 		Query: func(ctx context.Context, addr string, cmd redis.Cmder) error {
 			if err := r.queryNode(ctx, r.nodes.Master(addr), 0, cmd); err != nil {
 				return err

@@ -15,7 +15,7 @@ import (
 // EndpointOptions let a Tracker follow the address of a plain server, such as the primary endpoint of a managed service.
 // After a failover, new connections reach the new master, but open ones stay at the old master, which is a replica now.
 type EndpointOptions struct {
-	// Protocol returns the version of RESP that the connections to addr ask for.
+	// Protocol returns the version of RESP that the connections to addr ask for, or 0 if they may have another one.
 	Protocol func(addr string) int
 	// Query is like Options.Query, but uses the oldest connection that commands use.
 	Query func(ctx context.Context, addr string, cmd redis.Cmder) error
@@ -89,12 +89,13 @@ func (t *Tracker) checkEndpoint(ctx context.Context, addr string) {
 }
 
 // endpointRole tries HELLO first, which no ACL can refuse. With the version that the connection has, it changes nothing.
-func (t *Tracker) endpointRole(ctx context.Context, addr string) (string, error) {
-	hello := redis.NewCmd(ctx, "hello", t.opts.Endpoint.Protocol(addr))
-	err := t.opts.Endpoint.Query(ctx, addr, hello)
-	role := textOf(hello.Val(), "role")
-	if role != "" || t.mayAnswerLater(err) {
-		return role, err
+func (t *Tracker) endpointRole(ctx context.Context, addr string) (role string, err error) {
+	if protocol := t.opts.Endpoint.Protocol(addr); protocol != 0 {
+		hello := redis.NewCmd(ctx, "hello", protocol)
+		err = t.opts.Endpoint.Query(ctx, addr, hello)
+		if role = textOf(hello.Val(), "role"); role != "" || t.mayAnswerLater(err) {
+			return role, err
+		}
 	}
 	cmd := redis.NewSliceCmd(ctx, "role")
 	if err = t.opts.Endpoint.Query(ctx, addr, cmd); len(cmd.Val()) > 0 {
