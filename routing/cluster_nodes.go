@@ -37,15 +37,17 @@ func (r *Router) newNode(at node.Endpoint) *node.Node {
 		pool.NewTracker = func() node.Tracker { return r.cache.NewLink(at.Addr, at.Replica) }
 	}
 	n = node.New(at, node.Options{
-		Pool:            pool,
-		RetryBudget:     r.opts.RetryBudget,
-		BreakerFailures: r.opts.BreakerFailures,
+		Pool:             pool,
+		RetryBudget:      r.opts.RetryBudget,
+		BreakerFailures:  r.opts.BreakerFailures,
+		BreakerTolerates: r.breakerTolerates,
 		OnBreakerChange: func(from, to node.BreakerState) {
 			r.trace.breaker(BreakerChange{Addr: at.Addr, Replica: at.Replica, From: BreakerState(from), To: BreakerState(to)})
 		},
 		OnReadOnlyReply: r.topology.FollowEndpoint,
 		Faults:          int(faults),
 	})
+	n.Pool.ShareConnectTime(&r.nodes.ConnectTime)
 	return n
 }
 

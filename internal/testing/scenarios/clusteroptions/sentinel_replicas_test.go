@@ -5,13 +5,16 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
+	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
 const members = 3000
@@ -64,12 +67,25 @@ func TestReplicaOnlyClientReadsWithoutTheMaster(t *testing.T) {
 		require.Len(t, client.Keys(ctx, "*").Val(), members)
 		require.EqualValues(t, members, client.DBSize(ctx).Val())
 		require.NoError(t, client.RandomKey(ctx).Err())
+		tx := client.TxPipeline()
+		tx.Ping(ctx)
+		size := tx.SCard(ctx, "set")
+		_, err := tx.Exec(ctx)
+		require.NoError(t, err)
+		require.EqualValues(t, members, size.Val())
 	}
 	read()
-	for _, name := range []string{"scan", "sscan", "keys", "dbsize", "randomkey"} {
+	for _, name := range []string{"scan", "sscan", "keys", "dbsize", "randomkey", "scard"} {
 		require.False(t, m.hasRun(master, name), name)
 	}
-	require.NoError(t, client.Set(ctx, "2", "written", 0).Err())
+	require.NoError(t, client.Set(ctx, "2", "old", 0).Err())
+	require.NoError(t, client.Watch(ctx, func(tx *redis.Tx) error {
+		_, err := tx.TxPipelined(ctx, func(p redis.Pipeliner) error { return p.SCard(ctx, "set").Err() })
+		return err
+	}, "set"))
+	require.True(t, m.hasRun(master, "scard"))
+	_, err := client.TxPipelined(ctx, func(p redis.Pipeliner) error { p.Get(ctx, "2"); return p.Set(ctx, "2", "written", 0).Err() })
+	require.NoError(t, err)
 	require.Equal(t, "written", m.do(master, "get", "2"))
 
 	for name := range scans {
@@ -132,17 +148,19 @@ func TestScriptLoadNeedsNoSentinelAndWorksInATransaction(t *testing.T) {
 		require.EqualValues(t, i, call(client).Val(), "the client has remembered the script")
 	}
 	require.NoError(t, m.Resume(m.Sentinels()[0]))
-	require.NoError(t, client.Refresh(ctx))
+}
 
-	// The slot map gets old, which makes a client of a cluster load it before such a command.
-	var loads int64
-	m.eventually("a second without a load", func() bool {
-		loads = client.Stats().Refreshes
-		time.Sleep(1100 * time.Millisecond)
-		return client.Stats().Refreshes == loads
+func TestScriptLoadAsksNoSentinel(t *testing.T) {
+	harness.RequireEmbedded(t)
+	synctest.Test(t, func(t *testing.T) {
+		servers := clustertest.Start(t, clustertest.Config{Sentinels: 1, Replicas: 1, InMemory: true})
+		client := servers.Client(t, func(o *slotmesh.Options) { o.RefreshInterval = -1 })
+		require.NoError(t, client.Set(t.Context(), "k", 1, 0).Err())
+		time.Sleep(time.Minute) // a client of a cluster would load so old a slot map before the command
+		loads := client.Stats().Refreshes
+		require.NoError(t, client.ScriptLoad(t.Context(), "return 2").Err())
+		require.Equal(t, loads, client.Stats().Refreshes)
 	})
-	require.NoError(t, client.ScriptLoad(ctx, "return 2").Err())
-	require.Equal(t, loads, client.Stats().Refreshes)
 }
 
 func TestSetScanStartsAgainAfterItsReplicaHasRestarted(t *testing.T) {
