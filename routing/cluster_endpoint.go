@@ -27,10 +27,11 @@ func (r *Router) undecided() bool { return r.opts.detectsSlots() && r.snapshot.L
 
 // afterFirstMap calls run once there is a slot map. If none comes, cmds fail.
 func (r *Router) afterFirstMap(ctx context.Context, run func(context.Context) error, cmds ...redis.Cmder) error {
+	c := new(call)
 	held, release, err := r.Hold(ctx)
 	if err == nil {
 		defer release()
-		if err = r.awaitSlotMap(held); err == nil {
+		if err = r.awaitStart(held, c); err == nil {
 			return run(held)
 		}
 	}
@@ -38,8 +39,7 @@ func (r *Router) afterFirstMap(ctx context.Context, run func(context.Context) er
 	for i, cmd := range cmds {
 		ops[i] = &Op{Cmd: cmd, Slot: AnySlot}
 	}
-	r.abandon(ops, err)
-	return firstError(ops)
+	return r.failAtStart(ctx, c, (*opRound)(&ops), err)
 }
 
 // neverWaits reports whether Options.NoStandaloneWait is in effect.

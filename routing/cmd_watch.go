@@ -30,12 +30,13 @@ func (r *Router) watchOp(cmd redis.Cmder) (*Op, error) {
 
 // watch calls fn. After a failure it calls fn again, as long as the retry Policy allows it. The Policy counts each
 // call of fn as one attempt to run op.
-func (r *Router) watch(ctx context.Context, c *call, op *Op, fn func(*Session) error) error {
+func (r *Router) watch(ctx context.Context, c *call, op *Op, fn func(*Session) error) (result error) {
 	all := opRound{op}
 	if err := r.begin(ctx, c, &all); err != nil {
 		return err
 	}
 	defer r.leave()
+	defer func() { r.report(ctx, c, &all, all, result) }()
 	defer r.leaveWaitLimit(ctx, c)
 	for {
 		snap := r.snapshot.Load()
@@ -127,7 +128,7 @@ func (r *Router) openSession(ctx context.Context, snap *placement.Snapshot, c *c
 		}
 		switch {
 		case err == nil:
-			return &Session{r: r, slot: op.Slot, node: n, conn: conn}, nil
+			return &Session{r: r, slot: op.Slot, node: n, conn: conn, times: c.timed()}, nil
 		case err != node.ErrPoolTimeout:
 			return nil, err
 		case retries == 0:

@@ -110,6 +110,10 @@ func (s *Session) send(ctx context.Context, ops opRound) {
 		e.add(i, &to)
 	}
 	e.conn, e.borrow, e.pinned = s.conn, true, true
+	if e.times = s.times; s.times != nil {
+		s.times.blocks = s.times.blocks || mayBlock(&ops)
+		defer s.times.endRound()
+	}
 	if s.r.needsSteps(ctx, ops) {
 		s.r.sendInSteps(ctx, e)
 		return

@@ -6,7 +6,6 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -183,10 +182,6 @@ func (r *Router) Watch(ctx context.Context, keys []string, fn func(*Session) err
 	}
 	c := r.calls.get()
 	err = r.watch(ctx, c, op, fn)
-	if !c.begun.IsZero() {
-		r.trace.slow(&opRound{op}, time.Since(c.begun), err)
-		c.begun = time.Time{}
-	}
 	r.calls.put(c)
 	return err
 }
@@ -200,6 +195,8 @@ type Session struct {
 	r    *Router
 	slot int
 	node *node.Node
+	// times is that of the call of Watch, or nil if the call is not timed.
+	times *callTimes
 	// migrating is set while the slot is migrating to this node, and records which keys have arrived.
 	// It is nil if the node is already the slot's master.
 	migrating *arrivedKeys

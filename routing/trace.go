@@ -203,13 +203,6 @@ func (t *Trace) health(n *node.Node, to node.Health, down time.Duration, cause e
 // The method `times` reports whether call durations must be measured.
 func (t *Trace) times() bool { return t != nil && (t.Slow != nil || t.Failed != nil) }
 
-// The method `slow` calls t.Slow for a finished call of Watch if it took at least t.SlowAfter.
-func (t *Trace) slow(all round, took time.Duration, err error) {
-	if t != nil && took >= t.slowAfter() {
-		t.Slow(Slow{Op: all.Name(), Ops: all.Len(), Slot: all.route(0).slot, Took: took, Err: err})
-	}
-}
-
 // threshold returns the duration from which a call is slow.
 func (t *Trace) threshold() time.Duration {
 	if t == nil {

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"net/http"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/batch"
 )
@@ -44,6 +46,9 @@ func (s *service) answerError(w http.ResponseWriter, r *http.Request, err error)
 func unavailable(err error) bool {
 	if partial, ok := errors.AsType[*batch.PartialError](err); ok {
 		err = partial.Failed[0].Err
+	}
+	if redis.IsAuthError(err) || redis.IsPermissionError(err) {
+		return false
 	}
 	failed, ok := errors.AsType[*slotmesh.Error](err)
 	return slotmesh.SafeToRetry(err) || ok && failed.Outcome == slotmesh.Unknown

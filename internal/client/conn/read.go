@@ -62,6 +62,7 @@ func (c *Conn) handleRead(p []byte, err error) (next []byte, report func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now, expired := time.Now(), errors.Is(err, os.ErrDeadlineExceeded)
+	c.noteRead(now, len(p), expired)
 	if len(p) > 0 && c.closeErr == nil { // ignore the bytes if the connection is closed, because no transfer waits for them
 		c.lastRead = now
 		if invalid := c.deliver(p); invalid != nil {
@@ -196,6 +197,7 @@ const hugeReply = 1 << 20
 // addPiece adds a piece of a reply to x, the first pending transfer. x stays first in the queue until its reply is
 // complete, even if its caller gives up. So all pieces of one reply go to the same transfer.
 func (c *Conn) addPiece(x *Transfer, piece []byte, complete bool) {
+	c.notePiece(x, len(piece))
 	missing := c.scan.Missing()
 	if !x.abandoned {
 		x.store(piece, missing)

@@ -4,10 +4,13 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"regexp"
+	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -85,6 +88,26 @@ func (s *stage) mget(deadline time.Duration) error {
 	return s.client.MGet(s.Within(deadline), harness.KeyOn(0, "a"), s.key, harness.KeyOn(1, "b")).Err()
 }
 
+// slowLink stores a value that takes a second to arrive.
+func (s *stage) slowLink(key string) {
+	s.do("set", key, strings.Repeat("x", 4<<20))
+	require.NoError(s.T, s.Faults.Bandwidth(s.node, 4<<20))
+}
+
+// A starvedConn keeps its reader from running, as the scheduler of a busy process does.
+type starvedConn struct {
+	net.Conn
+	delay *atomic.Int64
+}
+
+func (c starvedConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if n > 0 {
+		time.Sleep(time.Duration(c.delay.Swap(0)))
+	}
+	return n, err
+}
+
 // causes are the ways to hold up a call. In the texts, NODE stands for the last master, and N for a number.
 var causes = []struct {
 	name   string
@@ -97,6 +120,15 @@ var causes = []struct {
 		s.client = slotmesh.NewWith(&redis.ClusterOptions{Addrs: s.Masters(), Dialer: s.Network.Dial}, s.log.Use)
 		defer s.client.Close()
 		return s.mget(80 * time.Millisecond)
+	}},
+	{name: "server of unknown kind hangs", waited: "the slot map", call: func(s *stage) error {
+		s.Network.HoldDials()
+		s.client = slotmesh.NewWith(&redis.Options{Addr: s.node, Dialer: s.Network.Dial}, func(o *slotmesh.Options) {
+			o.AllowStandalone = true
+			s.log.Use(o)
+		})
+		defer s.client.Close()
+		return s.client.MGet(s.Within(80*time.Millisecond), s.key).Err()
 	}},
 	{name: "dial hangs", waited: "a connection to NODE", call: func(s *stage) error {
 		s.Network.HangDials(s.node)
@@ -146,6 +178,29 @@ var causes = []struct {
 		require.NoError(s.T, s.Faults.Latency(s.node, 90*time.Millisecond))
 		return s.client.MGet(s.Within(50*time.Millisecond), harness.KeyOn(0, "a"), s.key).Err()
 	}},
+	{name: "huge reply", waited: "N KiB of its own reply from NODE", call: func(s *stage) error {
+		s.slowLink(s.key)
+		return s.mget(500 * time.Millisecond)
+	}},
+	{name: "huge reply to another call", waited: "N KiB of replies to other calls from NODE", call: func(s *stage) error {
+		s.slowLink(s.key + "2")
+		s.Callers.Go(func() { s.client.Get(s.Context(), s.key+"2") })
+		time.Sleep(15 * time.Millisecond)
+		return s.mget(80 * time.Millisecond)
+	}},
+	{name: "starved process", waited: "this process, which was busy or had no processor", call: func(s *stage) error {
+		delay := new(atomic.Int64)
+		s.connect(func(o *slotmesh.Options) {
+			o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+				nc, err := s.Dialer(ctx, network, addr)
+				return starvedConn{nc, delay}, err
+			}
+		})
+		time.Sleep(time.Second) // the connections show that they keep deadlines
+		delay.Store(int64(time.Second))
+		defer time.Sleep(time.Second)
+		return s.mget(500 * time.Millisecond)
+	}},
 }
 
 var number = regexp.MustCompile(`\b\d+ (KiB|retries)`)
@@ -183,6 +238,30 @@ func TestErrorAndLogNameTheCauseAndTheNode(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Goroutines that compute keep the only processor. The servers are other processes, and answer at once.
+func TestFullProcessorIsNotBlamedOnANode(t *testing.T) {
+	harness.Real(t, func(c *harness.Cluster) {
+		log := new(logBook)
+		client, _ := c.WatchConnected(c.Direct, log.Use)
+		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+		var stop atomic.Bool
+		defer stop.Store(true)
+		for range 30 {
+			c.Callers.Go(func() {
+				for !stop.Load() {
+				}
+			})
+		}
+		for len(log.of("get")) == 0 {
+			require.ErrorIs(c.T, client.Get(c.Context(), "k").Err(), redis.Nil)
+		}
+		line := log.of("get")[0]
+		c.T.Log(line)
+		require.Regexp(c.T, `^[\d.]+m?s for this process`, line["waited"])
+		require.NotContains(c.T, line, "addr")
+	})
 }
 
 // The first column of the table has texts in backquotes. Each is that of a staged cause, or stands in the client's source.
@@ -247,6 +326,18 @@ func TestSlowReadNamesTheCallThatFillsTheCache(t *testing.T) {
 		synctest.Wait()
 		require.NoError(s.T, s.mget(time.Minute))
 		require.Contains(s.T, s.log.of("mget")[0]["waited"], "ms for another call that fills the cache")
+	})
+}
+
+func TestSlowWatchNamesItsNodeAndNotTheCallersError(t *testing.T) {
+	onStage(t, func(s *stage) {
+		require.NoError(s.T, s.Faults.Latency(s.node, 60*time.Millisecond))
+		require.Error(s.T, s.client.Watch(s.Context(), func(*redis.Tx) error { return fmt.Errorf("no %s", s.key) }, s.key))
+		lines := s.log.of("watch")
+		require.Len(s.T, lines, 1)
+		require.Equal(s.T, s.node, lines[0]["addr"])
+		require.Contains(s.T, lines[0]["waited"], "120ms for a reply from "+s.node)
+		require.NotContains(s.T, lines[0]["error"], "secret")
 	})
 }
 
