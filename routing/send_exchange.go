@@ -347,7 +347,8 @@ func (e *exchange) settle(op *Op, res result) {
 	if op.res = res; res.executed {
 		op.Err, op.Outcome = res.err, Done
 	}
-	if res.answered && res.err != nil && res.err != redis.Nil && !e.node.Replica && errtext.ReadOnly(res.err.Error()) {
+	if res.answered && res.err != nil && res.err != redis.Nil && !e.node.Replica &&
+		(res.fault == FaultMasterDown || errtext.ReadOnly(res.err.Error())) { // only a replica says either
 		e.node.NoteReadOnlyReply()
 	}
 	if op.retry == nil && res.executed {

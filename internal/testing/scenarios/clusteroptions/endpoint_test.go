@@ -134,6 +134,19 @@ func TestScriptFollowsAnEndpointOnlyIfItHasNotBegun(t *testing.T) {
 	require.Equal(t, "2", e.next.Get(ctx, "n").Val())
 }
 
+func TestReaderLeavesAFormerMasterThatServesNoData(t *testing.T) {
+	t.Parallel()
+	e := startEndpoint(t)
+	ctx, client := within(t), e.connect()
+	require.NoError(t, client.Get(ctx, "k").Err())
+	require.NoError(t, e.next.Set(ctx, "k", "new", 0).Err())
+	for name, value := range map[string]string{"replica-serve-stale-data": "no", "masteruser": "nobody", "masterauth": "wrong"} {
+		require.NoError(t, e.old.ConfigSet(ctx, name, value).Err())
+	}
+	e.move()
+	require.Equal(t, "new", client.Get(ctx, "k").Val())
+}
+
 // Only a master announces that a key has expired.
 const expired = "__keyevent@0__:expired"
 
