@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -437,7 +436,6 @@ func (r *Router) runOnOneConnection(ctx context.Context, slot int, cmds []redis.
 	if !sent {
 		_ = setErrs(cmds, err)
 	}
-	c.begun = time.Time{}
 	r.calls.put(c)
 	return err
 }

@@ -117,7 +117,7 @@ type retryState struct {
 	// These fields describe the next attempt: its node, and the requests that must be sent ahead of the op.
 	target  string           // address that a redirection named; "" means the node in the slot map
 	load    [][]byte         // requests that load missing scripts or functions on the node, before the op
-	scripts []scripts.Script // like `load`, but only for a connection on which they have not run yet
+	scripts []scripts.Script // like `load`, but a connection that has just carried them may leave them out
 	asking  bool             // ASKING must be sent before the op
 	hops    hops             // redirections so far
 
