@@ -123,9 +123,10 @@ func (r *report) addServers(master any, replicas []any) {
 //
 // Only IP addresses count, because a name may stand for one of our servers.
 func (r *report) followsOthers(replica any) bool {
-	isName := func(addr string) bool { _, err := netip.ParseAddrPort(addr); return err != nil }
-	source := net.JoinHostPort(textOf(replica, "master-host"), textOf(replica, "master-port"))
-	return !isName(source) && !isName(r.master) && !slices.Contains(r.servers, source)
+	parse := func(addr string) netip.AddrPort { ip, _ := netip.ParseAddrPort(addr); return ip } // IPv6 has many spellings
+	source := parse(net.JoinHostPort(textOf(replica, "master-host"), textOf(replica, "master-port")))
+	return source.IsValid() && parse(r.master).IsValid() &&
+		!slices.ContainsFunc(r.servers, func(addr string) bool { return parse(addr) == source })
 }
 
 // maxInstances limits the replicas and the Sentinels that the client takes from a report.

@@ -2,6 +2,7 @@ package topology
 
 import (
 	"context"
+	"net"
 	"strconv"
 	"strings"
 	"testing"
@@ -167,8 +168,10 @@ func TestReplicaOfAnotherDeploymentGetsNoReads(t *testing.T) {
 		{"10.0.0.1", "10.0.0.3", true}, // a chain, or a failover that the Sentinel has not seen yet
 		{"10.0.0.1", "name", true},
 		{"name", "10.0.0.1", true},
+		{"fd00::a", "FD00:0:0::A", true}, // the Sentinel never corrects that
+		{"fd00::a", "fd00::b", false},
 	} {
-		r := report{master: c.master + ":1"}
+		r := report{master: net.JoinHostPort(c.master, "1")}
 		r.addServers([]any{"ip", c.master, "port", "1"}, []any{
 			[]any{"ip", "10.0.0.2", "port", "1", "master-host", c.source, "master-port", "1"},
 			[]any{"ip", "10.0.0.3", "port", "1", "flags", "s_down"},
