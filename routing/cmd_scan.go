@@ -23,8 +23,8 @@ func (r *Router) newScanner() *slotscan.Scanner {
 	}
 }
 
-// runScanRequests implements slotscan.Scanner.Run. The requests use dedicated connections, because their replies may be
-// large.
+// runScanRequests implements slotscan.Scanner.Run. Except at a plain server, the requests use dedicated connections,
+// because their replies may be large.
 func (r *Router) runScanRequests(ctx context.Context, requests ...*slotscan.Request) error {
 	for len(requests) > 0 {
 		var ops []*Op
@@ -36,6 +36,9 @@ func (r *Router) runScanRequests(ctx context.Context, requests ...*slotscan.Requ
 				}
 			}
 			flags := Repeatable | Exclusive
+			if r.topology.IsEndpoint(r.SlotMap()) { // each dedicated connection may lead to another server
+				flags = Repeatable
+			}
 			if r.readsFromReplicas(ctx) {
 				flags, rare.prefers = flags|FromReplica, func(addr string) bool { return addr == q.Prefer }
 			}

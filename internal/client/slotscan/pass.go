@@ -45,14 +45,10 @@ func (c *call) continuePass(ctx context.Context, n int) error {
 	p := c.pass
 	cmd := c.filter.Command(ctx, c.cursor, n)
 	request := Request{Slot: p.route(c.SlotMap()), Cmds: []redis.Cmder{cmd}, Prefer: p.addr}
-	info := redis.NewStringCmd(ctx, "info", "server")
-	if p.plain && p.identity.runID != "" { // after a failover, the connections to one address can lead to two servers
-		request.Cmds = append(request.Cmds, info)
-	}
 	if err := c.run(ctx, &request); err != nil {
 		return err
 	}
-	if id := runIDIn(info.Val()); request.Addr != p.addr || id != "" && id != p.identity.runID { // the cursor means nothing to another node
+	if request.Addr != p.addr { // the cursor means nothing to another node
 		c.restart()
 		return nil
 	}

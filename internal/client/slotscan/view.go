@@ -109,14 +109,10 @@ func (s *Scanner) look(ctx context.Context, slot uint16, prefer string) (*view, 
 			return nil, err
 		}
 	}
-	v.addr, v.runID = request.Addr, runIDIn(info.Val())
+	_, rest, _ := strings.Cut(info.Val(), "\nrun_id:")
+	v.runID, _, _ = strings.Cut(rest, "\r")
+	v.addr = request.Addr
 	return v, nil
-}
-
-func runIDIn(info string) string {
-	_, rest, _ := strings.Cut(info, "\nrun_id:")
-	id, _, _ := strings.Cut(rest, "\r")
-	return id
 }
 
 func (s *Scanner) assumeView(ctx context.Context, addr string) (*view, error) {

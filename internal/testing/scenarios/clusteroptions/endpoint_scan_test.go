@@ -46,3 +46,38 @@ func TestScanMissesNoKeyWhileAnEndpointLeadsToTwoServers(t *testing.T) {
 	delete(seen, "stream")
 	require.Equal(t, members, len(seen))
 }
+
+// A reader endpoint leads each connection to another replica, and blocking reads shuffle the dedicated connections.
+func TestScanEndsBehindABalancedAddress(t *testing.T) {
+	t.Parallel()
+	e := startEndpoint(t)
+	ctx, client := within(t), e.connect()
+	servers := []*redis.Client{e.old, e.next}
+	for _, server := range servers {
+		require.NoError(t, server.Eval(ctx, "for i = 2, ARGV[1] do redis.call('set', i, 1) end return redis.call('set', 'k', 1)", nil, members).Err())
+	}
+	popped := make(chan error, 2)
+	block := func(server *redis.Client) {
+		go func() { popped <- client.BLPop(ctx, 0, "list").Err() }()
+		require.Eventually(t, func() bool {
+			return strings.Contains(server.Info(ctx, "clients").Val(), "blocked_clients:1")
+		}, harness.Timeout, time.Millisecond)
+	}
+	block(e.old)
+	e.target.Store(e.next)
+	block(e.next)
+	seen := map[string]bool{}
+	for page, cursor := 0, uint64(0); page == 0 || cursor != 0; page++ {
+		server := servers[page%2] // only the connection to this one is free
+		require.NoError(t, server.RPush(ctx, "list", 1).Err())
+		require.NoError(t, <-popped)
+		keys, next, err := client.Scan(ctx, cursor, "", 500).Result()
+		require.NoError(t, err)
+		for _, key := range keys {
+			seen[key] = true
+		}
+		cursor = next
+		block(server)
+	}
+	require.Len(t, seen, members)
+}
