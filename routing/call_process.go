@@ -115,6 +115,9 @@ func (r *Router) processPipeline(ctx context.Context, c *call, cmds []redis.Cmde
 		var release func()
 		ctx, release = r.holdSteps(ctx)
 		defer release()
+		if !r.hasSlots() && steps[0].at+len(steps) < len(cmds) {
+			return r.runInOrder(ctx, cmds, steps)
+		}
 	}
 	var err error
 	switch {
@@ -132,6 +135,22 @@ func (r *Router) processPipeline(ctx context.Context, c *call, cmds []redis.Cmde
 		c.commands.note(int32(s.at), r.runSteps(ctx, cmds[s.at], s.split))
 	}
 	return cmp.Or(c.commands.err, err)
+}
+
+// runInOrder cuts a pipeline behind each step, so that a SCAN does not see what later commands do.
+func (r *Router) runInOrder(ctx context.Context, cmds []redis.Cmder, steps []splitAt) (first error) {
+	from := 0
+	for _, s := range steps {
+		part := cmds[from : s.at+1]
+		from = s.at + 1
+		if first = firstFailure(first, r.ProcessPipeline(ctx, part)); first != nil && slices.ContainsFunc(part, isLost) {
+			for _, cmd := range cmds[from:] {
+				cmd.SetErr(refuse(cmd, errBehindLostWrite))
+			}
+			return first
+		}
+	}
+	return firstFailure(first, r.ProcessPipeline(ctx, cmds[from:]))
 }
 
 // holdSteps makes Shutdown wait until a pipeline has run all its steps. The steps are commands such as SCAN, which run

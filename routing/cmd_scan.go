@@ -111,8 +111,14 @@ func (r *Router) scan(ctx context.Context, cmd redis.Cmder) error {
 		s.Count = max(s.Count, minScanCount)
 	}
 	page, err := r.ScanKeys(ctx, s.Cursor, s.Count, KeyFilter{Match: s.Match, Type: s.Type})
+	if e, ok := err.(*Error); ok && !r.hasSlots() && isFinalReply(e.Err) {
+		return e.Err // the only server has refused
+	}
 	if err != nil {
 		return err
+	}
+	if s.EmptyMatch {
+		page.Keys = slices.DeleteFunc(page.Keys, func(key string) bool { return key != "" })
 	}
 	if page.Keys == nil {
 		page.Keys = []string{}

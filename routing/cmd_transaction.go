@@ -39,6 +39,9 @@ func (r *Router) runTransaction(ctx context.Context, cmds []redis.Cmder) error {
 	if err != nil {
 		return setErrs(cmds, err)
 	}
+	if op.Flags&FromReplica != 0 && r.readsFromReplicas(ctx) {
+		ctx = WithReadFrom(ctx, PreferMaster) // programs use a transaction to read what they have just written
+	}
 	return r.Run(ctx, []*Op{op})
 }
 
@@ -268,7 +271,7 @@ var errWaitAlone = fmt.Errorf("%w: WAIT and WAITAOF count the replicas that have
 var errNoExec = fmt.Errorf("%w: MULTI needs EXEC or DISCARD behind it, in the same pipeline: use TxPipeline", ErrUnsupported)
 
 // errBehindLostWrite is the error for the rest of a pipeline after a WAIT or an EXEC whose reply was lost.
-var errBehindLostWrite = errors.New("the commands before WAIT or EXEC have an unknown outcome, and could still run after this one")
+var errBehindLostWrite = errors.New("the commands before WAIT, EXEC or SCAN have an unknown outcome, and could still run after this one")
 
 func isWait(name string) bool { return name == "wait" || name == "waitaof" }
 
@@ -417,7 +420,8 @@ func (r *Router) runAndWait(ctx context.Context, cmds, waits []redis.Cmder) erro
 // failsOnlyTogether reports whether some commands of a refused transaction might run on their own: because only one of
 // them is wrong, or because up to Redis 7.2 a server with full memory refuses every command there, even a DEL.
 func failsOnlyTogether(err error) bool {
-	return isReply(err) && (redis.IsOOMError(err) || redis.IsExecAbortError(err) || parseReply(err.Error()).fault == FaultReply)
+	return isReply(err) && (redis.IsOOMError(err) || redis.IsExecAbortError(err) || parseReply(err.Error()).fault == FaultReply ||
+		redis.HasErrorPrefix(err, "CROSSSLOT ")) // a client without slots, at a node of a cluster
 }
 
 func blocks(cmd redis.Cmder) bool {

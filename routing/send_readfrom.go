@@ -13,7 +13,7 @@ import (
 // ReadFrom says which nodes of a shard get the reads. Reads are the commands that the server flags as readonly.
 //
 // The following always go to masters:
-//   - transactions, except those that only read behind Sentinels
+//   - transactions, except that behind Sentinels one that only reads uses a replica while the master is unavailable
 //   - scripts that may write
 //   - TOUCH and CLUSTERSCAN
 //   - in a cluster, the scans and the commands without keys

@@ -19,3 +19,7 @@ func TestMissingCodeInTheWordsOfEachServer(t *testing.T) {
 		require.Equal(t, want, MissingCode(text), text)
 	}
 }
+
+func TestWrongPasswordOfKvrocks(t *testing.T) {
+	require.True(t, BadCredentials("ERR Invalid password"))
+}

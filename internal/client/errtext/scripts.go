@@ -20,7 +20,7 @@ func RefusedByACL(text string) bool {
 
 // BadCredentials reports whether the server does not accept the user or the password, or wants a password.
 func BadCredentials(text string) bool {
-	return mentions(text, "WRONGPASS ", "NOAUTH ", "ERR invalid password") || NoPasswordSet(text)
+	return mentions(text, "WRONGPASS ", "NOAUTH ", "ERR invalid password", "ERR Invalid password") || NoPasswordSet(text)
 }
 
 // UnknownCommand reports whether the server lacks a command, for example because it was renamed.

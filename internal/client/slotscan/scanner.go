@@ -67,6 +67,9 @@ func (s *Scanner) Next(ctx context.Context, cursor uint64, n int, filter Filter)
 	c := call{Scanner: s, progress: at, filter: filter}
 	for c.page.Read < n && !c.todo.empty() {
 		if err := c.step(ctx, n-c.page.Read); err != nil {
+			if r, ok := err.(refusal); ok {
+				err = r.error // a server's reply comes unchanged
+			}
 			return Page{}, err
 		}
 	}

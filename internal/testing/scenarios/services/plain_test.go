@@ -119,3 +119,24 @@ func TestPublishCountsThePubSubsThatShareASubscription(t *testing.T) {
 	}
 	require.Equal(t, counts(redis.NewClient(&redis.Options{Addr: addr}), "a"), counts(slotmesh.NewClient(&redis.Options{Addr: addr}), "b"))
 }
+
+func TestNewClientAtANodeWaitsForWritesToSeveralSlots(t *testing.T) {
+	harness.Run(t, func(c *harness.Cluster) {
+		ctx, slots := c.Context(), c.Client.SlotMap()
+		a, b := "a", ""
+		for i := 0; b == ""; i++ {
+			if slot := hashtag.Slot(fmt.Sprint(i)); slot != hashtag.Slot(a) && slots.Master(slot) == slots.Master(hashtag.Slot(a)) {
+				b = fmt.Sprint(i)
+			}
+		}
+		client := slotmesh.NewClient(&redis.Options{Addr: slots.Master(hashtag.Slot(a)), Dialer: c.Dialer})
+		defer client.Close()
+		p := client.Pipeline()
+		p.Incr(ctx, a)
+		p.Incr(ctx, b)
+		p.Do(ctx, "wait", 0, 1)
+		_, err := p.Exec(ctx)
+		require.NoError(c.T, err)
+		require.Equal(c.T, []any{"1", "1"}, c.Client.MGet(ctx, a, b).Val())
+	})
+}
