@@ -3,6 +3,7 @@ package cacheaside
 import (
 	"cmp"
 	"container/list"
+	"hash/maphash"
 	"math"
 	"slices"
 	"time"
@@ -55,20 +56,36 @@ func (c *Cache) uncachedTurns() int {
 
 // crowded reports whether the key of a flight is in so many queries that it may not start another. Without a lock, each
 // call needs a query that began after it, so one slow row would take all turns. It gets half of them, and a quarter
-// as spares, one for each set of keys that calls are waiting for.
+// as spares, one for each set of keys that calls are waiting for. All these may contain another row that is slow, so it
+// also gets a spare on its own.
 func (c *Cache) crowded(f *flight) bool {
 	turns := c.uncachedTurns()
 	running := c.queue.running[f.row()]
-	if f.spare {
-		return len(running) >= max(1, turns/4) || slices.ContainsFunc(running, func(g *flight) bool { return g.set == f.set })
+	switch {
+	case !f.spare:
+		return len(running) >= max(1, turns/2)
+	case slices.ContainsFunc(running, func(g *flight) bool { return g.set == f.set }):
+		return true
+	case f.set != maphash.String(seed, f.key) && len(running) >= max(1, turns/4):
+		return true
 	}
-	return len(running) >= max(1, turns/2)
+	return len(running) > 0 && c.turnsOf(f.key) >= turns-1
 }
 
-// mayRideAlong reports whether a crowded key may be part of a query that runs anyway. It gets up to three quarters of the
-// turns that way.
+// mayRideAlong reports whether a crowded key may be part of a query that runs anyway. That leaves turns for its spares,
+// and one for other keys.
 func (c *Cache) mayRideAlong(f *flight) bool {
-	return !f.spare && len(c.queue.running[f.row()]) < max(2, c.uncachedTurns()*3/4)
+	turns := c.uncachedTurns()
+	return !f.spare && c.turnsOf(f.key) < turns-max(1, turns/4)-1
+}
+
+// turnsOf returns how many turns a key has, or may still take besides its spares.
+func (c *Cache) turnsOf(key string) int {
+	turns := 1 // for the load that has its lock
+	if n := len(c.queue.running[flightKey{key: key, uncached: true}]); n > 0 {
+		turns = max(n, c.uncachedTurns()/2)
+	}
+	return turns + len(c.queue.running[flightKey{key: key, uncached: true, spare: true}])
 }
 
 func (w *wait) needsQuery() bool {

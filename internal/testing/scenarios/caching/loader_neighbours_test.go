@@ -305,3 +305,36 @@ func TestHastyCallersDoNotProlongTheWaitForAForeignLock(t *testing.T) {
 		require.Less(c.T, time.Since(began), 5*time.Second)
 	})
 }
+
+func TestRowThatSharesItsSparesWithASlowRowGetsOneOnItsOwn(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		l := new(table).loader(c.T, c.Client, loadTimeout(20*time.Second), slowRow)
+		for _, ids := range [][]int{{slowID, 1, 2, 3}, {slowID, 1, 2}, {slowID, 1, 3}} {
+			c.Callers.Go(func() { _ = getWithin(time.Second, l, ids...) })
+			pass(time.Millisecond)
+		}
+		getRows(c.Within(time.Second), c.T, l, 1)
+		pass(5 * time.Second)
+	})
+}
+
+func TestSlowRowAndItsSparesLeaveATurnForOthers(t *testing.T) {
+	for _, turns := range []int{3, 4, 8} {
+		harness.Embedded(t, func(c *harness.Cluster) {
+			l := new(table).loader(c.T, c.Client, loadTimeout(20*time.Second), slowRow, func(o *loaderOptions) { o.MaxUncachedLoads = turns })
+			for _, addr := range c.Masters() {
+				require.NoError(c.T, c.Kill(addr))
+			}
+			served := offer(c, 40, 50*time.Millisecond, func(i int) error {
+				ids := []int{slowID, 1000 + i, 1}
+				if i%10 == 9 {
+					ids = ids[:2]
+				}
+				c.Callers.Go(func() { _ = getWithin(time.Second, l, ids...) })
+				return getWithin(500*time.Millisecond, l, 2000+i)
+			})
+			require.Equal(c.T, 40, served, "%d turns", turns)
+			pass(20 * time.Second)
+		})
+	}
+}
