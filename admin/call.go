@@ -40,11 +40,19 @@ func (a *Admin) Call(ctx context.Context, command []string, opts CallOptions) ([
 	if len(command) == 0 {
 		return nil, failed("call", errors.New("the command is empty"))
 	}
-	c, err := a.look(ctx)
-	if err != nil {
+	// A node that runs a script tells neither its ID nor its peers, but takes the command that ends the script.
+	kills := len(command) == 2 && strings.EqualFold(command[1], "KILL")
+	var nodes []*survey.Node
+	switch c, err := a.look(ctx); {
+	case err == nil:
+		nodes = c.Where(func(n *survey.Node) bool { return opts.Masters == opts.Replicas || n.IsMaster() == opts.Masters })
+	case kills && link.Refused(err, "BUSY ") && opts.Masters == opts.Replicas:
+		for _, addr := range a.surveyor.Seeds {
+			nodes = append(nodes, &survey.Node{Entry: &survey.Entry{}, Addr: addr, Peer: a.surveyor.Pool.Peer(addr, "")})
+		}
+	default:
 		return nil, failed("call", err)
 	}
-	nodes := c.Where(func(n *survey.Node) bool { return opts.Masters == opts.Replicas || n.IsMaster() == opts.Masters })
 	if len(nodes) == 0 {
 		return nil, failed("call", errors.New("the cluster has no replica"))
 	}
@@ -55,8 +63,7 @@ func (a *Admin) Call(ctx context.Context, command []string, opts CallOptions) ([
 	results := make([]CallResult, len(nodes))
 	_ = retry.Each(nodes, func(i int, n *survey.Node) error {
 		results[i] = CallResult{ID: n.ID, Addr: n.Addr}
-		// Such a node refuses to tell its ID, but takes the command that ends the script.
-		if link.Refused(n.Err, "BUSY ") && len(command) == 2 && strings.EqualFold(command[1], "KILL") {
+		if kills && link.Refused(n.Err, "BUSY ") {
 			n = &survey.Node{Peer: a.surveyor.Pool.Peer(n.Dialed(), "")}
 		}
 		if reply, err := call(ctx, n, opts.DB, cmd); err != nil {

@@ -136,3 +136,14 @@ func TestMasterThatNeedsAReplicaJoinsAndGetsItsFunctionsLater(t *testing.T) {
 		require.EqualValues(b, 42, b.Do(master, "FCALL", "answer", 0))
 	})
 }
+
+func TestMasterWithOneOfTwoReplicasGetsNoSlots(t *testing.T) {
+	shape{Masters: 1, Spares: 2}.Run(t, func(b *bed) {
+		ctx, master := b.Context(), b.Spares[0]
+		b.Apply(b.Admin.AddNode(ctx, master, ""))
+		b.Apply(b.Admin.AddNode(ctx, b.Spares[1], master))
+		b.Do(master, "CONFIG", "SET", "min-replicas-to-write", 2)
+		_, err := b.Admin.Reshard(ctx, master, firstSlots(1), admin.MoveOptions{})
+		require.ErrorContains(b, err, "min-replicas-to-write")
+	})
+}

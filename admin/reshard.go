@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/slotmesh/slotmesh/admin/internal/member"
@@ -198,10 +199,8 @@ func (p *Plan) describeRepairs(c *survey.Cluster, repairs []move.Repair) (_ *sur
 }
 
 func (p *Plan) describeTransfer(ctx context.Context, c *survey.Cluster, t move.Transfer, opts MoveOptions) error {
-	// Redis 8 would hand over the slots all the same. INFO has the field only if min-replicas-to-write is in effect.
-	const good = "min_slaves_good_slaves"
-	if t.To.Info[good] == "0" && t.From.Info[good] != "0" && len(c.SyncedReplicas(t.To)) == 0 {
-		return fmt.Errorf("%v would refuse all writes to its slots, because of min-replicas-to-write: first give it a replica with AddNode", t.To)
+	if lacksReplicas(ctx, c, t.To) && !lacksReplicas(ctx, c, t.From) { // Redis 8 would hand over the slots all the same
+		return fmt.Errorf("%v would refuse all writes to its slots, because of min-replicas-to-write: first give it enough replicas with AddNode", t.To)
 	}
 	counts, err := sample.Count(ctx, t.From, t.Slots)
 	var keys int64
@@ -227,6 +226,17 @@ func (p *Plan) describeTransfer(ctx context.Context, c *survey.Cluster, t move.T
 		p.warn("the keys from %v will have no replica at %v", t.From, t.To)
 	}
 	return err
+}
+
+// lacksReplicas reports whether a master has too few replicas to take writes.
+func lacksReplicas(ctx context.Context, c *survey.Cluster, n *survey.Node) bool {
+	const good = "min_slaves_good_slaves" // INFO has this field only if min-replicas-to-write is in effect
+	if n.Info[good] == "" {
+		return false
+	}
+	setting, _ := n.Setting(ctx, "min-replicas-to-write") // if it is hidden, assume 1
+	need, _ := strconv.Atoi(setting)
+	return max(int(n.Info.Int(good)), len(c.SyncedReplicas(n))) < max(1, need)
 }
 
 func (p *Plan) transferStep(text string, t move.Transfer) {

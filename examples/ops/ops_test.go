@@ -173,3 +173,19 @@ func TestForcedFailoverNeedsNoSeedButTheReplica(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, role, "master")
 }
+
+func TestEndlessScriptOfTheOnlySeedCanBeKilled(t *testing.T) {
+	t.Parallel()
+	c := realcluster.Start(t, realcluster.Config{Masters: 1, ConfigLines: []string{"lua-time-limit 50"}})
+	busy, ended := c.Addrs()[0], make(chan error, 1)
+	go func() {
+		_, err := c.Do(t.Context(), busy, "EVAL", "while true do end", 0)
+		ended <- err
+	}()
+	require.Eventually(t, func() bool {
+		_, out := typed(t, "health "+busy)
+		return strings.Contains(out, "BUSY")
+	}, time.Minute, 50*time.Millisecond)
+	require.Contains(t, opsAt(t, busy)(exitOK, "call", "-yes", "script", "kill"), busy+": OK")
+	require.ErrorContains(t, <-ended, "killed")
+}

@@ -45,7 +45,7 @@ func (s *session) checkInputs(c command, args []string) error {
 		}
 	}
 	for _, name := range []string{"from", "replica-of"} { // an empty variable must not change what the command does
-		if slices.Contains(s.given[name], "") {
+		if slices.ContainsFunc(s.given[name], func(list string) bool { return strings.Trim(list, ", \t\n") == "" }) {
 			return fmt.Errorf("-%s is empty: name a master, or leave the flag out", name)
 		}
 	}

@@ -162,6 +162,7 @@ func TestInputsThatAnotherOverridesAreReported(t *testing.T) {
 		"call -u redis://FIRST/3?db=0 dbsize":                         "usage: the URL names both",
 		"add SPARE FIRST -replica-of=":                                "usage: -replica-of is empty",
 		"reshard -count 1 -from= SECOND":                              "usage: -from is empty",
+		"reshard -count 1 -from=, SECOND":                             "usage: -from is empty",
 		imports + " -compare-only -delete-extra":                      "-delete-extra has no effect",
 		imports + "?read_only=true":                                   "read_only of the source's URL has no effect",
 		imports + "/3":                                                "source: .*the database in the source's URL",
