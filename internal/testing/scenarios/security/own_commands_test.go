@@ -245,6 +245,7 @@ func useCode(c *harness.Cluster, client *slotmesh.Client) {
 	forget()
 	_, err := client.TxPipelined(ctx, func(p redis.Pipeliner) error { p.EvalSha(ctx, sha, keys); p.FCall(ctx, "one", keys); return nil })
 	require.NoError(c.T, err)
+	require.NoError(c.T, client.Watch(ctx, func(tx *redis.Tx) error { return tx.EvalSha(ctx, sha, keys).Err() }, keys...))
 }
 
 func usePubSub(c *harness.Cluster, client *slotmesh.Client) {

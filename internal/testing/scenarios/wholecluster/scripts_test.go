@@ -317,3 +317,47 @@ func TestFlushByAnotherClientFailsNoCall(t *testing.T) {
 		})
 	}
 }
+
+// Redis 6.2 replicates a load even if the transaction behind it does not run.
+func TestCostlyLoadIsNotRepeatedAfterAConflict(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		ctx, key := c.Context(), harness.KeyOn(0, "n")
+		client := c.Connect(func(o *slotmesh.Options) { o.Protocol = 2 }) // it may be Redis 6.2
+		call := []any{"evalsha", client.ScriptLoad(ctx, longScript).Val(), 1, key}
+		loads := c.CountRequests(clustertest.Selector{Command: "script load"})
+		for range 20 {
+			require.Equal(c.T, redis.TxFailedErr, client.Watch(ctx, func(tx *redis.Tx) error {
+				c.MustDo(c.Masters()[0], "set", key, 0)
+				_, err := tx.TxPipelined(ctx, callAndGet(c, key, call))
+				return err
+			}, key))
+		}
+		require.LessOrEqual(c.T, loads.Hits(), 1)
+	})
+}
+
+// On Kvrocks, SCRIPT LOAD makes every open WATCH fail, also that of its own connection.
+func TestWatchLoadsOnlyAMissingScriptOnAnOldServer(t *testing.T) {
+	for name, send := range callFaces {
+		if !strings.HasSuffix(name, "Watch") {
+			continue
+		}
+		t.Run(name, func(t *testing.T) {
+			harness.Embedded(t, func(c *harness.Cluster) {
+				c.Client = c.Connect(func(o *slotmesh.Options) { o.Protocol = 2 }) // it may be Kvrocks
+				key := harness.KeyOn(0, "n")
+				call := []any{"evalsha", c.Client.ScriptLoad(c.Context(), harness.IncrementScript).Val(), 1, key}
+				loads := c.CountRequests(clustertest.Selector{Command: "script load"})
+				for range 3 {
+					require.NoError(c.T, send(c, key, call))
+					time.Sleep(100 * time.Millisecond) // virtual time
+				}
+				require.Zero(c.T, loads.Hits())
+
+				c.MustDo(c.Masters()[0], "script", "flush")
+				require.NoError(c.T, send(c, key, call))
+				require.Equal(c.T, "4", c.Value(key))
+			})
+		})
+	}
+}
