@@ -172,6 +172,7 @@ type callTimes struct {
 	account account
 	slotMap time.Duration // wait for the first slot map
 	blocks  bool          // the Session of the call has sent a blocking command
+	failure *Op           // first op of the latest Session that has failed because of its node
 
 	// These fields describe the current round. A round with a single request sets them only if the call is timed.
 	slowest trip

@@ -25,21 +25,23 @@ func (o *Options) detectsSlots() bool { return o.Standalone && o.AllowStandalone
 // undecided reports whether a call must wait for the first slot map before it can tell the slots of its keys.
 func (r *Router) undecided() bool { return r.opts.detectsSlots() && r.snapshot.Load() == nil }
 
-// afterFirstMap calls run once there is a slot map. If none comes, cmds fail.
+// afterFirstMap calls run once there is a slot map. If none comes, cmds fail. A long wait is reported as a slow call of its
+// own, because the time of the real one begins afterwards.
 func (r *Router) afterFirstMap(ctx context.Context, run func(context.Context) error, cmds ...redis.Cmder) error {
-	c := new(call)
-	held, release, err := r.Hold(ctx)
-	if err == nil {
-		defer release()
-		if err = r.awaitStart(held, c); err == nil {
-			return run(held)
-		}
-	}
-	ops := make([]*Op, len(cmds))
+	c, ops := new(call), make(opRound, len(cmds))
 	for i, cmd := range cmds {
 		ops[i] = &Op{Cmd: cmd, Slot: AnySlot}
 	}
-	return r.failAtStart(ctx, c, (*opRound)(&ops), err)
+	held, release, err := r.Hold(ctx)
+	if err == nil {
+		defer release()
+		err = r.awaitStart(held, c)
+	}
+	if err != nil {
+		return r.failAtStart(ctx, c, &ops, err)
+	}
+	r.report(ctx, c, &ops, nil, nil)
+	return run(held)
 }
 
 // neverWaits reports whether Options.NoStandaloneWait is in effect.

@@ -69,6 +69,7 @@ func (r *Router) watch(ctx context.Context, c *call, op *Op, fn func(*Session) e
 func (r *Router) attemptWatch(ctx context.Context, snap *placement.Snapshot, c *call, op *Op, fn func(*Session) error) (err error, again bool) {
 	t := op.state()
 	from, asking := t.addr, t.asking
+	c.times.failure = nil
 	s, err := r.openSession(ctx, snap, c, op)
 	if err != nil {
 		op.res = unsent(err, &r.decoder)

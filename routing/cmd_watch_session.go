@@ -161,6 +161,9 @@ func (s *Session) finish(ctx context.Context, op *Op) {
 		s.r.noteMissingCode(op)
 	} else {
 		s.fail(ctx, op)
+		if s.times != nil && s.times.failure == nil && name != "unwatch" && op.isNodeFailure() {
+			s.times.failure = op
+		}
 	}
 	switch {
 	case name == "watch":

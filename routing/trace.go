@@ -266,7 +266,7 @@ type Slow struct {
 	awaited  awaited // the longest wait
 	failed   bool    // only for Trace.Slow: Trace.Failed is called next
 	failedAt string  // the Addr that it gets
-	fault    Fault   // only for Trace.Failed
+	fault    Fault   // of the first command that has failed because of its node
 }
 
 // Redirect describes a MOVED or ASK redirection that the client follows.

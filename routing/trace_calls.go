@@ -35,6 +35,9 @@ func (r *Router) report(ctx context.Context, c *call, all round, failed []*Op, e
 	c.begun = time.Time{}
 	slow := took >= r.trace.threshold() && all.Len() > 0 && !mayBlock(all) && !c.times.blocks
 	failure := firstNodeFailure(failed)
+	if failure == nil && err != nil {
+		failure = c.times.failure
+	}
 	if !slow && failure == nil {
 		return
 	}
@@ -43,7 +46,7 @@ func (r *Router) report(ctx context.Context, c *call, all round, failed []*Op, e
 	if failure != nil {
 		f.Err, f.fault = failure.Err, failure.res.fault
 		f.explain(failure.retry.account, failure.retry.addr)
-		s.failed, s.failedAt = true, f.Addr
+		s.failed, s.failedAt, s.fault = r.trace != nil && r.trace.Failed != nil, f.Addr, f.fault
 	}
 	if slow {
 		c.times.endRound()
@@ -102,6 +105,8 @@ func firstNodeFailure(ops []*Op) *Op {
 func (op *Op) isNodeFailure() bool {
 	switch err := op.Err; {
 	case err == nil, op.retry == nil, op.res.executed, errors.Is(err, context.Canceled), errors.Is(err, ErrClosed):
+		return false
+	case op.retry.postponed: // its batch sends it again
 		return false
 	case isReply(err):
 		return errtext.Outage(err.Error()) || errtext.BadCredentials(err.Error())

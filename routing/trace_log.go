@@ -127,21 +127,23 @@ func (l traceLog) cacheChange(c CacheChange) {
 func (l traceLog) slow(s Slow) {
 	switch {
 	case s.failed && (s.Addr == s.failedAt || s.Addr == ""): // the line of the failure says it all
+	case errors.Is(s.Err, ErrClosed): // Close may have written the last count already
 	case s.failed, s.Err == nil, s.Err == redis.Nil:
 		l.call("slow call", s, nil)
-	case isReply(s.Err), errors.As(s.Err, new(*Error)):
-		l.call("slow call", s, loggable(s.Err))
+	case isReply(s.Err), s.Op != "watch" && errors.As(s.Err, new(*Error)):
+		l.call("slow call", s, s.loggable())
 	default:
 		l.call("slow call", s, errNotLogged) // it comes from the caller, such as the function of Watch
 	}
 }
 
-func (l traceLog) failed(s Slow) {
+func (l traceLog) failed(s Slow) { l.call("call failed", s, s.loggable()) }
+
+func (s Slow) loggable() error {
 	if s.fault == FaultBadReply && !errors.Is(s.Err, ErrReplyTooLarge) {
-		l.call("call failed", s, errors.New(s.fault.String())) // the error quotes the reply
-		return
+		return errors.New(s.fault.String()) // the error quotes the reply
 	}
-	l.call("call failed", s, loggable(s.Err))
+	return loggable(s.Err)
 }
 
 // call logs a slow or failed call, with err in place of s.Err.

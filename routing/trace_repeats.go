@@ -20,7 +20,10 @@ type warning struct {
 type repeats struct {
 	write func(message string, attrs ...slog.Attr)
 
-	mu     sync.Mutex
+	// counting is held while counts are written, so that no line follows flush. Calls never wait for it.
+	counting sync.Mutex
+
+	mu     sync.Mutex // never held while writing: the handler may be slow, or make a call that fails
 	recent map[warning]*repeated
 }
 
@@ -49,31 +52,38 @@ func (r *repeats) warn(w warning, took time.Duration, attrs ...slog.Attr) {
 
 // endPeriod writes the number of repeats, and begins another period. After a period without repeats, it forgets w.
 func (r *repeats) endPeriod(w warning) {
+	r.counting.Lock()
+	defer r.counting.Unlock()
+	var ended repeated
 	r.mu.Lock()
-	defer r.mu.Unlock() // held while writing, so that no line follows flush
 	switch seen := r.recent[w]; {
 	case seen == nil:
 	case seen.count == 0:
 		delete(r.recent, w)
 	default:
-		r.writeCount(w, seen)
-		*seen = repeated{timer: seen.timer}
+		ended, *seen = *seen, repeated{timer: seen.timer}
 		seen.timer.Reset(repeatPeriod)
 	}
+	r.mu.Unlock()
+	r.writeCount(w, &ended)
 }
 
 // flush writes all counts, and stops all timers.
 func (r *repeats) flush() {
+	r.counting.Lock()
+	defer r.counting.Unlock()
 	r.mu.Lock()
-	defer r.mu.Unlock()
-	for w, seen := range r.recent {
-		if seen.timer.Stop(); seen.count > 0 {
-			r.writeCount(w, seen)
-		}
+	ended := r.recent
+	r.recent = make(map[warning]*repeated)
+	r.mu.Unlock()
+	for w, seen := range ended {
+		seen.timer.Stop()
+		r.writeCount(w, seen)
 	}
-	clear(r.recent)
 }
 
 func (r *repeats) writeCount(w warning, seen *repeated) {
-	r.write(w.message, append(seen.attrs, slog.Int("repeats", seen.count))...)
+	if seen.count > 0 {
+		r.write(w.message, append(seen.attrs, slog.Int("repeats", seen.count))...)
+	}
 }

@@ -59,8 +59,9 @@ func (c *Conn) noteRead(now time.Time, n int, expired bool) {
 			x.lose(since, now)
 		}
 	}
-	if m.looked = now; n > 0 && c.inReply {
-		m.flow.Took += now.Sub(c.lastRead)
+	m.looked = now
+	if gap := now.Sub(c.lastRead); n > 0 && c.inReply && gap < LateAfter { // in a longer one, the node or the network has stopped
+		m.flow.Took += gap
 	}
 }
 
