@@ -41,6 +41,8 @@ func (e *exchange) writeLane() node.Lane {
 	lane := node.ShortWriteLane // the writes of a batch, such as MSET and DEL, return no values
 	for _, i := range e.items {
 		switch to := e.round.route(i); {
+		case lane == node.MixedLane:
+			return lane
 		case to.cmd != nil:
 			lane = max(lane, writeLaneOf(to.cmd))
 		case to.op == nil:

@@ -67,6 +67,9 @@ func (r *replies) add(piece []byte, missing, i, n int) {
 		if missing == 0 {
 			r.announced = 0
 		}
+		if !r.begun && missing == 0 {
+			r.partial, r.ownMemory, piece = bytes.Clone(piece), true, nil // unlike make, this does not clear the memory first
+		}
 		r.makeRoom(len(piece), missing)
 	case !r.begun:
 		r.startSmall(size, i, n)
