@@ -55,6 +55,7 @@ var guards = []worker.Cell{
 	{Command: "pipeline", Keys: 100, Size: 64, Callers: 32},
 	{Command: "tx", Keys: 10, Size: 64, Callers: 32},
 	{Command: "pipeline", Keys: 10_000, Size: 64, Callers: 1},
+	{Command: "watch", Keys: 1, Size: 100, Callers: 16},
 }
 
 // allCells returns the services and then the guards. If roundTrips is not nil, every service runs at these round

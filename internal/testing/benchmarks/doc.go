@@ -10,6 +10,7 @@
 //	make bench ARGS=-reshard                            time that slots need to move under load
 //	make bench ARGS=-large                              small calls beside a large value on a slow link
 //	make bench ARGS=-pages                              typed reads, and loads of missing keys
+//	make bench ARGS='-nodes 1000'                       memory and connections in a large cluster
 //
 // # Services
 //
@@ -64,6 +65,7 @@
 //	mget100, mset100  100 keys
 //	pipeline100       a pipeline of 100 commands: GET, SET, INCR, HSET, HGETALL and EXPIRE in turn
 //	tx10              10 such commands in MULTI and EXEC, for three keys of one slot
+//	watch             as the service of that name
 //
 // The table compares the medians of slotmesh with those of "released", and in each column with the peer that has the
 // best value. Memory is the peak resident memory of the process, including the prepared calls. It is known only on
@@ -130,6 +132,12 @@
 //	CPU / slotmesh  the median of the ratios in each round
 //	queries         calls of the load function, for each request
 //	round trips     how often a request sent something to one node and waited, also if it did so at the same time
+//
+// # Many nodes
+//
+// With -nodes, 64 callers GET random keys from embedded masters for 5 s. Each client has a process of its own, and its
+// default options. Memory is the peak resident memory of that process, with the names of the keys. The connections are
+// counted at the nodes afterwards.
 //
 // # Large values
 //

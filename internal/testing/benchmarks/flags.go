@@ -33,6 +33,7 @@ type settings struct {
 
 	large bool
 	pages bool
+	nodes int
 
 	reshard  bool
 	slots    int
@@ -123,6 +124,7 @@ func (s *settings) define(flags *flag.FlagSet) {
 	flags.DurationVar(&s.every, "every", 32*time.Millisecond, "with -reshard: time between the starts of a caller's calls; 0 means no pause")
 	flags.BoolVar(&s.markdown, "markdown", false, "with -reshard: print the table as Markdown")
 	flags.BoolVar(&s.pages, "pages", false, "compare typed reads with decoding by hand, and Loader with go-redis/cache and rueidisaside")
+	flags.IntVar(&s.nodes, "nodes", 0, "measure memory and connections with this `number` of embedded masters")
 	flags.BoolVar(&s.large, "large", false, "compare with go-redis: INCR beside a GET of 16 MiB at 100 Mbit/s")
 }
 
@@ -134,6 +136,8 @@ func (s *settings) validate() error {
 		return errors.New("-reshard moves slots: it does not go with -addrs")
 	case s.large && s.addrs != nil:
 		return errors.New("-large starts its own cluster: it does not go with -addrs")
+	case s.nodes != 0 && (s.nodes < 0 || s.addrs != nil):
+		return errors.New("-nodes starts its own cluster: it must be positive, and does not go with -addrs")
 	case s.pages && s.addrs != nil:
 		return errors.New("-pages starts its own clusters: it does not go with -addrs")
 	case min(s.rounds, s.maxKeys, s.samples, s.slots) < 1 || min(s.slice, s.every, s.timeout) < 0 || s.restarts < 0:
@@ -146,7 +150,7 @@ func (s *settings) validate() error {
 
 func (s *settings) defaultClients(against []string) string {
 	switch {
-	case s.reshard:
+	case s.reshard || s.nodes > 0:
 		return "slotmesh,rueidis,goredis"
 	case s.profile != "" || against != nil:
 		return worker.Slotmesh

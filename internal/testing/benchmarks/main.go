@@ -51,6 +51,8 @@ func (s *settings) run(ctx context.Context, stdout, stderr io.Writer) error {
 	switch {
 	case s.cancel:
 		return measureCancel(ctx, s, stdout)
+	case s.nodes > 0:
+		return measureManyNodes(ctx, s, stdout)
 	case s.pages:
 		return comparePages(ctx, s, stdout, stderr)
 	case s.reshard:

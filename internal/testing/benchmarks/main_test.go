@@ -188,3 +188,10 @@ func TestNumbersHaveThreeDigits(t *testing.T) {
 	require.Equal(t, "1.5 ms", formatDuration(1500*time.Microsecond))
 	require.Equal(t, "2 s", formatDuration(2*time.Second))
 }
+
+func TestManyNodesHaveTheirConnectionsCounted(t *testing.T) {
+	t.Parallel()
+	var stdout, stderr strings.Builder
+	require.Zero(t, run(t.Context(), strings.Fields("-nodes 4 -keys 200 -slice 20ms -clients slotmesh"), &stdout, &stderr), &stderr)
+	require.Regexp(t, `\| slotmesh \| \d+ MB \| ([4-9]|\d\d) \|`, stdout.String())
+}

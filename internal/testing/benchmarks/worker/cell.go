@@ -7,7 +7,7 @@ import (
 
 // Cell is one workload: what the callers do, with how much data, and how far away the servers are.
 type Cell struct {
-	// Command is get, set, mget, mset, pipeline or tx. A service may also have handlers, job, light, watch, hmget,
+	// Command is get, set, mget, mset, pipeline, tx or watch. A service may also have handlers, job, light, hmget,
 	// twitter, typed or load.
 	Command string
 	Keys    int // number of keys or commands in each call

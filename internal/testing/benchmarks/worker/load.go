@@ -17,6 +17,8 @@ func prepare(client clients.Client, r MeasureRequest) (_ []caller, err error) {
 	}
 	var prepared calls
 	switch names := c.Dataset().names(); c.Command {
+	case "watch":
+		return prepareWatchers(client, c)
 	case "get":
 		prepared = prepareGets(client, c, names)
 	case "set":
