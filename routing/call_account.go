@@ -111,16 +111,19 @@ func (a account) String() string {
 type trip struct {
 	conn.Timing
 	connecting time.Duration // wait for a connection
+	confirming time.Duration // its part that went to the Sentinels
 	node       *node.Node
 }
 
 // The method `trip` returns the times of e. Call e.wait first.
 func (e *exchange) trip() trip {
-	t := trip{connecting: e.connecting, node: e.node}
-	if e.err == nil && e.wire.Block == 0 { // a blocking command waits on purpose
-		t.Timing = *e.wire.Timing()
+	t := trip{connecting: e.connecting, confirming: e.confirming, node: e.node}
+	if e.err == nil && e.wire.Block >= 0 {
+		if t.Timing = *e.wire.Timing(); e.wire.Block > 0 { // until its timeout, a blocking command waits on purpose
+			t.Began = t.Began.Add(e.wire.Block).Add(blockTolerance)
+		}
 	}
-	if t.Ended.IsZero() {
+	if t.Ended.IsZero() || t.Ended.Before(t.Began) {
 		now := time.Now()
 		t.Timing = conn.Timing{Began: now, Ended: now}
 	}
@@ -145,7 +148,7 @@ func (a *account) addTrip(t *trip) {
 		a.add(delay{of, d, bytes})
 	}
 	at := func(what awaited) cause { return cause{what: what, addr: t.node.Addr} }
-	a.add(delay{cause: at(forConnection), took: t.connecting})
+	a.addConnecting(t.node, t.connecting, t.confirming)
 	take(cause{what: forProcess}, t.Lost, 0)
 	if t.Own.Bytes >= largeFlow {
 		take(at(forOwnReply), t.Own.Took, t.Own.Bytes)
@@ -154,6 +157,12 @@ func (a *account) addTrip(t *trip) {
 		take(at(forOtherReplies), t.Ahead.Took, t.Ahead.Bytes)
 	}
 	take(at(forReply), left, 0)
+}
+
+// addConnecting adds a wait for a connection. The part that went to the Sentinels is not the fault of n.
+func (a *account) addConnecting(n *node.Node, took, confirming time.Duration) {
+	a.add(delay{cause: cause{what: forSlotMap}, took: confirming})
+	a.add(delay{cause: cause{what: forConnection, addr: n.Addr}, took: max(0, took-confirming)})
 }
 
 // pause returns the delay of an op that has waited for the time d after a failed attempt.

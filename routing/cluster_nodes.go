@@ -31,7 +31,7 @@ func (r *Router) newNode(at node.Endpoint) *node.Node {
 	pool := r.checkedPoolOptions(at.Addr)
 	pool.OnChange = func(c node.HealthChange) { r.healthChanged(n, c) }
 	if pool.Handshake.CheckRole = r.opts.MasterName != ""; pool.Handshake.CheckRole && !at.Replica {
-		pool.Dial = r.confirming(pool.Dial)
+		pool.Dial = r.confirming(pool.Dial, func(ask func()) { n.Confirming.Time(ask) })
 	}
 	if r.cache != nil {
 		pool.NewTracker = func() node.Tracker { return r.cache.NewLink(at.Addr, at.Replica) }

@@ -121,11 +121,11 @@ func (r *Router) openSession(ctx context.Context, snap *placement.Snapshot, c *c
 	for retries := min(r.policy.MaxRetries, poolRetries); ; retries-- {
 		conn, opening := n.Pool.BorrowToWatch()
 		if err = nil; conn == nil {
-			since := time.Now()
+			since, confirmed := time.Now(), n.Confirming.Total()
 			conn, err = opening.Wait(ctx)
-			d := delay{cause: cause{what: forConnection, addr: n.Addr}, took: time.Since(since)}
-			t.account.add(d)
-			c.times.account.add(d)
+			confirming, took := n.Confirming.Total()-confirmed, time.Since(since)
+			t.account.addConnecting(n, took, confirming)
+			c.times.account.addConnecting(n, took, confirming)
 		}
 		switch {
 		case err == nil:

@@ -55,6 +55,7 @@ type exchange struct {
 	expected node.Size // expected size of the largest reply, based on the previous replies to the same requests
 
 	connecting time.Duration // how long the exchange has waited for connections
+	confirming time.Duration // the part of that time which went to the Sentinels
 
 	recovered uint64    // value of the node's Recoveries counter when the exchange began
 	begun     time.Time // start time; only set if the latency is measured
@@ -239,11 +240,12 @@ func (e *exchange) giveBack() {
 func (e *exchange) connect(ctx context.Context) {
 	for e.conn == nil && e.err == nil {
 		e.openings++
-		since := time.Now()
+		since, confirmed := time.Now(), e.node.Confirming.Total()
 		if e.conn, e.err = e.awaitOpening(ctx); e.err != nil && e.lane >= node.TrackedLane && e.node.Pool.RefusesTracking() {
 			e.lane, e.err = node.ReadLane, nil
 			e.choose()
 		}
+		e.confirming += e.node.Confirming.Total() - confirmed
 		e.connecting += time.Since(since)
 		e.submit()
 	}

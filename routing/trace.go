@@ -58,7 +58,7 @@ type Trace struct {
 	SlowAfter time.Duration
 	// Failed is called after each call in which a command got no reply, or was refused because of the state of its node, as
 	// with OOM or a wrong password. It is not called for errors of the command, such as WRONGTYPE, for a cancelled call, or
-	// for a blocking command that waits until its deadline. Err, Addr and Waited describe the first such command.
+	// for a blocking command whose deadline comes first. Err, Addr and Waited describe the first such command.
 	Failed func(Slow)
 
 	logs []*repeats // of LogTrace; closing the Router writes what they hold back

@@ -111,7 +111,9 @@ func (op *Op) isNodeFailure() bool {
 	case isReply(err):
 		return errtext.Outage(err.Error()) || errtext.BadCredentials(err.Error())
 	default:
-		// A deadline is a usual end of a blocking command.
-		return op.Block == 0 || op.res.fault != FaultContext && op.res.err != context.DeadlineExceeded && op.res.err != errEmptyStep
+		// A deadline is a usual end of a blocking command, unless its own timeout should have ended it before.
+		end := op.retry.block.end
+		overdue := !end.IsZero() && op.retry.ended.Sub(end) > blockTolerance
+		return op.Block == 0 || overdue || op.res.fault != FaultContext && op.res.err != context.DeadlineExceeded && op.res.err != errEmptyStep
 	}
 }

@@ -68,22 +68,22 @@ func (l traceLog) redirect(r Redirect) {
 		kind = FaultAsk
 	}
 	l.log(slog.LevelDebug, "redirected",
-		slog.String("kind", kind.String()), slog.String("op", r.Op), slog.Int("slot", int(r.Slot)),
+		slog.String("kind", kind.String()), opAttr(r.Op), slog.Int("slot", int(r.Slot)),
 		slog.String("from", r.From), slog.String("to", r.To), slog.Int("hop", r.Hop))
 }
 
 func (l traceLog) retry(r Retry) {
 	l.log(slog.LevelDebug, "retry",
-		slog.String("op", r.Op), slotAttr(r.Slot), slog.String("addr", r.Addr), slog.String("fault", r.Fault.String()),
+		opAttr(r.Op), slotAttr(r.Slot), slog.String("addr", r.Addr), slog.String("fault", r.Fault.String()),
 		slog.Any("error", loggable(r.Err)), slog.Duration("pause", r.Pause), slog.Int("retry", r.Retry))
 }
 
 func (l traceLog) refresh(r Refresh) {
-	if r.Err != nil {
+	if r.Err == nil {
+		l.log(slog.LevelDebug, "slot map loaded", slog.Duration("took", r.Took))
+	} else if !errors.Is(r.Err, slotmap.ErrClosed) {
 		l.warn(warning{message: "slot map could not be loaded"}, r.Took, r.Err, slog.Duration("took", r.Took))
-		return
 	}
-	l.log(slog.LevelDebug, "slot map loaded", slog.Duration("took", r.Took))
 }
 
 func (l traceLog) mapChanged(d slotmap.Delta) {
@@ -148,7 +148,7 @@ func (s Slow) loggable() error {
 
 // call logs a slow or failed call, with err in place of s.Err.
 func (l traceLog) call(message string, s Slow, err error) {
-	attrs := []slog.Attr{slog.String("op", s.Op), slog.Int("ops", s.Ops)}
+	attrs := []slog.Attr{opAttr(s.Op), slog.Int("ops", s.Ops)}
 	if s.Ops == 1 { // otherwise the first slot may be a healthy one
 		attrs = append(attrs, slotAttr(s.Slot))
 	}
@@ -169,6 +169,12 @@ func (l traceLog) warn(w warning, took time.Duration, err error, attrs ...slog.A
 		attrs = append(attrs, slog.Any("error", err))
 	}
 	l.repeats.warn(w, took, attrs...)
+}
+
+// opAttr has only the first word of a command's name, because a caller may have passed a whole command as one string.
+func opAttr(name string) slog.Attr {
+	name, _, _ = strings.Cut(name, " ")
+	return slog.String("op", name)
 }
 
 // slotAttr returns an attribute for the given slot, or an empty one for AnySlot.

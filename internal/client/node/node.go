@@ -29,6 +29,7 @@ type Node struct {
 	Recoveries atomic.Uint64          // number of times that the node became available again
 	zone       atomic.Pointer[string] // availability zone; nil until it is known
 
+	Confirming    Stopwatch // runs while new connections wait for the Sentinels to confirm this master
 	Latency       Latency
 	Moved, Asked  atomic.Int64   // MOVED and ASK redirections from this node that the client has followed
 	Faults        []atomic.Int64 // number of failed commands, indexed by kind of fault; the caller defines the kinds

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -194,4 +195,81 @@ func TestSlowWatchLogsNoKeyAndNoValue(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestCloseDuringALoadOfTheSlotMapIsNoWarning(t *testing.T) {
+	onStage(t, func(s *stage) {
+		for _, addr := range s.Masters() {
+			require.NoError(s.T, s.Faults.Latency(addr, 50*time.Millisecond))
+		}
+		time.Sleep(time.Second)
+		require.Error(s.T, s.client.Refresh(s.Within(10*time.Millisecond)))
+		require.NoError(s.T, s.client.Close())
+		require.Empty(s.T, s.log.lines)
+	})
+}
+
+func TestCommandInOneStringIsLoggedWithoutItsArguments(t *testing.T) {
+	onStage(t, func(s *stage) {
+		client := slotmesh.NewWith(&redis.Options{Addr: s.node, Dialer: s.Network.Dial}, s.log.Use)
+		defer client.Close()
+		require.NoError(s.T, client.Ping(s.Context()).Err())
+		require.NoError(s.T, s.Faults.Latency(s.node, 200*time.Millisecond))
+		require.Error(s.T, client.Do(s.Context(), "set key secret").Err())
+		require.NotEmpty(s.T, s.log.lines)
+		require.NotContains(s.T, fmt.Sprint(s.log.lines), "secret")
+	})
+}
+
+func TestBlockingCallThatIsOverdueHasFailed(t *testing.T) {
+	for name, call := range map[string]func(context.Context, *stage) error{
+		"blpop": func(ctx context.Context, s *stage) error { return s.client.BLPop(ctx, time.Second, s.key).Err() },
+		"write and wait": func(ctx context.Context, s *stage) error {
+			_, err := s.client.Pipelined(ctx, func(p redis.Pipeliner) error {
+				p.Incr(ctx, s.key)
+				return p.Do(ctx, "wait", 0, 10).Err()
+			})
+			return err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onStage(t, func(s *stage) {
+				s.do("rpush", s.key, 1)
+				require.NoError(s.T, s.client.BLPop(s.Context(), time.Second, s.key).Err()) // opens a dedicated connection
+				s.T.Cleanup(s.PauseNodes(s.node))
+				require.ErrorContains(s.T, call(s.Within(2*time.Second), s), "for a reply from "+s.node)
+				lines := append(s.log.of("blpop"), s.log.of("exec")...)
+				require.Len(s.T, lines, 1)
+				require.Equal(s.T, []string{"call failed", s.node}, []string{lines[0]["msg"], lines[0]["addr"]})
+			})
+		})
+	}
+}
+
+// A new connection to the master waits for the word of the Sentinels.
+func TestMasterIsNotBlamedForSilentSentinels(t *testing.T) {
+	harness.RequireEmbedded(t)
+	synctest.Test(t, func(t *testing.T) {
+		servers, log := clustertest.Start(t, clustertest.Config{Sentinels: 1, Replicas: 1, InMemory: true}), new(logBook)
+		client := servers.Client(t, log.Use)
+		require.NoError(t, client.Ping(t.Context()).Err())
+		time.Sleep(time.Second) // the last load confirms the master no more
+		require.NoError(t, servers.Pause(servers.Sentinels()[0]))
+		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
+		defer cancel()
+		require.ErrorContains(t, client.Watch(ctx, func(*redis.Tx) error { return nil }, "k"), "(waited 500ms for the slot map)")
+		require.NotContains(t, log.of("watch")[0], "addr")
+	})
+}
+
+func TestConflictOfWatchIsNoFailure(t *testing.T) {
+	onStage(t, func(s *stage) {
+		ctx := s.Context()
+		require.ErrorIs(s.T, s.client.Watch(ctx, func(tx *redis.Tx) error {
+			s.do("set", s.key, 2)
+			_, err := tx.TxPipelined(ctx, func(p redis.Pipeliner) error { return p.Set(ctx, s.key, 1, 0).Err() })
+			return err
+		}, s.key), redis.TxFailedErr)
+		require.Empty(s.T, s.log.lines)
+	})
 }
