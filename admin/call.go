@@ -35,7 +35,8 @@ type CallResult struct {
 // makes no plan, takes no lock, and never sends the command twice.
 //
 // If the command fails at some nodes, their results say so. Call returns an error only if it has sent nothing. The
-// reply of a node that closes the connection after SHUTDOWN is "OK".
+// reply of a node that closes the connection after SHUTDOWN is "OK". While all seeds run a script, SCRIPT KILL and FUNCTION
+// KILL reach only the seeds.
 func (a *Admin) Call(ctx context.Context, command []string, opts CallOptions) ([]CallResult, error) {
 	if len(command) == 0 {
 		return nil, failed("call", errors.New("the command is empty"))
