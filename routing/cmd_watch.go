@@ -47,6 +47,7 @@ func (r *Router) watch(ctx context.Context, c *call, op *Op, fn func(*Session) e
 			}
 			return err
 		}
+		c.times.failure = nil // op has the reason now
 		halfMoved := op.res.fault == FaultTryAgain
 		if open := r.settle(ctx, snap, all, all, c); len(open) == 0 {
 			return watchError(op.Err, err)
@@ -69,7 +70,6 @@ func (r *Router) watch(ctx context.Context, c *call, op *Op, fn func(*Session) e
 func (r *Router) attemptWatch(ctx context.Context, snap *placement.Snapshot, c *call, op *Op, fn func(*Session) error) (err error, again bool) {
 	t := op.state()
 	from, asking := t.addr, t.asking
-	c.times.failure = nil
 	s, err := r.openSession(ctx, snap, c, op)
 	if err != nil {
 		op.res = unsent(err, &r.decoder)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/slotmesh/slotmesh/internal/client/errtext"
@@ -90,13 +91,18 @@ func mayBlock(all round) bool {
 
 // firstNodeFailure returns the first op that has failed for another reason than its command or its caller, or nil.
 func firstNodeFailure(ops []*Op) *Op {
+	var blockedAt []string // where a blocking command has waited until the deadline, and the commands behind it too
 	for _, op := range ops {
 		if parts := op.parts(); len(parts) > 0 {
 			if part := firstNodeFailure(parts); part != nil {
 				return part
 			}
 		} else if op.isNodeFailure() {
-			return op
+			if !timedOut(op.Err) || !slices.Contains(blockedAt, op.retry.addr) {
+				return op
+			}
+		} else if op.Block != 0 && op.retry != nil && timedOut(op.Err) {
+			blockedAt = append(blockedAt, op.retry.addr)
 		}
 	}
 	return nil
@@ -108,6 +114,8 @@ func (op *Op) isNodeFailure() bool {
 		return false
 	case op.retry.postponed: // its batch sends it again
 		return false
+	case isReply(err) && op.Flags&Distrusted != 0 && op.Outcome == Done && !strings.Contains(errtext.Loggable(err.Error()), " "):
+		return false // a script has used the code of a refusal, with words of its own
 	case isReply(err):
 		return errtext.Outage(err.Error()) || errtext.BadCredentials(err.Error())
 	default:

@@ -82,7 +82,7 @@ func (l traceLog) refresh(r Refresh) {
 	if r.Err == nil {
 		l.log(slog.LevelDebug, "slot map loaded", slog.Duration("took", r.Took))
 	} else if !errors.Is(r.Err, slotmap.ErrClosed) {
-		l.warn(warning{message: "slot map could not be loaded"}, r.Took, r.Err, slog.Duration("took", r.Took))
+		l.warn(warning{message: "slot map could not be loaded"}, r.Took, withoutHookReply(r.Err), slog.Duration("took", r.Took))
 	}
 }
 
@@ -97,7 +97,7 @@ func (l traceLog) nodeChange(level slog.Level, what string, c NodeChange) {
 		attrs = append(attrs, slog.Duration("down", c.Down))
 	}
 	if c.Err != nil {
-		attrs = append(attrs, slog.Any("error", c.Err))
+		attrs = append(attrs, slog.Any("error", withoutHookReply(c.Err)))
 	}
 	l.log(level, what, attrs...)
 }
@@ -130,11 +130,18 @@ func (l traceLog) slow(s Slow) {
 	case errors.Is(s.Err, ErrClosed): // Close may have written the last count already
 	case s.failed, s.Err == nil, s.Err == redis.Nil:
 		l.call("slow call", s, nil)
-	case isReply(s.Err), s.Op != "watch" && errors.As(s.Err, new(*Error)):
+	case isReply(s.Err), s.Op != "watch" && isOfAttempt(s.Err):
 		l.call("slow call", s, s.loggable())
 	default:
 		l.call("slow call", s, errNotLogged) // it comes from the caller, such as the function of Watch
 	}
+}
+
+// isOfAttempt reports whether err says why an attempt has failed. The error of a command that the client refuses to send
+// may quote its arguments.
+func isOfAttempt(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && (e.Addr != "" || e.waited != nil || errors.As(err, new(redis.Error)))
 }
 
 func (l traceLog) failed(s Slow) { l.call("call failed", s, s.loggable()) }
@@ -183,6 +190,15 @@ func slotAttr(slot int) slog.Attr {
 		return slog.Attr{}
 	}
 	return slog.Int("slot", slot)
+}
+
+// withoutHookReply shortens an error reply to a command of OnConnect, because it may quote the arguments.
+func withoutHookReply(err error) error {
+	before, _, found := strings.Cut(err.Error(), "OnConnect: ")
+	if !found || !errors.As(err, new(redis.Error)) {
+		return err
+	}
+	return errors.New(before + "OnConnect: " + loggable(err).Error())
 }
 
 var errNotLogged = errors.New("not logged, because the text may quote keys or values")

@@ -273,3 +273,65 @@ func TestConflictOfWatchIsNoFailure(t *testing.T) {
 		require.Empty(s.T, s.log.lines)
 	})
 }
+
+type invalidCard string
+
+func (c invalidCard) MarshalBinary() ([]byte, error) { return nil, fmt.Errorf("invalid card %q", c) }
+
+func TestSlowPipelineLogsNoArgumentOfARefusedCommand(t *testing.T) {
+	onStage(t, func(s *stage) {
+		require.NoError(s.T, s.Faults.Latency(s.node, 150*time.Millisecond))
+		_, err := s.client.Pipelined(s.Context(), func(p redis.Pipeliner) error {
+			p.Get(s.Context(), s.key)
+			return p.Set(s.Context(), s.key, invalidCard("secret"), 0).Err()
+		})
+		require.ErrorContains(s.T, err, "secret")
+		require.Len(s.T, s.log.of("get"), 1)
+		require.NotContains(s.T, fmt.Sprint(s.log.of("get")), "secret")
+	})
+}
+
+func TestReplyToOnConnectIsLoggedWithoutItsArguments(t *testing.T) {
+	onStage(t, func(s *stage) {
+		login := func(ctx context.Context, cn *redis.Conn) error { return cn.Do(ctx, "login", "secret").Err() }
+		client := slotmesh.NewWith(&redis.ClusterOptions{Addrs: s.Masters(), Dialer: s.Network.Dial, OnConnect: login}, s.log.Use)
+		require.Error(s.T, client.Get(s.Context(), s.key).Err())
+		require.NoError(s.T, client.Close())
+		require.NotContains(s.T, fmt.Sprint(s.log.lines), "secret")
+		require.Contains(s.T, fmt.Sprint(s.log.lines), "OnConnect: ERR unknown command")
+	})
+}
+
+func TestCommandBehindABlockingOneDoesNotFailAtTheDeadline(t *testing.T) {
+	onStage(t, func(s *stage) {
+		for _, blocking := range [][]any{{"blpop", s.key, 0}, {"xread", "block", 0, "streams", s.key, "$"}} {
+			ctx := s.Within(1500 * time.Millisecond)
+			_, err := s.client.Pipelined(ctx, func(p redis.Pipeliner) error {
+				p.Do(ctx, blocking...)
+				return p.Exists(ctx, s.key).Err()
+			})
+			require.ErrorIs(s.T, err, context.DeadlineExceeded)
+			require.Empty(s.T, s.log.lines)
+		}
+	})
+}
+
+func TestOwnErrorOfAScriptIsNoFailureOfItsNode(t *testing.T) {
+	onStage(t, func(s *stage) {
+		require.Error(s.T, s.client.Eval(s.Context(), "return redis.error_reply('BUSY the lock is taken')", []string{s.key}).Err())
+		require.Empty(s.T, s.log.lines)
+		s.do("config", "set", "maxmemory", "1")
+		require.Error(s.T, s.client.Eval(s.Context(), "return redis.call('set', KEYS[1], 1)", []string{s.key}).Err())
+		require.Len(s.T, s.log.of("eval"), 1)
+	})
+}
+
+func TestCancelledWatchIsNoFailure(t *testing.T) {
+	onStage(t, func(s *stage) {
+		s.AnswerAll(clustertest.Selector{Addr: s.node, Command: "get"}, harness.Loading)
+		ctx, cancel := context.WithCancel(s.Context())
+		time.AfterFunc(50*time.Millisecond, cancel)
+		require.ErrorIs(s.T, s.client.Watch(ctx, func(tx *redis.Tx) error { return tx.Get(ctx, s.key).Err() }, s.key), context.Canceled)
+		require.Empty(s.T, s.log.lines)
+	})
+}
