@@ -213,8 +213,12 @@ func (ops *opRound) write(x *conn.Transfer, i int) error {
 		return writeCommand(x, op.request())
 	}
 	writeRaw(x, multiRequest)
+	write := writeCommand
+	if ops.lends() {
+		write = writeLending
+	}
 	for _, cmd := range op.Tx {
-		if err := writeCommand(x, cmd); err != nil {
+		if err := write(x, cmd); err != nil {
 			return err
 		}
 	}
@@ -240,7 +244,7 @@ func (ops *opRound) Name() string { return (*ops)[0].Name() }
 
 func writeRaw(x *conn.Transfer, request []byte) {
 	x.Request = append(x.Request, request...)
-	x.Ends = append(x.Ends, len(x.Request))
+	x.Ends = append(x.Ends, x.Size())
 }
 
 // writeCommand appends the request of cmd. The arguments were checked before, so an error means that an argument has

@@ -208,7 +208,8 @@ func (e *exchange) submit() {
 		//   - The expected reply is huge. After a move, the node would send it twice.
 		e.wire.Repeatable = e.movable && !e.borrow && !e.lane.IsHuge() && e.conn.Accepts()
 		if e.wire.Shared = !e.borrow; e.lacksScripts() || e.wire.Block != 0 && e.openings > 0 { // connecting has taken time
-			e.wire.Request, e.wire.Ends, e.last = e.wire.Request[:0], e.wire.Ends[:0], nil
+			e.wire.DropRequests()
+			e.last = nil
 			e.encode()
 		}
 		err := e.conn.Submit(e.wire)
@@ -483,7 +484,8 @@ func (es *exchanges) get(n *node.Node) *exchange {
 	return e
 }
 
-// Buffers above these sizes are not kept for reuse.
+// Buffers above these sizes are not kept for reuse. One of up to maxSharedRequest bytes is kept while requests fill it, so
+// small calls do not keep the memory of a burst alive.
 const (
 	keptRequest = 64 << 10
 	keptEnds    = 4096
@@ -493,9 +495,10 @@ const (
 func (es *exchanges) put(e *exchange) {
 	x := e.wire
 	if x != nil {
-		if x.Reset(); cap(x.Request) > keptRequest {
+		if size := cap(x.Request); size > keptRequest && (size > maxSharedRequest || len(x.Request) < size/4) {
 			x.Request = nil
 		}
+		x.Reset()
 		if cap(x.Ends) > keptEnds {
 			x.Ends = nil
 		}

@@ -74,7 +74,7 @@ func (e *exchange) allocate() {
 	case *opRound:
 		for _, i := range e.items {
 			if tx := (*all)[i].Tx; len(tx) > 0 {
-				size, commands = size+transactionBytes(tx), commands+len(tx)+1
+				size, commands = size+transactionBytes(tx, all.lends()), commands+len(tx)+1
 			}
 		}
 	}
@@ -85,11 +85,17 @@ func (e *exchange) allocate() {
 	x.Ends = slices.Grow(x.Ends, commands)
 }
 
+// lends reports whether the round is one transaction whose large arguments are sent from the caller's memory.
+func (ops *opRound) lends() bool {
+	op := (*ops)[0]
+	return len(*ops) == 1 && op.Flags&Repeatable == 0 && op.Block == 0 && !slices.ContainsFunc(op.Tx, hasWriter)
+}
+
 // transactionBytes estimates the buffer for MULTI, the commands and EXEC.
-func transactionBytes(cmds []redis.Cmder) int {
+func transactionBytes(cmds []redis.Cmder, mayLend bool) int {
 	size := len(multiRequest) + len(execRequest)
 	for _, cmd := range cmds {
-		n, _ := requestBytes(cmd.Args(), false)
+		n, _ := requestBytes(cmd.Args(), mayLend)
 		size += int(n)
 	}
 	return size

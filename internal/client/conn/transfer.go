@@ -63,9 +63,12 @@ type Transfer struct {
 	Tag any
 }
 
+// DropRequests removes all requests, including their lent values.
+func (x *Transfer) DropRequests() { x.Request, x.Ends, x.loan = x.Request[:0], x.Ends[:0], nil }
+
 // Reset prepares x for the next use. This invalidates the old replies, except those for which CanKeep returned true.
 func (x *Transfer) Reset() {
-	x.Request, x.Ends, x.loan = x.Request[:0], x.Ends[:0], nil
+	x.DropRequests()
 	x.Block, x.Brief, x.Repeatable, x.AnyNode = 0, false, false, false
 	x.Shared, x.Tag = false, nil
 	x.replies.reset()

@@ -2,6 +2,7 @@ package pubsub
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
@@ -10,6 +11,9 @@ import (
 // A frame is a complete message of the protocol in RESP2: a request, a reply or a push. Several queues can hold the
 // same frame, so its bytes must not change.
 type frame []byte
+
+// maxReserved limits the memory that is allocated for bytes that a length header has only announced.
+const maxReserved = 2 << 20
 
 // A splitter cuts a stream of bytes into frames.
 type splitter struct {
@@ -24,6 +28,9 @@ func (s *splitter) add(p []byte, f func(frame)) error {
 		n, complete, err := s.scan.Scan(p)
 		if err != nil {
 			return err
+		}
+		if !complete {
+			s.partial = slices.Grow(s.partial, n+min(s.scan.Missing(), maxReserved))
 		}
 		s.partial = append(s.partial, p[:n]...)
 		p = p[n:]

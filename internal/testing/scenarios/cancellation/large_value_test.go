@@ -10,14 +10,20 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
+	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
 // The client sends a large value directly from the caller's memory, without a copy. The test uses different deadlines,
 // so that calls end before, during and after the sending of the value.
 func TestCallerMayChangeALargeValueAsSoonAsItsCallReturns(t *testing.T) {
+	t.Run("pipeline", func(t *testing.T) { changeLargeValues(t, (*slotmesh.Client).Pipeline) })
+	t.Run("transaction", func(t *testing.T) { changeLargeValues(t, (*slotmesh.Client).TxPipeline) })
+}
+
+func changeLargeValues(t *testing.T, begin func(*slotmesh.Client) redis.Pipeliner) {
 	harness.Real(t, func(c *harness.Cluster) {
-		client := c.Connect(c.Direct)
+		client := c.Client
 		for _, size := range []int{40 << 10, 900 << 10, 3 << 20} {
 			want := strings.Repeat("v", size)
 			var keys []string
@@ -25,7 +31,7 @@ func TestCallerMayChangeALargeValueAsSoonAsItsCallReturns(t *testing.T) {
 				key, value := harness.KeyOn(0, fmt.Sprint(size, limit)), []byte(want)
 				keys = append(keys, key)
 				ctx, cancel := context.WithTimeout(c.Context(), limit)
-				_, err := client.Pipelined(ctx, func(p redis.Pipeliner) error {
+				_, err := begin(client).Pipelined(ctx, func(p redis.Pipeliner) error {
 					p.Set(ctx, key, value, 0)
 					p.StrLen(ctx, key)
 					return nil
