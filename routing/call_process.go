@@ -143,7 +143,7 @@ func (r *Router) runInOrder(ctx context.Context, cmds []redis.Cmder, steps []spl
 	for _, s := range steps {
 		part := cmds[from : s.at+1]
 		from = s.at + 1
-		if first = firstFailure(first, r.ProcessPipeline(ctx, part)); first != nil && slices.ContainsFunc(part, isLost) {
+		if first = firstFailure(first, r.ProcessPipeline(ctx, part)); first != nil && slices.ContainsFunc(part, endsPipeline) {
 			for _, cmd := range cmds[from:] {
 				cmd.SetErr(refuse(cmd, errBehindLostWrite))
 			}

@@ -270,8 +270,8 @@ var errWaitAlone = fmt.Errorf("%w: WAIT and WAITAOF count the replicas that have
 // errNoExec is the error for MULTI and the rest of its pipeline, if they are no transaction.
 var errNoExec = fmt.Errorf("%w: MULTI needs EXEC or DISCARD behind it, in the same pipeline: use TxPipeline", ErrUnsupported)
 
-// errBehindLostWrite is the error for the rest of a pipeline after a WAIT or an EXEC whose reply was lost.
-var errBehindLostWrite = errors.New("the commands before WAIT, EXEC or SCAN have an unknown outcome, and could still run after this one")
+// errBehindLostWrite is the error for the rest of a pipeline after a part that has failed: see endsPipeline.
+var errBehindLostWrite = errors.New("the commands before WAIT, EXEC or SCAN have not run, or could still run after this one")
 
 func isWait(name string) bool { return name == "wait" || name == "waitaof" }
 
@@ -346,7 +346,7 @@ func (r *Router) runInParts(ctx context.Context, cmds []redis.Cmder) error {
 		} else {
 			err = r.runAndWait(ctx, cmds[:n], waits)
 		}
-		lost := err != nil && end < len(cmds) && slices.ContainsFunc(cmds[:end], isLost)
+		lost := err != nil && end < len(cmds) && slices.ContainsFunc(cmds[:end], endsPipeline)
 		elsewhere = len(waits) == 0 || n > 0 && errors.Is(waits[0].Clone().Err(), errWaitAlone)
 		first, cmds = firstFailure(firstFailure(first, err), refused), cmds[end:]
 		if lost {
@@ -375,10 +375,12 @@ func (r *Router) skipTransaction(cmds []redis.Cmder) (first error) {
 	return first
 }
 
-// isLost reports whether cmd has an unknown outcome, and so could still run.
-func isLost(cmd redis.Cmder) bool {
-	e, ok := errors.AsType[*Error](cmd.Clone().Err()) // Err of the caller's command may wait for this call
-	return ok && e.Outcome == Unknown
+// endsPipeline reports whether the later parts of a pipeline must not be sent: because cmd could still run, or because its
+// node was unavailable for it, and might be back for them.
+func endsPipeline(cmd redis.Cmder) bool {
+	err := cmd.Clone().Err() // Err of the caller's command may wait for this call
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.Outcome == Unknown || SafeToRetry(err)
 }
 
 // runAndWait runs cmds as one transaction, and then the given WAIT or WAITAOF commands. If a transaction is not

@@ -3,6 +3,7 @@ package routing
 import (
 	"context"
 	"hash/maphash"
+	"slices"
 
 	"github.com/redis/go-redis/v9"
 
@@ -21,6 +22,8 @@ func (e *exchange) chooseLane() {
 		e.lane = e.node.Pool.OldestLane()
 	case x.Tag != nil:
 		e.lane = node.TrackedLane + node.Lane(e.expected)
+	case e.expected != node.Small && !e.writes && e.scans():
+		e.lane = node.ReadLane // as for the other pages: another connection to an endpoint may lead to another server
 	case e.movable && e.expected == node.Huge:
 		e.lane = node.HugeReadLane
 	case e.expected == node.Huge:
@@ -34,6 +37,17 @@ func (e *exchange) chooseLane() {
 	default:
 		e.lane = e.writeLane()
 	}
+}
+
+// scans reports whether some request is a SCAN, HSCAN, SSCAN or ZSCAN.
+func (e *exchange) scans() bool {
+	if batch, ok := e.round.(*batchRound); ok {
+		return kindOf(batch.Name()) == scansKey
+	}
+	return slices.ContainsFunc(e.items, func(i int) bool {
+		_, cmd := identify(e.round, i)
+		return cmd != nil && (cmd.Name() == "scan" || kindOf(cmd.Name()) == scansKey)
+	})
 }
 
 // writeLane returns the lane for an exchange that writes. The command with the least certain reply decides.

@@ -81,3 +81,30 @@ func TestScanEndsBehindABalancedAddress(t *testing.T) {
 	}
 	require.Len(t, seen, members)
 }
+
+// The connection for large replies would lead to the other server, which orders its keys differently.
+func TestScanWithLargePagesStaysAtOneServer(t *testing.T) {
+	t.Parallel()
+	e := startEndpoint(t)
+	ctx, client := within(t), e.connect()
+	for _, server := range []*redis.Client{e.old, e.next} {
+		require.NoError(t, server.Eval(ctx, `for i = 1, ARGV[1] do
+			local name = string.rep('x', 100) .. i
+			redis.call('set', name, 1) redis.call('sadd', 'set', name)
+		end return 1`, nil, members).Err())
+	}
+	e.target.Store(e.next)
+	for _, first := range []func() *redis.ScanCmd{
+		func() *redis.ScanCmd { return client.SScan(ctx, "set", 0, "", 700) },
+		func() *redis.ScanCmd { return client.Scan(ctx, 0, "x*", 700) },
+	} {
+		for range 3 {
+			it, seen := first().Iterator(), map[string]bool{}
+			for it.Next(ctx) {
+				seen[it.Val()] = true
+			}
+			require.NoError(t, it.Err())
+			require.Equal(t, members, len(seen))
+		}
+	}
+}

@@ -210,3 +210,21 @@ func TestSetScanStartsAgainWhenAnEndpointMoves(t *testing.T) {
 		require.Equal(t, moves, n > members, "it starts again only at another server")
 	}
 }
+
+// go-redis sends a pipeline at once, so an outage cannot swallow the copy and let the deletion through.
+func TestRestOfAPipelineIsNotSentAfterAnOutage(t *testing.T) {
+	t.Parallel()
+	for _, between := range [][]any{{"scan", 0}, {"wait", 0, 1}} {
+		e := startEndpoint(t)
+		ctx, client := within(t), e.connect()
+		require.NoError(t, e.next.Set(ctx, "k", 1, 0).Err())
+		e.demote()
+		p := client.Pipeline()
+		p.Copy(ctx, "k", "backup", 0, true)
+		p.Do(ctx, between...)
+		del := p.Del(ctx, "k")
+		_, err := p.Exec(slotmesh.WithMaxWait(ctx, 50*time.Millisecond))
+		require.ErrorContains(t, err, "READONLY")
+		require.ErrorContains(t, del.Err(), "before WAIT, EXEC or SCAN", "it was not even tried")
+	}
+}
