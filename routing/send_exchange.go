@@ -469,6 +469,8 @@ func hasWriter(cmd redis.Cmder) bool {
 type exchanges struct {
 	idle  sync.Pool // exchanges that can be reused
 	sizes node.ReplySizes
+
+	atEndpoint func() bool // reports whether each connection may lead to another server
 }
 
 // get returns an empty exchange for the node n.
@@ -484,8 +486,8 @@ func (es *exchanges) get(n *node.Node) *exchange {
 	return e
 }
 
-// Buffers above these sizes are not kept for reuse. One of up to maxSharedRequest bytes is kept while requests fill it, so
-// small calls do not keep the memory of a burst alive.
+// Buffers above these sizes are not kept for reuse. A connection sends a larger request without a copy, and its writer may
+// still hold it when the reply arrives.
 const (
 	keptRequest = 64 << 10
 	keptEnds    = 4096
@@ -495,10 +497,9 @@ const (
 func (es *exchanges) put(e *exchange) {
 	x := e.wire
 	if x != nil {
-		if size := cap(x.Request); size > keptRequest && (size > maxSharedRequest || len(x.Request) < size/4) {
+		if x.Reset(); cap(x.Request) > keptRequest {
 			x.Request = nil
 		}
-		x.Reset()
 		if cap(x.Ends) > keptEnds {
 			x.Ends = nil
 		}

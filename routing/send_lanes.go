@@ -22,8 +22,8 @@ func (e *exchange) chooseLane() {
 		e.lane = e.node.Pool.OldestLane()
 	case x.Tag != nil:
 		e.lane = node.TrackedLane + node.Lane(e.expected)
-	case e.expected != node.Small && !e.writes && e.scans():
-		e.lane = node.ReadLane // as for the other pages: another connection to an endpoint may lead to another server
+	case e.expected != node.Small && !e.writes && e.scans() && e.owner.atEndpoint():
+		e.lane = node.ReadLane // as for the other pages: another connection may lead to another server
 	case e.movable && e.expected == node.Huge:
 		e.lane = node.HugeReadLane
 	case e.expected == node.Huge:

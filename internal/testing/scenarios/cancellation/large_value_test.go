@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh"
@@ -65,5 +67,27 @@ func TestPipelineMayReadIntoTheBufferThatItWrites(t *testing.T) {
 		})
 		require.NoError(c.T, err)
 		require.True(c.T, c.Client.Get(ctx, written).Val() == want)
+	})
+}
+
+// The reply can arrive before the connection's write has returned. So the next pipeline must not get the buffer that
+// this write uses.
+func TestConcurrentLongPipelinesHaveNoRace(t *testing.T) {
+	harness.Real(t, func(c *harness.Cluster) {
+		ctx, key, value := c.Context(), harness.KeyOn(0, "k"), strings.Repeat("v", 20<<10)
+		var callers sync.WaitGroup
+		for range 8 {
+			callers.Go(func() {
+				for range 150 {
+					p := c.Client.Pipeline()
+					for range 5 {
+						p.Set(ctx, key, value, 0)
+					}
+					_, err := p.Exec(ctx)
+					assert.NoError(c.T, err)
+				}
+			})
+		}
+		callers.Wait()
 	})
 }
