@@ -73,10 +73,10 @@ func (c *Cache) crowded(f *flight) bool {
 }
 
 // mayRideAlong reports whether a crowded key may be part of a query that runs anyway. That leaves turns for its spares,
-// and one for other keys.
+// and one for other keys. Two turns are too few for that.
 func (c *Cache) mayRideAlong(f *flight) bool {
 	turns := c.uncachedTurns()
-	return !f.spare && c.turnsOf(f.key) < turns-max(1, turns/4)-1
+	return !f.spare && (turns <= 2 || c.turnsOf(f.key) < turns-max(1, turns/4)-1)
 }
 
 // turnsOf returns how many turns a key has, or may still take besides its spares.
