@@ -13,7 +13,7 @@ require (
 	github.com/klauspost/compress v1.20.1
 	github.com/prometheus/client_golang v1.25.0
 	github.com/redis/go-redis/v9 v9.24.1
-	github.com/slotmesh/slotmesh v0.0.0-20261226163126-c6c2d3bbcfc9
+	github.com/slotmesh/slotmesh v0.0.0-20261226172511-3085435a9b9d
 	github.com/slotmesh/slotmesh/admin/exporter v0.0.0-00010101000000-000000000000
 	github.com/slotmesh/slotmesh/otel v0.0.0-00010101000000-000000000000
 	github.com/stretchr/testify v1.12.1
