@@ -100,8 +100,8 @@ func TestScanWithLargePagesStaysAtOneServer(t *testing.T) {
 	} {
 		for range 3 {
 			it, seen := first().Iterator(), map[string]bool{}
-			for it.Next(ctx) {
-				seen[it.Val()] = true
+			for name := range it.Vals(ctx) {
+				seen[name] = true
 			}
 			require.NoError(t, it.Err())
 			require.Equal(t, members, len(seen))
