@@ -35,6 +35,9 @@ func (o *Options) setParameters(text string) error {
 		o.Addrs = append(o.Addrs, addr)
 	}
 	delete(params, "addr")
+	if dbs := params["db"]; len(dbs) > 0 && dbs[len(dbs)-1] != "" { // as in go-redis, db=0 overrides the path too
+		o.DB = 0
+	}
 	o.DB = cmp.Or(q.int("db"), o.DB)
 	o.Protocol = q.int("protocol")
 	o.ClientName = q.string("client_name")

@@ -257,3 +257,13 @@ func TestURLWithAMasterNameMeansTheSameAsForGoRedis(t *testing.T) {
 		}
 	}
 }
+
+func TestParameterDBOverridesThePathAsInGoRedis(t *testing.T) {
+	for _, url := range []string{"redis://127.0.0.1:7000/3?db=0", "redis://127.0.0.1:7000/3?db=5", "redis://127.0.0.1:7000/3?db="} {
+		want, err := redis.ParseURL(url)
+		require.NoError(t, err)
+		got, err := ParseURL(url)
+		require.NoError(t, err)
+		require.Equal(t, want.DB, got.DB, url)
+	}
+}
