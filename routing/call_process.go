@@ -144,9 +144,7 @@ func (r *Router) runInOrder(ctx context.Context, cmds []redis.Cmder, steps []spl
 		part := cmds[from : s.at+1]
 		from = s.at + 1
 		if first = firstFailure(first, r.ProcessPipeline(ctx, part)); first != nil && slices.ContainsFunc(part, endsPipeline) {
-			for _, cmd := range cmds[from:] {
-				cmd.SetErr(refuse(cmd, errBehindLostWrite))
-			}
+			refuseRest(cmds[from:])
 			return first
 		}
 	}

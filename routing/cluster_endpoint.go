@@ -44,6 +44,9 @@ func (r *Router) afterFirstMap(ctx context.Context, run func(context.Context) er
 	return run(held)
 }
 
+// atEndpoint reports whether the client has one plain server, so each connection to its address may lead to another one.
+func (r *Router) atEndpoint() bool { return r.topology.IsEndpoint(r.SlotMap()) }
+
 // neverWaits reports whether Options.NoStandaloneWait is in effect.
 func (r *Router) neverWaits() bool {
 	return r.opts.NoStandaloneWait && r.opts.Standalone && !r.hasSlots()

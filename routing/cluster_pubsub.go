@@ -36,7 +36,7 @@ func (r *Router) newPubSub() *pubsub.Hub {
 	return pubsub.New(pubsub.Options{
 		Connect: func(ctx context.Context, addr string) (net.Conn, string, error) {
 			opts := r.checkedPoolOptions(addr)
-			if r.topology.IsEndpoint(r.SlotMap()) {
+			if r.atEndpoint() {
 				opts.Handshake.Identity = new(node.Identity)
 			}
 			nc, user, err := node.OpenStream(ctx, opts)

@@ -36,7 +36,7 @@ func (r *Router) runScanRequests(ctx context.Context, requests ...*slotscan.Requ
 				}
 			}
 			flags := Repeatable | Exclusive
-			if r.topology.IsEndpoint(r.SlotMap()) { // each dedicated connection may lead to another server
+			if r.atEndpoint() {
 				flags = Repeatable
 			}
 			if r.readsFromReplicas(ctx) {
@@ -151,7 +151,7 @@ func (r *Router) splitKeyScan(ctx context.Context, q *request) (split, bool) {
 		err, name := op.Err, ""
 		switch {
 		case err != nil || !scan.NeedsName():
-		case r.opts.MasterName != "" || r.topology.IsEndpoint(r.SlotMap()):
+		case r.opts.MasterName != "" || r.atEndpoint():
 			name, err = r.runID(ctx, op.retry.node)
 		default:
 			name = r.nodeName(op.retry.addr)

@@ -350,9 +350,7 @@ func (r *Router) runInParts(ctx context.Context, cmds []redis.Cmder) error {
 		elsewhere = len(waits) == 0 || n > 0 && errors.Is(waits[0].Clone().Err(), errWaitAlone)
 		first, cmds = firstFailure(firstFailure(first, err), refused), cmds[end:]
 		if lost {
-			for _, cmd := range cmds {
-				cmd.SetErr(refuse(cmd, errBehindLostWrite))
-			}
+			refuseRest(cmds)
 			break
 		}
 	}
@@ -381,6 +379,13 @@ func endsPipeline(cmd redis.Cmder) bool {
 	err := cmd.Clone().Err() // Err of the caller's command may wait for this call
 	e, ok := errors.AsType[*Error](err)
 	return ok && e.Outcome == Unknown || SafeToRetry(err)
+}
+
+// refuseRest fails the commands behind a part that has ended its pipeline.
+func refuseRest(cmds []redis.Cmder) {
+	for _, cmd := range cmds {
+		cmd.SetErr(refuse(cmd, errBehindLostWrite))
+	}
 }
 
 // runAndWait runs cmds as one transaction, and then the given WAIT or WAITAOF commands. If a transaction is not

@@ -110,7 +110,7 @@ func New(ctx context.Context, opts Options) (*Router, error) {
 	r.noSlots.Store(opts.Standalone || opts.MasterName != "")
 	r.hedge.Share = opts.Hedge
 	r.scanner = r.newScanner()
-	r.exchanges.atEndpoint = func() bool { return r.topology.IsEndpoint(r.SlotMap()) }
+	r.exchanges.atEndpoint = r.atEndpoint
 	r.nodes, r.sentinels = node.NewSet(r.newNode), node.NewSet(r.newSentinel)
 	built := make(chan struct{})
 	r.topology = r.newTopology(built)

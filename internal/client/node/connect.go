@@ -115,8 +115,9 @@ func (p *Pool) open(ctx context.Context, opts conn.Options) (*conn.Conn, error) 
 		return nil, p.orClosed(&ConnectError{Dialed: true, Err: err})
 	}
 	p.connected.Store(true)
-	p.connectTime.add(time.Since(begun))
-	p.anyConnectTime.add(time.Since(begun))
+	took := time.Since(begun)
+	p.connectTime.add(took)
+	p.anyConnectTime.add(took)
 	c.Generation, c.Renewals = generation, renewals
 	if p.renewals.Load() != renewals {
 		p.renewLogin(ctx, c)
