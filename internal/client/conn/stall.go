@@ -91,9 +91,12 @@ func (c *Conn) MarkStalled(reply int64) {
 	if !c.isLate(reply) || front == nil {
 		return
 	}
-	if s := c.state.Load(); s == free {
+	switch s := c.state.Load(); {
+	case s == free:
 		c.state.Store(stalled)
-	} else if s != retiring {
+	case s == suspended:
+		c.beforeSuspend = stalled
+	case s != retiring:
 		return
 	}
 	c.sendAwayBehind(front)

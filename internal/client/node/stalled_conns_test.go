@@ -103,3 +103,28 @@ func TestLastSharedConnectionIsUsedIfAllAreStalled(t *testing.T) {
 		require.Same(t, all[0], mustShare(t, p))
 	})
 }
+
+// A gateway has dropped a connection, and the first probe too. The calls that have waited for the node start as soon as it
+// is reported as Up. By then the pool must know which connection to avoid.
+func TestRecoveredNodeDoesNotOfferItsSilentConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var dropped *conn.Conn
+		accepts := make(chan bool, 1)
+		opts := PoolOptions{ReadTimeout: time.Minute, SuspectAfter: 300 * time.Millisecond, OnChange: func(c HealthChange) {
+			if c.To == Up {
+				accepts <- dropped.Accepts()
+			}
+		}}
+		n, p := newFakeNode(t, opts)
+		over := make(silence)
+		defer close(over)
+		n.setServe(over.serve)
+		dropped = mustShare(t, p)
+		write := submitAndWait(t, dropped, exchange("a"))
+		time.Sleep(conn.LateAfter + 2*opts.SuspectAfter)
+		require.Equal(t, Suspect, p.Health())
+		n.setServe((*conntest.Peer).Echo)
+		require.False(t, <-accepts)
+		write.requireStillWaits(t)
+	})
+}

@@ -90,10 +90,10 @@ func (p *Pool) somethingIsLateLocked() bool {
 // The node is working, so the delay must be a problem of that connection.
 func (p *Pool) noteAnswer() {
 	p.health.endSilence()
-	p.setHealth(Up, nil)
 	for _, l := range p.takeLateReplies() {
-		l.conn.MarkStalled(l.reply)
+		l.conn.MarkStalled(l.reply) // first, or the calls that wait for the node would rush into this connection
 	}
+	p.setHealth(Up, nil)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.health.quiet = false
