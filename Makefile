@@ -75,7 +75,7 @@ fuzz: ## run every fuzz target for FUZZTIME each, 10s by default
 
 .PHONY: soak
 soak: ## the tests at full length and size: hours of outages, all slots resharded, ten million keys, new random seeds, fuzzing; hours
-	SLOTMESH_SOAK=1 go test -count=1 -p 1 -timeout 60m -v ./internal/testing/scenarios/...
+	SLOTMESH_SOAK=1 go test -count=1 -p 1 -timeout 4h -v ./internal/testing/scenarios/...
 	SLOTMESH_SOAK=1 go test -count=1 -timeout 30m -run '/MigrationUnderLoad$$' -v ./internal/testing/conformance
 	SLOTMESH_SOAK=1 go test -count=1 -timeout 30m -run Cycles -v ./clustertest
 	SLOTMESH_SOAK=1 go test -count=1 -parallel 16 -timeout 60m -v ./admin/... ./examples/ops

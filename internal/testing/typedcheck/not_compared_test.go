@@ -21,12 +21,12 @@ var notCompared = []struct {
 	unsupported bool // slotmesh returns ErrUnsupported for these methods
 	methods     string
 }{
-	{"it is not a command: see internal/testing/scenarios/nodes", false, `
+	{"it is not a command: see internal/testing/scenarios/client/nodes_*", false, `
 		AddHook AsyncAutoPipeline AsyncAutoPipelineWithOptions AutoPipeline
 		AutoPipelineWithOptions Close Pipeline Pipelined PoolStats Process PSubscribe
 		SSubscribe Subscribe TxPipeline TxPipelined Watch
 	`},
-	{"both clients panic: see internal/testing/scenarios/nodes", false, `Quit`},
+	{"both clients panic: see internal/testing/scenarios/client/nodes_*", false, `Quit`},
 	{"in slotmesh it shuts down the client instead of a server", false, `Shutdown`},
 	{"it is for a single node, and go-redis would stop that node", true, `
 		ShutdownNoSave ShutdownSave

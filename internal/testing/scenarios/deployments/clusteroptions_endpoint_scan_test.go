@@ -1,0 +1,110 @@
+package deployments_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
+)
+
+// A blocking read takes the scan's connection for a while. So the scan begins and ends at one server, and some of its pages
+// come from the other.
+func TestScanMissesNoKeyWhileAnEndpointLeadsToTwoServers(t *testing.T) {
+	t.Parallel()
+	e := startEndpoint(t)
+	ctx, client := within(t), e.connect()
+	for _, server := range []*redis.Client{e.old, e.next} {
+		require.NoError(t, server.Eval(ctx, "for i = 2, ARGV[1] do redis.call('set', i, 1) end return redis.call('set', 'k', 1)", nil, members).Err())
+	}
+	seen, cursor := map[string]bool{}, uint64(0)
+	page := func() {
+		keys, next, err := client.Scan(ctx, cursor, "", 500).Result()
+		require.NoError(t, err)
+		for _, key := range keys {
+			seen[key] = true
+		}
+		cursor = next
+	}
+	page()
+	e.target.Store(e.next)
+	read := make(chan error, 1)
+	go func() { read <- client.XRead(ctx, &redis.XReadArgs{Streams: []string{"stream", "$"}}).Err() }()
+	require.Eventually(t, func() bool {
+		return strings.Contains(e.old.Info(ctx, "clients").Val(), "blocked_clients:1")
+	}, harness.Timeout, time.Millisecond)
+	page()
+	page()
+	require.NoError(t, e.old.XAdd(ctx, &redis.XAddArgs{Stream: "stream", Values: []string{"a", "b"}}).Err())
+	require.NoError(t, <-read)
+	for cursor != 0 {
+		page()
+	}
+	delete(seen, "stream")
+	require.Equal(t, members, len(seen))
+}
+
+// A reader endpoint leads each connection to another replica, and blocking reads shuffle the dedicated connections.
+func TestScanEndsBehindABalancedAddress(t *testing.T) {
+	t.Parallel()
+	e := startEndpoint(t)
+	ctx, client := within(t), e.connect()
+	servers := []*redis.Client{e.old, e.next}
+	for _, server := range servers {
+		require.NoError(t, server.Eval(ctx, "for i = 2, ARGV[1] do redis.call('set', i, 1) end return redis.call('set', 'k', 1)", nil, members).Err())
+	}
+	popped := make(chan error, 2)
+	block := func(server *redis.Client) {
+		go func() { popped <- client.BLPop(ctx, 0, "list").Err() }()
+		require.Eventually(t, func() bool {
+			return strings.Contains(server.Info(ctx, "clients").Val(), "blocked_clients:1")
+		}, harness.Timeout, time.Millisecond)
+	}
+	block(e.old)
+	e.target.Store(e.next)
+	block(e.next)
+	seen := map[string]bool{}
+	for page, cursor := 0, uint64(0); page == 0 || cursor != 0; page++ {
+		server := servers[page%2] // only the connection to this one is free
+		require.NoError(t, server.RPush(ctx, "list", 1).Err())
+		require.NoError(t, <-popped)
+		keys, next, err := client.Scan(ctx, cursor, "", 500).Result()
+		require.NoError(t, err)
+		for _, key := range keys {
+			seen[key] = true
+		}
+		cursor = next
+		block(server)
+	}
+	require.Len(t, seen, members)
+}
+
+// The connection for large replies would lead to the other server, which orders its keys differently.
+func TestScanWithLargePagesStaysAtOneServer(t *testing.T) {
+	t.Parallel()
+	e := startEndpoint(t)
+	ctx, client := within(t), e.connect()
+	for _, server := range []*redis.Client{e.old, e.next} {
+		require.NoError(t, server.Eval(ctx, `for i = 1, ARGV[1] do
+			local name = string.rep('x', 100) .. i
+			redis.call('set', name, 1) redis.call('sadd', 'set', name)
+		end return 1`, nil, members).Err())
+	}
+	e.target.Store(e.next)
+	for _, first := range []func() *redis.ScanCmd{
+		func() *redis.ScanCmd { return client.SScan(ctx, "set", 0, "", 700) },
+		func() *redis.ScanCmd { return client.Scan(ctx, 0, "x*", 700) },
+	} {
+		for range 3 {
+			it, seen := first().Iterator(), map[string]bool{}
+			for name := range it.Vals(ctx) {
+				seen[name] = true
+			}
+			require.NoError(t, it.Err())
+			require.Equal(t, members, len(seen))
+		}
+	}
+}

@@ -1,0 +1,45 @@
+package deployments_test
+
+import (
+	"crypto/tls"
+	"net"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
+)
+
+// The URL contains a host name, but the slot map contains IP addresses. The client must accept a node's certificate if
+// it is valid for either the host name in the URL or the node's own address.
+func TestCertificateMayNameTheSeedOrTheNode(t *testing.T) {
+	t.Parallel()
+	ca := newAuthority(t)
+	certificates := []tls.Certificate{ca.issue("service", "localhost")}
+	c := realcluster.Start(t, realcluster.Config{TLS: &realcluster.TLS{
+		Cert: ca.path("service.pem"), Key: ca.path("service.key"), CA: ca.path("ca.pem"),
+		Client: &tls.Config{RootCAs: ca.pool, Certificates: certificates, ServerName: "localhost"},
+	}})
+	o, err := slotmesh.ParseURL("rediss://" + strings.Replace(c.Addrs()[0], "127.0.0.1", "localhost", 1))
+	require.NoError(t, err)
+	o.TLSConfig.RootCAs, o.TLSConfig.Certificates = ca.pool, certificates
+	useAll(t, connect(t, o.Addrs[0], o.TLSConfig))
+
+	install := func(addr, name string) {
+		_, err := c.Do(within(t), addr, "CONFIG", "SET", "tls-cert-file", ca.path(name+".pem"), "tls-key-file", ca.path(name+".key"))
+		require.NoError(t, err)
+	}
+	ca.issue("own", "node.test", net.IPv4(127, 0, 0, 1))
+	install(c.Addrs()[1], "own")
+	useAll(t, connect(t, o.Addrs[0], o.TLSConfig))
+
+	ca.issue("wrong", "other.test")
+	install(c.Addrs()[2], "wrong")
+	o.Retry.MaxRetries, o.Breaker.SuspectAfter = -1, -1
+	client, err := slotmesh.New(within(t), o)
+	require.NoError(t, err)
+	defer client.Close()
+	require.ErrorContains(t, client.Ready(within(t)), "TLSConfig.ServerName")
+}

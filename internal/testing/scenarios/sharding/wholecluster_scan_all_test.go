@@ -1,0 +1,310 @@
+package sharding_test
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"iter"
+	"runtime/metrics"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/batch"
+	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
+)
+
+// scanAll returns how often ScanAll returned each key.
+func scanAll(c *harness.Cluster, ctx context.Context, match string, opts ...slotmesh.ScanOption) map[string]int {
+	times := make(map[string]int)
+	for key, err := range c.Client.ScanAll(ctx, match, opts...) {
+		require.NoError(c.T, err)
+		times[key]++
+	}
+	return times
+}
+
+func TestScanAllSelectsKeysByPatternAndType(t *testing.T) {
+	harness.Run(t, func(c *harness.Cluster) {
+		ctx := c.Context()
+		require.Empty(c.T, scanAll(c, ctx, ""))
+		want := fill(c, 20)
+		require.NoError(c.T, c.Client.HSet(ctx, "a hash", "field", 1).Err())
+		require.Len(c.T, scanAll(c, ctx, "", slotmesh.WithScanCount(7)), len(want)+1)
+		require.Len(c.T, scanAll(c, ctx, "*whole1?"), 30)
+		require.Equal(c.T, map[string]int{"a hash": 1}, scanAll(c, ctx, "a*", slotmesh.WithKeyType("hash")))
+		require.Empty(c.T, scanAll(c, ctx, "a*", slotmesh.WithKeyType("list")))
+		for range c.Client.ScanAll(ctx, "") {
+			break
+		}
+		for key, err := range c.Client.ScanAll(ctx, "", slotmesh.WithScanCount(0)) {
+			require.Empty(c.T, key)
+			require.ErrorContains(c.T, err, "WithScanCount")
+		}
+	})
+}
+
+func TestScanRateIsLimited(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		fill(c, 100)
+		began := time.Now()
+		require.Len(c.T, scanAll(c, c.Context(), "", slotmesh.WithScanRate(100)), 300)
+		require.Greater(c.T, time.Since(began), 1900*time.Millisecond, "the last page needs no pause after it")
+		ended, cancel := context.WithTimeout(c.Context(), time.Second)
+		defer cancel()
+		var last error
+		for _, err := range c.Client.ScanAll(ended, "", slotmesh.WithScanRate(100)) {
+			last = err
+		}
+		require.ErrorIs(c.T, last, context.DeadlineExceeded)
+	})
+}
+
+// ScanAll must find every key while slots move to another master and back. A plain SCAN would miss some keys.
+// With SLOTMESH_SOAK=1, almost all slots move there and back 10 times.
+func TestScanAllMissesNoKeyWhileSlotsMove(t *testing.T) {
+	slots, runs := 48, 1
+	if harness.Soaks() {
+		slots, runs = hashtag.Slots, 10 // each run moves all slots there and back, so every slot moves 20 times
+	}
+	harness.Run(t, func(c *harness.Cluster) {
+		ctx, cancel := context.WithTimeout(c.T.Context(), time.Hour)
+		defer cancel()
+		var want []batch.Pair
+		for i := range slots {
+			for n := range 5 {
+				want = append(want, batch.Pair{Key: harness.KeyIn(uint16(i*hashtag.Slots/slots), fmt.Sprint("n", n)), Value: "v"})
+			}
+		}
+		_, err := batch.MSet(ctx, c.Client, want)
+		require.NoError(c.T, err)
+		scans := 0
+		for range runs {
+			moved := moveThereAndBack(ctx, c, slots)
+			for done := false; !done; scans++ {
+				select {
+				case <-moved:
+					done = true // all moves are finished; scan one last time
+				default:
+				}
+				found := scanAll(c, ctx, "", slotmesh.WithScanCount(100))
+				for _, pair := range want {
+					if found[pair.Key] == 0 {
+						require.NoError(c.T, c.Client.Get(ctx, pair.Key).Err(), "the servers have lost the key")
+						require.Fail(c.T, "missed a key", "%s, scan %d", pair.Key, scans)
+					}
+				}
+				require.Len(c.T, found, len(want))
+			}
+		}
+		c.T.Logf("%d scans found all %d keys", scans, len(want))
+	})
+}
+
+// moveThereAndBack moves slots to the next master and back. It closes the returned channel when all slots are back.
+//
+// It moves the slots of one master at a time, with up to 8 migrations running in parallel. Before it continues with
+// the next master, it waits until all nodes know the new owner. Without this wait, two masters could get the same
+// config epoch, and Redis 7.0 would then delete keys.
+func moveThereAndBack(ctx context.Context, c *harness.Cluster, slots int) <-chan struct{} {
+	done, masters := make(chan struct{}), c.Masters()
+	c.Callers.Go(func() {
+		defer close(done)
+		for step := range 2 * len(masters) {
+			home, there := step%len(masters), step < len(masters)
+			to := masters[home]
+			if there {
+				to = masters[(home+1)%len(masters)]
+			}
+			var movers errgroup.Group
+			movers.SetLimit(8)
+			for i := range slots {
+				if i%(slots/len(masters)) < 2 {
+					continue // each master keeps two slots, because Redis turns a master without slots into a replica
+				}
+				if slot := uint16(i * hashtag.Slots / slots); int(slot)*len(masters)/hashtag.Slots == home {
+					movers.Go(func() error { return c.Migrate(ctx, slot, to) })
+				}
+			}
+			if err := cmp.Or(movers.Wait(), c.WaitReady()); err != nil && ctx.Err() == nil {
+				c.T.Error(err)
+				return
+			}
+		}
+	})
+	return done
+}
+
+// If the migration of a slot is not finished, the keys of the slot are on two
+// masters. This state can last for days.
+func TestScanReadsBothMastersOfAMovingSlot(t *testing.T) {
+	harness.Run(t, func(c *harness.Cluster) {
+		ctx, slot := c.Context(), c.NewSlot()
+		want := map[string]int{}
+		for i := range 10 {
+			key := harness.KeyIn(slot, fmt.Sprint(i))
+			require.NoError(c.T, c.Client.Set(ctx, key, i, 0).Err())
+			want[key] = 1
+		}
+		c.OpenSlot(slot, 4)
+		require.Equal(c.T, want, scanAll(c, ctx, ""))
+		require.Equal(c.T, want, scanAll(c, ctx, harness.KeyIn(slot, "*")))
+
+		// Repeat the scan with a slot map that has no node IDs. The client then cannot look up the importing master by
+		// its ID, and must find it by following a redirect.
+		client := c.Connect(func(o *slotmesh.Options) {
+			o.ClusterSlots = func(ctx context.Context) ([]redis.ClusterSlot, error) {
+				slots, err := c.Client.ClusterSlots(ctx).Result()
+				for i := range slots {
+					slots[i].Nodes[0].ID = ""
+				}
+				return slots, err
+			}
+		})
+		keys, _, err := client.Scan(ctx, 0, harness.KeyIn(slot, "*"), 0).Result()
+		require.NoError(c.T, err)
+		require.Len(c.T, keys, len(want))
+	})
+}
+
+func TestScanAllMissesNoKeyWhileReplicasTakeOver(t *testing.T) {
+	harness.Config{Replicas: 1}.Embedded(t, func(c *harness.Cluster) {
+		ctx := c.Context()
+		var pairs []batch.Pair
+		for i := range 1000 {
+			pairs = append(pairs, batch.Pair{Key: fmt.Sprint("k", i)})
+		}
+		_, err := batch.MSet(ctx, c.Client, pairs)
+		require.NoError(c.T, err)
+		replicas := slices.DeleteFunc(c.Addrs(), func(addr string) bool { return slices.Contains(c.Masters(), addr) })
+		found := map[string]bool{}
+		for key, err := range c.Client.ScanAll(ctx, "", slotmesh.WithScanCount(50)) {
+			require.NoError(c.T, err)
+			if found[key] = true; len(found)%300 == 0 {
+				require.NoError(c.T, c.Faults.Promote(ctx, replicas[len(found)/300-1]))
+			}
+		}
+		require.Len(c.T, found, len(pairs))
+	})
+}
+
+func TestCloseEndsAScan(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		fill(c, 100)
+		client := c.Connect()
+		var last error
+		for _, err := range client.ScanAll(c.Context(), "", slotmesh.WithScanCount(10)) {
+			last = err
+			_ = client.Close()
+		}
+		require.ErrorIs(c.T, last, slotmesh.ErrClosed)
+	})
+}
+
+// With SLOTMESH_SOAK=1 there are ten million keys.
+func TestScanAllNeedsLittleMemory(t *testing.T) {
+	n := 100_000
+	if harness.Soaks() {
+		n = 10_000_000
+	}
+	harness.NeedMemory(t, 4<<30)
+	harness.Real(t, func(c *harness.Cluster) {
+		ctx, client := c.T.Context(), c.Connect(c.Direct)
+		for key, err := range batch.MSetSeq(ctx, client, numberedPairs(n)) {
+			require.NoError(c.T, err, key)
+		}
+		objects := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
+		seen, found, peak := make([]bool, n), 0, uint64(0)
+		before := harness.MeasureFootprint().Heap
+		began := time.Now()
+		for key, err := range client.ScanAll(ctx, "scan:*") {
+			if err != nil {
+				c.T.Fatal(err)
+			}
+			if i, err := strconv.Atoi(strings.TrimPrefix(key, "scan:")); err == nil && !seen[i] {
+				seen[i] = true
+				found++
+			}
+			if found%1000 == 0 {
+				metrics.Read(objects)
+				peak = max(peak, objects[0].Value.Uint64())
+			}
+		}
+		c.T.Logf("%d keys in %v, %d MiB of heap", found, time.Since(began).Round(time.Millisecond), (int(peak)-int(before))>>20)
+		require.Equal(c.T, n, found)
+		require.Less(c.T, int(peak), int(before)+64<<20)
+		require.NoError(c.T, client.FlushAll(ctx).Err())
+		require.Empty(c.T, scanAll(c, ctx, ""))
+	})
+}
+
+func numberedPairs(n int) iter.Seq[batch.Pair] {
+	return func(yield func(batch.Pair) bool) {
+		for i := range n {
+			if !yield(batch.Pair{Key: fmt.Sprint("scan:", i), Value: "v"}) {
+				return
+			}
+		}
+	}
+}
+
+// A user whose ACL permits only some keys can scan these keys, even while their
+// slot moves.
+func TestUserWithFewKeysScansAMovingSlot(t *testing.T) {
+	harness.Real(t, func(c *harness.Cluster) {
+		ctx, slot := c.Context(), c.NewSlot()
+		for _, addr := range c.Masters() {
+			c.MustDo(addr, "acl", "setuser", "scanner", "reset", "on", ">secret", "+@all", "~*:app:*")
+		}
+		client := c.Connect(func(o *slotmesh.Options) { o.Username, o.Password = "scanner", "secret" })
+		want := map[string]int{}
+		for i := range 4 {
+			key := harness.KeyIn(slot, fmt.Sprint(":app:", i))
+			require.NoError(c.T, c.Client.Set(ctx, key, i, 0).Err())
+			want[key] = 1
+		}
+		c.OpenSlot(slot, 2)
+		found := map[string]int{}
+		for key, err := range client.ScanAll(ctx, "*:app:*") {
+			require.NoError(c.T, err)
+			found[key]++
+		}
+		require.Equal(c.T, want, found)
+	})
+}
+
+// The migration of the slot was interrupted: the old master is still in the
+// state MIGRATING, but the new master is not in the state IMPORTING.
+func TestScanOfAStuckSlot(t *testing.T) {
+	harness.Real(t, func(c *harness.Cluster) {
+		ctx, slot := c.Context(), c.NewSlot()
+		want := map[string]int{}
+		for i := range 4 {
+			key := harness.KeyIn(slot, fmt.Sprint(i))
+			require.NoError(c.T, c.Client.Set(ctx, key, i, 0).Err())
+			want[key] = 1
+		}
+		from, to := c.OpenSlot(slot, 2)
+		c.MustDo(to, "cluster", "setslot", slot, "stable")
+		// The new master now has keys of a slot that it neither serves nor imports. Some server versions hide such
+		// keys from all clients, so the scan cannot find them. Therefore ask both nodes which keys they show, and
+		// expect only those keys.
+		listed := map[string]int{}
+		for _, addr := range []string{from, to} {
+			for _, key := range c.MustDo(addr, "cluster", "getkeysinslot", slot, len(want)).([]any) {
+				listed[key.(string)] = 1
+			}
+		}
+		require.Equal(c.T, listed, scanAll(c, ctx, ""))
+		c.MustDo(to, "cluster", "setslot", slot, "importing", c.MustDo(from, "cluster", "myid"))
+		require.Equal(c.T, want, scanAll(c, ctx, ""))
+	})
+}
