@@ -88,7 +88,7 @@ func TestWritesLeaveAConnectionThatWasDroppedSilently(t *testing.T) {
 		c.MustDo(c.Masters()[0], "client", "pause", 800, "write") // leaves spare connections
 		require.Zero(c.T, writeSteadily(c, 2*time.Second, time.Second))
 		g.forgetAll()
-		require.LessOrEqual(c.T, writeSteadily(c, 7*time.Second, time.Second), 50, "usually those of the first 400 ms, since the probe is lost too")
+		require.LessOrEqual(c.T, writeSteadily(c, 7*time.Second, time.Second), 21, "those of the first 400 ms, since the probe is lost too")
 	})
 }
 
