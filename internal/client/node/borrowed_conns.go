@@ -38,6 +38,8 @@ func (p *Pool) Borrow() (*conn.Conn, *Opening) { return p.borrow(p.ctx, p.permit
 // borrowing fails immediately with ErrTooManyBlocked.
 func (p *Pool) BorrowToBlock() (*conn.Conn, *Opening) { return p.borrow(p.ctx, p.blockPermits) }
 
+func (p *Pool) hasBlockedCalls() bool { return len(p.blockPermits) > 0 }
+
 // BorrowToWatch borrows a connection for WATCH. See Borrow for the results. Its limit is separate, because the user's
 // function may need other connections while it holds this one.
 func (p *Pool) BorrowToWatch() (*conn.Conn, *Opening) { return p.borrow(p.ctx, p.watchPermits) }
@@ -52,12 +54,12 @@ func (p *Pool) BorrowInBackground() (*conn.Conn, *Opening) {
 func (p *Pool) borrow(ctx context.Context, from permits) (*conn.Conn, *Opening) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err := p.health.unavailable.Load(); err != nil {
+	if err := p.monitor.unavailable.Load(); err != nil {
 		return nil, p.failedOpening(err)
 	}
 	select {
 	case from <- struct{}{}:
-		p.watchBlockedLocked()
+		p.monitor.watchBlockedLocked()
 	default:
 		if from == p.blockPermits && !p.closed {
 			return nil, p.failedOpening(fmt.Errorf("%w: slotmesh.Options.Limits.Blocked is %d", ErrTooManyBlocked, cap(from)))

@@ -99,8 +99,8 @@ func (p *Pool) Retire() {
 	for _, c := range p.idle {
 		c.Abort(conn.ErrClosed)
 	}
-	if p.probeConn != nil {
-		p.probeConn.Abort(conn.ErrClosed)
+	if p.monitor.probeConn != nil {
+		p.monitor.probeConn.Abort(conn.ErrClosed)
 	}
 }
 
@@ -115,13 +115,10 @@ func (p *Pool) closeForNew() []*conn.Conn {
 // closeLocked stops the pool from providing connections. The caller must hold p.mu.
 func (p *Pool) closeLocked() {
 	p.closed = true
-	p.health.unavailable.Store(nil) // callers now get conn.ErrClosed, not an *UnavailableError
+	p.monitor.stopLocked()
 	p.cancel()
 	if p.trimmer != nil {
 		p.trimmer.Stop()
-	}
-	if p.blockedCheck != nil {
-		p.blockedCheck.Stop()
 	}
 }
 

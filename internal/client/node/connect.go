@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,58 +30,13 @@ func (e *ConnectError) Unwrap() error { return e.Err }
 
 // connect opens a connection and does the handshake, if the breaker allows it.
 func (p *Pool) connect(ctx context.Context, opts conn.Options) (*conn.Conn, error) {
-	p.health.lastWanted.Store(time.Now().UnixNano())
-	report, err := p.askBreaker()
+	report, err := p.monitor.allowDial()
 	if err != nil {
-		p.noteFailure(err)
-		p.startWatching()
 		return nil, err
 	}
 	c, err := p.open(ctx, opts)
 	report(err)
-	if err == nil && p.Health() != Up {
-		p.noteSignOfLife()
-	}
-	if err != nil && p.breakerIsOpen() {
-		p.noteFailure(err)
-	}
 	return c, err
-}
-
-// askBreaker asks the circuit breaker whether an attempt to connect is allowed. If so, the caller must call the
-// function `report` with the result of the attempt. If not, the error is an *UnavailableError.
-func (p *Pool) askBreaker() (report func(error), err error) {
-	if p.opts.Breaker == nil {
-		return func(error) {}, nil
-	}
-	reportOutcome, err := p.opts.Breaker.Allow()
-	if err != nil {
-		return nil, &UnavailableError{Health: Down, Since: time.Now(), Err: cmp.Or(p.health.lastFailure(), err)}
-	}
-	return func(err error) {
-		outcome := p.outcome(err)
-		if outcome != ErrInconclusive {
-			p.health.lastOutcome.Store(&outcome)
-		}
-		reportOutcome(outcome)
-	}, nil
-}
-
-// ErrInconclusive means that a probe or connection attempt ended without showing whether the node is available, for
-// example because it was cancelled.
-var ErrInconclusive = errors.New("no verdict")
-
-// outcome converts the error of an attempt into the result for the breaker. The result is nil
-// if the node has answered, even if it has answered with an error.
-func (p *Pool) outcome(err error) error {
-	switch {
-	case err == nil, isRefusal(err):
-		return nil
-	case p.ctx.Err() != nil, errors.Is(err, context.Canceled), errors.Is(err, ErrInconclusive), errors.As(err, new(*callbackError)):
-		return ErrInconclusive
-	default:
-		return err
-	}
 }
 
 // open opens a connection and does the handshake. It adds the options that all connections have to opts. If there is a

@@ -158,7 +158,7 @@ func TestDialTimeoutIsNoEvidenceIfThisProcessHasLostTheTime(t *testing.T) {
 				return nil, attempt.Err()
 			})
 			require.ErrorIs(t, err, context.DeadlineExceeded)
-			require.Equal(t, blamed, p.outcome(err) != ErrInconclusive, lost)
+			require.Equal(t, blamed, p.monitor.outcome(err) != ErrInconclusive, lost)
 		})
 	}
 }

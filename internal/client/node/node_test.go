@@ -20,7 +20,7 @@ func TestReadsAvoidNodeForSomeTime(t *testing.T) {
 		require.False(t, n.TakesReads())
 		time.Sleep(time.Second)
 		require.True(t, n.TakesReads())
-		n.Pool.setHealth(Suspect, nil)
+		n.Pool.monitor.setHealth(Suspect, nil)
 		require.False(t, n.TakesReads())
 	})
 }

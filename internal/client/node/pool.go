@@ -24,29 +24,24 @@ type Pool struct {
 	opts         PoolOptions
 	ctx          context.Context // cancelled when the pool is closed
 	cancel       context.CancelFunc
-	shared       [lanes * maxShared]sharedConn // maxShared connections for each Lane
-	permits      permits                       // for Borrow and BorrowInBackground
-	blockPermits permits                       // for BorrowToBlock
-	watchPermits permits                       // for BorrowToWatch
+	monitor      monitor
+	shared       sharedConns
+	permits      permits // for Borrow and BorrowInBackground
+	blockPermits permits // for BorrowToBlock
+	watchPermits permits // for BorrowToWatch
 
 	mu            sync.Mutex
 	closed        bool
 	idle          []*conn.Conn           // connections that can be borrowed; the most recently used connection is last
 	trimmer       *time.Timer            // calls trimIdle; nil unless there have been more than maxIdle idle connections
-	blockedCheck  *time.Timer            // see watchBlockedLocked; nil unless calls have blocked recently
 	borrowed      map[*conn.Conn]permits // for each borrowed connection, the semaphore from which it took a permit
 	retired       []*conn.Conn           // connections that accept no new requests and close after their last reply
-	probeConn     *conn.Conn             // connection for the next probe; nil while a probe uses it
 	unclaimed     int                    // number of dials that are still running although the callers that wanted to borrow the connections have given up
 	renewing      bool                   // true while a goroutine is authenticating the connections with new credentials
 	renewAgain    bool                   // true if the goroutine that renews the credentials must start over, because they may have changed again
 	login         conn.Login             // the credentials that the last renewal of the authentication has read
 	loginRenewals uint64                 // value of the field `renewals` just before `login` was fetched
-	health        healthState
 	goroutines    sync.WaitGroup
-
-	signsOfLife chan struct{} // signals that an unavailable node has sent data or accepted a connection; capacity 1
-	notifying   sync.Mutex    // held during a health change and its OnChange call, so that changes are reported in order
 
 	reconnectedAt time.Time // last time that Reconnect had an effect
 	generation    uint64    // incremented by Reconnect; a connection that was opened before the increment gets no new requests
@@ -86,8 +81,9 @@ func NewPool(opts PoolOptions) *Pool {
 	limit := func(n int) permits { return make(permits, cmp.Or(max(0, n), 1000)) }
 	p := &Pool{
 		opts: opts, permits: limit(opts.MaxBorrowed), blockPermits: limit(opts.MaxBlocked), watchPermits: limit(opts.MaxWatching),
-		borrowed: make(map[*conn.Conn]permits), signsOfLife: make(chan struct{}, 1), anyConnectTime: new(ConnectTime),
+		borrowed: make(map[*conn.Conn]permits), anyConnectTime: new(ConnectTime),
 	}
+	p.monitor.pool, p.monitor.signsOfLife = p, make(chan struct{}, 1)
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	return p
 }
@@ -103,8 +99,8 @@ func (p *Pool) allConns() []*conn.Conn {
 			all = append(all, c)
 		}
 	}
-	if p.probeConn != nil {
-		all = append(all, p.probeConn)
+	if p.monitor.probeConn != nil {
+		all = append(all, p.monitor.probeConn)
 	}
 	return all
 }

@@ -78,6 +78,6 @@ func (p *Pool) connOptions(o conn.Options) conn.Options {
 	if o.MaxLifetime > 0 && p.opts.LifetimeJitter > 0 {
 		o.MaxLifetime -= rand.N(min(p.opts.LifetimeJitter, o.MaxLifetime/2))
 	}
-	o.OnSuspendedReply, o.OnPush = p.noteSignOfLife, p.opts.OnPush
+	o.OnSuspendedReply, o.OnPush = p.monitor.noteSignOfLife, p.opts.OnPush
 	return o
 }

@@ -83,7 +83,7 @@ func TestNodeIsUpInBothRoles(t *testing.T) {
 		require.True(t, s.IsUp("a"), "nothing is known about it")
 		var replica *Node
 		s.Update(nil, func(serving func(Endpoint) *Node) { replica = serving(Endpoint{Addr: "a", Replica: true}) })
-		replica.Pool.setHealth(Suspect, nil)
+		replica.Pool.monitor.setHealth(Suspect, nil)
 		require.False(t, s.IsUp("a"))
 		require.True(t, s.Master("a").IsUp())
 	})

@@ -23,6 +23,34 @@ func (s *sharedConn) isVacant() bool {
 	return c == nil || c.Closing()
 }
 
+// sharedConns holds maxShared connections for each Lane.
+type sharedConns [lanes * maxShared]sharedConn
+
+// some reports whether f is true for one of the connections. It takes no lock.
+func (all *sharedConns) some(f func(*conn.Conn) bool) bool {
+	for i := range all {
+		if c := all[i].conn.Load(); c != nil && f(c) {
+			return true
+		}
+	}
+	return false
+}
+
+// suspend suspends the connections, or resumes them if err is nil. A suspended connection rejects new exchanges. The
+// callers that wait for a connection to open get err. The caller must hold Pool.mu.
+func (all *sharedConns) suspend(err *UnavailableError) {
+	for i := range all {
+		s := &all[i]
+		if c := s.conn.Load(); c != nil {
+			c.SetSuspended(err != nil)
+		}
+		if o := s.opening; o != nil && err != nil {
+			s.opening = nil
+			o.deliver(nil, err)
+		}
+	}
+}
+
 const (
 	// maxLaneWait is how long callers wait for a connection to open before they look for another, every lookAgain.
 	maxLaneWait = 2 * conn.LateAfter
@@ -45,7 +73,7 @@ func (p *Pool) Shared(l Lane) (*conn.Conn, *Opening) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err := p.health.unavailable.Load(); err != nil {
+	if err := p.monitor.unavailable.Load(); err != nil {
 		return nil, p.failedOpening(err)
 	}
 	var best *conn.Conn
@@ -126,7 +154,7 @@ func (p *Pool) dialShared(l Lane, s *sharedConn) {
 	s.opening, o.slow = o, slow.Done()
 	p.goroutines.Go(func() {
 		defer stop()
-		timer := time.AfterFunc(conn.LateAfter, p.startWatching)
+		timer := time.AfterFunc(conn.LateAfter, p.monitor.startWatching)
 		defer timer.Stop()
 		c, err := p.connectInLane(l)
 		p.mu.Lock()

@@ -33,7 +33,7 @@ func TestStoppedProcessDoesNotMakeNodeSuspect(t *testing.T) {
 		c := mustShare(t, p)
 		done, start := make(chan error, 1), time.Now()
 		go func() { done <- do(t.Context(), c, exchange("a")) }()
-		require.Eventually(t, p.health.watching.Load, 10*time.Second, time.Millisecond, "the reply is late")
+		require.Eventually(t, p.monitor.watching.Load, 10*time.Second, time.Millisecond, "the reply is late")
 		stopProcess(t)
 		if answers {
 			close(over)

@@ -35,10 +35,10 @@ func (p *Pool) RefusesTracking() bool {
 // connectInLane opens a shared connection for l.
 func (p *Pool) connectInLane(l Lane) (*conn.Conn, error) {
 	if l < TrackedLane {
-		return p.connect(p.ctx, conn.Options{Lane: uint8(l), OnLate: p.noteLateReply})
+		return p.connect(p.ctx, conn.Options{Lane: uint8(l), OnLate: p.monitor.noteLateReply})
 	}
 	tracker := p.opts.NewTracker()
-	c, err := p.connect(p.ctx, conn.Options{Lane: uint8(l), OnLate: p.noteLateReply, Listener: tracker})
+	c, err := p.connect(p.ctx, conn.Options{Lane: uint8(l), OnLate: p.monitor.noteLateReply, Listener: tracker})
 	if err == nil {
 		p.untrackedUntil.Store(nil)
 		p.goroutines.Go(func() { tracker.KeepConfirmed(p.ctx, c) })

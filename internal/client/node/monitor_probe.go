@@ -29,10 +29,10 @@ type unanswered struct {
 }
 
 // endSilence forgets the unanswered probes.
-func (h *healthState) endSilence() {
-	if h.silence != nil {
-		h.silence.stop()
-		h.silence = nil
+func (m *monitor) endSilence() {
+	if m.silence != nil {
+		m.silence.stop()
+		m.silence = nil
 	}
 }
 
@@ -41,67 +41,57 @@ func (h *healthState) endSilence() {
 // The probe may need a new connection, so a distant node gets the time for that too.
 //
 // n is the number of earlier probes.
-func (p *Pool) probe(n int) error {
+func (m *monitor) probe(n int) error {
 	select {
 	// Discard the result of an earlier PING, if there is one. A result is left over if the previous call of `probe`
 	// returned before its PING had finished, because the node showed another sign of life.
-	case <-p.health.probeResult:
-		p.health.probeResult = nil
+	case <-m.probeResult:
+		m.probeResult = nil
 	default:
 	}
-	if p.health.probeResult == nil { // start a new probe only if no probe is running
+	if m.probeResult == nil { // start a new probe only if no probe is running
 		result := make(chan error, 1)
-		p.health.probeResult = result
-		p.goroutines.Go(func() { result <- p.sendProbe(n) })
+		m.probeResult = result
+		m.pool.goroutines.Go(func() { result <- m.sendProbe(n) })
 	}
-	if p.health.silence == nil {
-		p.health.silence = &unanswered{since: time.Now()}
-		p.health.silence.tooLong, p.health.silence.stop = fairtime.WithTimeout(p.ctx, p.opts.SuspectAfter+p.timeToConnect())
+	if m.silence == nil {
+		m.silence = &unanswered{since: time.Now()}
+		m.silence.tooLong, m.silence.stop = fairtime.WithTimeout(m.pool.ctx, m.pool.opts.SuspectAfter+m.pool.timeToConnect())
 	}
 	var suspect <-chan struct{}
-	if p.opts.SuspectAfter > 0 && p.Health() == Up {
-		suspect = p.health.silence.tooLong.Done()
+	if m.pool.opts.SuspectAfter > 0 && m.health() == Up {
+		suspect = m.silence.tooLong.Done()
 	}
 	for {
 		select {
-		case err := <-p.health.probeResult:
-			p.health.probeResult = nil
+		case err := <-m.probeResult:
+			m.probeResult = nil
 			return err
-		case <-p.signsOfLife:
+		case <-m.signsOfLife:
 			return nil
 		case <-suspect:
 			switch suspect = nil; {
-			case p.heardSince(p.health.silence.since):
+			case m.pool.shared.some(func(c *conn.Conn) bool { return c.HeardSince(m.silence.since) }):
 				return nil
-			case p.somethingIsLate():
-				p.setHealth(Suspect, nil)
+			case m.somethingIsLate():
+				m.setHealth(Suspect, nil)
 			}
-		case <-p.ctx.Done():
+		case <-m.pool.ctx.Done():
 			return conn.ErrClosed
 		}
 	}
 }
 
-// heardSince reports whether any shared connection has received data from the node since t.
-func (p *Pool) heardSince(t time.Time) bool {
-	for i := range p.shared {
-		if c := p.shared[i].conn.Load(); c != nil && c.HeardSince(t) {
-			return true
-		}
-	}
-	return false
-}
-
 // sendProbe sends a PING and waits for the reply.
-func (p *Pool) sendProbe(n int) (err error) {
-	report, err := p.askBreaker()
+func (m *monitor) sendProbe(n int) (err error) {
+	report, err := m.askBreaker()
 	if err != nil {
 		return err
 	}
 	defer func() { report(err) }()
-	ctx, cancel := fairtime.WithTimeout(background(p.ctx), p.probeTimeout(n)+p.timeToConnect())
+	ctx, cancel := fairtime.WithTimeout(background(m.pool.ctx), m.probeTimeout(n)+m.pool.timeToConnect())
 	defer cancel()
-	c, err := p.takeProbeConn(ctx)
+	c, err := m.takeProbeConn(ctx)
 	if isCheckRefused(err) {
 		return nil // the node refused the cluster check, for example with LOADING, so it is alive
 	}
@@ -112,12 +102,12 @@ func (p *Pool) sendProbe(n int) (err error) {
 	if isRefusal(err) {
 		err = nil // even an error reply proves that the node is alive
 	}
-	p.keepProbeConn(c, err == nil)
+	m.keepProbeConn(c, err == nil)
 	return err
 }
 
-func (p *Pool) probeTimeout(n int) time.Duration {
-	switch limit := p.opts.DialTimeout; {
+func (m *monitor) probeTimeout(n int) time.Duration {
+	switch limit := m.pool.opts.DialTimeout; {
 	case limit <= 0:
 		return probeTimeout
 	case n%longProbeEvery == longProbeEvery-1:
@@ -128,24 +118,24 @@ func (p *Pool) probeTimeout(n int) time.Duration {
 }
 
 // takeProbeConn returns the connection for probes. The caller then owns this connection.
-func (p *Pool) takeProbeConn(ctx context.Context) (*conn.Conn, error) {
-	p.mu.Lock()
-	c := p.probeConn
-	p.probeConn = nil
-	p.mu.Unlock()
-	if c != nil && p.isReusable(c) {
+func (m *monitor) takeProbeConn(ctx context.Context) (*conn.Conn, error) {
+	m.pool.mu.Lock()
+	c := m.probeConn
+	m.probeConn = nil
+	m.pool.mu.Unlock()
+	if c != nil && m.pool.isReusable(c) {
 		return c, nil
 	}
-	return p.open(ctx, conn.Options{ReadBuffer: borrowedBuffer})
+	return m.pool.open(ctx, conn.Options{ReadBuffer: borrowedBuffer})
 }
 
 // keepProbeConn keeps the connection for the next probe, if it can still be used.
-func (p *Pool) keepProbeConn(c *conn.Conn, usable bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !usable || p.probeConn != nil || p.closed || c.Generation != p.generation {
+func (m *monitor) keepProbeConn(c *conn.Conn, usable bool) {
+	m.pool.mu.Lock()
+	defer m.pool.mu.Unlock()
+	if !usable || m.probeConn != nil || m.pool.closed || c.Generation != m.pool.generation {
 		c.Abort(conn.ErrClosed)
 		return
 	}
-	p.probeConn = c
+	m.probeConn = c
 }

@@ -1,0 +1,225 @@
+package node
+
+import (
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/slotmesh/slotmesh/internal/client/conn"
+)
+
+const (
+	// probedAfterUse is how long the pool keeps probing an unavailable node after the last attempt to use it.
+	probedAfterUse = 5 * time.Second
+
+	// The pause between probes starts at minProbePause and doubles each time, up to maxProbePause. A successful
+	// probe resets it.
+	minProbePause = 60 * time.Millisecond
+	maxProbePause = 500 * time.Millisecond
+)
+
+// A monitor decides whether the node of a pool answers. It learns of late replies and of each attempt to connect, and probes
+// the node while that is in doubt.
+//
+// It shares Pool.mu, so that the health changes in one step with what the shared connections accept.
+type monitor struct {
+	pool *Pool
+
+	unavailable atomic.Pointer[UnavailableError] // the error that callers get; nil if the node is Up
+	lastWanted  atomic.Int64                     // when a caller last wanted to send something; Unix time in nanoseconds
+	lastOutcome atomic.Pointer[error]            // what the breaker was last told
+	watching    atomic.Bool                      // the goroutine of watch is running; written under Pool.mu
+	signsOfLife chan struct{}                    // an unavailable node has sent data or accepted a connection; capacity 1
+	notifying   sync.Mutex                       // held during a change and its OnChange call, so that changes are reported in order
+
+	// Pool.mu guards these fields.
+	lateReplies  []lateReply
+	quiet        bool        // blocked calls wait for a sign of life from the node
+	blockedCheck *time.Timer // see watchBlockedLocked; nil unless calls have blocked recently
+	probeConn    *conn.Conn  // connection for the next probe; nil while a probe uses it
+
+	// Only the goroutine of watch uses these fields.
+	probeResult chan error  // receives the result of the current probe; nil if no probe is running
+	silence     *unanswered // nil if the last probe was answered
+}
+
+func (m *monitor) health() Health {
+	if err := m.unavailable.Load(); err != nil {
+		return err.Health
+	}
+	return Up
+}
+
+func (m *monitor) noteDemand() { m.lastWanted.Store(time.Now().UnixNano()) }
+
+func (m *monitor) inDemand() bool {
+	return time.Since(time.Unix(0, m.lastWanted.Load())) < probedAfterUse || m.pool.hasBlockedCalls() ||
+		m.pool.shared.some((*conn.Conn).HasWaitingCallers)
+}
+
+// stopLocked is called when the pool closes. The caller must hold Pool.mu.
+func (m *monitor) stopLocked() {
+	m.unavailable.Store(nil) // callers now get conn.ErrClosed, not an *UnavailableError
+	if m.blockedCheck != nil {
+		m.blockedCheck.Stop()
+	}
+}
+
+// watch probes the node until the node is known to answer, or until no caller needs the
+// node any more.
+func (m *monitor) watch() {
+	m.endSilence()
+	pause := minProbePause
+	for n := 0; m.keepWatching(); n++ {
+		if err := m.probe(n); err == nil {
+			m.noteAnswer()
+			pause = minProbePause
+			if !m.keepWatching() {
+				return
+			}
+		} else {
+			m.noteFailure(err)
+		}
+		timer := time.NewTimer(pause + rand.N(pause/8))
+		select {
+		case <-timer.C:
+		case <-m.signsOfLife:
+			m.noteAnswer()
+		case <-m.pool.ctx.Done():
+		}
+		timer.Stop()
+		pause = min(2*pause, maxProbePause)
+	}
+}
+
+// keepWatching reports whether watch must continue.
+func (m *monitor) keepWatching() bool {
+	m.pool.mu.Lock()
+	defer m.pool.mu.Unlock()
+	needed := !m.pool.closed && (m.health() == Up && m.isInDoubt() || m.health() != Up && m.inDemand())
+	m.watching.Store(needed)
+	return needed
+}
+
+// isInDoubt reports whether the node may be unavailable. That is true in two cases:
+//   - A reply is late, or opening a connection takes too long.
+//   - The breaker is open, and a client call needs the node.
+//
+// Pool.mu must be locked.
+func (m *monitor) isInDoubt() bool {
+	return m.somethingIsLateLocked() || m.breakerIsOpen() && m.inDemand()
+}
+
+// somethingIsLate reports whether a reply is late, opening a connection takes too long, or a node with blocked calls
+// has been quiet for too long.
+func (m *monitor) somethingIsLate() bool {
+	m.pool.mu.Lock()
+	defer m.pool.mu.Unlock()
+	return m.somethingIsLateLocked()
+}
+
+func (m *monitor) somethingIsLateLocked() bool {
+	m.lateReplies = slices.DeleteFunc(m.lateReplies, func(l lateReply) bool { return !l.conn.StillLate(l.reply) })
+	if len(m.lateReplies) > 0 || m.quiet && m.pool.hasBlockedCalls() {
+		return true
+	}
+	for i := range m.pool.shared {
+		if o := m.pool.shared[i].opening; o != nil && !o.nodeAnswers && time.Since(o.start) >= conn.LateAfter {
+			return true
+		}
+	}
+	return false
+}
+
+// noteAnswer marks the node as Up, because the node has answered.
+//
+// It also marks each connection that still has a late reply as stalled, so that other requests avoid that connection.
+// The node is working, so the delay must be a problem of that connection.
+func (m *monitor) noteAnswer() {
+	m.endSilence()
+	for _, l := range m.takeLateReplies() {
+		l.conn.MarkStalled(l.reply) // first, or the calls that wait for the node would rush into this connection
+	}
+	m.setHealth(Up, nil)
+	m.pool.mu.Lock()
+	defer m.pool.mu.Unlock()
+	m.quiet = false
+	for i := range m.pool.shared {
+		if o := m.pool.shared[i].opening; o != nil {
+			o.nodeAnswers = true
+		}
+	}
+}
+
+// noteFailure records that a connection or a probe has failed.
+func (m *monitor) noteFailure(cause error) {
+	if _, forbidden := cause.(*UnavailableError); forbidden {
+		cause = m.lastFailure() // the breaker did not allow the attempt, so there is no new cause
+	}
+	m.updateHealth(func(was Health) Health {
+		if m.breakerIsOpen() && !m.hasWorkingConn() {
+			return Down
+		}
+		return was
+	}, cause)
+}
+
+// hasWorkingConn reports whether a shared connection is usable, or another one has just had a reply, as that of a waiting
+// worker does every second. If so, the node is not Down, even if new connections fail. The caller must hold Pool.mu.
+func (m *monitor) hasWorkingConn() bool {
+	recently := time.Now().Add(-2 * time.Second)
+	return m.pool.shared.some((*conn.Conn).Usable) ||
+		slices.ContainsFunc(m.pool.allConns(), func(c *conn.Conn) bool { return c.Usable() && c.HeardSince(recently) })
+}
+
+// noteSignOfLife records that an unavailable node has sent data or accepted a connection.
+func (m *monitor) noteSignOfLife() {
+	select {
+	case m.signsOfLife <- struct{}{}:
+	default:
+	}
+}
+
+// A lateReply is a reply that conn.Options.OnLate has reported as late.
+type lateReply struct {
+	conn  *conn.Conn
+	reply int64
+}
+
+// noteLateReply is called when a reply on c is late. The pool then probes the node on a
+// separate connection.
+func (m *monitor) noteLateReply(c *conn.Conn, reply int64) {
+	m.pool.mu.Lock()
+	defer m.pool.mu.Unlock()
+	if m.pool.closed {
+		return
+	}
+	m.lateReplies = append(m.lateReplies, lateReply{c, reply})
+	m.startWatchingLocked()
+}
+
+// takeLateReplies returns the late replies and forgets them.
+func (m *monitor) takeLateReplies() []lateReply {
+	m.pool.mu.Lock()
+	defer m.pool.mu.Unlock()
+	late := m.lateReplies
+	m.lateReplies = nil
+	return late
+}
+
+// startWatching starts watch, unless it is already running.
+func (m *monitor) startWatching() {
+	m.pool.mu.Lock()
+	defer m.pool.mu.Unlock()
+	m.startWatchingLocked()
+}
+
+// startWatchingLocked is like startWatching, but the caller must hold Pool.mu.
+func (m *monitor) startWatchingLocked() {
+	if !m.watching.Load() && !m.pool.closed {
+		m.watching.Store(true)
+		m.pool.goroutines.Go(m.watch)
+	}
+}
