@@ -106,60 +106,64 @@ func newCache(opts *Options) *cache.Store {
 	return cache.New(cache.Options(*opts.Cache), onChange)
 }
 
-func (r *Router) cacheStats() CacheStats {
-	if r.cache == nil {
+// A readCache answers the reads of a router from the store, sends the others through that router, and keeps the store
+// current with what the router sends and receives.
+type readCache struct {
+	store  *cache.Store
+	router *Router
+}
+
+// stats may be called on nil.
+func (rc *readCache) stats() CacheStats {
+	if rc == nil {
 		return CacheStats{}
 	}
-	s := CacheStats(r.cache.Stats())
-	s.Hits = r.perCPU.Hits()
-	s.Misses = r.perCPU.Misses()
+	s := CacheStats(rc.store.Stats())
+	s.Hits = rc.router.perCPU.Hits()
+	s.Misses = rc.router.perCPU.Misses()
 	return s
 }
 
-// noteCacheRead counts a hit or a miss, and calls Trace.CacheRead.
-func (r *Router) noteCacheRead(read CacheRead) {
-	if here := r.perCPU.Current(); read.Hit {
+// noteRead counts a hit or a miss, and calls Trace.CacheRead.
+func (rc *readCache) noteRead(read CacheRead) {
+	if here := rc.router.perCPU.Current(); read.Hit {
 		here.Hits.Add(int64(read.Keys))
 	} else {
 		here.Misses.Add(int64(read.Keys))
 	}
-	if r.trace != nil && r.trace.CacheRead != nil {
-		r.trace.CacheRead(read)
+	if rc.router.trace != nil && rc.router.trace.CacheRead != nil {
+		rc.router.trace.CacheRead(read)
 	}
 }
 
-func (r *Router) invalidate(slot int, cmds ...redis.Cmder) {
-	if !r.hasSlots() {
+func (rc *readCache) invalidate(slot int, cmds ...redis.Cmder) {
+	if !rc.router.cluster.hasSlots() {
 		slot = AnySlot // a script may then write to any key
 	}
 	for _, cmd := range cmds {
-		r.cache.Wrote(cmd.Args(), slot)
+		rc.store.Wrote(cmd.Args(), slot)
 	}
 }
 
-// updateCache updates the cache after an exchange has finished or failed. If the exchange fetched replies for cache
-// misses, updateCache stores these replies. If the exchange contained writes, updateCache removes the entries of the
+// update updates the cache after an exchange has finished or failed. If the exchange fetched replies for cache
+// misses, update stores these replies. If the exchange contained writes, update removes the entries of the
 // written keys.
-func (r *Router) updateCache(e *exchange) {
+func (rc *readCache) update(e *exchange) {
 	switch all := e.round.(type) {
 	case *missRound:
 		if ticket, ok := e.wire.Tag.(*cache.Ticket); ok {
-			ticket.Finish(r.cache, e.wire)
+			ticket.Finish(rc.store, e.wire)
 		}
 	case *batchRound:
 		if all.flags&FromReplica == 0 && e.err == nil {
-			r.cache.WroteEncoded(e.wire.Request)
+			rc.store.WroteEncoded(e.wire.Request)
 		}
-	case *commandRound:
+	default:
 		for _, i := range e.items {
-			r.invalidate(int(all.all[i].slot), all.all[i].cmd)
-		}
-	case *opRound:
-		for _, i := range e.items {
-			if op := (*all)[i]; len(op.Tx) > 0 {
-				r.invalidate(op.Slot, op.Tx...)
+			if to := all.route(i); to.op != nil && len(to.op.Tx) > 0 {
+				rc.invalidate(to.slot, to.op.Tx...)
 			} else {
-				r.invalidate(op.Slot, op.Cmd)
+				rc.invalidate(to.slot, to.command())
 			}
 		}
 	}

@@ -14,40 +14,40 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/placement"
 )
 
-// openCache initializes the view v, which gives one call access to the cache. It returns false if the call must not
+// open initializes the view v, which gives one call access to the cache. It returns false if the call must not
 // use the cache. For example, a call must fail if its context has ended, even if its reply is in the cache.
-func (r *Router) openCache(ctx context.Context, v *cache.View) bool {
-	return ctx != nil && !r.closing.Load() && ctx.Err() == nil && v.Open(ctx, r.cache, r.acceptsReplicas(ctx))
+func (rc *readCache) open(ctx context.Context, v *cache.View) bool {
+	return ctx != nil && !rc.router.life.closing.Load() && ctx.Err() == nil && v.Open(ctx, rc.store, rc.acceptsReplicas(ctx))
 }
 
 // acceptsReplicas reports whether a call may use cache entries that were read from a replica.
-func (r *Router) acceptsReplicas(ctx context.Context) bool {
-	from := r.readFrom(ctx)
+func (rc *readCache) acceptsReplicas(ctx context.Context) bool {
+	from := rc.router.readFrom(ctx)
 	return from != ReadMaster && from != PreferMaster
 }
 
-// readCached answers cmd from the cache, or fetches the reply and caches it. If done is false, cmd was not
+// read answers cmd from the cache, or fetches the reply and caches it. If done is false, cmd was not
 // handled, and the caller must send it as usual.
-func (r *Router) readCached(ctx context.Context, cmd redis.Cmder) (err error, done bool) {
+func (rc *readCache) read(ctx context.Context, cmd redis.Cmder) (err error, done bool) {
 	var view cache.View
 	args := cmd.Args()
 	info, known := command.LookupArgs(args)
-	if !known || !cache.Answers(info, args) || cmd.NoRetry() || !r.openCache(ctx, &view) {
+	if !known || !cache.Answers(info, args) || cmd.NoRetry() || !rc.open(ctx, &view) {
 		return nil, false
 	}
 	if info.Name == "mget" {
-		return r.fetch(ctx, cmd, info, &view)
+		return rc.fetch(ctx, cmd, info, &view)
 	}
 	switch view.Peek(info, args) {
 	case cache.Hit:
-		if err = r.decoder.Reply(cmd, view.Reply(), false); err == nil || err == redis.Nil {
-			r.noteCacheRead(CacheRead{Op: info.Name, Keys: 1, Hit: true, Age: view.Age()})
+		if err = rc.router.decoder.Reply(cmd, view.Reply(), false); err == nil || err == redis.Nil {
+			rc.noteRead(CacheRead{Op: info.Name, Keys: 1, Hit: true, Age: view.Age()})
 			return err, true
 		}
 	case cache.Pass:
-		r.noteCacheRead(CacheRead{Op: info.Name, Keys: 1})
+		rc.noteRead(CacheRead{Op: info.Name, Keys: 1})
 	case cache.Fetch, cache.Wait:
-		return r.fetch(ctx, cmd, info, &view)
+		return rc.fetch(ctx, cmd, info, &view)
 	}
 	return nil, false
 }
@@ -57,30 +57,30 @@ func (r *Router) readCached(ctx context.Context, cmd redis.Cmder) (err error, do
 //
 // If cmd is an MGET with keys in several slots, fetch does nothing and returns done == false. The caller then splits
 // the MGET by slot, and each part uses the cache separately.
-func (r *Router) fetch(ctx context.Context, cmd redis.Cmder, info *command.Info, view *cache.View) (err error, done bool) {
+func (rc *readCache) fetch(ctx context.Context, cmd redis.Cmder, info *command.Info, view *cache.View) (err error, done bool) {
 	args := cmd.Args()
 	slot, err := command.KeySlot(args[1])
 	elsewhere := func(key any) bool {
 		other, err := command.KeySlot(key)
-		return err != nil || other != slot && r.hasSlots()
+		return err != nil || other != slot && rc.router.cluster.hasSlots()
 	}
 	if err != nil || info.Name == "mget" && slices.ContainsFunc(args[2:], elsewhere) {
 		return nil, false
 	}
-	c := r.calls.get()
+	c := rc.router.calls.get()
 	c.one[0] = request{cmd: cmd, slot: int32(slot), flags: opFlags(info.Flags)}
-	c.commands = commandRound{all: c.one[:1], decoder: &r.decoder}
+	c.commands = commandRound{all: c.one[:1], decoder: &rc.router.decoder}
 	c.useCache(view, info.Name).AddCommand(info, args)
-	err = r.runCached(ctx, c, &c.commands)
-	r.calls.put(c)
+	err = rc.run(ctx, c, &c.commands)
+	rc.router.calls.put(c)
 	return err, true
 }
 
-// runManyCached runs c.batch, answering as many requests as possible from the cache. It returns false if the batch
+// runMany runs c.batch, answering as many requests as possible from the cache. It returns false if the batch
 // cannot use the cache, in which case the caller must run it as usual.
-func (r *Router) runManyCached(ctx context.Context, c *call) bool {
+func (rc *readCache) runMany(ctx context.Context, c *call) bool {
 	var view cache.View
-	if c.batch.Name() != "mget" || c.batch.flags&FromReplica == 0 || !r.openCache(ctx, &view) {
+	if c.batch.Name() != "mget" || c.batch.flags&FromReplica == 0 || !rc.open(ctx, &view) {
 		return false
 	}
 	reads := c.useCache(&view, "mget")
@@ -91,7 +91,7 @@ func (r *Router) runManyCached(ctx context.Context, c *call) bool {
 		}
 		reads.AddEncoded(request)
 	}
-	_ = r.runCached(ctx, c, &c.batch)
+	_ = rc.run(ctx, c, &c.batch)
 	return true
 }
 
@@ -138,25 +138,25 @@ func (b *batchRound) takeCached(reply []byte, i int) bool { return b.Take(i, rep
 
 func (cs *commandRound) takeCached(reply []byte, i int) bool { return cs.decode(i, reply, false) }
 
-// runCached is like run, but sends only the requests that the cache cannot answer.
-func (r *Router) runCached(ctx context.Context, c *call, all cachedRound) error {
-	if err := r.begin(ctx, c, all); err != nil {
+// run is like Router.run, but sends only the requests that the cache cannot answer.
+func (rc *readCache) run(ctx context.Context, c *call, all cachedRound) error {
+	if err := rc.router.begin(ctx, c, all); err != nil {
 		c.leaveCache()
 		return err
 	}
-	defer r.leave()
-	return r.complete(ctx, c, all, r.sendCached(ctx, c, all))
+	defer rc.router.life.leave()
+	return rc.router.complete(ctx, c, all, rc.send(ctx, c, all))
 }
 
-// sendCached runs the first round of a call, and returns the ops of the failed requests.
-func (r *Router) sendCached(ctx context.Context, c *call, all cachedRound) (failed []*Op) {
+// send runs the first round of a call, and returns the ops of the failed requests.
+func (rc *readCache) send(ctx context.Context, c *call, all cachedRound) (failed []*Op) {
 	defer c.leaveCache()
 	reads := c.cached
 	reads.tracked.round, reads.plain.round = all, all
 	for i := range all.Len() {
-		r.lookUp(c, all, i, true)
+		rc.lookUp(c, all, i, true)
 	}
-	if failed = r.sendMisses(ctx, c, nil); len(reads.waiting) == 0 {
+	if failed = rc.sendMisses(ctx, c, nil); len(reads.waiting) == 0 {
 		return failed
 	}
 	c.times.endRound()
@@ -165,22 +165,22 @@ func (r *Router) sendCached(ctx context.Context, c *call, all cachedRound) (fail
 		reads.Await(ctx, &reads.Reads[i], until)
 	}
 	c.times.account.add(delay{cause: cause{what: forCacheFill}, took: time.Since(since)})
-	if err := r.ended(ctx); err != nil {
-		unsent := r.newExchange(all, c, nil, err)
+	if err := rc.router.life.ended(ctx); err != nil {
+		unsent := rc.router.newExchange(all, c, nil, err)
 		unsent.items = append(unsent.items, reads.waiting...)
-		return r.finish(ctx, unsent, failed)
+		return rc.router.finish(ctx, unsent, failed)
 	}
 	for _, i := range reads.waiting {
-		r.lookUp(c, all, i, false)
+		rc.lookUp(c, all, i, false)
 	}
-	return r.sendMisses(ctx, c, failed)
+	return rc.sendMisses(ctx, c, failed)
 }
 
 // lookUp answers request i from the cache. After a miss, it adds the request to one of three lists:
 //   - c.cached.waiting, if another caller is already fetching the reply;
 //   - c.cached.tracked, if the reply should be cached;
 //   - c.cached.plain, in all other cases.
-func (r *Router) lookUp(c *call, all cachedRound, i int, mayWait bool) {
+func (rc *readCache) lookUp(c *call, all cachedRound, i int, mayWait bool) {
 	reads := c.cached
 	q := &reads.Reads[i]
 	reply, verdict := reads.Lookup(q, tracks(c.snap, all.route(i).slot))
@@ -197,7 +197,7 @@ func (r *Router) lookUp(c *call, all cachedRound, i int, mayWait bool) {
 		reads.plain.items = append(reads.plain.items, i)
 	}
 	if verdict != cache.Skip {
-		r.noteCacheRead(event)
+		rc.noteRead(event)
 	}
 }
 
@@ -210,25 +210,25 @@ func tracks(s *placement.Snapshot, slot int) bool {
 
 // sendMisses sends the requests that the cache could not answer. It sends cacheable and uncacheable requests at the
 // same time. It appends the ops that fail to the slice `failed`, and returns that slice.
-func (r *Router) sendMisses(ctx context.Context, c *call, failed []*Op) []*Op {
+func (rc *readCache) sendMisses(ctx context.Context, c *call, failed []*Op) []*Op {
 	// Route the requests with the latest slot map, because a slot may have moved since the call began.
 	//
 	// An old map could send a request to the slot's former master, and the cache could then keep that reply. The
 	// former master sends no more invalidations for the slot, so the entry would go stale. The cache does drop a
 	// slot's entries when the slot moves, but only once. It misses an entry that is reserved just after the move.
-	snap := r.snapshot.Load()
+	snap := rc.router.cluster.snapshot.Load()
 	if len(failed) == 0 {
 		c.snap = snap
 	}
 	tracked, plain := &c.cached.tracked, &c.cached.plain
 	switch {
 	case tracked.Len() > 0 && plain.Len() > 0:
-		both := append(r.group(snap, tracked, c, nil), r.group(snap, plain, c, nil)...)
-		failed = append(failed, r.sendAll(ctx, both)...)
+		both := append(rc.router.group(snap, tracked, c, nil), rc.router.group(snap, plain, c, nil)...)
+		failed = append(failed, rc.router.sendAll(ctx, both)...)
 	case tracked.Len() > 0:
-		failed = append(failed, r.send(ctx, snap, tracked, c)...)
+		failed = append(failed, rc.router.send(ctx, snap, tracked, c)...)
 	case plain.Len() > 0:
-		failed = append(failed, r.send(ctx, snap, plain, c)...)
+		failed = append(failed, rc.router.send(ctx, snap, plain, c)...)
 	}
 	tracked.items, plain.items = tracked.items[:0], plain.items[:0]
 	return failed
@@ -249,7 +249,7 @@ func (m *missRound) Op(i int) *Op                         { return m.round.Op(m.
 
 // addTicket attaches a cache ticket to e. The ticket links each reply to the cache entry in which it will be stored.
 // addTicket does nothing if the replies of e are not to be cached.
-func (r *Router) addTicket(e *exchange) {
+func (rc *readCache) addTicket(e *exchange) {
 	m, ok := e.round.(*missRound)
 	if !ok || m.fills == nil {
 		return
@@ -258,6 +258,6 @@ func (r *Router) addTicket(e *exchange) {
 	for _, i := range e.items {
 		ticket.Add(&m.fills.Reads[m.items[i]])
 	}
-	ticket.Begin(r.cache, e.wire)
+	ticket.Begin(rc.store, e.wire)
 	e.last = ticket.Replies
 }

@@ -109,20 +109,20 @@ func (r *Router) run(ctx context.Context, c *call, all round) error {
 	if err := r.begin(ctx, c, all); err != nil {
 		return err
 	}
-	defer r.leave()
+	defer r.life.leave()
 	return r.complete(ctx, c, all, r.send(ctx, c.snap, all, c))
 }
 
 // begin starts a call and initializes the state shared by its requests. If the call may not start, begin fails all the
 // requests, ends the call, and returns the error.
 func (r *Router) begin(ctx context.Context, c *call, all round) error {
-	err := r.enter(ctx)
+	err := r.life.enter(ctx)
 	if err == nil {
-		if err = r.ended(ctx); err == nil {
+		if err = r.life.ended(ctx); err == nil {
 			err = r.awaitStart(ctx, c)
 		}
 		if err != nil {
-			r.leave()
+			r.life.leave()
 		}
 	}
 	if err != nil {
@@ -133,7 +133,7 @@ func (r *Router) begin(ctx context.Context, c *call, all round) error {
 			c.turns.Reset()
 		}
 	}
-	c.snap = r.snapshot.Load()
+	c.snap = r.cluster.snapshot.Load()
 	return nil
 }
 
@@ -142,11 +142,11 @@ func (r *Router) awaitStart(ctx context.Context, c *call) error {
 	if r.timesCalls() {
 		c.begun = time.Now()
 	}
-	if r.snapshot.Load() != nil {
+	if r.cluster.snapshot.Load() != nil {
 		return nil
 	}
 	since := time.Now()
-	err := r.awaitSlotMap(ctx)
+	err := r.cluster.awaitSlotMap(ctx)
 	c.times.slotMap = time.Since(since)
 	return err
 }
@@ -197,13 +197,13 @@ func (r *Router) retry(ctx context.Context, c *call, all round, failed []*Op) {
 		}
 		var err error
 		if due, err = r.pause(ctx, c, open); err == nil {
-			err = r.endedByNow(ctx)
+			err = r.life.endedByNow(ctx)
 		}
 		if err != nil {
 			r.abandon(open, err)
 			return
 		}
-		snap = r.snapshot.Load()
+		snap = r.cluster.snapshot.Load()
 		r.leaveBeforeBlocking(c, snap, due)
 		sent := time.Now()
 		r.send(ctx, snap, (*opRound)(&due), c)
@@ -263,4 +263,23 @@ func commonOutcome(ops []*Op) Outcome {
 		}
 	}
 	return ops[0].Outcome
+}
+
+// afterFirstMap calls run once there is a slot map. If none comes, cmds fail. A long wait is reported as a slow call of its
+// own, because the time of the real one begins afterwards.
+func (r *Router) afterFirstMap(ctx context.Context, run func(context.Context) error, cmds ...redis.Cmder) error {
+	c, ops := new(call), make(opRound, len(cmds))
+	for i, cmd := range cmds {
+		ops[i] = &Op{Cmd: cmd, Slot: AnySlot}
+	}
+	held, release, err := r.Hold(ctx)
+	if err == nil {
+		defer release()
+		err = r.awaitStart(held, c)
+	}
+	if err != nil {
+		return r.failAtStart(ctx, c, &ops, err)
+	}
+	r.report(ctx, c, &ops, nil, nil)
+	return run(held)
 }

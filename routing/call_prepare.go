@@ -62,7 +62,7 @@ func (r *Router) prepare(ctx context.Context, cmd redis.Cmder, cs *commandRound,
 		}
 	}
 	if whole, ok := errors.AsType[*wholeClusterError](err); ok {
-		if noMap := r.awaitSlotMap(ctx); noMap != nil {
+		if noMap := r.cluster.awaitSlotMap(ctx); noMap != nil {
 			err = noMap
 		} else if s, ok := r.splitByNode(ctx, cmd, whole.info); ok {
 			return s, nil
@@ -81,8 +81,8 @@ func (r *Router) prepare(ctx context.Context, cmd redis.Cmder, cs *commandRound,
 // If cmd cannot be sent, the error is an *Error. Keys in several slots always cause ErrCrossSlot: unlike Process, Op
 // does not split commands such as MGET.
 func (r *Router) Op(ctx context.Context, cmd redis.Cmder) (Op, error) {
-	if r.undecided() {
-		if err := r.awaitSlotMap(ctx); err != nil {
+	if r.cluster.undecided() {
+		if err := r.cluster.awaitSlotMap(ctx); err != nil {
 			return Op{}, refuse(cmd, err)
 		}
 	}
@@ -101,7 +101,7 @@ func (r *Router) fill(ctx context.Context, cmd redis.Cmder, q *request, buf []in
 		return keys, err
 	}
 	if slot == AnySlot && info.Name == "publish" {
-		r.topology.CheckSoon() // a node that has left the cluster accepts PUBLISH, and forwards nothing
+		r.cluster.topology.CheckSoon() // a node that has left the cluster accepts PUBLISH, and forwards nothing
 	}
 	q.cmd, q.slot, q.flags, q.once = cmd, int32(slot), opFlags(info.Flags), cmd.NoRetry()
 	q.bytes, q.lends = requestBytes(cmd.Args(), q.flags&Repeatable == 0)
@@ -110,7 +110,7 @@ func (r *Router) fill(ctx context.Context, cmd redis.Cmder, q *request, buf []in
 	}
 	if info.Flags&(command.Opaque|command.MasterOnly) != 0 {
 		q.kind = kindOf(info.Name)
-	} else if info.Name == "spublish" || info.Name == "publish" && !r.hasSlots() { // in a cluster, PUBLISH counts at one node
+	} else if info.Name == "spublish" || info.Name == "publish" && !r.cluster.hasSlots() { // in a cluster, PUBLISH counts at one node
 		q.kind = publishes
 	}
 	return keys, nil
@@ -152,7 +152,7 @@ func (r *Router) resolve(ctx context.Context, cmd redis.Cmder, buf []int) (info 
 	if keys, err = info.AppendKeys(buf, args); err != nil {
 		// The server judges: it may lack the command, and programs probe for that. But a node of a cluster checks the
 		// slots right after the least number of arguments, so its answer could be a misleading CROSSSLOT.
-		if slot, several := r.slotOf(&command.Info{}, args, keys); several == nil && (len(keys) > 0 || info.LacksArgs(args) || !r.hasSlots()) {
+		if slot, several := r.slotOf(&command.Info{}, args, keys); several == nil && (len(keys) > 0 || info.LacksArgs(args) || !r.cluster.hasSlots()) {
 			return command.Malformed, keys, slot, nil
 		}
 		return nil, nil, 0, err
@@ -166,7 +166,7 @@ func (r *Router) resolve(ctx context.Context, cmd redis.Cmder, buf []int) (info 
 
 // slotOf returns the slot of a command's keys. Without slots, that is slot 0 for all keys.
 func (r *Router) slotOf(info *command.Info, args []any, keys []int) (int, error) {
-	if r.hasSlots() {
+	if r.cluster.hasSlots() {
 		return command.SlotOf(info, args, keys)
 	}
 	slot, err := command.SlotOf(info, args, keys[:min(1, len(keys))])
@@ -185,7 +185,7 @@ func (r *Router) runsAnywhere(info *command.Info) bool {
 		return true
 	}
 	container, _, _ := strings.Cut(info.Name, "|")
-	return !r.hasSlots() && !isWait(info.Name) && container != "scan" && container != "script" && container != "function"
+	return !r.cluster.hasSlots() && !isWait(info.Name) && container != "scan" && container != "script" && container != "function"
 }
 
 // errKeyless returns the error of a command that has no keys but cannot run on an arbitrary node.
@@ -218,7 +218,7 @@ func (r *Router) lookup(ctx context.Context, args []any) (*command.Info, error) 
 	if r.policy.MaxRetries != NoRetryLimit || len(args) == 0 {
 		return r.learned.Lookup(ctx, args, r.queryCommand)
 	}
-	if err := r.awaitSlotMap(ctx); err != nil {
+	if err := r.cluster.awaitSlotMap(ctx); err != nil {
 		return nil, err
 	}
 	// This loop does the retries. The COMMAND INFO query itself must not retry, because concurrent calls share that
@@ -232,11 +232,11 @@ func (r *Router) lookup(ctx context.Context, args []any) (*command.Info, error) 
 		if err == nil || !endedByMaxWait(errors.Unwrap(err)) {
 			return info, err
 		}
-		step, _ := retries.next(r.limitWait(ctx), r.policy)
+		step, _ := retries.next(r.cluster.limitWait(ctx), r.policy)
 		if step.Action == Stop {
 			return nil, err
 		}
-		if ended := r.wait(ctx, time.Now().Add(step.Pause), nil); ended != nil {
+		if ended := r.life.wait(ctx, time.Now().Add(step.Pause), nil); ended != nil {
 			return nil, deadlineError(ended, err)
 		}
 	}
@@ -249,10 +249,10 @@ func endedByMaxWait(err error) bool {
 
 // queryCommand asks a node for the properties of a command. It is used as a command.Query.
 func (r *Router) queryCommand(ctx context.Context, name string) (reply []any, refused bool, err error) {
-	if !r.own() {
+	if !r.life.own() {
 		return nil, false, ErrClosed
 	}
-	defer r.spawned.Done()
+	defer r.life.spawned.Done()
 	info := redis.NewSliceCmd(ctx, "command", "info", name)
 	err = r.Run(ctx, []*Op{{Cmd: info, Slot: AnySlot, Flags: Repeatable}})
 	if err != nil && !isFinal(err) {

@@ -16,11 +16,11 @@ var errNilContext = errors.New("nil context")
 // Process sends one command to the node that serves its keys, and waits for the reply. It stores the reply in
 // cmd and returns cmd's error.
 func (r *Router) Process(ctx context.Context, cmd redis.Cmder) error {
-	if r.undecided() {
+	if r.cluster.undecided() {
 		return r.afterFirstMap(ctx, func(ctx context.Context) error { return r.Process(ctx, cmd) }, cmd)
 	}
 	if r.cache != nil {
-		if err, done := r.readCached(ctx, cmd); done {
+		if err, done := r.cache.read(ctx, cmd); done {
 			return err
 		}
 	}
@@ -70,7 +70,7 @@ func (r *Router) ProcessPipeline(ctx context.Context, cmds []redis.Cmder) error 
 	if ctx == nil {
 		return setErrs(cmds, errNilContext)
 	}
-	if r.undecided() {
+	if r.cluster.undecided() {
 		return r.afterFirstMap(ctx, func(ctx context.Context) error { return r.ProcessPipeline(ctx, cmds) }, cmds...)
 	}
 	if isTransaction(cmds) {
@@ -115,7 +115,7 @@ func (r *Router) processPipeline(ctx context.Context, c *call, cmds []redis.Cmde
 		var release func()
 		ctx, release = r.holdSteps(ctx)
 		defer release()
-		if !r.hasSlots() && steps[0].at+len(steps) < len(cmds) {
+		if !r.cluster.hasSlots() && steps[0].at+len(steps) < len(cmds) {
 			return r.runInOrder(ctx, cmds, steps)
 		}
 	}

@@ -45,6 +45,14 @@ type route struct {
 	op    *Op           // Op of the request; nil while a command or a batch is in its first attempt
 }
 
+// command returns the command of a request. It returns nil for the first attempt of a batch.
+func (to *route) command() redis.Cmder {
+	if to.op != nil {
+		return to.op.Cmd
+	}
+	return to.cmd
+}
+
 // commandRound contains the commands of a caller: one command or a pipeline.
 type commandRound struct {
 	all     []request

@@ -9,32 +9,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/slotmesh/slotmesh/internal/client/command"
 	"github.com/slotmesh/slotmesh/internal/client/node"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
-
-// Ready sends PING to every master at the same time, over the connections that commands use. It returns nil if all
-// masters reply. It gives up when ctx ends or a retry limit of the Policy is reached. In that case, the error names
-// the masters that have not replied.
-func (r *Router) Ready(ctx context.Context) error {
-	if ctx == nil {
-		return errNilContext
-	}
-	cmd := redis.NewStatusCmd(ctx, "ping")
-	if err := r.awaitSlotMap(ctx); err != nil {
-		return refuse(cmd, err)
-	}
-	ping, _ := command.Lookup("ping")
-	all := *ping
-	all.Request, all.Response = command.AllShards, command.AllSucceeded
-	masters, ok := r.splitByMaster(cmd, &all)
-	if !ok {
-		return refuse(cmd, ErrUncovered)
-	}
-	r.RunMany(ctx, masters.requests)
-	return masters.finish()
-}
 
 // awaitSlotMap waits until there is a slot map. With Options.Lazy, this is where the first map is loaded.
 //
@@ -43,37 +20,37 @@ func (r *Router) Ready(ctx context.Context) error {
 //
 // Concurrent callers share each attempt, so more callers do not cause more load on the seeds. Attempts are at least
 // slotmap.CacheOptions.MinInterval apart.
-func (r *Router) awaitSlotMap(ctx context.Context) error {
+func (cl *cluster) awaitSlotMap(ctx context.Context) error {
 	var retries queryRetries
 	var end time.Time // time when MaxWait expires; zero during the first attempt
-	for r.snapshot.Load() == nil {
-		if last := r.refusal.Load(); last != nil && time.Since(last.at) < refusalLasts {
+	for cl.snapshot.Load() == nil {
+		if last := cl.refusal.Load(); last != nil && time.Since(last.at) < refusalLasts {
 			return last.err
 		}
-		ended := r.loads.next()
-		r.topology.RefreshSoon()
-		if err := r.await(ctx, ended, end); err != nil {
-			return r.withLoadError(err)
+		ended := cl.loads.next()
+		cl.topology.RefreshSoon()
+		if err := cl.life.await(ctx, ended, end); err != nil {
+			return cl.withLoadError(err)
 		}
-		changed, failure := r.changes.next(), r.loadError.Load()
+		changed, failure := cl.changes.next(), cl.loadError.Load()
 		switch {
-		case failure == nil || r.snapshot.Load() != nil:
+		case failure == nil || cl.snapshot.Load() != nil:
 			continue
 		case isPermanent(*failure):
-			r.refusal.Store(&loadRefusal{*failure, time.Now()})
+			cl.refusal.Store(&loadRefusal{*failure, time.Now()})
 			return *failure
 		case errors.Is(*failure, slotmap.ErrClosed):
 			return ErrClosed
 		}
 		var step Step
-		switch step, end = retries.next(r.limitWait(ctx), r.policy); {
+		switch step, end = retries.next(cl.limitWait(ctx), cl.opts.Policy); {
 		case step.TooLong:
 			return waitError{*failure}
 		case step.Action == Stop:
 			return *failure
 		}
-		if err := r.wait(ctx, time.Now().Add(step.Pause), changed); err != nil {
-			return r.withLoadError(err)
+		if err := cl.life.wait(ctx, time.Now().Add(step.Pause), changed); err != nil {
+			return cl.withLoadError(err)
 		}
 	}
 	return nil
@@ -81,8 +58,8 @@ func (r *Router) awaitSlotMap(ctx context.Context) error {
 
 // withLoadError adds the last error from loading the slot map to err, if err is a context error. It returns other
 // errors unchanged.
-func (r *Router) withLoadError(err error) error {
-	if last := r.loadError.Load(); last != nil && (errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)) {
+func (cl *cluster) withLoadError(err error) error {
+	if last := cl.loadError.Load(); last != nil && (errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)) {
 		return fmt.Errorf("%w: %w", err, *last)
 	}
 	return err

@@ -1,11 +1,13 @@
 package routing
 
 import (
+	"cmp"
 	"context"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/slotmesh/slotmesh/internal/client/conn"
 	"github.com/slotmesh/slotmesh/internal/client/node"
 	"github.com/slotmesh/slotmesh/internal/client/topology"
 	"github.com/slotmesh/slotmesh/slotmap"
@@ -15,41 +17,41 @@ import (
 //
 // The caller must close the channel `built` once the router is fully initialized. The Tracker waits for this before
 // its first query, so that a periodic refresh cannot use a partly initialized router.
-func (r *Router) newTopology(built <-chan struct{}) *topology.Tracker {
-	refresh := r.opts.Refresh
-	refresh.OnRefresh = r.refreshed
+func (cl *cluster) newTopology(built <-chan struct{}) *topology.Tracker {
+	refresh := cl.opts.Refresh
+	refresh.OnRefresh = cl.refreshed
 	query := func(ctx context.Context, addr string, cmd redis.Cmder) error {
 		<-built
-		return r.query(ctx, addr, cmd)
+		return cl.query(ctx, addr, cmd)
 	}
 	return topology.New(topology.Options{
-		Seeds:            r.opts.Seeds,
-		Load:             r.opts.LoadSlotMap,
-		AllowStandalone:  r.opts.AllowStandalone,
-		Standalone:       r.opts.Standalone && !r.opts.AllowStandalone,
-		AnyServer:        r.opts.Lazy, // as with NewClient of go-redis
-		Sentinel:         r.sentinelOptions(built),
-		Endpoint:         r.endpointOptions(),
-		StandaloneAdvice: r.standaloneAdvice(),
-		SkipClusterCheck: r.opts.SkipClusterCheck,
-		NewClusterAfter:  r.opts.NewClusterAfter,
-		TryConnect:       r.tryConnect,
-		Reconnect:        r.reconnect,
-		OnForeignNode:    func(addr, id string) { r.trace.foreignNode(ForeignNode{Addr: addr, ID: id}) },
-		OnNewCluster:     r.leaveOldCluster,
+		Seeds:            cl.opts.Seeds,
+		Load:             cl.opts.LoadSlotMap,
+		AllowStandalone:  cl.opts.AllowStandalone,
+		Standalone:       cl.opts.Standalone && !cl.opts.AllowStandalone,
+		AnyServer:        cl.opts.Lazy, // as with NewClient of go-redis
+		Sentinel:         cl.sentinelOptions(built),
+		Endpoint:         cl.endpointOptions(),
+		StandaloneAdvice: cl.standaloneAdvice(),
+		SkipClusterCheck: cl.opts.SkipClusterCheck,
+		NewClusterAfter:  cl.opts.NewClusterAfter,
+		TryConnect:       cl.tryConnect,
+		Reconnect:        cl.reconnect,
+		OnForeignNode:    func(addr, id string) { cl.trace.foreignNode(ForeignNode{Addr: addr, ID: id}) },
+		OnNewCluster:     cl.leaveOldCluster,
 		Query:            query,
-		Available:        r.nodes.IsUp,
+		Available:        cl.nodes.IsUp,
 		Temporary:        func(err error) bool { return rules[replied(err).fault].retry },
-		NeedsTakeover:    r.needsTakeover,
-		Go:               func(f func(context.Context)) { r.spawn(func() { f(r.ctx) }) },
+		NeedsTakeover:    cl.needsTakeover,
+		Go:               func(f func(context.Context)) { cl.life.spawn(f) },
 		Refresh:          refresh,
 	})
 }
 
 // query sends cmd directly to the node at addr, ignoring slots, and returns cmd.Err(). It uses a separate connection,
 // so that cmd does not queue behind stuck commands.
-func (r *Router) query(ctx context.Context, addr string, cmd redis.Cmder) error {
-	if err := r.queryNode(ctx, r.nodes.Master(addr), ownConnection, cmd); err != nil {
+func (cl *cluster) query(ctx context.Context, addr string, cmd redis.Cmder) error {
+	if err := cl.queryNode(ctx, cl.nodes.Master(addr), ownConnection, cmd); err != nil {
 		return err
 	}
 	return cmd.Err()
@@ -60,12 +62,17 @@ const ownConnection = Repeatable | Exclusive
 
 // queryNode is like query, for several commands in one write. It stores error replies in their commands, and returns an
 // error only if a reply is missing. If n is nil, the router is closed.
-func (r *Router) queryNode(ctx context.Context, n *node.Node, flags OpFlags, cmds ...redis.Cmder) error {
+func (cl *cluster) queryNode(ctx context.Context, n *node.Node, flags OpFlags, cmds ...redis.Cmder) error {
 	if n == nil {
 		return ErrClosed
 	}
+	return cl.queryOn(ctx, n, nil, flags, cmds...)
+}
+
+// queryOn is like queryNode. Unless `via` is nil, it uses that connection, which other callers may share.
+func (cl *cluster) queryOn(ctx context.Context, n *node.Node, via *conn.Conn, flags OpFlags, cmds ...redis.Cmder) error {
 	ops := make(opRound, len(cmds))
-	e := r.exchanges.get(n)
+	e := cl.exchanges.get(n)
 	e.carry(&ops, ReadMaster, false)
 	for i, cmd := range cmds {
 		ops[i] = &Op{Cmd: cmd, Slot: AnySlot, Flags: flags}
@@ -73,8 +80,13 @@ func (r *Router) queryNode(ctx context.Context, n *node.Node, flags OpFlags, cmd
 		e.add(i, &to)
 	}
 	e.query, e.oldest = flags == ownConnection, flags != ownConnection
+	if via != nil {
+		e.conn, e.borrow, e.pinned = via, true, true
+	}
 	e.start()
-	r.finish(ctx, e, nil)
+	_ = e.wait(ctx) // the ops get this error
+	e.finish(cl.decoder, nil)
+	cl.exchanges.put(e)
 	for _, op := range ops {
 		if !op.res.answered && op.res.err != nil {
 			return op.res.err
@@ -86,8 +98,8 @@ func (r *Router) queryNode(ctx context.Context, n *node.Node, flags OpFlags, cmd
 
 // needsTakeover reports whether callers are waiting for a failover of the given master. Three things must be true:
 // the master is unavailable, it is still in the slot map, and callers want to use it.
-func (r *Router) needsTakeover(master string) bool {
-	snap := r.snapshot.Load()
+func (cl *cluster) needsTakeover(master string) bool {
+	snap := cl.snapshot.Load()
 	if snap == nil {
 		return false
 	}
@@ -97,9 +109,9 @@ func (r *Router) needsTakeover(master string) bool {
 
 // watchTakeover starts to watch the replicas of n, to find out which one takes over the slots of n. It does nothing if
 // n is a replica.
-func (r *Router) watchTakeover(n *node.Node) {
+func (cl *cluster) watchTakeover(n *node.Node) {
 	if !n.Replica {
-		r.topology.WatchTakeover(n.Addr)
+		cl.topology.WatchTakeover(n.Addr)
 	}
 }
 
@@ -116,43 +128,54 @@ const (
 // Call it before a command that runs on all nodes. With an old map, the command would silently skip a new node. Such a
 // command has no keys, so no MOVED reply would show that the map is outdated. Without slots there is only one
 // master, and the command must not wait for Sentinels.
-func (r *Router) refreshOldMap(ctx context.Context) {
-	if last := r.refreshedAt.Load(); !r.hasSlots() || last != nil && time.Since(*last) < oldMapAge {
+func (cl *cluster) refreshOldMap(ctx context.Context) {
+	if last := cl.refreshedAt.Load(); !cl.hasSlots() || last != nil && time.Since(*last) < oldMapAge {
 		return
 	}
-	r.tryRefresh(ctx)
+	cl.tryRefresh(ctx)
 }
 
 // tryRefresh reloads the slot map, but waits for it only up to oldMapPatience.
-func (r *Router) tryRefresh(ctx context.Context) {
+func (cl *cluster) tryRefresh(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, oldMapPatience)
 	defer cancel()
-	_ = r.topology.Refresh(ctx)
+	_ = cl.topology.Refresh(ctx)
 }
 
 // The method `refreshed` is called after each attempt to load the slot map.
-func (r *Router) refreshed(slots *slotmap.Map, took time.Duration, err error) {
+func (cl *cluster) refreshed(slots *slotmap.Map, took time.Duration, err error) {
 	begun := time.Now().Add(-took)
-	r.refreshedAt.Store(&begun)
+	cl.refreshedAt.Store(&begun)
 	if err != nil {
-		r.stats.refreshErrors.Add(1)
-		r.loadError.Store(&err)
+		cl.stats.refreshErrors.Add(1)
+		cl.loadError.Store(&err)
 	} else {
-		r.stats.refreshes.Add(1)
-		r.loadError.Store(nil)
+		cl.stats.refreshes.Add(1)
+		cl.loadError.Store(nil)
 	}
-	r.loads.notify()
-	r.nodes.Sweep()
-	r.sentinels.Sweep()
-	r.learnZones()
-	r.trace.refresh(Refresh{Map: slots, Took: took, Err: err})
+	cl.loads.notify()
+	cl.nodes.Sweep()
+	cl.sentinels.Sweep()
+	cl.learnZones()
+	cl.trace.refresh(Refresh{Map: slots, Took: took, Err: err})
 }
 
 // standaloneAdvice says how a client can use a server without cluster mode. Package slotmesh sets Options.Lazy for
 // clients that were created from the options of go-redis, which have no field AllowStandalone.
-func (r *Router) standaloneAdvice() string {
-	if r.opts.Lazy {
+func (cl *cluster) standaloneAdvice() string {
+	if cl.opts.Lazy {
 		return "NewClient, or NewUniversalClient without IsClusterMode,"
 	}
 	return "Options.AllowStandalone"
+}
+
+// nodeName returns the ID of the master at addr, or addr if the slot map has no ID for it. Unlike the address, the ID
+// is the same for all clients.
+func (cl *cluster) nodeName(addr string) string {
+	for _, shard := range cl.slotMap().Shards() {
+		if shard.Master.Addr == addr {
+			return cmp.Or(shard.Master.ID, addr)
+		}
+	}
+	return addr
 }

@@ -26,43 +26,43 @@ var (
 func IsBackgroundDial(ctx context.Context) bool { return node.IsBackground(ctx) }
 
 // newNode returns a node that has no connections yet.
-func (r *Router) newNode(at node.Endpoint) *node.Node {
+func (cl *cluster) newNode(at node.Endpoint) *node.Node {
 	var n *node.Node
-	pool := r.checkedPoolOptions(at.Addr)
-	pool.OnChange = func(c node.HealthChange) { r.healthChanged(n, c) }
-	if pool.Handshake.CheckRole = r.opts.MasterName != ""; pool.Handshake.CheckRole && !at.Replica {
-		pool.Dial = r.confirming(pool.Dial, func(ask func()) { n.Confirming.Time(ask) })
+	pool := cl.checkedPoolOptions(at.Addr)
+	pool.OnChange = func(c node.HealthChange) { cl.healthChanged(n, c) }
+	if pool.Handshake.CheckRole = cl.opts.MasterName != ""; pool.Handshake.CheckRole && !at.Replica {
+		pool.Dial = cl.confirming(pool.Dial, func(ask func()) { n.Confirming.Time(ask) })
 	}
-	if r.cache != nil {
-		pool.NewTracker = func() node.Tracker { return r.cache.NewLink(at.Addr, at.Replica) }
+	if cl.cache != nil {
+		pool.NewTracker = func() node.Tracker { return cl.cache.NewLink(at.Addr, at.Replica) }
 	}
 	n = node.New(at, node.Options{
 		Pool:             pool,
-		RetryBudget:      r.opts.RetryBudget,
-		BreakerFailures:  r.opts.BreakerFailures,
-		BreakerTolerates: r.breakerTolerates,
+		RetryBudget:      cl.opts.RetryBudget,
+		BreakerFailures:  cl.opts.BreakerFailures,
+		BreakerTolerates: cl.breakerTolerates,
 		OnBreakerChange: func(from, to node.BreakerState) {
-			r.trace.breaker(BreakerChange{Addr: at.Addr, Replica: at.Replica, From: BreakerState(from), To: BreakerState(to)})
+			cl.trace.breaker(BreakerChange{Addr: at.Addr, Replica: at.Replica, From: BreakerState(from), To: BreakerState(to)})
 		},
-		OnReadOnlyReply: r.topology.FollowEndpoint,
+		OnReadOnlyReply: cl.topology.FollowEndpoint,
 		Faults:          int(faults),
 	})
-	n.Pool.ShareConnectTime(&r.nodes.ConnectTime)
+	n.Pool.ShareConnectTime(&cl.nodes.ConnectTime)
 	return n
 }
 
 // newSnapshotOf builds a placement.Snapshot for a new slot map. It returns nil if the router is closed.
-func (r *Router) newSnapshotOf(slots *slotmap.Map) (snap *placement.Snapshot) {
+func (cl *cluster) newSnapshotOf(slots *slotmap.Map) (snap *placement.Snapshot) {
 	addrs := make(map[string]bool)
 	for _, n := range slots.Nodes() {
 		addrs[n.Addr] = true
 	}
-	r.nodes.Update(addrs, func(serving func(node.Endpoint) *node.Node) {
-		snap = placement.NewSnapshot(slots, r.opts.Zone, r.opts.NearestTolerance, serving)
+	cl.nodes.Update(addrs, func(serving func(node.Endpoint) *node.Node) {
+		snap = placement.NewSnapshot(slots, cl.opts.Zone, cl.opts.NearestTolerance, serving)
 	})
-	if snap != nil && r.opts.ZoneOf != nil {
+	if snap != nil && cl.opts.ZoneOf != nil {
 		for _, n := range snap.Nodes {
-			if zone := r.opts.ZoneOf(n.Addr); zone != "" {
+			if zone := cl.opts.ZoneOf(n.Addr); zone != "" {
 				n.SetZone(zone)
 			}
 		}
@@ -71,27 +71,27 @@ func (r *Router) newSnapshotOf(slots *slotmap.Map) (snap *placement.Snapshot) {
 }
 
 // healthChanged is called when the health of n has changed.
-func (r *Router) healthChanged(n *node.Node, c node.HealthChange) {
-	r.trace.health(n, c.To, c.Down, c.Cause)
+func (cl *cluster) healthChanged(n *node.Node, c node.HealthChange) {
+	cl.trace.health(n, c.To, c.Down, c.Cause)
 	if c.To == node.Up {
-		r.recovered(n)
+		cl.recovered(n)
 		return
 	}
-	snap := r.snapshot.Load()
+	snap := cl.snapshot.Load()
 	if snap == nil {
 		return // there is no slot map to refresh yet; the initial load tries the other seeds
 	}
 	if c.From == node.Up {
-		r.topology.RefreshSoon()
+		cl.topology.RefreshSoon()
 	}
 	abortReplaced(n, snap)
-	r.watchTakeover(n)
+	cl.watchTakeover(n)
 }
 
 // recovered wakes the calls that wait for n.
-func (r *Router) recovered(n *node.Node) {
+func (cl *cluster) recovered(n *node.Node) {
 	n.Recoveries.Add(1)
-	r.changes.notify()
+	cl.changes.notify()
 }
 
 // abortReplaced interrupts the calls that wait for the node n, if n has been replaced. The calls can then go to the
@@ -118,25 +118,25 @@ const (
 
 // learnZones starts a goroutine that asks nodes for their availability zones until all zones are known.
 // It does nothing unless Options.Zone is set.
-func (r *Router) learnZones() {
-	if r.opts.Zone == "" || r.snapshot.Load() == nil || r.zoning.Swap(true) {
+func (cl *cluster) learnZones() {
+	if cl.opts.Zone == "" || cl.snapshot.Load() == nil || cl.zoning.Swap(true) {
 		return
 	}
-	r.spawn(func() {
-		for pause := zoneRetry; !r.queryZones(r.snapshot.Load()); pause = min(2*pause, maxZoneRetry) {
-			if r.wait(r.ctx, time.Now().Add(pause), nil) != nil {
+	cl.life.spawn(func(ctx context.Context) {
+		for pause := zoneRetry; !cl.queryZones(ctx, cl.snapshot.Load()); pause = min(2*pause, maxZoneRetry) {
+			if cl.life.wait(ctx, time.Now().Add(pause), nil) != nil {
 				return
 			}
 		}
-		r.zoning.Store(false)
-		if len(r.snapshot.Load().WithoutZone()) > 0 { // a new slot map may have added nodes since the last query
-			r.learnZones()
+		cl.zoning.Store(false)
+		if len(cl.snapshot.Load().WithoutZone()) > 0 { // a new slot map may have added nodes since the last query
+			cl.learnZones()
 		}
 	})
 }
 
 // queryZones queries the unknown zones, and reports whether all zones are known afterwards.
-func (r *Router) queryZones(snap *placement.Snapshot) (all bool) {
+func (cl *cluster) queryZones(ctx context.Context, snap *placement.Snapshot) (all bool) {
 	unknown := snap.WithoutZone()
 	if len(unknown) == 0 {
 		return true
@@ -146,7 +146,7 @@ func (r *Router) queryZones(snap *placement.Snapshot) (all bool) {
 	for i, n := range unknown {
 		addrs[i], nodes[n.Addr] = n.Addr, n
 	}
-	r.topology.QueryZones(r.ctx, addrs, func(addr, zone string) { nodes[addr].SetZone(zone) })
+	cl.topology.QueryZones(ctx, addrs, func(addr, zone string) { nodes[addr].SetZone(zone) })
 	return len(snap.WithoutZone()) == 0
 }
 
@@ -158,30 +158,30 @@ var errOldCluster = errors.New("a new cluster has replaced the cluster of this n
 
 // checkedPoolOptions returns the options for connections to addr. Their handshake checks that the node belongs to the
 // cluster.
-func (r *Router) checkedPoolOptions(addr string) node.PoolOptions {
-	pool := r.opts.poolOptions(addr)
+func (cl *cluster) checkedPoolOptions(addr string) node.PoolOptions {
+	pool := cl.opts.poolOptions(addr)
 	// Refresh the slot map whenever the node rejects a handshake, because the address may now belong to another
 	// cluster with a different password. CheckNode cannot detect that case, because it runs only after a successful
 	// authentication.
-	pool.Handshake.OnRefusal = r.topology.RefreshSoon
-	if !r.topology.ChecksNodes() {
+	pool.Handshake.OnRefusal = cl.topology.RefreshSoon
+	if !cl.topology.ChecksNodes() {
 		return pool
 	}
 	pool.Handshake.CheckNode = func(ctx context.Context, id string, send node.Send) error {
-		return r.topology.CheckNode(ctx, addr, id, func(ctx context.Context, cmd redis.Cmder) error {
+		return cl.topology.CheckNode(ctx, addr, id, func(ctx context.Context, cmd redis.Cmder) error {
 			reply, err := send(ctx, cmd.Args())
 			if err != nil {
 				return err
 			}
-			return r.decoder.Reply(cmd, reply, false)
+			return cl.decoder.Reply(cmd, reply, false)
 		})
 	}
 	return pool
 }
 
 // tryConnect opens a connection to addr and closes it again, even if the node is marked as unavailable.
-func (r *Router) tryConnect(ctx context.Context, addr string) error {
-	stream, _, err := node.OpenStream(ctx, r.checkedPoolOptions(addr))
+func (cl *cluster) tryConnect(ctx context.Context, addr string) error {
+	stream, _, err := node.OpenStream(ctx, cl.checkedPoolOptions(addr))
 	if err != nil {
 		return err
 	}
@@ -190,8 +190,8 @@ func (r *Router) tryConnect(ctx context.Context, addr string) error {
 
 // reconnect replaces the connections to addr, so that new handshakes check again whether the node belongs to the
 // cluster.
-func (r *Router) reconnect(addr string) {
-	for _, n := range r.nodes.All() {
+func (cl *cluster) reconnect(addr string) {
+	for _, n := range cl.nodes.All() {
 		if n.Addr == addr {
 			n.Pool.ReconnectNow()
 		}
@@ -200,10 +200,10 @@ func (r *Router) reconnect(addr string) {
 
 // leaveOldCluster closes all connections when the Router switches to a new cluster. A node of the old cluster may only
 // be frozen. If its connections stayed open, it could answer commands again when it resumes.
-func (r *Router) leaveOldCluster(seeds []string) {
-	for _, n := range r.nodes.All() {
+func (cl *cluster) leaveOldCluster(seeds []string) {
+	for _, n := range cl.nodes.All() {
 		n.Pool.ReconnectNow()
 		n.Pool.Abort(errOldCluster)
 	}
-	r.trace.newCluster(NewCluster{Seeds: seeds})
+	cl.trace.newCluster(NewCluster{Seeds: seeds})
 }

@@ -78,7 +78,7 @@ func (r *Router) splitByNode(ctx context.Context, cmd redis.Cmder, info *command
 	case info.Name == "randomkey":
 		return split{run: r.randomKey}, true
 	case runsOnMasters(info):
-		r.refreshOldMap(ctx)
+		r.cluster.refreshOldMap(ctx)
 		if s, ok = r.splitByMaster(cmd, info); ok && info.Request == command.AllNodes {
 			finish := s.finish
 			s.finish = func() error {
@@ -100,7 +100,7 @@ func (r *Router) splitByMaster(cmd redis.Cmder, info *command.Info) (s split, ok
 		return split{}, false
 	}
 	if info.Name == "script|kill" || info.Name == "function|kill" {
-		r.topology.AdmitBusyNodes()
+		r.cluster.topology.AdmitBusyNodes()
 	}
 	m := &masterRequests{cmd: cmd, info: info, before: r.SlotMap()}
 	for _, shard := range m.before.Shards() {
@@ -204,8 +204,8 @@ func (m *masterRequests) missed(i int) bool {
 
 // runOnAllNodes runs a command on all masters and replicas of the slot map, and stores the combined reply in cmd.
 func (r *Router) runOnAllNodes(ctx context.Context, cmd redis.Cmder, info *command.Info) error {
-	r.refreshOldMap(ctx)
-	nodes := r.snapshot.Load().Nodes
+	r.cluster.refreshOldMap(ctx)
+	nodes := r.cluster.snapshot.Load().Nodes
 	addrs, ops := make([]string, len(nodes)), make([]*Op, len(nodes))
 	for i, n := range nodes {
 		addrs[i] = n.Addr
@@ -301,4 +301,26 @@ func (r *Router) randomKey(ctx context.Context, cmd redis.Cmder) error {
 		}
 	}
 	return redis.Nil
+}
+
+// Ready sends PING to every master at the same time, over the connections that commands use. It returns nil if all
+// masters reply. It gives up when ctx ends or a retry limit of the Policy is reached. In that case, the error names
+// the masters that have not replied.
+func (r *Router) Ready(ctx context.Context) error {
+	if ctx == nil {
+		return errNilContext
+	}
+	cmd := redis.NewStatusCmd(ctx, "ping")
+	if err := r.cluster.awaitSlotMap(ctx); err != nil {
+		return refuse(cmd, err)
+	}
+	ping, _ := command.Lookup("ping")
+	all := *ping
+	all.Request, all.Response = command.AllShards, command.AllSucceeded
+	masters, ok := r.splitByMaster(cmd, &all)
+	if !ok {
+		return refuse(cmd, ErrUncovered)
+	}
+	r.RunMany(ctx, masters.requests)
+	return masters.finish()
 }

@@ -73,7 +73,7 @@ func (r *Router) sendInSteps(ctx context.Context, whole *exchange) (failed []*Op
 		if e.wire.Block != 0 {
 			until = ctx // the grace is not for waiting
 		}
-		e.err = cmp.Or(whole.err, r.endedByNow(until))
+		e.err = cmp.Or(whole.err, r.life.endedByNow(until))
 		r.start(e)
 		r.finish(until, e, nil)
 		last := whole.round.Op(items[n-1])
@@ -187,7 +187,7 @@ func (r *Router) awaitNextStep(ctx context.Context, op *Op, hasFollowers bool) b
 		s.block.waited, s.attempts = true, 1
 		s.restart()
 	case s.block.waited && !op.res.executed && (refusesOnlyNewCommands(&op.res) || hasFollowers && op.res.fault == FaultAsk):
-		ended = r.wait(ctx, time.Now().Add(min(popStep, time.Until(s.block.end))), nil)
+		ended = r.life.wait(ctx, time.Now().Add(min(popStep, time.Until(s.block.end))), nil)
 	default:
 		if !s.block.waited && !op.res.executed && rules[op.res.fault].follow {
 			s.block.end = time.Time{} // its timeout begins at the right node
@@ -199,7 +199,7 @@ func (r *Router) awaitNextStep(ctx context.Context, op *Op, hasFollowers bool) b
 		op.Err, op.Outcome = op.res.err, Done
 		return false
 	}
-	if ended = r.endedByNow(ctx); ended != nil {
+	if ended = r.life.endedByNow(ctx); ended != nil {
 		op.res = unanswered(FaultUnsent, ended) // it took nothing, so it is as if it had not been sent
 	}
 	return ended == nil

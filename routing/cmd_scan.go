@@ -1,7 +1,6 @@
 package routing
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -31,12 +30,12 @@ func (r *Router) runScanRequests(ctx context.Context, requests ...*slotscan.Requ
 		for _, q := range requests {
 			rare := new(rareState)
 			if q.Addr != "" {
-				if rare.only = r.nodes.Master(q.Addr); rare.only == nil {
+				if rare.only = r.cluster.nodes.Master(q.Addr); rare.only == nil {
 					return ErrClosed
 				}
 			}
 			flags := Repeatable | Exclusive
-			if r.atEndpoint() {
+			if r.cluster.atEndpoint() {
 				flags = Repeatable
 			}
 			if r.readsFromReplicas(ctx) {
@@ -90,7 +89,7 @@ func isFinalReply(err error) bool {
 }
 
 func (r *Router) scanKeys(ctx context.Context, position uint64, n int, filter slotscan.Filter) (KeyPage, error) {
-	if err := r.awaitSlotMap(ctx); err != nil {
+	if err := r.cluster.awaitSlotMap(ctx); err != nil {
 		return KeyPage{}, err
 	}
 	page, err := r.scanner.Next(ctx, position, n, filter)
@@ -107,11 +106,11 @@ func (r *Router) scan(ctx context.Context, cmd redis.Cmder) error {
 	if err != nil {
 		return err
 	}
-	if s.Count == 0 || r.hasSlots() {
+	if s.Count == 0 || r.cluster.hasSlots() {
 		s.Count = max(s.Count, minScanCount)
 	}
 	page, err := r.ScanKeys(ctx, s.Cursor, s.Count, KeyFilter{Match: s.Match, Type: s.Type})
-	if e, ok := err.(*Error); ok && !r.hasSlots() && isFinalReply(e.Err) {
+	if e, ok := err.(*Error); ok && !r.cluster.hasSlots() && isFinalReply(e.Err) {
 		return e.Err // the only server has refused
 	}
 	if err != nil {
@@ -137,13 +136,13 @@ func (r *Router) splitKeyScan(ctx context.Context, q *request) (split, bool) {
 	op.state() // the router then records which node has replied
 	if r.readsFromReplicas(ctx) {
 		op.Flags, op.rare = op.Flags|FromReplica, &rareState{prefers: func(addr string) bool {
-			if scan.IsAt(addr) || scan.IsAt(r.topology.ReportedRunID(addr)) {
+			if scan.IsAt(addr) || scan.IsAt(r.cluster.topology.ReportedRunID(addr)) {
 				return true
 			}
 			// The Sentinels may not have seen a restart yet.
-			return slices.ContainsFunc(r.nodes.All(), func(n *node.Node) bool {
-				run := n.Run.Load()
-				return n.Addr == addr && run != nil && scan.IsAt(run.ID)
+			return slices.ContainsFunc(r.cluster.nodes.All(), func(n *node.Node) bool {
+				id := n.RunID.Load()
+				return n.Addr == addr && id != nil && scan.IsAt(*id)
 			})
 		}}
 	}
@@ -151,10 +150,12 @@ func (r *Router) splitKeyScan(ctx context.Context, q *request) (split, bool) {
 		err, name := op.Err, ""
 		switch {
 		case err != nil || !scan.NeedsName():
-		case r.opts.MasterName != "" || r.atEndpoint():
-			name, err = r.runID(ctx, op.retry.node)
+		case r.opts.MasterName != "" || r.cluster.atEndpoint():
+			if name = r.serverOf(ctx, op.retry); name == "" && r.life.endedByNow(ctx) != nil {
+				err = refuse(cmd, r.life.endedByNow(ctx))
+			}
 		default:
-			name = r.nodeName(op.retry.addr)
+			name = r.cluster.nodeName(op.retry.addr)
 		}
 		if err == nil {
 			scan.Finish(name)
@@ -164,15 +165,21 @@ func (r *Router) splitKeyScan(ctx context.Context, q *request) (split, bool) {
 	}}, true
 }
 
-// nodeName returns the ID of the master at addr, or addr if the slot map has no ID for it. Unlike the address, the ID
-// is the same for all clients.
-func (r *Router) nodeName(addr string) string {
-	for _, shard := range r.SlotMap().Shards() {
-		if shard.Master.Addr == addr {
-			return cmp.Or(shard.Master.ID, addr)
+// serverOf returns the name of the plain server that has sent a page. If that cannot be learnt, it returns "", and the scan
+// starts again.
+func (r *Router) serverOf(ctx context.Context, page *retryState) string {
+	via, pool := page.conn, page.node.Pool
+	if via == nil { // a dedicated connection, which may have another user by now
+		var opening *node.Opening
+		if via, opening = pool.Shared(node.ReadLane); via == nil {
+			via, _, _ = pool.AwaitShared(ctx, node.ReadLane, opening)
 		}
 	}
-	return addr
+	if via == nil {
+		return ""
+	}
+	id, _ := r.cluster.runID(ctx, page.node, via)
+	return id
 }
 
 // oneRequest presents an op as Requests.

@@ -49,7 +49,7 @@ func (r *Router) runTransaction(ctx context.Context, cmds []redis.Cmder) error {
 // their keys must be in one slot.
 func (r *Router) prepareTransaction(ctx context.Context, cmds []redis.Cmder) (*Op, error) {
 	multi, exec, cmds := cmds[0], cmds[len(cmds)-1], cmds[1:len(cmds)-1]
-	op := &Op{Cmd: exec, Slot: AnySlot, Flags: Repeatable, progress: progress{noSlots: !r.hasSlots()}}
+	op := &Op{Cmd: exec, Slot: AnySlot, Flags: Repeatable, progress: progress{noSlots: !r.cluster.hasSlots()}}
 	if r.opts.MasterName != "" {
 		op.Flags |= FromReplica // see readsFromReplicas
 	}
@@ -64,7 +64,7 @@ func (r *Router) prepareTransaction(ctx context.Context, cmds []redis.Cmder) (*O
 	positions := make([]int, 0, 8)
 	for _, cmd := range cmds {
 		info, keys, slot, err := r.resolve(ctx, cmd, positions)
-		if _, whole := err.(*wholeClusterError); whole && !r.hasSlots() {
+		if _, whole := err.(*wholeClusterError); whole && !r.cluster.hasSlots() {
 			r.noteCodeAfter(op) // the only master can run the command
 		} else if err != nil {
 			return nil, refuse(cmd, err)
@@ -89,7 +89,7 @@ func (r *Router) prepareTransaction(ctx context.Context, cmds []redis.Cmder) (*O
 		}
 	}
 	if op.Slot == AnySlot && slices.ContainsFunc(cmds, isPublish) {
-		r.topology.CheckSoon() // as for a single PUBLISH
+		r.cluster.topology.CheckSoon() // as for a single PUBLISH
 	}
 	return op, nil
 }
@@ -403,7 +403,7 @@ func (r *Router) runAndWait(ctx context.Context, cmds, waits []redis.Cmder) erro
 		op, err := r.prepareTransaction(ctx, tx)
 		if err == nil {
 			// Without a transaction, a slot that moves could leave several commands half run.
-			if !slices.ContainsFunc(cmds, blocks) || len(cmds) > 1 && r.hasSlots() {
+			if !slices.ContainsFunc(cmds, blocks) || len(cmds) > 1 && r.cluster.hasSlots() {
 				if err = r.Run(ctx, []*Op{op}); op.Outcome != NotExecuted || !failsOnlyTogether(err) {
 					return err
 				}

@@ -72,7 +72,7 @@ func (s *Session) checkSlot(op *Op) error {
 
 // The method `run` sends ops and stores their results. s.mu must be locked.
 func (s *Session) run(ctx context.Context, ops opRound) {
-	err := s.r.endedByNow(ctx)
+	err := s.r.life.endedByNow(ctx)
 	if s.conn == nil {
 		err = errSessionEnded
 	}
@@ -120,7 +120,7 @@ func (s *Session) askForScripts(ctx context.Context, ops opRound) error {
 			}
 			exists := redis.NewBoolSliceCmd(ctx, "script", "exists", script.SHA)
 			s.send(ctx, opRound{{Cmd: exists, Slot: AnySlot, Flags: Repeatable}})
-			if err := s.r.endedByNow(ctx); err != nil {
+			if err := s.r.life.endedByNow(ctx); err != nil {
 				return err
 			}
 			if slices.Contains(exists.Val(), true) {
@@ -183,7 +183,7 @@ func (s *Session) fail(ctx context.Context, op *Op) {
 	a.HeldUps = maxStalls
 	step := Policy{}.Next(a)
 	step.TooMany = false // the empty Policy reports every redirection as "too many", but the caller should see the redirection itself
-	if !op.res.answered && s.r.ctx.Err() != nil {
+	if !op.res.answered && s.r.life.ctx.Err() != nil {
 		s.r.fail(op, step.Outcome, ErrClosed)
 		return
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/client/command"
+	"github.com/slotmesh/slotmesh/internal/client/conn"
 	"github.com/slotmesh/slotmesh/internal/client/idempotent"
 	"github.com/slotmesh/slotmesh/internal/client/node"
 	"github.com/slotmesh/slotmesh/internal/client/scripts"
@@ -107,6 +108,7 @@ func (op *Op) waits() []redis.Cmder {
 type retryState struct {
 	addr      string     // address of the node of the last attempt; "" if there was none
 	node      *node.Node // node of the last attempt, or nil
+	conn      *conn.Conn // its connection, unless that was a dedicated one
 	attempts  int        // number of times that the op was sent to a node
 	reply     reply      // the last error reply
 	doubt     error      // error of an earlier attempt with an unknown outcome; nil if there was no such attempt
@@ -226,7 +228,7 @@ type Many = Requests
 func (r *Router) RunMany(ctx context.Context, batch Requests) {
 	c := r.calls.get()
 	c.batch = batchRound{batch, batch.Flags()}
-	if r.cache == nil || !r.runManyCached(ctx, c) {
+	if r.cache == nil || !r.cache.runMany(ctx, c) {
 		_ = r.run(ctx, c, &c.batch)
 	}
 	r.calls.put(c)

@@ -62,10 +62,10 @@ func (r *Router) settle(ctx context.Context, snap *placement.Snapshot, open, sen
 		next = r.decide(ctx, &v, op, next)
 	}
 	if len(v.moved) > 0 {
-		r.topology.MovedAll(v.moved, snap.Slots)
+		r.cluster.topology.MovedAll(v.moved, snap.Slots)
 	}
 	if v.refresh {
-		r.topology.RefreshSoon()
+		r.cluster.topology.RefreshSoon()
 	}
 	v.giveBack()
 	return next
@@ -75,7 +75,7 @@ func (r *Router) settle(ctx context.Context, snap *placement.Snapshot, open, sen
 func (r *Router) decide(ctx context.Context, v *verdict, op *Op, next []*Op) []*Op {
 	s := op.state()
 	s.routed = v.slots
-	if op.res.fault == FaultUnsent && op.res.err == context.Canceled && r.ended(ctx) == context.Canceled {
+	if op.res.fault == FaultUnsent && op.res.err == context.Canceled && r.life.ended(ctx) == context.Canceled {
 		r.fail(op, NotExecuted, context.Canceled) // neither a fault of the node nor a retry
 		return next
 	}
@@ -99,7 +99,7 @@ func (r *Router) decide(ctx context.Context, v *verdict, op *Op, next []*Op) []*
 		s.doubt = op.res.err
 	}
 	switch {
-	case !op.res.answered && r.ctx.Err() != nil:
+	case !op.res.answered && r.life.ctx.Err() != nil:
 		r.fail(op, step.Outcome, ErrClosed)
 		return next
 	case step.Action == Stop:
@@ -117,7 +117,7 @@ func (r *Router) noteExecuted(op *Op) {
 		return
 	}
 	if n := op.retry.node; n.Refusing.Load() && n.Refusing.CompareAndSwap(true, false) {
-		r.recovered(n)
+		r.cluster.recovered(n)
 	}
 }
 
@@ -222,7 +222,7 @@ func (r *Router) noteWait(op *Op) {
 	switch n := op.retry.node; {
 	case n == nil:
 	case op.res.fault == FaultNodeDown:
-		r.watchTakeover(n)
+		r.cluster.watchTakeover(n)
 	case op.res.answered && !rules[op.res.fault].ofKeys && !n.Refusing.Load():
 		n.Refusing.Store(true)
 	}

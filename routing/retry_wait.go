@@ -60,7 +60,7 @@ func (r *Router) nextStep(ctx context.Context, op *Op, a Attempt, now time.Time)
 		step := Policy{}.Next(a)
 		return Step{Action: Stop, Outcome: step.Outcome, Refresh: step.Refresh}
 	}
-	if a.MaxWait = maxWaitOf(r.limitWait(ctx)); !s.waitsSince.IsZero() {
+	if a.MaxWait = maxWaitOf(r.cluster.limitWait(ctx)); !s.waitsSince.IsZero() {
 		a.Waited = now.Sub(s.waitsSince)
 	}
 	d, short := r.shortWait(op)
@@ -90,7 +90,7 @@ func (r *Router) nextStep(ctx context.Context, op *Op, a Attempt, now time.Time)
 //
 // For all other failures, ok is false.
 func (r *Router) shortWait(op *Op) (d time.Duration, ok bool) {
-	snap := r.snapshot.Load()
+	snap := r.cluster.snapshot.Load()
 	switch {
 	case op.res.err == ErrNoReplica && len(snap.Nodes) == len(snap.Masters):
 		return noWait, true
@@ -136,56 +136,6 @@ func (q *queryRetries) next(ctx context.Context, p Policy) (step Step, end time.
 	}
 	q.count++
 	return p.retry(Step{}, a), now.Add(p.waitLeft(a))
-}
-
-// wait blocks until the given time, or until the channel is closed. It returns an error if ctx ends or the router is
-// closed first.
-func (r *Router) wait(ctx context.Context, wake time.Time, changed <-chan struct{}) error {
-	timer := time.NewTimer(time.Until(wake))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-changed:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-r.ctx.Done():
-		return ErrClosed
-	}
-}
-
-// await blocks until the channel `ended` is closed, or until the time `end`. A zero `end` means no time limit. await
-// returns an error if ctx ends or the router is closed first.
-func (r *Router) await(ctx context.Context, ended <-chan struct{}, end time.Time) error {
-	if !end.IsZero() {
-		return r.wait(ctx, end, ended)
-	}
-	select {
-	case <-ended:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-r.ctx.Done():
-		return ErrClosed
-	}
-}
-
-// ended returns ErrClosed if the router is closed, the error of ctx if ctx has ended, and nil otherwise.
-func (r *Router) ended(ctx context.Context) error {
-	if r.ctx.Err() != nil {
-		return ErrClosed
-	}
-	return ctx.Err()
-}
-
-// endedByNow returns an error if ctx has ended or the router is closed. Call it before a retry.
-// It checks the deadline against the clock, because ctx.Err can still be nil shortly after the deadline.
-func (r *Router) endedByNow(ctx context.Context) error {
-	if err := r.ended(ctx); err != nil {
-		return err
-	}
-	return contextEnded(ctx)
 }
 
 // contextEnded is like ctx.Err, but also compares the deadline with the clock, because ctx.Err can still be nil

@@ -117,7 +117,7 @@ func (r *Router) start(e *exchange) {
 	}
 	r.count(e)
 	if r.cache != nil {
-		r.addTicket(e)
+		r.cache.addTicket(e)
 	}
 	if e.start(); e.conn == nil {
 		r.stats.waited.Add(1)
@@ -131,7 +131,7 @@ func (r *Router) finish(ctx context.Context, e *exchange, failed []*Op) []*Op {
 		r.linger(ctx, e)
 	}
 	if r.cache != nil {
-		r.updateCache(e)
+		r.cache.update(e)
 	}
 	failed = e.finish(&r.decoder, failed)
 	if !e.begun.IsZero() {
@@ -283,7 +283,7 @@ func (r *Router) node(snap *placement.Snapshot, at int, to *route) (*node.Node, 
 		}
 		return nil, ErrUncovered
 	}
-	if n := r.nodes.Follow(target); n != nil {
+	if n := r.cluster.nodes.Follow(target); n != nil {
 		return n, nil
 	}
 	return nil, errNodeLeft

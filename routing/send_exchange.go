@@ -361,7 +361,9 @@ func (e *exchange) settle(op *Op, res result) {
 	if t.addr, t.node, t.recovered = "", e.node, e.recovered; e.node == nil {
 		return
 	}
-	t.addr = e.node.Addr
+	if t.addr, t.conn = e.node.Addr, e.conn; e.borrow {
+		t.conn = nil
+	}
 	if e.over || e.err != nil {
 		trip := e.trip()
 		t.account.addTrip(&trip)

@@ -144,20 +144,11 @@ func requestHash(slot uint16, cmd redis.Cmder) uint64 {
 // identify returns the slot and the command of request i, as input for requestHash. For a transaction, it returns the
 // first command. A request without keys is treated as if it had slot 16383.
 func identify(of round, i int) (slot uint16, cmd redis.Cmder) {
-	switch all := of.(type) {
-	case *missRound:
-		return identify(all.round, all.items[i])
-	case *batchRound:
-		slot = all.Slot(i)
-	case *commandRound:
-		slot, cmd = uint16(all.all[i].slot), all.all[i].cmd
-	case *opRound:
-		op := (*all)[i]
-		if slot, cmd = uint16(op.Slot), op.Cmd; len(op.Tx) > 0 {
-			cmd = op.Tx[0]
-		}
+	to := of.route(i)
+	if cmd = to.command(); to.op != nil && len(to.op.Tx) > 0 {
+		cmd = to.op.Tx[0]
 	}
-	return slot % hashtag.Slots, cmd
+	return uint16(to.slot) % hashtag.Slots, cmd
 }
 
 // expectedSize predicts the size of the largest reply in this exchange. The prediction is based on the last replies to

@@ -191,3 +191,19 @@ func race(ctx context.Context, a, b *exchange) {
 
 // The method `refused` returns true if the reply to the only request is an error.
 func (e *exchange) refused() bool { return isErrorReply(e.wire.Reply(e.wire.Answered() - 1)) }
+
+// readsFromReplicas reports whether the commands that a cluster runs only on masters, such as KEYS and the scans, follow
+// ReadFrom. Behind Sentinels each replica has all keys, and a client may be meant to keep its load off the master.
+func (r *Router) readsFromReplicas(ctx context.Context) bool {
+	return r.opts.MasterName != "" && r.readFrom(ctx) != ReadMaster
+}
+
+// followsReads reports whether a command without keys goes to the node that gets the reads, if there are Sentinels. Other
+// such commands ask about the server, as INFO does, and stay with the master.
+func followsReads(name string) bool {
+	switch name {
+	case "ping", "echo", "keys", "dbsize", "randomkey", "eval_ro", "evalsha_ro", "fcall_ro":
+		return true
+	}
+	return false
+}

@@ -153,12 +153,12 @@ func (c *statistics) read(s *counters.PerCPU) Stats {
 func (r *Router) Stats() Stats {
 	s := r.stats.read(r.perCPU)
 	s.Waiting = r.waitLimit.Waiting()
-	s.PubSub, s.Cache = r.pubSubStats(), r.cacheStats()
+	s.PubSub, s.Cache = PubSubStats(r.cluster.pubsub.Stats()), r.cache.stats()
 	s.Hedged, s.HedgesWon = r.hedge.Sent.Load(), r.hedge.Won.Load()
 	for _, hot := range r.stats.slots.Hottest() {
 		s.HotSlots = append(s.HotSlots, SlotLoad(hot))
 	}
-	for _, n := range r.nodes.All() {
+	for _, n := range r.cluster.nodes.All() {
 		s.Nodes = append(s.Nodes, statsOf(n))
 	}
 	slices.SortFunc(s.Nodes, func(a, b NodeStats) int {

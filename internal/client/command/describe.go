@@ -3,6 +3,8 @@ package command
 import (
 	"slices"
 	"strings"
+
+	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
 
 // describe builds an Info from a COMMAND INFO reply, for a command that is not in the table. The client cannot know
@@ -80,41 +82,26 @@ func listAt(entry []any, at int) (list []any) {
 // parseKeySpec converts one key specification in a reply to COMMAND INFO. It returns false for the type "unknown", and for
 // numbers that make no sense.
 func parseKeySpec(spec any) (s keySpec, ok bool) {
-	begin, find := field(spec, "begin_search"), field(spec, "find_keys")
+	begin, find := resp.Field(spec, "begin_search"), resp.Field(spec, "find_keys")
 	number := func(of any, name string) int {
-		n, _ := field(field(of, "spec"), name).(int64)
+		n, _ := resp.Field(resp.Field(of, "spec"), name).(int64)
 		return int(int16(n))
 	}
-	switch field(begin, "type") {
+	switch resp.Field(begin, "type") {
 	case "index":
 		s.from = max(0, number(begin, "index"))
 	case "keyword":
 		s.from = number(begin, "startfrom")
-		s.keyword, _ = field(field(begin, "spec"), "keyword").(string)
+		s.keyword, _ = resp.Field(resp.Field(begin, "spec"), "keyword").(string)
 	}
 	s.step = number(find, "keystep")
-	switch field(find, "type") {
+	switch resp.Field(find, "type") {
 	case "range":
 		s.last, s.limit = number(find, "lastkey"), number(find, "limit")
 	case "keynum":
 		s.counted, s.optional, s.count, s.first = true, true, number(find, "keynumidx"), number(find, "firstkey")
 	}
 	return s, (s.from > 0 || s.from < 0 && s.keyword != "") && s.step > 0 && s.count >= 0 && s.first >= 0 && s.limit >= 0
-}
-
-// field looks up a name in a RESP3 map, or in a RESP2 list of names and values.
-func field(m any, name string) any {
-	switch m := m.(type) {
-	case map[any]any:
-		return m[name]
-	case []any:
-		for i := 0; i+1 < len(m); i += 2 {
-			if m[i] == name {
-				return m[i+1]
-			}
-		}
-	}
-	return nil
 }
 
 // concernsOneNode reports whether the result of a keyless command depends on which node runs it. This is true for:

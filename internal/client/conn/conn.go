@@ -22,8 +22,10 @@ type Conn struct {
 	// Generation and Renewals are stored here for package node, which uses them to recognize connections from before a
 	// reconnect, and connections with outdated credentials. This package does not use them.
 	Generation, Renewals uint64
-	// Scripts is stored here for package routing, which notes when a script has run on this connection.
+	// Scripts and RunID are stored here for package routing, which notes when a script has run on this connection, and to
+	// which plain server it leads.
 	Scripts sync.Map
+	RunID   atomic.Pointer[string]
 	// MajorVersion is the first number of the server's version, or 0 if the handshake has not learnt it.
 	MajorVersion int
 

@@ -29,9 +29,3 @@ func (id *Identity) ReadInfo(info string) {
 func (id *Identity) ReplacedBy(runID string) bool {
 	return id != nil && id.Role == "master" && (runID == "" || runID != id.RunID)
 }
-
-// A Run is the run ID of a plain server. It holds while Pool.Dials stays the same.
-type Run struct {
-	ID    string
-	Dials uint64
-}

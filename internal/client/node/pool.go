@@ -113,9 +113,6 @@ type Counts struct {
 	Timeouts        uint64 // number of times that ErrPoolTimeout was returned
 }
 
-// Dials returns how often the pool has begun to open a connection.
-func (p *Pool) Dials() uint64 { return p.dials.Load() }
-
 // Counts returns the current statistics.
 func (p *Pool) Counts() Counts {
 	p.mu.Lock()

@@ -14,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/client/fairtime"
+	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
 
 // A report is what one Sentinel says about the master. If the query has failed, only `from` and `err` are set.
@@ -156,7 +157,7 @@ func hasFlag(instance any, flag string) bool {
 }
 
 func textOf(m any, name string) string {
-	text, _ := field(m, name).(string)
+	text, _ := resp.Field(m, name).(string)
 	return text
 }
 

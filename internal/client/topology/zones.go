@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
 
 // zoneTimeout is how long one node may take to answer a zone query.
@@ -42,7 +44,7 @@ func (t *Tracker) queryZone(ctx context.Context, addr string) (zone string, ok b
 	if t.mayAnswerLater(err) {
 		return "", false
 	}
-	if zone, ok := field(hello, "availability_zone").(string); ok {
+	if zone, ok := resp.Field(hello, "availability_zone").(string); ok {
 		return zone, true
 	}
 	info, err := t.queryAny(ctx, addr, "info", "server")
@@ -67,19 +69,4 @@ func (t *Tracker) queryAny(ctx context.Context, addr string, args ...any) (any, 
 	cmd := redis.NewCmd(ctx, args...)
 	err := t.opts.Query(ctx, addr, cmd)
 	return cmd.Val(), err
-}
-
-// field looks up the given name in the reply m. The reply is a RESP3 map, or a RESP2 list of names and values.
-func field(m any, name string) any {
-	switch m := m.(type) {
-	case map[any]any:
-		return m[name]
-	case []any:
-		for i := 0; i+1 < len(m); i += 2 {
-			if m[i] == name {
-				return m[i+1]
-			}
-		}
-	}
-	return nil
 }

@@ -1,7 +1,11 @@
 package deployments_test
 
 import (
+	"bytes"
+	"context"
+	"net"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -107,4 +111,74 @@ func TestScanWithLargePagesStaysAtOneServer(t *testing.T) {
 			require.Equal(t, members, len(seen))
 		}
 	}
+}
+
+// A holdingConn keeps back the request for the key "late", and all behind it. It then sends itself to `holds`.
+type holdingConn struct {
+	net.Conn
+	holds chan<- *holdingConn
+
+	mu   sync.Mutex
+	held []byte
+}
+
+func (c *holdingConn) Write(p []byte) (int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.held == nil {
+		if !bytes.Contains(p, []byte("\nlate\r")) {
+			return c.Conn.Write(p)
+		}
+		c.holds <- c
+	}
+	c.held = append(c.held, p...)
+	return len(p), nil
+}
+
+func (c *holdingConn) release() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_, err := c.Conn.Write(c.held)
+	c.held = nil
+	return err
+}
+
+// While a late reply stalls the scan's connection, its pages come from the other server. Then they return, without a dial.
+func TestScanMissesNoMemberWhileItsConnectionStalls(t *testing.T) {
+	t.Parallel()
+	e := startEndpoint(t)
+	holds := make(chan *holdingConn, 1)
+	ctx, client := within(t), e.connect(func(o *redis.UniversalOptions) {
+		dial := o.Dialer
+		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			nc, err := dial(ctx, network, addr)
+			return &holdingConn{Conn: nc, holds: holds}, err
+		}
+	})
+	for _, server := range []*redis.Client{e.old, e.next} {
+		require.NoError(t, server.Eval(ctx, "for i = 1, ARGV[1] do redis.call('sadd', 'set', 'm' .. i) end return 1", nil, members).Err())
+	}
+	seen, cursor := map[string]bool{}, uint64(0)
+	page := func() {
+		names, next, err := client.SScan(ctx, "set", cursor, "", members/10).Result()
+		require.NoError(t, err)
+		for _, name := range names {
+			seen[name] = true
+		}
+		cursor = next
+	}
+	page()
+	e.target.Store(e.next)
+	late := make(chan error, 1)
+	go func() { late <- client.Exists(ctx, "late").Err() }()
+	stalled := <-holds
+	for range 5 {
+		page()
+	}
+	require.NoError(t, stalled.release())
+	require.NoError(t, <-late)
+	for cursor != 0 {
+		page()
+	}
+	require.Equal(t, members, len(seen))
 }
