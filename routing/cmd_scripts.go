@@ -204,8 +204,12 @@ func (op *Op) mayLeaveOut(c *conn.Conn, s scripts.Script) bool {
 // needsScript reports whether s must be sent on c, ahead of op.
 func (op *Op) needsScript(c *conn.Conn, s scripts.Script) bool {
 	ran, ok := c.Scripts.Load(s.SHA)
-	return !ok || !op.mayLeaveOut(c, s) || time.Since(ran.(time.Time)) >= trustTime
+	return !ok || !op.mayLeaveOut(c, s) || time.Since(ran.(time.Time)) >= trustTime && !mimicsOldRedis(c)
 }
+
+// mimicsOldRedis reports whether the server has told a version that had no HELLO, as Kvrocks does. That one keeps its scripts
+// on disk, and each load makes the open WATCH of all clients fail. So the trust lasts as long as the connection.
+func mimicsOldRedis(c *conn.Conn) bool { return c.MajorVersion > 0 && c.MajorVersion < 6 }
 
 // noteScripts notes whether the scripts of op have run on e.conn.
 func (e *exchange) noteScripts(op *Op, reply []byte) {

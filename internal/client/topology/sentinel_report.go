@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -68,7 +69,7 @@ func (t *Tracker) askSentinel(ctx context.Context, addr string) report {
 	}
 	r.id, _ = id.Val().(string)
 	r.epoch = numberOf(state.Val(), "config-epoch", noEpoch)
-	r.addServers(state.Val(), instances(replicas.Val()))
+	r.addServers(state.Val(), instances(replicas.Val()), sync.OnceValue(func() []string { return t.queryReplicas(ctx, r.master) }))
 	for _, other := range instances(others.Val()) {
 		if !hasFlag(other, "s_down") { // a Sentinel never forgets another
 			r.others[addrOf(other)] = textOf(other, "runid")
@@ -81,8 +82,9 @@ func (t *Tracker) askSentinel(ctx context.Context, addr string) report {
 // that breaks is usually back within a second or two.
 const maxLinkDown = 10 * time.Second
 
-// addServers takes the servers from the replies to SENTINEL MASTER and SENTINEL REPLICAS.
-func (r *report) addServers(master any, replicas []any) {
+// addServers takes the servers from the replies to SENTINEL MASTER and SENTINEL REPLICAS. `connected` asks the master for its
+// replicas; it is called only if the Sentinel leaves a doubt.
+func (r *report) addServers(master any, replicas []any, connected func() []string) {
 	const unknown = math.MaxInt64
 	r.servers = []string{r.master}
 	r.runIDs = make(map[string]string)
@@ -99,7 +101,7 @@ func (r *report) addServers(master any, replicas []any) {
 	}
 	for _, replica := range replicas {
 		addr := addrOf(replica)
-		if addr == r.master || hasFlag(replica, "s_down") || r.followsOthers(replica) {
+		if addr == r.master || hasFlag(replica, "s_down") || r.mayFollowOthers(replica) && !slices.Contains(connected(), addr) {
 			continue
 		}
 		age := numberOf(replica, "master-link-down-time", 0)
@@ -119,15 +121,31 @@ func (r *report) addServers(master any, replicas []any) {
 	slices.Sort(r.replicas)
 }
 
-// followsOthers reports whether the replica copies a server that the Sentinel does not know. The address of a dead replica
-// may have gone to another deployment, and the Sentinel leaves that alone until its failover-timeout has passed.
+// mayFollowOthers reports whether the replica copies an address that the Sentinel does not know. That may be a second address
+// of the master. But the address of a dead replica may also have gone to another deployment, and the Sentinel leaves that
+// alone until its failover-timeout has passed.
 //
-// Only IP addresses count, because a name may stand for one of our servers.
-func (r *report) followsOthers(replica any) bool {
+// Only IP addresses count, because a name may stand for one of our servers. Without a link, the replica copies nothing.
+func (r *report) mayFollowOthers(replica any) bool {
 	parse := func(addr string) netip.AddrPort { ip, _ := netip.ParseAddrPort(addr); return ip } // IPv6 has many spellings
 	source := parse(net.JoinHostPort(textOf(replica, "master-host"), textOf(replica, "master-port")))
-	return source.IsValid() && parse(r.master).IsValid() &&
+	return source.IsValid() && parse(r.master).IsValid() && textOf(replica, "master-link-status") == "ok" &&
 		!slices.ContainsFunc(r.servers, func(addr string) bool { return parse(addr) == source })
+}
+
+// queryReplicas returns the addresses of the replicas that are connected to the master, or nil if it does not tell.
+func (t *Tracker) queryReplicas(ctx context.Context, master string) (addrs []string) {
+	role := redis.NewSliceCmd(ctx, "role")
+	if t.opts.Query(ctx, master, role) != nil || len(role.Val()) != 3 {
+		return nil
+	}
+	replicas, _ := role.Val()[2].([]any)
+	for _, replica := range replicas {
+		if fields, _ := replica.([]any); len(fields) >= 2 {
+			addrs = append(addrs, net.JoinHostPort(fmt.Sprint(fields[0]), fmt.Sprint(fields[1])))
+		}
+	}
+	return addrs
 }
 
 // maxInstances limits the replicas and the Sentinels that the client takes from a report.

@@ -153,7 +153,7 @@ func TestReplicaThatIsCutOffGetsNoReadsWhileOthersAreCurrent(t *testing.T) {
 			replicas = append(replicas, []any{"ip", strconv.Itoa(i), "port", "1", "master-link-down-time", down})
 		}
 		var r report
-		r.addServers(c.master, replicas)
+		r.addServers(c.master, replicas, nil)
 		require.Equal(t, c.want, strings.Join(r.replicas, " "), c)
 	}
 }
@@ -171,12 +171,17 @@ func TestReplicaOfAnotherDeploymentGetsNoReads(t *testing.T) {
 		{"fd00::a", "FD00:0:0::A", true}, // the Sentinel never corrects that
 		{"fd00::a", "fd00::b", false},
 	} {
-		r := report{master: net.JoinHostPort(c.master, "1")}
-		r.addServers([]any{"ip", c.master, "port", "1"}, []any{
-			[]any{"ip", "10.0.0.2", "port", "1", "master-host", c.source, "master-port", "1"},
-			[]any{"ip", "10.0.0.3", "port", "1", "flags", "s_down"},
-		})
-		require.Equal(t, c.reads, len(r.replicas) == 1, c)
+		reads := func(link string, connected ...string) bool {
+			r := report{master: net.JoinHostPort(c.master, "1")}
+			r.addServers([]any{"ip", c.master, "port", "1"}, []any{
+				[]any{"ip", "10.0.0.2", "port", "1", "master-host", c.source, "master-port", "1", "master-link-status", link},
+				[]any{"ip", "10.0.0.3", "port", "1", "flags", "s_down"},
+			}, func() []string { return connected })
+			return len(r.replicas) == 1
+		}
+		require.Equal(t, c.reads, reads("ok", "10.0.0.4:1"), c)
+		require.True(t, reads("ok", "10.0.0.2:1"), "it copies a second address of our master: %v", c)
+		require.True(t, reads("err"), "that master has died: %v", c)
 	}
 }
 

@@ -108,3 +108,23 @@ func TestKvrocksMovesASlotWithoutErrors(t *testing.T) {
 	callers.Wait()
 	require.Equal(t, fmt.Sprint(counted.Load()), client.Get(ctx, tag+"n").Val())
 }
+
+// There, each SCRIPT LOAD makes the open WATCH of every client fail.
+func TestKvrocksKeepsOthersWatchWhileTransactionsCallAScript(t *testing.T) {
+	ctx, servers, client := onKvrocks(t, realcluster.Config{Standalone: true})
+	other := redis.NewClient(&redis.Options{Addr: servers.Addrs()[0]})
+	defer other.Close()
+	sha, err := client.ScriptLoad(ctx, "return redis.call('incr', KEYS[1])").Result()
+	require.NoError(t, err)
+	call := func() {
+		_, err := client.TxPipelined(ctx, func(p redis.Pipeliner) error { return p.EvalSha(ctx, sha, []string{"n"}).Err() })
+		require.NoError(t, err)
+	}
+	call()
+	require.NoError(t, other.Watch(ctx, func(tx *redis.Tx) error {
+		require.Equal(t, redis.Nil, client.BLPop(ctx, time.Second, "empty").Err()) // after such a pause, Redis 6.2 gets the script again
+		call()
+		_, err := tx.TxPipelined(ctx, func(p redis.Pipeliner) error { return p.Set(ctx, "watched", 1, 0).Err() })
+		return err
+	}, "watched"))
+}
