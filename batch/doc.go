@@ -102,6 +102,10 @@
 // cluster-node-timeout of 15 s, so set a longer deadline if the call should survive one.
 //
 // A call that takes several round trips waits only once for an unavailable node, not again in each round trip.
+// After it has given up on one node, it waits for 100 ms for each other node with the same fault. With a deadline and
+// without Retry.MaxRetries, a round trip is retried for at most 1 s. The call then finishes the keys of the healthy
+// nodes, and the other nodes take turns for the rest of the time. With Retry.MaxRetries, a round trip uses all its
+// retries before the next one starts.
 //
 // # Many keys
 //
