@@ -36,10 +36,21 @@ type LoaderOptions[ID comparable, V any] struct {
 	//
 	// With 0, Load runs on the goroutine and with the context of one call of Get. A query that takes longer than its
 	// callers wait is then cancelled each time, and never fills the cache.
+	//
+	// A Load that ignores its context fails and loses its locks after LoadTimeout, and loses its turn (see MaxLoads) after
+	// twice that time. With 0, its values are stored if it ends within 3 s after the context. Then it loses its locks, and
+	// after 10 s its turn, but its caller keeps waiting.
+	//
+	// A key that other processes keep locked is awaited for LoadTimeout and 3 s, and is then treated like one of a failed
+	// shard. With 0, it is awaited as long as it is locked.
 	LoadTimeout time.Duration
 
 	// MaxLoads is how many calls of Load may run at once. Further calls of Get wait for their turn, until their context
-	// ends. If the oldest of them has no time left for a query, the newest goes first. Defaults to no limit.
+	// ends. If the oldest of them has no time left for a query, the newest goes first. The recent queries tell how long
+	// one takes. Defaults to no limit.
+	//
+	// A call that gets a turn loads all its missing IDs, and shares the values with the calls that wait for them. Cached IDs
+	// need no turn. A turn also covers the round trip that takes the locks, so a slow shard lowers the number of queries.
 	MaxLoads int
 
 	// TTL is how long a value stays in the cache: at least 1 ms, or -1 for no expiry.
@@ -57,8 +68,8 @@ type LoaderOptions[ID comparable, V any] struct {
 	// together. It is a fraction of at most 1. Defaults to 0.1, so one hour becomes 54 to 60 minutes. -1: no jitter.
 	Jitter float64
 
-	// Codec converts the values for Redis. A cached value that it cannot decode is loaded again. Defaults to
-	// batch.JSONCodec.
+	// Codec converts the values for Redis. A cached value that it cannot decode is loaded again. A panic counts as
+	// its error. Defaults to batch.JSONCodec.
 	Codec batch.Codec[V]
 
 	// CacheWait is how long a shard may take for one round trip. After that time it counts as failed, and its IDs are
@@ -70,7 +81,8 @@ type LoaderOptions[ID comparable, V any] struct {
 	CacheWait time.Duration
 
 	// MaxUncachedLoads is how many calls of Load may run at once for IDs whose shard has failed. They also count for
-	// MaxLoads, and further calls of Get wait in the same way. Defaults to 8.
+	// MaxLoads, and further calls of Get wait in the same way. An ID starts no further query while it is in half of those
+	// that may run. Defaults to 8.
 	MaxUncachedLoads int
 
 	// RequireCache makes the IDs of a failed shard fail, instead of loading them without the cache. Set it if the
@@ -121,6 +133,30 @@ func (o LoaderOptions[ID, V]) withDefaults() (LoaderOptions[ID, V], error) {
 //
 // Create one Loader for each kind of value when your service starts, and share it: its callers share their loads and
 // its limits. It is safe for concurrent use, and needs no Close.
+//
+// # Locks
+//
+// A call locks its missing keys, and then loads and stores them. It holds no lock while it waits for others, so calls
+// cannot deadlock. If a load ends with its caller, the waiting caller with the most time takes over.
+//
+// A lock lasts 3 s, and 3 s more for every 10,000 keys of its load. It is renewed only while Load runs, so split a call
+// whose values are so large that they need seconds to be stored.
+//
+// Each missing key costs its master two short scripts, and one more for every 750 ms of its query. A call that waits for
+// another process polls up to eight of its keys, after a while ten times a second.
+//
+// # Failed queries
+//
+// If Load fails, its locks are released. In each process, the waiting callers try once more, and share the error of that
+// attempt. But a caller never gets the error of a query with IDs that it has not asked for. If a query for several IDs
+// keeps failing, its callers pause for 150 ms, so that other processes get the locks of the good rows.
+//
+// # Slow queries
+//
+// With LoadTimeout and without RequireCache, a call that has waited for half of the time until its deadline also loads
+// its IDs without the cache, and takes the first result. That needs a free turn, and one of two reasons: the other query
+// has IDs that the call does not need, or two loads of other processes have ended without a value. An ID gets a quarter
+// of MaxUncachedLoads for this, and one more turn for calls that wait only for it.
 type Loader[ID comparable, V any] struct {
 	opts  LoaderOptions[ID, V]
 	cache *cacheaside.Cache
@@ -143,7 +179,7 @@ func NewLoader[ID comparable, V any](client *Client, opts LoaderOptions[ID, V]) 
 }
 
 // Loaded is the result of Loader.Get for one ID. If Err is not nil, the ID has failed. Otherwise OK tells whether it
-// exists.
+// exists. Hit and CacheErr say where the answer came from, and LoaderStats counts the keys in the same way.
 type Loaded[V any] struct {
 	Value V // belongs to the caller: no other call gets the same maps, slices or pointers
 	OK    bool
@@ -153,7 +189,8 @@ type Loaded[V any] struct {
 	// another one had to load the ID first.
 	Hit bool
 	// CacheErr is not nil if the ID was loaded without the cache, or if the shard has not stored the result in time. It
-	// says why. That is no failure of the ID.
+	// says why. That is no failure of the ID. The text begins with "store key" if the shard has refused the result or has
+	// not confirmed it in time, or if the lock has expired. Such a load does not count in LoaderStats.UncachedLoads.
 	CacheErr error
 }
 
@@ -317,8 +354,12 @@ func (l *Loader[ID, V]) ttl(id ID, value V) time.Duration {
 // Invalidate waits for a failed shard like any other call, not only for CacheWait. It tries for 100 ms even if ctx has
 // ended, so you can pass the context of a request.
 //
-// If it fails, the error wraps a *batch.PartialError. The client then keeps trying until it is closed, for up to 100,000
-// keys. Meanwhile its loaders treat these keys like those of a failed shard, but other clients may return the old values.
+// If it fails, the error wraps a *batch.PartialError. The client then tries again every 500 ms until it is closed, and
+// pauses 500 ms more for every 10,000 keys. Meanwhile its loaders treat these keys like those of a failed shard, but other
+// clients may return the old values. It remembers up to 100,000 keys. Beyond that, the error says that it will not try again.
+//
+// Client.Shutdown makes a last attempt, and Invalidate works during its first 3 s. Afterwards, LoaderStats.PendingDeletes
+// counts the keys that were not deleted, and loads that are still running do not store them.
 func (l *Loader[ID, V]) Invalidate(ctx context.Context, ids ...ID) error {
 	if ctx == nil {
 		return errors.New("slotmesh: nil context")
@@ -345,7 +386,9 @@ func (l *Loader[ID, V]) keys(ids []ID) []string {
 // While `load` runs, the key holds a lock instead of the value. The lock is a Redis hash, so during this time GET
 // returns WRONGTYPE and MGET returns nil for the key. If the loading process dies, the lock expires within 3 s and
 // another caller takes over. If ctx ends, GetOrLoad may take up to 100 ms more to return, because it releases the lock
-// first. A `load` that ignores the end of ctx loses the lock after 3 s.
+// first. A `load` that ignores the end of ctx loses the lock after 3 s. So does a process that loses the cluster, and a
+// failover can lose the lock too, so `load` must be safe to run twice. Hooks see the WRONGTYPE replies, and they see the
+// scripts for the lock as pipelines.
 //
 // When the source data changes, delete the key. This is safe even while `load` is running: its result may be outdated,
 // so GetOrLoad does not store it.
