@@ -47,6 +47,9 @@ type Limits struct {
 	// PubSubBytes is how many bytes of unread messages each PubSub keeps. Further messages are dropped for this PubSub
 	// only, and its reader is told: see Client.Subscribe. Defaults to 32 MiB, like the server's
 	// client-output-buffer-limit for subscribers. -1: no limit.
+	//
+	// It counts bytes in the wire format, and each message needs a few dozen bytes more. PubSubs of the same channel share
+	// that memory.
 	PubSubBytes int
 }
 
