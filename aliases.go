@@ -85,7 +85,8 @@ func WithReadFrom(ctx context.Context, from ReadFrom) context.Context {
 // Trace is a set of functions that the client calls at events such as redirections and retries. See routing.Trace.
 type Trace = routing.Trace
 
-// LogTrace returns a Trace that logs each event. It logs no keys and no values.
+// LogTrace returns a Trace that logs each event. It logs no keys and no values. Client.Close writes the last count of
+// repeated warnings. See routing.LogTrace.
 func LogTrace(to *slog.Logger) *Trace { return routing.LogTrace(to) }
 
 // Events that Trace receives. See package routing.
