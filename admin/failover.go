@@ -60,6 +60,8 @@ type ForceOptions struct {
 //
 // It returns [ErrDataAtRisk] if the master still works, because Failover then loses nothing. With Takeover, the cluster
 // itself must consider the master failed.
+//
+// The plan waits one [Options.Timeout] for a master that hangs, and a tenth of it at each later step.
 func (a *Admin) ForceFailover(ctx context.Context, replica string, opts ForceOptions) (*Plan, error) {
 	return a.plan(ctx, "forced failover", func(p *Plan, c *survey.Cluster) error {
 		n, err := c.Find(ctx, replica)

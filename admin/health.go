@@ -26,7 +26,7 @@ const (
 // A Finding is a problem of a cluster.
 type Finding struct {
 	Severity Severity        `json:"severity"`
-	Code     string          `json:"code"` // for programs, such as "open-slot"; docs/admin.md lists the codes
+	Code     string          `json:"code"` // for programs, such as "open-slot"; examples/ops/README.md lists the codes
 	Text     string          `json:"text"`
 	Remedy   string          `json:"remedy"`          // the command or call that fixes the problem
 	Nodes    []string        `json:"nodes,omitempty"` // IDs of the affected nodes
