@@ -34,11 +34,17 @@ type Config struct {
 	// Standalone starts one master without cluster mode, and its replicas. There are no slots, so a command may use any
 	// keys, and there are 16 databases. Masters must be 0 or 1, and Elect must be false. The entry "cluster-enabled": "no"
 	// in Parameters has the same effect.
+	//
+	// The parameter "databases" changes the number of databases. After Promote, the old master is a replica and answers
+	// writes with READONLY.
 	Standalone bool
 
 	// Sentinels is the number of Sentinels, which monitor the master under the name "mymaster". It implies Standalone.
 	// The Sentinels do not elect: they announce the master that Promote has chosen. Password and TLS apply to them too,
 	// but Users and Parameters do not. Defaults to 0.
+	//
+	// A Sentinel misses a Promote during Lag, or while it is cut off from the new master. A fault applies to a Sentinel
+	// only if Selector.Addr names it.
 	Sentinels int
 
 	// Port is the port of the first node. The other nodes use the ports that follow. By
@@ -70,7 +76,8 @@ type Config struct {
 	Parameters map[string]string
 
 	// Seed makes random choices repeatable: node IDs, jitter, election delays, and the results of commands such as
-	// SPOP. It does not control the order in which goroutines run. By default each cluster has a new seed.
+	// SPOP. It does not control the order in which goroutines run, or the samples of eviction. By default each cluster
+	// has a new seed, which a failed test logs.
 	Seed uint64
 
 	// Zones lists availability zones, which are assigned in turn: node Addrs()[i] gets Zones[i % len(Zones)]. An empty
@@ -276,6 +283,9 @@ func firstSlot(i, n int) int { return int(math.Round(float64(i) * hashtag.Slots 
 
 // Close stops all nodes and waits until all goroutines of the cluster have ended. Further
 // calls do nothing.
+//
+// Close interrupts scripts, pipelines, transactions, SORT, KEYS, BITOP and the combinations of sets. It waits for any
+// other running command, for example for the DUMP of a very large value.
 func (c *Cluster) Close() error {
 	c.mu.Lock()
 	closed := c.closed

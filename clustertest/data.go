@@ -58,7 +58,7 @@ func (c *Cluster) Keys(ctx context.Context, addr string, slots ...uint16) ([]str
 }
 
 // Flush removes all keys from the masters at addrs and, through replication, from their replicas. Without addrs, it
-// flushes all masters that are up. If a node is paused, Flush waits for it until ctx ends.
+// flushes all masters that are up. It empties all databases. If a node is paused, Flush waits for it until ctx ends.
 func (c *Cluster) Flush(ctx context.Context, addrs ...string) error {
 	var errs []error
 	for _, addr := range addrs {

@@ -21,7 +21,7 @@ import (
 type Selector struct {
 	Addr    string // address of the node; "" matches all nodes except Sentinels
 	Command string // name of the command in upper or lower case, with or without subcommand: "get", "cluster slots"
-	Key     string // any key of the command, or the first argument after its name
+	Key     string // any key of the command or script, or the first argument after its name
 	Client  string // name that the client set with CLIENT SETNAME or HELLO
 }
 
