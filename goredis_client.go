@@ -82,7 +82,9 @@ func NewClusterClient(opts *redis.ClusterOptions) *Client {
 // The options mean the same as those of NewClusterClient, with these additions:
 //
 //	Addr, Network, DB  as in go-redis. An address that begins with a slash is a Unix socket
-//	MaxRetries         -1: a call does not wait for a server that is down, unless DialerRetries is set above 1
+//	MaxRetries         -1: a call does not wait for a server that is down, unless DialerRetries is set above 1.
+//	                   After ten failed dials per processor, calls then fail without dialling until a probe finds the
+//	                   server. It is probed about twice per second
 //	Limiter            is asked once for each command or pipeline of this client, also if the cache answers
 //	ClientSideCache    switches the built-in cache on. The given cache stays empty
 //	NodeAddress        no effect: it only serves MaintNotificationsConfig

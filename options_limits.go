@@ -43,6 +43,10 @@ type Limits struct {
 	BulkBytes int
 	// ReplyBytes is the maximum size in bytes of one reply of a node. Each command of a pipeline has its own reply. A
 	// command with a larger reply fails with ErrReplyTooLarge. Defaults to 2 GiB. -1: no limit.
+	//
+	// While it arrives, a string takes 2 MiB or up to eight times what has arrived, but never more than it announces. An
+	// array or a map takes what has arrived, and up to 32 MiB more. This limit and BulkBytes also apply to the slot map,
+	// and a map with more than 16,384 nodes is refused.
 	ReplyBytes int
 	// PubSubBytes is how many bytes of unread messages each PubSub keeps. Further messages are dropped for this PubSub
 	// only, and its reader is told: see Client.Subscribe. Defaults to 32 MiB, like the server's
@@ -123,6 +127,8 @@ type Retry struct {
 	Budget int
 	// MaxWait limits how long a call without a deadline keeps retrying. The time starts when the first attempt fails.
 	// A running attempt is not interrupted. Use WithMaxWait to set another limit for individual calls.
+	// Each call has its own MaxWait, and so does each window of a stream and each page of a scan. To limit several calls
+	// together, give them one deadline.
 	//
 	// Defaults to 4 s, or to no limit if MaxRetries is set. -1: no limit.
 	//
@@ -149,6 +155,10 @@ func WithMaxWait(ctx context.Context, d time.Duration) context.Context {
 //
 // To detect a recovery, the client sends test requests, called probes. It sends one probe at a time, and only while
 // commands are waiting for the node.
+//
+// While a master is unavailable and calls need it, the client asks its replicas for their role: every 40 ms at first,
+// and every 250 ms after 15 s. A node with blocked calls, such as BRPOP, is probed after 5 s of silence, and when the
+// slot map no longer lists it.
 type Breaker struct {
 	// Failures sets how many connections and probes must fail in a row before the node is marked as down. Error
 	// replies, such as LOADING or BUSY, do not count as failures. A cancelled or expired context does not count either.

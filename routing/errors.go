@@ -68,7 +68,7 @@ var (
 // Error replies from a node normally reach the caller unchanged, as a redis.Error. There are three exceptions:
 //   - If an earlier attempt may have been executed, the reply is wrapped in an Error.
 //   - An ACL permission error stays a redis.Error, but its text also names the command, the node and the user.
-//   - An error reply longer than 64 KiB is truncated. Use errors.Unwrap to get the complete reply.
+//   - An error reply longer than 64 KiB is cut to 512 bytes. Use errors.Unwrap to get the complete reply.
 type Error struct {
 	Op       string  // lower-case name of the command
 	Addr     string  // node of the last attempt; "" if there was none

@@ -20,6 +20,9 @@ import (
 //
 // A replica may be behind its master, so a read may not see the latest write. While a slot migrates, the replica may
 // lack keys that have already moved to another shard.
+//
+// With ReadReplica and PreferReplica, the replicas of a shard take turns, and with each new slot map a random one begins.
+// A replica gets no reads if INFO on a new connection shows that it has no keys, and has had no link since its start.
 type ReadFrom uint8
 
 const (
@@ -35,6 +38,9 @@ const (
 	// PreferMaster reads from masters. If the master is unavailable, it reads from a replica.
 	PreferMaster
 	// ReadNearest reads from the node that has the lowest latency in the shard. This may be the master or a replica.
+	//
+	// The nodes are compared once a second. The reads move only to a node that is at least a quarter faster, so that they
+	// do not jump between equal nodes. One read in 64 goes to any node of the shard, so that all are measured.
 	ReadNearest
 	// ReadRandom reads from a random node of the shard. This may be the master or a replica.
 	ReadRandom
