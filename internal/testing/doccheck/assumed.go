@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	_ "github.com/go-redis/redis_rate/v10"
-	_ "github.com/klauspost/compress/s2"
 	_ "github.com/prometheus/client_golang/prometheus"
 	"github.com/redis/go-redis/v9"
 	_ "github.com/stretchr/testify/require"

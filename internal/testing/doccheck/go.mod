@@ -10,7 +10,6 @@ replace (
 
 require (
 	github.com/go-redis/redis_rate/v10 v10.0.1
-	github.com/klauspost/compress v1.20.1
 	github.com/prometheus/client_golang v1.25.0
 	github.com/redis/go-redis/v9 v9.24.1
 	github.com/slotmesh/slotmesh v0.0.0-20261226172511-3085435a9b9d
