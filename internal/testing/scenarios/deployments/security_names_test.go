@@ -15,6 +15,7 @@ import (
 // The URL contains a host name, but the slot map contains IP addresses. The client must accept a node's certificate if
 // it is valid for either the host name in the URL or the node's own address.
 func TestCertificateMayNameTheSeedOrTheNode(t *testing.T) {
+	realcluster.RequireAtLeast(t, realcluster.Redis(7, 0), realcluster.Valkey(7, 2)) // for SSUBSCRIBE
 	t.Parallel()
 	ca := newAuthority(t)
 	certificates := []tls.Certificate{ca.issue("service", "localhost")}

@@ -17,6 +17,7 @@ const password = "a secret password"
 
 // Besides the application's own commands, the client needs permission only for CLUSTER SLOTS.
 func TestMissingPermissionNamesUserCommandAndNode(t *testing.T) {
+	realcluster.RequireAtLeast(t, realcluster.Redis(7, 0), realcluster.Valkey(7, 2)) // for a user that starts without channels
 	t.Parallel()
 	c := realcluster.Start(t, realcluster.Config{})
 	for _, addr := range c.Addrs() {

@@ -28,6 +28,7 @@ func connect(t *testing.T, addr string, secure *tls.Config) *slotmesh.Client {
 }
 
 func TestTLS(t *testing.T) {
+	realcluster.RequireAtLeast(t, realcluster.Redis(7, 0), realcluster.Valkey(7, 2)) // for SSUBSCRIBE
 	t.Parallel()
 	ca := newAuthority(t)
 	mutual := &tls.Config{RootCAs: ca.pool, Certificates: []tls.Certificate{ca.issue("node", "localhost", net.IPv4(127, 0, 0, 1))}}

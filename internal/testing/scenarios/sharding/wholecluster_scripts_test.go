@@ -12,6 +12,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 	"github.com/slotmesh/slotmesh/routing"
 )
@@ -40,6 +41,7 @@ func TestScriptThatOneMasterMissesIsLoadedThere(t *testing.T) {
 }
 
 func TestFunctionThatOneMasterMissesIsLoadedThere(t *testing.T) {
+	realcluster.RequireAtLeast(t, realcluster.Redis(7, 0), realcluster.Valkey(7, 2)) // for FUNCTION
 	harness.Real(t, func(c *harness.Cluster) {
 		ctx := c.Context()
 		require.NoError(c.T, c.Client.FunctionFlush(ctx).Err())
@@ -66,6 +68,7 @@ func library(name string, version int) string {
 // After FUNCTION DELETE, the client must never reload the deleted library. This holds even if the command returned an
 // error because one master lacked the library. The client must still load other libraries on masters that lack them.
 func TestClientForgetsExactlyTheLibraryThatItDeletes(t *testing.T) {
+	realcluster.RequireAtLeast(t, realcluster.Redis(7, 0), realcluster.Valkey(7, 2)) // for FUNCTION
 	for name, lacking := range map[string]bool{"all masters have it": false, "one master lacks it": true} {
 		t.Run(name, func(t *testing.T) {
 			harness.Real(t, func(c *harness.Cluster) {
@@ -87,6 +90,7 @@ func TestClientForgetsExactlyTheLibraryThatItDeletes(t *testing.T) {
 }
 
 func TestReplacedVersionOfALibraryIsNeverLoadedAgain(t *testing.T) {
+	realcluster.RequireAtLeast(t, realcluster.Redis(7, 0), realcluster.Valkey(7, 2)) // for FUNCTION
 	for name, tc := range map[string]struct {
 		code string
 		want any // expected reply to FCALL; nil if the client does not remember the new version
