@@ -36,6 +36,17 @@ func startWithTwoReplicas(t *testing.T) (m monitored, replicaOnly func() *slotme
 	}
 }
 
+// restartReplica restarts a replica and waits until it has the data. The server comes back as a master, which Sentinel
+// would mend only after 20 seconds.
+func (m monitored) restartReplica(addr string) {
+	m.t.Helper()
+	ctx := within(m.t)
+	require.NoError(m.t, m.Restart(ctx, addr))
+	host, port, _ := strings.Cut(m.Masters()[0], ":")
+	m.do(addr, "replicaof", host, port)
+	m.eventually("the replica is back", func() bool { size, _ := m.Do(ctx, addr, "dbsize"); return size == int64(members) })
+}
+
 func (m monitored) hasRun(addr, name string) bool {
 	return strings.Contains(m.do(addr, "info", "commandstats").(string), "cmdstat_"+name+":")
 }
@@ -96,8 +107,7 @@ func TestReplicaOnlyClientReadsWithoutTheMaster(t *testing.T) {
 		})
 		slices.Sort(all)
 		require.Len(t, slices.Compact(all), members, "%s starts again if its replica is gone", name)
-		require.NoError(t, m.Restart(ctx, killed))
-		m.eventually("the replica is back", func() bool { size, _ := m.Do(ctx, killed, "dbsize"); return size == int64(members) })
+		m.restartReplica(killed)
 	}
 	require.NoError(t, m.Kill(master))
 	read()
@@ -169,8 +179,7 @@ func TestSetScanStartsAgainAfterItsReplicaHasRestarted(t *testing.T) {
 			continue
 		}
 		for _, addr := range m.Addrs()[1:3] {
-			require.NoError(t, m.Restart(ctx, addr))
-			m.eventually("the replica is back", func() bool { size, _ := m.Do(ctx, addr, "dbsize"); return size == int64(members) })
+			m.restartReplica(addr)
 		}
 	}
 	require.NoError(t, scan.Err())
