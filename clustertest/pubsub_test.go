@@ -1,4 +1,4 @@
-package clustertest
+package clustertest_test
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
+	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/hashtag"
 )
 
@@ -20,7 +21,7 @@ type subscriber struct {
 }
 
 // subscribe connects to the node at addr, and calls `open` to start a subscription there.
-func subscribe(t *testing.T, c *Cluster, addr string, open func(*redis.Client) *redis.PubSub) *subscriber {
+func subscribe(t *testing.T, c *clustertest.Cluster, addr string, open func(*redis.Client) *redis.PubSub) *subscriber {
 	t.Helper()
 	client := redis.NewClient(&redis.Options{Addr: addr, Dialer: c.Dialer, DisableIdentity: true, MaxRetries: -1})
 	s := &subscriber{t, open(client)}
@@ -58,7 +59,7 @@ func (s *subscriber) next() string {
 
 func TestPublishReachesSubscribersOfAllNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := Start(t, Config{Masters: 2, Replicas: 1, InMemory: true})
+		c := clustertest.Start(t, clustertest.Config{Masters: 2, Replicas: 1, InMemory: true})
 		var all []*subscriber
 		for _, addr := range c.Addrs() {
 			all = append(all, subscribe(t, c, addr, channel("news")))
@@ -82,7 +83,7 @@ func TestPublishReachesSubscribersOfAllNodes(t *testing.T) {
 func TestIdleChannelOfGoRedisStaysOpen(t *testing.T) {
 	for protocol := 2; protocol <= 3; protocol++ {
 		synctest.Test(t, func(t *testing.T) {
-			c := Start(t, Config{Masters: 2, InMemory: true})
+			c := clustertest.Start(t, clustertest.Config{Masters: 2, InMemory: true})
 			client := redis.NewClient(&redis.Options{Addr: c.Addrs()[0], Dialer: c.Dialer, Protocol: protocol})
 			defer client.Close()
 			sub := client.Subscribe(t.Context(), "news")
@@ -112,7 +113,7 @@ func TestIdleChannelOfGoRedisStaysOpen(t *testing.T) {
 
 func TestMessagesOfOnePublisherStayInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := Start(t, Config{Masters: 2, InMemory: true})
+		c := clustertest.Start(t, clustertest.Config{Masters: 2, InMemory: true})
 		s := subscribe(t, c, c.Addrs()[1], channel("news"))
 		publisher := redis.NewClient(&redis.Options{Addr: c.Addrs()[0], Dialer: c.Dialer})
 		defer publisher.Close()
@@ -128,7 +129,7 @@ func TestMessagesOfOnePublisherStayInOrder(t *testing.T) {
 // The nodes of the other shard reject SPUBLISH and SSUBSCRIBE with MOVED.
 func TestShardMessagesStayInTheShard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := Start(t, Config{Masters: 2, Replicas: 1, InMemory: true})
+		c := clustertest.Start(t, clustertest.Config{Masters: 2, Replicas: 1, InMemory: true})
 		name := hashtag.ForSlot(5)
 		master, replica := subscribe(t, c, c.Addrs()[0], shardChannel(name)), subscribe(t, c, c.Addrs()[2], shardChannel(name))
 		for _, addr := range []string{c.Addrs()[0], c.Addrs()[2]} {
@@ -147,7 +148,7 @@ func TestShardMessagesStayInTheShard(t *testing.T) {
 
 func TestMigrationEndsShardSubscriptions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := Start(t, Config{Masters: 2, Replicas: 1, InMemory: true})
+		c := clustertest.Start(t, clustertest.Config{Masters: 2, Replicas: 1, InMemory: true})
 		moved, kept := hashtag.ForSlot(5), hashtag.ForSlot(6)
 		var ended []*subscriber
 		for _, addr := range []string{c.Addrs()[0], c.Addrs()[2]} {
@@ -166,7 +167,7 @@ func TestMigrationEndsShardSubscriptions(t *testing.T) {
 // its subscriptions. Redis 7.0 does the same.
 func TestFailoverEndsShardSubscriptions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := Start(t, Config{Masters: 1, Replicas: 2, InMemory: true})
+		c := clustertest.Start(t, clustertest.Config{Masters: 1, Replicas: 2, InMemory: true})
 		name := hashtag.ForSlot(5)
 		var all []*subscriber
 		for _, addr := range c.Addrs() {
@@ -184,7 +185,7 @@ func TestFailoverEndsShardSubscriptions(t *testing.T) {
 
 func TestMessagesAreLostWhileNodesCannotReachEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := Start(t, Config{Masters: 2, InMemory: true})
+		c := clustertest.Start(t, clustertest.Config{Masters: 2, InMemory: true})
 		a, b := c.Addrs()[0], c.Addrs()[1]
 		s := subscribe(t, c, b, channel("news"))
 		for _, outage := range []struct{ begin, end func() error }{
