@@ -221,6 +221,7 @@ func TestFailoverOfAMasterSaysThatNothingChanges(t *testing.T) {
 }
 
 func TestHealthFindsKeysThatClientsLack(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	shape{Masters: 2}.Embedded(t, func(b *bed) {
 		plan, err := b.Admin.Restore(b.Context(), golden, admin.CopyOptions{})

@@ -17,6 +17,7 @@ import (
 )
 
 func TestKilledImportCopiesAllAndTellsDifferences(t *testing.T) {
+	skipIfShort(t)
 	shape{Masters: 3}.Run(t, func(b *bed) {
 		ctx, client, source, keys := b.Context(), b.Client(), b.Another(shape{Masters: 2}), testbed.Keys(400)
 		source.Fill(keys)
@@ -59,6 +60,7 @@ func TestKilledImportCopiesAllAndTellsDifferences(t *testing.T) {
 // This test follows the steps in docs/admin.md for moving an application to another cluster. During the first step,
 // clients write to both the source and the target.
 func TestKilledImportUnderWritesEndsWithEqualSides(t *testing.T) {
+	skipIfShort(t)
 	shape{Masters: 3}.Run(t, func(b *bed) {
 		ctx, client, source, keys := b.Context(), b.Client(), b.Another(shape{Masters: 2}), testbed.Keys(600)
 		sourceClient := source.Client()

@@ -34,6 +34,13 @@ func kills(short int) int {
 	return short
 }
 
+func skipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("takes seconds: run without -short")
+	}
+}
+
 func requireCovered(b *bed) func() {
 	return func() {
 		h := b.Health()
@@ -42,6 +49,7 @@ func requireCovered(b *bed) func() {
 }
 
 func TestKilledReshardLosesNothing(t *testing.T) {
+	skipIfShort(t)
 	shape{Masters: 3, Replicas: 1}.Everywhere(t, func(b *bed) {
 		check, stop := b.Fill(testbed.KeysIn(8, 25)), b.Load(8)
 		for round := 1; b.Kills < kills(8); round++ {
@@ -78,6 +86,7 @@ func TestKilledRebalanceOfSeveralPairsLosesNothing(t *testing.T) {
 }
 
 func TestKilledCreateIsFinished(t *testing.T) {
+	skipIfShort(t)
 	shape{Spares: 6}.Run(t, func(b *bed) {
 		for done := 0; done < kills(1); done += b.Kills {
 			if done > 0 {
@@ -93,6 +102,7 @@ func TestKilledCreateIsFinished(t *testing.T) {
 }
 
 func TestKilledChangesOfNodesLoseNothing(t *testing.T) {
+	skipIfShort(t)
 	shape{Masters: 3, Spares: 2}.Run(t, func(b *bed) {
 		check, stop := b.Fill(testbed.KeysIn(6, 15)), b.Load(6)
 		master, replica := b.Spares[0], b.Spares[1]

@@ -145,6 +145,7 @@ func asPlanned(b *bed, backups string) func(*admin.Plan, error) {
 }
 
 func TestChangesOfNodesAndSlotsFollowTheirPlans(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	shape{Spares: 4, NodeTimeout: time.Second}.Embedded(t, func(b *bed) {
 		ctx, a, run := b.Context(), b.Admin, asPlanned(b, b.TempDir())
@@ -208,6 +209,7 @@ func TestCopiesOfDataFollowTheirPlans(t *testing.T) {
 
 // The steps of Scale cannot name nodes, because the Provisioner has not started them yet.
 func TestScaleFollowsItsPlan(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	shape{Masters: 3, Spares: 2}.Embedded(t, func(b *bed) {
 		nodes := &spareNodes{free: slices.Clone(b.Spares)}

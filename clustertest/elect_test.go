@@ -204,6 +204,9 @@ func TestPromoteGivesUpOnAReplicaWithoutData(t *testing.T) {
 }
 
 func TestManualFailoverWaitsForABusyScript(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes seconds: run without -short")
+	}
 	runElecting(t, clustertest.Config{}, func(t *testing.T, c electing) {
 		const slow = "redis.call('set', 'b', 'v') local start = redis.call('time')[1] while redis.call('time')[1] - start < 2 do end return 1"
 		c.ok(c.master, "config", "set", "busy-reply-threshold", 10)

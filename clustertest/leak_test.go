@@ -76,6 +76,9 @@ func startUseClose(t *testing.T, cfg clustertest.Config) {
 
 // With SLOTMESH_SOAK=1 each case runs ten thousand times, which takes minutes.
 func TestCyclesLeakNothing(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes seconds: run without -short")
+	}
 	for name, test := range map[string]struct {
 		cfg   clustertest.Config
 		times int

@@ -15,6 +15,9 @@ import (
 // A call returns exactly when its context ends, no matter what it is waiting for. Its error tells whether
 // the command may have run. All other calls succeed.
 func TestContextEndsACallInAnyState(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes seconds: run without -short")
+	}
 	for name, st := range states {
 		t.Run(name+", cancelled", func(t *testing.T) {
 			st.test(t, context.Canceled, func(ctx context.Context) context.Context {

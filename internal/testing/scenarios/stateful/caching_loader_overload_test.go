@@ -38,6 +38,9 @@ func getWithin(limit time.Duration, l *loader, ids ...int) error {
 }
 
 func TestOverloadedLoaderServesWhatTheDatabaseCan(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes seconds: run without -short")
+	}
 	const bound, lasts = 2, 8 * time.Second
 	oneID := func(l *loader, i int) error { return getWithin(time.Second, l, 3*i) }
 	for _, kind := range []struct {

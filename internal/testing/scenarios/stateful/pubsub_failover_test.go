@@ -105,6 +105,14 @@ func requirePrompt(c *harness.Cluster, in *inbox, addr, command, channel string)
 	require.Equal(c.T, 1, in.count(payload), "the message to %s", channel)
 }
 
+// channelCounts returns the numbers of channels to test with. The large one takes seconds, so -short leaves it out.
+func channelCounts() []int {
+	if testing.Short() {
+		return []int{1}
+	}
+	return []int{1, 20_000}
+}
+
 func TestShardChannelsFollowAFailover(t *testing.T) {
 	type change struct {
 		begin  func(c *harness.Cluster, master string) error
@@ -119,7 +127,7 @@ func TestShardChannelsFollowAFailover(t *testing.T) {
 		}, 0},
 	}
 	for name, change := range changes {
-		for _, n := range []int{1, 20_000} {
+		for _, n := range channelCounts() {
 			t.Run(fmt.Sprint(name, "/", n), func(t *testing.T) {
 				electing.Embedded(t, func(c *harness.Cluster) {
 					ctx, old, other := c.Context(), c.Masters()[0], c.Masters()[1]
@@ -156,7 +164,7 @@ func TestShardChannelsFollowAFailover(t *testing.T) {
 
 func TestClassicChannelsDoNotWaitForAFailover(t *testing.T) {
 	for _, outage := range harness.Outages[:2] {
-		for _, n := range []int{1, 20_000} {
+		for _, n := range channelCounts() {
 			t.Run(fmt.Sprint(outage.Name, "/", n), func(t *testing.T) {
 				electing.Embedded(t, func(c *harness.Cluster) {
 					channels := channelsAt(c, c.Masters()[0], n)
