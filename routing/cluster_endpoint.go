@@ -1,6 +1,7 @@
 package routing
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"runtime"
@@ -8,7 +9,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/slotmesh/slotmesh/internal/client/conn"
 	"github.com/slotmesh/slotmesh/internal/client/node"
 	"github.com/slotmesh/slotmesh/internal/client/topology"
 )
@@ -27,6 +27,9 @@ func (cl *cluster) undecided() bool { return cl.opts.detectsSlots() && cl.snapsh
 
 // atEndpoint reports whether the client has one plain server, so each connection to its address may lead to another one.
 func (cl *cluster) atEndpoint() bool { return cl.topology.IsEndpoint(cl.slotMap()) }
+
+// isPlain reports whether the servers have no cluster mode, and so no IDs but their run IDs.
+func (cl *cluster) isPlain() bool { return cl.opts.MasterName != "" || cl.atEndpoint() }
 
 // neverWaits reports whether Options.NoStandaloneWait is in effect.
 func (cl *cluster) neverWaits() bool {
@@ -71,11 +74,11 @@ func (cl *cluster) endpointOptions() topology.EndpointOptions {
 				return
 			}
 			via, _ := n.Pool.Shared(n.Pool.OldestLane()) // it has just carried the check
-			if via == nil {
+			if via == nil || via.RunID.Load() == nil {
 				return
 			}
 			// A mere difference is no move: the address may be balanced over several masters.
-			if runID, err := cl.runID(ctx, n, via); err == nil && checked.Swap(runID) == at.RunID && at.ReplacedBy(runID) {
+			if runID := cmp.Or(*via.RunID.Load(), addr); checked.Swap(runID) == at.RunID && at.ReplacedBy(runID) {
 				cl.pubsub.Reconnect(errMoved)
 			}
 		},
@@ -89,25 +92,4 @@ func (cl *cluster) endpointOptions() topology.EndpointOptions {
 			}
 		},
 	}
-}
-
-// runID returns the run ID of the plain server to which the connection `via` of n leads, or the address if the server does not
-// tell. The address alone does not name the server: it leads to another one after a failover or a restart, and a balanced
-// one may do so for each connection.
-func (cl *cluster) runID(ctx context.Context, n *node.Node, via *conn.Conn) (string, error) {
-	if known := via.RunID.Load(); known != nil {
-		return *known, nil
-	}
-	info := redis.NewStringCmd(ctx, "info", "server")
-	if err := cl.queryOn(ctx, n, via, 0, info); err != nil {
-		return "", err
-	}
-	if err := info.Err(); err != nil && !isFinalReply(err) {
-		return "", err
-	}
-	id := node.Identity{RunID: n.Addr}
-	id.ReadInfo(info.Val())
-	via.RunID.Store(&id.RunID)
-	n.RunID.Store(&id.RunID)
-	return id.RunID, nil
 }

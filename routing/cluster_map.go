@@ -7,16 +7,15 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/slotmesh/slotmesh/internal/client/conn"
 	"github.com/slotmesh/slotmesh/internal/client/node"
 	"github.com/slotmesh/slotmesh/internal/client/topology"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// newTopology creates the Tracker that keeps the router's slot map up to date. It does not load a map.
+// newTopology creates the Tracker that keeps the slot map up to date. It does not load a map.
 //
-// The caller must close the channel `built` once the router is fully initialized. The Tracker waits for this before
-// its first query, so that a periodic refresh cannot use a partly initialized router.
+// The caller must close the channel `built` once the cluster is fully initialized. The Tracker waits for this before
+// its first query, so that a periodic refresh cannot use a partly initialized one.
 func (cl *cluster) newTopology(built <-chan struct{}) *topology.Tracker {
 	refresh := cl.opts.Refresh
 	refresh.OnRefresh = cl.refreshed
@@ -66,11 +65,6 @@ func (cl *cluster) queryNode(ctx context.Context, n *node.Node, flags OpFlags, c
 	if n == nil {
 		return ErrClosed
 	}
-	return cl.queryOn(ctx, n, nil, flags, cmds...)
-}
-
-// queryOn is like queryNode. Unless `via` is nil, it uses that connection, which other callers may share.
-func (cl *cluster) queryOn(ctx context.Context, n *node.Node, via *conn.Conn, flags OpFlags, cmds ...redis.Cmder) error {
 	ops := make(opRound, len(cmds))
 	e := cl.exchanges.get(n)
 	e.carry(&ops, ReadMaster, false)
@@ -80,9 +74,7 @@ func (cl *cluster) queryOn(ctx context.Context, n *node.Node, via *conn.Conn, fl
 		e.add(i, &to)
 	}
 	e.query, e.oldest = flags == ownConnection, flags != ownConnection
-	if via != nil {
-		e.conn, e.borrow, e.pinned = via, true, true
-	}
+	e.identifies = e.oldest && cl.subscribedAt.Load() != nil // for EndpointOptions.OnMaster
 	e.start()
 	_ = e.wait(ctx) // the ops get this error
 	e.finish(cl.decoder, nil)

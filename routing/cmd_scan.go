@@ -1,6 +1,7 @@
 package routing
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -22,13 +23,13 @@ func (r *Router) newScanner() *slotscan.Scanner {
 	}
 }
 
-// runScanRequests implements slotscan.Scanner.Run. Except at a plain server, the requests use dedicated connections,
-// because their replies may be large.
+// runScanRequests implements slotscan.Scanner.Run. The requests use dedicated connections, because their replies may be
+// large. At an endpoint they use node.ScanLane.
 func (r *Router) runScanRequests(ctx context.Context, requests ...*slotscan.Request) error {
 	for len(requests) > 0 {
 		var ops []*Op
 		for _, q := range requests {
-			rare := new(rareState)
+			rare := &rareState{identifies: r.cluster.isPlain()}
 			if q.Addr != "" {
 				if rare.only = r.cluster.nodes.Master(q.Addr); rare.only == nil {
 					return ErrClosed
@@ -59,7 +60,7 @@ func (r *Router) runScanRequests(ctx context.Context, requests ...*slotscan.Requ
 			if slices.ContainsFunc(ops[:len(q.Cmds)], func(op *Op) bool { return op.retry.attempts != first.attempts }) {
 				again = append(again, q)
 			} else {
-				q.Addr = first.addr
+				q.Addr, q.RunID = first.addr, orEmpty(first.runID)
 			}
 			ops = ops[len(q.Cmds):]
 		}
@@ -134,52 +135,38 @@ func (r *Router) splitKeyScan(ctx context.Context, q *request) (split, bool) {
 	}
 	cmd, op := q.cmd, &Op{Cmd: scan.Cmd, Slot: int(q.slot), Flags: q.flags}
 	op.state() // the router then records which node has replied
+	if r.cluster.isPlain() {
+		op.rare = &rareState{identifies: true}
+	}
 	if r.readsFromReplicas(ctx) {
-		op.Flags, op.rare = op.Flags|FromReplica, &rareState{prefers: func(addr string) bool {
+		op.Flags, op.rare.prefers = op.Flags|FromReplica, func(addr string) bool {
 			if scan.IsAt(addr) || scan.IsAt(r.cluster.topology.ReportedRunID(addr)) {
 				return true
 			}
 			// The Sentinels may not have seen a restart yet.
 			return slices.ContainsFunc(r.cluster.nodes.All(), func(n *node.Node) bool {
-				id := n.RunID.Load()
-				return n.Addr == addr && id != nil && scan.IsAt(*id)
+				return n.Addr == addr && scan.IsAt(orEmpty(n.RunID.Load()))
 			})
-		}}
+		}
 	}
 	return split{requests: oneRequest{op}, asOps: op.rare != nil, finish: func() error {
-		err, name := op.Err, ""
-		switch {
-		case err != nil || !scan.NeedsName():
-		case r.opts.MasterName != "" || r.cluster.atEndpoint():
-			if name = r.serverOf(ctx, op.retry); name == "" && r.life.endedByNow(ctx) != nil {
-				err = refuse(cmd, r.life.endedByNow(ctx))
-			}
-		default:
-			name = r.cluster.nodeName(op.retry.addr)
-		}
+		err := op.Err
 		if err == nil {
-			scan.Finish(name)
+			name := cmp.Or(orEmpty(op.retry.runID), r.cluster.nodeName(op.retry.addr))
+			if err = scan.Finish(name); err != nil {
+				err = refuse(cmd, err)
+			}
 		}
 		cmd.SetErr(err)
 		return err
 	}}, true
 }
 
-// serverOf returns the name of the plain server that has sent a page. If that cannot be learnt, it returns "", and the scan
-// starts again.
-func (r *Router) serverOf(ctx context.Context, page *retryState) string {
-	via, pool := page.conn, page.node.Pool
-	if via == nil { // a dedicated connection, which may have another user by now
-		var opening *node.Opening
-		if via, opening = pool.Shared(node.ReadLane); via == nil {
-			via, _, _ = pool.AwaitShared(ctx, node.ReadLane, opening)
-		}
-	}
-	if via == nil {
+func orEmpty(s *string) string {
+	if s == nil {
 		return ""
 	}
-	id, _ := r.cluster.runID(ctx, page.node, via)
-	return id
+	return *s
 }
 
 // oneRequest presents an op as Requests.

@@ -198,18 +198,14 @@ const (
 // mayLeaveOut reports whether loading s costs too much to do it ahead of each op. A transaction gets even a long script,
 // because its other commands would run without it.
 func (op *Op) mayLeaveOut(c *conn.Conn, s scripts.Script) bool {
-	return c.MajorVersion < 7 || len(s.Request) > longScript && len(op.Tx) == 0
+	return c.MajorVersion.Load() < 7 || len(s.Request) > longScript && len(op.Tx) == 0
 }
 
 // needsScript reports whether s must be sent on c, ahead of op.
 func (op *Op) needsScript(c *conn.Conn, s scripts.Script) bool {
 	ran, ok := c.Scripts.Load(s.SHA)
-	return !ok || !op.mayLeaveOut(c, s) || time.Since(ran.(time.Time)) >= trustTime && !mimicsOldRedis(c)
+	return !ok || !op.mayLeaveOut(c, s) || time.Since(ran.(time.Time)) >= trustTime
 }
-
-// mimicsOldRedis reports whether the server has told a version that had no HELLO, as Kvrocks does. That one keeps its scripts
-// on disk, and each load makes the open WATCH of all clients fail. So the trust lasts as long as the connection.
-func mimicsOldRedis(c *conn.Conn) bool { return c.MajorVersion > 0 && c.MajorVersion < 6 }
 
 // noteScripts notes whether the scripts of op have run on e.conn.
 func (e *exchange) noteScripts(op *Op, reply []byte) {
@@ -222,13 +218,28 @@ func (e *exchange) noteScripts(op *Op, reply []byte) {
 	}
 }
 
-// lacksScripts reports whether some scripts must be sent ahead of the requests on e.conn.
-func (e *exchange) lacksScripts() bool {
+// neededScripts yields the scripts that must be sent ahead of the requests on e.conn.
+func (e *exchange) neededScripts(yield func(scripts.Script) bool) {
 	ops, ok := e.round.(*opRound)
-	return ok && slices.ContainsFunc(e.items, func(i int) bool {
-		op := (*ops)[i]
-		return op.retry != nil && slices.ContainsFunc(op.retry.scripts, func(s scripts.Script) bool { return op.needsScript(e.conn, s) })
-	})
+	if !ok {
+		return
+	}
+	for _, i := range e.items {
+		if op := (*ops)[i]; op.retry != nil {
+			for _, s := range op.retry.scripts {
+				if op.needsScript(e.conn, s) && !yield(s) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func (e *exchange) lacksScripts() bool {
+	for range e.neededScripts {
+		return true
+	}
+	return false
 }
 
 // noteMissingCode ends the trust that the nodes have their functions, if op has missed some code.

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -97,38 +95,10 @@ func (s *Session) run(ctx context.Context, ops opRound) {
 			loader.loadAhead(ctx, op, s.node.Addr)
 		}
 	}
-	if err := s.askForScripts(ctx, ops); err != nil {
-		s.r.abandon(ops, err)
-		return
-	}
 	s.send(ctx, ops)
 	for _, op := range ops {
 		s.finish(ctx, op)
 	}
-}
-
-// askForScripts saves the load of a script that an old server has. Redis 6.2 would replicate the load, and Kvrocks would
-// make every open WATCH fail. It returns an error only if the call has ended meanwhile.
-func (s *Session) askForScripts(ctx context.Context, ops opRound) error {
-	for _, op := range ops {
-		if op.retry == nil || !s.armed || s.conn.MajorVersion >= 7 {
-			continue
-		}
-		for _, script := range op.retry.scripts {
-			if !op.needsScript(s.conn, script) {
-				continue
-			}
-			exists := redis.NewBoolSliceCmd(ctx, "script", "exists", script.SHA)
-			s.send(ctx, opRound{{Cmd: exists, Slot: AnySlot, Flags: Repeatable}})
-			if err := s.r.life.endedByNow(ctx); err != nil {
-				return err
-			}
-			if slices.Contains(exists.Val(), true) {
-				s.conn.Scripts.Store(script.SHA, time.Now())
-			}
-		}
-	}
-	return nil
 }
 
 // send sends ops in one write and waits for the replies.

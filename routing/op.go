@@ -7,7 +7,6 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/client/command"
-	"github.com/slotmesh/slotmesh/internal/client/conn"
 	"github.com/slotmesh/slotmesh/internal/client/idempotent"
 	"github.com/slotmesh/slotmesh/internal/client/node"
 	"github.com/slotmesh/slotmesh/internal/client/scripts"
@@ -86,6 +85,8 @@ type rareState struct {
 
 	prefers  func(addr string) bool // if set, a read stays at the node for which it is true, while that node takes reads
 	executed func()                 // if set, it is called when the transaction has run
+
+	identifies bool // the op is a part of a scan at a plain server, and must learn which server has replied
 }
 
 // The method `only` returns the node on which op must run, or nil if the router may choose the node.
@@ -108,7 +109,7 @@ func (op *Op) waits() []redis.Cmder {
 type retryState struct {
 	addr      string     // address of the node of the last attempt; "" if there was none
 	node      *node.Node // node of the last attempt, or nil
-	conn      *conn.Conn // its connection, unless that was a dedicated one
+	runID     *string    // of the server that has replied, with rareState.identifies; nil or "" if it does not tell
 	attempts  int        // number of times that the op was sent to a node
 	reply     reply      // the last error reply
 	doubt     error      // error of an earlier attempt with an unknown outcome; nil if there was no such attempt

@@ -66,7 +66,7 @@ type Router struct {
 // At least one seed must return a map with a served slot. If none does, the error says what went wrong with each seed.
 func New(ctx context.Context, opts Options) (*Router, error) {
 	if ctx == nil {
-		return nil, errors.New("nil context")
+		return nil, errNilContext
 	}
 	if len(opts.Seeds) == 0 && opts.LoadSlotMap == nil {
 		return nil, errors.New("no seed addresses")
@@ -116,7 +116,7 @@ func (r *Router) SlotMap() *slotmap.Map { return r.cluster.slotMap() }
 // the old slot map.
 func (r *Router) Refresh(ctx context.Context) error {
 	if ctx == nil {
-		return errors.New("nil context")
+		return errNilContext
 	}
 	err := r.cluster.topology.Refresh(ctx)
 	if errors.Is(err, slotmap.ErrClosed) {
@@ -165,7 +165,7 @@ func (r *Router) Hold(ctx context.Context) (held context.Context, release func()
 // Shutdown returns ErrClosed.
 func (r *Router) Shutdown(ctx context.Context) error {
 	if ctx == nil {
-		return errors.New("nil context")
+		return errNilContext
 	}
 	err := r.life.drain(ctx)
 	r.Close()

@@ -46,6 +46,12 @@ type exchange struct {
 	err      error         // why the requests were not sent
 	broken   error         // why some replies are missing
 
+	// These fields are for questions to the server: see send_server.go.
+	identifies bool       // the requests need the run ID of their server, as the pages of a scan at a plain server do
+	sentInfo   bool       // INFO goes ahead of the requests
+	asking     *conn.Conn // the chosen connection, until e.connect has asked it for the scripts
+	asked      bool
+
 	// These fields are for blocking commands: see planWaits.
 	stepping context.Context // context of the call, if its pops wait in steps
 	cutShort *Op             // the last request, if it is a step that ends before the timeout of its pop
@@ -89,6 +95,9 @@ func (e *exchange) require(to *route) {
 	if to.flags&FromReplica == 0 || to.once {
 		e.wire.AnyNode = false
 	}
+	if to.op != nil && to.op.rare != nil && to.op.rare.identifies {
+		e.identifies = true
+	}
 	if to.block != 0 {
 		e.wire.Block = addBlockTimes(e.wire.Block, to.block)
 	}
@@ -117,6 +126,9 @@ func (e *exchange) encode() {
 		e.planWaits()
 	}
 	e.allocate()
+	if e.sentInfo = e.lacksRunID(); e.sentInfo {
+		writeRaw(x, infoRequest)
+	}
 	e.writeEach(x)
 	if len(x.Ends) == 1 {
 		x.Ends = x.Ends[:0] // x.Ends is needed only if the exchange has several commands
@@ -169,7 +181,7 @@ func (e *exchange) start() {
 	if e.encode(); e.err != nil {
 		return
 	}
-	if e.borrow = e.borrow || e.wire.Size() > maxSharedRequest; !e.borrow {
+	if e.borrow = e.borrow || e.wire.Size() > maxSharedRequest && !e.scansEndpoint(); !e.borrow {
 		e.chooseLane()
 	}
 	e.choose()
@@ -202,12 +214,16 @@ func (e *exchange) submit() {
 			e.err = errDemoted
 			return
 		}
+		if e.mustAskForScripts() {
+			e.asking, e.conn = e.conn, nil
+			return
+		}
 		// The flag Repeatable lets the exchange move to another connection if a reply on e.conn is overdue (e.conn is
 		// stalled). Do not set the flag in these cases:
 		//   - e.conn is already stalled. The pool chose it anyway, so there is no better connection to move to.
 		//   - The expected reply is huge. After a move, the node would send it twice.
 		e.wire.Repeatable = e.movable && !e.borrow && !e.lane.IsHuge() && e.conn.Accepts()
-		if e.wire.Shared = !e.borrow; e.lacksScripts() || e.wire.Block != 0 && e.openings > 0 { // connecting has taken time
+		if e.wire.Shared = !e.borrow; e.lacksScripts() || e.lacksRunID() || e.wire.Block != 0 && e.openings > 0 { // connecting has taken time
 			e.wire.DropRequests()
 			e.last = nil
 			e.encode()
@@ -240,6 +256,10 @@ func (e *exchange) giveBack() {
 // does nothing.
 func (e *exchange) connect(ctx context.Context) {
 	for e.conn == nil && e.err == nil {
+		if e.asking != nil {
+			e.askForScripts(ctx)
+			continue
+		}
 		e.openings++
 		since, confirmed := time.Now(), e.node.Confirming.Total()
 		if e.conn, e.err = e.awaitOpening(ctx); e.err != nil && e.lane >= node.TrackedLane && e.node.Pool.RefusesTracking() {
@@ -291,6 +311,9 @@ func (e *exchange) finish(decoder *decode.Decoder, failed []*Op) []*Op {
 	if e.err == nil {
 		answered = e.wire.Answered()
 		e.noteSizes()
+	}
+	if e.sentInfo && answered > 0 {
+		noteInfo(e.conn, e.wire.Reply(0))
 	}
 	for n, i := range e.items {
 		last := e.lastReply(n)
@@ -361,8 +384,9 @@ func (e *exchange) settle(op *Op, res result) {
 	if t.addr, t.node, t.recovered = "", e.node, e.recovered; e.node == nil {
 		return
 	}
-	if t.addr, t.conn = e.node.Addr, e.conn; e.borrow {
-		t.conn = nil
+	if t.addr = e.node.Addr; e.identifies && res.answered {
+		t.runID = e.conn.RunID.Load()
+		e.node.RunID.Store(t.runID)
 	}
 	if e.over || e.err != nil {
 		trip := e.trip()

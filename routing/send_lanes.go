@@ -3,7 +3,6 @@ package routing
 import (
 	"context"
 	"hash/maphash"
-	"slices"
 
 	"github.com/redis/go-redis/v9"
 
@@ -22,8 +21,8 @@ func (e *exchange) chooseLane() {
 		e.lane = e.node.Pool.OldestLane()
 	case x.Tag != nil:
 		e.lane = node.TrackedLane + node.Lane(e.expected)
-	case e.expected != node.Small && !e.writes && e.scans() && e.owner.atEndpoint():
-		e.lane = node.ReadLane // as for the other pages: another connection may lead to another server
+	case e.scansEndpoint():
+		e.lane = node.ScanLane
 	case e.movable && e.expected == node.Huge:
 		e.lane = node.HugeReadLane
 	case e.expected == node.Huge:
@@ -39,16 +38,8 @@ func (e *exchange) chooseLane() {
 	}
 }
 
-// scans reports whether some request is a SCAN, HSCAN, SSCAN or ZSCAN.
-func (e *exchange) scans() bool {
-	if batch, ok := e.round.(*batchRound); ok {
-		return kindOf(batch.Name()) == scansKey
-	}
-	return slices.ContainsFunc(e.items, func(i int) bool {
-		_, cmd := identify(e.round, i)
-		return cmd != nil && (cmd.Name() == "scan" || kindOf(cmd.Name()) == scansKey)
-	})
-}
+// scansEndpoint reports whether e has a page of a scan, and another connection could lead it to another server.
+func (e *exchange) scansEndpoint() bool { return e.identifies && e.owner.atEndpoint() }
 
 // writeLane returns the lane for an exchange that writes. The command with the least certain reply decides.
 func (e *exchange) writeLane() node.Lane {

@@ -23,11 +23,11 @@ type Conn struct {
 	// reconnect, and connections with outdated credentials. This package does not use them.
 	Generation, Renewals uint64
 	// Scripts and RunID are stored here for package routing, which notes when a script has run on this connection, and to
-	// which plain server it leads.
+	// which server it leads. RunID is nil until that was asked.
 	Scripts sync.Map
 	RunID   atomic.Pointer[string]
-	// MajorVersion is the first number of the server's version, or 0 if the handshake has not learnt it.
-	MajorVersion int
+	// MajorVersion is the first number of the server's version, or 0 while it is unknown.
+	MajorVersion atomic.Int32
 
 	mu            sync.Mutex // guards all fields below, except those of the reader
 	closeErr      error      // why the connection was closed; nil while it is open

@@ -1,9 +1,15 @@
 package node
 
-import "strings"
+import (
+	"fmt"
+	"strings"
+)
 
 // An Identity is what a plain server says about itself. A field is empty if the server does not tell.
-type Identity struct{ Role, RunID string }
+type Identity struct {
+	Role, RunID  string
+	MajorVersion int32
+}
 
 // steps returns the steps that fill id. No ACL can refuse HELLO, but not every server has it, or a role in it.
 func (id *Identity) steps() []step {
@@ -21,8 +27,16 @@ func (id *Identity) ReadInfo(info string) {
 			id.Role = value
 		case "run_id":
 			id.RunID = value
+		case "redis_version":
+			id.MajorVersion = majorOf(value)
 		}
 	}
+}
+
+// majorOf returns the first number of a version, or 0.
+func majorOf(version string) (major int32) {
+	_, _ = fmt.Sscanf(version, "%d", &major)
+	return major
 }
 
 // ReplacedBy reports whether the server was a master, and is not known to be the master that has the given run ID.

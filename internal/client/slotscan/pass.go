@@ -18,6 +18,7 @@ import (
 // has left and come back, because a master takes a new epoch when it gets a slot from one with a greater epoch.
 type pass struct {
 	addr     string
+	via      string // see view.via
 	identity identity
 	slots    slotSet // the slots that the pass is to read
 	assumed  bool    // see view.assumed
@@ -26,7 +27,7 @@ type pass struct {
 
 func newPass(master *view, todo *slotSet) *pass {
 	whole := master.whole()
-	return &pass{addr: master.addr, identity: master.identity, slots: todo.and(&whole), assumed: master.assumed, plain: master.plain}
+	return &pass{addr: master.addr, via: master.via, identity: master.identity, slots: todo.and(&whole), assumed: master.assumed, plain: master.plain}
 }
 
 // route returns a slot that leads to the master of the pass. Requests go by slot and not by address, so that they do not
@@ -48,7 +49,7 @@ func (c *call) continuePass(ctx context.Context, n int) error {
 	if err := c.run(ctx, &request); err != nil {
 		return err
 	}
-	if request.Addr != p.addr { // the cursor means nothing to another node
+	if request.Addr != p.addr || request.RunID != p.via { // the cursor means nothing to another node
 		c.restart()
 		return nil
 	}

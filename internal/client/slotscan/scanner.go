@@ -28,6 +28,9 @@ type Request struct {
 	// Prefer is the node at which the scan has begun. It matters behind Sentinels, where Run may use a replica in place of
 	// the master.
 	Prefer string
+
+	// RunID is set by Run: it names the plain server to which the connection has led, or is empty.
+	RunID string
 }
 
 // A Scanner reads the keys of a cluster. Several scans may use it at the same time.

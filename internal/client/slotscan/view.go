@@ -18,6 +18,7 @@ import (
 // A view contains what one node reports about itself and its slots.
 type view struct {
 	addr string
+	via  string // Request.RunID
 	identity
 	owned     slotSet
 	migrating slotSet
@@ -111,7 +112,7 @@ func (s *Scanner) look(ctx context.Context, slot uint16, prefer string) (*view, 
 	}
 	_, rest, _ := strings.Cut(info.Val(), "\nrun_id:")
 	v.runID, _, _ = strings.Cut(rest, "\r")
-	v.addr = request.Addr
+	v.addr, v.via = request.Addr, request.RunID
 	return v, nil
 }
 

@@ -48,6 +48,9 @@ type sentinels struct {
 	loaded  time.Time     // when the last load ended
 	lostAt  time.Time     // since when the loads have found our master unreachable; or zero
 	polling bool          // a load is scheduled: see pollSoon
+
+	listed     []string // address and run ID of each doubted replica that the master has listed: see readersOf
+	asksMaster bool     // a query for `listed` is running
 }
 
 // A sentinel is one address of a Sentinel. sentinels.mu guards its fields.
@@ -242,7 +245,7 @@ func (t *Tracker) noteAnswer(one *sentinel, r report) {
 		s.urgent = true
 		t.opts.Go(func(ctx context.Context) { _ = t.Refresh(ctx) }) // Options.Refresh.OnRefresh reports the error
 	case r.master != old.master || r.epoch != old.epoch || r.unlinked != old.unlinked ||
-		!slices.Equal(r.replicas, old.replicas) || !maps.Equal(r.others, old.others):
+		!slices.Equal(r.replicas, old.replicas) || !slices.Equal(r.doubted, old.doubted) || !maps.Equal(r.others, old.others):
 		t.RefreshSoon()
 	}
 }
@@ -261,7 +264,7 @@ func (t *Tracker) adopt(master string, e evidence) (*slotmap.Map, error) {
 	if best.master == "" {
 		return nil, failures(e.opinions)
 	}
-	slots, err := oneShard(master, best.replicas...)
+	slots, err := oneShard(master, t.readersOf(best)...)
 	if err != nil {
 		return nil, fmt.Errorf("the Sentinel at %s: %w", best.from, err)
 	}

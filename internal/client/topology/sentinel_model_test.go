@@ -35,6 +35,7 @@ type world struct {
 type plainServer struct {
 	role            string
 	foreign, frozen bool
+	connected       []any // the replicas in its reply to ROLE
 }
 
 type fakeSentinel struct {
@@ -42,6 +43,7 @@ type fakeSentinel struct {
 	master   string // "" if it does not know the name
 	epoch    int
 	replicas []string
+	source   string // host of the server that the replicas copy, if the Sentinel tells
 	others   []string
 	delay    time.Duration // of each query
 
@@ -122,7 +124,7 @@ func (w *world) answer(s *fakeSentinel, cmd *redis.Cmd) {
 		list = describe(s.master, "config-epoch", strconv.Itoa(s.epoch))
 	case subcommand == "replicas":
 		for _, addr := range s.replicas {
-			list = append(list, describe(addr))
+			list = append(list, describe(addr, "master-host", s.source, "master-port", "1"))
 		}
 	case subcommand == "sentinels":
 		for _, addr := range s.others {
@@ -139,12 +141,15 @@ func (w *world) queryServer(ctx context.Context, addr string, cmd redis.Cmder) e
 	defer w.mu.Unlock()
 	hello, isHello := cmd.(*redis.Cmd)
 	switch s := w.servers[addr]; {
-	case s == nil || !isHello:
+	case s == nil:
 		return errConnectionRefused
 	case s.frozen:
 		w.mu.Unlock()
 		defer w.mu.Lock()
 		return sleep.For(ctx, time.Hour)
+	case !isHello:
+		cmd.(*redis.SliceCmd).SetVal([]any{s.role, int64(0), s.connected})
+		return nil
 	default:
 		hello.SetVal([]any{"role", s.role})
 		return nil

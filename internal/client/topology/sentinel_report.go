@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -27,7 +26,8 @@ type report struct {
 	servers  []string          // all servers that the Sentinel knows, dead ones too
 	down     []string          // those of them that it takes for down
 	runIDs   map[string]string // their run IDs, by address
-	replicas []string          // the replicas that may get reads
+	replicas []string          // the replicas that are current enough for reads
+	doubted  []string          // the replicas that may belong to another deployment: see mayFollowOthers
 	unlinked bool              // a replica has no link to its master
 	others   map[string]string // run IDs of the other Sentinels, by address
 	err      error
@@ -69,7 +69,7 @@ func (t *Tracker) askSentinel(ctx context.Context, addr string) report {
 	}
 	r.id, _ = id.Val().(string)
 	r.epoch = numberOf(state.Val(), "config-epoch", noEpoch)
-	r.addServers(state.Val(), instances(replicas.Val()), sync.OnceValue(func() []string { return t.queryReplicas(ctx, r.master) }))
+	r.addServers(state.Val(), instances(replicas.Val()))
 	for _, other := range instances(others.Val()) {
 		if !hasFlag(other, "s_down") { // a Sentinel never forgets another
 			r.others[addrOf(other)] = textOf(other, "runid")
@@ -82,9 +82,8 @@ func (t *Tracker) askSentinel(ctx context.Context, addr string) report {
 // that breaks is usually back within a second or two.
 const maxLinkDown = 10 * time.Second
 
-// addServers takes the servers from the replies to SENTINEL MASTER and SENTINEL REPLICAS. `connected` asks the master for its
-// replicas; it is called only if the Sentinel leaves a doubt.
-func (r *report) addServers(master any, replicas []any, connected func() []string) {
+// addServers takes the servers from the replies to SENTINEL MASTER and SENTINEL REPLICAS.
+func (r *report) addServers(master any, replicas []any) {
 	const unknown = math.MaxInt64
 	r.servers = []string{r.master}
 	r.runIDs = make(map[string]string)
@@ -101,14 +100,16 @@ func (r *report) addServers(master any, replicas []any, connected func() []strin
 	}
 	for _, replica := range replicas {
 		addr := addrOf(replica)
-		if addr == r.master || hasFlag(replica, "s_down") || r.mayFollowOthers(replica) && !slices.Contains(connected(), addr) {
+		if addr == r.master || hasFlag(replica, "s_down") {
 			continue
 		}
 		age := numberOf(replica, "master-link-down-time", 0)
 		if age < 0 { // it has had no link since its start
 			age = unknown
 		}
-		if age != 0 || textOf(replica, "master-link-status") == "ok" { // otherwise the Sentinel has not seen it as a replica yet
+		if r.mayFollowOthers(replica) {
+			r.doubted = append(r.doubted, addr)
+		} else if age != 0 || textOf(replica, "master-link-status") == "ok" { // otherwise the Sentinel has not seen it as a replica yet
 			least = min(least, age)
 		}
 		ages[addr], r.unlinked = age, r.unlinked || age != 0
@@ -119,33 +120,19 @@ func (r *report) addServers(master any, replicas []any, connected func() []strin
 		}
 	}
 	slices.Sort(r.replicas)
+	slices.Sort(r.doubted)
 }
 
 // mayFollowOthers reports whether the replica copies an address that the Sentinel does not know. That may be a second address
 // of the master. But the address of a dead replica may also have gone to another deployment, and the Sentinel leaves that
 // alone until its failover-timeout has passed.
 //
-// Only IP addresses count, because a name may stand for one of our servers. Without a link, the replica copies nothing.
+// Only IP addresses count, because a name may stand for one of our servers.
 func (r *report) mayFollowOthers(replica any) bool {
 	parse := func(addr string) netip.AddrPort { ip, _ := netip.ParseAddrPort(addr); return ip } // IPv6 has many spellings
 	source := parse(net.JoinHostPort(textOf(replica, "master-host"), textOf(replica, "master-port")))
-	return source.IsValid() && parse(r.master).IsValid() && textOf(replica, "master-link-status") == "ok" &&
+	return source.IsValid() && parse(r.master).IsValid() &&
 		!slices.ContainsFunc(r.servers, func(addr string) bool { return parse(addr) == source })
-}
-
-// queryReplicas returns the addresses of the replicas that are connected to the master, or nil if it does not tell.
-func (t *Tracker) queryReplicas(ctx context.Context, master string) (addrs []string) {
-	role := redis.NewSliceCmd(ctx, "role")
-	if t.opts.Query(ctx, master, role) != nil || len(role.Val()) != 3 {
-		return nil
-	}
-	replicas, _ := role.Val()[2].([]any)
-	for _, replica := range replicas {
-		if fields, _ := replica.([]any); len(fields) >= 2 {
-			addrs = append(addrs, net.JoinHostPort(fmt.Sprint(fields[0]), fmt.Sprint(fields[1])))
-		}
-	}
-	return addrs
 }
 
 // maxInstances limits the replicas and the Sentinels that the client takes from a report.

@@ -153,7 +153,7 @@ func TestReplicaThatIsCutOffGetsNoReadsWhileOthersAreCurrent(t *testing.T) {
 			replicas = append(replicas, []any{"ip", strconv.Itoa(i), "port", "1", "master-link-down-time", down})
 		}
 		var r report
-		r.addServers(c.master, replicas, nil)
+		r.addServers(c.master, replicas)
 		require.Equal(t, c.want, strings.Join(r.replicas, " "), c)
 	}
 }
@@ -171,17 +171,48 @@ func TestReplicaOfAnotherDeploymentGetsNoReads(t *testing.T) {
 		{"fd00::a", "FD00:0:0::A", true}, // the Sentinel never corrects that
 		{"fd00::a", "fd00::b", false},
 	} {
-		reads := func(link string, connected ...string) bool {
-			r := report{master: net.JoinHostPort(c.master, "1")}
-			r.addServers([]any{"ip", c.master, "port", "1"}, []any{
-				[]any{"ip", "10.0.0.2", "port", "1", "master-host", c.source, "master-port", "1", "master-link-status", link},
-				[]any{"ip", "10.0.0.3", "port", "1", "flags", "s_down"},
-			}, func() []string { return connected })
-			return len(r.replicas) == 1
-		}
-		require.Equal(t, c.reads, reads("ok", "10.0.0.4:1"), c)
-		require.True(t, reads("ok", "10.0.0.2:1"), "it copies a second address of our master: %v", c)
-		require.True(t, reads("err"), "that master has died: %v", c)
+		r := report{master: net.JoinHostPort(c.master, "1")}
+		r.addServers([]any{"ip", c.master, "port", "1"}, []any{
+			[]any{"ip", "10.0.0.2", "port", "1", "master-host", c.source, "master-port", "1"},
+			[]any{"ip", "10.0.0.3", "port", "1", "flags", "s_down"},
+		})
+		require.Equal(t, c.reads, len(r.doubted) == 0, c)
+	}
+}
+
+// The replica copies an address that the Sentinels do not know. Only the master can tell whether it is its own.
+func TestMasterDecidesAboutADoubtedReplica(t *testing.T) {
+	const master, replica = "10.0.0.1:1", "10.0.0.2:1"
+	for name, c := range map[string]struct {
+		server plainServer
+		reads  bool
+	}{
+		"second address":         {plainServer{role: "master", connected: []any{[]any{"10.0.0.2", "1", "0"}}}, true},
+		"other deployment":       {plainServer{role: "master"}, false},
+		"silent since the start": {plainServer{role: "master", frozen: true}, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld()
+			w.servers[master], w.servers[replica] = &c.server, &plainServer{role: "master"}
+			w.sentinels["a:1"] = &fakeSentinel{id: "a", master: master, replicas: []string{replica}, source: "10.0.0.9"}
+			tracker, closeIt := w.connect("a:1")
+			defer closeIt()
+			requireReads := func(when string) {
+				time.Sleep(2 * queryTimeout)
+				require.Equal(t, c.reads, len(tracker.Load().Nodes()) == 2, "%s, %s", name, when)
+			}
+			require.NoError(t, tracker.LoadFirst(t.Context()))
+			requireReads("at the start")
+
+			w.change(func() { c.server.frozen = true })
+			require.NoError(t, tracker.Refresh(t.Context()))
+			requireReads("while the master is silent")
+
+			require.NoError(t, tracker.Refresh(t.Context()))
+			w.change(func() { w.sentinels["a:1"].switchTo(replica, 1) })
+			synctest.Wait()
+			require.Equal(t, replica, tracker.Load().Master(0), "the promotion does not wait for the silent master")
+		})
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -146,7 +147,7 @@ func (c *holdingConn) release() error {
 // While a late reply stalls the scan's connection, its pages come from the other server. Then they return, without a dial.
 func TestScanMissesNoMemberWhileItsConnectionStalls(t *testing.T) {
 	t.Parallel()
-	e := startEndpoint(t)
+	e := startWithSets(t)
 	holds := make(chan *holdingConn, 1)
 	ctx, client := within(t), e.connect(func(o *redis.UniversalOptions) {
 		dial := o.Dialer
@@ -155,9 +156,6 @@ func TestScanMissesNoMemberWhileItsConnectionStalls(t *testing.T) {
 			return &holdingConn{Conn: nc, holds: holds}, err
 		}
 	})
-	for _, server := range []*redis.Client{e.old, e.next} {
-		require.NoError(t, server.Eval(ctx, "for i = 1, ARGV[1] do redis.call('sadd', 'set', 'm' .. i) end return 1", nil, members).Err())
-	}
 	seen, cursor := map[string]bool{}, uint64(0)
 	page := func() {
 		names, next, err := client.SScan(ctx, "set", cursor, "", members/10).Result()
@@ -170,7 +168,7 @@ func TestScanMissesNoMemberWhileItsConnectionStalls(t *testing.T) {
 	page()
 	e.target.Store(e.next)
 	late := make(chan error, 1)
-	go func() { late <- client.Exists(ctx, "late").Err() }()
+	go func() { late <- client.SScan(ctx, "late", 0, "", 0).Err() }()
 	stalled := <-holds
 	for range 5 {
 		page()
@@ -181,4 +179,84 @@ func TestScanMissesNoMemberWhileItsConnectionStalls(t *testing.T) {
 		page()
 	}
 	require.Equal(t, members, len(seen))
+}
+
+// startWithSets returns an endpoint whose servers have the same keys, and the same members in the key "set".
+func startWithSets(t *testing.T) *endpoint {
+	e := startEndpoint(t)
+	for _, server := range []*redis.Client{e.old, e.next} {
+		require.NoError(t, server.Eval(within(t), `for i = 1, ARGV[1] do
+			redis.call('sadd', 'set', 'm' .. i) redis.call('set', 'm' .. i, 1)
+		end return 1`, nil, members).Err())
+	}
+	return e
+}
+
+var scansOfSets = map[string]func(ctx context.Context, c redis.Cmdable, cursor uint64) *redis.ScanCmd{
+	"scan": func(ctx context.Context, c redis.Cmdable, cursor uint64) *redis.ScanCmd {
+		return c.Scan(ctx, cursor, "m*", members/10)
+	},
+	"sscan": func(ctx context.Context, c redis.Cmdable, cursor uint64) *redis.ScanCmd {
+		return c.SScan(ctx, "set", cursor, "", members/10)
+	},
+}
+
+// Writes have other connections than reads, and a large one would get its own.
+func TestScanInPipelinesWithWritesStaysAtOneServer(t *testing.T) {
+	t.Parallel()
+	e := startWithSets(t)
+	for name, scan := range scansOfSets {
+		e.target.Store(e.old)
+		ctx, client := within(t), e.connect()
+		var all []string
+		for page, cursor := 0, uint64(0); page == 0 || cursor != 0; page++ {
+			p := client.Pipeline()
+			if page%3 > 0 {
+				p.Set(ctx, "k", make([]byte, (page%3-1)<<21), 0)
+			}
+			cmd := scan(ctx, p, cursor)
+			_, err := p.Exec(ctx)
+			require.NoError(t, err)
+			var found []string
+			found, cursor = cmd.Val()
+			all = append(all, found...)
+			e.target.Store(e.next)
+		}
+		require.Equal(t, members, len(all), "%s did not start again", name)
+		slices.Sort(all)
+		require.Equal(t, members, len(slices.Compact(all)), name)
+	}
+}
+
+// Each new connection leads to the other server.
+func TestScanWhoseConnectionsAreCutMissesNothingOrFails(t *testing.T) {
+	t.Parallel()
+	e := startWithSets(t)
+	for name, scan := range scansOfSets {
+		for _, cuts := range []int{2, 1000} {
+			e.target.Store(e.old)
+			ctx, client := within(t), e.connect()
+			seen, from, to := map[string]bool{}, e.old, e.next
+			var err error
+			for page, cursor := 0, uint64(0); page == 0 || cursor != 0; page++ {
+				require.Less(t, page, 100, "%s keeps starting again", name)
+				var found []string
+				found, cursor, err = scan(ctx, client, cursor).Result()
+				for _, member := range found {
+					seen[member] = true
+				}
+				if page < cuts {
+					e.target.Store(to)
+					require.NoError(t, from.ClientKillByFilter(ctx, "type", "normal").Err())
+					from, to = to, from
+				}
+			}
+			if cuts > 2 {
+				require.ErrorContains(t, err, "again", name)
+			} else {
+				require.NoError(t, err, name)
+				require.Equal(t, members, len(seen), name)
+			}
+		}
+	}
 }

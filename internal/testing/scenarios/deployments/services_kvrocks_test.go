@@ -111,20 +111,17 @@ func TestKvrocksMovesASlotWithoutErrors(t *testing.T) {
 
 // There, each SCRIPT LOAD makes the open WATCH of every client fail.
 func TestKvrocksKeepsOthersWatchWhileTransactionsCallAScript(t *testing.T) {
-	ctx, servers, client := onKvrocks(t, realcluster.Config{Standalone: true})
-	other := redis.NewClient(&redis.Options{Addr: servers.Addrs()[0]})
-	defer other.Close()
-	sha, err := client.ScriptLoad(ctx, "return redis.call('incr', KEYS[1])").Result()
-	require.NoError(t, err)
-	call := func() {
-		_, err := client.TxPipelined(ctx, func(p redis.Pipeliner) error { return p.EvalSha(ctx, sha, []string{"n"}).Err() })
+	ctx, servers, other := onKvrocks(t, realcluster.Config{Standalone: true})
+	for _, protocol := range []int{2, 3} {
+		client := slotmesh.NewClient(&redis.Options{Addr: servers.Addrs()[0], Protocol: protocol})
+		defer client.Close()
+		sha, err := client.ScriptLoad(ctx, "return redis.call('incr', KEYS[1])").Result()
 		require.NoError(t, err)
+		require.NoError(t, other.Watch(ctx, func(tx *redis.Tx) error {
+			_, err := client.TxPipelined(ctx, func(p redis.Pipeliner) error { return p.EvalSha(ctx, sha, []string{"n"}).Err() })
+			require.NoError(t, err)
+			_, err = tx.TxPipelined(ctx, func(p redis.Pipeliner) error { return p.Set(ctx, "watched", 1, 0).Err() })
+			return err
+		}, "watched"), "RESP%d", protocol)
 	}
-	call()
-	require.NoError(t, other.Watch(ctx, func(tx *redis.Tx) error {
-		require.Equal(t, redis.Nil, client.BLPop(ctx, time.Second, "empty").Err()) // after such a pause, Redis 6.2 gets the script again
-		call()
-		_, err := tx.TxPipelined(ctx, func(p redis.Pipeliner) error { return p.Set(ctx, "watched", 1, 0).Err() })
-		return err
-	}, "watched"))
 }

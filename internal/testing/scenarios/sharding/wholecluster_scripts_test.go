@@ -255,13 +255,24 @@ func TestMissingLibraryComesFromMemoryOnlyIfNoMasterHasIt(t *testing.T) {
 
 var longScript = harness.IncrementScript + " -- " + strings.Repeat("x", 4000)
 
+// connectToVersion returns a client with RESP2, to which the nodes answer INFO with the given version.
+func connectToVersion(c *harness.Cluster, version string) *slotmesh.Client {
+	info := "redis_version:" + version
+	c.Network.Intercept(func(_ string, args []string) string {
+		if strings.EqualFold(args[0], "info") {
+			return fmt.Sprintf("$%d\r\n%s\r\n", len(info), info)
+		}
+		return ""
+	})
+	return c.Connect(func(o *slotmesh.Options) { o.Protocol = 2 })
+}
+
 func TestCostlyLoadIsLeftOutForAShortTime(t *testing.T) {
-	withoutVersion := func(o *slotmesh.Options) { o.Protocol = 2 } // it may be Redis 6.2, which replicates every load
 	for name, send := range callFaces {
 		t.Run(name, func(t *testing.T) {
 			harness.Embedded(t, func(c *harness.Cluster) {
 				if strings.HasPrefix(name, "transaction") {
-					c.Client = c.Connect(withoutVersion)
+					c.Client = connectToVersion(c, "6.2.6") // it replicates every load
 				}
 				key := harness.KeyOn(0, "n")
 				call := []any{"evalsha", c.Client.ScriptLoad(c.Context(), longScript).Val(), 1, key}
@@ -326,7 +337,7 @@ func TestFlushByAnotherClientFailsNoCall(t *testing.T) {
 func TestCostlyLoadIsNotRepeatedAfterAConflict(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		ctx, key := c.Context(), harness.KeyOn(0, "n")
-		client := c.Connect(func(o *slotmesh.Options) { o.Protocol = 2 }) // it may be Redis 6.2
+		client := connectToVersion(c, "6.2.6")
 		call := []any{"evalsha", client.ScriptLoad(ctx, longScript).Val(), 1, key}
 		loads := c.CountRequests(clustertest.Selector{Command: "script load"})
 		for range 20 {
@@ -341,14 +352,11 @@ func TestCostlyLoadIsNotRepeatedAfterAConflict(t *testing.T) {
 }
 
 // On Kvrocks, SCRIPT LOAD makes every open WATCH fail, also that of its own connection.
-func TestWatchLoadsOnlyAMissingScriptOnAnOldServer(t *testing.T) {
+func TestOnlyAMissingScriptIsLoadedOnKvrocks(t *testing.T) {
 	for name, send := range callFaces {
-		if !strings.HasSuffix(name, "Watch") {
-			continue
-		}
 		t.Run(name, func(t *testing.T) {
 			harness.Embedded(t, func(c *harness.Cluster) {
-				c.Client = c.Connect(func(o *slotmesh.Options) { o.Protocol = 2 }) // it may be Kvrocks
+				c.Client = connectToVersion(c, "4.0.0")
 				key := harness.KeyOn(0, "n")
 				call := []any{"evalsha", c.Client.ScriptLoad(c.Context(), harness.IncrementScript).Val(), 1, key}
 				loads := c.CountRequests(clustertest.Selector{Command: "script load"})
