@@ -45,8 +45,9 @@ func (s *credentialsStream) get(ctx context.Context) (username, password string,
 		}
 	}
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	username, password = s.current.BasicAuth()
+	current := s.current
+	s.mu.Unlock()
+	username, password = current.BasicAuth() // the provider's code: it may wait, also for a goroutine that calls OnNext
 	return username, password, nil
 }
 

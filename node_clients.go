@@ -8,6 +8,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -59,11 +60,11 @@ type nodeClients struct {
 	closing sync.WaitGroup // counts the clients that are being closed because their nodes have left
 }
 
-// A nodeClient holds the go-redis client for one node. The go-redis client is created on first use. If the nodeClient
-// is closed before that, the field `redis` stays nil.
+// A nodeClient holds the go-redis client for one node. The go-redis client is created on first use.
 type nodeClient struct {
 	create sync.Once
-	redis  *redis.Client
+	redis  atomic.Pointer[redis.Client] // nil before the creation and after close
+	closed atomic.Bool
 	expiry *time.Timer // timer that closes the client; nil while the node is in the slot map; guarded by nodeClients.mu
 }
 
@@ -94,15 +95,19 @@ func (s *nodeClients) get(role nodeRole) (*redis.Client, error) {
 	onNew := s.onNew
 	s.mu.Unlock()
 	n.create.Do(func() { // do not hold s.mu here: the callbacks in onNew may call methods that lock s.mu
-		n.redis = s.create(role)
+		client := s.create(role)
+		n.redis.Store(client)
 		for _, fn := range onNew {
-			fn(n.redis)
+			fn(client)
 		}
 	})
-	if n.redis == nil {
-		return nil, ErrClosed
+	if n.closed.Load() {
+		n.close() // the first call may have come before the client existed
 	}
-	return n.redis, nil
+	if client := n.redis.Load(); client != nil {
+		return client, nil
+	}
+	return nil, ErrClosed
 }
 
 // The method `changed` is called with each new slot map. If a node has left the map, the node's client is closed after
@@ -140,11 +145,11 @@ func (s *nodeClients) expire(role nodeRole, n *nodeClient) {
 	n.close()
 }
 
-// close closes the go-redis client. If that client does not exist yet, close prevents its creation.
+// close closes the go-redis client. It does not wait for a creation, which runs users' functions that may be its caller.
 func (n *nodeClient) close() {
-	n.create.Do(func() {})
-	if n.redis != nil {
-		_ = n.redis.Close()
+	n.closed.Store(true)
+	if client := n.redis.Swap(nil); client != nil {
+		_ = client.Close()
 	}
 }
 
@@ -201,7 +206,7 @@ func (c *Client) newNodeClient(role nodeRole) *redis.Client {
 
 // nodeOptions returns the options of a go-redis client for one node.
 func (c *Client) nodeOptions(role nodeRole) *redis.Options {
-	o := c.opts.connect(role.addr, c.hooks.dial)
+	o := c.opts.connectTo(c.opts.locate(role.addr), c.hooks.dial)
 	o.MaxRetries = -1 // disable retries: go-redis would repeat writes that may already have run
 	o.DialerRetries = 1
 	o.ContextTimeoutEnabled = true

@@ -14,11 +14,9 @@ type Group struct {
 
 	deletions deletions
 
-	init    sync.Once
-	ctx     context.Context
-	cancel  context.CancelFunc
-	mu      sync.Mutex // orders spawn and Close
-	running sync.WaitGroup
+	init   sync.Once
+	ctx    context.Context
+	cancel context.CancelFunc
 }
 
 // PendingDeletes returns the number of keys that Invalidate could not delete yet.
@@ -30,27 +28,11 @@ func (g *Group) context() context.Context {
 	return g.ctx
 }
 
-// spawn runs f in a goroutine that Close waits for. After Close it runs f itself, which then finds a closed client.
-func (g *Group) spawn(f func()) {
-	g.mu.Lock()
-	closed := g.context().Err() != nil
-	if !closed {
-		g.running.Go(f)
-	}
-	g.mu.Unlock()
-	if closed {
-		f()
-	}
-}
-
-// Close ends all waits, and waits for the goroutines that store values, release locks and delete keys. Close the
-// client's router first, so that they end at once.
+// Close ends all waits. Close the client's router first, so that the goroutines that store values, release locks and delete
+// keys end at once. Close does not wait for them, because they run the user's hooks, and a hook may be its caller.
 func (g *Group) Close() {
 	g.context()
-	g.mu.Lock()
 	g.cancel()
-	g.mu.Unlock()
-	g.running.Wait()
 }
 
 // detached returns a context for work that may outlive a call. It has the values of ctx, and ends with `release` or with
@@ -73,12 +55,12 @@ func (c *Cache) detached(ctx context.Context) (detached context.Context, release
 func (c *Cache) inBackground(ctx context.Context, timeout time.Duration, f func(context.Context)) <-chan struct{} {
 	done := make(chan struct{})
 	ctx, release := c.detached(ctx)
-	c.group.spawn(func() {
+	go func() {
 		defer close(done)
 		defer release()
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		f(ctx)
-	})
+	}()
 	return done
 }

@@ -54,7 +54,7 @@ func (c *Cache) Invalidate(ctx context.Context, keys []string) error {
 	}
 	forgotten, start := c.group.deletions.add(failed)
 	if start {
-		c.group.spawn(c.retryDeletions)
+		go c.retryDeletions()
 	}
 	if forgotten > 0 {
 		c.warn("too many keys wait for their deletion, so old values may return")
@@ -119,7 +119,7 @@ func (c *Cache) retryDeletions() {
 		if len(keys) == 0 {
 			return
 		}
-		c.group.spawn(func() { c.retry(ctx, keys) })
+		go c.retry(ctx, keys)
 		pause = lockLifeFor(len(keys)) / (lockLife / deleteEvery)
 	}
 }
@@ -148,10 +148,10 @@ func (c *Cache) BeginShutdown() {
 		release()
 		return
 	}
-	c.group.spawn(func() {
+	go func() {
 		defer release()
 		c.retry(held, keys)
-	})
+	}()
 }
 
 // A heldContext also has the values of a context from Client.Hold.

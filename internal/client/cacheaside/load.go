@@ -82,7 +82,7 @@ func (l *load) start(ctx context.Context) {
 		return
 	}
 	ctx, l.cleanUp = c.detached(ctx)
-	go l.run(ctx) // Close does not wait for this goroutine, because the query may hang
+	go l.run(ctx)
 }
 
 func (l *load) run(ctx context.Context) {

@@ -164,7 +164,7 @@ func (c *call) acquire(ctx context.Context, flights []*flight, token string, lif
 		}
 	}
 	if len(unanswered) > 0 {
-		c.group.spawn(func() { c.keepReleasing(unanswered, token, life) })
+		go c.keepReleasing(unanswered, token, life)
 	}
 	if done := c.release(ctx, doubtful, token); !bypassed { // do not wait again for a shard that has failed
 		awaitRelease(done)
