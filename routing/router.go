@@ -130,7 +130,7 @@ func (r *Router) Refresh(ctx context.Context) error {
 //
 // Before Subscribe returns, fn receives the current map, in a Delta with From == nil.
 //
-// fn must not block, and must not call any Router method except SlotMap.
+// fn must not block, and must not call cancel or any Router method except SlotMap.
 func (r *Router) Subscribe(fn func(slotmap.Delta)) (cancel func()) {
 	return r.cluster.topology.Subscribe(fn)
 }

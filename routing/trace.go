@@ -11,7 +11,7 @@ import (
 
 // Trace is a set of functions that a Router calls at certain events. Any of the functions may be nil. The Router waits
 // for each function to return, often while it runs a caller's command, so the functions must be fast. They must be
-// safe for concurrent use and must not call the client.
+// safe for concurrent use and must not call the client, not even Stats or Close: some run under its locks.
 type Trace struct {
 	// Redirect is called when a command follows a MOVED or ASK redirection.
 	Redirect func(Redirect)
