@@ -50,7 +50,7 @@ type exchange struct {
 	identifies bool       // the requests need the run ID of their server, as the pages of a scan at a plain server do
 	sentInfo   bool       // INFO goes ahead of the requests
 	asking     *conn.Conn // the chosen connection, until e.connect has asked it for the scripts
-	asked      bool
+	asked      *conn.Conn // the last connection that was asked
 
 	// These fields are for blocking commands: see planWaits.
 	stepping context.Context // context of the call, if its pops wait in steps
@@ -223,7 +223,7 @@ func (e *exchange) submit() {
 		//   - e.conn is already stalled. The pool chose it anyway, so there is no better connection to move to.
 		//   - The expected reply is huge. After a move, the node would send it twice.
 		e.wire.Repeatable = e.movable && !e.borrow && !e.lane.IsHuge() && e.conn.Accepts()
-		if e.wire.Shared = !e.borrow; e.lacksScripts() || e.lacksRunID() || e.wire.Block != 0 && e.openings > 0 { // connecting has taken time
+		if e.wire.Shared = !e.borrow; e.dependsOnConn() {
 			e.wire.DropRequests()
 			e.last = nil
 			e.encode()
@@ -242,6 +242,11 @@ func (e *exchange) submit() {
 		}
 		e.choose()
 	}
+}
+
+// dependsOnConn reports whether the requests must be encoded again, now that e.conn is known.
+func (e *exchange) dependsOnConn() bool {
+	return e.asked != nil || e.lacksScripts() || e.lacksRunID() || e.wire.Block != 0 && e.openings > 0 // connecting has taken time
 }
 
 // giveBack gives a borrowed connection back to the pool.

@@ -35,13 +35,13 @@ func noteInfo(c *conn.Conn, reply []byte) {
 // mustAskForScripts reports whether the scripts that e would load could do harm. On Kvrocks, which claims to be Redis 4, each
 // load makes the open WATCH of all clients fail. With RESP2, the version is unknown until askForScripts has run.
 func (e *exchange) mustAskForScripts() bool {
-	return !e.asked && e.conn.MajorVersion.Load() < 6 && e.lacksScripts()
+	return e.asked != e.conn && e.conn.MajorVersion.Load() < 6 && e.lacksScripts()
 }
 
 // askForScripts notes which scripts of e the server has, and then submits the requests. If it gets no reply, they are loaded.
 func (e *exchange) askForScripts(ctx context.Context) {
 	c, x := e.asking, new(conn.Transfer)
-	e.conn, e.asking, e.asked = c, nil, true
+	e.conn, e.asking, e.asked = c, nil, c
 	var asked []string
 	for script := range e.neededScripts {
 		if !slices.Contains(asked, script.SHA) {

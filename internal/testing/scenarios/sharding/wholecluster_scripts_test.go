@@ -257,12 +257,8 @@ var longScript = harness.IncrementScript + " -- " + strings.Repeat("x", 4000)
 
 // connectToVersion returns a client with RESP2, to which the nodes answer INFO with the given version.
 func connectToVersion(c *harness.Cluster, version string) *slotmesh.Client {
-	info := "redis_version:" + version
-	c.Network.Intercept(func(_ string, args []string) string {
-		if strings.EqualFold(args[0], "info") {
-			return fmt.Sprintf("$%d\r\n%s\r\n", len(info), info)
-		}
-		return ""
+	c.Faults.Fault(clustertest.Fault{
+		Match: clustertest.Selector{Command: "info"}, Count: -1, Kind: clustertest.Answer, Reply: "$19\r\nredis_version:" + version + "\r\n",
 	})
 	return c.Connect(func(o *slotmesh.Options) { o.Protocol = 2 })
 }
