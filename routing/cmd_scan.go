@@ -24,7 +24,7 @@ func (r *Router) newScanner() *slotscan.Scanner {
 }
 
 // runScanRequests implements slotscan.Scanner.Run. The requests use dedicated connections, because their replies may be
-// large. At an endpoint they use node.ScanLane.
+// large. For an endpoint, see exchange.keepsToReadLane.
 func (r *Router) runScanRequests(ctx context.Context, requests ...*slotscan.Request) error {
 	for len(requests) > 0 {
 		var ops []*Op
@@ -136,7 +136,7 @@ func (r *Router) splitKeyScan(ctx context.Context, q *request) (split, bool) {
 	cmd, op := q.cmd, &Op{Cmd: scan.Cmd, Slot: int(q.slot), Flags: q.flags}
 	op.state() // the router then records which node has replied
 	if r.cluster.isPlain() {
-		op.rare = &rareState{identifies: true}
+		op.rare = &rareState{identifies: true, restarted: scan.HasRestarted()}
 	}
 	if r.readsFromReplicas(ctx) {
 		op.Flags, op.rare.prefers = op.Flags|FromReplica, func(addr string) bool {

@@ -218,8 +218,8 @@ func (e *exchange) noteScripts(op *Op, reply []byte) {
 	}
 }
 
-// neededScripts yields the scripts that must be sent ahead of the requests on e.conn.
-func (e *exchange) neededScripts(yield func(scripts.Script) bool) {
+// The method `scripts` yields the scripts that may have to be sent ahead of the requests, each with its op.
+func (e *exchange) scripts(yield func(*Op, scripts.Script) bool) {
 	ops, ok := e.round.(*opRound)
 	if !ok {
 		return
@@ -227,7 +227,7 @@ func (e *exchange) neededScripts(yield func(scripts.Script) bool) {
 	for _, i := range e.items {
 		if op := (*ops)[i]; op.retry != nil {
 			for _, s := range op.retry.scripts {
-				if op.needsScript(e.conn, s) && !yield(s) {
+				if !yield(op, s) {
 					return
 				}
 			}
@@ -235,9 +235,12 @@ func (e *exchange) neededScripts(yield func(scripts.Script) bool) {
 	}
 }
 
+// lacksScripts reports whether some scripts must be sent ahead of the requests on e.conn.
 func (e *exchange) lacksScripts() bool {
-	for range e.neededScripts {
-		return true
+	for op, s := range e.scripts {
+		if op.needsScript(e.conn, s) {
+			return true
+		}
 	}
 	return false
 }

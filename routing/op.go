@@ -87,6 +87,7 @@ type rareState struct {
 	executed func()                 // if set, it is called when the transaction has run
 
 	identifies bool // the op is a part of a scan at a plain server, and must learn which server has replied
+	restarted  bool // that scan has had to start again
 }
 
 // The method `only` returns the node on which op must run, or nil if the router may choose the node.

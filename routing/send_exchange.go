@@ -48,6 +48,7 @@ type exchange struct {
 
 	// These fields are for questions to the server: see send_server.go.
 	identifies bool       // the requests need the run ID of their server, as the pages of a scan at a plain server do
+	restarted  bool       // one of these scans has had to start again
 	sentInfo   bool       // INFO goes ahead of the requests
 	asking     *conn.Conn // the chosen connection, until e.connect has asked it for the scripts
 	asked      *conn.Conn // the last connection that was asked
@@ -96,7 +97,7 @@ func (e *exchange) require(to *route) {
 		e.wire.AnyNode = false
 	}
 	if to.op != nil && to.op.rare != nil && to.op.rare.identifies {
-		e.identifies = true
+		e.identifies, e.restarted = true, e.restarted || to.op.rare.restarted
 	}
 	if to.block != 0 {
 		e.wire.Block = addBlockTimes(e.wire.Block, to.block)
@@ -116,7 +117,7 @@ func addBlockTimes(a, b time.Duration) time.Duration {
 }
 
 // maxSharedRequest is the maximum size in bytes of an exchange that uses a shared connection. Writing a larger
-// exchange would delay the requests of other callers.
+// exchange would delay the requests of other callers. For the exception, see keepsToReadLane.
 const maxSharedRequest = 1 << 20
 
 // encode writes the requests in the wire format.
@@ -181,7 +182,7 @@ func (e *exchange) start() {
 	if e.encode(); e.err != nil {
 		return
 	}
-	if e.borrow = e.borrow || e.wire.Size() > maxSharedRequest && !e.scansEndpoint(); !e.borrow {
+	if e.borrow = e.borrow || e.wire.Size() > maxSharedRequest && !e.keepsToReadLane(); !e.borrow {
 		e.chooseLane()
 	}
 	e.choose()

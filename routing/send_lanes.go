@@ -21,8 +21,8 @@ func (e *exchange) chooseLane() {
 		e.lane = e.node.Pool.OldestLane()
 	case x.Tag != nil:
 		e.lane = node.TrackedLane + node.Lane(e.expected)
-	case e.scansEndpoint():
-		e.lane = node.ScanLane
+	case e.keepsToReadLane():
+		e.lane = node.ReadLane
 	case e.movable && e.expected == node.Huge:
 		e.lane = node.HugeReadLane
 	case e.expected == node.Huge:
@@ -38,8 +38,14 @@ func (e *exchange) chooseLane() {
 	}
 }
 
-// scansEndpoint reports whether e has a page of a scan, and another connection could lead it to another server.
-func (e *exchange) scansEndpoint() bool { return e.identifies && e.owner.atEndpoint() }
+// keepsToReadLane reports whether e has a page of a scan that another connection could lead to another server. Such a page
+// stays with the small reads, whatever its size.
+//
+// A pipeline that writes should not share their fate. It does so only once its scan has had to start again, because that
+// scan might otherwise never end.
+func (e *exchange) keepsToReadLane() bool {
+	return e.identifies && (!e.writes || e.restarted) && e.owner.atEndpoint()
+}
 
 // writeLane returns the lane for an exchange that writes. The command with the least certain reply decides.
 func (e *exchange) writeLane() node.Lane {

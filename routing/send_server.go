@@ -40,10 +40,10 @@ func (e *exchange) mustAskForScripts() bool {
 
 // askForScripts notes which scripts of e the server has, and then submits the requests. If it gets no reply, they are loaded.
 func (e *exchange) askForScripts(ctx context.Context) {
-	c, x := e.asking, new(conn.Transfer)
+	c, x := e.asking, &conn.Transfer{Shared: !e.borrow, Lane: e.wire.Lane}
 	e.conn, e.asking, e.asked = c, nil, c
 	var asked []string
-	for script := range e.neededScripts {
+	for _, script := range e.scripts { // also those that are trusted, because that may end before the reply is here
 		if !slices.Contains(asked, script.SHA) {
 			request, _ := resp.AppendRequest(nil, []any{"script", "exists", script.SHA})
 			writeRaw(x, request)
@@ -54,7 +54,7 @@ func (e *exchange) askForScripts(ctx context.Context) {
 	if identifies {
 		writeRaw(x, infoRequest)
 	}
-	if len(x.Ends) > 0 && c.Do(ctx, x) == nil {
+	if c.Do(ctx, x) == nil {
 		for i, sha := range asked {
 			if string(x.Reply(i)) == "*1\r\n:1\r\n" {
 				c.Scripts.Store(sha, time.Now())

@@ -20,7 +20,6 @@ const (
 	LargeWriteLane             // writes with a large request or reply
 	LargeReadLane              // reads with a large reply
 	HugeReadLane               // reads whose reply occupies a connection for a long time
-	ScanLane                   // the scans at a plain server, with their pipelines: the address may lead each connection to another server
 
 	// The next three lanes are the tracked lanes, one for each reply Size: Small, Large and Huge. Their connections
 	// have CLIENT TRACKING enabled. A node tracks every key that is read on such a connection, so only reads for the

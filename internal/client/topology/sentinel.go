@@ -258,7 +258,7 @@ func (t *Tracker) adopt(master string, e evidence) (*slotmap.Map, error) {
 	} else if s.lostAt.IsZero() {
 		s.lostAt = time.Now()
 	}
-	if len(e.roles) > 0 || best.unlinked { // no event tells when a role changes or a link returns
+	if len(e.roles) > 0 || best.unlinked || len(best.doubted) > 0 { // no event tells when a role or a link changes
 		t.pollSoon()
 	}
 	if best.master == "" {

@@ -204,6 +204,11 @@ func TestMasterDecidesAboutADoubtedReplica(t *testing.T) {
 			require.NoError(t, tracker.LoadFirst(t.Context()))
 			requireReads("at the start")
 
+			if c.server.frozen {
+				w.change(func() { c.server.frozen = false })
+				c.reads = false
+				requireReads("once the master has answered")
+			}
 			w.change(func() { c.server.frozen = true })
 			require.NoError(t, tracker.Refresh(t.Context()))
 			requireReads("while the master is silent")

@@ -201,8 +201,8 @@ var scansOfSets = map[string]func(ctx context.Context, c redis.Cmdable, cursor u
 	},
 }
 
-// Writes have other connections than reads, and a large one would get its own.
-func TestScanInPipelinesWithWritesStaysAtOneServer(t *testing.T) {
+// Writes have other connections than reads, and a large one gets its own.
+func TestScanInPipelinesWithWritesEnds(t *testing.T) {
 	t.Parallel()
 	e := startWithSets(t)
 	for name, scan := range scansOfSets {
@@ -222,7 +222,7 @@ func TestScanInPipelinesWithWritesStaysAtOneServer(t *testing.T) {
 			all = append(all, found...)
 			e.target.Store(e.next)
 		}
-		require.Equal(t, members, len(all), "%s did not start again", name)
+		require.Less(t, len(all), 3*members/2, "%s starts again at most once, on its second page", name)
 		slices.Sort(all)
 		require.Equal(t, members, len(slices.Compact(all)), name)
 	}
@@ -258,5 +258,36 @@ func TestScanWhoseConnectionsAreCutMissesNothingOrFails(t *testing.T) {
 				require.Equal(t, members, len(seen), name)
 			}
 		}
+	}
+}
+
+func TestHugeWriteBesideAScanHasItsOwnConnection(t *testing.T) {
+	t.Parallel()
+	e := startWithSets(t)
+	ctx, client := within(t), e.connect()
+	connections := func(more func(redis.Pipeliner)) int {
+		p := client.Pipeline()
+		more(p)
+		p.SScan(ctx, "set", 0, "", 10)
+		_, err := p.Exec(ctx)
+		require.NoError(t, err)
+		return strings.Count(e.old.ClientList(ctx).Val(), "cmd=sscan")
+	}
+	require.Equal(t, 1, connections(func(redis.Pipeliner) {}))
+	require.Equal(t, 2, connections(func(p redis.Pipeliner) { p.Set(ctx, "k", make([]byte, 2<<20), 0) }))
+}
+
+// As with go-redis, a program without concurrency has one connection, and so one server.
+func TestScanFindsWhatTheClientHasWrittenBeforeItsNameMoved(t *testing.T) {
+	t.Parallel()
+	e := startEndpoint(t)
+	ctx, client := within(t), e.connect()
+	require.NoError(t, client.SAdd(ctx, "set", "m").Err())
+	require.NoError(t, client.Set(ctx, "m", 1, 0).Err())
+	e.target.Store(e.next)
+	for name, scan := range scansOfSets {
+		found, _, err := scan(ctx, client, 0).Result()
+		require.NoError(t, err)
+		require.Equal(t, []string{"m"}, found, name)
 	}
 }
