@@ -17,17 +17,17 @@ func (t *Tracker) readersOf(r report) []string {
 	s := &t.sentinels
 	if len(r.doubted) > 0 && !s.asksMaster {
 		s.asksMaster = true
-		first := s.ours.master == ""
-		t.opts.Go(func(ctx context.Context) { t.askMaster(ctx, r, first) })
+		presume := s.ours.master == "" && !slices.ContainsFunc(r.replicas, func(addr string) bool { return !slices.Contains(r.doubted, addr) })
+		t.opts.Go(func(ctx context.Context) { t.askMaster(ctx, r, presume) })
 	}
 	return slices.DeleteFunc(slices.Clone(r.replicas), func(addr string) bool {
 		return slices.Contains(r.doubted, addr) && !slices.Contains(s.listed, addr+r.runIDs[addr])
 	})
 }
 
-// askMaster updates sentinels.listed. If the master does not answer after the first load, there is nothing to go by but
-// the Sentinel.
-func (t *Tracker) askMaster(ctx context.Context, r report, first bool) {
+// askMaster updates sentinels.listed. With `presume`, the replicas count as listed if the master does not answer: a new
+// client that has no other replica has nothing to go by but the Sentinel.
+func (t *Tracker) askMaster(ctx context.Context, r report, presume bool) {
 	connected, answered := t.queryReplicas(ctx, r.master)
 	var listed []string
 	for _, addr := range r.doubted {
@@ -38,7 +38,7 @@ func (t *Tracker) askMaster(ctx context.Context, r report, first bool) {
 	s := &t.sentinels
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.asksMaster = false; (answered || first) && !slices.Equal(listed, s.listed) {
+	if s.asksMaster = false; (answered || presume) && !slices.Equal(listed, s.listed) {
 		s.listed = listed
 		t.RefreshSoon()
 	}
