@@ -265,3 +265,9 @@ func writeCommand(x *conn.Transfer, cmd redis.Cmder) (err error) {
 
 // isErrorReply reports whether a reply in the wire format is an error.
 func isErrorReply(reply []byte) bool { return reply[0] == '-' || reply[0] == '!' }
+
+// isNull reports whether a reply in the wire format is null. With RESP2, Kvrocks sends a null string where Redis sends a null array.
+func isNull(reply []byte) bool {
+	kind := string(reply[:3])
+	return kind == "_\r\n" || kind == "*-1" || kind == "$-1"
+}

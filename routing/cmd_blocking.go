@@ -171,8 +171,7 @@ func (op *Op) request() redis.Cmder {
 // isEmptyStep reports whether the reply to e.cutShort only says that its step has timed out. If it comes much too early,
 // somebody has ended the whole wait with CLIENT UNBLOCK.
 func (e *exchange) isEmptyStep(reply []byte) bool {
-	kind := string(reply[:3])
-	return (kind == "_\r\n" || kind == "*-1" || kind == "$-1") && time.Until(e.due) <= blockTolerance
+	return isNull(reply) && time.Until(e.due) <= blockTolerance
 }
 
 // awaitNextStep reports whether op needs another step. Once a pop waits, it also outlasts the refusals that a single long

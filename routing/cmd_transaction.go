@@ -160,7 +160,7 @@ func (tx *transaction) result() result {
 	header, replies, _ := bytes.Cut(raw, []byte("\r\n"))
 	n, err := strconv.Atoi(string(bytes.TrimPrefix(header, []byte("*"))))
 	switch {
-	case string(header) == "_", err == nil && n < 0:
+	case isNull(raw):
 		return tx.refused(redis.TxFailedErr)
 	case err != nil || n != len(tx.cmds):
 		err = setErrs(tx.cmds, fmt.Errorf("exec answered %.40q to %d commands", header, len(tx.cmds)))

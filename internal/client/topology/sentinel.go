@@ -48,9 +48,7 @@ type sentinels struct {
 	loaded  time.Time     // when the last load ended
 	lostAt  time.Time     // since when the loads have found our master unreachable; or zero
 	polling bool          // a load is scheduled: see pollSoon
-
-	listed     []string // address and run ID of each doubted replica that the master has listed: see readersOf
-	asksMaster bool     // a query for `listed` is running
+	doubts  doubts
 }
 
 // A sentinel is one address of a Sentinel. sentinels.mu guards its fields.
@@ -101,7 +99,7 @@ func (t *Tracker) loadFromSentinels(ctx context.Context) (*slotmap.Map, error) {
 		}
 		e := evidence{s.ours, t.opinions(round, begun, expired), roles, !s.lostAt.IsZero() && begun.Sub(s.lostAt) >= lostAfter}
 		c := chooseMaster(e)
-		if c.final && len(c.needs) == 0 {
+		if c.final && len(c.needs) == 0 && (expired || !t.awaitsMaster(bestReport(e.opinions, c.master))) {
 			return t.adopt(c.master, e)
 		}
 		t.askRoles(ctx, c.needs, roles)
@@ -258,7 +256,7 @@ func (t *Tracker) adopt(master string, e evidence) (*slotmap.Map, error) {
 	} else if s.lostAt.IsZero() {
 		s.lostAt = time.Now()
 	}
-	if len(e.roles) > 0 || best.unlinked || len(best.doubted) > 0 { // no event tells when a role or a link changes
+	if len(e.roles) > 0 || best.unlinked { // no event tells when a role changes or a link returns
 		t.pollSoon()
 	}
 	if best.master == "" {

@@ -11,37 +11,80 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/fairtime"
 )
 
-// readersOf returns the replicas that may get reads. A doubted one does if the master has listed it in its last answer. The
-// master is asked in the background, because no load may wait for one that has failed. The caller must hold sentinels.mu.
-func (t *Tracker) readersOf(r report) []string {
-	s := &t.sentinels
-	if len(r.doubted) > 0 && !s.asksMaster {
-		s.asksMaster = true
-		presume := s.ours.master == "" && !slices.ContainsFunc(r.replicas, func(addr string) bool { return !slices.Contains(r.doubted, addr) })
-		t.opts.Go(func(ctx context.Context) { t.askMaster(ctx, r, presume) })
-	}
-	return slices.DeleteFunc(slices.Clone(r.replicas), func(addr string) bool {
-		return slices.Contains(r.doubted, addr) && !slices.Contains(s.listed, addr+r.runIDs[addr])
-	})
+// doubts is what the master has said about the replicas that report.doubted names. sentinels.mu guards it.
+//
+// The master is asked in the background, because no later load may wait for one that has failed.
+type doubts struct {
+	listed []string // the keys of those that the master has listed in its last answer
+	asking bool
+
+	// A new client has nothing to go by but the Sentinel. Until the master answers, it presumes that the replicas of its first
+	// load are ours, and uses them if it has no others.
+	presumed []string
+	began    bool
 }
 
-// askMaster updates sentinels.listed. With `presume`, the replicas count as listed if the master does not answer: a new
-// client that has no other replica has nothing to go by but the Sentinel.
-func (t *Tracker) askMaster(ctx context.Context, r report, presume bool) {
-	connected, answered := t.queryReplicas(ctx, r.master)
-	var listed []string
-	for _, addr := range r.doubted {
-		if !answered || slices.Contains(connected, addr) {
-			listed = append(listed, addr+r.runIDs[addr])
-		}
-	}
+// keyOf names a server, so that another one at its address does not inherit the trust.
+func (r *report) keyOf(addr string) string { return addr + " " + r.runIDs[addr] }
+
+// awaitsMaster reports whether the first load should wait for the master's word. The caller must hold sentinels.mu.
+func (t *Tracker) awaitsMaster(r report) bool {
 	s := &t.sentinels
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.asksMaster = false; (answered || presume) && !slices.Equal(listed, s.listed) {
-		s.listed = listed
-		t.RefreshSoon()
+	if s.ours.master != "" || len(r.doubted) == 0 {
+		return false
 	}
+	if !s.doubts.began {
+		for _, addr := range r.doubted {
+			s.doubts.presumed = append(s.doubts.presumed, r.keyOf(addr))
+		}
+		s.doubts.began = true
+		t.askMaster(r)
+	}
+	return s.doubts.asking
+}
+
+// readersOf returns the replicas that may get reads. The caller must hold sentinels.mu.
+func (t *Tracker) readersOf(r report) []string {
+	d := &t.sentinels.doubts
+	trusting := func(keys []string) []string {
+		return slices.DeleteFunc(slices.Clone(r.replicas), func(addr string) bool {
+			return slices.Contains(r.doubted, addr) && !slices.Contains(keys, r.keyOf(addr))
+		})
+	}
+	if len(r.doubted) > 0 && !d.asking {
+		t.askMaster(r)
+	}
+	readers := trusting(d.listed)
+	if len(readers) < len(r.replicas) { // no event tells when a replica connects, or the master answers again
+		t.pollSoon()
+	}
+	if len(readers) == 0 {
+		return trusting(d.presumed)
+	}
+	return readers
+}
+
+// askMaster begins to update doubts.listed. The caller must hold sentinels.mu.
+func (t *Tracker) askMaster(r report) {
+	s := &t.sentinels
+	s.doubts.asking = true
+	t.opts.Go(func(ctx context.Context) {
+		connected, answered := t.queryReplicas(ctx, r.master)
+		var listed []string
+		for _, addr := range r.doubted {
+			if slices.Contains(connected, addr) {
+				listed = append(listed, r.keyOf(addr))
+			}
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if answered && (s.doubts.presumed != nil || !slices.Equal(listed, s.doubts.listed)) {
+			s.doubts.listed, s.doubts.presumed = listed, nil
+			t.RefreshSoon()
+		}
+		s.doubts.asking = false
+		s.notify()
+	})
 }
 
 // queryReplicas returns the addresses of the replicas that are connected to the master. A refusal is an empty answer.

@@ -198,19 +198,20 @@ func TestMasterDecidesAboutADoubtedReplica(t *testing.T) {
 			tracker, closeIt := w.connect("a:1")
 			defer closeIt()
 			requireReads := func(when string) {
-				time.Sleep(2 * queryTimeout)
 				require.Equal(t, c.reads, len(tracker.Load().Nodes()) == 2, "%s, %s", name, when)
 			}
 			require.NoError(t, tracker.LoadFirst(t.Context()))
-			requireReads("at the start")
+			requireReads("in the first slot map")
 
 			if c.server.frozen {
 				w.change(func() { c.server.frozen = false })
 				c.reads = false
+				time.Sleep(2 * queryTimeout)
 				requireReads("once the master has answered")
 			}
 			w.change(func() { c.server.frozen = true })
 			require.NoError(t, tracker.Refresh(t.Context()))
+			time.Sleep(2 * queryTimeout)
 			requireReads("while the master is silent")
 
 			require.NoError(t, tracker.Refresh(t.Context()))

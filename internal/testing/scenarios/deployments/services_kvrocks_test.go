@@ -125,3 +125,16 @@ func TestKvrocksKeepsOthersWatchWhileTransactionsCallAScript(t *testing.T) {
 		}, "watched"), "RESP%d", protocol)
 	}
 }
+
+func TestKvrocksReportsAConflictOfWatch(t *testing.T) {
+	ctx, servers, other := onKvrocks(t, realcluster.Config{Standalone: true})
+	for _, protocol := range []int{2, 3} {
+		client := slotmesh.NewClient(&redis.Options{Addr: servers.Addrs()[0], Protocol: protocol})
+		defer client.Close()
+		require.Equal(t, redis.TxFailedErr, client.Watch(ctx, func(tx *redis.Tx) error {
+			require.NoError(t, other.Incr(ctx, "n").Err())
+			_, err := tx.TxPipelined(ctx, func(p redis.Pipeliner) error { return p.Incr(ctx, "n").Err() })
+			return err
+		}, "n"), "RESP%d", protocol)
+	}
+}
