@@ -3,6 +3,7 @@ package deployments_test
 import (
 	"context"
 	"net"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -174,8 +175,10 @@ func TestSubscriptionFollowsCommandsThatHaveLostTheirConnection(t *testing.T) {
 	t.Parallel()
 	e := startEndpoint(t)
 	ctx, inbox := within(t), e.listen(e.connect(), expired)
+	require.NoError(t, e.old.ConfigResetStat(ctx).Err())
+	checkedTwice := regexp.MustCompile(`cmdstat_hello:calls=[2-9]`)
 	require.Eventually(t, func() bool {
-		return strings.Contains(e.old.Do(ctx, "client", "list", "type", "normal").String(), "cmd=info")
+		return checkedTwice.MatchString(e.old.Info(ctx, "commandstats").Val())
 	}, harness.Timeout, 10*time.Millisecond, "the client has asked which server it uses")
 	e.target.Store(e.next)
 	require.NoError(t, e.old.ClientKillByFilter(ctx, "type", "normal").Err())
