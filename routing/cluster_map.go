@@ -164,10 +164,9 @@ func (cl *cluster) standaloneAdvice() string {
 // nodeName returns the ID of the master at addr, or addr if the slot map has no ID for it. Unlike the address, the ID
 // is the same for all clients.
 func (cl *cluster) nodeName(addr string) string {
-	for _, shard := range cl.slotMap().Shards() {
-		if shard.Master.Addr == addr {
-			return cmp.Or(shard.Master.ID, addr)
-		}
+	snap := cl.snapshot.Load()
+	if i, ok := snap.Index[addr]; ok {
+		return cmp.Or(snap.Slots.Shards()[i].Master.ID, addr)
 	}
 	return addr
 }
