@@ -99,7 +99,8 @@ func (t *Tracker) loadFromSentinels(ctx context.Context) (*slotmap.Map, error) {
 		}
 		e := evidence{s.ours, t.opinions(round, begun, expired), roles, !s.lostAt.IsZero() && begun.Sub(s.lostAt) >= lostAfter}
 		c := chooseMaster(e)
-		if c.final && len(c.needs) == 0 && (expired || !t.awaitsMaster(bestReport(e.opinions, c.master))) {
+		inDoubt := t.awaitsMaster(bestReport(e.opinions, c.master)) // asks at once, so that the master has the whole patience
+		if c.final && len(c.needs) == 0 && (expired || !inDoubt) {
 			return t.adopt(c.master, e)
 		}
 		t.askRoles(ctx, c.needs, roles)

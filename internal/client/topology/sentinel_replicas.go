@@ -21,7 +21,7 @@ type doubts struct {
 	// A new client has nothing to go by but the Sentinel. Until the master answers, it presumes that the replicas of its first
 	// load are ours, and uses them if it has no others.
 	presumed []string
-	began    bool
+	master   string // the one that the first load has asked
 }
 
 // keyOf names a server, so that another one at its address does not inherit the trust.
@@ -33,11 +33,11 @@ func (t *Tracker) awaitsMaster(r report) bool {
 	if s.ours.master != "" || len(r.doubted) == 0 {
 		return false
 	}
-	if !s.doubts.began {
+	if s.doubts.master != r.master {
+		s.doubts = doubts{master: r.master}
 		for _, addr := range r.doubted {
 			s.doubts.presumed = append(s.doubts.presumed, r.keyOf(addr))
 		}
-		s.doubts.began = true
 		t.askMaster(r)
 	}
 	return s.doubts.asking
@@ -51,7 +51,7 @@ func (t *Tracker) readersOf(r report) []string {
 			return slices.Contains(r.doubted, addr) && !slices.Contains(keys, r.keyOf(addr))
 		})
 	}
-	if len(r.doubted) > 0 && !d.asking {
+	if len(r.doubted) > 0 && !d.asking && t.sentinels.ours.master != "" { // the first load has just asked
 		t.askMaster(r)
 	}
 	readers := trusting(d.listed)
@@ -68,6 +68,7 @@ func (t *Tracker) readersOf(r report) []string {
 func (t *Tracker) askMaster(r report) {
 	s := &t.sentinels
 	s.doubts.asking = true
+	first := s.doubts.master
 	t.opts.Go(func(ctx context.Context) {
 		connected, answered := t.queryReplicas(ctx, r.master)
 		var listed []string
@@ -78,9 +79,13 @@ func (t *Tracker) askMaster(r report) {
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
+		if s.doubts.master != first { // the first load has turned to another master
+			return
+		}
 		if answered && (s.doubts.presumed != nil || !slices.Equal(listed, s.doubts.listed)) {
-			s.doubts.listed, s.doubts.presumed = listed, nil
-			t.RefreshSoon()
+			if s.doubts.listed, s.doubts.presumed = listed, nil; s.ours.master != "" {
+				t.RefreshSoon()
+			}
 		}
 		s.doubts.asking = false
 		s.notify()

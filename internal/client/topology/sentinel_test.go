@@ -183,25 +183,31 @@ func TestReplicaOfAnotherDeploymentGetsNoReads(t *testing.T) {
 // The replica copies an address that the Sentinels do not know. Only the master can tell whether it is its own.
 func TestMasterDecidesAboutADoubtedReplica(t *testing.T) {
 	const master, replica = "10.0.0.1:1", "10.0.0.2:1"
+	listed := []any{[]any{"10.0.0.2", "1", "0"}}
 	for name, c := range map[string]struct {
-		server plainServer
-		reads  bool
+		server       plainServer
+		reads, alone bool // alone: the other seed is frozen, so that the first load waits out its time
 	}{
-		"second address":         {plainServer{role: "master", connected: []any{[]any{"10.0.0.2", "1", "0"}}}, true},
-		"other deployment":       {plainServer{role: "master"}, false},
-		"silent since the start": {plainServer{role: "master", frozen: true}, true},
+		"second address":             {plainServer{role: "master", connected: listed}, true, false},
+		"second address, one seed":   {plainServer{role: "master", connected: listed}, true, true},
+		"other deployment":           {plainServer{role: "master"}, false, false},
+		"other deployment, one seed": {plainServer{role: "master"}, false, true},
+		"silent since the start":     {plainServer{role: "master", frozen: true}, true, false},
+		"silent, and so is one seed": {plainServer{role: "master", frozen: true}, true, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld()
 			w.servers[master], w.servers[replica] = &c.server, &plainServer{role: "master"}
 			w.sentinels["a:1"] = &fakeSentinel{id: "a", master: master, replicas: []string{replica}, source: "10.0.0.9"}
-			tracker, closeIt := w.connect("a:1")
+			w.sentinels["b:1"] = &fakeSentinel{id: "b", master: master, replicas: []string{replica}, source: "10.0.0.9", frozen: c.alone}
+			tracker, closeIt := w.connect("a:1", "b:1")
 			defer closeIt()
 			requireReads := func(when string) {
 				require.Equal(t, c.reads, len(tracker.Load().Nodes()) == 2, "%s, %s", name, when)
 			}
 			require.NoError(t, tracker.LoadFirst(t.Context()))
 			requireReads("in the first slot map")
+			w.change(func() { w.sentinels["b:1"].frozen = false })
 
 			if c.server.frozen {
 				w.change(func() { c.server.frozen = false })
