@@ -200,3 +200,24 @@ func TestScanInAPipelineSeesItsWrite(t *testing.T) {
 	found, _ := scan.Val()
 	require.Equal(t, []string{"member"}, found)
 }
+
+// A page that is sent with a write runs on the master, and so must the pages after it.
+func TestSetScanEndsIfSomeOfItsPipelinesWrite(t *testing.T) {
+	t.Parallel()
+	_, replicaOnly := startWithTwoReplicas(t)
+	ctx, p, seen := within(t), replicaOnly().Pipeline(), map[string]bool{}
+	for n, cursor := 0, uint64(0); n == 0 || cursor != 0; n++ {
+		if n%3 == 2 {
+			p.Incr(ctx, "progress")
+		}
+		scan := p.SScan(ctx, "set", cursor, "", 100)
+		_, err := p.Exec(ctx)
+		require.NoError(t, err)
+		var page []string
+		page, cursor = scan.Val()
+		for _, member := range page {
+			seen[member] = true
+		}
+	}
+	require.Len(t, seen, members)
+}
