@@ -76,19 +76,17 @@ func TestScanAllMissesNoKeyWhileSlotsMove(t *testing.T) {
 		slots, runs = hashtag.Slots, 10 // each run moves all slots there and back, so every slot moves 20 times
 	}
 	harness.Run(t, func(c *harness.Cluster) {
-		ctx, cancel := context.WithTimeout(c.T.Context(), time.Hour)
-		defer cancel()
 		var want []batch.Pair
 		for i := range slots {
 			for n := range 5 {
 				want = append(want, batch.Pair{Key: harness.KeyIn(uint16(i*hashtag.Slots/slots), fmt.Sprint("n", n)), Value: "v"})
 			}
 		}
-		_, err := batch.MSet(ctx, c.Client, want)
+		_, err := batch.MSet(c.Context(), c.Client, want)
 		require.NoError(c.T, err)
-		scans := 0
-		for range runs {
-			moved := moveThereAndBack(ctx, c, slots)
+		for run := range runs {
+			ctx, cancel := context.WithTimeout(c.T.Context(), 30*time.Minute) // only against a hang: real servers need minutes
+			moved, scans := moveThereAndBack(ctx, c, slots), 0
 			for done := false; !done; scans++ {
 				select {
 				case <-moved:
@@ -104,8 +102,9 @@ func TestScanAllMissesNoKeyWhileSlotsMove(t *testing.T) {
 				}
 				require.Len(c.T, found, len(want))
 			}
+			cancel()
+			c.T.Logf("run %d: %d scans found all %d keys", run, scans, len(want))
 		}
-		c.T.Logf("%d scans found all %d keys", scans, len(want))
 	})
 }
 
