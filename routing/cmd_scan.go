@@ -107,6 +107,9 @@ func (r *Router) scan(ctx context.Context, cmd redis.Cmder) error {
 	if err != nil {
 		return err
 	}
+	if r.staysAtMaster(ctx, cmd) {
+		return r.Run(ctx, []*Op{{Cmd: cmd, Flags: Repeatable}})
+	}
 	if s.Count == 0 || r.cluster.hasSlots() {
 		s.Count = max(s.Count, minScanCount)
 	}
@@ -130,7 +133,7 @@ func (r *Router) scan(ctx context.Context, cmd redis.Cmder) error {
 // must be sent as it is.
 func (r *Router) splitKeyScan(ctx context.Context, q *request) (split, bool) {
 	scan, ok := r.keyCursors.Begin(ctx, q.cmd)
-	if !ok {
+	if !ok || r.staysAtMaster(ctx, q.cmd) {
 		return split{}, false
 	}
 	cmd, op := q.cmd, &Op{Cmd: scan.Cmd, Slot: int(q.slot), Flags: q.flags}
@@ -160,6 +163,27 @@ func (r *Router) splitKeyScan(ctx context.Context, q *request) (split, bool) {
 		cmd.SetErr(err)
 		return err
 	}}, true
+}
+
+// moveScanToMaster prepares a command of a transaction or of Watch, which reaches the master unchanged. A cursor of the client
+// may be valid only at a replica, so such a scan starts again.
+func (r *Router) moveScanToMaster(ctx context.Context, cmd redis.Cmder) {
+	if !r.readsFromReplicas(ctx) {
+		return
+	}
+	if at, ours := r.scanner.CursorOf(cmd); ours {
+		cmd.Args()[at] = uint64(0)
+	}
+}
+
+// staysAtMaster reports whether cmd continues a scan with a cursor from a transaction or Watch, although reads may go to
+// replicas. It must then reach the master unchanged: with a cursor of the client, each transaction would start it again.
+func (r *Router) staysAtMaster(ctx context.Context, cmd redis.Cmder) bool {
+	if !r.readsFromReplicas(ctx) {
+		return false
+	}
+	at, ours := r.scanner.CursorOf(cmd)
+	return at > 0 && !ours
 }
 
 func orEmpty(s *string) string {

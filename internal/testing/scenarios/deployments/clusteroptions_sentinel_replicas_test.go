@@ -201,23 +201,47 @@ func TestScanInAPipelineSeesItsWrite(t *testing.T) {
 	require.Equal(t, []string{"member"}, found)
 }
 
-// A page that is sent with a write runs on the master, and so must the pages after it.
-func TestSetScanEndsIfSomeOfItsPipelinesWrite(t *testing.T) {
+// A page that is sent with a write, in a transaction or in Watch runs on the master, and so must the pages after it.
+func TestScanMissesNothingIfSomePagesRunOnTheMaster(t *testing.T) {
 	t.Parallel()
 	_, replicaOnly := startWithTwoReplicas(t)
-	ctx, p, seen := within(t), replicaOnly().Pipeline(), map[string]bool{}
-	for n, cursor := 0, uint64(0); n == 0 || cursor != 0; n++ {
-		if n%3 == 2 {
-			p.Incr(ctx, "progress")
-		}
-		scan := p.SScan(ctx, "set", cursor, "", 100)
-		_, err := p.Exec(ctx)
-		require.NoError(t, err)
-		var page []string
-		page, cursor = scan.Val()
-		for _, member := range page {
-			seen[member] = true
+	ctx, client := within(t), replicaOnly()
+	for where, onMaster := range map[string]func(page func(redis.Cmdable)) error{
+		"with a write": func(page func(redis.Cmdable)) error {
+			_, err := client.Pipelined(ctx, func(p redis.Pipeliner) error { p.Incr(ctx, "2"); page(p); return nil })
+			return err
+		},
+		"in a transaction": func(page func(redis.Cmdable)) error {
+			_, err := client.TxPipelined(ctx, func(p redis.Pipeliner) error { page(p); return nil })
+			return err
+		},
+		"in Watch": func(page func(redis.Cmdable)) error {
+			return client.Watch(ctx, func(tx *redis.Tx) error { page(tx); return nil }, "set")
+		},
+	} {
+		for name, scan := range map[string]func(c redis.Cmdable, cursor uint64) *redis.ScanCmd{
+			"SCAN":  func(c redis.Cmdable, cursor uint64) *redis.ScanCmd { return c.Scan(ctx, cursor, "", 100) },
+			"SSCAN": func(c redis.Cmdable, cursor uint64) *redis.ScanCmd { return c.SScan(ctx, "set", cursor, "", 100) },
+		} {
+			for _, first := range []int{0, 2} {
+				seen := map[string]bool{}
+				for n, cursor := 0, uint64(0); n == 0 || cursor != 0; n++ {
+					require.Less(t, n, members, "%s %s does not end", name, where)
+					var cmd *redis.ScanCmd
+					if page := func(c redis.Cmdable) { cmd = scan(c, cursor) }; n%3 == first {
+						require.NoError(t, onMaster(page), "%s %s", name, where)
+					} else {
+						page(client)
+					}
+					require.NoError(t, cmd.Err())
+					var found []string
+					found, cursor = cmd.Val()
+					for _, element := range found {
+						seen[element] = true
+					}
+				}
+				require.Equal(t, members, len(seen), "%s %s, from page %d", name, where, first)
+			}
 		}
 	}
-	require.Len(t, seen, members)
 }
