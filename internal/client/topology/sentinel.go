@@ -104,12 +104,14 @@ func (t *Tracker) loadFromSentinels(ctx context.Context) (*slotmap.Map, error) {
 			return t.adopt(c.master, e)
 		}
 		t.askRoles(ctx, c.needs, roles)
-		if patience == nil && c.master != "" {
+		if patience == nil && !expired && c.master != "" {
 			limit, stop := t.patienceWithSentinels(ctx)
 			defer stop()
 			patience = limit.Done()
 		}
-		expired = s.await(ctx, patience) || expired
+		if s.await(ctx, patience) {
+			expired, patience = true, nil
+		}
 		if ctx.Err() != nil {
 			t.pollSoon()
 			return nil, fmt.Errorf("%w: %w", ctx.Err(), failures(t.opinions(round, begun, true)))

@@ -35,6 +35,7 @@ type world struct {
 type plainServer struct {
 	role            string
 	foreign, frozen bool
+	loading         bool
 	connected       []any // the replicas in its reply to ROLE
 }
 
@@ -48,7 +49,7 @@ type fakeSentinel struct {
 	delay    time.Duration // of each query
 
 	frozen, noEvents, onlyAddress bool
-	subscribers                   []net.Conn
+	subscribers                   []net.Conn // a connection that is removed gets nothing more, as if a gateway had dropped it
 }
 
 func newWorld() *world {
@@ -147,6 +148,10 @@ func (w *world) queryServer(ctx context.Context, addr string, cmd redis.Cmder) e
 		w.mu.Unlock()
 		defer w.mu.Lock()
 		return sleep.For(ctx, time.Hour)
+	case cmd.Name() == "ping" && s.loading:
+		return errReply("LOADING Redis is loading the dataset in memory")
+	case cmd.Name() == "ping":
+		return nil
 	case !isHello:
 		cmd.(*redis.SliceCmd).SetVal([]any{s.role, int64(0), s.connected})
 		return nil
@@ -173,7 +178,9 @@ func (w *world) dial(_ context.Context, addr string) (net.Conn, error) {
 	go func() {
 		defer server.Close()
 		for lines := bufio.NewScanner(server); lines.Scan(); {
-			if lines.Text() == "subscribe" || lines.Text() == "ping" {
+			var dropped bool
+			w.change(func() { dropped = !s.noEvents && !slices.Contains(s.subscribers, server) })
+			if !dropped && (lines.Text() == "subscribe" || lines.Text() == "ping") {
 				_, _ = server.Write([]byte(reply))
 			}
 		}

@@ -101,6 +101,10 @@ func (t *Tracker) queryReplicas(ctx context.Context, master string) (addrs []str
 		return nil, !t.mayAnswerLater(err)
 	}
 	replicas, _ := role.Val()[2].([]any)
+	if len(replicas) == 0 { // a master answers ROLE while it loads its data, but accepts no replica yet
+		err := t.opts.Query(ctx, master, redis.NewStatusCmd(ctx, "ping"))
+		return nil, err == nil || !t.mayAnswerLater(err)
+	}
 	for _, replica := range replicas {
 		if fields, _ := replica.([]any); len(fields) >= 2 {
 			addrs = append(addrs, net.JoinHostPort(fmt.Sprint(fields[0]), fmt.Sprint(fields[1])))

@@ -192,6 +192,7 @@ func TestMasterDecidesAboutADoubtedReplica(t *testing.T) {
 		"second address, one seed":   {plainServer{role: "master", connected: listed}, true, true},
 		"other deployment":           {plainServer{role: "master"}, false, false},
 		"other deployment, one seed": {plainServer{role: "master"}, false, true},
+		"loading":                    {plainServer{role: "master", loading: true}, true, false},
 		"silent since the start":     {plainServer{role: "master", frozen: true}, true, false},
 		"silent, and so is one seed": {plainServer{role: "master", frozen: true}, true, true},
 	} {
@@ -209,8 +210,8 @@ func TestMasterDecidesAboutADoubtedReplica(t *testing.T) {
 			requireReads("in the first slot map")
 			w.change(func() { w.sentinels["b:1"].frozen = false })
 
-			if c.server.frozen {
-				w.change(func() { c.server.frozen = false })
+			if c.server.frozen || c.server.loading {
+				w.change(func() { c.server.frozen, c.server.loading = false, false })
 				c.reads = false
 				time.Sleep(2 * queryTimeout)
 				requireReads("once the master has answered")
@@ -265,6 +266,36 @@ func TestPromotionIsFollowedAtOnceWhileALoadWaitsForFrozenSentinels(t *testing.T
 		w.change(func() { w.sentinels["c:1"].switchTo("new:1", 1) })
 		synctest.Wait()
 		require.Equal(t, "new:1", tracker.Load().Master(0))
+	})
+}
+
+func TestPromotionIsFollowedAfterAGatewayHasDroppedTheSubscriptions(t *testing.T) {
+	for pause := range 5 {
+		withSentinels(t, func(*fakeSentinel) {}, func(t *testing.T, w *world, tracker *Tracker) {
+			time.Sleep(time.Duration(pause) * pingSentinelEvery / 5)
+			w.change(func() {
+				for _, addr := range []string{"a:1", "b:1", "c:1"} {
+					w.sentinels[addr].subscribers = nil
+					w.sentinels[addr].switchTo("new:1", 1)
+				}
+			})
+			time.Sleep(followsWithin)
+			require.Equal(t, "new:1", tracker.Load().Master(0))
+		})
+	}
+}
+
+// Virtual time does not pass while a load spins, so this test would hang.
+func TestFirstLoadRestsWhileItWaitsForARole(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		w.servers["ours:1"], w.servers["frozen:1"] = &plainServer{role: "master"}, &plainServer{frozen: true}
+		w.put("a:1", &fakeSentinel{id: "a", master: "ours:1"})
+		w.put("b:1", &fakeSentinel{id: "b", master: "frozen:1"})
+		tracker, closeIt := w.connect("a:1", "b:1")
+		defer closeIt()
+		require.NoError(t, tracker.LoadFirst(t.Context()))
+		require.Equal(t, "ours:1", tracker.Load().Master(0))
 	})
 }
 
