@@ -201,10 +201,14 @@ func (op *Op) mayLeaveOut(c *conn.Conn, s scripts.Script) bool {
 	return c.MajorVersion.Load() < 7 || len(s.Request) > longScript && len(op.Tx) == 0
 }
 
-// needsScript reports whether s must be sent on c, ahead of op.
-func (op *Op) needsScript(c *conn.Conn, s scripts.Script) bool {
-	ran, ok := c.Scripts.Load(s.SHA)
-	return !ok || !op.mayLeaveOut(c, s) || time.Since(ran.(time.Time)) >= trustTime
+// needsScript reports whether s must be sent on e.conn, ahead of op. It reads the clock only once for each connection: if the
+// trust ended between two calls, a script would be loaded without the question of askForScripts.
+func (e *exchange) needsScript(op *Op, s scripts.Script) bool {
+	if e.trustedAt.IsZero() {
+		e.trustedAt = time.Now()
+	}
+	ran, ok := e.conn.Scripts.Load(s.SHA)
+	return !ok || !op.mayLeaveOut(e.conn, s) || e.trustedAt.Sub(ran.(time.Time)) >= trustTime
 }
 
 // noteScripts notes whether the scripts of op have run on e.conn.
@@ -212,7 +216,7 @@ func (e *exchange) noteScripts(op *Op, reply []byte) {
 	for _, s := range op.retry.scripts {
 		if bytes.Contains(reply, []byte("-NOSCRIPT ")) {
 			e.conn.Scripts.Delete(s.SHA)
-		} else if op.mayLeaveOut(e.conn, s) && op.needsScript(e.conn, s) {
+		} else if op.mayLeaveOut(e.conn, s) && e.needsScript(op, s) {
 			e.conn.Scripts.Store(s.SHA, time.Now())
 		}
 	}
@@ -238,7 +242,7 @@ func (e *exchange) scripts(yield func(*Op, scripts.Script) bool) {
 // lacksScripts reports whether some scripts must be sent ahead of the requests on e.conn.
 func (e *exchange) lacksScripts() bool {
 	for op, s := range e.scripts {
-		if op.needsScript(e.conn, s) {
+		if e.needsScript(op, s) {
 			return true
 		}
 	}
@@ -259,20 +263,20 @@ func (op *Op) lacksCode() bool {
 }
 
 // writeCode writes the requests that load the code of op, except those in `written`. It appends them to that slice.
-// If the connection c is not known yet, it leaves out the scripts.
-func (op *Op) writeCode(x *conn.Transfer, c *conn.Conn, written [][]byte) [][]byte {
+// If the connection is not known yet, it leaves out the scripts.
+func (e *exchange) writeCode(op *Op, written [][]byte) [][]byte {
 	if op.retry == nil {
 		return written
 	}
 	requests := slices.Clip(op.retry.load)
 	for _, s := range op.retry.scripts {
-		if c != nil && op.needsScript(c, s) {
+		if e.conn != nil && e.needsScript(op, s) {
 			requests = append(requests, s.Request)
 		}
 	}
 	for _, request := range requests {
 		if !slices.ContainsFunc(written, func(w []byte) bool { return &w[0] == &request[0] }) {
-			writeRaw(x, request)
+			writeRaw(e.wire, request)
 			written = append(written, request)
 		}
 	}

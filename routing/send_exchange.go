@@ -52,6 +52,7 @@ type exchange struct {
 	sentInfo   bool       // INFO goes ahead of the requests
 	asking     *conn.Conn // the chosen connection, until e.connect has asked it for the scripts
 	asked      *conn.Conn // the last connection that was asked
+	trustedAt  time.Time  // see needsScript
 
 	// These fields are for blocking commands: see planWaits.
 	stepping context.Context // context of the call, if its pops wait in steps
@@ -142,7 +143,7 @@ func (e *exchange) writeEach(x *conn.Transfer) {
 	var code [][]byte
 	for n, i := range e.items {
 		if ops != nil {
-			code = (*ops)[i].writeCode(x, e.conn, code)
+			code = e.writeCode((*ops)[i], code)
 		}
 		if e.err = e.round.write(x, i); e.err != nil {
 			return
@@ -192,6 +193,7 @@ func (e *exchange) start() {
 // choose sets e.conn to an open connection. If none is available, it sets e.opening to a connection attempt to wait
 // for.
 func (e *exchange) choose() {
+	e.trustedAt = time.Time{}
 	switch {
 	case e.pinned:
 	case e.query:

@@ -43,7 +43,7 @@ func (e *exchange) askForScripts(ctx context.Context) {
 	c, x := e.asking, &conn.Transfer{Shared: !e.borrow, Lane: e.wire.Lane}
 	e.conn, e.asking, e.asked = c, nil, c
 	var asked []string
-	for _, script := range e.scripts { // also those that are trusted, because that may end before the reply is here
+	for _, script := range e.scripts { // also those that are trusted, which spares a question soon after
 		if !slices.Contains(asked, script.SHA) {
 			request, _ := resp.AppendRequest(nil, []any{"script", "exists", script.SHA})
 			writeRaw(x, request)
