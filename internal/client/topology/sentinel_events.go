@@ -23,8 +23,8 @@ var (
 
 const (
 	// pingSentinelEvery is how long a subscription may be silent before it gets a PING, and how long the reply may take.
-	// A gateway may have dropped it, and the client must find the new master within 5 s even then.
-	pingSentinelEvery = 2 * time.Second
+	// A gateway may have dropped it, and after a planned failover all writes are lost until the client notices that.
+	pingSentinelEvery = time.Second
 	// pollEvery is the pause between two queries for changes that no event announces. It is also the longest pause between
 	// two attempts to subscribe at a Sentinel.
 	pollEvery = time.Second
