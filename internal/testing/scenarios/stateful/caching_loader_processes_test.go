@@ -28,8 +28,12 @@ func TestThousandCallersInFourProcessesLoadEachRowOnce(t *testing.T) {
 		return
 	}
 	harness.Real(t, func(c *harness.Cluster) {
-		var rows int
-		withinALockLife(c, func() { rows = runStampede(c, t.Name()) })
+		start := time.Now()
+		rows := runStampede(c, t.Name())
+		if rows > 100 && locksMayHaveExpired(start) { // a slow run proves the promise too, but cannot refute it
+			require.NoError(t, c.Client.FlushAll(c.Context()).Err())
+			withinALockLife(c, func() { rows = runStampede(c, t.Name()) })
+		}
 		require.Equal(t, 100, rows)
 	})
 }
