@@ -10,6 +10,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/node"
 	"github.com/slotmesh/slotmesh/internal/client/slotscan"
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
+	"github.com/slotmesh/slotmesh/slotmap"
 )
 
 // newScanner returns a Scanner that reads the keys of the cluster through this router.
@@ -107,9 +108,6 @@ func (r *Router) scan(ctx context.Context, cmd redis.Cmder) error {
 	if err != nil {
 		return err
 	}
-	if r.staysAtMaster(ctx, cmd) {
-		return r.Run(ctx, []*Op{{Cmd: cmd, Flags: Repeatable}})
-	}
 	if s.Count == 0 || r.cluster.hasSlots() {
 		s.Count = max(s.Count, minScanCount)
 	}
@@ -133,7 +131,7 @@ func (r *Router) scan(ctx context.Context, cmd redis.Cmder) error {
 // must be sent as it is.
 func (r *Router) splitKeyScan(ctx context.Context, q *request) (split, bool) {
 	scan, ok := r.keyCursors.Begin(ctx, q.cmd)
-	if !ok || r.staysAtMaster(ctx, q.cmd) {
+	if !ok {
 		return split{}, false
 	}
 	cmd, op := q.cmd, &Op{Cmd: scan.Cmd, Slot: int(q.slot), Flags: q.flags}
@@ -141,16 +139,8 @@ func (r *Router) splitKeyScan(ctx context.Context, q *request) (split, bool) {
 	if r.cluster.isPlain() {
 		op.rare = &rareState{identifies: true, restarted: scan.HasRestarted()}
 	}
-	if r.readsFromReplicas(ctx) {
-		op.Flags, op.rare.prefers = op.Flags|FromReplica, func(addr string) bool {
-			if scan.IsAt(addr) || scan.IsAt(r.cluster.topology.ReportedRunID(addr)) {
-				return true
-			}
-			// The Sentinels may not have seen a restart yet.
-			return slices.ContainsFunc(r.cluster.nodes.All(), func(n *node.Node) bool {
-				return n.Addr == addr && scan.IsAt(orEmpty(n.RunID.Load()))
-			})
-		}
+	if r.readsFromReplicas(ctx) && !scan.HasBareCursor() { // a transaction or Watch has got that from the master
+		op.Flags, op.rare.prefers = op.Flags|FromReplica, func(addr string) bool { return r.scanIsAt(scan, addr) }
 	}
 	return split{requests: oneRequest{op}, asOps: op.rare != nil, finish: func() error {
 		err := op.Err
@@ -165,25 +155,36 @@ func (r *Router) splitKeyScan(ctx context.Context, q *request) (split, bool) {
 	}}, true
 }
 
-// moveScanToMaster prepares a command of a transaction or of Watch, which reaches the master unchanged. A cursor of the client
-// may be valid only at a replica, so such a scan starts again.
-func (r *Router) moveScanToMaster(ctx context.Context, cmd redis.Cmder) {
-	if !r.readsFromReplicas(ctx) {
-		return
+// scanIsAt reports whether the cursor of a scan behind Sentinels is from the server at addr.
+func (r *Router) scanIsAt(scan slotscan.KeyScan, addr string) bool {
+	if scan.IsAt(addr) || scan.IsAt(r.cluster.topology.ReportedRunID(addr)) {
+		return true
 	}
-	if at, ours := r.scanner.CursorOf(cmd); ours {
-		cmd.Args()[at] = uint64(0)
-	}
+	// The Sentinels may not have seen a restart yet.
+	return slices.ContainsFunc(r.cluster.nodes.All(), func(n *node.Node) bool {
+		return n.Addr == addr && scan.IsAt(orEmpty(n.RunID.Load()))
+	})
 }
 
-// staysAtMaster reports whether cmd continues a scan with a cursor from a transaction or Watch, although reads may go to
-// replicas. It must then reach the master unchanged: with a cursor of the client, each transaction would start it again.
-func (r *Router) staysAtMaster(ctx context.Context, cmd redis.Cmder) bool {
-	if !r.readsFromReplicas(ctx) {
-		return false
+// moveScanToMaster prepares a command of a transaction or of Watch, which reaches the master as it is. If the command
+// continues a scan at a replica, its cursor becomes 0. Any other cursor stays, because nothing could count these restarts.
+func (r *Router) moveScanToMaster(ctx context.Context, name string, cmd redis.Cmder) {
+	isScan := name == "scan" || name == "hscan" || name == "sscan" || name == "zscan"
+	if !isScan || r.opts.MasterName == "" || r.cluster.awaitSlotMap(ctx) != nil {
+		return
 	}
-	at, ours := r.scanner.CursorOf(cmd)
-	return at > 0 && !ours
+	shard, at, isAt := r.SlotMap().Shards()[0], 2, func(slotmap.Node) bool { return false }
+	if name != "scan" {
+		if scan, ok := r.keyCursors.Begin(ctx, cmd); ok {
+			isAt = func(n slotmap.Node) bool { return r.scanIsAt(scan, n.Addr) }
+		}
+	} else if args, err := slotscan.ParseArgs(cmd.Args()); err == nil {
+		addr := r.scanner.NodeOf(ctx, args)
+		at, isAt = 1, func(n slotmap.Node) bool { return n.Addr == addr }
+	}
+	if !isAt(shard.Master) && slices.ContainsFunc(shard.Replicas, isAt) {
+		cmd.Args()[at] = uint64(0)
+	}
 }
 
 func orEmpty(s *string) string {

@@ -113,6 +113,17 @@ func (s *Scanner) resume(ctx context.Context, cursor uint64, filter Filter) (pro
 	}
 }
 
+// NodeOf returns the address of the node at which the client's cursor in a SCAN is valid, or "" if it cannot tell.
+func (s *Scanner) NodeOf(ctx context.Context, args Args) string {
+	if s.cursors.find(args.Cursor) == nil && !hasOurLayout(args.Cursor, isPlain(s.SlotMap())) {
+		return ""
+	}
+	if p, err := s.resume(ctx, args.Cursor, Filter{Match: args.Match, Type: args.Type}); err == nil && p.pass != nil {
+		return p.pass.addr
+	}
+	return ""
+}
+
 // inPass returns the progress of a scan that has reached `cursor` on the master of the lowest slot in todo.
 func (s *Scanner) inPass(ctx context.Context, todo slotSet, cursor uint64, prefer string) (progress, error) {
 	master, err := s.masterOf(ctx, todo.first(), prefer)

@@ -206,17 +206,26 @@ func TestScanMissesNothingIfSomePagesRunOnTheMaster(t *testing.T) {
 	t.Parallel()
 	_, replicaOnly := startWithTwoReplicas(t)
 	ctx, client := within(t), replicaOnly()
+	withWrite := func(page func(redis.Cmdable)) error {
+		_, err := client.Pipelined(ctx, func(p redis.Pipeliner) error { p.Incr(ctx, "2"); page(p); return nil })
+		return err
+	}
+	watch := func(page func(redis.Cmdable)) error {
+		return client.Watch(ctx, func(tx *redis.Tx) error { page(tx); return nil }, "set")
+	}
+	var inWatch bool
 	for where, onMaster := range map[string]func(page func(redis.Cmdable)) error{
-		"with a write": func(page func(redis.Cmdable)) error {
-			_, err := client.Pipelined(ctx, func(p redis.Pipeliner) error { p.Incr(ctx, "2"); page(p); return nil })
-			return err
+		"with a write": withWrite,
+		"in Watch, after one with a write": func(page func(redis.Cmdable)) error {
+			if inWatch = !inWatch; inWatch {
+				return watch(page)
+			}
+			return withWrite(page)
 		},
+		"in Watch": watch,
 		"in a transaction": func(page func(redis.Cmdable)) error {
-			_, err := client.TxPipelined(ctx, func(p redis.Pipeliner) error { page(p); return nil })
+			_, err := client.TxPipelined(slotmesh.WithReadFrom(ctx, slotmesh.ReadMaster), func(p redis.Pipeliner) error { page(p); return nil })
 			return err
-		},
-		"in Watch": func(page func(redis.Cmdable)) error {
-			return client.Watch(ctx, func(tx *redis.Tx) error { page(tx); return nil }, "set")
 		},
 	} {
 		for name, scan := range map[string]func(c redis.Cmdable, cursor uint64) *redis.ScanCmd{
