@@ -10,7 +10,6 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/node"
 	"github.com/slotmesh/slotmesh/internal/client/slotscan"
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
-	"github.com/slotmesh/slotmesh/slotmap"
 )
 
 // newScanner returns a Scanner that reads the keys of the cluster through this router.
@@ -139,14 +138,25 @@ func (r *Router) splitKeyScan(ctx context.Context, q *request) (split, bool) {
 	if r.cluster.isPlain() {
 		op.rare = &rareState{identifies: true, restarted: scan.HasRestarted()}
 	}
-	if r.readsFromReplicas(ctx) && !scan.HasBareCursor() { // a transaction or Watch has got that from the master
-		op.Flags, op.rare.prefers = op.Flags|FromReplica, func(addr string) bool { return r.scanIsAt(scan, addr) }
+	if r.readsFromReplicas(ctx) {
+		op.Flags, op.rare.prefers = op.Flags|FromReplica, func(addr string) bool {
+			if scan.HasBareCursor() {
+				return !r.isReplica(addr)
+			}
+			if scan.IsAt(addr) || scan.IsAt(r.cluster.topology.ReportedRunID(addr)) {
+				return true
+			}
+			// The Sentinels may not have seen a restart yet.
+			return slices.ContainsFunc(r.cluster.nodes.All(), func(n *node.Node) bool {
+				return n.Addr == addr && scan.IsAt(orEmpty(n.RunID.Load()))
+			})
+		}
 	}
 	return split{requests: oneRequest{op}, asOps: op.rare != nil, finish: func() error {
 		err := op.Err
 		if err == nil {
 			name := cmp.Or(orEmpty(op.retry.runID), r.cluster.nodeName(op.retry.addr))
-			if err = scan.Finish(name); err != nil {
+			if err = scan.Finish(name, r.isReplica(op.retry.addr)); err != nil {
 				err = refuse(cmd, err)
 			}
 		}
@@ -155,35 +165,15 @@ func (r *Router) splitKeyScan(ctx context.Context, q *request) (split, bool) {
 	}}, true
 }
 
-// scanIsAt reports whether the cursor of a scan behind Sentinels is from the server at addr.
-func (r *Router) scanIsAt(scan slotscan.KeyScan, addr string) bool {
-	if scan.IsAt(addr) || scan.IsAt(r.cluster.topology.ReportedRunID(addr)) {
-		return true
-	}
-	// The Sentinels may not have seen a restart yet.
-	return slices.ContainsFunc(r.cluster.nodes.All(), func(n *node.Node) bool {
-		return n.Addr == addr && scan.IsAt(orEmpty(n.RunID.Load()))
-	})
+// isReplica reports whether there are Sentinels, and addr is not their master.
+func (r *Router) isReplica(addr string) bool {
+	return r.opts.MasterName != "" && addr != r.SlotMap().Master(0)
 }
 
-// moveScanToMaster prepares a command of a transaction or of Watch, which reaches the master as it is. If the command
-// continues a scan at a replica, its cursor becomes 0. Any other cursor stays, because nothing could count these restarts.
-func (r *Router) moveScanToMaster(ctx context.Context, name string, cmd redis.Cmder) {
-	isScan := name == "scan" || name == "hscan" || name == "sscan" || name == "zscan"
-	if !isScan || r.opts.MasterName == "" || r.cluster.awaitSlotMap(ctx) != nil {
-		return
-	}
-	shard, at, isAt := r.SlotMap().Shards()[0], 2, func(slotmap.Node) bool { return false }
-	if name != "scan" {
-		if scan, ok := r.keyCursors.Begin(ctx, cmd); ok {
-			isAt = func(n slotmap.Node) bool { return r.scanIsAt(scan, n.Addr) }
-		}
-	} else if args, err := slotscan.ParseArgs(cmd.Args()); err == nil {
-		addr := r.scanner.NodeOf(ctx, args)
-		at, isAt = 1, func(n slotmap.Node) bool { return n.Addr == addr }
-	}
-	if !isAt(shard.Master) && slices.ContainsFunc(shard.Replicas, isAt) {
-		cmd.Args()[at] = uint64(0)
+// moveScanToMaster prepares a command of a transaction or of Watch, whose cursors the router does not translate.
+func (r *Router) moveScanToMaster(name string, cmd redis.Cmder) {
+	if r.opts.MasterName != "" {
+		slotscan.LeaveReplica(name, cmd.Args())
 	}
 }
 

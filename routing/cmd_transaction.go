@@ -69,7 +69,7 @@ func (r *Router) prepareTransaction(ctx context.Context, cmds []redis.Cmder) (*O
 		} else if err != nil {
 			return nil, refuse(cmd, err)
 		}
-		r.moveScanToMaster(ctx, info.Name, cmd)
+		r.moveScanToMaster(info.Name, cmd)
 		if info.Flags&command.ReadOnly == 0 {
 			op.Flags &^= Repeatable
 		}

@@ -51,7 +51,7 @@ func (s *Session) op(ctx context.Context, cmd redis.Cmder) (*Op, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.r.moveScanToMaster(ctx, info.Name, cmd)
+	s.r.moveScanToMaster(info.Name, cmd)
 	if info.Flags&command.Keyless != 0 && info.Flags&command.Connection == 0 {
 		op := &Op{Cmd: cmd, Slot: AnySlot, Flags: opFlags(info.Flags), Block: blockTime(info, cmd.Args())}
 		return op, command.CheckArgs(cmd.Args())

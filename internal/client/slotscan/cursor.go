@@ -44,6 +44,8 @@ const (
 	formBySlot   // the value is the lowest unread slot
 	formByMaster // the value is the master's cursor, or 0 between two passes
 	formTooLarge // the master's cursor does not fit, and the value is a random number
+
+	formByReplica = formBySlot // a plain server is never read by slot, so there the value is a replica's cursor
 )
 
 func formOf(cursor uint64) uint64 { return cursor % (1 << fingerprintShift) >> formShift }
@@ -68,6 +70,9 @@ func (p *progress) encode() uint64 {
 	case p.bySlot:
 		form, value = formBySlot, first
 	case p.cursor < valueLimit:
+		if p.pass != nil && p.pass.replica {
+			form = formByReplica
+		}
 	case p.pass.plain && !hasOurLayout(p.cursor, true):
 		return p.cursor // every client can continue with it, but only this one notices a new master
 	case !p.pass.assumed && p.cursor>>formShift == 0 && p.pass.slots.has(uint16(p.cursor%hashtag.Slots)):
@@ -85,6 +90,9 @@ func (p *progress) fingerprint() uint64 {
 		data, _ = binary.Append(data, binary.LittleEndian, p.pass.slots[:])
 		master := &p.pass.identity
 		data = fmt.Appendf(data, "%s %s %d", master.id, master.runID, master.epoch)
+		if p.pass.replica { // without INFO, nothing else tells it from its master
+			data = append(data, " replica"...)
+		}
 	}
 	return hash16(data)
 }
@@ -113,17 +121,6 @@ func (s *Scanner) resume(ctx context.Context, cursor uint64, filter Filter) (pro
 	}
 }
 
-// NodeOf returns the address of the node at which the client's cursor in a SCAN is valid, or "" if it cannot tell.
-func (s *Scanner) NodeOf(ctx context.Context, args Args) string {
-	if s.cursors.find(args.Cursor) == nil && !hasOurLayout(args.Cursor, isPlain(s.SlotMap())) {
-		return ""
-	}
-	if p, err := s.resume(ctx, args.Cursor, Filter{Match: args.Match, Type: args.Type}); err == nil && p.pass != nil {
-		return p.pass.addr
-	}
-	return ""
-}
-
 // inPass returns the progress of a scan that has reached `cursor` on the master of the lowest slot in todo.
 func (s *Scanner) inPass(ctx context.Context, todo slotSet, cursor uint64, prefer string) (progress, error) {
 	master, err := s.masterOf(ctx, todo.first(), prefer)
@@ -137,7 +134,7 @@ func (s *Scanner) inPass(ctx context.Context, todo slotSet, cursor uint64, prefe
 func (s *Scanner) decode(ctx context.Context, cursor uint64, filter Filter) (p progress, err error) {
 	m, wanted := s.SlotMap(), filter.slots()
 	form, value := formOf(cursor), cursor%valueLimit
-	if form == formBySlot {
+	if form == formBySlot && !isPlain(m) {
 		unread := slotsFrom(uint16(value % hashtag.Slots))
 		return progress{todo: unread.and(&wanted), bySlot: true}, nil
 	}
@@ -165,8 +162,10 @@ func (s *Scanner) decode(ctx context.Context, cursor uint64, filter Filter) (p p
 		return progress{todo: fallback, bySlot: true, restarts: maxRestarts}, nil
 	}
 	nodes := []slotmap.Node{{}}
-	if isPlain(m) { // the scan may be at any replica, or at the master
-		nodes = append(slices.Clone(m.Shards()[0].Replicas), m.Shards()[0].Master)
+	if form == formByReplica {
+		nodes = m.Shards()[0].Replicas
+	} else if isPlain(m) {
+		nodes = []slotmap.Node{m.Shards()[0].Master}
 	}
 	for _, todo := range guesses {
 		for _, n := range nodes {

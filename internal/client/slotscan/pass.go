@@ -23,11 +23,15 @@ type pass struct {
 	slots    slotSet // the slots that the pass is to read
 	assumed  bool    // see view.assumed
 	plain    bool    // see view.plain
+	replica  bool    // see view.replica
 }
 
 func newPass(master *view, todo *slotSet) *pass {
 	whole := master.whole()
-	return &pass{addr: master.addr, via: master.via, identity: master.identity, slots: todo.and(&whole), assumed: master.assumed, plain: master.plain}
+	return &pass{
+		addr: master.addr, via: master.via, identity: master.identity, slots: todo.and(&whole),
+		assumed: master.assumed, plain: master.plain, replica: master.replica,
+	}
 }
 
 // route returns a slot that leads to the master of the pass. Requests go by slot and not by address, so that they do not

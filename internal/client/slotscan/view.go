@@ -29,6 +29,7 @@ type view struct {
 	// neither epochs nor migrations.
 	assumed bool
 	plain   bool // the node is the master of a map for which isPlain is true; such a view is always assumed
+	replica bool // the node is a replica in such a map
 }
 
 // isPlain reports whether the slot map stands for a server without cluster mode: one master that has no ID. The Scanner
@@ -104,7 +105,8 @@ func (s *Scanner) look(ctx context.Context, slot uint16, prefer string) (*view, 
 	}
 	v, err := parseView(nodes.Val())
 	if plain {
-		v = &view{owned: slotsFrom(0), assumed: true, plain: request.Addr == s.SlotMap().Master(0)}
+		isMaster := request.Addr == s.SlotMap().Master(0)
+		v = &view{owned: slotsFrom(0), assumed: true, plain: isMaster, replica: !isMaster}
 	} else if err != nil {
 		if v, err = s.assumeView(ctx, request.Addr); err != nil {
 			return nil, err

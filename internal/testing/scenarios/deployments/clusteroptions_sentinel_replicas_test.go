@@ -254,3 +254,24 @@ func TestScanMissesNothingIfSomePagesRunOnTheMaster(t *testing.T) {
 		}
 	}
 }
+
+// The cursor itself says that it is a replica's, so a client that has never seen that replica knows it too.
+func TestTransactionRestartsTheScanOfAReplicaThatIsGone(t *testing.T) {
+	t.Parallel()
+	m, replicaOnly := startWithTwoReplicas(t)
+	ctx, first := within(t), replicaOnly()
+	_, ofKeys := first.Scan(ctx, 0, "", members/2).Val()
+	_, ofSet := first.SScan(ctx, "set", 0, "", members/2).Val()
+	require.NotContains(t, []uint64{ofKeys, ofSet}, uint64(0))
+	for _, addr := range m.Addrs()[1:3] {
+		require.NoError(t, m.Kill(addr))
+	}
+	p := m.connect().TxPipeline()
+	pages := []*redis.ScanCmd{p.Scan(ctx, ofKeys, "", 10*members), p.SScan(ctx, "set", ofSet, "", 10*members)}
+	_, err := p.Exec(ctx)
+	require.NoError(t, err)
+	for _, page := range pages {
+		found, _ := page.Val()
+		require.Equal(t, members, len(found), page.Name())
+	}
+}
