@@ -112,7 +112,11 @@ func (s *Scanner) resume(ctx context.Context, cursor uint64, filter Filter) (pro
 	case hasOurLayout(cursor, isPlain(s.SlotMap())):
 		return s.decode(ctx, cursor, filter)
 	case isPlain(s.SlotMap()): // the cursor is that of the master
-		return s.inPass(ctx, wanted, cursor, s.SlotMap().Master(0))
+		p, err := s.inPass(ctx, wanted, cursor, s.SlotMap().Master(0))
+		if err == nil && p.pass.replica { // the master is unavailable
+			p.cursor = 0
+		}
+		return p, err
 	case cursor < hashtag.Slots:
 		unread := slotsFromPosition(uint16(cursor))
 		return progress{todo: unread.and(&wanted)}, nil

@@ -275,3 +275,24 @@ func TestTransactionRestartsTheScanOfAReplicaThatIsGone(t *testing.T) {
 		require.Equal(t, members, len(found), page.Name())
 	}
 }
+
+func TestScanFromATransactionStartsAgainAtAReplicaIfTheMasterDies(t *testing.T) {
+	t.Parallel()
+	m, replicaOnly := startWithTwoReplicas(t)
+	ctx, client := within(t), replicaOnly()
+	p := client.TxPipeline()
+	firstKeys, firstMembers := p.Scan(ctx, 0, "", members/2), p.SScan(ctx, "set", 0, "", members/2)
+	_, err := p.Exec(ctx)
+	require.NoError(t, err)
+	require.NoError(t, m.Kill(m.Masters()[0]))
+	_, ofKeys := firstKeys.Val()
+	_, ofSet := firstMembers.Val()
+	for _, rest := range []*redis.ScanCmd{client.Scan(ctx, ofKeys, "", 100), client.SScan(ctx, "set", ofSet, "", 100)} {
+		scan, seen := rest.Iterator(), map[string]bool{}
+		for element := range scan.Vals(ctx) {
+			seen[element] = true
+		}
+		require.NoError(t, scan.Err())
+		require.Equal(t, members, len(seen), rest.Name())
+	}
+}
