@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -106,6 +107,24 @@ func TestClosingSendsTheQueuedCommandsOfAnAutoPipeliner(t *testing.T) {
 				require.NoError(t, end(ctx, client))
 				require.NoError(t, incr.Err())
 				require.Equal(t, "1", c.Client.Get(ctx, "n").Val())
+			})
+		})
+		t.Run(name+" while another call sends them", func(t *testing.T) {
+			harness.Embedded(t, func(c *harness.Cluster) {
+				t, client, ctx := c.T, c.Connect(), c.Context()
+				c.SetLatency(10 * time.Millisecond)
+				auto, err := client.AsyncAutoPipelineWithOptions(&redis.AutoPipelineOptions{MaxBatchSize: 1})
+				require.NoError(t, err)
+				for range 10 {
+					auto.Incr(ctx, "n")
+					synctest.Wait() // the first one is on its way, and the others are queued
+				}
+				first := make(chan error, 1)
+				go func() { first <- end(ctx, client) }()
+				synctest.Wait()
+				_ = end(ctx, client) // ErrClosed, if the first call was quicker
+				<-first
+				require.Equal(t, "10", c.Client.Get(ctx, "n").Val())
 			})
 		})
 		t.Run(name+" with a command that never ends", func(t *testing.T) {
