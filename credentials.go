@@ -27,22 +27,8 @@ func newCredentialsStream(provider auth.StreamingCredentialsProvider) *credentia
 
 // get returns the current credentials. It has the type of Options.CredentialsProviderContext.
 func (s *credentialsStream) get(ctx context.Context) (username, password string, err error) {
-	select {
-	case s.subscribing <- struct{}{}:
-		defer func() { <-s.subscribing }()
-	case <-ctx.Done():
-		return "", "", ctx.Err()
-	}
-	s.mu.Lock()
-	isSubscribed, closed := s.unsubscribe != nil, s.closed
-	s.mu.Unlock()
-	if closed {
-		return "", "", ErrClosed
-	}
-	if !isSubscribed {
-		if err := s.subscribe(ctx); err != nil {
-			return "", "", err
-		}
+	if err := s.subscribe(ctx); err != nil {
+		return "", "", err
 	}
 	s.mu.Lock()
 	current := s.current
@@ -51,7 +37,23 @@ func (s *credentialsStream) get(ctx context.Context) (username, password string,
 	return username, password, nil
 }
 
+// subscribe subscribes to the provider, unless there is a subscription.
 func (s *credentialsStream) subscribe(ctx context.Context) error {
+	select {
+	case s.subscribing <- struct{}{}:
+		defer func() { <-s.subscribing }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	s.mu.Lock()
+	isSubscribed, closed := s.unsubscribe != nil, s.closed
+	s.mu.Unlock()
+	if closed {
+		return ErrClosed
+	}
+	if isSubscribed {
+		return nil
+	}
 	var first auth.Credentials
 	var unsubscribe auth.UnsubscribeFunc
 	var err error

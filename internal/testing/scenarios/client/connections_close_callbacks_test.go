@@ -5,6 +5,7 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -130,6 +131,26 @@ func TestTranslateThatHangsDelaysOnlyItsNode(t *testing.T) {
 		require.Len(c.T, client.Stats().Nodes, 3)
 		require.NoError(c.T, client.Close())
 		require.NoError(c.T, hang.Err(), "nothing has waited for Translate")
+	})
+}
+
+func TestCredentialsThatHangDelayOnlyTheirConnection(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		var hangNext atomic.Bool
+		hang := c.Context()
+		client := c.Connect(func(o *slotmesh.Options) {
+			o.Addrs = c.Masters()[:1]
+			o.StreamingCredentialsProvider = callingCredentials(func() {
+				if hangNext.Swap(false) {
+					<-hang.Done()
+				}
+			})
+		})
+		synctest.Wait()
+		hangNext.Store(true)
+		require.Error(c.T, client.Set(c.Within(time.Second), harness.KeyOn(1, "k"), "v", 0).Err())
+		require.False(c.T, hangNext.Load())
+		require.NoError(c.T, client.Set(c.Within(time.Second), harness.KeyOn(2, "k"), "v", 0).Err())
 	})
 }
 
