@@ -29,6 +29,7 @@ func IsBackgroundDial(ctx context.Context) bool { return node.IsBackground(ctx) 
 func (cl *cluster) newNode(at node.Endpoint) *node.Node {
 	var n *node.Node
 	pool := cl.checkedPoolOptions(at.Addr)
+	dial := pool.Dial
 	pool.OnChange = func(c node.HealthChange) { cl.healthChanged(n, c) }
 	if pool.Handshake.CheckRole = cl.opts.MasterName != ""; pool.Handshake.CheckRole && !at.Replica {
 		pool.Dial = cl.confirming(pool.Dial, func(ask func()) { n.Confirming.Time(ask) })
@@ -47,6 +48,7 @@ func (cl *cluster) newNode(at node.Endpoint) *node.Node {
 		OnReadOnlyReply: cl.topology.FollowEndpoint,
 		Faults:          int(faults),
 	})
+	n.Dial = dial
 	n.Pool.ShareConnectTime(&cl.nodes.ConnectTime)
 	return n
 }

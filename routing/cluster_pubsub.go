@@ -32,6 +32,11 @@ func (cl *cluster) newPubSub() *pubsub.Hub {
 	return pubsub.New(pubsub.Options{
 		Connect: func(ctx context.Context, addr string) (net.Conn, string, error) {
 			opts := cl.checkedPoolOptions(addr)
+			for _, n := range cl.nodes.All() {
+				if n.Addr == addr {
+					opts.Dial = n.Dial // a new dialer would look for the node again, which may take longer than a dial may
+				}
+			}
 			if cl.atEndpoint() {
 				opts.Handshake.Identity = new(node.Identity)
 			}

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"context"
+	"net"
 	"sync/atomic"
 	"time"
 )
@@ -17,6 +19,7 @@ type Endpoint struct {
 type Node struct {
 	Endpoint
 	Pool    *Pool
+	Dial    func(context.Context) (net.Conn, error) // reaches the node, for connections outside the pool
 	Retries *RetryBudget
 	breaker *CircuitBreaker // nil if the node has no breaker
 

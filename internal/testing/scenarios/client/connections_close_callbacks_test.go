@@ -134,6 +134,26 @@ func TestTranslateThatHangsDelaysOnlyItsNode(t *testing.T) {
 	})
 }
 
+func TestTranslateMayTakeLongerThanADial(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		t, ctx, key, ended := c.T, c.Context(), harness.KeyOn(1, "k"), c.T.Context()
+		client := c.Connect(func(o *slotmesh.Options) {
+			o.Addrs, o.DialTimeout = c.Masters()[:1], 200*time.Millisecond
+			o.Translate = func(addr string) string {
+				select {
+				case <-time.After(500 * time.Millisecond):
+				case <-ended.Done():
+				}
+				return addr
+			}
+		})
+		confirmation, err := client.SSubscribe(ctx, key).ReceiveTimeout(ctx, 10*time.Second)
+		require.NoError(t, err)
+		require.IsType(t, new(redis.Subscription), confirmation)
+		require.NoError(t, client.Set(ctx, key, "v", 0).Err())
+	})
+}
+
 func TestCredentialsThatHangDelayOnlyTheirConnection(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		var hangNext atomic.Bool

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -90,54 +89,6 @@ func TestAutoPipelineAppliesTheErrorOfAHookAsGoRedisDoes(t *testing.T) {
 				incr, get := auto.Incr(ctx, "n"), auto.Get(ctx, test.key)
 				require.Equal(t, test.incr, incr.Err())
 				require.Equal(t, test.get, get.Err())
-			})
-		})
-	}
-}
-
-func TestClosingSendsTheQueuedCommandsOfAnAutoPipeliner(t *testing.T) {
-	for name, end := range map[string]func(context.Context, *slotmesh.Client) error{
-		"Close":    func(_ context.Context, client *slotmesh.Client) error { return client.Close() },
-		"Shutdown": func(ctx context.Context, client *slotmesh.Client) error { return client.Shutdown(ctx).Err() },
-	} {
-		t.Run(name, func(t *testing.T) {
-			harness.Embedded(t, func(c *harness.Cluster) {
-				t, client, ctx := c.T, c.Connect(), c.Context()
-				incr := oneBatch(t, client).Incr(ctx, "n")
-				require.NoError(t, end(ctx, client))
-				require.NoError(t, incr.Err())
-				require.Equal(t, "1", c.Client.Get(ctx, "n").Val())
-			})
-		})
-		t.Run(name+" while another call sends them", func(t *testing.T) {
-			harness.Embedded(t, func(c *harness.Cluster) {
-				t, client, ctx := c.T, c.Connect(), c.Context()
-				c.SetLatency(10 * time.Millisecond)
-				auto, err := client.AsyncAutoPipelineWithOptions(&redis.AutoPipelineOptions{MaxBatchSize: 1})
-				require.NoError(t, err)
-				for range 10 {
-					auto.Incr(ctx, "n")
-					synctest.Wait() // the first one is on its way, and the others are queued
-				}
-				first := make(chan error, 1)
-				go func() { first <- end(ctx, client) }()
-				synctest.Wait()
-				_ = end(ctx, client) // ErrClosed, if the first call was quicker
-				<-first
-				require.Equal(t, "10", c.Client.Get(ctx, "n").Val())
-			})
-		})
-		t.Run(name+" with a command that never ends", func(t *testing.T) {
-			harness.Embedded(t, func(c *harness.Cluster) {
-				t, client, start := c.T, c.Connect(), time.Now()
-				pop := oneBatch(t, client).BLPop(c.Context(), 0, "empty")
-				ctx, cancel := context.WithTimeout(c.Context(), time.Second)
-				defer cancel()
-				if err := end(ctx, client); name == "Shutdown" {
-					require.ErrorIs(t, err, context.DeadlineExceeded)
-				}
-				require.ErrorIs(t, pop.Err(), slotmesh.ErrClosed)
-				require.Less(t, time.Since(start), 2*time.Second)
 			})
 		})
 	}

@@ -1,0 +1,154 @@
+package client_test
+
+import (
+	"context"
+	"path"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
+)
+
+// In virtual time, no batch may wait for an earlier one. go-redis takes the timer for that wait from a global pool, and
+// a timer that moves from one bubble to another ends the process.
+
+type ending func(context.Context, *slotmesh.Client) error
+
+// forEachEnding runs a test with Close and with Shutdown.
+func forEachEnding(t *testing.T, test func(c *harness.Cluster, client *slotmesh.Client, end ending)) {
+	for name, end := range map[string]ending{
+		"Close":    func(_ context.Context, client *slotmesh.Client) error { return client.Close() },
+		"Shutdown": func(ctx context.Context, client *slotmesh.Client) error { return client.Shutdown(ctx).Err() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			harness.Embedded(t, func(c *harness.Cluster) { test(c, c.Connect(), end) })
+		})
+	}
+}
+
+// beginEnding returns when `end` waits. The channel gets its result.
+func beginEnding(ctx context.Context, client *slotmesh.Client, end ending) <-chan error {
+	result := make(chan error, 1)
+	go func() { result <- end(ctx, client) }()
+	synctest.Wait()
+	return result
+}
+
+// delayCommands makes each command wait before it reaches the router.
+func delayCommands(client *slotmesh.Client, d time.Duration) {
+	client.AddHook(callingHook(func() { time.Sleep(d) }))
+}
+
+func TestClosingSendsTheQueuedCommandsOfAnAutoPipeliner(t *testing.T) {
+	for name, queue := range map[string]func(c *harness.Cluster, client *slotmesh.Client){
+		"asynchronous": func(c *harness.Cluster, client *slotmesh.Client) { oneBatch(c.T, client).Incr(c.Context(), "n") },
+		"synchronous": func(c *harness.Cluster, client *slotmesh.Client) {
+			auto, err := client.AutoPipeline()
+			require.NoError(c.T, err)
+			go auto.Incr(c.Context(), "n")
+			synctest.Wait()
+		},
+		"from another auto-pipeliner": func(c *harness.Cluster, client *slotmesh.Client) {
+			first, err := client.AutoPipeline()
+			require.NoError(c.T, err)
+			auto, err := first.AsyncAutoPipeline()
+			require.NoError(c.T, err)
+			auto.Incr(c.Context(), "n")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			forEachEnding(t, func(c *harness.Cluster, client *slotmesh.Client, end ending) {
+				delayCommands(client, 5*time.Second)
+				queue(c, client)
+				require.NoError(c.T, end(c.Context(), client))
+				require.Equal(c.T, "1", c.Client.Get(c.Context(), "n").Val())
+			})
+		})
+	}
+}
+
+func TestSecondClosingWaitsForTheQueuedCommandsToo(t *testing.T) {
+	forEachEnding(t, func(c *harness.Cluster, client *slotmesh.Client, end ending) {
+		t, ctx := c.T, c.Context()
+		delayCommands(client, 100*time.Millisecond)
+		oneBatch(t, client).Incr(ctx, "n")
+		first := beginEnding(ctx, client, end)
+		require.NoError(t, end(ctx, client))
+		require.Equal(t, "1", c.Client.Get(ctx, "n").Val())
+		require.NoError(t, <-first)
+	})
+}
+
+func TestClosingRefusesNewAutoPipeliners(t *testing.T) {
+	forEachEnding(t, func(c *harness.Cluster, client *slotmesh.Client, end ending) {
+		t, ctx := c.T, c.Context()
+		delayCommands(client, 100*time.Millisecond)
+		auto := oneBatch(t, client)
+		auto.Incr(ctx, "n")
+		result := beginEnding(ctx, client, end)
+		for _, get := range []func() (*redis.AutoPipeliner, error){client.AutoPipeline, client.AsyncAutoPipeline, auto.AsyncAutoPipeline} {
+			_, err := get()
+			require.Equal(t, redis.ErrClosed, err)
+		}
+		require.NoError(t, <-result)
+	})
+}
+
+func TestClosingEndsABlockedCommandOfAnAutoPipeliner(t *testing.T) {
+	forEachEnding(t, func(c *harness.Cluster, client *slotmesh.Client, end ending) {
+		t, start := c.T, time.Now()
+		pop := oneBatch(t, client).BLPop(c.Context(), 0, "empty")
+		if err := end(c.Within(time.Second), client); path.Base(t.Name()) == "Shutdown" {
+			require.ErrorIs(t, err, context.DeadlineExceeded)
+		}
+		require.ErrorIs(t, pop.Err(), slotmesh.ErrClosed)
+		require.Less(t, time.Since(start), 2*time.Second)
+	})
+}
+
+func TestShutdownReportsAnUnfinishedFlush(t *testing.T) {
+	shutdown := func(ctx context.Context, client *slotmesh.Client) error { return client.Shutdown(ctx).Err() }
+	for name, cut := range map[string]func(c *harness.Cluster, client *slotmesh.Client){
+		"by another Shutdown": func(c *harness.Cluster, client *slotmesh.Client) {
+			start := time.Now()
+			require.ErrorIs(c.T, shutdown(c.Within(time.Second), client), context.DeadlineExceeded)
+			require.Less(c.T, time.Since(start), 2*time.Second, "the hook does not hold it up")
+		},
+		"by the limit of go-redis": func(*harness.Cluster, *slotmesh.Client) {},
+	} {
+		t.Run(name, func(t *testing.T) {
+			harness.Embedded(t, func(c *harness.Cluster) {
+				client := c.Connect()
+				delayCommands(client, 40*time.Second)
+				incr := oneBatch(c.T, client).Incr(c.Context(), "n")
+				result := beginEnding(c.Within(time.Minute), client, shutdown)
+				cut(c, client)
+				require.ErrorIs(c.T, <-result, slotmesh.ErrClosed)
+				require.ErrorIs(c.T, incr.Err(), slotmesh.ErrClosed)
+			})
+		})
+	}
+}
+
+func TestSubscriptionsOutlastTheFlushOfShutdown(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		t, ctx, client := c.T, c.Context(), c.Connect()
+		sub := client.SSubscribe(ctx, "news")
+		_, err := sub.Receive(ctx)
+		require.NoError(t, err)
+		oneBatch(t, client).SPublish(ctx, "news", "last")
+		_, release, err := client.Hold(ctx)
+		require.NoError(t, err)
+		result := beginEnding(ctx, client, func(ctx context.Context, client *slotmesh.Client) error { return client.Shutdown(ctx).Err() })
+		message, err := sub.ReceiveMessage(ctx)
+		require.NoError(t, err)
+		require.Equal(t, "last", message.Payload)
+		release()
+		require.NoError(t, <-result)
+	})
+}
