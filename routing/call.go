@@ -79,6 +79,9 @@ func (cs *calls) put(c *call) {
 	c.one[0] = request{}
 	c.snap, c.waits, c.rejected = nil, false, false
 	c.times = callTimes{}
+	if c.turns.Pool != nil {
+		c.turns.Reset()
+	}
 	if c.batch.Requests != nil {
 		c.batch = batchRound{}
 	}
@@ -131,6 +134,9 @@ func (r *Router) begin(ctx context.Context, c *call, all round) error {
 	if c.reads = ReadMaster; all.Len() != 1 || all.route(0).flags&FromReplica != 0 {
 		if c.reads = r.readFrom(ctx); c.reads != ReadMaster {
 			c.turns.Reset()
+		}
+		if r.opts.MasterName != "" && (c.reads == ReadReplica || c.reads == PreferReplica) {
+			c.turns.Pool = &r.turns
 		}
 	}
 	c.snap = r.cluster.snapshot.Load()

@@ -53,6 +53,7 @@ type Router struct {
 	next      atomic.Uint64 // counter that distributes commands without keys over the masters
 	waitLimit *node.WaitLimit
 	hedge     placement.HedgeBudget
+	turns     placement.TurnPool // used behind Sentinels
 
 	learned    command.Learned // properties of commands that are not in the command table
 	loaded     scripts.Loaded  // scripts and functions to load on nodes that do not have them

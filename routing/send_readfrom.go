@@ -22,6 +22,7 @@ import (
 // lack keys that have already moved to another shard.
 //
 // With ReadReplica and PreferReplica, the replicas of a shard take turns, and with each new slot map a random one begins.
+// Behind Sentinels, only calls that overlap are spread: as in go-redis, successive calls stay at one replica.
 // A replica gets no reads if INFO on a new connection shows that it has no keys, and has had no link since its start.
 type ReadFrom uint8
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -113,15 +114,59 @@ func TestReplicaOnlyClientReadsWithoutTheMaster(t *testing.T) {
 	read()
 }
 
+func TestScanInsideAScriptStaysAtOneReplica(t *testing.T) {
+	t.Parallel()
+	_, replicaOnly := startWithTwoReplicas(t)
+	ctx, client, found := within(t), replicaOnly(), make(map[any]bool)
+	for page, cursor := 0, any("0"); page == 0 || cursor != "0"; page++ {
+		var scan *redis.Cmd
+		read := func(c redis.Cmdable) {
+			require.NoError(t, c.SCard(ctx, "set").Err())
+			scan = c.EvalRO(ctx, "return redis.call('sscan', KEYS[1], ARGV[1], 'count', 100)", []string{"set"}, cursor)
+		}
+		if page%2 == 0 {
+			read(client)
+			require.NoError(t, client.Refresh(ctx))
+		} else {
+			_, _ = client.Pipelined(ctx, func(p redis.Pipeliner) error { read(p); return nil })
+		}
+		reply, err := scan.Slice()
+		if redis.HasErrorPrefix(err, "unknown command") {
+			t.Skip("the server has no EVAL_RO: set SLOTMESH_SERVER to Redis 7.0 or later")
+		}
+		require.NoError(t, err)
+		cursor = reply[0]
+		for _, member := range reply[1].([]any) {
+			found[member] = true
+		}
+	}
+	require.Equal(t, members, len(found))
+}
+
+func TestOverlappingReadsBehindSentinelsUseAllReplicas(t *testing.T) {
+	t.Parallel()
+	m, replicaOnly := startWithTwoReplicas(t)
+	ctx, client := within(t), replicaOnly()
+	var readers sync.WaitGroup
+	for range 2 {
+		readers.Go(func() { _ = client.XRead(ctx, &redis.XReadArgs{Streams: []string{"events", "$"}}).Err() })
+	}
+	for _, addr := range m.Addrs()[1:3] {
+		m.eventually("a reader waits", func() bool { return strings.Contains(m.do(addr, "info", "clients").(string), "blocked_clients:1") })
+	}
+	require.NoError(t, client.Close())
+	readers.Wait()
+}
+
 func TestReadOnlyScriptMovesToAnotherReplica(t *testing.T) {
 	t.Parallel()
 	m, replicaOnly := startWithTwoReplicas(t)
-	ctx, client, cut := within(t), replicaOnly(), m.Addrs()[1]
+	ctx, client := within(t), replicaOnly()
 	script := func() error { return client.EvalRO(ctx, "return redis.call('get', KEYS[1])", []string{"2"}).Err() }
 	if err := script(); redis.HasErrorPrefix(err, "unknown command") {
 		t.Skip("the server has no EVAL_RO: set SLOTMESH_SERVER to Redis 7.0 or later")
 	}
-	require.NoError(t, script()) // now both replicas have a connection
+	cut := m.Addrs()[1+slices.IndexFunc(m.Addrs()[1:3], func(addr string) bool { return m.hasRun(addr, "eval_ro") })]
 	for _, setting := range [][]any{{"replica-serve-stale-data", "no"}, {"masteruser", "nobody"}, {"masterauth", "wrong"}} {
 		m.do(cut, append([]any{"config", "set"}, setting...)...)
 	}
