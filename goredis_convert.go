@@ -16,6 +16,7 @@ import (
 func convertCluster(from *redis.ClusterOptions) Options {
 	o := convert(from)
 	o.WriteGrace, o.strictDeadlines = 100*time.Millisecond, from.ContextTimeoutEnabled
+	o.DialTimeout = cmp.Or(o.DialTimeout, 5*time.Second) // go-redis's default, which a slow name server may need
 	if d := patience(withoutDefaults(*from)); d > defaultMaxWait {
 		o.Retry.MaxWait = d
 	}

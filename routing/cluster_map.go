@@ -23,6 +23,7 @@ func (cl *cluster) newTopology(built <-chan struct{}) *topology.Tracker {
 		<-built
 		return cl.query(ctx, addr, cmd)
 	}
+	firstDial := cmp.Or(cl.opts.poolOptions("").DialTimeout, defaultDialTimeout)
 	return topology.New(topology.Options{
 		Seeds:            cl.opts.Seeds,
 		Load:             cl.opts.LoadSlotMap,
@@ -39,6 +40,7 @@ func (cl *cluster) newTopology(built <-chan struct{}) *topology.Tracker {
 		OnForeignNode:    func(addr, id string) { cl.trace.foreignNode(ForeignNode{Addr: addr, ID: id}) },
 		OnNewCluster:     cl.leaveOldCluster,
 		Query:            query,
+		TimeToConnect:    func() time.Duration { return cl.nodes.ConnectTime.Or(firstDial) },
 		Available:        cl.nodes.IsUp,
 		Temporary:        func(err error) bool { return rules[replied(err).fault].retry },
 		NeedsTakeover:    cl.needsTakeover,

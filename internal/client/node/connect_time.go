@@ -17,11 +17,14 @@ func (t *ConnectTime) add(took time.Duration) {
 	}
 }
 
+// Or returns the time, or `unknown` if no connection has been opened yet.
+func (t *ConnectTime) Or(unknown time.Duration) time.Duration {
+	return cmp.Or(time.Duration(t.least.Load()), unknown).Truncate(time.Millisecond)
+}
+
 // ShareConnectTime makes the pool add its connections to `all`, and go by that until it has had one of its own. Call it
 // before the pool is used.
 func (p *Pool) ShareConnectTime(all *ConnectTime) { p.anyConnectTime = all }
 
 // timeToConnect returns how long a new connection takes even if the node is healthy.
-func (p *Pool) timeToConnect() time.Duration {
-	return time.Duration(cmp.Or(p.connectTime.least.Load(), p.anyConnectTime.least.Load())).Truncate(time.Millisecond)
-}
+func (p *Pool) timeToConnect() time.Duration { return p.connectTime.Or(p.anyConnectTime.Or(0)) }

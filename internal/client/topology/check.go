@@ -10,7 +10,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/slotmesh/slotmesh/internal/client/fairtime"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
@@ -93,7 +92,7 @@ func (t *Tracker) checkedMaster(known *slotmap.Map) (addr string) {
 
 // compare asks the node at addr for its summary of the cluster, and notes how often the slot map must be loaded.
 func (t *Tracker) compare(ctx context.Context, addr string) {
-	ctx, cancel := fairtime.WithTimeout(ctx, queryTimeout)
+	ctx, cancel := t.limitQuery(ctx)
 	defer cancel()
 	cmd := redis.NewStringCmd(ctx, "cluster", "info")
 	err := t.opts.Query(ctx, addr, cmd)

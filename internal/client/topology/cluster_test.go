@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
@@ -70,6 +71,7 @@ func (c *cluster) options() Options {
 		Reconnect:     func(string) {},
 		OnForeignNode: func(string, string) {},
 		Query:         c.query,
+		TimeToConnect: func() time.Duration { return 0 },
 		Available:     func(addr string) bool { return !c.is(c.unwell, addr) },
 		Temporary:     func(err error) bool { return strings.HasPrefix(err.Error(), "LOADING") },
 		NeedsTakeover: func(master string) bool { return c.is(c.takeovers, master) },

@@ -7,7 +7,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/slotmesh/slotmesh/internal/client/fairtime"
 	"github.com/slotmesh/slotmesh/internal/shared/sleep"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
@@ -76,7 +75,7 @@ func (t *Tracker) checkEndpoint(ctx context.Context, addr string) {
 		t.endpoint.skips.Add(-1)
 		return
 	}
-	ctx, cancel := fairtime.WithTimeout(ctx, queryTimeout)
+	ctx, cancel := t.limitQuery(ctx)
 	defer cancel()
 	switch role, err := t.endpointRole(ctx, addr); {
 	case role == "slave" || role == "replica":

@@ -15,8 +15,16 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// queryTimeout is how long one node may take to send its slot map.
-const queryTimeout = 2 * time.Second
+// Each of these limits comes on top of Options.TimeToConnect.
+const (
+	queryTimeout = 2 * time.Second // for the answer of one node
+	loadTimeout  = 5 * time.Second // for a whole load, unless Options.Refresh has a Timeout
+)
+
+// limitQuery returns the context for a query to one node.
+func (t *Tracker) limitQuery(ctx context.Context) (context.Context, context.CancelFunc) {
+	return fairtime.WithTimeout(ctx, queryTimeout+t.opts.TimeToConnect())
+}
 
 // load returns the slot map on which the nodes agree. If no node sent a slot map, the error says why.
 func (t *Tracker) load(ctx context.Context) (*slotmap.Map, error) {
@@ -108,7 +116,7 @@ func shuffled(addrs []string) []string {
 
 // querySlots returns the slot map of the node at addr.
 func (t *Tracker) querySlots(ctx context.Context, addr string) (*slotmap.Map, error) {
-	ctx, cancel := fairtime.WithTimeout(ctx, queryTimeout)
+	ctx, cancel := t.limitQuery(ctx)
 	defer cancel()
 	cmd := redis.NewSliceCmd(ctx, "cluster", "slots")
 	if err := t.opts.Query(ctx, addr, cmd); err != nil {

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slotmesh/slotmesh/internal/client/fairtime"
 	"github.com/slotmesh/slotmesh/internal/shared/sleep"
 )
 
@@ -118,7 +117,7 @@ func (t *Tracker) changeCluster() {
 // checkSeeds connects to all seeds. It returns the seeds that belong to other clusters, grouped by cluster. `own` is
 // the number of seeds that belong to the Tracker's cluster.
 func (t *Tracker) checkSeeds(ctx context.Context) (groups seedGroups, own int) {
-	ctx, cancel := fairtime.WithTimeout(ctx, queryTimeout)
+	ctx, cancel := t.limitQuery(ctx)
 	defer cancel()
 	errs := make([]error, len(t.opts.Seeds))
 	var dials sync.WaitGroup

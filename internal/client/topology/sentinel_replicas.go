@@ -7,8 +7,6 @@ import (
 	"slices"
 
 	"github.com/redis/go-redis/v9"
-
-	"github.com/slotmesh/slotmesh/internal/client/fairtime"
 )
 
 // doubts is what the master has said about the replicas that report.doubted names. sentinels.mu guards it.
@@ -94,7 +92,7 @@ func (t *Tracker) askMaster(r report) {
 
 // queryReplicas returns the addresses of the replicas that are connected to the master. A refusal is an empty answer.
 func (t *Tracker) queryReplicas(ctx context.Context, master string) (addrs []string, answered bool) {
-	ctx, cancel := fairtime.WithTimeout(ctx, queryTimeout)
+	ctx, cancel := t.limitQuery(ctx)
 	defer cancel()
 	role := redis.NewSliceCmd(ctx, "role")
 	if err := t.opts.Query(ctx, master, role); len(role.Val()) != 3 {

@@ -13,7 +13,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/slotmesh/slotmesh/internal/client/fairtime"
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
 
@@ -47,7 +46,7 @@ func (errNoSuchMaster) RedisError()   {}
 // The Sentinel that leads a failover raises the epoch when the replica is promoted, but SENTINEL MASTER shows the old
 // address until the failover has ended. The epoch is asked first, so that a new epoch never comes with an old address.
 func (t *Tracker) askSentinel(ctx context.Context, addr string) report {
-	ctx, cancel := fairtime.WithTimeout(ctx, queryTimeout)
+	ctx, cancel := t.limitQuery(ctx)
 	defer cancel()
 	name := t.opts.Sentinel.MasterName
 	ask := func(subcommand string) *redis.Cmd { return redis.NewCmd(ctx, "sentinel", subcommand, name) }
@@ -176,7 +175,7 @@ func numberOf(m any, name string, missing int64) int64 {
 
 // askRole asks the server at addr for its role. It tries HELLO first, which no ACL can refuse.
 func (t *Tracker) askRole(ctx context.Context, addr string) role {
-	ctx, cancel := fairtime.WithTimeout(ctx, queryTimeout)
+	ctx, cancel := t.limitQuery(ctx)
 	defer cancel()
 	hello := redis.NewCmd(ctx, "hello")
 	if t.mayAnswerLater(t.opts.Query(ctx, addr, hello)) {

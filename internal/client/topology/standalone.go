@@ -12,7 +12,6 @@ import (
 
 	"github.com/slotmesh/slotmesh/hashtag"
 	"github.com/slotmesh/slotmesh/internal/client/errtext"
-	"github.com/slotmesh/slotmesh/internal/client/fairtime"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
@@ -72,7 +71,7 @@ func (t *Tracker) loadStandalone(ctx context.Context) (*slotmap.Map, error) {
 	if t.opts.AnyServer || t.known.Load() != nil {
 		return oneShard(addr)
 	}
-	ctx, cancel := fairtime.WithTimeout(ctx, queryTimeout)
+	ctx, cancel := t.limitQuery(ctx)
 	defer cancel()
 	cmd := redis.NewCmd(ctx, "hello")
 	err := t.opts.Query(ctx, addr, cmd)

@@ -14,6 +14,7 @@
 package topology
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"slices"
@@ -80,6 +81,9 @@ type Options struct {
 	// Query must not queue behind other commands for the node, which may be stuck. It must return soon after ctx ends.
 	Query func(ctx context.Context, addr string, cmd redis.Cmder) error
 
+	// TimeToConnect returns how long a new connection to a healthy node may take.
+	TimeToConnect func() time.Duration
+
 	// Available reports whether the node at addr is neither down nor suspect. Nodes that are not available are queried
 	// last. For a node that was never used, the result is true.
 	Available func(addr string) bool
@@ -142,6 +146,7 @@ func New(opts Options) *Tracker {
 	}
 	t.checks.master = rand.N(1 << 30)
 	t.queries.unlimited = opts.Refresh.MinInterval < 0
+	opts.Refresh.Timeout = cmp.Or(opts.Refresh.Timeout, -1) // see Tracker.source
 	t.Cache = slotmap.NewCache(t.source, opts.Refresh)
 	t.Subscribe(func(d slotmap.Delta) { t.known.Store(d.To) })
 	return t
@@ -164,6 +169,11 @@ func (t *Tracker) LoadFirst(ctx context.Context) error {
 func (t *Tracker) source(ctx context.Context) (*slotmap.Map, error) {
 	if slots := t.first.Swap(nil); slots != nil && t.known.Load() == nil { // a map that was loaded meanwhile may be newer
 		return slots, nil
+	}
+	if t.opts.Refresh.Timeout == 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, loadTimeout+t.opts.TimeToConnect())
+		defer cancel()
 	}
 	return t.load(ctx)
 }

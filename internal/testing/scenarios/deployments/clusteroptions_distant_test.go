@@ -97,3 +97,33 @@ func TestSlowDialsMakeNoNodeSuspect(t *testing.T) {
 		})
 	}
 }
+
+// A name server may need seconds for each look-up.
+func TestDialsMayTakeAsLongAsDialTimeoutAllows(t *testing.T) {
+	harness.RequireEmbedded(t)
+	for name, cfg := range map[string]clustertest.Config{"cluster": {}, "plain": {Standalone: true}, "Sentinels": {Sentinels: 3}} {
+		for _, dial := range []time.Duration{2500 * time.Millisecond, 4500 * time.Millisecond} {
+			t.Run(fmt.Sprint(name, dial), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					cfg.InMemory = true
+					servers := clustertest.Start(t, cfg)
+					o := &redis.UniversalOptions{Addrs: servers.Addrs(), Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+						time.Sleep(dial)
+						return servers.Dialer(ctx, network, addr)
+					}}
+					if cfg.Sentinels > 0 {
+						o.Addrs, o.MasterName = servers.Sentinels(), "mymaster"
+					}
+					client := slotmesh.NewUniversalClient(o)
+					defer time.Sleep(time.Minute) // Close does not wait for a Dialer
+					defer client.Close()
+					for i := range 10 {
+						require.NoError(t, client.Incr(t.Context(), fmt.Sprint(i)).Err())
+					}
+					_, err := client.Subscribe(t.Context(), "news").ReceiveTimeout(t.Context(), time.Minute)
+					require.NoError(t, err)
+				})
+			})
+		}
+	}
+}
