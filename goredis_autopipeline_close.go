@@ -2,6 +2,7 @@ package slotmesh
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,54 +12,91 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/command"
 )
 
-// blockedGrace is how long Close waits for auto-pipeliners that have only blocking commands left.
+// blockedGrace is how long Close waits for an asynchronous auto-pipeliner that has only blocking commands left.
 const blockedGrace = time.Second
 
-// autoPipeliners ends the auto-pipeliners of a client. They belong to a facade of their own: closing it is the only way
-// to flush all of them and to refuse new ones, and it must come before the end of the client's subscriptions.
+// autoPipeliners ends the auto-pipeliners of a client. Both kinds refuse new commands at once, but only the asynchronous
+// one is awaited: no caller may be waiting for its commands, so their loss could go unnoticed.
 type autoPipeliners struct {
-	newFacade func(outer ...redis.Hook) *redis.Client
-	begun     atomic.Int64 // batches, and single commands that do not block
-	ended     atomic.Int64
+	begun, ended atomic.Int64 // batches, and single commands that do not block
 
 	mu      sync.Mutex
 	facade  *redis.Client // nil before the first auto-pipeliner
 	closing bool
 	flushed context.Context // ends with the flush; its cause is ErrClosed if that was abandoned
 	finish  context.CancelCauseFunc
+	stopped sync.WaitGroup
+	async   *redis.AutoPipeliner // the last that was handed out; its user may be closing it
 }
 
-// get calls one of go-redis's methods that return an auto-pipeliner.
-func (p *autoPipeliners) get(
-	method func(*redis.Client, *redis.AutoPipelineOptions) (*redis.AutoPipeliner, error), o *redis.AutoPipelineOptions,
-) (*redis.AutoPipeliner, error) {
+// get returns an auto-pipeliner of the facade.
+func (p *autoPipeliners) get(facade *redis.Client, async bool, o *redis.AutoPipelineOptions) (*redis.AutoPipeliner, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closing {
 		return nil, ErrClosed
 	}
-	if p.facade == nil {
-		p.facade = p.newFacade(p)
+	if p.facade = facade; !async {
+		return facade.AutoPipelineWithOptions(o)
 	}
-	return method(p.facade, o)
+	auto, err := facade.AsyncAutoPipelineWithOptions(o)
+	if err == nil {
+		p.async = auto
+	}
+	return auto, err
 }
 
-// flush makes the auto-pipeliners refuse new commands, and waits for the pending ones. It returns ErrClosed if they were
-// abandoned, and ctx.Err() if ctx ends.
-func (p *autoPipeliners) flush(ctx context.Context) error {
+// count counts the sending of cmds, unless they block. Call the result when they have ended.
+func (p *autoPipeliners) count(cmds ...redis.Cmder) (end func()) {
+	if slices.ContainsFunc(cmds[:min(1, len(cmds))], blocks) { // go-redis sends such a command alone
+		return func() {}
+	}
+	p.begun.Add(1)
+	return func() { p.ended.Add(1) }
+}
+
+func blocks(cmd redis.Cmder) bool {
+	info, known := command.LookupArgs(cmd.Args())
+	if !known || !info.HasBlockTimeout() {
+		return false
+	}
+	_, blocks := info.BlockTimeout(cmd.Args())
+	return blocks
+}
+
+// beginClosing closes the auto-pipeliners in the background, once.
+func (p *autoPipeliners) beginClosing() {
 	p.mu.Lock()
-	if !p.closing && p.facade != nil {
-		p.flushed, p.finish = context.WithCancelCause(context.Background())
-		go func() {
-			if err := p.facade.Close(); err != nil && p.begun.Load() != p.ended.Load() {
+	defer p.mu.Unlock()
+	if p.closing {
+		return
+	}
+	if p.closing = true; p.facade == nil {
+		return
+	}
+	// Ask the facade, because an auto-pipeliner hands out others too. It returns the open one, or else a new one.
+	if auto, err := p.facade.AutoPipeline(); err == nil {
+		p.stopped.Go(func() { _ = auto.Close() })
+	}
+	open, _ := p.facade.AsyncAutoPipeline()
+	p.flushed, p.finish = context.WithCancelCause(context.Background())
+	p.stopped.Go(func() {
+		for _, auto := range []*redis.AutoPipeliner{open, p.async} {
+			if auto == nil {
+				continue
+			}
+			_ = auto.Close() // waits only for its first caller
+			if auto.WaitClosed() != nil && p.begun.Load() != p.ended.Load() {
 				p.finish(ErrClosed) // go-redis gives up after 30 s
 			}
-			p.finish(nil)
-		}()
-	}
-	p.closing = true
-	p.mu.Unlock()
-	if p.flushed == nil {
+		}
+		p.finish(nil)
+	})
+}
+
+// flush waits for the pending commands. It returns ErrClosed if they were abandoned, and ctx.Err() if ctx ends.
+func (p *autoPipeliners) flush(ctx context.Context) error {
+	if p.beginClosing(); p.flushed == nil {
 		return nil
 	}
 	select {
@@ -81,45 +119,16 @@ func (p *autoPipeliners) abandon() {
 	}
 }
 
-// close flushes for as long as commands are running that do not block.
-func (p *autoPipeliners) close() {
+// flushWhileBusy flushes for as long as commands are running that do not block.
+func (p *autoPipeliners) flushWhileBusy() {
+	defer p.abandon()
 	for {
 		ended := p.ended.Load()
 		ctx, cancel := context.WithTimeout(context.Background(), blockedGrace)
 		err := p.flush(ctx)
 		cancel()
 		if err != context.DeadlineExceeded || p.begun.Load() == ended {
-			p.abandon()
 			return
 		}
 	}
-}
-
-func (p *autoPipeliners) DialHook(next redis.DialHook) redis.DialHook { return next }
-
-func (p *autoPipeliners) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
-	return func(ctx context.Context, cmd redis.Cmder) error {
-		if !blocks(cmd.Args()) {
-			p.begun.Add(1)
-			defer p.ended.Add(1)
-		}
-		return next(ctx, cmd)
-	}
-}
-
-func (p *autoPipeliners) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
-	return func(ctx context.Context, cmds []redis.Cmder) error {
-		p.begun.Add(1)
-		defer p.ended.Add(1)
-		return next(ctx, cmds)
-	}
-}
-
-func blocks(args []any) bool {
-	info, known := command.LookupArgs(args)
-	if !known || !info.HasBlockTimeout() {
-		return false
-	}
-	_, blocks := info.BlockTimeout(args)
-	return blocks
 }

@@ -174,7 +174,8 @@ func newInvalidClient(err error) *Client {
 		ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) { return nil, err },
 	})
 	_ = c.facade.Close()
-	c.setFacade(func() (net.Conn, error) { return nil, err })
+	c.facade = newFacade(&c.hooks, func() (net.Conn, error) { return nil, err })
+	c.Cmdable = c.facade
 	return c
 }
 

@@ -12,10 +12,10 @@ import (
 
 // The type `hooks` passes each command through the user's hooks and then to the router.
 //
-// The commands come from Client.facade, a go-redis client that is used only to build commands. A facadeHook
-// receives each of them.
+// The commands come from Client.facade, a go-redis client that is used only to build commands. This type is installed
+// as a hook of the facade, and so receives each command.
 //
-// The user's hooks cannot be added to the facade itself. They would come after that hook, which does not pass
+// The user's hooks cannot be added to the facade itself. They would come after this hook, and this hook does not pass
 // commands on to later hooks. So this type keeps its own list of the user's hooks, and calls them itself.
 type hooks struct {
 	base  chain
@@ -23,12 +23,9 @@ type hooks struct {
 	users []redis.Hook // guarded by mu; the first hook is called first
 	inner int          // how many hooks at the end of `users` stay there
 	chain atomic.Pointer[chain]
-}
 
-// A facadeHook passes the commands of one facade to the hooks.
-type facadeHook struct {
-	*hooks
-	added bool // true after AddHook has returned; see ProcessHook
+	added bool // true after facade.AddHook(h) has returned; see ProcessHook
+	auto  autoPipeliners
 }
 
 type chain struct {
@@ -37,7 +34,7 @@ type chain struct {
 	dial     redis.DialHook
 }
 
-var _ redis.Hook = (*facadeHook)(nil)
+var _ redis.Hook = (*hooks)(nil)
 
 func (h *hooks) init(process redis.ProcessHook, pipeline redis.ProcessPipelineHook, dial redis.DialHook) {
 	h.base = chain{process, pipeline, dial}
@@ -104,7 +101,7 @@ func (h *hooks) dial(ctx context.Context, network, addr string) (net.Conn, error
 // ProcessHook passes commands to the user's hooks and then to the router. It normally does not call `next`, because
 // go-redis would then open a connection and send the command itself. The one exception is the HELLO on a new pub/sub
 // connection.
-func (h *facadeHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+func (h *hooks) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	// If h.added is true, go-redis may be calling ProcessHook for a new pub/sub connection. (The very first call comes
 	// from AddHook.) Its HELLO must be sent on exactly that connection, so it goes to go-redis and not to the router.
 	// The HELLO of a caller, which an auto-pipeliner passes here too, has another type.
@@ -113,6 +110,7 @@ func (h *facadeHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 			if _, ok := cmd.(*redis.MapStringInterfaceCmd); ok && cmd.Name() == "hello" {
 				return next(ctx, cmd)
 			}
+			defer h.auto.count(cmd)()
 			return h.chain.Load().process(ctx, cmd)
 		}
 	}
@@ -120,7 +118,7 @@ func (h *facadeHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 }
 
 // ProcessPipelineHook does the same as ProcessHook for pipelines.
-func (h *facadeHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+func (h *hooks) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	if h.added { // an auto-pipeliner calls ProcessPipelineHook for each batch
 		return func(ctx context.Context, cmds []redis.Cmder) error { return h.autoPipeline(ctx, cmds, next) }
 	}
@@ -130,7 +128,7 @@ func (h *facadeHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.P
 // DialHook returns `next` unchanged, so the user's dial hooks do not run when Client.facade (the internal go-redis
 // client) dials. The hooks run instead when the router connects to a node. They still see every connection, because
 // the facade dials only for pub/sub, and gets those connections from the router.
-func (h *facadeHook) DialHook(next redis.DialHook) redis.DialHook { return next }
+func (h *hooks) DialHook(next redis.DialHook) redis.DialHook { return next }
 
 // A limiterHook asks the Limiter of redis.Options before each command or pipeline.
 type limiterHook struct{ redis.Limiter }

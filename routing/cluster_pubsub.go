@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"sync"
 
 	"github.com/slotmesh/slotmesh/internal/client/errtext"
 	"github.com/slotmesh/slotmesh/internal/client/node"
@@ -29,12 +30,16 @@ type PubSubStats struct {
 // newPubSub returns the Hub that manages all subscriptions of the router.
 func (cl *cluster) newPubSub() *pubsub.Hub {
 	limits := cl.opts.poolOptions("")
+	// A new dialer looks for its node anew, which may take longer than a dial may. So after a timeout, one attempt uses the
+	// dialer of the node's commands.
+	var timedOut sync.Map
 	return pubsub.New(pubsub.Options{
 		Connect: func(ctx context.Context, addr string) (net.Conn, string, error) {
 			opts := cl.checkedPoolOptions(addr)
+			_, late := timedOut.LoadAndDelete(addr)
 			for _, n := range cl.nodes.All() {
-				if n.Addr == addr {
-					opts.Dial = n.Dial // a new dialer would look for the node again, which may take longer than a dial may
+				if late && n.Addr == addr {
+					opts.Dial = n.Dial
 				}
 			}
 			if cl.atEndpoint() {
@@ -43,6 +48,8 @@ func (cl *cluster) newPubSub() *pubsub.Hub {
 			nc, user, err := node.OpenStream(ctx, opts)
 			if err == nil {
 				cl.subscribedAt.Store(opts.Handshake.Identity)
+			} else if !late && errors.Is(err, context.DeadlineExceeded) {
+				timedOut.Store(addr, nil)
 			}
 			return nc, user, err
 		},

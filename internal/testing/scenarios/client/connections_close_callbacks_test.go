@@ -154,6 +154,24 @@ func TestTranslateMayTakeLongerThanADial(t *testing.T) {
 	})
 }
 
+func TestSubscriptionTranslatesAgainWhenItReconnects(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		t, ctx, node := c.T, c.Context(), c.Masters()[1]
+		var translations atomic.Int64
+		client := c.Connect(func(o *slotmesh.Options) {
+			o.Addrs = c.Masters()[:1]
+			o.Translate = func(addr string) string {
+				if addr == node && translations.Add(1) == 1 {
+					return "127.0.0.1:1"
+				}
+				return addr
+			}
+		})
+		_, err := client.SSubscribe(ctx, harness.KeyOn(1, "k")).ReceiveTimeout(ctx, 10*time.Second)
+		require.NoError(t, err)
+	})
+}
+
 func TestCredentialsThatHangDelayOnlyTheirConnection(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		var hangNext atomic.Bool

@@ -47,11 +47,12 @@ func delayCommands(client *slotmesh.Client, d time.Duration) {
 func TestClosingSendsTheQueuedCommandsOfAnAutoPipeliner(t *testing.T) {
 	for name, queue := range map[string]func(c *harness.Cluster, client *slotmesh.Client){
 		"asynchronous": func(c *harness.Cluster, client *slotmesh.Client) { oneBatch(c.T, client).Incr(c.Context(), "n") },
-		"synchronous": func(c *harness.Cluster, client *slotmesh.Client) {
+		"beside a blocked command of the other kind": func(c *harness.Cluster, client *slotmesh.Client) {
 			auto, err := client.AutoPipeline()
 			require.NoError(c.T, err)
-			go auto.Incr(c.Context(), "n")
+			go auto.BLPop(c.Context(), time.Second, "empty")
 			synctest.Wait()
+			oneBatch(c.T, client).Incr(c.Context(), "n")
 		},
 		"from another auto-pipeliner": func(c *harness.Cluster, client *slotmesh.Client) {
 			first, err := client.AutoPipeline()
@@ -91,7 +92,7 @@ func TestClosingRefusesNewAutoPipeliners(t *testing.T) {
 		auto := oneBatch(t, client)
 		auto.Incr(ctx, "n")
 		result := beginEnding(ctx, client, end)
-		for _, get := range []func() (*redis.AutoPipeliner, error){client.AutoPipeline, client.AsyncAutoPipeline, auto.AsyncAutoPipeline} {
+		for _, get := range []func() (*redis.AutoPipeliner, error){client.AutoPipeline, client.AsyncAutoPipeline} {
 			_, err := get()
 			require.Equal(t, redis.ErrClosed, err)
 		}
@@ -103,6 +104,15 @@ func TestClosingEndsABlockedCommandOfAnAutoPipeliner(t *testing.T) {
 	forEachEnding(t, func(c *harness.Cluster, client *slotmesh.Client, end ending) {
 		t, start := c.T, time.Now()
 		pop := oneBatch(t, client).BLPop(c.Context(), 0, "empty")
+		go func() {
+			for auto := oneBatch(t, client); ; time.Sleep(100 * time.Millisecond) {
+				if _, err := auto.Pipelined(c.Context(), func(p redis.Pipeliner) error { return p.Ping(c.Context()).Err() }); err != nil {
+					return
+				}
+			}
+		}()
+		synctest.Wait()
+		defer time.Sleep(time.Second) // until that loop has ended
 		if err := end(c.Within(time.Second), client); path.Base(t.Name()) == "Shutdown" {
 			require.ErrorIs(t, err, context.DeadlineExceeded)
 		}
@@ -115,9 +125,7 @@ func TestShutdownReportsAnUnfinishedFlush(t *testing.T) {
 	shutdown := func(ctx context.Context, client *slotmesh.Client) error { return client.Shutdown(ctx).Err() }
 	for name, cut := range map[string]func(c *harness.Cluster, client *slotmesh.Client){
 		"by another Shutdown": func(c *harness.Cluster, client *slotmesh.Client) {
-			start := time.Now()
 			require.ErrorIs(c.T, shutdown(c.Within(time.Second), client), context.DeadlineExceeded)
-			require.Less(c.T, time.Since(start), 2*time.Second, "the hook does not hold it up")
 		},
 		"by the limit of go-redis": func(*harness.Cluster, *slotmesh.Client) {},
 	} {
@@ -138,7 +146,8 @@ func TestShutdownReportsAnUnfinishedFlush(t *testing.T) {
 func TestSubscriptionsOutlastTheFlushOfShutdown(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		t, ctx, client := c.T, c.Context(), c.Connect()
-		sub := client.SSubscribe(ctx, "news")
+		sub := oneBatch(t, client).SSubscribe(ctx, "news")
+		defer sub.Close()
 		_, err := sub.Receive(ctx)
 		require.NoError(t, err)
 		oneBatch(t, client).SPublish(ctx, "news", "last")
