@@ -12,21 +12,22 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/command"
 )
 
-// blockedGrace is how long Close waits for an asynchronous auto-pipeliner that has only blocking commands left.
+// blockedGrace is how long Close waits for an auto-pipeliner that has only blocking commands left.
 const blockedGrace = time.Second
 
-// autoPipeliners ends the auto-pipeliners of a client. Both kinds refuse new commands at once, but only the asynchronous
-// one is awaited: no caller may be waiting for its commands, so their loss could go unnoticed.
+// autoPipeliners ends the auto-pipeliners of a client. Both kinds refuse new commands at once, and send those that they have.
 type autoPipeliners struct {
 	begun, ended atomic.Int64 // batches, and single commands that do not block
+	blocked      atomic.Int64 // running commands that block
 
-	mu      sync.Mutex
-	facade  *redis.Client // nil before the first auto-pipeliner
-	closing bool
-	flushed context.Context // ends with the flush; its cause is ErrClosed if that was abandoned
-	finish  context.CancelCauseFunc
-	stopped sync.WaitGroup
-	async   *redis.AutoPipeliner // the last that was handed out; its user may be closing it
+	mu       sync.Mutex
+	facade   *redis.Client // nil before the first auto-pipeliner
+	closing  bool
+	flushed  context.Context // ends with the flush; its cause is ErrClosed if that was abandoned
+	finish   context.CancelCauseFunc
+	stopped  sync.WaitGroup
+	async    *redis.AutoPipeliner // the last that was handed out
+	replaced sync.WaitGroup       // counts the earlier ones, while their users are closing them
 }
 
 // get returns an auto-pipeliner of the facade.
@@ -41,15 +42,23 @@ func (p *autoPipeliners) get(facade *redis.Client, async bool, o *redis.AutoPipe
 	}
 	auto, err := facade.AsyncAutoPipelineWithOptions(o)
 	if err == nil {
-		p.async = auto
+		p.noteAsync(auto)
 	}
 	return auto, err
 }
 
-// count counts the sending of cmds, unless they block. Call the result when they have ended.
+func (p *autoPipeliners) noteAsync(auto *redis.AutoPipeliner) {
+	if old := p.async; old != nil && old != auto {
+		p.replaced.Go(func() { _ = old.WaitClosed() })
+	}
+	p.async = auto
+}
+
+// count counts the sending of cmds. Call the result when they have ended.
 func (p *autoPipeliners) count(cmds ...redis.Cmder) (end func()) {
 	if slices.ContainsFunc(cmds[:min(1, len(cmds))], blocks) { // go-redis sends such a command alone
-		return func() {}
+		p.blocked.Add(1)
+		return func() { p.blocked.Add(-1) }
 	}
 	p.begun.Add(1)
 	return func() { p.ended.Add(1) }
@@ -75,20 +84,22 @@ func (p *autoPipeliners) beginClosing() {
 		return
 	}
 	// Ask the facade, because an auto-pipeliner hands out others too. It returns the open one, or else a new one.
-	if auto, err := p.facade.AutoPipeline(); err == nil {
-		p.stopped.Go(func() { _ = auto.Close() })
+	blocking, err := p.facade.AutoPipeline()
+	async, asyncErr := p.facade.AsyncAutoPipeline()
+	if err != nil || asyncErr != nil {
+		return
 	}
-	open, _ := p.facade.AsyncAutoPipeline()
+	p.noteAsync(async)
 	p.flushed, p.finish = context.WithCancelCause(context.Background())
+	p.stopped.Go(func() { _ = blocking.Close() })
 	p.stopped.Go(func() {
-		for _, auto := range []*redis.AutoPipeliner{open, p.async} {
-			if auto == nil {
-				continue
-			}
-			_ = auto.Close() // waits only for its first caller
-			if auto.WaitClosed() != nil && p.begun.Load() != p.ended.Load() {
-				p.finish(ErrClosed) // go-redis gives up after 30 s
-			}
+		_ = async.Close() // waits only for its first caller
+		err := async.WaitClosed()
+		if p.replaced.Wait(); err == nil && p.blocked.Load() == 0 { // a caller waits for such a command, as for one of the client
+			err = blocking.WaitClosed()
+		}
+		if err != nil && p.begun.Load() != p.ended.Load() {
+			p.finish(ErrClosed) // go-redis gives up after 30 s
 		}
 		p.finish(nil)
 	})
@@ -119,7 +130,7 @@ func (p *autoPipeliners) abandon() {
 	}
 }
 
-// flushWhileBusy flushes for as long as commands are running that do not block.
+// flushWhileBusy flushes until only commands that block are left.
 func (p *autoPipeliners) flushWhileBusy() {
 	defer p.abandon()
 	for {
@@ -127,7 +138,7 @@ func (p *autoPipeliners) flushWhileBusy() {
 		ctx, cancel := context.WithTimeout(context.Background(), blockedGrace)
 		err := p.flush(ctx)
 		cancel()
-		if err != context.DeadlineExceeded || p.begun.Load() == ended {
+		if err != context.DeadlineExceeded || p.blocked.Load() > 0 && p.begun.Load() == ended {
 			return
 		}
 	}

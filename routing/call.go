@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -28,6 +29,7 @@ type call struct {
 	snap  *placement.Snapshot // slot map and nodes used for the first attempt
 	reads ReadFrom            // selects the nodes to which the call sends its reads
 	turns placement.Turns     // decides which replica gets each read; only valid if the call may read from replicas
+	home  *home               // see borrowHome
 	begun time.Time           // start time; only set if slow or failed calls are reported
 
 	waits    bool // the call is waiting for an unavailable node and counts towards Options.MaxWaiting
@@ -51,7 +53,10 @@ func (c *call) timed() *callTimes {
 }
 
 // The type `calls` is a pool of reusable calls.
-type calls struct{ idle sync.Pool }
+type calls struct {
+	idle sync.Pool
+	home atomic.Pointer[home] // nil while a call has it
+}
 
 func (cs *calls) get() *call {
 	if c, ok := cs.idle.Get().(*call); ok {
@@ -79,8 +84,9 @@ func (cs *calls) put(c *call) {
 	c.one[0] = request{}
 	c.snap, c.waits, c.rejected = nil, false, false
 	c.times = callTimes{}
-	if c.turns.Pool != nil {
-		c.turns.Reset()
+	if c.home != nil {
+		cs.home.Store(c.home)
+		c.home = nil
 	}
 	if c.batch.Requests != nil {
 		c.batch = batchRound{}
@@ -134,9 +140,7 @@ func (r *Router) begin(ctx context.Context, c *call, all round) error {
 	if c.reads = ReadMaster; all.Len() != 1 || all.route(0).flags&FromReplica != 0 {
 		if c.reads = r.readFrom(ctx); c.reads != ReadMaster {
 			c.turns.Reset()
-		}
-		if r.opts.MasterName != "" && (c.reads == ReadReplica || c.reads == PreferReplica) {
-			c.turns.Pool = &r.turns
+			r.borrowHome(c, all)
 		}
 	}
 	c.snap = r.cluster.snapshot.Load()

@@ -53,7 +53,6 @@ type Router struct {
 	next      atomic.Uint64 // counter that distributes commands without keys over the masters
 	waitLimit *node.WaitLimit
 	hedge     placement.HedgeBudget
-	turns     placement.TurnPool // used behind Sentinels
 
 	learned    command.Learned // properties of commands that are not in the command table
 	loaded     scripts.Loaded  // scripts and functions to load on nodes that do not have them
@@ -85,6 +84,7 @@ func New(ctx context.Context, opts Options) (*Router, error) {
 	r.life = newLifetime(r.perCPU)
 	r.waitLimit = node.NewWaitLimit(opts.MaxWaiting)
 	r.hedge.Share = opts.Hedge
+	r.calls.home.Store(new(home))
 	r.scanner = r.newScanner()
 	store := newCache(&opts)
 	r.cluster = &cluster{

@@ -22,7 +22,7 @@ import (
 // lack keys that have already moved to another shard.
 //
 // With ReadReplica and PreferReplica, the replicas of a shard take turns, and with each new slot map a random one begins.
-// Behind Sentinels, only calls that overlap are spread: as in go-redis, successive calls stay at one replica.
+// Behind Sentinels, scripts stay at one replica unless they overlap.
 // A replica gets no reads if INFO on a new connection shows that it has no keys, and has had no link since its start.
 type ReadFrom uint8
 
@@ -104,7 +104,36 @@ func (c *call) reader(snap *placement.Snapshot, shard int, op *Op) int {
 			return at
 		}
 	}
-	return snap.Reader(shard, placement.ReadFrom(c.reads), tried, c.turns.Of(snap, shard))
+	if c.home != nil {
+		if at := snap.Preferred(shard, c.home.is, tried); at >= len(snap.Masters) {
+			return at
+		}
+	}
+	at := snap.Reader(shard, placement.ReadFrom(c.reads), tried, c.turns.Of(snap, shard))
+	if c.home != nil && at >= len(snap.Masters) {
+		c.home.addr = snap.Nodes[at].Addr
+	}
+	return at
+}
+
+// A home is the replica that runs successive scripts behind Sentinels. One may pass a cursor to the next, which go-redis
+// would send on the same connection.
+type home struct{ addr string }
+
+func (h *home) is(addr string) bool { return addr == h.addr }
+
+// borrowHome sends all reads of a call with a script to the home, unless another call has it. calls.put gives it back.
+func (r *Router) borrowHome(c *call, all round) {
+	if r.opts.MasterName == "" || c.reads != ReadReplica && c.reads != PreferReplica {
+		return
+	}
+	const script = FromReplica | Distrusted
+	for i := 0; i < all.Len() && c.home == nil; i++ {
+		if all.route(i).flags&script == script {
+			c.home = r.calls.home.Swap(nil)
+			return
+		}
+	}
 }
 
 // explores reports whether the call's latest read was sent to a node in order to measure that node's latency.

@@ -58,6 +58,8 @@ func (e *exchange) askForScripts(ctx context.Context) {
 		for i, sha := range asked {
 			if string(x.Reply(i)) == "*1\r\n:1\r\n" {
 				c.Scripts.Store(sha, time.Now())
+			} else {
+				c.Scripts.Delete(sha)
 			}
 		}
 		if identifies {

@@ -3,7 +3,6 @@ package placement
 import (
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"sync/atomic"
 )
 
@@ -26,34 +25,6 @@ func newTurnCounters(shards int) []turnCounter {
 	return counters
 }
 
-// A TurnPool lends the turns of a single shard as go-redis lends connections: a call gets the turn that came back last,
-// or else a new one. So only calls that overlap are spread over the replicas. The zero value is ready for use.
-type TurnPool struct {
-	mu     sync.Mutex
-	free   []uint32
-	newest uint32
-}
-
-func (p *TurnPool) get() (n uint32) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if last := len(p.free) - 1; last >= 0 {
-		n, p.free = p.free[last], p.free[:last]
-		return n
-	}
-	if p.newest == 0 {
-		p.newest = rand.Uint32() / 2
-	}
-	p.newest++
-	return p.newest
-}
-
-func (p *TurnPool) put(n uint32) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.free = append(p.free, n)
-}
-
 // Turns makes sure that all reads of one call use the same node of a shard. These reads can then be sent in one write,
 // and stay in order.
 //
@@ -63,8 +34,6 @@ func (p *TurnPool) put(n uint32) {
 //
 // The zero value has no turns. A Turns is not safe for concurrent use.
 type Turns struct {
-	Pool *TurnPool // if set, the turn comes from here, and Reset returns it
-
 	last    turn   // turn for the most recently read shard; stored apart from the slice `earlier`, because most calls read only one shard
 	shard   int    // index of the most recently read shard
 	earlier []turn // the call's turns for the other shards that it has read, indexed by shard
@@ -86,11 +55,7 @@ func (t *Turns) Of(s *Snapshot, shard int) uint {
 		t.earlier[t.shard], t.last = t.last, t.earlier[shard]
 	}
 	if t.shard = shard; !t.last.taken {
-		if t.Pool != nil {
-			t.last = turn{t.Pool.get(), true}
-		} else {
-			t.last = turn{s.turns[shard].Add(1), true}
-		}
+		t.last = turn{s.turns[shard].Add(1), true}
 	}
 	return uint(t.last.n)
 }
@@ -101,9 +66,6 @@ func (t *Turns) Explores() bool { return t.last.taken && t.last.n%explore == 0 }
 
 // Reset prepares t for another call.
 func (t *Turns) Reset() {
-	if t.Pool != nil && t.last.taken {
-		t.Pool.put(t.last.n)
-	}
 	clear(t.earlier)
-	t.Pool, t.last, t.earlier = nil, turn{}, t.earlier[:0]
+	t.last, t.earlier = turn{}, t.earlier[:0]
 }

@@ -54,6 +54,19 @@ func TestClosingSendsTheQueuedCommandsOfAnAutoPipeliner(t *testing.T) {
 			synctest.Wait()
 			oneBatch(c.T, client).Incr(c.Context(), "n")
 		},
+		"synchronous": func(c *harness.Cluster, client *slotmesh.Client) {
+			auto, err := client.AutoPipeline()
+			require.NoError(c.T, err)
+			go auto.Incr(c.Context(), "n")
+			synctest.Wait()
+		},
+		"replaced while its user closes it": func(c *harness.Cluster, client *slotmesh.Client) {
+			auto := oneBatch(c.T, client)
+			auto.Incr(c.Context(), "n")
+			go auto.Close()
+			synctest.Wait()
+			require.NotSame(c.T, auto, oneBatch(c.T, client))
+		},
 		"from another auto-pipeliner": func(c *harness.Cluster, client *slotmesh.Client) {
 			first, err := client.AutoPipeline()
 			require.NoError(c.T, err)

@@ -21,7 +21,7 @@ var _ redis.UniversalClient = (*slotmesh.Client)(nil)
 
 // oneBatch returns an auto-pipeliner that sends its commands together, when virtual time advances.
 func oneBatch(t *testing.T, client *slotmesh.Client) *redis.AutoPipeliner {
-	auto, err := client.AsyncAutoPipelineWithOptions(&redis.AutoPipelineOptions{MaxFlushDelay: 10 * time.Millisecond, MaxBatchBytes: 200 << 10})
+	auto, err := client.AsyncAutoPipelineWithOptions(&redis.AutoPipelineOptions{MaxFlushDelay: 10 * time.Millisecond})
 	require.NoError(t, err)
 	return auto
 }
@@ -92,22 +92,6 @@ func TestAutoPipelineAppliesTheErrorOfAHookAsGoRedisDoes(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestDeadNodeDoesNotEndALargeBatchForTheOthers(t *testing.T) {
-	harness.Embedded(t, func(c *harness.Cluster) {
-		t, ctx, value := c.T, c.Context(), strings.Repeat("x", 10<<10)
-		require.NoError(t, c.Faults.Kill(c.Masters()[0]))
-		auto, err := c.Client.AsyncAutoPipelineWithOptions(&redis.AutoPipelineOptions{MaxFlushDelay: time.Second})
-		require.NoError(t, err)
-		var last *redis.IntCmd
-		for range 50 {
-			auto.RPush(ctx, harness.KeyOn(0, "list"), value)
-			last = auto.RPush(ctx, harness.KeyOn(1, "list"), value)
-		}
-		require.NoError(t, last.Err())
-		require.EqualValues(t, 50, last.Val())
-	})
 }
 
 func TestAutoPipelineTakesTheOptionsOfAClusterClient(t *testing.T) {

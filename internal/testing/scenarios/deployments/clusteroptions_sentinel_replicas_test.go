@@ -143,19 +143,31 @@ func TestScanInsideAScriptStaysAtOneReplica(t *testing.T) {
 	require.Equal(t, members, len(found))
 }
 
-func TestOverlappingReadsBehindSentinelsUseAllReplicas(t *testing.T) {
+func TestScriptsThatOverlapUseAllReplicas(t *testing.T) {
 	t.Parallel()
 	m, replicaOnly := startWithTwoReplicas(t)
 	ctx, client := within(t), replicaOnly()
-	var readers sync.WaitGroup
-	for range 2 {
-		readers.Go(func() { _ = client.XRead(ctx, &redis.XReadArgs{Streams: []string{"events", "$"}}).Err() })
+	script := func(c redis.Cmdable) error { return c.EvalRO(ctx, "return 1", []string{"2"}).Err() }
+	if err := script(client); redis.HasErrorPrefix(err, "unknown command") {
+		t.Skip("the server has no EVAL_RO: set SLOTMESH_SERVER to Redis 7.0 or later")
 	}
-	for _, addr := range m.Addrs()[1:3] {
-		m.eventually("a reader waits", func() bool { return strings.Contains(m.do(addr, "info", "clients").(string), "blocked_clients:1") })
-	}
+	var waiting sync.WaitGroup
+	waiting.Go(func() {
+		_, _ = client.Pipelined(ctx, func(p redis.Pipeliner) error {
+			p.XRead(ctx, &redis.XReadArgs{Streams: []string{"events", "$"}})
+			return script(p)
+		})
+	})
+	m.eventually("the first call waits", func() bool {
+		return slices.ContainsFunc(m.Addrs()[1:3], func(addr string) bool {
+			return strings.Contains(m.do(addr, "info", "clients").(string), "blocked_clients:1")
+		})
+	})
+	m.eventually("both replicas have run a script", func() bool {
+		return script(client) == nil && m.hasRun(m.Addrs()[1], "eval_ro") && m.hasRun(m.Addrs()[2], "eval_ro")
+	})
 	require.NoError(t, client.Close())
-	readers.Wait()
+	waiting.Wait()
 }
 
 func TestReadOnlyScriptMovesToAnotherReplica(t *testing.T) {

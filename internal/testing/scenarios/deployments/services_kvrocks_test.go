@@ -126,6 +126,25 @@ func TestKvrocksKeepsOthersWatchWhileTransactionsCallAScript(t *testing.T) {
 	}
 }
 
+func TestKvrocksGetsAScriptThatItHasReportedMissing(t *testing.T) {
+	ctx, servers, other := onKvrocks(t, realcluster.Config{Standalone: true})
+	client := slotmesh.NewClient(&redis.Options{Addr: servers.Addrs()[0]})
+	defer client.Close()
+	trusted, unused := client.ScriptLoad(ctx, "return 1").Val(), client.ScriptLoad(ctx, "return 2").Val()
+	run := func(shas ...string) {
+		_, err := client.TxPipelined(ctx, func(p redis.Pipeliner) error {
+			for _, sha := range shas {
+				p.EvalSha(ctx, sha, []string{"n"})
+			}
+			return nil
+		})
+		require.NoError(t, err)
+	}
+	run(trusted)
+	require.NoError(t, other.ScriptFlush(ctx).Err())
+	run(trusted, unused) // the second script makes the client ask for both
+}
+
 func TestKvrocksReportsAConflictOfWatch(t *testing.T) {
 	ctx, servers, other := onKvrocks(t, realcluster.Config{Standalone: true})
 	for _, protocol := range []int{2, 3} {
