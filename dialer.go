@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/slotmesh/slotmesh/internal/client/await"
 )
 
 // dialer returns the function that opens connections.
@@ -85,28 +87,66 @@ func (d *loopbackDialer) dial(ctx context.Context, network, addr string) (net.Co
 		return d.direct(ctx, network, addr)
 	}
 	remote := net.JoinHostPort(*seedHost, port)
-	nc, err := d.dialInHalfTheTime(ctx, network, remote)
-	if err == nil {
-		return nc, nil
+	pending := d.dialAside(ctx, network, remote)
+	defer pending.abandon()
+	// A firewall may drop the packets, so half of the time is for the other address.
+	var half <-chan time.Time
+	if deadline, ok := ctx.Deadline(); ok {
+		half = time.After(time.Until(deadline) / 2)
+	}
+	select {
+	case <-half:
+	case <-pending.done:
+		if pending.err == nil {
+			return pending.take()
+		}
 	}
 	nc, localErr := d.direct(ctx, network, addr)
-	if localErr != nil {
+	if localErr == nil {
+		d.localUntil.Store(new(time.Now().Add(preferLocalFor)))
+		return nc, nil
+	}
+	nc, err := pending.take()
+	if err != nil {
 		return nil, fmt.Errorf("tried %s: %w; tried %s: %w", remote, err, addr, localErr)
 	}
-	d.localUntil.Store(new(time.Now().Add(preferLocalFor)))
 	return nc, nil
 }
 
-// dialInHalfTheTime dials with half of the time that is left in ctx. If a firewall drops the packets, this dial hangs
-// until its timeout. The caller then still has time to dial another address.
-func (d *loopbackDialer) dialInHalfTheTime(ctx context.Context, network, addr string) (net.Conn, error) {
-	if deadline, ok := ctx.Deadline(); ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
-		defer cancel()
-	}
-	return d.direct(ctx, network, addr)
+// A pendingDial runs in the background.
+type pendingDial struct {
+	cancel context.CancelFunc
+	done   chan struct{}
+	nc     net.Conn
+	err    error
 }
+
+func (d *loopbackDialer) dialAside(ctx context.Context, network, addr string) *pendingDial {
+	p := &pendingDial{done: make(chan struct{})}
+	ctx, p.cancel = context.WithCancel(ctx)
+	go func() {
+		defer close(p.done)
+		p.nc, p.err = await.CallOrUndo(ctx, func(ctx context.Context) (net.Conn, error) { return d.direct(ctx, network, addr) }, closeConn)
+	}()
+	return p
+}
+
+// take waits for the connection, and leaves it to the caller.
+func (p *pendingDial) take() (nc net.Conn, err error) {
+	<-p.done
+	nc, p.nc = p.nc, nil
+	return nc, p.err
+}
+
+// abandon ends the dial, and closes a connection that was not taken.
+func (p *pendingDial) abandon() {
+	p.cancel()
+	if nc, _ := p.take(); nc != nil {
+		closeConn(nc)
+	}
+}
+
+func closeConn(nc net.Conn) { _ = nc.Close() }
 
 // isLoopback reports whether the host in addr (host:port) always refers to the local machine.
 func isLoopback(addr string) bool {

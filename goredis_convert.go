@@ -16,7 +16,8 @@ import (
 func convertCluster(from *redis.ClusterOptions) Options {
 	o := convert(from)
 	o.WriteGrace, o.strictDeadlines = 100*time.Millisecond, from.ContextTimeoutEnabled
-	o.DialTimeout = cmp.Or(o.DialTimeout, 5*time.Second) // go-redis's default, which a slow name server may need
+	o.connectTimeout = 5 * time.Second // go-redis's default DialTimeout; a shorter one does not apply to its handshakes
+	o.DialTimeout = cmp.Or(o.DialTimeout, o.connectTimeout)
 	if d := patience(withoutDefaults(*from)); d > defaultMaxWait {
 		o.Retry.MaxWait = d
 	}

@@ -244,7 +244,7 @@ func TestURLWithAMasterNameMeansTheSameAsForGoRedis(t *testing.T) {
 	theirs, err := redis.ParseFailoverURL(url)
 	require.NoError(t, err)
 	want := convertFailover(theirs)
-	want.WriteGrace = 0
+	want.WriteGrace, want.DialTimeout, want.connectTimeout = 0, 0, 0 // these are for go-redis's constructors
 	got, err := ParseURL(url)
 	require.NoError(t, err)
 	require.True(t, reflect.DeepEqual(want, got))

@@ -1,6 +1,7 @@
 package routing
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -70,6 +71,7 @@ func (cl *cluster) newPubSub() *pubsub.Hub {
 		Check:        cl.topology.Check,
 		Moved:        func(slot uint16, addr string, from *slotmap.Map) { cl.topology.Moved(slot, addr, from) },
 		Go:           cl.life.spawn,
+		DialTimeout:  cmp.Or(limits.DialTimeout, defaultDialTimeout),
 		ReadTimeout:  limits.ReadTimeout,
 		WriteTimeout: limits.WriteTimeout,
 		ReplyLimits:  limits.ReplyLimits,

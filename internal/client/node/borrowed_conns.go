@@ -129,6 +129,7 @@ func (p *Pool) openBorrowed(ctx context.Context, from permits, hasPermit bool) *
 		}
 		p.retireOutdated(c)
 		p.borrowed[c] = from
+		p.renewIfMissed(c)
 		if o.left {
 			p.giveBackLocked(c)
 			return

@@ -73,9 +73,6 @@ func (p *Pool) open(ctx context.Context, opts conn.Options) (*conn.Conn, error) 
 	p.connectTime.add(took)
 	p.anyConnectTime.add(took)
 	c.Generation, c.Renewals = generation, renewals
-	if p.renewals.Load() != renewals {
-		p.renewLogin(ctx, c)
-	}
 	return c, nil
 }
 

@@ -19,6 +19,11 @@ func (p *Pool) RenewCredentials() {
 	p.renewals.Add(1)
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.startRenewal()
+}
+
+// startRenewal starts reauthenticate. The caller must hold p.mu.
+func (p *Pool) startRenewal() {
 	if p.opts.Handshake.Credentials == nil || p.closed || len(p.allConns()) == 0 {
 		return
 	}
@@ -50,17 +55,11 @@ func (p *Pool) reauthenticate() {
 	}
 }
 
-// renewLogin fetches the current credentials. If c has logged in with different credentials, renewLogin authenticates
-// c again.
-//
-// It is called if RenewCredentials ran during the handshake of c. At that time c was not in the pool yet, so
-// RenewCredentials has missed it.
-func (p *Pool) renewLogin(ctx context.Context, c *conn.Conn) {
-	if p.opts.Handshake.Credentials == nil {
-		return
-	}
-	if as, err := p.opts.Handshake.askCredentials(ctx); err == nil && as != c.Login() {
-		authenticate(ctx, c, as)
+// renewIfMissed starts a renewal if the last one came during the handshake of c, which was not in the pool then. The caller
+// must hold p.mu, and have added c.
+func (p *Pool) renewIfMissed(c *conn.Conn) {
+	if c.Renewals != p.renewals.Load() {
+		p.startRenewal()
 	}
 }
 

@@ -135,6 +135,7 @@ func TestCredentialsChangeDuringHandshake(t *testing.T) {
 		}})
 		defer p.Close()
 		c := mustShare(t, p)
+		synctest.Wait()
 		require.Equal(t, conn.Login{Password: "new"}, c.Login())
 		logins, dials := g.recorded()
 		require.Equal(t, []string{"old", "new"}, logins)

@@ -162,6 +162,7 @@ func (p *Pool) dialShared(l Lane, s *sharedConn) {
 		p.retireOutdated(c)
 		if s.refused = nil; c != nil {
 			p.putShared(p.placeFor(l, s, c), c)
+			p.renewIfMissed(c)
 		} else if other, _ := p.anyOpen(l); other != nil {
 			s.refused, s.retryAt = o, time.Now().Add(laneRetryPause)
 		}

@@ -2,8 +2,9 @@ package pubsub
 
 import "time"
 
-// maxAwait limits how long a subscribe command waits for its nodes. It is enough to give up one node and use another.
-const maxAwait = 2 * suspectAfter
+// maxAwait limits how long a subscribe command waits. It is enough to reach one node for the slot map and another for
+// the subscription, or to give up one node and use another.
+func (c *core) maxAwait() time.Duration { return 2 * max(suspectAfter, c.opts.DialTimeout) }
 
 // await waits until the subscriptions of s to the topics have been sent to their nodes, so that a message that the
 // caller publishes next finds them. It does not wait for a node that is unavailable. Hub.mu must be locked; await
@@ -11,7 +12,7 @@ const maxAwait = 2 * suspectAfter
 //
 // With `confirmed`, await also waits for the reply of the nodes. That is safer, because two connections can overtake
 // each other, but it takes a round trip. So only the first command of a Subscriber does it. There, go-redis needs
-// several round trips to connect.
+// several round trips to connect, and waits for a slow dial too.
 func (s *Subscriber) await(topics []Topic, confirmed bool) {
 	h := s.hub
 	var timeout <-chan time.Time
@@ -21,7 +22,7 @@ func (s *Subscriber) await(topics []Topic, confirmed bool) {
 			continue
 		}
 		if timeout == nil {
-			limit := maxAwait
+			limit := h.core.maxAwait()
 			if !s.writeDeadline.IsZero() {
 				limit = min(limit, time.Until(s.writeDeadline))
 			}
@@ -63,7 +64,7 @@ func (c *core) underway(sub *subscription, confirmed bool, now time.Time) bool {
 		if n := p.node; n != nil && !n.suspect && (confirmed || n.written < p.seq) {
 			return true
 		}
-		if n := p.waits; n != nil && n.state == connecting && !n.isRedialing() && now.Sub(n.since) < suspectAfter {
+		if n := p.waits; n != nil && n.state == connecting && !n.isRedialing() && (confirmed || now.Sub(n.since) < suspectAfter) {
 			return true
 		}
 	}

@@ -45,6 +45,9 @@ type Options struct {
 	// Hub checks whether the connection is dead. Default: 5 s. The minimum is 2 s.
 	ReadTimeout time.Duration
 
+	// DialTimeout is how long Connect, or a query for the slot map, may need to reach a healthy node.
+	DialTimeout time.Duration
+
 	// WriteTimeout limits each write to a node. 0: no limit.
 	WriteTimeout time.Duration
 

@@ -73,7 +73,7 @@ func (c *core) watchSubscriptions(now time.Time) {
 		if took >= minRefreshEvery {
 			every, stuck = min(every, max(minRefreshEvery, took/8)), true
 		}
-		if took >= patience && sub.failure.cause == "" {
+		if took >= patience && sub.failure.cause == "" && (took >= c.maxAwait() || !c.underway(sub, true, now)) {
 			sub.giveReason()
 		}
 	}

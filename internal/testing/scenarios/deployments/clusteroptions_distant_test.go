@@ -2,8 +2,10 @@ package deployments_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -15,6 +17,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/shared/sleep"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
@@ -98,32 +101,93 @@ func TestSlowDialsMakeNoNodeSuspect(t *testing.T) {
 	}
 }
 
-// A name server may need seconds for each look-up.
-func TestDialsMayTakeAsLongAsDialTimeoutAllows(t *testing.T) {
+// A name server, a source of tokens or OnConnect may need seconds for each connection.
+func TestConnectionsMayBeAsSlowAsWithGoRedis(t *testing.T) {
 	harness.RequireEmbedded(t)
-	for name, cfg := range map[string]clustertest.Config{"cluster": {}, "plain": {Standalone: true}, "Sentinels": {Sentinels: 3}} {
-		for _, dial := range []time.Duration{2500 * time.Millisecond, 4500 * time.Millisecond} {
-			t.Run(fmt.Sprint(name, dial), func(t *testing.T) {
+	slowDial := func(d, limit time.Duration) func(*redis.UniversalOptions) {
+		return func(o *redis.UniversalOptions) {
+			dial := o.Dialer
+			o.DialTimeout, o.Dialer = limit, func(ctx context.Context, network, addr string) (net.Conn, error) {
+				time.Sleep(d)
+				return dial(ctx, network, addr)
+			}
+		}
+	}
+	for cause, slowDown := range map[string]func(*redis.UniversalOptions){
+		"dial of 2.5 s": slowDial(2500*time.Millisecond, 0),
+		"dial of 4.5 s": slowDial(4500*time.Millisecond, 0),
+		"dial of 12 s":  slowDial(12*time.Second, 30*time.Second),
+		"credentials": func(o *redis.UniversalOptions) {
+			o.CredentialsProvider = func() (string, string) { time.Sleep(3 * time.Second); return "", "" }
+		},
+		"OnConnect beyond DialTimeout": func(o *redis.UniversalOptions) {
+			o.DialTimeout = time.Second
+			o.OnConnect = func(context.Context, *redis.Conn) error { time.Sleep(1500 * time.Millisecond); return nil }
+		},
+	} {
+		for name, cfg := range map[string]clustertest.Config{"cluster": {}, "plain": {Standalone: true}, "Sentinels": {Sentinels: 3}} {
+			t.Run(cause+"/"+name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					cfg.InMemory = true
-					servers := clustertest.Start(t, cfg)
-					o := &redis.UniversalOptions{Addrs: servers.Addrs(), Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
-						time.Sleep(dial)
-						return servers.Dialer(ctx, network, addr)
-					}}
+					ctx, servers := t.Context(), clustertest.Start(t, cfg)
+					o := &redis.UniversalOptions{Addrs: servers.Addrs(), Dialer: servers.Dialer}
 					if cfg.Sentinels > 0 {
 						o.Addrs, o.MasterName = servers.Sentinels(), "mymaster"
 					}
-					client := slotmesh.NewUniversalClient(o)
-					defer time.Sleep(time.Minute) // Close does not wait for a Dialer
-					defer client.Close()
+					slowDown(o)
+					writer, reader := slotmesh.NewUniversalClient(o), slotmesh.NewUniversalClient(o)
+					defer time.Sleep(time.Minute) // Close does not wait for these functions
+					defer writer.Close()
+					defer reader.Close()
 					for i := range 10 {
-						require.NoError(t, client.Incr(t.Context(), fmt.Sprint(i)).Err())
+						require.NoError(t, writer.Incr(ctx, fmt.Sprint(i)).Err())
 					}
-					_, err := client.Subscribe(t.Context(), "news").ReceiveTimeout(t.Context(), time.Minute)
-					require.NoError(t, err)
+					sub := reader.Subscribe(ctx, "news")
+					require.NoError(t, writer.Publish(ctx, "news", "first").Err())
+					for _, want := range []any{new(redis.Subscription), new(redis.Message)} {
+						got, err := sub.ReceiveTimeout(ctx, time.Second)
+						require.NoError(t, err)
+						require.IsType(t, want, got)
+					}
 				})
 			})
 		}
 	}
+}
+
+func TestSlowCredentialsDoNotProlongARestart(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		t, key, master := c.T, harness.KeyOn(0, "k"), c.Masters()[0]
+		client := c.Connect(func(o *slotmesh.Options) {
+			o.CredentialsProviderContext = func(ctx context.Context) (string, string, error) {
+				return "", "", sleep.For(ctx, 1500*time.Millisecond)
+			}
+		})
+		require.NoError(t, client.Incr(c.Context(), key).Err())
+		require.NoError(t, c.Faults.Kill(master))
+		require.Error(t, client.Incr(c.Within(time.Second), key).Err())
+		require.NoError(t, c.Faults.Restart(c.Context(), master))
+		require.NoError(t, client.Incr(c.Within(5*time.Second), key).Err())
+	})
+}
+
+func TestSlowDialReachesNodesThatAnnounceLoopback(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		_, port, _ := net.SplitHostPort(c.Masters()[0])
+		client := slotmesh.NewClusterClient(&redis.ClusterOptions{
+			Addrs: []string{"db:" + port},
+			Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+				port, remote := strings.CutPrefix(addr, "db:")
+				if !remote {
+					return nil, errors.New("connection refused")
+				}
+				if err := sleep.For(ctx, 3*time.Second); err != nil {
+					return nil, err
+				}
+				return c.Dialer(ctx, network, "127.0.0.1:"+port)
+			},
+		})
+		defer client.Close()
+		require.NoError(c.T, client.Incr(c.Context(), harness.KeyOn(1, "k")).Err())
+	})
 }
