@@ -89,10 +89,10 @@ func (d *loopbackDialer) dial(ctx context.Context, network, addr string) (net.Co
 	remote := net.JoinHostPort(*seedHost, port)
 	pending := d.dialAside(ctx, network, remote)
 	defer pending.abandon()
-	// A firewall may drop the packets, so half of the time is for the other address.
+	// A firewall may drop the packets, so the other address is tried after a second, or half of the time.
 	var half <-chan time.Time
 	if deadline, ok := ctx.Deadline(); ok {
-		half = time.After(time.Until(deadline) / 2)
+		half = time.After(min(time.Second, time.Until(deadline)/2))
 	}
 	select {
 	case <-half:

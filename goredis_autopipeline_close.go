@@ -91,18 +91,35 @@ func (p *autoPipeliners) beginClosing() {
 	}
 	p.noteAsync(async)
 	p.flushed, p.finish = context.WithCancelCause(context.Background())
-	p.stopped.Go(func() { _ = blocking.Close() })
+	sent := make(chan struct{})
+	p.stopped.Go(func() {
+		defer close(sent)
+		_ = blocking.Close()
+		_ = blocking.WaitClosed()
+	})
 	p.stopped.Go(func() {
 		_ = async.Close() // waits only for its first caller
 		err := async.WaitClosed()
-		if p.replaced.Wait(); err == nil && p.blocked.Load() == 0 { // a caller waits for such a command, as for one of the client
-			err = blocking.WaitClosed()
+		if p.replaced.Wait(); err == nil {
+			p.awaitQueue(blocking, sent)
 		}
 		if err != nil && p.begun.Load() != p.ended.Load() {
 			p.finish(ErrClosed) // go-redis gives up after 30 s
 		}
 		p.finish(nil)
 	})
+}
+
+// awaitQueue waits while the synchronous auto-pipeliner has batches. Its Close also waits for the commands that bypass the
+// queue, such as BLPOP, but these are ordinary calls of the client.
+func (p *autoPipeliners) awaitQueue(auto *redis.AutoPipeliner, closed <-chan struct{}) {
+	for auto.Len() > 0 || p.begun.Load() != p.ended.Load() {
+		select {
+		case <-closed:
+			return
+		case <-time.After(10 * time.Millisecond):
+		}
+	}
 }
 
 // flush waits for the pending commands. It returns ErrClosed if they were abandoned, and ctx.Err() if ctx ends.

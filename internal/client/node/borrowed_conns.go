@@ -129,7 +129,6 @@ func (p *Pool) openBorrowed(ctx context.Context, from permits, hasPermit bool) *
 		}
 		p.retireOutdated(c)
 		p.borrowed[c] = from
-		p.renewIfMissed(c)
 		if o.left {
 			p.giveBackLocked(c)
 			return
@@ -157,6 +156,8 @@ func (p *Pool) openWithPermit(ctx context.Context, from permits, hasPermit bool)
 	c, err := p.connect(ctx, conn.Options{ReadBuffer: borrowedBuffer})
 	if err != nil {
 		<-from
+	} else if !IsBackground(ctx) {
+		p.renewLogin(ctx, c)
 	}
 	return c, err
 }

@@ -55,8 +55,19 @@ func (p *Pool) reauthenticate() {
 	}
 }
 
-// renewIfMissed starts a renewal if the last one came during the handshake of c, which was not in the pool then. The caller
-// must hold p.mu, and have added c.
+// renewLogin authenticates c again if a renewal came during its handshake. No renewal reaches it while it is borrowed.
+func (p *Pool) renewLogin(ctx context.Context, c *conn.Conn) {
+	if p.opts.Handshake.Credentials == nil || c.Renewals == p.renewals.Load() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, renewTimeout)
+	defer cancel()
+	if as, err := p.opts.Handshake.askCredentials(ctx); err == nil && as != c.Login() {
+		authenticate(ctx, c, as)
+	}
+}
+
+// renewIfMissed does the same in the background, for a shared connection. The caller must hold p.mu, and have added c.
 func (p *Pool) renewIfMissed(c *conn.Conn) {
 	if c.Renewals != p.renewals.Load() {
 		p.startRenewal()

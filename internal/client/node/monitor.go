@@ -27,12 +27,13 @@ const (
 type monitor struct {
 	pool *Pool
 
-	unavailable atomic.Pointer[UnavailableError] // the error that callers get; nil if the node is Up
-	lastWanted  atomic.Int64                     // when a caller last wanted to send something; Unix time in nanoseconds
-	lastOutcome atomic.Pointer[error]            // what the breaker was last told
-	watching    atomic.Bool                      // the goroutine of watch is running; written under Pool.mu
-	signsOfLife chan struct{}                    // an unavailable node has sent data or accepted a connection; capacity 1
-	notifying   sync.Mutex                       // held during a change and its OnChange call, so that changes are reported in order
+	unavailable   atomic.Pointer[UnavailableError] // the error that callers get; nil if the node is Up
+	lastWanted    atomic.Int64                     // when a caller last wanted to send something; Unix time in nanoseconds
+	lastOutcome   atomic.Pointer[error]            // what the breaker was last told
+	watching      atomic.Bool                      // the goroutine of watch is running; written under Pool.mu
+	openingSlowly atomic.Bool                      // see openSlowly
+	signsOfLife   chan struct{}                    // an unavailable node has sent data or accepted a connection; capacity 1
+	notifying     sync.Mutex                       // held during a change and its OnChange call, so that changes are reported in order
 
 	// Pool.mu guards these fields.
 	lateReplies  []lateReply

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/slotmesh/slotmesh/internal/client/conn"
@@ -16,9 +17,10 @@ const (
 	// twice as long before each further retransmission.
 	probeTimeout = 750 * time.Millisecond
 
-	// longProbeEvery means that every fourth probe gets a longer time limit, PoolOptions.DialTimeout. This gives a
-	// slow node time to answer.
-	longProbeEvery = 4
+	// longProbeEvery means that every fourth probe gets a longer time limit, PoolOptions.DialTimeout up to
+	// longProbeTimeout. This gives a slow node time to answer.
+	longProbeEvery   = 4
+	longProbeTimeout = 2 * time.Second
 )
 
 // An unanswered describes the time since the first probe that the node has not answered.
@@ -88,7 +90,11 @@ func (m *monitor) sendProbe(n int) (err error) {
 	if err != nil {
 		return err
 	}
-	defer func() { report(err) }()
+	defer func() {
+		if report(err); errors.Is(err, context.DeadlineExceeded) && n >= longProbeEvery-1 {
+			m.openSlowly()
+		}
+	}()
 	ctx, cancel := fairtime.WithTimeout(background(m.pool.ctx), m.probeTimeout(n)+m.pool.timeToConnect())
 	defer cancel()
 	c, err := m.takeProbeConn(ctx)
@@ -106,12 +112,26 @@ func (m *monitor) sendProbe(n int) (err error) {
 	return err
 }
 
+// openSlowly opens a connection for the next probe, if PoolOptions.DialTimeout allows more time than any probe has. The probes go
+// on meanwhile, because this attempt may never notice that the node is back.
+func (m *monitor) openSlowly() {
+	if m.pool.opts.DialTimeout <= longProbeTimeout || m.openingSlowly.Swap(true) {
+		return
+	}
+	m.pool.goroutines.Go(func() {
+		defer m.openingSlowly.Store(false)
+		if c, err := m.pool.open(background(m.pool.ctx), conn.Options{ReadBuffer: borrowedBuffer}); err == nil {
+			m.keepProbeConn(c, true)
+		}
+	})
+}
+
 func (m *monitor) probeTimeout(n int) time.Duration {
 	switch limit := m.pool.opts.DialTimeout; {
 	case limit <= 0:
 		return probeTimeout
 	case n%longProbeEvery == longProbeEvery-1:
-		return max(limit, probeTimeout)
+		return max(min(limit, longProbeTimeout), probeTimeout)
 	default:
 		return min(limit, probeTimeout)
 	}

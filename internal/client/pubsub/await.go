@@ -64,7 +64,7 @@ func (c *core) underway(sub *subscription, confirmed bool, now time.Time) bool {
 		if n := p.node; n != nil && !n.suspect && (confirmed || n.written < p.seq) {
 			return true
 		}
-		if n := p.waits; n != nil && n.state == connecting && !n.isRedialing() && (confirmed || now.Sub(n.since) < suspectAfter) {
+		if n := p.waits; n != nil && n.state == connecting && !n.isRedialing() && (confirmed && n.failures == 0 || now.Sub(n.since) < suspectAfter) {
 			return true
 		}
 	}

@@ -134,6 +134,21 @@ func TestClosingEndsABlockedCommandOfAnAutoPipeliner(t *testing.T) {
 	})
 }
 
+func TestBlockedCommandOfTheSynchronousAutoPipelinerIsAnOrdinaryCall(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		t, ctx, client, start := c.T, c.Context(), c.Connect(), time.Now()
+		auto, err := client.AutoPipeline()
+		require.NoError(t, err)
+		go auto.BLPop(ctx, 0, "empty")
+		synctest.Wait()
+		result := beginEnding(ctx, client, func(ctx context.Context, client *slotmesh.Client) error { return client.Shutdown(ctx).Err() })
+		require.ErrorIs(t, client.Set(ctx, "k", "v", 0).Err(), slotmesh.ErrClosed)
+		require.NoError(t, client.Close())
+		<-result
+		require.Less(t, time.Since(start), time.Second)
+	})
+}
+
 func TestShutdownReportsAnUnfinishedFlush(t *testing.T) {
 	shutdown := func(ctx context.Context, client *slotmesh.Client) error { return client.Shutdown(ctx).Err() }
 	for name, cut := range map[string]func(c *harness.Cluster, client *slotmesh.Client){

@@ -7,6 +7,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -190,4 +191,33 @@ func TestSlowDialReachesNodesThatAnnounceLoopback(t *testing.T) {
 		defer client.Close()
 		require.NoError(c.T, client.Incr(c.Context(), harness.KeyOn(1, "k")).Err())
 	})
+}
+
+// The attempts of the outage never end by themselves, and new ones are quick or have become slow.
+func TestNodeIsUsedSoonAfterItsDialsHaveHung(t *testing.T) {
+	for _, test := range []struct{ dial, within time.Duration }{{0, 3 * time.Second}, {3 * time.Second, 20 * time.Second}} {
+		for outage := 2 * time.Second; outage < 12*time.Second; outage += time.Second {
+			harness.Embedded(t, func(c *harness.Cluster) {
+				key, master := harness.KeyOn(0, "k"), c.Masters()[0]
+				var dial atomic.Int64
+				client := c.Connect(func(o *slotmesh.Options) {
+					o.DialTimeout = 5 * time.Second
+					o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+						if addr == master {
+							if err := sleep.For(ctx, time.Duration(dial.Load())); err != nil {
+								return nil, err
+							}
+						}
+						return c.Dialer(ctx, network, addr)
+					}
+				})
+				dial.Store(int64(time.Hour))
+				require.NoError(c.T, c.Faults.Kill(master))
+				require.NoError(c.T, c.Faults.Restart(c.Context(), master))
+				require.Error(c.T, client.Incr(c.Within(outage), key).Err())
+				dial.Store(int64(test.dial))
+				require.NoError(c.T, client.Incr(c.Within(test.within), key).Err(), "%+v after %v", test, outage)
+			})
+		}
+	}
 }
