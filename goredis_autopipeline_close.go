@@ -15,6 +15,10 @@ import (
 // blockedGrace is how long Close waits for an auto-pipeliner that has only blocking commands left.
 const blockedGrace = time.Second
 
+// queueGrace is how long the synchronous auto-pipeliner must be without a batch to count as empty. One moment says nothing,
+// because go-redis takes a batch from the queue before any hook sees it.
+const queueGrace = 100 * time.Millisecond
+
 // autoPipeliners ends the auto-pipeliners of a client. Both kinds refuse new commands at once, and send those that they have.
 type autoPipeliners struct {
 	begun, ended atomic.Int64 // batches, and single commands that do not block
@@ -113,11 +117,15 @@ func (p *autoPipeliners) beginClosing() {
 // awaitQueue waits while the synchronous auto-pipeliner has batches. Its Close also waits for the commands that bypass the
 // queue, such as BLPOP, but these are ordinary calls of the client.
 func (p *autoPipeliners) awaitQueue(auto *redis.AutoPipeliner, closed <-chan struct{}) {
-	for auto.Len() > 0 || p.begun.Load() != p.ended.Load() {
+	for {
+		ended := p.ended.Load()
 		select {
 		case <-closed:
 			return
-		case <-time.After(10 * time.Millisecond):
+		case <-time.After(queueGrace):
+		}
+		if auto.Len() == 0 && p.begun.Load() == ended {
+			return
 		}
 	}
 }

@@ -67,6 +67,7 @@ func (cl *cluster) newPubSub() *pubsub.Hub {
 			}
 			return nil, false
 		},
+		Unavailable:  func(addr string) bool { return !cl.nodes.IsUp(addr) },
 		Refresh:      cl.topology.RefreshSoon,
 		Check:        cl.topology.Check,
 		Moved:        func(slot uint16, addr string, from *slotmap.Map) { cl.topology.Moved(slot, addr, from) },

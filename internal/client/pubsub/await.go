@@ -64,11 +64,16 @@ func (c *core) underway(sub *subscription, confirmed bool, now time.Time) bool {
 		if n := p.node; n != nil && !n.suspect && (confirmed || n.written < p.seq) {
 			return true
 		}
-		if n := p.waits; n != nil && n.state == connecting && !n.isRedialing() && (confirmed && n.failures == 0 || now.Sub(n.since) < suspectAfter) {
+		if n := p.waits; n != nil && n.state == connecting && !n.isRedialing() && (confirmed && c.mayBeSlow(n) || now.Sub(n.since) < suspectAfter) {
 			return true
 		}
 	}
 	return false
+}
+
+// mayBeSlow reports whether nothing but the duration of its dial speaks against n.
+func (c *core) mayBeSlow(n *node) bool {
+	return n.failures == 0 && (c.opts.Unavailable == nil || !c.opts.Unavailable(n.addr))
 }
 
 // isRedialing reports whether the attempt to connect follows the pause after a failed one.

@@ -48,6 +48,10 @@ type Options struct {
 	// DialTimeout is how long Connect, or a query for the slot map, may need to reach a healthy node.
 	DialTimeout time.Duration
 
+	// Unavailable, if set, reports whether commands have found the node at addr suspect or down. It is called with Hub.mu
+	// locked.
+	Unavailable func(addr string) bool
+
 	// WriteTimeout limits each write to a node. 0: no limit.
 	WriteTimeout time.Duration
 

@@ -142,6 +142,7 @@ func TestBlockedCommandOfTheSynchronousAutoPipelinerIsAnOrdinaryCall(t *testing.
 		go auto.BLPop(ctx, 0, "empty")
 		synctest.Wait()
 		result := beginEnding(ctx, client, func(ctx context.Context, client *slotmesh.Client) error { return client.Shutdown(ctx).Err() })
+		time.Sleep(200 * time.Millisecond)
 		require.ErrorIs(t, client.Set(ctx, "k", "v", 0).Err(), slotmesh.ErrClosed)
 		require.NoError(t, client.Close())
 		<-result

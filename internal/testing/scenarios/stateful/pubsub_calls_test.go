@@ -67,6 +67,17 @@ func TestSubscribeHardlyWaitsForAnUnavailableNode(t *testing.T) {
 	}
 }
 
+func TestSubscribeDoesNotWaitOutADialToANodeThatIsDown(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		client, key := c.Connect(func(o *slotmesh.Options) { o.DialTimeout = 30 * time.Second }), harness.KeyOn(0, "k")
+		require.NoError(c.T, c.Faults.Pause(c.Masters()[0]))
+		require.Error(c.T, client.Get(c.Within(3*time.Second), key).Err())
+		start := time.Now()
+		defer client.SSubscribe(c.Context(), key).Close()
+		require.Less(c.T, time.Since(start), 2*time.Second)
+	})
+}
+
 func TestNobodyIsCountedAfterTheLastHasLeft(t *testing.T) {
 	harness.Run(t, func(c *harness.Cluster) {
 		ctx := c.Context()
