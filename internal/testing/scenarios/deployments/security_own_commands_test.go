@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -277,6 +278,7 @@ func useMovingSlot(c *harness.Cluster, client *slotmesh.Client) {
 func useFailover(c *harness.Cluster, client *slotmesh.Client) {
 	master := c.Masters()[2]
 	require.NoError(c.T, c.Kill(master))
+	synctest.Wait() // a write that comes before the client sees the end of the connection is Unknown
 	c.Callers.Go(func() {
 		time.Sleep(time.Second)
 		assert.NoError(c.T, c.Faults.Promote(c.Context(), c.Faults.Replicas(master)[0]))
