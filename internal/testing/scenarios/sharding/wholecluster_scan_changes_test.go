@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -169,6 +170,7 @@ func TestScanWaitsForAnElectionWithTheDefaultNodeTimeout(t *testing.T) {
 		t.Run(fault, func(t *testing.T) {
 			harness.Config{Replicas: 1, Elect: true}.Embedded(t, func(c *harness.Cluster) {
 				want, master, began := spread(c, 3000), c.Masters()[0], time.Now()
+				synctest.Wait() // replication is asynchronous, and the failover would lose the last keys
 				for _, addr := range c.Addrs() {
 					c.MustDo(addr, "config", "set", "cluster-node-timeout", 15_000)
 				}
