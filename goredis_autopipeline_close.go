@@ -2,7 +2,7 @@ package slotmesh
 
 import (
 	"context"
-	"slices"
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -10,62 +10,91 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/client/command"
+	"github.com/slotmesh/slotmesh/internal/client/decode"
+	"github.com/slotmesh/slotmesh/routing"
 )
 
-// blockedGrace is how long Close waits for an auto-pipeliner that has only blocking commands left.
+// blockedGrace is how long Close waits for auto-pipeliners that have only blocking commands left.
 const blockedGrace = time.Second
 
-// queueGrace is how long the synchronous auto-pipeliner must be without a batch to count as empty. One moment says nothing,
-// because go-redis takes a batch from the queue before any hook sees it.
-const queueGrace = 100 * time.Millisecond
-
-// autoPipeliners ends the auto-pipeliners of a client. Both kinds refuse new commands at once, and send those that they have.
+// autoPipeliners hands out the auto-pipeliners of a client, and ends them. They have a facade of their own: its hook
+// sees only their commands, and its Close waits for them as in go-redis, without ending the client's subscriptions.
 type autoPipeliners struct {
+	hooks      *hooks
+	router     *routing.Router
+	dialPubSub func() (net.Conn, error)
+
 	begun, ended atomic.Int64 // batches, and single commands that do not block
 	blocked      atomic.Int64 // running commands that block
+	flushed      atomic.Bool
+	abandoned    atomic.Bool // go-redis has given up a flush, after 30 s
 
-	mu       sync.Mutex
-	facade   *redis.Client // nil before the first auto-pipeliner
-	closing  bool
-	flushed  context.Context // ends with the flush; its cause is ErrClosed if that was abandoned
-	finish   context.CancelCauseFunc
-	stopped  sync.WaitGroup
-	async    *redis.AutoPipeliner // the last that was handed out
-	replaced sync.WaitGroup       // counts the earlier ones, while their users are closing them
+	mu      sync.Mutex
+	facade  *redis.Client   // nil before the first auto-pipeliner
+	held    context.Context // admits a call during Shutdown
+	open    sync.Map        // the set of known auto-pipeliners that are not closed
+	drains  sync.WaitGroup  // counts that set
+	closing bool
+	finish  func() // lets the facade close after the flush
+	closed  chan struct{}
 }
 
-// get returns an auto-pipeliner of the facade.
-func (p *autoPipeliners) get(facade *redis.Client, async bool, o *redis.AutoPipelineOptions) (*redis.AutoPipeliner, error) {
+// get returns the auto-pipeliner that `from` takes from the facade.
+func (p *autoPipeliners) get(
+	from func(*redis.Client, *redis.AutoPipelineOptions) (*redis.AutoPipeliner, error), o *redis.AutoPipelineOptions,
+) (*redis.AutoPipeliner, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closing {
 		return nil, ErrClosed
 	}
-	if p.facade = facade; !async {
-		return facade.AutoPipelineWithOptions(o)
+	if p.facade == nil {
+		held, release, err := p.router.Hold(context.Background())
+		if err != nil {
+			return nil, err
+		}
+		release()
+		p.held, p.facade = held, redis.NewClient(decode.OfflineOptions(p.dialPubSub))
+		hook := &autoPipelineHook{p: p}
+		p.facade.AddHook(hook)
+		hook.added = true
 	}
-	auto, err := facade.AsyncAutoPipelineWithOptions(o)
-	if err == nil {
-		p.noteAsync(auto)
-	}
-	return auto, err
+	return p.watch(from(p.facade, o))
 }
 
-func (p *autoPipeliners) noteAsync(auto *redis.AutoPipeliner) {
-	if old := p.async; old != nil && old != auto {
-		p.replaced.Go(func() { _ = old.WaitClosed() })
+// watch counts an auto-pipeliner until it is closed and flushed, whoever closes it.
+func (p *autoPipeliners) watch(auto *redis.AutoPipeliner, err error) (*redis.AutoPipeliner, error) {
+	if err != nil {
+		return nil, err
 	}
-	p.async = auto
+	if _, known := p.open.LoadOrStore(auto, nil); !known {
+		p.drains.Go(func() {
+			defer p.open.Delete(auto)
+			if auto.WaitClosed() != nil && p.begun.Load() != p.ended.Load() && p.isClosing() {
+				p.abandoned.Store(true)
+			}
+		})
+	}
+	return auto, nil
 }
 
-// count counts the sending of cmds. Call the result when they have ended.
-func (p *autoPipeliners) count(cmds ...redis.Cmder) (end func()) {
-	if slices.ContainsFunc(cmds[:min(1, len(cmds))], blocks) { // go-redis sends such a command alone
+func (p *autoPipeliners) isClosing() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.closing
+}
+
+// begin returns the context for sending cmds. Call `end` when they have ended.
+func (p *autoPipeliners) begin(ctx context.Context, cmds ...redis.Cmder) (_ context.Context, end func()) {
+	if ctx != nil && !p.flushed.Load() {
+		ctx = admitted{ctx, p.held}
+	}
+	if len(cmds) == 1 && blocks(cmds[0]) { // go-redis sends such a command alone
 		p.blocked.Add(1)
-		return func() { p.blocked.Add(-1) }
+		return ctx, func() { p.blocked.Add(-1) }
 	}
 	p.begun.Add(1)
-	return func() { p.ended.Add(1) }
+	return ctx, func() { p.ended.Add(1) }
 }
 
 func blocks(cmd redis.Cmder) bool {
@@ -77,94 +106,63 @@ func blocks(cmd redis.Cmder) bool {
 	return blocks
 }
 
-// beginClosing closes the auto-pipeliners in the background, once.
-func (p *autoPipeliners) beginClosing() {
+// admitted is a context that also has the values of a held one.
+type admitted struct {
+	context.Context
+	held context.Context
+}
+
+func (a admitted) Value(key any) any {
+	if value := a.Context.Value(key); value != nil {
+		return value
+	}
+	return a.held.Value(key)
+}
+
+// beginFlush makes the auto-pipeliners refuse new commands, and send those that they have. For Shutdown, that is one
+// running call. The result is false if there never was an auto-pipeliner.
+func (p *autoPipeliners) beginFlush() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.closing {
-		return
+	if p.closing || p.facade == nil {
+		p.closing = true
+		return p.facade != nil
 	}
-	if p.closing = true; p.facade == nil {
-		return
-	}
-	// Ask the facade, because an auto-pipeliner hands out others too. It returns the open one, or else a new one.
-	blocking, err := p.facade.AutoPipeline()
-	async, asyncErr := p.facade.AsyncAutoPipeline()
-	if err != nil || asyncErr != nil {
-		return
-	}
-	p.noteAsync(async)
-	p.flushed, p.finish = context.WithCancelCause(context.Background())
-	sent := make(chan struct{})
-	p.stopped.Go(func() {
-		defer close(sent)
-		_ = blocking.Close()
-		_ = blocking.WaitClosed()
-	})
-	p.stopped.Go(func() {
-		_ = async.Close() // waits only for its first caller
-		err := async.WaitClosed()
-		if p.replaced.Wait(); err == nil {
-			p.awaitQueue(blocking, sent)
+	_, release, _ := p.router.Hold(p.held)
+	// The facade would close one kind after the other, so a blocked command of one would delay the queue of the other.
+	for _, current := range []func() (*redis.AutoPipeliner, error){p.facade.AutoPipeline, p.facade.AsyncAutoPipeline} {
+		if auto, err := p.watch(current()); err == nil {
+			p.drains.Go(func() { _ = auto.Close() })
 		}
-		if err != nil && p.begun.Load() != p.ended.Load() {
-			p.finish(ErrClosed) // go-redis gives up after 30 s
-		}
-		p.finish(nil)
-	})
+	}
+	finishing, finish := context.WithCancel(context.Background())
+	p.closing, p.finish, p.closed = true, finish, make(chan struct{})
+	go func() {
+		defer close(p.closed)
+		p.drains.Wait() // the facade would wait in a sync.Once, which stops the clock of package synctest
+		p.flushed.Store(true)
+		release()
+		<-finishing.Done()
+		_ = p.facade.Close() // also waits for those that another auto-pipeliner has handed out
+	}()
+	return true
 }
 
-// awaitQueue waits while the synchronous auto-pipeliner has batches. Its Close also waits for the commands that bypass the
-// queue, such as BLPOP, but these are ordinary calls of the client.
-func (p *autoPipeliners) awaitQueue(auto *redis.AutoPipeliner, closed <-chan struct{}) {
-	for {
+// close closes the auto-pipeliners, but stops waiting if only blocking commands are left. The result waits for the rest.
+func (p *autoPipeliners) close() (await func()) {
+	if !p.beginFlush() {
+		return func() {}
+	}
+	await = func() { <-p.closed }
+	for p.finish(); ; {
 		ended := p.ended.Load()
 		select {
-		case <-closed:
-			return
-		case <-time.After(queueGrace):
-		}
-		if auto.Len() == 0 && p.begun.Load() == ended {
-			return
-		}
-	}
-}
-
-// flush waits for the pending commands. It returns ErrClosed if they were abandoned, and ctx.Err() if ctx ends.
-func (p *autoPipeliners) flush(ctx context.Context) error {
-	if p.beginClosing(); p.flushed == nil {
-		return nil
-	}
-	select {
-	case <-p.flushed.Done():
-	case <-ctx.Done():
-		if p.flushed.Err() == nil {
-			return ctx.Err()
-		}
-	}
-	if context.Cause(p.flushed) == ErrClosed {
-		return ErrClosed
-	}
-	return nil
-}
-
-// abandon ends all waits for a flush that has begun.
-func (p *autoPipeliners) abandon() {
-	if p.finish != nil {
-		p.finish(ErrClosed)
-	}
-}
-
-// flushWhileBusy flushes until only commands that block are left.
-func (p *autoPipeliners) flushWhileBusy() {
-	defer p.abandon()
-	for {
-		ended := p.ended.Load()
-		ctx, cancel := context.WithTimeout(context.Background(), blockedGrace)
-		err := p.flush(ctx)
-		cancel()
-		if err != context.DeadlineExceeded || p.blocked.Load() > 0 && p.begun.Load() == ended {
-			return
+		case <-p.closed:
+			return await
+		case <-time.After(blockedGrace):
+			if p.blocked.Load() > 0 && p.begun.Load() == ended {
+				return await
+			}
 		}
 	}
 }

@@ -174,8 +174,7 @@ func newInvalidClient(err error) *Client {
 		ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) { return nil, err },
 	})
 	_ = c.facade.Close()
-	c.facade = newFacade(&c.hooks, func() (net.Conn, error) { return nil, err })
-	c.Cmdable = c.facade
+	c.setFacade(func() (net.Conn, error) { return nil, err })
 	return c
 }
 

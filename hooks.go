@@ -25,7 +25,6 @@ type hooks struct {
 	chain atomic.Pointer[chain]
 
 	added bool // true after facade.AddHook(h) has returned; see ProcessHook
-	auto  autoPipeliners
 }
 
 type chain struct {
@@ -102,26 +101,24 @@ func (h *hooks) dial(ctx context.Context, network, addr string) (net.Conn, error
 // go-redis would then open a connection and send the command itself. The one exception is the HELLO on a new pub/sub
 // connection.
 func (h *hooks) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
-	// If h.added is true, go-redis may be calling ProcessHook for a new pub/sub connection. (The very first call comes
-	// from AddHook.) Its HELLO must be sent on exactly that connection, so it goes to go-redis and not to the router.
-	// The HELLO of a caller, which an auto-pipeliner passes here too, has another type.
-	if h.added {
-		return func(ctx context.Context, cmd redis.Cmder) error {
-			if _, ok := cmd.(*redis.MapStringInterfaceCmd); ok && cmd.Name() == "hello" {
-				return next(ctx, cmd)
-			}
-			defer h.auto.count(cmd)()
-			return h.chain.Load().process(ctx, cmd)
+	added := h.added // after AddHook, go-redis calls ProcessHook only for a new pub/sub connection
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		if added && isHandshake(cmd) {
+			return next(ctx, cmd)
 		}
+		return h.chain.Load().process(ctx, cmd)
 	}
-	return func(ctx context.Context, cmd redis.Cmder) error { return h.chain.Load().process(ctx, cmd) }
+}
+
+// isHandshake reports whether cmd is the HELLO of go-redis, which must be sent on the connection that it is opening. The
+// HELLO of a caller has another type.
+func isHandshake(cmd redis.Cmder) bool {
+	_, ok := cmd.(*redis.MapStringInterfaceCmd)
+	return ok && cmd.Name() == "hello"
 }
 
 // ProcessPipelineHook does the same as ProcessHook for pipelines.
-func (h *hooks) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
-	if h.added { // an auto-pipeliner calls ProcessPipelineHook for each batch
-		return func(ctx context.Context, cmds []redis.Cmder) error { return h.autoPipeline(ctx, cmds, next) }
-	}
+func (h *hooks) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(ctx context.Context, cmds []redis.Cmder) error { return h.chain.Load().pipeline(ctx, cmds) }
 }
 

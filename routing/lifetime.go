@@ -16,6 +16,7 @@ type lifetime struct {
 	calls   *counters.PerCPU
 	closing atomic.Bool   // no new call may start, unless it is held
 	drained chan struct{} // receives a value when the last call ends during drain
+	idle    atomic.Bool   // a drain has seen all calls end
 
 	spawning sync.Mutex // held while checking `stopped` and calling `spawned.Add`, so that no goroutine starts after Close
 	spawned  sync.WaitGroup
@@ -64,6 +65,11 @@ func (l *lifetime) drain(ctx context.Context) (err error) {
 	l.closing.Store(true)
 	for l.calls.Running() > 0 && err == nil {
 		err = l.await(ctx, l.drained, time.Time{})
+	}
+	if err == nil {
+		l.idle.Store(true)
+	} else if l.idle.Load() {
+		return nil // the Shutdown that has closed the router cut no call short
 	}
 	return err
 }

@@ -60,6 +60,20 @@ func TestClosingSendsTheQueuedCommandsOfAnAutoPipeliner(t *testing.T) {
 			go auto.Incr(c.Context(), "n")
 			synctest.Wait()
 		},
+		"Do, which bypasses the queue": func(c *harness.Cluster, client *slotmesh.Client) {
+			auto, err := client.AutoPipeline()
+			require.NoError(c.T, err)
+			go auto.Do(c.Context(), "incr", "n")
+			synctest.Wait()
+		},
+		"synchronous, while its user closes it": func(c *harness.Cluster, client *slotmesh.Client) {
+			auto, err := client.AutoPipeline()
+			require.NoError(c.T, err)
+			go auto.Incr(c.Context(), "n")
+			synctest.Wait()
+			go auto.Close()
+			synctest.Wait()
+		},
 		"replaced while its user closes it": func(c *harness.Cluster, client *slotmesh.Client) {
 			auto := oneBatch(c.T, client)
 			auto.Incr(c.Context(), "n")
@@ -84,6 +98,23 @@ func TestClosingSendsTheQueuedCommandsOfAnAutoPipeliner(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The client does not know this auto-pipeliner. The test needs real time, because go-redis waits for it in a sync.Once.
+func TestCloseWaitsForADerivedAutoPipelinerThatItsUserIsClosing(t *testing.T) {
+	harness.Sockets(t, func(c *harness.Cluster) {
+		t, client := c.T, c.Connect()
+		delayCommands(client, 300*time.Millisecond)
+		first, err := client.AutoPipeline()
+		require.NoError(t, err)
+		auto, err := first.AsyncAutoPipeline()
+		require.NoError(t, err)
+		incr := auto.Incr(c.Context(), "n")
+		c.Callers.Go(func() { _ = auto.Close() })
+		c.Eventually("it is closing", auto.IsClosed)
+		require.NoError(t, client.Close())
+		require.NoError(t, incr.Err())
+	})
 }
 
 func TestSecondClosingWaitsForTheQueuedCommandsToo(t *testing.T) {
@@ -134,7 +165,7 @@ func TestClosingEndsABlockedCommandOfAnAutoPipeliner(t *testing.T) {
 	})
 }
 
-func TestBlockedCommandOfTheSynchronousAutoPipelinerIsAnOrdinaryCall(t *testing.T) {
+func TestShutdownRefusesNewCallsWhileAnAutoPipelinerIsBlocked(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		t, ctx, client, start := c.T, c.Context(), c.Connect(), time.Now()
 		auto, err := client.AutoPipeline()
@@ -142,11 +173,10 @@ func TestBlockedCommandOfTheSynchronousAutoPipelinerIsAnOrdinaryCall(t *testing.
 		go auto.BLPop(ctx, 0, "empty")
 		synctest.Wait()
 		result := beginEnding(ctx, client, func(ctx context.Context, client *slotmesh.Client) error { return client.Shutdown(ctx).Err() })
-		time.Sleep(200 * time.Millisecond)
 		require.ErrorIs(t, client.Set(ctx, "k", "v", 0).Err(), slotmesh.ErrClosed)
 		require.NoError(t, client.Close())
-		<-result
-		require.Less(t, time.Since(start), time.Second)
+		require.ErrorIs(t, <-result, slotmesh.ErrClosed)
+		require.Less(t, time.Since(start), 2*time.Second)
 	})
 }
 
