@@ -53,6 +53,10 @@ const replicaPatience = 500 * time.Millisecond
 // errors.
 const tlsPatience = 4 * time.Second
 
+// patientWait is the default of MaxWait. With at least that, a call also waits for a connection that is merely slow, as it
+// would with go-redis. Who sets less prefers an error.
+const patientWait = 4 * time.Second
+
 // nextStep determines how long op may wait, and then asks the policy what to do after the failed attempt.
 func (r *Router) nextStep(ctx context.Context, op *Op, a Attempt, now time.Time) Step {
 	s := op.retry
@@ -62,6 +66,11 @@ func (r *Router) nextStep(ctx context.Context, op *Op, a Attempt, now time.Time)
 	}
 	if a.MaxWait = maxWaitOf(r.cluster.limitWait(ctx)); !s.waitsSince.IsZero() {
 		a.Waited = now.Sub(s.waitsSince)
+	}
+	if a.Fault == FaultNodeDown && maxWaitOf(ctx) == 0 && (a.MaxWait == noWait || a.Left == NoDeadline && r.policy.MaxWait >= patientWait) {
+		if d := s.node.Pool.Patience(); d > 0 {
+			a.MaxWait = r.policy.MaxWait + d
+		}
 	}
 	d, short := r.shortWait(op)
 	if short {

@@ -41,24 +41,25 @@ func (p *Pool) connect(ctx context.Context, opts conn.Options) (*conn.Conn, erro
 
 // open opens a connection and does the handshake. It adds the options that all connections have to opts. If there is a
 // Listener, it also enables CLIENT TRACKING.
-func (p *Pool) open(ctx context.Context, opts conn.Options) (*conn.Conn, error) {
+func (p *Pool) open(ctx context.Context, opts conn.Options) (_ *conn.Conn, err error) {
 	p.dials.Add(1)
+	report := p.trouble.watch(ctx)
+	defer func() { report(err) }()
 	p.mu.Lock()
 	generation := p.generation
 	p.mu.Unlock()
-	if p.opts.DialTimeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = fairtime.WithTimeout(ctx, p.opts.DialTimeout)
-		defer cancel()
-	}
 	begun := time.Now()
-	nc, err := dial(ctx, p.opts.Dial)
+	dialing, cancel := p.withDialTimeout(ctx)
+	defer cancel()
+	nc, err := dial(dialing, p.opts.Dial)
 	if err != nil {
 		p.failures.Add(1)
 		return nil, p.orClosed(&ConnectError{Err: withHint(err)})
 	}
 	renewals := p.renewals.Load()
-	c, _, err := Open(ctx, nc, p.opts.Handshake, p.connOptions(opts))
+	greeting, cancel := p.withDialTimeout(ctx)
+	defer cancel()
+	c, _, err := Open(greeting, nc, p.opts.Handshake, p.connOptions(opts))
 	if err != nil {
 		p.failures.Add(1)
 		if err = withHint(err); !p.connected.Load() {
@@ -74,6 +75,13 @@ func (p *Pool) open(ctx context.Context, opts conn.Options) (*conn.Conn, error) 
 	p.anyConnectTime.add(took)
 	c.Generation, c.Renewals = generation, renewals
 	return c, nil
+}
+
+func (p *Pool) withDialTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	if p.opts.DialTimeout <= 0 {
+		return ctx, func() {}
+	}
+	return fairtime.WithTimeout(ctx, p.opts.DialTimeout)
 }
 
 // dial calls PoolOptions.Dial. A dialer keeps the first deadline that it sees, although that of package fairtime moves.

@@ -140,6 +140,7 @@ func (m *monitor) somethingIsLateLocked() bool {
 // The node is working, so the delay must be a problem of that connection.
 func (m *monitor) noteAnswer() {
 	m.endSilence()
+	m.pool.trouble.kind.Store(noTrouble)
 	for _, l := range m.takeLateReplies() {
 		l.conn.MarkStalled(l.reply) // first, or the calls that wait for the node would rush into this connection
 	}
@@ -198,6 +199,7 @@ func (m *monitor) noteLateReply(c *conn.Conn, reply int64) {
 		return
 	}
 	m.lateReplies = append(m.lateReplies, lateReply{c, reply})
+	m.pool.trouble.kind.Store(silent)
 	m.startWatchingLocked()
 }
 

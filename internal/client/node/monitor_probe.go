@@ -91,7 +91,7 @@ func (m *monitor) sendProbe(n int) (err error) {
 		return err
 	}
 	defer func() {
-		if report(err); errors.Is(err, context.DeadlineExceeded) && n >= longProbeEvery-1 {
+		if report(err); errors.Is(err, context.DeadlineExceeded) && (n >= longProbeEvery-1 || m.pool.Patience() > 0) {
 			m.openSlowly()
 		}
 	}()

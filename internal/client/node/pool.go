@@ -50,6 +50,7 @@ type Pool struct {
 	connected                 atomic.Bool   // true once the pool has connected successfully
 	renewals                  atomic.Uint64 // number of calls of RenewCredentials
 
+	trouble        trouble
 	connectTime    ConnectTime
 	anyConnectTime *ConnectTime // see ShareConnectTime
 

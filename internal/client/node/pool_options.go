@@ -16,7 +16,7 @@ type PoolOptions struct {
 	// rely on that.
 	Dial func(ctx context.Context) (net.Conn, error)
 
-	// DialTimeout is the time limit for dialling and the handshake together. 0 or less: no
+	// DialTimeout is the time limit for dialling, and again for the handshake. 0 or less: no
 	// limit.
 	DialTimeout time.Duration
 
