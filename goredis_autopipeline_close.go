@@ -2,6 +2,7 @@ package slotmesh
 
 import (
 	"context"
+	"errors"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -11,32 +12,32 @@ import (
 
 	"github.com/slotmesh/slotmesh/internal/client/command"
 	"github.com/slotmesh/slotmesh/internal/client/decode"
-	"github.com/slotmesh/slotmesh/routing"
 )
 
-// blockedGrace is how long Close waits for auto-pipeliners that have only blocking commands left.
+// blockedGrace is how long closing waits for an auto-pipeliner that has only blocking commands left.
 const blockedGrace = time.Second
 
-// autoPipeliners hands out the auto-pipeliners of a client, and ends them. They have a facade of their own: its hook
-// sees only their commands, and its Close waits for them as in go-redis, without ending the client's subscriptions.
+// autoPipeliners hands out the auto-pipeliners of a client, and ends them. They have a facade of their own, so that its
+// hook sees only their commands, and its Close does not end the client's subscriptions.
 type autoPipeliners struct {
 	hooks      *hooks
-	router     *routing.Router
+	defaults   *redis.AutoPipelineOptions
 	dialPubSub func() (net.Conn, error)
 
 	begun, ended atomic.Int64 // batches, and single commands that do not block
 	blocked      atomic.Int64 // running commands that block
-	flushed      atomic.Bool
-	abandoned    atomic.Bool // go-redis has given up a flush, after 30 s
+	refused      atomic.Bool  // a queued command has ended with ErrClosed
+	timedOut     atomic.Bool  // go-redis has stopped waiting for a flush, after 30 s
 
 	mu      sync.Mutex
-	facade  *redis.Client   // nil before the first auto-pipeliner
-	held    context.Context // admits a call during Shutdown
-	open    sync.Map        // the set of known auto-pipeliners that are not closed
-	drains  sync.WaitGroup  // counts that set
+	facade  *redis.Client  // nil before the first auto-pipeliner
+	open    sync.Map       // the set of known auto-pipeliners that are not closed
+	drains  sync.WaitGroup // counts that set
 	closing bool
-	finish  func() // lets the facade close after the flush
-	closed  chan struct{}
+
+	flushed     <-chan struct{} // closed when the known ones have at most blocking commands left
+	drained     <-chan struct{} // closed when they have ended; set before flushed is closed
+	closeFacade func() <-chan struct{}
 }
 
 // get returns the auto-pipeliner that `from` takes from the facade.
@@ -49,20 +50,17 @@ func (p *autoPipeliners) get(
 		return nil, ErrClosed
 	}
 	if p.facade == nil {
-		held, release, err := p.router.Hold(context.Background())
-		if err != nil {
-			return nil, err
-		}
-		release()
-		p.held, p.facade = held, redis.NewClient(decode.OfflineOptions(p.dialPubSub))
-		hook := &autoPipelineHook{p: p}
+		offline, hook := decode.OfflineOptions(p.dialPubSub), &autoPipelineHook{p: p}
+		offline.AutoPipelineOptions = p.defaults // for those that another auto-pipeliner hands out
+		p.facade = redis.NewClient(offline)
 		p.facade.AddHook(hook)
 		hook.added = true
 	}
 	return p.watch(from(p.facade, o))
 }
 
-// watch counts an auto-pipeliner until it is closed and flushed, whoever closes it.
+// watch counts an auto-pipeliner until it is closed and flushed, whoever closes it. The Close of the facade waits for
+// that too, but in a sync.Once, which stops the clock of package synctest.
 func (p *autoPipeliners) watch(auto *redis.AutoPipeliner, err error) (*redis.AutoPipeliner, error) {
 	if err != nil {
 		return nil, err
@@ -70,31 +68,22 @@ func (p *autoPipeliners) watch(auto *redis.AutoPipeliner, err error) (*redis.Aut
 	if _, known := p.open.LoadOrStore(auto, nil); !known {
 		p.drains.Go(func() {
 			defer p.open.Delete(auto)
-			if auto.WaitClosed() != nil && p.begun.Load() != p.ended.Load() && p.isClosing() {
-				p.abandoned.Store(true)
+			if auto.WaitClosed() != nil {
+				p.timedOut.Store(true)
 			}
 		})
 	}
 	return auto, nil
 }
 
-func (p *autoPipeliners) isClosing() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.closing
-}
-
-// begin returns the context for sending cmds. Call `end` when they have ended.
-func (p *autoPipeliners) begin(ctx context.Context, cmds ...redis.Cmder) (_ context.Context, end func()) {
-	if ctx != nil && !p.flushed.Load() {
-		ctx = admitted{ctx, p.held}
-	}
+// count counts the sending of cmds. Call the result when they have ended.
+func (p *autoPipeliners) count(cmds ...redis.Cmder) (end func()) {
 	if len(cmds) == 1 && blocks(cmds[0]) { // go-redis sends such a command alone
 		p.blocked.Add(1)
-		return ctx, func() { p.blocked.Add(-1) }
+		return func() { p.blocked.Add(-1) }
 	}
 	p.begun.Add(1)
-	return ctx, func() { p.ended.Add(1) }
+	return func() { p.ended.Add(1) }
 }
 
 func blocks(cmd redis.Cmder) bool {
@@ -106,63 +95,93 @@ func blocks(cmd redis.Cmder) bool {
 	return blocks
 }
 
-// admitted is a context that also has the values of a held one.
-type admitted struct {
-	context.Context
-	held context.Context
-}
-
-func (a admitted) Value(key any) any {
-	if value := a.Context.Value(key); value != nil {
-		return value
+// note notes the result of queued commands.
+func (p *autoPipeliners) note(err error) {
+	if errors.Is(err, ErrClosed) {
+		p.refused.Store(true)
 	}
-	return a.held.Value(key)
 }
 
-// beginFlush makes the auto-pipeliners refuse new commands, and send those that they have. For Shutdown, that is one
-// running call. The result is false if there never was an auto-pipeliner.
+// cutShort reports, after close, whether pending commands were not sent.
+func (p *autoPipeliners) cutShort() bool {
+	return p.refused.Load() || p.timedOut.Load() && p.begun.Load() != p.ended.Load()
+}
+
+// beginFlush closes the known auto-pipeliners in the background, once. It returns false if there never was one.
 func (p *autoPipeliners) beginFlush() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.closing || p.facade == nil {
-		p.closing = true
-		return p.facade != nil
+	if !p.closing && p.facade != nil {
+		// Ask the facade, because an auto-pipeliner hands out others too. It returns the open one, or else a new one.
+		blocking, _ := p.watch(p.facade.AutoPipeline())
+		async, _ := p.watch(p.facade.AsyncAutoPipeline())
+		p.flushed = inBackground(func() {
+			// This is the order of go-redis, in which a hook of the first may still use the second.
+			p.await(inBackground(func() { closeAndWait(blocking) }), false)
+			p.drained = inBackground(func() { closeAndWait(async); p.drains.Wait() })
+			p.await(p.drained, true)
+		})
+		p.closeFacade = sync.OnceValue(func() <-chan struct{} {
+			return inBackground(func() { <-p.drained; _ = p.facade.Close() })
+		})
 	}
-	_, release, _ := p.router.Hold(p.held)
-	// The facade would close one kind after the other, so a blocked command of one would delay the queue of the other.
-	for _, current := range []func() (*redis.AutoPipeliner, error){p.facade.AutoPipeline, p.facade.AsyncAutoPipeline} {
-		if auto, err := p.watch(current()); err == nil {
-			p.drains.Go(func() { _ = auto.Close() })
-		}
-	}
-	finishing, finish := context.WithCancel(context.Background())
-	p.closing, p.finish, p.closed = true, finish, make(chan struct{})
-	go func() {
-		defer close(p.closed)
-		p.drains.Wait() // the facade would wait in a sync.Once, which stops the clock of package synctest
-		p.flushed.Store(true)
-		release()
-		<-finishing.Done()
-		_ = p.facade.Close() // also waits for those that another auto-pipeliner has handed out
-	}()
-	return true
+	p.closing = true
+	return p.facade != nil
 }
 
-// close closes the auto-pipeliners, but stops waiting if only blocking commands are left. The result waits for the rest.
+func closeAndWait(auto *redis.AutoPipeliner) {
+	if auto != nil { // the default options may be invalid
+		_ = auto.Close() // waits only for its first caller
+		_ = auto.WaitClosed()
+	}
+}
+
+func inBackground(f func()) <-chan struct{} {
+	done := make(chan struct{})
+	go func() { defer close(done); f() }()
+	return done
+}
+
+// await waits for done, but not for a command that blocks. With whileBusy, it still waits for all other commands.
+func (p *autoPipeliners) await(done <-chan struct{}, whileBusy bool) {
+	for {
+		ended := p.ended.Load()
+		select {
+		case <-done:
+			return
+		case <-time.After(blockedGrace):
+			if p.blocked.Load() > 0 && (!whileBusy || p.begun.Load() == ended) {
+				return
+			}
+		}
+	}
+}
+
+// flush makes the auto-pipeliners refuse new commands, and waits until they have sent those that they have.
+func (p *autoPipeliners) flush(ctx context.Context) error {
+	if !p.beginFlush() {
+		return nil
+	}
+	select {
+	case <-p.flushed:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// close flushes, and then closes the facade, which ends its subscriptions and the auto-pipeliners that are not known.
+// The result waits for the commands that block.
 func (p *autoPipeliners) close() (await func()) {
 	if !p.beginFlush() {
 		return func() {}
 	}
-	await = func() { <-p.closed }
-	for p.finish(); ; {
-		ended := p.ended.Load()
-		select {
-		case <-p.closed:
-			return await
-		case <-time.After(blockedGrace):
-			if p.blocked.Load() > 0 && p.begun.Load() == ended {
-				return await
-			}
-		}
+	<-p.flushed
+	closed := p.closeFacade()
+	select {
+	case <-p.drained:
+		p.await(closed, true)
+	default:
 	}
+	return func() { <-closed }
 }

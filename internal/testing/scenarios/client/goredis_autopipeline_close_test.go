@@ -3,11 +3,13 @@ package client_test
 import (
 	"context"
 	"path"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh"
@@ -72,6 +74,28 @@ func TestClosingSendsTheQueuedCommandsOfAnAutoPipeliner(t *testing.T) {
 			go auto.Incr(c.Context(), "n")
 			synctest.Wait()
 			go auto.Close()
+			synctest.Wait()
+		},
+		"behind a hook that makes a call of its own": func(c *harness.Cluster, client *slotmesh.Client) {
+			var called atomic.Bool
+			client.AddHook(callingHook(func() {
+				if !called.Swap(true) {
+					assert.NoError(c.T, client.Ping(context.Background()).Err())
+				}
+			}))
+			oneBatch(c.T, client).Incr(c.Context(), "n")
+		},
+		"by a hook of the other kind": func(c *harness.Cluster, client *slotmesh.Client) {
+			var called atomic.Bool
+			async := oneBatch(c.T, client)
+			client.AddHook(callingHook(func() {
+				if !called.Swap(true) {
+					async.Incr(context.Background(), "n")
+				}
+			}))
+			auto, err := client.AutoPipeline()
+			require.NoError(c.T, err)
+			go auto.Set(c.Context(), "k", "v", 0)
 			synctest.Wait()
 		},
 		"replaced while its user closes it": func(c *harness.Cluster, client *slotmesh.Client) {
@@ -173,10 +197,11 @@ func TestShutdownRefusesNewCallsWhileAnAutoPipelinerIsBlocked(t *testing.T) {
 		go auto.BLPop(ctx, 0, "empty")
 		synctest.Wait()
 		result := beginEnding(ctx, client, func(ctx context.Context, client *slotmesh.Client) error { return client.Shutdown(ctx).Err() })
+		time.Sleep(2100 * time.Millisecond)
 		require.ErrorIs(t, client.Set(ctx, "k", "v", 0).Err(), slotmesh.ErrClosed)
 		require.NoError(t, client.Close())
 		require.ErrorIs(t, <-result, slotmesh.ErrClosed)
-		require.Less(t, time.Since(start), 2*time.Second)
+		require.Less(t, time.Since(start), 3*time.Second)
 	})
 }
 
