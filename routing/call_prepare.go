@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/client/command"
+	"github.com/slotmesh/slotmesh/internal/client/node"
 	"github.com/slotmesh/slotmesh/internal/client/scripts"
 )
 
@@ -232,7 +233,11 @@ func (r *Router) lookup(ctx context.Context, args []any) (*command.Info, error) 
 		if err == nil || !endedByMaxWait(errors.Unwrap(err)) {
 			return info, err
 		}
-		step, _ := retries.next(r.cluster.limitWait(ctx), r.policy)
+		var unavailable *node.Node
+		if e, ok := errors.AsType[*Error](err); ok && errors.Is(e, ErrCircuitOpen) {
+			unavailable = r.cluster.nodes.Master(e.Addr)
+		}
+		step, _ := retries.next(r.limitWaitFor(ctx, unavailable), r.policy)
 		if step.Action == Stop {
 			return nil, err
 		}

@@ -23,7 +23,7 @@ func (cl *cluster) newTopology(built <-chan struct{}) *topology.Tracker {
 		<-built
 		return cl.query(ctx, addr, cmd)
 	}
-	firstDial := cmp.Or(cl.opts.poolOptions("").DialTimeout, defaultDialTimeout)
+	firstDial := 2 * cmp.Or(cl.opts.poolOptions("").DialTimeout, defaultDialTimeout) // with its handshake
 	return topology.New(topology.Options{
 		Seeds:            cl.opts.Seeds,
 		Load:             cl.opts.LoadSlotMap,

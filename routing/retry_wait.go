@@ -57,6 +57,16 @@ const tlsPatience = 4 * time.Second
 // would with go-redis. Who sets less prefers an error.
 const patientWait = 4 * time.Second
 
+// limitWaitFor is like cluster.limitWait, for a call that has found the node n unavailable. n may be nil.
+func (r *Router) limitWaitFor(ctx context.Context, n *node.Node) context.Context {
+	if n != nil && maxWaitOf(ctx) == 0 && r.policy.MaxWait >= patientWait && (timeLeft(ctx) == NoDeadline || r.cluster.neverWaits()) {
+		if longer := r.policy.MaxWait + n.Pool.Patience(); longer > r.policy.MaxWait { // false after an overflow
+			return WithMaxWait(ctx, longer)
+		}
+	}
+	return r.cluster.limitWait(ctx)
+}
+
 // nextStep determines how long op may wait, and then asks the policy what to do after the failed attempt.
 func (r *Router) nextStep(ctx context.Context, op *Op, a Attempt, now time.Time) Step {
 	s := op.retry
@@ -64,13 +74,12 @@ func (r *Router) nextStep(ctx context.Context, op *Op, a Attempt, now time.Time)
 		step := Policy{}.Next(a)
 		return Step{Action: Stop, Outcome: step.Outcome, Refresh: step.Refresh}
 	}
-	if a.MaxWait = maxWaitOf(r.cluster.limitWait(ctx)); !s.waitsSince.IsZero() {
-		a.Waited = now.Sub(s.waitsSince)
+	var unavailable *node.Node
+	if a.Fault == FaultNodeDown {
+		unavailable = s.node
 	}
-	if a.Fault == FaultNodeDown && maxWaitOf(ctx) == 0 && (a.MaxWait == noWait || a.Left == NoDeadline && r.policy.MaxWait >= patientWait) {
-		if d := s.node.Pool.Patience(); d > 0 {
-			a.MaxWait = r.policy.MaxWait + d
-		}
+	if a.MaxWait = maxWaitOf(r.limitWaitFor(ctx, unavailable)); !s.waitsSince.IsZero() {
+		a.Waited = now.Sub(s.waitsSince)
 	}
 	d, short := r.shortWait(op)
 	if short {

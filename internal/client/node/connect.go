@@ -49,7 +49,7 @@ func (p *Pool) open(ctx context.Context, opts conn.Options) (_ *conn.Conn, err e
 	generation := p.generation
 	p.mu.Unlock()
 	begun := time.Now()
-	dialing, cancel := p.withDialTimeout(ctx)
+	dialing, cancel := withLimit(ctx, p.opts.DialTimeout)
 	defer cancel()
 	nc, err := dial(dialing, p.opts.Dial)
 	if err != nil {
@@ -57,7 +57,7 @@ func (p *Pool) open(ctx context.Context, opts conn.Options) (_ *conn.Conn, err e
 		return nil, p.orClosed(&ConnectError{Err: withHint(err)})
 	}
 	renewals := p.renewals.Load()
-	greeting, cancel := p.withDialTimeout(ctx)
+	greeting, cancel := withLimit(ctx, p.opts.DialTimeout)
 	defer cancel()
 	c, _, err := Open(greeting, nc, p.opts.Handshake, p.connOptions(opts))
 	if err != nil {
@@ -77,11 +77,12 @@ func (p *Pool) open(ctx context.Context, opts conn.Options) (_ *conn.Conn, err e
 	return c, nil
 }
 
-func (p *Pool) withDialTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
-	if p.opts.DialTimeout <= 0 {
+// withLimit returns the context for a dial or for a handshake. A limit of 0 or less is none.
+func withLimit(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
+	if limit <= 0 {
 		return ctx, func() {}
 	}
-	return fairtime.WithTimeout(ctx, p.opts.DialTimeout)
+	return fairtime.WithTimeout(ctx, limit)
 }
 
 // dial calls PoolOptions.Dial. A dialer keeps the first deadline that it sees, although that of package fairtime moves.

@@ -71,6 +71,7 @@ func (p *Pool) Unavailable() error {
 		return nil
 	}
 	if p.monitor.noteDemand(); !p.monitor.watching.Load() {
+		p.trouble.kind.Store(noTrouble) // nobody has looked for a while
 		p.monitor.startWatching()
 	}
 	return err

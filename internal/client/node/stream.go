@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/slotmesh/slotmesh/internal/client/conn"
-	"github.com/slotmesh/slotmesh/internal/client/fairtime"
 )
 
 // OpenStream dials a node, does the handshake, and returns the raw network connection. The caller can then read data
@@ -17,17 +16,16 @@ import (
 // The result `user` is the name of the connection's ACL user. The error is a *ConnectError or ctx.Err().
 func OpenStream(ctx context.Context, opts PoolOptions) (stream net.Conn, user string, err error) {
 	ctx = background(ctx) // mark the dial as one for which no caller waits: Subscribe returns before it finishes
-	if opts.DialTimeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = fairtime.WithTimeout(ctx, opts.DialTimeout)
-		defer cancel()
-	}
-	nc, err := dial(ctx, opts.Dial)
+	dialing, cancel := withLimit(ctx, opts.DialTimeout)
+	defer cancel()
+	nc, err := dial(dialing, opts.Dial)
 	if err != nil {
 		return nil, "", &ConnectError{Err: withHint(err)}
 	}
 	lent := &lentConn{Conn: nc}
-	c, _, err := Open(ctx, lent, opts.Handshake, conn.Options{
+	greeting, cancel := withLimit(ctx, opts.DialTimeout)
+	defer cancel()
+	c, _, err := Open(greeting, lent, opts.Handshake, conn.Options{
 		ReadTimeout: opts.ReadTimeout, WriteTimeout: opts.WriteTimeout, ReadBuffer: borrowedBuffer,
 		ReplyLimits: opts.ReplyLimits,
 	})
@@ -44,15 +42,18 @@ func OpenStream(ctx context.Context, opts PoolOptions) (stream net.Conn, user st
 // ReachesMaster opens a connection and closes it again. It reports whether the server has accepted the connection, and
 // does not say that it is a replica.
 func ReachesMaster(ctx context.Context, opts PoolOptions) (runID string, ok bool) {
-	ctx, cancel := fairtime.WithTimeout(ctx, max(opts.DialTimeout, 5*time.Second))
+	limit := max(opts.DialTimeout, 5*time.Second)
+	dialing, cancel := withLimit(background(ctx), limit)
 	defer cancel()
-	nc, err := dial(background(ctx), opts.Dial)
+	nc, err := dial(dialing, opts.Dial)
 	if err != nil {
 		return "", false
 	}
 	id := new(Identity)
 	opts.Handshake.CheckRole, opts.Handshake.Identity = true, id
-	c, _, err := Open(ctx, nc, opts.Handshake, conn.Options{ReadBuffer: borrowedBuffer, ReplyLimits: opts.ReplyLimits})
+	greeting, cancel := withLimit(ctx, limit)
+	defer cancel()
+	c, _, err := Open(greeting, nc, opts.Handshake, conn.Options{ReadBuffer: borrowedBuffer, ReplyLimits: opts.ReplyLimits})
 	if err != nil {
 		return "", false
 	}

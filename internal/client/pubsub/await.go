@@ -3,8 +3,8 @@ package pubsub
 import "time"
 
 // maxAwait limits how long a subscribe command waits. It is enough to reach one node for the slot map and another for
-// the subscription, or to give up one node and use another.
-func (c *core) maxAwait() time.Duration { return 2 * max(suspectAfter, c.opts.DialTimeout) }
+// the subscription, or to give up one node and use another. Each needs a dial and a handshake.
+func (c *core) maxAwait() time.Duration { return 2 * max(suspectAfter, 2*c.opts.DialTimeout) }
 
 // await waits until the subscriptions of s to the topics have been sent to their nodes, so that a message that the
 // caller publishes next finds them. It does not wait for a node that is unavailable. Hub.mu must be locked; await

@@ -13,7 +13,7 @@ import (
 // readBuffer is the size of the buffer for the messages of a node, in bytes.
 const readBuffer = 16 << 10
 
-// connectTimeout is the time for one attempt to connect, unless Options.DialTimeout is longer.
+// connectTimeout is the time for one attempt to connect, unless Options.DialTimeout allows more for the dial and the handshake.
 const connectTimeout = 10 * time.Second
 
 // A link is the connection to one node.
@@ -51,7 +51,7 @@ func (l *link) run(client context.Context) {
 }
 
 func (l *link) dial() (nc net.Conn, user string, err error) {
-	ctx, cancel := fairtime.WithTimeout(l.ctx, max(connectTimeout, l.hub.opts.DialTimeout)) // needed because users can switch off the dial timeout
+	ctx, cancel := fairtime.WithTimeout(l.ctx, max(connectTimeout, 2*l.hub.opts.DialTimeout)) // needed because users can switch off the dial timeout
 	defer cancel()
 	return l.hub.opts.Connect(ctx, l.node.addr)
 }

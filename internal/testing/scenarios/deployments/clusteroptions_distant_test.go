@@ -121,6 +121,10 @@ func TestConnectionsMayBeAsSlowAsWithGoRedis(t *testing.T) {
 		"credentials": func(o *redis.UniversalOptions) {
 			o.CredentialsProvider = func() (string, string) { time.Sleep(3 * time.Second); return "", "" }
 		},
+		"dial and credentials": func(o *redis.UniversalOptions) {
+			slowDial(4*time.Second, 0)(o)
+			o.CredentialsProvider = func() (string, string) { time.Sleep(4 * time.Second); return "", "" }
+		},
 		"OnConnect beyond DialTimeout": func(o *redis.UniversalOptions) {
 			o.DialTimeout = time.Second
 			o.OnConnect = func(context.Context, *redis.Conn) error { time.Sleep(1500 * time.Millisecond); return nil }

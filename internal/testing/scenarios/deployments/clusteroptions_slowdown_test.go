@@ -113,6 +113,26 @@ func TestCallOutlastsARestartAfterWhichConnectionsAreSlow(t *testing.T) {
 	})
 }
 
+func TestOutageOfLongAgoDoesNotCountAgainstASlowConnection(t *testing.T) {
+	forEachSlowdown(t, 0, func(t *testing.T, s *slowdown) {
+		s.dial.Store(int64(time.Hour))
+		s.disconnect()
+		s.failsAfter(t.Context())
+		time.Sleep(10 * time.Minute)
+		s.dial.Store(int64(4 * time.Second))
+		time.Sleep(time.Minute)
+		require.NoError(t, s.write(t.Context()))
+	})
+}
+
+func TestUnknownCommandWaitsForASlowConnectionToo(t *testing.T) {
+	forEachSlowdown(t, 0, func(t *testing.T, s *slowdown) {
+		s.dial.Store(int64(4800 * time.Millisecond))
+		s.disconnect()
+		require.ErrorContains(t, s.Do(t.Context(), "module.get", harness.KeyOn(0, "k")).Err(), "unknown command")
+	})
+}
+
 func TestCallsWaitForOnlyOneSlowConnectionThatFails(t *testing.T) {
 	for name, dial := range map[string]time.Duration{"no route": 3 * time.Second, "no answer": time.Hour} {
 		t.Run(name, func(t *testing.T) {
