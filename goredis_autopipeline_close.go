@@ -26,14 +26,14 @@ type autoPipeliners struct {
 
 	begun, ended atomic.Int64 // batches, and single commands that do not block
 	blocked      atomic.Int64 // running commands that block
-	refused      atomic.Bool  // a queued command has ended with ErrClosed
+	refused      atomic.Bool  // while closing, a queued command has ended with ErrClosed
 	timedOut     atomic.Bool  // go-redis has stopped waiting for a flush, after 30 s
 
 	mu      sync.Mutex
 	facade  *redis.Client  // nil before the first auto-pipeliner
 	open    sync.Map       // the set of known auto-pipeliners that are not closed
 	drains  sync.WaitGroup // counts that set
-	closing bool
+	closing atomic.Bool    // written under mu
 
 	flushed     <-chan struct{} // closed when the known ones have at most blocking commands left
 	drained     <-chan struct{} // closed when they have ended; set before flushed is closed
@@ -46,7 +46,7 @@ func (p *autoPipeliners) get(
 ) (*redis.AutoPipeliner, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.closing {
+	if p.closing.Load() {
 		return nil, ErrClosed
 	}
 	if p.facade == nil {
@@ -76,14 +76,21 @@ func (p *autoPipeliners) watch(auto *redis.AutoPipeliner, err error) (*redis.Aut
 	return auto, nil
 }
 
-// count counts the sending of cmds. Call the result when they have ended.
-func (p *autoPipeliners) count(cmds ...redis.Cmder) (end func()) {
-	if len(cmds) == 1 && blocks(cmds[0]) { // go-redis sends such a command alone
+// send runs f, which sends cmds, and keeps count. Calls such as DBSize bypass the queue and are not refused by a closed
+// auto-pipeliner, so they count only until closing begins.
+func (p *autoPipeliners) send(queued bool, f func() error, cmds ...redis.Cmder) error {
+	if len(cmds) == 1 && blocks(cmds[0]) { // an auto-pipeliner sends such a command alone
 		p.blocked.Add(1)
-		return func() { p.blocked.Add(-1) }
+		defer p.blocked.Add(-1)
+	} else if queued || !p.closing.Load() {
+		p.begun.Add(1)
+		defer p.ended.Add(1)
 	}
-	p.begun.Add(1)
-	return func() { p.ended.Add(1) }
+	err := f()
+	if queued && p.closing.Load() && errors.Is(err, ErrClosed) {
+		p.refused.Store(true)
+	}
+	return err
 }
 
 func blocks(cmd redis.Cmder) bool {
@@ -95,14 +102,7 @@ func blocks(cmd redis.Cmder) bool {
 	return blocks
 }
 
-// note notes the result of queued commands.
-func (p *autoPipeliners) note(err error) {
-	if errors.Is(err, ErrClosed) {
-		p.refused.Store(true)
-	}
-}
-
-// cutShort reports, after close, whether pending commands were not sent.
+// cutShort reports, after close, whether closing has ended pending commands.
 func (p *autoPipeliners) cutShort() bool {
 	return p.refused.Load() || p.timedOut.Load() && p.begun.Load() != p.ended.Load()
 }
@@ -111,21 +111,20 @@ func (p *autoPipeliners) cutShort() bool {
 func (p *autoPipeliners) beginFlush() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.closing && p.facade != nil {
+	if !p.closing.Swap(true) && p.facade != nil {
 		// Ask the facade, because an auto-pipeliner hands out others too. It returns the open one, or else a new one.
 		blocking, _ := p.watch(p.facade.AutoPipeline())
 		async, _ := p.watch(p.facade.AsyncAutoPipeline())
 		p.flushed = inBackground(func() {
 			// This is the order of go-redis, in which a hook of the first may still use the second.
-			p.await(inBackground(func() { closeAndWait(blocking) }), false)
+			p.await(inBackground(func() { closeAndWait(blocking) }))
 			p.drained = inBackground(func() { closeAndWait(async); p.drains.Wait() })
-			p.await(p.drained, true)
+			p.await(p.drained)
 		})
 		p.closeFacade = sync.OnceValue(func() <-chan struct{} {
 			return inBackground(func() { <-p.drained; _ = p.facade.Close() })
 		})
 	}
-	p.closing = true
 	return p.facade != nil
 }
 
@@ -142,15 +141,15 @@ func inBackground(f func()) <-chan struct{} {
 	return done
 }
 
-// await waits for done, but not for a command that blocks. With whileBusy, it still waits for all other commands.
-func (p *autoPipeliners) await(done <-chan struct{}, whileBusy bool) {
+// await waits for done, or until only commands that block are left.
+func (p *autoPipeliners) await(done <-chan struct{}) {
 	for {
 		ended := p.ended.Load()
 		select {
 		case <-done:
 			return
 		case <-time.After(blockedGrace):
-			if p.blocked.Load() > 0 && (!whileBusy || p.begun.Load() == ended) {
+			if p.blocked.Load() > 0 && p.begun.Load() == ended {
 				return
 			}
 		}
@@ -180,7 +179,7 @@ func (p *autoPipeliners) close() (await func()) {
 	closed := p.closeFacade()
 	select {
 	case <-p.drained:
-		p.await(closed, true)
+		p.await(closed)
 	default:
 	}
 	return func() { <-closed }

@@ -85,16 +85,18 @@ func TestClosingSendsTheQueuedCommandsOfAnAutoPipeliner(t *testing.T) {
 			}))
 			oneBatch(c.T, client).Incr(c.Context(), "n")
 		},
-		"by a hook of the other kind": func(c *harness.Cluster, client *slotmesh.Client) {
-			var called atomic.Bool
+		"by a hook of the other kind, beside a blocked command": func(c *harness.Cluster, client *slotmesh.Client) {
+			var calls atomic.Int32
 			async := oneBatch(c.T, client)
 			client.AddHook(callingHook(func() {
-				if !called.Swap(true) {
+				if calls.Add(1) == 2 {
 					async.Incr(context.Background(), "n")
 				}
 			}))
 			auto, err := client.AutoPipeline()
 			require.NoError(c.T, err)
+			go auto.BLPop(c.Context(), time.Second, "empty")
+			synctest.Wait()
 			go auto.Set(c.Context(), "k", "v", 0)
 			synctest.Wait()
 		},
@@ -174,7 +176,8 @@ func TestClosingEndsABlockedCommandOfAnAutoPipeliner(t *testing.T) {
 		pop := oneBatch(t, client).BLPop(c.Context(), 0, "empty")
 		go func() {
 			for auto := oneBatch(t, client); ; time.Sleep(100 * time.Millisecond) {
-				if _, err := auto.Pipelined(c.Context(), func(p redis.Pipeliner) error { return p.Ping(c.Context()).Err() }); err != nil {
+				_, err := auto.Pipelined(c.Context(), func(p redis.Pipeliner) error { return p.Ping(c.Context()).Err() })
+				if err != nil || auto.DBSize(c.Context()).Err() != nil {
 					return
 				}
 			}
