@@ -19,10 +19,10 @@ import (
 // a new *redis.Subscription at that point. PubSub.Channel gives no such sign. Stats counts the interruptions and the
 // dropped messages.
 //
-// If the node is up, it has the subscription when Subscribe returns. Subscribe waits for this for at most four times the time limit
-// of a dial, or until the deadline of ctx. If the node refuses (for example, for lack of permission), or has not
-// confirmed after that wait and 5 s in all,
-// PubSub.Receive returns one error for all channels that fail for this cause. The client keeps trying.
+// If the node is up, it has the subscription when Subscribe returns. Subscribe waits for the first slot map and then for
+// this, each for at most twice the time limit of a dial, or until the deadline of ctx. If the node refuses (for example, for
+// lack of permission), or has not confirmed after that wait and 5 s in all, PubSub.Receive returns one error for all
+// channels that fail for this cause. The client keeps trying.
 //
 // All subscriptions share one connection per node.
 //

@@ -2,9 +2,9 @@ package pubsub
 
 import "time"
 
-// maxAwait limits how long a subscribe command waits. It is enough to reach one node for the slot map and another for
-// the subscription, or to give up one node and use another. Each needs a dial and a handshake.
-func (c *core) maxAwait() time.Duration { return 2 * max(suspectAfter, 2*c.opts.DialTimeout) }
+// maxAwait limits how long a subscribe command waits for the first slot map, and then for the nodes. It is enough for a
+// slow dial and a slow handshake, or to give up one node and use another.
+func (c *core) maxAwait() time.Duration { return 2 * max(suspectAfter, c.opts.DialTimeout) }
 
 // await waits until the subscriptions of s to the topics have been sent to their nodes, so that a message that the
 // caller publishes next finds them. It does not wait for a node that is unavailable. Hub.mu must be locked; await
@@ -16,12 +16,14 @@ func (c *core) maxAwait() time.Duration { return 2 * max(suspectAfter, 2*c.opts.
 func (s *Subscriber) await(topics []Topic, confirmed bool) {
 	h := s.hub
 	var timeout <-chan time.Time
+	hasMap := h.core.slots != nil
 	for len(topics) > 0 && !h.closed {
 		if sub := h.core.topics[topics[0]]; sub == nil || !h.core.underway(sub, confirmed, time.Now()) {
 			topics = topics[1:]
 			continue
 		}
-		if timeout == nil {
+		if timeout == nil || !hasMap && h.core.slots != nil {
+			hasMap = h.core.slots != nil
 			limit := h.core.maxAwait()
 			if !s.writeDeadline.IsZero() {
 				limit = min(limit, time.Until(s.writeDeadline))

@@ -199,6 +199,11 @@ func (c *core) newPlacement(sub *subscription) *placement {
 
 // setSlots is called for each new slot map.
 func (c *core) setSlots(slots *slotmap.Map, now time.Time) {
+	if c.slots == nil {
+		for sub := range c.interrupted {
+			sub.since = now // see maxAwait
+		}
+	}
 	c.slots, c.members = slots, make(map[string]bool)
 	for _, shard := range slots.Shards() {
 		c.members[shard.Master.Addr] = true
