@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -79,7 +80,7 @@ func (p *autoPipeliners) watch(auto *redis.AutoPipeliner, err error) (*redis.Aut
 // send runs f, which sends cmds, and keeps count. Calls such as DBSize bypass the queue and are not refused by a closed
 // auto-pipeliner, so they count only until closing begins.
 func (p *autoPipeliners) send(queued bool, f func() error, cmds ...redis.Cmder) error {
-	if len(cmds) == 1 && blocks(cmds[0]) { // an auto-pipeliner sends such a command alone
+	if (!queued || len(cmds) == 1) && slices.ContainsFunc(cmds, blocks) { // a queue sends such a command alone
 		p.blocked.Add(1)
 		defer p.blocked.Add(-1)
 	} else if queued || !p.closing.Load() {
@@ -108,7 +109,10 @@ func (p *autoPipeliners) cutShort() bool {
 }
 
 // beginFlush closes the known auto-pipeliners in the background, once. It returns false if there never was one.
-func (p *autoPipeliners) beginFlush() bool {
+//
+// With inTurn, the asynchronous one comes second, as in go-redis, so that a hook of the first may still use it. Shutdown
+// cannot afford that: its context might end before the second has begun.
+func (p *autoPipeliners) beginFlush(inTurn bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.closing.Swap(true) && p.facade != nil {
@@ -116,8 +120,9 @@ func (p *autoPipeliners) beginFlush() bool {
 		blocking, _ := p.watch(p.facade.AutoPipeline())
 		async, _ := p.watch(p.facade.AsyncAutoPipeline())
 		p.flushed = inBackground(func() {
-			// This is the order of go-redis, in which a hook of the first may still use the second.
-			p.await(inBackground(func() { closeAndWait(blocking) }))
+			if first := inBackground(func() { closeAndWait(blocking) }); inTurn {
+				p.await(first)
+			}
 			p.drained = inBackground(func() { closeAndWait(async); p.drains.Wait() })
 			p.await(p.drained)
 		})
@@ -158,7 +163,7 @@ func (p *autoPipeliners) await(done <-chan struct{}) {
 
 // flush makes the auto-pipeliners refuse new commands, and waits until they have sent those that they have.
 func (p *autoPipeliners) flush(ctx context.Context) error {
-	if !p.beginFlush() {
+	if !p.beginFlush(false) {
 		return nil
 	}
 	select {
@@ -172,7 +177,7 @@ func (p *autoPipeliners) flush(ctx context.Context) error {
 // close flushes, and then closes the facade, which ends its subscriptions and the auto-pipeliners that are not known.
 // The result waits for the commands that block.
 func (p *autoPipeliners) close() (await func()) {
-	if !p.beginFlush() {
+	if !p.beginFlush(true) {
 		return func() {}
 	}
 	<-p.flushed

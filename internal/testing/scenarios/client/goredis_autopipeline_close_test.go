@@ -85,21 +85,6 @@ func TestClosingSendsTheQueuedCommandsOfAnAutoPipeliner(t *testing.T) {
 			}))
 			oneBatch(c.T, client).Incr(c.Context(), "n")
 		},
-		"by a hook of the other kind, beside a blocked command": func(c *harness.Cluster, client *slotmesh.Client) {
-			var calls atomic.Int32
-			async := oneBatch(c.T, client)
-			client.AddHook(callingHook(func() {
-				if calls.Add(1) == 2 {
-					async.Incr(context.Background(), "n")
-				}
-			}))
-			auto, err := client.AutoPipeline()
-			require.NoError(c.T, err)
-			go auto.BLPop(c.Context(), time.Second, "empty")
-			synctest.Wait()
-			go auto.Set(c.Context(), "k", "v", 0)
-			synctest.Wait()
-		},
 		"replaced while its user closes it": func(c *harness.Cluster, client *slotmesh.Client) {
 			auto := oneBatch(c.T, client)
 			auto.Incr(c.Context(), "n")
@@ -124,6 +109,43 @@ func TestClosingSendsTheQueuedCommandsOfAnAutoPipeliner(t *testing.T) {
 			})
 		})
 	}
+}
+
+// blockSynchronous starts an endless BLPOP on the synchronous auto-pipeliner.
+func blockSynchronous(c *harness.Cluster, client *slotmesh.Client) *redis.AutoPipeliner {
+	auto, err := client.AutoPipeline()
+	require.NoError(c.T, err)
+	go auto.BLPop(c.Context(), 0, "empty")
+	synctest.Wait()
+	return auto
+}
+
+func TestCloseLetsAHookOfTheSynchronousAutoPipelinerUseTheOther(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		client := c.Connect()
+		auto, async := blockSynchronous(c, client), oneBatch(c.T, client)
+		var called atomic.Bool
+		delayCommands(client, 5*time.Second)
+		client.AddHook(callingHook(func() {
+			if !called.Swap(true) {
+				async.Incr(context.Background(), "n")
+			}
+		}))
+		go auto.Set(c.Context(), "k", "v", 0)
+		synctest.Wait()
+		require.NoError(c.T, client.Close())
+		require.Equal(c.T, "1", c.Client.Get(c.Context(), "n").Val())
+	})
+}
+
+func TestShortShutdownFlushesBesideABlockedCommand(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		client := c.Connect()
+		blockSynchronous(c, client)
+		incr := oneBatch(c.T, client).Incr(c.Context(), "n")
+		require.ErrorIs(c.T, client.Shutdown(c.Within(time.Millisecond)).Err(), context.DeadlineExceeded)
+		require.NoError(c.T, incr.Err())
+	})
 }
 
 // The client does not know this auto-pipeliner. The test needs real time, because go-redis waits for it in a sync.Once.
@@ -195,16 +217,13 @@ func TestClosingEndsABlockedCommandOfAnAutoPipeliner(t *testing.T) {
 func TestShutdownRefusesNewCallsWhileAnAutoPipelinerIsBlocked(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		t, ctx, client, start := c.T, c.Context(), c.Connect(), time.Now()
-		auto, err := client.AutoPipeline()
-		require.NoError(t, err)
-		go auto.BLPop(ctx, 0, "empty")
-		synctest.Wait()
+		blockSynchronous(c, client)
 		result := beginEnding(ctx, client, func(ctx context.Context, client *slotmesh.Client) error { return client.Shutdown(ctx).Err() })
-		time.Sleep(2100 * time.Millisecond)
+		time.Sleep(1100 * time.Millisecond)
 		require.ErrorIs(t, client.Set(ctx, "k", "v", 0).Err(), slotmesh.ErrClosed)
 		require.NoError(t, client.Close())
 		require.ErrorIs(t, <-result, slotmesh.ErrClosed)
-		require.Less(t, time.Since(start), 3*time.Second)
+		require.Less(t, time.Since(start), 2*time.Second)
 	})
 }
 
