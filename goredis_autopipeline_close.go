@@ -36,9 +36,19 @@ type autoPipeliners struct {
 	drains  sync.WaitGroup // counts that set
 	closing atomic.Bool    // written under mu
 
-	flushed     <-chan struct{} // closed when the known ones have at most blocking commands left
-	drained     <-chan struct{} // closed when they have ended; set before flushed is closed
-	closeFacade func() <-chan struct{}
+	// beginClosing sets the steps of closing.
+	closeSync, closeAsync, drain, closeFacade step
+}
+
+// A step begins some work in the background, once. The channel is closed when the work has ended.
+type step func() <-chan struct{}
+
+func newStep(work func()) step {
+	return sync.OnceValue(func() <-chan struct{} {
+		done := make(chan struct{})
+		go func() { defer close(done); work() }()
+		return done
+	})
 }
 
 // get returns the auto-pipeliner that `from` takes from the facade.
@@ -108,84 +118,76 @@ func (p *autoPipeliners) cutShort() bool {
 	return p.refused.Load() || p.timedOut.Load() && p.begun.Load() != p.ended.Load()
 }
 
-// beginFlush closes the known auto-pipeliners in the background, once. It returns false if there never was one.
-//
-// With inTurn, the asynchronous one comes second, as in go-redis, so that a hook of the first may still use it. Shutdown
-// cannot afford that: its context might end before the second has begun.
-func (p *autoPipeliners) beginFlush(inTurn bool) bool {
+// beginClosing refuses further auto-pipeliners. It returns false if there never was one.
+func (p *autoPipeliners) beginClosing() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.closing.Swap(true) && p.facade != nil {
 		// Ask the facade, because an auto-pipeliner hands out others too. It returns the open one, or else a new one.
-		blocking, _ := p.watch(p.facade.AutoPipeline())
-		async, _ := p.watch(p.facade.AsyncAutoPipeline())
-		p.flushed = inBackground(func() {
-			if first := inBackground(func() { closeAndWait(blocking) }); inTurn {
-				p.await(first)
-			}
-			p.drained = inBackground(func() { closeAndWait(async); p.drains.Wait() })
-			p.await(p.drained)
-		})
-		p.closeFacade = sync.OnceValue(func() <-chan struct{} {
-			return inBackground(func() { <-p.drained; _ = p.facade.Close() })
-		})
+		p.closeSync = closing(p.watch(p.facade.AutoPipeline()))
+		p.closeAsync = closing(p.watch(p.facade.AsyncAutoPipeline()))
+		p.drain = newStep(p.drains.Wait)
+		p.closeFacade = newStep(func() { <-p.drain(); _ = p.facade.Close() })
 	}
 	return p.facade != nil
 }
 
-func closeAndWait(auto *redis.AutoPipeliner) {
-	if auto != nil { // the default options may be invalid
-		_ = auto.Close() // waits only for its first caller
-		_ = auto.WaitClosed()
-	}
+// closing returns the step in which an auto-pipeliner refuses new commands, and sends those that it has.
+func closing(auto *redis.AutoPipeliner, err error) step {
+	return newStep(func() {
+		if err == nil { // the default options may be invalid
+			_ = auto.Close() // waits only for its first caller
+			_ = auto.WaitClosed()
+		}
+	})
 }
 
-func inBackground(f func()) <-chan struct{} {
-	done := make(chan struct{})
-	go func() { defer close(done); f() }()
-	return done
-}
-
-// await waits for done, or until only commands that block are left.
-func (p *autoPipeliners) await(done <-chan struct{}) {
+// await waits for a step, or until only commands that block are left.
+func (p *autoPipeliners) await(ctx context.Context, s step) (done bool, _ error) {
 	for {
 		ended := p.ended.Load()
 		select {
-		case <-done:
-			return
+		case <-s():
+			return true, nil
+		case <-ctx.Done():
+			return false, ctx.Err()
 		case <-time.After(blockedGrace):
 			if p.blocked.Load() > 0 && p.begun.Load() == ended {
-				return
+				return false, nil
 			}
 		}
 	}
 }
 
-// flush makes the auto-pipeliners refuse new commands, and waits until they have sent those that they have.
+// flush is the first part of Shutdown. The asynchronous auto-pipeliner comes first, because nobody may be waiting for its
+// commands, and ctx may end early.
 func (p *autoPipeliners) flush(ctx context.Context) error {
-	if !p.beginFlush(false) {
+	if !p.beginClosing() {
 		return nil
 	}
 	select {
-	case <-p.flushed:
-		return nil
+	case <-p.closeAsync():
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+	p.closeSync()
+	_, err := p.await(ctx, p.drain)
+	return err
 }
 
-// close flushes, and then closes the facade, which ends its subscriptions and the auto-pipeliners that are not known.
+// close is the first part of Close. It has the order of go-redis, in which a hook of the synchronous auto-pipeliner may
+// still use the other. The facade then ends its subscriptions, and the auto-pipeliners that are not known.
+//
 // The result waits for the commands that block.
 func (p *autoPipeliners) close() (await func()) {
-	if !p.beginFlush(true) {
+	if !p.beginClosing() {
 		return func() {}
 	}
-	<-p.flushed
-	closed := p.closeFacade()
-	select {
-	case <-p.drained:
-		p.await(closed)
-	default:
+	ctx := context.Background()
+	_, _ = p.await(ctx, p.closeSync)
+	p.closeAsync()
+	if drained, _ := p.await(ctx, p.drain); drained {
+		_, _ = p.await(ctx, p.closeFacade)
 	}
-	return func() { <-closed }
+	return func() { <-p.closeFacade() }
 }

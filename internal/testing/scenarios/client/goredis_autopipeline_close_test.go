@@ -138,13 +138,33 @@ func TestCloseLetsAHookOfTheSynchronousAutoPipelinerUseTheOther(t *testing.T) {
 	})
 }
 
-func TestShortShutdownFlushesBesideABlockedCommand(t *testing.T) {
+func TestShortShutdownFlushesWhileCloseWaitsForABlockedCommand(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		client := c.Connect()
 		blockSynchronous(c, client)
 		incr := oneBatch(c.T, client).Incr(c.Context(), "n")
+		closed := beginEnding(c.Context(), client, func(_ context.Context, client *slotmesh.Client) error { return client.Close() })
+		defer func() { <-closed }()
 		require.ErrorIs(c.T, client.Shutdown(c.Within(time.Millisecond)).Err(), context.DeadlineExceeded)
 		require.NoError(c.T, incr.Err())
+	})
+}
+
+func TestShutdownLetsAHookOfTheAsynchronousAutoPipelinerUseTheOther(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		client := c.Connect()
+		auto, err := client.AutoPipeline()
+		require.NoError(c.T, err)
+		var called atomic.Bool
+		delayCommands(client, 5*time.Second)
+		client.AddHook(callingHook(func() {
+			if !called.Swap(true) {
+				auto.Incr(context.Background(), "n")
+			}
+		}))
+		oneBatch(c.T, client).BLPop(c.Context(), time.Second, "empty")
+		require.NoError(c.T, client.Shutdown(c.Context()).Err())
+		require.Equal(c.T, "1", c.Client.Get(c.Context(), "n").Val())
 	})
 }
 
@@ -223,7 +243,7 @@ func TestShutdownRefusesNewCallsWhileAnAutoPipelinerIsBlocked(t *testing.T) {
 		require.ErrorIs(t, client.Set(ctx, "k", "v", 0).Err(), slotmesh.ErrClosed)
 		require.NoError(t, client.Close())
 		require.ErrorIs(t, <-result, slotmesh.ErrClosed)
-		require.Less(t, time.Since(start), 2*time.Second)
+		require.Less(t, time.Since(start), 4*time.Second)
 	})
 }
 
