@@ -2,7 +2,6 @@ package slotmesh
 
 import (
 	"context"
-	"errors"
 	"net"
 	"slices"
 	"sync"
@@ -15,7 +14,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/decode"
 )
 
-// blockedGrace is how long closing waits for an auto-pipeliner that has only blocking commands left.
+// blockedGrace is how long Close waits for an auto-pipeliner that has only blocking commands left.
 const blockedGrace = time.Second
 
 // autoPipeliners hands out the auto-pipeliners of a client, and ends them. They have a facade of their own, so that its
@@ -27,37 +26,27 @@ type autoPipeliners struct {
 
 	begun, ended atomic.Int64 // batches, and single commands that do not block
 	blocked      atomic.Int64 // running commands that block
-	refused      atomic.Bool  // while closing, a queued command has ended with ErrClosed
-	timedOut     atomic.Bool  // go-redis has stopped waiting for a flush, after 30 s
+	closing      atomic.Bool
+	timedOut     atomic.Bool // go-redis has stopped waiting for a flush, after 30 s
 
-	mu      sync.Mutex
-	facade  *redis.Client  // nil before the first auto-pipeliner
-	open    sync.Map       // the set of known auto-pipeliners that are not closed
-	drains  sync.WaitGroup // counts that set
-	closing atomic.Bool    // written under mu
-
-	// beginClosing sets the steps of closing.
-	closeSync, closeAsync, drain, closeFacade step
+	mu           sync.Mutex
+	facade       *redis.Client // nil before the first auto-pipeliner
+	sync, async  autoKind
+	facadeClosed <-chan struct{} // nil before Close
 }
 
-// A step begins some work in the background, once. The channel is closed when the work has ended.
-type step func() <-chan struct{}
-
-func newStep(work func()) step {
-	return sync.OnceValue(func() <-chan struct{} {
-		done := make(chan struct{})
-		go func() { defer close(done); work() }()
-		return done
-	})
+// An autoKind stands for the synchronous or the asynchronous auto-pipeliners. A user who closes one gets another.
+type autoKind struct {
+	last    *redis.AutoPipeliner
+	open    sync.WaitGroup  // counts those that were handed out and are not flushed yet
+	flushed <-chan struct{} // nil before end
 }
 
-// get returns the auto-pipeliner that `from` takes from the facade.
-func (p *autoPipeliners) get(
-	from func(*redis.Client, *redis.AutoPipelineOptions) (*redis.AutoPipeliner, error), o *redis.AutoPipelineOptions,
-) (*redis.AutoPipeliner, error) {
+// get returns the open auto-pipeliner of a kind, or else a new one.
+func (p *autoPipeliners) get(k *autoKind, o *redis.AutoPipelineOptions) (*redis.AutoPipeliner, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.closing.Load() {
+	if k.flushed != nil || p.closing.Load() {
 		return nil, ErrClosed
 	}
 	if p.facade == nil {
@@ -67,41 +56,40 @@ func (p *autoPipeliners) get(
 		p.facade.AddHook(hook)
 		hook.added = true
 	}
-	return p.watch(from(p.facade, o))
+	return p.getLocked(k, o)
 }
 
-// watch counts an auto-pipeliner until it is closed and flushed, whoever closes it. The Close of the facade waits for
-// that too, but in a sync.Once, which stops the clock of package synctest.
-func (p *autoPipeliners) watch(auto *redis.AutoPipeliner, err error) (*redis.AutoPipeliner, error) {
-	if err != nil {
-		return nil, err
+func (p *autoPipeliners) getLocked(k *autoKind, o *redis.AutoPipelineOptions) (*redis.AutoPipeliner, error) {
+	get := p.facade.AutoPipelineWithOptions
+	if k == &p.async {
+		get = p.facade.AsyncAutoPipelineWithOptions
 	}
-	if _, known := p.open.LoadOrStore(auto, nil); !known {
-		p.drains.Go(func() {
-			defer p.open.Delete(auto)
+	auto, err := get(o)
+	if err == nil && auto != k.last {
+		// The Close of the facade waits for it too, but in a sync.Once, which stops the clock of package synctest.
+		k.last = auto
+		k.open.Go(func() {
 			if auto.WaitClosed() != nil {
 				p.timedOut.Store(true)
 			}
 		})
 	}
-	return auto, nil
+	return auto, err
 }
 
-// send runs f, which sends cmds, and keeps count. Calls such as DBSize bypass the queue and are not refused by a closed
-// auto-pipeliner, so they count only until closing begins.
-func (p *autoPipeliners) send(queued bool, f func() error, cmds ...redis.Cmder) error {
-	if (!queued || len(cmds) == 1) && slices.ContainsFunc(cmds, blocks) { // a queue sends such a command alone
+// count counts the sending of cmds. Call the result when they have ended. Calls such as DBSize bypass the queue and are
+// not refused by a closed auto-pipeliner, so they count only until Close begins.
+func (p *autoPipeliners) count(queued bool, cmds ...redis.Cmder) (end func()) {
+	switch {
+	case (!queued || len(cmds) == 1) && slices.ContainsFunc(cmds, blocks): // a queue sends such a command alone
 		p.blocked.Add(1)
-		defer p.blocked.Add(-1)
-	} else if queued || !p.closing.Load() {
+		return func() { p.blocked.Add(-1) }
+	case queued || !p.closing.Load():
 		p.begun.Add(1)
-		defer p.ended.Add(1)
+		return func() { p.ended.Add(1) }
+	default:
+		return func() {}
 	}
-	err := f()
-	if queued && p.closing.Load() && errors.Is(err, ErrClosed) {
-		p.refused.Store(true)
-	}
-	return err
 }
 
 func blocks(cmd redis.Cmder) bool {
@@ -113,81 +101,92 @@ func blocks(cmd redis.Cmder) bool {
 	return blocks
 }
 
-// cutShort reports, after close, whether closing has ended pending commands.
-func (p *autoPipeliners) cutShort() bool {
-	return p.refused.Load() || p.timedOut.Load() && p.begun.Load() != p.ended.Load()
-}
-
-// beginClosing refuses further auto-pipeliners. It returns false if there never was one.
-func (p *autoPipeliners) beginClosing() bool {
+// end makes the auto-pipeliners of a kind refuse new commands, and send those that they have. The channel is closed when
+// they have done so.
+func (p *autoPipeliners) end(k *autoKind) <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.closing.Swap(true) && p.facade != nil {
-		// Ask the facade, because an auto-pipeliner hands out others too. It returns the open one, or else a new one.
-		p.closeSync = closing(p.watch(p.facade.AutoPipeline()))
-		p.closeAsync = closing(p.watch(p.facade.AsyncAutoPipeline()))
-		p.drain = newStep(p.drains.Wait)
-		p.closeFacade = newStep(func() { <-p.drain(); _ = p.facade.Close() })
+	if k.flushed != nil {
+		return k.flushed
 	}
-	return p.facade != nil
-}
-
-// closing returns the step in which an auto-pipeliner refuses new commands, and sends those that it has.
-func closing(auto *redis.AutoPipeliner, err error) step {
-	return newStep(func() {
+	flushed := make(chan struct{})
+	if k.flushed = flushed; p.facade == nil {
+		close(flushed)
+		return flushed
+	}
+	auto, err := p.getLocked(k, nil) // not k.last, because an auto-pipeliner hands out others too
+	go func() {
+		defer close(flushed)
 		if err == nil { // the default options may be invalid
-			_ = auto.Close() // waits only for its first caller
-			_ = auto.WaitClosed()
+			_ = auto.Close()
 		}
-	})
+		k.open.Wait()
+	}()
+	return flushed
 }
 
-// await waits for a step, or until only commands that block are left.
-func (p *autoPipeliners) await(ctx context.Context, s step) (done bool, _ error) {
-	for {
-		ended := p.ended.Load()
-		select {
-		case <-s():
-			return true, nil
-		case <-ctx.Done():
-			return false, ctx.Err()
-		case <-time.After(blockedGrace):
-			if p.blocked.Load() > 0 && p.begun.Load() == ended {
-				return false, nil
-			}
-		}
-	}
-}
-
-// flush is the first part of Shutdown. The asynchronous auto-pipeliner comes first, because nobody may be waiting for its
-// commands, and ctx may end early.
+// flush is the first part of Shutdown. It ends only the asynchronous auto-pipeliner, whose commands nobody may be waiting
+// for. Running calls may still need the other.
 func (p *autoPipeliners) flush(ctx context.Context) error {
-	if !p.beginClosing() {
-		return nil
+	flushed := p.end(&p.async)
+	select {
+	case <-flushed:
+	case <-ctx.Done():
 	}
 	select {
-	case <-p.closeAsync():
-	case <-ctx.Done():
+	case <-flushed:
+		return nil
+	default:
 		return ctx.Err()
 	}
-	p.closeSync()
-	_, err := p.await(ctx, p.drain)
-	return err
+}
+
+// cutShort reports whether commands are left over from a flush that has timed out.
+func (p *autoPipeliners) cutShort() bool {
+	return p.timedOut.Load() && p.begun.Load() != p.ended.Load()
 }
 
 // close is the first part of Close. It has the order of go-redis, in which a hook of the synchronous auto-pipeliner may
-// still use the other. The facade then ends its subscriptions, and the auto-pipeliners that are not known.
-//
-// The result waits for the commands that block.
+// still use the other. The result waits for the commands that block.
 func (p *autoPipeliners) close() (await func()) {
-	if !p.beginClosing() {
-		return func() {}
-	}
-	ctx := context.Background()
-	_, _ = p.await(ctx, p.closeSync)
-	p.closeAsync()
-	if drained, _ := p.await(ctx, p.drain); drained {
-		_, _ = p.await(ctx, p.closeFacade)
+	p.closing.Store(true)
+	first := p.awaitWhileBusy(p.end(&p.sync))
+	if p.awaitWhileBusy(p.end(&p.async)) && first {
+		p.awaitWhileBusy(p.closeFacade())
 	}
 	return func() { <-p.closeFacade() }
+}
+
+// closeFacade ends the subscriptions of the auto-pipeliners. It also waits for one that another has handed out, and that
+// its user is closing.
+func (p *autoPipeliners) closeFacade() <-chan struct{} {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.facadeClosed == nil {
+		closed := make(chan struct{})
+		p.facadeClosed = closed
+		go func() {
+			defer close(closed)
+			<-p.sync.flushed
+			if <-p.async.flushed; p.facade != nil {
+				_ = p.facade.Close()
+			}
+		}()
+	}
+	return p.facadeClosed
+}
+
+// awaitWhileBusy waits for done. It returns false earlier if only commands that block are left.
+func (p *autoPipeliners) awaitWhileBusy(done <-chan struct{}) bool {
+	for {
+		ended := p.ended.Load()
+		select {
+		case <-done:
+			return true
+		case <-time.After(blockedGrace):
+			if p.blocked.Load() > 0 && p.begun.Load() == ended {
+				return false
+			}
+		}
+	}
 }

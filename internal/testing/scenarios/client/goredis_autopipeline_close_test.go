@@ -56,26 +56,6 @@ func TestClosingSendsTheQueuedCommandsOfAnAutoPipeliner(t *testing.T) {
 			synctest.Wait()
 			oneBatch(c.T, client).Incr(c.Context(), "n")
 		},
-		"synchronous": func(c *harness.Cluster, client *slotmesh.Client) {
-			auto, err := client.AutoPipeline()
-			require.NoError(c.T, err)
-			go auto.Incr(c.Context(), "n")
-			synctest.Wait()
-		},
-		"Do, which bypasses the queue": func(c *harness.Cluster, client *slotmesh.Client) {
-			auto, err := client.AutoPipeline()
-			require.NoError(c.T, err)
-			go auto.Do(c.Context(), "incr", "n")
-			synctest.Wait()
-		},
-		"synchronous, while its user closes it": func(c *harness.Cluster, client *slotmesh.Client) {
-			auto, err := client.AutoPipeline()
-			require.NoError(c.T, err)
-			go auto.Incr(c.Context(), "n")
-			synctest.Wait()
-			go auto.Close()
-			synctest.Wait()
-		},
 		"behind a hook that makes a call of its own": func(c *harness.Cluster, client *slotmesh.Client) {
 			var called atomic.Bool
 			client.AddHook(callingHook(func() {
@@ -109,6 +89,56 @@ func TestClosingSendsTheQueuedCommandsOfAnAutoPipeliner(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestCloseSendsThePendingCommandsOfTheSynchronousAutoPipeliner(t *testing.T) {
+	for name, queue := range map[string]func(c *harness.Cluster, client *slotmesh.Client){
+		"queued": func(c *harness.Cluster, client *slotmesh.Client) {
+			auto, err := client.AutoPipeline()
+			require.NoError(c.T, err)
+			go auto.Incr(c.Context(), "n")
+			synctest.Wait()
+		},
+		"Do, which bypasses the queue": func(c *harness.Cluster, client *slotmesh.Client) {
+			auto, err := client.AutoPipeline()
+			require.NoError(c.T, err)
+			go auto.Do(c.Context(), "incr", "n")
+			synctest.Wait()
+		},
+		"while its user closes it": func(c *harness.Cluster, client *slotmesh.Client) {
+			auto, err := client.AutoPipeline()
+			require.NoError(c.T, err)
+			go auto.Incr(c.Context(), "n")
+			synctest.Wait()
+			go auto.Close()
+			synctest.Wait()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			harness.Embedded(t, func(c *harness.Cluster) {
+				client := c.Connect()
+				delayCommands(client, 5*time.Second)
+				queue(c, client)
+				require.NoError(c.T, client.Close())
+				require.Equal(c.T, "1", c.Client.Get(c.Context(), "n").Val())
+			})
+		})
+	}
+}
+
+func TestHeldCallUsesTheSynchronousAutoPipelinerDuringShutdown(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		client := c.Connect()
+		held, release, err := client.Hold(c.Context())
+		require.NoError(c.T, err)
+		result := beginEnding(c.Context(), client, func(ctx context.Context, client *slotmesh.Client) error { return client.Shutdown(ctx).Err() })
+		auto, err := client.AutoPipeline()
+		require.NoError(c.T, err)
+		require.NoError(c.T, auto.Do(held, "incr", "n").Err())
+		require.ErrorIs(c.T, auto.Incr(c.Context(), "n").Err(), slotmesh.ErrClosed)
+		release()
+		require.NoError(c.T, <-result)
+	})
 }
 
 // blockSynchronous starts an endless BLPOP on the synchronous auto-pipeliner.
@@ -204,11 +234,11 @@ func TestClosingRefusesNewAutoPipeliners(t *testing.T) {
 		auto := oneBatch(t, client)
 		auto.Incr(ctx, "n")
 		result := beginEnding(ctx, client, end)
-		for _, get := range []func() (*redis.AutoPipeliner, error){client.AutoPipeline, client.AsyncAutoPipeline} {
-			_, err := get()
-			require.Equal(t, redis.ErrClosed, err)
-		}
+		_, err := client.AsyncAutoPipeline()
+		require.Equal(t, redis.ErrClosed, err)
 		require.NoError(t, <-result)
+		_, err = client.AutoPipeline()
+		require.Equal(t, redis.ErrClosed, err)
 	})
 }
 
@@ -239,11 +269,10 @@ func TestShutdownRefusesNewCallsWhileAnAutoPipelinerIsBlocked(t *testing.T) {
 		t, ctx, client, start := c.T, c.Context(), c.Connect(), time.Now()
 		blockSynchronous(c, client)
 		result := beginEnding(ctx, client, func(ctx context.Context, client *slotmesh.Client) error { return client.Shutdown(ctx).Err() })
-		time.Sleep(1100 * time.Millisecond)
 		require.ErrorIs(t, client.Set(ctx, "k", "v", 0).Err(), slotmesh.ErrClosed)
 		require.NoError(t, client.Close())
 		require.ErrorIs(t, <-result, slotmesh.ErrClosed)
-		require.Less(t, time.Since(start), 4*time.Second)
+		require.Less(t, time.Since(start), 2*time.Second)
 	})
 }
 
