@@ -38,15 +38,14 @@ type autoPipeliners struct {
 // An autoKind stands for the synchronous or the asynchronous auto-pipeliners. A user who closes one gets another.
 type autoKind struct {
 	last    *redis.AutoPipeliner
-	open    sync.WaitGroup  // counts those that were handed out and are not flushed yet
-	flushed <-chan struct{} // nil before end
+	flushed <-chan struct{} // closed when last and all before it are closed and flushed; nil if there is none
 }
 
 // get returns the open auto-pipeliner of a kind, or else a new one.
 func (p *autoPipeliners) get(k *autoKind, o *redis.AutoPipelineOptions) (*redis.AutoPipeliner, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if k.flushed != nil || p.closing.Load() {
+	if p.closing.Load() {
 		return nil, ErrClosed
 	}
 	if p.facade == nil {
@@ -67,14 +66,32 @@ func (p *autoPipeliners) getLocked(k *autoKind, o *redis.AutoPipelineOptions) (*
 	auto, err := get(o)
 	if err == nil && auto != k.last {
 		// The Close of the facade waits for it too, but in a sync.Once, which stops the clock of package synctest.
-		k.last = auto
-		k.open.Go(func() {
+		earlier := k.flushed
+		k.last, k.flushed = auto, inBackground(func() {
 			if auto.WaitClosed() != nil {
 				p.timedOut.Store(true)
 			}
+			<-orDone(earlier)
 		})
 	}
 	return auto, err
+}
+
+// inBackground runs f, and closes the channel afterwards.
+func inBackground(f func()) <-chan struct{} {
+	done := make(chan struct{})
+	go func() { defer close(done); f() }()
+	return done
+}
+
+// orDone returns done, or a closed channel if it is nil.
+func orDone(done <-chan struct{}) <-chan struct{} {
+	if done != nil {
+		return done
+	}
+	closed := make(chan struct{})
+	close(closed)
+	return closed
 }
 
 // count counts the sending of cmds. Call the result when they have ended. Calls such as DBSize bypass the queue and are
@@ -101,28 +118,16 @@ func blocks(cmd redis.Cmder) bool {
 	return blocks
 }
 
-// end makes the auto-pipeliners of a kind refuse new commands, and send those that they have. The channel is closed when
-// they have done so.
+// end makes the open auto-pipeliner of a kind refuse new commands, and send those that it has. It returns k.flushed.
 func (p *autoPipeliners) end(k *autoKind) <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if k.flushed != nil {
-		return k.flushed
-	}
-	flushed := make(chan struct{})
-	if k.flushed = flushed; p.facade == nil {
-		close(flushed)
-		return flushed
-	}
-	auto, err := p.getLocked(k, nil) // not k.last, because an auto-pipeliner hands out others too
-	go func() {
-		defer close(flushed)
-		if err == nil { // the default options may be invalid
-			_ = auto.Close()
+	if p.facade != nil {
+		if auto, err := p.getLocked(k, nil); err == nil { // not k.last, because an auto-pipeliner hands out others too
+			go auto.Close()
 		}
-		k.open.Wait()
-	}()
-	return flushed
+	}
+	return orDone(k.flushed)
 }
 
 // flush is the first part of Shutdown. It ends only the asynchronous auto-pipeliner, whose commands nobody may be waiting
@@ -163,15 +168,13 @@ func (p *autoPipeliners) closeFacade() <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.facadeClosed == nil {
-		closed := make(chan struct{})
-		p.facadeClosed = closed
-		go func() {
-			defer close(closed)
-			<-p.sync.flushed
-			if <-p.async.flushed; p.facade != nil {
-				_ = p.facade.Close()
+		facade, first, second := p.facade, orDone(p.sync.flushed), orDone(p.async.flushed)
+		p.facadeClosed = inBackground(func() {
+			<-first
+			if <-second; facade != nil {
+				_ = facade.Close()
 			}
-		}()
+		})
 	}
 	return p.facadeClosed
 }

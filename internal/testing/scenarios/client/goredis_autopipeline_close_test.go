@@ -126,16 +126,18 @@ func TestCloseSendsThePendingCommandsOfTheSynchronousAutoPipeliner(t *testing.T)
 	}
 }
 
-func TestHeldCallUsesTheSynchronousAutoPipelinerDuringShutdown(t *testing.T) {
+func TestHeldCallUsesTheAutoPipelinersDuringShutdown(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		client := c.Connect()
 		held, release, err := client.Hold(c.Context())
 		require.NoError(c.T, err)
 		result := beginEnding(c.Context(), client, func(ctx context.Context, client *slotmesh.Client) error { return client.Shutdown(ctx).Err() })
-		auto, err := client.AutoPipeline()
-		require.NoError(c.T, err)
-		require.NoError(c.T, auto.Do(held, "incr", "n").Err())
-		require.ErrorIs(c.T, auto.Incr(c.Context(), "n").Err(), slotmesh.ErrClosed)
+		for _, get := range []func() (*redis.AutoPipeliner, error){client.AutoPipeline, client.AsyncAutoPipeline} {
+			auto, err := get()
+			require.NoError(c.T, err)
+			require.NoError(c.T, auto.Do(held, "incr", "n").Err())
+			require.ErrorIs(c.T, auto.Incr(c.Context(), "n").Err(), slotmesh.ErrClosed)
+		}
 		release()
 		require.NoError(c.T, <-result)
 	})
@@ -227,18 +229,17 @@ func TestSecondClosingWaitsForTheQueuedCommandsToo(t *testing.T) {
 	})
 }
 
-func TestClosingRefusesNewAutoPipeliners(t *testing.T) {
-	forEachEnding(t, func(c *harness.Cluster, client *slotmesh.Client, end ending) {
-		t, ctx := c.T, c.Context()
+func TestCloseRefusesNewAutoPipeliners(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		t, ctx, client := c.T, c.Context(), c.Connect()
 		delayCommands(client, 100*time.Millisecond)
-		auto := oneBatch(t, client)
-		auto.Incr(ctx, "n")
-		result := beginEnding(ctx, client, end)
-		_, err := client.AsyncAutoPipeline()
-		require.Equal(t, redis.ErrClosed, err)
+		oneBatch(t, client).Incr(ctx, "n")
+		result := beginEnding(ctx, client, func(_ context.Context, client *slotmesh.Client) error { return client.Close() })
+		for _, get := range []func() (*redis.AutoPipeliner, error){client.AutoPipeline, client.AsyncAutoPipeline} {
+			_, err := get()
+			require.Equal(t, redis.ErrClosed, err)
+		}
 		require.NoError(t, <-result)
-		_, err = client.AutoPipeline()
-		require.Equal(t, redis.ErrClosed, err)
 	})
 }
 
