@@ -217,6 +217,15 @@ func (e *exchange) submit() {
 			e.err = errDemoted
 			return
 		}
+		if e.conn.NotMaster && e.writes {
+			e.conn.Retire() // the role may have changed since the handshake
+			if e.giveBack(); e.openings > 0 || e.pinned {
+				e.err = node.ErrNotMaster
+				return
+			}
+			e.choose()
+			continue
+		}
 		if e.mustAskForScripts() {
 			e.asking, e.conn = e.conn, nil
 			return

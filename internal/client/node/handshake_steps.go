@@ -138,15 +138,33 @@ var hasData = step{
 	},
 }
 
-// wrongRole checks the role in a reply to HELLO or ROLE.
-func (h *Handshake) wrongRole(reply []byte) string {
-	switch role := roleIn(reply); {
-	case h.ReadOnly && role == "master":
+// checkRole checks the role in a reply to HELLO or ROLE.
+func (h *Handshake) checkRole(c *conn.Conn, reply []byte) (rejection string) {
+	role := roleIn(reply)
+	if h.ReadOnly && role == "master" {
 		return "LOADING the server is not a replica yet"
-	case !h.ReadOnly && (role == "replica" || role == "slave"):
-		return "READONLY the server is not the master"
 	}
+	c.NotMaster = !h.ReadOnly && (role == "replica" || role == "slave")
 	return ""
+}
+
+const notMaster = "READONLY the server is not the master"
+
+// ErrNotMaster is the error for a write that has found a connection with Conn.NotMaster.
+var ErrNotMaster error = &ConnectError{Dialed: true, Err: &HandshakeError{Step: "ROLE", Answer: notMaster}}
+
+// isLinked is the step that lets a replica serve the reads for a master, as after a FAILOVER of which the Sentinels know
+// nothing. Without a link, it may be a master that has restarted as a replica, with old data or none.
+var isLinked = step{
+	name:      "ROLE",
+	args:      []any{"INFO", "replication"},
+	tolerates: always,
+	rejects: func(reply []byte) string {
+		if strings.Contains(string(reply), "\nmaster_link_status:up\r") {
+			return ""
+		}
+		return notMaster
+	},
 }
 
 // roleIn returns the first element of a reply to ROLE, or the field "role" of a reply to HELLO. It returns "" if the

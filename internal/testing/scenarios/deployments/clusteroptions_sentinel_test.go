@@ -256,6 +256,47 @@ func TestMasterOfTheSentinelsMustBeAMaster(t *testing.T) {
 	require.EqualValues(t, 0, m.do(master, "dbsize"))
 }
 
+// The Sentinels keep naming a master that an operator has swapped with its replica, until they start a failover.
+func TestReadsGoOnAfterASwapOfRolesBehindTheSentinels(t *testing.T) {
+	t.Parallel()
+	m := startMonitored(t, 1, "")
+	ctx, named, other := within(t), m.Masters()[0], m.Addrs()[1]
+	m.do(named, "config", "set", "replica-read-only", "no")
+	m.do(other, "replicaof", "no", "one")
+	m.do(other, "set", "k", "v")
+	m.do(named, "replicaof", "127.0.0.1", strings.Split(other, ":")[1])
+	linked := func() bool {
+		return strings.Contains(m.do(named, "info", "replication").(string), "master_link_status:up")
+	}
+	m.eventually("the link is up", linked)
+	atOnce := slotmesh.WithMaxWait(ctx, 0)
+	var client *slotmesh.Client
+	for _, protocol := range []int{2, 3} {
+		for _, from := range []slotmesh.ReadFrom{slotmesh.PreferReplica, slotmesh.ReadMaster} {
+			client = m.connect(func(o *slotmesh.Options) { o.Protocol, o.ReadFrom = protocol, from })
+			require.NoError(t, client.Ping(ctx).Err())
+			require.Equal(t, "v", client.Get(ctx, "k").Val())
+			require.Equal(t, []string{"k"}, slices.Collect(client.Scan(ctx, 0, "", 0).Iterator().Vals(ctx)))
+			for _, err := range []error{
+				client.Set(atOnce, "k", "lost", 0).Err(),
+				client.Publish(slotmesh.Idempotent(atOnce), "news", "lost").Err(),
+				client.Watch(atOnce, func(tx *redis.Tx) error { return tx.Set(atOnce, "k", "lost", 0).Err() }, "k"),
+			} {
+				require.ErrorContains(t, err, "not the master")
+				require.True(t, slotmesh.SafeToRetry(err))
+			}
+			require.Equal(t, "v", client.Get(ctx, "k").Val())
+		}
+	}
+
+	require.NoError(t, m.Kill(other))
+	m.eventually("the link is down", func() bool { return !linked() })
+	require.ErrorContains(t, m.connect().Get(atOnce, "k").Err(), "not the master", "its data may be old")
+	m.do(named, "replicaof", "no", "one")
+	require.NoError(t, client.MSet(atOnce, "k", "written").Err())
+	require.Equal(t, "written", client.Get(ctx, "k").Val())
+}
+
 // A writer appends unique values to a list, from several goroutines.
 type writer struct {
 	name string
