@@ -118,7 +118,7 @@ func (r *Router) openSession(ctx context.Context, snap *placement.Snapshot, c *c
 	if err := n.Pool.Unavailable(); err != nil {
 		return nil, err
 	}
-	for retries := min(r.policy.MaxRetries, poolRetries); ; retries-- {
+	for retries := min(r.policy.MaxRetries, poolRetries); ; {
 		conn, opening := n.Pool.BorrowToWatch()
 		if err = nil; conn == nil {
 			since, confirmed := time.Now(), n.Confirming.Total()
@@ -128,12 +128,19 @@ func (r *Router) openSession(ctx context.Context, snap *placement.Snapshot, c *c
 			c.times.account.addConnecting(n, took, confirming)
 		}
 		switch {
+		case err == nil && conn.NotMaster:
+			conn.Retire() // as in exchange.submit
+			if n.Pool.GiveBack(conn); opening != nil {
+				return nil, node.ErrNotMaster
+			}
 		case err == nil:
 			return &Session{r: r, slot: op.Slot, node: n, conn: conn, times: c.timed()}, nil
 		case err != node.ErrPoolTimeout:
 			return nil, err
 		case retries == 0:
 			return nil, fmt.Errorf("%w (Watch is limited by slotmesh.Options.Limits.Watching, or by MaxActiveConns and PoolSize)", err)
+		default:
+			retries--
 		}
 	}
 }

@@ -219,7 +219,7 @@ func (e *exchange) submit() {
 		}
 		if e.conn.NotMaster && e.writes {
 			e.conn.Retire() // the role may have changed since the handshake
-			if e.giveBack(); e.openings > 0 || e.pinned {
+			if e.giveBack(); e.openings > 0 {
 				e.err = node.ErrNotMaster
 				return
 			}

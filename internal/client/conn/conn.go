@@ -29,7 +29,8 @@ type Conn struct {
 	// MajorVersion is the first number of the server's version, or 0 while it is unknown.
 	MajorVersion atomic.Int32
 	// NotMaster is set by a handshake that has expected a master and found a replica. Package routing then sends only reads.
-	NotMaster bool
+	// Unchecked is set by one that has left out the check of the role. The pool then lends it only for the client's own queries.
+	NotMaster, Unchecked bool
 
 	mu            sync.Mutex // guards all fields below, except those of the reader
 	closeErr      error      // why the connection was closed; nil while it is open

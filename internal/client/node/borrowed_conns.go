@@ -66,7 +66,7 @@ func (p *Pool) borrow(ctx context.Context, from permits) (*conn.Conn, *Opening) 
 		}
 		return nil, p.openBorrowed(ctx, from, false)
 	}
-	if c := p.takeIdle(from); c != nil {
+	if c := p.takeIdle(ctx, from); c != nil {
 		return c, nil
 	}
 	return nil, p.openBorrowed(ctx, from, true)
@@ -74,11 +74,13 @@ func (p *Pool) borrow(ctx context.Context, from permits) (*conn.Conn, *Opening) 
 
 // takeIdle borrows an idle connection. It returns nil if there is none. The
 // caller must hold p.mu.
-func (p *Pool) takeIdle(from permits) *conn.Conn {
+func (p *Pool) takeIdle(ctx context.Context, from permits) *conn.Conn {
 	for n := len(p.idle) - 1; n >= 0; n-- {
 		c := p.idle[n]
-		p.idle[n] = nil
-		p.idle = p.idle[:n]
+		if c.Unchecked && !IsBackground(ctx) {
+			continue
+		}
+		p.idle = slices.Delete(p.idle, n, n+1)
 		if p.isReusable(c) {
 			p.borrowed[c] = from
 			return c
@@ -147,7 +149,7 @@ func (p *Pool) openWithPermit(ctx context.Context, from permits, hasPermit bool)
 			return nil, err
 		}
 		p.mu.Lock()
-		c := p.takeIdle(from)
+		c := p.takeIdle(ctx, from)
 		p.mu.Unlock()
 		if c != nil {
 			return c, nil

@@ -36,6 +36,25 @@ func TestBorrowedConnectionsAreReused(t *testing.T) {
 	})
 }
 
+func TestConnectionWhoseRoleIsUncheckedServesOnlyQueries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, p := newFakeNode(t, PoolOptions{Handshake: Handshake{CheckRole: true}})
+		_, opening := p.BorrowInBackground()
+		ofQuery, err := opening.Wait(t.Context())
+		require.NoError(t, err)
+		p.GiveBack(ofQuery)
+		for _, borrow := range []func() (*conn.Conn, *Opening){p.Borrow, p.BorrowToBlock, p.BorrowToWatch} {
+			idle, opening := borrow()
+			require.Nil(t, idle)
+			c, err := opening.Wait(t.Context())
+			require.NoError(t, err)
+			require.NotSame(t, ofQuery, c)
+		}
+		again, _ := p.BorrowInBackground()
+		require.Same(t, ofQuery, again)
+	})
+}
+
 func TestClosedBorrowedConnectionsAreNotReused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, p := newFakeNode(t, PoolOptions{})

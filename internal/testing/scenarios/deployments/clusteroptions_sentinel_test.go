@@ -280,7 +280,7 @@ func TestReadsGoOnAfterASwapOfRolesBehindTheSentinels(t *testing.T) {
 			for _, err := range []error{
 				client.Set(atOnce, "k", "lost", 0).Err(),
 				client.Publish(slotmesh.Idempotent(atOnce), "news", "lost").Err(),
-				client.Watch(atOnce, func(tx *redis.Tx) error { return tx.Set(atOnce, "k", "lost", 0).Err() }, "k"),
+				client.Watch(atOnce, func(*redis.Tx) error { return nil }, "k"),
 			} {
 				require.ErrorContains(t, err, "not the master")
 				require.True(t, slotmesh.SafeToRetry(err))
@@ -289,10 +289,12 @@ func TestReadsGoOnAfterASwapOfRolesBehindTheSentinels(t *testing.T) {
 		}
 	}
 
+	require.Equal(t, redis.Nil, client.XRead(ctx, &redis.XReadArgs{Streams: []string{"s", "$"}, Block: time.Millisecond}).Err())
 	require.NoError(t, m.Kill(other))
 	m.eventually("the link is down", func() bool { return !linked() })
 	require.ErrorContains(t, m.connect().Get(atOnce, "k").Err(), "not the master", "its data may be old")
 	m.do(named, "replicaof", "no", "one")
+	require.NoError(t, client.Watch(atOnce, func(tx *redis.Tx) error { return tx.Del(atOnce, "k").Err() }, "k"))
 	require.NoError(t, client.MSet(atOnce, "k", "written").Err())
 	require.Equal(t, "written", client.Get(ctx, "k").Val())
 }
