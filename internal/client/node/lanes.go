@@ -58,7 +58,7 @@ func (p *Pool) first(l Lane) *conn.Conn {
 func (p *Pool) takeOver(l Lane) *conn.Conn {
 	s := &p.shared[l*maxShared]
 	for other := Lane(0); other < LargeWriteLane && l < LargeWriteLane && s.isVacant() && !p.closed; other++ {
-		if c := p.first(other); c != nil && p.isTrusted(c, s) && c.Reassign(uint8(l)) {
+		if c := p.first(other); c != nil && (l == ReadLane || !c.NotMaster) && p.isTrusted(c, s) && c.Reassign(uint8(l)) {
 			p.shared[other*maxShared].conn.Store(nil)
 			p.putShared(s, c)
 		}

@@ -13,6 +13,18 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/conn/conntest"
 )
 
+func TestWriteDoesNotTakeOverAConnectionThatServesOnlyReads(t *testing.T) {
+	for _, notMaster := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			_, p := newFakeNode(t, PoolOptions{})
+			ofReads := mustShare(t, p)
+			ofReads.NotMaster = notMaster
+			ofWrites, _ := p.Shared(ShortWriteLane)
+			require.Equal(t, !notMaster, ofWrites == ofReads)
+		})
+	}
+}
+
 func TestManyCallersShareOneDial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, p := newFakeNode(t, PoolOptions{})
