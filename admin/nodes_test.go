@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/admin"
+	"github.com/slotmesh/slotmesh/admin/internal/survey"
 	"github.com/slotmesh/slotmesh/admin/internal/testbed"
 	"github.com/slotmesh/slotmesh/clustertest"
 )
@@ -48,6 +49,22 @@ func TestRemovedNodeDoesNotReturn(t *testing.T) {
 		time.Sleep(90 * time.Second)
 		require.Len(b, b.Health().Nodes, 3)
 		require.ErrorIs(b, b.Try(b.Admin.RemoveNode(b.Context(), leaving, keyByKey)), admin.ErrUnknownNode)
+	})
+}
+
+// A handshake that completes after CLUSTER FORGET adds the node again, whatever its ID is.
+func TestRemovalLeavesNoHandshakeWithTheNode(t *testing.T) {
+	skipIfShort(t)
+	shape{Masters: 2, Replicas: 1, NodeTimeout: 3 * time.Second}.Run(t, func(b *bed) {
+		master, leaving := b.Masters[0], b.Replicas[0]
+		id := b.ID(leaving)
+		b.Kill(leaving) // so that the handshake stays open
+		b.AwaitHealth(func(h *admin.Health) bool { return strings.Contains(h.String(), "(FAIL at 3") })
+		view, _, err := survey.ParseView(b.Do(master, "CLUSTER", "NODES").(string))
+		require.NoError(b, err)
+		b.Do(master, "CLUSTER", "MEET", view[id].IP, view[id].Port, view[id].BusPort)
+		b.Apply(b.Admin.RemoveNode(b.Context(), []string{leaving}, keyByKey))
+		require.NotContains(b, b.Do(master, "CLUSTER", "NODES"), leaving)
 	})
 }
 

@@ -98,6 +98,9 @@ func Remove(ctx context.Context, s *survey.Surveyor, ids []string, note func(str
 		if err := reassignReplicas(ctx, c, ids); err != nil {
 			return err
 		}
+		if err := endHandshakes(ctx, c, leaving); err != nil {
+			return err
+		}
 		// Reset replicas first, so that an interruption never leaves a replica without its master.
 		slices.SortStableFunc(leaving, func(a, b *survey.Node) int { return len(b.MasterID) - len(a.MasterID) })
 		for _, n := range leaving {
@@ -167,17 +170,33 @@ func reassignReplicas(ctx context.Context, c *survey.Cluster, ids []string) erro
 	return nil
 }
 
+// endHandshakes drops the open handshakes with the leaving nodes. The ban of CLUSTER FORGET applies only to gossip, so a
+// handshake that completed later would bring a removed node back. On Valkey, one can stay open for seconds after a join.
+func endHandshakes(ctx context.Context, c *survey.Cluster, leaving []*survey.Node) error {
+	return retry.Each(c.Up(), func(_ int, n *survey.Node) error {
+		var ids []string
+		for _, h := range n.Handshakes {
+			if slices.ContainsFunc(leaving, func(l *survey.Node) bool { return l.IP == h.IP && l.BusPort == h.BusPort }) {
+				ids = append(ids, h.ID)
+			}
+		}
+		return forgetAt(ctx, n, ids)
+	})
+}
+
 // forget sends CLUSTER FORGET to all remaining nodes in parallel, because they must all get the command within a
 // minute. A node ignores gossip about a forgotten ID for only one minute. After that, the node would learn the ID
 // again from any node that has not forgotten it yet.
 func forget(ctx context.Context, c *survey.Cluster, ids []string) error {
 	staying := c.Where(func(n *survey.Node) bool { return n.Up() && !slices.Contains(ids, n.ID) })
-	return retry.Each(staying, func(_ int, n *survey.Node) error {
-		for _, id := range ids {
-			if err := n.Run(ctx, "CLUSTER", "FORGET", id); err != nil && !link.Refused(err, "Unknown node") {
-				return err
-			}
+	return retry.Each(staying, func(_ int, n *survey.Node) error { return forgetAt(ctx, n, ids) })
+}
+
+func forgetAt(ctx context.Context, n *survey.Node, ids []string) error {
+	for _, id := range ids {
+		if err := n.Run(ctx, "CLUSTER", "FORGET", id); err != nil && !link.Refused(err, "Unknown node") {
+			return err
 		}
-		return nil
-	})
+	}
+	return nil
 }

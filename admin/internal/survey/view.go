@@ -29,6 +29,10 @@ type Entry struct {
 	// Migrating maps each outgoing slot to the ID of its target. Importing maps each incoming slot to the ID of its
 	// source. A node reports these slots only in the entry that describes itself.
 	Migrating, Importing map[uint16]string
+
+	// Handshakes are the addresses that the node is about to meet, under temporary IDs. Only the entry that describes
+	// the replying node has them.
+	Handshakes []*Entry
 }
 
 // Has reports whether the entry has a flag, such as "fail".
@@ -54,6 +58,7 @@ type View map[string]*Entry
 // ParseView reads a reply to CLUSTER NODES. The result `self` is the entry of the node that replied.
 func ParseView(text string) (view View, self *Entry, err error) {
 	view = View{}
+	var handshakes []*Entry
 	for line := range strings.Lines(strings.TrimSpace(text)) {
 		e, err := parseEntry(strings.Fields(line))
 		if err != nil {
@@ -62,13 +67,16 @@ func ParseView(text string) (view View, self *Entry, err error) {
 		if e.Has("myself") {
 			self = e
 		}
-		if !e.Has("handshake") {
+		if e.Has("handshake") {
+			handshakes = append(handshakes, e)
+		} else {
 			view[e.ID] = e
 		}
 	}
 	if self == nil {
 		return nil, nil, errors.New("CLUSTER NODES has no line with the flag myself")
 	}
+	self.Handshakes = handshakes
 	return view, self, nil
 }
 

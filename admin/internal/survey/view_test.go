@@ -20,6 +20,7 @@ c 127.0.0.1:1@2 handshake - 0 0 0 connected
 		ID: "a", IP: "::1", Hostname: "host", Port: 7000, BusPort: 17000, Flags: []string{"myself", "master"}, Epoch: 3, Connected: true,
 		Slots:     []slotmap.Range{{First: 0, Last: 5}, {First: 9, Last: 9}},
 		Migrating: map[uint16]string{9: "b"}, Importing: map[uint16]string{7: "b"},
+		Handshakes: []*survey.Entry{{ID: "c", IP: "127.0.0.1", Port: 1, BusPort: 2, Flags: []string{"handshake"}, Connected: true}},
 	}, self)
 	require.Len(t, view, 2)
 	require.Equal(t, "a", view["b"].MasterID)
