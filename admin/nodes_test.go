@@ -54,18 +54,32 @@ func TestRemovedNodeDoesNotReturn(t *testing.T) {
 
 // A handshake that completes after CLUSTER FORGET adds the node again, whatever its ID is.
 func TestRemovalLeavesNoHandshakeWithTheNode(t *testing.T) {
-	skipIfShort(t)
-	shape{Masters: 2, Replicas: 1, NodeTimeout: 3 * time.Second}.Run(t, func(b *bed) {
+	shape{Masters: 1, Replicas: 1}.Run(t, func(b *bed) {
 		master, leaving := b.Masters[0], b.Replicas[0]
-		id := b.ID(leaving)
-		b.Kill(leaving) // so that the handshake stays open
-		b.AwaitHealth(func(h *admin.Health) bool { return strings.Contains(h.String(), "(FAIL at 3") })
-		view, _, err := survey.ParseView(b.Do(master, "CLUSTER", "NODES").(string))
-		require.NoError(b, err)
-		b.Do(master, "CLUSTER", "MEET", view[id].IP, view[id].Port, view[id].BusPort)
-		b.Apply(b.Admin.RemoveNode(b.Context(), []string{leaving}, keyByKey))
+		plan, err := b.Admin.RemoveNode(b.Context(), []string{leaving}, keyByKey)
+		meetAgain(b, master, b.ID(leaving))
+		b.Apply(plan, err)
 		require.NotContains(b, b.Do(master, "CLUSTER", "NODES"), leaving)
 	})
+}
+
+func TestRemovalOfAFailedNodeLetsItsSuccessorJoin(t *testing.T) {
+	shape{Masters: 2, Replicas: 1}.Embedded(t, func(b *bed) {
+		master, dead := b.Masters[0], b.Replicas[0]
+		id := b.ID(dead)
+		b.Kill(dead)
+		b.AwaitHealth(func(h *admin.Health) bool { return strings.Contains(h.String(), "(FAIL at 3") })
+		meetAgain(b, master, id)
+		b.Apply(b.Admin.RemoveNode(b.Context(), []string{id}, keyByKey))
+		require.Contains(b, b.Do(master, "CLUSTER", "NODES"), "handshake")
+	})
+}
+
+// meetAgain makes the node at addr start a handshake with the address of a node that it knows.
+func meetAgain(b *bed, addr, id string) {
+	view, _, err := survey.ParseView(b.Do(addr, "CLUSTER", "NODES").(string))
+	require.NoError(b, err)
+	b.Do(addr, "CLUSTER", "MEET", view[id].IP, view[id].Port, view[id].BusPort)
 }
 
 func TestReplicaThatWasPromotedSinceThePlanStays(t *testing.T) {

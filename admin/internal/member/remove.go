@@ -172,11 +172,25 @@ func reassignReplicas(ctx context.Context, c *survey.Cluster, ids []string) erro
 
 // endHandshakes drops the open handshakes with the leaving nodes. The ban of CLUSTER FORGET applies only to gossip, so a
 // handshake that completed later would bring a removed node back. On Valkey, one can stay open for seconds after a join.
+//
+// A handshake has only an address. That of a node which does not answer is left alone: its successor may be joining.
 func endHandshakes(ctx context.Context, c *survey.Cluster, leaving []*survey.Node) error {
+	type busAddr struct {
+		ip   string
+		port int
+	}
+	ofLeaving := map[busAddr]bool{}
+	for _, l := range leaving {
+		for _, n := range c.Up() { // the nodes may know a host by different IP addresses
+			if e := n.View[l.ID]; e != nil && l.Err == nil {
+				ofLeaving[busAddr{e.IP, e.BusPort}] = true
+			}
+		}
+	}
 	return retry.Each(c.Up(), func(_ int, n *survey.Node) error {
 		var ids []string
 		for _, h := range n.Handshakes {
-			if slices.ContainsFunc(leaving, func(l *survey.Node) bool { return l.IP == h.IP && l.BusPort == h.BusPort }) {
+			if ofLeaving[busAddr{h.IP, h.BusPort}] {
 				ids = append(ids, h.ID)
 			}
 		}
