@@ -4,6 +4,10 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/internal/client/conn"
+	"github.com/slotmesh/slotmesh/internal/client/conn/conntest"
+	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
 
 func TestRoleComesFromItsField(t *testing.T) {
@@ -42,5 +46,29 @@ func TestReplicaIsEmptyWhateverItsOffset(t *testing.T) {
 		"master_link_status:up\r\nmaster_repl_offset:0\r\n# Keyspace\r\n":                                     false,
 	} {
 		require.Equal(t, empty, hasData.rejects([]byte(bulk("# Replication\r\n"+info))) != "", info)
+	}
+}
+
+func TestBusyServerTellsItsRoleWithRESP2(t *testing.T) {
+	for role, wantErr := range map[string]bool{"master": false, "replica": true} {
+		client, p := conntest.Pipe()
+		go func() {
+			for request := p.ReadRequest(); request != nil; request = p.ReadRequest() {
+				if request[0] == "HELLO" {
+					p.Reply("*2\r\n" + bulk("role") + bulk(role))
+				} else {
+					p.Reply("-BUSY Redis is busy running a script.\r\n")
+				}
+			}
+		}()
+		c, _, err := Open(t.Context(), client, Handshake{Protocol: resp.RESP2, CheckRole: true}, conn.Options{})
+		if wantErr {
+			require.ErrorContains(t, err, notMaster)
+		} else {
+			require.NoError(t, err)
+			require.False(t, c.NotMaster)
+			c.Close()
+		}
+		_ = p.Close()
 	}
 }
