@@ -123,3 +123,19 @@ func TestWriteIsRetriedAfterRefusedConnection(t *testing.T) {
 		requireOutcome(t, NotExecuted, r.ProcessPipeline(t.Context(), cmds))
 	}
 }
+
+func TestReadBehindARefusedWriteReportsItsOutcomeWithAReplyOfTheWrongType(t *testing.T) {
+	cluster := newCluster(t, 1)
+	r := cluster.router(t)
+	cluster.nodes[0].handle(func(c receivedCommand) string {
+		if c.args[0] == "incr" {
+			return errorReply(readOnly)
+		}
+		return "*0\r\n"
+	})
+	read := get(cluster.key(0))
+	require.Error(t, r.ProcessPipeline(WithMaxWait(t.Context(), 0), []redis.Cmder{incr(cluster.key(0)), read}))
+	var failure *Error
+	require.ErrorAs(t, read.Err(), &failure)
+	require.Equal(t, Done, failure.Outcome)
+}

@@ -33,7 +33,11 @@ func (op *Op) awaitsMaster() bool {
 func (r *Router) restoreReads(ops []*Op) {
 	for _, op := range ops {
 		if s := op.retry; s != nil && s.setAside != nil && op.res.fault == FaultReadOnly && !op.res.executed {
-			op.setErr(r.decoder.Reply(op.Cmd, s.setAside, false), Done)
+			err := r.decoder.Reply(op.Cmd, s.setAside, false)
+			if err != nil && !isReply(err) { // a reply of the wrong type
+				err = &Error{Op: op.Name(), Addr: s.addr, Slot: op.Slot, Attempts: s.attempts, Outcome: Done, Err: err}
+			}
+			op.setErr(err, Done)
 		}
 	}
 }
