@@ -128,13 +128,20 @@ func (s *serverSide) run(step serverStep) string {
 		}
 		requests = appendCommand(requests, c)
 	}
-	var text strings.Builder
+	// A writer that receives another client's invalidations gets them before its reply from Redis, and after it from an
+	// embedded node. So they are listed apart. TestInvalidationsArriveAsInRedis compares the order of a client's own.
+	var text, invalidations strings.Builder
 	for _, reply := range s.exchange(me, requests) {
+		if reply.kind == resp.Push && reply.elems[0].text == "invalidate" {
+			invalidations.WriteString(reply.String() + "\n")
+			continue
+		}
 		if step.mask != nil && reply.kind != resp.Error {
 			reply = step.mask(reply)
 		}
 		text.WriteString(reply.String() + "\n")
 	}
+	text.WriteString(invalidations.String())
 	for _, message := range s.exchange(other, nil) {
 		text.WriteString("other client: " + message.String() + "\n")
 	}
