@@ -67,9 +67,9 @@ func TestVirtualTimeWithLatency(t *testing.T) {
 		}{{one, time.Second}, {hundred, time.Second}, {blocking, 2 * time.Second}} {
 			start := time.Now()
 			test.what()
-			// Allow up to four extra round trips, because the client may have to open a new connection.
+			// Allow up to four extra round trips, because the client may have to open a new connection. Its own timers
+			// can add fractions of a second: TestLatencyDelaysRepliesOfOneNode checks the exact times, without a client.
 			took := time.Since(start)
-			require.Zero(t, took%time.Second, took)
 			require.GreaterOrEqual(t, took, test.least)
 			require.LessOrEqual(t, took, test.least+4*time.Second)
 		}
