@@ -37,12 +37,23 @@ type longDouble = *big.Float
 
 const longDoublePrecision, minExponent, maxExponent = 64, -16444, 16384
 
+// parseLong parses what the C function strtold accepts, except NaN and text that contains spaces.
 func parseLong(text string) (f longDouble, ok bool) {
 	const maxLength = 5 << 10
-	if len(text) >= maxLength {
+	if len(text) >= maxLength || strings.Contains(text, "_") {
 		return nil, false
 	}
-	f, _, err := big.ParseFloat(text, 10, longDoublePrecision, big.ToNearestEven)
+	text = strings.ToLower(text)
+	base := 10
+	switch unsigned := strings.TrimLeft(text, "+-"); {
+	case unsigned == "infinity":
+		text = strings.TrimSuffix(text, "inity")
+	case strings.HasPrefix(unsigned, "0x"):
+		base = 0 // read the prefix
+	case strings.Contains(unsigned, "p"): // C allows a binary exponent only in hexadecimal numbers
+		return nil, false
+	}
+	f, _, err := big.ParseFloat(text, base, longDoublePrecision, big.ToNearestEven)
 	return f, err == nil && f.MantExp(nil) >= minExponent && f.MantExp(nil) <= maxExponent
 }
 
