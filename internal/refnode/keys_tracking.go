@@ -73,7 +73,12 @@ func (t *tracking) noteChange(key string) {
 func (t *tracking) noteFlush() {
 	clear(t.readers)
 	for _, id := range slices.Sorted(maps.Keys(t.clients)) {
-		t.due = append(t.due, invalidation{to: t.clients[id]})
+		if s := t.clients[id]; s != t.writer {
+			t.due = append(t.due, invalidation{to: s})
+		}
+	}
+	if t.writer != nil && t.writer.tracker != nil { // as in Redis, the client that flushes is told last
+		t.due = append(t.due, invalidation{to: t.writer})
 	}
 }
 

@@ -141,7 +141,8 @@ func (o bitOperation) result(old int64) (value int64, ok bool) {
 		return o.wrap(sum), true
 	}
 	most := int64(1)<<choose(o.signed, o.width-1, o.width) - 1
-	if o.operand > 0 || o.verb == "set" && !o.signed { // the value is too high; an unsigned SET treats a negative value as very high
+	// Redis also takes a negative value of SET for too high, if the field is unsigned or the distance to the maximum overflows.
+	if o.operand > 0 || o.verb == "set" && (!o.signed || most-o.operand < 0) {
 		return most, o.overflow == "sat"
 	}
 	return choose(o.signed, -most-1, 0), o.overflow == "sat"
