@@ -113,6 +113,8 @@
 //     fields in the format of Redis 7.4, which a real Valkey does not read.
 //   - With Config.Elect, a replica shows an expired field until its master deletes it.
 //   - PFADD gives INVALIDOBJ for a HyperLogLog that ends within an opcode. Redis reads past its end.
+//   - XSETID refuses an ID below that of a deleted entry, as Redis does from 7.2. LPOS finds nothing at the rank -2^63.
+//     A range BYLEX over members with different scores, which Redis leaves unspecified, can have other members.
 //   - The HELP of some commands lists only the names of their subcommands.
 //   - In the text of an error, Redis cuts a quoted argument at a null byte. A node does not always do so.
 //

@@ -35,7 +35,11 @@ var searchOrder = [][2]int{{0, 0}, {0, 1}, {0, -1}, {1, 0}, {-1, 0}, {1, 1}, {-1
 func (a Area) Cover() (ranges []ScoreRange) {
 	bits := a.gridBits()
 	x, y, shift := axis{maxLongitude, bits}, axis{maxLatitude, bits}, 2*(scoreBits-bits)
+	east, north := a.reach()
 	for _, step := range searchOrder {
+		if bits > 1 && (x.skips(a.Center.Longitude, east, step[0]) || y.skips(a.Center.Latitude, north, step[1])) {
+			continue
+		}
 		code := interleave(x.neighbor(a.Center.Longitude, step[0]), y.neighbor(a.Center.Latitude, step[1]))
 		if r := (ScoreRange{float64(code << shift), float64((code + 1) << shift)}); !slices.Contains(ranges, r) {
 			ranges = append(ranges, r)
@@ -51,10 +55,23 @@ func (a axis) neighbor(degrees float64, step int) uint64 {
 	return (a.cell(degrees) + uint64(step)) % a.cells()
 }
 
+// skips reports whether Redis leaves out the neighbor in the direction of `step`, because the range
+// [center-reach, center+reach] ends within the cell of `center`.
+func (a axis) skips(center, reach float64, step int) bool {
+	return step < 0 && a.edge(a.cell(center)) < center-reach || step > 0 && a.edge(a.cell(center)+1) > center+reach
+}
+
 // covers reports whether three adjacent grid cells on this axis contain the whole range [center-reach, center+reach].
 // These are the cell that contains `center`, and its two neighbors.
 func (a axis) covers(center, reach float64) bool {
 	return a.edge(a.neighbor(center, -1)) <= center-reach && a.edge(a.neighbor(center, 1)+1) >= center+reach
+}
+
+// reach returns the distances from the center to the border, in degrees. As in Redis, `east` is negative if the area
+// reaches over a pole, so that a search there can miss members.
+func (a Area) reach() (east, north float64) {
+	north = a.North / earthRadius / radian
+	return a.East / earthRadius / math.Cos((math.Abs(a.Center.Latitude)+north)*radian) / radian, north
 }
 
 // gridBits returns the resolution of the grid in which Redis searches the area. The grid has 2^bits cells on each
@@ -72,8 +89,7 @@ func (a Area) gridBits() int {
 		}
 	}
 	bits := int(min(max(estimate, 1), scoreBits))
-	north := a.North / earthRadius / radian
-	east := a.East / earthRadius / math.Cos((latitude+north)*radian) / radian
+	east, north := a.reach()
 	if (axis{maxLatitude, bits}).covers(a.Center.Latitude, north) && (axis{maxLongitude, bits}).covers(a.Center.Longitude, east) {
 		return bits
 	}
