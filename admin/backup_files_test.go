@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"hash/crc64"
 	"io"
@@ -22,6 +23,7 @@ import (
 	"github.com/slotmesh/slotmesh/admin"
 	"github.com/slotmesh/slotmesh/admin/internal/testbed"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
+	"github.com/slotmesh/slotmesh/slotmap"
 )
 
 func readFile(t testing.TB, path ...string) []byte {
@@ -122,9 +124,20 @@ func TestPathThatIsNoBackupIsCalledWhatItIs(t *testing.T) {
 }
 
 func restoreReadsTheBackupOfRedisCLI(b *bed) {
-	check, dir := b.Fill(testbed.Keys(20)), b.TempDir()
+	check, dir := b.Fill(append(testbed.Keys(20), testbed.Key(5, 0))), b.TempDir()
+	// The list of nodes has another form for a range of one slot.
+	b.Apply(b.Admin.Reshard(b.Context(), b.Masters[1], []slotmap.Range{{First: 5, Last: 5}}, keyByKey))
 	out, err := cli(b, "backup", b.Masters[0], dir)
 	require.NoError(b, err, out)
+	require.NoError(b, b.Client().FlushAll(b.Context()).Err())
+	b.Apply(b.Admin.Restore(b.Context(), dir, admin.CopyOptions{}))
+	check()
+
+	// A node is listed twice if a handshake with it was open.
+	var nodes []json.RawMessage
+	require.NoError(b, json.Unmarshal(readFile(b, dir, "nodes.json"), &nodes))
+	twice, _ := json.Marshal(append(nodes, nodes[1]))
+	require.NoError(b, os.WriteFile(filepath.Join(dir, "nodes.json"), twice, 0o600))
 	require.NoError(b, b.Client().FlushAll(b.Context()).Err())
 	b.Apply(b.Admin.Restore(b.Context(), dir, admin.CopyOptions{}))
 	check()

@@ -98,7 +98,7 @@ func plainFiles(path string) (files []Shard, err error) {
 func filesOfMasters(dir string, files []Shard) (masters []Shard, err error) {
 	var nodes []struct {
 		Name                 string
-		Slots                [][2]uint16
+		Slots                [][]uint16 // each is [first, last] or [slot]
 		Migrating, Importing map[string]string
 	}
 	text, err := readText(filepath.Join(dir, cliNodesName))
@@ -114,7 +114,10 @@ func filesOfMasters(dir string, files []Shard) (masters []Shard, err error) {
 		}
 		var ranges []slotmap.Range
 		for _, r := range n.Slots {
-			ranges = append(ranges, slotmap.Range{First: r[0], Last: r[1]})
+			if len(r) != 1 && len(r) != 2 {
+				return nil, fmt.Errorf("read %s: %v is not a range of slots", cliNodesName, r)
+			}
+			ranges = append(ranges, slotmap.Range{First: r[0], Last: r[len(r)-1]})
 		}
 		// The name of a file has the address too, so a later backup does not replace it if the address has changed.
 		own := slices.DeleteFunc(slices.Clone(files), func(s Shard) bool { return !strings.Contains(filepath.Base(s.File), n.Name) })
@@ -124,7 +127,11 @@ func filesOfMasters(dir string, files []Shard) (masters []Shard, err error) {
 		case len(own) > 1:
 			return nil, fmt.Errorf("master %.8s has several files, such as %s and %s", n.Name, filepath.Base(own[0].File), filepath.Base(own[1].File))
 		}
-		masters = append(masters, Shard{File: own[0].File, Slots: slotset.Format(ranges)})
+		// A node is listed twice, with one file, if a handshake with it was open.
+		master := Shard{File: own[0].File, Slots: slotset.Format(ranges)}
+		if !slices.ContainsFunc(masters, func(s Shard) bool { return s.File == master.File && s.Slots == master.Slots }) {
+			masters = append(masters, master)
+		}
 	}
 	return masters, checkSlots(masters)
 }
