@@ -113,8 +113,10 @@
 //     fields in the format of Redis 7.4, which a real Valkey does not read.
 //   - With Config.Elect, a replica shows an expired field until its master deletes it.
 //   - PFADD gives INVALIDOBJ for a HyperLogLog that ends within an opcode. Redis reads past its end.
-//   - XSETID refuses an ID below that of a deleted entry, as Redis does from 7.2. LPOS finds nothing at the rank -2^63.
-//     A range BYLEX over members with different scores, which Redis leaves unspecified, can have other members.
+//   - LPOS finds nothing at the rank -2^63.
+//   - A lexical range over members with different scores, which Redis leaves unspecified, can have other members.
+//   - A geo search with COUNT can choose other members among those at the same distance. The last digits of a distance
+//     can differ, mostly near antipodes, and so can the position of a score that is no geohash.
 //   - The HELP of some commands lists only the names of their subcommands.
 //   - In the text of an error, Redis cuts a quoted argument at a null byte. A node does not always do so.
 //

@@ -5,6 +5,7 @@ import (
 	"math"
 	"strings"
 
+	"github.com/slotmesh/slotmesh/internal/shared/dialect"
 	"github.com/slotmesh/slotmesh/internal/shared/stream"
 )
 
@@ -173,7 +174,7 @@ func (c *cmd) xsetid() error {
 		return err
 	case s == nil:
 		return errNoSuchKey
-	case o.last.Before(s.MaxDeletedID):
+	case c.has(dialect.DeletedIDCheck) && o.last.Before(s.MaxDeletedID):
 		return replyError("ERR The ID specified in XSETID is smaller than current max_deleted_entry_id")
 	case entriesAfter(s, o.last, 1) != nil:
 		return replyError("ERR The ID specified in XSETID is smaller than the target stream top item")

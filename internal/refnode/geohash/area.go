@@ -30,8 +30,8 @@ type ScoreRange struct{ From, To float64 }
 // center cell.
 var searchOrder = [][2]int{{0, 0}, {0, 1}, {0, -1}, {1, 0}, {-1, 0}, {1, 1}, {-1, 1}, {1, -1}, {-1, -1}}
 
-// Cover returns the score ranges of up to nine cells that together cover the area. If a search does not ask for
-// sorting, its results appear in the order of these cells.
+// Cover returns the score ranges of the cells that Redis searches: up to nine, which cover the area unless it reaches
+// over a pole. If a search does not ask for sorting, its results appear in the order of these cells.
 func (a Area) Cover() (ranges []ScoreRange) {
 	bits := a.gridBits()
 	x, y, shift := axis{maxLongitude, bits}, axis{maxLatitude, bits}, 2*(scoreBits-bits)

@@ -44,6 +44,7 @@ var (
 	ShortDoubles     = since72 // scores have as few digits as possible
 	MoreListpacks    = since72 // small lists and sets are listpacks
 	ResetEndsNoEvict = since72 // RESET turns CLIENT NO-EVICT off
+	DeletedIDCheck   = since72 // XSETID refuses an ID below that of a deleted entry
 	NamedDenials     = since72 // a NOPERM error contains the user name
 	// With the feature ActiveConsumers, XREADGROUP creates its consumer even if it finds no entries. Also, XINFO
 	// reports the consumer's last successful read.

@@ -41,24 +41,22 @@ var acceptedDifferences = acceptedDifferenceList{
 		reason: "if the last opcode is incomplete, Redis reads past the end of the string, and a node returns an error",
 	},
 	{
-		name: "XSETID below a deleted entry",
-		match: func(c command, a, _ string) bool {
-			return c.is("XSETID") && strings.Contains(a, "current max_deleted_entry_id")
+		name: "LPOS with the lowest rank",
+		match: func(c command, a, b string) bool {
+			isEmpty := !strings.ContainsAny(a, ":-")
+			return c.is("LPOS") && strings.Contains(c.String(), " RANK -9223372036854775808") && isEmpty &&
+				(b[0] != '-' || strings.Contains(b, "out of range"))
 		},
-		reason: "a node refuses it, as Redis does from 7.2",
-	},
-	{
-		name:   "LPOS with the lowest rank",
-		match:  func(c command, _, _ string) bool { return strings.Contains(c.String(), " RANK -9223372036854775808") },
 		reason: "a node finds nothing; in Redis 7.0 the rank overflows, and later versions refuse it",
 	},
 	{
 		name: "a lexical range of different scores",
 		match: func(c command, a, b string) bool {
-			isLexical := strings.Contains(strings.ToUpper(c.String()), "LEX ") || slices.Contains(c.args, "BYLEX")
-			return isLexical && !strings.Contains(c.String(), "}lex") && !strings.HasPrefix(a, "-") && !strings.HasPrefix(b, "-")
+			isLexical := slices.ContainsFunc([]string{"ZLEXCOUNT", "ZRANGEBYLEX", "ZREVRANGEBYLEX", "ZREMRANGEBYLEX"}, c.is) ||
+				(c.is("ZRANGE") || c.is("ZRANGESTORE")) && slices.Contains(c.args, "BYLEX")
+			return isLexical && !strings.Contains(c.String(), "}lex") && a[0] != '-' && b[0] != '-'
 		},
-		reason: "Redis leaves the result unspecified; only the key lex has equal scores",
+		reason: "Redis leaves the result unspecified; it happens if an invalid command gets another key than lex",
 	},
 }
 
