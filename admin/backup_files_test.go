@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"hash/crc64"
 	"io"
 	"net"
@@ -146,9 +147,13 @@ func restoreReadsTheBackupOfRedisCLI(b *bed) {
 	files, _ := filepath.Glob(dir + "/*.rdb")
 	stale := filepath.Join(dir, strings.Replace(filepath.Base(files[0]), "127.0.0.1", "127.0.0.0", 1))
 	require.NoError(b, os.WriteFile(stale, readFile(b, golden, "shard-000.rdb"), 0o600))
+	info, err := admin.Verify(b.Context(), dir)
+	require.NoError(b, err)
+	assert.ElementsMatch(b, files, info.Files)
+	require.NoError(b, os.WriteFile(files[0]+".gz", nil, 0o600))
 	_, err = admin.Verify(b.Context(), dir)
 	assert.ErrorContains(b, err, "has several files")
-	require.NoError(b, os.Remove(stale))
+	require.NoError(b, errors.Join(os.Remove(stale), os.Remove(files[0]+".gz")))
 
 	// The moved keys of an open slot are in the file of a master that does not own the slot.
 	open := b.TempDir()
@@ -165,6 +170,41 @@ func restoreReadsTheBackupOfRedisCLI(b *bed) {
 		_, err = admin.Verify(b.Context(), dir)
 		require.ErrorIs(b, err, admin.ErrInvalidBackup)
 	}
+}
+
+// The files are those of a cluster with one slot map, and the list of nodes has an earlier one.
+func TestBackupOfRedisCLIKeepsKeysThatMovedMeanwhile(t *testing.T) {
+	t.Parallel()
+	shape{Masters: 2}.Embedded(t, func(b *bed) {
+		dir := b.TempDir()
+		files, _ := filepath.Glob(golden + "/*.rdb")
+		save := func(name string, content []byte) {
+			require.NoError(b, os.WriteFile(filepath.Join(dir, name), content, 0o600))
+		}
+		// The second master had no slots, and the fourth has copies of the first one's keys.
+		for i, file := range append(files, files[0]) {
+			save(fmt.Sprintf("redis-node-host-%d-id%d.rdb", i, i), append(readFile(b, file), "the end of an older, longer file"...))
+		}
+		save("redis-node-host-4-id4.rdb", []byte("saved before this node became a replica"))
+		save("nodes.json", []byte(`[
+			{"name": "id0", "host": "host", "port": 0, "replicate": null, "slots": [[0,12000]]},
+			{"name": "id1", "host": "host", "port": 1, "replicate": null, "slots": []},
+			{"name": "id2", "host": "host", "port": 2, "replicate": null, "slots": [[12001,16382]]},
+			{"name": "id3", "host": "host", "port": 3, "replicate": null, "slots": [[16383]]},
+			{"name": "id4", "host": "host", "port": 4, "replicate": "id0", "slots": []}]`))
+		want, err := admin.Verify(b.Context(), golden)
+		require.NoError(b, err)
+		info, err := admin.Verify(b.Context(), dir)
+		require.NoError(b, err)
+		require.Equal(b, want.Keys, info.Keys)
+
+		plan, err := b.Admin.Restore(b.Context(), dir, admin.CopyOptions{})
+		b.Apply(plan, err)
+		require.Contains(b, plan.String(), "id1.rdb has the only copies")
+		require.Regexp(b, `id3.rdb has \d+ stray keys`, plan.String())
+		b.RequireKeys(testbed.Keys(50))
+		requireTypes(b)
+	})
 }
 
 func restoreWarnsOfALibraryWithTwoVersions(b *bed) {

@@ -42,7 +42,7 @@ func ignoreKey(rdb.FileKey) error { return nil }
 func (b Stored) Verify(ctx context.Context) (found []Shard, err error) { return b.Each(ctx, ignoreKey) }
 
 // Each reads the files, checks them against the manifest, and calls `visit` for every key that is in the slots of its
-// file. It returns what it has found in each file.
+// file, or adopted. It returns what it has found in each file.
 //
 // A checksum can be verified only at the end of its file. So `visit` may receive keys from a damaged file before the
 // error is returned.
@@ -101,27 +101,30 @@ func (s *Shard) scan(ctx context.Context, dir string, visit func(rdb.FileKey) er
 	if err != io.EOF {
 		return damaged(err)
 	}
-	if _, err := src.ReadByte(); err != io.EOF {
-		return damaged(cmp.Or(err, errors.New("more data follows the snapshot, as in an append-only file")))
+	// redis-cli does not shorten a file that it overwrites, so the end of an older snapshot can follow.
+	if rest, err := io.Copy(io.Discard, src); err != nil {
+		return damaged(err)
+	} else if rest > 0 && !cliFile.MatchString(filepath.Base(s.File)) {
+		return damaged(errors.New("more data follows the snapshot, as in an append-only file, or after redis-cli --rdb has overwritten a longer file"))
 	}
 	s.Bytes, s.SHA256 = in.total, hex.EncodeToString(hash.Sum(nil))
 	s.ModuleData, s.Libraries, s.Aux = reader.ModuleData, reader.Libraries, reader.Aux
 	return nil
 }
 
-// count adds a key to the counters, and reports whether it is in the slots of the file.
-func (c *Contents) count(key rdb.FileKey, served []bool) bool {
+// count adds a key to the counters, and reports whether it is in the slots of the file, or adopted.
+func (s *Shard) count(key rdb.FileKey, served []bool) bool {
 	switch {
-	case !served[hashtag.Slot(key.Name)]:
-		c.StrayKeys++
+	case !served[hashtag.Slot(key.Name)] && !s.Adopted[digest(key)]:
+		s.StrayKeys++
 		return false
 	case key.DB != 0:
-		c.OtherDBKeys++
+		s.OtherDBKeys++
 	default:
-		c.Keys++
+		s.Keys++
 	}
-	if !slices.Contains(c.Databases, key.DB) {
-		c.Databases = append(c.Databases, key.DB)
+	if !slices.Contains(s.Databases, key.DB) {
+		s.Databases = append(s.Databases, key.DB)
 	}
 	return true
 }

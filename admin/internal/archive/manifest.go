@@ -68,6 +68,10 @@ type Shard struct {
 
 	AppendOnly string    `json:"-"` // for a plain file: an append-only file beside it
 	appended   time.Time // when that was last written; zero if the caller has named the RDB file itself
+
+	// Adopted has the keys outside Slots that count as the file's own, because their owner's file lacks them. It is set
+	// only in a backup of redis-cli.
+	Adopted map[keyDigest]bool `json:"-"`
 }
 
 // Contents is what reading a file shows.
@@ -210,7 +214,11 @@ func checkSlots(shards []Shard) error {
 		}
 		all = append(all, ranges...)
 	}
-	if slotset.Count(all) != hashtag.Slots || len(slotset.Expand(all)) != hashtag.Slots {
+	served := (&Shard{Slots: slotset.Format(all)}).served()
+	if missing := slotset.Where(func(slot uint16) bool { return !served[slot] }); len(missing) > 0 {
+		return fmt.Errorf("no file is for %s", slotset.Describe(missing))
+	}
+	if slotset.Count(all) != hashtag.Slots {
 		return errors.New("the files do not have each slot exactly once")
 	}
 	return nil

@@ -1,10 +1,8 @@
 package archive
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,19 +12,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/slotmesh/slotmesh/admin/internal/slotset"
 	"github.com/slotmesh/slotmesh/hashtag"
 	"github.com/slotmesh/slotmesh/internal/shared/rdb"
-	"github.com/slotmesh/slotmesh/slotmap"
 )
-
-// The command "redis-cli --cluster backup" writes a file for each master, and then the list of nodes.
-var cliFile = regexp.MustCompile(`^(redis|valkey)-node-`)
 
 // A server that dies while it saves leaves such a file, and never loads it.
 var tempFile = regexp.MustCompile(`^temp-[\d.]+\.rdb$`)
-
-const cliNodesName = "nodes.json"
 
 const allSlots = "0-16383"
 
@@ -94,64 +85,38 @@ func plainFiles(path string) (files []Shard, err error) {
 	return files, nil
 }
 
-// filesOfMasters returns the file and the slots of each master in a backup of redis-cli.
-func filesOfMasters(dir string, files []Shard) (masters []Shard, err error) {
-	var nodes []struct {
-		Name                 string
-		Slots                [][]uint16 // each is [first, last] or [slot]
-		Migrating, Importing map[string]string
-	}
-	text, err := readText(filepath.Join(dir, cliNodesName))
-	if err = cmp.Or(err, json.Unmarshal(text, &nodes)); err != nil {
-		return nil, fmt.Errorf("read %s: %w", cliNodesName, err)
-	}
-	for _, n := range nodes {
-		if len(n.Migrating)+len(n.Importing) > 0 { // the keys that had moved would count as stray keys, and be skipped
-			return nil, fmt.Errorf("slots were moving at node %.8s", n.Name)
-		}
-		if len(n.Slots) == 0 {
-			continue
-		}
-		var ranges []slotmap.Range
-		for _, r := range n.Slots {
-			if len(r) != 1 && len(r) != 2 {
-				return nil, fmt.Errorf("read %s: %v is not a range of slots", cliNodesName, r)
-			}
-			ranges = append(ranges, slotmap.Range{First: r[0], Last: r[len(r)-1]})
-		}
-		// The name of a file has the address too, so a later backup does not replace it if the address has changed.
-		own := slices.DeleteFunc(slices.Clone(files), func(s Shard) bool { return !strings.Contains(filepath.Base(s.File), n.Name) })
-		switch {
-		case len(own) == 0:
-			return nil, fmt.Errorf("the file of master %.8s is missing", n.Name)
-		case len(own) > 1:
-			return nil, fmt.Errorf("master %.8s has several files, such as %s and %s", n.Name, filepath.Base(own[0].File), filepath.Base(own[1].File))
-		}
-		// A node is listed twice, with one file, if a handshake with it was open.
-		master := Shard{File: own[0].File, Slots: slotset.Format(ranges)}
-		if !slices.ContainsFunc(masters, func(s Shard) bool { return s.File == master.File && s.Slots == master.Slots }) {
-			masters = append(masters, master)
-		}
-	}
-	return masters, checkSlots(masters)
-}
-
 // describeFiles reads RDB files, and returns them as a backup.
 func describeFiles(ctx context.Context, files []Shard) (Stored, error) {
 	m := &Manifest{Shards: files}
-	var sums []string
+	b := Stored{Manifest: m}
 	lastFile, shared := make([]int, hashtag.Slots), map[uint16]bool{}
-	for i := range files {
-		s := &files[i]
-		if err := s.scan(ctx, "", func(key rdb.FileKey) error {
+	scan := func(i int) error {
+		return files[i].scan(ctx, "", func(key rdb.FileKey) error {
 			slot := hashtag.Slot(key.Name)
 			if lastFile[slot] != 0 && lastFile[slot] != i+1 {
 				shared[slot] = true
 			}
 			lastFile[slot] = i + 1
 			return nil
-		}); err != nil {
+		})
+	}
+	for i := range files {
+		if err := scan(i); err != nil {
 			return Stored{}, err
+		}
+	}
+	if err := b.adoptStrays(ctx); err != nil {
+		return Stored{}, err
+	}
+	files = slices.DeleteFunc(files, func(s Shard) bool { return s.Slots == "" && s.Adopted == nil })
+	m.Shards = files
+	var sums []string
+	for i := range files {
+		s := &files[i]
+		if s.Adopted != nil {
+			if err := scan(i); err != nil {
+				return Stored{}, err
+			}
 		}
 		if err := s.checkNewest(); err != nil {
 			return Stored{}, err
@@ -166,12 +131,9 @@ func describeFiles(ctx context.Context, files []Shard) (Stored, error) {
 			}
 		}
 	}
-	if files[0].Slots == allSlots { // otherwise the list of nodes has shown that no file is missing
-		m.EmptySlots = unlikelyGaps(func(slot uint16) bool { return lastFile[slot] == 0 })
-	}
+	m.EmptySlots = unlikelyGaps(func(slot uint16) bool { return lastFile[slot] == 0 })
 	slices.Sort(sums)
 	m.ID = fmt.Sprintf("%x", sha256.Sum256([]byte(strings.Join(sums, ""))))
-	b := Stored{Manifest: m}
 	return b, b.checkUnique(ctx, shared)
 }
 
@@ -185,23 +147,30 @@ func writer(aux map[string]string) string {
 	return "an unknown server"
 }
 
+// A keyDigest stands for the database and the name of a key. It needs less memory than most names.
+type keyDigest [16]byte
+
+func digest(key rdb.FileKey) keyDigest {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%d %s", key.DB, key.Name))
+	return keyDigest(sum[:])
+}
+
 // checkUnique returns an error if several files have the same key, because nothing says which value is right. Only the
 // keys in the given slots can occur twice.
 func (b Stored) checkUnique(ctx context.Context, slots map[uint16]bool) error {
 	if len(slots) == 0 {
 		return nil
 	}
-	type digest [16]byte // needs less memory than most names
-	seen := map[digest]struct{}{}
+	seen := map[keyDigest]struct{}{}
 	var twice int
 	var example string
 	_, err := b.Each(ctx, func(key rdb.FileKey) error {
 		if slots[hashtag.Slot(key.Name)] {
-			sum := sha256.Sum256(fmt.Appendf(nil, "%d %s", key.DB, key.Name))
-			if _, ok := seen[digest(sum[:])]; ok {
+			sum := digest(key)
+			if _, ok := seen[sum]; ok {
 				twice, example = twice+1, key.Name
 			}
-			seen[digest(sum[:])] = struct{}{}
+			seen[sum] = struct{}{}
 		}
 		return nil
 	})
