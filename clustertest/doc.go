@@ -109,8 +109,9 @@
 //   - ACL GETUSER and LIST show the rules for commands as they were given.
 //   - CLIENT LIST shows buffer sizes of 0.
 //   - OBJECT FREQ rises without chance and never falls. OBJECT REFCOUNT reports every small integer as shared.
-//   - DUMP does not compress. Redis restores its payloads, and a node restores those of Redis. DUMP writes expiring
-//     fields in the format of Redis 7.4, which a real Valkey does not read.
+//   - DUMP does not compress. Redis restores its payloads, and a node restores those of Redis, except a stream
+//     that got entries below a deleted one after an XSETID. DUMP writes expiring fields in the format of Redis 7.4,
+//     which a real Valkey does not read.
 //   - With Config.Elect, a replica shows an expired field until its master deletes it.
 //   - PFADD gives INVALIDOBJ for a HyperLogLog that ends within an opcode. Redis reads past its end.
 //   - LPOS finds nothing at the rank -2^63.

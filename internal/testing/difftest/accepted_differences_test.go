@@ -43,7 +43,7 @@ var acceptedDifferences = acceptedDifferenceList{
 	{
 		name: "LPOS with the lowest rank",
 		match: func(c command, a, b string) bool {
-			isEmpty := !strings.ContainsAny(a, ":-")
+			isEmpty := slices.Contains([]string{"$-1", `_""`, "*[]"}, a)
 			return c.is("LPOS") && strings.Contains(c.String(), " RANK -9223372036854775808") && isEmpty &&
 				(b[0] != '-' || strings.Contains(b, "out of range"))
 		},
