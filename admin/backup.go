@@ -113,8 +113,8 @@ func omissions(s archive.Shard) (texts []string) {
 		texts = append(texts, fmt.Sprintf("%s has %d stray keys of other shards' slots, which Restore skips", s.File, s.StrayKeys))
 	}
 	if len(s.Adopted) > 0 {
-		texts = append(texts, fmt.Sprintf("%s has the only copies of %d keys of other shards' slots, which Restore takes: "+
-			"if slots moved during the backup, other keys may be missing; if not, clients may have deleted these", s.File, len(s.Adopted)))
+		texts = append(texts, fmt.Sprintf("%s has %d keys of other shards' slots that those shards lack, which Restore takes: if the slots moved "+
+			"during the backup, they can mix two moments or lack keys; if not, clients may have deleted these keys", s.File, len(s.Adopted)))
 	}
 	if s.Aux["aof-base"] == "1" {
 		texts = append(texts, s.File+" is the base of an append-only file, and lacks the writes that followed it")
@@ -130,8 +130,7 @@ func omissions(s archive.Shard) (texts []string) {
 
 // emptySlotsWarning is the text for Stored.EmptySlots.
 func emptySlotsWarning(slots []uint16) string {
-	return fmt.Sprintf("no file has a key in %s, which is unlikely with so many keys elsewhere: the file of a shard seems to be missing, "+
-		"or slots moved while the files were saved", slotset.Describe(slots))
+	return fmt.Sprintf("no file has a key in %s, which is unlikely with so many keys elsewhere: the file of a shard seems to be missing", slotset.Describe(slots))
 }
 
 // conditions describes what could keep Restore from loading the shard's file.
@@ -159,7 +158,7 @@ type BackupInfo struct {
 	Unchecked []string `json:"unchecked,omitempty"`
 
 	// EmptySlots is set for plain RDB files that have no key in so many adjacent slots that the file of a shard seems
-	// to be missing, or slots seem to have moved while the files were saved.
+	// to be missing.
 	EmptySlots []slotmap.Range `json:"empty_slots,omitempty"`
 
 	// Warnings says what Restore leaves out, and what it needs.
@@ -182,7 +181,7 @@ func VerifyFiles(ctx context.Context, paths []string) (*BackupInfo, error) {
 	if err != nil {
 		return nil, failed("verify", err)
 	}
-	info := &BackupInfo{Started: b.Started, Finished: b.Finished, EmptySlots: slotset.Ranges(b.EmptySlots)}
+	info := &BackupInfo{Started: b.Started, Finished: b.Finished, EmptySlots: slotset.Ranges(b.EmptySlots), Warnings: b.Doubts}
 	if len(b.EmptySlots) > 0 {
 		info.Warnings = append(info.Warnings, emptySlotsWarning(b.EmptySlots))
 	}

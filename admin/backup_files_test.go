@@ -155,6 +155,17 @@ func restoreReadsTheBackupOfRedisCLI(b *bed) {
 	assert.ErrorContains(b, err, "has several files")
 	require.NoError(b, errors.Join(os.Remove(stale), os.Remove(files[0]+".gz")))
 
+	// An empty master is no missing file, but slots that moved away can look the same.
+	half := b.TempDir()
+	b.Fill(testbed.Keys(300))
+	b.Do(b.Masters[1], "FLUSHALL")
+	out, err = cli(b, "backup", b.Masters[0], half)
+	require.NoError(b, err, out)
+	info, err = admin.Verify(b.Context(), half)
+	require.NoError(b, err)
+	assert.Empty(b, info.EmptySlots)
+	assert.Contains(b, strings.Join(info.Warnings, "\n"), "if they moved during the backup")
+
 	// The moved keys of an open slot are in the file of a master that does not own the slot.
 	open := b.TempDir()
 	b.Fill(testbed.KeysIn(1, 2))
@@ -191,7 +202,8 @@ func TestBackupOfRedisCLIKeepsKeysThatMovedMeanwhile(t *testing.T) {
 			{"name": "id1", "host": "host", "port": 1, "replicate": null, "slots": []},
 			{"name": "id2", "host": "host", "port": 2, "replicate": null, "slots": [[12001,16382]]},
 			{"name": "id3", "host": "host", "port": 3, "replicate": null, "slots": [[16383]]},
-			{"name": "id4", "host": "host", "port": 4, "replicate": "id0", "slots": []}]`))
+			{"name": "id4", "host": "host", "port": 4, "replicate": "id0", "slots": []},
+			{"name": "id5", "host": "host", "port": 5, "replicate": null, "slots": []}]`))
 		want, err := admin.Verify(b.Context(), golden)
 		require.NoError(b, err)
 		info, err := admin.Verify(b.Context(), dir)
@@ -200,7 +212,9 @@ func TestBackupOfRedisCLIKeepsKeysThatMovedMeanwhile(t *testing.T) {
 
 		plan, err := b.Admin.Restore(b.Context(), dir, admin.CopyOptions{})
 		b.Apply(plan, err)
-		require.Contains(b, plan.String(), "id1.rdb has the only copies")
+		require.Contains(b, plan.String(), "id4.rdb, which nodes.json does not name")
+		require.Contains(b, plan.String(), "master id5 is missing")
+		require.Regexp(b, `id1.rdb has \d+ keys of other shards' slots that those shards lack`, plan.String())
 		require.Regexp(b, `id3.rdb has \d+ stray keys`, plan.String())
 		b.RequireKeys(testbed.Keys(50))
 		requireTypes(b)

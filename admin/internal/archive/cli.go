@@ -31,16 +31,17 @@ type cliNode struct {
 	Migrating, Importing map[string]string
 }
 
-// filesOfMasters returns the file and the slots of each master in a backup of redis-cli.
-func filesOfMasters(dir string, files []Shard) (masters []Shard, err error) {
+// filesOfMasters returns the file and the slots of each master in a backup of redis-cli, and reasons to
+// doubt that these files have all keys.
+func filesOfMasters(dir string, files []Shard) (masters []Shard, doubts []string, err error) {
 	var nodes []cliNode
 	text, err := readText(filepath.Join(dir, cliNodesName))
 	if err = cmp.Or(err, json.Unmarshal(text, &nodes)); err != nil {
-		return nil, fmt.Errorf("read %s: %w", cliNodesName, err)
+		return nil, nil, fmt.Errorf("read %s: %w", cliNodesName, err)
 	}
 	for i, n := range nodes {
 		if len(n.Migrating)+len(n.Importing) > 0 { // keys may have moved to a master that was already saved
-			return nil, fmt.Errorf("slots were moving at node %.8s", n.Name)
+			return nil, nil, fmt.Errorf("slots were moving at node %.8s", n.Name)
 		}
 		// A node is listed again if a handshake with it was open.
 		if n.Replicate != "" || slices.ContainsFunc(nodes[:i], func(other cliNode) bool { return other.Name == n.Name }) {
@@ -49,20 +50,28 @@ func filesOfMasters(dir string, files []Shard) (masters []Shard, err error) {
 		var ranges []slotmap.Range
 		for _, r := range n.Slots {
 			if len(r) != 1 && len(r) != 2 {
-				return nil, fmt.Errorf("read %s: %v is not a range of slots", cliNodesName, r)
+				return nil, nil, fmt.Errorf("read %s: %v is not a range of slots", cliNodesName, r)
 			}
 			ranges = append(ranges, slotmap.Range{First: r[0], Last: r[len(r)-1]})
 		}
 		switch own := n.files(files); {
 		case len(own) > 1:
-			return nil, fmt.Errorf("master %.8s has several files, such as %s and %s", n.Name, filepath.Base(own[0].File), filepath.Base(own[1].File))
+			return nil, nil, fmt.Errorf("master %.8s has several files, such as %s and %s", n.Name, filepath.Base(own[0].File), filepath.Base(own[1].File))
 		case len(own) == 1:
 			masters = append(masters, Shard{File: own[0].File, Slots: slotset.Format(ranges)})
 		case len(ranges) > 0:
-			return nil, fmt.Errorf("the file of master %.8s is missing", n.Name)
+			return nil, nil, fmt.Errorf("the file of master %.8s is missing", n.Name)
+		default:
+			doubts = append(doubts, fmt.Sprintf("the file of master %.8s is missing; it had no slots when the backup began", n.Name))
 		}
 	}
-	return masters, checkSlots(masters)
+	for _, f := range files {
+		if !slices.ContainsFunc(masters, func(s Shard) bool { return s.File == f.File }) {
+			doubts = append(doubts, fmt.Sprintf("Restore skips %s, which %s does not name: if it is from a later backup that failed, keys may be missing",
+				f.File, cliNodesName))
+		}
+	}
+	return masters, doubts, checkSlots(masters)
 }
 
 // files returns those of all files that can be the node's. Their names have its address too, so a later backup does

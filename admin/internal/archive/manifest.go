@@ -51,6 +51,7 @@ type Manifest struct {
 	Nodes    []string  `json:"nodes,omitempty"` // the IDs of all nodes of the cluster
 
 	EmptySlots []uint16 `json:"-"` // for plain files: see unlikelyGaps
+	Doubts     []string `json:"-"` // for a backup of redis-cli: signs that it lacks keys
 }
 
 // A Shard describes the backup file of one shard.

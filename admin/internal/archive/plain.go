@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/slotmesh/slotmesh/admin/internal/slotset"
 	"github.com/slotmesh/slotmesh/hashtag"
 	"github.com/slotmesh/slotmesh/internal/shared/rdb"
 )
@@ -27,68 +28,67 @@ func Open(ctx context.Context, paths []string) (Stored, error) {
 	if len(paths) == 0 || slices.Contains(paths, "") {
 		return Stored{}, errors.New("the name of the backup is empty")
 	}
-	var files []Shard
+	m := &Manifest{}
 	for _, path := range paths {
 		if filepath.Base(path) == manifestName {
 			path = filepath.Dir(path)
 		}
-		found, err := plainFiles(path)
+		found, doubts, err := plainFiles(path)
 		switch {
 		case err != nil:
 			return Stored{}, err
 		case len(found) > 0:
-			files = append(files, found...)
+			m.Shards, m.Doubts = append(m.Shards, found...), append(m.Doubts, doubts...)
 		default:
-			m, err := Read(path)
+			whole, err := Read(path)
 			if err == nil && len(paths) > 1 {
 				err = fmt.Errorf("%s is a whole backup: name it alone", path)
 			}
-			return Stored{path, m}, err
+			return Stored{path, whole}, err
 		}
 	}
-	return describeFiles(ctx, files)
+	return describeFiles(ctx, m)
 }
 
 // plainFiles returns the RDB files at path. It returns none for a directory that this package has written, even if the
 // manifest is missing: a shard may be missing too.
-func plainFiles(path string) (files []Shard, err error) {
+func plainFiles(path string) (files []Shard, doubts []string, err error) {
 	switch stat, err := os.Stat(path); {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
+		return nil, nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	case err != nil:
-		return nil, err
+		return nil, nil, err
 	case stat.Mode().IsRegular():
 		appendOnly, _ := appendOnlyBeside(path)
-		return []Shard{{File: path, Slots: allSlots, AppendOnly: appendOnly}}, nil
+		return []Shard{{File: path, Slots: allSlots, AppendOnly: appendOnly}}, nil, nil
 	case !stat.IsDir():
-		return nil, fmt.Errorf("%s is a pipe or a device, but a backup is read more than once: save it to a file, which may have gzip", path)
+		return nil, nil, fmt.Errorf("%s is a pipe or a device, but a backup is read more than once: save it to a file, which may have gzip", path)
 	}
 	entries, err := os.ReadDir(path)
 	var fromCLI bool
 	for _, e := range entries {
 		switch name := e.Name(); {
 		case name == manifestName || name == draftName || shardFile.MatchString(name):
-			return nil, nil
+			return nil, nil, nil
 		case !e.IsDir() && !tempFile.MatchString(name) && strings.HasSuffix(strings.TrimSuffix(name, gzipSuffix), ".rdb"):
 			files, fromCLI = append(files, Shard{File: filepath.Join(path, name), Slots: allSlots}), fromCLI || cliFile.MatchString(name)
 		}
 	}
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if !fromCLI {
-		return files, checkDataDirectory(path, files)
+		return files, nil, checkDataDirectory(path, files)
 	}
-	if files, err = filesOfMasters(path, files); err != nil {
-		return nil, fmt.Errorf("%w: %s: this is not one complete backup of redis-cli; name its files to use them anyway: %w", ErrInvalid, path, err)
+	if files, doubts, err = filesOfMasters(path, files); err != nil {
+		return nil, nil, fmt.Errorf("%w: %s: this is not one complete backup of redis-cli; name its files to use them anyway: %w", ErrInvalid, path, err)
 	}
-	return files, nil
+	return files, doubts, nil
 }
 
-// describeFiles reads RDB files, and returns them as a backup.
-func describeFiles(ctx context.Context, files []Shard) (Stored, error) {
-	m := &Manifest{Shards: files}
-	b := Stored{Manifest: m}
+// describeFiles reads the RDB files that m names, and completes m.
+func describeFiles(ctx context.Context, m *Manifest) (Stored, error) {
+	b, files := Stored{Manifest: m}, m.Shards
 	lastFile, shared := make([]int, hashtag.Slots), map[uint16]bool{}
 	scan := func(i int) error {
 		return files[i].scan(ctx, "", func(key rdb.FileKey) error {
@@ -121,7 +121,9 @@ func describeFiles(ctx context.Context, files []Shard) (Stored, error) {
 		if err := s.checkNewest(); err != nil {
 			return Stored{}, err
 		}
-		s.Server, sums = writer(s.Aux), append(sums, s.SHA256)
+		if s.Server = writer(s.Aux); s.Slots != "" {
+			sums = append(sums, s.SHA256)
+		}
 		if at := s.Written(); !at.IsZero() {
 			if m.Started.IsZero() || at.Before(m.Started) {
 				m.Started = at
@@ -131,7 +133,11 @@ func describeFiles(ctx context.Context, files []Shard) (Stored, error) {
 			}
 		}
 	}
-	m.EmptySlots = unlikelyGaps(func(slot uint16) bool { return lastFile[slot] == 0 })
+	if gaps := unlikelyGaps(func(slot uint16) bool { return lastFile[slot] == 0 }); files[0].Slots == allSlots {
+		m.EmptySlots = gaps
+	} else if len(gaps) > 0 { // the list of nodes has shown that no file is missing
+		m.Doubts = append(m.Doubts, fmt.Sprintf("no file has a key in %s: if they moved during the backup, their keys are missing", slotset.Describe(gaps)))
+	}
 	slices.Sort(sums)
 	m.ID = fmt.Sprintf("%x", sha256.Sum256([]byte(strings.Join(sums, ""))))
 	return b, b.checkUnique(ctx, shared)
