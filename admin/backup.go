@@ -116,6 +116,9 @@ func omissions(s archive.Shard) (texts []string) {
 		texts = append(texts, fmt.Sprintf("%s has %d keys of other shards' slots that those shards lack, which Restore takes: if the slots moved "+
 			"during the backup, they can mix two moments or lack keys; if not, clients may have deleted these keys", s.File, len(s.Adopted)))
 	}
+	if s.Overwritten {
+		texts = append(texts, s.File+" has replaced a file of an earlier backup: if redis-cli failed before it replaced all, keys may be missing")
+	}
 	if s.Aux["aof-base"] == "1" {
 		texts = append(texts, s.File+" is the base of an append-only file, and lacks the writes that followed it")
 	}

@@ -155,6 +155,18 @@ func restoreReadsTheBackupOfRedisCLI(b *bed) {
 	assert.ErrorContains(b, err, "has several files")
 	require.NoError(b, errors.Join(os.Remove(stale), os.Remove(files[0]+".gz")))
 
+	// A later backup has failed before it wrote the list of nodes. A copy can also give that list the oldest time.
+	touch := func(name string, offset time.Duration) {
+		require.NoError(b, os.Chtimes(name, time.Time{}, time.Now().Add(offset)))
+	}
+	touch(filepath.Join(dir, "nodes.json"), -time.Hour)
+	_, err = admin.Verify(b.Context(), dir)
+	assert.ErrorContains(b, err, "is newer than nodes.json")
+	touch(filepath.Join(dir, "nodes.json"), 0)
+	touch(files[0], time.Minute)
+	_, err = admin.Verify(b.Context(), dir)
+	assert.NoError(b, err)
+
 	// An empty master is no missing file, but slots that moved away can look the same.
 	half := b.TempDir()
 	b.Fill(testbed.Keys(300))
@@ -212,7 +224,8 @@ func TestBackupOfRedisCLIKeepsKeysThatMovedMeanwhile(t *testing.T) {
 
 		plan, err := b.Admin.Restore(b.Context(), dir, admin.CopyOptions{})
 		b.Apply(plan, err)
-		require.Contains(b, plan.String(), "id4.rdb, which nodes.json does not name")
+		require.Regexp(b, `extra file \S+id4.rdb`, plan.String())
+		require.Contains(b, plan.String(), "id0.rdb has replaced a file")
 		require.Contains(b, plan.String(), "master id5 is missing")
 		require.Regexp(b, `id1.rdb has \d+ keys of other shards' slots that those shards lack`, plan.String())
 		require.Regexp(b, `id3.rdb has \d+ stray keys`, plan.String())

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -35,7 +36,8 @@ type cliNode struct {
 // doubt that these files have all keys.
 func filesOfMasters(dir string, files []Shard) (masters []Shard, doubts []string, err error) {
 	var nodes []cliNode
-	text, err := readText(filepath.Join(dir, cliNodesName))
+	list := filepath.Join(dir, cliNodesName)
+	text, err := readText(list)
 	if err = cmp.Or(err, json.Unmarshal(text, &nodes)); err != nil {
 		return nil, nil, fmt.Errorf("read %s: %w", cliNodesName, err)
 	}
@@ -58,7 +60,7 @@ func filesOfMasters(dir string, files []Shard) (masters []Shard, doubts []string
 		case len(own) > 1:
 			return nil, nil, fmt.Errorf("master %.8s has several files, such as %s and %s", n.Name, filepath.Base(own[0].File), filepath.Base(own[1].File))
 		case len(own) == 1:
-			masters = append(masters, Shard{File: own[0].File, Slots: slotset.Format(ranges)})
+			masters = append(masters, Shard{File: own[0].File, Slots: slotset.Format(ranges), list: list})
 		case len(ranges) > 0:
 			return nil, nil, fmt.Errorf("the file of master %.8s is missing", n.Name)
 		default:
@@ -67,8 +69,7 @@ func filesOfMasters(dir string, files []Shard) (masters []Shard, doubts []string
 	}
 	for _, f := range files {
 		if !slices.ContainsFunc(masters, func(s Shard) bool { return s.File == f.File }) {
-			doubts = append(doubts, fmt.Sprintf("Restore skips %s, which %s does not name: if it is from a later backup that failed, keys may be missing",
-				f.File, cliNodesName))
+			doubts = append(doubts, fmt.Sprintf("Restore skips the extra file %s: if it is from a later backup that failed, keys may be missing", f.File))
 		}
 	}
 	return masters, doubts, checkSlots(masters)
@@ -84,6 +85,24 @@ func (n cliNode) files(all []Shard) []Shard {
 		return exact
 	}
 	return named(n.Name)
+}
+
+// checkListed returns an error if a master's file was written after the list of nodes. The time of the snapshot must
+// agree, because a copy changes the times of files.
+func (s Shard) checkListed() error {
+	if s.list == "" {
+		return nil
+	}
+	list, errList := os.Stat(s.list)
+	file, errFile := os.Stat(s.File)
+	if err := cmp.Or(errList, errFile); err != nil {
+		return err
+	}
+	if file.ModTime().After(list.ModTime()) && s.Written().After(list.ModTime()) {
+		return fmt.Errorf("%w: %s is newer than %s, so a later backup into this directory has failed: name the files to use them anyway",
+			ErrInvalid, s.File, cliNodesName)
+	}
+	return nil
 }
 
 // adoptStrays sets Shard.Adopted in files that have been scanned. If a slot has moved during the backup, a key outside

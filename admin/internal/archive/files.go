@@ -104,7 +104,7 @@ func (s *Shard) scan(ctx context.Context, dir string, visit func(rdb.FileKey) er
 	// redis-cli does not shorten a file that it overwrites, so the end of an older snapshot can follow.
 	if rest, err := io.Copy(io.Discard, src); err != nil {
 		return damaged(err)
-	} else if rest > 0 && !cliFile.MatchString(filepath.Base(s.File)) {
+	} else if s.Overwritten = rest > 0; s.Overwritten && !cliFile.MatchString(filepath.Base(s.File)) {
 		return damaged(errors.New("more data follows the snapshot, as in an append-only file, or after redis-cli --rdb has overwritten a longer file"))
 	}
 	s.Bytes, s.SHA256 = in.total, hex.EncodeToString(hash.Sum(nil))

@@ -69,6 +69,7 @@ type Shard struct {
 
 	AppendOnly string    `json:"-"` // for a plain file: an append-only file beside it
 	appended   time.Time // when that was last written; zero if the caller has named the RDB file itself
+	list       string    // in a backup of redis-cli: the path of its list of nodes
 
 	// Adopted has the keys outside Slots that count as the file's own, because their owner's file lacks them. It is set
 	// only in a backup of redis-cli.
@@ -88,6 +89,8 @@ type Contents struct {
 	// Unread describes the first record of an unknown type. From there on, only the checksums cover the file, and its
 	// keys are not counted.
 	Unread string `json:"unread,omitempty"`
+
+	Overwritten bool `json:"-"` // redis-cli has left the end of an older, longer file behind the snapshot
 
 	Databases []int             `json:"-"` // those that have keys
 	Libraries []string          `json:"-"` // the source code of the functions

@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -118,7 +119,7 @@ func describeFiles(ctx context.Context, m *Manifest) (Stored, error) {
 				return Stored{}, err
 			}
 		}
-		if err := s.checkNewest(); err != nil {
+		if err := cmp.Or(s.checkNewest(), s.checkListed()); err != nil {
 			return Stored{}, err
 		}
 		if s.Server = writer(s.Aux); s.Slots != "" {
