@@ -160,6 +160,10 @@ func restoreReadsTheBackupOfRedisCLI(b *bed) {
 		require.NoError(b, os.Chtimes(name, time.Time{}, time.Now().Add(offset)))
 	}
 	touch(filepath.Join(dir, "nodes.json"), -time.Hour)
+	info, err = admin.Verify(b.Context(), dir)
+	require.NoError(b, err)
+	assert.Contains(b, strings.Join(info.Warnings, "\n"), "is newer than nodes.json")
+	require.NoError(b, os.WriteFile(files[0], append(readFile(b, files[0]), "older"...), 0o600))
 	_, err = admin.Verify(b.Context(), dir)
 	assert.ErrorContains(b, err, "is newer than nodes.json")
 	touch(filepath.Join(dir, "nodes.json"), 0)

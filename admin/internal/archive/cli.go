@@ -87,21 +87,23 @@ func (n cliNode) files(all []Shard) []Shard {
 	return named(n.Name)
 }
 
-// checkListed returns an error if a master's file was written after the list of nodes. The time of the snapshot must
-// agree, because a copy changes the times of files.
-func (s Shard) checkListed() error {
+// checkListed looks for a master's file that was written after the list of nodes, by a later backup that has failed.
+// A copy changes the times of files, and the server's clock can be wrong. So even both times together are only a reason
+// to doubt, unless the file itself shows that it has replaced another.
+func (m *Manifest) checkListed(s Shard) error {
 	if s.list == "" {
 		return nil
 	}
 	list, errList := os.Stat(s.list)
 	file, errFile := os.Stat(s.File)
-	if err := cmp.Or(errList, errFile); err != nil {
+	if err := cmp.Or(errList, errFile); err != nil || !file.ModTime().After(list.ModTime()) || !s.Written().After(list.ModTime()) {
 		return err
 	}
-	if file.ModTime().After(list.ModTime()) && s.Written().After(list.ModTime()) {
-		return fmt.Errorf("%w: %s is newer than %s, so a later backup into this directory has failed: name the files to use them anyway",
-			ErrInvalid, s.File, cliNodesName)
+	doubt := fmt.Sprintf("%s is newer than %s, so a later backup seems to have failed, and keys may be missing", s.File, cliNodesName)
+	if s.Overwritten {
+		return fmt.Errorf("%w: %s: name the files to use them anyway", ErrInvalid, doubt)
 	}
+	m.Doubts = append(m.Doubts, doubt)
 	return nil
 }
 

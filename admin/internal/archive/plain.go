@@ -119,7 +119,7 @@ func describeFiles(ctx context.Context, m *Manifest) (Stored, error) {
 				return Stored{}, err
 			}
 		}
-		if err := cmp.Or(s.checkNewest(), s.checkListed()); err != nil {
+		if err := cmp.Or(s.checkNewest(), m.checkListed(*s)); err != nil {
 			return Stored{}, err
 		}
 		if s.Server = writer(s.Aux); s.Slots != "" {
