@@ -75,7 +75,8 @@ func (a *Admin) RestoreFiles(ctx context.Context, paths []string, opts CopyOptio
 			p.step("restore %d keys from %s to %s, written by %s %s", s.Keys+s.OtherDBKeys, s.File, databases(s.Databases), s.Server, when(cmp.Or(s.Written(), b.Started)))
 			p.Warnings = append(p.Warnings, omissions(s)...)
 		}
-		if p.Warnings = append(p.Warnings, b.Doubts...); len(b.EmptySlots) > 0 {
+		p.Warnings = append(p.Warnings, b.Doubts...)
+		if len(b.EmptySlots) > 0 {
 			p.warn("%s", emptySlotsWarning(b.EmptySlots))
 		}
 		if content.Expired > 0 {

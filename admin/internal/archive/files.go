@@ -101,11 +101,15 @@ func (s *Shard) scan(ctx context.Context, dir string, visit func(rdb.FileKey) er
 	if err != io.EOF {
 		return damaged(err)
 	}
-	// redis-cli does not shorten a file that it overwrites, so the end of an older snapshot can follow.
-	if rest, err := io.Copy(io.Discard, src); err != nil {
-		return damaged(err)
-	} else if s.Overwritten = rest > 0; s.Overwritten && !cliFile.MatchString(filepath.Base(s.File)) {
-		return damaged(errors.New("more data follows the snapshot, as in an append-only file, or after redis-cli --rdb has overwritten a longer file"))
+	if cliFile.MatchString(filepath.Base(s.File)) {
+		// redis-cli does not shorten a file that it overwrites, so the end of an older snapshot can follow.
+		rest, err := io.Copy(io.Discard, src)
+		if err != nil {
+			return damaged(err)
+		}
+		s.Overwritten = rest > 0
+	} else if _, err := src.ReadByte(); err != io.EOF {
+		return damaged(cmp.Or(err, errors.New("more data follows the snapshot, as in an append-only file, or after redis-cli --rdb has overwritten a longer file")))
 	}
 	s.Bytes, s.SHA256 = in.total, hex.EncodeToString(hash.Sum(nil))
 	s.ModuleData, s.Libraries, s.Aux = reader.ModuleData, reader.Libraries, reader.Aux

@@ -218,8 +218,8 @@ func checkSlots(shards []Shard) error {
 		}
 		all = append(all, ranges...)
 	}
-	served := (&Shard{Slots: slotset.Format(all)}).served()
-	if missing := slotset.Where(func(slot uint16) bool { return !served[slot] }); len(missing) > 0 {
+	if len(slotset.Expand(all)) != hashtag.Slots {
+		missing := slotset.Where(func(slot uint16) bool { return !slotset.Contains(all, slot) })
 		return fmt.Errorf("no file is for %s", slotset.Describe(missing))
 	}
 	if slotset.Count(all) != hashtag.Slots {
