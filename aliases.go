@@ -52,6 +52,9 @@ var (
 // certainly not executed. Another attempt need not help: the result is also true if the node has refused the password.
 func SafeToRetry(err error) bool { return routing.SafeToRetry(err) }
 
+// OutcomeOf tells whether a command that returned err was executed. It accepts any error. See routing.OutcomeOf.
+func OutcomeOf(err error) Outcome { return routing.OutcomeOf(err) }
+
 // Idempotent returns a context that marks commands as safe to run twice. If the connection breaks before the reply
 // arrives, the client sends a marked command again. Reads are sent again even without this mark. In a pipeline, a
 // command is not sent again if that could break the order of the commands for its key.

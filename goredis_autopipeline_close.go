@@ -130,7 +130,7 @@ func (p *autoPipeliners) end(k *autoKind) <-chan struct{} {
 	return orDone(k.flushed)
 }
 
-// flush is the first part of Shutdown. It ends only the asynchronous auto-pipeliner, whose commands nobody may be waiting
+// flush is the first part of Drain. It ends only the asynchronous auto-pipeliner, whose commands nobody may be waiting
 // for. Running calls may still need the other.
 func (p *autoPipeliners) flush(ctx context.Context) error {
 	flushed := p.end(&p.async)

@@ -358,7 +358,7 @@ func (l *Loader[ID, V]) ttl(id ID, value V) time.Duration {
 // pauses 500 ms more for every 10,000 keys. Meanwhile its loaders treat these keys like those of a failed shard, but other
 // clients may return the old values. It remembers up to 100,000 keys. Beyond that, the error says that it will not try again.
 //
-// Client.Shutdown makes a last attempt, and Invalidate works during its first 3 s. Afterwards, LoaderStats.PendingDeletes
+// Client.Drain makes a last attempt, and Invalidate works during its first 3 s. Afterwards, LoaderStats.PendingDeletes
 // counts the keys that were not deleted, and loads that are still running do not store them.
 func (l *Loader[ID, V]) Invalidate(ctx context.Context, ids ...ID) error {
 	if ctx == nil {
@@ -393,7 +393,7 @@ func (l *Loader[ID, V]) keys(ids []ID) []string {
 // When the source data changes, delete the key. This is safe even while `load` is running: its result may be outdated,
 // so GetOrLoad does not store it.
 //
-// Shutdown waits for a running load, so that its value is stored.
+// Drain waits for a running load, so that its value is stored.
 //
 // Failures are handled as follows:
 //   - If `load` fails, nothing is stored. If other callers on this client are waiting for the key, one of them calls

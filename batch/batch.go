@@ -16,7 +16,7 @@ import (
 //
 // An Executor may also have these methods of routing.Router:
 //
-//   - Hold keeps Shutdown waiting until a batch has finished all its round trips.
+//   - Hold keeps Client.Drain waiting until a batch has finished all its round trips.
 //   - RunMany is called instead of Run. It sends most requests without allocating a routing.Op.
 //
 // If your type embeds a Client or a Router and overrides Run, it must override RunMany too. Otherwise a batch calls

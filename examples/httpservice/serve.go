@@ -57,5 +57,5 @@ func serve(ctx context.Context, listener net.Listener, s *service, drain time.Du
 	if err != nil {
 		err = fmt.Errorf("some requests did not end within %v: %w", shutdownTimeout, errors.Join(err, server.Close()))
 	}
-	return errors.Join(err, s.client.Shutdown(ctx).Err())
+	return errors.Join(err, s.client.Drain(ctx))
 }

@@ -81,8 +81,8 @@ func TestCloseEndsRunningCommands(t *testing.T) {
 	})
 }
 
-// The router sends some pipelines in several steps. Shutdown must not end such a pipeline between two steps.
-func TestShutdownLetsAPipelineOfSeveralStepsFinish(t *testing.T) {
+// The router sends some pipelines in several steps. Drain must not end such a pipeline between two steps.
+func TestDrainLetsAPipelineOfSeveralStepsFinish(t *testing.T) {
 	key := harness.KeyOn(0, "n")
 	for name, commands := range map[string][][]any{
 		"WAIT": {{"incr", key}, {"wait", 0, 1}, {"incr", key}},
@@ -99,7 +99,7 @@ func TestShutdownLetsAPipelineOfSeveralStepsFinish(t *testing.T) {
 					_, err := pipe.Exec(ctx)
 					return err
 				})
-				require.NoError(c.T, c.Client.Shutdown(c.Context()).Err())
+				require.NoError(c.T, c.Client.Drain(c.Context()))
 				require.Equal(c.T, "2", c.Value(key))
 			})
 		})
