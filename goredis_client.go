@@ -148,14 +148,21 @@ func NewWith[T redis.Options | redis.ClusterOptions | redis.FailoverOptions | re
 		o = convertFailover(from)
 		names = []string{"Options.Addrs", "FailoverOptions.SentinelAddrs", "Options.", "FailoverOptions.", "ParseURL", "redis.ParseFailoverURL"}
 	}
+	given := givenOptions(opts)
 	if adjust != nil {
+		before := o.asClusterOptions()
 		adjust(&o)
+		clearChanged(given, before, o.asClusterOptions())
 		names = nil // the caller knows our names, and the invalid field may have no other
 	}
+	var c *Client
 	if _, err := o.withDefaults(); err != nil {
-		return newInvalidClient(errors.New(strings.NewReplacer(names...).Replace(err.Error())))
+		c = newInvalidClient(errors.New(strings.NewReplacer(names...).Replace(err.Error())))
+	} else {
+		c = mustClient(o)
 	}
-	return mustClient(o)
+	c.given = given
+	return c
 }
 
 // mustClient returns a client that connects only at its first command. It panics if the options are invalid.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/maintnotifications"
 	"github.com/stretchr/testify/require"
 )
 
@@ -217,4 +218,23 @@ func TestOptionsOfThisClientMeanTheSame(t *testing.T) {
 			require.Equal(t, *client.opts, again, name)
 		}
 	}
+}
+
+func TestOptionsReturnWhatWasGiven(t *testing.T) {
+	from := redis.UniversalOptions{
+		Addrs: []string{"127.0.0.1:1"}, PoolSize: 7, MaxActiveConns: 9, MinIdleConns: 2, MaxRetries: 2, ReadTimeout: -2,
+		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeAuto},
+	}
+	for _, client := range []*Client{NewClient(from.Simple()), NewClusterClient(from.Cluster()), NewUniversalClient(&from)} {
+		defer client.Close()
+		o := client.Options()
+		require.Equal(t, []int{7, 9, 2, 2, -2}, []int{o.PoolSize, o.MaxActiveConns, o.MinIdleConns, o.MaxRetries, int(o.ReadTimeout)})
+		require.Equal(t, from.MaintNotificationsConfig, o.MaintNotificationsConfig)
+		require.Equal(t, 5, o.MaxRedirects, "an unset field has the default of this client")
+	}
+
+	adjusted := NewWith(&from, func(o *Options) { o.ReadTimeout = time.Minute })
+	defer adjusted.Close()
+	require.Equal(t, time.Minute, adjusted.Options().ReadTimeout)
+	require.Equal(t, 2, adjusted.Options().MinIdleConns)
 }

@@ -95,8 +95,9 @@ func convertFailover(from *redis.FailoverOptions) Options {
 	return o
 }
 
-// sharedFields copies the fields that redis.ClusterOptions has too. Their names have one meaning in all types of go-redis.
-func sharedFields[T redis.Options | redis.FailoverOptions](from *T) *redis.ClusterOptions {
+// sharedFields copies the fields that redis.ClusterOptions has too, from a pointer to any options of go-redis. Their names
+// have one meaning in all these types.
+func sharedFields(from any) *redis.ClusterOptions {
 	o := new(redis.ClusterOptions)
 	for field, value := range reflect.ValueOf(from).Elem().Fields() {
 		if to := reflect.ValueOf(o).Elem().FieldByName(field.Name); to.CanSet() && to.Type() == field.Type {

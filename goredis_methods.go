@@ -3,6 +3,7 @@ package slotmesh
 import (
 	"context"
 	"io"
+	"reflect"
 	"slices"
 	"time"
 
@@ -68,10 +69,43 @@ func (c *Client) CSCRefreshStats() redis.CSCRefreshStats {
 
 // Options returns a copy of the client's options as redis.ClusterOptions. Changing the copy has no effect.
 //
-// The copy includes the password, and all defaults are filled in. A negative limit or timeout means "switched off".
-// Options that go-redis does not have, such as Zone, are left out.
+// The fields that were given to a constructor such as NewClusterClient come back, even those without an effect. The others
+// have the defaults of this client. The copy includes the password. A negative limit or timeout means "switched off".
+// Options that redis.ClusterOptions does not have, such as Zone, are left out.
 func (c *Client) Options() *redis.ClusterOptions {
-	o := c.opts
+	o := c.opts.asClusterOptions()
+	if c.given != nil {
+		for field, value := range reflect.ValueOf(c.given).Elem().Fields() {
+			if !value.IsZero() {
+				reflect.ValueOf(o).Elem().FieldByIndex(field.Index).Set(value)
+			}
+		}
+	}
+	return o
+}
+
+// givenOptions returns the fields that the user has set in the options of go-redis, for Client.Options.
+func givenOptions(from any) *redis.ClusterOptions {
+	if plain, ok := from.(*redis.Options); ok {
+		from = new(plainWithoutDefaults(*plain))
+	}
+	given := withoutDefaults(*sharedFields(from))
+	given.Addrs = nil // the client's own list has one valid address in each element
+	return &given
+}
+
+// clearChanged clears the given fields that the function of NewWith has overridden.
+func clearChanged(given, before, after *redis.ClusterOptions) {
+	was, is := reflect.ValueOf(before).Elem(), reflect.ValueOf(after).Elem()
+	for field, value := range reflect.ValueOf(given).Elem().Fields() {
+		if i := field.Index[0]; field.IsExported() && !reflect.DeepEqual(was.Field(i).Interface(), is.Field(i).Interface()) {
+			value.SetZero()
+		}
+	}
+}
+
+// asClusterOptions returns the options of go-redis that have the same effect as o.
+func (o *Options) asClusterOptions() *redis.ClusterOptions {
 	config, cacheable := goRedisCache(o.Cache)
 	return &redis.ClusterOptions{
 		Addrs:        slices.Clone(o.Addrs),
