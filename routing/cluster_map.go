@@ -46,6 +46,8 @@ func (cl *cluster) newTopology(built <-chan struct{}) *topology.Tracker {
 		NeedsTakeover:    cl.needsTakeover,
 		Go:               func(f func(context.Context)) { cl.life.spawn(f) },
 		Refresh:          refresh,
+
+		PrefersStandalone: cl.opts.detectsSlots(),
 	})
 }
 

@@ -88,7 +88,7 @@ func NoClusterMode(text string) bool {
 // MissingCode reports whether the server lacks a script or function. That proves that the command was not executed.
 func MissingCode(text string) bool {
 	return strings.HasPrefix(text, "NOSCRIPT No matching script.") || text == "ERR Function not found" ||
-		strings.HasPrefix(text, "ERR No such function name found in storage") // Kvrocks
+		strings.HasPrefix(text, "ERR No such function name found") // Kvrocks
 }
 
 // NoPasswordSet reports whether AUTH has failed because the server has no password.

@@ -13,6 +13,7 @@ func TestMissingCodeInTheWordsOfEachServer(t *testing.T) {
 		"NOSCRIPT No matching script. Please use EVAL":           true, // Kvrocks
 		"ERR Function not found":                                 true,
 		"ERR No such function name found in storage: NotFound: ": true,  // Kvrocks
+		"ERR No such function name found":                        true,  // Kvrocks
 		"ERR unknown command `fcall`":                            false, // Redis 6.2: loading does not help
 		"ERR Function not found script: f, on @user_function:1.": false,
 	} {

@@ -65,7 +65,7 @@ func (p *Pool) open(ctx context.Context, opts conn.Options) (_ *conn.Conn, err e
 		if err = withHint(err); !p.connected.Load() {
 			// Suggest checking the TLS options only if the pool has never connected. One successful connection proves
 			// that they are correct.
-			err = withClosedHint(nc, err)
+			err = withClosedHint(nc, &p.opts.Handshake, err)
 		}
 		return nil, p.orClosed(&ConnectError{Dialed: true, Err: err})
 	}

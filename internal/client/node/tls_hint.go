@@ -9,6 +9,8 @@ import (
 	"net"
 	"strings"
 	"syscall"
+
+	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
 
 // These hints are added to errors caused by a wrong TLS configuration. They refer to fields of the client options
@@ -49,18 +51,22 @@ func aboutCertificate(alert string) bool {
 	return strings.Contains(alert, "certificate") || strings.Contains(alert, "handshake failure")
 }
 
-// withClosedHint adds a hint about TLS to err if the node closed the connection before its first reply.
+// withClosedHint adds the likely causes to err if the node closed the connection before its first reply.
 //
-// This happens when a TLS node gets a client without TLS, and sometimes when the client has no certificate. The hint
-// is only a guess, because a connection can close for other reasons.
-func withClosedHint(nc net.Conn, err error) error {
+// This happens when a TLS node gets a client without TLS, sometimes when the client has no certificate, and when
+// twemproxy gets a command that it does not know. The client cannot tell these apart.
+func withClosedHint(nc net.Conn, h *Handshake, err error) error {
 	if !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
 		return err
 	}
+	hint := hintMayNeedTLS
 	if _, secure := nc.(interface{ ConnectionState() tls.ConnectionState }); secure {
-		return fmt.Errorf("%w (%s)", err, hintMayNeedCert)
+		hint = hintMayNeedCert
 	}
-	return fmt.Errorf("%w (%s)", err, hintMayNeedTLS)
+	if h.Protocol == resp.RESP3 || h.Library != (Library{}) {
+		hint += "; behind a proxy such as twemproxy, use NewClient with Protocol: 2 and DisableIdentity"
+	}
+	return fmt.Errorf("%w (%s)", err, hint)
 }
 
 // A tlsError means that the TLS settings of the client and the node are incompatible. Retrying does not help.

@@ -132,6 +132,9 @@ func (t *Tracker) querySlots(ctx context.Context, addr string) (*slotmap.Map, er
 	if len(slots.Shards()) == 0 {
 		return nil, fmt.Errorf("%s: knows no node that serves a slot", addr)
 	}
+	if len(slots.Nodes()) == 1 && t.imitatesCluster(ctx, addr) {
+		return oneShard(addr)
+	}
 	// Check again that the node belongs to the cluster. It passed this check when the connection was opened, but it may
 	// have joined another cluster since then, after a CLUSTER RESET.
 	ask := func(ctx context.Context, cmd redis.Cmder) error { return t.opts.Query(ctx, addr, cmd) }

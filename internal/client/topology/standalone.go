@@ -63,6 +63,26 @@ func (t *Tracker) withoutSlots(ctx context.Context, addr string, refusal error) 
 	}
 }
 
+// imitatesCluster reports whether the server at addr is a plain one, although it has sent the slot map of a cluster with
+// one node, as miniredis does. HELLO alone cannot tell: a proxy may call itself standalone and still enforce slots.
+func (t *Tracker) imitatesCluster(ctx context.Context, addr string) bool {
+	known := t.known.Load()
+	wasPlain := t.IsEndpoint(known)
+	if !t.opts.PrefersStandalone || known != nil && !wasPlain {
+		return false
+	}
+	hello := redis.NewCmd(ctx, "hello", 2) // miniredis needs the version
+	err := t.opts.Query(ctx, addr, hello)
+	standalone := textOf(hello.Val(), "mode") == "standalone"
+	if standalone {
+		err = t.opts.Query(ctx, addr, redis.NewCmd(ctx, "exists", "slotmesh:a", "slotmesh:b")) // in two slots
+	}
+	if t.mayAnswerLater(err) {
+		return wasPlain
+	}
+	return standalone && err == nil
+}
+
 var errSentinel = errors.New("this is a Sentinel: use NewFailoverClient, or set MasterName in the options of New or NewUniversalClient")
 
 // loadStandalone returns the slot map for Options.Standalone. The first load checks the server.

@@ -44,6 +44,9 @@ type Options struct {
 	// Standalone says that the only seed is a server without cluster mode. The Tracker does not ask it for a slot map.
 	Standalone bool
 
+	// PrefersStandalone, with AllowStandalone, takes a plain server for what it is even if it answers CLUSTER SLOTS.
+	PrefersStandalone bool
+
 	// AnyServer lets the seed of Standalone be any one server, such as a Sentinel or a node of a cluster.
 	AnyServer bool
 
