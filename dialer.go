@@ -1,6 +1,7 @@
 package slotmesh
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -36,8 +37,78 @@ func (o *Options) directDialer() redis.DialHook {
 	case o.TLSConfig != nil:
 		return newTLSDialer(o).dial
 	default:
-		return redis.NewDialer(&redis.Options{DialTimeout: max(0, o.DialTimeout)})
+		return newNameDialer(o, redis.NewDialer(&redis.Options{})).dial
 	}
+}
+
+// A nameDialer connects to the first address of a host name that answers. Package net waits at least 2 s for each
+// address, so with the default DialTimeout it never gets past a silent one.
+type nameDialer struct {
+	direct  redis.DialHook
+	lookup  func(ctx context.Context, network, host string) ([]netip.Addr, error)
+	timeout time.Duration // for the look-up and all addresses; 0 means no limit
+}
+
+func newNameDialer(o *Options, direct redis.DialHook) nameDialer {
+	lookup := func(ctx context.Context, network, host string) ([]netip.Addr, error) {
+		return net.DefaultResolver.LookupNetIP(ctx, network, host) // a program may replace the resolver after it has created the client
+	}
+	return nameDialer{direct: direct, lookup: lookup, timeout: max(0, o.DialTimeout)}
+}
+
+// nextAddressAfter is how long a dial may be silent before the next address is tried too. Package net waits as long
+// between IPv6 and IPv4.
+const nextAddressAfter = 300 * time.Millisecond
+
+func (d nameDialer) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(d.timeout, longestOption))
+	defer cancel() // ends the dials that have lost
+	host, port, _ := net.SplitHostPort(addr)
+	family, isTCP := strings.CutPrefix(network, "tcp")
+	if !isTCP || host == "" || isIP(host) {
+		return d.direct(ctx, network, addr)
+	}
+	ips, err := d.lookup(ctx, "ip"+family, host)
+	if err != nil {
+		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
+	}
+	return d.race(ctx, network, ips, port)
+}
+
+// race dials the addresses in order, without waiting for a silent one to fail. It returns the first connection, or else the
+// first error.
+func (d nameDialer) race(ctx context.Context, network string, ips []netip.Addr, port string) (_ net.Conn, first error) {
+	conns, errs, decided := make(chan net.Conn), make(chan error, len(ips)), make(chan struct{})
+	defer close(decided)
+	try := func(ip netip.Addr) {
+		nc, err := d.direct(ctx, network, net.JoinHostPort(ip.Unmap().String(), port))
+		if err != nil {
+			errs <- err
+			return
+		}
+		select {
+		case conns <- nc:
+		case <-decided:
+			closeConn(nc)
+		}
+	}
+	deadline, _ := ctx.Deadline()
+	for untried, failed := ips, 0; failed < len(ips); {
+		var next <-chan time.Time
+		if len(untried) > 0 {
+			go try(untried[0])
+			next = time.After(min(nextAddressAfter, time.Until(deadline)/time.Duration(len(untried))))
+			untried = untried[1:]
+		}
+		select {
+		case nc := <-conns:
+			return nc, nil
+		case err := <-errs:
+			first, failed = cmp.Or(first, err), failed+1
+		case <-next:
+		}
+	}
+	return nil, first
 }
 
 // checkedDialer wraps a dial function. If that function returns a nil connection, the wrapper returns an error.
@@ -161,14 +232,14 @@ func isLoopback(addr string) bool {
 // Managed services need this: they list their nodes by IP address, but their certificates contain only the name of the
 // service.
 type tlsDialer struct {
-	net.Dialer
+	tcp       nameDialer
 	config    *tls.Config
 	seedNames []string               // host names of the seeds; seeds that are given as IP addresses are left out
 	nameOfIPs atomic.Pointer[string] // ServerName to try first when dialling an IP address; if nil, use the IP address
 }
 
 func newTLSDialer(o *Options) *tlsDialer {
-	d := &tlsDialer{Dialer: net.Dialer{Timeout: max(0, o.DialTimeout)}, config: o.TLSConfig}
+	d := &tlsDialer{tcp: newNameDialer(o, new(net.Dialer).DialContext), config: o.TLSConfig}
 	for _, addr := range o.Addrs {
 		if host, _, _ := net.SplitHostPort(addr); !isIP(host) {
 			d.seedNames = append(d.seedNames, host)
@@ -221,7 +292,7 @@ func (d *tlsDialer) dial(ctx context.Context, network, addr string) (net.Conn, e
 // servers do not answer a TLS handshake on a port without TLS.
 func (d *tlsDialer) dialAs(ctx context.Context, network, addr, name string) (net.Conn, error) {
 	begun := time.Now()
-	raw, err := d.DialContext(ctx, network, addr)
+	raw, err := d.tcp.dial(ctx, network, addr)
 	if err != nil {
 		return nil, err
 	}
@@ -245,8 +316,8 @@ func (d *tlsDialer) dialAs(ctx context.Context, network, addr, name string) (net
 // timeout.
 func (d *tlsDialer) beforeEnd(ctx context.Context, begun time.Time) (context.Context, context.CancelFunc) {
 	end, limited := ctx.Deadline()
-	if d.Timeout > 0 && (!limited || begun.Add(d.Timeout).Before(end)) {
-		end, limited = begun.Add(d.Timeout), true
+	if d.tcp.timeout > 0 && (!limited || begun.Add(d.tcp.timeout).Before(end)) {
+		end, limited = begun.Add(d.tcp.timeout), true
 	}
 	if !limited {
 		return context.WithCancel(ctx)

@@ -15,7 +15,9 @@ import (
 //
 //	redis://user:password@host:port,host2:port2?read_timeout=2s
 //
-// The scheme is redis, or rediss for TLS. Each host is the address of a seed node. Each parameter "addr" adds another
+// The scheme is redis, or rediss for TLS. The schemes valkey and valkeys mean the same.
+//
+// Each host is the address of a seed node. Each parameter "addr" adds another
 // seed node, or several with commas between them. Blanks around the URL and around a host are ignored. The default host
 // is localhost, and the default port is 6379. A path such as /1 sets Options.DB. These parameters are those of
 // go-redis's ParseClusterURL:
@@ -88,11 +90,11 @@ func parseURL(text string) (o Options, err error) {
 		return o, errMalformedURL
 	}
 	switch u.Scheme {
-	case "redis", "unix":
-	case "rediss":
+	case "redis", "valkey", "unix":
+	case "rediss", "valkeys":
 		o.TLSConfig = &tls.Config{MinVersion: tls.VersionTLS12}
 	default:
-		return o, fmt.Errorf("scheme %q: want redis, rediss or unix", u.Scheme)
+		return o, fmt.Errorf("scheme %q: want redis, rediss or unix; valkey and valkeys work too", u.Scheme)
 	}
 	if strings.HasSuffix(authority, ":") && strings.HasPrefix(tail, "//") {
 		return o, errors.New("several URLs: want one URL with all hosts, such as redis://host:port,host2:port2")

@@ -267,3 +267,13 @@ func TestParameterDBOverridesThePathAsInGoRedis(t *testing.T) {
 		require.Equal(t, want.DB, got.DB, url)
 	}
 }
+
+func TestSchemesOfValkeyMeanTheSame(t *testing.T) {
+	for _, rest := range []string{"://u:p@h:1,g/2", "s://h?skip_verify=true"} {
+		want, err := ParseURL("redis" + rest)
+		require.NoError(t, err)
+		got, err := ParseURL("valkey" + rest)
+		require.NoError(t, err)
+		require.Equal(t, want, got)
+	}
+}

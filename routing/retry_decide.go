@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/slotmesh/slotmesh/internal/client/errtext"
 	"github.com/slotmesh/slotmesh/internal/client/placement"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
@@ -88,8 +89,9 @@ func (r *Router) decide(ctx context.Context, v *verdict, op *Op, next []*Op) []*
 	a.Room = a.Fault == FaultNodeDown && (s.block.waited || r.mayWait(v.call, s.node))
 	step := r.nextStep(ctx, op, a, v.now)
 	reserved.used = reserved.used || step.Spends && step.Action != Stop
-	if op.res.fault == FaultMoved && a.Exact && to == s.addr {
-		s.node.Pool.Reconnect() // the node redirects to its own address; dial again, because that host name may now point to another server
+	redirectsToItself := op.res.fault == FaultMoved && a.Exact && to == s.addr
+	if redirectsToItself || op.res.fault == FaultClusterDown && op.res.err.Error() == errtext.SlotNotServed {
+		s.node.Pool.Reconnect() // the node may have been removed, and its host name may now point to another server
 	}
 	if step.Learn {
 		v.moved = append(v.moved, slotmap.Moved{Slot: s.reply.slot, Addr: to})

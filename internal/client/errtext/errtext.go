@@ -57,6 +57,8 @@ const (
 	MaxClients          = "ERR max number of clients"
 	// ExecRefused is followed by the reason why the server has refused EXEC itself.
 	ExecRefused = "EXECABORT Transaction discarded because of: "
+	// SlotNotServed is also what a node says to every key after it was removed and reset.
+	SlotNotServed = "CLUSTERDOWN Hash slot not served"
 	// WrongPassword never quotes the command.
 	WrongPassword = "WRONGPASS invalid username-password"
 )

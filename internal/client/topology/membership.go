@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -151,6 +152,12 @@ func (t *Tracker) learnMembers(slots *slotmap.Map) {
 	}
 	for _, addr := range t.members.replace(ids, inUse) {
 		t.opts.Reconnect(addr)
+	}
+	for _, n := range t.known.Load().Nodes() {
+		replaced := n.ID != "" && !ids[n.ID] && slices.ContainsFunc(slots.Nodes(), func(now slotmap.Node) bool { return now.Addr == n.Addr })
+		if replaced {
+			t.opts.Reconnect(n.Addr) // its host name has moved to another node, but it may still be running
+		}
 	}
 }
 
