@@ -69,7 +69,7 @@ type LoaderOptions[ID comparable, V any] struct {
 	Jitter float64
 
 	// Codec converts the values for Redis. A cached value that it cannot decode is loaded again. A panic counts as
-	// its error. Defaults to batch.JSONCodec.
+	// its error. Defaults to batch.JSONCodec, which alters strings that are not valid UTF-8.
 	Codec batch.Codec[V]
 
 	// CacheWait is how long a shard may take for one round trip. After that time it counts as failed, and its IDs are
@@ -91,6 +91,8 @@ type LoaderOptions[ID comparable, V any] struct {
 
 	// Logger gets a warning if the Loader cannot use the cache for another reason than an outage, such as a wrong
 	// password. Each problem is logged once a minute, without keys or values. Defaults to slog.Default().
+	//
+	// With LoadTimeout, it also gets the error or the panic of a Load whose caller has left, with the text unchanged.
 	Logger *slog.Logger
 }
 

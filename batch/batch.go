@@ -40,11 +40,12 @@ var ErrNoKeys = errors.New("no keys")
 // Pair is a key and its value.
 type Pair struct{ Key, Value string }
 
-// MGet reads the values of keys. The result has one entry per key, in the given order, including duplicates.
-// As in Redis, a key counts as missing if it does not exist or does not hold a string. A missing key is not an error.
+// MGet reads the values of keys. An empty list gives [ErrNoKeys] and a nil result. The result has one entry per key, in
+// the given order, including duplicates. As in Redis, a key counts as missing if it does not exist or does not hold a
+// string. A missing key is not an error.
 //
 // If some keys could not be read, the error is a *PartialError, and the result still has the other values. Bad
-// arguments, such as no keys, give a nil result.
+// arguments give a nil result.
 //
 // The result refers to the slice `keys`: do not change that slice while you use the result.
 func MGet(ctx context.Context, x Executor, keys []string, opts ...Option) (*Values, error) {
@@ -56,9 +57,9 @@ func MGet(ctx context.Context, x Executor, keys []string, opts ...Option) (*Valu
 	return v, v.run(ctx, x, o, &reads{values: v})
 }
 
-// MSet sets each key to its value and removes its time to live. It is atomic only if all keys share a slot. If
-// a key is given several times, the last value wins. If some keys failed or have an unknown outcome, the error
-// is a *PartialError. Bad arguments give a nil result.
+// MSet sets each key to its value and removes its time to live. An empty list gives [ErrNoKeys] and a nil result. It is
+// atomic only if all keys share a slot. If a key is given several times, the last value wins. If some keys failed or
+// have an unknown outcome, the error is a *PartialError. Bad arguments give a nil result.
 //
 // The result refers to the slice `pairs`: do not change that slice while you use the result.
 func MSet(ctx context.Context, x Executor, pairs []Pair, opts ...Option) (*Results, error) {
@@ -66,8 +67,9 @@ func MSet(ctx context.Context, x Executor, pairs []Pair, opts ...Option) (*Resul
 	return w.results.call(ctx, x, opts, w)
 }
 
-// MSetEx is like MSet, but gives all keys a time to live. The time to live must be at least one millisecond.
-// Fractions of a millisecond are ignored. See also [WithJitter], and [MSetAs] for a different time for each key.
+// MSetEx is like MSet, but gives all keys a time to live. An empty list gives [ErrNoKeys] and a nil result. The time to
+// live must be at least one millisecond. Fractions of a millisecond are ignored. See also [WithJitter], and [MSetAs] for
+// a different time for each key.
 //
 // MSetEx sends a SET for each key, which works with every server version. If all keys share a slot, the SETs run in
 // one transaction. In that case the ACL user must be allowed to run MULTI and EXEC.
@@ -82,31 +84,32 @@ func MSetEx(ctx context.Context, x Executor, pairs []Pair, ttl time.Duration, op
 	return w.results.call(ctx, x, opts, w)
 }
 
-// Del deletes keys. Results.Count is the number of keys that existed; a key that is given twice counts once.
-// If some keys failed or have an unknown outcome, the error is a *PartialError. Bad arguments give a nil
-// result.
+// Del deletes keys. An empty list gives [ErrNoKeys] and a nil result. Results.Count is the number of keys that existed;
+// a key that is given twice counts once. If some keys failed or have an unknown outcome, the error is a *PartialError.
+// Bad arguments give a nil result.
 //
 // The result refers to the slice `keys`: do not change that slice while you use the result.
 func Del(ctx context.Context, x Executor, keys []string, opts ...Option) (*Results, error) {
 	return countKeys(ctx, x, "del", keys, opts)
 }
 
-// Unlink is like Del, but the server frees the memory of large values in the background.
+// Unlink is like Del, but the server frees the memory of large values in the background. An empty list gives [ErrNoKeys]
+// and a nil result.
 func Unlink(ctx context.Context, x Executor, keys []string, opts ...Option) (*Results, error) {
 	return countKeys(ctx, x, "unlink", keys, opts)
 }
 
-// Exists counts the keys that exist: see Results.Count. As with Redis's EXISTS, a key that is given
-// twice counts twice. If the check failed for some keys, the error is a *PartialError. Bad
-// arguments give a nil result.
+// Exists counts the keys that exist: see Results.Count. An empty list gives [ErrNoKeys] and a nil result. As with
+// Redis's EXISTS, a key that is given twice counts twice. If the check failed for some keys, the error is a
+// *PartialError. Bad arguments give a nil result.
 //
 // The result refers to the slice `keys`: do not change that slice while you use the result.
 func Exists(ctx context.Context, x Executor, keys []string, opts ...Option) (*Results, error) {
 	return countKeys(ctx, x, "exists", keys, opts)
 }
 
-// Touch updates the last access time of keys. Servers use this time to choose keys for eviction. Results.Count is the
-// number of keys that exist; a key that is given twice counts twice.
+// Touch updates the last access time of keys. An empty list gives [ErrNoKeys] and a nil result. Servers use this time to
+// choose keys for eviction. Results.Count is the number of keys that exist; a key that is given twice counts twice.
 //
 // If some keys failed, the error is a *PartialError. Bad arguments give a nil result.
 //

@@ -15,6 +15,8 @@ type Codec[V any] interface {
 }
 
 // JSONCodec stores values as JSON text, with package encoding/json. The servers need no JSON module.
+//
+// In a string that is not valid UTF-8, each invalid byte becomes U+FFFD, without an error. Keep binary data in a []byte.
 type JSONCodec[V any] struct{}
 
 // Encode calls json.Marshal.

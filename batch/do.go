@@ -10,8 +10,8 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// Do runs commands of any kind, such as INCR, HGETALL or EXPIRE. Afterwards each command holds its own reply and
-// error, as in go-redis.
+// Do runs commands of any kind, such as INCR, HGETALL or EXPIRE. An empty list gives an error and a nil result.
+// Afterwards each command holds its own reply and error, as in go-redis.
 //
 // The result has one entry per command, labelled with the command's first key. Results.Count is the number of commands
 // that were answered without an error. redis.Nil is not a failure.

@@ -14,8 +14,9 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// HMGetAs reads one hash for each key into a struct of type V. It asks for the fields that V names in tags such as
-// `redis:"price"`, and converts them as go-redis's Scan does. A field that the hash lacks keeps its zero value.
+// HMGetAs reads one hash for each key into a struct of type V. An empty list gives [ErrNoKeys] and a nil result. It asks
+// for the fields that V names in tags such as `redis:"price"`, and converts them as go-redis's Scan does. A field that
+// the hash lacks keeps its zero value.
 //
 // A key counts as missing if it has none of the fields. A key fails if it is not a hash, or if one of its fields cannot
 // be converted. See [MGet] for the result and the errors.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/slotmesh/slotmesh/internal/client/mget"
 	"github.com/slotmesh/slotmesh/routing"
 )
 
@@ -36,6 +37,9 @@ func (w *requests) runHooked(ctx context.Context, process redis.ProcessPipelineH
 		}
 		cmds = append(cmds, redis.NewStatusCmd(ctx, "multi"))
 		cmds = append(append(cmds, m.op.Tx...), m.op.Cmd)
+	}
+	if _, isMGet := w.cmd.(*reads); isMGet && len(w.ops[0].keys) == 1 {
+		ctx = mget.With(ctx, cmds)
 	}
 	w.settleHooked(process(ctx, cmds))
 	for _, m := range w.ops {

@@ -9,8 +9,8 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// MGetSeq reads a stream of keys, which need not fit into memory. It returns an iterator over the keys and their
-// values, in the order of the input. See [MGet] for missing keys.
+// MGetSeq reads a stream of keys, which need not fit into memory. An empty input yields nothing. It returns an iterator
+// over the keys and their values, in the order of the input. See [MGet] for missing keys.
 //
 // The keys are processed in chunks, called windows. While your loop handles one window, MGetSeq reads the next, so two
 // windows are in memory. The input iterator runs on your goroutine, up to two windows ahead of your loop.
@@ -49,9 +49,9 @@ func MGetSeq(ctx context.Context, x Executor, keys iter.Seq[string], opts ...Opt
 	}
 }
 
-// MSetSeq is like MSet, but for more pairs than fit into memory. It returns an iterator over the keys and their
-// errors, in the order of the input. The error is nil if the key was set. If several pairs have the same key, the
-// last one wins.
+// MSetSeq is like MSet, but for more pairs than fit into memory. An empty input yields nothing. It returns an iterator
+// over the keys and their errors, in the order of the input. The error is nil if the key was set. If several pairs have
+// the same key, the last one wins.
 //
 // Nothing is sent until you iterate. If you leave the loop early, pairs that were already sent may or may not have
 // been set.
@@ -65,8 +65,8 @@ func MSetSeq(ctx context.Context, x Executor, pairs iter.Seq[Pair], opts ...Opti
 	})
 }
 
-// UnlinkSeq is like Unlink, but for more keys than fit into memory. It processes its input and reports errors in the
-// same way as MSetSeq.
+// UnlinkSeq is like Unlink, but for more keys than fit into memory. An empty input yields nothing. It processes its
+// input and reports errors in the same way as MSetSeq.
 func UnlinkSeq(ctx context.Context, x Executor, keys iter.Seq[string], opts ...Option) iter.Seq2[string, error] {
 	return streamErrors(ctx, x, "unlink", keys, length, opts, func(keys []string) (*Results, command) {
 		c := newCounts("unlink", keys)

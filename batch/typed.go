@@ -8,8 +8,8 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// MGetAs is like [MGet], but decodes the values. If a value cannot be decoded, only its key fails, with the outcome
-// routing.Done.
+// MGetAs is like [MGet], but decodes the values. An empty list gives [ErrNoKeys] and a nil result. If a value cannot be
+// decoded, only its key fails, with the outcome routing.Done.
 func MGetAs[V any](ctx context.Context, x Executor, codec Codec[V], keys []string, opts ...Option) (*TypedValues[V], error) {
 	raw := newValues("mget", keys)
 	o, err := raw.checkCall(ctx, x, opts)
@@ -37,8 +37,8 @@ type Item[V any] struct {
 	TTL time.Duration
 }
 
-// MSetAs is like [MSet], but encodes the values and gives each key its own time to live. If an item has a time to live,
-// the call is sent like that of [MSetEx].
+// MSetAs is like [MSet], but encodes the values and gives each key its own time to live. An empty list gives [ErrNoKeys]
+// and a nil result. If an item has a time to live, the call is sent like that of [MSetEx].
 //
 // A value that cannot be encoded is a bad argument: nothing is sent, and the error names its key.
 func MSetAs[V any](ctx context.Context, x Executor, codec Codec[V], items []Item[V], opts ...Option) (*Results, error) {

@@ -7,8 +7,8 @@ var loaderSeries = []series[routing.Stats]{
 	{"slotmesh.loader.hits", "{key}", "Keys that a loader found in the cache.", false, nil, func(s *routing.Stats) int64 { return s.Loader.Hits }},
 	{"slotmesh.loader.misses", "{key}", "Keys that a loader did not find in the cache.", false, nil, func(s *routing.Stats) int64 { return s.Loader.Misses }},
 	{"slotmesh.loader.loads", "{key}", "Keys that were passed to a load function.", false, nil, func(s *routing.Stats) int64 { return s.Loader.Loads }},
-	{"slotmesh.loader.loads.uncached", "{key}", "Keys that were loaded without the cache, because their shard had failed.", false, nil, func(s *routing.Stats) int64 { return s.Loader.UncachedLoads }},
-	{"slotmesh.loader.mistakes", "{key}", "Keys whose command failed for another reason than an outage.", false, nil, func(s *routing.Stats) int64 { return s.Loader.Mistakes }},
+	{"slotmesh.loader.loads.uncached", "{key}", "Keys that were loaded without the cache, for example because their shard had failed.", false, nil, func(s *routing.Stats) int64 { return s.Loader.UncachedLoads }},
+	{"slotmesh.loader.mistakes", "{key}", "Attempts to read, lock, store or delete a key that failed for another reason than an outage.", false, nil, func(s *routing.Stats) int64 { return s.Loader.Mistakes }},
 	{"slotmesh.loader.undecodable", "{key}", "Keys whose cached value could not be decoded.", false, nil, func(s *routing.Stats) int64 { return s.Loader.Undecodable }},
 	{"slotmesh.loader.deletes.pending", "{key}", "Keys that Invalidate could not delete yet.", true, nil, func(s *routing.Stats) int64 { return s.Loader.PendingDeletes }},
 }

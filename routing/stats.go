@@ -48,11 +48,11 @@ type LoaderStats struct {
 	Hits          int64 // keys for which the cache had the value, or remembered that there is none
 	Misses        int64 // all other keys, including those that another caller loaded and those that failed
 	Loads         int64 // keys that were passed to a load function
-	UncachedLoads int64 // those of Loads that were loaded without the cache, because their shard had failed
+	UncachedLoads int64 // those of Loads that were loaded without the cache, as when their shard had failed; Loaded.CacheErr says why
 
-	Mistakes       int64 // keys whose command failed for another reason than an outage, such as a wrong password; GetOrLoad counts none
-	Undecodable    int64 // keys whose cached value could not be decoded, and was loaded again
-	PendingDeletes int64 // keys that Invalidate could not delete yet; unlike the others, this number also falls
+	Mistakes       int64 // attempts to read, lock, store or delete a key that failed without an outage, as with a wrong password; GetOrLoad counts none
+	Undecodable    int64 // keys whose cached value could not be decoded; they also count as misses
+	PendingDeletes int64 // keys that Invalidate could not delete, and that the client remembers; unlike the others, this number also falls
 }
 
 // NodeStats contains the state and the counters of one node.

@@ -55,7 +55,7 @@ type Options struct {
 	MaxUncached int
 	// KnowsAbsent makes the mark of an absent row an answer. Otherwise the key is loaded again.
 	KnowsAbsent bool
-	// Logger gets the mistakes. With nil, the default logger gets them.
+	// Logger gets the mistakes, and the errors of queries that no caller gets. With nil, the default logger gets them.
 	Logger *slog.Logger
 }
 

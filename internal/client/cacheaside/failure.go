@@ -89,12 +89,22 @@ func (c *Cache) noteMistake(err error) {
 	}
 }
 
-// warn logs each problem about once a minute.
-func (c *Cache) warn(problem string) {
+// warn logs a problem of the cache.
+func (c *Cache) warn(problem string) { c.log("slotmesh: loader cannot use the cache", problem) }
+
+// warnOfLoad logs the error of a query that no caller gets. Close ends queries on purpose.
+func (c *Cache) warnOfLoad(problem string, err error) {
+	if c.opts.LoadTimeout > 0 && c.group.context().Err() == nil {
+		c.log("slotmesh: a load failed, and no caller got its error", problem, "error", err)
+	}
+}
+
+// log logs each problem about once a minute.
+func (c *Cache) log(message, problem string, details ...any) {
 	now := time.Now()
 	last, seen := c.logged.LoadOrStore(problem, now)
 	if !seen || now.Sub(last.(time.Time)) >= time.Minute && c.logged.CompareAndSwap(problem, last, now) {
-		cmp.Or(c.opts.Logger, slog.Default()).Warn("slotmesh: loader cannot use the cache", "problem", problem)
+		cmp.Or(c.opts.Logger, slog.Default()).Warn(message, append([]any{"problem", problem}, details...)...)
 	}
 }
 

@@ -283,7 +283,9 @@ func (w *wait) take(r Result) {
 // Otherwise they try again once, because the cause may have passed. Then they share the error, so that a source that is
 // down gets no query from every caller. But a call never gets the error of a query with keys that it has not asked for,
 // because one of these may be the cause.
-func (c *call) fail(flights []*flight, err error, private bool) {
+//
+// fail reports whether any call has got the error.
+func (c *call) fail(flights []*flight, err error, private bool) (told bool) {
 	asked := make(map[*call]int)
 	for _, f := range flights {
 		for _, w := range f.waits {
@@ -301,6 +303,7 @@ func (c *call) fail(flights []*flight, err error, private bool) {
 					w.twin = nil // the first wait goes on
 				} else {
 					w.take(Result{Err: err})
+					told = true
 				}
 				return true
 			}
@@ -314,6 +317,7 @@ func (c *call) fail(flights []*flight, err error, private bool) {
 	if again && !private && len(flights) > 1 {
 		c.yield(flights)
 	}
+	return told
 }
 
 // yield keeps the keys of a query unlocked until other processes have polled them. It is for a query that has failed

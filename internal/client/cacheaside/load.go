@@ -121,6 +121,9 @@ func (l *load) run(ctx context.Context) {
 			l.abort(ctx, err, err == errAbandoned || ended(queryCtx) != nil)
 		case ended(queryCtx) != nil:
 			l.abort(ctx, c.timeoutError(queryCtx), false)
+			if !errors.Is(err, context.DeadlineExceeded) {
+				c.warnOfLoad("LoaderOptions.LoadTimeout had passed", err)
+			}
 		default:
 			l.abort(ctx, err, false)
 		}
@@ -227,8 +230,11 @@ func (l *load) abort(ctx context.Context, err error, private bool) {
 		c := l.call
 		awaitRelease(c.release(ctx, l.flights, l.locks.token))
 		c.mu.Lock()
-		defer c.unlock()
-		c.fail(l.flights, err, private)
+		told := c.fail(l.flights, err, private)
+		c.unlock()
+		if !told {
+			c.warnOfLoad("its caller had left", err)
+		}
 	})
 }
 

@@ -2,11 +2,13 @@ package stateful_test
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -409,4 +411,26 @@ func TestLoadTimeoutPassesInVirtualTimeWithLatency(t *testing.T) {
 		require.ErrorContains(c.T, getWithin(2*time.Second, tb.loader(c.T, c.Client, loadTimeout(time.Second)), 1), "LoadTimeout")
 		pass(time.Second)
 	})
+}
+
+func TestErrorOfAQueryReachesItsCallerOrTheLog(t *testing.T) {
+	const callerWaits, timeout = time.Second, 5 * time.Second
+	for _, takes := range []time.Duration{0, 2 * callerWaits, timeout + time.Second} {
+		for _, fail := range []func() error{func() error { return errors.New("true cause") }, func() error { panic("true cause") }} {
+			harness.Embedded(t, func(c *harness.Cluster) {
+				var log strings.Builder
+				l := new(table).loader(c.T, c.Client, loadTimeout(timeout), func(o *loaderOptions) {
+					o.Logger = slog.New(slog.NewTextHandler(&log, nil))
+					o.Load = func(context.Context, []int) (map[int]int, error) {
+						time.Sleep(takes)
+						return nil, fail()
+					}
+				})
+				err := getWithin(callerWaits, l, 1)
+				time.Sleep(takes)
+				synctest.Wait()
+				require.Equal(c.T, 1, strings.Count(err.Error()+log.String(), "true cause"), "%v\n%s", err, &log)
+			})
+		}
+	}
 }
