@@ -109,6 +109,9 @@ func (r *Router) fill(ctx context.Context, cmd redis.Cmder, q *request, buf []in
 	if q.block = blockTime(info, cmd.Args()); q.block != 0 {
 		q.flags |= Exclusive
 	}
+	if len(keys) == 0 && isListing(info.Name) {
+		q.flags |= listing
+	}
 	if info.Flags&(command.Opaque|command.MasterOnly) != 0 {
 		q.kind = kindOf(info.Name)
 	} else if info.Name == "spublish" || info.Name == "publish" && !r.cluster.hasSlots() { // in a cluster, PUBLISH counts at one node
@@ -159,6 +162,9 @@ func (r *Router) resolve(ctx context.Context, cmd redis.Cmder, buf []int) (info 
 		return nil, nil, 0, err
 	}
 	slot, err = r.slotOf(info, args, keys)
+	if slot == AnySlot && r.followsReads(ctx, info.Name) {
+		slot = 0 // only a request with a slot is placed by ReadFrom
+	}
 	if err == nil && slot == AnySlot && !r.runsAnywhere(info) {
 		err = errKeyless(info)
 	}
@@ -171,7 +177,7 @@ func (r *Router) slotOf(info *command.Info, args []any, keys []int) (int, error)
 		return command.SlotOf(info, args, keys)
 	}
 	slot, err := command.SlotOf(info, args, keys[:min(1, len(keys))])
-	if slot != AnySlot || r.opts.MasterName != "" && followsReads(info.Name) {
+	if slot != AnySlot {
 		slot = 0
 	}
 	return slot, err

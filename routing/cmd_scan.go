@@ -40,7 +40,7 @@ func (r *Router) runScanRequests(ctx context.Context, requests ...*slotscan.Requ
 				flags = Repeatable
 			}
 			if r.readsFromReplicas(ctx) {
-				flags, rare.prefers = flags|FromReplica, func(addr string) bool { return addr == q.Prefer }
+				flags, rare.prefers = flags|FromReplica|listing, func(addr string) bool { return addr == q.Prefer }
 			}
 			for _, cmd := range q.Cmds {
 				cmd.SetErr(nil)
@@ -139,7 +139,7 @@ func (r *Router) splitKeyScan(ctx context.Context, q *request) (split, bool) {
 		op.rare = &rareState{identifies: true, restarted: scan.HasRestarted()}
 	}
 	if r.readsFromReplicas(ctx) {
-		op.Flags, op.rare.prefers = op.Flags|FromReplica, func(addr string) bool {
+		op.Flags, op.rare.prefers = op.Flags|FromReplica|listing, func(addr string) bool {
 			if scan.HasBareCursor() {
 				return !r.isReplica(addr)
 			}

@@ -50,7 +50,7 @@ func (r *Router) runTransaction(ctx context.Context, cmds []redis.Cmder) error {
 func (r *Router) prepareTransaction(ctx context.Context, cmds []redis.Cmder) (*Op, error) {
 	multi, exec, cmds := cmds[0], cmds[len(cmds)-1], cmds[1:len(cmds)-1]
 	op := &Op{Cmd: exec, Slot: AnySlot, Flags: Repeatable, progress: progress{noSlots: !r.cluster.hasSlots()}}
-	if r.opts.MasterName != "" {
+	if r.opts.MasterName != "" && !r.readFrom(ctx).ignoresRoles() {
 		op.Flags |= FromReplica // see readsFromReplicas
 	}
 	cmds = op.moveWaits(cmds)

@@ -33,6 +33,9 @@ const (
 	Exclusive
 	// FromReplica ops are reads. A replica may run them if the caller allows it.
 	FromReplica
+
+	// listing marks KEYS, the scans and their kin: see ReadFrom.wantsMaster.
+	listing
 )
 
 // Op is one command or one transaction, for one slot. Router.Run sends it, and retries it if necessary.

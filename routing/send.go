@@ -236,7 +236,7 @@ func (r *Router) place(snap *placement.Snapshot, to *route, c *call) int {
 		if c.reads == ReadMaster || shard < 0 || to.flags&FromReplica == 0 {
 			return shard
 		}
-		return c.reader(snap, shard, to.op)
+		return c.reader(snap, shard, to)
 	case len(snap.Masters) == 0:
 		return -1
 	default:

@@ -13,10 +13,12 @@ import (
 // ReadFrom says which nodes of a shard get the reads. Reads are the commands that the server flags as readonly.
 //
 // The following always go to masters:
-//   - transactions, except that behind Sentinels one that only reads uses a replica while the master is unavailable
+//   - transactions
 //   - scripts that may write
 //   - TOUCH and CLUSTERSCAN
-//   - in a cluster, the scans and the commands without keys
+//   - the scans and the commands without keys
+//
+// Behind Sentinels, some of these may use a replica too: see docs/sentinel.md.
 //
 // A replica may be behind its master, so a read may not see the latest write. While a slot migrates, the replica may
 // lack keys that have already moved to another shard.
@@ -64,6 +66,13 @@ func (f ReadFrom) String() string {
 // Valid reports whether f is one of the constants.
 func (f ReadFrom) Valid() bool { return f < readModes }
 
+// ignoresRoles reports whether f treats the master as one reader among others. Programs choose such a mode for the client
+// that also writes. They expect it to list what it has written, and its PING to fail without a master.
+func (f ReadFrom) ignoresRoles() bool { return f == ReadNearest || f == ReadRandom || f == PreferZone }
+
+// wantsMaster reports whether a read with these flags may use a replica only while the master is unavailable.
+func (f ReadFrom) wantsMaster(flags OpFlags) bool { return flags&listing != 0 && f.ignoresRoles() }
+
 // ErrNoReplica means that a read may go only to replicas, but the shard has no replica in the slot map.
 var ErrNoReplica = errors.New("no replica serves the slot")
 
@@ -85,18 +94,24 @@ func (r *Router) readFrom(ctx context.Context) ReadFrom {
 // avoidFor is how long the router avoids reading from a node that has refused a read.
 const avoidFor = 200 * time.Millisecond
 
-// reader chooses the node for a read. It returns an index into snap.Nodes, or -1 if there is no suitable node. On the
-// first attempt, op is nil.
+// reader chooses the node for a read. It returns an index into snap.Nodes, or -1 if there is no suitable node.
 //
 // If a node refused the previous attempt with an error such as LOADING, reader also marks that node, so that other
 // reads avoid it for a while.
-func (c *call) reader(snap *placement.Snapshot, shard int, op *Op) int {
+func (c *call) reader(snap *placement.Snapshot, shard int, to *route) int {
+	from, op := c.reads, to.op
 	var tried placement.Tried
 	if op != nil && op.retry != nil {
 		tried = placement.Tried{Failed: op.retry.node, Retries: op.retry.retries}
 		refused := op.res.answered || op.res.fault == FaultLoading // LOADING can also end a handshake
 		if r := &rules[op.res.fault]; tried.Failed != nil && refused && r.retry && !r.ofKeys {
 			tried.Failed.AvoidReads(avoidFor)
+		}
+	}
+	if from.wantsMaster(to.flags) {
+		from = PreferMaster
+		if tried.Failed == snap.Masters[shard] && concernsOneConnection(op.res.fault) {
+			tried.Failed = nil
 		}
 	}
 	if op != nil && op.rare != nil && op.rare.prefers != nil {
@@ -109,11 +124,16 @@ func (c *call) reader(snap *placement.Snapshot, shard int, op *Op) int {
 			return at
 		}
 	}
-	at := snap.Reader(shard, placement.ReadFrom(c.reads), tried, c.turns.Of(snap, shard))
+	at := snap.Reader(shard, placement.ReadFrom(from), tried, c.turns.Of(snap, shard))
 	if c.home != nil && at >= len(snap.Masters) {
 		c.home.addr = snap.Nodes[at].Addr
 	}
 	return at
+}
+
+// concernsOneConnection reports whether the node may still be available after the fault.
+func concernsOneConnection(f Fault) bool {
+	return f == FaultBroken || f == FaultStalled || f == FaultUnsent
 }
 
 // A home is the replica that runs successive scripts behind Sentinels. One may pass a cursor to the next, which go-redis
@@ -149,7 +169,7 @@ const minHedge = time.Millisecond
 //
 // The result `second` is nil if no other node may run the read, or if the limit on hedged reads is reached.
 func (r *Router) hedges(snap *placement.Snapshot, to *route, c *call, first *node.Node) (second *node.Node, after time.Duration) {
-	if c.reads == ReadMaster || to.slot == AnySlot ||
+	if c.reads == ReadMaster || c.reads.wantsMaster(to.flags) || to.slot == AnySlot ||
 		to.flags&(FromReplica|Exclusive) != FromReplica || to.op != nil && to.op.retry != nil {
 		return nil, 0
 	}
@@ -234,12 +254,17 @@ func (r *Router) readsFromReplicas(ctx context.Context) bool {
 	return r.opts.MasterName != "" && r.readFrom(ctx) != ReadMaster
 }
 
-// followsReads reports whether a command without keys goes to the node that gets the reads, if there are Sentinels. Other
-// such commands ask about the server, as INFO does, and stay with the master.
-func followsReads(name string) bool {
-	switch name {
-	case "ping", "echo", "keys", "dbsize", "randomkey", "eval_ro", "evalsha_ro", "fcall_ro":
-		return true
+// followsReads reports whether a replica may run a command without keys. The commands that it does not name ask about the
+// server, as INFO does, and stay with the master.
+func (r *Router) followsReads(ctx context.Context, name string) bool {
+	if r.opts.MasterName == "" {
+		return false
 	}
-	return false
+	switch name {
+	case "ping", "echo", "eval_ro", "evalsha_ro", "fcall_ro":
+		return !r.readFrom(ctx).ignoresRoles()
+	}
+	return isListing(name)
 }
+
+func isListing(name string) bool { return name == "keys" || name == "dbsize" || name == "randomkey" }
