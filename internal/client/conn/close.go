@@ -25,7 +25,7 @@ func (c *Conn) retireLocked() {
 	c.closeIfUnused()
 }
 
-// Expire retires the connection if it has been idle for maxIdle, or open for Options.MaxLifetime. Call it before each use:
+// Expire retires the connection if it has been idle for maxIdle, or its lifetime is over. Call it before each use:
 // unlike a timer, that also works in a process that was frozen.
 func (c *Conn) Expire(maxIdle time.Duration) {
 	c.mu.Lock()
@@ -38,9 +38,21 @@ func (c *Conn) expireLocked(maxIdle time.Duration) {
 	if c.pending.empty() { // otherwise the last read is recent enough to save a look at the clock
 		idle = time.Since(c.lastRead)
 	}
-	if maxIdle > 0 && idle >= maxIdle || c.opts.MaxLifetime > 0 && c.lastRead.Sub(c.opened)+idle >= c.opts.MaxLifetime {
+	tooIdle := maxIdle > 0 && idle >= maxIdle
+	tooOld := c.opts.MaxLifetime > 0 && c.lastRead.Sub(c.opened)+idle >= c.opts.MaxLifetime+c.opts.Overtime
+	if tooIdle || tooOld {
 		c.retireLocked()
 	}
+}
+
+// ClaimSuccession returns true to the first caller during Options.Overtime. That caller must open a successor.
+func (c *Conn) ClaimSuccession() bool {
+	if c.opts.MaxLifetime <= 0 {
+		return false
+	}
+	overdue := time.Since(c.Opened()) - c.opts.MaxLifetime
+	inOvertime := 0 <= overdue && overdue < c.opts.Overtime
+	return inOvertime && !c.hasSuccessor.Swap(true)
 }
 
 // closeIfUnused closes the connection after Retire, unless a caller still waits for a reply. c.mu must be locked.

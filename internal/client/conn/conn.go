@@ -32,6 +32,8 @@ type Conn struct {
 	// Unchecked is set by one that has left out the check of the role. The pool then lends it only for the client's own queries.
 	NotMaster, Unchecked bool
 
+	hasSuccessor atomic.Bool // see ClaimSuccession
+
 	mu            sync.Mutex // guards all fields below, except those of the reader
 	closeErr      error      // why the connection was closed; nil while it is open
 	beforeSuspend uint32     // state before the connection was suspended

@@ -19,6 +19,9 @@ type Options struct {
 	// The connection expires when it has been idle for MaxIdleTime, or open for MaxLifetime. 0 or less: never.
 	MaxIdleTime, MaxLifetime time.Duration
 
+	// Overtime is how long the connection still serves after MaxLifetime, while its successor opens: see ClaimSuccession.
+	Overtime time.Duration
+
 	// MaxInFlight limits the number of transfers that wait for replies. MaxInFlightBytes limits the total size of their
 	// requests. A value of 0 or less means no limit. When a limit is reached, Submit returns ErrFull.
 	//

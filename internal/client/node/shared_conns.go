@@ -68,6 +68,14 @@ const (
 //
 // It takes the lane's first connection that is not stalled, or else the last one. Huge replies take the least busy one.
 func (p *Pool) Shared(l Lane) (*conn.Conn, *Opening) {
+	c, o := p.chooseShared(l)
+	if c != nil && c.ClaimSuccession() {
+		p.openSuccessor(l, c)
+	}
+	return c, o
+}
+
+func (p *Pool) chooseShared(l Lane) (*conn.Conn, *Opening) {
 	if c := p.first(l); c != nil && !l.IsHuge() {
 		return c, nil
 	}
@@ -172,6 +180,43 @@ func (p *Pool) dialShared(l Lane, s *sharedConn) {
 			s.opening = nil
 			o.deliver(c, err)
 		}
+	})
+}
+
+// overtime returns how long a shared connection may outlive MaxLifetime: as long as a dial and a handshake may take.
+func (p *Pool) overtime() time.Duration {
+	if p.opts.DialTimeout <= 0 {
+		return p.opts.MaxLifetime
+	}
+	return 2 * p.opts.DialTimeout
+}
+
+// openSuccessor replaces a connection of the lane l in the background. The old one serves until the attempt has ended, because
+// all callers of the lane would have to wait otherwise.
+func (p *Pool) openSuccessor(l Lane, old *conn.Conn) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.closed {
+		return
+	}
+	p.goroutines.Go(func() {
+		c, err := p.connectInLane(l)
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		old.Retire()
+		if err != nil {
+			return
+		}
+		p.retireOutdated(c)
+		for i := range p.shared { // another lane may have taken the old connection over
+			if s := &p.shared[i]; s.conn.Load() == old {
+				c.Reassign(uint8(i / maxShared))
+				p.putShared(s, c)
+				p.renewIfMissed(c)
+				return
+			}
+		}
+		c.Abort(conn.ErrClosed) // the old connection has broken, and was replaced already
 	})
 }
 

@@ -34,11 +34,13 @@ func (p *Pool) RefusesTracking() bool {
 
 // connectInLane opens a shared connection for l.
 func (p *Pool) connectInLane(l Lane) (*conn.Conn, error) {
+	opts := conn.Options{Lane: uint8(l), OnLate: p.monitor.noteLateReply, Overtime: p.overtime()}
 	if l < TrackedLane {
-		return p.connect(p.ctx, conn.Options{Lane: uint8(l), OnLate: p.monitor.noteLateReply})
+		return p.connect(p.ctx, opts)
 	}
 	tracker := p.opts.NewTracker()
-	c, err := p.connect(p.ctx, conn.Options{Lane: uint8(l), OnLate: p.monitor.noteLateReply, Listener: tracker})
+	opts.Listener = tracker
+	c, err := p.connect(p.ctx, opts)
 	if err == nil {
 		p.untrackedUntil.Store(nil)
 		p.goroutines.Go(func() { tracker.KeepConfirmed(p.ctx, c) })

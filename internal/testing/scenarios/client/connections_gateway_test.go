@@ -138,6 +138,26 @@ func TestOldConnectionsAreReplacedWithoutAnError(t *testing.T) {
 	})
 }
 
+func TestOldConnectionServesUntilItsSuccessorIsOpen(t *testing.T) {
+	slow := func() (user, password string) { time.Sleep(600 * time.Millisecond); return "", "" }
+	behindGateway(t, redis.ClusterOptions{ConnMaxLifetime: 2 * time.Second, CredentialsProvider: slow}, func(c *harness.Cluster, g *gateway) {
+		require.NoError(c.T, c.Client.Incr(c.Context(), "n").Err())
+		before := g.dials.Load()
+		for range 300 { // reads and writes take turns, so the connection moves between their lanes
+			require.NoError(c.T, c.Client.Incr(c.Within(50*time.Millisecond), "n").Err())
+			require.NoError(c.T, c.Client.Get(c.Within(50*time.Millisecond), "n").Err())
+			time.Sleep(20 * time.Millisecond)
+		}
+		require.Equal(c.T, before+2, g.dials.Load(), "one successor for each lifetime")
+
+		time.Sleep(20 * time.Second)
+		g.forgetAll()
+		require.NoError(c.T, c.Client.Incr(c.Context(), "n").Err(), "a connection that is long overdue gets no call")
+		require.NoError(c.T, c.Client.Close())
+		time.Sleep(time.Second) // Close does not wait for the provider
+	})
+}
+
 func TestWatchKeepsToTheLimitOnConnections(t *testing.T) {
 	for _, o := range []redis.ClusterOptions{{MaxActiveConns: 10}, {PoolSize: 10}, {PoolSize: 50, MaxActiveConns: 10}} {
 		o.PoolTimeout = 7 * time.Second
