@@ -2,6 +2,7 @@ package topology
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 )
 
@@ -234,6 +235,8 @@ func (c *chooser) mayLeave(winner tally, votes int) bool {
 	case c.hasMostSeeds(winner):
 		opposed := slices.ContainsFunc(c.voters, func(v opinion) bool { return v.master == c.ours.master })
 		return !alone || !opposed || c.role(c.ours.master) != isMaster
+	case c.onlyStrangersName(winner.master):
+		return false
 	case alone && outdated, 2*winner.votes < votes:
 		ours := c.role(c.ours.master)
 		return ours == isReplica || ours == unreachable && c.lost && len(c.voters) == 1 && c.role(winner.master) == isMaster
@@ -242,6 +245,17 @@ func (c *chooser) mayLeave(winner tally, votes int) bool {
 	default:
 		return true
 	}
+}
+
+// onlyStrangersName reports whether nothing links a master to our deployment but the address of a learnt Sentinel. That
+// address may have gone to another deployment.
+func (c *chooser) onlyStrangersName(master string) bool {
+	knownIDs := append(slices.Collect(maps.Values(c.ours.others)), c.ours.id)
+	isOurs := func(server string) bool { return slices.Contains(c.ours.servers, server) }
+	return !slices.ContainsFunc(c.voters, func(v opinion) bool {
+		mayBeKnown := v.seed || v.id == "" || slices.Contains(knownIDs, v.id)
+		return v.master == master && (mayBeKnown || slices.ContainsFunc(v.servers, isOurs))
+	})
 }
 
 // role returns the role of the server at addr. If the evidence lacks it, the choice will say so.
