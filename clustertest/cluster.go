@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -161,6 +162,9 @@ type Cluster struct {
 	sentinelLock chan struct{} // held while Cluster.informSentinels runs
 	background   sync.WaitGroup
 
+	skipped    atomic.Int64           // sum of the durations of FastForward
+	errorReply atomic.Pointer[[]byte] // of SetError, in RESP
+
 	tb            testing.TB // nil unless the cluster comes from Start
 	startedFaults faults     // all faults that change a request, even after they have ended; only with tb
 
@@ -233,7 +237,7 @@ func (c *Cluster) start() error {
 		if c.cfg.Port > 0 {
 			m.addr = net.JoinHostPort("127.0.0.1", strconv.Itoa(c.cfg.Port+i))
 		}
-		if err := m.start(context.Background()); err != nil {
+		if err := m.start(context.Background(), nil); err != nil {
 			return err
 		}
 		c.members = append(c.members, m)
@@ -318,6 +322,15 @@ func (c *Cluster) isClosed() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.closed
+}
+
+// Addr returns one address for a client. Without cluster mode, it is that of the master, which changes with Promote. In a
+// cluster, it is that of the first node.
+func (c *Cluster) Addr() string {
+	if c.cfg.Standalone {
+		return c.lastPromotion().master.addr
+	}
+	return c.members[0].addr
 }
 
 // Addrs returns the addresses of the nodes, as "127.0.0.1:port". It includes nodes that are down, but not

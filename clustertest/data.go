@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/slotmesh/slotmesh/hashtag"
 	"github.com/slotmesh/slotmesh/internal/refnode"
@@ -85,4 +86,22 @@ func (m *member) flushIfMaster(ctx context.Context) error {
 		_, err = m.do(ctx, "flushall")
 	}
 	return err
+}
+
+// FastForward moves the clock of the data forward by d, on all nodes, also on those that are down. Keys and fields expire,
+// with their events and invalidations. TIME and the IDs and idle times of streams move too, and commands such as
+// EXPIREAT go by the moved clock. Timeouts, such as those of BLPOP and of elections, are not affected.
+//
+// A negative d fails the test, or panics if the cluster comes from New.
+func (c *Cluster) FastForward(d time.Duration) {
+	if d < 0 {
+		c.refuse(fmt.Errorf("clustertest: FastForward by %v: the duration must not be negative", d))
+	}
+	c.skipped.Add(int64(d))
+	for _, m := range c.members {
+		if node, err := m.running(); err == nil {
+			node.Expire()
+		}
+	}
+	c.events.add("the clock of the data moved forward by %v", d)
 }

@@ -35,13 +35,13 @@
 //
 // These methods of [Cluster] cause the events that a client has to handle:
 //
-//	nodes        Kill, Restart, Pause, Resume
+//	nodes        Kill, Restart, RestartWithData, Pause, Resume
 //	network      Cut, Heal, Latency, Jitter, Bandwidth
 //	slots        Migrate, or step by step: BeginMigration, MoveKeys, FinishMigration
 //	failover     Promote
 //	slot maps    Lag, CatchUp: a node keeps an outdated slot map
-//	requests     Fault, Hold
-//	data         Set, Keys, Flush
+//	requests     Fault, Hold, SetError
+//	data         Set, Keys, Flush, FastForward
 //
 // Each method returns once clients can see its effect. With Config.Elect, call [Cluster.WaitReady] after Restart, Resume,
 // Heal and CatchUp. [Cluster.Commands] lists the requests that a node received, and [Cluster.Events] lists what happened

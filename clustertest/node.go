@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"time"
 
 	"github.com/slotmesh/slotmesh/internal/refnode"
 	"github.com/slotmesh/slotmesh/internal/refnode/transport"
@@ -30,17 +31,20 @@ type member struct {
 	instanceID string            // under which Sentinels list the node
 	monitored  refnode.Monitored // of a Sentinel: what it was last told
 	node       *refnode.Node     // nil while the node is down
+	stopped    *refnode.Node     // has the data while the node is down
 	savedView  *view.View        // the node's view of the cluster when it stopped
 	resume     func()            // nil unless the node is paused
 }
 
-// start starts the node, which must be down.
-func (m *member) start(ctx context.Context) error {
+// start starts the node, which must be down. It gets the data of the closed node dataOf, unless that is nil.
+func (m *member) start(ctx context.Context, dataOf *refnode.Node) error {
 	cfg := refnode.Config{
 		Standalone:       m.cluster.cfg.Standalone,
 		HasSentinels:     m.cluster.cfg.Sentinels > 0,
 		Addr:             m.addr,
 		View:             m.savedView,
+		DataOf:           dataOf,
+		Skipped:          func() time.Duration { return time.Duration(m.cluster.skipped.Load()) },
 		Password:         m.cluster.cfg.Password,
 		Zone:             m.zone,
 		Network:          memberNetwork{m},
@@ -70,7 +74,7 @@ func (m *member) start(ctx context.Context) error {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.node, m.instanceID = node, node.InstanceID()
+	m.node, m.stopped, m.instanceID = node, nil, node.InstanceID()
 	return nil
 }
 
@@ -103,7 +107,7 @@ func (m *member) stopNode(node *refnode.Node) (wasUp bool, err error) {
 	if m.node != node {
 		return false, err
 	}
-	m.node, m.resume, m.savedView = nil, nil, node.SavedView()
+	m.node, m.resume, m.stopped, m.savedView = nil, nil, node, node.SavedView()
 	return true, err
 }
 

@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"github.com/slotmesh/slotmesh/internal/refnode"
 )
 
 // Kill stops the node at addr as a crash would: its connections break, new connections are
-// refused, and its data is lost. It does nothing if the node is already down.
+// refused, and its data is lost, except for [Cluster.RestartWithData]. It does nothing if the node is already down.
 //
 // With [Config.Elect], a replica takes over after the node timeout. Otherwise call Promote.
 func (c *Cluster) Kill(addr string) error {
@@ -28,7 +30,15 @@ func (c *Cluster) Kill(addr string) error {
 //
 // If a master was replaced while it was down, it becomes a replica of the new master. With [Config.Elect] this happens
 // in the background: use [Cluster.WaitReady] to wait for it.
-func (c *Cluster) Restart(ctx context.Context, addr string) error {
+func (c *Cluster) Restart(ctx context.Context, addr string) error { return c.restart(ctx, addr, false) }
+
+// RestartWithData is like Restart, for a server that has saved every write. The node keeps its keys, their times of expiry
+// and its functions. As in Redis, it forgets its scripts.
+func (c *Cluster) RestartWithData(ctx context.Context, addr string) error {
+	return c.restart(ctx, addr, true)
+}
+
+func (c *Cluster) restart(ctx context.Context, addr string, keepData bool) error {
 	m, done, err := c.lockTopologyFor(ctx, addr)
 	if err != nil {
 		return err
@@ -43,7 +53,11 @@ func (c *Cluster) Restart(ctx context.Context, addr string) error {
 	if !c.cfg.Elect && !m.isSentinel() {
 		c.updateSavedView(m)
 	}
-	if err := m.start(ctx); err != nil {
+	var dataOf *refnode.Node
+	if keepData {
+		dataOf = m.stopped
+	}
+	if err := m.start(ctx, dataOf); err != nil {
 		return err
 	}
 	c.gossip()

@@ -64,6 +64,26 @@ func (c *Cluster) Fault(f Fault) *ActiveFault {
 	return c.addFault(f, nil)
 }
 
+// SetError makes all servers answer every command with an error, such as "ERR out of order", until it is called with "".
+// It takes precedence over each Fault and Hold, and does not apply to Sentinels.
+//
+// Clients can still connect, so that a call gets exactly this error: HELLO, AUTH, SELECT, CLIENT, CLUSTER,
+// COMMAND, READONLY, ROLE and the REPLCONF of replicas keep working. Use Fault for these.
+func (c *Cluster) SetError(text string) {
+	var reply *[]byte
+	if text != "" {
+		reply = new([]byte("-" + strings.NewReplacer("\r", " ", "\n", " ").Replace(text) + "\r\n"))
+	}
+	c.errorReply.Store(reply)
+	c.events.add("the error for all commands is %q", text)
+}
+
+// connects reports whether a command is one of those that SetError spares.
+func connects(name []byte) bool {
+	spared := []string{"hello", "auth", "select", "client", "cluster", "command", "readonly", "role", "replconf"}
+	return slices.Contains(spared, strings.ToLower(string(name)))
+}
+
 func (c *Cluster) addFault(f Fault, until chan struct{}) *ActiveFault {
 	if err := c.checkSelector(f.Match); err != nil {
 		c.refuse(err)
@@ -268,5 +288,8 @@ func (s Selector) matches(r refnode.Request) bool {
 // intercept is called by the node for each request.
 func (m *member) intercept(r refnode.Request) refnode.Action {
 	m.commands.add(r.Client, r.Args)
+	if reply := m.cluster.errorReply.Load(); reply != nil && !m.isSentinel() && !connects(r.Args[0]) {
+		return refnode.Action{Skip: true, Reply: *reply}
+	}
 	return m.faults.actionFor(r)
 }

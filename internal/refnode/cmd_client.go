@@ -15,7 +15,7 @@ var clientHandlers = map[string]handler{
 	"client|id":       func(r *request) { r.int(r.session.id) },
 	"client|getname":  (*request).clientGetName,
 	"client|setname":  (*request).clientSetName,
-	"client|info":     func(r *request) { r.verbatim(r.session.listLine(r.now)) },
+	"client|info":     func(r *request) { r.verbatim(r.session.listLine(r.node.now())) },
 	"client|list":     (*request).clientList,
 	"client|kill":     (*request).clientKill,
 	"client|pause":    (*request).clientPause,
@@ -136,7 +136,7 @@ func (r *request) clientList() {
 	}
 	var text strings.Builder
 	for _, s := range listed {
-		text.WriteString(s.listLine(r.now))
+		text.WriteString(s.listLine(r.node.now()))
 	}
 	r.verbatim(text.String())
 }

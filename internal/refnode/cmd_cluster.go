@@ -15,7 +15,7 @@ import (
 var clusterHandlers = map[string]handler{
 	"cluster|slots":                 func(r *request) { r.out = r.currentView().AppendSlots(r.out, r.session.proto) },
 	"cluster|shards":                func(r *request) { r.out = r.currentView().AppendShards(r.out, r.session.proto) },
-	"cluster|nodes":                 func(r *request) { r.verbatim(r.currentView().NodesText(r.now.UnixMilli())) },
+	"cluster|nodes":                 func(r *request) { r.verbatim(r.currentView().NodesText(r.node.now().UnixMilli())) },
 	"cluster|info":                  (*request).clusterInfo,
 	"cluster|myid":                  func(r *request) { r.bulk(r.node.view.Myself().ID) },
 	"cluster|keyslot":               func(r *request) { r.int(int64(hashtag.SlotBytes(r.args[2]))) },
@@ -116,7 +116,7 @@ func (r *request) bumpEpoch() {
 }
 
 func (r *request) replicas() {
-	lines, err := r.currentView().Replicas(r.arg(2), r.now.UnixMilli())
+	lines, err := r.currentView().Replicas(r.arg(2), r.node.now().UnixMilli())
 	if err != nil {
 		r.fail("ERR " + err.Error())
 		return

@@ -142,7 +142,7 @@ func (how restoring) deadline(now time.Time) time.Time {
 func (n *Node) setValue(key string, v rdb.Value, at time.Time) {
 	n.keys.data.Install(key, v)
 	n.keys.data.SetDeadline(key, at)
-	n.keys.data.Usage(key).At = n.now().UnixMilli()
+	n.keys.data.Usage(key).At = n.dataNow().UnixMilli()
 	n.keys.noteChange(key)
 }
 

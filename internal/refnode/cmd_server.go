@@ -37,7 +37,7 @@ func (r *request) configResetStat() {
 
 // time runs TIME. It reads the clock again, because the reply needs microseconds and r.now has only milliseconds.
 func (r *request) time() {
-	now := r.node.cfg.Clock.Now()
+	now := r.node.dataClock()
 	r.array(2)
 	r.bulk(strconv.FormatInt(now.Unix(), 10))
 	r.bulk(strconv.Itoa(now.Nanosecond() / int(time.Microsecond)))

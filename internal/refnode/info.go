@@ -172,7 +172,7 @@ func (n *Node) infoKeyspace(i *info) {
 		if k.count == 0 {
 			continue
 		}
-		expires, left, now := 0, 0.0, n.now()
+		expires, left, now := 0, 0.0, n.dataNow()
 		for key := range k.deadlines.byKey {
 			if at, ok := k.data.Deadline(key); ok {
 				expires, left = expires+1, left+float64(max(at.Sub(now).Milliseconds(), 0))

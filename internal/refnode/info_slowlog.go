@@ -48,7 +48,7 @@ func (r *request) noteDuration(took time.Duration) {
 	if s.slowMicros < 0 || took.Microseconds() < s.slowMicros || r.spec.Flags.Has(command.SkipSlowlog) || r.blocked != nil {
 		return
 	}
-	d.slow = append(d.slow, slowCommand{d.nextSlowID, r.now.Unix(), took.Microseconds(), abbreviate(r.redactedArgs()), r.session.remote, r.session.name})
+	d.slow = append(d.slow, slowCommand{d.nextSlowID, r.node.now().Unix(), took.Microseconds(), abbreviate(r.redactedArgs()), r.session.remote, r.session.name})
 	d.slow = lastOf(d.slow, s.count("slowlog-max-len"))
 	d.nextSlowID++
 }

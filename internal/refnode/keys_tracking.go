@@ -167,7 +167,7 @@ func (n *Node) scheduleExpiry() {
 		}
 		t.stopTimer()
 		t.expiryAt = next[0].at
-		t.expiry = n.cfg.Clock.AfterFunc(max(t.expiryAt.Sub(n.cfg.Clock.Now()), time.Nanosecond), n.expireWhenDue)
+		t.expiry = n.cfg.Clock.AfterFunc(max(t.expiryAt.Sub(n.dataClock()), time.Nanosecond), n.expireWhenDue)
 	}
 }
 
@@ -179,13 +179,24 @@ func (t *tracking) stopTimer() {
 }
 
 func (n *Node) expireWhenDue() {
-	if !n.acquire() {
-		return
+	if n.acquire() {
+		defer n.release()
+		n.expireNow()
 	}
-	defer n.release()
+}
+
+// Expire removes the expired keys, and tells the clients and replicas. A paused node does so at its next command.
+func (n *Node) Expire() {
+	if n.acquireUnlessPaused(nil) {
+		defer n.release()
+		n.expireNow()
+	}
+}
+
+func (n *Node) expireNow() {
 	if n.tracking.stopTimer(); !n.isBusy() {
-		n.expire(n.now())
-		n.serveBlocked(n.now())
+		n.expire(n.dataNow())
+		n.serveBlocked(n.dataNow())
 		n.updateReplicas()
 	}
 }

@@ -61,6 +61,13 @@ type Config struct {
 	// Clock provides the time and the timers for the node. Defaults to the system clock.
 	Clock transport.Clock
 
+	// Skipped, if not nil, returns how far the clock of the data is ahead of Clock. That clock is for expiry, streams and
+	// TIME. Call [Node.Expire] after a change.
+	Skipped func() time.Duration
+
+	// DataOf, if not nil, is a closed node. The new node starts with a copy of its keys and functions.
+	DataOf *Node
+
 	// Intercept, if not nil, is called for each request before the node processes the request.
 	// It must not block: to delay a request, set Delay or Until in the Action.
 	Intercept func(Request) Action
@@ -160,6 +167,9 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	if cfg.Clock == nil {
 		cfg.Clock = transport.System()
 	}
+	if cfg.Skipped == nil {
+		cfg.Skipped = func() time.Duration { return 0 }
+	}
 	if cfg.Bus != nil {
 		cfg.Bus = cfg.Bus.withDefaults(cfg.Network)
 	}
@@ -172,6 +182,10 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	err = n.setParameters()
 	n.applySettings()
 	err = errors.Join(err, n.applyPersonality())
+	if cfg.DataOf != nil {
+		err = errors.Join(err, cfg.DataOf.copyAllTo(n))
+		n.cfg.DataOf = nil // frees the old node
+	}
 	if cfg.Bus != nil && err != nil {
 		_ = busListener.Close()
 	} else if cfg.Bus != nil {
@@ -322,3 +336,8 @@ func (n *Node) viewChanged() {
 }
 
 func (n *Node) now() time.Time { return n.cfg.Clock.Now().Truncate(time.Millisecond) }
+
+// dataClock returns the time for the data: see Config.Skipped.
+func (n *Node) dataClock() time.Time { return n.cfg.Clock.Now().Add(n.cfg.Skipped()) }
+
+func (n *Node) dataNow() time.Time { return n.dataClock().Truncate(time.Millisecond) }

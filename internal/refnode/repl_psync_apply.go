@@ -54,7 +54,7 @@ func (n *Node) applyFromStream(c replication.Command) error {
 	if !spec.Flags.Has(command.Write) && !c.Is("pfcount") {
 		return nil // skip commands that change no data: PING, SELECT and Valkey's CLUSTER SETSLOT
 	}
-	at := n.now().UnixMilli()
+	at := n.dataNow().UnixMilli()
 	if expiry, ok := c.ExpiryTime(); ok {
 		at = min(at, expiry-1)
 	}
@@ -95,5 +95,5 @@ func (n *Node) replaceData(at replication.Position, keys []replication.Key) {
 	}
 	n.stream.history = replication.History{Position: at, Active: true}
 	n.offset, n.stream.lastWrite = at.Offset, at.Offset
-	n.serveBlocked(n.now())
+	n.serveBlocked(n.dataNow())
 }

@@ -83,7 +83,7 @@ func (s *replicaSession) configure(option, value string) (refusal string) {
 func (r *request) acknowledge(arg []byte) {
 	s := &r.session.replica
 	if offset, ok := decimal.Parse(arg); ok && s.online {
-		s.acked, s.ackedAt = max(s.acked, offset), r.now
+		s.acked, s.ackedAt = max(s.acked, offset), r.node.now()
 	}
 }
 
@@ -146,7 +146,7 @@ func (r *request) sendAllData(firstLine string) {
 func (r *request) addReplica() {
 	n, s := r.node, r.session
 	s.out.holdPushes() // hold back the replication stream until the reply to PSYNC is queued
-	s.replica.online, s.replica.ackedAt, s.replica.startSize = true, r.now, int64(len(r.out))
+	s.replica.online, s.replica.ackedAt, s.replica.startSize = true, r.node.now(), int64(len(r.out))
 	n.traffic.add(replicationOutput, len(r.out))
 	n.stream.history.Active = true
 	n.stream.replicas = append(n.stream.replicas, s)

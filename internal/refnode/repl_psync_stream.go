@@ -53,7 +53,7 @@ func (n *Node) commitBatch() {
 // together with those writes.
 func (n *Node) propagateDelete(key string) {
 	alone := n.stream != nil && n.stream.batch.IsEmpty()
-	n.propagate(n.now(), replication.NewCommand("del", key))
+	n.propagate(n.dataNow(), replication.NewCommand("del", key))
 	if alone {
 		n.commitBatch()
 	}
@@ -94,7 +94,7 @@ func (n *Node) resyncReplicas() { n.dropReplicas(func(*session) bool { return tr
 func (n *Node) tickReplication() {
 	s, now := n.stream, n.now()
 	timeout := time.Duration(n.busNumber("repl-timeout")) * time.Second
-	n.expire(now)
+	n.expire(n.dataNow())
 	n.dropReplicas(func(s *session) bool { return s.replica.sendsAcks && now.Sub(s.replica.ackedAt) > timeout })
 	if now.Sub(s.pingedAt).Milliseconds() >= n.bus.machine.Settings.ReplPingPeriod {
 		s.pingedAt = now

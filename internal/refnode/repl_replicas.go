@@ -148,7 +148,7 @@ func (f *attachedReplica) applyPending(master *Node) {
 	for _, k := range f.node.databases {
 		f.node.masterRequest.session.db = k.id
 		for key := range k.expiredLocally {
-			master.inDatabase(k.id, func() { f.node.apply(master.now(), master.restoreCommand(key)) })
+			master.inDatabase(k.id, func() { f.node.apply(master.dataNow(), master.restoreCommand(key)) })
 		}
 		clear(k.expiredLocally)
 	}
@@ -181,10 +181,7 @@ func (n *Node) Attach(replica *Node, link *transport.Gate) error {
 	}
 	over := replica.setMaster(n)
 	replica.flushAll()
-	err := replica.restoreLibraries(n.librarySources(), "flush")
-	for k := range n.eachDatabase() {
-		replica.inDatabase(k.id, func() { err = errors.Join(err, n.copyTo(replica)) })
-	}
+	err := n.copyAllTo(replica)
 	n.offset = max(n.offset, 1) // an offset of 0 would hide the replica from CLUSTER SLOTS
 	replica.offset = n.offset
 	n.detach(replica)
@@ -209,6 +206,15 @@ func (n *Node) isReplicaOf(master *Node) bool {
 		}
 	}
 	return false
+}
+
+// copyAllTo copies the functions and all databases to an empty node.
+func (n *Node) copyAllTo(to *Node) error {
+	err := to.restoreLibraries(n.librarySources(), "flush")
+	for k := range n.eachDatabase() {
+		to.inDatabase(k.id, func() { err = errors.Join(err, n.copyTo(to)) })
+	}
+	return err
 }
 
 // copyTo copies all keys of the selected database to the replica.

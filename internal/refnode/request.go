@@ -30,8 +30,8 @@ type request struct {
 	args    [][]byte
 	spec    *command.Spec
 	keys    []command.Key
-	now     time.Time
-	out     []byte // all replies so far
+	now     time.Time // by the clock of the data
+	out     []byte    // all replies so far
 	// If mustNotBlock is true, the command must not block. The field is set in three cases: inside EXEC, for a command
 	// from the master, and for the retry of a blocked client's command.
 	mustNotBlock bool
@@ -49,7 +49,7 @@ type request struct {
 func (n *Node) process(s *session, args [][]byte) outcome {
 	r := &s.req
 	r.args, r.out, r.mustNotBlock, r.blocked, r.slot = args, s.out.pending, false, nil, -1
-	r.now = n.now()
+	r.now = n.dataNow()
 	if !n.isBusy() {
 		n.expire(r.now)
 	}
@@ -62,7 +62,7 @@ func (n *Node) process(s *session, args [][]byte) outcome {
 		s.endCommand(r.spec)
 	}
 	n.serveBlocked(r.now)
-	n.stats.full.set(n.isFull(), r.now)
+	n.stats.full.set(n.isFull(), n.now())
 	n.updateReplicas() // clients blocked in WAIT cannot continue until the replicas are updated
 	return v
 }
@@ -130,7 +130,7 @@ func (r *request) refuse() (refused bool) {
 func (r *request) identify() (refusal string) {
 	spec, err := r.node.commands.Find(r.args)
 	r.spec, r.keys = spec, r.keys[:0]
-	r.session.last, r.session.lastAt = spec, r.now
+	r.session.last, r.session.lastAt = spec, r.node.now()
 	if err != nil {
 		return "ERR " + err.Error()
 	}

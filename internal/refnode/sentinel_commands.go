@@ -124,7 +124,7 @@ func (r *request) millisSince(began time.Time, holds bool) string {
 	if !holds {
 		return "0"
 	}
-	return strconv.FormatInt(r.now.Sub(began).Milliseconds(), 10)
+	return strconv.FormatInt(r.node.now().Sub(began).Milliseconds(), 10)
 }
 
 func (n *Node) infoSentinel(i *info) {

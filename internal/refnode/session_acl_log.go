@@ -26,8 +26,8 @@ func (r *request) checkAndLog(context string) acl.Denial {
 }
 
 func (r *request) logDenial(d acl.Denial, user, context string) {
-	client := strings.TrimSuffix(r.session.listLine(r.now), "\n")
-	entry := acl.LogEntry{Denial: d, User: user, Context: context, Client: client, At: r.now}
+	client := strings.TrimSuffix(r.session.listLine(r.node.now()), "\n")
+	entry := acl.LogEntry{Denial: d, User: user, Context: context, Client: client, At: r.node.now()}
 	r.node.diagnostics.denials.Add(entry, r.node.settings.count("acllog-max-len"))
 }
 
@@ -56,7 +56,7 @@ func (r *request) replyDenials(log acl.Log) {
 		r.pairs(7)
 		r.label("count").int(e.Count)
 		r.bulks("reason", e.Reason.String(), "context", e.Context, "object", e.Object, "username", e.User, "age-seconds")
-		r.double(r.now.Sub(e.At).Seconds())
+		r.double(r.node.now().Sub(e.At).Seconds())
 		r.bulks("client-info", e.Client)
 	}
 }
