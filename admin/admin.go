@@ -100,7 +100,7 @@ func (o *Options) fill() error {
 // dialTLS also accepts a certificate for the name of a seed. Managed services list their nodes by IP address, but their
 // certificates have only the name of the service.
 func (o *Options) dialTLS(ctx context.Context, network, addr string) (net.Conn, error) {
-	conn, err := (&tls.Dialer{Config: o.TLSConfig}).DialContext(ctx, network, addr)
+	conn, err := dialWithConfig(ctx, network, addr, o.TLSConfig)
 	mismatch, ok := errors.AsType[x509.HostnameError](err)
 	if !ok || o.TLSConfig.ServerName != "" {
 		return conn, err
@@ -109,10 +109,32 @@ func (o *Options) dialTLS(ctx context.Context, network, addr string) (net.Conn, 
 		if name, _, _ := net.SplitHostPort(seed); net.ParseIP(name) == nil && mismatch.Certificate.VerifyHostname(name) == nil {
 			config := o.TLSConfig.Clone()
 			config.ServerName = name
-			return (&tls.Dialer{Config: config}).DialContext(ctx, network, addr)
+			return dialWithConfig(ctx, network, addr, config)
 		}
 	}
 	return nil, err
+}
+
+// dialWithConfig is like tls.Dialer, but tells a silent handshake from a silent host. Most servers do not answer a
+// handshake at a port without TLS.
+func dialWithConfig(ctx context.Context, network, addr string, config *tls.Config) (net.Conn, error) {
+	raw, err := new(net.Dialer).DialContext(ctx, network, addr)
+	if err != nil {
+		return nil, err
+	}
+	if config.ServerName == "" {
+		config = config.Clone()
+		config.ServerName, _, _ = net.SplitHostPort(addr)
+	}
+	conn := tls.Client(raw, config)
+	if err := conn.HandshakeContext(ctx); err != nil {
+		_ = raw.Close()
+		if errors.Is(err, context.DeadlineExceeded) {
+			err = fmt.Errorf("no answer to the TLS handshake (if the node does not use TLS at this port, leave out Options.TLSConfig and rediss://): %w", err)
+		}
+		return nil, err
+	}
+	return conn, nil
 }
 
 // An Admin operates one cluster. It is safe for concurrent use, and runs nothing in the background.

@@ -29,11 +29,11 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"strings"
 	"syscall"
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/examples/addrflag"
 )
 
 func main() {
@@ -51,7 +51,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		flags.PrintDefaults()
 	}
 	keys := flags.Int("keys", 1_000_000, "`number` of keys")
-	addrs := flags.String("addrs", "", "use an existing cluster: the `host:port,...` of one or more nodes, or a redis:// or rediss:// URL\n(default: start a cluster in this process)")
+	addrs := flags.String("addrs", "", addrflag.Usage+"\n(default: start a cluster in this process)")
 	if err := flags.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			return 0
@@ -78,7 +78,7 @@ func runOnCluster(ctx context.Context, addrs string, keys int, out io.Writer) er
 	if addrs == "" {
 		return embedded(ctx, keys, out)
 	}
-	opts, err := options(addrs)
+	opts, err := addrflag.Parse(addrs)
 	if err != nil {
 		return err
 	}
@@ -95,11 +95,4 @@ func embedded(ctx context.Context, keys int, out io.Writer) (err error) {
 	fmt.Fprintf(out, "Started a cluster in this process, with %d masters. Use -addrs for an existing cluster.\n"+
 		"The times and the heap below include the work and the data of its nodes.\n\n", len(c.Masters()))
 	return runDemo(ctx, slotmesh.Options{Addrs: c.Addrs()}, keys, out)
-}
-
-func options(addrs string) (slotmesh.Options, error) {
-	if strings.Contains(addrs, "://") {
-		return slotmesh.ParseURL(addrs)
-	}
-	return slotmesh.Options{Addrs: strings.Split(addrs, ",")}, nil
 }

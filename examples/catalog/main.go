@@ -21,13 +21,13 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
-	"strings"
 	"time"
 
 	_ "github.com/ncruces/go-sqlite3/driver"
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/examples/addrflag"
 )
 
 type settings struct {
@@ -39,7 +39,7 @@ type settings struct {
 func main() {
 	log.SetFlags(0)
 	set := settings{second: time.Second}
-	flag.StringVar(&set.addrs, "addrs", "", "comma-separated `host:port` addresses of a cluster (default a cluster in this process)")
+	flag.StringVar(&set.addrs, "addrs", "", addrflag.Usage+"\n(default: start a cluster in this process)")
 	flag.IntVar(&set.requests, "requests", 300, "`number` of pages in each second")
 	flag.Parse()
 	if set.requests < 1 || flag.NArg() > 0 {
@@ -54,15 +54,18 @@ func main() {
 
 func run(ctx context.Context, set settings, out io.Writer) (err error) {
 	d := &demo{settings: set, out: out}
-	addrs := strings.Split(set.addrs, ",")
+	opts, err := addrflag.Parse(set.addrs)
+	if err != nil {
+		return err
+	}
 	if set.addrs == "" {
 		if d.cluster, err = clustertest.New(clustertest.Config{Replicas: 1}); err != nil {
 			return err
 		}
 		defer d.cluster.Close()
-		addrs = d.cluster.Addrs()
+		opts = slotmesh.Options{Addrs: d.cluster.Addrs()}
 	}
-	if d.client, err = slotmesh.New(ctx, slotmesh.Options{Addrs: addrs}); err != nil {
+	if d.client, err = slotmesh.New(ctx, opts); err != nil {
 		return err
 	}
 	defer d.client.Close()

@@ -1,6 +1,6 @@
 // Deleteprefix deletes all keys of a cluster that begin with a prefix:
 //
-//	go run ./examples/deleteprefix -addr 127.0.0.1:7000 session:
+//	go run ./examples/deleteprefix -addrs 127.0.0.1:7000 session:
 //
 // It never has more than a few thousand keys in memory. With -rate it limits the number of keys read per
 // second, so that other clients of the cluster are not disturbed.
@@ -17,19 +17,25 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/batch"
+	"github.com/slotmesh/slotmesh/examples/addrflag"
 )
 
 func main() {
 	log.SetFlags(0)
-	addr := flag.String("addr", "127.0.0.1:7000", "`host:port` of one node of the cluster")
+	addrs := flag.String("addrs", "127.0.0.1:7000", addrflag.Usage)
+	flag.StringVar(addrs, "addr", *addrs, "`host:port,...`: the former name of -addrs")
 	rate := flag.Int("rate", 0, "maximum `number` of keys to read per second; 0 means no limit")
 	flag.Parse()
 	if flag.NArg() != 1 || flag.Arg(0) == "" {
-		log.Fatal("usage: deleteprefix [-addr host:port] [-rate number] prefix")
+		log.Fatal("usage: deleteprefix [-addrs host:port,...] [-rate number] prefix")
+	}
+	opts, err := addrflag.Parse(*addrs)
+	if err != nil {
+		log.Fatal(err)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	client, err := slotmesh.New(ctx, slotmesh.Options{Addrs: []string{*addr}})
+	client, err := slotmesh.New(ctx, opts)
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -37,12 +37,11 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"strings"
 	"syscall"
 	"time"
 
-	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/examples/addrflag"
 )
 
 func main() {
@@ -85,7 +84,7 @@ func parse(args []string, stderr io.Writer) (set settings, err error) {
 		fmt.Fprint(stderr, "Shows what callers notice when a master dies and its replica takes over.\n\nUsage: failover [flags]\n\n")
 		flags.PrintDefaults()
 	}
-	flags.StringVar(&set.addrs, "addrs", "", "use an existing cluster: the `host:port,...` of one or more nodes, or a redis:// or rediss:// URL\n(default: start a cluster in this process)")
+	flags.StringVar(&set.addrs, "addrs", "", addrflag.Usage+"\n(default: start a cluster in this process)")
 	flags.DurationVar(&set.duration, "for", 0, "`duration` of the demo (default 10s, with -addrs 1m)")
 	flags.DurationVar(&set.down, "down", 0, "`duration` from killing the master until its replica is promoted (default: the nodes elect it)")
 	flags.DurationVar(&set.down, "away", 0, "`duration`: the former name of -down")
@@ -134,16 +133,9 @@ func runOnCluster(ctx context.Context, set settings, out io.Writer) error {
 	if set.addrs == "" {
 		return embedded(ctx, set, clustertest.Config{}, out)
 	}
-	opts, err := options(set.addrs)
+	opts, err := addrflag.Parse(set.addrs)
 	if err != nil {
 		return err
 	}
 	return external(ctx, set, opts, out)
-}
-
-func options(addrs string) (slotmesh.Options, error) {
-	if strings.Contains(addrs, "://") {
-		return slotmesh.ParseURL(addrs)
-	}
-	return slotmesh.Options{Addrs: strings.Split(addrs, ",")}, nil
 }

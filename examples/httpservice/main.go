@@ -26,6 +26,8 @@ import (
 	"os/signal"
 	"syscall"
 	"time"
+
+	"github.com/slotmesh/slotmesh/examples/addrflag"
 )
 
 func main() {
@@ -69,7 +71,7 @@ func parse(args []string, stderr io.Writer) (set settings, err error) {
 		flags.PrintDefaults()
 	}
 	flags.StringVar(&set.listen, "listen", "127.0.0.1:8080", "`host:port` of the service; port 0 means a free port")
-	flags.StringVar(&set.addrs, "addrs", "", "use an existing cluster: the `host:port,...` of one or more nodes, or a redis:// or rediss:// URL\n(default: the environment variable ADDRS, or else start a cluster in this process)")
+	flags.StringVar(&set.addrs, "addrs", "", addrflag.Usage+"\n(default: the environment variable ADDRS, or else start a cluster in this process)")
 	flags.DurationVar(&set.deadline, "deadline", time.Second, "deadline of each request, a `duration`")
 	flags.DurationVar(&set.drain, "drain", 0, "`duration` for which the service still accepts requests after SIGTERM, while /readyz fails.\nLoad balancers need this time to notice it: set it to two intervals of their checks")
 	flags.IntVar(&set.limit, "limit", 100, fmt.Sprintf("`number` of requests that one caller may send in %v", limitWindow))

@@ -7,11 +7,11 @@ import (
 	"io"
 	"log/slog"
 	"net"
-	"strings"
 	"time"
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/examples/addrflag"
 )
 
 // startTimeout limits the time to load the first slot map.
@@ -42,18 +42,14 @@ func start(ctx context.Context, set settings, log *slog.Logger, out io.Writer) (
 // clusterOptions returns the options for the cluster at addrs. If addrs is empty, it starts a cluster in this process.
 // The caller must call the function `closeCluster`.
 func clusterOptions(addrs string) (opts slotmesh.Options, closeCluster func() error, err error) {
-	switch {
-	case addrs == "":
+	if addrs == "" {
 		cluster, err := clustertest.New(clustertest.Config{})
 		if err != nil {
 			return opts, nil, err
 		}
 		return slotmesh.Options{Addrs: cluster.Addrs()}, cluster.Close, nil
-	case strings.Contains(addrs, "://"):
-		opts, err = slotmesh.ParseURL(addrs)
-	default:
-		opts.Addrs = strings.Split(addrs, ",")
 	}
+	opts, err = addrflag.Parse(addrs)
 	opts.AllowStandalone = true // also accept a single redis-server without cluster mode, for local development
 	return opts, func() error { return nil }, err
 }

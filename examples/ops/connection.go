@@ -96,7 +96,7 @@ func (c *connection) addFlags() error {
 const defaultPort = "6379"
 
 var (
-	nextURL = regexp.MustCompile(`,(\w+://)`)
+	nextURL = regexp.MustCompile(`,\s*(\w+://)`)
 
 	// listedAddress matches the second field of CLUSTER NODES: an address, the bus port, and perhaps a host name and
 	// settings.

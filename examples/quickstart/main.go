@@ -24,10 +24,9 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"strings"
 	"syscall"
 
-	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/examples/addrflag"
 )
 
 func main() {
@@ -44,7 +43,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		fmt.Fprint(stderr, "Sets and reads keys in a cluster and shows what each strategy costs.\n\nUsage: quickstart [flags]\n\n")
 		flags.PrintDefaults()
 	}
-	addrs := flags.String("addrs", "", "use an existing cluster: the `host:port,...` of one or more nodes, or a redis:// or rediss:// URL\n(default: start a cluster in this process)")
+	addrs := flags.String("addrs", "", addrflag.Usage+"\n(default: start a cluster in this process)")
 	migrate := flags.Bool("migrate", false, "also move a slot to another node and back while its keys are read")
 	hold := flags.Bool("hold", false, "keep the cluster in this process running at the end, until ^C")
 	if err := flags.Parse(args); err != nil {
@@ -73,16 +72,9 @@ func runOnCluster(ctx context.Context, addrs string, migrate, hold bool, out io.
 	if addrs == "" {
 		return embedded(ctx, migrate, hold, out)
 	}
-	opts, err := options(addrs)
+	opts, err := addrflag.Parse(addrs)
 	if err != nil {
 		return err
 	}
 	return runDemo(ctx, opts, migrate, out)
-}
-
-func options(addrs string) (slotmesh.Options, error) {
-	if strings.Contains(addrs, "://") {
-		return slotmesh.ParseURL(addrs)
-	}
-	return slotmesh.Options{Addrs: strings.Split(addrs, ",")}, nil
 }

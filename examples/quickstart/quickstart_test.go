@@ -92,7 +92,7 @@ func TestBadArguments(t *testing.T) {
 		"blank in addresses": {[]string{"-addrs", "127.0.0.1:1,", "127.0.0.1:2"}, 2, "127.0.0.1:2"},
 		"hold with addrs":    {[]string{"-hold", "-addrs", "127.0.0.1:1"}, 2, "-hold"},
 		"no such node":       {[]string{"-addrs", down}, 1, down},
-		"not an address":     {[]string{"-addrs", "localhost"}, 1, "localhost"},
+		"not an address":     {[]string{"-addrs", "localhost:port"}, 1, "localhost"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var out, errs bytes.Buffer
