@@ -18,7 +18,7 @@ import (
 //
 // The commands for one key run in the given order: a command fails if its retry could break that order, except after
 // MOVED, ASK and TRYAGAIN. If the call needs several pipelines, a write with an unknown outcome may run after the
-// commands of a later pipeline.
+// commands of a later pipeline. Reads in a slot that the call also writes go to the master, whatever ReadFrom says.
 //
 // Each command must have a key, and all its keys must be in one slot. Commands that change the state of the connection
 // are not allowed, because other calls share the connection. If any command breaks these rules, Do sends nothing and
@@ -48,7 +48,24 @@ func Do(ctx context.Context, x Executor, cmds []redis.Cmder, opts ...Option) (*R
 			return nil, fmt.Errorf("do: command %d: %s has no key", i, cmd.Name())
 		}
 	}
+	keepWrittenSlotsAtMasters(ops)
 	return r, r.run(ctx, x, set, &commands{results: r, ops: ops})
+}
+
+// keepWrittenSlotsAtMasters keeps reads in order with the writes to their slots. The router cannot do that if they are
+// in different pipelines of the call.
+func keepWrittenSlotsAtMasters(ops []routing.Op) {
+	written := make(map[int]bool)
+	for i := range ops {
+		if ops[i].Flags&routing.Repeatable == 0 {
+			written[ops[i].Slot] = true
+		}
+	}
+	for i := range ops {
+		if written[ops[i].Slot] {
+			ops[i].Flags &^= routing.FromReplica
+		}
+	}
 }
 
 // opDo is the operation name that Do uses in its errors.

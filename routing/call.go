@@ -35,7 +35,6 @@ type call struct {
 	waits    bool // the call is waiting for an unavailable node and counts towards Options.MaxWaiting
 	rejected bool // the call was rejected because too many calls were waiting for unavailable nodes
 
-	spare []request // empty slice that the next pipeline reuses as commands.all
 	batch batchRound
 	keys  [8]int // scratch space for the indexes of a command's key arguments
 
@@ -67,19 +66,11 @@ func (cs *calls) get() *call {
 	return c
 }
 
-// keptCommands limits the memory that a call keeps while it is in the pool. The call's slice of requests is dropped if
-// its capacity is greater than keptCommands.
-const keptCommands = 16 << 10
-
 // put returns a finished call to the pool. It clears the call's references first, so that the pool does not keep
 // commands, connections or old slot maps alive.
 //
 // If a connection is still using the call's exchange, the call cannot be reused, and is left to the garbage collector.
 func (cs *calls) put(c *call) {
-	if all := c.commands.all; cap(all) > len(c.one) && cap(all) <= keptCommands {
-		clear(all)
-		c.spare = all[:0]
-	}
 	c.commands = commandRound{}
 	c.one[0] = request{}
 	c.snap, c.waits, c.rejected = nil, false, false
@@ -102,11 +93,19 @@ func (cs *calls) put(c *call) {
 // Ops for the same node are sent in one write and in order. Ops for different nodes are sent at the same time.
 // If a node redirects or refuses an op, Run sends only this op again, as Policy decides. If several ops of one
 // slot are sent again, they keep their order. An op fails instead if its retry could break the order of the ops for
-// one of its keys, except after MOVED, ASK and TRYAGAIN.
+// one of its keys, except after MOVED, ASK and TRYAGAIN. A read of a key that another op writes goes to the master.
 //
 // Run returns the first error in the order of ops. It returns redis.Nil only if there is no other error. The deadline
 // of ctx applies to all attempts together. Run is safe for concurrent use, but an Op is not.
 func (r *Router) Run(ctx context.Context, ops []*Op) error {
+	if ctx != nil && len(ops) > 1 && r.readFrom(ctx) != ReadMaster {
+		r.keepConflictsAtMasters(ops)
+	}
+	return r.runOps(ctx, ops)
+}
+
+// runOps is Run for ops whose reads have been placed.
+func (r *Router) runOps(ctx context.Context, ops []*Op) error {
 	c := r.calls.get()
 	err := r.run(ctx, c, (*opRound)(&ops))
 	r.calls.put(c)
@@ -201,7 +200,7 @@ func (r *Router) retry(ctx context.Context, c *call, all round, failed []*Op) {
 	for {
 		c.times.chargeRound(due)
 		c.times.endRound()
-		r.markOutOfOrder(ctx, c, all, failed, open)
+		r.markOutOfOrder(ctx, all, failed, open)
 		if open = r.settle(ctx, snap, open, due, c); len(open) == 0 {
 			return
 		}

@@ -10,71 +10,88 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/slotmesh/slotmesh/internal/client/combine"
 	"github.com/slotmesh/slotmesh/internal/client/command"
 	"github.com/slotmesh/slotmesh/internal/client/node"
+	"github.com/slotmesh/slotmesh/internal/client/plan"
 	"github.com/slotmesh/slotmesh/internal/client/scripts"
 )
 
-// A split describes how to run a command that needs several requests. It has one of two forms:
-//   - Most commands have `requests`, one per slot or per node, and `finish`, which combines the replies.
-//   - A command whose requests depend on each other, such as SCAN, has `run` instead.
-type split struct {
-	requests Requests     // nil if the command was not split
-	finish   func() error // stores the combined reply in the command and returns the command's error
-	asOps    bool         // the ops of the requests have state that their first attempt needs
-
-	run func(ctx context.Context, cmd redis.Cmder) error // runs the command and stores the reply in cmd; the caller must set the returned error on cmd
-
-	inParts bool // the command is WAIT, WAITAOF or MULTI, which cannot run alone; prepare has set its error
+// An obstacle says why a command cannot be sent to one node as it is.
+type obstacle struct {
+	err  error
+	keys []int // positions of the command's keys, if they are in several slots
 }
 
-// prepare appends cmd to the round cs, or returns an error if cmd cannot be sent. If cmd needs several nodes, prepare
-// may instead return a value of type `split`, which holds the separate requests.
-//
-// `at` is the index of cmd in the caller's pipeline. `keys` is scratch space for the key positions.
-func (r *Router) prepare(ctx context.Context, cmd redis.Cmder, cs *commandRound, at int, keys []int) (split, error) {
-	cs.all = append(cs.all, request{at: int32(at)})
-	q := &cs.all[len(cs.all)-1]
-	positions, err := r.fill(ctx, cmd, q, keys)
-	if err == nil {
-		cs.blocks = cs.blocks || q.block != 0
-		var s split
-		var ok bool
-		switch q.kind {
-		case callsCode:
-			cs.hasCalls = true
-		case scansKey:
-			s, ok = r.splitKeyScan(ctx, q)
-		case publishes:
-			s, ok = r.splitPublish(q)
-		}
-		if ok {
-			cs.all = cs.all[:len(cs.all)-1]
-		}
-		return s, nil
+// detach returns positions of keys that stay valid when the scratch space is reused.
+func detach(keys, scratch []int) []int {
+	if len(keys) <= len(scratch) {
+		return slices.Clone(keys)
 	}
-	cs.all = cs.all[:len(cs.all)-1]
-	if r.opts.Split != nil && errors.Is(err, ErrCrossSlot) {
-		if len(positions) <= cap(keys) {
-			positions = slices.Clone(positions) // the split keeps the positions, so they must not share memory with the reusable buffer `keys`
-		}
-		if requests, finish, ok := r.opts.Split(cmd, positions); ok {
+	return keys
+}
+
+// wholeCluster returns the properties of the command if it has no keys and concerns several nodes, and otherwise nil.
+func (o obstacle) wholeCluster() *command.Info {
+	if whole, ok := o.err.(*wholeClusterError); ok {
+		return whole.info
+	}
+	return nil
+}
+
+// A procedure runs a command whose requests depend on each other. It stores the reply in the command, but not the error.
+type procedure func(*Router, context.Context, redis.Cmder) error
+
+// procedure returns the procedure that runs cmd, or nil.
+func (o obstacle) procedure(cmd redis.Cmder) procedure {
+	switch info := o.wholeCluster(); {
+	case info == nil:
+		return nil
+	case info.Name == "scan":
+		return (*Router).scan
+	case info.Name == "randomkey":
+		return (*Router).randomKey
+	case info.Request == command.AllNodes && !runsOnMasters(info) && combine.Possible(cmd, info.Response):
+		return func(r *Router, ctx context.Context, cmd redis.Cmder) error { return r.runOnAllNodes(ctx, cmd, info) }
+	default:
+		return nil
+	}
+}
+
+// A split replaces a command with other requests: usually one for each slot, or for each master.
+type split struct {
+	requests Requests     // nil if the command is sent as it is
+	finish   func() error // stores the combined reply in the command and returns the command's error
+	asOps    bool         // the ops of the requests have state that their first attempt needs
+}
+
+// splitCommand returns the requests that replace q. If q cannot be sent in any form, it sets and returns its error.
+func (r *Router) splitCommand(ctx context.Context, q *request, o obstacle) (s split, err error) {
+	switch info := o.wholeCluster(); {
+	case q.kind == scansKey:
+		s, _ = r.splitKeyScan(ctx, q)
+	case q.kind == publishes:
+		s, _ = r.splitPublish(q)
+	case info != nil:
+		s, err = r.splitByNode(ctx, q.cmd, info)
+	default:
+		s, err = r.splitBySlot(q.cmd, o)
+	}
+	if err != nil {
+		err = refuse(q.cmd, err)
+		q.cmd.SetErr(err)
+	}
+	return s, err
+}
+
+// splitBySlot splits a command such as MGET. For any other command it returns the error of the obstacle.
+func (r *Router) splitBySlot(cmd redis.Cmder, o obstacle) (split, error) {
+	if r.opts.Split != nil && errors.Is(o.err, ErrCrossSlot) {
+		if requests, finish, ok := r.opts.Split(cmd, o.keys); ok {
 			return split{requests: requests, finish: finish}, nil
 		}
 	}
-	if whole, ok := errors.AsType[*wholeClusterError](err); ok {
-		if noMap := r.cluster.awaitSlotMap(ctx); noMap != nil {
-			err = noMap
-		} else if s, ok := r.splitByNode(ctx, cmd, whole.info); ok {
-			return s, nil
-		} else {
-			err = errNotCombined(whole.info)
-		}
-	}
-	err = refuse(cmd, err)
-	cmd.SetErr(err)
-	cs.note(int32(at), err)
-	return split{inParts: errors.Is(err, errWaitAlone) || cmd.Name() == "multi"}, err
+	return split{}, o.err
 }
 
 // Op turns cmd into an Op that can be passed to Run. If the command is unknown, Op asks a node about it.
@@ -98,13 +115,15 @@ func (r *Router) Op(ctx context.Context, cmd redis.Cmder) (Op, error) {
 // error, this list may be incomplete.
 func (r *Router) fill(ctx context.Context, cmd redis.Cmder, q *request, buf []int) (keys []int, err error) {
 	info, keys, slot, err := r.resolve(ctx, cmd, buf)
+	q.cmd, q.access = cmd, accessOf(info)
 	if err != nil {
+		q.kind = obstructed
 		return keys, err
 	}
 	if slot == AnySlot && info.Name == "publish" {
 		r.cluster.topology.CheckSoon() // a node that has left the cluster accepts PUBLISH, and forwards nothing
 	}
-	q.cmd, q.slot, q.flags, q.once = cmd, int32(slot), opFlags(info.Flags), cmd.NoRetry()
+	q.slot, q.flags, q.once = int32(slot), opFlags(info.Flags), cmd.NoRetry()
 	q.bytes, q.lends = requestBytes(cmd.Args(), q.flags&Repeatable == 0)
 	if q.block = blockTime(info, cmd.Args()); q.block != 0 {
 		q.flags |= Exclusive
@@ -118,6 +137,23 @@ func (r *Router) fill(ctx context.Context, cmd redis.Cmder, q *request, buf []in
 		q.kind = publishes
 	}
 	return keys, nil
+}
+
+// accessOf returns what a command does to the data. info is nil for a command that is never sent.
+func accessOf(info *command.Info) plan.Access {
+	switch {
+	case info == nil:
+		return plan.NoAccess
+	case info.Flags&command.ReadOnly != 0:
+		if info.Flags&command.AnyNode != 0 { // such as PING, which is only safe to repeat
+			return plan.NoAccess
+		}
+		return plan.Read
+	case info.Flags&(command.Write|command.Opaque) != 0:
+		return plan.Write
+	default:
+		return plan.NoAccess
+	}
 }
 
 func kindOf(name string) requestKind {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/internal/client/conn"
 	"github.com/slotmesh/slotmesh/internal/client/decode"
+	"github.com/slotmesh/slotmesh/internal/client/plan"
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
 
@@ -74,15 +75,16 @@ type commandRound struct {
 
 // request is one command of a commandRound.
 type request struct {
-	cmd   redis.Cmder
-	block time.Duration
-	slot  int32
-	at    int32 // position among the caller's commands
-	bytes int32 // estimated size in the wire format
-	flags OpFlags
-	once  bool
-	lends bool // large arguments are sent without a copy, and the field `bytes` does not count them
-	kind  requestKind
+	cmd    redis.Cmder
+	block  time.Duration
+	slot   int32
+	at     int32 // position among the caller's commands
+	bytes  int32 // estimated size in the wire format
+	flags  OpFlags
+	once   bool
+	lends  bool // large arguments are sent without a copy, and the field `bytes` does not count them
+	kind   requestKind
+	access plan.Access
 }
 
 // A requestKind marks the few commands that need more than being sent to their node.
@@ -91,9 +93,19 @@ type requestKind uint8
 const (
 	scansKey       requestKind = iota + 1 // HSCAN, SSCAN or ZSCAN
 	publishes                             // PUBLISH or SPUBLISH
+	obstructed                            // see obstacle
 	callsCode                             // EVALSHA or FCALL
 	needsCodeAhead                        // like callsCode, after Router.markCodeAhead has selected the command
 )
+
+// maySplit reports whether a request of this kind must pass Router.splitCommand.
+func (k requestKind) maySplit() bool { return k == scansKey || k == publishes || k == obstructed }
+
+func (cs *commandRound) add(q *request) {
+	cs.blocks = cs.blocks || q.block != 0
+	cs.hasCalls = cs.hasCalls || q.kind == callsCode
+	cs.all = append(cs.all, *q)
+}
 
 func (cs *commandRound) Len() int { return len(cs.all) }
 

@@ -70,28 +70,26 @@ func (m *masterRequests) Op(i int) *Op {
 	return m.ops[i]
 }
 
-// splitByNode plans how to run cmd on several nodes. It returns false if their replies cannot be combined.
-func (r *Router) splitByNode(ctx context.Context, cmd redis.Cmder, info *command.Info) (s split, ok bool) {
-	switch {
-	case info.Name == "scan":
-		return split{run: r.scan}, true
-	case info.Name == "randomkey":
-		return split{run: r.randomKey}, true
-	case runsOnMasters(info):
-		r.cluster.refreshOldMap(ctx)
-		if s, ok = r.splitByMaster(cmd, info); ok && info.Request == command.AllNodes {
-			finish := s.finish
-			s.finish = func() error {
-				r.runOnReplicas(ctx, cmd)
-				return finish()
-			}
-		}
-		return s, ok
-	case info.Request == command.AllNodes && combine.Possible(cmd, info.Response):
-		return split{run: func(ctx context.Context, cmd redis.Cmder) error { return r.runOnAllNodes(ctx, cmd, info) }}, true
-	default:
-		return split{}, false
+// splitByNode splits a command that concerns all masters.
+func (r *Router) splitByNode(ctx context.Context, cmd redis.Cmder, info *command.Info) (split, error) {
+	if err := r.cluster.awaitSlotMap(ctx); err != nil {
+		return split{}, err
 	}
+	if !runsOnMasters(info) {
+		return split{}, errNotCombined(info)
+	}
+	r.cluster.refreshOldMap(ctx)
+	s, ok := r.splitByMaster(cmd, info)
+	if !ok {
+		return split{}, errNotCombined(info)
+	}
+	if finish := s.finish; info.Request == command.AllNodes {
+		s.finish = func() error {
+			r.runOnReplicas(ctx, cmd)
+			return finish()
+		}
+	}
+	return s, nil
 }
 
 // splitByMaster splits cmd into one request per master. It returns false if the replies cannot be combined.

@@ -50,6 +50,9 @@ func singleAttempt(n *node.Node, cmd redis.Cmder) *Op {
 // markCodeAhead marks the commands of a call whose code must be loaded ahead, and reports whether there are any. If the
 // call has more requests than those in cs, `alone` must be false.
 func (r *Router) markCodeAhead(cs *commandRound, alone bool) (found bool) {
+	if alone && cs.Len() == 1 && !isRaw(cs.all[0].cmd) {
+		return false // the usual case, which need not clear the table below
+	}
 	var later [hashtag.Slots / 8]byte // one bit for each slot that a later command uses
 	for i := len(cs.all) - 1; i >= 0; i-- {
 		q := &cs.all[i]

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -263,17 +262,6 @@ func setErrs(cmds []redis.Cmder, err error) error {
 	return err
 }
 
-// errWaitAlone is the error for a WAIT or WAITAOF that has no write before it in the same pipeline or transaction.
-var errWaitAlone = fmt.Errorf("%w: WAIT and WAITAOF count the replicas that have the writes of their own connection: "+
-	"put them into the same pipeline or transaction, behind the writes to one slot: "+
-	`p := client.Pipeline(); p.Set(...); p.Do(ctx, "wait", replicas, milliseconds); p.Exec(ctx)`, ErrUnsupported)
-
-// errNoExec is the error for MULTI and the rest of its pipeline, if they are no transaction.
-var errNoExec = fmt.Errorf("%w: MULTI needs EXEC or DISCARD behind it, in the same pipeline: use TxPipeline", ErrUnsupported)
-
-// errBehindLostWrite is the error for the rest of a pipeline after a part that has failed: see endsPipeline.
-var errBehindLostWrite = errors.New("the commands before WAIT, EXEC or SCAN have not run, or could still run after this one")
-
 func isWait(name string) bool { return name == "wait" || name == "waitaof" }
 
 func isWaitCommand(cmd redis.Cmder) bool { return isWait(cmd.Name()) }
@@ -303,61 +291,6 @@ func (op *Op) moveWaits(cmds []redis.Cmder) []redis.Cmder {
 	return cmds[:n]
 }
 
-// guardsLaterCommands reports whether the commands behind cmd would do harm without it: they would write to the wrong
-// database, or commit unchecked. The router refuses such a command, and its whole pipeline with it.
-func guardsLaterCommands(cmd redis.Cmder) bool {
-	return cmd.Name() == "select" || cmd.Name() == "watch"
-}
-
-// runInParts runs a pipeline that contains WAIT, WAITAOF or MULTI, one part after the other.
-func (r *Router) runInParts(ctx context.Context, cmds []redis.Cmder) error {
-	ctx, release := r.holdSteps(ctx)
-	defer release()
-	if i := slices.IndexFunc(cmds, guardsLaterCommands); i >= 0 {
-		_, err := r.Op(ctx, cmds[i])
-		return setErrs(cmds, err)
-	}
-	var first error
-	for elsewhere := false; len(cmds) > 0; { // true once a part has run without WAIT, so a later WAIT would not count it
-		n := slices.IndexFunc(cmds, func(cmd redis.Cmder) bool { return isWaitCommand(cmd) || cmd.Name() == "multi" })
-		inMulti := n == 0 && !isWaitCommand(cmds[0])
-		if inMulti {
-			switch n = slices.IndexFunc(cmds, endsMulti) + 1; {
-			case n == 0:
-				return firstFailure(first, setErrs(cmds, refuse(cmds[0], errNoExec)))
-			case n == 2 || !isExecCommand(cmds[n-1]):
-				first, cmds = firstFailure(first, r.skipTransaction(cmds[:n])), cmds[n:]
-				continue
-			}
-		} else if n < 0 {
-			n = len(cmds)
-		}
-		end := n
-		for end < len(cmds) && isWaitCommand(cmds[end]) {
-			end++
-		}
-		var err, refused error
-		waits := cmds[n:end]
-		if elsewhere && len(waits) > 0 {
-			waits, refused = nil, setErrs(waits, refuse(waits[0], fmt.Errorf("%w, with all of them inside MULTI or none", errWaitAlone)))
-		}
-		if inMulti {
-			cmds[0].SetErr(nil)
-			err = r.runTransaction(ctx, slices.Concat(cmds[:n-1], waits, cmds[n-1:n]))
-		} else {
-			err = r.runAndWait(ctx, cmds[:n], waits)
-		}
-		lost := err != nil && end < len(cmds) && slices.ContainsFunc(cmds[:end], endsPipeline)
-		elsewhere = len(waits) == 0 || n > 0 && errors.Is(waits[0].Clone().Err(), errWaitAlone)
-		first, cmds = firstFailure(firstFailure(first, err), refused), cmds[end:]
-		if lost {
-			refuseRest(cmds)
-			break
-		}
-	}
-	return first
-}
-
 // skipTransaction answers a transaction that is empty or ends with DISCARD. It runs nothing, so it needs no server.
 func (r *Router) skipTransaction(cmds []redis.Cmder) (first error) {
 	for i, cmd := range cmds {
@@ -374,55 +307,24 @@ func (r *Router) skipTransaction(cmds []redis.Cmder) (first error) {
 	return first
 }
 
-// endsPipeline reports whether the later parts of a pipeline must not be sent: because cmd could still run, or because its
-// node was unavailable for it, and might be back for them.
-func endsPipeline(cmd redis.Cmder) bool {
-	err := cmd.Clone().Err() // Err of the caller's command may wait for this call
-	e, ok := errors.AsType[*Error](err)
-	return ok && e.Outcome == Unknown || SafeToRetry(err)
+// inTransaction puts cmds between MULTI and EXEC.
+func inTransaction(ctx context.Context, cmds []redis.Cmder) []redis.Cmder {
+	return slices.Concat([]redis.Cmder{redis.NewStatusCmd(ctx, "multi")}, cmds, []redis.Cmder{redis.NewSliceCmd(ctx, "exec")})
 }
 
-// refuseRest fails the commands behind a part that has ended its pipeline.
-func refuseRest(cmds []redis.Cmder) {
-	for _, cmd := range cmds {
-		cmd.SetErr(refuse(cmd, errBehindLostWrite))
+// runAndWait runs commands of one slot that end with WAIT or WAITAOF, on one connection. If `atomic` is set, it tries a
+// transaction first.
+func (r *Router) runAndWait(ctx context.Context, cmds []redis.Cmder, atomic bool) error {
+	op, err := r.prepareTransaction(ctx, inTransaction(ctx, cmds))
+	if err != nil {
+		return setErrs(cmds, err)
 	}
-}
-
-// runAndWait runs cmds as one transaction, and then the given WAIT or WAITAOF commands. If a transaction is not
-// possible, cmds still run, but the wait commands fail.
-//
-// WAIT waits only for writes that were sent on the same connection. As one Op, the writes and WAIT always share a
-// connection, even if the Op is resent because the slot has moved.
-func (r *Router) runAndWait(ctx context.Context, cmds, waits []redis.Cmder) error {
-	if len(waits) == 0 {
-		return r.ProcessPipeline(ctx, cmds)
-	}
-	why := errWaitAlone
-	if len(cmds) > 0 {
-		tx := slices.Concat([]redis.Cmder{redis.NewStatusCmd(ctx, "multi")}, cmds, waits, []redis.Cmder{redis.NewSliceCmd(ctx, "exec")})
-		op, err := r.prepareTransaction(ctx, tx)
-		if err == nil {
-			// Without a transaction, a slot that moves could leave several commands half run.
-			if !slices.ContainsFunc(cmds, blocks) || len(cmds) > 1 && r.cluster.hasSlots() {
-				if err = r.Run(ctx, []*Op{op}); op.Outcome != NotExecuted || !failsOnlyTogether(err) {
-					return err
-				}
-			}
-			return r.runOnOneConnection(ctx, max(0, op.Slot), tx[1:len(tx)-1])
+	if atomic {
+		if err := r.runOps(ctx, []*Op{op}); op.Outcome != NotExecuted || !failsOnlyTogether(err) {
+			return err
 		}
-		why = fmt.Errorf("%w, but: %w", errWaitAlone, err)
 	}
-	var err error
-	if len(cmds) > 0 {
-		err = r.ProcessPipeline(ctx, cmds)
-	}
-	for _, cmd := range waits {
-		refused := refuse(cmd, why)
-		cmd.SetErr(refused)
-		err = firstFailure(err, refused)
-	}
-	return err
+	return r.runOnOneConnection(ctx, max(0, op.Slot), cmds)
 }
 
 // failsOnlyTogether reports whether some commands of a refused transaction might run on their own: because only one of
@@ -430,11 +332,6 @@ func (r *Router) runAndWait(ctx context.Context, cmds, waits []redis.Cmder) erro
 func failsOnlyTogether(err error) bool {
 	return isReply(err) && (redis.IsOOMError(err) || redis.IsExecAbortError(err) || parseReply(err.Error()).fault == FaultReply ||
 		redis.HasErrorPrefix(err, "CROSSSLOT ")) // a client without slots, at a node of a cluster
-}
-
-func blocks(cmd redis.Cmder) bool {
-	info, known := command.LookupArgs(cmd.Args())
-	return known && blockTime(info, cmd.Args()) != 0
 }
 
 // runOnOneConnection runs cmds at the master of a slot, without a transaction. In a transaction, no command blocks.

@@ -212,6 +212,9 @@ func (r *Router) split(op *Op) []*Op {
 		inherited := *s
 		inherited.parts, inherited.account = nil, slices.Clone(s.account)
 		part.progress = op.progress
+		if op.Flags&FromReplica == 0 {
+			part.Flags &^= FromReplica // the plan of a pipeline may have kept op at the master
+		}
 		part.retry = &inherited
 	}
 	return s.parts

@@ -99,7 +99,7 @@ func (op *Op) hasChanged(slots *slotmap.Map) bool {
 //
 // MOVED, ASK and TRYAGAIN are exempt, because the migration of a slot must not cause errors. The order among the ops
 // that are sent again is kept by Router.due.
-func (r *Router) markOutOfOrder(ctx context.Context, c *call, all round, failed, open []*Op) {
+func (r *Router) markOutOfOrder(ctx context.Context, all round, failed, open []*Op) {
 	if all.Len() == 1 && failed[0].parts() == nil {
 		return
 	}
@@ -124,12 +124,10 @@ func (r *Router) markOutOfOrder(ctx context.Context, c *call, all round, failed,
 	}
 	for _, op := range slices.Backward(ops) {
 		mark(op)
-		switch outcome := op.outcomeSoFar(); {
-		case c.reads != ReadMaster && op.Flags&FromReplica != 0:
-			// This read may be outdated anyway. Its reply must not keep a write from waiting for a new master.
-		case outcome == Done:
+		switch op.outcomeSoFar() {
+		case Done:
 			used.add(r.keysOf(op))
-		case outcome == Unknown:
+		case Unknown:
 			used.addWrite(r.keysOf(op))
 		}
 	}

@@ -15,6 +15,8 @@ import (
 // The following always go to masters:
 //   - transactions
 //   - scripts that may write
+//   - the reads of a pipeline that writes. With ReadReplica, with PreferMaster and in the batches of an auto-pipeliner,
+//     this applies only to the reads of the keys that it writes
 //   - TOUCH and CLUSTERSCAN
 //   - the scans and the commands without keys
 //

@@ -68,15 +68,18 @@ func TestScriptThatTheNodeLacksIsNotOvertaken(t *testing.T) {
 	})
 }
 
-func TestReadThatMayGoToAReplicaDoesNotStopTheRetryOfAWrite(t *testing.T) {
-	harness.Embedded(t, func(c *harness.Cluster) {
-		ctx := routing.WithReadFrom(c.Context(), routing.PreferReplica)
-		c.AnswerErrors(clustertest.Selector{Command: "set"}, harness.Loading)
+func TestReadOfAWrittenKeyWaitsWithTheWriteForANewMaster(t *testing.T) {
+	harness.Config{Replicas: 1}.Embedded(t, func(c *harness.Cluster) {
+		ctx, key := routing.WithReadFrom(c.Context(), routing.PreferMaster), harness.KeyOn(0, "k")
+		require.NoError(c.T, c.Kill(c.Masters()[0]))
 		pipe := c.Client.Pipeline()
-		set := pipe.Set(ctx, "k", "v", 0)
-		pipe.Get(ctx, "k")
-		_, _ = pipe.Exec(ctx)
+		set, get := pipe.Set(ctx, key, "v", 0), pipe.Get(ctx, key)
+		c.Callers.Go(func() { _, _ = pipe.Exec(ctx) })
+		time.Sleep(time.Second)
+		require.NoError(c.T, c.Promote(ctx, c.Faults.Replicas(c.Masters()[0])[0]))
+		c.Callers.Wait()
 		require.NoError(c.T, set.Err())
+		require.Equal(c.T, "v", get.Val())
 	})
 }
 

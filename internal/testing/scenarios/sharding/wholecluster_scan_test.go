@@ -49,12 +49,13 @@ func TestScanInAPipelineFindsWhatThePipelineHasWritten(t *testing.T) {
 	harness.Run(t, func(c *harness.Cluster) {
 		ctx := c.Context()
 		pipe := c.Client.Pipeline()
-		scan := pipe.Scan(ctx, 0, "", 0)
 		for i := range 3 {
 			pipe.Set(ctx, harness.KeyOn(i, "k"), i, 0)
 		}
 		pipe.FlushAll(ctx)
 		pipe.Set(ctx, "left", 1, 0)
+		scan := pipe.Scan(ctx, 0, "", 0)
+		pipe.Rename(ctx, "left", "{left}later")
 		_, err := pipe.Exec(ctx)
 		require.NoError(c.T, err)
 		keys, cursor := scan.Val()

@@ -1,0 +1,283 @@
+package routing
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/slotmesh/slotmesh/internal/client/cache"
+	"github.com/slotmesh/slotmesh/internal/client/plan"
+)
+
+// ProcessPipeline sends commands to the nodes that serve their keys, all at the same time, and waits for the replies.
+// Each command gets its own error, and ProcessPipeline returns the first one, but redis.Nil only if there is no other.
+// A pipeline that starts with MULTI and ends with EXEC runs as a transaction, as in go-redis's TxPipeline.
+//
+// The commands for one key run in the given order: a command fails if its retry could break that order. Only a command
+// that gets MOVED, ASK or TRYAGAIN is always sent again, so later commands may overtake it. [ReadFrom] says which reads
+// may use replicas.
+//
+// If the pipeline contains an unknown command, ProcessPipeline first asks a node about it.
+func (r *Router) ProcessPipeline(ctx context.Context, cmds []redis.Cmder) error {
+	switch {
+	case ctx == nil:
+		return setErrs(cmds, errNilContext)
+	case r.cluster.undecided():
+		return r.afterFirstMap(ctx, func(ctx context.Context) error { return r.ProcessPipeline(ctx, cmds) }, cmds...)
+	case isTransaction(cmds):
+		return r.runTransaction(ctx, cmds)
+	case len(cmds) == 1: // there is no order to keep, and a command that is split by slot needs no Op for each part
+		if r.cache != nil && !cache.IsBatch(ctx) {
+			ctx = redis.WithoutCache(ctx)
+		}
+		return r.Process(ctx, cmds[0])
+	}
+	p := r.resolvePipeline(ctx, cmds)
+	err := p.run(ctx)
+	p.recycle()
+	return err
+}
+
+// A pipeline holds the resolved commands of one call of ProcessPipeline. Its slices have one element for each command.
+type pipeline struct {
+	router   *Router
+	cmds     []redis.Cmder
+	requests []request
+	planned  []plan.Command
+
+	obstacles map[int]obstacle // by the position of the command
+	copies    bool             // see commandRound.copies
+	keys      [8]int           // scratch space for the positions of a command's keys
+}
+
+var idlePipelines = sync.Pool{New: func() any { return new(pipeline) }}
+
+// keptCommands is the length above which the memory of a pipeline is not reused.
+const keptCommands = 16 << 10
+
+func (p *pipeline) recycle() {
+	if len(p.cmds) <= keptCommands {
+		clear(p.requests)
+		*p = pipeline{requests: p.requests[:0], planned: p.planned[:0]}
+		idlePipelines.Put(p)
+	}
+}
+
+// resolvePipeline looks up the commands and their slots. It neither sends nor changes them.
+func (r *Router) resolvePipeline(ctx context.Context, cmds []redis.Cmder) *pipeline {
+	p := idlePipelines.Get().(*pipeline)
+	p.router, p.cmds = r, cmds
+	p.requests, p.planned = slices.Grow(p.requests, len(cmds))[:len(cmds)], slices.Grow(p.planned, len(cmds))[:len(cmds)]
+	for i, cmd := range cmds {
+		q := &p.requests[i]
+		q.at = int32(i)
+		keys, err := r.fill(ctx, cmd, q, p.keys[:0])
+		p.planned[i] = plan.Command{Slot: q.slot, Access: q.access, Blocks: q.block != 0}
+		p.copies = p.copies || hasWriter(cmd)
+		if err != nil {
+			p.noteObstacle(i, obstacle{err, detach(keys, p.keys[:])})
+		}
+	}
+	return p
+}
+
+// controlKind recognizes the commands that cannot run alone, but shape the pipeline around them.
+func controlKind(name string) plan.Kind {
+	switch name {
+	case "multi":
+		return plan.Multi
+	case "exec":
+		return plan.Exec
+	case "discard":
+		return plan.Discard
+	case "wait", "waitaof":
+		return plan.Wait
+	case "select", "watch":
+		return plan.Guard
+	default:
+		return plan.Ordinary
+	}
+}
+
+// noteObstacle describes a command that cannot be sent as one request.
+func (p *pipeline) noteObstacle(i int, o obstacle) {
+	if p.obstacles == nil {
+		p.obstacles = make(map[int]obstacle)
+	}
+	p.obstacles[i] = o
+	c := &p.planned[i]
+	c.Slot, c.Kind = plan.NoSlot, controlKind(p.cmds[i].Name())
+	if o.procedure(p.cmds[i]) != nil {
+		c.Kind = plan.MultiStep
+	}
+	if o.wholeCluster() != nil && !p.router.cluster.hasSlots() {
+		c.Slot = plan.AnySlot // the only master can also run it in a transaction
+	}
+}
+
+// run plans the pipeline, and runs its stages one after the other.
+func (p *pipeline) run(ctx context.Context) (first error) {
+	ctx, rules := p.placeReads(ctx)
+	var one [1]plan.Stage
+	stages := plan.Stages(one[:0], p.planned, rules)
+	if len(stages) == 1 && stages[0].Action == plan.Round {
+		return p.runStage(ctx, stages[0])
+	}
+	if held, release, err := p.router.Hold(ctx); err == nil { // otherwise each stage fails with ErrClosed
+		ctx = held
+		defer release()
+	}
+	for _, s := range stages {
+		err := p.runStage(ctx, s)
+		first = firstFailure(first, err)
+		if err != nil && slices.ContainsFunc(p.cmds[s.From:s.To], endsPipeline) {
+			_ = refuseAll(p.cmds[s.To:], errBehindLostWrite)
+			break
+		}
+	}
+	return first
+}
+
+// placeReads keeps the reads from the replicas as far as the order requires. It returns the context for the stages, and
+// the rules of the plan.
+func (p *pipeline) placeReads(ctx context.Context) (context.Context, plan.Rules) {
+	r := p.router
+	rules, from := plan.Rules{Slots: r.cluster.hasSlots()}, r.readFrom(ctx)
+	if from == ReadMaster {
+		return ctx, rules
+	}
+	rules.SparesMasters = from == ReadReplica || from == PreferMaster || plan.HasManyCallers(ctx)
+	rules.ReplicasRunAll = from == PreferReplica && !rules.Slots
+	keys := func(i int) []string {
+		keys, _ := r.keysOf(&Op{Cmd: p.cmds[i]})
+		return keys
+	}
+	switch plan.Reads(p.planned, rules, keys) {
+	case plan.AtMasters:
+		ctx = WithReadFrom(ctx, ReadMaster)
+	case plan.AtAvailableMasters:
+		ctx = WithReadFrom(ctx, PreferMaster)
+	}
+	for i, c := range p.planned {
+		if c.Conflicts {
+			p.requests[i].flags &^= FromReplica
+		}
+	}
+	return ctx, rules
+}
+
+var (
+	// errWaitAlone is the error for a WAIT or WAITAOF that has no write before it in the same pipeline or transaction.
+	errWaitAlone = fmt.Errorf("%w: WAIT and WAITAOF count the replicas that have the writes of their own connection: "+
+		"put them into the same pipeline or transaction, behind the writes to one slot: "+
+		`p := client.Pipeline(); p.Set(...); p.Do(ctx, "wait", replicas, milliseconds); p.Exec(ctx)`, ErrUnsupported)
+
+	// errNoExec is the error for MULTI and the rest of its pipeline, if they are no transaction.
+	errNoExec = fmt.Errorf("%w: MULTI needs EXEC or DISCARD behind it, in the same pipeline: use TxPipeline", ErrUnsupported)
+
+	// errBehindLostWrite is the error for the rest of a pipeline after a stage that has failed: see endsPipeline.
+	errBehindLostWrite = errors.New("the commands before WAIT, EXEC or SCAN have not run, or could still run after this one")
+)
+
+// runStage gives each command of a stage its reply or its error, and returns the first error.
+func (p *pipeline) runStage(ctx context.Context, s plan.Stage) error {
+	if s.Action == plan.Round {
+		return p.runRound(ctx, p.requests[s.From:s.To])
+	}
+	if slices.ContainsFunc(p.planned[s.From:s.To], func(c plan.Command) bool { return c.Conflicts }) {
+		ctx = WithReadFrom(ctx, ReadMaster)
+	}
+	r, cmds := p.router, p.cmds[s.From:s.To]
+	switch s.Action {
+	case plan.Procedure:
+		return r.runProcedure(ctx, cmds[0], p.obstacles[s.From])
+	case plan.Transaction:
+		exec := len(cmds) - s.Waits - 1
+		return r.runTransaction(ctx, slices.Concat(cmds[:exec], cmds[exec+1:], cmds[exec:exec+1])) // as TxPipeline has its WAIT
+	case plan.ImplicitTransaction, plan.OneConnection:
+		return r.runAndWait(ctx, cmds, s.Action == plan.ImplicitTransaction)
+	case plan.Skip:
+		return r.skipTransaction(cmds)
+	case plan.RefuseGuarded:
+		return setErrs(cmds, refuse(p.cmds[s.Cause], p.obstacles[s.Cause].err))
+	case plan.RefuseOpenMulti:
+		return setErrs(cmds, refuse(cmds[0], errNoExec))
+	case plan.RefuseScatteredWait:
+		_, why := r.prepareTransaction(ctx, inTransaction(ctx, p.cmds[s.Cause:s.From]))
+		return refuseAll(cmds, fmt.Errorf("%w, but: %w", errWaitAlone, cmp.Or(why, errBehindLostWrite)))
+	case plan.RefuseLateWait:
+		return refuseAll(cmds, fmt.Errorf("%w, with all of them inside MULTI or none", errWaitAlone))
+	default:
+		return refuseAll(cmds, errWaitAlone)
+	}
+}
+
+// runRound sends requests to their nodes, all at the same time. It reuses their memory for those that need no split.
+func (p *pipeline) runRound(ctx context.Context, requests []request) error {
+	r := p.router
+	c := r.calls.get()
+	c.commands = commandRound{all: requests[:0], decoder: &r.decoder, copies: p.copies}
+	var splits []splitAt
+	for i := range requests {
+		q := &requests[i]
+		if !q.kind.maySplit() {
+			c.commands.add(q)
+			continue
+		}
+		switch s, err := r.splitCommand(ctx, q, p.obstacles[int(q.at)]); {
+		case err != nil:
+			c.commands.note(q.at, err)
+		case s.requests != nil:
+			splits = append(splits, splitAt{split: s, at: q.at, before: c.commands.Len(), atMasters: p.planned[q.at].Conflicts})
+		default:
+			c.commands.add(q)
+		}
+	}
+	err := r.runCommands(ctx, c, splits)
+	r.calls.put(c)
+	return err
+}
+
+// endsPipeline reports whether the later stages of a pipeline must not be sent: because cmd could still run, or because its
+// node was unavailable for it, and might be back for them.
+func endsPipeline(cmd redis.Cmder) bool {
+	err := cmd.Clone().Err() // Err of the caller's command may wait for this call
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.Outcome == Unknown || SafeToRetry(err)
+}
+
+// refuseAll fails commands without sending them, and returns the first error.
+func refuseAll(cmds []redis.Cmder, cause error) (first error) {
+	for _, cmd := range cmds {
+		err := refuse(cmd, cause)
+		cmd.SetErr(err)
+		first = firstFailure(first, err)
+	}
+	return first
+}
+
+// keepConflictsAtMasters keeps the reads among ops from the replicas, if other ops write their keys.
+func (r *Router) keepConflictsAtMasters(ops []*Op) {
+	planned := make([]plan.Command, len(ops))
+	for i, op := range ops {
+		if op.Flags&FromReplica != 0 {
+			planned[i].Access = plan.Read
+		} else if _, writes := r.keysOf(op); writes {
+			planned[i].Access = plan.Write
+		}
+	}
+	plan.MarkConflicts(planned, func(i int) []string {
+		keys, _ := r.keysOf(ops[i])
+		return keys
+	})
+	for i, c := range planned {
+		if c.Conflicts {
+			ops[i].Flags &^= FromReplica
+		}
+	}
+}
