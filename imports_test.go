@@ -27,6 +27,13 @@ var mayImport = []struct{ packages, allowed string }{
 	// Helpers of tests, wherever they stand.
 	{"internal/testing/... internal/client/conn/conntest admin/internal/testbed", "public internal/... admin/internal/..."},
 
+	// The layers below the router, from the bottom. They know nothing of commands and their retries.
+	{"internal/client/lifetime", "internal/client/counters"},
+	{"internal/client/topology", "hashtag slotmap internal/client/errtext internal/client/fairtime internal/shared/..."},
+	{"internal/client/config internal/client/placement", "slotmap internal/client/node internal/client/topology internal/shared/..."},
+	{"internal/client/deployment", `slotmap internal/client/cache internal/client/config internal/client/lifetime
+		internal/client/node internal/client/placement internal/client/pubsub internal/client/topology`},
+
 	// The client and the server know nothing of each other.
 	{"internal/client/cacheaside", "routing batch internal/client/... internal/shared/..."},
 	{"internal/client/... routing", "hashtag slotmap internal/client/... internal/shared/..."},

@@ -137,7 +137,7 @@ func (rc *readCache) noteRead(read CacheRead) {
 }
 
 func (rc *readCache) invalidate(slot int, cmds ...redis.Cmder) {
-	if !rc.router.cluster.hasSlots() {
+	if !rc.router.servers.Rules().Slots {
 		slot = AnySlot // a script may then write to any key
 	}
 	for _, cmd := range cmds {

@@ -17,7 +17,7 @@ import (
 // open initializes the view v, which gives one call access to the cache. It returns false if the call must not
 // use the cache. For example, a call must fail if its context has ended, even if its reply is in the cache.
 func (rc *readCache) open(ctx context.Context, v *cache.View) bool {
-	return ctx != nil && !rc.router.life.closing.Load() && ctx.Err() == nil && v.Open(ctx, rc.store, rc.acceptsReplicas(ctx))
+	return ctx != nil && !rc.router.life.Closing() && ctx.Err() == nil && v.Open(ctx, rc.store, rc.acceptsReplicas(ctx))
 }
 
 // acceptsReplicas reports whether a call may use cache entries that were read from a replica.
@@ -62,7 +62,7 @@ func (rc *readCache) fetch(ctx context.Context, cmd redis.Cmder, info *command.I
 	slot, err := command.KeySlot(args[1])
 	elsewhere := func(key any) bool {
 		other, err := command.KeySlot(key)
-		return err != nil || other != slot && rc.router.cluster.hasSlots()
+		return err != nil || other != slot && rc.router.servers.Rules().Slots
 	}
 	if err != nil || info.Name == "mget" && slices.ContainsFunc(args[2:], elsewhere) {
 		return nil, false
@@ -144,7 +144,7 @@ func (rc *readCache) run(ctx context.Context, c *call, all cachedRound) error {
 		c.leaveCache()
 		return err
 	}
-	defer rc.router.life.leave()
+	defer rc.router.life.Leave()
 	return rc.router.complete(ctx, c, all, rc.send(ctx, c, all))
 }
 
@@ -165,7 +165,7 @@ func (rc *readCache) send(ctx context.Context, c *call, all cachedRound) (failed
 		reads.Await(ctx, &reads.Reads[i], until)
 	}
 	c.times.account.add(delay{cause: cause{what: forCacheFill}, took: time.Since(since)})
-	if err := rc.router.life.ended(ctx); err != nil {
+	if err := rc.router.life.Ended(ctx); err != nil {
 		unsent := rc.router.newExchange(all, c, nil, err)
 		unsent.items = append(unsent.items, reads.waiting...)
 		return rc.router.finish(ctx, unsent, failed)
@@ -216,7 +216,7 @@ func (rc *readCache) sendMisses(ctx context.Context, c *call, failed []*Op) []*O
 	// An old map could send a request to the slot's former master, and the cache could then keep that reply. The
 	// former master sends no more invalidations for the slot, so the entry would go stale. The cache does drop a
 	// slot's entries when the slot moves, but only once. It misses an entry that is reserved just after the move.
-	snap := rc.router.cluster.snapshot.Load()
+	snap := rc.router.servers.Snapshot()
 	if len(failed) == 0 {
 		c.snap = snap
 	}

@@ -117,20 +117,20 @@ func (r *Router) run(ctx context.Context, c *call, all round) error {
 	if err := r.begin(ctx, c, all); err != nil {
 		return err
 	}
-	defer r.life.leave()
+	defer r.life.Leave()
 	return r.complete(ctx, c, all, r.send(ctx, c.snap, all, c))
 }
 
 // begin starts a call and initializes the state shared by its requests. If the call may not start, begin fails all the
 // requests, ends the call, and returns the error.
 func (r *Router) begin(ctx context.Context, c *call, all round) error {
-	err := r.life.enter(ctx)
+	err := r.life.Enter(ctx)
 	if err == nil {
-		if err = r.life.ended(ctx); err == nil {
+		if err = r.life.Ended(ctx); err == nil {
 			err = r.awaitStart(ctx, c)
 		}
 		if err != nil {
-			r.life.leave()
+			r.life.Leave()
 		}
 	}
 	if err != nil {
@@ -142,7 +142,7 @@ func (r *Router) begin(ctx context.Context, c *call, all round) error {
 			r.borrowHome(c, all)
 		}
 	}
-	c.snap = r.cluster.snapshot.Load()
+	c.snap = r.servers.Snapshot()
 	return nil
 }
 
@@ -151,11 +151,11 @@ func (r *Router) awaitStart(ctx context.Context, c *call) error {
 	if r.timesCalls() {
 		c.begun = time.Now()
 	}
-	if r.cluster.snapshot.Load() != nil {
+	if r.servers.Snapshot() != nil {
 		return nil
 	}
 	since := time.Now()
-	err := r.cluster.awaitSlotMap(ctx)
+	err := r.awaitSlotMap(ctx)
 	c.times.slotMap = time.Since(since)
 	return err
 }
@@ -206,13 +206,13 @@ func (r *Router) retry(ctx context.Context, c *call, all round, failed []*Op) {
 		}
 		var err error
 		if due, err = r.pause(ctx, c, open); err == nil {
-			err = r.life.endedByNow(ctx)
+			err = r.life.EndedByNow(ctx)
 		}
 		if err != nil {
 			r.abandon(open, err)
 			return
 		}
-		snap = r.cluster.snapshot.Load()
+		snap = r.servers.Snapshot()
 		r.leaveBeforeBlocking(c, snap, due)
 		sent := time.Now()
 		r.send(ctx, snap, (*opRound)(&due), c)

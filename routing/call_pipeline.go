@@ -27,7 +27,7 @@ func (r *Router) ProcessPipeline(ctx context.Context, cmds []redis.Cmder) error 
 	switch {
 	case ctx == nil:
 		return setErrs(cmds, errNilContext)
-	case r.cluster.undecided():
+	case r.servers.Rules().Undecided:
 		return r.afterFirstMap(ctx, func(ctx context.Context) error { return r.ProcessPipeline(ctx, cmds) }, cmds...)
 	case isTransaction(cmds):
 		return r.runTransaction(ctx, cmds)
@@ -115,7 +115,7 @@ func (p *pipeline) noteObstacle(i int, o obstacle) {
 	if o.procedure(p.cmds[i]) != nil {
 		c.Kind = plan.MultiStep
 	}
-	if o.wholeCluster() != nil && !p.router.cluster.hasSlots() {
+	if o.wholeCluster() != nil && !p.router.servers.Rules().Slots {
 		c.Slot = plan.AnySlot // the only master can also run it in a transaction
 	}
 }
@@ -147,7 +147,7 @@ func (p *pipeline) run(ctx context.Context) (first error) {
 // the rules of the plan.
 func (p *pipeline) placeReads(ctx context.Context) (context.Context, plan.Rules) {
 	r := p.router
-	rules, from := plan.Rules{Slots: r.cluster.hasSlots()}, r.readFrom(ctx)
+	rules, from := plan.Rules{Slots: r.servers.Rules().Slots}, r.readFrom(ctx)
 	if from == ReadMaster {
 		return ctx, rules
 	}

@@ -99,8 +99,8 @@ func (r *Router) splitBySlot(cmd redis.Cmder, o obstacle) (split, error) {
 // If cmd cannot be sent, the error is an *Error. Keys in several slots always cause ErrCrossSlot: unlike Process, Op
 // does not split commands such as MGET.
 func (r *Router) Op(ctx context.Context, cmd redis.Cmder) (Op, error) {
-	if r.cluster.undecided() {
-		if err := r.cluster.awaitSlotMap(ctx); err != nil {
+	if r.servers.Rules().Undecided {
+		if err := r.awaitSlotMap(ctx); err != nil {
 			return Op{}, refuse(cmd, err)
 		}
 	}
@@ -121,7 +121,7 @@ func (r *Router) fill(ctx context.Context, cmd redis.Cmder, q *request, buf []in
 		return keys, err
 	}
 	if slot == AnySlot && info.Name == "publish" {
-		r.cluster.topology.CheckSoon() // a node that has left the cluster accepts PUBLISH, and forwards nothing
+		r.servers.Topology.CheckSoon() // a node that has left the cluster accepts PUBLISH, and forwards nothing
 	}
 	q.slot, q.flags, q.once = int32(slot), opFlags(info.Flags), cmd.NoRetry()
 	q.bytes, q.lends = requestBytes(cmd.Args(), q.flags&Repeatable == 0)
@@ -133,7 +133,7 @@ func (r *Router) fill(ctx context.Context, cmd redis.Cmder, q *request, buf []in
 	}
 	if info.Flags&(command.Opaque|command.MasterOnly) != 0 {
 		q.kind = kindOf(info.Name)
-	} else if info.Name == "spublish" || info.Name == "publish" && !r.cluster.hasSlots() { // in a cluster, PUBLISH counts at one node
+	} else if info.Name == "spublish" || info.Name == "publish" && !r.servers.Rules().Slots { // in a cluster, PUBLISH counts at one node
 		q.kind = publishes
 	}
 	return keys, nil
@@ -192,7 +192,7 @@ func (r *Router) resolve(ctx context.Context, cmd redis.Cmder, buf []int) (info 
 	if keys, err = info.AppendKeys(buf, args); err != nil {
 		// The server judges: it may lack the command, and programs probe for that. But a node of a cluster checks the
 		// slots right after the least number of arguments, so its answer could be a misleading CROSSSLOT.
-		if slot, several := r.slotOf(&command.Info{}, args, keys); several == nil && (len(keys) > 0 || info.LacksArgs(args) || !r.cluster.hasSlots()) {
+		if slot, several := r.slotOf(&command.Info{}, args, keys); several == nil && (len(keys) > 0 || info.LacksArgs(args) || !r.servers.Rules().Slots) {
 			return command.Malformed, keys, slot, nil
 		}
 		return nil, nil, 0, err
@@ -209,7 +209,7 @@ func (r *Router) resolve(ctx context.Context, cmd redis.Cmder, buf []int) (info 
 
 // slotOf returns the slot of a command's keys. Without slots, that is slot 0 for all keys.
 func (r *Router) slotOf(info *command.Info, args []any, keys []int) (int, error) {
-	if r.cluster.hasSlots() {
+	if r.servers.Rules().Slots {
 		return command.SlotOf(info, args, keys)
 	}
 	slot, err := command.SlotOf(info, args, keys[:min(1, len(keys))])
@@ -228,7 +228,7 @@ func (r *Router) runsAnywhere(info *command.Info) bool {
 		return true
 	}
 	container, _, _ := strings.Cut(info.Name, "|")
-	return !r.cluster.hasSlots() && !isWait(info.Name) && container != "scan" && container != "script" && container != "function"
+	return !r.servers.Rules().Slots && !isWait(info.Name) && container != "scan" && container != "script" && container != "function"
 }
 
 // errKeyless returns the error of a command that has no keys but cannot run on an arbitrary node.
@@ -261,7 +261,7 @@ func (r *Router) lookup(ctx context.Context, args []any) (*command.Info, error) 
 	if r.policy.MaxRetries != NoRetryLimit || len(args) == 0 {
 		return r.learned.Lookup(ctx, args, r.queryCommand)
 	}
-	if err := r.cluster.awaitSlotMap(ctx); err != nil {
+	if err := r.awaitSlotMap(ctx); err != nil {
 		return nil, err
 	}
 	// This loop does the retries. The COMMAND INFO query itself must not retry, because concurrent calls share that
@@ -277,13 +277,13 @@ func (r *Router) lookup(ctx context.Context, args []any) (*command.Info, error) 
 		}
 		var unavailable *node.Node
 		if e, ok := errors.AsType[*Error](err); ok && errors.Is(e, ErrCircuitOpen) {
-			unavailable = r.cluster.nodes.Master(e.Addr)
+			unavailable = r.servers.Nodes.Master(e.Addr)
 		}
 		step, _ := retries.next(r.limitWaitFor(ctx, unavailable), r.policy)
 		if step.Action == Stop {
 			return nil, err
 		}
-		if ended := r.life.wait(ctx, time.Now().Add(step.Pause), nil); ended != nil {
+		if ended := r.life.Wait(ctx, time.Now().Add(step.Pause), nil); ended != nil {
 			return nil, deadlineError(ended, err)
 		}
 	}
@@ -296,10 +296,10 @@ func endedByMaxWait(err error) bool {
 
 // queryCommand asks a node for the properties of a command. It is used as a command.Query.
 func (r *Router) queryCommand(ctx context.Context, name string) (reply []any, refused bool, err error) {
-	if !r.life.own() {
+	if !r.life.Own() {
 		return nil, false, ErrClosed
 	}
-	defer r.life.spawned.Done()
+	defer r.life.Disown()
 	info := redis.NewSliceCmd(ctx, "command", "info", name)
 	err = r.Run(ctx, []*Op{{Cmd: info, Slot: AnySlot, Flags: Repeatable}})
 	if err != nil && !isFinal(err) {

@@ -5,14 +5,16 @@ import (
 	"errors"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/slotmesh/slotmesh/internal/client/lifetime"
 )
 
-var errNilContext = errors.New("nil context")
+var errNilContext = lifetime.ErrNilContext
 
 // Process sends one command to the node that serves its keys, and waits for the reply. It stores the reply in
 // cmd and returns cmd's error.
 func (r *Router) Process(ctx context.Context, cmd redis.Cmder) error {
-	if r.cluster.undecided() {
+	if r.servers.Rules().Undecided {
 		return r.afterFirstMap(ctx, func(ctx context.Context) error { return r.Process(ctx, cmd) }, cmd)
 	}
 	if r.cache != nil {
@@ -67,7 +69,7 @@ func (r *Router) runProcedure(ctx context.Context, cmd redis.Cmder, o obstacle) 
 	held, release, err := r.Hold(ctx)
 	if err == nil {
 		defer release()
-		if noMap := r.cluster.awaitSlotMap(held); noMap != nil {
+		if noMap := r.awaitSlotMap(held); noMap != nil {
 			err = refuse(cmd, noMap)
 		} else {
 			err = o.procedure(cmd)(r, held, cmd)

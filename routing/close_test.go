@@ -109,9 +109,9 @@ func TestCloseEndsADial(t *testing.T) {
 func TestChangeOfTheSlotMapDuringCloseIsIgnored(t *testing.T) {
 	cluster := newCluster(t, 3)
 	r := cluster.router(t)
-	r.cluster.nodes.Close()
-	r.cluster.topology.Moved(cluster.slot(0), cluster.nodes[1].addr, r.SlotMap())
-	snap := r.cluster.snapshot.Load()
+	r.servers.Nodes.Close()
+	r.servers.Topology.Moved(cluster.slot(0), cluster.nodes[1].addr, r.SlotMap())
+	snap := r.servers.Snapshot()
 	require.Len(t, snap.Masters, len(snap.Slots.Shards()))
 	require.Error(t, r.Process(t.Context(), get(cluster.key(2))))
 }
@@ -125,7 +125,7 @@ func TestShutdownWaitsForRunningCommands(t *testing.T) {
 	go func() { running <- r.Process(context.Background(), incr(cluster.key(0))) }()
 	<-arrived
 	go func() { down <- r.Shutdown(context.Background()) }()
-	require.Eventually(t, r.life.closing.Load, 5*time.Second, time.Millisecond)
+	require.Eventually(t, r.life.Closing, 5*time.Second, time.Millisecond)
 	require.ErrorIs(t, r.Process(t.Context(), get(cluster.key(0))), ErrClosed)
 	require.Empty(t, down)
 	close(release)

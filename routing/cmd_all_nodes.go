@@ -72,13 +72,13 @@ func (m *masterRequests) Op(i int) *Op {
 
 // splitByNode splits a command that concerns all masters.
 func (r *Router) splitByNode(ctx context.Context, cmd redis.Cmder, info *command.Info) (split, error) {
-	if err := r.cluster.awaitSlotMap(ctx); err != nil {
+	if err := r.awaitSlotMap(ctx); err != nil {
 		return split{}, err
 	}
 	if !runsOnMasters(info) {
 		return split{}, errNotCombined(info)
 	}
-	r.cluster.refreshOldMap(ctx)
+	r.servers.RefreshOldMap(ctx)
 	s, ok := r.splitByMaster(cmd, info)
 	if !ok {
 		return split{}, errNotCombined(info)
@@ -98,7 +98,7 @@ func (r *Router) splitByMaster(cmd redis.Cmder, info *command.Info) (s split, ok
 		return split{}, false
 	}
 	if info.Name == "script|kill" || info.Name == "function|kill" {
-		r.cluster.topology.AdmitBusyNodes()
+		r.servers.Topology.AdmitBusyNodes()
 	}
 	m := &masterRequests{cmd: cmd, info: info, before: r.SlotMap()}
 	for _, shard := range m.before.Shards() {
@@ -202,8 +202,8 @@ func (m *masterRequests) missed(i int) bool {
 
 // runOnAllNodes runs a command on all masters and replicas of the slot map, and stores the combined reply in cmd.
 func (r *Router) runOnAllNodes(ctx context.Context, cmd redis.Cmder, info *command.Info) error {
-	r.cluster.refreshOldMap(ctx)
-	nodes := r.cluster.snapshot.Load().Nodes
+	r.servers.RefreshOldMap(ctx)
+	nodes := r.servers.Snapshot().Nodes
 	addrs, ops := make([]string, len(nodes)), make([]*Op, len(nodes))
 	for i, n := range nodes {
 		addrs[i] = n.Addr
@@ -309,7 +309,7 @@ func (r *Router) Ready(ctx context.Context) error {
 		return errNilContext
 	}
 	cmd := redis.NewStatusCmd(ctx, "ping")
-	if err := r.cluster.awaitSlotMap(ctx); err != nil {
+	if err := r.awaitSlotMap(ctx); err != nil {
 		return refuse(cmd, err)
 	}
 	ping, _ := command.Lookup("ping")

@@ -62,7 +62,7 @@ func TestMasterWhoseSlotsMovedBeforeTheFirstAttemptIsReported(t *testing.T) {
 	info, _ := command.LookupArgs(cmd.Args())
 	s, ok := r.splitByMaster(cmd, info)
 	require.True(t, ok)
-	r.cluster.topology.Moved(cluster.slot(0), cluster.nodes[1].addr, r.SlotMap())
+	r.servers.Topology.Moved(cluster.slot(0), cluster.nodes[1].addr, r.SlotMap())
 	r.RunMany(t.Context(), s.requests)
 	require.Empty(t, cluster.nodes[0].requests())
 	require.ErrorContains(t, s.finish(), "1 of 2 masters failed: "+cluster.nodes[0].addr+": its slots moved")

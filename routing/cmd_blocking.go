@@ -56,7 +56,7 @@ func (op *Op) timeout() (d time.Duration, info *command.Info) {
 // needsSteps reports whether ops contain a pop that may have to end early: because ctx ends, or because a Sentinel cuts the
 // connections of the master that it demotes.
 func (r *Router) needsSteps(ctx context.Context, ops []*Op) bool {
-	return slices.ContainsFunc(ops, (*Op).isPop) && (ctx.Done() != nil || r.opts.MasterName != "")
+	return slices.ContainsFunc(ops, (*Op).isPop) && (ctx.Done() != nil || r.servers.Rules().DemotesFromOutside)
 }
 
 // sendInSteps sends the requests of an exchange that has not been started, as if they were one pipeline whose pops wait
@@ -73,7 +73,7 @@ func (r *Router) sendInSteps(ctx context.Context, whole *exchange) (failed []*Op
 		if e.wire.Block != 0 {
 			until = ctx // the grace is not for waiting
 		}
-		e.err = cmp.Or(whole.err, r.life.endedByNow(until))
+		e.err = cmp.Or(whole.err, r.life.EndedByNow(until))
 		r.start(e)
 		r.finish(until, e, nil)
 		last := whole.round.Op(items[n-1])
@@ -186,7 +186,7 @@ func (r *Router) awaitNextStep(ctx context.Context, op *Op, hasFollowers bool) b
 		s.block.waited, s.attempts = true, 1
 		s.restart()
 	case s.block.waited && !op.res.executed && (refusesOnlyNewCommands(&op.res) || hasFollowers && op.res.fault == FaultAsk):
-		ended = r.life.wait(ctx, time.Now().Add(min(popStep, time.Until(s.block.end))), nil)
+		ended = r.life.Wait(ctx, time.Now().Add(min(popStep, time.Until(s.block.end))), nil)
 	default:
 		if !s.block.waited && !op.res.executed && rules[op.res.fault].follow {
 			s.block.end = time.Time{} // its timeout begins at the right node
@@ -198,7 +198,7 @@ func (r *Router) awaitNextStep(ctx context.Context, op *Op, hasFollowers bool) b
 		op.Err, op.Outcome = op.res.err, Done
 		return false
 	}
-	if ended = r.life.endedByNow(ctx); ended != nil {
+	if ended = r.life.EndedByNow(ctx); ended != nil {
 		op.res = unanswered(FaultUnsent, ended) // it took nothing, so it is as if it had not been sent
 	}
 	return ended == nil

@@ -29,14 +29,14 @@ func (r *Router) runScanRequests(ctx context.Context, requests ...*slotscan.Requ
 	for len(requests) > 0 {
 		var ops []*Op
 		for _, q := range requests {
-			rare := &rareState{identifies: r.cluster.isPlain()}
+			rare := &rareState{identifies: r.servers.Rules().KnownByRunID}
 			if q.Addr != "" {
-				if rare.only = r.cluster.nodes.Master(q.Addr); rare.only == nil {
+				if rare.only = r.servers.Nodes.Master(q.Addr); rare.only == nil {
 					return ErrClosed
 				}
 			}
 			flags := Repeatable | Exclusive
-			if r.cluster.atEndpoint() {
+			if r.servers.Rules().MovingAddress {
 				flags = Repeatable
 			}
 			if r.readsFromReplicas(ctx) {
@@ -90,7 +90,7 @@ func isFinalReply(err error) bool {
 }
 
 func (r *Router) scanKeys(ctx context.Context, position uint64, n int, filter slotscan.Filter) (KeyPage, error) {
-	if err := r.cluster.awaitSlotMap(ctx); err != nil {
+	if err := r.awaitSlotMap(ctx); err != nil {
 		return KeyPage{}, err
 	}
 	page, err := r.scanner.Next(ctx, position, n, filter)
@@ -107,11 +107,11 @@ func (r *Router) scan(ctx context.Context, cmd redis.Cmder) error {
 	if err != nil {
 		return err
 	}
-	if s.Count == 0 || r.cluster.hasSlots() {
+	if s.Count == 0 || r.servers.Rules().Slots {
 		s.Count = max(s.Count, minScanCount)
 	}
 	page, err := r.ScanKeys(ctx, s.Cursor, s.Count, KeyFilter{Match: s.Match, Type: s.Type})
-	if e, ok := err.(*Error); ok && !r.cluster.hasSlots() && isFinalReply(e.Err) {
+	if e, ok := err.(*Error); ok && !r.servers.Rules().Slots && isFinalReply(e.Err) {
 		return e.Err // the only server has refused
 	}
 	if err != nil {
@@ -135,7 +135,7 @@ func (r *Router) splitKeyScan(ctx context.Context, q *request) (split, bool) {
 	}
 	cmd, op := q.cmd, &Op{Cmd: scan.Cmd, Slot: int(q.slot), Flags: q.flags}
 	op.state() // the router then records which node has replied
-	if r.cluster.isPlain() {
+	if r.servers.Rules().KnownByRunID {
 		op.rare = &rareState{identifies: true, restarted: scan.HasRestarted()}
 	}
 	if r.readsFromReplicas(ctx) {
@@ -143,11 +143,11 @@ func (r *Router) splitKeyScan(ctx context.Context, q *request) (split, bool) {
 			if scan.HasBareCursor() {
 				return !r.isReplica(addr)
 			}
-			if scan.IsAt(addr) || scan.IsAt(r.cluster.topology.ReportedRunID(addr)) {
+			if scan.IsAt(addr) || scan.IsAt(r.servers.Topology.ReportedRunID(addr)) {
 				return true
 			}
 			// The Sentinels may not have seen a restart yet.
-			return slices.ContainsFunc(r.cluster.nodes.All(), func(n *node.Node) bool {
+			return slices.ContainsFunc(r.servers.Nodes.All(), func(n *node.Node) bool {
 				return n.Addr == addr && scan.IsAt(orEmpty(n.RunID.Load()))
 			})
 		}
@@ -155,7 +155,7 @@ func (r *Router) splitKeyScan(ctx context.Context, q *request) (split, bool) {
 	return split{requests: oneRequest{op}, asOps: op.rare != nil, finish: func() error {
 		err := op.Err
 		if err == nil {
-			name := cmp.Or(orEmpty(op.retry.runID), r.cluster.nodeName(op.retry.addr))
+			name := cmp.Or(orEmpty(op.retry.runID), r.servers.NodeName(op.retry.addr))
 			if err = scan.Finish(name, r.isReplica(op.retry.addr)); err != nil {
 				err = refuse(cmd, err)
 			}
@@ -167,12 +167,12 @@ func (r *Router) splitKeyScan(ctx context.Context, q *request) (split, bool) {
 
 // isReplica reports whether there are Sentinels, and addr is not their master.
 func (r *Router) isReplica(addr string) bool {
-	return r.opts.MasterName != "" && addr != r.SlotMap().Master(0)
+	return r.servers.Rules().ReplicasHaveAllKeys && addr != r.SlotMap().Master(0)
 }
 
 // moveScanToMaster prepares a command of a transaction or of Watch, whose cursors the router does not translate.
 func (r *Router) moveScanToMaster(name string, cmd redis.Cmder) {
-	if r.opts.MasterName != "" {
+	if r.servers.Rules().ReplicasHaveAllKeys {
 		slotscan.LeaveReplica(name, cmd.Args())
 	}
 }

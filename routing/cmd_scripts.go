@@ -28,7 +28,7 @@ const replicaLoadPatience = time.Second
 // runOnReplicas sends a copy of cmd to each replica, and ignores the results. A replica that misses a script gets it
 // when a command needs it, so it must not make SCRIPT LOAD fail.
 func (r *Router) runOnReplicas(ctx context.Context, cmd redis.Cmder) {
-	snap := r.cluster.snapshot.Load()
+	snap := r.servers.Snapshot()
 	var ops []*Op
 	for _, n := range snap.Nodes[len(snap.Masters):] {
 		if n.IsUp() {
@@ -150,11 +150,11 @@ func (l *codeLoader) lacksFunction(ctx context.Context, addr, function string) b
 	if addr == "" {
 		return false
 	}
-	n := l.r.cluster.nodes.Master(addr)
+	n := l.r.servers.Nodes.Master(addr)
 	if n == nil {
 		return false
 	}
-	c := scripts.Confirmation{Master: l.r.cluster.nodeName(addr), Recoveries: n.Recoveries.Load(), Function: function}
+	c := scripts.Confirmation{Master: l.r.servers.NodeName(addr), Recoveries: n.Recoveries.Load(), Function: function}
 	lacks, known := l.lacks[c]
 	if !known {
 		if l.lacks == nil {
@@ -168,11 +168,11 @@ func (l *codeLoader) lacksFunction(ctx context.Context, addr, function string) b
 
 // askForCode implements scripts.Query. It is a part of a running call, so Shutdown permits it.
 func (r *Router) askForCode(ctx context.Context, addr string, cmd redis.Cmder) error {
-	n := r.cluster.nodes.Master(addr)
+	n := r.servers.Nodes.Master(addr)
 	if n == nil {
 		return ErrClosed
 	}
-	return r.Run(r.life.held(ctx), []*Op{singleAttempt(n, cmd)})
+	return r.Run(r.life.Held(ctx), []*Op{singleAttempt(n, cmd)})
 }
 
 // loadCodeAhead calls loadAhead for the ops that need it.

@@ -48,8 +48,8 @@ func (r *Router) runTransaction(ctx context.Context, cmds []redis.Cmder) error {
 // their keys must be in one slot.
 func (r *Router) prepareTransaction(ctx context.Context, cmds []redis.Cmder) (*Op, error) {
 	multi, exec, cmds := cmds[0], cmds[len(cmds)-1], cmds[1:len(cmds)-1]
-	op := &Op{Cmd: exec, Slot: AnySlot, Flags: Repeatable, progress: progress{noSlots: !r.cluster.hasSlots()}}
-	if r.opts.MasterName != "" && !r.readFrom(ctx).ignoresRoles() {
+	op := &Op{Cmd: exec, Slot: AnySlot, Flags: Repeatable, progress: progress{noSlots: !r.servers.Rules().Slots}}
+	if r.servers.Rules().ReplicasHaveAllKeys && !r.readFrom(ctx).ignoresRoles() {
 		op.Flags |= FromReplica // see readsFromReplicas
 	}
 	cmds = op.moveWaits(cmds)
@@ -63,7 +63,7 @@ func (r *Router) prepareTransaction(ctx context.Context, cmds []redis.Cmder) (*O
 	positions := make([]int, 0, 8)
 	for _, cmd := range cmds {
 		info, keys, slot, err := r.resolve(ctx, cmd, positions)
-		if _, whole := err.(*wholeClusterError); whole && !r.cluster.hasSlots() {
+		if _, whole := err.(*wholeClusterError); whole && !r.servers.Rules().Slots {
 			r.noteCodeAfter(op) // the only master can run the command
 		} else if err != nil {
 			return nil, refuse(cmd, err)
@@ -89,7 +89,7 @@ func (r *Router) prepareTransaction(ctx context.Context, cmds []redis.Cmder) (*O
 		}
 	}
 	if op.Slot == AnySlot && slices.ContainsFunc(cmds, isPublish) {
-		r.cluster.topology.CheckSoon() // as for a single PUBLISH
+		r.servers.Topology.CheckSoon() // as for a single PUBLISH
 	}
 	return op, nil
 }

@@ -17,7 +17,7 @@ import (
 // slots.
 func (r *Router) watchOp(cmd redis.Cmder) (*Op, error) {
 	args := cmd.Args()
-	if len(args) < 2 && r.cluster.hasSlots() {
+	if len(args) < 2 && r.servers.Rules().Slots {
 		return nil, errors.New("no keys: Watch needs at least one key, which also selects the node")
 	}
 	keys := make([]int, len(args)-1)
@@ -35,11 +35,11 @@ func (r *Router) watch(ctx context.Context, c *call, op *Op, fn func(*Session) e
 	if err := r.begin(ctx, c, &all); err != nil {
 		return err
 	}
-	defer r.life.leave()
+	defer r.life.Leave()
 	defer func() { r.report(ctx, c, &all, all, result) }()
 	defer r.leaveWaitLimit(ctx, c)
 	for {
-		snap := r.cluster.snapshot.Load()
+		snap := r.servers.Snapshot()
 		err, again := r.attemptWatch(ctx, snap, c, op, fn)
 		if !again {
 			if err == nil {
@@ -59,7 +59,7 @@ func (r *Router) watch(ctx context.Context, c *call, op *Op, fn func(*Session) e
 			r.abandon(all, ended)
 			return watchError(op.Err, err)
 		}
-		if ended := r.life.endedByNow(ctx); ended != nil {
+		if ended := r.life.EndedByNow(ctx); ended != nil {
 			r.abandon(all, ended)
 			return watchError(op.Err, err)
 		}
@@ -219,7 +219,7 @@ func (a *arrivedKeys) checkKey(ctx context.Context, r *Router, key string) error
 	if a.arrived[key] {
 		return nil
 	}
-	err := r.cluster.query(ctx, a.from, redis.NewIntCmd(ctx, "exists", key))
+	err := r.servers.Query(ctx, a.from, redis.NewIntCmd(ctx, "exists", key))
 	if err != nil {
 		if answer := parseReply(err.Error()); !rules[answer.fault].follow || answer.target(a.from) != a.to {
 			return fmt.Errorf("asking %s whether a key has moved: %w", a.from, err)

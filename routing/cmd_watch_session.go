@@ -8,6 +8,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/client/command"
+	"github.com/slotmesh/slotmesh/internal/client/lifetime"
 )
 
 // errSessionEnded is the error of a command that was sent after the callback of Watch had returned.
@@ -71,7 +72,7 @@ func (s *Session) checkSlot(op *Op) error {
 
 // The method `run` sends ops and stores their results. s.mu must be locked.
 func (s *Session) run(ctx context.Context, ops opRound) {
-	err := s.r.life.endedByNow(ctx)
+	err := s.r.life.EndedByNow(ctx)
 	if s.conn == nil {
 		err = errSessionEnded
 	}
@@ -154,7 +155,7 @@ func (s *Session) fail(ctx context.Context, op *Op) {
 	a.HeldUps = maxStalls
 	step := Policy{}.Next(a)
 	step.TooMany = false // the empty Policy reports every redirection as "too many", but the caller should see the redirection itself
-	if !op.res.answered && s.r.life.ctx.Err() != nil {
+	if !op.res.answered && s.r.life.Closed() {
 		s.r.fail(op, step.Outcome, ErrClosed)
 		return
 	}
@@ -162,7 +163,7 @@ func (s *Session) fail(ctx context.Context, op *Op) {
 	if rule := &rules[op.res.fault]; s.failure != nil || op.Outcome == Done || !rule.follow && !rule.retry {
 		return
 	}
-	if op.res.fault == FaultUnsent && op.res.err == contextEnded(ctx) {
+	if op.res.fault == FaultUnsent && op.res.err == lifetime.ContextEnded(ctx) {
 		return // only the context of this command has ended, and a new Session would not mend that
 	}
 	if op.Name() == "unwatch" {

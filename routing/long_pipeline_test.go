@@ -156,7 +156,7 @@ func TestLongPipelineNeedsNoRetryIfTheClientReconnects(t *testing.T) {
 	r := newRouter(t, opts)
 	cluster.nodes[0].handle(func(c receivedCommand) string {
 		if numberOf(c) == 1 {
-			r.cluster.snapshot.Load().Masters[0].Pool.ReconnectNow()
+			r.servers.Snapshot().Masters[0].Pool.ReconnectNow()
 		}
 		return defaultReply
 	})

@@ -39,7 +39,8 @@ func (r *Router) Invalidate(cmds ...redis.Cmder) {
 // of a client that connects to addr. If the node belongs to another cluster, the error wraps ErrForeignNode. Any other
 // error says why the check was not possible.
 func (r *Router) CheckNode(ctx context.Context, addr string, conn *redis.Conn) error {
-	if !r.cluster.topology.ChecksNodes() {
+	checkNode := r.servers.Topology.Admission().CheckNode
+	if checkNode == nil {
 		return nil
 	}
 	id, err := conn.ClusterMyID(ctx).Result()
@@ -49,7 +50,7 @@ func (r *Router) CheckNode(ctx context.Context, addr string, conn *redis.Conn) e
 	if redis.HasErrorPrefix(err, "BUSY ") {
 		return nil // a BUSY node cannot tell its ID; accept it unchecked, so that the caller can send SCRIPT KILL or SHUTDOWN NOSAVE
 	}
-	return r.cluster.topology.CheckNode(ctx, addr, id, conn.Process)
+	return checkNode(ctx, addr, id, conn.Process)
 }
 
 // DialPubSub returns an in-memory connection for a redis.PubSub. At the other end, the Router acts as a single server
@@ -57,10 +58,10 @@ func (r *Router) CheckNode(ctx context.Context, addr string, conn *redis.Conn) e
 //
 // The connection keeps 32 MiB of unread messages. Its method SetReadBuffer, as on a net.TCPConn, changes that limit.
 func (r *Router) DialPubSub() (net.Conn, error) {
-	if r.life.closing.Load() {
+	if r.life.Closing() {
 		return nil, ErrClosed
 	}
-	s, err := r.cluster.pubsub.Dial()
+	s, err := r.servers.PubSub.Dial()
 	if err != nil {
 		return nil, ErrClosed
 	}
@@ -70,7 +71,7 @@ func (r *Router) DialPubSub() (net.Conn, error) {
 // RenewCredentials calls the credentials provider of each node again, in the background. If the credentials have
 // changed, the open connections authenticate with the new ones.
 func (r *Router) RenewCredentials() {
-	for _, n := range r.cluster.nodes.All() {
+	for _, n := range r.servers.Nodes.All() {
 		n.Pool.RenewCredentials()
 	}
 }
@@ -81,7 +82,7 @@ func (r *Router) AwaitSlotMap(ctx context.Context) error {
 	if ctx == nil {
 		return errNilContext
 	}
-	return r.cluster.awaitSlotMap(ctx)
+	return r.awaitSlotMap(ctx)
 }
 
 // RecentSlotMap returns a slot map for a call that visits all nodes. It loads the map again, unless that would use up
@@ -93,14 +94,14 @@ func (r *Router) RecentSlotMap(ctx context.Context) (*slotmap.Map, error) {
 	switch {
 	case ctx == nil:
 		return nil, errNilContext
-	case r.cluster.snapshot.Load() == nil:
-		if err := r.Refresh(ctx); err != nil && r.cluster.snapshot.Load() == nil {
+	case r.servers.Snapshot() == nil:
+		if err := r.Refresh(ctx); err != nil && r.servers.Snapshot() == nil {
 			return nil, err
 		}
-	case r.cluster.topology.HasSpareQuery():
-		r.cluster.tryRefresh(ctx)
+	case r.servers.Topology.HasSpareQuery():
+		r.servers.TryRefresh(ctx)
 	default:
-		r.cluster.refreshOldMap(ctx)
+		r.servers.RefreshOldMap(ctx)
 	}
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -109,10 +110,10 @@ func (r *Router) RecentSlotMap(ctx context.Context) (*slotmap.Map, error) {
 }
 
 // Available returns false if the Router knows that the node at addr does not reply. It sends nothing to the node.
-func (r *Router) Available(addr string) bool { return r.cluster.nodes.IsUp(addr) }
+func (r *Router) Available(addr string) bool { return r.servers.Nodes.IsUp(addr) }
 
 // RefreshSoon makes the Router load the slot map in the background. It does not wait for the result.
-func (r *Router) RefreshSoon() { r.cluster.topology.RefreshSoon() }
+func (r *Router) RefreshSoon() { r.servers.Topology.RefreshSoon() }
 
 // KeyFilter selects keys by their names and types.
 type KeyFilter struct {
@@ -173,7 +174,7 @@ func (r *Router) Watch(ctx context.Context, keys []string, fn func(*Session) err
 		args = append(args, key)
 	}
 	cmd := redis.NewStatusCmd(ctx, args...)
-	if r.cluster.undecided() {
+	if r.servers.Rules().Undecided {
 		return r.afterFirstMap(ctx, func(ctx context.Context) error { return r.Watch(ctx, keys, fn) }, cmd)
 	}
 	op, err := r.watchOp(cmd)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/slotmesh/slotmesh/internal/client/errtext"
+	"github.com/slotmesh/slotmesh/internal/client/lifetime"
 	"github.com/slotmesh/slotmesh/internal/client/placement"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
@@ -63,10 +64,10 @@ func (r *Router) settle(ctx context.Context, snap *placement.Snapshot, open, sen
 		next = r.decide(ctx, &v, op, next)
 	}
 	if len(v.moved) > 0 {
-		r.cluster.topology.MovedAll(v.moved, snap.Slots)
+		r.servers.Topology.MovedAll(v.moved, snap.Slots)
 	}
 	if v.refresh {
-		r.cluster.topology.RefreshSoon()
+		r.servers.Topology.RefreshSoon()
 	}
 	v.giveBack()
 	return next
@@ -76,7 +77,7 @@ func (r *Router) settle(ctx context.Context, snap *placement.Snapshot, open, sen
 func (r *Router) decide(ctx context.Context, v *verdict, op *Op, next []*Op) []*Op {
 	s := op.state()
 	s.routed = v.slots
-	if op.res.fault == FaultUnsent && op.res.err == context.Canceled && r.life.ended(ctx) == context.Canceled {
+	if op.res.fault == FaultUnsent && op.res.err == context.Canceled && r.life.Ended(ctx) == context.Canceled {
 		r.fail(op, NotExecuted, context.Canceled) // neither a fault of the node nor a retry
 		return next
 	}
@@ -101,7 +102,7 @@ func (r *Router) decide(ctx context.Context, v *verdict, op *Op, next []*Op) []*
 		s.doubt = op.res.err
 	}
 	switch {
-	case !op.res.answered && r.life.ctx.Err() != nil:
+	case !op.res.answered && r.life.Closed():
 		r.fail(op, step.Outcome, ErrClosed)
 		return next
 	case step.Action == Stop:
@@ -119,7 +120,7 @@ func (r *Router) noteExecuted(op *Op) {
 		return
 	}
 	if n := op.retry.node; n.Refusing.Load() && n.Refusing.CompareAndSwap(true, false) {
-		r.cluster.recovered(n)
+		r.servers.Recovered(n)
 	}
 }
 
@@ -127,7 +128,7 @@ func (r *Router) noteExecuted(op *Op) {
 // target address.
 func attempt(ctx context.Context, op *Op) (a Attempt, to string) {
 	res, s := &op.res, op.retry
-	if res.fault == FaultTimeout && contextEnded(ctx) != nil {
+	if res.fault == FaultTimeout && lifetime.ContextEnded(ctx) != nil {
 		res.fault = FaultContext
 	}
 	a = Attempt{
@@ -227,7 +228,7 @@ func (r *Router) noteWait(op *Op) {
 	switch n := op.retry.node; {
 	case n == nil:
 	case op.res.fault == FaultNodeDown:
-		r.cluster.watchTakeover(n)
+		r.servers.WatchTakeover(n)
 	case op.res.answered && !rules[op.res.fault].ofKeys && !n.Refusing.Load():
 		n.Refusing.Store(true)
 	}
@@ -268,7 +269,7 @@ func (r *Router) stop(ctx context.Context, op *Op, step Step) {
 	case step.TooLate:
 		r.fail(op, step.Outcome, deadlineError(context.DeadlineExceeded, res.err))
 	case res.fault == FaultContext:
-		r.fail(op, step.Outcome, contextEnded(ctx))
+		r.fail(op, step.Outcome, lifetime.ContextEnded(ctx))
 	case op.retry.outOfOrder && !res.answered:
 		r.fail(op, outcome, outOfOrderError(res.err))
 	case step.TooLong && !res.answered:

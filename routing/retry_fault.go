@@ -273,3 +273,6 @@ func (r reply) target(origin string) string {
 	}
 	return to
 }
+
+// isTemporary reports whether the same command may succeed later, without any change of the configuration.
+func isTemporary(f Fault) bool { return rules[f].retry && !rules[f].once }

@@ -89,7 +89,7 @@ func (r *Router) leaveWaitLimit(ctx context.Context, c *call) {
 		r.waitLimit.Leave()
 	} else if c.rejected {
 		if pause := r.waitLimit.RejectionPause(); pause > 0 {
-			_ = r.life.wait(ctx, time.Now().Add(pause), nil)
+			_ = r.life.Wait(ctx, time.Now().Add(pause), nil)
 		}
 	}
 }

@@ -21,10 +21,10 @@ func (r *Router) awaitDue(ctx context.Context, open []*Op) (due []*Op, err error
 		case len(due) > 0:
 			return due, nil
 		case changed == nil: // subscribe to cluster changes, then check the ops again so that no change is missed
-			changed = r.cluster.changes.next()
+			changed = r.servers.NextChange()
 			continue
 		}
-		if err := r.life.wait(ctx, wake, changed); err != nil {
+		if err := r.life.Wait(ctx, wake, changed); err != nil {
 			return nil, err
 		}
 		changed = nil

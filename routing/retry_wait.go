@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"sync"
 	"time"
 
 	"github.com/slotmesh/slotmesh/internal/client/node"
@@ -57,14 +56,22 @@ const tlsPatience = 4 * time.Second
 // would with go-redis. Who sets less prefers an error.
 const patientWait = 4 * time.Second
 
-// limitWaitFor is like cluster.limitWait, for a call that has found the node n unavailable. n may be nil.
+// limitWait applies Options.NoStandaloneWait to the context of a call that has failed.
+func (r *Router) limitWait(ctx context.Context) context.Context {
+	if r.servers.Rules().NeverWaits && maxWaitOf(ctx) == 0 {
+		return WithMaxWait(ctx, 0)
+	}
+	return ctx
+}
+
+// limitWaitFor is like limitWait, for a call that has found the node n unavailable. n may be nil.
 func (r *Router) limitWaitFor(ctx context.Context, n *node.Node) context.Context {
-	if n != nil && maxWaitOf(ctx) == 0 && r.policy.MaxWait >= patientWait && (timeLeft(ctx) == NoDeadline || r.cluster.neverWaits()) {
+	if n != nil && maxWaitOf(ctx) == 0 && r.policy.MaxWait >= patientWait && (timeLeft(ctx) == NoDeadline || r.servers.Rules().NeverWaits) {
 		if longer := r.policy.MaxWait + n.Pool.Patience(); longer > r.policy.MaxWait { // false after an overflow
 			return WithMaxWait(ctx, longer)
 		}
 	}
-	return r.cluster.limitWait(ctx)
+	return r.limitWait(ctx)
 }
 
 // nextStep determines how long op may wait, and then asks the policy what to do after the failed attempt.
@@ -108,7 +115,7 @@ func (r *Router) nextStep(ctx context.Context, op *Op, a Attempt, now time.Time)
 //
 // For all other failures, ok is false.
 func (r *Router) shortWait(op *Op) (d time.Duration, ok bool) {
-	snap := r.cluster.snapshot.Load()
+	snap := r.servers.Snapshot()
 	switch {
 	case op.res.err == ErrNoReplica && len(snap.Nodes) == len(snap.Masters):
 		return noWait, true
@@ -156,18 +163,6 @@ func (q *queryRetries) next(ctx context.Context, p Policy) (step Step, end time.
 	return p.retry(Step{}, a), now.Add(p.waitLeft(a))
 }
 
-// contextEnded is like ctx.Err, but also compares the deadline with the clock, because ctx.Err can still be nil
-// shortly after the deadline.
-func contextEnded(ctx context.Context) error {
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	if timeLeft(ctx) <= 0 {
-		return context.DeadlineExceeded
-	}
-	return nil
-}
-
 // timeLeft returns the time until the deadline of ctx, or NoDeadline.
 func timeLeft(ctx context.Context) time.Duration {
 	deadline, ok := ctx.Deadline()
@@ -175,32 +170,6 @@ func timeLeft(ctx context.Context) time.Duration {
 		return NoDeadline
 	}
 	return time.Until(deadline)
-}
-
-// A notifier wakes all waiting callers when something changes, such as the slot map or the health of a node.
-type notifier struct {
-	mu      sync.Mutex
-	changed chan struct{} // closed by the next call of `notify`; nil if no caller waits
-}
-
-// The method `next` returns a channel that is closed at the next change.
-func (n *notifier) next() <-chan struct{} {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.changed == nil {
-		n.changed = make(chan struct{})
-	}
-	return n.changed
-}
-
-// notify wakes all callers that wait for a change.
-func (n *notifier) notify() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.changed != nil {
-		close(n.changed)
-		n.changed = nil
-	}
 }
 
 type nodeFault struct {

@@ -27,6 +27,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/command"
 	"github.com/slotmesh/slotmesh/internal/client/counters"
 	"github.com/slotmesh/slotmesh/internal/client/decode"
+	"github.com/slotmesh/slotmesh/internal/client/deployment"
+	"github.com/slotmesh/slotmesh/internal/client/lifetime"
 	"github.com/slotmesh/slotmesh/internal/client/node"
 	"github.com/slotmesh/slotmesh/internal/client/placement"
 	"github.com/slotmesh/slotmesh/internal/client/scripts"
@@ -36,8 +38,8 @@ import (
 
 // Router sends commands to the nodes that serve their slots. It is safe for concurrent use. Use New to create one.
 type Router struct {
-	life    *lifetime
-	cluster *cluster
+	life    *lifetime.Lifetime
+	servers *deployment.Servers
 	cache   *readCache // nil without Options.Cache
 
 	opts       Options
@@ -77,31 +79,28 @@ func New(ctx context.Context, opts Options) (*Router, error) {
 	if opts.Standalone && len(opts.Seeds) != 1 {
 		return nil, errors.New("a standalone server must be the only seed")
 	}
-	if err := contextEnded(ctx); err != nil {
+	if err := lifetime.ContextEnded(ctx); err != nil {
 		return nil, err
 	}
 	r := &Router{opts: opts, policy: opts.Policy, trace: opts.Trace, perCPU: new(counters.PerCPU)}
-	r.life = newLifetime(r.perCPU)
+	r.life = lifetime.New(r.perCPU)
 	r.waitLimit = node.NewWaitLimit(opts.MaxWaiting)
 	r.hedge.Share = opts.Hedge
 	r.calls.home.Store(new(home))
 	r.scanner = r.newScanner()
 	store := newCache(&opts)
-	r.cluster = &cluster{
-		opts: &r.opts, life: r.life, trace: r.trace, stats: &r.stats, decoder: &r.decoder, exchanges: &r.exchanges, cache: store,
-	}
-	r.exchanges.atEndpoint = r.cluster.atEndpoint
-	r.cluster.start()
+	r.exchanges.atEndpoint = func() bool { return r.servers.Rules().MovingAddress }
+	r.servers = r.newServers(opts.config(), store)
 	if store != nil {
 		r.cache = &readCache{store: store, router: r}
-		r.life.spawn(func(ctx context.Context) { store.Maintain(ctx, r.cluster.topology.RefreshSoon) })
+		r.life.Spawn(func(ctx context.Context) { store.Maintain(ctx, r.servers.Topology.RefreshSoon) })
 	}
 	if opts.Lazy {
 		return r, nil
 	}
-	if err := r.cluster.topology.LoadFirst(ctx); err != nil {
+	if err := r.servers.Topology.LoadFirst(ctx); err != nil {
 		r.Close()
-		if why := contextEnded(ctx); why != nil && !errors.Is(err, why) {
+		if why := lifetime.ContextEnded(ctx); why != nil && !errors.Is(err, why) {
 			err = fmt.Errorf("%w: %w", why, err)
 		}
 		return nil, err
@@ -110,7 +109,7 @@ func New(ctx context.Context, opts Options) (*Router, error) {
 }
 
 // SlotMap returns the current slot map. It returns nil if Options.Lazy is set and no slot map was loaded yet.
-func (r *Router) SlotMap() *slotmap.Map { return r.cluster.slotMap() }
+func (r *Router) SlotMap() *slotmap.Map { return r.servers.SlotMap() }
 
 // Refresh loads the slot map and returns when the new map is in use. This takes at most Options.Refresh.Timeout. The
 // error is the error of ctx, ErrClosed, or the reason why no node replied. After an error, the Router continues to use
@@ -119,7 +118,7 @@ func (r *Router) Refresh(ctx context.Context) error {
 	if ctx == nil {
 		return errNilContext
 	}
-	err := r.cluster.topology.Refresh(ctx)
+	err := r.servers.Topology.Refresh(ctx)
 	if errors.Is(err, slotmap.ErrClosed) {
 		return ErrClosed
 	}
@@ -133,7 +132,7 @@ func (r *Router) Refresh(ctx context.Context) error {
 //
 // fn must not block, and must not call cancel or any Router method except SlotMap.
 func (r *Router) Subscribe(fn func(slotmap.Delta)) (cancel func()) {
-	return r.cluster.topology.Subscribe(fn)
+	return r.servers.Topology.Subscribe(fn)
 }
 
 // PoolStats returns connection statistics for all nodes, in the type that go-redis uses:
@@ -143,7 +142,7 @@ func (r *Router) Subscribe(fn func(slotmap.Delta)) (cancel func()) {
 //   - IdleConns is the number of free dedicated connections. Commands such as BLPOP use these connections.
 //   - StaleConns is always 0.
 func (r *Router) PoolStats() *redis.PoolStats {
-	stats := poolStats(r.cluster.nodes.All())
+	stats := poolStats(r.servers.Nodes.All())
 	stats.Hits = uint32(r.stats.connHits(r.perCPU))
 	return stats
 }
@@ -154,10 +153,10 @@ func (r *Router) PoolStats() *redis.PoolStats {
 // You must call release() after the last call, and must not use the context afterwards. Calling release() again is
 // harmless. Shutdown waits for release(), but Close does not.
 func (r *Router) Hold(ctx context.Context) (held context.Context, release func(), err error) {
-	if err := r.life.enter(ctx); err != nil {
+	if err := r.life.Enter(ctx); err != nil {
 		return nil, nil, err
 	}
-	return r.life.held(ctx), sync.OnceFunc(r.life.leave), nil
+	return r.life.Held(ctx), sync.OnceFunc(r.life.Leave), nil
 }
 
 // Shutdown closes the router gracefully. It rejects new calls, but lets running calls and batches finish.
@@ -168,16 +167,16 @@ func (r *Router) Shutdown(ctx context.Context) error {
 	if ctx == nil {
 		return errNilContext
 	}
-	err := r.life.drain(ctx)
+	err := r.life.Drain(ctx)
 	r.Close()
 	return err
 }
 
 // Close ends all calls with ErrClosed and closes all connections. It may be called more than once.
 func (r *Router) Close() {
-	r.life.end()
-	r.cluster.close()
-	r.life.awaitGoroutines()
+	r.life.End()
+	r.servers.Close()
+	r.life.AwaitGoroutines()
 	r.trace.flush()
 }
 

@@ -283,7 +283,7 @@ func (r *Router) node(snap *placement.Snapshot, at int, to *route) (*node.Node, 
 		}
 		return nil, ErrUncovered
 	}
-	if n := r.cluster.nodes.Follow(target); n != nil {
+	if n := r.servers.Nodes.Follow(target); n != nil {
 		return n, nil
 	}
 	return nil, errNodeLeft

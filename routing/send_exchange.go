@@ -14,6 +14,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/internal/client/conn"
 	"github.com/slotmesh/slotmesh/internal/client/decode"
+	"github.com/slotmesh/slotmesh/internal/client/deployment"
 	"github.com/slotmesh/slotmesh/internal/client/errtext"
 	"github.com/slotmesh/slotmesh/internal/client/node"
 )
@@ -214,7 +215,7 @@ func (e *exchange) submit() {
 	for e.conn != nil {
 		if e.node.Demoted.Load() && !e.query {
 			e.giveBack()
-			e.err = errDemoted
+			e.err = deployment.ErrDemoted
 			return
 		}
 		if e.conn.NotMaster && e.writes {

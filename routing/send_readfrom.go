@@ -146,7 +146,7 @@ func (h *home) is(addr string) bool { return addr == h.addr }
 
 // borrowHome sends all reads of a call with a script to the home, unless another call has it. calls.put gives it back.
 func (r *Router) borrowHome(c *call, all round) {
-	if r.opts.MasterName == "" || c.reads != ReadReplica && c.reads != PreferReplica {
+	if !r.servers.Rules().ReplicasHaveAllKeys || c.reads != ReadReplica && c.reads != PreferReplica {
 		return
 	}
 	const script = FromReplica | Distrusted
@@ -253,13 +253,13 @@ func (e *exchange) refused() bool { return isErrorReply(e.wire.Reply(e.wire.Answ
 // readsFromReplicas reports whether the commands that a cluster runs only on masters, such as KEYS and the scans, follow
 // ReadFrom. Behind Sentinels each replica has all keys, and a client may be meant to keep its load off the master.
 func (r *Router) readsFromReplicas(ctx context.Context) bool {
-	return r.opts.MasterName != "" && r.readFrom(ctx) != ReadMaster
+	return r.servers.Rules().ReplicasHaveAllKeys && r.readFrom(ctx) != ReadMaster
 }
 
 // followsReads reports whether a replica may run a command without keys. The commands that it does not name ask about the
 // server, as INFO does, and stay with the master.
 func (r *Router) followsReads(ctx context.Context, name string) bool {
-	if r.opts.MasterName == "" {
+	if !r.servers.Rules().ReplicasHaveAllKeys {
 		return false
 	}
 	switch name {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/slotmesh/slotmesh/internal/client/conn"
+	"github.com/slotmesh/slotmesh/internal/client/lifetime"
 	"github.com/slotmesh/slotmesh/internal/client/node"
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
@@ -66,7 +67,7 @@ func (e *exchange) askForScripts(ctx context.Context) {
 			noteInfo(c, x.Reply(len(asked)))
 		}
 	}
-	if e.err = contextEnded(ctx); e.err != nil {
+	if e.err = lifetime.ContextEnded(ctx); e.err != nil {
 		e.giveBack()
 	}
 	e.submit()

@@ -153,12 +153,12 @@ func (c *statistics) read(s *counters.PerCPU) Stats {
 func (r *Router) Stats() Stats {
 	s := r.stats.read(r.perCPU)
 	s.Waiting = r.waitLimit.Waiting()
-	s.PubSub, s.Cache = PubSubStats(r.cluster.pubsub.Stats()), r.cache.stats()
+	s.PubSub, s.Cache = PubSubStats(r.servers.PubSub.Stats()), r.cache.stats()
 	s.Hedged, s.HedgesWon = r.hedge.Sent.Load(), r.hedge.Won.Load()
 	for _, hot := range r.stats.slots.Hottest() {
 		s.HotSlots = append(s.HotSlots, SlotLoad(hot))
 	}
-	for _, n := range r.cluster.nodes.All() {
+	for _, n := range r.servers.Nodes.All() {
 		s.Nodes = append(s.Nodes, statsOf(n))
 	}
 	slices.SortFunc(s.Nodes, func(a, b NodeStats) int {
@@ -285,4 +285,19 @@ func (h Histogram) Quantile(q float64) time.Duration {
 		}
 	}
 	return h.Bound(latencies - 2)
+}
+
+// PubSubStats contains the counters of the subscriptions. Several subscribers of the same channel share one
+// subscription.
+type PubSubStats struct {
+	Subscriptions int // number of subscribed channels, patterns and shard channels
+	Interrupted   int // number of subscriptions that do not receive messages at the moment
+	Conns         int // number of open connections for subscriptions
+
+	// Resubscribed counts how often a subscription was renewed after an interruption. After each renewal, the
+	// subscribers receive the confirmation of their subscription again. This is their signal that messages may have
+	// been lost.
+	Resubscribed int64
+	// Dropped is the number of messages that were dropped because a subscriber read too slowly.
+	Dropped int64
 }

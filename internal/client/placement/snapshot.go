@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/slotmesh/slotmesh/internal/client/node"
+	"github.com/slotmesh/slotmesh/internal/client/topology"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
@@ -20,6 +21,7 @@ import (
 // immutable, except for the fields `choices` and `turns`.
 type Snapshot struct {
 	Slots    *slotmap.Map
+	Rules    topology.Rules // the creator sets them before it shares the Snapshot
 	Masters  []*node.Node
 	replicas [][]*node.Node
 	Shards   [][]*node.Node // for each shard: the master, then its replicas

@@ -16,11 +16,8 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// SentinelOptions make a Tracker get its slot map from Sentinels. The map then has one shard, and Options.Seeds are the
-// addresses of Sentinels.
+// SentinelOptions let a Tracker talk to Sentinels.
 type SentinelOptions struct {
-	// MasterName is the name under which the Sentinels monitor the master.
-	MasterName string
 	// Query sends the commands to a Sentinel in one write. An error reply is only stored in its command. Query returns
 	// an error if a reply is missing.
 	Query func(ctx context.Context, addr string, cmds ...redis.Cmder) error
@@ -32,11 +29,13 @@ type SentinelOptions struct {
 	OnRefusal func(addr string, err error)
 }
 
-// sentinels is what a Tracker knows about its Sentinels.
+// A sentinelSource gets a slot map with one shard from Sentinels.
 //
 // A load asks all of them, and ends as soon as chooseMaster has enough answers. The other queries go on, and an answer
 // that brings news starts the next load. So neither a frozen Sentinel delays a load, nor is a distant one overheard.
-type sentinels struct {
+type sentinelSource struct {
+	*Tracker
+
 	mu      sync.Mutex
 	all     []*sentinel   // sorted by address
 	ours    report        // the report from which the slot map was made
@@ -51,7 +50,24 @@ type sentinels struct {
 	doubts  doubts
 }
 
-// A sentinel is one address of a Sentinel. sentinels.mu guards its fields.
+func newSentinelSource(t *Tracker) *sentinelSource {
+	s := &sentinelSource{Tracker: t, changed: make(chan struct{})}
+	s.useSentinels(nil)
+	return s
+}
+
+func (*sentinelSource) rules(*slotmap.Map) Rules {
+	return Rules{KnownByRunID: true, ReplicasHaveAllKeys: true, DemotesFromOutside: true}
+}
+
+func (s *sentinelSource) admission() Admission {
+	return Admission{ChecksRole: true, ConfirmMaster: s.confirmMaster}
+}
+
+func (*sentinelSource) check(*slotmap.Map, []string) {} // the Sentinels announce changes
+func (*sentinelSource) foundReplica()                {} // the router loads the slot map anyway
+
+// A sentinel is one address of a Sentinel. sentinelSource.mu guards its fields.
 type sentinel struct {
 	addr          string
 	last          report
@@ -74,19 +90,18 @@ const (
 	lostAfter = 5 * time.Second
 )
 
-// loadFromSentinels asks the Sentinels, and returns the slot map of the master that chooseMaster chooses.
-func (t *Tracker) loadFromSentinels(ctx context.Context) (*slotmap.Map, error) {
-	s := &t.sentinels
+// load asks the Sentinels, and returns the slot map of the master that chooseMaster chooses.
+func (s *sentinelSource) load(ctx context.Context) (*slotmap.Map, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := t.awaitTurn(ctx); err != nil {
+	if err := s.awaitTurn(ctx); err != nil {
 		return nil, err
 	}
 	s.round++
 	s.loading++
 	defer func() { s.loading, s.loaded, s.urgent = s.loading-1, time.Now(), false }()
 	for _, one := range s.all {
-		t.ask(one)
+		s.ask(one)
 	}
 	ctx, cancel := context.WithCancel(ctx) // ends the queries for roles
 	defer cancel()
@@ -97,15 +112,15 @@ func (t *Tracker) loadFromSentinels(ctx context.Context) (*slotmap.Map, error) {
 		if moves != s.moves { // the roles may be from before a failover
 			moves, roles = s.moves, make(map[string]role)
 		}
-		e := evidence{s.ours, t.opinions(round, begun, expired), roles, !s.lostAt.IsZero() && begun.Sub(s.lostAt) >= lostAfter}
+		e := evidence{s.ours, s.opinions(round, begun, expired), roles, !s.lostAt.IsZero() && begun.Sub(s.lostAt) >= lostAfter}
 		c := chooseMaster(e)
-		inDoubt := t.awaitsMaster(bestReport(e.opinions, c.master)) // asks at once, so that the master has the whole patience
+		inDoubt := s.awaitsMaster(bestReport(e.opinions, c.master)) // asks at once, so that the master has the whole patience
 		if c.final && len(c.needs) == 0 && (expired || !inDoubt) {
-			return t.adopt(c.master, e)
+			return s.adopt(c.master, e)
 		}
-		t.askRoles(ctx, c.needs, roles)
+		s.askRoles(ctx, c.needs, roles)
 		if patience == nil && !expired && c.master != "" {
-			limit, stop := t.patienceWithSentinels(ctx)
+			limit, stop := s.patienceWithSentinels(ctx)
 			defer stop()
 			patience = limit.Done()
 		}
@@ -113,20 +128,18 @@ func (t *Tracker) loadFromSentinels(ctx context.Context) (*slotmap.Map, error) {
 			expired, patience = true, nil
 		}
 		if ctx.Err() != nil {
-			t.pollSoon()
-			return nil, fmt.Errorf("%w: %w", ctx.Err(), failures(t.opinions(round, begun, true)))
+			s.pollSoon()
+			return nil, fmt.Errorf("%w: %w", ctx.Err(), failures(s.opinions(round, begun, true)))
 		}
 	}
 }
 
-// awaitTurn waits until the limit on queries allows a load, or a Sentinel names another master. The caller must hold
-// sentinels.mu.
-func (t *Tracker) awaitTurn(ctx context.Context) error {
-	s := &t.sentinels
+// awaitTurn waits until the limit on queries allows a load, or a Sentinel names another master. The caller must hold s.mu.
+func (s *sentinelSource) awaitTurn(ctx context.Context) error {
 	for s.ours.master != "" && !s.urgent && ctx.Err() == nil {
-		delay := t.queries.delay()
+		delay := s.queries.delay()
 		if delay <= 0 {
-			t.queries.add()
+			s.queries.add()
 			break
 		}
 		turn, stop := context.WithTimeout(ctx, delay)
@@ -137,7 +150,7 @@ func (t *Tracker) awaitTurn(ctx context.Context) error {
 }
 
 // await releases s.mu until a query ends, ctx ends, or the timer fires. It reports whether the timer has fired.
-func (s *sentinels) await(ctx context.Context, timer <-chan struct{}) bool {
+func (s *sentinelSource) await(ctx context.Context, timer <-chan struct{}) bool {
 	changed := s.changed
 	s.mu.Unlock()
 	defer s.mu.Lock()
@@ -150,7 +163,7 @@ func (s *sentinels) await(ctx context.Context, timer <-chan struct{}) bool {
 	return false
 }
 
-func (s *sentinels) notify() {
+func (s *sentinelSource) notify() {
 	close(s.changed)
 	s.changed = make(chan struct{})
 }
@@ -158,8 +171,8 @@ func (s *sentinels) notify() {
 // patienceWithSentinels returns a context after whose end a load does without the missing answers. At the start, calls
 // wait for the load, but a caller's short deadline is no reason to believe a minority, and neither is a busy processor.
 // Later there is a master, and a wrong move is worse than a late one.
-func (t *Tracker) patienceWithSentinels(ctx context.Context) (context.Context, context.CancelFunc) {
-	if t.sentinels.ours.master == "" {
+func (s *sentinelSource) patienceWithSentinels(ctx context.Context) (context.Context, context.CancelFunc) {
+	if s.ours.master == "" {
 		return fairtime.WithTimeout(ctx, maxTimeForSeeds)
 	}
 	if deadline, ok := ctx.Deadline(); ok {
@@ -169,9 +182,9 @@ func (t *Tracker) patienceWithSentinels(ctx context.Context) (context.Context, c
 }
 
 // opinions returns the last answers. If the load has waited long enough, a missing answer counts as a failure.
-func (t *Tracker) opinions(round uint64, begun time.Time, expired bool) (all []opinion) {
-	for _, one := range t.sentinels.all {
-		o := opinion{one.last, slices.Contains(t.opts.Seeds, one.addr), one.round < round, begun.Sub(one.namedAt) >= promotionLasts}
+func (s *sentinelSource) opinions(round uint64, begun time.Time, expired bool) (all []opinion) {
+	for _, one := range s.all {
+		o := opinion{one.last, slices.Contains(s.opts.Seeds, one.addr), one.round < round, begun.Sub(one.namedAt) >= promotionLasts}
 		if o.waiting && expired {
 			o.report, o.waiting = report{from: one.addr, err: fmt.Errorf("no answer: %w", context.DeadlineExceeded)}, false
 		}
@@ -180,16 +193,15 @@ func (t *Tracker) opinions(round uint64, begun time.Time, expired bool) (all []o
 	return all
 }
 
-// askRoles adds the roles of the given servers to the map, in the background. sentinels.mu guards the map.
-func (t *Tracker) askRoles(ctx context.Context, addrs []string, roles map[string]role) {
-	s := &t.sentinels
+// askRoles adds the roles of the given servers to the map, in the background. sentinelSource.mu guards the map.
+func (s *sentinelSource) askRoles(ctx context.Context, addrs []string, roles map[string]role) {
 	for _, addr := range addrs {
 		if _, begun := roles[addr]; begun {
 			continue
 		}
 		roles[addr] = unasked
-		t.opts.Go(func(context.Context) {
-			role := t.askRole(ctx, addr)
+		s.opts.Go(func(context.Context) {
+			role := s.askRole(ctx, addr)
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			roles[addr] = role
@@ -198,40 +210,39 @@ func (t *Tracker) askRoles(ctx context.Context, addrs []string, roles map[string
 	}
 }
 
-// ask starts a query, or lets one follow that which is running. The caller must hold sentinels.mu.
-func (t *Tracker) ask(one *sentinel) {
-	s := &t.sentinels
-	if one.again = one.asking; one.asking {
+// ask starts a query, or lets one follow that which is running. The caller must hold s.mu.
+func (s *sentinelSource) ask(one *sentinel) {
+	one.again = one.asking
+	if one.asking {
 		return
 	}
 	one.asking = true
 	round := s.round
-	t.opts.Go(func(ctx context.Context) {
-		r := t.askSentinel(ctx, one.addr)
+	s.opts.Go(func(ctx context.Context) {
+		r := s.askSentinel(ctx, one.addr)
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		t.noteAnswer(one, r)
-		if one.round, one.asking = round, false; one.again && slices.Contains(s.all, one) {
-			t.ask(one)
+		s.noteAnswer(one, r)
+		one.round, one.asking = round, false
+		if one.again && slices.Contains(s.all, one) {
+			s.ask(one)
 		}
 		s.notify()
 	})
 }
 
 // askAgain asks the Sentinel at addr outside a load.
-func (t *Tracker) askAgain(addr string) {
-	s := &t.sentinels
+func (s *sentinelSource) askAgain(addr string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if i := slices.IndexFunc(s.all, func(one *sentinel) bool { return one.addr == addr }); i >= 0 {
-		t.ask(s.all[i])
+		s.ask(s.all[i])
 	}
 }
 
-// noteAnswer stores r, and starts a load if it has news that no running load will see. The caller must hold
-// sentinels.mu.
-func (t *Tracker) noteAnswer(one *sentinel, r report) {
-	s, old := &t.sentinels, one.last
+// noteAnswer stores r, and starts a load if it has news that no running load will see. The caller must hold s.mu.
+func (s *sentinelSource) noteAnswer(one *sentinel, r report) {
+	old := one.last
 	one.last = r
 	moved := r.master != "" && r.master != one.named && r.master != s.ours.master && s.ours.master != ""
 	if r.master != "" && r.master != one.named {
@@ -244,39 +255,39 @@ func (t *Tracker) noteAnswer(one *sentinel, r report) {
 	case s.loading > 0 || s.ours.master == "":
 	case moved:
 		s.urgent = true
-		t.opts.Go(func(ctx context.Context) { _ = t.Refresh(ctx) }) // Options.Refresh.OnRefresh reports the error
+		s.opts.Go(func(ctx context.Context) { _ = s.Refresh(ctx) }) // Options.Refresh.OnRefresh reports the error
 	case r.master != old.master || r.epoch != old.epoch || r.unlinked != old.unlinked ||
 		!slices.Equal(r.replicas, old.replicas) || !slices.Equal(r.doubted, old.doubted) || !maps.Equal(r.others, old.others):
-		t.RefreshSoon()
+		s.RefreshSoon()
 	}
 }
 
-// adopt ends a load with the chosen master. The caller must hold sentinels.mu.
-func (t *Tracker) adopt(master string, e evidence) (*slotmap.Map, error) {
-	s, best := &t.sentinels, bestReport(e.opinions, master)
+// adopt ends a load with the chosen master. The caller must hold s.mu.
+func (s *sentinelSource) adopt(master string, e evidence) (*slotmap.Map, error) {
+	best := bestReport(e.opinions, master)
 	if e.roles[master] != unreachable {
 		s.lostAt = time.Time{}
 	} else if s.lostAt.IsZero() {
 		s.lostAt = time.Now()
 	}
 	if len(e.roles) > 0 || best.unlinked { // no event tells when a role changes or a link returns
-		t.pollSoon()
+		s.pollSoon()
 	}
 	if best.master == "" {
 		return nil, failures(e.opinions)
 	}
-	slots, err := oneShard(master, t.readersOf(best)...)
+	slots, err := oneShard(master, s.readersOf(best)...)
 	if err != nil {
 		return nil, fmt.Errorf("the Sentinel at %s: %w", best.from, err)
 	}
 	s.ours = best
-	addrs := t.useSentinels(t.learntSentinels(master, e.opinions))
+	addrs := s.useSentinels(s.learntSentinels(master, e.opinions))
 	for _, one := range s.all {
 		if one.stopListening == nil {
-			one.stopListening = t.startListening(one.addr)
+			one.stopListening = s.startListening(one.addr)
 		}
 	}
-	t.opts.Sentinel.OnChange(addrs)
+	s.opts.Sentinel.OnChange(addrs)
 	return slots, nil
 }
 
@@ -291,32 +302,31 @@ func failures(opinions []opinion) (errs loadError) {
 	return errs
 }
 
-// pollSoon starts a load after pollEvery. The caller must hold sentinels.mu.
-func (t *Tracker) pollSoon() {
-	s := &t.sentinels
+// pollSoon starts a load after pollEvery. The caller must hold s.mu.
+func (s *sentinelSource) pollSoon() {
 	if s.polling {
 		return
 	}
 	s.polling = true
-	t.opts.Go(func(ctx context.Context) {
+	s.opts.Go(func(ctx context.Context) {
 		_ = sleep.For(ctx, pollEvery)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.polling = false
-		t.RefreshSoon()
+		s.RefreshSoon()
 	})
 }
 
 // learntSentinels returns the Sentinels of the master, except those that are seeds under another address. A single seed
 // is no such exception: it is often a service address, at which each connection reaches another Sentinel.
-func (t *Tracker) learntSentinels(master string, opinions []opinion) (addrs []string) {
+func (s *sentinelSource) learntSentinels(master string, opinions []opinion) (addrs []string) {
 	ids, ofSeeds := make(map[string]string), make(map[string]bool)
 	for _, o := range opinions {
 		if o.master == master {
 			maps.Copy(ids, o.others)
 			ids[o.from] = o.id // no Sentinel lists itself
 		}
-		if o.seed && o.master == master && o.id != "" && len(t.opts.Seeds) > 1 {
+		if o.seed && o.master == master && o.id != "" && len(s.opts.Seeds) > 1 {
 			ofSeeds[o.id] = true
 		}
 	}
@@ -325,10 +335,9 @@ func (t *Tracker) learntSentinels(master string, opinions []opinion) (addrs []st
 }
 
 // useSentinels makes the Tracker use the seeds and the given Sentinels, and returns their addresses. The caller must
-// hold sentinels.mu.
-func (t *Tracker) useSentinels(learnt []string) (addrs []string) {
-	s := &t.sentinels
-	addrs = slices.Compact(slices.Sorted(slices.Values(slices.Concat(t.opts.Seeds, learnt))))
+// hold s.mu.
+func (s *sentinelSource) useSentinels(learnt []string) (addrs []string) {
+	addrs = slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.opts.Seeds, learnt))))
 	all := make([]*sentinel, len(addrs))
 	for _, one := range s.all {
 		if i, kept := slices.BinarySearch(addrs, one.addr); kept {
@@ -346,22 +355,21 @@ func (t *Tracker) useSentinels(learnt []string) (addrs []string) {
 	return addrs
 }
 
-// ReportedRunID returns the run ID that the Sentinels have last reported for the server at addr, or "".
-func (t *Tracker) ReportedRunID(addr string) string {
-	t.sentinels.mu.Lock()
-	defer t.sentinels.mu.Unlock()
-	return t.sentinels.ours.runIDs[addr]
+// runID returns the run ID that the Sentinels have last reported for the server at addr, or "".
+func (s *sentinelSource) runID(addr string) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.ours.runIDs[addr]
 }
 
 // confirmedFor is how long a load confirms the master for new connections. Many of them often open together.
 const confirmedFor = 250 * time.Millisecond
 
-// ConfirmMaster asks the Sentinels before a new connection to the master is used, as Redis's guidelines for clients
+// confirmMaster asks the Sentinels before a new connection to the master is used, as Redis's guidelines for clients
 // demand. The server may be an old master that has restarted, and the event about its successor may have been lost.
 //
 // It waits for a limited time, and not at all if no Sentinel has answered last time: the client then keeps its master.
-func (t *Tracker) ConfirmMaster(ctx context.Context) {
-	s := &t.sentinels
+func (s *sentinelSource) confirmMaster(ctx context.Context) {
 	s.mu.Lock()
 	recent := time.Since(s.loaded) < confirmedFor
 	silent := !slices.ContainsFunc(s.all, func(one *sentinel) bool { return one.last.master != "" })
@@ -369,10 +377,10 @@ func (t *Tracker) ConfirmMaster(ctx context.Context) {
 	switch {
 	case recent:
 	case silent:
-		t.RefreshSoon()
+		s.RefreshSoon()
 	default:
 		ctx, cancel := fairtime.WithTimeout(ctx, timeForSeeds(ctx))
 		defer cancel()
-		_ = t.Refresh(ctx) // Options.Refresh.OnRefresh reports the error
+		_ = s.Refresh(ctx) // Options.Refresh.OnRefresh reports the error
 	}
 }

@@ -37,24 +37,24 @@ const (
 //
 // The client listens to every Sentinel, because any of them may be cut off from the others. An event only triggers
 // queries, so an outdated Sentinel cannot do harm.
-func (t *Tracker) startListening(addr string) (stop context.CancelFunc) {
+func (s *sentinelSource) startListening(addr string) (stop context.CancelFunc) {
 	ctx, stop := context.WithCancel(context.Background())
-	t.opts.Go(func(client context.Context) {
+	s.opts.Go(func(client context.Context) {
 		defer context.AfterFunc(client, stop)()
 		var lost time.Time // when the last subscription that has lasted for a while ended
 		for refused := false; ctx.Err() == nil; {
-			if nc, err := t.opts.Sentinel.Dial(ctx, addr); err == nil {
+			if nc, err := s.opts.Sentinel.Dial(ctx, addr); err == nil {
 				begun := time.Now()
-				refusal := t.listen(ctx, addr, nc)
+				refusal := s.listen(ctx, addr, nc)
 				if refusal != nil && !refused {
-					t.opts.Sentinel.OnRefusal(addr, refusal)
+					s.opts.Sentinel.OnRefusal(addr, refusal)
 				}
 				if refused = refusal != nil; time.Since(begun) > pollEvery {
 					lost = time.Now()
 				}
-				t.askAgain(addr) // a proxy may answer queries, but close subscriptions
+				s.askAgain(addr) // a proxy may answer queries, but close subscriptions
 				for i := 0; refused && i < pollsAfterRefusal && pause(ctx, pollEvery); i++ {
-					t.askAgain(addr)
+					s.askAgain(addr)
 				}
 			}
 			pause(ctx, min(max(time.Since(lost)/4, pollEvery/10), pollEvery)) // a Sentinel that restarts is soon back
@@ -71,7 +71,7 @@ func pause(ctx context.Context, d time.Duration) bool { return sleep.For(ctx, d-
 //
 // Only the names in the events matter. Each is on a line of its own in both versions of RESP, so lines are all that
 // listen parses.
-func (t *Tracker) listen(ctx context.Context, addr string, nc net.Conn) (refusal error) {
+func (s *sentinelSource) listen(ctx context.Context, addr string, nc net.Conn) (refusal error) {
 	defer nc.Close()
 	defer context.AfterFunc(ctx, func() { _ = nc.Close() })()
 	send := func(args ...any) {
@@ -89,16 +89,16 @@ func (t *Tracker) listen(ctx context.Context, addr string, nc net.Conn) (refusal
 		case first && strings.HasPrefix(line, "-"):
 			return errors.New(line[1:])
 		case first:
-			t.askAgain(addr) // for the events that came before the subscription
+			s.askAgain(addr) // for the events that came before the subscription
 		case strings.HasPrefix(line, "$"):
 		case !strings.Contains(line, " "):
 			event = line
-		case !slices.Contains(strings.Fields(line), t.opts.Sentinel.MasterName):
+		case !slices.Contains(strings.Fields(line), s.opts.MasterName):
 		case slices.Contains(newMasterEvents, any(event)):
-			t.askAgain(addr)
-			t.RefreshSoon() // behind a service address, the queries may reach another Sentinel
+			s.askAgain(addr)
+			s.RefreshSoon() // behind a service address, the queries may reach another Sentinel
 		default:
-			t.RefreshSoon()
+			s.RefreshSoon()
 		}
 		expect()
 		ping.Reset(pingSentinelEvery)

@@ -193,8 +193,9 @@ func (w *world) connect(seeds ...string) (tracker *Tracker, closeIt func()) {
 	c := newCluster(1)
 	opts := c.options()
 	opts.Seeds, opts.Query, opts.Refresh = seeds, w.queryServer, slotmap.CacheOptions{Period: -1}
-	opts.Sentinel = &SentinelOptions{
-		MasterName: "main", Query: w.querySentinel, Dial: w.dial, OnChange: func([]string) {},
+	opts.MasterName = "main"
+	opts.Sentinel = SentinelOptions{
+		Query: w.querySentinel, Dial: w.dial, OnChange: func([]string) {},
 		OnRefusal: func(addr string, _ error) { w.change(func() { w.refusals = append(w.refusals, addr) }) },
 	}
 	tracker = New(opts)
@@ -342,7 +343,7 @@ func (m *model) write(d time.Duration) {
 		var server *plainServer
 		look := func() { m.change(func() { server = m.servers[m.tracker.Load().Master(0)] }) }
 		if look(); server != nil && server != m.conn {
-			m.tracker.ConfirmMaster(context.Background())
+			m.tracker.Admission().ConfirmMaster(context.Background())
 			look()
 		}
 		if m.conn = server; server == nil || server.frozen || server.role != "master" {

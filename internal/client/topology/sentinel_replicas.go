@@ -9,7 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// doubts is what the master has said about the replicas that report.doubted names. sentinels.mu guards it.
+// doubts is what the master has said about the replicas that report.doubted names. sentinelSource.mu guards it.
 //
 // The master is asked in the background, because no later load may wait for one that has failed.
 type doubts struct {
@@ -25,9 +25,8 @@ type doubts struct {
 // keyOf names a server, so that another one at its address does not inherit the trust.
 func (r *report) keyOf(addr string) string { return addr + " " + r.runIDs[addr] }
 
-// awaitsMaster reports whether the first load should wait for the master's word. The caller must hold sentinels.mu.
-func (t *Tracker) awaitsMaster(r report) bool {
-	s := &t.sentinels
+// awaitsMaster reports whether the first load should wait for the master's word. The caller must hold s.mu.
+func (s *sentinelSource) awaitsMaster(r report) bool {
 	if s.ours.master != "" || len(r.doubted) == 0 {
 		return false
 	}
@@ -36,25 +35,25 @@ func (t *Tracker) awaitsMaster(r report) bool {
 		for _, addr := range r.doubted {
 			s.doubts.presumed = append(s.doubts.presumed, r.keyOf(addr))
 		}
-		t.askMaster(r)
+		s.askMaster(r)
 	}
 	return s.doubts.asking
 }
 
-// readersOf returns the replicas that may get reads. The caller must hold sentinels.mu.
-func (t *Tracker) readersOf(r report) []string {
-	d := &t.sentinels.doubts
+// readersOf returns the replicas that may get reads. The caller must hold s.mu.
+func (s *sentinelSource) readersOf(r report) []string {
+	d := &s.doubts
 	trusting := func(keys []string) []string {
 		return slices.DeleteFunc(slices.Clone(r.replicas), func(addr string) bool {
 			return slices.Contains(r.doubted, addr) && !slices.Contains(keys, r.keyOf(addr))
 		})
 	}
-	if len(r.doubted) > 0 && !d.asking && t.sentinels.ours.master != "" { // the first load has just asked
-		t.askMaster(r)
+	if len(r.doubted) > 0 && !d.asking && s.ours.master != "" { // the first load has just asked
+		s.askMaster(r)
 	}
 	readers := trusting(d.listed)
 	if len(readers) < len(r.replicas) { // no event tells when a replica connects, or the master answers again
-		t.pollSoon()
+		s.pollSoon()
 	}
 	if len(readers) == 0 {
 		return trusting(d.presumed)
@@ -62,13 +61,12 @@ func (t *Tracker) readersOf(r report) []string {
 	return readers
 }
 
-// askMaster begins to update doubts.listed. The caller must hold sentinels.mu.
-func (t *Tracker) askMaster(r report) {
-	s := &t.sentinels
+// askMaster begins to update doubts.listed. The caller must hold s.mu.
+func (s *sentinelSource) askMaster(r report) {
 	s.doubts.asking = true
 	first := s.doubts.master
-	t.opts.Go(func(ctx context.Context) {
-		connected, answered := t.queryReplicas(ctx, r.master)
+	s.opts.Go(func(ctx context.Context) {
+		connected, answered := s.queryReplicas(ctx, r.master)
 		var listed []string
 		for _, addr := range r.doubted {
 			if slices.Contains(connected, addr) {
@@ -81,8 +79,9 @@ func (t *Tracker) askMaster(r report) {
 			return
 		}
 		if answered && (s.doubts.presumed != nil || !slices.Equal(listed, s.doubts.listed)) {
-			if s.doubts.listed, s.doubts.presumed = listed, nil; s.ours.master != "" {
-				t.RefreshSoon()
+			s.doubts.listed, s.doubts.presumed = listed, nil
+			if s.ours.master != "" {
+				s.RefreshSoon()
 			}
 		}
 		s.doubts.asking = false
@@ -91,17 +90,17 @@ func (t *Tracker) askMaster(r report) {
 }
 
 // queryReplicas returns the addresses of the replicas that are connected to the master. A refusal is an empty answer.
-func (t *Tracker) queryReplicas(ctx context.Context, master string) (addrs []string, answered bool) {
-	ctx, cancel := t.limitQuery(ctx)
+func (s *sentinelSource) queryReplicas(ctx context.Context, master string) (addrs []string, answered bool) {
+	ctx, cancel := s.limitQuery(ctx)
 	defer cancel()
 	role := redis.NewSliceCmd(ctx, "role")
-	if err := t.opts.Query(ctx, master, role); len(role.Val()) != 3 {
-		return nil, !t.mayAnswerLater(err)
+	if err := s.opts.Query(ctx, master, role); len(role.Val()) != 3 {
+		return nil, !s.mayAnswerLater(err)
 	}
 	replicas, _ := role.Val()[2].([]any)
 	if len(replicas) == 0 { // a master answers ROLE while it loads its data, but accepts no replica yet
-		err := t.opts.Query(ctx, master, redis.NewStatusCmd(ctx, "ping"))
-		return nil, err == nil || !t.mayAnswerLater(err)
+		err := s.opts.Query(ctx, master, redis.NewStatusCmd(ctx, "ping"))
+		return nil, err == nil || !s.mayAnswerLater(err)
 	}
 	for _, replica := range replicas {
 		if fields, _ := replica.([]any); len(fields) >= 2 {

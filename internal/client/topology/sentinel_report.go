@@ -45,14 +45,14 @@ func (errNoSuchMaster) RedisError()   {}
 //
 // The Sentinel that leads a failover raises the epoch when the replica is promoted, but SENTINEL MASTER shows the old
 // address until the failover has ended. The epoch is asked first, so that a new epoch never comes with an old address.
-func (t *Tracker) askSentinel(ctx context.Context, addr string) report {
-	ctx, cancel := t.limitQuery(ctx)
+func (s *sentinelSource) askSentinel(ctx context.Context, addr string) report {
+	ctx, cancel := s.limitQuery(ctx)
 	defer cancel()
-	name := t.opts.Sentinel.MasterName
+	name := s.opts.MasterName
 	ask := func(subcommand string) *redis.Cmd { return redis.NewCmd(ctx, "sentinel", subcommand, name) }
 	state, master, replicas, others := ask("master"), ask("get-master-addr-by-name"), ask("replicas"), ask("sentinels")
 	id := redis.NewCmd(ctx, "sentinel", "myid")
-	err := t.opts.Sentinel.Query(ctx, addr, state, master, replicas, others, id)
+	err := s.opts.Sentinel.Query(ctx, addr, state, master, replicas, others, id)
 	pair, _ := master.Val().([]any)
 	switch {
 	case err != nil:
@@ -88,7 +88,8 @@ func (r *report) addServers(master any, replicas []any) {
 	r.runIDs = make(map[string]string)
 	for _, server := range append([]any{master}, replicas...) {
 		r.servers = append(r.servers, addrOf(server))
-		if r.runIDs[addrOf(server)] = textOf(server, "runid"); hasFlag(server, "s_down") {
+		r.runIDs[addrOf(server)] = textOf(server, "runid")
+		if hasFlag(server, "s_down") {
 			r.down = append(r.down, addrOf(server))
 		}
 	}
@@ -174,16 +175,16 @@ func numberOf(m any, name string, missing int64) int64 {
 }
 
 // askRole asks the server at addr for its role. It tries HELLO first, which no ACL can refuse.
-func (t *Tracker) askRole(ctx context.Context, addr string) role {
-	ctx, cancel := t.limitQuery(ctx)
+func (s *sentinelSource) askRole(ctx context.Context, addr string) role {
+	ctx, cancel := s.limitQuery(ctx)
 	defer cancel()
 	hello := redis.NewCmd(ctx, "hello")
-	if t.mayAnswerLater(t.opts.Query(ctx, addr, hello)) {
+	if s.mayAnswerLater(s.opts.Query(ctx, addr, hello)) {
 		return unreachable
 	}
 	name := textOf(hello.Val(), "role")
 	if name == "" {
-		name = t.queryRole(ctx, addr)
+		name = s.queryRole(ctx, addr)
 	}
 	if name == "replica" || name == "slave" {
 		return isReplica

@@ -255,9 +255,10 @@ func TestQuietSentinelsGetOneSubscriptionAndNoQueries(t *testing.T) {
 		w.change(func() { w.queries = 0 })
 		time.Sleep(time.Minute)
 		w.change(func() { require.Zero(t, w.queries) })
-		tracker.sentinels.mu.Lock()
-		defer tracker.sentinels.mu.Unlock()
-		require.Len(t, tracker.sentinels.all, 3, "each is known by its name and by its IP address")
+		sentinels := tracker.source.(*sentinelSource)
+		sentinels.mu.Lock()
+		defer sentinels.mu.Unlock()
+		require.Len(t, sentinels.all, 3, "each is known by its name and by its IP address")
 	})
 }
 
@@ -339,7 +340,7 @@ func TestNewConnectionWaitsForSentinelsOnlyWhileSomeAnswer(t *testing.T) {
 				s.master = "new:1" // without an event
 			}
 		})
-		tracker.ConfirmMaster(context.Background())
+		tracker.Admission().ConfirmMaster(context.Background())
 		require.Equal(t, "new:1", tracker.Load().Master(0))
 
 		time.Sleep(time.Minute)
@@ -351,7 +352,7 @@ func TestNewConnectionWaitsForSentinelsOnlyWhileSomeAnswer(t *testing.T) {
 		for _, want := range []time.Duration{maxTimeForSeeds, 0} {
 			time.Sleep(time.Minute)
 			begun := time.Now()
-			tracker.ConfirmMaster(context.Background())
+			tracker.Admission().ConfirmMaster(context.Background())
 			require.Equal(t, want, time.Since(begun))
 		}
 		require.Equal(t, "new:1", tracker.Load().Master(0))

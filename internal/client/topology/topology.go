@@ -1,22 +1,19 @@
-// Package topology keeps the slot map of a cluster up to date.
+// Package topology keeps the slot map of a deployment up to date, and says which [Rules] hold there.
 //
-// A [Tracker] loads the slot map from the nodes. When one node reports a change, the Tracker asks other nodes and
-// believes the majority. If there is no majority, it believes the master with the highest config epoch. While a
-// master is unavailable, the Tracker checks whether a replica has taken over. The Tracker can also ask nodes for
-// their availability zones.
+// A [Tracker] gets the map from one of three sources. Each has the files that begin with its name:
 //
-// The Tracker ignores nodes of other clusters. At the start, it chooses the cluster that most seeds belong to.
-// Later it recognizes this cluster by the IDs of the nodes: see [Tracker.CheckNode].
+//   - cluster: the nodes vote on each change, and config epochs decide if there is no majority. The source chooses the
+//     cluster that most seeds belong to, and later recognizes it by the IDs of its nodes.
+//   - sentinel: the Sentinels vote on the master of one shard.
+//   - plain: one address serves all keys, and may lead to another server after a failover.
 //
-// A master with replicas behind Sentinels is a slot map with one shard from another source: see [SentinelOptions].
-//
-// The package has no connections of its own. It queries nodes with a function in [Options].
+// While a master is unavailable, the Tracker checks whether a replica has taken over. It can also ask nodes for their
+// availability zones. The package has no connections of its own. It queries nodes with the functions in [Options].
 package topology
 
 import (
 	"cmp"
 	"context"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -24,54 +21,23 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/slotmesh/slotmesh/internal/client/fairtime"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// Options configure a Tracker. All functions must be safe for concurrent use, and all except Load are required.
+// Options configure a Tracker. All functions must be safe for concurrent use.
 type Options struct {
-	// Seeds are the addresses (host:port) to query when no slot map is known yet. Later they are queried together with
-	// the nodes of the slot map. At least one seed is required.
-	Seeds []string
+	Deployment
 
-	// Load is an optional function that supplies the slot map. If it is set, the Tracker does not ask the nodes for
-	// the map, and Seeds may be empty.
-	Load func(ctx context.Context) (*slotmap.Map, error)
-
-	// AllowStandalone makes the Tracker accept a server without cluster mode, if this server is the only seed. The slot
-	// map then says that the server serves all slots.
-	AllowStandalone bool
-
-	// Standalone says that the only seed is a server without cluster mode. The Tracker does not ask it for a slot map.
-	Standalone bool
-
-	// PrefersStandalone, with AllowStandalone, takes a plain server for what it is even if it answers CLUSTER SLOTS.
-	PrefersStandalone bool
-
-	// AnyServer lets the seed of Standalone be any one server, such as a Sentinel or a node of a cluster.
-	AnyServer bool
-
-	// Sentinel, if set, makes the Tracker get the slot map from Sentinels.
-	Sentinel *SentinelOptions
-
-	// Endpoint is required with Standalone and AllowStandalone.
+	// Sentinel and Endpoint are needed only for their kinds of deployment.
+	Sentinel SentinelOptions
 	Endpoint EndpointOptions
 
-	// StandaloneAdvice is the setting that the error about a server without cluster mode recommends.
-	StandaloneAdvice string
-
-	// SkipClusterCheck makes the Tracker treat all servers as nodes of its cluster.
-	SkipClusterCheck bool
-
-	// NewClusterAfter is how long the Tracker waits before it switches to another cluster. It switches only if most
-	// seeds belong to the other cluster, and no node of the old cluster sends a slot map. The default is 10 s.
-	// With a negative value, the Tracker never switches.
-	NewClusterAfter time.Duration
-
-	// TryConnect opens a new connection to addr and closes it again. If Tracker.CheckNode rejects the connection, the
+	// TryConnect opens a new connection to addr and closes it again. If Admission.CheckNode rejects the connection, the
 	// returned error must wrap the error of CheckNode.
 	TryConnect func(ctx context.Context, addr string) error
 
-	// Reconnect replaces the open connections to addr, so that Tracker.CheckNode is called again.
+	// Reconnect replaces the open connections to addr, so that Admission.CheckNode is called again.
 	Reconnect func(addr string)
 
 	// OnForeignNode is called when the server at addr turns out not to belong to the cluster. The node ID may be empty.
@@ -107,12 +73,13 @@ type Options struct {
 	Refresh slotmap.CacheOptions
 }
 
-// A Tracker keeps the slot map of a cluster up to date. It is safe for concurrent use.
+// A Tracker keeps the slot map up to date. It is safe for concurrent use.
 //
 // The embedded Cache provides Close, and the methods to read, refresh and correct the map.
 type Tracker struct {
 	*slotmap.Cache
-	opts Options
+	opts   Options
+	source source
 
 	// The field `known` holds the same slot map as t.Cache. A subscription to the Cache keeps it up to date.
 	//
@@ -120,17 +87,12 @@ type Tracker struct {
 	// returns, and at that point t.Cache is still nil.
 	known atomic.Pointer[slotmap.Map]
 	// The field `first` passes the initial slot map to the Cache. LoadFirst stores the map here, and the next call of
-	// Tracker.source takes it.
+	// Tracker.loadForCache takes it.
 	first atomic.Pointer[slotmap.Map]
 
-	sentinels      sentinels
-	endpoint       endpoint
-	members        membership
-	watchingSeeds  atomic.Bool               // the goroutine of watchSeeds is running
-	nextCluster    atomic.Pointer[seedGroup] // cluster to switch to when the slot map is next loaded; usually nil
+	lastCheck      atomic.Pointer[time.Time] // start of the last Check
 	admitBusyUntil atomic.Pointer[time.Time] // see AdmitBusyNodes
 
-	checks    checks
 	queries   rateLimit
 	newMaster atomic.Pointer[string] // address of a replica that took over; the next load queries it first
 
@@ -142,15 +104,10 @@ type Tracker struct {
 func New(opts Options) *Tracker {
 	opts.Seeds = slices.Compact(slices.Sorted(slices.Values(opts.Seeds))) // remove duplicates, so that no seed votes twice
 	t := &Tracker{opts: opts, watched: make(map[string]bool)}
-	t.members.servers = make(map[string]*server)
-	if opts.Sentinel != nil {
-		t.sentinels.changed = make(chan struct{})
-		t.useSentinels(nil)
-	}
-	t.checks.master = rand.N(1 << 30)
+	t.source = newSource(t)
 	t.queries.unlimited = opts.Refresh.MinInterval < 0
-	opts.Refresh.Timeout = cmp.Or(opts.Refresh.Timeout, -1) // see Tracker.source
-	t.Cache = slotmap.NewCache(t.source, opts.Refresh)
+	opts.Refresh.Timeout = cmp.Or(opts.Refresh.Timeout, -1) // see Tracker.loadForCache
+	t.Cache = slotmap.NewCache(t.loadForCache, opts.Refresh)
 	t.Subscribe(func(d slotmap.Delta) { t.known.Store(d.To) })
 	return t
 }
@@ -160,7 +117,7 @@ func New(opts Options) *Tracker {
 // To get these details, LoadFirst queries the seeds itself, with ctx, and then hands the map to the Cache. If it only
 // called Refresh, the error would say no more than that ctx has ended.
 func (t *Tracker) LoadFirst(ctx context.Context) error {
-	slots, err := t.load(ctx)
+	slots, err := t.source.load(ctx)
 	if err != nil {
 		return err
 	}
@@ -168,8 +125,8 @@ func (t *Tracker) LoadFirst(ctx context.Context) error {
 	return t.Refresh(ctx)
 }
 
-// The method `source` loads the slot map. The slotmap.Cache uses this method as its slotmap.Source.
-func (t *Tracker) source(ctx context.Context) (*slotmap.Map, error) {
+// loadForCache is the slotmap.Source of t.Cache.
+func (t *Tracker) loadForCache(ctx context.Context) (*slotmap.Map, error) {
 	if slots := t.first.Swap(nil); slots != nil && t.known.Load() == nil { // a map that was loaded meanwhile may be newer
 		return slots, nil
 	}
@@ -178,5 +135,67 @@ func (t *Tracker) source(ctx context.Context) (*slotmap.Map, error) {
 		ctx, cancel = context.WithTimeout(ctx, loadTimeout+t.opts.TimeToConnect())
 		defer cancel()
 	}
-	return t.load(ctx)
+	return t.source.load(ctx)
+}
+
+// Rules returns the rules that hold with a slot map. slots is nil before the first one.
+func (t *Tracker) Rules(slots *slotmap.Map) Rules { return t.source.rules(slots) }
+
+// Admission returns what a new connection must pass.
+func (t *Tracker) Admission() Admission { return t.source.admission() }
+
+// FoundReplica is called when a server that the client uses as a master has replied as a replica.
+func (t *Tracker) FoundReplica() { t.source.foundReplica() }
+
+// ReportedRunID returns the run ID that others have last reported for the server at addr, or "".
+func (t *Tracker) ReportedRunID(addr string) string { return t.source.runID(addr) }
+
+// Check looks in the background for changes that no error reply would show, such as a node that has left the cluster. It
+// covers the masters and the given replicas.
+func (t *Tracker) Check(replicas ...string) {
+	t.lastCheck.Store(new(time.Now()))
+	if known := t.known.Load(); known != nil {
+		t.source.check(known, replicas)
+	}
+}
+
+const checkEvery = time.Second
+
+// CheckSoon calls Check, unless the last check began less than checkEvery ago.
+func (t *Tracker) CheckSoon() {
+	last := t.lastCheck.Load()
+	due := last == nil || time.Since(*last) >= checkEvery
+	if due && t.lastCheck.CompareAndSwap(last, new(time.Now())) {
+		t.Check()
+	}
+}
+
+// Moved is like MovedAll, for one slot.
+func (t *Tracker) Moved(slot uint16, addr string, from *slotmap.Map) bool {
+	return t.MovedAll([]slotmap.Moved{{Slot: slot, Addr: addr}}, from) > 0
+}
+
+// MovedAll stores redirections in the slot map, unless Rules.FixedMap forbids that.
+func (t *Tracker) MovedAll(moved []slotmap.Moved, from *slotmap.Map) int {
+	if t.Rules(from).FixedMap {
+		return 0
+	}
+	return t.Cache.MovedAll(moved, from)
+}
+
+// Each of these limits comes on top of Options.TimeToConnect.
+const (
+	queryTimeout = 2 * time.Second // for the answer of one node
+	loadTimeout  = 5 * time.Second // for a whole load, unless Options.Refresh has a Timeout
+)
+
+// limitQuery returns the context for a query to one node.
+func (t *Tracker) limitQuery(ctx context.Context) (context.Context, context.CancelFunc) {
+	return fairtime.WithTimeout(ctx, queryTimeout+t.opts.TimeToConnect())
+}
+
+// mayAnswerLater reports whether a query has failed with a temporary error.
+func (t *Tracker) mayAnswerLater(err error) bool {
+	_, replied := err.(redis.Error)
+	return err != nil && (!replied || t.opts.Temporary(err))
 }

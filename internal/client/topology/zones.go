@@ -57,12 +57,6 @@ func (t *Tracker) queryZone(ctx context.Context, addr string) (zone string, ok b
 	return "", !t.mayAnswerLater(err)
 }
 
-// mayAnswerLater reports whether a query has failed with a temporary error.
-func (t *Tracker) mayAnswerLater(err error) bool {
-	_, replied := err.(redis.Error)
-	return err != nil && (!replied || t.opts.Temporary(err))
-}
-
 func (t *Tracker) queryAny(ctx context.Context, addr string, args ...any) (any, error) {
 	ctx, cancel := context.WithTimeout(ctx, zoneTimeout)
 	defer cancel()

@@ -50,7 +50,7 @@ func TestCheckNode(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, 1, func(t *testing.T, _ *cluster, tracker *Tracker) {
-				require.ErrorIs(t, tracker.CheckNode(t.Context(), "10.0.0.9:7000", tc.id, tc.server.ask), tc.want)
+				require.ErrorIs(t, tracker.Admission().CheckNode(t.Context(), "10.0.0.9:7000", tc.id, tc.server.ask), tc.want)
 				require.Equal(t, tc.queries, tc.server.queries)
 			})
 		})
@@ -61,12 +61,12 @@ func TestManyConnectionsWithoutNodeIDShareOneQuery(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster, tracker *Tracker) {
 		server := fakeServer{master: id(c.addrs[0])}
 		for range 100 {
-			require.NoError(t, tracker.CheckNode(t.Context(), c.addrs[0], "", server.ask))
+			require.NoError(t, tracker.Admission().CheckNode(t.Context(), c.addrs[0], "", server.ask))
 		}
 		require.Equal(t, 1, server.queries)
 		time.Sleep(checkLasts) // does not really wait: the test runs in virtual time
 		server.master = "other"
-		require.ErrorIs(t, tracker.CheckNode(t.Context(), c.addrs[0], "", server.ask), ErrForeignNode)
+		require.ErrorIs(t, tracker.Admission().CheckNode(t.Context(), c.addrs[0], "", server.ask), ErrForeignNode)
 	})
 }
 
@@ -96,7 +96,7 @@ func TestOnlyNodeMayComeBackWithANewIDIfAStandaloneServerCould(t *testing.T) {
 			opts.AllowStandalone = allow
 			c.run(t, opts, func(t *testing.T, c *cluster, tracker *Tracker) {
 				restarted := &fakeServer{master: id("new")}
-				err := tracker.CheckNode(t.Context(), c.addrs[0], restarted.master, restarted.ask)
+				err := tracker.Admission().CheckNode(t.Context(), c.addrs[0], restarted.master, restarted.ask)
 				require.Equal(t, allow, err == nil, "%v", err)
 			})
 		})

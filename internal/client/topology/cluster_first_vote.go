@@ -2,7 +2,10 @@ package topology
 
 import (
 	"context"
+	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/slotmesh/slotmesh/slotmap"
@@ -14,7 +17,7 @@ const maxTimeForSeeds = time.Second
 
 // choosesCluster reports whether this vote decides which cluster the client uses. This is true for the first load of
 // the slot map, unless the cluster membership check is off.
-func (v *vote) choosesCluster() bool { return v.known == nil && v.t.ChecksNodes() }
+func (v *vote) choosesCluster() bool { return v.known == nil && v.cluster.checksNodes }
 
 // countSeed records a seed's slot map. If the seeds belong to different clusters, v.poll keeps only the maps
 // from the cluster with the most seeds.
@@ -64,4 +67,49 @@ func timeForSeeds(ctx context.Context) time.Duration {
 		return min(maxTimeForSeeds, time.Until(deadline)/2)
 	}
 	return maxTimeForSeeds
+}
+
+// A seedGroup contains seeds that belong to the same cluster.
+type seedGroup struct {
+	addrs []string
+	ids   nodeIDs // all nodes in the slot maps of these seeds
+}
+
+// seedGroups contains one group for each cluster that the seeds belong to. The largest group is first.
+type seedGroups []seedGroup
+
+// add puts a seed into the group for its cluster. Two seeds are in the same cluster if their slot maps share a node
+// ID. A slot map without IDs does not identify its cluster. Such a seed counts as being in the same cluster as all
+// other seeds.
+func (gs *seedGroups) add(addr string, ids nodeIDs) {
+	joined := seedGroup{ids: make(nodeIDs)}
+	var others seedGroups
+	for _, g := range append(*gs, seedGroup{[]string{addr}, ids}) {
+		if len(ids) == 0 || len(g.ids) == 0 || g.ids.overlaps(ids) {
+			joined.addrs = append(joined.addrs, g.addrs...)
+			maps.Copy(joined.ids, g.ids)
+		} else {
+			others = append(others, g)
+		}
+	}
+	*gs = append(others, joined)
+	slices.SortStableFunc(*gs, func(a, b seedGroup) int { return len(b.addrs) - len(a.addrs) })
+}
+
+// hasMajority reports whether the largest group contains more than half of the given number of seeds.
+func (gs seedGroups) hasMajority(seeds int) bool { return len(gs) > 0 && len(gs[0].addrs) > seeds/2 }
+
+// checkTie returns an error if the two largest groups have the same size. The client must not pick one of them
+// arbitrarily, because it could then write to the wrong cluster.
+func (gs seedGroups) checkTie() error {
+	if len(gs) < 2 || len(gs[0].addrs) > len(gs[1].addrs) {
+		return nil
+	}
+	lists := make([]string, len(gs))
+	for i, g := range gs {
+		lists[i] = fmt.Sprint(slices.Sorted(slices.Values(g.addrs)))
+	}
+	slices.Sort(lists)
+	return fmt.Errorf("the seeds belong to %d different clusters, %s: remove the wrong ones from Options.Addrs",
+		len(gs), strings.Join(lists, " and "))
 }

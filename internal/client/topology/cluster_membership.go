@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/slotmesh/slotmesh/internal/shared/sleep"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
@@ -63,18 +65,13 @@ type server struct {
 // slot map, which can be large.
 const checkLasts = time.Second
 
-// ChecksNodes reports whether each new connection must be checked with CheckNode before it is used.
-func (t *Tracker) ChecksNodes() bool {
-	return t.opts.Load == nil && t.opts.Sentinel == nil && !t.opts.Standalone && !t.opts.SkipClusterCheck
-}
-
-// CheckNode returns nil if a new connection to addr may be used. Pass the server's reply to CLUSTER MYID as id, or
-// "" if the server refused that command. If the ID belongs to a known node, CheckNode needs no further query.
+// checkNode returns nil if a new connection to addr may be used. Pass the server's reply to CLUSTER MYID as id, or
+// "" if the server refused that command. If the ID belongs to a known node, checkNode needs no further query.
 //
 // If the server is not part of the cluster, the error wraps ErrForeignNode. Any other error means that a query has
 // failed temporarily.
-func (t *Tracker) CheckNode(ctx context.Context, addr, id string, ask Ask) error {
-	s, accepted := t.members.accepts(addr, id)
+func (c *clusterSource) checkNode(ctx context.Context, addr, id string, ask Ask) error {
+	s, accepted := c.members.accepts(addr, id)
 	if accepted {
 		return nil
 	}
@@ -84,23 +81,23 @@ func (t *Tracker) CheckNode(ctx context.Context, addr, id string, ask Ask) error
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	if _, accepted := t.members.accepts(addr, id); accepted { // another connection may have finished the check while we waited
+	if _, accepted := c.members.accepts(addr, id); accepted { // another connection may have finished the check while we waited
 		return nil
 	}
 	cmd := redis.NewSliceCmd(ctx, "cluster", "slots")
 	switch err := ask(ctx, cmd); {
-	case isStandalone(err) && !t.acceptsStandalone(addr):
-		return t.reject(addr, &foreignError{})
-	case t.mayAnswerLater(err) && !t.admitsBusy(addr, err):
+	case isStandalone(err) && !c.acceptsStandalone(addr):
+		return c.reject(addr, &foreignError{})
+	case c.mayAnswerLater(err) && !c.admitsBusy(addr, err):
 		return err
 	case err != nil:
 		return nil // accept the server: it refuses CLUSTER SLOTS, so it cannot be checked
 	}
 	slots, _ := parseSlots(cmd.Val(), addr) // an invalid reply is treated as an empty slot map
-	if err := t.checkMap(ctx, addr, id, slots, ask); err != nil {
+	if err := c.checkMap(ctx, addr, id, slots, ask); err != nil {
 		return err
 	}
-	t.members.pass(addr, id)
+	c.members.pass(addr, id)
 	return nil
 }
 
@@ -109,9 +106,9 @@ func (t *Tracker) CheckNode(ctx context.Context, addr, id string, ask Ask) error
 //
 // checkMap first looks for such a node in `slots`, the slot map that the server has sent. If it finds none, it asks
 // the server for CLUSTER NODES and looks there.
-func (t *Tracker) checkMap(ctx context.Context, addr, id string, slots *slotmap.Map, ask Ask) error {
-	ours, theirs := t.members.known(), idsInMap(slots)
-	if len(ours) == 0 || t.replacesOnlyNode(ours, theirs) {
+func (c *clusterSource) checkMap(ctx context.Context, addr, id string, slots *slotmap.Map, ask Ask) error {
+	ours, theirs := c.members.known(), idsInMap(slots)
+	if len(ours) == 0 || c.replacesOnlyNode(ours, theirs) {
 		return nil
 	}
 	if !ours.overlaps(theirs) {
@@ -119,44 +116,44 @@ func (t *Tracker) checkMap(ctx context.Context, addr, id string, slots *slotmap.
 		// out failed nodes and nodes without slots. So after a failover in a small cluster, all nodes in the map can
 		// be new to the client. Check CLUSTER NODES too, which lists all nodes.
 		cmd := redis.NewStringCmd(ctx, "cluster", "nodes")
-		if err := ask(ctx, cmd); t.mayAnswerLater(err) {
+		if err := ask(ctx, cmd); c.mayAnswerLater(err) {
 			return err
 		}
 		if !ours.overlaps(idsInList(cmd.Val())) {
-			return t.reject(addr, &foreignError{id: id, cluster: theirs})
+			return c.reject(addr, &foreignError{id: id, cluster: theirs})
 		}
 	}
 	return nil
 }
 
 // reject records that the server at addr does not belong to the cluster, and returns err.
-func (t *Tracker) reject(addr string, err *foreignError) error {
-	if t.members.fail(addr) {
-		t.opts.OnForeignNode(addr, err.id)
+func (c *clusterSource) reject(addr string, err *foreignError) error {
+	if c.members.fail(addr) {
+		c.opts.OnForeignNode(addr, err.id)
 	}
 	return err
 }
 
 // learnMembers replaces the set of known nodes with the nodes in a loaded slot map.
-func (t *Tracker) learnMembers(slots *slotmap.Map) {
+func (c *clusterSource) learnMembers(slots *slotmap.Map) {
 	ids := idsInMap(slots)
-	if !t.ChecksNodes() || len(ids) == 0 {
+	if !c.checksNodes || len(ids) == 0 {
 		return
 	}
 	inUse := make(map[string]bool)
-	for _, addr := range t.opts.Seeds {
+	for _, addr := range c.opts.Seeds {
 		inUse[addr] = true
 	}
 	for _, n := range slots.Nodes() {
 		inUse[n.Addr] = true
 	}
-	for _, addr := range t.members.replace(ids, inUse) {
-		t.opts.Reconnect(addr)
+	for _, addr := range c.members.replace(ids, inUse) {
+		c.opts.Reconnect(addr)
 	}
-	for _, n := range t.known.Load().Nodes() {
+	for _, n := range c.known.Load().Nodes() {
 		replaced := n.ID != "" && !ids[n.ID] && slices.ContainsFunc(slots.Nodes(), func(now slotmap.Node) bool { return now.Addr == n.Addr })
 		if replaced {
-			t.opts.Reconnect(n.Addr) // its host name has moved to another node, but it may still be running
+			c.opts.Reconnect(n.Addr) // its host name has moved to another node, but it may still be running
 		}
 	}
 }
@@ -237,4 +234,72 @@ func (m *membership) at(addr string) *server {
 		m.servers[addr] = &server{checking: make(chan struct{}, 1), unchecked: make(nodeIDs)}
 	}
 	return m.servers[addr]
+}
+
+const (
+	// admitBusyFor is how long AdmitBusyNodes stays in effect. It must be longer than 5 s, because a node that is
+	// running a script answers nothing for the first 5 s, and only then starts to answer BUSY.
+	admitBusyFor = 10 * time.Second
+
+	// uncheckedLifetime is how long the client keeps a new connection to a node that answers BUSY. The client accepts
+	// such a connection without checking which cluster the node belongs to. When the time is over, the client
+	// reconnects, so that the check can run.
+	uncheckedLifetime = time.Second
+)
+
+// AdmitBusyNodes briefly allows new connections to servers that answer BUSY, so that the client can send SCRIPT KILL.
+// Normally Admission.CheckNode rejects a busy server, because the server cannot say which cluster it belongs to.
+func (t *Tracker) AdmitBusyNodes() {
+	until := time.Now().Add(admitBusyFor)
+	t.admitBusyUntil.Store(&until)
+}
+
+// admitsBusy reports whether a new connection to addr may be used, although the cluster membership check has failed
+// with err. It returns true if err is a BUSY reply and AdmitBusyNodes was called recently.
+func (c *clusterSource) admitsBusy(addr string, err error) bool {
+	until := c.admitBusyUntil.Load()
+	if until == nil || time.Now().After(*until) || !redis.HasErrorPrefix(err, "BUSY ") {
+		return false
+	}
+	c.opts.Go(func(ctx context.Context) {
+		if sleep.For(ctx, uncheckedLifetime) == nil {
+			c.opts.Reconnect(addr)
+		}
+	})
+	return true
+}
+
+// nodeIDs is a set of node IDs.
+type nodeIDs map[string]bool
+
+// idsInMap returns the IDs in a slot map. The set is empty if the server reports no IDs.
+func idsInMap(slots *slotmap.Map) nodeIDs {
+	ids := make(nodeIDs)
+	for _, n := range slots.Nodes() {
+		if n.ID != "" {
+			ids[n.ID] = true
+		}
+	}
+	return ids
+}
+
+// idsInList returns the IDs in a reply to CLUSTER NODES.
+func idsInList(nodes string) nodeIDs {
+	ids := make(nodeIDs)
+	for line := range strings.Lines(nodes) {
+		if id, _, ok := strings.Cut(line, " "); ok {
+			ids[id] = true
+		}
+	}
+	return ids
+}
+
+// overlaps reports whether the two sets have a node in common.
+func (ids nodeIDs) overlaps(other nodeIDs) bool {
+	for id := range other {
+		if ids[id] {
+			return true
+		}
+	}
+	return false
 }

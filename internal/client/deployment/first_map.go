@@ -1,4 +1,4 @@
-package routing
+package deployment
 
 import (
 	"context"
@@ -13,44 +13,47 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// awaitSlotMap waits until there is a slot map. With Options.Lazy, this is where the first map is loaded.
+// A Retry allows another attempt to load the first slot map.
+type Retry struct {
+	Pause time.Duration // before the attempt
+	End   time.Time     // when to stop waiting for it; zero for no limit
+}
+
+// AwaitSlotMap waits until there is a slot map. It loads the first one if necessary.
 //
-// If no node replies, it retries as long as the Policy and ctx allow. This lets a service start before its cluster. It
+// If no node replies, it retries as long as `next` and ctx allow. This lets a service start before its cluster. It
 // does not retry if all nodes refuse for a permanent reason, such as a wrong password.
 //
 // Concurrent callers share each attempt, so more callers do not cause more load on the seeds. Attempts are at least
 // slotmap.CacheOptions.MinInterval apart.
-func (cl *cluster) awaitSlotMap(ctx context.Context) error {
-	var retries queryRetries
-	var end time.Time // time when MaxWait expires; zero during the first attempt
-	for cl.snapshot.Load() == nil {
-		if last := cl.refusal.Load(); last != nil && time.Since(last.at) < refusalLasts {
+func (s *Servers) AwaitSlotMap(ctx context.Context, next func(failure error) (Retry, error)) error {
+	var end time.Time // zero during the first attempt
+	for s.snapshot.Load() == nil {
+		if last := s.refusal.Load(); last != nil && time.Since(last.at) < RefusalLasts {
 			return last.err
 		}
-		ended := cl.loads.next()
-		cl.topology.RefreshSoon()
-		if err := cl.life.await(ctx, ended, end); err != nil {
-			return cl.withLoadError(err)
+		ended := s.loads.next()
+		s.Topology.RefreshSoon()
+		if err := s.life.Await(ctx, ended, end); err != nil {
+			return s.withLoadError(err)
 		}
-		changed, failure := cl.changes.next(), cl.loadError.Load()
+		changed, failure := s.changes.next(), s.loadError.Load()
 		switch {
-		case failure == nil || cl.snapshot.Load() != nil:
+		case failure == nil || s.snapshot.Load() != nil:
 			continue
-		case isPermanent(*failure):
-			cl.refusal.Store(&loadRefusal{*failure, time.Now()})
+		case s.isPermanent(*failure):
+			s.refusal.Store(&loadRefusal{*failure, time.Now()})
 			return *failure
 		case errors.Is(*failure, slotmap.ErrClosed):
-			return ErrClosed
+			return redis.ErrClosed
 		}
-		var step Step
-		switch step, end = retries.next(cl.limitWait(ctx), cl.opts.Policy); {
-		case step.TooLong:
-			return waitError{*failure}
-		case step.Action == Stop:
-			return *failure
+		retry, err := next(*failure)
+		if err != nil {
+			return err
 		}
-		if err := cl.life.wait(ctx, time.Now().Add(step.Pause), changed); err != nil {
-			return cl.withLoadError(err)
+		end = retry.End
+		if err := s.life.Wait(ctx, time.Now().Add(retry.Pause), changed); err != nil {
+			return s.withLoadError(err)
 		}
 	}
 	return nil
@@ -58,28 +61,28 @@ func (cl *cluster) awaitSlotMap(ctx context.Context) error {
 
 // withLoadError adds the last error from loading the slot map to err, if err is a context error. It returns other
 // errors unchanged.
-func (cl *cluster) withLoadError(err error) error {
-	if last := cl.loadError.Load(); last != nil && (errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)) {
+func (s *Servers) withLoadError(err error) error {
+	if last := s.loadError.Load(); last != nil && (errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)) {
 		return fmt.Errorf("%w: %w", err, *last)
 	}
 	return err
 }
 
-// A loadRefusal is a permanent error, such as a wrong password, that occurred while the router loaded its first slot
+// A loadRefusal is a permanent error, such as a wrong password, that occurred while the client loaded its first slot
 // map.
 type loadRefusal struct {
 	err error
 	at  time.Time
 }
 
-// refusalLasts is how long the router remembers that the first load of the slot map failed with a permanent error,
+// RefusalLasts is how long the client remembers that the first load of the slot map failed with a permanent error,
 // such as a wrong password. During this time, new calls fail with the same error and do not connect to the seeds.
-const refusalLasts = 200 * time.Millisecond
+const RefusalLasts = 200 * time.Millisecond
 
 // isPermanent reports whether it is pointless to retry a failed load of the slot map. If err has a Permanent method,
 // that method decides. Otherwise, the result is true if every node failed with a permanent error, such as a wrong
 // password.
-func isPermanent(err error) bool {
+func (s *Servers) isPermanent(err error) bool {
 	if e, ok := errors.AsType[interface {
 		error
 		Permanent() bool
@@ -94,7 +97,7 @@ func isPermanent(err error) bool {
 		return false
 	}
 	for _, err := range nodes.Unwrap() {
-		if !refusesForGood(err) {
+		if !s.refusesForGood(err) {
 			return false
 		}
 	}
@@ -103,7 +106,7 @@ func isPermanent(err error) bool {
 
 // refusesForGood reports whether a node's error is permanent. This is true of TLS errors, and of error replies that
 // the node would send again on a retry, such as WRONGPASS.
-func refusesForGood(err error) bool {
+func (s *Servers) refusesForGood(err error) bool {
 	if node.IsTLSError(err) {
 		return true
 	}
@@ -115,5 +118,5 @@ func refusesForGood(err error) bool {
 	} else {
 		return false
 	}
-	return !rules[parseReply(answer).fault].retry || strings.HasPrefix(answer, "NOAUTH ")
+	return !s.opts.Retries(answer) || strings.HasPrefix(answer, "NOAUTH ")
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/internal/client/deployment"
 )
 
 func newLazyRouter(t *testing.T, c *scriptedCluster) *Router {
@@ -147,7 +149,7 @@ func TestFirstCallFailsAtOnceIfAllSeedsRefuse(t *testing.T) {
 			n.handleHandshake(nil)
 		}
 		require.LessOrEqual(t, accepted, 2*len(cluster.nodes))
-		time.Sleep(refusalLasts)
+		time.Sleep(deployment.RefusalLasts)
 		require.NoError(t, r.Process(t.Context(), incr(cluster.key(0))), "the password was corrected on the servers")
 	})
 }

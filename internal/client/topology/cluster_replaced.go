@@ -29,16 +29,16 @@ const (
 
 // watchSeeds starts a goroutine that finds out whether the cluster was deleted and recreated. It is called when no
 // node returns a slot map. The goroutine is started only if at least one seed is known to belong to another cluster.
-func (t *Tracker) watchSeeds() {
-	if t.opts.NewClusterAfter < 0 || !slices.ContainsFunc(t.opts.Seeds, t.members.isForeign) || t.watchingSeeds.Swap(true) {
+func (c *clusterSource) watchSeeds() {
+	if c.opts.NewClusterAfter < 0 || !slices.ContainsFunc(c.opts.Seeds, c.members.isForeign) || c.watchingSeeds.Swap(true) {
 		return
 	}
-	t.opts.Go(func(ctx context.Context) {
-		defer t.watchingSeeds.Store(false)
-		if seeds, ok := t.awaitNewCluster(ctx); ok {
-			t.follow(ctx, seeds)
+	c.opts.Go(func(ctx context.Context) {
+		defer c.watchingSeeds.Store(false)
+		if seeds, ok := c.awaitNewCluster(ctx); ok {
+			c.follow(ctx, seeds)
 		}
-		// Pause before clearing t.watchingSeeds. Every failed load of the slot map calls watchSeeds, so without the
+		// Pause before clearing c.watchingSeeds. Every failed load of the slot map calls watchSeeds, so without the
 		// pause the seeds could be checked over and over.
 		_ = sleep.For(ctx, seedPause)
 	})
@@ -52,17 +52,17 @@ func (t *Tracker) watchSeeds() {
 // Seeds that do not answer count against the new cluster. This matters when all nodes restart together, and a node of
 // another cluster gets one of their addresses. That node may be the only seed that answers, but the client must not
 // switch to its cluster.
-func (t *Tracker) awaitNewCluster(ctx context.Context) (seedGroup, bool) {
+func (c *clusterSource) awaitNewCluster(ctx context.Context) (seedGroup, bool) {
 	var first nodeIDs
-	for due := time.Now().Add(cmp.Or(t.opts.NewClusterAfter, defaultNewClusterAfter)); ; {
-		groups, _ := t.checkSeeds(ctx)
-		if !groups.hasMajority(len(t.opts.Seeds)) {
+	for due := time.Now().Add(cmp.Or(c.opts.NewClusterAfter, defaultNewClusterAfter)); ; {
+		groups, _ := c.checkSeeds(ctx)
+		if !groups.hasMajority(len(c.opts.Seeds)) {
 			return seedGroup{}, false
 		}
 		if first == nil {
 			first = groups[0].ids
 		}
-		if !first.overlaps(groups[0].ids) || t.Refresh(ctx) == nil || ctx.Err() != nil {
+		if !first.overlaps(groups[0].ids) || c.Refresh(ctx) == nil || ctx.Err() != nil {
 			return seedGroup{}, false
 		}
 		if time.Until(due) <= 0 {
@@ -77,15 +77,15 @@ func (t *Tracker) awaitNewCluster(ctx context.Context) (seedGroup, bool) {
 //
 // confirmCluster queries the seeds again. If a majority of them belongs to another cluster, the Tracker switches to
 // that cluster.
-func (t *Tracker) confirmCluster(ctx context.Context) {
+func (c *clusterSource) confirmCluster(ctx context.Context) {
 	end := time.Now().Add(confirmFor)
-	for t.opts.NewClusterAfter >= 0 && sleep.For(ctx, seedPause) == nil && time.Now().Before(end) {
-		groups, own := t.checkSeeds(ctx)
-		if groups.hasMajority(len(t.opts.Seeds)) {
-			t.follow(ctx, groups[0])
+	for c.opts.NewClusterAfter >= 0 && sleep.For(ctx, seedPause) == nil && time.Now().Before(end) {
+		groups, own := c.checkSeeds(ctx)
+		if groups.hasMajority(len(c.opts.Seeds)) {
+			c.follow(ctx, groups[0])
 			return
 		}
-		if 2*own >= len(t.opts.Seeds) {
+		if 2*own >= len(c.opts.Seeds) {
 			return
 		}
 	}
@@ -95,39 +95,39 @@ func (t *Tracker) confirmCluster(ctx context.Context) {
 //
 // It only records the new cluster and triggers a load of the slot map. That load makes the switch, in changeCluster.
 // If follow switched directly, a load that is already running could finish later and restore the old cluster.
-func (t *Tracker) follow(ctx context.Context, seeds seedGroup) {
-	t.nextCluster.Store(&seeds)
+func (c *clusterSource) follow(ctx context.Context, seeds seedGroup) {
+	c.nextCluster.Store(&seeds)
 	// Try several times, because the first refreshes may fail. The new nodes have the same addresses as the old nodes,
 	// and the client has marked these addresses as down. It uses them again only after a probe has succeeded.
 	for range maxFollowLoads {
-		if t.Refresh(ctx) == nil || sleep.For(ctx, nextQuery) != nil {
+		if c.Refresh(ctx) == nil || sleep.For(ctx, nextQuery) != nil {
 			return
 		}
 	}
 }
 
 // changeCluster switches to another cluster if follow has requested a switch.
-func (t *Tracker) changeCluster() {
-	if seeds := t.nextCluster.Swap(nil); seeds != nil {
-		t.members.replace(seeds.ids, nil)
-		t.opts.OnNewCluster(seeds.addrs)
+func (c *clusterSource) changeCluster() {
+	if seeds := c.nextCluster.Swap(nil); seeds != nil {
+		c.members.replace(seeds.ids, nil)
+		c.opts.OnNewCluster(seeds.addrs)
 	}
 }
 
 // checkSeeds connects to all seeds. It returns the seeds that belong to other clusters, grouped by cluster. `own` is
 // the number of seeds that belong to the Tracker's cluster.
-func (t *Tracker) checkSeeds(ctx context.Context) (groups seedGroups, own int) {
-	ctx, cancel := t.limitQuery(ctx)
+func (c *clusterSource) checkSeeds(ctx context.Context) (groups seedGroups, own int) {
+	ctx, cancel := c.limitQuery(ctx)
 	defer cancel()
-	errs := make([]error, len(t.opts.Seeds))
+	errs := make([]error, len(c.opts.Seeds))
 	var dials sync.WaitGroup
-	for i, addr := range t.opts.Seeds {
-		dials.Go(func() { errs[i] = t.opts.TryConnect(ctx, addr) })
+	for i, addr := range c.opts.Seeds {
+		dials.Go(func() { errs[i] = c.opts.TryConnect(ctx, addr) })
 	}
 	dials.Wait()
 	for i, err := range errs {
 		if foreign, ok := errors.AsType[*foreignError](err); ok && len(foreign.cluster) > 0 {
-			groups.add(t.opts.Seeds[i], foreign.cluster)
+			groups.add(c.opts.Seeds[i], foreign.cluster)
 		} else if err == nil {
 			own++
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -34,12 +35,12 @@ const (
 //   - If the first answer equals the known map, the vote ends.
 //   - A change is accepted if more than half of the answers contain it.
 //   - If there is no majority, or the majority contradicts a recent MOVED reply, the config epochs decide.
-//     The vote asks the affected masters for these epochs (see epoch.go).
+//     The vote asks the affected masters for these epochs (see queryClaims).
 //
 // Whenever a node fails, reports a different map, or does not answer within nextQuery, the vote asks one more node.
 // This way, a silent node cannot block the vote.
 type vote struct {
-	t             *Tracker
+	cluster       *clusterSource
 	ctx           context.Context
 	known         *slotmap.Map // the current slot map; nil if this is the first load
 	newMaster     bool         // true if addrs[0] is a replica that has just become a master
@@ -73,7 +74,7 @@ type answer struct {
 // results from the vote, or an error if no node has sent a map.
 func (v *vote) run() (*slotmap.Map, error) {
 	if v.known != nil && !v.newMaster {
-		_ = v.t.queries.wait(v.ctx) // if the context has ended, the loop below reports it
+		_ = v.cluster.queries.wait(v.ctx) // if the context has ended, the loop below reports it
 	}
 	for range v.atOnce() {
 		v.queryNext()
@@ -144,7 +145,7 @@ func (v *vote) queryNext() {
 	if v.queried == len(v.addrs) || v.poll.Len() > 0 && v.queried-v.failed >= maxVoters && !v.clusterIsUndecided() {
 		return
 	}
-	if d := v.t.queries.delay(); d > 0 && v.poll.Len() > 0 {
+	if d := v.cluster.queries.delay(); d > 0 && v.poll.Len() > 0 {
 		if v.allowed == nil {
 			v.allowed = time.After(d)
 		}
@@ -153,12 +154,12 @@ func (v *vote) queryNext() {
 	i := v.queried
 	var counted time.Time
 	if v.limited(i) {
-		counted = v.t.queries.add()
+		counted = v.cluster.queries.add()
 	}
 	v.queried++
 	v.pending++
-	v.t.opts.Go(func(context.Context) {
-		slots, err := v.t.querySlots(v.ctx, v.addrs[i])
+	v.cluster.opts.Go(func(context.Context) {
+		slots, err := v.cluster.querySlots(v.ctx, v.addrs[i])
 		v.answers <- answer{i, counted, slots, err}
 	})
 }
@@ -177,7 +178,7 @@ func (v *vote) count(a answer) {
 		v.errs[a.from] = a.err
 		v.failed++
 		if _, replied := errors.Unwrap(a.err).(redis.Error); !replied {
-			v.t.queries.undo(a.counted)
+			v.cluster.queries.undo(a.counted)
 		}
 		v.queryNext()
 		return
@@ -250,7 +251,7 @@ func (v *vote) result() (*slotmap.Map, error) {
 	if len(undecided) == 0 {
 		return v.poll.Result(nil), nil
 	}
-	claims := v.t.queryClaims(v.ctx, undecided)
+	claims := v.cluster.queryClaims(v.ctx, undecided)
 	return v.poll.Result(func(slot uint16, masters []string) string {
 		return strongest(claims, slot, masters, v.known.Master(slot))
 	}), nil
@@ -268,4 +269,46 @@ func (v *vote) interrupted() error {
 		errs = append(errs, fmt.Errorf("%d more were not asked", rest))
 	}
 	return errs
+}
+
+// claimTimeout is how long queryClaims waits for the masters to reply.
+const claimTimeout = 500 * time.Millisecond
+
+// queryClaims asks each master which slots it claims to serve, and with which config epoch.
+//
+// If a master does not reply in time, it is treated as claiming no slots, so any other master's claim wins. This does
+// no harm: a master that does not reply has either been replaced, or cannot serve its slots anyway.
+func (c *clusterSource) queryClaims(ctx context.Context, masters []string) map[string]slotmap.Claim {
+	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
+	defer cancel()
+	masters = slices.DeleteFunc(masters, func(addr string) bool { return addr == "" })
+	found := make([]slotmap.Claim, len(masters))
+	var queries sync.WaitGroup
+	for i, addr := range masters {
+		queries.Go(func() {
+			cmd := redis.NewStringCmd(ctx, "cluster", "nodes")
+			if c.opts.Query(ctx, addr, cmd) == nil {
+				found[i], _ = slotmap.ParseClaim(cmd.Val()) // if the reply cannot be parsed, the claim is empty
+			}
+		})
+	}
+	queries.Wait()
+	claims := make(map[string]slotmap.Claim, len(masters))
+	for i, addr := range masters {
+		claims[addr] = found[i]
+	}
+	return claims
+}
+
+// strongest picks the owner of a slot in the same way as the nodes: the claim with the highest config epoch wins.
+// In a tie, the currently known master wins. If no master claims the slot, the result is masters[0].
+func strongest(claims map[string]slotmap.Claim, slot uint16, masters []string, known string) string {
+	best, found := masters[0], false
+	for _, addr := range masters {
+		c := claims[addr]
+		if c.Serves(slot) && (!found || c.Epoch > claims[best].Epoch || c.Epoch == claims[best].Epoch && addr == known) {
+			best, found = addr, true
+		}
+	}
+	return best
 }

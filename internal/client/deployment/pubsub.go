@@ -1,0 +1,65 @@
+package deployment
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net"
+	"sync"
+
+	"github.com/slotmesh/slotmesh/internal/client/config"
+	"github.com/slotmesh/slotmesh/internal/client/node"
+	"github.com/slotmesh/slotmesh/internal/client/pubsub"
+	"github.com/slotmesh/slotmesh/slotmap"
+)
+
+// newPubSub returns the Hub that manages all subscriptions of the router.
+func (s *Servers) newPubSub() *pubsub.Hub {
+	limits := s.config.Pool("")
+	// A new dialer looks for its node anew, which may take longer than a dial may. So after a timeout, one attempt uses the
+	// dialer of the node's commands.
+	var timedOut sync.Map
+	return pubsub.New(pubsub.Options{
+		Connect: func(ctx context.Context, addr string) (net.Conn, string, error) {
+			opts := s.checkedPoolOptions(addr)
+			_, late := timedOut.LoadAndDelete(addr)
+			for _, n := range s.Nodes.All() {
+				if late && n.Addr == addr {
+					opts.Dial = n.Dial
+				}
+			}
+			if s.Rules().MovingAddress {
+				opts.Handshake.Identity = new(node.Identity)
+			}
+			nc, user, err := node.OpenStream(ctx, opts)
+			if err == nil {
+				s.subscribedAt.Store(opts.Handshake.Identity)
+			} else if !late && errors.Is(err, context.DeadlineExceeded) {
+				timedOut.Store(addr, nil)
+			}
+			return nc, user, err
+		},
+		Refused: func(err error) string {
+			if refusal, ok := errors.AsType[*node.HandshakeError](err); ok && !s.opts.ParseError(refusal.Answer, "").Temporary {
+				return refusal.Answer
+			}
+			return ""
+		},
+		Parse: s.opts.ParseError,
+		LoadError: func() (error, bool) {
+			if last := s.loadError.Load(); last != nil {
+				return *last, s.isPermanent(*last)
+			}
+			return nil, false
+		},
+		Unavailable:  func(addr string) bool { return !s.Nodes.IsUp(addr) },
+		Refresh:      s.Topology.RefreshSoon,
+		Check:        s.Topology.Check,
+		Moved:        func(slot uint16, addr string, from *slotmap.Map) { s.Topology.Moved(slot, addr, from) },
+		Go:           s.life.Spawn,
+		DialTimeout:  cmp.Or(limits.DialTimeout, config.DefaultDialTimeout),
+		ReadTimeout:  limits.ReadTimeout,
+		WriteTimeout: limits.WriteTimeout,
+		ReplyLimits:  limits.ReplyLimits,
+	})
+}

@@ -1,0 +1,79 @@
+package deployment
+
+import (
+	"context"
+	"errors"
+	"net"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/slotmesh/slotmesh/internal/client/node"
+	"github.com/slotmesh/slotmesh/internal/client/topology"
+	"github.com/slotmesh/slotmesh/slotmap"
+)
+
+// ErrDemoted ends the calls for a master when the Sentinels name another one.
+var ErrDemoted = errors.New("the Sentinels have made another server the master")
+
+// newSentinel returns a node that is a Sentinel. It has no circuit breaker and no probes: each load of the slot map asks
+// all Sentinels anyway.
+func (s *Servers) newSentinel(at node.Endpoint) *node.Node {
+	n := node.New(at, node.Options{Pool: s.config.SentinelPool(at.Addr)})
+	n.Pool.ShareConnectTime(&s.Nodes.ConnectTime) // the first connection to the master goes by that of the Sentinels
+	return n
+}
+
+// sentinelOptions let the Tracker reach Sentinels. For `built`, see newTopology.
+func (s *Servers) sentinelOptions(built <-chan struct{}) topology.SentinelOptions {
+	return topology.SentinelOptions{
+		Query: func(ctx context.Context, addr string, cmds ...redis.Cmder) error {
+			<-built
+			return s.queryNode(ctx, s.sentinels.Master(addr), Via{}, cmds...)
+		},
+		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
+			nc, _, err := node.OpenStream(ctx, s.config.SentinelPool(addr))
+			return nc, err
+		},
+		OnRefusal: s.opts.Events.SentinelRefused,
+		OnChange: func(addrs []string) {
+			listed := make(map[string]bool, len(addrs))
+			for _, addr := range addrs {
+				listed[addr] = true
+			}
+			s.sentinels.Update(listed, func(func(node.Endpoint) *node.Node) {})
+		},
+	}
+}
+
+// confirming returns a dialer for the master that asks the Sentinels before a connection gets commands. If they name
+// another master, leaveDemoted keeps the commands from it.
+func confirming(dial func(context.Context) (net.Conn, error), confirm func(context.Context)) func(context.Context) (net.Conn, error) {
+	return func(ctx context.Context) (net.Conn, error) {
+		nc, err := dial(ctx)
+		if err == nil && !node.IsBackground(ctx) {
+			confirm(ctx)
+		}
+		return nc, err
+	}
+}
+
+// leaveDemoted keeps further commands from the master that a Sentinel failover has replaced. Unlike a node of a cluster,
+// that server does not know that it was replaced: it accepts writes for some more seconds, and they are lost.
+//
+// Commands that were already sent on shared connections still get their replies.
+func (s *Servers) leaveDemoted(d slotmap.Delta) {
+	if d.From == nil || d.From.Master(0) == d.To.Master(0) {
+		return
+	}
+	for _, n := range s.Nodes.All() {
+		switch {
+		case n.Replica:
+		case n.Addr == d.To.Master(0):
+			n.Demoted.Store(false)
+		case n.Addr == d.From.Master(0):
+			n.Demoted.Store(true) // for the calls that were routed by the old map, and wait for a connection
+			n.Pool.ReconnectNow()
+			n.Pool.AbortBorrowed(ErrDemoted)
+		}
+	}
+}

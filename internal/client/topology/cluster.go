@@ -1,0 +1,223 @@
+package topology
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/slotmesh/slotmesh/slotmap"
+)
+
+// A clusterSource gets the slot map from the nodes of a cluster.
+type clusterSource struct {
+	*Tracker
+	checksNodes bool // new connections must prove that their node belongs to the cluster
+
+	// The only seed may be a plain server. With prefersPlain, it counts as one even if it answers CLUSTER SLOTS.
+	allowsPlain, prefersPlain bool
+
+	members       membership
+	checks        checks
+	watchingSeeds atomic.Bool               // the goroutine of watchSeeds is running
+	nextCluster   atomic.Pointer[seedGroup] // cluster to switch to when the slot map is next loaded; usually nil
+}
+
+func newClusterSource(tracker *Tracker, checksNodes bool) *clusterSource {
+	return &clusterSource{
+		Tracker:     tracker,
+		checksNodes: checksNodes,
+		members:     membership{servers: make(map[string]*server)},
+		checks:      checks{master: rand.N(1 << 30)},
+	}
+}
+
+func (*clusterSource) rules(*slotmap.Map) Rules { return Rules{Slots: true} }
+func (*clusterSource) foundReplica()            {} // the router loads the slot map anyway
+func (*clusterSource) runID(string) string      { return "" }
+
+func (c *clusterSource) admission() Admission {
+	if !c.checksNodes {
+		return Admission{}
+	}
+	return Admission{CheckNode: c.checkNode}
+}
+
+// A suppliedSource is a cluster whose slot map comes from Deployment.Load.
+type suppliedSource struct{ *clusterSource }
+
+func (s suppliedSource) load(ctx context.Context) (*slotmap.Map, error) {
+	if err := s.queries.wait(ctx); err != nil {
+		return nil, err
+	}
+	s.queries.add()
+	return s.opts.Load(ctx)
+}
+
+// load returns the slot map on which the nodes agree. If no node sent a slot map, the error says why.
+func (c *clusterSource) load(ctx context.Context) (*slotmap.Map, error) {
+	ctx, cancel := context.WithCancel(ctx) // canceled on return, to end the queries that are still running
+	defer cancel()
+	c.changeCluster()
+	newMaster := ""
+	if addr := c.newMaster.Swap(nil); addr != nil {
+		newMaster = *addr
+	}
+	v := &vote{cluster: c, ctx: ctx, known: c.known.Load(), newMaster: newMaster != ""}
+	if v.known != nil {
+		v.poll.Doubt(v.known, c.Patched())
+	}
+	v.addrs = c.voters(v.known, newMaster)
+	v.answers = make(chan answer, len(v.addrs))
+	v.errs = make(loadError, len(v.addrs))
+	slots, err := v.run()
+	if err != nil {
+		c.watchSeeds()
+		return nil, err
+	}
+	c.learnMembers(slots)
+	if v.choosesCluster() && v.mayBeOutvoted(slots) {
+		c.opts.Go(c.confirmCluster)
+	}
+	return slots, nil
+}
+
+// voters returns the addresses to query for the slot map, in this order:
+//  1. newMaster, if it is not empty
+//  2. a few masters
+//  3. one seed, in case all known nodes are gone
+//  4. the other masters
+//  5. the other seeds
+//  6. the replicas
+//
+// The order within each group is random. Unavailable nodes, except newMaster, are moved to the end.
+func (c *clusterSource) voters(known *slotmap.Map, newMaster string) []string {
+	addrs := shuffled(slices.Clone(c.opts.Seeds))
+	if known != nil {
+		seeds := addrs
+		var masters, all []string
+		for _, s := range known.Shards() {
+			masters = append(masters, s.Master.Addr)
+		}
+		for _, n := range known.Nodes() {
+			all = append(all, n.Addr)
+		}
+		shuffled(masters)
+		few := min(firstQueries, len(masters))
+		addrs = slices.Concat(masters[:few], seeds[:1], masters[few:], seeds[1:], shuffled(all))
+	}
+	rank := func(addr string) int {
+		switch {
+		case addr == newMaster:
+			return 0
+		case c.opts.Available(addr):
+			return 1
+		default:
+			return 2
+		}
+	}
+	slices.SortStableFunc(addrs, func(a, b string) int { return cmp.Compare(rank(a), rank(b)) })
+	seen := make(map[string]bool, len(addrs))
+	return slices.DeleteFunc(addrs, func(addr string) bool {
+		again := seen[addr]
+		seen[addr] = true
+		return again
+	})
+}
+
+func shuffled(addrs []string) []string {
+	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
+	return addrs
+}
+
+// querySlots returns the slot map of the node at addr.
+func (c *clusterSource) querySlots(ctx context.Context, addr string) (*slotmap.Map, error) {
+	ctx, cancel := c.limitQuery(ctx)
+	defer cancel()
+	cmd := redis.NewSliceCmd(ctx, "cluster", "slots")
+	if err := c.opts.Query(ctx, addr, cmd); err != nil {
+		if !c.mayAnswerLater(err) {
+			return c.withoutSlots(ctx, addr, err)
+		}
+		return nil, fmt.Errorf("%s: %w", addr, err)
+	}
+	slots, err := parseSlots(cmd.Val(), addr)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", addr, err)
+	}
+	if len(slots.Shards()) == 0 {
+		return nil, fmt.Errorf("%s: knows no node that serves a slot", addr)
+	}
+	if len(slots.Nodes()) == 1 && c.imitatesCluster(ctx, addr) {
+		return oneShard(addr)
+	}
+	// Check again that the node belongs to the cluster. It passed this check when the connection was opened, but it may
+	// have joined another cluster since then, after a CLUSTER RESET.
+	ask := func(ctx context.Context, cmd redis.Cmder) error { return c.opts.Query(ctx, addr, cmd) }
+	if err := c.checkMap(ctx, addr, "", slots, ask); err != nil {
+		c.opts.Reconnect(addr)
+		return nil, fmt.Errorf("%s: %w", addr, err)
+	}
+	return slots, nil
+}
+
+// loadError explains why the slot map could not be loaded. It contains one error for each node that was queried.
+type loadError []error
+
+func (e loadError) Error() string {
+	var b strings.Builder
+	b.WriteString("no node answered with a slot map: ")
+	for i, err := range e {
+		if i > 0 {
+			b.WriteString("; ")
+		}
+		b.WriteString(err.Error())
+	}
+	return b.String()
+}
+
+func (e loadError) Unwrap() []error { return e }
+
+// parseSlots converts a CLUSTER SLOTS reply to a slot map. `origin` is the address of the node that sent the reply.
+// parseSlots may modify the reply.
+//
+// It works around servers that report port 0 for every node. Some servers do this if they are configured with `port 0`
+// and `tls-port N`. If all ports in the reply are 0, parseSlots replaces them with the port of `origin`.
+//
+// Port 0 can also mean that the cluster has lost a node's address. parseSlots assumes this meaning, and keeps the 0,
+// if the node's host is empty or if any other node has a real port.
+func parseSlots(reply []any, origin string) (*slotmap.Map, error) {
+	_, service, _ := net.SplitHostPort(origin)
+	if port, err := strconv.ParseInt(service, 10, 64); err == nil {
+		for _, node := range nodesIfNoneHasPort(reply) {
+			if host, _ := node[0].(string); host != "" {
+				node[1] = port
+			}
+		}
+	}
+	return slotmap.Parse(reply, origin)
+}
+
+// nodesIfNoneHasPort returns the [host, port, ...] entries of all nodes in a reply to CLUSTER SLOTS. It returns nil if
+// any node has a port other than 0.
+func nodesIfNoneHasPort(reply []any) (nodes [][]any) {
+	for _, entry := range reply {
+		fields, _ := entry.([]any)
+		for _, field := range fields {
+			if node, _ := field.([]any); len(node) >= 2 {
+				if node[1] != int64(0) {
+					return nil
+				}
+				nodes = append(nodes, node)
+			}
+		}
+	}
+	return nodes
+}

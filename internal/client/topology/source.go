@@ -1,0 +1,115 @@
+package topology
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/slotmap"
+)
+
+// A Deployment is what the user's options say about the servers. slotmesh.Options explains the fields of the same names.
+type Deployment struct {
+	// Seeds are the addresses of nodes, of Sentinels, or of the one plain server. Only with Load may there be none.
+	Seeds []string
+	// Load, if set, supplies the slot map in place of the nodes.
+	Load func(ctx context.Context) (*slotmap.Map, error)
+
+	MasterName                  string
+	Standalone, AllowStandalone bool
+	SkipClusterCheck            bool
+	NewClusterAfter             time.Duration
+
+	// AnyServer lets the seed of Standalone be any one server, such as a Sentinel or a node of a cluster.
+	AnyServer bool
+	// NoStandaloneWait asks for Rules.NeverWaits at the server of Standalone.
+	NoStandaloneWait bool
+	// StandaloneAdvice is the setting that the error about a server without cluster mode recommends.
+	StandaloneAdvice string
+}
+
+// newSource is the one place that decides the kind of deployment. Other packages go by Rules and Admission.
+func newSource(t *Tracker) source {
+	switch d := &t.opts.Deployment; {
+	case d.MasterName != "":
+		return newSentinelSource(t)
+	case d.Standalone && !d.AllowStandalone:
+		return &plainSource{Tracker: t}
+	case d.Load != nil:
+		return suppliedSource{newClusterSource(t, false)}
+	case d.AllowStandalone:
+		cluster := newClusterSource(t, !d.SkipClusterCheck)
+		cluster.allowsPlain, cluster.prefersPlain = true, d.Standalone
+		return eitherSource{cluster, &plainSource{Tracker: t}}
+	default:
+		return newClusterSource(t, !d.SkipClusterCheck)
+	}
+}
+
+// A source has all that differs between the kinds of deployment. The exported methods of Tracker describe its methods.
+type source interface {
+	load(ctx context.Context) (*slotmap.Map, error)
+	rules(slots *slotmap.Map) Rules
+	admission() Admission
+	check(known *slotmap.Map, replicas []string)
+	foundReplica()
+	runID(addr string) string
+}
+
+// Rules are the properties of a deployment that decide how commands are routed.
+type Rules struct {
+	// Undecided says that the first slot map will decide the rules. A call must wait for it before it looks at its keys.
+	Undecided bool
+	// Slots says that the keys of a command must be in one slot. Otherwise there is one master, and all keys count as slot 0.
+	Slots bool
+	// ReplicasHaveAllKeys lets replicas run what a cluster runs only on its masters, such as KEYS and the scans.
+	ReplicasHaveAllKeys bool
+	// DemotesFromOutside says that a master does not notice its failover. It accepts writes for some more seconds, and then
+	// its connections are cut without a reply.
+	DemotesFromOutside bool
+	// KnownByRunID says that the servers have no node IDs, so only the run ID in INFO tells them apart.
+	KnownByRunID bool
+	// MovingAddress says that each connection to the master's address may lead to another server.
+	MovingAddress bool
+	// FixedMap says that MOVED does not change the slot map. The user has chosen one server, and a command such as FLUSHALL
+	// must not reach another node of its cluster.
+	FixedMap bool
+	// NeverWaits says that a call does not wait for an unavailable server, unless its context asks for that.
+	NeverWaits bool
+}
+
+// An Admission says what a new connection must pass before it gets commands. The zero value admits every connection.
+type Admission struct {
+	// CheckNode returns nil if the server at addr belongs to the cluster, and ErrForeignNode if it does not. id is its
+	// reply to CLUSTER MYID, or "".
+	CheckNode func(ctx context.Context, addr, id string, ask Ask) error
+	// ChecksRole says that the handshake must check the role, because the server serves any client whatever its role.
+	ChecksRole bool
+	// ConfirmMaster is called after a dial to the master. If that server was replaced, it changes the slot map.
+	ConfirmMaster func(ctx context.Context)
+}
+
+// oneShard returns a slot map in which one master serves all slots.
+func oneShard(master string, replicas ...string) (*slotmap.Map, error) {
+	entry := []any{int64(0), int64(hashtag.Slots - 1)}
+	for _, addr := range append([]string{master}, replicas...) {
+		if strings.HasPrefix(addr, "/") { // a Unix socket: slotmap.Parse takes the path from the origin
+			entry = append(entry, []any{"", int64(0)})
+			continue
+		}
+		host, service, err := net.SplitHostPort(addr)
+		if err != nil {
+			return nil, err
+		}
+		port, err := strconv.ParseInt(service, 10, 64)
+		if err != nil {
+			return nil, fmt.Errorf("port of %s: %w", addr, err)
+		}
+		entry = append(entry, []any{host, port})
+	}
+	return slotmap.Parse([]any{entry}, master)
+}

@@ -1,0 +1,119 @@
+package routing
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/slotmesh/slotmesh/internal/client/cache"
+	"github.com/slotmesh/slotmesh/internal/client/config"
+	"github.com/slotmesh/slotmesh/internal/client/deployment"
+	"github.com/slotmesh/slotmesh/internal/client/errtext"
+	"github.com/slotmesh/slotmesh/internal/client/node"
+	"github.com/slotmesh/slotmesh/internal/client/pubsub"
+	"github.com/slotmesh/slotmesh/internal/client/topology"
+	"github.com/slotmesh/slotmesh/slotmap"
+)
+
+// IsBackgroundDial reports whether the Router is dialing for its own use: to probe an unavailable node, or to send
+// its own queries. No command waits for these dials. Pass the context that your dialer receives.
+func IsBackgroundDial(ctx context.Context) bool { return node.IsBackground(ctx) }
+
+// ErrForeignNode means that a node's address leads to a server outside the cluster. The command was not sent.
+var ErrForeignNode = topology.ErrForeignNode
+
+// errNodeLeft means that the node left the cluster before the op was sent to it.
+var errNodeLeft = errors.New("node left the cluster")
+
+// newServers returns the servers of r. Their queries take the same way as commands, and their events go to the Trace.
+func (r *Router) newServers(cfg *config.Config, store *cache.Store) *deployment.Servers {
+	return deployment.New(deployment.Options{
+		Config:     cfg,
+		Life:       r.life,
+		Cache:      store,
+		Events:     r.serverEvents(),
+		Query:      r.query,
+		Decode:     func(cmd redis.Cmder, reply []byte) error { return r.decoder.Reply(cmd, reply, false) },
+		Retries:    func(reply string) bool { return rules[parseReply(reply).fault].retry },
+		ParseError: parsePubSubError,
+		Faults:     int(faults),
+	})
+}
+
+func (r *Router) serverEvents() deployment.Events {
+	t := r.trace
+	return deployment.Events{
+		Loaded: func(err error) {
+			if err != nil {
+				r.stats.refreshErrors.Add(1)
+			} else {
+				r.stats.refreshes.Add(1)
+			}
+		},
+		Refresh: func(slots *slotmap.Map, took time.Duration, err error) {
+			t.refresh(Refresh{Map: slots, Took: took, Err: err})
+		},
+		Breaker: func(at node.Endpoint, from, to node.BreakerState) {
+			t.breaker(BreakerChange{Addr: at.Addr, Replica: at.Replica, From: BreakerState(from), To: BreakerState(to)})
+		},
+		MapChanged:      t.mapChanged,
+		Health:          func(n *node.Node, c node.HealthChange) { t.health(n, c.To, c.Down, c.Cause) },
+		ForeignNode:     func(addr, id string) { t.foreignNode(ForeignNode{Addr: addr, ID: id}) },
+		NewCluster:      func(seeds []string) { t.newCluster(NewCluster{Seeds: seeds}) },
+		SentinelRefused: func(addr string, err error) { t.sentinelRefused(NodeChange{Addr: addr, Err: err}) },
+	}
+}
+
+// awaitSlotMap waits until there is a slot map, for as long as the Policy and ctx allow.
+func (r *Router) awaitSlotMap(ctx context.Context) error {
+	var retries queryRetries
+	return r.servers.AwaitSlotMap(ctx, func(failure error) (deployment.Retry, error) {
+		step, end := retries.next(r.limitWait(ctx), r.policy)
+		switch {
+		case step.TooLong:
+			return deployment.Retry{}, waitError{failure}
+		case step.Action == Stop:
+			return deployment.Retry{}, failure
+		}
+		return deployment.Retry{Pause: step.Pause, End: end}, nil
+	})
+}
+
+// query implements deployment.Options.Query.
+func (r *Router) query(ctx context.Context, n *node.Node, via deployment.Via, cmds ...redis.Cmder) error {
+	flags := Repeatable | Exclusive
+	if via.Oldest {
+		flags = 0
+	}
+	ops := make(opRound, len(cmds))
+	e := r.exchanges.get(n)
+	e.carry(&ops, ReadMaster, false)
+	for i, cmd := range cmds {
+		ops[i] = &Op{Cmd: cmd, Slot: AnySlot, Flags: flags}
+		to := ops.route(i)
+		e.add(i, &to)
+	}
+	e.query, e.oldest, e.identifies = !via.Oldest, via.Oldest, via.Identifies
+	e.start()
+	_ = e.wait(ctx) // the ops get this error
+	e.finish(&r.decoder, nil)
+	r.exchanges.put(e)
+	for _, op := range ops {
+		if !op.res.answered && op.res.err != nil {
+			return op.res.err
+		}
+		op.Cmd.SetErr(op.res.err)
+	}
+	return nil
+}
+
+// parsePubSubError parses an error reply to a command such as SSUBSCRIBE. The reply came from the node at addr.
+func parsePubSubError(text, addr string) pubsub.Reply {
+	r := parseReply(text)
+	if r.fault == FaultMoved {
+		return pubsub.Reply{Moved: true, Slot: r.slot, Addr: r.target(addr)}
+	}
+	return pubsub.Reply{Temporary: isTemporary(r.fault), Denied: errtext.LacksPermission(text)}
+}
