@@ -36,7 +36,7 @@ cross: ## compile every module with its tests for other systems; PLATFORMS='wind
 	@for platform in $(PLATFORMS); do \
 		for mod in $$(find . -name go.mod -not -path '*/testdata/*' -not -path '*/tools/*'); do \
 			echo "$$platform $${mod%/go.mod}"; \
-			GOOS=$${platform%/*} GOARCH=$${platform#*/} go vet -C "$${mod%/go.mod}" ./... || exit; \
+			GOOS=$${platform%/*} GOARCH=$${platform#*/} go vet -C "$${mod%/go.mod}" -tags integration ./... || exit; \
 		done; \
 	done
 
@@ -49,11 +49,15 @@ vuln: ## govulncheck; passes if the vulnerability database cannot be reached
 	@.ci/check vuln
 
 .PHONY: test
-test: ## go test, root module; tests that need a redis-server skip if there is none
+test: ## go test, root module: the tests that need only Go
 	@.ci/check test
 
+.PHONY: integration
+integration: ## go test, root module, with the integration tests; fails without a redis-server
+	go test -tags integration ./...
+
 .PHONY: short
-short: ## go test -short, root module: no real servers, no long tests
+short: ## go test -short, root module: no long tests
 	go test -short ./...
 
 .PHONY: race
@@ -67,7 +71,7 @@ servers: ## the tests on real servers, on Valkey 9.1 and Redis 8.8, and a short 
 .PHONY: node-clients
 node-clients: ## run ioredis and node-redis on embedded nodes; needs Node.js and npm
 	cd internal/testing/ecosystem/testdata/node && npm install --no-package-lock --ignore-scripts
-	go test -C internal/testing/ecosystem -count=1 -run JavaScript -v .
+	go test -C internal/testing/ecosystem -tags integration -count=1 -run JavaScript -v .
 
 .PHONY: fuzz
 fuzz: ## run every fuzz target for FUZZTIME each, 10s by default
@@ -75,19 +79,19 @@ fuzz: ## run every fuzz target for FUZZTIME each, 10s by default
 
 .PHONY: soak
 soak: ## the tests at full length and size: hours of outages, all slots resharded, ten million keys, new random seeds, fuzzing; hours
-	SLOTMESH_SOAK=1 go test -count=1 -p 1 -timeout 4h -v ./internal/testing/scenarios/...
-	SLOTMESH_SOAK=1 go test -count=1 -timeout 30m -run '/MigrationUnderLoad$$' -v ./internal/testing/conformance
-	SLOTMESH_SOAK=1 go test -count=1 -timeout 30m -run Cycles -v ./clustertest
-	SLOTMESH_SOAK=1 go test -count=1 -parallel 16 -timeout 60m -v ./admin/... ./examples/ops
+	SLOTMESH_SOAK=1 go test -tags integration -count=1 -p 1 -timeout 4h -v ./internal/testing/scenarios/...
+	SLOTMESH_SOAK=1 go test -tags integration -count=1 -timeout 30m -run '/MigrationUnderLoad$$' -v ./internal/testing/conformance
+	SLOTMESH_SOAK=1 go test -tags integration -count=1 -timeout 30m -run Cycles -v ./clustertest
+	SLOTMESH_SOAK=1 go test -tags integration -count=1 -parallel 16 -timeout 60m -v ./admin/... ./examples/ops
 	servers=$$(.ci/servers) && echo "$$servers" | while read -r server; do \
-		SLOTMESH_SOAK=1 SLOTMESH_SERVER="$$server" SLOTMESH_EMBEDDED=skip go test -count=1 -parallel 16 -timeout 60m -run Killed -v ./admin || exit; \
+		SLOTMESH_SOAK=1 SLOTMESH_SERVER="$$server" SLOTMESH_EMBEDDED=skip go test -tags integration -count=1 -parallel 16 -timeout 60m -run Killed -v ./admin || exit; \
 	done
-	SLOTMESH_MATRIX=$$( (command -v redis-server && .ci/servers) | paste -sd: -) go test -count=1 -run DataMoves ./admin
-	SLOTMESH_SOAK=1 go test -count=1 -p 1 -timeout 30m ./internal/refnode/bussim ./internal/testing/mixedcluster
-	SLOTMESH_SOAK=1 go test -count=1 -timeout 30m -run 'TestReportedOutcomesAreTrue$$' -v ./routing
-	go test -count=1 -timeout 30m -run TestEmbedded ./internal/testing/difftest -args -steps 20000 -seeds 20
-	SLOTMESH_SOAK=1 go test -count=1 -timeout 30m -run 'DataCommands|ServerCommands|CloseTakes|Survive' ./internal/testing/difftest -args -survive 10m
-	SLOTMESH_SEED=random go test -count=1 -race -shuffle=on -timeout 30m ./...
+	SLOTMESH_MATRIX=$$( (command -v redis-server && .ci/servers) | paste -sd: -) go test -tags integration -count=1 -run DataMoves ./admin
+	SLOTMESH_SOAK=1 go test -tags integration -count=1 -p 1 -timeout 30m ./internal/refnode/bussim ./internal/testing/mixedcluster
+	SLOTMESH_SOAK=1 go test -tags integration -count=1 -timeout 30m -run 'TestReportedOutcomesAreTrue$$' -v ./routing
+	go test -tags integration -count=1 -timeout 30m -run TestEmbedded ./internal/testing/difftest -args -steps 20000 -seeds 20
+	SLOTMESH_SOAK=1 go test -tags integration -count=1 -timeout 30m -run 'DataCommands|ServerCommands|CloseTakes|Survive' ./internal/testing/difftest -args -survive 10m
+	SLOTMESH_SEED=random go test -tags integration -count=1 -race -shuffle=on -timeout 30m ./...
 	SLOTMESH_RACE=all .ci/check nested fuzz
 
 .PHONY: bench
@@ -112,11 +116,11 @@ cachebench: ## compare the client-side cache with those of rueidis and go-redis;
 
 .PHONY: microbench
 microbench: ## go test -bench; BENCH='Get' selects benchmarks, PACKAGES=./slotmap packages
-	go test -run '^$$' -bench '$(BENCH)' -benchmem $(PACKAGES)
+	go test -tags integration -run '^$$' -bench '$(BENCH)' -benchmem $(PACKAGES)
 
 .PHONY: cover
 cover: ## test coverage of all packages of the root module, written to cover.out
-	go test -coverpkg=./... -coverprofile=cover.out ./...
+	go test -tags integration -coverpkg=./... -coverprofile=cover.out ./...
 	go tool cover -func=cover.out | tail -n 1
 
 .PHONY: generate
@@ -124,8 +128,8 @@ generate: ## write the command tables, from what the server at REDIS_ADDR=host:p
 ifndef REDIS_ADDR
 	$(error REDIS_ADDR is not set. Start a redis-server without modules and run: make generate REDIS_ADDR=127.0.0.1:6379)
 endif
-	cd internal/client/command && go run ./internal/gentable -addr $(REDIS_ADDR)
-	cd internal/refnode/command && go run ./internal/gentable -addr $(REDIS_ADDR)
+	cd internal/client/command && go run -tags integration ./internal/gentable -addr $(REDIS_ADDR)
+	cd internal/refnode/command && go run -tags integration ./internal/gentable -addr $(REDIS_ADDR)
 
 .PHONY: quickstart
 quickstart: ## run examples/quickstart on an embedded cluster, or on ADDRS=host:port,...; MIGRATE=1 also moves a slot

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 )
 
 const module = "github.com/slotmesh/slotmesh"
@@ -94,6 +96,7 @@ func TestServiceLinksNoTestCode(t *testing.T) {
 // A package that can reach a large type of go-redis, such as Client, compiles about 3,000 unused methods. Each such
 // package adds seconds to a user's build: see docs/architecture.md.
 func TestFewPackagesCompileTheLargeTypesOfGoRedis(t *testing.T) {
+	integration.Require(t) // calls the compiler
 	if testing.Short() {
 		t.Skip("compiles the client: run without -short")
 	}

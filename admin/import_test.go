@@ -14,6 +14,7 @@ import (
 	"github.com/slotmesh/slotmesh/admin"
 	"github.com/slotmesh/slotmesh/admin/internal/testbed"
 	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 )
 
 func TestKilledImportCopiesAllAndTellsDifferences(t *testing.T) {
@@ -121,8 +122,8 @@ func TestImportAcceptsTheOptionsOfAClientWithACache(t *testing.T) {
 }
 
 func TestImportFollowsSlotsThatMoveOnBothSides(t *testing.T) {
-	testbed.Slow(t)
-	shape{Masters: 2}.Run(t, func(b *bed) {
+	integration.Require(t) // slow
+	shape{Masters: 2}.Everywhere(t, func(b *bed) {
 		source, keys := b.Another(shape{Masters: 2}), testbed.KeysIn(20, 30)
 		source.Fill(keys)
 		plan, err := b.Admin.Import(b.Context(), source.ClientOptions(), admin.ImportOptions{})

@@ -5,12 +5,14 @@ import (
 	"testing"
 )
 
-// By default most tests run on embedded nodes, and some also on redis-server. With SLOTMESH_SERVER, nearly all run on
-// that server. The first command below crashes the operator 200 times in each operation, at random requests and under
+// By default the tests run on embedded nodes. With the build tag "integration", some also run on redis-server. If
+// SLOTMESH_SERVER is set too, nearly all run on that server.
+//
+// The first command below crashes the operator 200 times in each operation, at random requests and under
 // load. The second moves data of every type between the servers that it names, in all directions.
 //
-//	SLOTMESH_SOAK=1 go test -parallel 16 -timeout 60m -run Killed ./admin
-//	SLOTMESH_MATRIX=/usr/bin/redis-server:/opt/valkey/bin/valkey-server go test -run DataMoves ./admin
+//	SLOTMESH_SOAK=1 go test -tags integration -parallel 16 -timeout 60m -run Killed ./admin
+//	SLOTMESH_MATRIX=/usr/bin/redis-server:/opt/valkey/bin/valkey-server go test -tags integration -run DataMoves ./admin
 func TestMain(m *testing.M) {
 	_ = flag.Set("test.parallel", "4") // the tests on real servers mostly wait for server timers
 	m.Run()

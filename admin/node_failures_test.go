@@ -84,7 +84,6 @@ func TestDeletedKeysReturnOnlyWithConsent(t *testing.T) {
 }
 
 func TestRemovedReplicaHasNoKeysAfterARestart(t *testing.T) {
-	testbed.Slow(t)
 	b := shape{Masters: 1, Replicas: 1, Config: []string{"appendonly yes"}}.Real(t)
 	b.Fill(testbed.Keys(5))
 	b.AwaitReplicas()

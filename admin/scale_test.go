@@ -12,6 +12,7 @@ import (
 	"github.com/slotmesh/slotmesh/admin"
 	"github.com/slotmesh/slotmesh/admin/internal/testbed"
 	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 )
 
 func sampleOf(shards int, memory int64) *admin.Metrics {
@@ -67,8 +68,8 @@ func (s *spareNodes) Release(_ context.Context, addr string) error {
 }
 
 func TestKilledScaleWastesNoNode(t *testing.T) {
-	testbed.Slow(t)
-	shape{Masters: 3, Spares: 2}.Run(t, func(b *bed) {
+	integration.Require(t) // slow
+	shape{Masters: 3, Spares: 2}.Everywhere(t, func(b *bed) {
 		check, stop := b.Fill(testbed.Keys(100)), b.Load(hashtag.Slots)
 		nodes := &spareNodes{free: slices.Clone(b.Spares)}
 		scale := func(shards int) testbed.Operation {

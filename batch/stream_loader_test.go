@@ -1,3 +1,8 @@
+//go:build integration
+
+// With a test inside package batch, go compiles slotmesh and clustertest once more for the external tests. The build
+// constraint spares the default run that time.
+
 package batch
 
 import (

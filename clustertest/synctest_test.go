@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 )
 
 // inBubble runs a test in virtual time, once with each client. If a goroutine is still running at the end, package
@@ -27,6 +28,7 @@ func inBubble(t *testing.T, test func(t *testing.T, c *clustertest.Cluster, clie
 }
 
 func TestVirtualTimeWithBlockingCommands(t *testing.T) {
+	integration.Require(t) // slow
 	if testing.Short() {
 		t.Skip("takes seconds: run without -short")
 	}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 )
 
 func TestCloseEndsWaitingCommands(t *testing.T) {
@@ -79,6 +81,7 @@ func TestNothingIsSentAfterClose(t *testing.T) {
 
 // Close must interrupt a running dial. It must not wait for DialTimeout.
 func TestCloseEndsADial(t *testing.T) {
+	integration.Require(t) // has a bound on real time
 	cluster := newCluster(t, 2)
 	dialing, ended := make(chan struct{}), make(chan struct{})
 	opts := withNodeOptions(cluster.options(), func(o *redis.Options) {

@@ -11,12 +11,14 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
 // While a master is unavailable, the client sends at most five slot map queries per second. The limit holds from the
 // first second on, for any number of waiting callers.
 func TestUnavailableMasterCausesFewSlotMapQueries(t *testing.T) {
+	integration.Require(t) // slow; the scenarios test the same limit by default
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/testseed"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
@@ -145,7 +146,11 @@ func TestPollAgreesWithSimpleCount(t *testing.T) {
 	seed := testseed.First(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	names := []string{"a", "b", "c", "d"}
-	for range 200 {
+	rounds := 20
+	if integration.Enabled() {
+		rounds = 200
+	}
+	for range rounds {
 		base := shared(t, names[:1+rng.IntN(3)]...)
 		views := make([]*slotmap.Map, 1+rng.IntN(5))
 		for i := range views {

@@ -1,3 +1,5 @@
+//go:build integration
+
 package main
 
 import (
@@ -22,9 +24,6 @@ import (
 // The test runs all shell blocks of the deployment guide as one script. If SLOTMESH_SERVER names a server program, the
 // guide's upgrade step upgrades the nodes to that program.
 func TestCommandsOfTheDeploymentPage(t *testing.T) {
-	if os.Getenv("SLOTMESH_SOAK") != "1" && os.Getenv("SLOTMESH_SERVER") == "" {
-		t.Skip("takes half a minute; SLOTMESH_SOAK=1 or SLOTMESH_SERVER runs it")
-	}
 	t.Parallel()
 	realcluster.Require(t)
 	for _, program := range []string{"bash", "openssl", "redis-server", "redis-cli"} {

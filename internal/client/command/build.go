@@ -2,7 +2,7 @@ package command
 
 import "strings"
 
-//go:generate go run ./internal/gentable
+//go:generate go run -tags integration ./internal/gentable
 
 // newIndex indexes all commands by name. It runs once, when the program starts.
 //

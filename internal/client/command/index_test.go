@@ -104,3 +104,8 @@ func TestNamesOfFlagsAndPolicies(t *testing.T) {
 	require.Equal(t, "agg_sum", AggSum.String())
 	require.Equal(t, "special", ResponseSpecial.String())
 }
+
+// keyed returns true if c may have keys.
+func (c *Info) keyed() bool { return c.Key > 0 || c.find != nil || len(c.specs) > 0 }
+
+func listed(names, name string) bool { return slices.Contains(strings.Fields(names), name) }

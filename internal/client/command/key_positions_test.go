@@ -198,3 +198,29 @@ func FuzzKeys(f *testing.F) {
 		}
 	})
 }
+
+// invocations contains sample command lines. For each of them, the server and the client must find the same keys.
+var invocations = []string{
+	"GET k", "SET k v EX 10", "MGET a b c", "MSET a 1 b 2", "MSETNX a 1 b 2", "DEL a", "DEL a b c",
+	"BITOP AND dest a b", "BITOP NOT dest a", "LCS a b LEN", "COPY a b DB 1 REPLACE",
+	"SORT k", "SORT k BY w_* LIMIT 0 5 GET # GET o_* DESC ALPHA", "SORT k STORE dest",
+	"SORT k BY store GET store LIMIT store store STORE dest", "SORT k STORE d1 STORE d2", "SORT_RO k BY w_* GET o_*",
+	"SORT k BY nosort GET get STORE dest ASC",
+	"GEORADIUS k 1 2 3 km", "GEORADIUS k 1 2 3 km COUNT 4 STORE dest", "GEORADIUS k 1 2 3 km STOREDIST dest ASC",
+	"GEORADIUSBYMEMBER k m 3 km", "GEORADIUSBYMEMBER k m 3 km STORE dest", "GEORADIUSBYMEMBER k m 3 km WITHDIST STOREDIST dest",
+	"GEORADIUS_RO k 1 2 3 km", "GEOSEARCHSTORE dest src FROMMEMBER m BYRADIUS 1 km",
+	"MIGRATE h 1 k 0 100", "MIGRATE h 1 k 0 100 COPY AUTH keys", "MIGRATE h 1 '' 0 100 KEYS a b c",
+	"MIGRATE h 1 '' 0 100 COPY REPLACE AUTH keys KEYS a b", "MIGRATE h 1 '' 0 100 AUTH2 keys keys KEYS a",
+	"EVAL script 0", "EVAL script 0 arg", "EVAL script 2 a b arg", "EVALSHA sha 1 a", "EVAL_RO script 1 a x", "EVALSHA_RO sha 2 a b",
+	"FCALL f 0", "FCALL f 1 a arg", "FCALL_RO f 2 a b arg",
+	"XREAD STREAMS a 0", "XREAD COUNT 1 BLOCK 2 STREAMS a b 0 0", "XREAD BLOCK 0 STREAMS streams $",
+	"XREADGROUP GROUP g c STREAMS a >", "XREADGROUP GROUP streams block COUNT 2 BLOCK 5 NOACK STREAMS a b > >",
+	"XREADGROUP GROUP g streams STREAMS a b 1 2",
+	"ZUNIONSTORE dest 2 a b WEIGHTS 1 2", "ZINTERSTORE dest 1 a", "ZDIFFSTORE dest 3 a b c", "ZUNION 2 a b WITHSCORES", "ZINTER 1 a",
+	"ZDIFF 2 a b", "ZINTERCARD 2 a b LIMIT 3", "SINTERCARD 3 a b c", "LMPOP 2 a b LEFT", "ZMPOP 1 a MIN COUNT 2",
+	"BLMPOP 0 2 a b LEFT", "BZMPOP 1.5 1 a MAX", "BLPOP a b 0", "BRPOP a 1", "BZPOPMIN a b c 0", "BLMOVE a b LEFT RIGHT 0", "BRPOPLPUSH a b 0",
+	"LMOVE a b LEFT LEFT", "RENAME a b", "SMOVE a b m", "SINTERSTORE dest a b", "SUNIONSTORE dest a", "PFMERGE dest a b",
+	"PFCOUNT a b", "ZRANGESTORE dest src 0 -1", "MEMORY USAGE k SAMPLES 3", "OBJECT ENCODING k", "OBJECT FREQ k", "XINFO STREAM k FULL",
+	"XINFO CONSUMERS k g", "XGROUP CREATE k g $ MKSTREAM", "XGROUP DELCONSUMER k g c", "PFDEBUG GETREG k", "RESTORE k 0 x", "TOUCH a b",
+	"UNLINK a b", "EXISTS a a", "WATCH a b", "HSET k f v", "SSCAN k 0", "XADD k * f v", "MOVE k 1",
+}

@@ -1,3 +1,5 @@
+//go:build integration
+
 package command
 
 import (
@@ -112,8 +114,3 @@ func comparePositions(t *testing.T, c *Info, s serverCommand, fewest int) {
 		require.Equal(t, want, got, "%s with %d arguments", c.Name, n)
 	}
 }
-
-func listed(names, name string) bool { return slices.Contains(strings.Fields(names), name) }
-
-// keyed returns true if c may have keys.
-func (c *Info) keyed() bool { return c.Key > 0 || c.find != nil || len(c.specs) > 0 }

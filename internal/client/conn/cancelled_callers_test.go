@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 )
 
 // Requests of all sizes are queued, and half of the callers give up, in random order. Only the
@@ -63,6 +65,7 @@ func TestCancelledQueuedRequestsAreNotSentInAnyOrder(t *testing.T) {
 // 100,000 callers wait for their queued requests, and almost all of them are cancelled at the same time. The
 // connection must quickly remove the cancelled requests from its queue, and must send the other requests.
 func TestCancellingManyQueuedRequestsIsFast(t *testing.T) {
+	integration.Require(t) // has a bound on real time
 	const n, every = 100_000, 1000
 	c, p := connect(t, Options{})
 	ctx, cancel := context.WithCancel(t.Context())

@@ -19,6 +19,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/internal/client/conn/conntest"
 	"github.com/slotmesh/slotmesh/internal/refnode/transport"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 )
 
 // A socketPair contains a Conn and its peer, connected over loopback TCP.
@@ -187,6 +188,7 @@ func (n *delayedChecks) excuse(t *testing.T, err, expected error, start time.Tim
 }
 
 func TestUnreadPushesDoNotPreventRequests(t *testing.T) {
+	integration.Require(t) // needs the reader to run within maxCheckTime of real time
 	onTCPAndTLS(t, func(t *testing.T, s *socketPair) {
 		var delays delayedChecks
 		for range 20 {
@@ -223,6 +225,7 @@ func TestStallDuringCheckDoesNotRetireTheConnection(t *testing.T) {
 }
 
 func TestCheckLetsTheReaderRunOnOneProcessor(t *testing.T) {
+	integration.Require(t) // needs the reader to run within maxCheckTime of real time
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	for range 3 {
 		s := connectTCP(t, false)

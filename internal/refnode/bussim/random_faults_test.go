@@ -14,6 +14,7 @@ import (
 	"github.com/slotmesh/slotmesh/hashtag"
 	"github.com/slotmesh/slotmesh/internal/refnode/bus"
 	"github.com/slotmesh/slotmesh/internal/refnode/view"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/testseed"
 )
 
@@ -62,6 +63,8 @@ func TestClusterStaysSafeAndHealsUnderRandomFaults(t *testing.T) {
 		seeds = 30_000
 	} else if raceDetector {
 		seeds = 50 // fewer runs under the race detector, which only slows down this single-goroutine simulation
+	} else if !integration.Enabled() {
+		seeds = 50
 	}
 	testseed.Run(t, seeds, func(t *testing.T, seed uint64) {
 		s := tell(t, seed)

@@ -8,7 +8,7 @@
 // The package does not execute commands. All functions are safe for concurrent use.
 package command
 
-//go:generate go run ./internal/gentable -addr $REDIS_ADDR
+//go:generate go run -tags integration ./internal/gentable -addr $REDIS_ADDR
 
 // A Spec describes one command or subcommand. There is exactly one Spec for each command, so
 // callers may keep pointers and compare them. A Spec must not be changed.

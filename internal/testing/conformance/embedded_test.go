@@ -1,3 +1,5 @@
+//go:build integration
+
 package conformance
 
 import (
@@ -10,6 +12,9 @@ import (
 func TestEmbedded(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
+	}
+	if os.Getenv("SLOTMESH_EMBEDDED") == "skip" {
+		t.Skip("SLOTMESH_EMBEDDED=skip")
 	}
 	Run(t, clustertest.Start(t, clustertest.Config{Replicas: 1}))
 }

@@ -1,3 +1,5 @@
+//go:build integration
+
 package difftest
 
 import (
@@ -20,7 +22,7 @@ import (
 const startTimeout = time.Minute
 
 // realPair returns two clusters of real nodes. All tests of the process share them, and every run
-// resets them first. Without a redis-server it skips the test.
+// resets them first. Without a redis-server it fails the test.
 func realPair(tb testing.TB) (a, b *realcluster.Cluster) {
 	tb.Helper()
 	all := startedReal(tb)

@@ -1,3 +1,5 @@
+//go:build integration
+
 package difftest
 
 // A step is a unit of work that runs on both sides, that is, on the two deployments that are compared.

@@ -1,3 +1,5 @@
+//go:build integration
+
 package difftest
 
 // template describes one form of a command. See fill_template_test.go for the format of the text. The mode says how

@@ -1,3 +1,5 @@
+//go:build integration
+
 package difftest
 
 // weightedTemplates is a list of templates, together with the sum of their weights.

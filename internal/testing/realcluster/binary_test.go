@@ -1,4 +1,4 @@
-//go:build unix
+//go:build integration && unix
 
 package realcluster
 
@@ -26,7 +26,6 @@ func TestServerAndToolsComeFromEnvironment(t *testing.T) {
 }
 
 func TestWrongServerPathFailsInsteadOfSkipping(t *testing.T) {
-	t.Setenv("SLOTMESH_REDIS", "")
 	t.Setenv(serverVariable, filepath.Join(t.TempDir(), "missing"))
 	tb := &fakeTB{TB: t}
 	Require(tb)
@@ -35,7 +34,6 @@ func TestWrongServerPathFailsInsteadOfSkipping(t *testing.T) {
 
 func TestRequireAtLeastSkipsOlderServers(t *testing.T) {
 	v := ServerVersion(t)
-	t.Setenv("SLOTMESH_REDIS", "require")
 	tb := &fakeTB{TB: t}
 	RequireAtLeast(tb, v)
 	require.NoError(t, tb.skipped)

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 )
 
 // kvrocksVariable is the environment variable with the path of the program kvrocks.
@@ -19,6 +21,7 @@ const kvrocksVariable = "SLOTMESH_KVROCKS"
 // the IDs of KvrocksID. The version of the topology is 1.
 func StartKvrocks(tb testing.TB, cfg Config) *Cluster {
 	tb.Helper()
+	integration.Require(tb)
 	binary := os.Getenv(kvrocksVariable)
 	if binary == "" {
 		tb.Skipf("set %s to the absolute path of kvrocks, or run make servers", kvrocksVariable)

@@ -5,8 +5,8 @@
 //	addrs := c.Addrs()
 //	err := c.Kill(c.Masters()[0])
 //
-// It uses the redis-server on PATH. If there is none, [Start] skips the test, or fails it if the
-// environment variable SLOTMESH_REDIS is "require". The environment variable SLOTMESH_SERVER selects
+// It uses the redis-server on PATH. [Start] skips the test without the build tag "integration". With the tag,
+// it fails the test if there is no server. The environment variable SLOTMESH_SERVER selects
 // another server: it is the absolute path of a redis-server or valkey-server.
 //
 // On Linux the servers always end with the process that started them. On other systems only Close

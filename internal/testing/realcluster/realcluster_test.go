@@ -1,3 +1,5 @@
+//go:build integration
+
 package realcluster
 
 import (
@@ -287,14 +289,7 @@ func TestRequire(t *testing.T) {
 	_, err = New(t.Context(), Config{})
 	require.ErrorContains(t, err, "apt-get install redis-server")
 
-	t.Setenv("SLOTMESH_REDIS", "")
 	tb := &fakeTB{TB: t}
-	Require(tb)
-	require.ErrorContains(t, tb.skipped, "redis-server")
-	require.NoError(t, tb.failed)
-
-	t.Setenv("SLOTMESH_REDIS", "require")
-	tb = &fakeTB{TB: t}
 	Require(tb)
 	require.ErrorContains(t, tb.failed, "redis-server")
 	require.NoError(t, tb.skipped)

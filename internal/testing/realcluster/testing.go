@@ -3,10 +3,11 @@ package realcluster
 import (
 	"context"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 )
 
 // startTimeout is the time limit for Start. It is long, so that tests do not fail on a busy
@@ -16,8 +17,7 @@ const startTimeout = time.Minute
 // Start starts a cluster with [New], and closes it when the test ends. If the test has failed, the last lines of each
 // node's log are added to the test output.
 //
-// Start fails the test if the cluster is not ready within a minute. If there is no redis-server, the test is skipped or
-// fails: see [Require].
+// Start fails the test if the cluster is not ready within a minute. It first calls [Require].
 func Start(tb testing.TB, cfg Config) *Cluster {
 	tb.Helper()
 	Require(tb)
@@ -43,9 +43,8 @@ func start(tb testing.TB, create func(context.Context) (*Cluster, error)) *Clust
 	return c
 }
 
-// Require skips the test if there is no redis-server, and says how to install one. The test fails instead in two cases:
-//   - The environment variable SLOTMESH_REDIS is "require".
-//   - SLOTMESH_SERVER names a server that does not exist.
+// Require skips the test without the build tag "integration". With the tag, it fails the test if there is no server,
+// and says how to install one.
 //
 // With go test -short, the test is skipped even if there is a server.
 func Require(tb testing.TB) {
@@ -54,8 +53,8 @@ func Require(tb testing.TB) {
 	skipOrFail(tb, err)
 }
 
-// ServerVersion returns the kind and the version of the server that [Start] uses. If there is no
-// server, it skips or fails the test as [Require] does.
+// ServerVersion returns the kind and the version of the server that [Start] uses.
+// It skips or fails the test as [Require] does.
 func ServerVersion(tb testing.TB) Version {
 	tb.Helper()
 	binary, err := Find()
@@ -72,8 +71,7 @@ func ServerVersion(tb testing.TB) Version {
 //
 //	realcluster.RequireAtLeast(t, realcluster.Valkey(9, 0), realcluster.Redis(8, 4))
 //
-// The test is skipped even if SLOTMESH_REDIS is "require". If there is no server at all, RequireAtLeast behaves like
-// [Require].
+// RequireAtLeast also skips or fails the test as [Require] does.
 func RequireAtLeast(tb testing.TB, oldest ...Version) {
 	tb.Helper()
 	v := ServerVersion(tb)
@@ -88,7 +86,7 @@ func RequireAtLeast(tb testing.TB, oldest ...Version) {
 		strings.Join(names, " or "), v, serverVariable))
 }
 
-// Tool returns the path of a Redis program such as redis-cli. If the program is missing, Tool skips or fails the test
+// Tool returns the path of a Redis program such as redis-cli. It skips or fails the test
 // as [Require] does. If SLOTMESH_SERVER is set, Tool looks in that server's directory, and may return the Valkey
 // equivalent, such as valkey-cli.
 func Tool(tb testing.TB, name string) (path string) {
@@ -100,14 +98,12 @@ func Tool(tb testing.TB, name string) (path string) {
 
 func skipOrFail(tb testing.TB, err error) {
 	tb.Helper()
+	integration.Require(tb)
 	switch {
-	case err == nil && testing.Short():
-		tb.Skip("-short leaves out the tests on real servers")
-	case err == nil:
-	case os.Getenv("SLOTMESH_REDIS") == "require", os.Getenv(serverVariable) != "":
+	case err != nil:
 		tb.Fatal(err)
-	default:
-		tb.Skip(err)
+	case testing.Short():
+		tb.Skip("-short leaves out the tests on real servers")
 	}
 }
 

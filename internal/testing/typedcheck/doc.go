@@ -1,8 +1,8 @@
 // Package typedcheck contains tests that compare slotmesh with the ClusterClient of go-redis. Both clients run every
 // typed command on the same data in a real cluster. They must return the same values, error text and error type.
 //
-//	go test ./internal/testing/typedcheck
-//	go test ./internal/testing/typedcheck -run TestTyped/RESP3/commands/streams/XInfoStreamFull
+//	go test -tags integration ./internal/testing/typedcheck
+//	go test -tags integration ./internal/testing/typedcheck -run TestTyped/RESP3/commands/streams/XInfoStreamFull
 //
 // Each command runs in every combination of these conditions:
 //   - with matching data, no data, or data of another type

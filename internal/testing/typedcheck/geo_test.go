@@ -1,3 +1,5 @@
+//go:build integration
+
 package typedcheck
 
 import "github.com/redis/go-redis/v9"

@@ -1,3 +1,5 @@
+//go:build integration
+
 package typedcheck
 
 const setData = "SADD @a x y z; SADD @b y z w"

@@ -17,6 +17,7 @@ import (
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/batch"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
@@ -117,6 +118,7 @@ func TestNewWithOneGoodSeed(t *testing.T) {
 
 // If one seed has replied, Close does not wait for another seed that does not reply.
 func TestCloseWhileSeedIsSilent(t *testing.T) {
+	integration.Require(t) // has a bound on real time
 	harness.Sockets(t, func(c *harness.Cluster) {
 		silent := harness.SilentPort(c.T)
 		client := c.Connect(func(o *slotmesh.Options) {

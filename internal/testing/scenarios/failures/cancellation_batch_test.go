@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/batch"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 	"github.com/slotmesh/slotmesh/routing"
 )
@@ -49,12 +50,15 @@ func TestCancelledBatchKeepsReplies(t *testing.T) {
 		require.ErrorIs(c.T, err, context.DeadlineExceeded)
 		return values.Map()
 	}
-	harness.Sockets(t, func(c *harness.Cluster) {
-		var got map[string]string
-		for try := 0; try < 5 && len(got) < len(want); try++ { // on a busy machine, the replies may miss the deadline
-			got = firstBatch(c)
-		}
-		require.Equal(c.T, want, got)
+	t.Run("sockets", func(t *testing.T) {
+		integration.Require(t) // has a bound on real time
+		harness.Sockets(t, func(c *harness.Cluster) {
+			var got map[string]string
+			for try := 0; try < 5 && len(got) < len(want); try++ { // on a busy machine, the replies may miss the deadline
+				got = firstBatch(c)
+			}
+			require.Equal(c.T, want, got)
+		})
 	})
 	t.Run("without sockets", func(t *testing.T) {
 		harness.Embedded(t, func(c *harness.Cluster) { require.Equal(c.T, want, firstBatch(c)) })

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 	"github.com/slotmesh/slotmesh/internal/testing/testseed"
 	"github.com/slotmesh/slotmesh/routing"
@@ -39,6 +40,7 @@ func TestOutcomesAreTrueWheneverCallsAreCancelled(t *testing.T) {
 // Unlike the test in virtual time, this test uses sockets and real time. Events that happen at about the same time can
 // therefore occur in any order.
 func TestOutcomesAreTrueWheneverCallsAreCancelledOverTCP(t *testing.T) {
+	integration.Require(t) // has a bound on real time
 	direct := harness.Config{Client: func(o *slotmesh.Options) { o.Dialer = nil }}
 	direct.Sockets(t, func(c *harness.Cluster) {
 		c.Fill()

@@ -15,7 +15,7 @@
 //
 //   - "embedded" uses package clustertest and the virtual time of testing/synctest. Here a test can sleep for an
 //     hour, or require that a call takes no time at all.
-//   - "real" uses redis-server processes.
+//   - "real" uses redis-server processes. It is skipped without the build tag "integration".
 //
 // Real clusters are slow to start, so the tests of a package share them. For this, the package needs:
 //

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 )
 
@@ -60,7 +61,8 @@ func (cfg Config) startReal() *sharedCluster {
 	key := fmt.Sprintf("%+v", real)
 	shared.Lock()
 	defer shared.Unlock()
-	if _, err := realcluster.Find(); err != nil || !shared.open || testing.Short() {
+	wanted := integration.Enabled() && !testing.Short()
+	if !wanted || !shared.open {
 		return nil
 	}
 	s := shared.clusters[key]
@@ -81,7 +83,7 @@ func (cfg Config) startReal() *sharedCluster {
 	return s
 }
 
-// shareReal returns the real cluster of this Config. If there is no redis-server, it skips the test.
+// shareReal returns the real cluster of this Config. It skips or fails the test as realcluster.Require does.
 func (cfg Config) shareReal(t *testing.T) *sharedCluster {
 	t.Helper()
 	realcluster.Require(t)

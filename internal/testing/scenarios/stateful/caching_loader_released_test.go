@@ -1,3 +1,5 @@
+//go:build integration
+
 package stateful_test
 
 import (
@@ -22,8 +24,8 @@ const firstLoader = "c7447005"
 
 // buildReleased compiles testdata/released with the code of that commit, and returns the path of the program.
 func buildReleased(t *testing.T) string {
-	if !harness.Soaks() {
-		t.Skip("compiles a second client: set SLOTMESH_SOAK=1")
+	if os.Getenv("SLOTMESH_SERVER") != "" {
+		t.Skip("compiles a second client, and does not depend on the server: run it without SLOTMESH_SERVER")
 	}
 	dir := t.TempDir()
 	run := func(in string, args ...string) {

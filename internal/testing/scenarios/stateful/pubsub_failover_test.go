@@ -13,6 +13,7 @@ import (
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
@@ -105,9 +106,10 @@ func requirePrompt(c *harness.Cluster, in *inbox, addr, command, channel string)
 	require.Equal(c.T, 1, in.count(payload), "the message to %s", channel)
 }
 
-// channelCounts returns the numbers of channels to test with. The large one takes seconds, so -short leaves it out.
+// channelCounts returns the numbers of channels to test with. The large one takes seconds, so it needs the build tag
+// "integration", and -short leaves it out.
 func channelCounts() []int {
-	if testing.Short() {
+	if testing.Short() || !integration.Enabled() {
 		return []int{1}
 	}
 	return []int{1, 20_000}

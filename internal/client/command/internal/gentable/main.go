@@ -1,3 +1,5 @@
+//go:build integration
+
 // Command gentable writes table.go from the COMMAND reply of a running server.
 package main
 

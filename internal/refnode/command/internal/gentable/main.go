@@ -1,3 +1,5 @@
+//go:build integration
+
 // Command gentable generates the table of commands. It sends COMMAND to a running server and
 // converts the reply. The server must not have modules loaded.
 package main

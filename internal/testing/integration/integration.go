@@ -1,0 +1,34 @@
+// Package integration tells tests whether they were built with the tag "integration".
+//
+//	go test ./...                      needs only Go, and runs the same tests on every machine
+//	go test -tags integration ./...    adds the integration tests, and fails without a redis-server
+//
+// CONTRIBUTING.md says which tests need the tag. If a file has only such tests, give it the build constraint, which also
+// saves its compilation. Otherwise call [Require]. Package realcluster calls Require itself.
+package integration
+
+import (
+	"runtime/debug"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// Enabled reports whether this program was built with the tag.
+//
+// It reads the build information. With a constant that depends on the tag, go would compile the harness and all
+// scenarios once with the tag and once without it.
+func Enabled() bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && slices.ContainsFunc(info.Settings, func(s debug.BuildSetting) bool {
+		return s.Key == "-tags" && slices.Contains(strings.Split(s.Value, ","), "integration")
+	})
+}
+
+// Require skips the test unless it was built with the tag.
+func Require(tb testing.TB) {
+	tb.Helper()
+	if !Enabled() {
+		tb.Skip("an integration test: run it with go test -tags integration")
+	}
+}
