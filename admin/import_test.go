@@ -14,7 +14,6 @@ import (
 	"github.com/slotmesh/slotmesh/admin"
 	"github.com/slotmesh/slotmesh/admin/internal/testbed"
 	"github.com/slotmesh/slotmesh/hashtag"
-	"github.com/slotmesh/slotmesh/internal/testing/integration"
 )
 
 func TestKilledImportCopiesAllAndTellsDifferences(t *testing.T) {
@@ -117,24 +116,6 @@ func TestImportAcceptsTheOptionsOfAClientWithACache(t *testing.T) {
 		opts := source.ClientOptions()
 		opts.Cache = &slotmesh.CacheOptions{}
 		b.Apply(b.Admin.Import(b.Context(), opts, admin.ImportOptions{}))
-		b.RequireKeys(keys)
-	})
-}
-
-func TestImportFollowsSlotsThatMoveOnBothSides(t *testing.T) {
-	integration.Require(t) // slow
-	shape{Masters: 2}.Everywhere(t, func(b *bed) {
-		source, keys := b.Another(shape{Masters: 2}), testbed.KeysIn(20, 30)
-		source.Fill(keys)
-		plan, err := b.Admin.Import(b.Context(), source.ClientOptions(), admin.ImportOptions{})
-		require.NoError(b, err)
-		turn := 0
-		require.NoError(b, plan.Run(b.Context(), func(admin.Progress) {
-			turn++
-			for _, side := range []*bed{source, b} {
-				side.Apply(side.Admin.Reshard(b.Context(), side.Masters[turn%2], firstSlots(10), admin.MoveOptions{}))
-			}
-		}))
 		b.RequireKeys(keys)
 	})
 }

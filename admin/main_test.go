@@ -8,8 +8,8 @@ import (
 // By default the tests run on embedded nodes. With the build tag "integration", some also run on redis-server. If
 // SLOTMESH_SERVER is set too, nearly all run on that server.
 //
-// The first command below crashes the operator 200 times in each operation, at random requests and under
-// load. The second moves data of every type between the servers that it names, in all directions.
+// The first command below crashes the operator 200 times in each operation, at random requests and under load.
+// The second moves data of every type between the servers that it names, in all directions.
 //
 //	SLOTMESH_SOAK=1 go test -tags integration -parallel 16 -timeout 60m -run Killed ./admin
 //	SLOTMESH_MATRIX=/usr/bin/redis-server:/opt/valkey/bin/valkey-server go test -tags integration -run DataMoves ./admin

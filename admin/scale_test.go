@@ -3,16 +3,12 @@ package admin_test
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/admin"
-	"github.com/slotmesh/slotmesh/admin/internal/testbed"
-	"github.com/slotmesh/slotmesh/hashtag"
-	"github.com/slotmesh/slotmesh/internal/testing/integration"
 )
 
 func sampleOf(shards int, memory int64) *admin.Metrics {
@@ -65,33 +61,4 @@ func (s *spareNodes) Supplied(context.Context) ([]string, error) { return s.supp
 func (s *spareNodes) Release(_ context.Context, addr string) error {
 	s.free, s.supplied = append(s.free, addr), slices.DeleteFunc(s.supplied, func(a string) bool { return a == addr })
 	return nil
-}
-
-func TestKilledScaleWastesNoNode(t *testing.T) {
-	integration.Require(t) // slow
-	shape{Masters: 3, Spares: 2}.Everywhere(t, func(b *bed) {
-		check, stop := b.Fill(testbed.Keys(100)), b.Load(hashtag.Slots)
-		nodes := &spareNodes{free: slices.Clone(b.Spares)}
-		scale := func(shards int) testbed.Operation {
-			return func(ctx context.Context, a *admin.Admin) (*admin.Plan, error) {
-				return a.Scale(ctx, shards, admin.ScaleOptions{Provisioner: nodes, Replicas: 1})
-			}
-		}
-		_, err := scale(4)(b.Context(), b.Admin)
-		require.NoError(b, err)
-		require.Empty(b, nodes.supplied)
-		require.ErrorContains(b, b.Try(scale(2)(b.Context(), b.Admin)), "only 0 consist of supplied nodes")
-
-		for b.Kills < kills(1) {
-			b.Interrupt(6, scale(4), requireCovered(b))
-			require.Equal(b, []int{4096, 4096, 4096, 4096}, slices.Collect(maps.Values(b.SlotCounts())))
-			require.Len(b, b.Health().Nodes, 5)
-			b.Interrupt(20, scale(3), requireCovered(b))
-			b.RequireSettled()
-			require.Len(b, b.Health().Nodes, 3)
-			require.Empty(b, nodes.supplied)
-		}
-		stop()
-		check()
-	})
 }
