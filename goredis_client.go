@@ -1,6 +1,7 @@
 package slotmesh
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -157,6 +158,9 @@ func NewWith[T redis.Options | redis.ClusterOptions | redis.FailoverOptions | re
 		names = nil // the caller knows our names, and the invalid field may have no other
 	}
 	var c *Client
+	if o.Retry.MaxWait == 0 && o.Retry.MaxRetries == 0 {
+		o.Retry.OutageWait = cmp.Or(o.Retry.OutageWait, goRedisOutageWait)
+	}
 	if _, err := o.withDefaults(); err != nil {
 		c = newInvalidClient(errors.New(strings.NewReplacer(names...).Replace(err.Error())))
 	} else {

@@ -213,9 +213,9 @@ func TestOptionsOfThisClientMeanTheSame(t *testing.T) {
 		got := reflect.ValueOf(client.Options()).Elem().Field(i)
 		require.False(t, got.IsZero() && name != "DisableIndentity" && name != "PoolSize", name)
 		if kind := got.Kind(); kind != reflect.Func && kind != reflect.Interface {
-			again, err := convertCluster(client.Options()).withDefaults()
-			require.NoError(t, err)
-			require.Equal(t, *client.opts, again, name)
+			again := NewClusterClient(client.Options())
+			defer again.Close()
+			require.Equal(t, *client.opts, *again.opts, name)
 		}
 	}
 }

@@ -16,16 +16,15 @@ type Limits struct {
 	// Waiting is the maximum number of calls that may wait for unavailable nodes. Further calls fail immediately with
 	// ErrCircuitOpen. Defaults to 10,000. -1: no limit at all.
 	//
-	// A stricter limit keeps one failed node from blocking all callers. It applies when a node is down, or has been
-	// suspect for over a second:
-	//   - At first, half of the client's running calls may wait, or 16 calls if that is more.
-	//   - Once a call has been rejected, an eighth of the running calls may wait, or 4 calls if that is more.
+	// A stricter limit keeps one failed node from blocking a fixed number of callers. If more than 16 calls wait, their number
+	// has stopped growing, and the rate of all calls has halved, only 4 may go on waiting. This needs a healthy master, and
+	// a node that is down or has been suspect for over a second.
 	//
 	// So in a program with 16 callers or fewer, all of them may wait. Set Waiting lower to keep some of them free.
 	Waiting int
-	// InFlight is the maximum number of calls that may wait for replies on one connection. A cancelled call still
-	// counts until its reply arrives. When the limit is reached, new calls wait before they are sent. Defaults to
-	// 1,000,000. -1: no limit.
+	// InFlight is the maximum number of calls on one connection, whether they wait for their replies or for their turn at
+	// a busy node. A cancelled call that was sent counts until its reply arrives. Further calls pause and try again.
+	// Defaults to 1,000,000. -1: no limit, and each call is sent at once, however busy its node is.
 	InFlight int
 	// InFlightBytes limits the total size of the unanswered requests on one connection. A call that is larger than the
 	// limit by itself can still be sent. Defaults to 512 MiB. -1: no limit.
@@ -135,9 +134,20 @@ type Retry struct {
 	// Raise MaxWait if calls should wait for a failover. With Redis's default cluster-node-timeout of 15 s, a failover
 	// takes much longer than 4 s.
 	MaxWait time.Duration
+	// OutageWait is how long a call waits for a node that has already been unavailable for longer than the call may wait. The
+	// call uses at most a quarter of its time, and then fails with ErrCircuitOpen, so its caller can still use a fallback. If
+	// a replica may take over, this begins only 30 s after the failure. It applies neither to blocking commands, nor with
+	// WithMaxWait, nor to a node that has never answered.
+	//
+	// -1: such a call waits as long as any other. That is the default of New. The constructors that take the options of
+	// go-redis default to 250 ms, unless MaxWait or MaxRetries is set, or their options raise MaxWait.
+	OutageWait time.Duration
 }
 
-const defaultMaxWait = 4 * time.Second
+const (
+	defaultMaxWait    = 4 * time.Second
+	goRedisOutageWait = 250 * time.Millisecond
+)
 
 // WithMaxWait returns a context that limits the retry time of each call to d. If d is 0, there are no retries. If d is
 // -1, there is no limit. The limit overrides Retry.MaxWait, and applies even if ctx has a later deadline.
@@ -185,6 +195,8 @@ func (r Retry) withDefaults() (Retry, error) {
 		return r, fmt.Errorf("bad Options.Retry.Budget %d: want retries per second, 0 for the default or -1 for no bound", r.Budget)
 	case r.MaxWait < -1:
 		return r, fmt.Errorf("bad Options.Retry.MaxWait %v: want a positive duration, 0 for the default or -1 for no limit", r.MaxWait)
+	case r.OutageWait < -1:
+		return r, fmt.Errorf("bad Options.Retry.OutageWait %v: want a positive duration, 0 for the default or -1 for the usual wait", r.OutageWait)
 	case r.MinBackoff < -1:
 		return r, fmt.Errorf("bad Options.Retry.MinBackoff %v: want a positive duration, 0 for the default or -1 for no pause", r.MinBackoff)
 	case r.MaxBackoff < -1:

@@ -32,6 +32,7 @@ import (
 //
 // These parameters set options that go-redis does not have:
 //
+//	outage_wait                      Retry.OutageWait
 //	max_wait, retry_budget           Retry.MaxWait, Retry.Budget
 //	breaker_failures, suspect_after  the fields of Breaker
 //	read_from                        master, replica, prefer_replica, prefer_master, nearest, random or prefer_zone. It

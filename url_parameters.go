@@ -97,6 +97,7 @@ func (o *Options) setDiscovery(q *query) {
 }
 
 func (o *Options) setLimits(q *query) {
+	o.Retry.OutageWait = q.duration("outage_wait")
 	o.Retry.MaxWait = q.duration("max_wait")
 	o.Retry.Budget = q.int("retry_budget")
 	o.Breaker.Failures = q.int("breaker_failures")

@@ -35,6 +35,7 @@ const (
 	forSlotMap awaited = iota + 1
 	forCacheFill
 	forConnection
+	forTurn
 	forReply
 	forOtherReplies
 	forOwnReply
@@ -53,6 +54,8 @@ func (d delay) String() string {
 		return "another call that fills the cache"
 	case forConnection:
 		return "a connection to " + d.addr
+	case forTurn:
+		return "its turn at " + d.addr + ", which was overloaded or slow"
 	case forReply:
 		return "a reply from " + d.addr
 	case forOtherReplies:
@@ -150,6 +153,7 @@ func (a *account) addTrip(t *trip) {
 	at := func(what awaited) cause { return cause{what: what, addr: t.node.Addr} }
 	a.addConnecting(t.node, t.connecting, t.confirming)
 	take(cause{what: forProcess}, t.Lost, 0)
+	take(at(forTurn), t.Held, 0)
 	if t.Own.Bytes >= largeFlow {
 		take(at(forOwnReply), t.Own.Took, t.Own.Bytes)
 	}

@@ -74,7 +74,7 @@ func (r *Router) sendInSteps(ctx context.Context, whole *exchange) (failed []*Op
 			until = ctx // the grace is not for waiting
 		}
 		e.err = cmp.Or(whole.err, r.life.EndedByNow(until))
-		r.start(e)
+		r.start(ctx, e)
 		r.finish(until, e, nil)
 		last := whole.round.Op(items[n-1])
 		again := r.awaitNextStep(ctx, last, n < len(items))

@@ -120,7 +120,7 @@ func (s *Session) send(ctx context.Context, ops opRound) {
 		s.r.sendInSteps(ctx, e)
 		return
 	}
-	s.r.start(e)
+	s.r.start(ctx, e)
 	s.r.finish(ctx, e, nil)
 }
 

@@ -76,6 +76,7 @@ const (
 func (c *faultyCluster) options() Options {
 	opts := c.scripted.options()
 	opts.Refresh.MinInterval = 0
+	opts.MaxInFlight = 1_000_000 // switches the window on
 	return withNodeOptions(opts, func(o *redis.Options) {
 		o.Dialer, o.ReadTimeout, o.WriteTimeout, o.DialTimeout = c.dial, shortReadTimeout, shortWriteTimeout, shortDialTimeout
 	})

@@ -42,7 +42,7 @@ func TestReportedOutcomesAreTrue(t *testing.T) {
 		return totals.commands < steps || totals.commands < 10*steps && len(totals.missing()) > 0
 	}
 	for ; needsMore() && !t.Failed(); seed++ {
-		c := &choices{random: rand.New(rand.NewPCG(seed, 0))}
+		c := &choices{random: rand.New(rand.NewPCG(seed, 0)), crowded: seed%16 == 0}
 		runRandomRound(t, fmt.Sprintf("SLOTMESH_SEED=%d", seed), c, idle, totals)
 		if testseed.Repeats() {
 			return
@@ -77,6 +77,8 @@ type choices struct {
 	mu     sync.Mutex
 	random *rand.Rand // if nil, the field `bytes` is used
 	bytes  []byte
+
+	crowded bool // the round has so many callers that some wait unwritten
 }
 
 // intN returns a number from 0 to n-1. Once the fuzzer's input is used up, it always returns 0. Callers must therefore
@@ -119,6 +121,7 @@ type randomRound struct {
 	lastKey      int
 	lastPipeline int
 	commands     []*trackedCommand
+	queued       int           // calls that waited unwritten at the start
 	slowest      time.Duration // duration of the slowest call
 }
 
@@ -150,17 +153,25 @@ func (r *randomRound) run() {
 	watchdog := time.AfterFunc(time.Hour, func() { panic(r.name + ": a call hangs") })
 	defer watchdog.Stop()
 	var callers sync.WaitGroup
-	for range callersPerRound {
+	n, calls := callersPerRound, callsPerCaller
+	if r.choices.crowded {
+		n, calls = 300, 2
+	}
+	for range n {
 		callers.Go(func() {
 			defer func() {
 				if p := recover(); p != nil {
 					r.t.Errorf("%s: %v\n%s", r.name, p, debug.Stack())
 				}
 			}()
-			for i := 0; i < callsPerCaller && (i == 0 || !r.choices.exhausted()); i++ {
+			for i := 0; i < calls && (i == 0 || !r.choices.exhausted()); i++ {
 				r.call()
 			}
 		})
+	}
+	synctest.Wait()
+	for _, n := range r.router.Stats().Nodes {
+		r.queued += n.Queued
 	}
 	callers.Wait()
 	if r.choices.intN(2) == 0 {
@@ -187,6 +198,7 @@ func newRoundTotals() *roundTotals {
 // add adds the results of a finished round.
 func (totals *roundTotals) add(r *randomRound) {
 	totals.rounds++
+	totals.faults[fullWindow] += r.queued
 	totals.commands += len(r.commands)
 	totals.slowest = max(totals.slowest, r.slowest)
 	for _, h := range r.cluster.histories {
@@ -200,9 +212,11 @@ func (totals *roundTotals) add(r *randomRound) {
 	}
 }
 
+const fullWindow = "calls wait unwritten"
+
 // The method `missing` returns the names of the faults that never occurred.
 func (totals *roundTotals) missing() []string {
-	names := slices.Clone(dialFaults)
+	names := append(slices.Clone(dialFaults), fullWindow)
 	for _, b := range behaviors {
 		names = append(names, b.name)
 	}

@@ -87,7 +87,7 @@ func (r *Router) decide(ctx context.Context, v *verdict, op *Op, next []*Op) []*
 	a, to := attempt(ctx, op)
 	reserved := v.reservation(s.node)
 	a.Rand, a.Budget = v.random, reserved.wait
-	a.Room = a.Fault == FaultNodeDown && (s.block.waited || r.mayWait(v.call, s.node))
+	a.Room = a.Fault == FaultNodeDown && (s.block.waited || r.hasOtherNode(v.call, op) || r.mayWait(v.call, s.node))
 	step := r.nextStep(ctx, op, a, v.now)
 	reserved.used = reserved.used || step.Spends && step.Action != Stop
 	redirectsToItself := op.res.fault == FaultMoved && a.Exact && to == s.addr
@@ -237,7 +237,7 @@ func (r *Router) noteWait(op *Op) {
 // noteRetry counts a retry of op and calls Trace.Retry.
 func (r *Router) noteRetry(op *Op, pause time.Duration) {
 	s := op.retry
-	if op.res.fault == FaultStalled {
+	if rules[op.res.fault].ofConn {
 		s.stalls++
 	} else {
 		s.retries++

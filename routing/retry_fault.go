@@ -48,10 +48,11 @@ const (
 	FaultBadReply                                    // the reply does not fit the command
 )
 
-// Further error replies of a node. The values are part of the API, so a new Fault goes to the end of this list.
+// Further faults. The values are part of the API, so a new Fault goes to the end of this list.
 const (
 	FaultUnblocked  Fault = iota + FaultBadReply + 1 // UNBLOCKED: the master became a replica, or the stream left it, while the command blocked
 	FaultNoReplicas                                  // NOREPLICAS: the master has fewer good replicas than min-replicas-to-write
+	FaultQueued                                      // the op was still waiting in the client when its connection stalled, closed or was given up
 	faults                                           // the number of Fault values
 )
 
@@ -79,6 +80,7 @@ type rule struct {
 	atOnce   bool // do not pause before the first retry
 	once     bool // do not retry a second time
 	slow     bool // the fault is a timeout, so retry at most maxTimeouts times
+	ofConn   bool // another connection may work, so try one at once, even if retries are off
 	free     bool // the retry does not count against the retry budget, because it causes no load on the node
 
 	// These fields say when the client may retry before its pause is over. By default, it retries as soon as the node
@@ -118,7 +120,8 @@ var rules = [faults]rule{
 	FaultUncovered:     {name: "slot uncovered", outcome: NotExecuted, retry: true, refresh: true, anyMap: true},
 	FaultBroken:        {name: "connection broke", outcome: Unknown, retry: true, refresh: true},
 	FaultTimeout:       {name: "timeout", outcome: Unknown, retry: true, refresh: true, slow: true},
-	FaultStalled:       {name: "held up", outcome: Unknown, retry: true},
+	FaultStalled:       {name: "held up", outcome: Unknown, retry: true, ofConn: true},
+	FaultQueued:        {name: "queued", outcome: NotExecuted, retry: true, ofConn: true, free: true},
 	FaultBadReply:      {name: "undecodable reply", outcome: Unknown},
 	FaultContext:       {name: "context ended", outcome: Unknown},
 }

@@ -2,6 +2,7 @@ package routing
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/slotmesh/slotmesh/internal/client/node"
@@ -56,9 +57,34 @@ func (r *Router) mayWait(c *call, n *node.Node) bool {
 	if c.waits {
 		enter = r.waitLimit.Stay
 	}
-	c.waits = enter(n.Pool.LongUnavailable(), r.perCPU.Running)
+	masters := r.servers.Snapshot().Masters
+	hasHealthyShards := len(masters) > 1 && slices.ContainsFunc(masters, (*node.Node).IsUp)
+	c.waits = enter(hasHealthyShards && n.Pool.LongUnavailable())
 	c.rejected = !c.waits
 	return c.waits
+}
+
+// hasOtherNode reports whether the next attempt of op can go to an available node, so that op does not have to wait for
+// the node of its last attempt.
+func (r *Router) hasOtherNode(c *call, op *Op) bool {
+	snap := r.servers.Snapshot()
+	if target, _ := op.target(); target != "" || op.only() != nil {
+		return false
+	}
+	nodes := snap.Masters
+	if op.Slot != AnySlot {
+		switch shard := snap.Slots.Index(uint16(op.Slot)); {
+		case shard < 0:
+			return false
+		case c.reads == ReadMaster || op.Flags&FromReplica == 0:
+			nodes = snap.Shards[shard][:1]
+		case c.reads == ReadReplica:
+			nodes = snap.Shards[shard][1:]
+		default:
+			nodes = snap.Shards[shard]
+		}
+	}
+	return slices.ContainsFunc(nodes, func(n *node.Node) bool { return n != op.retry.node && n.IsUp() })
 }
 
 // leaveBeforeBlocking stops counting the call c towards Options.MaxWaiting if c is about to send a blocking command to

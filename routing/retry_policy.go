@@ -114,7 +114,7 @@ func (p Policy) Next(a Attempt) Step {
 	switch {
 	case r.outcome == Unknown && a.Flags&Repeatable == 0:
 		return step
-	case a.Fault == FaultStalled && a.HeldUps < maxStalls:
+	case r.ofConn && a.HeldUps < maxStalls:
 		return step.sendAgain(Again, 0, a.Left) // only this connection is stalled, so retry immediately on another one
 	case r.follow && !a.Known:
 		return p.retry(step, a)

@@ -52,6 +52,7 @@ var faultActions = []struct {
 	{fault: FaultBroken, outcome: Unknown, read: Again, refresh: true},
 	{fault: FaultTimeout, outcome: Unknown, read: Again, refresh: true},
 	{fault: FaultStalled, outcome: Unknown, read: Again, atLimit: Again, lateDeadline: Again},
+	{fault: FaultQueued, outcome: NotExecuted, write: Again, read: Again, scriptOther: Again, scriptExact: Again, divisible: Again, atLimit: Again, lateDeadline: Again},
 	{fault: FaultBadReply, outcome: Unknown},
 	{fault: FaultContext, outcome: Unknown},
 }
@@ -77,7 +78,7 @@ func TestPolicyForEachFault(t *testing.T) {
 			require.Equal(t, p.scriptExact, next(func(a *Attempt) { a.Flags = Distrusted }).Action, "scriptExact")
 			require.Equal(t, p.divisible, next(func(a *Attempt) { a.Divisible = true }).Action, "divisible")
 
-			isErrorReply := p.fault <= FaultReply || p.fault >= FaultUnblocked
+			isErrorReply := p.fault <= FaultReply || p.fault == FaultUnblocked || p.fault == FaultNoReplicas
 			other := next(func(a *Attempt) { a.Flags, a.Exact = Distrusted, !isErrorReply })
 			require.Equal(t, p.scriptOther, other.Action, "scriptOther")
 			if isErrorReply {
@@ -182,7 +183,7 @@ func TestZeroPolicyNeitherFollowsNorRetries(t *testing.T) {
 		if a.Fault == FaultTryAgain && a.Divisible {
 			continue // splitting the op is not a retry
 		}
-		if a.Fault == FaultStalled && a.HeldUps < maxStalls && a.Flags&Repeatable != 0 && a.Left > 0 {
+		if mayMove := a.Fault == FaultQueued || a.Fault == FaultStalled && a.Flags&Repeatable != 0; mayMove && a.HeldUps < maxStalls && a.Left > 0 {
 			continue // moving the op to another connection is not a retry
 		}
 		require.Equal(t, Stop, step.Action, "%+v", a)
@@ -220,7 +221,7 @@ func TestPolicyIsSafeForRandomAttempts(t *testing.T) {
 			require.NotEqual(t, Follow, s.Action)
 			require.False(t, s.Asking || s.Learn || s.TooMany, "%+v %+v", a, s)
 		}
-		if s.Action == Again && a.Fault == FaultStalled && a.HeldUps < maxStalls {
+		if s.Action == Again && (a.Fault == FaultStalled || a.Fault == FaultQueued) && a.HeldUps < maxStalls {
 			require.Zero(t, s.Pause)
 		} else if s.Action == Again {
 			require.Less(t, a.Retries, p.MaxRetries, "%+v %+v", a, s)
@@ -230,7 +231,7 @@ func TestPolicyIsSafeForRandomAttempts(t *testing.T) {
 		}
 		require.GreaterOrEqual(t, s.Pause, time.Duration(0), "%+v %+v", p, a)
 		require.LessOrEqual(t, s.Pause, p.MaxBackoff, "%+v %+v", p, a)
-		if again && s.Pause > 0 && a.Fault != FaultNodeDown && a.Fault != FaultInFlightLimit {
+		if again && s.Pause > 0 && a.Fault != FaultNodeDown && a.Fault != FaultInFlightLimit && a.Fault != FaultQueued {
 			require.Less(t, s.Pause, a.Left, "pause beyond the deadline: %+v %+v", a, s)
 		}
 		if s.TooMany || s.TooLate {

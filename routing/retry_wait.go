@@ -89,6 +89,10 @@ func (r *Router) nextStep(ctx context.Context, op *Op, a Attempt, now time.Time)
 		a.Waited = now.Sub(s.waitsSince)
 	}
 	d, short := r.shortWait(op)
+	if brief, old := r.outageWait(op, a, unavailable); old {
+		d, short = brief, true
+		unavailable.Pool.ProbeSoon()
+	}
 	if short {
 		r.policy.shorten(&a, d)
 	}
@@ -128,6 +132,28 @@ func (r *Router) shortWait(op *Op) (d time.Duration, ok bool) {
 	default:
 		return 0, false
 	}
+}
+
+// longestFailover is how long calls hope for a replica to take over. It is twice the default cluster-node-timeout.
+const longestFailover = 30 * time.Second
+
+// outageWait applies Options.OutageWait to an op that has found the node n unavailable. n may be nil.
+//
+// A call waits in the hope that the outage is short. If the outage is already longer than the call may wait, that hope is
+// poor, and the caller needs its time for a fallback.
+func (r *Router) outageWait(op *Op, a Attempt, n *node.Node) (brief time.Duration, old bool) {
+	left := min(a.Left, r.policy.waitLeft(a))
+	if n == nil || r.opts.OutageWait <= 0 || a.MaxWait != 0 || op.Block != 0 || left <= 0 || left > endless {
+		return 0, false
+	}
+	hope := a.Waited + left
+	brief = min(r.opts.OutageWait, hope/4)
+	snap := r.servers.Snapshot()
+	shard, isMaster := snap.Index[n.Addr]
+	if mayBeReplaced := !isMaster || len(snap.Shards[shard]) > 1 || snap.Rules.DemotesFromOutside; mayBeReplaced {
+		hope = max(hope, longestFailover)
+	}
+	return brief, n.Pool.Outage()-a.Waited+brief > hope
 }
 
 // A waitError means that a call gave up after MaxWait. It wraps the error of the last attempt.

@@ -84,7 +84,7 @@ func New(ctx context.Context, opts Options) (*Router, error) {
 	}
 	r := &Router{opts: opts, policy: opts.Policy, trace: opts.Trace, perCPU: new(counters.PerCPU)}
 	r.life = lifetime.New(r.perCPU)
-	r.waitLimit = node.NewWaitLimit(opts.MaxWaiting)
+	r.waitLimit = node.NewWaitLimit(opts.MaxWaiting, r.perCPU)
 	r.hedge.Share = opts.Hedge
 	r.calls.home.Store(new(home))
 	r.scanner = r.newScanner()

@@ -33,7 +33,7 @@ func (r *Router) send(ctx context.Context, snap *placement.Snapshot, all round, 
 // sendAll starts all exchanges, waits for the replies, and returns the ops of the failed requests.
 func (r *Router) sendAll(ctx context.Context, exchanges []*exchange) (failed []*Op) {
 	for _, e := range exchanges {
-		r.start(e)
+		r.start(ctx, e)
 	}
 	connect(ctx, exchanges)
 	for i, e := range exchanges {
@@ -67,7 +67,7 @@ func (r *Router) startOne(ctx context.Context, snap *placement.Snapshot, all rou
 	e.node, e.err = r.node(snap, r.place(snap, &to, c), &to)
 	e.carry(all, c.reads, c.explores())
 	e.add(0, &to)
-	r.start(e)
+	r.start(ctx, e)
 }
 
 // finishOne waits for the reply in a round with a single request. If the request is a slow read, finishOne may also
@@ -107,14 +107,16 @@ func (r *Router) count(e *exchange) {
 	}
 	if e.explores || n%sampled == 0 {
 		e.begun = time.Now()
+		r.waitLimit.Sample(e.begun)
 	}
 }
 
 // start counts an exchange and submits it.
-func (r *Router) start(e *exchange) {
+func (r *Router) start(ctx context.Context, e *exchange) {
 	if e.err != nil {
 		return
 	}
+	e.wire.Deadline, _ = ctx.Deadline()
 	r.count(e)
 	if r.cache != nil {
 		r.cache.addTicket(e)

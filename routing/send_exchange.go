@@ -411,7 +411,10 @@ func (e *exchange) settle(op *Op, res result) {
 		t.account.addTrip(&trip)
 		t.ended = trip.Ended
 	}
-	if res.fault != FaultNodeDown || res.executed {
+	if res.fault == FaultQueued && res.err == conn.ErrSilent && op.Flags&Repeatable == 0 && t.waitsSince.IsZero() {
+		t.waitsSince = e.wire.Timing().Began // a write that was sent would end now, so this one does not wait anew
+	}
+	if res.fault != FaultNodeDown && res.fault != FaultQueued || res.executed {
 		t.attempts++
 	}
 	if res.cut || res.fault == FaultBroken && t.cuts < cutsWhileShared {
@@ -435,6 +438,9 @@ func (e *exchange) result(last int, op *Op, decoder *decode.Decoder) result {
 	why := e.broken
 	if last > e.wire.Answered() && errors.Is(why, ErrReplyTooLarge) {
 		why = e.conn.Err() // an earlier request had the oversized reply; this op failed only because the connection was then closed
+	}
+	if e.wire.Held() && why != context.Canceled && why != context.DeadlineExceeded {
+		return unanswered(FaultQueued, why)
 	}
 	if e.conn.Unsent(e.wire, last-len(op.waits())) { // check whether EXEC was sent, and ignore any WAIT after it: once EXEC is sent, the transaction may have run
 		return result{fault: FaultUnsent, err: why, cut: lost(why) == FaultBroken && e.wire.Size() > maxSharedRequest}

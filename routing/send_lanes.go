@@ -12,6 +12,9 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/node"
 )
 
+// longPipeline is the number of reads whose replies together count as large.
+const longPipeline = 256
+
 // chooseLane sets e.lane: see node.Lane. All requests of an exchange use the same connection, so a pipeline keeps its
 // order. They must already be encoded, and must be allowed on a shared connection.
 func (e *exchange) chooseLane() {
@@ -28,6 +31,8 @@ func (e *exchange) chooseLane() {
 	case e.expected == node.Huge:
 		e.borrow = true
 	case !e.writes && (e.expected == node.Large || !e.movable): // a read into the caller's buffer is made for large values
+		e.lane = node.LargeReadLane
+	case !e.writes && len(x.Ends) >= longPipeline:
 		e.lane = node.LargeReadLane
 	case !e.writes:
 		e.lane = node.ReadLane

@@ -198,7 +198,7 @@ func (r *Router) hedged(ctx context.Context, c *call, e *exchange) *exchange {
 	other := r.newExchange(e.round, c, second, nil)
 	other.add(0, &to)
 	other.wire.AnyNode = true
-	if r.start(other); other.conn == nil {
+	if r.start(ctx, other); other.conn == nil {
 		if other.opening != nil { // there is no open connection to the second node; later reads can use the new one
 			other.opening.Leave()
 		}

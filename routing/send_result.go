@@ -9,6 +9,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/internal/client/conn"
 	"github.com/slotmesh/slotmesh/internal/client/decode"
+	"github.com/slotmesh/slotmesh/internal/client/deployment"
 	"github.com/slotmesh/slotmesh/internal/client/node"
 )
 
@@ -50,6 +51,8 @@ func unsent(err error, decoder *decode.Decoder) result {
 	switch {
 	case err == ErrUncovered, err == ErrNoReplica:
 		return unanswered(FaultUncovered, err)
+	case err == deployment.ErrDemoted: // a whole backlog may meet this, and must not use up the retry budget
+		return unanswered(FaultQueued, err)
 	case err == conn.ErrFull:
 		return unanswered(FaultInFlightLimit, err)
 	case errors.Is(err, ErrTooManyBlocked):

@@ -62,6 +62,7 @@ type NodeStats struct {
 	Health   Health
 	Breaker  BreakerState
 	InFlight int   // number of calls that wait for a reply; this includes cancelled calls
+	Queued   int   // number of calls that wait in the client, because the node has not answered the earlier ones
 	Conns    int   // number of open connections
 	Dials    int64 // attempts to connect, probes included
 	Failures int64 // failed attempts to connect
@@ -182,6 +183,7 @@ func statsOf(n *node.Node) NodeStats {
 		Health:   Health(n.Pool.Health()),
 		Breaker:  BreakerState(n.BreakerState()),
 		InFlight: counts.InFlight,
+		Queued:   counts.Queued,
 		Conns:    counts.Open,
 		Dials:    int64(counts.Dials),
 		Failures: int64(counts.Failures),

@@ -22,6 +22,7 @@ func (c *Conn) retireLocked() {
 		return
 	}
 	c.state.Store(retiring)
+	c.dismiss(ErrClosed, everyTransfer) // the server may no longer be the right one for them
 	c.closeIfUnused()
 }
 
@@ -74,7 +75,7 @@ func (c *Conn) hasWaitingCallersLocked() (waiting bool) {
 		waiting = !x.abandoned
 		return !waiting
 	})
-	return waiting
+	return waiting || c.backlog.len > 0
 }
 
 // Close closes the connection and ends all transfers with ErrClosed. It returns when the
@@ -105,6 +106,7 @@ func (c *Conn) abortLocked(cause error) {
 	}
 	_ = c.transport().Close()
 	c.queued = nil
+	c.dismiss(cause, everyTransfer)
 	now := time.Now()
 	for x := c.pending.pop(); x != nil; x = c.pending.pop() {
 		c.stopClock(x, now)

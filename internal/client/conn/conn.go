@@ -1,12 +1,14 @@
 package conn
 
 import (
+	"cmp"
 	"errors"
 	"net"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/slotmesh/slotmesh/internal/client/window"
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
 
@@ -52,6 +54,11 @@ type Conn struct {
 	writeProgress time.Time     // when bytes of the first unanswered request were last written
 	writeDeadline time.Time     // write deadline of nc; used only by writeLoop
 	yield         yield
+
+	// These fields keep transfers back while the node is busy.
+	window  window.Window
+	round   timedRound
+	backlog backlog
 
 	// These fields are for the replies.
 	pending      queue // transfers that wait for replies, in the order of their requests
@@ -107,6 +114,7 @@ func New(nc net.Conn, opts Options) *Conn {
 		nc: nc, socket: newSocket(nc), peeker: newPeeker(nc), opts: opts, opened: time.Now(), lastRead: time.Now(),
 		buf: make([]byte, min(minBuffer, opts.ReadBuffer)), wakeWriter: make(chan struct{}, 1),
 	}
+	c.window = window.New(cmp.Or(opts.Distance, new(window.Distance)))
 	c.scan.Limits = opts.ReplyLimits
 	c.goroutines.Go(c.readLoop)
 	c.goroutines.Go(c.writeLoop)
@@ -130,7 +138,7 @@ func (c *Conn) Err() error {
 	return c.closeErr
 }
 
-// Unanswered returns the number of transfers that wait for replies.
+// Unanswered returns the number of transfers that wait for replies, without those of the backlog.
 func (c *Conn) Unanswered() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -150,7 +158,7 @@ func (c *Conn) UnansweredBytes() int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if front := c.pending.front(); front != nil {
-		return c.appended - front.start
+		return c.appended - front.start + c.backlog.bytes
 	}
 	return 0
 }
@@ -196,14 +204,14 @@ var ErrFull = errors.New("too much is in flight on the connection")
 
 // isFull reports whether x would exceed a limit. c.mu must be locked.
 func (c *Conn) isFull(x *Transfer) bool {
-	if c.opts.MaxInFlight > 0 && c.pending.len() >= c.opts.MaxInFlight {
+	if c.opts.MaxInFlight > 0 && c.pending.len()+c.backlog.len >= c.opts.MaxInFlight {
 		return true
 	}
 	if c.opts.MaxInFlightBytes <= 0 {
 		return false
 	}
 	front := c.pending.front()
-	return front != nil && c.appended-front.start+int64(x.Size()) > int64(c.opts.MaxInFlightBytes)
+	return front != nil && c.appended-front.start+c.backlog.bytes+int64(x.Size()) > int64(c.opts.MaxInFlightBytes)
 }
 
 // A Login is the user and the password with which a connection has authenticated.

@@ -1,6 +1,7 @@
 // Package conn implements a connection to one node, shared by many callers.
 //
 //	Submit     queues the requests of a Transfer. It does not wait for the node
+//	backlog    keeps transfers unwritten while the node is busy
 //	writeLoop  is a goroutine that writes the queued requests of all callers together
 //	readLoop   is a goroutine that splits the stream into replies, and stores each reply in its Transfer
 //	Wait       sleeps until the Transfer has ended, or until the context of its caller ends

@@ -3,6 +3,7 @@ package conn
 import (
 	"time"
 
+	"github.com/slotmesh/slotmesh/internal/client/window"
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
 
@@ -27,7 +28,12 @@ type Options struct {
 	//
 	// A transfer counts until its replies have arrived, even if its caller has given up. If no transfer is waiting,
 	// the next one is accepted regardless of its size.
+	//
+	// Without MaxInFlight there is no window either, so each transfer is written at once.
 	MaxInFlight, MaxInFlightBytes int
+
+	// Distance, if set, is shared with the other connections to the node.
+	Distance *window.Distance
 
 	// ReplyLimits apply to each reply. An oversized reply closes the connection. Its transfer fails with
 	// resp.ErrReplyTooLarge, and the other transfers fail with a different error.

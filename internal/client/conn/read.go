@@ -63,6 +63,7 @@ func (c *Conn) handleRead(p []byte, err error) (next []byte, report func()) {
 	defer c.mu.Unlock()
 	now, expired := time.Now(), errors.Is(err, os.ErrDeadlineExceeded)
 	c.noteRead(now, len(p), expired)
+	unanswered := c.pending.len()
 	if len(p) > 0 && c.closeErr == nil { // ignore the bytes if the connection is closed, because no transfer waits for them
 		c.lastRead = now
 		if invalid := c.deliver(p); invalid != nil {
@@ -83,6 +84,8 @@ func (c *Conn) handleRead(p []byte, err error) (next []byte, report func()) {
 	if c.closeErr != nil {
 		return nil, nil
 	}
+	c.followRound(now, unanswered-c.pending.len())
+	c.release(now)
 	if expired {
 		c.renewReadDeadline(c.readLimit())
 	} else {

@@ -92,15 +92,15 @@ func (c *Conn) timedOut(now time.Time) bool {
 // minReadTime is the minimum time that a read waits for data before it times out.
 const minReadTime = 500 * time.Microsecond
 
-// readLimit returns the time at which a read must end if nothing arrives. This is when the read timeout ends or
-// when the next reply becomes late, whichever is first. The caller must hold c.mu.
+// readLimit returns the time at which a read must end if nothing arrives. This is when the read timeout ends,
+// when the next reply becomes late, or at lookAt, whichever is first. The caller must hold c.mu.
 //
 // Every read gets at least minReadTime, so that it can pick up a reply that arrived while the process was busy.
 func (c *Conn) readLimit() time.Time {
 	limit := c.timeoutAt()
-	if late := c.lateAt(); !late.IsZero() {
-		if limit.IsZero() || late.Before(limit) {
-			limit = late
+	for _, t := range [...]time.Time{c.lateAt(), c.lookAt()} {
+		if !t.IsZero() && (limit.IsZero() || t.Before(limit)) {
+			limit = t
 		}
 	}
 	if limit.IsZero() {

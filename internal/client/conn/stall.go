@@ -82,24 +82,37 @@ func (c *Conn) isLate(reply int64) bool {
 //   - The late transfer itself keeps waiting, because resending it would only make it slower.
 //   - All other Repeatable transfers fail with ErrStalled. Wait returns this error for pending transfers, and Submit
 //     for new ones.
+//   - So do all transfers of the backlog.
 //   - Writes that are pending keep waiting. New ones should use another connection, because a gateway may have dropped
 //     this one. Submit still takes them, because the node may just as well be pausing all writes.
 func (c *Conn) MarkStalled(reply int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	front := c.pending.front()
-	if !c.isLate(reply) || front == nil {
-		return
+	if c.avoidLocked(reply) {
+		c.dismiss(ErrStalled, everyTransfer)
+		c.sendAwayBehind(c.pending.front())
 	}
-	switch s := c.state.Load(); {
-	case s == free:
+}
+
+// Avoid is like MarkStalled, but affects only new transfers.
+func (c *Conn) Avoid(reply int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.avoidLocked(reply)
+}
+
+// avoidLocked reports whether the reply is still missing.
+func (c *Conn) avoidLocked(reply int64) bool {
+	if !c.isLate(reply) || c.pending.empty() {
+		return false
+	}
+	switch c.state.Load() {
+	case free:
 		c.state.Store(stalled)
-	case s == suspended:
+	case suspended:
 		c.beforeSuspend = stalled
-	case s != retiring:
-		return
 	}
-	c.sendAwayBehind(front)
+	return true
 }
 
 // sendAwayBehind makes Wait return ErrStalled for all repeatable transfers behind `front`, the first pending transfer.
@@ -140,6 +153,8 @@ var errSuspended = errors.New("the node does not answer")
 // Pending transfers keep waiting for their replies, except in two cases, in which Wait returns ErrStalled:
 //   - No byte of the transfer has been written yet.
 //   - Another node can answer the transfer (see Transfer.AnyNode).
+//
+// The backlog waits as if it had been written, so that the window does not make a pause of the node fail more calls.
 func (c *Conn) SetSuspended(suspend bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -150,13 +165,16 @@ func (c *Conn) SetSuspended(suspend bool) {
 	switch {
 	case !suspend && c.lateReported: // a reply is still late, so restore the state from before the suspension, such as `stalled`
 		c.state.Store(c.beforeSuspend)
+		c.release(time.Now())
 		return
 	case !suspend:
 		c.state.Store(free)
+		c.release(time.Now())
 		return
 	case s != suspended:
 		c.beforeSuspend = s
 	}
 	c.state.Store(suspended)
 	c.sendAway(func(x *Transfer) bool { return x.AnyNode || c.unwritten(x) })
+	c.dismiss(ErrStalled, func(x *Transfer) bool { return x.AnyNode || c.pending.empty() }) // no read timeout would end the wait
 }

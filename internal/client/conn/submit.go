@@ -25,7 +25,17 @@ func (c *Conn) Submit(x *Transfer) error {
 	if err := c.refusal(x); err != nil {
 		return err
 	}
-	x.start, x.clock.mark = c.appended, c.pending.meter.flow
+	x.clock.mark = c.pending.meter.flow
+	c.admitOrHold(x)
+	if !c.writing && len(c.queued) > 0 {
+		c.startWriting()
+	}
+	return nil
+}
+
+// admit gives x its place in the stream of requests. c.mu must be locked.
+func (c *Conn) admit(x *Transfer) {
+	x.start = c.appended
 	c.appended += int64(x.Size())
 	c.enqueue(x)
 	c.pending.push(x)
@@ -33,15 +43,11 @@ func (c *Conn) Submit(x *Transfer) error {
 	if c.pending.len() == 1 {
 		c.setReadDeadline()
 	}
-	if !c.writing {
-		c.startWriting()
-	}
-	return nil
 }
 
-// unwritten reports whether all of x is still in the write queue. This can last a while, because the writer may wait
+// unwritten reports whether all of x is still in the backlog or the write queue. This can last a while, because the writer may wait
 // for more requests. During that time, the reply to x does not count as late. c.mu must be locked.
-func (c *Conn) unwritten(x *Transfer) bool { return x.start >= c.written }
+func (c *Conn) unwritten(x *Transfer) bool { return x.held || x.start >= c.written }
 
 // requestEnd returns the offset at which the requests of x end in the connection's stream of requests.
 func (c *Conn) requestEnd(x *Transfer) int64 { return x.start + int64(x.Size()) }

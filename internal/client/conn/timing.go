@@ -10,6 +10,8 @@ import (
 type Timing struct {
 	Began, Ended time.Time
 
+	Held time.Duration // time in the backlog
+
 	Ahead Flow // replies to other transfers that arrived first
 	Own   Flow // its own replies
 

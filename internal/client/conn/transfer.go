@@ -46,6 +46,9 @@ type Transfer struct {
 	Shared bool
 	Lane   uint8
 
+	// Deadline is when the caller gives up, or zero. It sizes the window, and orders the backlog.
+	Deadline time.Time
+
 	// The following fields are private to the connection, and guarded by Conn.mu.
 	start     int64      // offset of the field Request among all bytes submitted on the connection
 	received  int        // number of replies that have arrived, including those dropped after the caller gave up
@@ -54,6 +57,9 @@ type Transfer struct {
 	ended     bool       // the connection has sent the result of Wait, or is about to
 	result    chan error // receives the result of Wait, once; capacity 1
 	clock     clock
+
+	held         bool      // it is in the backlog, or has ended there
+	older, newer *Transfer // its neighbours in the backlog
 
 	// The connection stores replies here until Wait returns. Replies that arrive later are
 	// dropped.
@@ -70,7 +76,7 @@ func (x *Transfer) DropRequests() { x.Request, x.Ends, x.loan = x.Request[:0], x
 func (x *Transfer) Reset() {
 	x.DropRequests()
 	x.Block, x.Brief, x.Repeatable, x.AnyNode = 0, false, false, false
-	x.Shared, x.Tag = false, nil
+	x.Shared, x.Tag, x.Deadline = false, nil, time.Time{}
 	x.replies.reset()
 	x.received, x.abandoned, x.unsent, x.ended = 0, false, false, false
 }

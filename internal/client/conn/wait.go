@@ -92,11 +92,16 @@ func (c *Conn) abandon(x *Transfer, cause error) {
 	if x.ended {
 		return
 	}
+	if x.held {
+		c.endHeld(x, cause)
+		return
+	}
 	c.stopClockEarly(x, cause)
 	x.abandoned = true
 	x.replies.dropPartial()
 	if c.unwritten(x) {
 		c.withdraw(x)
+		c.release(x.clock.Ended)
 	}
 	x.fail(cause)
 	if c.state.Load() == retiring {

@@ -53,6 +53,7 @@ func (c *Conn) writePiece(wait bool) {
 		s.takePiece()
 		c.written += int64(s.taken)
 		c.yield.noteWrite()
+		c.beginRound()
 	}
 	err := c.send(s, wait)
 	switch err = cmp.Or(err, c.closeErr); {

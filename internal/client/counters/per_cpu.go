@@ -51,8 +51,11 @@ func (p *PerCPU) Running() int64 {
 	// Count the ended calls first, and the started calls second. In the opposite order, a call could start and end
 	// between the two counts. It would be counted as ended but not as started, and the result would be too low.
 	ended := p.sum(func(c *Set) int64 { return c.Ended.Load() })
-	return p.sum(func(c *Set) int64 { return c.Calls.Load() }) - ended
+	return p.Begun() - ended
 }
+
+// Begun returns the number of calls that have begun.
+func (p *PerCPU) Begun() int64 { return p.sum(func(c *Set) int64 { return c.Calls.Load() }) }
 
 // Commands returns the number of all commands.
 func (p *PerCPU) Commands() int64 {

@@ -29,6 +29,8 @@ type UnavailableError struct {
 	Health Health
 	Since  time.Time
 	Err    error // error of the last probe or attempt to connect; nil if the probe is still unanswered
+
+	confirmed time.Time // when that attempt ended
 }
 
 func (e *UnavailableError) Error() string {
@@ -56,6 +58,24 @@ const maxSlowTime = time.Second
 func (p *Pool) LongUnavailable() bool {
 	err := p.monitor.unavailable.Load()
 	return err != nil && (err.Health == Down || time.Since(err.Since) >= maxSlowTime)
+}
+
+// Outage returns for how long the node has been unavailable. It returns 0 if the node has never answered, if its connections
+// may just be slow, or if no recent probe confirms the outage, because probes stop while nobody needs the node.
+func (p *Pool) Outage() time.Duration {
+	err := p.monitor.unavailable.Load()
+	if err == nil || !p.connected.Load() || p.Patience() > 0 || time.Since(err.confirmed) > longProbeTimeout+2*maxProbePause {
+		return 0
+	}
+	return time.Since(err.Since)
+}
+
+// ProbeSoon shortens the pause before the next probe of an unavailable node, for a call that will not wait long.
+func (p *Pool) ProbeSoon() {
+	select {
+	case p.monitor.hurry <- struct{}{}:
+	default:
+	}
 }
 
 // InDemand reports whether a caller has recently wanted to send something to the node, or

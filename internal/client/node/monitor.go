@@ -18,6 +18,9 @@ const (
 	// probe resets it.
 	minProbePause = 60 * time.Millisecond
 	maxProbePause = 500 * time.Millisecond
+
+	// hurriedProbePause is the longest pause after Pool.ProbeSoon.
+	hurriedProbePause = 100 * time.Millisecond
 )
 
 // A monitor decides whether the node of a pool answers. It learns of late replies and of each attempt to connect, and probes
@@ -33,6 +36,7 @@ type monitor struct {
 	watching      atomic.Bool                      // the goroutine of watch is running; written under Pool.mu
 	openingSlowly atomic.Bool                      // see openSlowly
 	signsOfLife   chan struct{}                    // an unavailable node has sent data or accepted a connection; capacity 1
+	hurry         chan struct{}                    // see Pool.ProbeSoon; capacity 1
 	notifying     sync.Mutex                       // held during a change and its OnChange call, so that changes are reported in order
 
 	// Pool.mu guards these fields.
@@ -80,18 +84,32 @@ func (m *monitor) watch() {
 			if !m.keepWatching() {
 				return
 			}
+			if m.awaitsSecondAnswer() {
+				continue
+			}
 		} else {
 			m.noteFailure(err)
 		}
-		timer := time.NewTimer(pause + rand.N(pause/8))
+		m.rest(pause + rand.N(pause/8))
+		pause = min(2*pause, maxProbePause)
+	}
+}
+
+// rest pauses between two probes.
+func (m *monitor) rest(pause time.Duration) {
+	since, timer := time.Now(), time.NewTimer(pause)
+	defer timer.Stop()
+	for hurry := m.hurry; ; hurry = nil {
 		select {
-		case <-timer.C:
+		case <-hurry:
+			timer.Reset(min(pause, hurriedProbePause) - time.Since(since))
+			continue
 		case <-m.signsOfLife:
 			m.noteAnswer()
+		case <-timer.C:
 		case <-m.pool.ctx.Done():
 		}
-		timer.Stop()
-		pause = min(2*pause, maxProbePause)
+		return
 	}
 }
 
@@ -136,13 +154,17 @@ func (m *monitor) somethingIsLateLocked() bool {
 
 // noteAnswer marks the node as Up, because the node has answered.
 //
-// It also marks each connection that still has a late reply as stalled, so that other requests avoid that connection.
+// It also marks each connection whose late reply two answers have overtaken as stalled, so that other requests avoid it.
 // The node is working, so the delay must be a problem of that connection.
 func (m *monitor) noteAnswer() {
 	m.endSilence()
 	m.pool.trouble.kind.Store(noTrouble)
-	for _, l := range m.takeLateReplies() {
-		l.conn.MarkStalled(l.reply) // first, or the calls that wait for the node would rush into this connection
+	for _, l := range m.takeLateReplies() { // first, or the calls that wait for the node would rush into this connection
+		if l.overtaken {
+			l.conn.MarkStalled(l.reply)
+		} else if m.health() != Up {
+			l.conn.Avoid(l.reply)
+		}
 	}
 	m.setHealth(Up, nil)
 	m.pool.mu.Lock()
@@ -188,6 +210,9 @@ func (m *monitor) noteSignOfLife() {
 type lateReply struct {
 	conn  *conn.Conn
 	reply int64
+
+	// The node has answered something else meanwhile. Once proves nothing: a busy node answers all connections together.
+	overtaken bool
 }
 
 // noteLateReply is called when a reply on c is late. The pool then probes the node on a
@@ -198,18 +223,30 @@ func (m *monitor) noteLateReply(c *conn.Conn, reply int64) {
 	if m.pool.closed {
 		return
 	}
-	m.lateReplies = append(m.lateReplies, lateReply{c, reply})
+	m.lateReplies = append(m.lateReplies, lateReply{conn: c, reply: reply})
 	m.pool.trouble.kind.Store(silent)
 	m.startWatchingLocked()
 }
 
-// takeLateReplies returns the late replies and forgets them.
+// takeLateReplies returns the late replies. It forgets those that were overtaken before, and marks the others so.
 func (m *monitor) takeLateReplies() []lateReply {
 	m.pool.mu.Lock()
 	defer m.pool.mu.Unlock()
 	late := m.lateReplies
 	m.lateReplies = nil
+	for _, l := range late {
+		if !l.overtaken {
+			l.overtaken = true
+			m.lateReplies = append(m.lateReplies, l)
+		}
+	}
 	return late
+}
+
+func (m *monitor) awaitsSecondAnswer() bool {
+	m.pool.mu.Lock()
+	defer m.pool.mu.Unlock()
+	return slices.ContainsFunc(m.lateReplies, func(l lateReply) bool { return l.overtaken })
 }
 
 // startWatching starts watch, unless it is already running.

@@ -25,7 +25,7 @@ func (m *monitor) applyHealth(next func(was Health) Health, cause error) HealthC
 	defer m.pool.mu.Unlock()
 	was := m.health()
 	h := next(was)
-	err := &UnavailableError{Health: h, Since: time.Now(), Err: cause}
+	err := &UnavailableError{Health: h, Since: time.Now(), Err: cause, confirmed: time.Now()}
 	if was != Up {
 		before := m.unavailable.Load()
 		err.Since = before.Since

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/slotmesh/slotmesh/internal/client/conn"
+	"github.com/slotmesh/slotmesh/internal/client/window"
 )
 
 // A Pool holds the connections to one node in one role (master or replica). It is safe for concurrent use.
@@ -51,6 +52,7 @@ type Pool struct {
 	renewals                  atomic.Uint64 // number of calls of RenewCredentials
 
 	trouble        trouble
+	distance       window.Distance
 	connectTime    ConnectTime
 	anyConnectTime *ConnectTime // see ShareConnectTime
 
@@ -84,7 +86,7 @@ func NewPool(opts PoolOptions) *Pool {
 		opts: opts, permits: limit(opts.MaxBorrowed), blockPermits: limit(opts.MaxBlocked), watchPermits: limit(opts.MaxWatching),
 		borrowed: make(map[*conn.Conn]permits), anyConnectTime: new(ConnectTime),
 	}
-	p.monitor.pool, p.monitor.signsOfLife = p, make(chan struct{}, 1)
+	p.monitor.pool, p.monitor.signsOfLife, p.monitor.hurry = p, make(chan struct{}, 1), make(chan struct{}, 1)
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	return p
 }
@@ -110,6 +112,7 @@ func (p *Pool) allConns() []*conn.Conn {
 type Counts struct {
 	Open, Idle      int    // current number of connections; Idle counts the open connections that can be borrowed
 	InFlight        int    // exchanges that wait for replies
+	Queued          int    // exchanges that wait unwritten, because the node is busy
 	Dials, Failures uint64 // total number of attempts to connect, and how many of them failed
 	Timeouts        uint64 // number of times that ErrPoolTimeout was returned
 }
@@ -123,6 +126,7 @@ func (p *Pool) Counts() Counts {
 		if c.Err() == nil {
 			n.Open++
 			n.InFlight += c.Unanswered()
+			n.Queued += c.Backlog()
 		}
 	}
 	for _, c := range p.idle {

@@ -79,5 +79,6 @@ func (p *Pool) connOptions(o conn.Options) conn.Options {
 		o.MaxLifetime -= rand.N(min(p.opts.LifetimeJitter, o.MaxLifetime/2))
 	}
 	o.OnSuspendedReply, o.OnPush = p.monitor.noteSignOfLife, p.opts.OnPush
+	o.Distance = &p.distance
 	return o
 }

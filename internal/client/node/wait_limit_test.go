@@ -8,54 +8,58 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// enterAll calls Enter n times, and returns how often Enter returned true.
-func enterAll(l *WaitLimit, n int, longUnavailable bool, running int64) (waiting int) {
+type fakeCalls struct{ begun, running int64 }
+
+func (c *fakeCalls) Begun() int64   { return c.begun }
+func (c *fakeCalls) Running() int64 { return c.running }
+
+// repeat calls f n times, and returns how often it has returned true.
+func repeat(n int, f func(bool) bool, worthFreeing bool) (waiting int) {
 	for range n {
-		if l.Enter(longUnavailable, func() int64 { return running }) {
+		if f(worthFreeing) {
 			waiting++
 		}
 	}
 	return waiting
 }
 
-func TestHalfOfTheCallsMayWaitUntilOneIsRejected(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		running := func() int64 { return 100 }
-		l := NewWaitLimit(1000)
-		require.Equal(t, 50, enterAll(l, 50, true, 100))
-		require.False(t, l.Enter(true, running))
-		require.EqualValues(t, 50, l.Waiting())
-		require.False(t, l.Stay(true, running), "after a rejection only an eighth may wait")
-		for l.Waiting() > 12 {
-			l.Leave()
-		}
-		require.True(t, l.Stay(true, running))
-		require.False(t, l.Enter(true, running))
-		time.Sleep(strictFor)
-		require.Equal(t, 38, enterAll(l, 38, true, 100), "a second later it is half of them again")
-	})
-}
-
-func TestSomeCallsMayAlwaysWait(t *testing.T) {
-	l := NewWaitLimit(1000)
-	require.Equal(t, minWaiting, enterAll(l, 100, true, 1))
-	for l.Waiting() > 0 {
-		l.Leave()
+func TestOnlyStuckCallersAreRejected(t *testing.T) {
+	for name, test := range map[string]struct {
+		waiting, running, laterCalls, want int
+	}{
+		"stuck":                 {100, 100, 0, stuckWaiting},
+		"few callers":           {fewCallers, fewCallers, 0, fewCallers},
+		"most callers are free": {100, 200, 0, 100},
+		"the calls go on":       {100, 100, 600, 100},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			calls := &fakeCalls{begun: 1000, running: int64(test.running)}
+			l := NewWaitLimit(1000, calls)
+			time.Sleep(time.Second)
+			require.Equal(t, test.waiting, repeat(test.waiting, l.Enter, true), name)
+			time.Sleep(time.Second)
+			calls.begun += int64(test.laterCalls)
+			require.Equal(t, test.waiting, repeat(test.waiting, l.Stay, false), "%s: the node may just be slow", name)
+			require.Equal(t, test.want, repeat(test.waiting, l.Stay, true), name)
+			require.EqualValues(t, test.want, l.Waiting(), name)
+			time.Sleep(2 * maxQuiet)
+			require.Equal(t, 100, repeat(100, l.Enter, true), "%s: the next outage is judged anew", name)
+		})
 	}
-	require.Equal(t, strictMinWaiting, enterAll(l, 100, true, 1), "after a rejection")
 }
 
 func TestAllCallsMayWaitForNodeThatIsOnlySlow(t *testing.T) {
-	require.Equal(t, 100, enterAll(NewWaitLimit(1000), 100, false, 100))
-	require.Equal(t, 10, enterAll(NewWaitLimit(10), 100, false, 100), "up to the maximum")
-	require.Equal(t, 100, enterAll(NewWaitLimit(0), 100, true, 100), "0 is no limit")
+	calls := &fakeCalls{running: 100}
+	require.Equal(t, 100, repeat(100, NewWaitLimit(1000, calls).Enter, false))
+	require.Equal(t, 10, repeat(100, NewWaitLimit(10, calls).Enter, false), "up to the maximum")
+	require.Equal(t, 100, repeat(100, NewWaitLimit(0, calls).Enter, true), "0 is no limit")
 }
 
 // In each second, only a limited number of rejected calls return immediately. Further rejected calls pause before they
 // return, so that retry loops do not keep the CPU busy.
 func TestManyRejectedCallsPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := NewWaitLimit(1)
+		l := NewWaitLimit(1, new(fakeCalls))
 		for range maxRejections {
 			require.Zero(t, l.RejectionPause())
 		}

@@ -38,21 +38,21 @@ func startIncrements(client *slotmesh.Client, n int, deadline time.Duration) (er
 	return errs, all.Wait
 }
 
-// Only a limited number of calls may wait for a node that is down. The limit is half of the running calls, but at
-// least 16. Calls over the limit are rejected at once.
-func TestAtMostHalfOfTheCallsWaitForAFailedNode(t *testing.T) {
+// If more than 16 callers wait for a node that is down and no other calls come, most of them are rejected.
+func TestStuckCallersAreFreed(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
-		for callers, most := range map[int]int{3: 3, 8: 8, 16: 16, 30: 16, 100: 50, 1000: 500} {
+		for callers, most := range map[int]int{3: 3, 8: 8, 16: 16, 30: 4, 100: 4, 1000: 4} {
 			client, events := c.WatchConnected(harness.RetryForever)
 			failFirst(c, client, events)
+			time.Sleep(3 * time.Second) // so that the callers do not seem to have come one by one
 			errs, wait := startIncrements(client, callers, time.Second)
-			time.Sleep(100 * time.Millisecond)
+			time.Sleep(400 * time.Millisecond)
 			synctest.Wait()
 			waiting := client.Stats().Waiting
 			c.T.Logf("of %d callers %d wait", callers, waiting)
 			require.LessOrEqual(c.T, waiting, int64(most))
 			require.GreaterOrEqual(c.T, waiting, int64(min(callers, 4)))
-			require.EqualValues(c.T, int64(callers)-waiting, len(errs), "the others are rejected at once")
+			require.EqualValues(c.T, int64(callers)-waiting, len(errs), "the others are rejected")
 			wait()
 			close(errs)
 			for err := range errs {

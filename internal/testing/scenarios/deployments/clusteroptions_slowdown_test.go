@@ -43,7 +43,7 @@ func forEachSlowdown(t *testing.T, maxRetries int, test func(t *testing.T, s *sl
 				if cfg.Sentinels > 0 {
 					o.Addrs, o.MasterName = s.servers.Sentinels(), "mymaster"
 				}
-				s.UniversalClient = slotmesh.NewUniversalClient(o)
+				s.UniversalClient = slotmesh.NewWith(o, func(o *slotmesh.Options) { o.Retry.OutageWait = -1 }) // each call shows its whole wait
 				defer s.Close()
 				require.NoError(t, s.write(t.Context()))
 				time.Sleep(time.Second)

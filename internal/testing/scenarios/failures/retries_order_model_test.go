@@ -44,6 +44,7 @@ func TestResultsOfAPipelineAreExplainedByTheOrderOfEachKey(t *testing.T) {
 					retried[retry.Fault]++
 				}
 			}
+			require.Positive(c.T, m.queued)
 		})
 		if testseed.Repeats() {
 			return
@@ -70,6 +71,7 @@ type orderModel struct {
 	sha    string
 	slots  [2]uint16
 	runs   int
+	queued int      // calls that were seen to wait unwritten
 	keys   []string // the first three are in slots[0], and the last is in slots[1]
 }
 
@@ -113,8 +115,12 @@ func (m *orderModel) runPipeline() {
 	}
 	m.changeCluster()
 	faults := m.injectFaults(cmds)
+	if m.oneIn(20) {
+		m.fillWindows()
+	}
 	m.Events.TakeRedirects()
 	_, err := pipe.Exec(ctx)
+	m.Callers.Wait()
 	redirected := len(m.Events.TakeRedirects()) > 0
 	exempt := false
 	for active, f := range faults {
@@ -133,6 +139,24 @@ func (m *orderModel) runPipeline() {
 		}
 		m.T.Fatalf("SLOTMESH_SEED=%d: %s\n%s", m.seed, problem, strings.Join(lines, "\n"))
 	}
+}
+
+// fillWindows makes the next pipeline wait unwritten, behind other callers who read and write at the first master. Some of
+// these waits end with a stalled connection.
+func (m *orderModel) fillWindows() {
+	time.Sleep(2 * time.Second) // the windows are small again
+	ctx, key := m.T.Context(), harness.KeyIn(m.slots[0]+1, "crowd")
+	time.AfterFunc(time.Duration(1+m.random.IntN(150))*time.Millisecond, m.Faults.Hold(clustertest.Selector{Command: "strlen"}).Release)
+	for range 20 {
+		m.Callers.Go(func() {
+			p := m.client.Pipeline()
+			p.Do(ctx, "strlen", key)
+			p.Incr(ctx, key)
+			_, _ = p.Exec(ctx) // it may meet the faults of the pipeline
+		})
+	}
+	synctest.Wait()
+	m.queued += queuedCalls(m.client)
 }
 
 func (m *orderModel) addCommand(ctx context.Context, pipe redis.Pipeliner, letter, padding string, idempotent bool) modelCommand {

@@ -1,0 +1,177 @@
+package failures_test
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
+	"github.com/slotmesh/slotmesh/routing"
+)
+
+func TestShortOutageFailsNoCall(t *testing.T) {
+	for name, cfg := range eachDeployment {
+		for _, test := range []struct {
+			killed     bool
+			rate       float64
+			perRequest int
+		}{{false, 600, 1}, {true, 600, 1}, {true, 20, 1}, {false, 100, 10}} {
+			withBusyRig(t, fmt.Sprintf("%s %+v", name, test), cfg, func(t *testing.T, r *busyRig) {
+				client := r.connect()
+				request := func(ctx context.Context, i int) (err error) {
+					for n := 0; n < test.perRequest && err == nil; n++ {
+						err = client.Exists(ctx, harness.KeyOn((i+n)%3, "k")).Err()
+					}
+					return err
+				}
+				r.arrive(test.rate, time.Second, 10*time.Second, request).requireNoFailure(t, "before the outage")
+				begin, end := r.Pause, r.Resume
+				if test.killed {
+					begin, end = r.Kill, func(addr string) error { return r.Restart(t.Context(), addr) }
+				}
+				require.NoError(t, begin(r.busy))
+				time.AfterFunc(4*time.Second, func() { assert.NoError(t, end(r.busy)) })
+				r.arrive(test.rate, 5*time.Second, 10*time.Second, request).requireNoFailure(t, "during the outage")
+			})
+		}
+	}
+}
+
+func TestCallsAreRejectedOnlyToFreeCallersForHealthyShards(t *testing.T) {
+	for name, cfg := range eachDeployment {
+		withBusyRig(t, "all masters pause: "+name, cfg, func(t *testing.T, r *busyRig) {
+			client := r.connect()
+			for _, addr := range r.Masters() {
+				require.NoError(t, r.Pause(addr))
+				time.AfterFunc(4*time.Second, func() { _ = r.Resume(addr) })
+			}
+			require.Error(t, burst(1, time.Second, func(ctx context.Context, _ int) error { return client.Ready(ctx) }).failures()[0])
+			burst(100, 10*time.Second, counting(client)).requireNoFailure(t, "in the pause")
+		})
+	}
+	withBusyRig(t, "a replica stops", clustertest.Config{Replicas: 1}, func(t *testing.T, r *busyRig) {
+		client := r.connect(func(o *slotmesh.Options) { o.ReadFrom, o.Limits.Waiting = routing.PreferReplica, 1 })
+		require.NoError(t, r.Pause(r.Replicas(r.busy)[0]))
+		r.arrive(1000, 2*time.Second, 10*time.Second, getting(client, busyKey)).requireNoFailure(t, "with a healthy master")
+	})
+	withBusyRig(t, "a long outage", aCluster, func(t *testing.T, r *busyRig) {
+		client := r.connect()
+		require.NoError(t, r.Kill(r.busy))
+		calls := r.arrive(300, 10*time.Second, time.Second, getting(client, busyKey))
+		require.Len(t, calls.failures(), calls.calls)
+		for _, err := range calls.failures() {
+			require.ErrorIs(t, err, context.DeadlineExceeded, "requests that arrive at their own pace hold nobody up")
+		}
+	})
+}
+
+func TestCallersInALoopKeepTheirCallsToHealthyShards(t *testing.T) {
+	for _, deadline := range []time.Duration{100 * time.Millisecond, time.Second} {
+		withBusyRig(t, deadline.String(), aCluster, func(t *testing.T, r *busyRig) {
+			for _, addr := range r.Masters() {
+				require.NoError(t, r.Latency(addr, 5*time.Millisecond))
+			}
+			client := r.connect()
+			var healthy atomic.Int64
+			callers := burst(32, 4*time.Second, func(ctx context.Context, i int) error {
+				for ; ctx.Err() == nil; i++ {
+					call, cancel := context.WithTimeout(context.Background(), deadline)
+					if client.Exists(call, harness.KeyOn(i%3, "k")).Err() == nil && i%3 != 0 {
+						healthy.Add(1)
+					}
+					cancel()
+				}
+				return nil
+			})
+			time.Sleep(time.Second)
+			before := healthy.Swap(0)
+			require.NoError(t, r.Kill(r.busy))
+			callers.running.Wait()
+			require.Greater(t, float64(healthy.Load())/3, 0.85*float64(before))
+		})
+	}
+}
+
+func TestOldOutageLeavesCallersTheirTime(t *testing.T) {
+	const deadline = 3 * time.Second
+	type retry = slotmesh.Retry
+	for name, test := range map[string]struct {
+		cfg     clustertest.Config
+		retries int // of go-redis
+		retry   retry
+		after   time.Duration
+		givesUp bool
+	}{
+		"plain":                   {cfg: aPlainServer, after: 5 * time.Second, givesUp: true},
+		"young outage":            {cfg: aPlainServer, after: time.Second},
+		"cluster":                 {cfg: aCluster, after: 5 * time.Second, givesUp: true},
+		"a replica may take over": {cfg: clustertest.Config{Replicas: 1}, after: 25 * time.Second},
+		"no replica took over":    {cfg: clustertest.Config{Replicas: 1}, after: 31 * time.Second, givesUp: true},
+		"Sentinels may promote":   {cfg: aSentinel, after: 25 * time.Second},
+		"Sentinels did not":       {cfg: aSentinel, after: 31 * time.Second, givesUp: true},
+		"switched off":            {cfg: aPlainServer, after: 5 * time.Second, retry: retry{OutageWait: -1}},
+		"MaxWait":                 {cfg: aPlainServer, after: 5 * time.Second, retry: retry{MaxWait: time.Second}},
+		"few retries":             {cfg: aPlainServer, after: 5 * time.Second, retries: 3, givesUp: true},
+		"many retries":            {cfg: aPlainServer, after: 5 * time.Second, retries: 30},
+	} {
+		withBusyRig(t, name, test.cfg, func(t *testing.T, r *busyRig) {
+			o := &redis.UniversalOptions{Addrs: r.Masters(), Dialer: r.Dialer, MaxRetries: test.retries}
+			if test.cfg.Sentinels > 0 {
+				o.Addrs, o.MasterName = r.Sentinels(), "mymaster"
+			}
+			client := slotmesh.NewWith(o, func(o *slotmesh.Options) { o.Retry = cmp.Or(test.retry, o.Retry) })
+			defer client.Close()
+			require.NoError(t, client.Ready(t.Context()))
+			require.NoError(t, r.Kill(r.busy))
+			defer r.arrive(10, test.after, deadline, getting(client, busyKey)).running.Wait()
+			kinds := slices.Collect(maps.Values(costlyCalls))
+			calls := r.arrive(20, time.Second, deadline, func(ctx context.Context, i int) error { return kinds[i%len(kinds)](ctx, client, i) })
+			require.Len(t, calls.failures(), calls.calls)
+			for _, err := range calls.failures() {
+				require.ErrorIs(t, err, slotmesh.ErrCircuitOpen)
+				require.Equal(t, !test.givesUp, errors.Is(err, context.DeadlineExceeded), "%v", err)
+			}
+			require.Equal(t, test.givesUp, calls.longest <= 250*time.Millisecond, "took %v", calls.longest)
+		})
+	}
+}
+
+func TestWhoWaitsInAnOldOutage(t *testing.T) {
+	withBusyRig(t, "no deadlines", aPlainServer, func(t *testing.T, r *busyRig) {
+		ctx, options := t.Context(), &redis.Options{Addr: r.busy, Dialer: r.Dialer}
+		client, unconnected, ofNew := slotmesh.NewClient(options), slotmesh.NewClient(options), r.connect()
+		defer client.Close()
+		defer unconnected.Close()
+		require.NoError(t, client.Ready(ctx))
+		require.NoError(t, r.Kill(r.busy))
+		last := time.Now()
+		failsAfter := func(seconds float64, cmd redis.Cmder) {
+			t.Helper()
+			require.Error(t, cmd.Err())
+			require.InDelta(t, seconds, time.Since(last).Seconds(), 0.2)
+			last = time.Now()
+		}
+		for range 2 {
+			failsAfter(4, unconnected.Get(ctx, "k"))
+			failsAfter(4, ofNew.Get(ctx, "k"))
+		}
+		failsAfter(4, client.Get(ctx, "k"))
+		failsAfter(0.25, client.Get(ctx, "k"))
+		failsAfter(2, client.Get(slotmesh.WithMaxWait(ctx, 2*time.Second), "k"))
+		failsAfter(4, client.BLPop(ctx, time.Minute, "k"))
+		require.NoError(t, r.Restart(ctx, r.busy))
+		require.NoError(t, client.Set(ctx, "k", 1, 0).Err(), "the brief wait is enough to find the server again")
+	})
+}

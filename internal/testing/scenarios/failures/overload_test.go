@@ -1,0 +1,252 @@
+package failures_test
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
+	"github.com/slotmesh/slotmesh/routing"
+)
+
+const (
+	usualDeadline = 250 * time.Millisecond
+	capacity      = 2000 // calls per second
+)
+
+// Each of these calls has one costly key.
+var costlyCalls = map[string]func(ctx context.Context, c *slotmesh.Client, i int) error{
+	"GET": func(ctx context.Context, c *slotmesh.Client, _ int) error { return c.Get(ctx, busyKey).Err() },
+	"MGET": func(ctx context.Context, c *slotmesh.Client, _ int) error {
+		return c.MGet(ctx, busyKey, otherKey).Err()
+	},
+	"MSET": func(ctx context.Context, c *slotmesh.Client, i int) error {
+		return c.MSet(ctx, busyKey, i, otherKey, i).Err()
+	},
+	"pipeline": func(ctx context.Context, c *slotmesh.Client, _ int) error {
+		p := c.Pipeline()
+		p.Incr(ctx, busyCounter)
+		p.Get(ctx, otherKey)
+		_, err := p.Exec(ctx)
+		return err
+	},
+	"mixed": func(ctx context.Context, c *slotmesh.Client, i int) error {
+		return c.Process(ctx, []redis.Cmder{
+			redis.NewStringCmd(ctx, "get", busyKey), redis.NewIntCmd(ctx, "incr", busyCounter), redis.NewStringCmd(ctx, "lpop", busyKey+"list"),
+		}[i%3])
+	},
+}
+
+// requireServesSpike checks that the node delivers most of its capacity during a spike, and all calls a second after it.
+func (r *busyRig) requireServesSpike(factor float64, call loadCall) {
+	r.arrive(capacity/2, time.Second, usualDeadline, call).requireNoFailure(r.t, "before the spike")
+	length := 3 * time.Second
+	if factor > 2 {
+		length = 1500 * time.Millisecond // each call takes real time
+	}
+	spike := r.arrive(factor*capacity, length, usualDeadline, call)
+	served := float64(spike.succeeded.Load()) / (capacity * length.Seconds())
+	recovery := r.arrive(capacity/2, time.Second, usualDeadline, call)
+	r.arrive(capacity/2, time.Second/2, usualDeadline, call).requireNoFailure(r.t, "a second after the spike")
+	r.t.Logf("served %.2f of the capacity; %d calls failed in the second after the spike", served, len(recovery.failures()))
+	require.GreaterOrEqual(r.t, served, 0.85)
+	require.NotEmpty(r.t, spike.failures(), "the node was overloaded")
+}
+
+func TestOverloadedNodeDeliversItsCapacity(t *testing.T) {
+	for _, limit := range []string{"processor", "network"} {
+		for _, factor := range []float64{1.2, 2, 10} {
+			for _, n := range []int{1, 10} {
+				withBusyRig(t, fmt.Sprint(limit, " x", factor, " clients=", n), aCluster, func(t *testing.T, r *busyRig) {
+					if limit == "processor" {
+						r.cost.Store(int64(time.Second / capacity))
+					} else {
+						require.NoError(t, r.Set(t.Context(), busyKey, strings.Repeat("v", 1000)))
+						require.NoError(t, r.Bandwidth(r.busy, capacity*1009))
+					}
+					var clients []*slotmesh.Client
+					for range n {
+						clients = append(clients, r.connect())
+					}
+					others := make(chan *load, 1)
+					go func() { others <- r.arrive(50, 3*time.Second, usualDeadline, getting(clients[0], otherKey)) }()
+					r.requireServesSpike(factor, func(ctx context.Context, i int) error { return clients[i%n].Get(ctx, busyKey).Err() })
+					other := <-others
+					other.requireNoFailure(t, "at another node")
+					require.Zero(t, other.longest, "calls to other nodes notice nothing")
+				})
+			}
+		}
+	}
+}
+
+func TestEachKindOfCallIsServedUnderOverload(t *testing.T) {
+	for _, test := range []struct {
+		call, where string
+		cfg         clustertest.Config
+		clients     int
+	}{
+		{"MGET", "cluster", aCluster, 1},
+		{"MSET", "TLS", clustertest.Config{TLS: clustertest.ValidCertificate}, 1},
+		{"pipeline", "Sentinel", aSentinel, 1},
+		{"mixed", "plain", aPlainServer, 10},
+		{"GET", "fleet", aPlainServer, 30},
+	} {
+		withBusyRig(t, test.call+" "+test.where, test.cfg, func(t *testing.T, r *busyRig) {
+			r.cost.Store(int64(time.Second / capacity))
+			var clients []*slotmesh.Client
+			for range test.clients {
+				clients = append(clients, r.connect())
+			}
+			r.requireServesSpike(2, func(ctx context.Context, i int) error { return costlyCalls[test.call](ctx, clients[i%len(clients)], i) })
+		})
+	}
+	withBusyRig(t, "misses of the cache", aCluster, func(t *testing.T, r *busyRig) {
+		r.cost.Store(int64(time.Second / capacity / 2)) // a miss also sends PTTL
+		client := r.connect(func(o *slotmesh.Options) { o.Cache = new(routing.CacheOptions) })
+		var keys atomic.Int64
+		r.requireServesSpike(2, func(ctx context.Context, _ int) error { return client.Get(ctx, fmt.Sprint(busyKey, keys.Add(1))).Err() })
+	})
+}
+
+// A window must not starve on a delay that its calls have not caused.
+func TestDelayWithoutOverloadFailsNoCall(t *testing.T) {
+	for name, delay := range map[string]func(*busyRig){
+		"slow neighbour":    func(r *busyRig) { r.neighbour.Store(true) },
+		"longer round trip": func(r *busyRig) { require.NoError(r.t, r.Latency(r.busy, 40*time.Millisecond)) },
+	} {
+		for _, rate := range []float64{500, 5000} {
+			withBusyRig(t, fmt.Sprint(name, " ", rate), aCluster, func(t *testing.T, r *busyRig) {
+				get := getting(r.connect(), busyKey)
+				r.arrive(rate, 1500*time.Millisecond, usualDeadline, get).requireNoFailure(t, "before the delay")
+				delay(r)
+				r.arrive(rate, 4*time.Second, usualDeadline, get).requireNoFailure(t, "with the delay")
+			})
+		}
+	}
+}
+
+func TestCallThatWasNotSentSaysSo(t *testing.T) {
+	withBusyRig(t, "overload", aCluster, func(t *testing.T, r *busyRig) {
+		r.cost.Store(int64(time.Second / capacity))
+		var log bytes.Buffer
+		client := r.connect(func(o *slotmesh.Options) { o.Trace = routing.LogTrace(slog.New(slog.NewTextHandler(&log, nil))) })
+		calls := r.arrive(2*capacity, time.Second, usualDeadline, counting(client))
+		require.Positive(t, queuedCalls(client))
+		unsent, overloaded := 0, r.busy+", which was overloaded"
+		for _, err := range calls.failures() {
+			require.ErrorIs(t, err, context.DeadlineExceeded)
+			if routing.OutcomeOf(err) == routing.NotExecuted {
+				require.ErrorContains(t, err, overloaded)
+				unsent++
+			}
+		}
+		require.Greater(t, unsent, len(calls.failures())*3/4)
+		require.Zero(t, queuedCalls(client))
+		require.EqualValues(t, calls.calls-unsent, client.IncrBy(t.Context(), busyCounter, 0).Val(), "exactly the others have run")
+		require.NoError(t, client.Close())
+		require.Contains(t, log.String(), overloaded)
+	})
+}
+
+func TestLimitsBoundTheQueuedCalls(t *testing.T) {
+	for name, test := range map[string]struct {
+		limits    slotmesh.Limits
+		low, high int
+	}{
+		"default":       {slotmesh.Limits{}, 950, 1000},
+		"InFlight":      {slotmesh.Limits{InFlight: 100}, 50, 100},
+		"InFlightBytes": {slotmesh.Limits{InFlightBytes: 3000}, 50, 100},
+		"no window":     {slotmesh.Limits{InFlight: -1}, 0, 0},
+	} {
+		withBusyRig(t, name, aCluster, func(t *testing.T, r *busyRig) {
+			client := r.connect(func(o *slotmesh.Options) { o.Limits = test.limits })
+			calls := burst(1000, 0, counting(client))
+			queued := queuedCalls(client)
+			calls.requireNoFailure(t, "in the burst")
+			require.GreaterOrEqual(t, queued, test.low)
+			require.LessOrEqual(t, queued, test.high)
+		})
+	}
+}
+
+func TestQueuedCallsFollowAFailover(t *testing.T) {
+	for name, cfg := range map[string]clustertest.Config{"cluster": {Replicas: 1}, "Sentinel": aSentinel} {
+		for outage, begin := range map[string]func(*clustertest.Cluster, string) error{
+			"killed": (*clustertest.Cluster).Kill, "paused": (*clustertest.Cluster).Pause,
+		} {
+			withBusyRig(t, name+" "+outage, cfg, func(t *testing.T, r *busyRig) {
+				r.cost.Store(int64(time.Millisecond))
+				client := r.connect()
+				calls := burst(5000, 10*time.Second, counting(client))
+				queued := queuedCalls(client)
+				require.NoError(t, begin(r.Cluster, r.busy))
+				require.NoError(t, r.Promote(t.Context(), r.Replicas(r.busy)[0]))
+				require.Equal(t, calls.calls-queued, len(calls.failures()), "only the calls that were sent fail")
+				require.Greater(t, queued, 4900)
+				require.EqualValues(t, queued, client.IncrBy(t.Context(), busyCounter, 0).Val())
+			})
+		}
+	}
+}
+
+func TestQueuedWriteEndsWithThoseThatWereSentToAHungNode(t *testing.T) {
+	withBusyRig(t, "no deadline", aPlainServer, func(t *testing.T, r *busyRig) {
+		client := r.connect()
+		require.NoError(t, r.Pause(r.busy))
+		calls := burst(100, 0, counting(client))
+		require.Len(t, calls.failures(), 100)
+		require.InDelta(t, 5, calls.longest.Seconds(), 0.1)
+	})
+}
+
+func TestBurstHarmsNobody(t *testing.T) {
+	withBusyRig(t, "slow reads run once", aCluster, func(t *testing.T, r *busyRig) {
+		r.cost.Store(int64(2 * time.Millisecond))
+		client := r.connect(func(o *slotmesh.Options) {
+			o.Trace = &routing.Trace{Suspect: func(routing.NodeChange) { t.Error("a node that delivers replies became suspect") }}
+		})
+		burst(1500, 0, getting(client, busyKey)).requireNoFailure(t, "in the burst")
+		require.EqualValues(t, 1500, r.ran.Load())
+	})
+	withBusyRig(t, "few replies pile up", aCluster, func(t *testing.T, r *busyRig) {
+		const size = 10_000
+		require.NoError(t, r.Set(t.Context(), busyKey, strings.Repeat("v", size)))
+		require.NoError(t, r.Bandwidth(r.busy, 125_000_000))
+		client := r.connect()
+		r.arrive(10_000, time.Second, 0, getting(client, harness.KeyOn(0, "small"))).requireNoFailure(t, "before the burst")
+		var read atomic.Int64
+		burst(5000, 0, func(ctx context.Context, _ int) error {
+			err := client.Get(ctx, busyKey).Err()
+			if piled := (r.ran.Load() - read.Add(1)) * size; piled > 6<<20 {
+				return fmt.Errorf("the node holds %d bytes of replies", piled)
+			}
+			return err
+		}).requireNoFailure(t, "in the burst")
+	})
+	withBusyRig(t, "small reads pass a long pipeline", aCluster, func(t *testing.T, r *busyRig) {
+		time.AfterFunc(time.Second, r.Hold(clustertest.Selector{Command: "strlen"}).Release)
+		client := r.connect()
+		long := burst(1, 0, func(ctx context.Context, _ int) error {
+			p := client.Pipeline()
+			for range 5000 {
+				p.StrLen(ctx, busyKey)
+			}
+			_, err := p.Exec(ctx)
+			return err
+		})
+		small := r.arrive(100, time.Second/2, 20*time.Millisecond, getting(client, busyKey))
+		long.requireNoFailure(t, "in the pipeline")
+		small.requireNoFailure(t, "beside the pipeline")
+	})
+}
