@@ -20,5 +20,6 @@
 // plain_test.go repeats the comparison on a plain server and behind Sentinel, with each constructor.
 //
 // programs_test.go compares whole programs: concurrent callers that use pipelines, transactions, Watch,
-// auto-pipeliners, scripts and hooks at random.
+// auto-pipeliners, scripts and hooks at random. programs_options_test.go repeats that on embedded servers whose replicas are
+// held back, for each deployment, each ReadFrom, both protocols and the cache.
 package typedcheck

@@ -45,14 +45,9 @@ func TestRandomProgramsBehaveAsWithGoRedis(t *testing.T) {
 		seeds = 200
 	}
 	testseed.Run(t, seeds, func(t *testing.T, seed uint64) {
-		want := runProgram(t, cluster, redis.NewClusterClient(programOptions(cluster, 2+int(seed%2))), seed)
-		got := runProgram(t, cluster, slotmesh.NewClusterClient(programOptions(cluster, 2+int(seed%2))), seed)
-		for i := range want {
-			for n := range min(len(want[i]), len(got[i])) {
-				require.Equal(t, want[i][n], got[i][n], "log %d, line %d, after:\n%s", i, n, strings.Join(got[i][max(0, n-8):n], "\n"))
-			}
-			require.Len(t, got[i], len(want[i]))
-		}
+		want := runProgram(t, cluster.Addrs(), redis.NewClusterClient(programOptions(cluster, 2+int(seed%2))), seed)
+		got := runProgram(t, cluster.Addrs(), slotmesh.NewClusterClient(programOptions(cluster, 2+int(seed%2))), seed)
+		requireSameLogs(t, want, got, never)
 	})
 }
 
@@ -115,13 +110,11 @@ type rawClient interface {
 
 // runProgram runs the program of the seed on an empty cluster, and closes the client. It returns a log for each
 // caller, and one with the final data.
-func runProgram(t *testing.T, cluster *realcluster.Cluster, client rawClient, seed uint64) [][]string {
+func runProgram(t *testing.T, masters []string, client rawClient, seed uint64) [][]line {
 	defer client.Close()
-	for _, addr := range cluster.Addrs() {
-		for _, command := range [][]any{{"flushall"}, {"script", "flush"}} {
-			_, err := cluster.Do(t.Context(), addr, command...)
-			require.NoError(t, err)
-		}
+	for _, addr := range masters {
+		node := redis.NewClient(&redis.Options{Addr: addr, Protocol: 2, ReadTimeout: time.Minute})
+		require.NoError(t, errors.Join(node.FlushAll(t.Context()).Err(), node.ScriptFlush(t.Context()).Err(), node.Close()))
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // without a deadline, slotmesh waits only seconds for a node
 	defer cancel()
@@ -134,7 +127,7 @@ func runProgram(t *testing.T, cluster *realcluster.Cluster, client rawClient, se
 	async, err := client.AsyncAutoPipeline()
 	require.NoError(t, err)
 
-	logs := make([][]string, callersOfProgram)
+	logs := make([][]line, callersOfProgram)
 	var running sync.WaitGroup
 	for i := range logs {
 		c := &caller{Rand: rand.New(rand.NewPCG(seed, uint64(i))), id: i, client: client, auto: auto, async: async}
@@ -146,16 +139,53 @@ func runProgram(t *testing.T, cluster *realcluster.Cluster, client rawClient, se
 		})
 	}
 	running.Wait()
-	return append(logs, finalData(t, cluster))
+	return append(logs, finalData(t, masters))
+}
+
+// A line is one entry in the log of a caller.
+type line struct {
+	text  string
+	stale staleness
+	// ordinary says that the call had no error, or one that depends on the data.
+	ordinary bool
+}
+
+// A staleness says with which options a result may come from a replica. Each value includes those before it.
+type staleness int
+
+const (
+	never         staleness = iota
+	withoutWrites           // a read in a call without writes
+	besideWrites            // a read in a pipeline that writes other keys
+)
+
+// requireSameLogs compares the logs of two runs. It returns how many lines differ because they come from a replica.
+func requireSameLogs(t *testing.T, want, got [][]line, allowed staleness) (stale int) {
+	t.Helper()
+	for i := range want {
+		var story []string
+		for n := range min(len(want[i]), len(got[i])) {
+			w, g := want[i][n], got[i][n]
+			mayDiffer := w.stale != never && w.stale <= allowed && w.ordinary && g.ordinary
+			if mayDiffer && w.text != g.text {
+				stale++
+			} else {
+				require.Equal(t, w.text, g.text, "log %d, line %d, after:\n%s", i, n, strings.Join(story[max(0, n-8):], "\n"))
+			}
+			story = append(story, g.text)
+		}
+		require.Len(t, got[i], len(want[i]))
+	}
+	return stale
 }
 
 // finalData describes all keys, without using the clients under test.
-func finalData(t *testing.T, cluster *realcluster.Cluster) (lines []string) {
+func finalData(t *testing.T, masters []string) (lines []line) {
 	const describe = `
 		local read = {string = {'get'}, list = {'lrange', 0, -1}, hash = {'hgetall'}, zset = {'zrange', 0, -1, 'withscores'}}
 		local how = read[redis.call('type', KEYS[1]).ok]
 		return {KEYS[1], redis.call('ttl', KEYS[1]) > 0, redis.call(how[1], KEYS[1], unpack(how, 2))}`
-	for _, addr := range cluster.Addrs() {
+	for _, addr := range masters {
 		node := redis.NewClient(&redis.Options{Addr: addr, Protocol: 2, ReadTimeout: time.Minute})
 		defer node.Close()
 		keys, err := node.Keys(t.Context(), "*").Result()
@@ -163,11 +193,11 @@ func finalData(t *testing.T, cluster *realcluster.Cluster) (lines []string) {
 		for _, key := range keys {
 			value, err := node.Eval(t.Context(), describe, []string{key}).Result()
 			require.NoError(t, err)
-			lines = append(lines, short(value))
+			lines = append(lines, line{text: short(value)})
 		}
 	}
 	require.NotEmpty(t, lines)
-	slices.Sort(lines)
+	slices.SortFunc(lines, func(a, b line) int { return cmp.Compare(a.text, b.text) })
 	return lines
 }
 
@@ -188,7 +218,7 @@ type caller struct {
 	auto, async *redis.AutoPipeliner
 
 	tag string // the hash tag of the next keys; "" for a random one
-	log []string
+	log []line
 }
 
 // A typedFace is any face of a client that has the typed commands.
@@ -198,7 +228,7 @@ type typedFace interface {
 }
 
 func (c *caller) logf(format string, args ...any) {
-	c.log = append(c.log, fmt.Sprintf(format, args...))
+	c.log = append(c.log, line{text: fmt.Sprintf(format, args...)})
 }
 
 // logResults logs all that a program can learn from the commands.
@@ -212,6 +242,54 @@ func (c *caller) logResults(cmds ...redis.Cmder) {
 	}
 }
 
+// markLast sets the staleness of the last line, whose call has ended with err.
+func (c *caller) markLast(stale staleness, err error) {
+	last := &c.log[len(c.log)-1]
+	last.stale = stale
+	last.ordinary = err == nil || err == redis.Nil || err == errOfHook || strings.Contains(err.Error(), "WRONGTYPE")
+}
+
+// logAlone logs commands that were each a call of its own.
+func (c *caller) logAlone(cmds ...redis.Cmder) {
+	for _, cmd := range cmds {
+		c.logResults(cmd)
+		c.markLast(stalenessOf(cmd, nil), cmd.Err())
+	}
+}
+
+// logPipeline is logExec for a pipeline that is no transaction.
+func (c *caller) logPipeline(cmds []redis.Cmder, err error) {
+	var most staleness
+	for _, cmd := range cmds {
+		stale := stalenessOf(cmd, cmds)
+		c.logResults(cmd)
+		c.markLast(stale, cmd.Err())
+		most = max(most, stale)
+	}
+	c.logExecError(cmds, err)
+	if slices.ContainsFunc(cmds, func(cmd redis.Cmder) bool { return cmd.Err() == err }) {
+		err = nil // the line of that command has checked it
+	}
+	c.markLast(most, err)
+}
+
+// stalenessOf states the rule for replicas without the help of the client's own tables.
+func stalenessOf(cmd redis.Cmder, pipeline []redis.Cmder) staleness {
+	isRead := func(cmd redis.Cmder) bool {
+		return slices.Contains(strings.Fields("get mget lrange hget hgetall hscan zrange eval_ro"), cmd.Name())
+	}
+	isItsKey := func(arg any) bool { return strings.HasPrefix(fmt.Sprint(arg), "{") && slices.Contains(cmd.Args(), arg) }
+	writes := slices.DeleteFunc(slices.Clone(pipeline), isRead)
+	conflicts := slices.ContainsFunc(writes, func(write redis.Cmder) bool { return slices.ContainsFunc(write.Args(), isItsKey) })
+	switch {
+	case !isRead(cmd), conflicts:
+		return never
+	case len(writes) > 0:
+		return besideWrites
+	}
+	return withoutWrites
+}
+
 func describeError(err error) string {
 	if errors.Is(err, context.Canceled) { // slotmesh wraps it: see "Errors" in docs/moving-from-go-redis.md
 		return "canceled"
@@ -222,6 +300,10 @@ func describeError(err error) string {
 // logExec logs the results of a pipeline or transaction, and the error of Exec.
 func (c *caller) logExec(cmds []redis.Cmder, err error) {
 	c.logResults(cmds...)
+	c.logExecError(cmds, err)
+}
+
+func (c *caller) logExecError(cmds []redis.Cmder, err error) {
 	failed := slices.DeleteFunc(slices.Clone(cmds), func(cmd redis.Cmder) bool { return cmd.Err() == nil })
 	if len(failed) > 1 && failed[0].Err() == redis.Nil && slices.ContainsFunc(failed, func(cmd redis.Cmder) bool { return cmd.Err() != redis.Nil }) {
 		c.logf("Exec failed: %t", err != nil) // the clients may choose different ones of the errors
@@ -276,6 +358,8 @@ func (c *caller) command(ctx context.Context, on typedFace) redis.Cmder {
 		func() redis.Cmder { return on.HSet(ctx, key("hash"), value[:1], value) },
 		func() redis.Cmder { return on.HGet(ctx, key("hash"), value[:1]) },
 		func() redis.Cmder { return on.HGetAll(ctx, key("hash")) },
+		func() redis.Cmder { return on.HScan(ctx, key("hash"), 0, value[:1], 100) },
+		func() redis.Cmder { return nilScript.EvalRO(ctx, on, []string{key("text")}) },
 		func() redis.Cmder { return on.ZIncrBy(ctx, key("zset"), 1.5, value[:1]) },
 		func() redis.Cmder { return on.ZRangeWithScores(ctx, key("zset"), 0, -1) },
 		func() redis.Cmder { return appendScript.Eval(ctx, on, []string{key("text"), key("number")}, value) },
@@ -305,16 +389,16 @@ func (c *caller) step(ctx context.Context) {
 		hooked bool // with both clients, the hooks see each call once, with the caller's context
 		run    func()
 	}{
-		{"command", true, func() { c.logResults(c.command(ctx, c.client)) }},
-		{"pipeline", true, func() { c.logExec(c.client.Pipelined(ctx, queue)) }},
+		{"command", true, func() { c.logAlone(c.command(ctx, c.client)) }},
+		{"pipeline", true, func() { c.logPipeline(c.client.Pipelined(ctx, queue)) }},
 		{"transaction", true, func() { c.tag = c.randomTag(); c.logExec(c.client.TxPipelined(ctx, queue)) }},
 		{"raw", true, func() { c.raw(ctx) }},
 		{"Watch", false, func() { c.watch(ctx) }},
 		{"script", false, func() { c.script(ctx) }},
 		{"blocking", false, func() { c.blocking(ctx) }},
-		{"AutoPipeline", false, func() { c.logResults(c.commands(ctx, c.auto)...) }},
-		{"AsyncAutoPipeline", false, func() { c.logResults(c.commands(ctx, c.async)...) }},
-		{"pipeline of AutoPipeline", true, func() { c.logExec(c.auto.Pipelined(ctx, queue)) }},
+		{"AutoPipeline", false, func() { c.logAlone(c.commands(ctx, c.auto)...) }},
+		{"AsyncAutoPipeline", false, func() { c.logAlone(c.commands(ctx, c.async)...) }},
+		{"pipeline of AutoPipeline", true, func() { c.logPipeline(c.auto.Pipelined(ctx, queue)) }},
 		{"transaction of AsyncAutoPipeline", true, func() { c.tag = c.randomTag(); c.logExec(c.async.TxPipelined(ctx, queue)) }},
 	}
 	face := faces[c.IntN(len(faces))]
@@ -339,13 +423,15 @@ func (c *caller) raw(ctx context.Context) {
 	}
 	switch c.IntN(3) {
 	case 0:
-		c.logResults(c.client.Do(ctx, name, key))
+		c.logAlone(c.client.Do(ctx, name, key))
 	case 1:
-		c.logResults(c.client.DoRaw(ctx, name, key))
+		c.logAlone(c.client.DoRaw(ctx, name, key))
 	default:
 		var reply bytes.Buffer
-		c.logResults(c.client.DoRawWriteTo(ctx, &reply, name, key))
+		cmd := c.client.DoRawWriteTo(ctx, &reply, name, key)
+		c.logAlone(cmd)
 		c.logf("wrote %s", short(&reply))
+		c.markLast(stalenessOf(cmd, nil), cmd.Err())
 	}
 }
 
@@ -416,6 +502,9 @@ func (h programHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.P
 
 func (programHook) around(ctx context.Context, cmds []redis.Cmder, next func() error) error {
 	order, ordered := ctx.Value(hookOrderKey{}).(hookOrder)
+	if name := cmds[0].Name(); name == "hello" || name == "client" {
+		return next() // the hooks of a redis.Client also see its handshakes
+	}
 	if ordered && order.action == 0 {
 		return errOfHook
 	}
