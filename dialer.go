@@ -18,6 +18,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/client/await"
+	"github.com/slotmesh/slotmesh/internal/client/config"
 )
 
 // dialer returns the function that opens connections.
@@ -61,7 +62,7 @@ func newNameDialer(o *Options, direct redis.DialHook) nameDialer {
 const nextAddressAfter = 300 * time.Millisecond
 
 func (d nameDialer) dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(d.timeout, longestOption))
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(d.timeout, config.Longest))
 	defer cancel() // ends the dials that have lost
 	host, port, _ := net.SplitHostPort(addr)
 	family, isTCP := strings.CutPrefix(network, "tcp")

@@ -172,7 +172,7 @@ func NewWith[T redis.Options | redis.ClusterOptions | redis.FailoverOptions | re
 
 // mustClient returns a client that connects only at its first command. It panics if the options are invalid.
 func mustClient(o Options) *Client {
-	c, err := newClient(context.Background(), o, true)
+	c, err := newClient(context.Background(), o, likeGoRedis)
 	if err != nil {
 		panic(err)
 	}

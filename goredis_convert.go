@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/slotmesh/slotmesh/internal/client/config"
 )
 
 // This file converts the options of go-redis's four constructors. All go through redis.ClusterOptions: see convert.
@@ -45,7 +47,7 @@ func patience(o redis.ClusterOptions) time.Duration {
 		pause = min(2*pause, longest)
 		total += pause + dialing
 	}
-	return time.Duration(min(total, float64(longestOption)))
+	return time.Duration(min(total, float64(config.Longest)))
 }
 
 func convertPlain(with *redis.Options) Options {

@@ -15,6 +15,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/internal/client/config"
 )
 
 // withoutEffect are the fields of go-redis's options that change nothing here. The comments of the constructors give the
@@ -75,7 +77,7 @@ func TestRetryCountsOfGoRedisOnlyLengthenTheWait(t *testing.T) {
 	}{
 		{from: redis.Options{MaxRetries: 1}},
 		{from: redis.Options{MaxRetries: 10, MinRetryBackoff: time.Second, DialerRetries: 1}, maxWait: 10 * time.Second},
-		{from: redis.Options{MaxRetries: math.MaxInt, MaxRetryBackoff: math.MaxInt64}, maxWait: longestOption},
+		{from: redis.Options{MaxRetries: math.MaxInt, MaxRetryBackoff: math.MaxInt64}, maxWait: config.Longest},
 		{from: redis.Options{MaxRetries: -1}, noWait: true},
 		{from: redis.Options{MaxRetries: -1, DialerRetries: 61}, maxWait: 6 * time.Second},
 	} {

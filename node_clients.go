@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"github.com/slotmesh/slotmesh/routing"
 	"github.com/slotmesh/slotmesh/slotmap"
@@ -368,4 +369,38 @@ func (c *keptConn) Read(p []byte) (n int, err error) {
 		c.inLine = p[n-1] != '\n'
 	}
 	return n, err
+}
+
+// connectTo returns the go-redis options for the client of the node at an endpoint.
+func (o *Options) connectTo(at endpoint, dial redis.DialHook) *redis.Options {
+	return &redis.Options{
+		Network:             at.network,
+		Addr:                at.addr,
+		Protocol:            o.Protocol,
+		Username:            o.Username,
+		Password:            o.Password,
+		DB:                  o.DB,
+		CredentialsProvider: o.CredentialsProvider,
+		ClientName:          o.ClientName,
+		IdentitySuffix:      o.IdentitySuffix,
+		DisableIdentity:     o.DisableIdentity,
+		OnConnect:           o.OnConnect,
+
+		AuthEmptyPassword:            o.AuthEmptyPassword,
+		CredentialsProviderContext:   o.CredentialsProviderContext,
+		StreamingCredentialsProvider: o.StreamingCredentialsProvider,
+
+		DialTimeout:              o.DialTimeout,
+		ReadTimeout:              o.ReadTimeout,
+		WriteTimeout:             o.WriteTimeout,
+		PoolTimeout:              o.poolTimeout,
+		ConnMaxIdleTime:          o.ConnMaxIdleTime,
+		ConnMaxLifetime:          max(0, o.ConnMaxLifetime),
+		ConnMaxLifetimeJitter:    o.lifetimeJitter,
+		Dialer:                   dial,
+		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
+
+		OTelRecorder:              o.recorder,
+		PushNotificationProcessor: o.pushProcessor,
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/slotmesh/slotmesh/internal/client/config"
 	"github.com/slotmesh/slotmesh/routing"
 )
 
@@ -65,8 +66,8 @@ func (l Limits) withDefaults() (Limits, error) {
 		{"Waiting", &l.Waiting, 10_000},
 		{"InFlight", &l.InFlight, 1_000_000},
 		{"InFlightBytes", &l.InFlightBytes, 512 << 20},
-		{"Blocked", &l.Blocked, 1000},
-		{"Watching", &l.Watching, 1000},
+		{"Blocked", &l.Blocked, config.DefaultMaxDedicated},
+		{"Watching", &l.Watching, config.DefaultMaxDedicated},
 		{"BulkBytes", &l.BulkBytes, 512 << 20},
 		{"ReplyBytes", &l.ReplyBytes, min(2<<30, math.MaxInt)},
 		{"PubSubBytes", &l.PubSubBytes, 32 << 20},
@@ -77,22 +78,6 @@ func (l Limits) withDefaults() (Limits, error) {
 		*limit.n = cmp.Or(*limit.n, limit.byDefault)
 	}
 	return l, nil
-}
-
-// applyTo copies the limits into the router's options. Limits uses -1 for "no limit", but the router uses 0, except in
-// MaxBlocked and MaxWatching.
-func (l Limits) applyTo(o *routing.Options) {
-	o.MaxWaiting = max(0, l.Waiting)
-	o.MaxInFlight = max(0, l.InFlight)
-	o.MaxInFlightBytes = max(0, l.InFlightBytes)
-	o.MaxBulkBytes = max(0, l.BulkBytes)
-	o.MaxReplyBytes = max(0, l.ReplyBytes)
-	if o.MaxBlocked = l.Blocked; l.Blocked < 0 {
-		o.MaxBlocked = math.MaxInt // no limit; 0 would select the default here
-	}
-	if o.MaxWatching = l.Watching; l.Watching < 0 {
-		o.MaxWatching = math.MaxInt
-	}
 }
 
 // Retry limits how long and how often one command is sent again. By default, a call waits for an unavailable node until

@@ -86,8 +86,8 @@ func (r *Router) splitCommand(ctx context.Context, q *request, o obstacle) (s sp
 
 // splitBySlot splits a command such as MGET. For any other command it returns the error of the obstacle.
 func (r *Router) splitBySlot(cmd redis.Cmder, o obstacle) (split, error) {
-	if r.opts.Split != nil && errors.Is(o.err, ErrCrossSlot) {
-		if requests, finish, ok := r.opts.Split(cmd, o.keys); ok {
+	if r.splitter != nil && errors.Is(o.err, ErrCrossSlot) {
+		if requests, finish, ok := r.splitter(cmd, o.keys); ok {
 			return split{requests: requests, finish: finish}, nil
 		}
 	}

@@ -143,11 +143,11 @@ const longestFailover = 30 * time.Second
 // poor, and the caller needs its time for a fallback.
 func (r *Router) outageWait(op *Op, a Attempt, n *node.Node) (brief time.Duration, old bool) {
 	left := min(a.Left, r.policy.waitLeft(a))
-	if n == nil || r.opts.OutageWait <= 0 || a.MaxWait != 0 || op.Block != 0 || left <= 0 || left > endless {
+	if n == nil || r.config.OutageWait <= 0 || a.MaxWait != 0 || op.Block != 0 || left <= 0 || left > endless {
 		return 0, false
 	}
 	hope := a.Waited + left
-	brief = min(r.opts.OutageWait, hope/4)
+	brief = min(r.config.OutageWait, hope/4)
 	snap := r.servers.Snapshot()
 	shard, isMaster := snap.Index[n.Addr]
 	if mayBeReplaced := !isMaster || len(snap.Shards[shard]) > 1 || snap.Rules.DemotesFromOutside; mayBeReplaced {

@@ -25,6 +25,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/client/command"
+	"github.com/slotmesh/slotmesh/internal/client/config"
 	"github.com/slotmesh/slotmesh/internal/client/counters"
 	"github.com/slotmesh/slotmesh/internal/client/decode"
 	"github.com/slotmesh/slotmesh/internal/client/deployment"
@@ -42,7 +43,9 @@ type Router struct {
 	servers *deployment.Servers
 	cache   *readCache // nil without Options.Cache
 
-	opts       Options
+	config     *config.Config
+	reads      ReadFrom
+	splitter   Splitter
 	policy     Policy
 	trace      *Trace
 	onSlowCall atomic.Pointer[[]func(context.Context, Slow)]
@@ -79,23 +82,30 @@ func New(ctx context.Context, opts Options) (*Router, error) {
 	if opts.Standalone && len(opts.Seeds) != 1 {
 		return nil, errors.New("a standalone server must be the only seed")
 	}
+	return newFromConfig(ctx, opts.config(), opts)
+}
+
+func init() { config.NewRouter = newFromConfig }
+
+// newFromConfig takes from opts only the fields whose types belong to this package: Policy, ReadFrom, Split, Cache and Trace.
+func newFromConfig(ctx context.Context, cfg *config.Config, opts Options) (*Router, error) {
 	if err := lifetime.ContextEnded(ctx); err != nil {
 		return nil, err
 	}
-	r := &Router{opts: opts, policy: opts.Policy, trace: opts.Trace, perCPU: new(counters.PerCPU)}
+	r := &Router{config: cfg, policy: opts.Policy, reads: opts.ReadFrom, splitter: opts.Split, trace: opts.Trace, perCPU: new(counters.PerCPU)}
 	r.life = lifetime.New(r.perCPU)
-	r.waitLimit = node.NewWaitLimit(opts.MaxWaiting, r.perCPU)
-	r.hedge.Share = opts.Hedge
+	r.waitLimit = node.NewWaitLimit(cfg.MaxWaiting, r.perCPU)
+	r.hedge.Share = cfg.Hedge
 	r.calls.home.Store(new(home))
 	r.scanner = r.newScanner()
 	store := newCache(&opts)
 	r.exchanges.atEndpoint = func() bool { return r.servers.Rules().MovingAddress }
-	r.servers = r.newServers(opts.config(), store)
+	r.servers = r.newServers(store)
 	if store != nil {
 		r.cache = &readCache{store: store, router: r}
 		r.life.Spawn(func(ctx context.Context) { store.Maintain(ctx, r.servers.Topology.RefreshSoon) })
 	}
-	if opts.Lazy {
+	if cfg.Lazy {
 		return r, nil
 	}
 	if err := r.servers.Topology.LoadFirst(ctx); err != nil {

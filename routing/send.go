@@ -102,7 +102,7 @@ func (r *Router) count(e *exchange) {
 	here := r.perCPU.Current()
 	n := here.Exchanges.Add(1)
 	here.Commands.Add(int64(len(e.items)))
-	if r.opts.Zone != "" && e.node.InOtherZone(r.opts.Zone) {
+	if r.config.Zone != "" && e.node.InOtherZone(r.config.Zone) {
 		r.stats.crossZone.Add(1)
 	}
 	if e.explores || n%sampled == 0 {

@@ -33,8 +33,8 @@ func (r *Router) lingerAll(ctx context.Context, exchanges []*exchange) {
 // linger ends the wait of an exchange that was sent before ctx ended.
 func (r *Router) linger(ctx context.Context, e *exchange) {
 	answered := e.conn.Answered(e.wire)
-	grace := r.opts.WriteGrace
-	if r.opts.StrictDeadlines {
+	grace := r.config.WriteGrace
+	if r.config.StrictDeadlines {
 		grace = min(grace, timeLeft(ctx))
 	}
 	switch writes, takes := e.unanswered(answered); {

@@ -90,7 +90,7 @@ func (r *Router) readFrom(ctx context.Context) ReadFrom {
 	if from, ok := ctx.Value(readFromKey{}).(ReadFrom); ok && from.Valid() {
 		return from
 	}
-	return r.opts.ReadFrom
+	return r.reads
 }
 
 // avoidFor is how long the router avoids reading from a node that has refused a read.

@@ -8,7 +8,6 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/client/cache"
-	"github.com/slotmesh/slotmesh/internal/client/config"
 	"github.com/slotmesh/slotmesh/internal/client/deployment"
 	"github.com/slotmesh/slotmesh/internal/client/errtext"
 	"github.com/slotmesh/slotmesh/internal/client/node"
@@ -28,9 +27,9 @@ var ErrForeignNode = topology.ErrForeignNode
 var errNodeLeft = errors.New("node left the cluster")
 
 // newServers returns the servers of r. Their queries take the same way as commands, and their events go to the Trace.
-func (r *Router) newServers(cfg *config.Config, store *cache.Store) *deployment.Servers {
+func (r *Router) newServers(store *cache.Store) *deployment.Servers {
 	return deployment.New(deployment.Options{
-		Config:     cfg,
+		Config:     r.config,
 		Life:       r.life,
 		Cache:      store,
 		Events:     r.serverEvents(),

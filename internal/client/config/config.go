@@ -1,7 +1,13 @@
-// Package config has the resolved options of a client.
+// Package config has the resolved options of a client. slotmesh.Options and routing.Options each convert to a [Config] in one
+// function, and the layers below read only that.
 package config
 
 import (
+	"cmp"
+	"context"
+	"errors"
+	"net"
+	"reflect"
 	"time"
 
 	"github.com/slotmesh/slotmesh/internal/client/node"
@@ -10,21 +16,100 @@ import (
 )
 
 // A Config is what the public options convert to. It has been checked, and is not changed afterwards.
-// routing.Options explains the fields of the same names. 0 switches a limit off.
+// routing.Options explains the fields of the same names. 0 switches a limit off, here and in the pools.
+// Only Refresh and Deployment.NewClusterAfter keep their public form, in which 0 is the default.
 type Config struct {
 	Deployment topology.Deployment
 	Refresh    slotmap.CacheOptions
+	Lazy       bool
 
 	// Pool and SentinelPool return the options for the connections to addr. They must not block.
 	Pool, SentinelPool func(addr string) node.PoolOptions
 
 	RetryBudget     int
 	BreakerFailures int
+	MaxWaiting      int
+	OutageWait      time.Duration
+	WriteGrace      time.Duration
+	StrictDeadlines bool
 
 	Zone             string
 	ZoneOf           func(addr string) string
 	NearestTolerance time.Duration
+	Hedge            float64
 }
+
+// NewRouter lets package slotmesh create a router from a Config, without a public function for that. Package routing sets it
+// to its newFromConfig, whose type this package cannot name.
+var NewRouter any
 
 // DefaultDialTimeout is that of go-redis. It also limits the client's own waits for a dial that has no limit.
 const DefaultDialTimeout = 5 * time.Second
+
+// Defaults of both kinds of options.
+const (
+	DefaultMaxIdleTime  = 30 * time.Minute
+	DefaultMaxDedicated = 1000 // connections to one node for blocking calls, and again for WATCH
+)
+
+// Longest is the upper limit of every duration. It is longer than any process runs, but sums of it do not overflow.
+const Longest = 50 * 365 * 24 * time.Hour
+
+// Timeout resolves a duration for which 0 selects the default, and a negative value means no limit.
+func Timeout(d, byDefault time.Duration) time.Duration {
+	return min(max(0, cmp.Or(d, byDefault)), Longest)
+}
+
+// Age is like Timeout, for the age at which a connection expires. That is at least a second, or else a shared connection
+// could expire before the callers that have waited for it can use it.
+func Age(d, byDefault time.Duration) time.Duration {
+	if age := Timeout(d, byDefault); age > 0 {
+		return max(age, time.Second)
+	}
+	return 0
+}
+
+// BorrowTimeout resolves the PoolTimeout of go-redis, whose default depends on the resolved read timeout.
+func BorrowTimeout(d, read time.Duration) time.Duration {
+	if read == 0 {
+		return Timeout(d, 30*time.Second)
+	}
+	return Timeout(d, read+time.Second)
+}
+
+// A Login has the options that say how a connection authenticates. Earlier fields take precedence.
+type Login struct {
+	ProviderContext    func(context.Context) (user, password string, err error)
+	Provider           func() (user, password string)
+	Username, Password string
+	AuthEmptyPassword  bool
+}
+
+// Credentials returns the function for Handshake.Credentials, or nil if there are no credentials.
+func (l Login) Credentials() func(context.Context) (user, password string, err error) {
+	switch {
+	case l.ProviderContext != nil:
+		return l.ProviderContext
+	case l.Provider != nil:
+		return func(context.Context) (string, string, error) {
+			user, password := l.Provider()
+			return user, password, nil
+		}
+	case l.Password != "" || l.AuthEmptyPassword && l.Username != "":
+		return func(context.Context) (string, string, error) { return l.Username, l.Password, nil }
+	default:
+		return nil
+	}
+}
+
+// Dialed checks the results of a user's dialer. Its connection may be an interface that holds a nil pointer, which the pool
+// would try to close.
+func Dialed(nc net.Conn, err error) (net.Conn, error) {
+	if err != nil {
+		return nil, err
+	}
+	if v := reflect.ValueOf(nc); !v.IsValid() || v.Kind() == reflect.Pointer && v.IsNil() {
+		return nil, errors.New("the dialer returned no connection")
+	}
+	return nc, nil
+}

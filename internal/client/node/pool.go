@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -81,9 +82,9 @@ const (
 
 // NewPool returns a Pool without connections. The caller must call Close.
 func NewPool(opts PoolOptions) *Pool {
-	limit := func(n int) permits { return make(permits, cmp.Or(max(0, n), 1000)) }
+	limit := func(n int) permits { return make(permits, cmp.Or(n, math.MaxInt)) }
 	p := &Pool{
-		opts: opts, permits: limit(opts.MaxBorrowed), blockPermits: limit(opts.MaxBlocked), watchPermits: limit(opts.MaxWatching),
+		opts: opts, permits: limit(cmp.Or(opts.MaxBorrowed, 1000)), blockPermits: limit(opts.MaxBlocked), watchPermits: limit(opts.MaxWatching),
 		borrowed: make(map[*conn.Conn]permits), anyConnectTime: new(ConnectTime),
 	}
 	p.monitor.pool, p.monitor.signsOfLife, p.monitor.hurry = p, make(chan struct{}, 1), make(chan struct{}, 1)

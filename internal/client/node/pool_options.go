@@ -34,10 +34,10 @@ type PoolOptions struct {
 	MaxBorrowed int
 
 	// MaxBlocked is the maximum number of connections for blocking calls. This limit is separate from MaxBorrowed.
-	// Default: 1000.
+	// 0: no limit.
 	MaxBlocked int
 
-	// MaxWatching is the maximum number of connections for WATCH. This limit is separate too. Default: 1000.
+	// MaxWatching is the maximum number of connections for WATCH. This limit is separate too. 0: no limit.
 	MaxWatching int
 
 	// ReplyLimits apply to each connection: see conn.Options.

@@ -1,4 +1,4 @@
-package routing
+package decode
 
 import (
 	"context"
@@ -9,12 +9,11 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/client/conn"
-	"github.com/slotmesh/slotmesh/internal/client/decode"
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
 
-// onConnect adapts the OnConnect of go-redis to a handshake.
-func onConnect(f func(context.Context, *redis.Conn) error) func(context.Context, *conn.Conn, resp.Protocol) error {
+// OnConnect adapts the OnConnect of go-redis to a handshake.
+func OnConnect(f func(context.Context, *redis.Conn) error) func(context.Context, *conn.Conn, resp.Protocol) error {
 	if f == nil {
 		return nil
 	}
@@ -27,7 +26,7 @@ func onConnect(f func(context.Context, *redis.Conn) error) func(context.Context,
 // returns c. This costs one extra round trip, because go-redis begins with its own HELLO.
 func runOnConnect(ctx context.Context, f func(context.Context, *redis.Conn) error, c *conn.Conn, protocol resp.Protocol) error {
 	dialed := false
-	opts := decode.OfflineOptions(func() (net.Conn, error) {
+	opts := OfflineOptions(func() (net.Conn, error) {
 		if dialed {
 			return nil, net.ErrClosed // go-redis dials again only if c has failed, and the handshake cannot continue on another connection
 		}
@@ -63,7 +62,8 @@ func (c *clientConn) Write(p []byte) (int, error) {
 		if err != nil {
 			return 0, err
 		}
-		if c.scanned += n; complete {
+		c.scanned += n
+		if complete {
 			x.Ends = append(x.Ends, c.scanned)
 		}
 	}

@@ -1,4 +1,4 @@
-package routing
+package decode
 
 import (
 	"context"
@@ -7,27 +7,26 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/push"
 
-	"github.com/slotmesh/slotmesh/internal/client/decode"
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
 
-// onPush adapts the PushNotificationProcessor of go-redis to a connection. Only OnConnect can ask a server for push
+// OnPush adapts the PushNotificationProcessor of go-redis to a connection. Only OnConnect can ask a server for push
 // messages, as with CLIENT TRACKING. Without it, the processor is one that go-redis has written into its options.
-func onPush(o *redis.Options) func(message []byte) {
-	if o.PushNotificationProcessor == nil || o.OnConnect == nil {
+func OnPush(processor push.NotificationProcessor, hasOnConnect bool) func(message []byte) {
+	if processor == nil || !hasOnConnect {
 		return nil
 	}
-	decoder := new(decode.Decoder)
+	decoder := new(Decoder)
 	return func(message []byte) {
 		array := slices.Clone(message)
 		array[0] = byte(resp.Array) // go-redis would skip a push message
 		// The connection is locked, and a handler may use the client.
-		go handlePush(o.PushNotificationProcessor, decoder, array)
+		go handlePush(processor, decoder, array)
 	}
 }
 
 // handlePush calls the handler that is registered for the first element of the array.
-func handlePush(processor push.NotificationProcessor, decoder *decode.Decoder, array []byte) {
+func handlePush(processor push.NotificationProcessor, decoder *Decoder, array []byte) {
 	ctx := context.Background()
 	cmd := redis.NewSliceCmd(ctx)
 	if decoder.GoRedis(cmd, array) != nil || len(cmd.Val()) == 0 {

@@ -5,9 +5,12 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/internal/client/node"
 )
 
 func TestLibraryHasTheFormOfGoRedis(t *testing.T) {
+	libraryFrom := func(o *redis.Options) node.Library { return poolOptionsFrom(o).Handshake.Library }
 	l := libraryFrom(&redis.Options{IdentitySuffix: "shop"})
 	require.Regexp(t, `^slotmesh\(shop,go1[^ ]*\)$`, l.Name)
 	require.NotContains(t, l.Version, " ")

@@ -1,4 +1,4 @@
-package routing
+package config
 
 import (
 	"fmt"
@@ -7,22 +7,19 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/slotmesh/slotmesh/internal/client/node"
 )
 
 const module = "github.com/slotmesh/slotmesh"
 
-// libraryFrom returns the library name and version that each connection reports to its node. The name has the same
+// Library returns the library name and version that each connection reports to its node. The name has the same
 // format as in go-redis: "slotmesh(<IdentitySuffix>,<Go version>)".
-func libraryFrom(o *redis.Options) node.Library {
-	//lint:ignore SA1019 old code may still set the misspelt field
-	if o.DisableIdentity || o.DisableIndentity {
+func Library(suffix string, disabled bool) node.Library {
+	if disabled {
 		return node.Library{}
 	}
 	goVersion := strings.ReplaceAll(runtime.Version(), " ", "-") // CLIENT SETINFO accepts no spaces
-	return node.Library{Name: fmt.Sprintf("slotmesh(%s,%s)", o.IdentitySuffix, goVersion), Version: moduleVersion()}
+	return node.Library{Name: fmt.Sprintf("slotmesh(%s,%s)", suffix, goVersion), Version: moduleVersion()}
 }
 
 // moduleVersion returns the version of this module in the running program, such as "v1.2.3" or "(devel)".

@@ -1,0 +1,166 @@
+package slotmesh
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"slices"
+	"sync/atomic"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/slotmesh/slotmesh/batch"
+	"github.com/slotmesh/slotmesh/internal/client/config"
+	"github.com/slotmesh/slotmesh/internal/client/decode"
+	"github.com/slotmesh/slotmesh/internal/client/node"
+	"github.com/slotmesh/slotmesh/internal/client/topology"
+	"github.com/slotmesh/slotmesh/internal/shared/resp"
+	"github.com/slotmesh/slotmesh/routing"
+	"github.com/slotmesh/slotmesh/slotmap"
+)
+
+// A constructor has what depends on the function that has created a client, and not on its options.
+type constructor struct {
+	lazy             bool   // the client does not use the network before the first command
+	anyServer        bool   // the server of Options.Standalone may also be a Sentinel or a node of a cluster
+	standaloneAdvice string // how the user gets a client for a server without cluster mode
+}
+
+var (
+	withNew     = constructor{standaloneAdvice: "Options.AllowStandalone"}
+	likeGoRedis = constructor{lazy: true, anyServer: true, standaloneAdvice: "NewClient, or NewUniversalClient without IsClusterMode,"}
+)
+
+// newRouter returns the router for options that have passed withDefaults.
+func (o *Options) newRouter(ctx context.Context, by constructor, dial redis.DialHook) (*routing.Router, error) {
+	create := config.NewRouter.(func(context.Context, *config.Config, routing.Options) (*routing.Router, error))
+	return create(ctx, o.resolve(by, dial), routing.Options{
+		Policy: o.Retry.policy(), ReadFrom: o.ReadFrom, Split: batch.Split, Cache: o.Cache, Trace: o.Trace,
+	})
+}
+
+// resolve converts options that have passed withDefaults. They switch a limit off with -1, and the result with 0.
+func (o *Options) resolve(by constructor, dial redis.DialHook) *config.Config {
+	return &config.Config{
+		Deployment: topology.Deployment{
+			Seeds:            o.Addrs,
+			Load:             o.slotMapSource(),
+			MasterName:       o.MasterName,
+			Standalone:       o.Standalone,
+			AllowStandalone:  o.AllowStandalone,
+			SkipClusterCheck: o.SkipClusterCheck,
+			NewClusterAfter:  o.NewClusterAfter,
+			NoStandaloneWait: o.noStandaloneWait,
+			AnyServer:        by.anyServer,
+			StandaloneAdvice: by.standaloneAdvice,
+		},
+		Refresh: slotmap.CacheOptions{Period: o.RefreshInterval},
+		Lazy:    by.lazy,
+
+		Pool:         o.forEachAddr(o.nodePool(), dial),
+		SentinelPool: o.forEachAddr(o.sentinelPool(), dial),
+
+		RetryBudget:     max(0, o.Retry.Budget),
+		BreakerFailures: max(0, o.Breaker.Failures),
+		MaxWaiting:      max(0, o.Limits.Waiting),
+		OutageWait:      max(0, o.Retry.OutageWait),
+		WriteGrace:      max(0, o.WriteGrace),
+		StrictDeadlines: o.strictDeadlines,
+
+		Zone:             o.Zone,
+		ZoneOf:           o.ZoneOf,
+		NearestTolerance: o.RouteByLatencyTolerance,
+		Hedge:            o.Hedge,
+	}
+}
+
+// pool returns the options that the connections to nodes and to Sentinels have in common.
+func (o *Options) pool(login config.Login) node.PoolOptions {
+	pool := node.PoolOptions{
+		Handshake: node.Handshake{
+			Protocol:          resp.Protocol(o.Protocol),
+			Credentials:       login.Credentials(),
+			AuthEmptyPassword: login.AuthEmptyPassword,
+			ClientName:        o.ClientName,
+			Library:           config.Library(o.IdentitySuffix, o.DisableIdentity),
+		},
+		ReadTimeout:    max(0, o.ReadTimeout),
+		WriteTimeout:   max(0, o.WriteTimeout),
+		BorrowTimeout:  config.BorrowTimeout(o.poolTimeout, max(0, o.ReadTimeout)),
+		MaxIdleTime:    config.Age(o.ConnMaxIdleTime, config.DefaultMaxIdleTime),
+		MaxLifetime:    config.Age(o.ConnMaxLifetime, 0),
+		LifetimeJitter: o.lifetimeJitter,
+		ReplyLimits:    resp.ReplyLimits{Bulk: max(0, o.Limits.BulkBytes), Reply: max(0, o.Limits.ReplyBytes)},
+	}
+	if o.DialTimeout > 0 {
+		pool.DialTimeout = max(o.DialTimeout, o.connectTimeout) // dialerOf applies the shorter one to the dial
+	}
+	return pool
+}
+
+func (o *Options) nodePool() node.PoolOptions {
+	pool := o.pool(config.Login{
+		ProviderContext: o.CredentialsProviderContext, Provider: o.CredentialsProvider,
+		Username: o.Username, Password: o.Password, AuthEmptyPassword: o.AuthEmptyPassword,
+	})
+	pool.Handshake.Database = o.DB
+	pool.Handshake.OnConnect = decode.OnConnect(o.OnConnect)
+	pool.OnPush = decode.OnPush(o.pushProcessor, o.OnConnect != nil)
+	pool.SuspectAfter = max(0, o.Breaker.SuspectAfter)
+	pool.MaxInFlight = max(0, o.Limits.InFlight)
+	pool.MaxInFlightBytes = max(0, o.Limits.InFlightBytes)
+	pool.MaxBlocked = max(0, o.Limits.Blocked)
+	pool.MaxWatching = max(0, o.Limits.Watching)
+	return pool
+}
+
+func (o *Options) sentinelPool() node.PoolOptions {
+	pool := o.pool(config.Login{Username: o.SentinelUsername, Password: o.SentinelPassword, AuthEmptyPassword: o.sentinelAuthEmptyPassword})
+	pool.Handshake.Sentinel = true
+	return pool
+}
+
+// forEachAddr returns a function that adds the dialer of an address to the common options.
+func (o *Options) forEachAddr(common node.PoolOptions, dial redis.DialHook) func(addr string) node.PoolOptions {
+	return func(addr string) node.PoolOptions {
+		pool := common
+		pool.Dial = o.dialerOf(addr, dial)
+		return pool
+	}
+}
+
+// dialerOf returns the dialer for the node at addr. The router asks for it under its locks, and Translate may wait or use the
+// client. So the first dial locates the node.
+func (o *Options) dialerOf(addr string, dial redis.DialHook) func(context.Context) (net.Conn, error) {
+	var located atomic.Pointer[endpoint] // no sync.Once, because a wait for that stops the clock of package synctest
+	return func(ctx context.Context) (net.Conn, error) {
+		if located.Load() == nil {
+			located.Store(new(o.locate(addr)))
+		}
+		at := located.Load()
+		if 0 < o.DialTimeout && o.DialTimeout < o.connectTimeout {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, o.DialTimeout)
+			defer cancel()
+		}
+		return config.Dialed(dial(ctx, at.network, at.addr))
+	}
+}
+
+// An endpoint is what a dialer is called with.
+type endpoint struct{ network, addr string }
+
+// locate returns where the node at addr is dialled.
+func (o *Options) locate(addr string) endpoint {
+	if o.Translate != nil && !slices.Contains(o.Addrs, addr) {
+		addr = o.Translate(addr)
+	}
+	network := "tcp"
+	if isSocket(addr) {
+		network = "unix"
+	}
+	if o.dialAddr != "" && (!o.AllowStandalone || addr == o.Addrs[0]) { // the other nodes of a cluster keep their addresses
+		addr = o.dialAddr
+	}
+	return endpoint{cmp.Or(o.network, network), addr}
+}
