@@ -96,6 +96,7 @@
 // are used to read from a replica, and "master" for all others:
 //
 //	slotmesh.node.in_flight       calls that wait for replies of the node
+//	slotmesh.node.queued          calls that wait in the client, because the node is busy
 //	slotmesh.node.connections     open connections
 //	slotmesh.node.dials           attempts to connect
 //	slotmesh.node.dials.failed    failed attempts to connect

@@ -46,6 +46,7 @@ const nodeFaults = "slotmesh.node.faults"
 // nodeSeries lists the per-node metrics, except for faults and latency.
 var nodeSeries = append([]series[routing.NodeStats]{
 	{"slotmesh.node.in_flight", "{call}", "Calls whose replies from the node are outstanding, including abandoned calls.", true, nil, func(n *routing.NodeStats) int64 { return int64(n.InFlight) }},
+	{"slotmesh.node.queued", "{call}", "Calls that wait in the client, because the node is busy.", true, nil, func(n *routing.NodeStats) int64 { return int64(n.Queued) }},
 	{"slotmesh.node.connections", "{connection}", "Open connections.", true, nil, func(n *routing.NodeStats) int64 { return int64(n.Conns) }},
 	{"slotmesh.node.dials", "{dial}", "Attempts to connect, including probes.", false, nil, func(n *routing.NodeStats) int64 { return n.Dials }},
 	{"slotmesh.node.dials.failed", "{dial}", "Failed attempts to connect.", false, nil, func(n *routing.NodeStats) int64 { return n.Failures }},

@@ -103,7 +103,7 @@ func TestOnlyDocumentedInstrumentsExist(t *testing.T) {
 		"slotmesh.commands", "slotmesh.exchanges", "slotmesh.redirections", "slotmesh.retries", "slotmesh.splits",
 		"slotmesh.hedges", "slotmesh.hedges.won", "slotmesh.refreshes", "slotmesh.refreshes.failed",
 		"slotmesh.calls.running", "slotmesh.calls.waiting", "slotmesh.slot.share",
-		"slotmesh.node.in_flight", "slotmesh.node.connections", "slotmesh.node.dials", "slotmesh.node.dials.failed",
+		"slotmesh.node.in_flight", "slotmesh.node.queued", "slotmesh.node.connections", "slotmesh.node.dials", "slotmesh.node.dials.failed",
 		"slotmesh.node.redirections", "slotmesh.node.faults", "slotmesh.node.health", "slotmesh.node.breaker", "slotmesh.node.latency",
 	}, names)
 }
