@@ -136,8 +136,10 @@ func (r *Router) begin(ctx context.Context, c *call, all round) error {
 	if err != nil {
 		return cmp.Or(r.failAtStart(ctx, c, all, err), err)
 	}
-	if c.reads = ReadMaster; all.Len() != 1 || all.route(0).flags&FromReplica != 0 {
-		if c.reads = r.readFrom(ctx); c.reads != ReadMaster {
+	c.reads = ReadMaster
+	if all.Len() != 1 || all.route(0).flags&FromReplica != 0 {
+		c.reads = r.readFrom(ctx)
+		if c.reads != ReadMaster {
 			c.turns.Reset()
 			r.borrowHome(c, all)
 		}

@@ -120,9 +120,10 @@ type trip struct {
 
 // The method `trip` returns the times of e. Call e.wait first.
 func (e *exchange) trip() trip {
-	t := trip{connecting: e.connecting, confirming: e.confirming, node: e.node}
+	t := trip{connecting: e.Connecting, confirming: e.Confirming, node: e.Node}
 	if e.err == nil && e.wire.Block >= 0 {
-		if t.Timing = *e.wire.Timing(); e.wire.Block > 0 { // until its timeout, a blocking command waits on purpose
+		t.Timing = *e.wire.Timing()
+		if e.wire.Block > 0 { // until its timeout, a blocking command waits on purpose
 			t.Began = t.Began.Add(e.wire.Block).Add(blockTolerance)
 		}
 	}
@@ -173,7 +174,8 @@ func (a *account) addConnecting(n *node.Node, took, confirming time.Duration) {
 func (op *Op) pause(d time.Duration) delay {
 	of := cause{what: forRetry, fault: op.res.fault, addr: op.retry.addr}
 	if e, ok := op.res.err.(circuitError); ok {
-		if of.what = forDownNode; e.away.Health == node.Suspect {
+		of.what = forDownNode
+		if e.away.Health == node.Suspect {
 			of.what = forSuspectNode
 		}
 	}

@@ -125,7 +125,8 @@ func (r *Router) fill(ctx context.Context, cmd redis.Cmder, q *request, buf []in
 	}
 	q.slot, q.flags, q.once = int32(slot), opFlags(info.Flags), cmd.NoRetry()
 	q.bytes, q.lends = requestBytes(cmd.Args(), q.flags&Repeatable == 0)
-	if q.block = blockTime(info, cmd.Args()); q.block != 0 {
+	q.block = blockTime(info, cmd.Args())
+	if q.block != 0 {
 		q.flags |= Exclusive
 	}
 	if len(keys) == 0 && isListing(info.Name) {

@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/client/command"
+	"github.com/slotmesh/slotmesh/internal/client/node"
 )
 
 // A pop is a blocking command that takes data, such as BLPOP. Nothing ends its wait safely: closing the connection can
@@ -35,6 +36,13 @@ type blockState struct {
 	end       time.Time   // when the caller's timeout ends; zero before the first attempt
 	shortened redis.Cmder // copy of the command with the timeout of this attempt, or nil
 	waited    bool        // a step has ended without data
+}
+
+// A waitPlan says how long the blocking commands of one exchange wait: see planWaits.
+type waitPlan struct {
+	stepping context.Context // context of the call, if its pops wait in steps
+	cutShort *Op             // the last request, if it is a step that ends before the timeout of its pop
+	due      time.Time       // when all timeouts have ended
 }
 
 // isPop reports whether op blocks until it can take data. WAIT and MIGRATE block for other reasons.
@@ -65,10 +73,12 @@ func (r *Router) sendInSteps(ctx context.Context, whole *exchange) (failed []*Op
 	defer r.exchanges.put(whole)
 	sending := ctx
 	for items := whole.items; len(items) > 0; {
-		e := r.exchanges.get(whole.node)
+		e := r.exchanges.get(whole.Node)
 		e.carry(whole.round, ReadMaster, false)
-		e.conn, e.pinned, e.borrow = whole.conn, whole.pinned, whole.pinned
-		e.stepping = ctx
+		if whole.Use == node.Pinned {
+			e.Use, e.Conn = node.Pinned, whole.Conn
+		}
+		e.waits.stepping = ctx
 		n, until := e.addStep(items), sending
 		if e.wire.Block != 0 {
 			until = ctx // the grace is not for waiting
@@ -101,7 +111,7 @@ func (r *Router) sendInSteps(ctx context.Context, whole *exchange) (failed []*Op
 // addStep adds as many of the requests to e as can be sent together, and returns their number. Their pops wait for at most
 // one step in all. A pop that needs more steps comes last, because later requests would overtake it.
 func (e *exchange) addStep(items []int) (n int) {
-	step := min(popStep, timeLeft(e.stepping))
+	step := min(popStep, timeLeft(e.waits.stepping))
 	for left := step; n < len(items); {
 		op := e.round.Op(items[n])
 		var wait time.Duration
@@ -125,7 +135,7 @@ func (e *exchange) addStep(items []int) (n int) {
 // Timeouts in a pipeline add up: two BLPOPs of 5 s each end after 10 s.
 func (e *exchange) planWaits() {
 	now := time.Now()
-	e.wire.Block, e.wire.Brief, e.due, e.cutShort = 0, e.stepping != nil, now, nil
+	e.wire.Block, e.wire.Brief, e.waits.due, e.waits.cutShort = 0, e.waits.stepping != nil, now, nil
 	for n, i := range e.items {
 		if e.round.route(i).block == 0 {
 			continue
@@ -133,28 +143,30 @@ func (e *exchange) planWaits() {
 		op := e.round.Op(i)
 		timeout, info := op.timeout()
 		b := &op.state().block
-		if b.end.IsZero() || e.conn != nil && op.retry.attempts == 0 { // opening the first connection does not count
-			b.end = e.due.Add(timeout)
+		if b.end.IsZero() || e.Conn != nil && op.retry.attempts == 0 { // opening the first connection does not count
+			b.end = e.waits.due.Add(timeout)
 		}
 		if info == nil || !op.isPop() {
 			e.wire.Brief = false
 		}
-		if b.shortened = nil; info == nil {
+		b.shortened = nil
+		if info == nil {
 			e.wire.Block = addBlockTimes(e.wire.Block, op.Block)
 			continue
 		}
 		wait := max(time.Millisecond, min(timeout, b.end.Sub(now)))
 		e.wire.Block = addBlockTimes(e.wire.Block, min(wait, op.Block)) // not just a step, which is late while writes are paused
 		if e.wire.Brief && n == len(e.items)-1 {
-			if step := min(popStep, timeLeft(e.stepping)); step < wait {
-				wait, e.cutShort = step, op
+			if step := min(popStep, timeLeft(e.waits.stepping)); step < wait {
+				wait, e.waits.cutShort = step, op
 			}
 		}
-		if e.cutShort != nil || op.Block > 0 && wait < timeout-blockTolerance {
+		if e.waits.cutShort != nil || op.Block > 0 && wait < timeout-blockTolerance {
 			b.shortened = redis.NewCmd(context.Background(), info.WithBlockTimeout(op.Cmd.Args(), wait)...)
 		}
-		if e.due = e.due.Add(wait); n < len(e.items)-1 {
-			e.due = e.due.Add(max(0, blockTolerance-wait))
+		e.waits.due = e.waits.due.Add(wait)
+		if n < len(e.items)-1 {
+			e.waits.due = e.waits.due.Add(max(0, blockTolerance-wait))
 		}
 	}
 }
@@ -168,10 +180,10 @@ func (op *Op) request() redis.Cmder {
 	return op.Cmd
 }
 
-// isEmptyStep reports whether the reply to e.cutShort only says that its step has timed out. If it comes much too early,
+// isEmptyStep reports whether the reply to e.waits.cutShort only says that its step has timed out. If it comes much too early,
 // somebody has ended the whole wait with CLIENT UNBLOCK.
 func (e *exchange) isEmptyStep(reply []byte) bool {
-	return isNull(reply) && time.Until(e.due) <= blockTolerance
+	return isNull(reply) && time.Until(e.waits.due) <= blockTolerance
 }
 
 // awaitNextStep reports whether op needs another step. Once a pop waits, it also outlasts the refusals that a single long
@@ -215,7 +227,8 @@ func refusesOnlyNewCommands(res *result) bool {
 // failUnsent fails the requests that were to follow an op without a reply, and appends them to `failed`.
 func (e *exchange) failUnsent(items []int, cause *Op, failed []*Op) []*Op {
 	res := cause.res
-	if e.recovered = cause.retry.recovered; rules[res.fault].outcome != NotExecuted {
+	e.recovered = cause.retry.recovered
+	if rules[res.fault].outcome != NotExecuted {
 		res = unanswered(FaultUnsent, res.err)
 	}
 	for _, i := range items {

@@ -31,7 +31,8 @@ func (r *Router) runScanRequests(ctx context.Context, requests ...*slotscan.Requ
 		for _, q := range requests {
 			rare := &rareState{identifies: r.servers.Rules().KnownByRunID}
 			if q.Addr != "" {
-				if rare.only = r.servers.Nodes.Master(q.Addr); rare.only == nil {
+				rare.only = r.servers.Nodes.Master(q.Addr)
+				if rare.only == nil {
 					return ErrClosed
 				}
 			}

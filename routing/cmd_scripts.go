@@ -1,15 +1,12 @@
 package routing
 
 import (
-	"bytes"
 	"context"
-	"slices"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/hashtag"
-	"github.com/slotmesh/slotmesh/internal/client/conn"
 	"github.com/slotmesh/slotmesh/internal/client/errtext"
 	"github.com/slotmesh/slotmesh/internal/client/node"
 	"github.com/slotmesh/slotmesh/internal/client/scripts"
@@ -190,68 +187,6 @@ func (r *Router) loadCodeAhead(ctx context.Context, ops []*Op) {
 	}
 }
 
-// A server hashes the source at each SCRIPT LOAD. Above longScript bytes, that takes longer than a simple EVALSHA. Before
-// Redis 7 it also replicates the source. Where a load is that costly, the client trusts for a short time that the node
-// keeps the script.
-const (
-	longScript = 1 << 10
-	trustTime  = 100 * time.Millisecond
-)
-
-// mayLeaveOut reports whether loading s costs too much to do it ahead of each op. A transaction gets even a long script,
-// because its other commands would run without it.
-func (op *Op) mayLeaveOut(c *conn.Conn, s scripts.Script) bool {
-	return c.MajorVersion.Load() < 7 || len(s.Request) > longScript && len(op.Tx) == 0
-}
-
-// needsScript reports whether s must be sent on e.conn, ahead of op. It reads the clock only once for each connection: if the
-// trust ended between two calls, a script would be loaded without the question of askForScripts.
-func (e *exchange) needsScript(op *Op, s scripts.Script) bool {
-	if e.trustedAt.IsZero() {
-		e.trustedAt = time.Now()
-	}
-	ran, ok := e.conn.Scripts.Load(s.SHA)
-	return !ok || !op.mayLeaveOut(e.conn, s) || e.trustedAt.Sub(ran.(time.Time)) >= trustTime
-}
-
-// noteScripts notes whether the scripts of op have run on e.conn.
-func (e *exchange) noteScripts(op *Op, reply []byte) {
-	for _, s := range op.retry.scripts {
-		if bytes.Contains(reply, []byte("-NOSCRIPT ")) {
-			e.conn.Scripts.Delete(s.SHA)
-		} else if op.mayLeaveOut(e.conn, s) && e.needsScript(op, s) {
-			e.conn.Scripts.Store(s.SHA, time.Now())
-		}
-	}
-}
-
-// The method `scripts` yields the scripts that may have to be sent ahead of the requests, each with its op.
-func (e *exchange) scripts(yield func(*Op, scripts.Script) bool) {
-	ops, ok := e.round.(*opRound)
-	if !ok {
-		return
-	}
-	for _, i := range e.items {
-		if op := (*ops)[i]; op.retry != nil {
-			for _, s := range op.retry.scripts {
-				if !yield(op, s) {
-					return
-				}
-			}
-		}
-	}
-}
-
-// lacksScripts reports whether some scripts must be sent ahead of the requests on e.conn.
-func (e *exchange) lacksScripts() bool {
-	for op, s := range e.scripts {
-		if e.needsScript(op, s) {
-			return true
-		}
-	}
-	return false
-}
-
 // noteMissingCode ends the trust that the nodes have their functions, if op has missed some code.
 func (r *Router) noteMissingCode(op *Op) {
 	if err := op.res.err; err != nil && isReply(err) && errtext.MissingCode(err.Error()) {
@@ -263,25 +198,4 @@ func (r *Router) noteMissingCode(op *Op) {
 func (op *Op) lacksCode() bool {
 	res := &op.res
 	return op.Flags&Distrusted != 0 && len(op.Tx) == 0 && res.executed && res.err != nil && errtext.MissingCode(res.err.Error())
-}
-
-// writeCode writes the requests that load the code of op, except those in `written`. It appends them to that slice.
-// If the connection is not known yet, it leaves out the scripts.
-func (e *exchange) writeCode(op *Op, written [][]byte) [][]byte {
-	if op.retry == nil {
-		return written
-	}
-	requests := slices.Clip(op.retry.load)
-	for _, s := range op.retry.scripts {
-		if e.conn != nil && e.needsScript(op, s) {
-			requests = append(requests, s.Request)
-		}
-	}
-	for _, request := range requests {
-		if !slices.ContainsFunc(written, func(w []byte) bool { return &w[0] == &request[0] }) {
-			writeRaw(e.wire, request)
-			written = append(written, request)
-		}
-	}
-	return written
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/internal/client/conn"
 	"github.com/slotmesh/slotmesh/internal/client/conn/conntest"
+	"github.com/slotmesh/slotmesh/internal/client/node"
 )
 
 func TestTransactionMayHaveRunIfOnlyItsWaitIsUnsent(t *testing.T) {
@@ -19,17 +20,17 @@ func TestTransactionMayHaveRunIfOnlyItsWaitIsUnsent(t *testing.T) {
 		op := &Op{Cmd: redis.NewSliceCmd(ctx, "exec")}
 		op.Tx = op.moveWaits([]redis.Cmder{redis.NewIntCmd(ctx, "incr", "a"), longWait})
 		nc, peer := conntest.Pipe()
-		e := &exchange{conn: conn.New(nc, conn.Options{}), wire: new(conn.Transfer)}
+		e := &exchange{Lease: node.Lease{Conn: &node.Conn{Conn: conn.New(nc, conn.Options{})}}, wire: new(conn.Transfer)}
 		require.NoError(t, (&opRound{op}).write(e.wire, 0))
-		require.NoError(t, e.conn.Submit(e.wire))
+		require.NoError(t, e.Conn.Submit(e.wire))
 		for _, name := range []string{"multi", "incr", "exec"} {
 			require.Equal(t, name, peer.ReadRequest()[0])
 		}
-		e.conn.Close()
-		e.broken = e.conn.Wait(ctx, e.wire)
+		e.Conn.Close()
+		e.broken = e.Conn.Wait(ctx, e.wire)
 
 		const wait = 3
-		require.True(t, e.conn.Unsent(e.wire, wait))
+		require.True(t, e.Conn.Unsent(e.wire, wait))
 		require.Equal(t, FaultBroken, e.result(wait, op, nil).fault)
 	})
 }

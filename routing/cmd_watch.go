@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -99,7 +98,8 @@ func (r *Router) attemptWatch(ctx context.Context, snap *placement.Snapshot, c *
 	if err == nil || s.changed || s.failure == nil {
 		return err, false
 	}
-	if op.res = *s.failure; op.res.cut {
+	op.res = *s.failure
+	if op.res.cut {
 		t.cuts++
 	}
 	return err, true
@@ -111,7 +111,8 @@ func (r *Router) openSession(ctx context.Context, snap *placement.Snapshot, c *c
 	to := (&opRound{op}).route(0)
 	n, err := r.node(snap, r.place(snap, &to, c), &to)
 	t := op.state()
-	if t.node, t.addr = n, ""; err != nil {
+	t.node, t.addr = n, ""
+	if err != nil {
 		return nil, err
 	}
 	t.addr, t.recovered = n.Addr, n.Recoveries.Load()
@@ -119,22 +120,16 @@ func (r *Router) openSession(ctx context.Context, snap *placement.Snapshot, c *c
 		return nil, err
 	}
 	for retries := min(r.policy.MaxRetries, poolRetries); ; {
-		conn, opening := n.Pool.BorrowToWatch()
-		if err = nil; conn == nil {
-			since, confirmed := time.Now(), n.Confirming.Total()
-			conn, err = opening.Wait(ctx)
-			confirming, took := n.Confirming.Total()-confirmed, time.Since(since)
-			t.account.addConnecting(n, took, confirming)
-			c.times.account.addConnecting(n, took, confirming)
+		lease := node.Lease{Node: n, Use: node.Watching, Writes: true}
+		err := lease.Try()
+		if err == nil {
+			err = lease.Await(ctx)
 		}
+		t.account.addConnecting(n, lease.Connecting, lease.Confirming)
+		c.times.account.addConnecting(n, lease.Connecting, lease.Confirming)
 		switch {
-		case err == nil && conn.NotMaster:
-			conn.Retire() // as in exchange.submit
-			if n.Pool.GiveBack(conn); opening != nil {
-				return nil, node.ErrNotMaster
-			}
 		case err == nil:
-			return &Session{r: r, slot: op.Slot, node: n, conn: conn, times: c.timed()}, nil
+			return &Session{r: r, slot: op.Slot, node: n, conn: lease.Conn, times: c.timed()}, nil
 		case err != node.ErrPoolTimeout:
 			return nil, err
 		case retries == 0:

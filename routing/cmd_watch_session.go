@@ -9,6 +9,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/internal/client/command"
 	"github.com/slotmesh/slotmesh/internal/client/lifetime"
+	"github.com/slotmesh/slotmesh/internal/client/node"
 )
 
 // errSessionEnded is the error of a command that was sent after the callback of Watch had returned.
@@ -111,8 +112,9 @@ func (s *Session) send(ctx context.Context, ops opRound) {
 		to := ops.route(i)
 		e.add(i, &to)
 	}
-	e.conn, e.borrow, e.pinned = s.conn, true, true
-	if e.times = s.times; s.times != nil {
+	e.Use, e.Conn = node.Pinned, s.conn
+	e.times = s.times
+	if s.times != nil {
 		s.times.blocks = s.times.blocks || mayBlock(&ops)
 		defer s.times.endRound()
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 // openWith opens one connection as a pool with these options does.
-func openWith(ctx context.Context, o *redis.Options) (*conn.Conn, resp.Protocol, error) {
+func openWith(ctx context.Context, o *redis.Options) (*node.Conn, resp.Protocol, error) {
 	pool := poolOptionsFrom(o)
 	nc, err := pool.Dial(ctx)
 	if err != nil {
@@ -54,9 +54,9 @@ func TestOnConnectUsesTheNewConnection(t *testing.T) {
 		defer c.Close()
 		require.Equal(t, version, protocol)
 		require.NotZero(t, id)
-		require.Equal(t, resp.AppendInt(nil, id), []byte(requestReply(t, c, "CLIENT", "ID")))
-		require.Equal(t, ":1\r\n", requestReply(t, c, "DBSIZE"), "database 7 is still selected")
-		require.Equal(t, version == resp.RESP3, strings.HasPrefix(requestReply(t, c, "HELLO"), "%"))
+		require.Equal(t, resp.AppendInt(nil, id), []byte(requestReply(t, c.Conn, "CLIENT", "ID")))
+		require.Equal(t, ":1\r\n", requestReply(t, c.Conn, "DBSIZE"), "database 7 is still selected")
+		require.Equal(t, version == resp.RESP3, strings.HasPrefix(requestReply(t, c.Conn, "HELLO"), "%"))
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/slotmesh/slotmesh/internal/client/conn"
 	"github.com/slotmesh/slotmesh/internal/client/node"
 	"github.com/slotmesh/slotmesh/internal/client/slotscan"
 	"github.com/slotmesh/slotmesh/slotmap"
@@ -204,7 +203,7 @@ type Session struct {
 
 	// The callback of Watch may send commands from several goroutines. This mutex makes them run one after the other.
 	mu      sync.Mutex
-	conn    *conn.Conn // nil after the session has ended
+	conn    *node.Conn // nil after the session has ended
 	plain   bool       // the session only keeps commands on one connection, and never sends WATCH
 	armed   bool       // WATCH was sent, and the server may still be watching the keys
 	changed bool       // a command other than a read may have been executed, so the callback must not run again

@@ -205,7 +205,8 @@ func (r *Router) reopen(op *Op, step Step, to string, now time.Time, next []*Op)
 // retries count toward the part's limits.
 func (r *Router) split(op *Op) []*Op {
 	s := op.retry
-	if s.parts = op.Cut(); len(s.parts) == 0 {
+	s.parts = op.Cut()
+	if len(s.parts) == 0 {
 		panic("routing: Op.Cut returned no ops")
 	}
 	r.stats.splits.Add(1)

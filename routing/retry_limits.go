@@ -28,7 +28,8 @@ func (v *verdict) reservation(n *node.Node) *reservation {
 	res := &reservation{node: n}
 	if n != nil {
 		var ok bool
-		if res.wait, ok = n.Retries.Reserve(v.now); !ok {
+		res.wait, ok = n.Retries.Reserve(v.now)
+		if !ok {
 			res.wait = NoBudget
 		}
 	}

@@ -34,10 +34,12 @@ func (h *hops) leadsBack(from, to string) bool {
 
 func (h *hops) add(next hop) {
 	h.count++
-	if h.lastReturned = h.leadsBack(next.from, next.to); h.lastReturned {
+	h.lastReturned = h.leadsBack(next.from, next.to)
+	if h.lastReturned {
 		h.returns++
 	}
-	if h.lastListed = !h.lastReturned || len(h.list) < DefaultMaxRedirects; h.lastListed {
+	h.lastListed = !h.lastReturned || len(h.list) < DefaultMaxRedirects
+	if h.lastListed {
 		h.list = append(slices.Clip(h.list), next) // Clip makes append copy the list, because the parts of a split op share it
 	}
 }

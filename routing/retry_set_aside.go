@@ -1,6 +1,10 @@
 package routing
 
-import "bytes"
+import (
+	"bytes"
+
+	"github.com/slotmesh/slotmesh/internal/client/node"
+)
 
 // setAside makes request i share the fate of an earlier write of its exchange, if a former master has refused that write
 // and request i has had no effect. It returns nil otherwise. `last` is the index of the request's reply.
@@ -9,7 +13,7 @@ import "bytes"
 // would have run in the wrong order. A message that nobody has received would be lost.
 func (e *exchange) setAside(i, last int, write *Op) *Op {
 	to := e.round.route(i)
-	if to.once || to.op != nil && len(to.op.Tx) > 0 || e.pinned || isErrorReply(e.wire.Reply(last)) {
+	if to.once || to.op != nil && len(to.op.Tx) > 0 || e.Use == node.Pinned || isErrorReply(e.wire.Reply(last)) {
 		return nil
 	}
 	// A node of a cluster counts only its own subscribers. But it answers a write to a key with MOVED, not with READONLY.

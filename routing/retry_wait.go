@@ -85,7 +85,8 @@ func (r *Router) nextStep(ctx context.Context, op *Op, a Attempt, now time.Time)
 	if a.Fault == FaultNodeDown {
 		unavailable = s.node
 	}
-	if a.MaxWait = maxWaitOf(r.limitWaitFor(ctx, unavailable)); !s.waitsSince.IsZero() {
+	a.MaxWait = maxWaitOf(r.limitWaitFor(ctx, unavailable))
+	if !s.waitsSince.IsZero() {
 		a.Waited = now.Sub(s.waitsSince)
 	}
 	d, short := r.shortWait(op)

@@ -64,7 +64,7 @@ func (r *Router) startOne(ctx context.Context, snap *placement.Snapshot, all rou
 		e.wire = &conn.Transfer{}
 	}
 	e.owner, e.times = &r.exchanges, c.timed()
-	e.node, e.err = r.node(snap, r.place(snap, &to, c), &to)
+	e.Node, e.err = r.node(snap, r.place(snap, &to, c), &to)
 	e.carry(all, c.reads, c.explores())
 	e.add(0, &to)
 	r.start(ctx, e)
@@ -95,14 +95,14 @@ func connect(ctx context.Context, exchanges []*exchange) {
 }
 
 // The method `opens` returns true if e still waits for a connection to open.
-func (e *exchange) opens() bool { return e.conn == nil && e.err == nil }
+func (e *exchange) opens() bool { return !e.submitted && e.err == nil }
 
 // The method `count` counts an exchange in the statistics. One in 16 exchanges is also timed.
 func (r *Router) count(e *exchange) {
 	here := r.perCPU.Current()
 	n := here.Exchanges.Add(1)
 	here.Commands.Add(int64(len(e.items)))
-	if r.config.Zone != "" && e.node.InOtherZone(r.config.Zone) {
+	if r.config.Zone != "" && e.Node.InOtherZone(r.config.Zone) {
 		r.stats.crossZone.Add(1)
 	}
 	if e.explores || n%sampled == 0 {
@@ -121,7 +121,7 @@ func (r *Router) start(ctx context.Context, e *exchange) {
 	if r.cache != nil {
 		r.cache.addTicket(e)
 	}
-	if e.start(); e.conn == nil {
+	if e.start(); !e.submitted {
 		r.stats.waited.Add(1)
 	}
 }
@@ -149,16 +149,16 @@ func (r *Router) finish(ctx context.Context, e *exchange, failed []*Op) []*Op {
 // It records no latency if the exchange had to wait for a connection, or used a dedicated connection, as BLPOP does.
 // The duration of such an exchange does not show how fast the node is.
 func (r *Router) measured(e *exchange) {
-	if r.stats.countSlots(e); e.err == nil && !e.borrow && e.openings == 0 {
+	if r.stats.countSlots(e); e.err == nil && e.Use == node.Shared && e.Openings == 0 {
 		took, one := time.Since(e.begun), len(e.items) == 1
 		switch {
 		case e.wire == nil && one:
-			e.node.Latency.AddGivenUp(took)
+			e.Node.Latency.AddGivenUp(took)
 		case e.wire == nil:
 		case one:
-			e.node.Latency.AddSingle(took)
+			e.Node.Latency.AddSingle(took)
 		default:
-			e.node.Latency.AddBatch(took)
+			e.Node.Latency.AddBatch(took)
 		}
 	}
 	e.begun = time.Time{}
@@ -197,7 +197,7 @@ func (r *Router) group(snap *placement.Snapshot, all round, c *call, groups []*e
 // any node is added to an exchange that is marked as failed.
 func (r *Router) groupElsewhere(snap *placement.Snapshot, all round, c *call, groups []*exchange, i int, to *route) []*exchange {
 	n, err := r.node(snap, -1, to)
-	at := slices.IndexFunc(groups, func(e *exchange) bool { return e.node == n && e.err == err })
+	at := slices.IndexFunc(groups, func(e *exchange) bool { return e.Node == n && e.err == err })
 	if at < 0 {
 		at = len(groups)
 		groups = append(groups, r.newExchange(all, c, n, err))

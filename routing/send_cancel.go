@@ -32,7 +32,7 @@ func (r *Router) lingerAll(ctx context.Context, exchanges []*exchange) {
 
 // linger ends the wait of an exchange that was sent before ctx ended.
 func (r *Router) linger(ctx context.Context, e *exchange) {
-	answered := e.conn.Answered(e.wire)
+	answered := e.Conn.Answered(e.wire)
 	grace := r.config.WriteGrace
 	if r.config.StrictDeadlines {
 		grace = min(grace, timeLeft(ctx))
@@ -72,8 +72,8 @@ func (e *exchange) unanswered(answered int) (writes, takes bool) {
 // that a pause has postponed. Closing only the sending half ends the wait too, and still delivers an element that is on
 // its way.
 func (e *exchange) awaitPop() {
-	if !e.waitFor(context.Background(), min(popStep, time.Until(e.due))+lateStep) {
-		e.conn.CloseWrite()
+	if !e.waitFor(context.Background(), min(popStep, time.Until(e.waits.due))+lateStep) {
+		e.Conn.CloseWrite()
 		e.waitFor(context.Background(), lastReply)
 	}
 }

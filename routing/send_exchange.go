@@ -14,7 +14,6 @@ import (
 
 	"github.com/slotmesh/slotmesh/internal/client/conn"
 	"github.com/slotmesh/slotmesh/internal/client/decode"
-	"github.com/slotmesh/slotmesh/internal/client/deployment"
 	"github.com/slotmesh/slotmesh/internal/client/errtext"
 	"github.com/slotmesh/slotmesh/internal/client/node"
 )
@@ -22,8 +21,9 @@ import (
 // An exchange is one round trip to one node: a group of requests, sent in one write, and their replies.
 // The router starts all exchanges of a round before it waits for any reply, so the nodes work in parallel.
 type exchange struct {
+	node.Lease // Node is nil if the requests have no node
+
 	owner *exchanges
-	node  *node.Node
 	round round
 	times *callTimes // of the call; nil if nobody needs them
 	items []int      // indexes, within e.round, of the requests that this exchange sends
@@ -31,40 +31,20 @@ type exchange struct {
 	// transaction, can have several replies. The slice is nil if each request has exactly one reply.
 	last []int
 
-	ofCall   bool // the exchange is embedded in a call struct, so it must not be put into the pool of exchanges
-	borrow   bool // the exchange needs a dedicated connection, which it borrows from the pool
-	pinned   bool // the exchange must use e.conn, which belongs to a Session
-	oldest   bool // the exchange asks about the server to which the oldest shared connection leads
-	query    bool // an internal query, such as CLUSTER SLOTS, which needs a separate connection
-	movable  bool // all requests are safe to repeat, so they may be resent on another connection
-	writes   bool // some request may change data
-	over     bool // the exchange is no longer waiting for replies
-	explores bool // ReadNearest chose this node to measure its latency, so the exchange must be timed
-	openings int  // number of new connections that the exchange has waited for
-	wire     *conn.Transfer
-	conn     *conn.Conn
-	opening  *node.Opening // the connection that is being opened; only used if no connection is open
-	err      error         // why the requests were not sent
-	broken   error         // why some replies are missing
-
-	// These fields are for questions to the server: see send_server.go.
-	identifies bool       // the requests need the run ID of their server, as the pages of a scan at a plain server do
-	restarted  bool       // one of these scans has had to start again
-	sentInfo   bool       // INFO goes ahead of the requests
-	asking     *conn.Conn // the chosen connection, until e.connect has asked it for the scripts
-	asked      *conn.Conn // the last connection that was asked
-	trustedAt  time.Time  // see needsScript
-
-	// These fields are for blocking commands: see planWaits.
-	stepping context.Context // context of the call, if its pops wait in steps
-	cutShort *Op             // the last request, if it is a step that ends before the timeout of its pop
-	due      time.Time       // when all timeouts have ended
-
-	lane     node.Lane // which class of shared connection to use (see send_lanes.go); ignored for dedicated connections
+	ofCall   bool      // the exchange is embedded in a call struct, so it must not be put into the pool of exchanges
+	oldest   bool      // the exchange asks about the server to which the oldest shared connection leads
+	movable  bool      // all requests are safe to repeat, so they may be resent on another connection
+	explores bool      // ReadNearest chose this node to measure its latency, so the exchange must be timed
 	expected node.Size // expected size of the largest reply, based on the previous replies to the same requests
 
-	connecting time.Duration // how long the exchange has waited for connections
-	confirming time.Duration // the part of that time which went to the Sentinels
+	wire      *conn.Transfer
+	submitted bool  // a connection has taken the requests
+	over      bool  // the exchange is no longer waiting for replies
+	err       error // why the requests were not sent
+	broken    error // why some replies are missing
+
+	preamble *preamble // nil unless something may have to go ahead of the requests
+	waits    waitPlan  // only for blocking commands
 
 	recovered uint64    // value of the node's Recoveries counter when the exchange began
 	begun     time.Time // start time; only set if the latency is measured
@@ -89,17 +69,19 @@ func (e *exchange) add(i int, to *route) {
 // require adjusts the settings of the exchange for one of its requests. For example, the request may need a dedicated
 // connection, a master, or a longer read timeout.
 func (e *exchange) require(to *route) {
-	if to.flags&Exclusive != 0 || to.op != nil && to.op.retry != nil && to.op.retry.cuts >= cutsWhileShared {
-		e.borrow = true
+	wasCutOff := to.op != nil && to.op.retry != nil && to.op.retry.cuts >= cutsWhileShared
+	if e.Use == node.Shared && (to.flags&Exclusive != 0 || wasCutOff) {
+		e.Use = node.Exclusive
 	}
-	if e.writes = e.writes || to.flags&Repeatable == 0; e.writes || to.once {
+	e.Writes = e.Writes || to.flags&Repeatable == 0
+	if e.Writes || to.once {
 		e.movable = false
 	}
 	if to.flags&FromReplica == 0 || to.once {
 		e.wire.AnyNode = false
 	}
-	if to.op != nil && to.op.rare != nil && to.op.rare.identifies {
-		e.identifies, e.restarted = true, e.restarted || to.op.rare.restarted
+	if to.op != nil {
+		e.preamble = e.preamble.with(to.op)
 	}
 	if to.block != 0 {
 		e.wire.Block = addBlockTimes(e.wire.Block, to.block)
@@ -129,9 +111,7 @@ func (e *exchange) encode() {
 		e.planWaits()
 	}
 	e.allocate()
-	if e.sentInfo = e.lacksRunID(); e.sentInfo {
-		writeRaw(x, infoRequest)
-	}
+	e.preamble.begin(e.Conn, x)
 	e.writeEach(x)
 	if len(x.Ends) == 1 {
 		x.Ends = x.Ends[:0] // x.Ends is needed only if the exchange has several commands
@@ -140,13 +120,12 @@ func (e *exchange) encode() {
 
 // writeEach writes the requests of e to x, one by one. A request may consist of several commands.
 func (e *exchange) writeEach(x *conn.Transfer) {
-	ops, _ := e.round.(*opRound)
-	var code [][]byte
 	for n, i := range e.items {
-		if ops != nil {
-			code = e.writeCode((*ops)[i], code)
+		if e.preamble != nil {
+			e.preamble.writeCode(e.Conn, x, e.round.Op(i))
 		}
-		if e.err = e.round.write(x, i); e.err != nil {
+		e.err = e.round.write(x, i)
+		if e.err != nil {
 			return
 		}
 		if last := len(x.Ends) - 1; last != n || e.last != nil {
@@ -174,118 +153,68 @@ const maxOpenings = 3
 // start submits the requests if a connection is open. Otherwise it only begins to open a connection, and e.connect
 // submits the requests later.
 func (e *exchange) start() {
-	e.recovered = e.node.Recoveries.Load()
-	if !e.pinned {
-		e.err = e.node.Pool.Unavailable()
+	e.recovered = e.Node.Recoveries.Load()
+	if e.Use != node.Pinned {
+		e.err = e.Node.Pool.Unavailable()
+	}
+	if e.err == nil {
+		e.encode()
 	}
 	if e.err != nil {
 		return
 	}
-	if e.encode(); e.err != nil {
-		return
-	}
-	if e.borrow = e.borrow || e.wire.Size() > maxSharedRequest && !e.keepsToReadLane(); !e.borrow {
-		e.chooseLane()
-	}
-	e.choose()
+	e.chooseUse()
+	e.err = e.Try()
 	e.submit()
 }
 
-// choose sets e.conn to an open connection. If none is available, it sets e.opening to a connection attempt to wait
-// for.
-func (e *exchange) choose() {
-	e.trustedAt = time.Time{}
-	switch {
-	case e.pinned:
-	case e.query:
-		e.conn, e.opening = e.node.Pool.BorrowInBackground()
-	case e.borrow && e.wire.Block != 0:
-		e.conn, e.opening = e.node.Pool.BorrowToBlock()
-	case e.borrow:
-		e.conn, e.opening = e.node.Pool.Borrow()
-	default:
-		e.conn, e.opening = e.node.Pool.Shared(e.lane)
-		e.wire.Lane = uint8(e.lane)
-	}
-}
-
 // submit is the only place where the router hands requests to a connection. If the connection has just closed, submit
-// selects another one.
+// selects another one. It leaves to e.connect whatever would have to wait.
 func (e *exchange) submit() {
-	for e.conn != nil {
-		if e.node.Demoted.Load() && !e.query {
-			e.giveBack()
-			e.err = deployment.ErrDemoted
-			return
-		}
-		if e.conn.NotMaster && e.writes {
-			e.conn.Retire() // the role may have changed since the handshake
-			if e.giveBack(); e.openings > 0 {
-				e.err = node.ErrNotMaster
-				return
-			}
-			e.choose()
-			continue
-		}
-		if e.mustAskForScripts() {
-			e.asking, e.conn = e.conn, nil
-			return
-		}
-		// The flag Repeatable lets the exchange move to another connection if a reply on e.conn is overdue (e.conn is
-		// stalled). Do not set the flag in these cases:
-		//   - e.conn is already stalled. The pool chose it anyway, so there is no better connection to move to.
-		//   - The expected reply is huge. After a move, the node would send it twice.
-		e.wire.Repeatable = e.movable && !e.borrow && !e.lane.IsHuge() && e.conn.Accepts()
-		if e.wire.Shared = !e.borrow; e.dependsOnConn() {
-			e.wire.DropRequests()
-			e.last = nil
-			e.encode()
-		}
-		err := e.conn.Submit(e.wire)
+	for e.err == nil && e.Conn != nil && !e.preamble.mustAsk(e.Conn) {
+		e.fitToConn()
+		err := e.Conn.Submit(e.wire)
 		if err == nil {
+			e.submitted = true
 			return
 		}
-		if e.pinned {
+		e.Release()
+		switch {
+		case e.Use == node.Pinned:
 			e.err = fmt.Errorf("the connection of the transaction has closed: %w", err)
-			return
-		}
-		if e.giveBack(); e.openings >= maxOpenings && err != conn.ErrStalled || err == conn.ErrFull {
+		case err == conn.ErrFull, err != conn.ErrStalled && e.Openings >= maxOpenings:
 			e.err = err
-			return
+		default:
+			e.err = e.Try()
 		}
-		e.choose()
 	}
 }
 
-// dependsOnConn reports whether the requests must be encoded again, now that e.conn is known.
-func (e *exchange) dependsOnConn() bool {
-	return e.asked != nil || e.lacksScripts() || e.lacksRunID() || e.wire.Block != 0 && e.openings > 0 // connecting has taken time
-}
-
-// giveBack gives a borrowed connection back to the pool.
-func (e *exchange) giveBack() {
-	if e.borrow && e.conn != nil && !e.pinned {
-		e.node.Pool.GiveBack(e.conn)
+// fitToConn completes the transfer, now that its connection is known.
+func (e *exchange) fitToConn() {
+	x := e.wire
+	x.Shared, x.Lane = e.Use == node.Shared, uint8(e.ConnLane)
+	// The flag Repeatable lets the exchange move to another connection if this one stalls. It is not set in these cases:
+	//   - The connection is already stalled. The pool chose it anyway, so there is no better one to move to.
+	//   - The expected reply is huge. After a move, the node would send it twice.
+	x.Repeatable = e.movable && x.Shared && !e.Lane.IsHuge() && e.Conn.Accepts()
+	hasLostTime := x.Block != 0 && e.Openings > 0
+	if hasLostTime || e.preamble.dependsOn(e.Conn) {
+		x.DropRequests()
+		e.last = nil
+		e.encode()
 	}
-	e.conn = nil
 }
 
 // connect waits until a connection is open and then submits the requests. If the requests were submitted before, it
 // does nothing.
 func (e *exchange) connect(ctx context.Context) {
-	for e.conn == nil && e.err == nil {
-		if e.asking != nil {
-			e.askForScripts(ctx)
-			continue
+	for e.opens() {
+		if e.Conn == nil {
+			e.err = e.Await(ctx)
+		} else {
+			e.err = e.preamble.ask(ctx, &e.Lease)
 		}
-		e.openings++
-		since, confirmed := time.Now(), e.node.Confirming.Total()
-		if e.conn, e.err = e.awaitOpening(ctx); e.err != nil && e.lane >= node.TrackedLane && e.node.Pool.RefusesTracking() {
-			e.lane, e.err = node.ReadLane, nil
-			e.choose()
-		}
-		e.confirming += e.node.Confirming.Total() - confirmed
-		e.connecting += time.Since(since)
 		e.submit()
 	}
 }
@@ -294,7 +223,7 @@ func (e *exchange) connect(ctx context.Context) {
 // result.
 func (e *exchange) wait(ctx context.Context) error {
 	if e.connect(ctx); !e.over && e.err == nil {
-		e.over, e.broken = true, e.conn.Wait(ctx, e.wire)
+		e.over, e.broken = true, e.Conn.Wait(ctx, e.wire)
 	}
 	return e.broken
 }
@@ -303,7 +232,7 @@ func (e *exchange) wait(ctx context.Context) error {
 // they wait for their replies.
 func (e *exchange) waitOrWithdraw(ctx context.Context) bool {
 	if e.connect(ctx); !e.over && e.err == nil {
-		e.over, e.broken = e.conn.WaitOrWithdraw(ctx, e.wire)
+		e.over, e.broken = e.Conn.WaitOrWithdraw(ctx, e.wire)
 	}
 	return e.over || e.err != nil
 }
@@ -330,8 +259,8 @@ func (e *exchange) finish(decoder *decode.Decoder, failed []*Op) []*Op {
 		answered = e.wire.Answered()
 		e.noteSizes()
 	}
-	if e.sentInfo && answered > 0 {
-		noteInfo(e.conn, e.wire.Reply(0))
+	if answered > 0 {
+		e.preamble.noteOwnReplies(e.Conn, e.wire)
 	}
 	for n, i := range e.items {
 		last := e.lastReply(n)
@@ -348,8 +277,8 @@ func (e *exchange) finish(decoder *decode.Decoder, failed []*Op) []*Op {
 		if e.settle(op, e.result(last, op, decoder)); op.res.err != nil {
 			failed = append(failed, op)
 		}
-		if op.retry != nil && op.res.executed {
-			e.noteScripts(op, e.wire.Reply(last-len(op.waits())))
+		if e.preamble != nil && op.res.answered {
+			e.preamble.noteReply(e, op, last-len(op.waits()))
 		}
 		if op.awaitsMaster() {
 			refused = op
@@ -364,7 +293,7 @@ func (e *exchange) finish(decoder *decode.Decoder, failed []*Op) []*Op {
 // waitFor waits up to d for the replies. It returns true if all replies have arrived, or if the missing replies can no
 // longer arrive.
 func (e *exchange) waitFor(ctx context.Context, d time.Duration) bool {
-	if over, err := e.conn.WaitFor(ctx, e.wire, d); over {
+	if over, err := e.Conn.WaitFor(ctx, e.wire, d); over {
 		e.over, e.broken = true, err
 	}
 	return e.over
@@ -372,14 +301,14 @@ func (e *exchange) waitFor(ctx context.Context, d time.Duration) bool {
 
 // release ends the use of the connection. A borrowed connection goes back to the pool.
 func (e *exchange) release() {
-	c := e.conn
-	if e.query && e.round.Name() == "hello" {
+	c := e.Conn
+	if e.Use == node.Querying && e.round.Name() == "hello" {
 		c.Retire() // on some servers, HELLO without a version changes the protocol
 	}
-	// Call giveBack before Reclaim, to avoid a copy. Reclaim copies the unwritten part of a request, unless the
-	// connection is closed. giveBack closes a borrowed connection that has such a partly written request, so Reclaim
+	// Call Release before Reclaim, to avoid a copy. Reclaim copies the unwritten part of a request, unless the
+	// connection is closed. Release closes a borrowed connection that has such a partly written request, so Reclaim
 	// then has nothing to copy.
-	e.giveBack()
+	e.Release()
 	c.Reclaim(e.wire)
 	if e.broken != nil {
 		e.wire = nil // the connection may still use e.wire, so it must not be reused
@@ -388,24 +317,23 @@ func (e *exchange) release() {
 
 // settle stores the result of an attempt in op. If op may be retried, settle also records which node was tried.
 func (e *exchange) settle(op *Op, res result) {
-	if op.res = res; res.executed {
+	op.res = res
+	if res.executed {
 		op.Err, op.Outcome = res.err, Done
 	}
-	if res.answered && res.err != nil && res.err != redis.Nil && !e.node.Replica &&
+	if res.answered && res.err != nil && res.err != redis.Nil && !e.Node.Replica &&
 		(res.fault == FaultMasterDown || errtext.ReadOnly(res.err.Error())) { // only a replica says either
-		e.node.NoteReadOnlyReply()
+		e.Node.NoteReadOnlyReply()
 	}
 	if op.retry == nil && res.executed {
 		return
 	}
 	t := op.state()
-	if t.addr, t.node, t.recovered = "", e.node, e.recovered; e.node == nil {
+	t.addr, t.node, t.recovered = "", e.Node, e.recovered
+	if e.Node == nil {
 		return
 	}
-	if t.addr = e.node.Addr; e.identifies && res.answered {
-		t.runID = e.conn.RunID.Load()
-		e.node.RunID.Store(t.runID)
-	}
+	t.addr = e.Node.Addr
 	if e.over || e.err != nil {
 		trip := e.trip()
 		t.account.addTrip(&trip)
@@ -437,12 +365,12 @@ func (e *exchange) result(last int, op *Op, decoder *decode.Decoder) result {
 	}
 	why := e.broken
 	if last > e.wire.Answered() && errors.Is(why, ErrReplyTooLarge) {
-		why = e.conn.Err() // an earlier request had the oversized reply; this op failed only because the connection was then closed
+		why = e.Conn.Err() // an earlier request had the oversized reply; this op failed only because the connection was then closed
 	}
 	if e.wire.Held() && why != context.Canceled && why != context.DeadlineExceeded {
 		return unanswered(FaultQueued, why)
 	}
-	if e.conn.Unsent(e.wire, last-len(op.waits())) { // check whether EXEC was sent, and ignore any WAIT after it: once EXEC is sent, the transaction may have run
+	if e.Conn.Unsent(e.wire, last-len(op.waits())) { // check whether EXEC was sent, and ignore any WAIT after it: once EXEC is sent, the transaction may have run
 		return result{fault: FaultUnsent, err: why, cut: lost(why) == FaultBroken && e.wire.Size() > maxSharedRequest}
 	}
 	return result{fault: lost(why), err: why, cut: errors.Is(why, io.EOF) || errors.Is(why, io.ErrUnexpectedEOF)}
@@ -464,7 +392,7 @@ func (e *exchange) replied(last int, op *Op, decoder *decode.Decoder) result {
 			if exec+1+i < e.wire.Answered() {
 				err = asExecuted(e.explain(cmd.Name(), decoder.Reply(cmd, e.wire.Reply(exec+1+i), false)))
 			} else {
-				err = &Error{Op: cmd.Name(), Addr: e.node.Addr, Slot: op.Slot, Attempts: 1, Outcome: Unknown, Err: e.broken}
+				err = &Error{Op: cmd.Name(), Addr: e.Node.Addr, Slot: op.Slot, Attempts: 1, Outcome: Unknown, Err: e.broken}
 			}
 			if !res.executed {
 				err = res.err
@@ -474,7 +402,7 @@ func (e *exchange) replied(last int, op *Op, decoder *decode.Decoder) result {
 		}
 		return e.checkAuth(res)
 	}
-	if op == e.cutShort && e.isEmptyStep(e.wire.Reply(last)) {
+	if op == e.waits.cutShort && e.isEmptyStep(e.wire.Reply(last)) {
 		return unanswered(FaultUnsent, errEmptyStep)
 	}
 	if err := rawRejection(op, e.wire.Reply(last), decoder); err != nil {
@@ -489,7 +417,7 @@ func (e *exchange) replied(last int, op *Op, decoder *decode.Decoder) result {
 	default:
 		// The reply has the wrong type for this command. Requests and replies may be out of sync, so stop using the
 		// connection.
-		e.conn.Retire()
+		e.Conn.Retire()
 		return unanswered(FaultBadReply, err)
 	}
 }
@@ -501,7 +429,7 @@ func (e *exchange) replied(last int, op *Op, decoder *decode.Decoder) result {
 // It always returns res unchanged.
 func (e *exchange) checkAuth(res result) result {
 	if (res.fault == FaultNoAuth || res.fault == FaultUnblocked) && !res.executed || res.fault == FaultReply && errtext.BadRequest(res.err.Error()) {
-		e.conn.Retire()
+		e.Conn.Retire()
 	}
 	return res
 }
@@ -532,7 +460,7 @@ func (es *exchanges) get(n *node.Node) *exchange {
 	if e.wire == nil {
 		e.wire = &conn.Transfer{}
 	}
-	e.owner, e.node = es, n
+	e.owner, e.Node = es, n
 	return e
 }
 

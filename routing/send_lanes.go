@@ -1,55 +1,65 @@
 package routing
 
 import (
-	"context"
 	"hash/maphash"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/hashtag"
 	"github.com/slotmesh/slotmesh/internal/client/command"
-	"github.com/slotmesh/slotmesh/internal/client/conn"
 	"github.com/slotmesh/slotmesh/internal/client/node"
 )
 
 // longPipeline is the number of reads whose replies together count as large.
 const longPipeline = 256
 
-// chooseLane sets e.lane: see node.Lane. All requests of an exchange use the same connection, so a pipeline keeps its
+// chooseUse decides which kind of connection the encoded requests need.
+func (e *exchange) chooseUse() {
+	if e.Use == node.Shared {
+		if e.wire.Size() > maxSharedRequest && !e.keepsToReadLane() {
+			e.Use = node.Exclusive
+		} else {
+			e.chooseLane()
+		}
+	}
+	if e.Use == node.Exclusive && e.wire.Block != 0 {
+		e.Use = node.Blocking
+	}
+}
+
+// chooseLane sets e.Lane: see node.Lane. All requests of an exchange use the same connection, so a pipeline keeps its
 // order. They must already be encoded, and must be allowed on a shared connection.
 func (e *exchange) chooseLane() {
 	x := e.wire
-	switch e.expected = e.expectedSize(); {
+	e.expected = e.expectedSize()
+	switch {
 	case e.oldest:
-		e.lane = e.node.Pool.OldestLane()
+		e.Lane = e.Node.Pool.OldestLane()
 	case x.Tag != nil:
-		e.lane = node.TrackedLane + node.Lane(e.expected)
+		e.Lane = node.TrackedLane + node.Lane(e.expected)
 	case e.keepsToReadLane():
-		e.lane = node.ReadLane
+		e.Lane = node.ReadLane
 	case e.movable && e.expected == node.Huge:
-		e.lane = node.HugeReadLane
+		e.Lane = node.HugeReadLane
 	case e.expected == node.Huge:
-		e.borrow = true
-	case !e.writes && (e.expected == node.Large || !e.movable): // a read into the caller's buffer is made for large values
-		e.lane = node.LargeReadLane
-	case !e.writes && len(x.Ends) >= longPipeline:
-		e.lane = node.LargeReadLane
-	case !e.writes:
-		e.lane = node.ReadLane
-	case e.expected == node.Large, x.Size() >= node.LargeBytes*max(1, len(x.Ends)) && e.node.Pool.HasManyLargeWrites():
-		e.lane = node.LargeWriteLane
+		e.Use = node.Exclusive
+	case !e.Writes && (e.expected == node.Large || !e.movable): // a read into the caller's buffer is made for large values
+		e.Lane = node.LargeReadLane
+	case !e.Writes && len(x.Ends) >= longPipeline:
+		e.Lane = node.LargeReadLane
+	case !e.Writes:
+		e.Lane = node.ReadLane
+	case e.expected == node.Large, x.Size() >= node.LargeBytes*max(1, len(x.Ends)) && e.Node.Pool.HasManyLargeWrites():
+		e.Lane = node.LargeWriteLane
 	default:
-		e.lane = e.writeLane()
+		e.Lane = e.writeLane()
 	}
 }
 
 // keepsToReadLane reports whether e has a page of a scan that another connection could lead to another server. Such a page
 // stays with the small reads, whatever its size.
-//
-// A pipeline that writes should not share their fate. It does so only once its scan has had to start again, because that
-// scan might otherwise never end.
 func (e *exchange) keepsToReadLane() bool {
-	return e.identifies && (!e.writes || e.restarted) && e.owner.atEndpoint()
+	return e.preamble.needsSameServer(e.Writes) && e.owner.atEndpoint()
 }
 
 // writeLane returns the lane for an exchange that writes. The command with the least certain reply decides.
@@ -92,16 +102,6 @@ func writeLaneOf(cmd redis.Cmder) node.Lane {
 		return node.MixedLane
 	}
 	return node.ValueWriteLane
-}
-
-// awaitOpening waits for the connection that is being opened.
-func (e *exchange) awaitOpening(ctx context.Context) (*conn.Conn, error) {
-	if e.borrow {
-		return e.opening.Wait(ctx)
-	}
-	c, lane, err := e.node.Pool.AwaitShared(ctx, e.lane, e.opening)
-	e.wire.Lane = uint8(lane)
-	return c, err
 }
 
 var requestSeed = maphash.MakeSeed()

@@ -187,21 +187,19 @@ func (r *Router) hedges(snap *placement.Snapshot, to *route, c *call, first *nod
 // hedged waits for the reply to e, which must hold a single request. If the reply is late, hedged also sends the
 // request to a second node. It returns the exchange that got the reply.
 func (r *Router) hedged(ctx context.Context, c *call, e *exchange) *exchange {
-	if e.conn == nil || e.borrow || e.lane.IsHuge() {
+	if !e.submitted || e.Use != node.Shared || e.Lane.IsHuge() {
 		return e
 	}
 	to := e.round.route(0)
-	second, after := r.hedges(c.snap, &to, c, e.node)
+	second, after := r.hedges(c.snap, &to, c, e.Node)
 	if second == nil || e.waitFor(ctx, after) || !r.hedge.Take() {
 		return e
 	}
 	other := r.newExchange(e.round, c, second, nil)
 	other.add(0, &to)
 	other.wire.AnyNode = true
-	if r.start(ctx, other); other.conn == nil {
-		if other.opening != nil { // there is no open connection to the second node; later reads can use the new one
-			other.opening.Leave()
-		}
+	if r.start(ctx, other); !other.submitted {
+		other.Release() // there is no open connection to the second node; later reads can use the new one
 		r.drop(other)
 		r.hedge.GiveBack()
 		return e
@@ -212,7 +210,7 @@ func (r *Router) hedged(ctx context.Context, c *call, e *exchange) *exchange {
 		winner, loser = other, e
 		r.hedge.Won.Add(1)
 		if !e.begun.IsZero() {
-			e.node.Latency.AddGivenUp(time.Since(e.begun))
+			e.Node.Latency.AddGivenUp(time.Since(e.begun))
 		}
 	}
 	loser.release()

@@ -9,7 +9,6 @@ import (
 
 	"github.com/slotmesh/slotmesh/internal/client/conn"
 	"github.com/slotmesh/slotmesh/internal/client/decode"
-	"github.com/slotmesh/slotmesh/internal/client/deployment"
 	"github.com/slotmesh/slotmesh/internal/client/node"
 )
 
@@ -51,7 +50,7 @@ func unsent(err error, decoder *decode.Decoder) result {
 	switch {
 	case err == ErrUncovered, err == ErrNoReplica:
 		return unanswered(FaultUncovered, err)
-	case err == deployment.ErrDemoted: // a whole backlog may meet this, and must not use up the retry budget
+	case err == node.ErrDemoted: // a whole backlog may meet this, and must not use up the retry budget
 		return unanswered(FaultQueued, err)
 	case err == conn.ErrFull:
 		return unanswered(FaultInFlightLimit, err)

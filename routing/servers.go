@@ -94,7 +94,13 @@ func (r *Router) query(ctx context.Context, n *node.Node, via deployment.Via, cm
 		to := ops.route(i)
 		e.add(i, &to)
 	}
-	e.query, e.oldest, e.identifies = !via.Oldest, via.Oldest, via.Identifies
+	e.oldest = via.Oldest
+	if !via.Oldest {
+		e.Use = node.Querying
+	}
+	if via.Identifies {
+		e.preamble = &preamble{identifies: true}
+	}
 	e.start()
 	_ = e.wait(ctx) // the ops get this error
 	e.finish(&r.decoder, nil)

@@ -71,10 +71,12 @@ func (r *Router) report(ctx context.Context, c *call, all round, failed []*Op, e
 // explain sets s.Waited and s.Addr from an account. `last` is the node at which the call has failed, if it has.
 func (s *Slow) explain(a account, last string) {
 	a = a.largest(s.Took)
-	if s.Waited, s.Addr, s.awaited = a.String(), last, 0; len(a) == 0 {
+	s.Waited, s.Addr, s.awaited = a.String(), last, 0
+	if len(a) == 0 {
 		return
 	}
-	if s.awaited = a[0].what; last == "" || timedOut(s.Err) { // a timeout is not the fault of the last node
+	s.awaited = a[0].what
+	if last == "" || timedOut(s.Err) { // a timeout is not the fault of the last node
 		s.Addr = a[0].addr
 	}
 }

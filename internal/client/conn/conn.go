@@ -14,27 +14,13 @@ import (
 
 // A Conn is a connection to a node, shared by many callers. It is safe for concurrent use.
 type Conn struct {
-	nc         net.Conn
-	socket     *socket // nil unless nc is a plain TCP connection
-	opts       Options
-	state      atomic.Uint32             // one of the constants below; read without a lock, written under mu
-	writeBegan atomic.Pointer[time.Time] // start of the running Write if it may block, or nil
-	goroutines sync.WaitGroup
-
-	// Generation and Renewals are stored here for package node, which uses them to recognize connections from before a
-	// reconnect, and connections with outdated credentials. This package does not use them.
-	Generation, Renewals uint64
-	// Scripts and RunID are stored here for package routing, which notes when a script has run on this connection, and to
-	// which server it leads. RunID is nil until that was asked.
-	Scripts sync.Map
-	RunID   atomic.Pointer[string]
-	// MajorVersion is the first number of the server's version, or 0 while it is unknown.
-	MajorVersion atomic.Int32
-	// NotMaster is set by a handshake that has expected a master and found a replica. Package routing then sends only reads.
-	// Unchecked is set by one that has left out the check of the role. The pool then lends it only for the client's own queries.
-	NotMaster, Unchecked bool
-
-	hasSuccessor atomic.Bool // see ClaimSuccession
+	nc           net.Conn
+	socket       *socket // nil unless nc is a plain TCP connection
+	opts         Options
+	state        atomic.Uint32             // one of the constants below; read without a lock, written under mu
+	writeBegan   atomic.Pointer[time.Time] // start of the running Write if it may block, or nil
+	hasSuccessor atomic.Bool               // see ClaimSuccession
+	goroutines   sync.WaitGroup
 
 	mu            sync.Mutex // guards all fields below, except those of the reader
 	closeErr      error      // why the connection was closed; nil while it is open

@@ -48,11 +48,11 @@ func (s *Servers) endpointOptions() topology.EndpointOptions {
 				return
 			}
 			via, _ := n.Pool.Shared(n.Pool.OldestLane()) // it has just carried the check
-			if via == nil || via.RunID.Load() == nil {
+			if via == nil || via.Server.RunID.Load() == nil {
 				return
 			}
 			// A mere difference is no move: the address may be balanced over several masters.
-			if runID := cmp.Or(*via.RunID.Load(), addr); checked.Swap(runID) == at.RunID && at.ReplacedBy(runID) {
+			if runID := cmp.Or(*via.Server.RunID.Load(), addr); checked.Swap(runID) == at.RunID && at.ReplacedBy(runID) {
 				s.PubSub.Reconnect(errMoved)
 			}
 		},

@@ -2,7 +2,6 @@ package deployment
 
 import (
 	"context"
-	"errors"
 	"net"
 
 	"github.com/redis/go-redis/v9"
@@ -11,9 +10,6 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/topology"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
-
-// ErrDemoted ends the calls for a master when the Sentinels name another one.
-var ErrDemoted = errors.New("the Sentinels have made another server the master")
 
 // newSentinel returns a node that is a Sentinel. It has no circuit breaker and no probes: each load of the slot map asks
 // all Sentinels anyway.
@@ -73,7 +69,7 @@ func (s *Servers) leaveDemoted(d slotmap.Delta) {
 		case n.Addr == d.From.Master(0):
 			n.Demoted.Store(true) // for the calls that were routed by the old map, and wait for a connection
 			n.Pool.ReconnectNow()
-			n.Pool.AbortBorrowed(ErrDemoted)
+			n.Pool.AbortBorrowed(node.ErrDemoted)
 		}
 	}
 }

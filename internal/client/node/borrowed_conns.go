@@ -30,28 +30,28 @@ type permits chan struct{}
 
 // Borrow returns a connection for the caller's exclusive use. Release it with GiveBack. If no connection is idle,
 // Borrow returns an Opening instead, and the caller must call Opening.Wait.
-func (p *Pool) Borrow() (*conn.Conn, *Opening) { return p.borrow(p.ctx, p.permits) }
+func (p *Pool) Borrow() (*Conn, *Opening) { return p.borrow(p.ctx, p.permits) }
 
 // BorrowToBlock borrows a connection for a blocking command such as BLPOP. See Borrow for the results.
 //
 // These commands may hold a connection forever, so they have a separate limit, PoolOptions.MaxBlocked. At that limit,
 // borrowing fails immediately with ErrTooManyBlocked.
-func (p *Pool) BorrowToBlock() (*conn.Conn, *Opening) { return p.borrow(p.ctx, p.blockPermits) }
+func (p *Pool) BorrowToBlock() (*Conn, *Opening) { return p.borrow(p.ctx, p.blockPermits) }
 
 func (p *Pool) hasBlockedCalls() bool { return len(p.blockPermits) > 0 }
 
 // BorrowToWatch borrows a connection for WATCH. See Borrow for the results. Its limit is separate, because the user's
 // function may need other connections while it holds this one.
-func (p *Pool) BorrowToWatch() (*conn.Conn, *Opening) { return p.borrow(p.ctx, p.watchPermits) }
+func (p *Pool) BorrowToWatch() (*Conn, *Opening) { return p.borrow(p.ctx, p.watchPermits) }
 
 // BorrowInBackground borrows a connection for an internal query of the client. See Borrow for the results. If a new
 // connection must be dialled, the context of the dial is marked as background work: see IsBackground.
-func (p *Pool) BorrowInBackground() (*conn.Conn, *Opening) {
+func (p *Pool) BorrowInBackground() (*Conn, *Opening) {
 	return p.borrow(background(p.ctx), p.permits)
 }
 
 // borrow implements Borrow and its variants. It opens new connections with ctx, which must be derived from p.ctx.
-func (p *Pool) borrow(ctx context.Context, from permits) (*conn.Conn, *Opening) {
+func (p *Pool) borrow(ctx context.Context, from permits) (*Conn, *Opening) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err := p.monitor.unavailable.Load(); err != nil {
@@ -74,10 +74,10 @@ func (p *Pool) borrow(ctx context.Context, from permits) (*conn.Conn, *Opening) 
 
 // takeIdle borrows an idle connection. It returns nil if there is none. The
 // caller must hold p.mu.
-func (p *Pool) takeIdle(ctx context.Context, from permits) *conn.Conn {
+func (p *Pool) takeIdle(ctx context.Context, from permits) *Conn {
 	for n := len(p.idle) - 1; n >= 0; n-- {
 		c := p.idle[n]
-		if c.Unchecked && !IsBackground(ctx) {
+		if c.Server.unchecked && !IsBackground(ctx) {
 			continue
 		}
 		p.idle = slices.Delete(p.idle, n, n+1)
@@ -90,7 +90,7 @@ func (p *Pool) takeIdle(ctx context.Context, from permits) *conn.Conn {
 }
 
 // isReusable reports whether an idle connection is still open and has not expired.
-func (p *Pool) isReusable(c *conn.Conn) bool {
+func (p *Pool) isReusable(c *Conn) bool {
 	c.Expire(p.opts.MaxIdleTime)
 	return !c.Closing()
 }
@@ -106,7 +106,7 @@ func (p *Pool) openBorrowed(ctx context.Context, from permits, hasPermit bool) *
 	o := p.newOpening()
 	ctx, cancel := context.WithCancel(ctx)
 	unclaimed := false
-	o.onLeave = func(c *conn.Conn) { // onLeave is called with p.mu held
+	o.onLeave = func(c *Conn) { // onLeave is called with p.mu held
 		dialing := c == nil && o.err == nil
 		if unclaimed = dialing && p.unclaimed < maxUnclaimed; unclaimed {
 			p.unclaimed++
@@ -143,7 +143,7 @@ func (p *Pool) openBorrowed(ctx context.Context, from permits, hasPermit bool) *
 // openWithPermit opens a connection for a borrower. If hasPermit is false, it first waits for a permit. Another
 // borrower may give back a connection during that wait. openWithPermit then returns that connection instead of opening
 // a new one.
-func (p *Pool) openWithPermit(ctx context.Context, from permits, hasPermit bool) (*conn.Conn, error) {
+func (p *Pool) openWithPermit(ctx context.Context, from permits, hasPermit bool) (*Conn, error) {
 	if !hasPermit {
 		if err := p.waitForPermit(ctx, from); err != nil {
 			return nil, err
@@ -183,13 +183,13 @@ func (p *Pool) waitForPermit(ctx context.Context, from permits) error {
 
 // GiveBack returns a borrowed connection. The pool closes the connection if it accepts no more
 // requests, or if some of its requests are still unanswered.
-func (p *Pool) GiveBack(c *conn.Conn) {
+func (p *Pool) GiveBack(c *Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.giveBackLocked(c)
 }
 
-func (p *Pool) giveBackLocked(c *conn.Conn) {
+func (p *Pool) giveBackLocked(c *Conn) {
 	<-p.borrowed[c]
 	delete(p.borrowed, c)
 	p.makeIdle(c)

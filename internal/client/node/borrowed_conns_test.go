@@ -43,7 +43,7 @@ func TestConnectionWhoseRoleIsUncheckedServesOnlyQueries(t *testing.T) {
 		ofQuery, err := opening.Wait(t.Context())
 		require.NoError(t, err)
 		p.GiveBack(ofQuery)
-		for _, borrow := range []func() (*conn.Conn, *Opening){p.Borrow, p.BorrowToBlock, p.BorrowToWatch} {
+		for _, borrow := range []func() (*Conn, *Opening){p.Borrow, p.BorrowToBlock, p.BorrowToWatch} {
 			idle, opening := borrow()
 			require.Nil(t, idle)
 			c, err := opening.Wait(t.Context())
@@ -76,7 +76,7 @@ func TestClosedBorrowedConnectionsAreNotReused(t *testing.T) {
 func TestIdleConnectionsAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, p := newFakeNode(t, PoolOptions{})
-		var all []*conn.Conn
+		var all []*Conn
 		for range 2 * maxIdle {
 			all = append(all, mustBorrow(t, p))
 		}

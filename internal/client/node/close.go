@@ -44,15 +44,15 @@ func (p *Pool) retireAll() {
 
 // retireOutdated retires c if c was opened before the last Reconnect. The
 // caller must hold p.mu.
-func (p *Pool) retireOutdated(c *conn.Conn) {
-	if c != nil && c.Generation != p.generation {
+func (p *Pool) retireOutdated(c *Conn) {
+	if c != nil && c.generation != p.generation {
 		c.Retire()
 	}
 }
 
 // keepRetired adds c to p.retired, the list of connections that accept no more requests but are not closed yet. The
 // caller must hold p.mu.
-func (p *Pool) keepRetired(c *conn.Conn) {
+func (p *Pool) keepRetired(c *Conn) {
 	if c == nil {
 		return
 	}
@@ -105,7 +105,7 @@ func (p *Pool) Retire() {
 }
 
 // closeForNew stops the pool from handing out connections, and returns all its existing connections.
-func (p *Pool) closeForNew() []*conn.Conn {
+func (p *Pool) closeForNew() []*Conn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.closeLocked()

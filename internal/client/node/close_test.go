@@ -53,7 +53,7 @@ func TestBorrowedConnectionIsClosedToo(t *testing.T) {
 		all := p.allConns()
 		c := p.takeIdle(t.Context(), p.permits)
 		p.mu.Unlock()
-		require.Equal(t, []*conn.Conn{c}, all)
+		require.Equal(t, []*Conn{c}, all)
 	})
 }
 
@@ -69,9 +69,9 @@ func TestRetiredPoolFinishesItsExchanges(t *testing.T) {
 		onShared, onBorrowed := submitAndWait(t, c, exchange("a")), submitAndWait(t, taken, exchange("a"))
 		p.Retire()
 		require.ErrorIs(t, idle.Err(), conn.ErrClosed)
-		for _, get := range []func() (*conn.Conn, error){
-			func() (*conn.Conn, error) { return getShared(t.Context(), p) },
-			func() (*conn.Conn, error) { return getBorrowed(t.Context(), p) },
+		for _, get := range []func() (*Conn, error){
+			func() (*Conn, error) { return getShared(t.Context(), p) },
+			func() (*Conn, error) { return getBorrowed(t.Context(), p) },
 		} {
 			_, err := get()
 			require.ErrorIs(t, err, conn.ErrClosed)

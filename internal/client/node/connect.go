@@ -29,7 +29,7 @@ func (e *ConnectError) Error() string {
 func (e *ConnectError) Unwrap() error { return e.Err }
 
 // connect opens a connection and does the handshake, if the breaker allows it.
-func (p *Pool) connect(ctx context.Context, opts conn.Options) (*conn.Conn, error) {
+func (p *Pool) connect(ctx context.Context, opts conn.Options) (*Conn, error) {
 	report, err := p.monitor.allowDial()
 	if err != nil {
 		return nil, err
@@ -41,7 +41,7 @@ func (p *Pool) connect(ctx context.Context, opts conn.Options) (*conn.Conn, erro
 
 // open opens a connection and does the handshake. It adds the options that all connections have to opts. If there is a
 // Listener, it also enables CLIENT TRACKING.
-func (p *Pool) open(ctx context.Context, opts conn.Options) (_ *conn.Conn, err error) {
+func (p *Pool) open(ctx context.Context, opts conn.Options) (_ *Conn, err error) {
 	p.dials.Add(1)
 	report := p.trouble.watch(ctx)
 	defer func() { report(err) }()
@@ -73,7 +73,7 @@ func (p *Pool) open(ctx context.Context, opts conn.Options) (_ *conn.Conn, err e
 	took := time.Since(begun)
 	p.connectTime.add(took)
 	p.anyConnectTime.add(took)
-	c.Generation, c.Renewals = generation, renewals
+	c.generation, c.renewals = generation, renewals
 	return c, nil
 }
 

@@ -20,8 +20,8 @@ import (
 )
 
 func TestFailedDialIsConnectError(t *testing.T) {
-	for name, get := range map[string]func(context.Context, *Pool) (*conn.Conn, error){
-		"shared":   func(ctx context.Context, p *Pool) (*conn.Conn, error) { return getShared(ctx, p) },
+	for name, get := range map[string]func(context.Context, *Pool) (*Conn, error){
+		"shared":   func(ctx context.Context, p *Pool) (*Conn, error) { return getShared(ctx, p) },
 		"borrowed": getBorrowed,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -71,9 +71,9 @@ func TestFailedHandshakeIsConnectErrorWithoutSecrets(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				node, p := newFakeNode(t, PoolOptions{Handshake: tc.h, ReadTimeout: 3 * time.Second})
 				node.setServe(tc.serve)
-				for _, get := range []func() (*conn.Conn, error){
-					func() (*conn.Conn, error) { return getShared(t.Context(), p) },
-					func() (*conn.Conn, error) { return getBorrowed(t.Context(), p) },
+				for _, get := range []func() (*Conn, error){
+					func() (*Conn, error) { return getShared(t.Context(), p) },
+					func() (*Conn, error) { return getBorrowed(t.Context(), p) },
 				} {
 					c, err := get()
 					require.Nil(t, c)
@@ -112,9 +112,9 @@ func TestDialerThatIgnoresContextDelaysNobody(t *testing.T) {
 			return n.accept(), nil
 		})
 		start := time.Now()
-		for i, get := range []func(context.Context) (*conn.Conn, error){
-			func(ctx context.Context) (*conn.Conn, error) { return getShared(ctx, p) },
-			func(ctx context.Context) (*conn.Conn, error) { return getBorrowed(ctx, p) },
+		for i, get := range []func(context.Context) (*Conn, error){
+			func(ctx context.Context) (*Conn, error) { return getShared(ctx, p) },
+			func(ctx context.Context) (*Conn, error) { return getBorrowed(ctx, p) },
 		} {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			_, err := get(ctx)

@@ -56,8 +56,8 @@ func (p *Pool) reauthenticate() {
 }
 
 // renewLogin authenticates c again if a renewal came during its handshake. No renewal reaches it while it is borrowed.
-func (p *Pool) renewLogin(ctx context.Context, c *conn.Conn) {
-	if p.opts.Handshake.Credentials == nil || c.Renewals == p.renewals.Load() {
+func (p *Pool) renewLogin(ctx context.Context, c *Conn) {
+	if p.opts.Handshake.Credentials == nil || c.renewals == p.renewals.Load() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, renewTimeout)
@@ -68,8 +68,8 @@ func (p *Pool) renewLogin(ctx context.Context, c *conn.Conn) {
 }
 
 // renewIfMissed does the same in the background, for a shared connection. The caller must hold p.mu, and have added c.
-func (p *Pool) renewIfMissed(c *conn.Conn) {
-	if c.Renewals != p.renewals.Load() {
+func (p *Pool) renewIfMissed(c *Conn) {
+	if c.renewals != p.renewals.Load() {
 		p.startRenewal()
 	}
 }
@@ -80,7 +80,7 @@ func (p *Pool) renewIfMissed(c *conn.Conn) {
 //   - It starts to authenticate the idle connections with the new credentials.
 //
 // The parameter `renewals` must be the value that p.renewals had before the caller fetched the credentials.
-func (p *Pool) connsWithOtherLogin(as conn.Login, renewals uint64) (shared []*conn.Conn) {
+func (p *Pool) connsWithOtherLogin(as conn.Login, renewals uint64) (shared []*Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.login, p.loginRenewals = as, renewals
@@ -101,7 +101,7 @@ func (p *Pool) connsWithOtherLogin(as conn.Login, renewals uint64) (shared []*co
 //
 // If the credentials have changed, makeIdle first sends AUTH on c. This is cheaper than replacing c: a new connection
 // calls Handshake.Credentials, which may have to sign a new token.
-func (p *Pool) makeIdle(c *conn.Conn) {
+func (p *Pool) makeIdle(c *Conn) {
 	switch {
 	case p.closed || c.Closing() || c.Unanswered() > 0:
 		c.Abort(conn.ErrClosed)
@@ -116,7 +116,7 @@ func (p *Pool) makeIdle(c *conn.Conn) {
 }
 
 // authenticateIdle authenticates c and then makes it idle. Nobody can borrow the connection in the meantime.
-func (p *Pool) authenticateIdle(c *conn.Conn, as conn.Login) {
+func (p *Pool) authenticateIdle(c *Conn, as conn.Login) {
 	ctx, cancel := context.WithTimeout(p.ctx, renewTimeout)
 	defer cancel()
 	if authenticate(ctx, c, as); c.Login() != as {
@@ -133,13 +133,13 @@ func (p *Pool) authenticateIdle(c *conn.Conn, as conn.Login) {
 //
 // A login that differs from the pool's login does not prove a change, because Handshake.Credentials may give each
 // connection its own token. So hasOldLogin also checks that the pool has renewed its credentials since c was opened.
-func (p *Pool) hasOldLogin(c *conn.Conn) bool {
-	return c.Renewals < p.loginRenewals && c.Login() != p.login
+func (p *Pool) hasOldLogin(c *Conn) bool {
+	return c.renewals < p.loginRenewals && c.Login() != p.login
 }
 
 // authenticate sends AUTH. If the node rejects the credentials, the connection keeps its old
 // login.
-func authenticate(ctx context.Context, c *conn.Conn, as conn.Login) {
+func authenticate(ctx context.Context, c *Conn, as conn.Login) {
 	if runSteps(ctx, c, []step{authStep(as)}) == nil {
 		c.SetLogin(as)
 	}

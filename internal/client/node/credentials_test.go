@@ -74,7 +74,7 @@ func TestRenewCredentials(t *testing.T) {
 			},
 		}})
 		defer p.Close()
-		use := func() *conn.Conn {
+		use := func() *Conn {
 			c, opening := p.Shared(ReadLane)
 			if c == nil {
 				var err error

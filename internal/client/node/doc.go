@@ -2,6 +2,7 @@
 //
 //	Node         one node in one role, with its connections, health and statistics
 //	Pool         the connections to the node: shared connections for most requests, and borrowed connections
+//	Lease        gives requests a connection of the pool
 //	Health       whether the node answers; the pool sends a probe when a reply or a connection is late
 //	Breaker      decides whether the pool may try to connect
 //	RetryBudget  limits the retries per second

@@ -10,7 +10,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/slotmesh/slotmesh/internal/client/conn"
 	"github.com/slotmesh/slotmesh/internal/client/conn/conntest"
 )
 
@@ -86,7 +85,7 @@ func (n *fakeNode) setDial(dial func(ctx context.Context) (net.Conn, error)) {
 func refuseDial(context.Context) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
 
 // getShared returns a shared connection, and waits for it if necessary.
-func getShared(ctx context.Context, p *Pool) (*conn.Conn, error) {
+func getShared(ctx context.Context, p *Pool) (*Conn, error) {
 	c, opening := p.Shared(ReadLane)
 	if opening != nil {
 		return opening.Wait(ctx)
@@ -95,7 +94,7 @@ func getShared(ctx context.Context, p *Pool) (*conn.Conn, error) {
 }
 
 // getBorrowed borrows a connection, and waits for it if necessary.
-func getBorrowed(ctx context.Context, p *Pool) (*conn.Conn, error) {
+func getBorrowed(ctx context.Context, p *Pool) (*Conn, error) {
 	c, opening := p.Borrow()
 	if opening != nil {
 		return opening.Wait(ctx)
@@ -103,14 +102,14 @@ func getBorrowed(ctx context.Context, p *Pool) (*conn.Conn, error) {
 	return c, nil
 }
 
-func mustShare(t *testing.T, p *Pool) *conn.Conn {
+func mustShare(t *testing.T, p *Pool) *Conn {
 	t.Helper()
 	c, err := getShared(t.Context(), p)
 	require.NoError(t, err)
 	return c
 }
 
-func mustBorrow(t *testing.T, p *Pool) *conn.Conn {
+func mustBorrow(t *testing.T, p *Pool) *Conn {
 	t.Helper()
 	c, err := getBorrowed(t.Context(), p)
 	require.NoError(t, err)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/slotmesh/slotmesh/internal/client/conn"
 	"github.com/slotmesh/slotmesh/internal/client/errtext"
 )
 
@@ -45,7 +44,7 @@ func (h *Handshake) askIdentity(node *identity) []step {
 }
 
 // checkNode calls h.CheckNode, and converts an error reply such as LOADING into a *HandshakeError.
-func (h *Handshake) checkNode(ctx context.Context, c *conn.Conn, id string) error {
+func (h *Handshake) checkNode(ctx context.Context, c *Conn, id string) error {
 	if h.CheckNode == nil {
 		return nil
 	}

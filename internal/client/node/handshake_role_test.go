@@ -66,7 +66,7 @@ func TestBusyServerTellsItsRoleWithRESP2(t *testing.T) {
 			require.ErrorContains(t, err, notMaster)
 		} else {
 			require.NoError(t, err)
-			require.False(t, c.NotMaster)
+			require.False(t, c.Server.notMaster)
 			c.Close()
 		}
 		_ = p.Close()

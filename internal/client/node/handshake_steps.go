@@ -30,7 +30,7 @@ func (h *Handshake) authenticates(as conn.Login) bool {
 }
 
 // The method `user` returns the name of the ACL user with which a connection has logged in.
-func (h *Handshake) user(c *conn.Conn) string {
+func (h *Handshake) user(c *Conn) string {
 	if as := c.Login(); as.User != "" && h.authenticates(as) {
 		return as.User
 	}
@@ -39,7 +39,7 @@ func (h *Handshake) user(c *conn.Conn) string {
 
 // User returns the ACL user name of c, for use in error messages. It returns "default" if c has no user name. An
 // AUTH sent by OnConnect does not affect the result.
-func (p *Pool) User(c *conn.Conn) string { return p.opts.Handshake.user(c) }
+func (p *Pool) User(c *Conn) string { return p.opts.Handshake.user(c) }
 
 // hello returns the step HELLO 3, which also authenticates the connection and sets its name.
 func (h *Handshake) hello(as conn.Login) step {
@@ -139,18 +139,18 @@ var hasData = step{
 }
 
 // checkRole checks the role in a reply to HELLO or ROLE.
-func (h *Handshake) checkRole(c *conn.Conn, reply []byte) (rejection string) {
+func (h *Handshake) checkRole(c *Conn, reply []byte) (rejection string) {
 	role := roleIn(reply)
 	if h.ReadOnly && role == "master" {
 		return "LOADING the server is not a replica yet"
 	}
-	c.NotMaster = !h.ReadOnly && (role == "replica" || role == "slave")
+	c.Server.notMaster = !h.ReadOnly && (role == "replica" || role == "slave")
 	return ""
 }
 
 const notMaster = "READONLY the server is not the master"
 
-// ErrNotMaster is the error for a write that has found a connection with Conn.NotMaster.
+// ErrNotMaster is the error for a write that has found a connection to a replica.
 var ErrNotMaster error = &ConnectError{Dialed: true, Err: &HandshakeError{Step: "ROLE", Answer: notMaster}}
 
 // isLinked is the step that lets a replica serve the reads for a master, as after a FAILOVER of which the Sentinels know
@@ -223,13 +223,13 @@ func (h *Handshake) mayWorkWithoutHello(err error, as conn.Login) bool {
 }
 
 // runStep sends one command and waits for its reply.
-func runStep(ctx context.Context, c *conn.Conn, name string, args ...any) error {
+func runStep(ctx context.Context, c *Conn, name string, args ...any) error {
 	return runSteps(ctx, c, []step{{name: name, args: args}})
 }
 
 // runSteps sends all steps in one write and waits for the replies. It returns the error of the first step that has
 // failed. For an error reply, this is a *HandshakeError.
-func runSteps(ctx context.Context, c *conn.Conn, steps []step) error {
+func runSteps(ctx context.Context, c *Conn, steps []step) error {
 	if len(steps) == 0 {
 		return nil
 	}

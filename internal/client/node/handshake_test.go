@@ -22,7 +22,7 @@ func fixedCredentials(user, password string) func(context.Context) (string, stri
 }
 
 // dialAndOpen connects to addr and does the handshake.
-func dialAndOpen(t *testing.T, addr string, h Handshake) (*conn.Conn, resp.Protocol, error) {
+func dialAndOpen(t *testing.T, addr string, h Handshake) (*Conn, resp.Protocol, error) {
 	t.Helper()
 	nc, err := transport.TCP().Dial(t.Context(), addr)
 	require.NoError(t, err)
@@ -34,7 +34,7 @@ func dialAndOpen(t *testing.T, addr string, h Handshake) (*conn.Conn, resp.Proto
 }
 
 // requestReply sends a request and returns the reply.
-func requestReply(t *testing.T, c *conn.Conn, args ...any) string {
+func requestReply(t *testing.T, c *Conn, args ...any) string {
 	t.Helper()
 	request, err := resp.AppendRequest(nil, args)
 	require.NoError(t, err)

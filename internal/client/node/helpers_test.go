@@ -26,7 +26,7 @@ func exchange(texts ...string) *conn.Transfer {
 }
 
 // The function `do` submits an exchange and waits for its replies.
-func do(ctx context.Context, c *conn.Conn, x *conn.Transfer) error {
+func do(ctx context.Context, c *Conn, x *conn.Transfer) error {
 	if err := c.Submit(x); err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ type waitingCaller struct {
 
 // submitAndWait submits x, calls Wait on a new goroutine, and returns as soon as that
 // goroutine waits.
-func submitAndWait(t *testing.T, c *conn.Conn, x *conn.Transfer) *waitingCaller {
+func submitAndWait(t *testing.T, c *Conn, x *conn.Transfer) *waitingCaller {
 	t.Helper()
 	require.NoError(t, c.Submit(x))
 	s := &waitingCaller{x, make(chan error, 1)}
@@ -80,7 +80,7 @@ func (s *waitingCaller) requireSentAway(t *testing.T) {
 }
 
 // waitUntilClosed waits until the connection is closed.
-func waitUntilClosed(c *conn.Conn) {
+func waitUntilClosed(c *Conn) {
 	for c.Err() == nil {
 		time.Sleep(time.Millisecond)
 	}

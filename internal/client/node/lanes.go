@@ -46,7 +46,7 @@ func (l Lane) small() Lane {
 }
 
 // first returns the first connection of a lane if it accepts new requests, and otherwise nil. It takes no lock.
-func (p *Pool) first(l Lane) *conn.Conn {
+func (p *Pool) first(l Lane) *Conn {
 	if c := p.shared[l*maxShared].conn.Load(); c != nil && c.Accepts() {
 		return c
 	}
@@ -55,10 +55,10 @@ func (p *Pool) first(l Lane) *conn.Conn {
 
 // takeOver moves the idle connection of another lane to l, if l has none. So a program needs several connections only if
 // its calls overlap. It returns the first connection of l, or nil. The caller must hold p.mu.
-func (p *Pool) takeOver(l Lane) *conn.Conn {
+func (p *Pool) takeOver(l Lane) *Conn {
 	s := &p.shared[l*maxShared]
 	for other := Lane(0); other < LargeWriteLane && l < LargeWriteLane && s.isVacant() && !p.closed; other++ {
-		if c := p.first(other); c != nil && (l == ReadLane || !c.NotMaster) && p.isTrusted(c, s) && c.Reassign(uint8(l)) {
+		if c := p.first(other); c != nil && (l == ReadLane || !c.Server.notMaster) && p.isTrusted(c, s) && c.Reassign(uint8(l)) {
 			p.shared[other*maxShared].conn.Store(nil)
 			p.putShared(s, c)
 		}
@@ -68,7 +68,7 @@ func (p *Pool) takeOver(l Lane) *conn.Conn {
 
 // isTrusted reports whether c may replace the connection of s. If that one has gone silent, a gateway may have dropped all
 // connections that were idle meanwhile.
-func (p *Pool) isTrusted(c *conn.Conn, s *sharedConn) bool {
+func (p *Pool) isTrusted(c *Conn, s *sharedConn) bool {
 	if old := s.conn.Load(); old != nil && old.Err() == conn.ErrSilent {
 		c.Expire(p.opts.ReadTimeout)
 	}
@@ -105,7 +105,7 @@ func (p *Pool) HasManyLargeWrites() bool {
 }
 
 // anyOpen returns an open connection and its lane, or nil. It prefers the kind of l, and then the lanes for writes.
-func (p *Pool) anyOpen(l Lane) (*conn.Conn, Lane) {
+func (p *Pool) anyOpen(l Lane) (*Conn, Lane) {
 	for _, other := range []Lane{l.small(), MixedLane, ValueWriteLane, ShortWriteLane, ReadLane} {
 		if c := p.first(other); c != nil {
 			return c, other

@@ -43,7 +43,7 @@ type monitor struct {
 	lateReplies  []lateReply
 	quiet        bool        // blocked calls wait for a sign of life from the node
 	blockedCheck *time.Timer // see watchBlockedLocked; nil unless calls have blocked recently
-	probeConn    *conn.Conn  // connection for the next probe; nil while a probe uses it
+	probeConn    *Conn       // connection for the next probe; nil while a probe uses it
 
 	// Only the goroutine of watch uses these fields.
 	probeResult chan error  // receives the result of the current probe; nil if no probe is running
@@ -61,7 +61,7 @@ func (m *monitor) noteDemand() { m.lastWanted.Store(time.Now().UnixNano()) }
 
 func (m *monitor) inDemand() bool {
 	return time.Since(time.Unix(0, m.lastWanted.Load())) < probedAfterUse || m.pool.hasBlockedCalls() ||
-		m.pool.shared.some((*conn.Conn).HasWaitingCallers)
+		m.pool.shared.some((*Conn).HasWaitingCallers)
 }
 
 // stopLocked is called when the pool closes. The caller must hold Pool.mu.
@@ -194,8 +194,8 @@ func (m *monitor) noteFailure(cause error) {
 // worker does every second. If so, the node is not Down, even if new connections fail. The caller must hold Pool.mu.
 func (m *monitor) hasWorkingConn() bool {
 	recently := time.Now().Add(-2 * time.Second)
-	return m.pool.shared.some((*conn.Conn).Usable) ||
-		slices.ContainsFunc(m.pool.allConns(), func(c *conn.Conn) bool { return c.Usable() && c.HeardSince(recently) })
+	return m.pool.shared.some((*Conn).Usable) ||
+		slices.ContainsFunc(m.pool.allConns(), func(c *Conn) bool { return c.Usable() && c.HeardSince(recently) })
 }
 
 // noteSignOfLife records that an unavailable node has sent data or accepted a connection.

@@ -3,8 +3,6 @@ package node
 import (
 	"slices"
 	"time"
-
-	"github.com/slotmesh/slotmesh/internal/client/conn"
 )
 
 // checkBlockedEvery is how long a node with blocked calls may be silent before it is probed. The reply to a call such
@@ -21,7 +19,7 @@ func (m *monitor) watchBlockedLocked() {
 	m.blockedCheck = time.AfterFunc(checkBlockedEvery, func() {
 		m.pool.mu.Lock()
 		defer m.pool.mu.Unlock()
-		if !slices.ContainsFunc(m.pool.allConns(), func(c *conn.Conn) bool { return c.HeardSince(since) }) {
+		if !slices.ContainsFunc(m.pool.allConns(), func(c *Conn) bool { return c.HeardSince(since) }) {
 			m.probeForBlockedLocked()
 		}
 		m.blockedCheck = nil

@@ -73,7 +73,7 @@ func (m *monitor) probe(n int) error {
 			return nil
 		case <-suspect:
 			switch suspect = nil; {
-			case m.pool.shared.some(func(c *conn.Conn) bool { return c.HeardSince(m.silence.since) }):
+			case m.pool.shared.some(func(c *Conn) bool { return c.HeardSince(m.silence.since) }):
 				return nil
 			case m.somethingIsLate():
 				m.setHealth(Suspect, nil)
@@ -138,7 +138,7 @@ func (m *monitor) probeTimeout(n int) time.Duration {
 }
 
 // takeProbeConn returns the connection for probes. The caller then owns this connection.
-func (m *monitor) takeProbeConn(ctx context.Context) (*conn.Conn, error) {
+func (m *monitor) takeProbeConn(ctx context.Context) (*Conn, error) {
 	m.pool.mu.Lock()
 	c := m.probeConn
 	m.probeConn = nil
@@ -150,10 +150,10 @@ func (m *monitor) takeProbeConn(ctx context.Context) (*conn.Conn, error) {
 }
 
 // keepProbeConn keeps the connection for the next probe, if it can still be used.
-func (m *monitor) keepProbeConn(c *conn.Conn, usable bool) {
+func (m *monitor) keepProbeConn(c *Conn, usable bool) {
 	m.pool.mu.Lock()
 	defer m.pool.mu.Unlock()
-	if !usable || m.probeConn != nil || m.pool.closed || c.Generation != m.pool.generation {
+	if !usable || m.probeConn != nil || m.pool.closed || c.generation != m.pool.generation {
 		c.Abort(conn.ErrClosed)
 		return
 	}

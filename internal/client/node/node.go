@@ -23,7 +23,7 @@ type Node struct {
 	Retries *RetryBudget
 	breaker *CircuitBreaker // nil if the node has no breaker
 
-	RunID           atomic.Pointer[string] // Conn.RunID of the connection that a scan has used last
+	RunID           atomic.Pointer[string] // Server.RunID of the connection that a scan has used last
 	onReadOnlyReply func()
 
 	served     atomic.Bool            // true once the node has appeared in a slot map with this role

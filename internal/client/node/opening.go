@@ -3,8 +3,6 @@ package node
 import (
 	"context"
 	"time"
-
-	"github.com/slotmesh/slotmesh/internal/client/conn"
 )
 
 // An Opening represents a connection that is being opened. Callers wait for the connection
@@ -14,11 +12,11 @@ type Opening struct {
 	start       time.Time
 	done        chan struct{}
 	slow        <-chan struct{} // closed after maxLaneWait; only for a shared connection
-	conn        *conn.Conn      // the fields `conn` and `err` are set before the channel `done` is closed
+	conn        *Conn           // the fields `conn` and `err` are set before the channel `done` is closed
 	err         error
-	nodeAnswers bool             // true if the node has answered a probe, which shows that only this dial is slow; guarded by Pool.mu
-	onLeave     func(*conn.Conn) // called when the caller that wants to borrow the connection gives up; nil for a shared connection
-	left        bool             // the caller that wanted to borrow the connection has given up; guarded by Pool.mu
+	nodeAnswers bool        // true if the node has answered a probe, which shows that only this dial is slow; guarded by Pool.mu
+	onLeave     func(*Conn) // called when the caller that wants to borrow the connection gives up; nil for a shared connection
+	left        bool        // the caller that wanted to borrow the connection has given up; guarded by Pool.mu
 }
 
 func (p *Pool) newOpening() *Opening {
@@ -32,7 +30,7 @@ func (p *Pool) failedOpening(err error) *Opening {
 	return o
 }
 
-func (o *Opening) deliver(c *conn.Conn, err error) {
+func (o *Opening) deliver(c *Conn, err error) {
 	o.conn, o.err = c, err
 	close(o.done)
 }
@@ -42,7 +40,7 @@ func (o *Opening) deliver(c *conn.Conn, err error) {
 //
 // The possible errors are ctx.Err(), conn.ErrClosed, ErrPoolTimeout, ErrTooManyBlocked, *UnavailableError and
 // *ConnectError.
-func (o *Opening) Wait(ctx context.Context) (*conn.Conn, error) {
+func (o *Opening) Wait(ctx context.Context) (*Conn, error) {
 	select {
 	case <-o.done:
 		return o.conn, o.err

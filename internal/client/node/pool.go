@@ -34,15 +34,15 @@ type Pool struct {
 
 	mu            sync.Mutex
 	closed        bool
-	idle          []*conn.Conn           // connections that can be borrowed; the most recently used connection is last
-	trimmer       *time.Timer            // calls trimIdle; nil unless there have been more than maxIdle idle connections
-	borrowed      map[*conn.Conn]permits // for each borrowed connection, the semaphore from which it took a permit
-	retired       []*conn.Conn           // connections that accept no new requests and close after their last reply
-	unclaimed     int                    // number of dials that are still running although the callers that wanted to borrow the connections have given up
-	renewing      bool                   // true while a goroutine is authenticating the connections with new credentials
-	renewAgain    bool                   // true if the goroutine that renews the credentials must start over, because they may have changed again
-	login         conn.Login             // the credentials that the last renewal of the authentication has read
-	loginRenewals uint64                 // value of the field `renewals` just before `login` was fetched
+	idle          []*Conn           // connections that can be borrowed; the most recently used connection is last
+	trimmer       *time.Timer       // calls trimIdle; nil unless there have been more than maxIdle idle connections
+	borrowed      map[*Conn]permits // for each borrowed connection, the semaphore from which it took a permit
+	retired       []*Conn           // connections that accept no new requests and close after their last reply
+	unclaimed     int               // number of dials that are still running although the callers that wanted to borrow the connections have given up
+	renewing      bool              // true while a goroutine is authenticating the connections with new credentials
+	renewAgain    bool              // true if the goroutine that renews the credentials must start over, because they may have changed again
+	login         conn.Login        // the credentials that the last renewal of the authentication has read
+	loginRenewals uint64            // value of the field `renewals` just before `login` was fetched
 	goroutines    sync.WaitGroup
 
 	reconnectedAt time.Time // last time that Reconnect had an effect
@@ -85,7 +85,7 @@ func NewPool(opts PoolOptions) *Pool {
 	limit := func(n int) permits { return make(permits, cmp.Or(n, math.MaxInt)) }
 	p := &Pool{
 		opts: opts, permits: limit(cmp.Or(opts.MaxBorrowed, 1000)), blockPermits: limit(opts.MaxBlocked), watchPermits: limit(opts.MaxWatching),
-		borrowed: make(map[*conn.Conn]permits), anyConnectTime: new(ConnectTime),
+		borrowed: make(map[*Conn]permits), anyConnectTime: new(ConnectTime),
 	}
 	p.monitor.pool, p.monitor.signsOfLife, p.monitor.hurry = p, make(chan struct{}, 1), make(chan struct{}, 1)
 	p.ctx, p.cancel = context.WithCancel(context.Background())
@@ -93,7 +93,7 @@ func NewPool(opts PoolOptions) *Pool {
 }
 
 // allConns returns all connections. The caller must hold p.mu.
-func (p *Pool) allConns() []*conn.Conn {
+func (p *Pool) allConns() []*Conn {
 	all := slices.Concat(p.idle, p.retired)
 	for c := range p.borrowed {
 		all = append(all, c)

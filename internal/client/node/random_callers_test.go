@@ -123,9 +123,9 @@ func (m *model) checkPermits() {
 func (m *model) checkUsable() {
 	m.node.endFaults()
 	m.checkUp()
-	for _, get := range []func(context.Context) (*conn.Conn, error){
-		func(ctx context.Context) (*conn.Conn, error) { return getShared(ctx, m.p) },
-		func(ctx context.Context) (*conn.Conn, error) { return getBorrowed(ctx, m.p) },
+	for _, get := range []func(context.Context) (*Conn, error){
+		func(ctx context.Context) (*Conn, error) { return getShared(ctx, m.p) },
+		func(ctx context.Context) (*Conn, error) { return getBorrowed(ctx, m.p) },
 	} {
 		c, err := get(m.t.Context())
 		require.NoError(m.t, err)
@@ -268,7 +268,7 @@ func (c *caller) checkNoConn(ctx context.Context, err error) {
 
 // exchange sends some requests and checks the result. It returns false if the requests must be
 // sent over another connection.
-func (c *caller) exchange(ctx context.Context, link *conn.Conn, repeatable bool) bool {
+func (c *caller) exchange(ctx context.Context, link *Conn, repeatable bool) bool {
 	x, a := c.make()
 	x.Repeatable = repeatable
 	x.AnyNode = repeatable && c.r.IntN(4) == 0

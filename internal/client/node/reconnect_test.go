@@ -59,8 +59,8 @@ func TestReconnectIsLimited(t *testing.T) {
 // Reconnect must also replace a connection that is still being opened, because that dial may use the node's old IP
 // address.
 func TestReconnectReplacesConnectionBeingOpened(t *testing.T) {
-	for name, get := range map[string]func(context.Context, *Pool) (*conn.Conn, error){
-		"shared":   func(ctx context.Context, p *Pool) (*conn.Conn, error) { return getShared(ctx, p) },
+	for name, get := range map[string]func(context.Context, *Pool) (*Conn, error){
+		"shared":   func(ctx context.Context, p *Pool) (*Conn, error) { return getShared(ctx, p) },
 		"borrowed": getBorrowed,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -68,7 +68,7 @@ func TestReconnectReplacesConnectionBeingOpened(t *testing.T) {
 				n, p := newFakeNode(t, PoolOptions{})
 				old := make(chan struct{})
 				n.setDial(func(context.Context) (net.Conn, error) { <-old; return n.accept(), nil })
-				got := make(chan *conn.Conn, 1)
+				got := make(chan *Conn, 1)
 				go func() {
 					c, _ := get(t.Context(), p)
 					got <- c

@@ -12,7 +12,7 @@ import (
 
 // A sharedConn is one of the connections that all callers share. Pool.mu guards all fields but the first.
 type sharedConn struct {
-	conn    atomic.Pointer[conn.Conn]
+	conn    atomic.Pointer[Conn]
 	opening *Opening // the new connection while it is being opened, otherwise nil
 	refused *Opening // the last attempt, if it has failed although another connection was open
 	retryAt time.Time
@@ -27,7 +27,7 @@ func (s *sharedConn) isVacant() bool {
 type sharedConns [lanes * maxShared]sharedConn
 
 // some reports whether f is true for one of the connections. It takes no lock.
-func (all *sharedConns) some(f func(*conn.Conn) bool) bool {
+func (all *sharedConns) some(f func(*Conn) bool) bool {
 	for i := range all {
 		if c := all[i].conn.Load(); c != nil && f(c) {
 			return true
@@ -67,7 +67,7 @@ const (
 // Shared returns a shared connection of a lane, or an Opening to pass to AwaitShared.
 //
 // It takes the lane's first connection that is not stalled, or else the last one. Huge replies take the least busy one.
-func (p *Pool) Shared(l Lane) (*conn.Conn, *Opening) {
+func (p *Pool) Shared(l Lane) (*Conn, *Opening) {
 	c, o := p.chooseShared(l)
 	if c != nil && c.ClaimSuccession() {
 		p.openSuccessor(l, c)
@@ -75,7 +75,7 @@ func (p *Pool) Shared(l Lane) (*conn.Conn, *Opening) {
 	return c, o
 }
 
-func (p *Pool) chooseShared(l Lane) (*conn.Conn, *Opening) {
+func (p *Pool) chooseShared(l Lane) (*Conn, *Opening) {
 	if c := p.first(l); c != nil && !l.IsHuge() {
 		return c, nil
 	}
@@ -84,7 +84,7 @@ func (p *Pool) chooseShared(l Lane) (*conn.Conn, *Opening) {
 	if err := p.monitor.unavailable.Load(); err != nil {
 		return nil, p.failedOpening(err)
 	}
-	var best *conn.Conn
+	var best *Conn
 	for i := range Lane(maxShared) {
 		s := &p.shared[l*maxShared+i]
 		c := s.conn.Load()
@@ -110,7 +110,7 @@ func (p *Pool) chooseShared(l Lane) (*conn.Conn, *Opening) {
 //
 // After maxLaneWait, or a quarter of the time that is left in ctx, it also takes a connection that is idle, or that has
 // small requests of the same kind. Kinds mix only if the node refuses a further connection.
-func (p *Pool) AwaitShared(ctx context.Context, l Lane, o *Opening) (*conn.Conn, Lane, error) {
+func (p *Pool) AwaitShared(ctx context.Context, l Lane, o *Opening) (*Conn, Lane, error) {
 	var look <-chan time.Time
 	if deadline, ok := ctx.Deadline(); ok {
 		look = time.After(time.Until(deadline) / 4)
@@ -193,7 +193,7 @@ func (p *Pool) overtime() time.Duration {
 
 // openSuccessor replaces a connection of the lane l in the background. The old one serves until the attempt has ended, because
 // all callers of the lane would have to wait otherwise.
-func (p *Pool) openSuccessor(l Lane, old *conn.Conn) {
+func (p *Pool) openSuccessor(l Lane, old *Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
@@ -222,7 +222,7 @@ func (p *Pool) openSuccessor(l Lane, old *conn.Conn) {
 
 // placeFor returns where to keep a new connection for s. If s has taken over another lane's connection meanwhile, the new
 // one replaces that. The caller must hold p.mu.
-func (p *Pool) placeFor(l Lane, s *sharedConn, c *conn.Conn) *sharedConn {
+func (p *Pool) placeFor(l Lane, s *sharedConn, c *Conn) *sharedConn {
 	for other := Lane(0); other < LargeWriteLane && l < LargeWriteLane && !s.isVacant(); other++ {
 		if vacant := &p.shared[other*maxShared]; vacant.isVacant() && c.Reassign(uint8(other)) {
 			return vacant
@@ -233,7 +233,7 @@ func (p *Pool) placeFor(l Lane, s *sharedConn, c *conn.Conn) *sharedConn {
 
 // putShared stores c in s. If s already has a usable connection, putShared closes c. The caller
 // must hold p.mu.
-func (p *Pool) putShared(s *sharedConn, c *conn.Conn) {
+func (p *Pool) putShared(s *sharedConn, c *Conn) {
 	old := s.conn.Load()
 	if p.closed || old != nil && !old.Closing() {
 		c.Abort(conn.ErrClosed)

@@ -18,7 +18,7 @@ func TestWriteDoesNotTakeOverAConnectionThatServesOnlyReads(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			_, p := newFakeNode(t, PoolOptions{})
 			ofReads := mustShare(t, p)
-			ofReads.NotMaster = notMaster
+			ofReads.Server.notMaster = notMaster
 			ofWrites, _ := p.Shared(ShortWriteLane)
 			require.Equal(t, !notMaster, ofWrites == ofReads)
 		})
@@ -30,7 +30,7 @@ func TestManyCallersShareOneDial(t *testing.T) {
 		n, p := newFakeNode(t, PoolOptions{})
 		slow := make(chan struct{})
 		n.setDial(func(context.Context) (net.Conn, error) { <-slow; return n.accept(), nil })
-		conns := make(chan *conn.Conn, 100)
+		conns := make(chan *Conn, 100)
 		for range cap(conns) {
 			go func() {
 				c, err := getShared(t.Context(), p)

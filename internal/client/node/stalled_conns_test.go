@@ -23,7 +23,7 @@ func (s silence) serve(c *conntest.Peer) {
 
 // newStalledPool returns a pool whose first shared connection is stalled. It stalls the connection by sending the
 // given exchange, which the node does not answer.
-func newStalledPool(t *testing.T, opts PoolOptions, by *conn.Transfer) (*fakeNode, *Pool, *conn.Conn, *waitingCaller, silence) {
+func newStalledPool(t *testing.T, opts PoolOptions, by *conn.Transfer) (*fakeNode, *Pool, *Conn, *waitingCaller, silence) {
 	t.Helper()
 	n, p := newFakeNode(t, opts)
 	over := make(silence)
@@ -85,7 +85,7 @@ func TestLastSharedConnectionIsUsedIfAllAreStalled(t *testing.T) {
 				c.Reply(bulk(args[len(args)-1]))
 			}
 		})
-		var all []*conn.Conn
+		var all []*Conn
 		var waiting []*waitingCaller
 		for range maxShared {
 			c := mustShare(t, p)
@@ -108,7 +108,7 @@ func TestLastSharedConnectionIsUsedIfAllAreStalled(t *testing.T) {
 // is reported as Up. By then the pool must know which connection to avoid.
 func TestRecoveredNodeDoesNotOfferItsSilentConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var dropped *conn.Conn
+		var dropped *Conn
 		accepts := make(chan bool, 1)
 		opts := PoolOptions{ReadTimeout: time.Minute, SuspectAfter: 300 * time.Millisecond, OnChange: func(c HealthChange) {
 			if c.To == Up {

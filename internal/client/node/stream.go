@@ -70,7 +70,7 @@ type lentConn struct {
 
 // takeBack closes c, but leaves the underlying network connection open for the caller of OpenStream. Closing c loses
 // no buffered data, because the node has sent nothing since the handshake.
-func (l *lentConn) takeBack(c *conn.Conn) error {
+func (l *lentConn) takeBack(c *Conn) error {
 	l.returned.Store(true)
 	if err := l.Conn.SetReadDeadline(time.Unix(1, 0)); err != nil { // interrupts the Read that c has started
 		return err

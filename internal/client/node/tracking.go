@@ -33,7 +33,7 @@ func (p *Pool) RefusesTracking() bool {
 }
 
 // connectInLane opens a shared connection for l.
-func (p *Pool) connectInLane(l Lane) (*conn.Conn, error) {
+func (p *Pool) connectInLane(l Lane) (*Conn, error) {
 	opts := conn.Options{Lane: uint8(l), OnLate: p.monitor.noteLateReply, Overtime: p.overtime()}
 	if l < TrackedLane {
 		return p.connect(p.ctx, opts)
@@ -43,7 +43,7 @@ func (p *Pool) connectInLane(l Lane) (*conn.Conn, error) {
 	c, err := p.connect(p.ctx, opts)
 	if err == nil {
 		p.untrackedUntil.Store(nil)
-		p.goroutines.Go(func() { tracker.KeepConfirmed(p.ctx, c) })
+		p.goroutines.Go(func() { tracker.KeepConfirmed(p.ctx, c.Conn) })
 	} else if refusal, ok := errors.AsType[*HandshakeError](err); ok && refusal.forbidsTracking() {
 		p.untrackedUntil.Store(new(time.Now().Add(retryTracking)))
 		tracker.Refused(refusal)
@@ -62,7 +62,7 @@ func (e *HandshakeError) forbidsTracking() bool {
 // It also sends PTTL with an empty key, to test whether the ACL user may run this command. The cache needs PTTL. The
 // test works even on a node that does not serve the empty key, because a node checks the permission for a command
 // before it looks at the key.
-func startTracking(ctx context.Context, c *conn.Conn, protocol resp.Protocol) error {
+func startTracking(ctx context.Context, c *Conn, protocol resp.Protocol) error {
 	if protocol != resp.RESP3 {
 		return &HandshakeError{Step: trackingStep, Answer: "invalidations need RESP3, but the node has refused HELLO 3"}
 	}

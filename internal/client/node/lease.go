@@ -1,0 +1,123 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// ErrDemoted ends the calls for a master when the Sentinels name another one.
+var ErrDemoted = errors.New("the Sentinels have made another server the master")
+
+// A Use says which kind of connection a Lease needs.
+type Use uint8
+
+const (
+	Shared    Use = iota // a connection of Lease.Lane
+	Exclusive            // a connection of its own
+	Blocking             // the same, for a command that may block
+	Watching             // the same, for WATCH
+	Querying             // the same, for a query of the client itself
+	Pinned               // Lease.Conn, which another Lease has acquired and will release
+)
+
+// A Lease is the one way in which requests get a connection to a node. It hands out no connection to a server that must not
+// get them. Set the first fields, call Try, and then Await if there is no connection yet.
+type Lease struct {
+	Node   *Node
+	Use    Use
+	Lane   Lane
+	Writes bool // some request may change data
+
+	Conn     *Conn // nil until a connection is acquired, and after Release
+	ConnLane Lane  // lane of a shared Conn; it differs from Lane if that has no connection
+
+	Openings   int           // number of new connections that Await has waited for
+	Connecting time.Duration // how long it has waited for them
+	Confirming time.Duration // the part of that time which went to the Sentinels
+
+	opening *Opening
+}
+
+// Try acquires a connection if one is open, and otherwise begins to open one. It never waits.
+func (l *Lease) Try() error {
+	for {
+		if l.choose(); l.Conn == nil {
+			return nil
+		}
+		err := l.checkRole()
+		if mayBeOutdated := err == ErrNotMaster && l.Openings == 0; !mayBeOutdated {
+			return err
+		}
+	}
+}
+
+func (l *Lease) choose() {
+	switch p := l.Node.Pool; l.Use {
+	case Shared:
+		l.Conn, l.opening = p.Shared(l.Lane)
+		l.ConnLane = l.Lane
+	case Exclusive:
+		l.Conn, l.opening = p.Borrow()
+	case Blocking:
+		l.Conn, l.opening = p.BorrowToBlock()
+	case Watching:
+		l.Conn, l.opening = p.BorrowToWatch()
+	case Querying:
+		l.Conn, l.opening = p.BorrowInBackground()
+	}
+}
+
+// Await waits until the Lease has a connection. Opening.Wait lists most of its errors.
+func (l *Lease) Await(ctx context.Context) (err error) {
+	for l.Conn == nil && err == nil {
+		err = l.awaitOpening(ctx)
+		if err == nil {
+			err = l.checkRole()
+		} else if l.Lane >= TrackedLane && l.Node.Pool.RefusesTracking() {
+			l.Lane = ReadLane
+			err = l.Try()
+		}
+	}
+	return err
+}
+
+func (l *Lease) awaitOpening(ctx context.Context) (err error) {
+	since, confirmed := time.Now(), l.Node.Confirming.Total()
+	if l.Use == Shared {
+		l.Conn, l.ConnLane, err = l.Node.Pool.AwaitShared(ctx, l.Lane, l.opening)
+	} else {
+		l.Conn, err = l.opening.Wait(ctx)
+	}
+	l.opening = nil
+	l.Openings++
+	l.Confirming += l.Node.Confirming.Total() - confirmed
+	l.Connecting += time.Since(since)
+	return err
+}
+
+// checkRole releases the connection if its server must not get the requests.
+func (l *Lease) checkRole() error {
+	switch {
+	case l.Node.Demoted.Load() && l.Use != Querying:
+		l.Release()
+		return ErrDemoted
+	case l.Conn.Server.notMaster && l.Writes:
+		l.Conn.Retire() // the role may have changed since the handshake
+		l.Release()
+		return ErrNotMaster
+	default:
+		return nil
+	}
+}
+
+// Release gives the connection back, or stops waiting for it.
+func (l *Lease) Release() {
+	if l.opening != nil {
+		l.opening.Leave()
+	}
+	if l.Conn != nil && l.Use != Shared && l.Use != Pinned {
+		l.Node.Pool.GiveBack(l.Conn)
+	}
+	l.Conn, l.opening = nil, nil
+}

@@ -1,0 +1,214 @@
+package routing
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/slotmesh/slotmesh/internal/client/conn"
+	"github.com/slotmesh/slotmesh/internal/client/lifetime"
+	"github.com/slotmesh/slotmesh/internal/client/node"
+	"github.com/slotmesh/slotmesh/internal/client/scripts"
+	"github.com/slotmesh/slotmesh/internal/shared/resp"
+)
+
+// A preamble is what goes ahead of the requests of an exchange, depending on the server to which its connection leads: the
+// code that they call, and INFO if they need the server's run ID. Most exchanges have none, so the methods accept nil,
+// except those that are called for one op.
+type preamble struct {
+	identifies bool // the requests need the run ID of their server, as the pages of a scan at a plain server do
+	restarted  bool // one of these scans has had to start again
+	sentInfo   bool
+
+	callers []*Op      // the ops whose scripts may have to be loaded
+	written [][]byte   // the requests for code that the transfer already has
+	asked   *node.Conn // the last connection that was asked for its scripts
+
+	// The clock is read only once for each connection. If the trust in a script ended between two looks, the script would
+	// be loaded without the question of the method ask.
+	judged   *node.Conn
+	judgedAt time.Time
+}
+
+// with returns a preamble that also has what op needs.
+func (p *preamble) with(op *Op) *preamble {
+	identifies := op.rare != nil && op.rare.identifies
+	hasCode := op.retry != nil && len(op.retry.load)+len(op.retry.scripts) > 0
+	if p == nil && (identifies || hasCode) {
+		p = new(preamble)
+	}
+	if identifies {
+		p.identifies, p.restarted = true, p.restarted || op.rare.restarted
+	}
+	if hasCode {
+		p.callers = append(p.callers, op)
+	}
+	return p
+}
+
+// needsSameServer reports whether the requests should reach the server of their scan's last page. A pipeline that writes
+// should not share the fate of reads for that, until its scan has had to start again: it might otherwise never end.
+func (p *preamble) needsSameServer(writes bool) bool {
+	return p != nil && p.identifies && (!writes || p.restarted)
+}
+
+// dependsOn reports whether the requests must be encoded again, now that their connection is known.
+func (p *preamble) dependsOn(c *node.Conn) bool {
+	return p != nil && (p.asked != nil || p.lacksScripts(c) || p.lacksRunID(c))
+}
+
+var infoRequest = []byte("*2\r\n$4\r\ninfo\r\n$6\r\nserver\r\n")
+
+func (p *preamble) lacksRunID(c *node.Conn) bool {
+	return p.identifies && c != nil && c.Server.RunID.Load() == nil
+}
+
+// begin writes what goes ahead of all requests. c is nil while the connection is unknown.
+func (p *preamble) begin(c *node.Conn, x *conn.Transfer) {
+	if p == nil {
+		return
+	}
+	p.written, p.sentInfo = nil, p.lacksRunID(c)
+	if p.sentInfo {
+		writeRaw(x, infoRequest)
+	}
+}
+
+// writeCode writes the requests that load the code of op. While the connection is unknown, it leaves out the scripts.
+func (p *preamble) writeCode(c *node.Conn, x *conn.Transfer, op *Op) {
+	if op.retry == nil {
+		return
+	}
+	requests := slices.Clip(op.retry.load)
+	for _, s := range op.retry.scripts {
+		if c != nil && p.needsScript(c, op, s) {
+			requests = append(requests, s.Request)
+		}
+	}
+	for _, request := range requests {
+		if !slices.ContainsFunc(p.written, func(w []byte) bool { return &w[0] == &request[0] }) {
+			writeRaw(x, request)
+			p.written = append(p.written, request)
+		}
+	}
+}
+
+// noteOwnReplies is called if x has at least one reply.
+func (p *preamble) noteOwnReplies(c *node.Conn, x *conn.Transfer) {
+	if p != nil && p.sentInfo {
+		noteInfo(&c.Server, x.Reply(0))
+	}
+}
+
+// noteInfo stores what the reply to infoRequest says. A refusal for good counts as an empty reply.
+func noteInfo(server *node.Server, reply []byte) {
+	if isErrorReply(reply) && isTemporary(parseReply(strings.TrimSpace(string(reply[1:]))).fault) {
+		return
+	}
+	id := node.Identity{MajorVersion: 6} // the first with ACLs, and so with a reason not to tell
+	id.ReadInfo(string(reply))
+	server.RunID.Store(&id.RunID)
+	server.MajorVersion.CompareAndSwap(0, id.MajorVersion)
+}
+
+// noteReply notes which server has answered op with reply n of e, and whether that server had its scripts.
+func (p *preamble) noteReply(e *exchange, op *Op, n int) {
+	if op.retry == nil {
+		return
+	}
+	server := &e.Conn.Server
+	if p.identifies {
+		op.retry.runID = server.RunID.Load()
+		e.Node.RunID.Store(op.retry.runID)
+	}
+	if !op.res.executed {
+		return
+	}
+	for _, s := range op.retry.scripts {
+		if bytes.Contains(e.wire.Reply(n), []byte("-NOSCRIPT ")) {
+			server.Scripts.Delete(s.SHA)
+		} else if op.mayLeaveOut(server, s) && p.needsScript(e.Conn, op, s) {
+			server.Scripts.Store(s.SHA, time.Now())
+		}
+	}
+}
+
+// A server hashes the source at each SCRIPT LOAD. Above longScript bytes, that takes longer than a simple EVALSHA. Before
+// Redis 7 it also replicates the source. Where a load is that costly, the client trusts for a short time that the node
+// keeps the script.
+const (
+	longScript = 1 << 10
+	trustTime  = 100 * time.Millisecond
+)
+
+// mayLeaveOut reports whether loading s costs too much to do it ahead of each op. A transaction gets even a long script,
+// because its other commands would run without it.
+func (op *Op) mayLeaveOut(server *node.Server, s scripts.Script) bool {
+	return server.MajorVersion.Load() < 7 || len(s.Request) > longScript && len(op.Tx) == 0
+}
+
+// needsScript reports whether s must be sent on c, ahead of op.
+func (p *preamble) needsScript(c *node.Conn, op *Op, s scripts.Script) bool {
+	if p.judged != c {
+		p.judged, p.judgedAt = c, time.Now()
+	}
+	ran, ok := c.Server.Scripts.Load(s.SHA)
+	return !ok || !op.mayLeaveOut(&c.Server, s) || p.judgedAt.Sub(ran.(time.Time)) >= trustTime
+}
+
+// lacksScripts reports whether some scripts must be sent ahead of the requests on c.
+func (p *preamble) lacksScripts(c *node.Conn) bool {
+	for _, op := range p.callers {
+		for _, s := range op.retry.scripts {
+			if p.needsScript(c, op, s) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// mustAsk reports whether loading the scripts could do harm. On Kvrocks, which claims to be Redis 4, each load makes the open
+// WATCH of all clients fail. With RESP2, the version is unknown until the method ask has run.
+func (p *preamble) mustAsk(c *node.Conn) bool {
+	return p != nil && p.asked != c && c.Server.MajorVersion.Load() < 6 && p.lacksScripts(c)
+}
+
+// ask notes which of the scripts the server has. If it gets no reply, they are loaded. If ctx ends, it releases l.
+func (p *preamble) ask(ctx context.Context, l *node.Lease) error {
+	server, x := &l.Conn.Server, &conn.Transfer{Shared: l.Use == node.Shared, Lane: uint8(l.ConnLane)}
+	p.asked = l.Conn
+	var asked []string
+	for _, op := range p.callers {
+		for _, script := range op.retry.scripts { // also those that are trusted, which spares a question soon after
+			if !slices.Contains(asked, script.SHA) {
+				request, _ := resp.AppendRequest(nil, []any{"script", "exists", script.SHA})
+				writeRaw(x, request)
+				asked = append(asked, script.SHA)
+			}
+		}
+	}
+	identifies := server.MajorVersion.Load() == 0
+	if identifies {
+		writeRaw(x, infoRequest)
+	}
+	if l.Conn.Do(ctx, x) == nil {
+		for i, sha := range asked {
+			if string(x.Reply(i)) == "*1\r\n:1\r\n" {
+				server.Scripts.Store(sha, time.Now())
+			} else {
+				server.Scripts.Delete(sha)
+			}
+		}
+		if identifies {
+			noteInfo(server, x.Reply(len(asked)))
+		}
+	}
+	err := lifetime.ContextEnded(ctx)
+	if err != nil {
+		l.Release()
+	}
+	return err
+}
