@@ -22,7 +22,8 @@ const module = "github.com/slotmesh/slotmesh"
 //	.       the root package
 //	public  every package without "internal" in its path
 var mayImport = []struct{ packages, allowed string }{
-	{"hashtag", ""},
+	{"hashtag internal/client/plan internal/client/window", ""},
+	{"internal/client/conn", "internal/client/errtext internal/client/window internal/shared/resp"},
 	{"slotmap", "hashtag"},
 	{"internal/shared/...", "internal/shared/..."},
 

@@ -3,11 +3,16 @@ package routing
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/client/cache"
+	"github.com/slotmesh/slotmesh/internal/client/command"
+	"github.com/slotmesh/slotmesh/internal/client/conn"
+	"github.com/slotmesh/slotmesh/internal/client/node"
+	"github.com/slotmesh/slotmesh/internal/client/placement"
 )
 
 // CacheOptions configure the client-side cache. The zero value caches all keys, with the default limits.
@@ -167,4 +172,252 @@ func (rc *readCache) update(e *exchange) {
 			}
 		}
 	}
+}
+
+// open initializes the view v, which gives one call access to the cache. It returns false if the call must not
+// use the cache. For example, a call must fail if its context has ended, even if its reply is in the cache.
+func (rc *readCache) open(ctx context.Context, v *cache.View) bool {
+	return ctx != nil && !rc.router.life.Closing() && ctx.Err() == nil && v.Open(ctx, rc.store, rc.acceptsReplicas(ctx))
+}
+
+// acceptsReplicas reports whether a call may use cache entries that were read from a replica.
+func (rc *readCache) acceptsReplicas(ctx context.Context) bool {
+	from := rc.router.readFrom(ctx)
+	return from != ReadMaster && from != PreferMaster
+}
+
+// read answers cmd from the cache, or fetches the reply and caches it. If done is false, cmd was not
+// handled, and the caller must send it as usual.
+func (rc *readCache) read(ctx context.Context, cmd redis.Cmder) (err error, done bool) {
+	var view cache.View
+	args := cmd.Args()
+	info, known := command.LookupArgs(args)
+	if !known || !cache.Answers(info, args) || cmd.NoRetry() || !rc.open(ctx, &view) {
+		return nil, false
+	}
+	if info.Name == "mget" {
+		return rc.fetch(ctx, cmd, info, &view)
+	}
+	switch view.Peek(info, args) {
+	case cache.Hit:
+		if err = rc.router.decoder.Reply(cmd, view.Reply(), false); err == nil || err == redis.Nil {
+			rc.noteRead(CacheRead{Op: info.Name, Keys: 1, Hit: true, Age: view.Age()})
+			return err, true
+		}
+	case cache.Pass:
+		rc.noteRead(CacheRead{Op: info.Name, Keys: 1})
+	case cache.Fetch, cache.Wait:
+		return rc.fetch(ctx, cmd, info, &view)
+	}
+	return nil, false
+}
+
+// fetch handles a cache miss. It reads the reply from a node, or waits for another caller that is already reading the
+// same reply.
+//
+// If cmd is an MGET with keys in several slots, fetch does nothing and returns done == false. The caller then splits
+// the MGET by slot, and each part uses the cache separately.
+func (rc *readCache) fetch(ctx context.Context, cmd redis.Cmder, info *command.Info, view *cache.View) (err error, done bool) {
+	args := cmd.Args()
+	slot, err := command.KeySlot(args[1])
+	elsewhere := func(key any) bool {
+		other, err := command.KeySlot(key)
+		return err != nil || other != slot && rc.router.servers.Rules().Slots
+	}
+	if err != nil || info.Name == "mget" && slices.ContainsFunc(args[2:], elsewhere) {
+		return nil, false
+	}
+	c := rc.router.calls.get()
+	c.one[0] = request{cmd: cmd, slot: int32(slot), flags: opFlags(info.Flags)}
+	c.commands = commandRound{all: c.one[:1], decoder: &rc.router.decoder}
+	c.useCache(view, info.Name).AddCommand(info, args)
+	err = rc.run(ctx, c, &c.commands)
+	rc.router.calls.put(c)
+	return err, true
+}
+
+// runMany runs c.batch, answering as many requests as possible from the cache. It returns false if the batch
+// cannot use the cache, in which case the caller must run it as usual.
+func (rc *readCache) runMany(ctx context.Context, c *call) bool {
+	var view cache.View
+	if c.batch.Name() != "mget" || c.batch.flags&FromReplica == 0 || !rc.open(ctx, &view) {
+		return false
+	}
+	reads := c.useCache(&view, "mget")
+	for i := range c.batch.Len() {
+		var request []byte
+		if all, err := c.batch.Append(reads.encoded, i); err == nil {
+			request, reads.encoded = all[len(reads.encoded):], all
+		}
+		reads.AddEncoded(request)
+	}
+	_ = rc.run(ctx, c, &c.batch)
+	return true
+}
+
+// Only the first attempt of a request uses the cache. Retries and redirections, including ASK, use connections
+// without CLIENT TRACKING, so their replies are not cached.
+
+// cachedReads is the state of a call that uses the cache. Its field Reads, which comes from cache.Call, has one
+// element for each request of the call: Reads[i] belongs to request i.
+type cachedReads struct {
+	cache.Call
+	op             string
+	encoded        []byte // the requests of a batch, in the wire format
+	tracked, plain missRound
+	waiting        []int // indexes of requests whose replies another caller is already fetching
+}
+
+func (c *call) useCache(view *cache.View, op string) *cachedReads {
+	if c.cached == nil {
+		c.cached = new(cachedReads)
+		c.cached.tracked.fills = &c.cached.Call
+	}
+	c.cached.View, c.cached.op = *view, op
+	return c.cached
+}
+
+func (c *call) leaveCache() {
+	reads := c.cached
+	reads.encoded, reads.waiting = reads.encoded[:0], reads.waiting[:0]
+	if !reads.Close() || cap(reads.encoded) > keptRequest {
+		c.cached = nil
+	}
+}
+
+// A cachedRound is a round whose requests the cache can answer.
+type cachedRound interface {
+	round
+
+	// takeCached answers request i with a cached reply, and reports whether the request is complete. The cache owns the
+	// reply, so takeCached must copy any bytes that it keeps.
+	takeCached(reply []byte, i int) bool
+}
+
+func (b *batchRound) takeCached(reply []byte, i int) bool { return b.Take(i, reply, false) }
+
+func (cs *commandRound) takeCached(reply []byte, i int) bool { return cs.decode(i, reply, false) }
+
+// run is like Router.run, but sends only the requests that the cache cannot answer.
+func (rc *readCache) run(ctx context.Context, c *call, all cachedRound) error {
+	if err := rc.router.begin(ctx, c, all); err != nil {
+		c.leaveCache()
+		return err
+	}
+	defer rc.router.life.Leave()
+	return rc.router.complete(ctx, c, all, rc.send(ctx, c, all))
+}
+
+// send runs the first round of a call, and returns the ops of the failed requests.
+func (rc *readCache) send(ctx context.Context, c *call, all cachedRound) (failed []*Op) {
+	defer c.leaveCache()
+	reads := c.cached
+	reads.tracked.round, reads.plain.round = all, all
+	for i := range all.Len() {
+		rc.lookUp(c, all, i, true)
+	}
+	if failed = rc.sendMisses(ctx, c, nil); len(reads.waiting) == 0 {
+		return failed
+	}
+	c.times.endRound()
+	since, until := time.Now(), cache.WaitLimit(ctx)
+	for _, i := range reads.waiting {
+		reads.Await(ctx, &reads.Reads[i], until)
+	}
+	c.times.account.add(delay{cause: cause{what: forCacheFill}, took: time.Since(since)})
+	if err := rc.router.life.Ended(ctx); err != nil {
+		unsent := rc.router.newExchange(all, c, nil, err)
+		unsent.items = append(unsent.items, reads.waiting...)
+		return rc.router.finish(ctx, unsent, failed)
+	}
+	for _, i := range reads.waiting {
+		rc.lookUp(c, all, i, false)
+	}
+	return rc.sendMisses(ctx, c, failed)
+}
+
+// lookUp answers request i from the cache. After a miss, it adds the request to one of three lists:
+//   - c.cached.waiting, if another caller is already fetching the reply;
+//   - c.cached.tracked, if the reply should be cached;
+//   - c.cached.plain, in all other cases.
+func (rc *readCache) lookUp(c *call, all cachedRound, i int, mayWait bool) {
+	reads := c.cached
+	q := &reads.Reads[i]
+	reply, verdict := reads.Lookup(q, tracks(c.snap, all.route(i).slot))
+	event := CacheRead{Op: reads.op, Keys: q.Keys()}
+	switch {
+	case verdict == cache.Hit && all.takeCached(reply, i):
+		event.Hit, event.Age = true, q.Age
+	case verdict == cache.Wait && mayWait:
+		reads.waiting = append(reads.waiting, i)
+		return
+	case verdict == cache.Fetch:
+		reads.tracked.items = append(reads.tracked.items, i)
+	default:
+		reads.plain.items = append(reads.plain.items, i)
+	}
+	if verdict != cache.Skip {
+		rc.noteRead(event)
+	}
+}
+
+// tracks reports whether reads of the slot can be cached. It returns false if no shard serves the slot, or if a node
+// of the shard is known to reject CLIENT TRACKING.
+func tracks(s *placement.Snapshot, slot int) bool {
+	at := s.Slots.Index(uint16(slot))
+	return at >= 0 && !slices.ContainsFunc(s.Shards[at], func(n *node.Node) bool { return n.Pool.RefusesTracking() })
+}
+
+// sendMisses sends the requests that the cache could not answer. It sends cacheable and uncacheable requests at the
+// same time. It appends the ops that fail to the slice `failed`, and returns that slice.
+func (rc *readCache) sendMisses(ctx context.Context, c *call, failed []*Op) []*Op {
+	// Route the requests with the latest slot map, because a slot may have moved since the call began.
+	//
+	// An old map could send a request to the slot's former master, and the cache could then keep that reply. The
+	// former master sends no more invalidations for the slot, so the entry would go stale. The cache does drop a
+	// slot's entries when the slot moves, but only once. It misses an entry that is reserved just after the move.
+	snap := rc.router.servers.Snapshot()
+	if len(failed) == 0 {
+		c.snap = snap
+	}
+	tracked, plain := &c.cached.tracked, &c.cached.plain
+	switch {
+	case tracked.Len() > 0 && plain.Len() > 0:
+		both := append(rc.router.group(snap, tracked, c, nil), rc.router.group(snap, plain, c, nil)...)
+		failed = append(failed, rc.router.sendAll(ctx, both)...)
+	case tracked.Len() > 0:
+		failed = append(failed, rc.router.send(ctx, snap, tracked, c)...)
+	case plain.Len() > 0:
+		failed = append(failed, rc.router.send(ctx, snap, plain, c)...)
+	}
+	tracked.items, plain.items = tracked.items[:0], plain.items[:0]
+	return failed
+}
+
+// A missRound is the subset of a round's requests that the cache could not answer.
+type missRound struct {
+	round
+	items []int       // indexes of the requests in the embedded round
+	fills *cache.Call // stores the replies in the cache; nil if they are not to be cached
+}
+
+func (m *missRound) Len() int                             { return len(m.items) }
+func (m *missRound) route(i int) route                    { return m.round.route(m.items[i]) }
+func (m *missRound) write(x *conn.Transfer, i int) error  { return m.round.write(x, m.items[i]) }
+func (m *missRound) take(x *conn.Transfer, n, i int) bool { return m.round.take(x, n, m.items[i]) }
+func (m *missRound) Op(i int) *Op                         { return m.round.Op(m.items[i]) }
+
+// addTicket attaches a cache ticket to e. The ticket links each reply to the cache entry in which it will be stored.
+// addTicket does nothing if the replies of e are not to be cached.
+func (rc *readCache) addTicket(e *exchange) {
+	m, ok := e.round.(*missRound)
+	if !ok || m.fills == nil {
+		return
+	}
+	ticket := m.fills.NewTicket()
+	for _, i := range e.items {
+		ticket.Add(&m.fills.Reads[m.items[i]])
+	}
+	ticket.Begin(rc.store, e.wire)
+	e.last = ticket.Replies
 }

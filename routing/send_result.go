@@ -3,12 +3,14 @@ package routing
 import (
 	"context"
 	"errors"
+	"io"
 	"net"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/client/conn"
 	"github.com/slotmesh/slotmesh/internal/client/decode"
+	"github.com/slotmesh/slotmesh/internal/client/errtext"
 	"github.com/slotmesh/slotmesh/internal/client/node"
 )
 
@@ -124,4 +126,132 @@ func rawRejection(op *Op, raw []byte, decoder *decode.Decoder) error {
 		return nil
 	}
 	return err
+}
+
+// settle stores the result of an attempt in op. If op may be retried, settle also records which node was tried.
+func (e *exchange) settle(op *Op, res result) {
+	op.res = res
+	if res.executed {
+		op.Err, op.Outcome = res.err, Done
+	}
+	if res.answered && res.err != nil && res.err != redis.Nil && !e.Node.Replica &&
+		(res.fault == FaultMasterDown || errtext.ReadOnly(res.err.Error())) { // only a replica says either
+		e.Node.NoteReadOnlyReply()
+	}
+	if op.retry == nil && res.executed {
+		return
+	}
+	t := op.state()
+	t.addr, t.node, t.recovered = "", e.Node, e.recovered
+	if e.Node == nil {
+		return
+	}
+	t.addr = e.Node.Addr
+	if e.over || e.err != nil {
+		trip := e.trip()
+		t.account.addTrip(&trip)
+		t.ended = trip.Ended
+	}
+	if res.fault == FaultQueued && res.err == conn.ErrSilent && op.Flags&Repeatable == 0 && t.waitsSince.IsZero() {
+		t.waitsSince = e.wire.Timing().Began // a write that was sent would end now, so this one does not wait anew
+	}
+	if res.fault != FaultNodeDown && res.fault != FaultQueued || res.executed {
+		t.attempts++
+	}
+	if res.cut || res.fault == FaultBroken && t.cuts < cutsWhileShared {
+		t.cuts++
+	}
+}
+
+// result returns the result of an op. The parameter `last` is the index of the op's last command in the exchange.
+func (e *exchange) result(last int, op *Op, decoder *decode.Decoder) result {
+	switch {
+	case e.err != nil:
+		return unsent(e.err, decoder)
+	case last-len(op.waits()) < e.wire.Answered(): // the reply to EXEC counts, even if that to WAIT is missing
+		return e.replied(last, op, decoder)
+	}
+	if n := e.wire.Answered() - 1; len(op.Tx) > 0 && n >= last-len(op.waits())-len(op.Tx)-1 && n < last-len(op.waits()) {
+		if err := decoder.GoRedis(redis.NewCmd(context.Background()), e.wire.Reply(n)); isReply(err) && errtext.BadRequest(err.Error()) {
+			return result{answered: true, fault: FaultRefused, err: setErrs(op.Tx, err)} // the node has not read on to EXEC
+		}
+	}
+	why := e.broken
+	if last > e.wire.Answered() && errors.Is(why, ErrReplyTooLarge) {
+		why = e.Conn.Err() // an earlier request had the oversized reply; this op failed only because the connection was then closed
+	}
+	if e.wire.Held() && why != context.Canceled && why != context.DeadlineExceeded {
+		return unanswered(FaultQueued, why)
+	}
+	if e.Conn.Unsent(e.wire, last-len(op.waits())) { // check whether EXEC was sent, and ignore any WAIT after it: once EXEC is sent, the transaction may have run
+		return result{fault: FaultUnsent, err: why, cut: lost(why) == FaultBroken && e.wire.Size() > maxSharedRequest}
+	}
+	return result{fault: lost(why), err: why, cut: errors.Is(why, io.EOF) || errors.Is(why, io.ErrUnexpectedEOF)}
+}
+
+// The method `replied` returns the result of op. All replies of op must have arrived. `last` is the index of op's last
+// reply in the exchange.
+func (e *exchange) replied(last int, op *Op, decoder *decode.Decoder) result {
+	if len(op.Tx) > 0 {
+		exec := last - len(op.waits())
+		tx := transaction{cmds: op.Tx, slot: op.Slot, noSlots: op.noSlots, replies: e.wire, first: exec - len(op.Tx) - 1, decoder: decoder, explain: e.explain}
+		res := tx.result()
+		tx.answerByHand(op, &res)
+		if res.executed && op.rare != nil && op.rare.executed != nil {
+			op.rare.executed()
+		}
+		for i, cmd := range op.waits() {
+			var err error
+			if exec+1+i < e.wire.Answered() {
+				err = asExecuted(e.explain(cmd.Name(), decoder.Reply(cmd, e.wire.Reply(exec+1+i), false)))
+			} else {
+				err = &Error{Op: cmd.Name(), Addr: e.Node.Addr, Slot: op.Slot, Attempts: 1, Outcome: Unknown, Err: e.broken}
+			}
+			if !res.executed {
+				err = res.err
+			}
+			cmd.SetErr(err)
+			res.err = firstFailure(res.err, err)
+		}
+		return e.checkAuth(res)
+	}
+	if op == e.waits.cutShort && e.isEmptyStep(e.wire.Reply(last)) {
+		return unanswered(FaultUnsent, errEmptyStep)
+	}
+	if err := rawRejection(op, e.wire.Reply(last), decoder); err != nil {
+		return e.checkAuth(replied(e.explain(op.Name(), err)))
+	}
+	err := decoder.Reply(op.Cmd, e.wire.Reply(last), e.wire.OwnsMemory(last))
+	switch {
+	case err == nil || isReply(err) && !decode.IsWriterError(op.Cmd, err):
+		return e.checkAuth(replied(e.explain(op.Name(), err)))
+	case hasWriter(op.Cmd):
+		return result{answered: true, executed: true, err: err}
+	default:
+		// The reply has the wrong type for this command. Requests and replies may be out of sync, so stop using the
+		// connection.
+		e.Conn.Retire()
+		return unanswered(FaultBadReply, err)
+	}
+}
+
+// checkAuth takes the connection out of use if res is one of these replies:
+//   - NOAUTH: the connection is no longer authenticated.
+//   - UNBLOCKED, or a protocol error: the node is about to close the connection.
+//
+// It always returns res unchanged.
+func (e *exchange) checkAuth(res result) result {
+	if (res.fault == FaultNoAuth || res.fault == FaultUnblocked) && !res.executed || res.fault == FaultReply && errtext.BadRequest(res.err.Error()) {
+		e.Conn.Retire()
+	}
+	return res
+}
+
+// hasWriter reports whether cmd writes its reply to an io.Writer of the caller. That writer may return an error.
+func hasWriter(cmd redis.Cmder) bool {
+	switch cmd.(type) {
+	case *redis.ZeroCopyStringCmd, *redis.RawWriteToCmd:
+		return true
+	}
+	return false
 }

@@ -188,6 +188,14 @@ var causes = []struct {
 		time.Sleep(15 * time.Millisecond)
 		return s.mget(80 * time.Millisecond)
 	}},
+	{name: "full window", waited: "its turn at NODE, which was overloaded or slow", call: func(s *stage) error {
+		require.NoError(s.T, s.Faults.Latency(s.node, 90*time.Millisecond))
+		for range 20 {
+			s.Callers.Go(func() { s.client.Get(s.Context(), s.key) })
+		}
+		synctest.Wait()
+		return s.mget(80 * time.Millisecond)
+	}},
 	{name: "starved process", waited: "this process, which was busy or had no processor", call: func(s *stage) error {
 		delay := new(atomic.Int64)
 		s.connect(func(o *slotmesh.Options) {

@@ -11,6 +11,48 @@ import (
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
 
+// encode writes the requests in the wire format.
+func (e *exchange) encode() {
+	x := e.wire
+	if x.Block != 0 {
+		e.planWaits()
+	}
+	e.allocate()
+	e.preamble.begin(e.Conn, x)
+	e.writeEach(x)
+	if len(x.Ends) == 1 {
+		x.Ends = x.Ends[:0] // x.Ends is needed only if the exchange has several commands
+	}
+}
+
+// writeEach writes the requests of e to x, one by one. A request may consist of several commands.
+func (e *exchange) writeEach(x *conn.Transfer) {
+	for n, i := range e.items {
+		if e.preamble != nil {
+			e.preamble.writeCode(e.Conn, x, e.round.Op(i))
+		}
+		e.err = e.round.write(x, i)
+		if e.err != nil {
+			return
+		}
+		if last := len(x.Ends) - 1; last != n || e.last != nil {
+			if e.last == nil {
+				e.last = consecutive(len(e.items))
+			}
+			e.last[n] = last
+		}
+	}
+}
+
+// consecutive returns the integers from 0 to n-1.
+func consecutive(n int) []int {
+	s := make([]int, n)
+	for i := range s {
+		s[i] = i
+	}
+	return s
+}
+
 // requestBytes estimates the buffer size for a request. For strings, bytes and integers, the estimate is never too
 // low.
 //
