@@ -122,9 +122,20 @@ func (e *exchange) allocate() {
 	}
 	x := e.wire
 	if size += len(x.Request); size > cap(x.Request) {
-		x.Request = append(make([]byte, 0, size), x.Request...)
+		x.Request = append(e.owner.buffer(size), x.Request...)
 	}
 	x.Ends = slices.Grow(x.Ends, commands)
+}
+
+// buffer returns an empty buffer for a request of the given size.
+func (es *exchanges) buffer(size int) []byte {
+	if keptRequest < size && size <= keptLarge {
+		if b, ok := es.large.Get().(*[]byte); ok && cap(*b) >= size {
+			return *b
+		}
+		size = min(size+size/8, keptLarge) // the next one may be a little longer
+	}
+	return make([]byte, 0, size)
 }
 
 // lends reports whether the round is one transaction whose large arguments are sent from the caller's memory.

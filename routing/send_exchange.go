@@ -271,6 +271,7 @@ func (e *exchange) release() {
 // The type `exchanges` holds what all exchanges of a router share.
 type exchanges struct {
 	idle  sync.Pool // exchanges that can be reused
+	large sync.Pool // buffers above keptRequest; kept apart, so that small calls do not keep them alive
 	sizes node.ReplySizes
 
 	atEndpoint func() bool // reports whether each connection may lead to another server
@@ -289,10 +290,10 @@ func (es *exchanges) get(n *node.Node) *exchange {
 	return e
 }
 
-// Buffers above these sizes are not kept for reuse. A connection sends a larger request without a copy, and its writer may
-// still hold it when the reply arrives.
+// Buffers above these sizes are not kept for reuse.
 const (
 	keptRequest = 64 << 10
+	keptLarge   = 4 << 20 // in exchanges.large
 	keptEnds    = 4096
 )
 
@@ -301,6 +302,9 @@ func (es *exchanges) put(e *exchange) {
 	x := e.wire
 	if x != nil {
 		if x.Reset(); cap(x.Request) > keptRequest {
+			if cap(x.Request) <= keptLarge {
+				es.large.Put(new(x.Request))
+			}
 			x.Request = nil
 		}
 		if cap(x.Ends) > keptEnds {

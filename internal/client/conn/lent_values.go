@@ -50,7 +50,7 @@ func (x *Transfer) Size() int {
 // lendAll returns all requests of x as a loan.
 func (x *Transfer) lendAll() *loan {
 	if x.loan == nil {
-		return &loan{parts: [][]byte{x.Request}}
+		x.loan = new(loan) // so that Reclaim takes x.Request back
 	}
 	x.loan.parts = append(x.loan.parts, x.Request[x.loan.cutAt:])
 	return x.loan

@@ -3,6 +3,7 @@ package conn
 import (
 	"bytes"
 	"math"
+	"sync"
 
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
@@ -46,9 +47,11 @@ const (
 	maxTrusted = 2 << 20
 	maxGrowth  = 8
 
-	// An array does not announce its length in bytes. Once it has blockSize bytes, it continues in blocks of that size,
+	// An array does not announce its length in bytes. Once it has firstBlock bytes, it continues in blocks,
 	// which are joined at the end. A buffer that kept doubling would need up to four times the bytes that have arrived.
-	blockSize = 4 << 20
+	firstBlock = 64 << 10
+	spareSize  = 256 << 10 // of the blocks up to blockSize bytes, which are reused
+	blockSize  = 4 << 20
 
 	// maxKeptReplies limits the memory that Reset keeps: a reply list with a larger capacity is freed.
 	maxKeptReplies = 4096
@@ -88,7 +91,13 @@ func (r *replies) add(piece []byte, missing, i, n int) {
 		return
 	}
 	if r.blocks != nil {
-		r.partial = bytes.Join(append(r.blocks, r.partial), nil)
+		blocks := append(r.blocks, r.partial)
+		r.partial = bytes.Join(blocks, nil)
+		for _, b := range blocks[1:] {
+			if cap(b) == spareSize {
+				spareBlocks.Put((*[spareSize]byte)(b[:spareSize]))
+			}
+		}
 	}
 	if n <= 1 && r.complete == nil {
 		r.complete = r.single[:0]
@@ -130,9 +139,9 @@ func (r *replies) makeRoom(n, missing int) {
 	if r.ownMemory && have <= cap(r.partial) {
 		return
 	}
-	if r.blocks != nil || have > blockSize && len(r.partial) > 0 && resp.Kind(r.partial[0]) != resp.Bulk {
+	if r.blocks != nil || have > firstBlock && len(r.partial) > 0 && resp.Kind(r.partial[0]) != resp.Bulk {
 		r.blocks, r.inBlocks = append(r.blocks, r.partial), r.inBlocks+len(r.partial)
-		r.partial, r.inChunk, r.ownMemory = make([]byte, 0, max(n, blockSize)), false, true
+		r.partial, r.inChunk, r.ownMemory = r.newBlock(n), false, true
 		return
 	}
 	// Choose the buffer size by dividing the expected size by maxGrowth as often as needed. For example, the buffer
@@ -144,6 +153,17 @@ func (r *replies) makeRoom(n, missing int) {
 	}
 	size = max(size, 2*len(r.partial)) // an array may grow many times
 	r.partial, r.inChunk, r.ownMemory = append(make([]byte, 0, size), r.partial...), false, true
+}
+
+// spareBlocks holds blocks of complete replies. Those of a dropped reply are not reused, because a read may still fill one.
+var spareBlocks = sync.Pool{New: func() any { return new([spareSize]byte) }}
+
+// newBlock returns an empty block with room for at least n bytes.
+func (r *replies) newBlock(n int) []byte {
+	if n <= spareSize && r.inBlocks < blockSize {
+		return spareBlocks.Get().(*[spareSize]byte)[:0]
+	}
+	return make([]byte, 0, max(n, blockSize))
 }
 
 // dropPartial drops the incomplete reply.

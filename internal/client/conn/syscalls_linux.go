@@ -11,7 +11,7 @@ import (
 // call wakes the monitor thread of the runtime, and a command under light load takes 1.5 times the processor time.
 //
 // A raw call must never block, and must be short, because the garbage collector waits for it. So all calls use
-// MSG_DONTWAIT, and transfer at most maxPiece bytes.
+// MSG_DONTWAIT, and transfer at most maxAtOnce bytes.
 
 func readNow(fd uintptr, p []byte) (int, error) { return recvfrom(fd, p, 0) }
 

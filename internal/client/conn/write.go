@@ -55,7 +55,14 @@ func (c *Conn) writePiece(wait bool) {
 		c.yield.noteWrite()
 		c.beginRound()
 	}
+	usual := s.length
+	if !wait && s.loan != nil {
+		c.resizePiece(s, min(s.length+s.size, maxAtOnce))
+	}
 	err := c.send(s, wait)
+	if s.length > usual {
+		c.resizePiece(s, max(usual, s.sent)) // what the socket has not taken is still known to be unsent
+	}
 	switch err = cmp.Or(err, c.closeErr); {
 	case err != nil:
 		if s.sent == 0 && countsWrites(c.nc, runtime.GOOS) {
@@ -73,6 +80,15 @@ func (c *Conn) writePiece(wait bool) {
 			s.recycle()
 		}
 	}
+}
+
+// maxAtOnce limits what a caller offers to the socket in one write that does not wait.
+const maxAtOnce = 2 << 20
+
+// resizePiece changes the length of the piece of a loan. c.mu must be locked.
+func (c *Conn) resizePiece(s *segment, n int) {
+	c.written += int64(n - s.taken)
+	s.size, s.taken, s.length = s.size+s.taken-n, n, n
 }
 
 // awaitReason lets the reader finish after the node has cut off a large request, because the node may have said why.

@@ -2,6 +2,7 @@ package failures_test
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -30,5 +31,40 @@ func TestLargeRequestsKeepTheirValues(t *testing.T) {
 				}
 			})
 		}
+	})
+}
+
+// The buffers of long pipelines and the blocks of long arrays are reused too, also while other calls end halfway.
+func TestBulkMemoryIsPrivateAndGivenBack(t *testing.T) {
+	harness.Sockets(t, func(c *harness.Cluster) {
+		ctx := c.Context()
+		c.OpenConnections(c.Client)
+		before := harness.MeasureFootprint()
+		push := func(ctx context.Context, key string, values []string) error {
+			p := c.Client.Pipeline()
+			p.Del(ctx, key)
+			for _, value := range values {
+				p.RPush(ctx, key, value)
+			}
+			_, err := p.Exec(ctx)
+			return err
+		}
+		for i := range 8 {
+			c.Callers.Go(func() {
+				for round := range 4 {
+					key := strconv.Itoa(i)
+					values := slices.Repeat([]string{strings.Repeat(string(rune('0'+i*4+round)), 4000)}, 100+100*round)
+					_ = push(c.Within(time.Duration(i)*time.Millisecond), "given up", values)
+					assert.NoError(c.T, push(ctx, key, values))
+					c.Client.LRange(c.Within(time.Duration(i)*time.Millisecond), key, 0, -1)
+					assert.True(c.T, slices.Equal(values, c.Client.LRange(ctx, key, 0, -1).Val()))
+				}
+			})
+		}
+		c.Callers.Wait()
+		for _, addr := range c.Masters() { // the nodes are in this process too
+			assert.NoError(c.T, c.Restart(ctx, addr))
+		}
+		harness.RequireNoMoreHeap(c.T, before)
 	})
 }
