@@ -55,6 +55,8 @@ var guards = []worker.Cell{
 	{Command: "pipeline", Keys: 100, Size: 64, Callers: 32},
 	{Command: "tx", Keys: 10, Size: 64, Callers: 32},
 	{Command: "pipeline", Keys: 10_000, Size: 64, Callers: 1},
+	{Command: "setpipeline", Keys: 2_000, Size: 1 << 10, Callers: 1},
+	{Command: "lrange", Keys: 10_000, Size: 64, Callers: 1},
 	{Command: "watch", Keys: 1, Size: 100, Callers: 16},
 }
 

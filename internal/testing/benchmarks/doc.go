@@ -22,6 +22,8 @@
 //     Before each cell, its delay is adjusted until a PING from the client's core takes that long.
 //   - Each request has a new context with a deadline of 10 s.
 //   - Each client has one hook, which counts commands. slotmesh also has LogTrace.
+//   - Each client's process keeps 100 MB of other data, in records of 1 KB without pointers. With a tiny heap, the
+//     garbage collector would run all the time.
 //
 // There are three masters, except with /30shards. With /tls the connections use TLS. Values have 100 bytes unless the
 // list says otherwise.
@@ -58,13 +60,18 @@
 // # Loopback guards
 //
 // The guards detect a large loss of speed. The client has no hook, the servers are on the loopback interface, and all
-// processes share all cores. A caller uses one context for all its calls. The name of a guard has the command, the size
-// of a value, and the number of callers. In get/64B/64, 64 goroutines call GET for values of 64 bytes.
+// processes share all cores. A caller uses one context for all its calls. The process keeps no other data, so
+// allocated bytes cost more than in a service.
+//
+// The name of a guard has the command, the size of a value, and the number of callers. In get/64B/64, 64 goroutines
+// call GET for values of 64 bytes.
 //
 //	get, set          one key
 //	mget100, mset100  100 keys
 //	pipeline100       a pipeline of 100 commands: GET, SET, INCR, HSET, HGETALL and EXPIRE in turn
 //	tx10              10 such commands in MULTI and EXEC, for three keys of one slot
+//	setpipeline2000   a pipeline of 2,000 SET
+//	lrange10000       LRANGE for a whole list of 10,000 elements
 //	watch             as the service of that name
 //
 // The table compares the medians of slotmesh with those of "released", and in each column with the peer that has the

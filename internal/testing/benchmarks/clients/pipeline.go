@@ -61,3 +61,12 @@ func MixedCommands(keys []string, n int) []PipelineCommand {
 	}
 	return commands
 }
+
+// SetCommands returns n SET commands. It uses each key in turn.
+func SetCommands(keys []string, n int) []PipelineCommand {
+	commands := make([]PipelineCommand, n)
+	for i := range commands {
+		commands[i] = PipelineCommand{SetString, keys[i%len(keys)]}
+	}
+	return commands
+}

@@ -7,10 +7,10 @@ import (
 
 // Cell is one workload: what the callers do, with how much data, and how far away the servers are.
 type Cell struct {
-	// Command is get, set, mget, mset, pipeline, tx or watch. A service may also have handlers, job, light, hmget,
-	// twitter, typed or load.
+	// Command is get, set, mget, mset, lrange, pipeline, setpipeline, tx or watch. A service may also have handlers,
+	// job, light, hmget, twitter, typed or load.
 	Command string
-	Keys    int // number of keys or commands in each call
+	Keys    int // number of keys, commands or list elements in each call
 	Size    int // size of a value in bytes
 	Callers int // number of goroutines; each makes one call at a time
 	MaxKeys int // maximum number of keys that the calls choose from
@@ -42,7 +42,7 @@ func (c Cell) Name() string {
 	switch {
 	case c.Command == "load":
 		name += fmt.Sprintf("%d/%d%%", c.Keys, c.HitPercent)
-	case c.isBatch() || c.isPipeline() || c.isTyped():
+	case c.isBatch() || c.isPipeline() || c.isTyped() || c.readsList():
 		name += fmt.Sprint(c.Keys)
 	case c.Command == "twitter":
 		name += fmt.Sprint(c.Mix.Cluster)
@@ -72,11 +72,15 @@ func (c Cell) isTyped() bool { return c.Command == "typed" }
 
 func (c Cell) readsPages() bool { return c.isTyped() || c.Command == "load" }
 
+func (c Cell) readsList() bool { return c.Command == "lrange" }
+
 func (c Cell) hasJob() bool { return c.Command == "job" }
 
 func (c Cell) isBatch() bool { return c.Command == "mget" || c.Command == "mset" }
 
-func (c Cell) isPipeline() bool { return c.Command == "pipeline" || c.Command == "tx" }
+func (c Cell) isPipeline() bool {
+	return c.Command == "pipeline" || c.Command == "setpipeline" || c.Command == "tx"
+}
 
 // hasLongCalls reports whether the cell is a guard in which one call takes a noticeable part of a time slice.
 func (c Cell) hasLongCalls() bool { return !c.IsService() && c.bytesInFlight() >= megabyte/2 }

@@ -16,10 +16,11 @@ const hashFields = 10
 
 // Dataset describes the keys that one workload (a Cell) uses. Workloads with equal datasets share their keys.
 type Dataset struct {
-	hashes  bool // false for strings
-	keySize int  // minimum length of a key in bytes
-	size    int  // size of a value in bytes
-	keys    int
+	hashes   bool // false for strings and lists
+	elements int  // length of each list; 0 for strings and hashes
+	keySize  int  // minimum length of a key in bytes
+	size     int  // size of a value in bytes
+	keys     int
 }
 
 // Dataset describes the keys that the workload c uses. With large values there are fewer keys, to save memory.
@@ -28,7 +29,9 @@ func (c Cell) Dataset() Dataset {
 	if d.hashes {
 		d.keys /= hashFields
 	}
-	if !c.isPipeline() {
+	if c.readsList() {
+		d.elements, d.keys = c.Keys, max(1, d.keys/c.Keys)
+	} else if !c.isPipeline() {
 		d.keys = max(d.keys, c.Keys) // one call needs c.Keys distinct keys
 	}
 	return d
@@ -39,6 +42,9 @@ func (d Dataset) names() []string {
 	names, prefix := make([]string, d.keys), "bench:"+sizeName(d.size)+":"
 	if d.hashes {
 		prefix += "hash:"
+	}
+	if d.elements > 0 {
+		prefix += fmt.Sprintf("list%d:", d.elements)
 	}
 	digits := max(6, d.keySize-len(prefix))
 	for i, at := range rand.Perm(d.keys) {
@@ -63,9 +69,13 @@ func (d Dataset) Preload(ctx context.Context, config clients.Config) error {
 	for chunk := range slices.Chunk(d.names(), max(1, min(1_000, 4*megabyte/d.size))) {
 		pipe := client.Pipeline()
 		for _, name := range chunk {
-			if d.hashes {
+			switch {
+			case d.hashes:
 				pipe.HSet(ctx, name, hash)
-			} else {
+			case d.elements > 0:
+				pipe.Del(ctx, name) // a running cluster may have the list from an earlier run
+				pipe.RPush(ctx, name, slices.Repeat([]string{value}, d.elements))
+			default:
 				pipe.Set(ctx, name, value, 0)
 			}
 		}

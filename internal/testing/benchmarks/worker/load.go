@@ -27,6 +27,8 @@ func prepare(client clients.Client, r MeasureRequest) (_ []caller, err error) {
 		prepared = prepareReads(client, c, names)
 	case "mset":
 		prepared = prepareWrites(client, c, names)
+	case "lrange":
+		prepared, err = prepareListReads(client, c, names)
 	default:
 		prepared, err = preparePipelines(client, c, names)
 	}
@@ -77,19 +79,41 @@ func prepareWrites(client clients.Client, c Cell, names []string) calls {
 	return calls{len(prepared), func(ctx context.Context, i int) error { return prepared[i](ctx) }}
 }
 
+func prepareListReads(client clients.Client, c Cell, names []string) (calls, error) {
+	lists, ok := client.(clients.ListClient)
+	if !ok {
+		return calls{}, cannotRun(c)
+	}
+	return calls{len(names), func(ctx context.Context, i int) error {
+		elements, err := lists.ReadList(ctx, names[i])
+		bytes := 0
+		for _, element := range elements {
+			bytes += len(element)
+		}
+		if err == nil && bytes != c.Keys*c.Size {
+			err = wrongSize(bytes, c.Keys*c.Size)
+		}
+		return err
+	}}, nil
+}
+
 func preparePipelines(client clients.Client, c Cell, names []string) (calls, error) {
 	var prepare func([]clients.PipelineCommand, string) clients.WriteCall
 	keys := min(c.Keys, len(names))
-	if pipelines, ok := client.(clients.PipelineClient); ok && c.Command == "pipeline" {
+	if pipelines, ok := client.(clients.PipelineClient); ok && c.Command != "tx" {
 		prepare = pipelines.PreparePipeline
 	} else if transactions, ok := client.(clients.TransactionClient); ok {
 		prepare, keys = transactions.PrepareTransaction, 1 // derive all keys from one key, because a transaction must stay in one slot
 	} else {
 		return calls{}, cannotRun(c)
 	}
+	commands := clients.MixedCommands
+	if c.Command == "setpipeline" {
+		commands = clients.SetCommands
+	}
 	prepared := make([]clients.WriteCall, preparedCalls(c, names))
 	for i := range prepared {
-		prepared[i] = prepare(clients.MixedCommands(randomKeys(names, keys), c.Keys), valueOf(c.Size))
+		prepared[i] = prepare(commands(randomKeys(names, keys), c.Keys), valueOf(c.Size))
 	}
 	return calls{len(prepared), func(ctx context.Context, i int) error { return prepared[i](ctx) }}, nil
 }

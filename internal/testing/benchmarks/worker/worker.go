@@ -57,6 +57,8 @@ type worker struct {
 	pages   *pages   // nil unless the cell reads pages
 	callers []caller // nil until the first MeasureRequest
 	traffic *traffic
+
+	otherData [][]byte // nil unless the cell is a service
 }
 
 var errNotOpen = errors.New("the first request must open a client")
@@ -102,6 +104,9 @@ func (w *worker) measure(r *MeasureRequest) (_ Response, err error) {
 		}
 		if err != nil {
 			return Response{}, err
+		}
+		if r.Cell.IsService() {
+			w.otherData = newOtherData()
 		}
 	}
 	var s Sample
