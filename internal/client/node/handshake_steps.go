@@ -86,7 +86,7 @@ func (h *Handshake) settings() (steps []step) {
 		steps = append(steps, h.readOnly())
 	}
 	if h.ReadOnly {
-		steps = append(steps, hasData)
+		steps = append(steps, h.hasData())
 	}
 	if h.Identity != nil {
 		steps = append(steps, h.Identity.steps()...)
@@ -116,26 +116,30 @@ func (h *Handshake) readOnly() step {
 }
 
 // hasData is the step that rejects a replica which has restarted without its data. Until its first synchronization, such
-// a replica says that no key exists. A replica that has only lost its master, or has loaded its files, serves reads.
+// a replica says that no key exists. A replica that has only lost its master, or has loaded its files, serves reads,
+// except with Handshake.NeedsLink.
 //
 // The replication offset does not tell: an append-only file restores the data without it, and from Redis 7.2 it also
 // rises on an empty server that has such a file.
-var hasData = step{
-	name:      "INFO",
-	args:      []any{"INFO"},
-	tolerates: func(answer string) bool { return !errtext.ClosesConnection(answer) },
-	rejects: func(reply []byte) string {
-		neverLinked, hasKeys := false, false
-		for line := range strings.Lines(string(reply)) {
-			name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
-			neverLinked = neverLinked || name == "master_link_down_since_seconds" && value == "-1"
-			hasKeys = hasKeys || strings.HasPrefix(name, "db") && strings.HasPrefix(value, "keys=") // only databases with keys are listed
-		}
-		if neverLinked && !hasKeys {
-			return "LOADING the replica has not received the data of its master yet"
-		}
-		return ""
-	},
+func (h *Handshake) hasData() step {
+	return step{
+		name:      "INFO",
+		args:      []any{"INFO"},
+		tolerates: func(answer string) bool { return !errtext.ClosesConnection(answer) },
+		rejects: func(reply []byte) string {
+			neverLinked, hasKeys := false, false
+			for line := range strings.Lines(string(reply)) {
+				name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
+				neverLinked = neverLinked || name == "master_link_down_since_seconds" && value == "-1"
+				hasKeys = hasKeys || strings.HasPrefix(name, "db") && strings.HasPrefix(value, "keys=") // only databases with keys are listed
+			}
+			needsLink := !hasKeys || h.NeedsLink != nil && h.NeedsLink()
+			if neverLinked && needsLink {
+				return "LOADING the replica has not received the data of its master yet"
+			}
+			return ""
+		},
+	}
 }
 
 // checkRole checks the role in a reply to HELLO or ROLE.

@@ -61,7 +61,7 @@ func (*sentinelSource) rules(*slotmap.Map) Rules {
 }
 
 func (s *sentinelSource) admission() Admission {
-	return Admission{ChecksRole: true, ConfirmMaster: s.confirmMaster}
+	return Admission{ChecksRole: true, ConfirmMaster: s.confirmMaster, NeedsLink: s.seesMaster}
 }
 
 func (*sentinelSource) check(*slotmap.Map, []string) {} // the Sentinels announce changes
@@ -360,6 +360,13 @@ func (s *sentinelSource) runID(addr string) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.ours.runIDs[addr]
+}
+
+// seesMaster reports whether a Sentinel has our master in sight. Otherwise the files of a replica may be the best data left.
+func (s *sentinelSource) seesMaster() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.all, func(one *sentinel) bool { return one.last.master == s.ours.master && one.last.masterUp })
 }
 
 // confirmedFor is how long a load confirms the master for new connections. Many of them often open together.

@@ -27,6 +27,7 @@ type report struct {
 	runIDs   map[string]string // their run IDs, by address
 	replicas []string          // the replicas that are current enough for reads
 	doubted  []string          // the replicas that may belong to another deployment: see mayFollowOthers
+	masterUp bool              // the master answers the Sentinel
 	unlinked bool              // a replica has no link to its master
 	others   map[string]string // run IDs of the other Sentinels, by address
 	err      error
@@ -98,6 +99,7 @@ func (r *report) addServers(master any, replicas []any) {
 	if !hasFlag(master, "s_down") && !hasFlag(master, "disconnected") {
 		least = numberOf(master, "last-ok-ping-reply", unknown)
 	}
+	r.masterUp = least != unknown
 	for _, replica := range replicas {
 		addr := addrOf(replica)
 		if addr == r.master || hasFlag(replica, "s_down") {

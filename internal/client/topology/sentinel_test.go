@@ -161,6 +161,17 @@ func TestReplicaThatIsCutOffGetsNoReadsWhileOthersAreCurrent(t *testing.T) {
 	}
 }
 
+func TestReplicaNeedsALinkOnlyWhileASentinelSeesTheMaster(t *testing.T) {
+	for flags, want := range map[string]bool{"master": true, "master,disconnected": false, "master,s_down": false} {
+		r := report{master: "ours:1"}
+		r.addServers([]any{"flags", flags, "last-ok-ping-reply", "300"}, nil)
+		s := &sentinelSource{ours: r, all: []*sentinel{{last: r}}}
+		require.Equal(t, want, s.admission().NeedsLink(), flags)
+		s.all[0].last = report{err: errConnectionRefused}
+		require.False(t, s.admission().NeedsLink(), "the Sentinel is gone")
+	}
+}
+
 func TestReplicaOfAnotherDeploymentGetsNoReads(t *testing.T) {
 	for _, c := range []struct {
 		master, source string

@@ -91,6 +91,9 @@ type Admission struct {
 	ChecksRole bool
 	// ConfirmMaster is called after a dial to the master. If that server was replaced, it changes the slot map.
 	ConfirmMaster func(ctx context.Context)
+	// NeedsLink reports whether a replica must have had a link since its start. Its keys prove little: an old master that has
+	// restarted without its data accepts writes until it is demoted.
+	NeedsLink func() bool
 }
 
 // oneShard returns a slot map in which one master serves all slots.
