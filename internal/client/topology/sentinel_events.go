@@ -46,13 +46,17 @@ func (s *sentinelSource) startListening(addr string) (stop context.CancelFunc) {
 			if nc, err := s.opts.Sentinel.Dial(ctx, addr); err == nil {
 				begun := time.Now()
 				refusal := s.listen(ctx, addr, nc)
+				if ctx.Err() != nil {
+					return // the Sentinel has not ended the subscription, so it needs no query
+				}
 				if refusal != nil && !refused {
-					s.opts.Sentinel.OnRefusal(addr, refusal)
+					s.opts.Sentinel.OnRefusal(addr, refusal) // the first poll comes soon enough
+				} else {
+					s.askAgain(addr) // a proxy may answer queries, but close subscriptions
 				}
 				if refused = refusal != nil; time.Since(begun) > pollEvery {
 					lost = time.Now()
 				}
-				s.askAgain(addr) // a proxy may answer queries, but close subscriptions
 				for i := 0; refused && i < pollsAfterRefusal && pause(ctx, pollEvery); i++ {
 					s.askAgain(addr)
 				}

@@ -1,6 +1,8 @@
 package client_test
 
 import (
+	"time"
+	"testing/synctest"
 	"context"
 	"net"
 	"strings"
@@ -61,4 +63,42 @@ func TestProxyThatClosesAtTheHandshakeIsExplained(t *testing.T) {
 	require.ErrorContains(t, set(once, redis.Options{}), "Protocol: 2")
 	require.ErrorContains(t, set(once, redis.Options{Protocol: 2}), "DisableIdentity")
 	require.NoError(t, set(t.Context(), redis.Options{Protocol: 2, DisableIdentity: true}))
+}
+
+// Mocks refuse subscriptions. A query in the background would reach them while a short test takes them down.
+func TestSentinelThatRefusesSubscriptionsIsNotAskedAgainAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		servers := clustertest.Start(t, clustertest.Config{Sentinels: 1, InMemory: true})
+		sentinel := servers.Sentinels()[0]
+		servers.Fault(clustertest.Fault{
+			Match: clustertest.Selector{Addr: sentinel, Command: "subscribe"}, Count: -1, Kind: clustertest.Answer, Reply: "-ERR unknown command\r\n",
+		})
+		queries := servers.Fault(clustertest.Fault{Match: clustertest.Selector{Addr: sentinel, Command: "sentinel get-master-addr-by-name"}, Count: -1})
+		require.NoError(t, servers.Client(t).Ping(t.Context()).Err())
+		time.Sleep(500 * time.Millisecond)
+		require.Equal(t, 1, queries.Hits())
+		time.Sleep(600 * time.Millisecond)
+		require.Equal(t, 2, queries.Hits())
+	})
+}
+
+// The test needs sockets, to which a query is written before it looks at its context.
+func TestCloseSendsNoQueryToSentinels(t *testing.T) {
+	servers := clustertest.Start(t, clustertest.Config{Sentinels: 1})
+	sentinel := servers.Sentinels()[0]
+	const clients, queriesOfEach = 30, 2 // before and after it subscribes
+	queries := servers.Fault(clustertest.Fault{Match: clustertest.Selector{Addr: sentinel, Command: "sentinel master"}, Count: -1})
+	for range clients {
+		before := queries.Hits()
+		client := servers.Client(t)
+		require.NoError(t, queries.Wait(t.Context(), before+queriesOfEach))
+		require.NoError(t, client.Ping(t.Context()).Err())
+		before = queries.Hits()
+		require.NoError(t, client.Close())
+		clustertest.WaitFor(t, "the Sentinel to read all that the client has sent", func() bool {
+			list, err := servers.Do(t.Context(), sentinel, "client", "list")
+			return err == nil && strings.Count(list.(string), "\n") == 1
+		})
+		require.Equal(t, before, queries.Hits())
+	}
 }
