@@ -33,7 +33,9 @@ func (s *Servers) AwaitSlotMap(ctx context.Context, next func(failure error) (Re
 			return last.err
 		}
 		ended := s.loads.next()
-		s.Topology.RefreshSoon()
+		if s.requested.Swap(ended) != ended { // a request during the attempt would cause a second one
+			s.Topology.RefreshSoon()
+		}
 		if err := s.life.Await(ctx, ended, end); err != nil {
 			return s.withLoadError(err)
 		}

@@ -79,6 +79,7 @@ type Servers struct {
 	zoning       atomic.Bool                   // a goroutine is querying availability zones
 
 	loads       notifier                    // wakes the callers that wait for the first slot map, after each attempt to load it
+	requested   atomic.Value                // the channel of loads for which an attempt was last requested
 	refreshedAt atomic.Pointer[time.Time]   // start time of the last attempt
 	loadError   atomic.Pointer[error]       // why the last attempt failed; nil after a successful load
 	refusal     atomic.Pointer[loadRefusal] // last permanent error from loading the first slot map, or nil
