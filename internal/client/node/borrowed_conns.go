@@ -195,7 +195,15 @@ func (p *Pool) giveBackLocked(c *Conn) {
 	p.makeIdle(c)
 }
 
-// trimIdle closes all idle connections except the maxIdle that were used last.
+// trimLater makes sure that trimIdle runs within surplusFor. The caller must hold p.mu.
+func (p *Pool) trimLater() {
+	if p.trimmer == nil {
+		p.trimmer = time.AfterFunc(surplusFor, p.trimIdle)
+	}
+}
+
+// trimIdle closes all idle connections except the maxIdle that were used last. It also closes those that a late reply has
+// left behind, once they are idle: the probe's, and the spares of the lanes. Tracked lanes keep theirs for the cached values.
 func (p *Pool) trimIdle() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -207,4 +215,19 @@ func (p *Pool) trimIdle() {
 		p.goroutines.Go(c.Close)
 	}
 	p.idle, p.trimmer = slices.Delete(p.idle, 0, surplus), nil
+
+	spares := []*Conn{p.monitor.probeConn}
+	for i := range HugeReadLane * maxShared {
+		if i%maxShared > 0 {
+			spares = append(spares, p.shared[i].conn.Load())
+		}
+	}
+	for _, c := range spares {
+		if c == nil {
+			continue
+		}
+		if c.Expire(spareFor); !c.Closing() {
+			p.trimLater()
+		}
+	}
 }

@@ -109,8 +109,9 @@ func (p *Pool) makeIdle(c *Conn) {
 		as := p.login
 		p.goroutines.Go(func() { p.authenticateIdle(c, as) })
 	default:
-		if p.idle = append(p.idle, c); len(p.idle) > maxIdle && p.trimmer == nil {
-			p.trimmer = time.AfterFunc(surplusFor, p.trimIdle)
+		p.idle = append(p.idle, c)
+		if len(p.idle) > maxIdle {
+			p.trimLater()
 		}
 	}
 }

@@ -158,4 +158,5 @@ func (m *monitor) keepProbeConn(c *Conn, usable bool) {
 		return
 	}
 	m.probeConn = c
+	m.pool.trimLater()
 }

@@ -35,7 +35,7 @@ type Pool struct {
 	mu            sync.Mutex
 	closed        bool
 	idle          []*Conn           // connections that can be borrowed; the most recently used connection is last
-	trimmer       *time.Timer       // calls trimIdle; nil unless there have been more than maxIdle idle connections
+	trimmer       *time.Timer       // calls trimIdle; nil unless there may be something to close
 	borrowed      map[*Conn]permits // for each borrowed connection, the semaphore from which it took a permit
 	retired       []*Conn           // connections that accept no new requests and close after their last reply
 	unclaimed     int               // number of dials that are still running although the callers that wanted to borrow the connections have given up

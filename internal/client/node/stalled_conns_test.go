@@ -128,3 +128,20 @@ func TestRecoveredNodeDoesNotOfferItsSilentConnection(t *testing.T) {
 		write.requireStillWaits(t)
 	})
 }
+
+func TestProbeAndSpareConnectionsCloseWhenIdle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, p, first, blocked, over := newStalledPool(t, PoolOptions{ReadTimeout: time.Minute}, exchange("a"))
+		time.Sleep(2 * conn.LateAfter)
+		spare := mustShare(t, p)
+		for range 3 * surplusFor / spareFor {
+			time.Sleep(spareFor / 2)
+			require.NoError(t, do(t.Context(), spare, repeatable("b")), "a spare stays while it is used")
+		}
+		close(over)
+		require.NoError(t, <-blocked.err)
+		time.Sleep(surplusFor)
+		require.Equal(t, Counts{Open: 1, Dials: 3}, p.Counts())
+		require.Same(t, first, mustShare(t, p))
+	})
+}

@@ -83,6 +83,9 @@ func (c *clusterSource) load(ctx context.Context) (*slotmap.Map, error) {
 		return nil, err
 	}
 	c.learnMembers(slots)
+	if v.known == nil {
+		v.leaveReplicas(slots)
+	}
 	if v.choosesCluster() && v.mayBeOutvoted(slots) {
 		c.opts.Go(c.confirmCluster)
 	}

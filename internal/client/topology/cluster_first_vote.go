@@ -60,6 +60,18 @@ func (v *vote) mayBeOutvoted(slots *slotmap.Map) bool {
 	return 2*supporters < len(v.addrs)
 }
 
+// leaveReplicas closes the connections to the seeds that have turned out to be replicas. Later loads ask the masters, and
+// reads from replicas have connections of their own.
+func (v *vote) leaveReplicas(slots *slotmap.Map) {
+	for _, shard := range slots.Shards() {
+		for _, replica := range shard.Replicas {
+			if slices.Contains(v.addrs[:v.queried], replica.Addr) {
+				v.cluster.opts.Reconnect(replica.Addr)
+			}
+		}
+	}
+}
+
 // timeForSeeds returns how long the vote waits for more seeds. The vote uses at most half of the caller's remaining
 // time, so that an unresponsive seed cannot make the caller miss its deadline.
 func timeForSeeds(ctx context.Context) time.Duration {

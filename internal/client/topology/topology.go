@@ -37,7 +37,7 @@ type Options struct {
 	// returned error must wrap the error of CheckNode.
 	TryConnect func(ctx context.Context, addr string) error
 
-	// Reconnect replaces the open connections to addr, so that Admission.CheckNode is called again.
+	// Reconnect closes the connections to addr after their last reply. New ones open on demand, and pass Admission.CheckNode.
 	Reconnect func(addr string)
 
 	// OnForeignNode is called when the server at addr turns out not to belong to the cluster. The node ID may be empty.
