@@ -186,7 +186,7 @@ func (s *sentinelSource) askRole(ctx context.Context, addr string) role {
 	}
 	name := textOf(hello.Val(), "role")
 	if name == "" {
-		name = s.queryRole(ctx, addr)
+		name, _ = s.queryRole(ctx, addr)
 	}
 	if name == "replica" || name == "slave" {
 		return isReplica

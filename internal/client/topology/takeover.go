@@ -2,6 +2,9 @@ package topology
 
 import (
 	"context"
+	"fmt"
+	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,15 +18,18 @@ const (
 	// roleTimeout is the time limit for the reply of a replica to ROLE.
 	roleTimeout = 200 * time.Millisecond
 
-	// minRolePause and maxRolePause limit the pause between two checks of the replicas.
-	//
-	// Within these limits, the pause grows while the master stays down. It is 1/60 of the downtime so far, for example
-	// 100 ms after 6 s. Checks are therefore most frequent early in the outage, when a failover is most likely.
-	minRolePause = 40 * time.Millisecond
-	maxRolePause = 250 * time.Millisecond
+	// The pause between two checks of the replicas is minRolePause for the first electionWithin of an outage, and then
+	// maxRolePause. With the default cluster-node-timeout, a replica is elected after 15 to 25 s.
+	minRolePause   = 100 * time.Millisecond
+	maxRolePause   = 250 * time.Millisecond
+	electionWithin = 25 * time.Second
 
 	// refreshPause is the time between two refreshes of the slot map while no replica has taken over yet.
 	refreshPause = time.Second
+
+	// followedRefreshPause replaces refreshPause while all replicas name the unavailable master. They would name another
+	// address if it had moved, or if an unknown replica had taken over. But they may be cut off together with their master.
+	followedRefreshPause = 5 * time.Second
 )
 
 // WatchTakeover starts a goroutine that checks repeatedly whether a replica has replaced the given master. The
@@ -31,8 +37,7 @@ const (
 // watched, the call does nothing.
 //
 // The goroutine sends ROLE to the replicas. ROLE is cheaper than CLUSTER SLOTS, so it can be sent often, and the
-// client notices a failover quickly. In TestCallsSucceedSoonAfterAPromotion, calls continue about 30 ms after the
-// promotion. If the client only refreshed the slot map, the delay would be about 200 ms.
+// client notices a failover quickly.
 func (t *Tracker) WatchTakeover(master string) {
 	if !t.startWatch(master) {
 		return
@@ -77,28 +82,34 @@ type takeoverWatch struct {
 	master    string
 	begun     time.Time
 	refreshed time.Time
-	noRole    bool // no replica replied to ROLE in the last check
+	promoted  time.Time // of the last refresh for a new master
+	noRole    bool      // no replica replied to ROLE in the last check
+	followed  bool      // all replicas named the master in the last check
 }
 
 func (w *takeoverWatch) pause() time.Duration {
-	if w.noRole {
+	if w.noRole || time.Since(w.begun) > electionWithin {
 		return maxRolePause
 	}
-	return min(max(time.Since(w.begun)/60, minRolePause), maxRolePause)
+	return minRolePause
 }
 
 // check asks the replicas for their roles. It refreshes the slot map in any of these cases:
 //   - A replica has become a master.
 //   - No replica has replied.
-//   - The last refresh is older than refreshPause.
+//   - The last refresh is older than refreshPause or followedRefreshPause.
 func (w *takeoverWatch) check(ctx context.Context) {
 	newMaster := w.findNewMaster(ctx)
+	maxAge := refreshPause
+	if w.followed {
+		maxAge = followedRefreshPause
+	}
 	switch now := time.Now(); {
-	case newMaster != "" && now.Sub(w.refreshed) >= maxRolePause:
-		w.refreshed = now
+	case newMaster != "" && now.Sub(w.promoted) >= maxRolePause:
+		w.refreshed, w.promoted = now, now
 		w.t.newMaster.Store(&newMaster)
 		_ = w.t.Refresh(ctx) // the error can be ignored here, because the callback OnRefresh reports it
-	case w.noRole, now.Sub(w.refreshed) >= refreshPause:
+	case w.noRole, now.Sub(w.refreshed) >= maxAge:
 		w.refreshed = now
 		w.t.RefreshSoon()
 	}
@@ -106,21 +117,25 @@ func (w *takeoverWatch) check(ctx context.Context) {
 
 // findNewMaster returns the address of a replica that reports the role master, or "" if there is none.
 func (w *takeoverWatch) findNewMaster(ctx context.Context) (newMaster string) {
-	replicas, ok := replicasOf(w.t.known.Load(), w.master)
-	if !ok {
+	shards := w.t.known.Load().Shards()
+	at := slices.IndexFunc(shards, func(s slotmap.Shard) bool { return s.Master.Addr == w.master })
+	if at < 0 {
 		return ""
 	}
+	replicas := shards[at].Replicas
 	ctx, cancel := context.WithTimeout(ctx, roleTimeout)
 	defer cancel()
-	roles := make([]string, len(replicas))
+	roles, masters := make([]string, len(replicas)), make([]string, len(replicas))
 	var queries sync.WaitGroup
 	for i := range replicas {
-		queries.Go(func() { roles[i] = w.t.queryRole(ctx, replicas[i].Addr) })
+		queries.Go(func() { roles[i], masters[i] = w.t.queryRole(ctx, replicas[i].Addr) })
 	}
 	queries.Wait()
 	w.noRole = true
+	w.followed = shards[at].Master.ID != "" // outside a cluster, replicas do not find a new master by themselves
 	for i, role := range roles {
 		w.noRole = w.noRole && role == ""
+		w.followed = w.followed && masters[i] == w.master
 		if role == "master" {
 			newMaster = replicas[i].Addr
 		}
@@ -128,23 +143,17 @@ func (w *takeoverWatch) findNewMaster(ctx context.Context) (newMaster string) {
 	return newMaster
 }
 
-// replicasOf returns the replicas of a master. It returns false if the given address does not belong to a master in the
-// slot map.
-func replicasOf(slots *slotmap.Map, master string) ([]slotmap.Node, bool) {
-	for _, s := range slots.Shards() {
-		if s.Master.Addr == master {
-			return s.Replicas, true
-		}
-	}
-	return nil, false
-}
-
-// queryRole returns the role that the node at addr reports, or "" if the node does not reply.
-func (t *Tracker) queryRole(ctx context.Context, addr string) string {
+// queryRole returns the role that the node at addr reports, or "" if the node does not reply. For a replica, it also
+// returns the address of its master.
+func (t *Tracker) queryRole(ctx context.Context, addr string) (role, master string) {
 	cmd := redis.NewSliceCmd(ctx, "role")
 	if t.opts.Query(ctx, addr, cmd) != nil || len(cmd.Val()) == 0 {
-		return ""
+		return "", ""
 	}
-	role, _ := cmd.Val()[0].(string)
-	return role
+	reply := cmd.Val()
+	role, _ = reply[0].(string)
+	if role == "slave" && len(reply) >= 3 {
+		master = net.JoinHostPort(fmt.Sprint(reply[1]), fmt.Sprint(reply[2]))
+	}
+	return role, master
 }

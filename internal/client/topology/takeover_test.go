@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/slotmap"
@@ -29,7 +30,7 @@ func failover(after time.Duration) *cluster {
 // The test checks that WatchTakeover notices a failover quickly. Without it, the Tracker might notice the failover
 // only at the next periodic refresh (Options.Refresh.Period).
 func TestTakeoverIsNoticedSoon(t *testing.T) {
-	for _, after := range []time.Duration{100 * time.Millisecond, time.Second, 10 * time.Second} {
+	for _, after := range []time.Duration{100 * time.Millisecond, time.Second, 1010 * time.Millisecond, 10 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			c := failover(after)
 			old := c.addrs[0]
@@ -51,7 +52,7 @@ func TestTakeoverIsNoticedSoon(t *testing.T) {
 				}
 				took := <-noticed
 				require.GreaterOrEqual(t, took, after)
-				require.LessOrEqual(t, took, after+maxRolePause+max(after/60, minRolePause))
+				require.LessOrEqual(t, took, after+minRolePause)
 				require.LessOrEqual(t, c.count("role"), int(took/minRolePause)+1)
 				time.Sleep(time.Minute) // does not really wait: the test runs in virtual time
 				roles := c.count("role")
@@ -93,4 +94,24 @@ func TestRateLimitDoesNotDelayTheLoadAfterATakeover(t *testing.T) {
 			require.Equal(t, 2, c.count("slots")-before)
 		})
 	})
+}
+
+func TestMapIsRefreshedRarelyWhileTheReplicasNameTheirMaster(t *testing.T) {
+	for host, want := range map[string]int{"10.0.0.1": 2, "10.0.9.9": 10} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(3)
+			c.replicas[0] = []string{replica}
+			c.answers[replica] = func(cmd redis.Cmder) error {
+				cmd.(*redis.SliceCmd).SetVal([]any{"slave", host, int64(7000), "connect", int64(-1)})
+				return nil
+			}
+			c.run(t, c.options(), func(t *testing.T, c *cluster, tracker *Tracker) {
+				c.set(c.takeovers, c.addrs[0], true)
+				before := c.count("slots")
+				tracker.WatchTakeover(c.addrs[0])
+				time.Sleep(10*time.Second - 1)
+				require.Equal(t, want, c.count("slots")-before, "the replica follows %s", host)
+			})
+		})
+	}
 }
