@@ -125,6 +125,9 @@ func appendHeader(dst []byte, kind Kind, n int) []byte {
 	if n >= 0 && n < 10 {
 		return append(dst, byte(kind), byte('0'+n), '\r', '\n')
 	}
+	if n >= 10 && n < 100 { // most keys
+		return append(dst, byte(kind), byte('0'+n/10), byte('0'+n%10), '\r', '\n')
+	}
 	dst = append(dst, byte(kind))
 	dst = strconv.AppendInt(dst, int64(n), 10)
 	return append(dst, "\r\n"...)

@@ -146,8 +146,8 @@ func (s *Scanner) step(p []byte) int {
 	return 1
 }
 
-// beginElement consumes the type byte of an element. It has fast paths that consume a whole bulk string, an OK reply
-// or the header of a short array.
+// beginElement consumes the type byte of an element. It has fast paths that consume a whole bulk string, an OK reply,
+// an integer of one digit, or the header of a short array or map.
 func (s *Scanner) beginElement(p []byte) int {
 	s.head = Kind(p[0])
 	if s.kind == 0 && s.atValue() {
@@ -168,7 +168,12 @@ func (s *Scanner) beginElement(p []byte) int {
 			s.endElement()
 			return len(OK)
 		}
-	case Array:
+	case Int:
+		if len(p) >= 4 && p[1]-'0' <= 9 && string(p[2:4]) == "\r\n" {
+			s.endElement()
+			return 4
+		}
+	case Array, Map:
 		if len(p) >= 3 && p[1]-'0' <= 9 && p[2] == '\r' {
 			s.state, s.num, s.neg = lengthLF, int(p[1]-'0'), false
 			return 3
