@@ -1,12 +1,12 @@
 package client_test
 
 import (
-	"time"
-	"testing/synctest"
 	"context"
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
