@@ -21,7 +21,9 @@ import (
 // To measure another commit, the program is built again. That build takes these folders from the working tree, and
 // all other folders from that commit. So the code in these folders must also compile there, except in files
 // that the build tag "othercommit" excludes.
-var benchmarkFolders = []string{"internal/testing/benchmarks", "internal/shared/dialect", "internal/testing/realcluster"}
+var benchmarkFolders = []string{
+	"internal/testing/benchmarks", "internal/shared/dialect", "internal/testing/integration", "internal/testing/realcluster",
+}
 
 // buildCommits builds a separate program for each client that is another commit of slotmesh, because one program cannot
 // contain two versions of slotmesh. Call `remove` after the programs have ended.
