@@ -102,8 +102,12 @@ bench: ## compare with other clients in services, then run the loopback guards; 
 reshard: ## compare with other clients how long slots take to move while callers read and write 100 keys per call; needs redis-cli
 	go run -C internal/testing/benchmarks . -reshard $(ARGS)
 
+.PHONY: overload
+overload: ## compare with other clients how many calls succeed in time at an overloaded node; under 4 minutes; SVG=docs/overload.svg also draws them
+	go run -C internal/testing/benchmarks . -overload $(if $(SVG),-svg '$(abspath $(SVG))') $(ARGS)
+
 .PHONY: faults
-faults: ## compare with other clients what callers notice of killed, hung and unreachable nodes, failovers and reshards; about an hour; ARGS='-rounds 1 -only ^killed/' selects, see go doc ./internal/testing/benchmarks/faults
+faults: ## compare with other clients what callers notice of killed, hung and unreachable nodes, failovers and reshards; about 90 minutes; ARGS='-rounds 1 -only ^killed/' selects, see go doc ./internal/testing/benchmarks/faults
 	go run -C internal/testing/benchmarks ./faults $(ARGS)
 
 .PHONY: gossip

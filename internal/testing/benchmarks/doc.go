@@ -11,6 +11,7 @@
 //	make bench ARGS=-large                              small calls beside a large value on a slow link
 //	make bench ARGS=-pages                              typed reads, and loads of missing keys
 //	make bench ARGS='-nodes 1000'                       memory and connections in a large cluster
+//	make overload SVG=docs/overload.svg                 calls that succeed in time at an overloaded node
 //
 // # Services
 //
@@ -89,6 +90,7 @@
 //	goredis         ClusterClient; many keys with a pipeline
 //	goredis-half    go-redis's auto-pipeliner in half duplex; many keys with the asynchronous API
 //	goredis-full    the same in full duplex
+//	goredis-context ClusterClient with ContextTimeoutEnabled; not in the services and guards
 //
 // The clients of other projects are called peers. A variant skips the cells in which it cannot gain anything. In a
 // service, go-redis may open one connection per caller to each of 3 nodes, or a tenth of that to each of 30. rueidis
@@ -122,6 +124,27 @@
 //
 // If a client has an error, it skips the rest of the cell, and the row says so. The other clients and cells continue.
 // The program returns an error at the end.
+//
+// # Overload
+//
+// With -overload, calls arrive at a fixed rate, each in its own goroutine. A call counts if it succeeds within 250 ms of
+// the time at which it was due. That is also the deadline of its context. A client may return a later reply without
+// an error, often only just too late. The table has those calls in brackets, and the chart in a pale band.
+//
+// One of three masters is behind a link of 10 Mbit/s (-megabits), which is a proxy in this program. Values have 1 KB.
+//
+//	mget12  reads four keys from each master
+//	get     reads one key from the limited master
+//
+// The capacity is the highest rate that any of the clients reaches with 16 callers in a loop. Each client is then
+// offered the same multiples of it (-loads), once each, with a new process and a new link. The calls arrive for 3.5 s,
+// and those that end in the last 2 s (-slice) are counted. So the result describes a lasting overload: every client
+// serves the first calls, while its queue is still short.
+//
+// The client has its own core and 100 MB of other data, as in a service. It has no hook, and keeps its default timeouts
+// and pool sizes; go-redis derives those sizes from GOMAXPROCS, which is 1. The last column shows how busy the client's
+// core was. Near 100 %, the client was a limit too. Standard error has that figure for each load, and the lag: the
+// longest delay in starting a call. A lag near the deadline means that the process lacked processor time.
 //
 // # Pages
 //

@@ -8,6 +8,7 @@ import (
 	"io"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -35,6 +36,11 @@ type settings struct {
 	pages bool
 	nodes int
 
+	overload bool
+	loads    []float64
+	megabits int
+	svg      string
+
 	reshard  bool
 	slots    int
 	every    time.Duration
@@ -55,7 +61,7 @@ type selection struct {
 func parseFlags(args []string, stderr io.Writer) (_ *settings, err error) {
 	flags := flag.NewFlagSet("benchmarks", flag.ContinueOnError)
 	flags.SetOutput(stderr)
-	var s settings
+	s := settings{loads: defaultLoads}
 	var selected selection
 	s.define(flags)
 	selected.define(flags)
@@ -71,7 +77,7 @@ func parseFlags(args []string, stderr io.Writer) (_ *settings, err error) {
 	for _, commit := range selected.against {
 		s.clients, s.verbose = append(s.clients, worker.SlotmeshAt(commit)), true
 	}
-	if s.cells, err = selected.cells(s.maxKeys, s.pages); err != nil {
+	if s.cells, err = selected.cells(s.availableCells(selected.roundTrips)); err != nil {
 		return nil, err
 	}
 	if s.profile != "" {
@@ -111,7 +117,7 @@ func (s *settings) define(flags *flag.FlagSet) {
 	})
 	flags.IntVar(&s.rounds, "rounds", 0, "`number` of slices, or of reshards, for each client (default 9; 1 with -cpuprofile)")
 	flags.IntVar(&s.restarts, "restarts", 2, "`number` of times to replace the processes of all clients in each cell")
-	flags.DurationVar(&s.slice, "slice", 0, "how long to measure in each slice (default 300ms for services, 100ms for most guards; 3s with -cpuprofile)")
+	flags.DurationVar(&s.slice, "slice", 0, "how long to measure in each slice (default 300ms for services, 100ms for most guards; 2s with -overload, 3s with -cpuprofile)")
 	flags.IntVar(&s.maxKeys, "keys", 100_000, "maximum `number` of keys that the calls of a cell choose from")
 	flags.DurationVar(&s.timeout, "timeout", 0, "read and write timeout of all clients in the cells (default each client's own)")
 	flags.StringVar(&s.out, "out", "", "write the results of all rounds to this `file`, as JSON")
@@ -126,6 +132,24 @@ func (s *settings) define(flags *flag.FlagSet) {
 	flags.BoolVar(&s.pages, "pages", false, "compare typed reads with decoding by hand, and Loader with go-redis/cache and rueidisaside")
 	flags.IntVar(&s.nodes, "nodes", 0, "measure memory and connections with this `number` of embedded masters")
 	flags.BoolVar(&s.large, "large", false, "compare with go-redis: INCR beside a GET of 16 MiB at 100 Mbit/s")
+	flags.BoolVar(&s.overload, "overload", false, "measure the calls that succeed in time when more arrive than a node can serve")
+	flags.Func("loads", fmt.Sprint("with -overload: comma-separated `multiples` of the node's capacity (default ", defaultLoads, ")"), s.parseLoads)
+	flags.IntVar(&s.megabits, "megabits", overloadMegabits, "with -overload: speed of the node's link, in `Mbit/s`")
+	flags.StringVar(&s.svg, "svg", "", "with -overload: draw the results in this `file`")
+}
+
+func (s *settings) parseLoads(list string) error {
+	s.loads = nil
+	for text := range strings.SplitSeq(list, ",") {
+		load, err := strconv.ParseFloat(text, 64)
+		inRange := load >= 0.1 && load <= 20
+		if err != nil || !inRange {
+			return fmt.Errorf("%q is no number from 0.1 to 20", text)
+		}
+		s.loads = append(s.loads, load)
+	}
+	slices.Sort(s.loads)
+	return nil
 }
 
 func (s *settings) validate() error {
@@ -138,6 +162,12 @@ func (s *settings) validate() error {
 		return errors.New("-large starts its own cluster: it does not go with -addrs")
 	case s.nodes != 0 && (s.nodes < 0 || s.addrs != nil):
 		return errors.New("-nodes starts its own cluster: it must be positive, and does not go with -addrs")
+	case s.overload && s.addrs != nil:
+		return errors.New("-overload starts its own cluster: it does not go with -addrs")
+	case s.megabits < 1 || s.megabits > 100:
+		return errors.New("-megabits must be from 1 to 100")
+	case s.svg != "" && !s.overload:
+		return errors.New("-svg needs -overload")
 	case s.pages && s.addrs != nil:
 		return errors.New("-pages starts its own clusters: it does not go with -addrs")
 	case min(s.rounds, s.maxKeys, s.samples, s.slots) < 1 || min(s.slice, s.every, s.timeout) < 0 || s.restarts < 0:
@@ -150,6 +180,8 @@ func (s *settings) validate() error {
 
 func (s *settings) defaultClients(against []string) string {
 	switch {
+	case s.overload:
+		return "slotmesh,rueidis,goredis,goredis-context"
 	case s.reshard || s.nodes > 0:
 		return "slotmesh,rueidis,goredis"
 	case s.profile != "" || against != nil:
@@ -176,8 +208,17 @@ func parseClients(list string) ([]worker.Client, error) {
 	return clients, nil
 }
 
-func (s *selection) cells(maxKeys int, pages bool) ([]worker.Cell, error) {
-	all := choose(pages, pageCells(maxKeys, s.roundTrips), allCells(s.roundTrips, maxKeys))
+func (s *settings) availableCells(roundTrips []time.Duration) []worker.Cell {
+	switch {
+	case s.overload:
+		return overloadCells()
+	case s.pages:
+		return pageCells(s.maxKeys, roundTrips)
+	}
+	return allCells(roundTrips, s.maxKeys)
+}
+
+func (s *selection) cells(all []worker.Cell) ([]worker.Cell, error) {
 	cells := slices.DeleteFunc(all, func(c worker.Cell) bool {
 		return !s.only.MatchString(c.Name()) || s.skip.MatchString(c.Name())
 	})

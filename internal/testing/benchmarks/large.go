@@ -65,7 +65,7 @@ func measureHugeGet(ctx context.Context, rounds int, w io.Writer) (err error) {
 // connect returns a new client whose connections share a bandwidth limit (a slowLink). A go-redis client gets one
 // connection per caller.
 func (r *hugeReport) connect(ctx context.Context, addrs []string) (redis.UniversalClient, error) {
-	dial := new(slowLink).dial
+	dial := newSlowLink(100).dial
 	if r.client == "slotmesh" {
 		return slotmesh.New(ctx, slotmesh.Options{Addrs: addrs, Dialer: dial})
 	}

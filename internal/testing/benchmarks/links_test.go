@@ -47,7 +47,7 @@ func TestProxyDelaysDataAndKeepsItsOrder(t *testing.T) {
 
 func TestSlowLinkCarriesHundredMegabitsPerSecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var d direction
+		d := &newSlowLink(100).in
 		d.reserve(50e6 / 8)
 		require.Equal(t, time.Second-linkBurst, d.reserve(50e6/8))
 	})

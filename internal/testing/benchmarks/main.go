@@ -53,6 +53,8 @@ func (s *settings) run(ctx context.Context, stdout, stderr io.Writer) error {
 		return measureCancel(ctx, s, stdout)
 	case s.nodes > 0:
 		return measureManyNodes(ctx, s, stdout)
+	case s.overload:
+		return measureOverload(ctx, s, stdout, stderr)
 	case s.pages:
 		return comparePages(ctx, s, stdout, stderr)
 	case s.reshard:

@@ -114,13 +114,18 @@ func (p *process) request(r worker.Request, expected time.Duration) (worker.Resp
 
 // measure asks the worker to run one measurement, and returns the result.
 func (p *process) measure(r worker.MeasureRequest) (worker.Sample, error) {
+	return p.sample(worker.Request{Measure: &r}, r.Ramp+r.Window, r.Cell.IsService())
+}
+
+// sample sends a request whose response is a sample. If the worker has its own core, it adds how busy the others were.
+func (p *process) sample(r worker.Request, expected time.Duration, ownCore bool) (worker.Sample, error) {
 	_, cores := serviceCores()
 	start, idle := time.Now(), idleTime(cores)
-	response, err := p.request(worker.Request{Measure: &r}, r.Ramp+r.Window)
+	response, err := p.request(r, expected)
 	if err != nil {
 		return worker.Sample{}, err
 	}
-	if r.Cell.IsService() && cores != nil {
+	if ownCore && cores != nil {
 		response.Sample.ServersBusy = max(0, 1-float64(idleTime(cores)-idle)/float64(time.Since(start)))
 	}
 	return *response.Sample, nil

@@ -8,19 +8,26 @@ import (
 )
 
 const (
-	linkPerByte = 80 * time.Nanosecond // 100 Mbit/s
-	linkPacket  = 16 << 10             // number of bytes after which another connection may use the link
+	// linkTurn is the time after which another connection may use the link.
+	linkTurn = 1300 * time.Microsecond
 	// linkBurst is the most lost time that the link makes up for. The link loses time because its sleeps last longer
 	// than requested. It catches up by sending faster for a moment.
 	linkBurst = 2 * time.Millisecond
 )
 
-// A slowLink carries all connections of one client. Together they get 100 Mbit/s in each direction.
+// A slowLink carries connections that share a limited bandwidth in each direction.
 type slowLink struct {
 	in, out direction
 }
 
+func newSlowLink(megabitsPerSec int) *slowLink {
+	perByte := 8 * time.Microsecond / time.Duration(megabitsPerSec)
+	return &slowLink{direction{perByte: perByte}, direction{perByte: perByte}}
+}
+
 type direction struct {
+	perByte time.Duration
+
 	mu   sync.Mutex
 	free time.Time
 }
@@ -52,10 +59,35 @@ func (l *slowLink) dial(ctx context.Context, network, addr string) (net.Conn, er
 	return client, nil
 }
 
+// listen starts a proxy through which another process can connect to addr. Closing the listener does not close the
+// connections.
+func (l *slowLink) listen(addr string) (net.Listener, error) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return nil, err
+	}
+	go func() {
+		for {
+			client, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			node, err := net.Dial("tcp", addr)
+			if err != nil {
+				_ = client.Close()
+				continue
+			}
+			go l.out.forward(node, client)
+			go l.in.forward(client, node)
+		}
+	}()
+	return listener, nil
+}
+
 // forward copies bytes until one of the connections is closed.
 func (d *direction) forward(to, from net.Conn) {
 	defer to.Close()
-	for buf := make([]byte, linkPacket); ; {
+	for buf := make([]byte, linkTurn/d.perByte); ; {
 		n, err := from.Read(buf)
 		if err != nil {
 			return
@@ -72,7 +104,7 @@ func (d *direction) reserve(n int) time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := time.Now()
-	wait := max(-linkBurst, d.free.Sub(now)) + time.Duration(n)*linkPerByte
+	wait := max(-linkBurst, d.free.Sub(now)) + time.Duration(n)*d.perByte
 	d.free = now.Add(wait)
 	return wait
 }

@@ -25,6 +25,8 @@ type Config struct {
 	Instrumented bool
 	// PoolSize is the number of connections that go-redis may open to each node. 0 selects its default.
 	PoolSize int
+
+	contextTimeout bool // ContextTimeoutEnabled of go-redis
 }
 
 // ServerName is the name that the certificate of the nodes must contain.
@@ -61,7 +63,7 @@ func (c Config) dialer() func(ctx context.Context, network, addr string) (net.Co
 func (c Config) NewGoRedis() *redis.ClusterClient {
 	client := redis.NewClusterClient(&redis.ClusterOptions{
 		Addrs: c.Addrs, TLSConfig: c.TLS(), Dialer: c.dialer(), ReadTimeout: c.Timeout, WriteTimeout: c.Timeout,
-		PoolSize: c.PoolSize, PipelinePoolSize: c.PoolSize,
+		PoolSize: c.PoolSize, PipelinePoolSize: c.PoolSize, ContextTimeoutEnabled: c.contextTimeout,
 	})
 	if c.Instrumented {
 		client.AddHook(goRedisHook{})

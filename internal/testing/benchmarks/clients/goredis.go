@@ -18,6 +18,12 @@ func GoRedis(_ context.Context, config Config) (Client, error) {
 	return goRedisClient{goRedisService{client}, client}, nil
 }
 
+// GoRedisContextTimeout is like GoRedis, but with ContextTimeoutEnabled.
+func GoRedisContextTimeout(ctx context.Context, config Config) (Client, error) {
+	config.contextTimeout = true
+	return GoRedis(ctx, config)
+}
+
 func (g goRedisClient) Get(ctx context.Context, key string) (string, error) {
 	return g.client.Get(ctx, key).Result()
 }

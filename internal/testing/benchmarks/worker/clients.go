@@ -43,6 +43,7 @@ var Clients = []Client{
 	{Name: "goredis", Peer: true, Runs: suitsPeers, connect: clients.GoRedis},
 	{Name: "goredis-half", Peer: true, Runs: hasCallsToCombine, connect: clients.GoRedisHalfDuplex},
 	{Name: "goredis-full", Peer: true, Runs: hasCallsToCombine, connect: clients.GoRedisFullDuplex},
+	{Name: "goredis-context", Peer: true, Runs: never, connect: clients.GoRedisContextTimeout},
 	{Name: "slotmesh-by-hand", Runs: Cell.isTyped, connect: clients.Slotmesh},
 }
 
@@ -52,6 +53,9 @@ func SlotmeshAt(commit string) Client {
 }
 
 func always(Cell) bool { return true }
+
+// never is for a client that differs from another only when a context ends, which happens in no service or guard.
+func never(Cell) bool { return false }
 
 // suitsPeers excludes the cell that compares two ways to use slotmesh.
 func suitsPeers(c Cell) bool { return !c.isTyped() }

@@ -86,6 +86,34 @@ func (d Dataset) Preload(ctx context.Context, config clients.Config) error {
 	return nil
 }
 
+// SpreadKeys returns the keys for a series of calls. Each call takes its keys from the masters config.Addrs in turn,
+// starting with the first, so all calls cost that master the same.
+func (c Cell) SpreadKeys(ctx context.Context, config clients.Config) ([][]string, error) {
+	client := config.NewGoRedis()
+	defer client.Close()
+	unused := map[string][]string{} // by the address of the master
+	for _, name := range c.Dataset().names() {
+		master, err := client.MasterForKey(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		addr := master.Options().Addr
+		unused[addr] = append(unused[addr], name)
+	}
+	var series [][]string
+	for {
+		keys := make([]string, c.Keys)
+		for i := range keys {
+			addr := config.Addrs[i%len(config.Addrs)]
+			if len(unused[addr]) == 0 {
+				return series, nil
+			}
+			keys[i], unused[addr] = unused[addr][0], unused[addr][1:]
+		}
+		series = append(series, keys)
+	}
+}
+
 // hashOf returns the fields that each hash has, and their values.
 func hashOf(size int) (fields, values []string) {
 	for i := range hashFields {

@@ -56,9 +56,18 @@ func wrongSize(got, want int) error { return fmt.Errorf("values of %d bytes, not
 func preparedCalls(c Cell, names []string) int { return min(max(1, len(names)/c.Keys), 2_500) }
 
 func prepareReads(client clients.Client, c Cell, names []string) calls {
-	prepared := make([]clients.ReadCall, preparedCalls(c, names))
+	keys := make([][]string, preparedCalls(c, names))
+	for i := range keys {
+		keys[i] = randomKeys(names, c.Keys)
+	}
+	return prepareReadsOf(client, c, keys)
+}
+
+// prepareReadsOf prepares one call for each list of keys.
+func prepareReadsOf(client clients.Client, c Cell, keys [][]string) calls {
+	prepared := make([]clients.ReadCall, len(keys))
 	for i := range prepared {
-		prepared[i] = client.PrepareReads(randomKeys(names, c.Keys))
+		prepared[i] = client.PrepareReads(keys[i])
 	}
 	return calls{len(prepared), func(ctx context.Context, i int) error {
 		bytes := 0

@@ -22,6 +22,10 @@ type Sample struct {
 	// Queries and RoundTrips are the queries at the database and the round trips to single nodes, for each call. They
 	// are counted only for pages.
 	Queries, RoundTrips float64 `json:",omitzero"`
+	// Lag is the longest time by which an arrival was started too late. It is measured only for an OverloadRequest.
+	Lag time.Duration `json:",omitzero"`
+	// LatePerSec is the rate of the arrivals that succeeded after their deadline. PerSec does not include them.
+	LatePerSec float64 `json:",omitzero"`
 	// ServersBusy is the fraction of the time in which the cores of the servers were busy; 0 if unknown. The worker
 	// does not set it.
 	ServersBusy float64

@@ -8,11 +8,12 @@ import (
 
 // Request is sent to a worker. Exactly one field is set. Open must come before all requests except Ping.
 type Request struct {
-	Open    *OpenRequest    `json:",omitempty"`
-	Ping    *clients.Config `json:",omitempty"` // measures the round trip to the first node
-	Measure *MeasureRequest `json:",omitempty"`
-	Cancel  *CancelRequest  `json:",omitempty"`
-	Traffic *TrafficRequest `json:",omitempty"`
+	Open     *OpenRequest     `json:",omitempty"`
+	Ping     *clients.Config  `json:",omitempty"` // measures the round trip to the first node
+	Measure  *MeasureRequest  `json:",omitempty"`
+	Cancel   *CancelRequest   `json:",omitempty"`
+	Traffic  *TrafficRequest  `json:",omitempty"`
+	Overload *OverloadRequest `json:",omitempty"`
 }
 
 // OpenRequest tells a worker to connect a client, and to check that the client writes and reads the right values.
@@ -29,6 +30,14 @@ type MeasureRequest struct {
 	Window  time.Duration // duration of the measurement
 	Steps   int           // amount of work that a handler computes; see Calibrate
 	Profile string        // file for a CPU profile, or empty
+}
+
+// OverloadRequest asks a worker to start reads at a fixed rate. It must be the worker's last request, because calls may
+// still run after the response.
+type OverloadRequest struct {
+	MeasureRequest
+	Keys   [][]string // the keys of each call
+	PerSec float64    // arrivals per second; with 0, the callers of the Cell run in a loop instead
 }
 
 // CancelRequest tells the worker to make a series of calls, and to cancel each call while it waits for its reply.
@@ -50,7 +59,7 @@ type TrafficRequest struct {
 type Response struct {
 	Error   string         `json:",omitempty"`
 	Ping    time.Duration  `json:",omitempty"`
-	Sample  *Sample        `json:",omitempty"` // the response to a MeasureRequest
+	Sample  *Sample        `json:",omitempty"` // the response to a MeasureRequest or an OverloadRequest
 	Cancel  *CancelReport  `json:",omitempty"`
 	Traffic *TrafficReport `json:",omitempty"` // the response when a TrafficRequest stops the callers
 }

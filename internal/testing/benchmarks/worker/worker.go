@@ -58,7 +58,7 @@ type worker struct {
 	callers []caller // nil until the first MeasureRequest
 	traffic *traffic
 
-	otherData [][]byte // nil unless the cell is a service
+	otherData [][]byte // see newOtherData; nil in the loopback guards
 }
 
 var errNotOpen = errors.New("the first request must open a client")
@@ -78,6 +78,8 @@ func (w *worker) handle(line []byte) (Response, error) {
 		return Response{}, errNotOpen
 	case r.Measure != nil:
 		return w.measure(r.Measure)
+	case r.Overload != nil:
+		return w.overload(r.Overload)
 	case r.Cancel != nil:
 		return w.cancel(r.Cancel)
 	case r.Traffic != nil:
