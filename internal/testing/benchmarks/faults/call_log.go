@@ -17,6 +17,7 @@ const (
 // calls are recorded one by one. All times are relative to the field `start`.
 type callLog struct {
 	start     time.Time
+	starts    [shards][]atomic.Uint32 // all calls, by the time at which they began
 	successes [shards][]atomic.Uint32
 
 	mu          sync.Mutex
@@ -38,12 +39,19 @@ func (f failure) kind() string { return kindOf(f.err, f.expired) }
 func newCallLog() *callLog {
 	l := &callLog{start: time.Now()}
 	for shard := range l.successes {
+		l.starts[shard] = make([]atomic.Uint32, logLength/logResolution)
 		l.successes[shard] = make([]atomic.Uint32, logLength/logResolution)
 	}
 	return l
 }
 
 func (l *callLog) now() time.Duration { return time.Since(l.start) }
+
+func (l *callLog) addStart(shard int, begin time.Duration) {
+	if i := int(begin / logResolution); i < len(l.starts[shard]) {
+		l.starts[shard][i].Add(1)
+	}
+}
 
 func (l *callLog) addSuccess(shard int, end time.Duration) {
 	if i := int(end / logResolution); i < len(l.successes[shard]) {
@@ -68,16 +76,33 @@ func (l *callLog) lastFailureAt() time.Duration {
 // rateWithout returns the number of successful calls per second, on all shards except the excluded
 // one.
 func (l *callLog) rateWithout(excluded int, from, to time.Duration) float64 {
-	var n float64
+	return sumWithout(l.successes, excluded, from, to) / max(to-from, logResolution).Seconds()
+}
+
+// succeededWithout returns the fraction of successful calls among those that began in a period, on all shards except
+// the excluded one. It returns 0 if no call began.
+func (l *callLog) succeededWithout(excluded int, from, to time.Duration) float64 {
+	from, to = from.Truncate(logResolution), to.Truncate(logResolution)
+	started, failed := sumWithout(l.starts, excluded, from, to), 0.0
+	for _, f := range l.failures {
+		inPeriod := f.begin >= from && f.begin < to
+		if inPeriod && f.shard != excluded {
+			failed++
+		}
+	}
+	return (started - failed) / max(1, started)
+}
+
+func sumWithout(counts [shards][]atomic.Uint32, excluded int, from, to time.Duration) (n float64) {
 	for shard := range shards {
 		if shard == excluded {
 			continue
 		}
 		for i := from / logResolution; i < min(to, logLength)/logResolution; i++ {
-			n += float64(l.successes[shard][i].Load())
+			n += float64(counts[shard][i].Load())
 		}
 	}
-	return n / max(to-from, logResolution).Seconds()
+	return n
 }
 
 // longestGap returns the longest period without a successful call on one shard.

@@ -47,6 +47,16 @@ func newCounters(callers int) []countersByShard {
 	return counters
 }
 
+// inSameSlots returns new counters for another caller, in the slots of these counters.
+func (own countersByShard) inSameSlots(caller int) (other countersByShard) {
+	for shard, list := range own {
+		for _, c := range list {
+			other[shard] = append(other[shard], &counter{key: fmt.Sprintf("%s:%d", c.key, caller), shard: shard, slot: c.slot})
+		}
+	}
+	return other
+}
+
 // observedKey returns the key to which the observer writes, to test whether a shard accepts writes. The key is in the
 // last slot of the shard. This slot has no counter and never moves.
 func observedKey(shard int) string {

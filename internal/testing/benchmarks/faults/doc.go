@@ -2,7 +2,7 @@
 // each trial it starts a new cluster on free ports: three masters with one replica each,
 // cluster-node-timeout 2 s, full coverage required. From the root of the repository:
 //
-//	go run -C internal/testing/benchmarks ./faults                            everything: takes an hour
+//	go run -C internal/testing/benchmarks ./faults                            everything: takes 90 minutes
 //	go run -C internal/testing/benchmarks ./faults -rounds 1 -only '^killed/' one scenario, once
 //	go run -C internal/testing/benchmarks ./faults -markdown                  tables for the documentation
 //
@@ -30,6 +30,10 @@
 // for each call. The clients have their default options: slotmesh.New, go-redis's ClusterClient and
 // rueidis.NewClient.
 //
+// Callers in a loop slow down when a node does, but the requests of a service keep coming. In the test cases named
+// "arrivals", 3,000 calls start each second (-rate), however many are still running. An idle unpinned caller makes each
+// call. If all callers are busy, the program adds one.
+//
 // # Results
 //
 // The victim is the shard that the fault affects; the other two shards are healthy. An observer writes to both nodes
@@ -46,6 +50,8 @@
 //	rate         successful calls per second on the healthy shards, divided by the rate in the 3 s
 //	             before the fault. The measurement starts at the fault and lasts at least 1 s. It ends
 //	             when the servers are writable again and the scenario's action (such as a reshard) is over
+//	succeeded    fraction of the calls for the healthy shards that returned no error, among those that
+//	             began in the same period as rate
 //	served       fraction of successful writes among the observer's writes to the healthy masters, in
 //	             the same period as rate. During an election these masters answer CLUSTERDOWN
 //	gap          longest time after the fault without a successful call on one of the healthy shards

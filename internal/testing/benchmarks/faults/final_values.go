@@ -70,8 +70,8 @@ func (t *trial) checkIncrements(ctx context.Context) (increments, error) {
 }
 
 func (t *trial) allCounters() (all []*counter) {
-	for _, byShard := range t.counters {
-		for _, list := range byShard {
+	for _, c := range t.load.callers {
+		for _, list := range c.counters {
 			all = append(all, list...)
 		}
 	}

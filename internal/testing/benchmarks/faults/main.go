@@ -33,6 +33,7 @@ type settings struct {
 	clients   []clientKind
 	rounds    int
 	callers   int
+	rate      int
 	before    time.Duration
 	after     time.Duration
 	markdown  bool
@@ -72,7 +73,8 @@ func parseFlags(args []string, stderr io.Writer) (*settings, error) {
 	only := flags.String("only", "", "run only test cases whose names match this `regexp`, for example killed/pinned")
 	clients := flags.String("clients", "", "comma-separated `names` of the clients to run (default all: "+strings.Join(clientNames(), ",")+")")
 	flags.IntVar(&s.rounds, "rounds", 5, "`number` of times to run each test case with each client")
-	flags.IntVar(&s.callers, "callers", 32, "`number` of goroutines that make calls")
+	flags.IntVar(&s.callers, "callers", 32, "`number` of goroutines that make calls in a loop")
+	flags.IntVar(&s.rate, "rate", 3_000, "`number` of calls per second in the test cases with arrivals")
 	flags.DurationVar(&s.before, "before", 3*time.Second, "how long the callers work before the fault")
 	flags.DurationVar(&s.after, "after", 10*time.Second, "how long to wait, after the fault, until no more calls fail")
 	flags.BoolVar(&s.markdown, "markdown", false, "print Markdown tables")
@@ -82,8 +84,8 @@ func parseFlags(args []string, stderr io.Writer) (*settings, error) {
 	if flags.NArg() > 0 {
 		return nil, fmt.Errorf("unexpected argument %q", flags.Arg(0))
 	}
-	if s.rounds < 1 || s.callers < 1 || s.before <= 0 || s.after <= 0 {
-		return nil, errors.New("-rounds, -callers, -before and -after must be positive")
+	if s.rounds < 1 || s.callers < 1 || s.rate < 1 || s.before <= 0 || s.after <= 0 {
+		return nil, errors.New("-rounds, -callers, -rate, -before and -after must be positive")
 	}
 	var err error
 	if s.clients, err = parseClients(*clients); err != nil {
@@ -98,8 +100,8 @@ func (s *settings) chooseTestCases(only string) error {
 		return fmt.Errorf("-only: %w", err)
 	}
 	for _, scenario := range scenarios {
-		for _, pinned := range []bool{true, false} {
-			if c := (testCase{scenario, pinned}); pattern.MatchString(c.name()) {
+		for _, callers := range []callerKind{pinned, unpinned, arrivals} {
+			if c := (testCase{scenario, callers}); pattern.MatchString(c.name()) {
 				s.testCases = append(s.testCases, c)
 			}
 		}

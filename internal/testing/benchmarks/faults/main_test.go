@@ -9,6 +9,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/rueidis"
@@ -31,11 +32,12 @@ func TestFailoverIsReported(t *testing.T) {
 	realcluster.Require(t)
 	var stdout, stderr strings.Builder
 	code := run(t.Context(), []string{
-		"-rounds", "1", "-only", "^failover/unpinned$", "-clients", slotmeshName,
-		"-callers", "4", "-before", "200ms", "-markdown",
+		"-rounds", "1", "-only", "^failover/(unpinned|arrivals)$", "-clients", slotmeshName,
+		"-callers", "4", "-rate", "200", "-before", "200ms", "-markdown",
 	}, &stdout, &stderr)
 	require.Zero(t, code, stderr.String())
 	require.Contains(t, stdout.String(), "| CLUSTER FAILOVER | unpinned | slotmesh |")
+	require.Contains(t, stdout.String(), "| CLUSTER FAILOVER | arrivals | slotmesh |")
 }
 
 // In this scenario a master is lost. So the test also covers the code that reads the counters from that master's
@@ -138,6 +140,41 @@ func TestRateAndGapOfHealthyShards(t *testing.T) {
 	require.Zero(t, l.rateWithout(1, 0, time.Second), "the excluded shard")
 	require.Equal(t, 301*time.Millisecond, l.longestGap(1, 0, time.Second))
 	require.Equal(t, time.Second, l.longestGap(2, 0, time.Second))
+}
+
+// hungClient answers no call.
+type hungClient struct{ goRedisCounters }
+
+func (c hungClient) incr(ctx context.Context, key string) (int64, error) { return 0, c.get(ctx, key) }
+
+func (hungClient) get(ctx context.Context, _ string) error {
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func TestArrivalsKeepTheirRateWhileCallsHang(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := startLoad(t.Context(), hungClient{}, arrivals, 100, newCounters(2))
+		time.Sleep(3 * time.Second)
+		l.stop()
+		require.InDelta(t, 300, len(l.log.failures), 1)
+		require.InDelta(t, 100, len(l.callers), 1, "idle callers are used again")
+		keys := map[string]bool{}
+		for _, c := range (&trial{load: l}).allCounters() {
+			keys[c.key] = true
+		}
+		require.Len(t, keys, len(l.callers)*shards*countersPerCaller, "callers share no counter")
+	})
+}
+
+func TestShareOfSuccessesCountsCallsByTheirStart(t *testing.T) {
+	l := newCallLog()
+	for range 4 {
+		l.addStart(0, 0)
+		l.addStart(1, 0)
+	}
+	l.failures = []failure{{shard: 0}, {shard: 1, end: time.Minute}, {shard: 1, begin: time.Second}}
+	require.InDelta(t, 0.75, l.succeededWithout(0, 0, time.Second), 1e-9)
 }
 
 func TestErrorsAreAssignedToPhases(t *testing.T) {

@@ -26,10 +26,12 @@ var shortRows = []struct {
 	{"master hung (SIGSTOP): likewise", []string{"hung/pinned"}, lastErrorOf},
 	{"errors on the two healthy shards, killed / hung", []string{"killed/pinned", "hung/pinned"}, healthyOf},
 	{"healthy shards' rate against the time before the fault, unpinned callers, killed / hung", []string{"killed/unpinned", "hung/unpinned"}, rateOf},
+	{"share of the healthy shards' calls that succeed, arrivals at a fixed rate, killed / hung", []string{"killed/arrivals", "hung/arrivals"}, succeededOf},
 }
 
 func lastErrorOf(o outcome) string { return formatInstant(o.lastError) }
 func healthyOf(o outcome) string   { return formatCount(o.healthy) }
+func succeededOf(o outcome) string { return fmt.Sprintf("%.3f", o.succeeded) }
 func rateOf(o outcome) string      { return fmt.Sprintf("%.2f", o.rate) }
 
 func printShortTable(w io.Writer, results []*result) {
@@ -64,15 +66,15 @@ func valuesOf(results []*result, client clientKind, testCases []string, value fu
 }
 
 func printFullTable(w io.Writer, results []*result) {
-	header := []string{"", "callers", "client", "outage", "last error", "victim", "healthy", "rate", "served", "gap",
+	header := []string{"", "callers", "client", "outage", "last error", "victim", "healthy", "rate", "succeeded", "served", "gap",
 		"unknown", "lost", "replication", "doubled"}
 	printRow(w, header)
 	printRow(w, append([]string{"---", "---", "---"}, slices.Repeat([]string{"--:"}, len(header)-3)...))
 	for _, r := range results {
 		o, n := r.median, r.median.increments
-		printRow(w, []string{r.testCase.scenario.title, r.testCase.callers(), r.client.name,
+		printRow(w, []string{r.testCase.scenario.title, string(r.testCase.callers), r.client.name,
 			formatSeconds(o.outage), formatInstant(o.lastError), formatCount(o.victim), formatCount(o.healthy),
-			rateOf(o), fmt.Sprintf("%.2f", o.served), formatSeconds(o.gap),
+			rateOf(o), succeededOf(o), fmt.Sprintf("%.2f", o.served), formatSeconds(o.gap),
 			fmt.Sprint(n.unknown), fmt.Sprint(n.lost), fmt.Sprint(n.replication), fmt.Sprint(n.doubled)})
 	}
 }

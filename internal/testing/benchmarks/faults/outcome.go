@@ -14,6 +14,7 @@ type outcome struct {
 	victim    float64
 	healthy   float64
 	rate      float64
+	succeeded float64
 	served    float64
 	gap       float64
 
@@ -34,12 +35,13 @@ func (t *trial) outcome(n increments) outcome {
 	usualRate := func(shard int) float64 {
 		return log.rateWithout(shard, max(0, first.begin-t.before), first.begin)
 	}
-	o := outcome{lastError: noError, rate: math.Inf(1), served: 1, increments: n}
+	o := outcome{lastError: noError, rate: math.Inf(1), succeeded: 1, served: 1, increments: n}
 	for _, p := range t.phases {
 		until := min(p.end, max(p.writable, p.done, p.begin+time.Second))
 		o.outage = max(o.outage, (p.writable - p.begin).Seconds())
 		o.lastError = max(o.lastError, log.lastErrorIn(p))
 		o.rate = min(o.rate, log.rateWithout(p.shard, p.begin, until)/usualRate(p.shard))
+		o.succeeded = min(o.succeeded, log.succeededWithout(p.shard, p.begin, until))
 		for shard := range shards {
 			if shard != p.shard {
 				o.gap = max(o.gap, log.longestGap(shard, p.begin, p.end).Seconds())
@@ -100,6 +102,7 @@ func medians(outcomes []outcome) outcome {
 		victim:        median(outcomes, func(o outcome) float64 { return o.victim }),
 		healthy:       median(outcomes, func(o outcome) float64 { return o.healthy }),
 		rate:          median(outcomes, func(o outcome) float64 { return o.rate }),
+		succeeded:     median(outcomes, func(o outcome) float64 { return o.succeeded }),
 		served:        median(outcomes, func(o outcome) float64 { return o.served }),
 		gap:           median(outcomes, func(o outcome) float64 { return o.gap }),
 		victimErrors:  means(outcomes, func(o outcome) errorCounts { return o.victimErrors }),

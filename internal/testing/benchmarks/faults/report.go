@@ -27,11 +27,11 @@ func printTestCase(w io.Writer, results []*result) {
 	c := results[0].testCase
 	fmt.Fprintf(w, "\n%s: %s\n", c.name(), c.scenario.title)
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(table, "\toutage\tlast error\tvictim\thealthy\trate\tserved\tgap\tacknowledged\tunknown\trefused\tlost\treplication\tdoubled\t")
+	fmt.Fprintln(table, "\toutage\tlast error\tvictim\thealthy\trate\tsucceeded\tserved\tgap\tacknowledged\tunknown\trefused\tlost\treplication\tdoubled\t")
 	for _, r := range results {
 		o, n := r.median, r.median.increments
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%.2f\t%.2f\t%s\t%d\t%d\t%d\t%d\t%d\t%d\t\n", r.client.name,
-			formatSeconds(o.outage), formatInstant(o.lastError), formatCount(o.victim), formatCount(o.healthy), o.rate, o.served, formatSeconds(o.gap),
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%.2f\t%s\t%.2f\t%s\t%d\t%d\t%d\t%d\t%d\t%d\t\n", r.client.name,
+			formatSeconds(o.outage), formatInstant(o.lastError), formatCount(o.victim), formatCount(o.healthy), o.rate, succeededOf(o), o.served, formatSeconds(o.gap),
 			n.acknowledged, n.unknown, n.refused, n.lost, n.replication, n.doubled)
 	}
 	_ = table.Flush()

@@ -8,21 +8,13 @@ import (
 	"time"
 )
 
-// testCase combines a scenario with a way of calling the cluster. If `pinned` is true, each caller uses only one
-// shard.
+// testCase combines a scenario with a way of calling the cluster.
 type testCase struct {
 	scenario scenario
-	pinned   bool
+	callers  callerKind
 }
 
-func (c testCase) name() string { return c.scenario.name + "/" + c.callers() }
-
-func (c testCase) callers() string {
-	if c.pinned {
-		return "pinned"
-	}
-	return "unpinned"
-}
+func (c testCase) name() string { return c.scenario.name + "/" + string(c.callers) }
 
 // result has all rounds of a test case with one client.
 type result struct {

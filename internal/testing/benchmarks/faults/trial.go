@@ -31,7 +31,7 @@ type trial struct {
 
 	testCase testCase
 	cluster  *realcluster.Cluster
-	counters []countersByShard // the counters of each caller
+	counters []countersByShard // the counters of each caller in a loop; arrivals use the same slots
 	load     *load
 	observer *observer
 	phases   []phase
@@ -86,7 +86,7 @@ func (t *trial) run(ctx context.Context, client clientKind) error {
 	if err := warmUp(ctx, c, t.counters); err != nil {
 		return err
 	}
-	t.load = startLoad(ctx, c, t.testCase.pinned, t.counters)
+	t.load = startLoad(ctx, c, t.testCase.callers, t.rate, t.counters)
 	defer t.load.stop()
 	t.observer = observe(ctx, t.load.log, t.nodes())
 	defer t.observer.stop()
