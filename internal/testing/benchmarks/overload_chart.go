@@ -6,6 +6,7 @@ import (
 	"html"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/worker"
 )
@@ -34,7 +35,10 @@ var pens = []pen{
 
 type point struct{ x, y float64 }
 
-type chart struct{ bytes.Buffer }
+type chart struct {
+	bytes.Buffer
+	banded []string // the clients whose late calls are drawn
+}
 
 // drawOverload returns an SVG image. It has a background of its own, because an image cannot know the colour of the page.
 func drawOverload(results []overloadResult) []byte {
@@ -56,7 +60,11 @@ func drawOverload(results []overloadResult) []byte {
 		c.text(point{x + 50, legendY + 5}, "start", 14, curve.label())
 		x += 80 + 7*float64(len(curve.label()))
 	}
-	c.text(point{chartWidth / 2, legendY + 31}, "middle", 13, "A pale band also counts the calls that succeed after the deadline.")
+	if c.banded != nil {
+		slices.Sort(c.banded)
+		note := "Pale band: " + strings.Join(slices.Compact(c.banded), " and ") + ", including the calls that succeed after the deadline"
+		c.text(point{chartWidth / 2, legendY + 31}, "middle", 14, note)
+	}
 	c.WriteString("</svg>\n")
 	return c.Bytes()
 }
@@ -88,6 +96,7 @@ func (c *chart) panel(r overloadResult, left, right float64) {
 		if slices.ContainsFunc(curve.samples, func(s worker.Sample) bool { return s.LatePerSec > r.capacity/20 }) {
 			const alpha = "40"
 			c.line(pen{p.colour + alpha, "none", 10, 0}, withLate...)
+			c.banded = append(c.banded, curve.label())
 		}
 		c.line(p, inTime...)
 	}

@@ -40,4 +40,5 @@ func TestOverloadIsShownAsShareOfCapacity(t *testing.T) {
 	require.NoError(t, xml.Unmarshal(image, new(struct{})))
 	require.Contains(t, string(image), `points=" 64.0,188.0 438.0,88.0 812.0,288.0"`)
 	require.Contains(t, string(image), `points=" 64.0,188.0 438.0,88.0 812.0,238.0"`, "with the late calls")
+	require.Contains(t, string(image), "Pale band: a&amp;b,")
 }
