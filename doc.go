@@ -52,6 +52,6 @@
 //
 // Callers get the same replies as with go-redis: a missing key is redis.Nil, and error replies have the type
 // redis.Error. If a command has no reply, its error is an *Error. If some keys of a batch failed, the error is a
-// *batch.PartialError. SafeToRetry reports whether an error proves that nothing was executed, and another attempt
-// may succeed.
+// *batch.PartialError. SafeToRetry reports whether an error proves that nothing was executed, so that another attempt
+// does no harm. It does not say that another attempt will help.
 package slotmesh

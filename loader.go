@@ -37,20 +37,23 @@ type LoaderOptions[ID comparable, V any] struct {
 	// With 0, Load runs on the goroutine and with the context of one call of Get. A query that takes longer than its
 	// callers wait is then cancelled each time, and never fills the cache.
 	//
-	// A Load that ignores its context fails and loses its locks after LoadTimeout, and loses its turn (see MaxLoads) after
-	// twice that time. With 0, its values are stored if it ends within 3 s after the context. Then it loses its locks, and
-	// after 10 s its turn, but its caller keeps waiting.
+	// Load should return when its context ends. If it does not, its IDs fail and their locks are released after
+	// LoadTimeout, and it stops counting for MaxLoads after twice that time. Without LoadTimeout, Get keeps waiting for
+	// such a Load. The Loader then keeps the locks for 3 s after the end of the context, and stores the values if they
+	// arrive in that time. After 10 s, that Load stops counting for MaxLoads.
 	//
-	// A key that other processes keep locked is awaited for LoadTimeout and 3 s, and is then treated like one of a failed
-	// shard. With 0, it is awaited as long as it is locked.
+	// If other processes keep a key locked, Get waits for LoadTimeout plus 3 s, and then treats the key as if its shard had
+	// failed. Without LoadTimeout, Get waits until the lock is gone or its context ends.
 	LoadTimeout time.Duration
 
-	// MaxLoads is how many calls of Load may run at once. Further calls of Get wait for their turn, until their context
-	// ends. If the oldest of them has no time left for a query, the newest goes first. The recent queries tell how long
-	// one takes. Defaults to no limit.
+	// MaxLoads is how many calls of Load may run at once. Defaults to no limit.
 	//
-	// A call that gets a turn loads all its missing IDs, and shares the values with the calls that wait for them. Cached IDs
-	// need no turn. A turn also covers the round trip that takes the locks, so a slow shard lowers the number of queries.
+	// At the limit, a call of Get with missing IDs waits in a queue until its context ends. Cached IDs never wait there.
+	// The oldest call normally goes first. If that call has less time left than recent queries have taken, the newest call
+	// goes first, because it can still succeed.
+	//
+	// A call that leaves the queue loads all its missing IDs, and shares the values with other calls that need them. It
+	// already counts for MaxLoads while it locks its keys, so fewer queries run if a shard is slow.
 	MaxLoads int
 
 	// TTL is how long a value stays in the cache: at least 1 ms, or -1 for no expiry.
@@ -68,21 +71,24 @@ type LoaderOptions[ID comparable, V any] struct {
 	// together. It is a fraction of at most 1. Defaults to 0.1, so one hour becomes 54 to 60 minutes. -1: no jitter.
 	Jitter float64
 
-	// Codec converts the values for Redis. A cached value that it cannot decode is loaded again. A panic counts as
-	// its error. Defaults to batch.JSONCodec, which alters strings that are not valid UTF-8.
+	// Codec converts the values for Redis. A cached value that it cannot decode is loaded again. A panic in the
+	// codec is treated like an error that it returns.
+	// Defaults to batch.JSONCodec, which alters strings that are not valid UTF-8.
 	Codec batch.Codec[V]
 
 	// CacheWait is how long a shard may take for one round trip. After that time it counts as failed, and its IDs are
 	// loaded without the cache. Defaults to 250 ms.
 	//
-	// A round trip gets this time once more for every 1,000 keys. A shard that refuses commands or is known to be down
-	// gets only a fifth of it. Unless RequireCache is set, a round trip takes at most half of the time that the call
-	// has until its deadline. Waiting for the load of another caller does not count.
+	// The limit grows by CacheWait for every 1,000 keys of a round trip. If a shard refuses commands or is known to be
+	// down, Get waits only a fifth of CacheWait. Unless RequireCache is set, a round trip may use at most half of the time
+	// until the call's deadline, so that time is left for Load. CacheWait does not limit the wait for another caller's load.
 	CacheWait time.Duration
 
-	// MaxUncachedLoads is how many calls of Load may run at once for IDs whose shard has failed. They also count for
-	// MaxLoads, and further calls of Get wait in the same way. An ID starts no further query while it is in half of those
-	// that may run. Defaults to 8.
+	// MaxUncachedLoads is how many calls of Load may run at once for IDs whose shard has failed. Defaults to 8.
+	// These loads also count for MaxLoads, and further calls of Get wait as described there.
+	//
+	// An ID starts no new query while it uses half of MaxUncachedLoads, or half of MaxLoads if that is lower. So a slow row
+	// cannot block the others.
 	MaxUncachedLoads int
 
 	// RequireCache makes the IDs of a failed shard fail, instead of loading them without the cache. Set it if the
@@ -92,7 +98,8 @@ type LoaderOptions[ID comparable, V any] struct {
 	// Logger gets a warning if the Loader cannot use the cache for another reason than an outage, such as a wrong
 	// password. Each problem is logged once a minute, without keys or values. Defaults to slog.Default().
 	//
-	// With LoadTimeout, it also gets the error or the panic of a Load whose caller has left, with the text unchanged.
+	// With LoadTimeout, a Load can fail or panic after its caller has returned. Logger then gets that error, with its text
+	// unchanged.
 	Logger *slog.Logger
 }
 
@@ -124,7 +131,8 @@ func (o LoaderOptions[ID, V]) withDefaults() (LoaderOptions[ID, V], error) {
 	o.AbsentTTL = max(0, cmp.Or(o.AbsentTTL, min(max(0, o.TTL), time.Minute), time.Minute))
 	o.Jitter = max(0, cmp.Or(o.Jitter, 0.1))
 	o.CacheWait = cmp.Or(o.CacheWait, 250*time.Millisecond)
-	if o.MaxUncachedLoads = cmp.Or(o.MaxUncachedLoads, 8); o.RequireCache {
+	o.MaxUncachedLoads = cmp.Or(o.MaxUncachedLoads, 8)
+	if o.RequireCache {
 		o.MaxUncachedLoads = 0
 	}
 	return o, nil
@@ -138,27 +146,35 @@ func (o LoaderOptions[ID, V]) withDefaults() (LoaderOptions[ID, V], error) {
 //
 // # Locks
 //
-// A call locks its missing keys, and then loads and stores them. It holds no lock while it waits for others, so calls
-// cannot deadlock. If a load ends with its caller, the waiting caller with the most time takes over.
+// Get locks its missing keys in Redis, and then loads and stores their values. It holds no lock while it waits for other
+// callers, so calls cannot deadlock. If a load is cancelled because its caller's context has ended, the waiting caller with
+// the latest deadline loads the keys instead.
 //
-// A lock lasts 3 s, and 3 s more for every 10,000 keys of its load. It is renewed only while Load runs, so split a call
-// whose values are so large that they need seconds to be stored.
+// A lock expires after 3 s, plus 3 s for every 10,000 keys of its load. The Loader renews it while Load runs, but not while
+// it stores the values. If your values are so large that storing them takes seconds, ask for fewer IDs in each call.
 //
-// Each missing key costs its master two short scripts, and one more for every 750 ms of its query. A call that waits for
-// another process polls up to eight of its keys, after a while ten times a second.
+// For each missing key, the master runs one short script to lock it and one to store it. Renewing the lock takes another
+// script every 750 ms. While another process holds the locks, Get polls up to eight of the keys. The polls slow down to
+// ten a second.
 //
 // # Failed queries
 //
-// If Load fails, its locks are released. In each process, the waiting callers try once more, and share the error of that
-// attempt. But a caller never gets the error of a query with IDs that it has not asked for. If a query for several IDs
-// keeps failing, its callers pause for 150 ms, so that other processes get the locks of the good rows.
+// If Load fails, the Loader releases the locks. In each process, the callers that were waiting for these IDs make one more
+// attempt together. If that fails too, they all get its error. But a caller never gets the error of a query that included
+// IDs for which it has not asked, because one of those may be the cause.
+//
+// If a query for several IDs keeps failing, its callers pause for 150 ms. Other processes can then lock and load the rows
+// that do not cause the failure.
 //
 // # Slow queries
 //
-// With LoadTimeout and without RequireCache, a call that has waited for half of the time until its deadline also loads
-// its IDs without the cache, and takes the first result. That needs a free turn, and one of two reasons: the other query
-// has IDs that the call does not need, or two loads of other processes have ended without a value. An ID gets a quarter
-// of MaxUncachedLoads for this, and one more turn for calls that wait only for it.
+// With LoadTimeout and without RequireCache, one slow row does not fail the callers of other rows. When Get has waited for
+// another caller's query for half of the time until its deadline, it starts an extra query for its own IDs. It returns
+// whichever result comes first, and does not store the result of the extra query.
+//
+// Get starts the extra query only if MaxLoads and MaxUncachedLoads allow one more, and if it may be faster. It may be
+// faster if the slow query includes IDs that this call does not need, or if two loads of other processes have ended without
+// a value. The extra queries that include one ID can use a quarter of MaxUncachedLoads. One more is allowed for that ID alone.
 type Loader[ID comparable, V any] struct {
 	opts  LoaderOptions[ID, V]
 	cache *cacheaside.Cache
@@ -191,8 +207,9 @@ type Loaded[V any] struct {
 	// another one had to load the ID first.
 	Hit bool
 	// CacheErr is not nil if the ID was loaded without the cache, or if the shard has not stored the result in time. It
-	// says why. That is no failure of the ID. The text begins with "store key" if the shard has refused the result or has
-	// not confirmed it in time, or if the lock has expired. Such a load does not count in LoaderStats.UncachedLoads.
+	// says why, and the result is still valid. If only storing has failed, the text begins with "store key": the shard has
+	// refused the result, has not confirmed it in time, or the lock has expired. A load whose storing has failed does not
+	// count in LoaderStats.UncachedLoads.
 	CacheErr error
 }
 
@@ -206,8 +223,8 @@ type Loaded[V any] struct {
 //
 // If all values are cached, Get takes one round trip. Otherwise it locks the missing keys, calls Load once, and stores
 // the values: three round trips. It also waits for the keys that other callers are loading. If their load fails or
-// their process dies, it calls Load again. It may also do so if they hold it up for half of the time until its deadline.
-// The locks are those of Client.GetOrLoad.
+// their process dies, Get calls Load for these keys itself. If their load is slow, see "Slow queries" at [Loader].
+// Client.GetOrLoad uses the same locks.
 //
 // Without LoadTimeout, Get waits for its call of Load even if ctx ends, and then up to 200 ms to release its locks.
 func (l *Loader[ID, V]) Get(ctx context.Context, ids []ID) ([]Loaded[V], error) {
@@ -356,12 +373,14 @@ func (l *Loader[ID, V]) ttl(id ID, value V) time.Duration {
 // Invalidate waits for a failed shard like any other call, not only for CacheWait. It tries for 100 ms even if ctx has
 // ended, so you can pass the context of a request.
 //
-// If it fails, the error wraps a *batch.PartialError. The client then tries again every 500 ms until it is closed, and
-// pauses 500 ms more for every 10,000 keys. Meanwhile its loaders treat these keys like those of a failed shard, but other
-// clients may return the old values. It remembers up to 100,000 keys. Beyond that, the error says that it will not try again.
+// If Invalidate fails, the error wraps a *batch.PartialError. The client then repeats the deletion in the background until
+// it succeeds or the client is closed. The pause between attempts is 500 ms, plus 500 ms for every 10,000 keys. Meanwhile
+// the loaders of this client treat the keys as if their shard had failed, but other clients may return the old values. The
+// client remembers up to 100,000 such keys. Above that number, the error says that the deletion will not be repeated.
 //
-// Client.Drain makes a last attempt, and Invalidate works during its first 3 s. Afterwards, LoaderStats.PendingDeletes
-// counts the keys that were not deleted, and loads that are still running do not store them.
+// Client.Drain makes a last attempt to delete these keys, and you can still call Invalidate in the first 3 s of Drain.
+// Afterwards, LoaderStats.PendingDeletes counts the keys that were not deleted. A load that is still running does not store
+// values for these keys.
 func (l *Loader[ID, V]) Invalidate(ctx context.Context, ids ...ID) error {
 	if ctx == nil {
 		return errors.New("slotmesh: nil context")

@@ -118,6 +118,10 @@ type Retry struct {
 	//
 	// Raise MaxWait if calls should wait for a failover. With Redis's default cluster-node-timeout of 15 s, a failover
 	// takes much longer than 4 s.
+	//
+	// If MaxWait is at least 4 s and DialTimeout is above 2 s, a call also waits for a connection that opens slowly. This
+	// extra wait ends once an attempt to connect has used up DialTimeout, or a request to the node is unanswered. It can apply
+	// again after a time without calls.
 	MaxWait time.Duration
 	// OutageWait is how long a call waits for a node that has already been unavailable for longer than the call may wait. The
 	// call uses at most a quarter of its time, and then fails with ErrCircuitOpen, so its caller can still use a fallback. If
@@ -151,8 +155,8 @@ func WithMaxWait(ctx context.Context, d time.Duration) context.Context {
 // To detect a recovery, the client sends test requests, called probes. It sends one probe at a time, and only while
 // commands are waiting for the node.
 //
-// While a master is unavailable and calls need it, the client asks its replicas for their role: every 40 ms at first,
-// and every 250 ms after 15 s. A node with blocked calls, such as BRPOP, is probed after 5 s of silence, and when the
+// While a master is unavailable and calls need it, the client asks its replicas for their role: every 100 ms at first,
+// and every 250 ms after 25 s. A node with blocked calls, such as BRPOP, is probed after 5 s of silence, and when the
 // slot map no longer lists it.
 type Breaker struct {
 	// Failures sets how many connections and probes must fail in a row before the node is marked as down. Error
