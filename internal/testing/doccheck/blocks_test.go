@@ -57,6 +57,7 @@ func TestFaultsInBlocksAreFound(t *testing.T) {
 type checker struct {
 	files    *token.FileSet
 	assumed  *ast.File
+	program  *ast.File         // the last block that was a whole file, and no test
 	paths    map[string]string // import paths by package name
 	importer types.Importer
 }
@@ -118,7 +119,13 @@ func (c *checker) check(page string, b block) (errs []error) {
 		if err != nil {
 			return []error{err}
 		}
-		_, _ = config.Check("block", c.files, []*ast.File{file}, nil)
+		files := []*ast.File{file}
+		if !strings.Contains(b.code, "\nfunc Test") {
+			c.program = file
+		} else if c.program != nil && c.files.Position(c.program.Pos()).Filename == page {
+			files = append(files, c.program) // a test file belongs to the program before it on its page
+		}
+		_, _ = config.Check("block", c.files, files, nil)
 		return errs
 	}
 
