@@ -132,10 +132,17 @@ func (p *pipeline) run(ctx context.Context) (first error) {
 		ctx = held
 		defer release()
 	}
-	for _, s := range stages {
+	for i, s := range stages {
 		err := p.runStage(ctx, s)
 		first = firstFailure(first, err)
-		if err != nil && slices.ContainsFunc(p.cmds[s.From:s.To], endsPipeline) {
+		if err == nil || i == len(stages)-1 {
+			continue
+		}
+		ends := endsPipeline
+		if besideProcedure := s.Action == plan.Procedure || stages[i+1].Action == plan.Procedure; besideProcedure && rules.Slots {
+			ends = mayStillRun // the caller has not asked for this cut, so a failed shard must not keep the rest from the others
+		}
+		if slices.ContainsFunc(p.cmds[s.From:s.To], ends) {
 			_ = refuseAll(p.cmds[s.To:], errBehindLostWrite)
 			break
 		}
@@ -245,10 +252,11 @@ func (p *pipeline) runRound(ctx context.Context, requests []request) error {
 
 // endsPipeline reports whether the later stages of a pipeline must not be sent: because cmd could still run, or because its
 // node was unavailable for it, and might be back for them.
-func endsPipeline(cmd redis.Cmder) bool {
-	err := cmd.Clone().Err() // Err of the caller's command may wait for this call
-	e, ok := errors.AsType[*Error](err)
-	return ok && e.Outcome == Unknown || SafeToRetry(err)
+func endsPipeline(cmd redis.Cmder) bool { return mayStillRun(cmd) || SafeToRetry(cmd.Clone().Err()) }
+
+func mayStillRun(cmd redis.Cmder) bool {
+	e, ok := errors.AsType[*Error](cmd.Clone().Err()) // Err of the caller's command may wait for this call
+	return ok && e.Outcome == Unknown
 }
 
 // refuseAll fails commands without sending them, and returns the first error.

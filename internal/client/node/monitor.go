@@ -84,7 +84,7 @@ func (m *monitor) watch() {
 			if !m.keepWatching() {
 				return
 			}
-			if m.awaitsSecondAnswer() {
+			if m.awaitsMoreAnswers() {
 				continue
 			}
 		} else {
@@ -154,13 +154,13 @@ func (m *monitor) somethingIsLateLocked() bool {
 
 // noteAnswer marks the node as Up, because the node has answered.
 //
-// It also marks each connection whose late reply two answers have overtaken as stalled, so that other requests avoid it.
+// It also marks each connection whose late reply several answers have overtaken as stalled, so that other requests avoid it.
 // The node is working, so the delay must be a problem of that connection.
 func (m *monitor) noteAnswer() {
 	m.endSilence()
 	m.pool.trouble.kind.Store(noTrouble)
-	for _, l := range m.takeLateReplies() { // first, or the calls that wait for the node would rush into this connection
-		if l.overtaken {
+	for _, l := range m.overtakeLateReplies() { // first, or the calls that wait for the node would rush into this connection
+		if l.overtaken == stalledAfter {
 			l.conn.MarkStalled(l.reply)
 		} else if m.health() != Up {
 			l.conn.Avoid(l.reply)
@@ -208,12 +208,14 @@ func (m *monitor) noteSignOfLife() {
 
 // A lateReply is a reply that conn.Options.OnLate has reported as late.
 type lateReply struct {
-	conn  *conn.Conn
-	reply int64
-
-	// The node has answered something else meanwhile. Once proves nothing: a busy node answers all connections together.
-	overtaken bool
+	conn      *conn.Conn
+	reply     int64
+	overtaken int // how many probes the node has answered meanwhile
 }
+
+// stalledAfter is how many answers must overtake a late reply. A busy node answers all connections together. So the first
+// may be from before it has read the request, and the second may come only just ahead of the reply.
+const stalledAfter = 3
 
 // noteLateReply is called when a reply on c is late. The pool then probes the node on a
 // separate connection.
@@ -228,25 +230,22 @@ func (m *monitor) noteLateReply(c *conn.Conn, reply int64) {
 	m.startWatchingLocked()
 }
 
-// takeLateReplies returns the late replies. It forgets those that were overtaken before, and marks the others so.
-func (m *monitor) takeLateReplies() []lateReply {
+// overtakeLateReplies counts an answer for each late reply, and returns them all. It forgets those that have stalled.
+func (m *monitor) overtakeLateReplies() []lateReply {
 	m.pool.mu.Lock()
 	defer m.pool.mu.Unlock()
 	late := m.lateReplies
-	m.lateReplies = nil
-	for _, l := range late {
-		if !l.overtaken {
-			l.overtaken = true
-			m.lateReplies = append(m.lateReplies, l)
-		}
+	for i := range late {
+		late[i].overtaken++
 	}
+	m.lateReplies = slices.DeleteFunc(slices.Clone(late), func(l lateReply) bool { return l.overtaken == stalledAfter })
 	return late
 }
 
-func (m *monitor) awaitsSecondAnswer() bool {
+func (m *monitor) awaitsMoreAnswers() bool {
 	m.pool.mu.Lock()
 	defer m.pool.mu.Unlock()
-	return slices.ContainsFunc(m.lateReplies, func(l lateReply) bool { return l.overtaken })
+	return slices.ContainsFunc(m.lateReplies, func(l lateReply) bool { return l.overtaken > 0 })
 }
 
 // startWatching starts watch, unless it is already running.

@@ -8,8 +8,9 @@ import (
 // stuckCallers notices that the calls which wait for unavailable nodes keep the application from making others.
 //
 // That happens with a fixed number of callers: the number of waiting calls stops growing, and the rate of all calls falls.
-// An application that starts a goroutine for each request shows at most one of these signs. Its rate falls if each request
-// makes several calls, and its number stops growing when the first deadlines pass.
+// An application that starts a goroutine for each request seldom shows both signs. Its rate falls if each request
+// makes several calls, and its number stops growing when the first deadlines pass. If both happen, its calls
+// with longer deadlines are rejected too.
 type stuckCallers struct {
 	mu         sync.Mutex
 	old, newer callCount // the usual rate is that since `old`

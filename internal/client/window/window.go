@@ -22,8 +22,10 @@ const (
 	// Least keeps the node at work while a reply is on its way.
 	Least = 2
 
-	maxFirst = 256 // the window with which a distant node begins, because growing takes it longer
-	maxGain  = 4   // growth in one round
+	// Growing takes longer at a distance. So a window begins larger by Usual for each firstStep of it, up to maxFirst.
+	firstStep, maxFirst = 3 * time.Millisecond, 256
+
+	maxGain = 4 // growth in one round
 
 	// maxBytes limits the replies that pile up at the node, where they count as used memory and can evict keys.
 	maxBytes = 4 << 20
@@ -71,6 +73,7 @@ type Window struct {
 
 	size     int
 	neededAt time.Time // when a round last justified the size
+	slowAt   time.Time // when a round last took more than its target
 	byBytes  float64   // the number of calls whose replies have maxBytes
 
 	haste     float64 // moving average of 1 / the seconds that callers have, so that the impatient ones count most
@@ -94,8 +97,12 @@ func (w *Window) NoteCall(now, deadline time.Time, unanswered int) {
 		patience = min(max(deadline.Sub(now), minPatience), maxPatience)
 	}
 	w.haste += (float64(time.Second)/float64(patience) - w.haste) / 16
-	if unanswered < Usual && now.Sub(w.neededAt) > memory {
-		w.size, w.neededAt = min(maxFirst, Usual*(1+int(w.distance.get()/time.Millisecond))), now
+	if unanswered >= Usual || now.Sub(w.slowAt) <= memory {
+		return
+	}
+	first := min(maxFirst, Usual*(1+int(w.distance.get()/firstStep)))
+	if w.size < first || now.Sub(w.neededAt) > memory {
+		w.size, w.neededAt = first, now
 	}
 }
 
@@ -105,8 +112,9 @@ func (w *Window) patience() time.Duration { return time.Duration(float64(time.Se
 // Target returns how long a round should take at most. A call may wait one round in the client and another at the node, so
 // two must fit into the callers' deadlines.
 func (w *Window) Target() time.Duration {
-	harmless := min(w.patience()*2/5, max(usualTarget, 3*w.baseDelay))
-	return max(harmless, 2*w.distance.get())
+	harmless := min(w.patience()*2/5, max(usualTarget, 2*w.baseDelay))
+	// A distant node needs more. But a client that has started during an overload takes the node for distant too.
+	return max(harmless, min(2*w.distance.get(), w.patience()*3/4))
 }
 
 // Size returns how many calls may be unanswered in any case.
@@ -148,7 +156,7 @@ func (w *Window) NoteRound(r Round) {
 	}
 	if took > target {
 		floor := min(max(within(w.patience()*2/3, r.Peak), Least), Usual)
-		w.size, w.neededAt = max(within(target, r.Peak), floor), r.Ended
+		w.size, w.slowAt = max(within(target, r.Peak), floor), r.Ended
 	} else if fits := max(within(target, r.Depth), min(w.size+1, Usual)); fits >= w.size/2 {
 		w.size, w.neededAt = max(w.size, fits), r.Ended
 	}

@@ -54,7 +54,7 @@ func TestSizeThatAWindowReaches(t *testing.T) {
 }
 
 func TestUnusedWindowBeginsAgain(t *testing.T) {
-	for distance, want := range map[time.Duration]int{100 * time.Microsecond: Usual, 20 * time.Millisecond: maxFirst} {
+	for distance, want := range map[time.Duration]int{100 * time.Microsecond: Usual, 50 * time.Millisecond: maxFirst} {
 		w, now := newWindow(distance)
 		now = model{delay: distance, deadline: time.Second}.run(w, now).Add(2 * memory)
 		require.Greater(t, w.Size(), maxFirst)

@@ -100,10 +100,14 @@ func TestEachKindOfCallIsServedUnderOverload(t *testing.T) {
 		{"MSET", "TLS", clustertest.Config{TLS: clustertest.ValidCertificate}, 1},
 		{"pipeline", "Sentinel", aSentinel, 1},
 		{"mixed", "plain", aPlainServer, 10},
+		{"GET", "distant", aPlainServer, 10},
 		{"GET", "fleet", aPlainServer, 30},
 	} {
 		withBusyRig(t, test.call+" "+test.where, test.cfg, func(t *testing.T, r *busyRig) {
 			r.cost.Store(int64(time.Second / capacity))
+			if test.where == "distant" {
+				require.NoError(t, r.Latency(r.busy, 10*time.Millisecond))
+			}
 			var clients []*slotmesh.Client
 			for range test.clients {
 				clients = append(clients, r.connect())
@@ -116,6 +120,24 @@ func TestEachKindOfCallIsServedUnderOverload(t *testing.T) {
 		client := r.connect(func(o *slotmesh.Options) { o.Cache = new(routing.CacheOptions) })
 		var keys atomic.Int64
 		r.requireServesSpike(2, func(ctx context.Context, _ int) error { return client.Get(ctx, fmt.Sprint(busyKey, keys.Add(1))).Err() })
+	})
+}
+
+// A deploy or an autoscaler starts clients that have never seen the node idle.
+func TestClientsThatStartDuringAnOverloadDoNotMakeItWorse(t *testing.T) {
+	withBusyRig(t, "rolling deploy", aPlainServer, func(t *testing.T, r *busyRig) {
+		r.cost.Store(int64(time.Second / capacity))
+		var clients [4]atomic.Pointer[slotmesh.Client]
+		for i := range clients {
+			clients[i].Store(r.connect())
+			time.AfterFunc(time.Duration(1+i)*time.Second, func() { clients[i].Store(r.connect()) })
+		}
+		get := func(ctx context.Context, i int) error { return clients[i%len(clients)].Load().Get(ctx, busyKey).Err() }
+		calls := r.arrive(2*capacity, 8*time.Second, usualDeadline, get)
+		served := float64(calls.succeeded.Load()) / (8 * capacity)
+		calls.running.Wait()
+		t.Logf("served %.2f of the capacity", served)
+		require.GreaterOrEqual(t, served, 0.85)
 	})
 }
 
@@ -218,6 +240,12 @@ func TestBurstHarmsNobody(t *testing.T) {
 		})
 		burst(1500, 0, getting(client, busyKey)).requireNoFailure(t, "in the burst")
 		require.EqualValues(t, 1500, r.ran.Load())
+	})
+	withBusyRig(t, "a distant node needs one round trip", aCluster, func(t *testing.T, r *busyRig) {
+		require.NoError(t, r.Latency(r.busy, 40*time.Millisecond))
+		get := getting(r.connect(), busyKey)
+		r.arrive(20, 3*time.Second, time.Second, get).requireNoFailure(t, "before the burst")
+		burst(200, 50*time.Millisecond, get).requireNoFailure(t, "in the burst")
 	})
 	withBusyRig(t, "few replies pile up", aCluster, func(t *testing.T, r *busyRig) {
 		const size = 10_000

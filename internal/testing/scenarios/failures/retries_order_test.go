@@ -129,3 +129,16 @@ func TestNilHidesNoFailureInTheErrorOfExec(t *testing.T) {
 		}, "{k}text"))
 	})
 }
+
+func TestFailedShardDoesNotEndAPipelineAtAScan(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		ctx, pipe := c.T.Context(), c.Client.Pipeline()
+		require.NoError(c.T, c.Kill(c.Masters()[0]))
+		pipe.Get(ctx, harness.KeyOn(0, "k"))
+		pipe.Scan(ctx, 0, "", 0)
+		set := pipe.Set(ctx, harness.KeyOn(1, "k"), "v", 0)
+		_, err := pipe.Exec(ctx)
+		require.Error(c.T, err)
+		require.NoError(c.T, set.Err())
+	})
+}
