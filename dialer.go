@@ -73,7 +73,17 @@ func (d nameDialer) dial(ctx context.Context, network, addr string) (net.Conn, e
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
 	}
-	return d.race(ctx, network, ips, port)
+	return d.race(ctx, network, otherFamilySecond(ips), port)
+}
+
+// otherFamilySecond moves the first address of the other IP version to the second place. A network that drops IPv6 would
+// otherwise delay the dial once for each such address.
+func otherFamilySecond(ips []netip.Addr) []netip.Addr {
+	i := slices.IndexFunc(ips, func(ip netip.Addr) bool { return ip.Unmap().Is4() != ips[0].Unmap().Is4() })
+	if i < 0 {
+		return ips
+	}
+	return slices.Concat(ips[:1], ips[i:i+1], ips[1:i], ips[i+1:])
 }
 
 // race dials the addresses in order, without waiting for a silent one to fail. It returns the first connection, or else the

@@ -60,3 +60,25 @@ func TestDialTriesEveryAddressOfAName(t *testing.T) {
 		})
 	}
 }
+
+func TestDialTriesIPv4SoonIfIPv6IsSilent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newNameDialer(&Options{DialTimeout: 5 * time.Second}, func(ctx context.Context, _, addr string) (net.Conn, error) {
+			if netip.MustParseAddrPort(addr).Addr().Is6() {
+				<-ctx.Done()
+				return nil, ctx.Err()
+			}
+			ours, _ := net.Pipe()
+			return ours, nil
+		})
+		d.lookup = func(context.Context, string, string) ([]netip.Addr, error) {
+			silent := netip.IPv6Loopback()
+			return []netip.Addr{silent, silent, silent, netip.MustParseAddr("::ffff:127.0.0.1")}, nil
+		}
+		begun := time.Now()
+		nc, err := d.dial(t.Context(), "tcp", "seed.test:6379")
+		require.NoError(t, err)
+		closeConn(nc)
+		require.Equal(t, nextAddressAfter, time.Since(begun))
+	})
+}
