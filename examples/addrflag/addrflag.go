@@ -16,7 +16,7 @@ const Usage = "nodes of an existing cluster, as `host:port,...` or URLs such as 
 	"the password can also be in $REDISCLI_AUTH or $VALKEYCLI_AUTH"
 
 var (
-	nextURL     = regexp.MustCompile(`[,\s]+(\w+://)`)
+	nextURL     = regexp.MustCompile(`[,\s]+((?i:rediss?|valkeys?|unix)://)`)
 	withoutPort = regexp.MustCompile(`^[\w.-]*[a-zA-Z.][\w.-]*$`) // a number alone is a mistake, which slotmesh.New explains
 )
 
