@@ -67,7 +67,7 @@ func (c *Cluster) Fault(f Fault) *ActiveFault {
 // SetError makes all servers answer every command with an error, such as "ERR out of order", until it is called with "".
 // It takes precedence over each Fault and Hold, and does not apply to Sentinels.
 //
-// Clients can still connect, so that a call gets exactly this error: HELLO, AUTH, SELECT, CLIENT, CLUSTER,
+// Clients can still connect, so that a call fails with an error that has this text: HELLO, AUTH, SELECT, CLIENT, CLUSTER,
 // COMMAND, READONLY, ROLE and the REPLCONF of replicas keep working. Use Fault for these.
 func (c *Cluster) SetError(text string) {
 	var reply *[]byte

@@ -20,7 +20,7 @@ var (
 	withoutPort = regexp.MustCompile(`^[\w.-]*[a-zA-Z.][\w.-]*$`) // a number alone is a mistake, which slotmesh.New explains
 )
 
-// Parse returns the options for a list of addresses and URLs, with commas or blanks between them. The default port is 6379.
+// Parse returns the options for a list of addresses and URLs, with commas between them. The default port is 6379.
 // The first URL says how to connect to all nodes.
 func Parse(list string) (opts slotmesh.Options, err error) {
 	var addrs []string
