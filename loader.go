@@ -407,8 +407,8 @@ func (l *Loader[ID, V]) keys(ids []ID) []string {
 // While `load` runs, the key holds a lock instead of the value. The lock is a Redis hash, so during this time GET
 // returns WRONGTYPE and MGET returns nil for the key. If the loading process dies, the lock expires within 3 s and
 // another caller takes over. If ctx ends, GetOrLoad may take up to 100 ms more to return, because it releases the lock
-// first. A `load` that ignores the end of ctx loses the lock after 3 s. So does a process that loses the cluster, and a
-// failover can lose the lock too, so `load` must be safe to run twice. Hooks see the WRONGTYPE replies, and they see the
+// first. A `load` that ignores the end of ctx loses the lock after 3 s. A process that cannot reach Redis for 3 s
+// also loses it. A failover can lose the lock too, so `load` must be safe to run twice. Hooks see the WRONGTYPE replies, and they see the
 // scripts for the lock as pipelines.
 //
 // When the source data changes, delete the key. This is safe even while `load` is running: its result may be outdated,

@@ -10,8 +10,9 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/node"
 )
 
-// longPipeline is the number of reads whose replies together count as large.
-const longPipeline = 256
+// A pipeline of many small commands delays other callers as much as one large command. It counts as large from this number of
+// reads, or this size of its writes.
+const bulkReads, bulkWriteBytes = 64, 64 << 10
 
 // chooseUse decides which kind of connection the encoded requests need.
 func (e *exchange) chooseUse() {
@@ -45,11 +46,13 @@ func (e *exchange) chooseLane() {
 		e.Use = node.Exclusive
 	case !e.Writes && (e.expected == node.Large || !e.movable): // a read into the caller's buffer is made for large values
 		e.Lane = node.LargeReadLane
-	case !e.Writes && len(x.Ends) >= longPipeline:
+	case !e.Writes && len(x.Ends) >= bulkReads:
 		e.Lane = node.LargeReadLane
 	case !e.Writes:
 		e.Lane = node.ReadLane
 	case e.expected == node.Large, x.Size() >= node.LargeBytes*max(1, len(x.Ends)) && e.Node.Pool.HasManyLargeWrites():
+		e.Lane = node.LargeWriteLane
+	case len(x.Ends) > 1 && x.Size() >= bulkWriteBytes:
 		e.Lane = node.LargeWriteLane
 	default:
 		e.Lane = e.writeLane()

@@ -101,7 +101,7 @@ func (c *Conn) release(now time.Time) {
 func (c *Conn) nextHeld(now time.Time) *Transfer {
 	hasTime := func(x *Transfer, d time.Duration) bool { return x.Deadline.IsZero() || x.Deadline.Sub(now) > d }
 	switch b, round := &c.backlog, c.window.ExpectedRound(); {
-	case hasTime(b.oldest, 2*round):
+	case hasTime(b.oldest, 2*round) && !c.window.CancelsSoon(now.Sub(b.oldest.clock.Began)):
 		return b.oldest
 	case hasTime(b.newest, round+round/4), c.pending.len() < window.Usual:
 		return b.newest

@@ -92,6 +92,9 @@ func (c *Conn) abandon(x *Transfer, cause error) {
 	if x.ended {
 		return
 	}
+	if cause == context.Canceled && (x.held || x.clock.Held > 0) {
+		c.window.NoteCancellation(time.Since(x.clock.Began))
+	}
 	if x.held {
 		c.endHeld(x, cause)
 		return

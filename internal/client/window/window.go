@@ -11,6 +11,7 @@
 package window
 
 import (
+	"cmp"
 	"sync/atomic"
 	"time"
 )
@@ -29,6 +30,10 @@ const (
 
 	// maxBytes limits the replies that pile up at the node, where they count as used memory and can evict keys.
 	maxBytes = 4 << 20
+
+	// The size of replies is known only afterwards, and large ones may follow small ones. So there is also a limit on calls,
+	// for each firstStep of delay. It allows over 150,000 calls per second.
+	maxCalls = 512
 
 	usualTarget = 100 * time.Millisecond
 
@@ -76,7 +81,8 @@ type Window struct {
 	slowAt   time.Time // when a round last took more than its target
 	byBytes  float64   // the number of calls whose replies have maxBytes
 
-	haste     float64 // moving average of 1 / the seconds that callers have, so that the impatient ones count most
+	haste     float64       // moving average of 1 / the seconds that callers have, so that the impatient ones count most
+	cancelsAt time.Duration // moving average of how long callers have waited before they cancelled; 0 if none has
 	lastRound time.Duration
 	baseDelay time.Duration // a round that no window can shorten
 
@@ -104,6 +110,19 @@ func (w *Window) NoteCall(now, deadline time.Time, unanswered int) {
 	if w.size < first || now.Sub(w.neededAt) > memory {
 		w.size, w.neededAt = first, now
 	}
+}
+
+// NoteCancellation is called if a caller cancels a call that has had to wait for room. A context that ends with the request
+// of an HTTP client has no deadline, so only this shows how long such callers stay.
+func (w *Window) NoteCancellation(waited time.Duration) {
+	w.cancelsAt = cmp.Or(w.cancelsAt, waited)
+	w.cancelsAt += (waited - w.cancelsAt) / 8
+}
+
+// CancelsSoon reports whether a caller that has waited this long will probably cancel within two rounds. A caller that has
+// stayed much longer than the others will not.
+func (w *Window) CancelsSoon(waited time.Duration) bool {
+	return w.cancelsAt < waited+2*w.lastRound && waited < 2*w.cancelsAt
 }
 
 // patience returns how long the recent callers wait.
@@ -160,7 +179,7 @@ func (w *Window) NoteRound(r Round) {
 	} else if fits := max(within(target, r.Depth), min(w.size+1, Usual)); fits >= w.size/2 {
 		w.size, w.neededAt = max(w.size, fits), r.Ended
 	}
-	w.size = int(min(float64(w.size), w.byBytes))
+	w.size = int(min(float64(w.size), w.byBytes, maxCalls*float64(1+w.baseDelay/firstStep)))
 }
 
 // count measures the rate of the answers. Its periods end with rounds, because servers send many replies at once.

@@ -43,8 +43,9 @@ func TestSizeThatAWindowReaches(t *testing.T) {
 		"less for short deadlines":       {model{cost: ms / 2, deadline: 50 * ms}, 35, 45},
 		"below the usual size if needed": {model{cost: 30 * ms, deadline: 250 * ms}, Least, 8},
 		"4 MiB of replies":               {model{cost: ms / 100, deadline: time.Second, replyBytes: 10 << 10}, 400, 410},
+		"small replies of a near node":   {model{cost: ms / 1000, deadline: time.Second}, maxCalls, maxCalls},
 		"a delay that others cause":      {model{delay: 300 * ms, deadline: 2 * time.Second}, 10_000, 40_000},
-		"a client without a processor":   {model{cost: ms, deadline: 250 * ms, busyClient: true}, 10_000, 40_000},
+		"a client without a processor":   {model{cost: ms, deadline: 250 * ms, busyClient: true}, maxCalls, 40_000},
 	} {
 		w, now := newWindow(ms)
 		test.run(w, now)

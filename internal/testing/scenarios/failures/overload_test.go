@@ -123,6 +123,23 @@ func TestEachKindOfCallIsServedUnderOverload(t *testing.T) {
 	})
 }
 
+func TestOverloadedNodeServesCallersWhoCancel(t *testing.T) {
+	withBusyRig(t, "no deadlines", aPlainServer, func(t *testing.T, r *busyRig) {
+		r.cost.Store(int64(time.Second / capacity))
+		client := r.connect()
+		patient := make(chan *load, 1)
+		go func() { patient <- r.arrive(10, 4*time.Second, 0, getting(client, busyKey)) }()
+		r.requireServesSpike(1.5, func(ctx context.Context, _ int) error {
+			request, cancel := context.WithCancel(context.Background())
+			context.AfterFunc(ctx, cancel)
+			return client.Get(request, busyKey).Err()
+		})
+		job := <-patient
+		job.requireNoFailure(t, "among the callers who stay")
+		require.Less(t, job.longest, time.Second)
+	})
+}
+
 // A deploy or an autoscaler starts clients that have never seen the node idle.
 func TestClientsThatStartDuringAnOverloadDoNotMakeItWorse(t *testing.T) {
 	withBusyRig(t, "rolling deploy", aPlainServer, func(t *testing.T, r *busyRig) {
@@ -253,6 +270,7 @@ func TestBurstHarmsNobody(t *testing.T) {
 		require.NoError(t, r.Bandwidth(r.busy, 125_000_000))
 		client := r.connect()
 		r.arrive(10_000, time.Second, 0, getting(client, harness.KeyOn(0, "small"))).requireNoFailure(t, "before the burst")
+		burst(3000, 0, getting(client, harness.KeyOn(0, "small"))).requireNoFailure(t, "in a burst of small reads")
 		var read atomic.Int64
 		burst(5000, 0, func(ctx context.Context, _ int) error {
 			err := client.Get(ctx, busyKey).Err()
@@ -262,19 +280,22 @@ func TestBurstHarmsNobody(t *testing.T) {
 			return err
 		}).requireNoFailure(t, "in the burst")
 	})
-	withBusyRig(t, "small reads pass a long pipeline", aCluster, func(t *testing.T, r *busyRig) {
-		time.AfterFunc(time.Second, r.Hold(clustertest.Selector{Command: "strlen"}).Release)
-		client := r.connect()
-		long := burst(1, 0, func(ctx context.Context, _ int) error {
-			p := client.Pipeline()
-			for range 5000 {
-				p.StrLen(ctx, busyKey)
-			}
-			_, err := p.Exec(ctx)
-			return err
+	for _, command := range []string{"strlen", "incr"} {
+		withBusyRig(t, "small calls pass a pipeline of "+command, aCluster, func(t *testing.T, r *busyRig) {
+			longKey, client := harness.KeyOn(0, strings.Repeat("k", 1000)), r.connect()
+			time.AfterFunc(time.Second, r.Hold(clustertest.Selector{Key: longKey}).Release)
+			long := burst(1, 0, func(ctx context.Context, _ int) error {
+				p := client.Pipeline()
+				for range 100 {
+					p.Do(ctx, command, longKey)
+				}
+				_, err := p.Exec(ctx)
+				return err
+			})
+			small := r.arrive(100, time.Second/2, 20*time.Millisecond, func(ctx context.Context, _ int) error { return client.Do(ctx, command, busyKey).Err() })
+			long.requireNoFailure(t, "in the pipeline")
+			small.requireNoFailure(t, "beside the pipeline")
+			require.GreaterOrEqual(t, long.longest, time.Second/2)
 		})
-		small := r.arrive(100, time.Second/2, 20*time.Millisecond, getting(client, busyKey))
-		long.requireNoFailure(t, "in the pipeline")
-		small.requireNoFailure(t, "beside the pipeline")
-	})
+	}
 }
