@@ -140,7 +140,7 @@ func (r *Router) shortWait(op *Op) (d time.Duration, ok bool) {
 // longestFailover is how long calls hope for a replica to take over. It is twice the default cluster-node-timeout.
 const longestFailover = 30 * time.Second
 
-// outageWait applies Options.OutageWait to an op that has found the node n unavailable. n may be nil.
+// outageWait applies slotmesh.Retry.OutageWait to an op that has found the node n unavailable. n may be nil.
 //
 // A call waits in the hope that the outage is short. If the outage is already longer than the call may wait, that hope is
 // poor, and the caller needs its time for a fallback.

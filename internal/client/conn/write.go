@@ -55,13 +55,11 @@ func (c *Conn) writePiece(wait bool) {
 		c.yield.noteWrite()
 		c.beginRound()
 	}
-	usual := s.length
+	var err error
 	if !wait && s.loan != nil {
-		c.resizePiece(s, min(s.length+s.size, maxAtOnce))
-	}
-	err := c.send(s, wait)
-	if s.length > usual {
-		c.resizePiece(s, max(usual, s.sent)) // what the socket has not taken is still known to be unsent
+		err = c.offerLoan(s)
+	} else {
+		err = c.send(s, wait)
 	}
 	switch err = cmp.Or(err, c.closeErr); {
 	case err != nil:
@@ -84,6 +82,19 @@ func (c *Conn) writePiece(wait bool) {
 
 // maxAtOnce limits what a caller offers to the socket in one write that does not wait.
 const maxAtOnce = 2 << 20
+
+// offerLoan lets the socket take more than one piece of a large request, as far as it does so at once. c.mu must be locked, and
+// is unlocked meanwhile.
+func (c *Conn) offerLoan(s *segment) error {
+	usual := s.length
+	c.resizePiece(s, min(s.length+s.size, maxAtOnce))
+	err := c.send(s, false)
+	c.resizePiece(s, max(usual, s.sent)) // what the socket has not taken is still known to be unsent
+	if s.sent > 0 {
+		return nil // if the node has cut the request off, writeLoop fails too, and can wait for the reason
+	}
+	return err
+}
 
 // resizePiece changes the length of the piece of a loan. c.mu must be locked.
 func (c *Conn) resizePiece(s *segment, n int) {
