@@ -231,8 +231,8 @@ func (c *callTimes) chargeRound(ops []*Op) {
 		if op.res.executed || s == nil || s.ended.IsZero() || !rule.follow && !rule.retry {
 			continue
 		}
-		if f := op.res.fault; f == FaultDial || f == FaultNodeDown {
-			continue // an earlier attempt would not have helped, so the error must not name another node
+		if !op.res.answered {
+			continue // its own node has failed it, so the error must not name another node
 		}
 		if d := slowest[0]; c.slowest.Ended.After(s.ended) {
 			d.took = min(d.took, c.slowest.Ended.Sub(s.ended))
