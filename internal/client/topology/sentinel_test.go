@@ -263,6 +263,8 @@ func withSentinels(t *testing.T, prepare func(*fakeSentinel), test func(t *testi
 
 func TestQuietSentinelsGetOneSubscriptionAndNoQueries(t *testing.T) {
 	withSentinels(t, func(*fakeSentinel) {}, func(t *testing.T, w *world, tracker *Tracker) {
+		require.NoError(t, tracker.Refresh(t.Context())) // the first load may have ended before the third seed told its ID
+		time.Sleep(3 * time.Second)
 		w.change(func() { w.queries = 0 })
 		time.Sleep(time.Minute)
 		w.change(func() { require.Zero(t, w.queries) })

@@ -23,9 +23,13 @@ func TestShutGateBlocksWriteWhenBacklogIsFull(t *testing.T) {
 		client, server, gate := connectGated(t, network)
 		sent := pattern(4<<20, 1)
 		gate.Shut()
-		require.NoError(t, server.SetWriteDeadline(time.Now().Add(soon)))
-		n, err := server.Write(sent)
-		requireTimeout(t, err, "write")
+		n := 0
+		for try := 0; n == 0 && try < 100; try++ { // on a busy machine, the deadline can pass before Write begins
+			require.NoError(t, server.SetWriteDeadline(time.Now().Add(soon)))
+			var err error
+			n, err = server.Write(sent)
+			requireTimeout(t, err, "write")
+		}
 		require.Equal(t, 256<<10, n)
 
 		require.NoError(t, server.SetWriteDeadline(time.Time{}))
