@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 )
 
 // The type `resources` contains the resource usage of the process. The field `heap` is in bytes.
@@ -83,8 +84,8 @@ func TestCyclesLeakNothing(t *testing.T) {
 		cfg   clustertest.Config
 		times int
 	}{
-		"tcp":    {clustertest.Config{Replicas: 1}, 30},
-		"memory": {clustertest.Config{InMemory: true}, 300},
+		"tcp":    {clustertest.Config{Replicas: 1}, integration.Size(10, 30)},
+		"memory": {clustertest.Config{InMemory: true}, integration.Size(30, 300)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if os.Getenv("SLOTMESH_SOAK") == "1" {

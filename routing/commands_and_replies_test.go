@@ -1,6 +1,7 @@
 package routing
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"net"
@@ -85,7 +86,7 @@ func clusterSlotsReply(masters []*scriptedNode) string {
 // The length is 0 if the command is incomplete.
 func parseRequest(p []byte) (args []string, n int) {
 	number := func() (int, bool) {
-		end := strings.Index(string(p[n:]), "\r\n")
+		end := bytes.Index(p[n:], []byte("\r\n"))
 		if end < 1 {
 			return 0, false
 		}

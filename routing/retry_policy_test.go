@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/testseed"
 )
 
@@ -195,7 +196,7 @@ func TestPolicyIsSafeForRandomAttempts(t *testing.T) {
 		t.Skip("takes seconds")
 	}
 	random := newRandom(t)
-	for range 200_000 {
+	for range integration.Size(20_000, 200_000) {
 		p := Policy{
 			MaxRedirects: random.IntN(8), MaxRetries: random.IntN(20),
 			MinBackoff: time.Duration(random.Int64N(int64(2 * time.Second))),

@@ -146,11 +146,7 @@ func TestPollAgreesWithSimpleCount(t *testing.T) {
 	seed := testseed.First(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	names := []string{"a", "b", "c", "d"}
-	rounds := 20
-	if integration.Enabled() {
-		rounds = 200
-	}
-	for range rounds {
+	for range integration.Size(20, 200) {
 		base := shared(t, names[:1+rng.IntN(3)]...)
 		views := make([]*slotmap.Map, 1+rng.IntN(5))
 		for i := range views {

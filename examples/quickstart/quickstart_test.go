@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
+	"github.com/slotmesh/slotmesh/examples/addrflag"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 )
 
@@ -100,5 +101,16 @@ func TestBadArguments(t *testing.T) {
 			require.Contains(t, errs.String(), tc.text)
 			require.Empty(t, out.String())
 		})
+	}
+}
+
+func TestErrorsHideThePassword(t *testing.T) {
+	for _, list := range []string{
+		"user:secret,x@a:1", "redis://:secret@a,redis://:other@b", "redis://:secret@a,rediss://b", "http://:secret@a",
+		"redis://user:secret,x://y@a",
+	} {
+		_, err := addrflag.Parse(list)
+		require.Error(t, err, list)
+		require.NotContains(t, err.Error(), "secret")
 	}
 }

@@ -61,8 +61,11 @@ func (n *Node) replicasAt(offset int64) (count int) {
 // enough replicas have now applied all writes.
 func (n *Node) serveWaitCommands() {
 	for w := range n.blocked.all {
+		if !w.waitsForReplicas() {
+			continue
+		}
 		r := request{node: n, session: w.session, spec: w.spec}
-		if w.waitsForReplicas() && w.attempt(&r) {
+		if w.attempt(&r) {
 			n.unblock(w, r.out)
 		}
 	}

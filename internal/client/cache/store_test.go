@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/internal/client/command"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/testseed"
 )
 
@@ -59,7 +60,7 @@ func TestHeapStaysWithinTheLimit(t *testing.T) {
 	const limit = 16 << 20
 	s, value := New(Options{MaxBytes: limit}, nil), make([]byte, 1<<20)
 	l, before := s.NewLink("", false), heap()
-	for _, phase := range []struct{ count, size int }{{1_000_000, 16}, {100, 1 << 20}, {20_000, 1025}} {
+	for _, phase := range []struct{ count, size int }{{integration.Size(200_000, 1_000_000), 16}, {100, 1 << 20}, {20_000, 1025}} {
 		for i := range phase.count {
 			put(l, "key:"+strconv.Itoa(i), "", value[:phase.size])
 			if i%(phase.count/4) == 0 {

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/testseed"
 )
 
@@ -25,7 +26,7 @@ import (
 // that the peer has executed. SLOTMESH_SEED repeats a run, except for the order in which
 // goroutines run.
 func TestRandomCallersAndFailures(t *testing.T) {
-	testseed.Run(t, 20, func(t *testing.T, seed uint64) {
+	testseed.Run(t, integration.Size(4, 20), func(t *testing.T, seed uint64) {
 		synctest.Test(t, func(t *testing.T) { newModel(t, seed).run() })
 	})
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/internal/client/conn"
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/testseed"
 )
 
@@ -22,7 +23,7 @@ import (
 // connections. Afterwards the test compares the results of the callers with the requests that
 // the node has executed.
 func TestRandomCallersAndFailures(t *testing.T) {
-	testseed.Run(t, 30, func(t *testing.T, seed uint64) {
+	testseed.Run(t, integration.Size(10, 30), func(t *testing.T, seed uint64) {
 		synctest.Test(t, func(t *testing.T) { newModel(t, seed).run() })
 	})
 }

@@ -58,13 +58,11 @@ func TestClusterStaysSafeAndHealsUnderRandomFaults(t *testing.T) {
 		t.Skip("takes seconds")
 	}
 	defer debug.SetGCPercent(debug.SetGCPercent(2000)) // collect less often: each run produces megabytes of garbage but has a tiny live heap
-	seeds, promotions, splitBrains := 1000, 0, 0
+	seeds, promotions, splitBrains := integration.Size(50, 1000), 0, 0
 	if os.Getenv("SLOTMESH_SOAK") == "1" {
 		seeds = 30_000
 	} else if raceDetector {
 		seeds = 50 // fewer runs under the race detector, which only slows down this single-goroutine simulation
-	} else if !integration.Enabled() {
-		seeds = 50
 	}
 	testseed.Run(t, seeds, func(t *testing.T, seed uint64) {
 		s := tell(t, seed)

@@ -23,13 +23,7 @@ func TestShutGateBlocksWriteWhenBacklogIsFull(t *testing.T) {
 		client, server, gate := connectGated(t, network)
 		sent := pattern(4<<20, 1)
 		gate.Shut()
-		n := 0
-		for try := 0; n == 0 && try < 100; try++ { // on a busy machine, the deadline can pass before Write begins
-			require.NoError(t, server.SetWriteDeadline(time.Now().Add(soon)))
-			var err error
-			n, err = server.Write(sent)
-			requireTimeout(t, err, "write")
-		}
+		n := writeUntilBlocked(t, server, sent)
 		require.Equal(t, 256<<10, n)
 
 		require.NoError(t, server.SetWriteDeadline(time.Time{}))
@@ -51,15 +45,13 @@ func TestShutGateBlocksWriteWhenBacklogIsFull(t *testing.T) {
 func TestWriteDeadlineDoesNotAffectEarlierWrites(t *testing.T) {
 	onEach(t, func(t *testing.T, network transport.Network) {
 		client, server, gate := connectGated(t, network)
-		require.NoError(t, server.SetWriteDeadline(time.Now().Add(soon)))
-		n, err := server.Write(make([]byte, tooMuch)) // the peer reads nothing, so its buffers are full
-		requireTimeout(t, err, "write")
+		n := writeUntilBlocked(t, server, make([]byte, tooMuch)) // the peer reads nothing, so its buffers are full
 		require.NoError(t, server.SetWriteDeadline(time.Time{}))
 		gate.Shut()
 		write(t, server, "held")
 		require.NoError(t, server.SetWriteDeadline(past))
 		gate.Open()
-		_, err = io.CopyN(io.Discard, client, int64(n))
+		_, err := io.CopyN(io.Discard, client, int64(n))
 		require.NoError(t, err)
 		requireRead(t, client, "held")
 

@@ -183,14 +183,24 @@ func TestConcurrentWritesAreNotMixed(t *testing.T) {
 	})
 }
 
+// writeUntilBlocked writes the beginning of p, until a deadline interrupts the Write. It returns the number of bytes written.
+func writeUntilBlocked(t *testing.T, conn net.Conn, p []byte) (n int) {
+	t.Helper()
+	for try := 0; n == 0 && try < 100; try++ { // on a busy machine, the deadline can pass before Write begins
+		require.NoError(t, conn.SetWriteDeadline(time.Now().Add(soon)))
+		var err error
+		n, err = conn.Write(p)
+		requireTimeout(t, err, "write")
+	}
+	require.Positive(t, n)
+	return n
+}
+
 func TestWriteBlocksWhenPeerDoesNotRead(t *testing.T) {
 	onEach(t, func(t *testing.T, network transport.Network) {
 		client, server := connect(t, network)
 		sent := pattern(tooMuch, 1)
-		require.NoError(t, client.SetWriteDeadline(time.Now().Add(soon)))
-		n, err := client.Write(sent)
-		requireOpError(t, err, "write", os.ErrDeadlineExceeded)
-		require.Positive(t, n)
+		n := writeUntilBlocked(t, client, sent)
 		require.Less(t, n, len(sent))
 
 		require.NoError(t, client.SetWriteDeadline(time.Time{}))

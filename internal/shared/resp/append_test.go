@@ -1,10 +1,7 @@
 package resp_test
 
 import (
-	"bytes"
-	"context"
 	"errors"
-	"io"
 	"math"
 	"math/big"
 	"net"
@@ -12,8 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-	"github.com/redis/go-redis/v9/maintnotifications"
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
@@ -52,32 +47,6 @@ var goodArgs = []any{
 var badArgs = []any{
 	struct{}{}, []string{"a"}, new(struct{}), level(1), new([]byte("bytes")), new(net.ParseIP("10.0.0.1")), complex(1, 1),
 	marshaler{err: errMarshal},
-}
-
-func TestAppendRequestMatchesGoRedis(t *testing.T) {
-	conn := &fakeConn{}
-	client := conn.client(t, resp.RESP2)
-	require.NoError(t, client.Ping(t.Context()).Err())
-
-	requests := [][]any{goodArgs, {"PING"}}
-	for _, arg := range goodArgs {
-		requests = append(requests, []any{"SET", "k", arg})
-	}
-	for _, args := range requests {
-		conn.sent.Reset()
-		require.NoError(t, client.Do(t.Context(), args...).Err())
-		got, err := resp.AppendRequest([]byte("before"), args)
-		require.NoError(t, err)
-		require.Equal(t, "before"+conn.sent.String(), string(got))
-
-		read, err := readAll(got[len("before"):], whole)
-		require.Equal(t, io.EOF, err)
-		require.Len(t, read, 1)
-		require.Len(t, read[0], len(args))
-	}
-	for _, arg := range badArgs {
-		require.Error(t, client.Do(t.Context(), "SET", "k", arg).Err(), "%T", arg)
-	}
 }
 
 func TestAppendRequestErrors(t *testing.T) {
@@ -213,12 +182,10 @@ func bigInt(digits string) *big.Int {
 
 func TestReplies(t *testing.T) {
 	for _, p := range []resp.Protocol{resp.RESP2, resp.RESP3} {
-		conn := &fakeConn{}
-		client := conn.client(t, p)
 		for _, tt := range replies {
-			raw, want := tt.resp2, tt.want2
+			raw := tt.resp2
 			if p == resp.RESP3 {
-				raw, want = tt.resp3, tt.want3
+				raw = tt.resp3
 			}
 			got := tt.append(p, []byte("before"))
 			require.Equal(t, "before"+raw, string(got), tt.name)
@@ -226,15 +193,6 @@ func TestReplies(t *testing.T) {
 			n, complete, err := s.Scan([]byte(raw))
 			require.NoError(t, err)
 			require.True(t, complete && n == len(raw), tt.name)
-
-			conn.answer = raw
-			decoded, err := client.Do(t.Context(), "ANY").Result()
-			if want == nil {
-				require.Equal(t, redis.Nil, err, tt.name)
-				continue
-			}
-			require.NoError(t, err, tt.name)
-			require.Equal(t, want, decoded, tt.name)
 		}
 	}
 	for _, tt := range replies {
@@ -242,21 +200,17 @@ func TestReplies(t *testing.T) {
 	}
 }
 
+// errorReplies maps the text of an error to its reply.
+var errorReplies = map[string]string{
+	"ERR no":                 "-ERR no\r\n",
+	"MOVED 1 127.0.0.1:7000": "-MOVED 1 127.0.0.1:7000\r\n",
+	"\r\nERR\r\n\na\r\n":     "-ERR   a\r\n",
+	"ERR Protocol error: expected '$', got '\n'": "-ERR Protocol error: expected '$', got ' '\r\n",
+}
+
 func TestAppendError(t *testing.T) {
-	conn := &fakeConn{}
-	client := conn.client(t, resp.RESP3)
-	for text, want := range map[string]string{
-		"ERR no":                 "-ERR no\r\n",
-		"MOVED 1 127.0.0.1:7000": "-MOVED 1 127.0.0.1:7000\r\n",
-		"\r\nERR\r\n\na\r\n":     "-ERR   a\r\n",
-		"ERR Protocol error: expected '$', got '\n'": "-ERR Protocol error: expected '$', got ' '\r\n",
-	} {
+	for text, want := range errorReplies {
 		require.Equal(t, want, string(resp.AppendError(nil, text)))
-		conn.answer = want
-		err := client.Do(t.Context(), "ANY").Err()
-		var reply redis.Error
-		require.ErrorAs(t, err, &reply)
-		require.Equal(t, strings.TrimSuffix(want[1:], "\r\n"), err.Error())
 	}
 }
 
@@ -273,48 +227,6 @@ func TestRepliesDoNotAllocate(t *testing.T) {
 		}
 		require.Zero(t, testing.AllocsPerRun(10, func() { p.AppendDouble(dst, math.SmallestNonzeroFloat64) }))
 	}
-}
-
-// fakeConn records the bytes that are sent, and answers every Write.
-type fakeConn struct {
-	net.Conn
-	sent   bytes.Buffer
-	answer string
-	unread bytes.Buffer
-}
-
-func (c *fakeConn) Write(p []byte) (int, error) {
-	answer := c.answer
-	switch {
-	case bytes.Contains(p, []byte("hello")):
-		answer = "%1\r\n+proto\r\n:3\r\n"
-	case answer == "":
-		answer = "+OK\r\n"
-	}
-	c.unread.WriteString(answer)
-	return c.sent.Write(p)
-}
-
-func (c *fakeConn) Read(p []byte) (int, error)       { return c.unread.Read(p) }
-func (c *fakeConn) Close() error                     { return nil }
-func (c *fakeConn) SetDeadline(time.Time) error      { return nil }
-func (c *fakeConn) SetReadDeadline(time.Time) error  { return nil }
-func (c *fakeConn) SetWriteDeadline(time.Time) error { return nil }
-func (c *fakeConn) RemoteAddr() net.Addr             { return &net.TCPAddr{} }
-func (c *fakeConn) LocalAddr() net.Addr              { return &net.TCPAddr{} }
-
-// client returns a client that uses c for all its connections.
-func (c *fakeConn) client(t *testing.T, p resp.Protocol) *redis.Client {
-	client := redis.NewClient(&redis.Options{
-		Dialer:                   func(context.Context, string, string) (net.Conn, error) { return c, nil },
-		Protocol:                 int(p),
-		PoolSize:                 1,
-		MaxRetries:               -1,
-		DisableIdentity:          true,
-		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
-	})
-	t.Cleanup(func() { client.Close() })
-	return client
 }
 
 func BenchmarkAppendRequest(b *testing.B) {

@@ -32,3 +32,12 @@ func Require(tb testing.TB) {
 		tb.Skip("an integration test: run it with go test -tags integration")
 	}
 }
+
+// Size returns full with the tag, and small without it. Use it for the number of rounds or callers of a slow test,
+// whose assertions must hold for both sizes.
+func Size[T any](small, full T) T {
+	if Enabled() {
+		return full
+	}
+	return small
+}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
@@ -24,7 +25,7 @@ import (
 //
 // With SLOTMESH_SOAK=1, rounds continue until 1,000,000 writes have been acknowledged.
 func TestNoAcknowledgedWriteGoesToAnotherCluster(t *testing.T) {
-	wanted := int64(30_000)
+	wanted := integration.Size[int64](6_000, 30_000)
 	if harness.Soaks() {
 		wanted = 1_000_000
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 	"github.com/slotmesh/slotmesh/routing"
 )
@@ -21,7 +22,7 @@ import (
 // The test injects random faults: nodes answer late, break connections or stop answering. Some callers also give up
 // early. Every reply must still be correct, and no call may hang.
 func TestHedgedReadsAreRightUnderRandomFaults(t *testing.T) {
-	seeds := 40
+	seeds := integration.Size(8, 40)
 	if harness.Soaks() {
 		seeds = 200
 	}

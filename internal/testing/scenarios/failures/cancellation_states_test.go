@@ -12,6 +12,7 @@ import (
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/batch"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 	"github.com/slotmesh/slotmesh/routing"
 )
@@ -237,7 +238,7 @@ var states = map[string]state{
 	}},
 	"BLPOP":                            {call: pop, after: poppers(2), end: push(2), want: routing.NotExecuted},
 	"BLPOP on a connection of its own": {before: poppers(3), call: pop, after: poppers(1), end: push(4), want: routing.NotExecuted},
-	"BLPOP, many":                      {before: poppers(999), call: pop, end: push(999), want: routing.NotExecuted},
+	"BLPOP, many":                      {before: poppers(manyPoppers), call: pop, end: push(manyPoppers), want: routing.NotExecuted},
 	"connecting":                       {cold: true, before: holdDials, call: get, end: releaseDials, want: routing.NotExecuted},
 	"connecting, with others": {
 		cold: true, before: func(c *harness.Cluster) { c.Network.HoldDials(); c.StartReads(0) },
@@ -284,3 +285,5 @@ func openForReadsAndWrites(c *harness.Cluster) {
 	read.Release()
 	synctest.Wait()
 }
+
+var manyPoppers = integration.Size(99, 999)

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
@@ -74,7 +75,7 @@ func TestWaitingCallsSucceedWithinASecondAfterAnOutage(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}
-	const rounds = 100
+	rounds := integration.Size(10, 100)
 	forEachOutage(t, func(t *testing.T, cfg harness.Config, outage harness.Outage) {
 		cfg.Embedded(t, func(c *harness.Cluster) { endOutages(c, outage, rounds) })
 	})

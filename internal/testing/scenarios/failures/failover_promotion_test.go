@@ -15,6 +15,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
@@ -42,7 +43,7 @@ func promote(c *harness.Cluster) {
 // soon after the promotion the client retries or probes. To cover different timings, each round waits for a different
 // time before the promotion.
 func TestCallsSucceedSoonAfterAPromotion(t *testing.T) {
-	rounds := 20
+	rounds := integration.Size(5, 20)
 	if harness.Soaks() {
 		rounds = 100
 	}

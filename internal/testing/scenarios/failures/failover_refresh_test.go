@@ -15,6 +15,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 	"github.com/slotmesh/slotmesh/routing"
 )
@@ -192,7 +193,7 @@ func TestFewQueriesForTheMapHoweverManyCallers(t *testing.T) {
 		t.Skip("takes seconds")
 	}
 	withReplicas.Embedded(t, func(c *harness.Cluster) {
-		const callers = 1000
+		callers := integration.Size(100, 1000)
 		for _, outage := range harness.Outages {
 			c.SetLatency(longRoundTrip)
 			client, events := c.WatchConnected(harness.RetryForever)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 	"github.com/slotmesh/slotmesh/routing"
 )
@@ -66,7 +67,7 @@ func (r *busyRig) requireServesSpike(factor float64, call loadCall) {
 func TestOverloadedNodeDeliversItsCapacity(t *testing.T) {
 	for _, limit := range []string{"processor", "network"} {
 		for _, factor := range []float64{1.2, 2, 10} {
-			for _, n := range []int{1, 10} {
+			for _, n := range integration.Size([]int{1}, []int{1, 10}) {
 				withBusyRig(t, fmt.Sprint(limit, " x", factor, " clients=", n), aCluster, func(t *testing.T, r *busyRig) {
 					if limit == "processor" {
 						r.cost.Store(int64(time.Second / capacity))

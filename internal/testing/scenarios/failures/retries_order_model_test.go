@@ -16,6 +16,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 	"github.com/slotmesh/slotmesh/internal/testing/testseed"
 	"github.com/slotmesh/slotmesh/routing"
@@ -29,7 +30,7 @@ func TestResultsOfAPipelineAreExplainedByTheOrderOfEachKey(t *testing.T) {
 		t.Skip("takes seconds")
 	}
 	const perCluster = 250
-	pipelines := 2_000
+	pipelines := integration.Size(500, 2_000)
 	if harness.Soaks() {
 		pipelines = 100_000
 	}

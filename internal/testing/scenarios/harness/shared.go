@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"runtime/debug"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -32,6 +33,7 @@ var shared struct {
 
 // Main runs the tests of a package, stops their real clusters and exits.
 func Main(m *testing.M) {
+	debug.SetGCPercent(400) // collect less often: scenarios have a small heap, but many stacks to scan
 	shared.open, shared.clusters = true, make(map[string]*sharedCluster)
 	code := m.Run()
 	for _, s := range shared.clusters {

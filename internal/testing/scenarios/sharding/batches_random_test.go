@@ -16,6 +16,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 	"github.com/slotmesh/slotmesh/internal/testing/testseed"
@@ -33,7 +34,7 @@ func TestRandomBatchesReportTrueOutcomes(t *testing.T) {
 		t.Skip("takes seconds")
 	}
 	t.Run("embedded", func(t *testing.T) {
-		runRounds(t, 6, func(m *round) {
+		runRounds(t, integration.Size(2, 6), func(m *round) {
 			harness.Config{Replicas: 1}.Embedded(t, m.run)
 		})
 	})

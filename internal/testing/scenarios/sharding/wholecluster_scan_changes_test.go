@@ -18,6 +18,7 @@ import (
 	"github.com/slotmesh/slotmesh/batch"
 	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 	"github.com/slotmesh/slotmesh/internal/testing/testseed"
 )
@@ -88,7 +89,7 @@ func TestCommandsOfAQuietScanGrowWithTheKeys(t *testing.T) {
 
 func TestScanMissesNoKeyIfTheClusterChangesAfterEveryPage(t *testing.T) {
 	withOneAndTwoClients(t, harness.Config{Replicas: 1}.Embedded, func(c *harness.Cluster, clients []*slotmesh.Client) {
-		ctx, want := c.Context(), spread(c, 2000)
+		ctx, want := c.Context(), spread(c, integration.Size(500, 2000))
 		random := rand.New(rand.NewPCG(testseed.First(c.T), 0))
 		for range 2 { // the second scan begins with scattered slots
 			requireAllFound(c, want, scanPages(c, clients, func(int) {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/internal/shared/sleep"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 	"github.com/slotmesh/slotmesh/internal/testing/testseed"
@@ -27,7 +28,7 @@ import (
 // fail, clients are closed, slots move and masters fail. No result may be older than the last Invalidate before its
 // call, no row may be loaded more often than it was invalidated, and no call may hang.
 func TestLoadersKeepTheirPromises(t *testing.T) {
-	seeds, steps := 1, 2_000
+	seeds, steps := 1, integration.Size(1_000, 2_000)
 	if harness.Soaks() {
 		seeds, steps = 3, 100_000
 	}

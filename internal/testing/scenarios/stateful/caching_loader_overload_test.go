@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
@@ -62,7 +63,7 @@ func TestOverloadedLoaderServesWhatTheDatabaseCan(t *testing.T) {
 			return err
 		}},
 	} {
-		for _, factor := range []float64{0.5, 1, 2, 10} {
+		for _, factor := range integration.Size([]float64{0.5, 2}, []float64{0.5, 1, 2, 10}) {
 			t.Run(fmt.Sprintf("%s, %v times the capacity", kind.name, factor), func(t *testing.T) {
 				inBothModes(t, func(c *harness.Cluster, mode func(*loaderOptions)) {
 					c.SetLatency(time.Millisecond)
