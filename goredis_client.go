@@ -31,7 +31,8 @@ import (
 //	Username, Password, AuthEmptyPassword
 //	CredentialsProvider, CredentialsProviderContext, StreamingCredentialsProvider
 //	DisableIdentity, DisableIndentity, IdentitySuffix
-//	DialTimeout, ReadTimeout, WriteTimeout, ConnMaxIdleTime, ConnMaxLifetime, ConnMaxLifetimeJitter
+//	DialTimeout, WriteTimeout, ConnMaxIdleTime, ConnMaxLifetime, ConnMaxLifetimeJitter
+//	ReadTimeout                       is also the longest pause of a node that calls wait for: see Retry.MaxWait
 //	MaxActiveConns, PoolSize          limit the calls of Watch on each node, if they are set: Limits.Watching
 //	PoolTimeout                       a call waits at that limit for up to four times this long, as in go-redis
 //	AutoPipelineOptions
@@ -85,7 +86,7 @@ func NewClusterClient(opts *redis.ClusterOptions) *Client {
 //	Addr, Network, DB  as in go-redis. An address that begins with a slash is a Unix socket
 //	MaxRetries         -1: a call does not wait for a server that is down, unless DialerRetries is set above 1.
 //	                   After ten failed dials per processor, calls then fail without dialling until a probe finds the
-//	                   server. It is probed about twice per second
+//	                   server. It is probed about twice per second. A call still waits for a server that only pauses
 //	Limiter            is asked once for each command or pipeline of this client, also if the cache answers
 //	ClientSideCache    switches the built-in cache on. The given cache stays empty
 //	NodeAddress        no effect: it only serves MaintNotificationsConfig
@@ -150,7 +151,7 @@ func NewWith[T redis.Options | redis.ClusterOptions | redis.FailoverOptions | re
 		o = convertFailover(from)
 		names = []string{"Options.Addrs", "FailoverOptions.SentinelAddrs", "Options.", "FailoverOptions.", "ParseURL", "redis.ParseFailoverURL"}
 	}
-	given := givenOptions(opts)
+	given, converted := givenOptions(opts), o.Retry
 	if adjust != nil {
 		before := o.asClusterOptions()
 		adjust(&o)
@@ -158,6 +159,7 @@ func NewWith[T redis.Options | redis.ClusterOptions | redis.FailoverOptions | re
 		names = nil // the caller knows our names, and the invalid field may have no other
 	}
 	var c *Client
+	o.waitsOutPauses = o.Retry.MaxWait == converted.MaxWait && o.Retry.MaxRetries == 0 && o.Retry.OutageWait <= 0
 	if o.Retry.MaxWait == 0 && o.Retry.MaxRetries == 0 {
 		o.Retry.OutageWait = cmp.Or(o.Retry.OutageWait, goRedisOutageWait)
 	}

@@ -119,6 +119,9 @@ type Retry struct {
 	// Raise MaxWait if calls should wait for a failover. With Redis's default cluster-node-timeout of 15 s, a failover
 	// takes much longer than 4 s.
 	//
+	// With the options of go-redis, a call also waits until a node that has gone silent has been so for ReadTimeout, or for
+	// 5 s if ReadTimeout is off. Setting MaxWait, MaxRetries or a positive OutageWait here switches that off.
+	//
 	// If MaxWait is at least 4 s and DialTimeout is above 2 s, a call also waits for a connection that opens slowly. This
 	// extra wait ends once an attempt to connect has used up DialTimeout, or a request to the node is unanswered. It can apply
 	// again after a time without calls.
@@ -134,8 +137,9 @@ type Retry struct {
 }
 
 const (
-	defaultMaxWait    = 4 * time.Second
-	goRedisOutageWait = 250 * time.Millisecond
+	defaultReadTimeout = 5 * time.Second
+	defaultMaxWait     = 4 * time.Second
+	goRedisOutageWait  = 250 * time.Millisecond
 )
 
 // WithMaxWait returns a context that limits the retry time of each call to d. If d is 0, there are no retries. If d is

@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -64,6 +65,7 @@ func (o *Options) resolve(by constructor, dial redis.DialHook) *config.Config {
 		BreakerFailures: max(0, o.Breaker.Failures),
 		MaxWaiting:      max(0, o.Limits.Waiting),
 		OutageWait:      max(0, o.Retry.OutageWait),
+		LongestPause:    o.longestPause(),
 		WriteGrace:      max(0, o.WriteGrace),
 		StrictDeadlines: o.strictDeadlines,
 
@@ -96,6 +98,15 @@ func (o *Options) pool(login config.Login) node.PoolOptions {
 		pool.DialTimeout = max(o.DialTimeout, o.connectTimeout) // dialerOf applies the shorter one to the dial
 	}
 	return pool
+}
+
+// longestPause returns config.Config.LongestPause. go-redis keeps sending to a silent server, so its programs survive a
+// pause below ReadTimeout even without retries. This client holds such calls back, and must give them as much time.
+func (o *Options) longestPause() time.Duration {
+	if !o.waitsOutPauses {
+		return 0
+	}
+	return cmp.Or(max(0, o.ReadTimeout), defaultReadTimeout)
 }
 
 func (o *Options) nodePool() node.PoolOptions {

@@ -68,7 +68,13 @@ func (r *Router) limitWait(ctx context.Context) context.Context {
 
 // limitWaitFor is like limitWait, for a call that has found the node n unavailable. n may be nil.
 func (r *Router) limitWaitFor(ctx context.Context, n *node.Node) context.Context {
-	if n != nil && maxWaitOf(ctx) == 0 && r.policy.MaxWait >= patientWait && (timeLeft(ctx) == NoDeadline || r.servers.Rules().NeverWaits) {
+	if n == nil || maxWaitOf(ctx) != 0 {
+		return r.limitWait(ctx)
+	}
+	if n.Pool.MayBePaused(r.config.LongestPause) {
+		return WithMaxWait(ctx, -1) // for this attempt only
+	}
+	if r.policy.MaxWait >= patientWait && (timeLeft(ctx) == NoDeadline || r.servers.Rules().NeverWaits) {
 		if longer := r.policy.MaxWait + n.Pool.Patience(); longer > r.policy.MaxWait { // false after an overflow
 			return WithMaxWait(ctx, longer)
 		}

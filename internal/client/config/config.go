@@ -33,6 +33,9 @@ type Config struct {
 	WriteGrace      time.Duration
 	StrictDeadlines bool
 
+	// LongestPause is how long a node must have been silent before anything but its context limits a call's time to wait for it.
+	LongestPause time.Duration
+
 	Zone             string
 	ZoneOf           func(addr string) string
 	NearestTolerance time.Duration

@@ -1,6 +1,10 @@
 package node
 
-import "time"
+import (
+	"time"
+
+	"github.com/slotmesh/slotmesh/internal/client/conn"
+)
 
 // Health tells whether a node answers.
 type Health uint32
@@ -68,6 +72,14 @@ func (p *Pool) Outage() time.Duration {
 		return 0
 	}
 	return time.Since(err.Since)
+}
+
+// MayBePaused reports whether the node is unavailable because it has stopped answering, less than `longest` ago. A node
+// that refuses connections is not paused.
+func (p *Pool) MayBePaused(longest time.Duration) bool {
+	err := p.monitor.unavailable.Load()
+	unnoticed := conn.LateAfter + p.opts.SuspectAfter
+	return err != nil && p.trouble.kind.Load() == silent && unnoticed+time.Since(err.Since) < longest
 }
 
 // ProbeSoon shortens the pause before the next probe of an unavailable node, for a call that will not wait long.
