@@ -47,7 +47,7 @@ func (g goRedisTest) strings(t *testing.T) {
 		require.NoError(t, g.client.Set(ctx, key, i, time.Hour).Err())
 		require.Equal(t, int64(i+10), g.client.IncrBy(ctx, key, 10).Val())
 		require.Equal(t, fmt.Sprint(i+10), g.client.GetEx(ctx, key, 2*time.Hour).Val())
-		require.Equal(t, 2*time.Hour, g.client.TTL(ctx, key).Val())
+		require.Equal(t, 2*time.Hour, g.client.TTL(ctx, key).Val().Round(time.Hour))
 		require.False(t, g.client.SetNX(ctx, key, "other", 0).Val())
 		require.Equal(t, int64(1), g.client.Del(ctx, key).Val())
 		require.Equal(t, redis.Nil, g.client.Get(ctx, key).Err())

@@ -2,6 +2,7 @@ package resp_test
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"math/big"
 	"net"
@@ -47,6 +48,27 @@ var goodArgs = []any{
 var badArgs = []any{
 	struct{}{}, []string{"a"}, new(struct{}), level(1), new([]byte("bytes")), new(net.ParseIP("10.0.0.1")), complex(1, 1),
 	marshaler{err: errMarshal},
+}
+
+func TestAppendRequestFormatsEachType(t *testing.T) {
+	for want, args := range map[string][]any{
+		"":                    {nil, []byte(nil), (*string)(nil)},
+		"text":                {"text", []byte("text"), new("text"), marshaler{text: "text"}},
+		"-8":                  {-8, int8(-8), int16(-8), int32(-8), int64(-8), new(-8), time.Duration(-8)},
+		"1":                   {uint(1), uint8(1), uint16(1), uint32(1), uint64(1), true, 1.0},
+		"0":                   {false, (*int)(nil), (*float64)(nil)},
+		"0.0000001":           {1e-7},
+		"0.10000000149011612": {float32(0.1)},
+		"\x0a\x00\x00\x01":    {net.IP{10, 0, 0, 1}},
+
+		"2026-01-02T12:00:00.000000005+01:00": {noon, new(noon)},
+	} {
+		for _, arg := range args {
+			got, err := resp.AppendRequest(nil, []any{arg})
+			require.NoError(t, err)
+			require.Equal(t, fmt.Sprintf("*1\r\n$%d\r\n%s\r\n", len(want), want), string(got), "%T", arg)
+		}
+	}
 }
 
 func TestAppendRequestErrors(t *testing.T) {
