@@ -120,7 +120,8 @@ type Retry struct {
 	// takes much longer than 4 s.
 	//
 	// With the options of go-redis, a call also waits until a node that has gone silent has been so for ReadTimeout, or for
-	// 5 s if ReadTimeout is off. Setting MaxWait, MaxRetries or a positive OutageWait here switches that off.
+	// 5 s if ReadTimeout is off. Setting MaxWait, MaxRetries or a positive OutageWait here switches that off. If the pause
+	// outlasts both DialTimeout and 5 s, a call that opens a connection, such as Watch or Subscribe, can fail earlier.
 	//
 	// If MaxWait is at least 4 s and DialTimeout is above 2 s, a call also waits for a connection that opens slowly. This
 	// extra wait ends once an attempt to connect has used up DialTimeout, or a request to the node is unanswered. It can apply

@@ -33,7 +33,7 @@ type Config struct {
 	WriteGrace      time.Duration
 	StrictDeadlines bool
 
-	// LongestPause is how long a node must have been silent before anything but its context limits a call's time to wait for it.
+	// LongestPause is how long a silent node counts as paused. Meanwhile, neither MaxWait nor OutageWait ends a call for it.
 	LongestPause time.Duration
 
 	Zone             string
