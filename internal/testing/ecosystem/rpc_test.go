@@ -64,6 +64,10 @@ func usePsrpc(t *testing.T, c *cluster, client *slotmesh.Client) {
 	callDuring(t, func(n int) error {
 		if err := greet(n); err != nil {
 			t.Logf("request %d is sent again: %v", n, err)
+			// The library waits only a second for a server, and the gate can hold calls back for longer. PING waits for the gate.
+			if err := client.Ping(ctx).Err(); err != nil {
+				return err
+			}
 			return greet(n)
 		}
 		return nil
