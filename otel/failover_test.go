@@ -2,6 +2,7 @@ package slotmeshotel
 
 import (
 	"context"
+	"fmt"
 	"strconv"
 	"testing"
 	"testing/synctest"
@@ -12,6 +13,8 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
 	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/hashtag"
 )
 
 func TestMetricsShowThreeMastersAndTheOutageOfAFailover(t *testing.T) {
@@ -120,4 +123,28 @@ func TestNamedLoadersHaveTheirOwnSeries(t *testing.T) {
 		require.Equal(t, loads, got.sum("slotmesh.loader.loads", attrs{"slotmesh.loader": name}), name)
 	}
 	require.EqualValues(t, 7, s.client.Stats().Loader.Loads)
+}
+
+// A new role begins a new series. If it began with the node's history, an exporter of deltas would send that again.
+func TestCountersOfANodeBeginAgainWithItsRole(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newHarness(t, func(*harness, *slotmesh.Options) {})
+		s.instrumentMetrics(MetricsOptions{})
+		first, port := s.Masters()[0], s.node(0)["server.port"]
+		redirections := func(role string) float64 {
+			return s.collect().sum("slotmesh.node.redirections", attrs{"server.port": port, "slotmesh.role": role})
+		}
+		s.Fault(clustertest.Fault{
+			Match: clustertest.Selector{Addr: first, Command: "get"}, Kind: clustertest.Answer,
+			Reply: fmt.Sprintf("-ASK %d %s\r\n", hashtag.Slot(key(0)), s.Masters()[1]),
+		})
+		require.Equal(t, redis.Nil, s.client.Get(t.Context(), key(0)).Err())
+		require.EqualValues(t, 1, redirections("master"))
+
+		for _, next := range []struct{ master, role string }{{s.Replicas(first)[0], "replica"}, {first, "master"}} {
+			require.NoError(t, s.Promote(t.Context(), next.master))
+			require.NoError(t, s.client.Refresh(t.Context()))
+			require.Zero(t, redirections(next.role))
+		}
+	})
 }
