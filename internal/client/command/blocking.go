@@ -126,3 +126,13 @@ func tsReadBlock(args []any) int {
 	}
 	return 0
 }
+
+// Blocks reports whether args are a command of the table that may block.
+func Blocks(args []any) bool {
+	info, known := LookupArgs(args)
+	if !known || !info.HasBlockTimeout() {
+		return false
+	}
+	_, blocks := info.BlockTimeout(args)
+	return blocks
+}

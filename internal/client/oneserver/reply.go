@@ -63,7 +63,7 @@ func (s *session) replyRaw(raw []byte) {
 		s.replyValue(nil)
 	case resp.Kind(raw[0]) == resp.Error:
 		s.replyError(strings.TrimSuffix(string(raw[1:]), "\r\n"))
-	case len(s.out) == 0 && len(raw) > keptReplyBytes: // saves a copy; the connection does not reuse a buffer of this size
+	case len(s.out) == 0 && len(raw) > keptBytes: // saves a copy; the connection does not reuse a buffer of this size
 		s.out = slices.Clip(raw)
 	default:
 		s.out = append(s.out, raw...)

@@ -224,3 +224,23 @@ func TestRedisOptionsHaveNoCredentials(t *testing.T) {
 		require.NoError(c.T, oneServer(c.T, c.Client).Set(c.Context(), "k", "v", 0).Err())
 	})
 }
+
+// Programs with redigo call Send and Flush, and never read the replies.
+func TestOneServerRunsCommandsThatNobodyReads(t *testing.T) {
+	harness.Run(t, func(c *harness.Cluster) {
+		key := harness.KeyIn(c.NewSlot(), "n")
+		conn, err := c.Connect(func(o *slotmesh.Options) { o.Protocol = 2 }).RedisOptions().Dialer(c.Context(), "", "")
+		require.NoError(c.T, err)
+		send := func() {
+			for range 50 {
+				_, err := fmt.Fprintf(conn, "*2\r\n$4\r\nINCR\r\n$%d\r\n%s\r\n", len(key), key)
+				require.NoError(c.T, err)
+			}
+		}
+		send()
+		c.Eventually("the commands have run", func() bool { return c.Value(key) == "50" })
+		send()
+		require.NoError(c.T, conn.Close())
+		require.Equal(c.T, "100", c.Value(key))
+	})
+}
