@@ -51,6 +51,7 @@ func (p *autoPipeliners) get(k *autoKind, o *redis.AutoPipelineOptions) (*redis.
 	if p.facade == nil {
 		offline, hook := decode.OfflineOptions(p.dialPubSub), &autoPipelineHook{p: p}
 		offline.AutoPipelineOptions = p.defaults // for those that another auto-pipeliner hands out
+		offline.PipelinePoolSize = 1             // never used, but without a free connection go-redis holds commands back behind a running batch
 		p.facade = redis.NewClient(offline)
 		p.facade.AddHook(hook)
 		hook.added = true
@@ -109,14 +110,7 @@ func (p *autoPipeliners) count(queued bool, cmds ...redis.Cmder) (end func()) {
 	}
 }
 
-func blocks(cmd redis.Cmder) bool {
-	info, known := command.LookupArgs(cmd.Args())
-	if !known || !info.HasBlockTimeout() {
-		return false
-	}
-	_, blocks := info.BlockTimeout(cmd.Args())
-	return blocks
-}
+func blocks(cmd redis.Cmder) bool { return command.Blocks(cmd.Args()) }
 
 // end makes the open auto-pipeliner of a kind refuse new commands, and send those that it has. It returns k.flushed.
 func (p *autoPipeliners) end(k *autoKind) <-chan struct{} {
