@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/redis/go-redis/v9"
 
@@ -19,7 +20,8 @@ import (
 // elements of the reply have the expected types.
 func (c *clusterSource) viewFromSeed(ctx context.Context, reply []any, slots *slotmap.Map) (*slotmap.Map, error) {
 	seed, known := c.opts.Seeds[0], c.known.Load()
-	if known == nil || c.loadedPlain.Load() {
+	isFirst := known == nil || c.loadedPlain.Load()
+	if isFirst {
 		plain, err := c.ignoresSlots(ctx, reply)
 		if err != nil {
 			return nil, err
@@ -28,7 +30,7 @@ func (c *clusterSource) viewFromSeed(ctx context.Context, reply []any, slots *sl
 			return oneShard(seed)
 		}
 	}
-	if !c.isAliasOfOnlyMaster(slots) {
+	if !c.isAliasOfOnlyMaster(slots) || isFirst && c.leadsToSeveralNodes(ctx, slots) {
 		return slots, nil
 	}
 	// After a MOVED or a failover, the client returns only if the announced address fails and the ID proves the seed right.
@@ -83,11 +85,34 @@ func (c *clusterSource) isAliasOfOnlyMaster(slots *slotmap.Map) bool {
 	return id == "" || id == slots.Shards()[0].Master.ID
 }
 
+// seedSamples is how many further connections must reach the master. A name that picks one of two nodes at random passes this
+// test once in 256 times, and is then left at the first connection to the replica.
+const seedSamples = 8
+
+// leadsToSeveralNodes reports whether the seed also leads to the replicas of the only shard, as a service of Kubernetes does.
+func (c *clusterSource) leadsToSeveralNodes(ctx context.Context, slots *slotmap.Map) bool {
+	if len(slots.Nodes()) == 1 || c.idAtSeed() == "" {
+		return false
+	}
+	before := c.seedChanges.Load()
+	var samples sync.WaitGroup
+	for range seedSamples {
+		// A connection is closed after this query, so each needs a new one. Its handshake reports the ID to noteIDAtSeed.
+		samples.Go(func() { _, _ = c.queryAny(ctx, c.opts.Seeds[0], "hello") })
+	}
+	samples.Wait()
+	return c.seedChanges.Load() != before
+}
+
 // noteIDAtSeed records the ID that a new connection to the seed has reported. A name may lead to all nodes of a shard in turn.
 // Commands without keys would get no MOVED at a replica, so a change of the ID loads the slot map.
 func (c *clusterSource) noteIDAtSeed(id string) {
 	last := c.seedID.Swap(id)
-	if last != nil && last != id && c.known.Load().Master(0) == c.opts.Seeds[0] {
+	if last == nil || last == id {
+		return
+	}
+	c.seedChanges.Add(1)
+	if c.known.Load().Master(0) == c.opts.Seeds[0] {
 		c.RefreshSoon()
 	}
 }

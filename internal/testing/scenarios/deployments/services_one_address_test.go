@@ -287,3 +287,25 @@ func TestOnlyNodeOfAServiceMayBeReplaced(t *testing.T) {
 		})
 	}
 }
+
+// A service of Kubernetes leads each connection to another node of the shard.
+func TestNameThatLeadsToAllNodesOfAShardIsLeft(t *testing.T) {
+	harness.Config{Masters: 1, Replicas: 2}.Embedded(t, func(c *harness.Cluster) {
+		var dials atomic.Int64
+		client := slotmesh.NewUniversalClient(&redis.UniversalOptions{
+			Addrs: []string{givenAddr},
+			Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+				if addr == givenAddr {
+					addr = c.Addrs()[(dials.Add(1)-1)%3] // the master comes first
+				}
+				return c.Dialer(ctx, network, addr)
+			},
+		})
+		defer client.Close()
+		for range 2 {
+			require.NoError(c.T, client.ForEachMaster(c.Context(), func(ctx context.Context, master *redis.Client) error { return master.FlushDB(ctx).Err() }))
+			require.Equal(c.T, c.Masters()[0], client.SlotMap().Master(0))
+			require.NoError(c.T, client.Refresh(c.Context()))
+		}
+	})
+}
