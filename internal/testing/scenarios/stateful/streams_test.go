@@ -293,3 +293,30 @@ func TestReadOfStreamsOutlastsAFailover(t *testing.T) {
 		s.requireReply("0:1-1", s.readGroup(context.Background(), ">", 100*time.Millisecond))
 	})
 }
+
+func TestBacklogInOneStreamDoesNotHideTheMissingGroupOfAnother(t *testing.T) {
+	harness.Run(t, func(c *harness.Cluster) {
+		t, ctx, client := c.T, c.Context(), c.Client
+		busy, other := harness.KeyOn(0, "backlog"), harness.KeyOn(1, "without group")
+		require.NoError(t, client.XGroupCreateMkStream(ctx, busy, "g", "0").Err())
+		for _, stream := range []string{busy, busy, busy, other} {
+			require.NoError(t, client.XAdd(ctx, &redis.XAddArgs{Stream: stream, Values: []any{"a", 1}}).Err())
+		}
+		read := func() ([]redis.XStream, error) {
+			return client.XReadGroup(ctx, &redis.XReadGroupArgs{Group: "g", Consumer: "c", Streams: []string{busy, other, ">", ">"}, Count: 1, Block: time.Second}).Result()
+		}
+		requireStreams := func(n int) {
+			found, err := read()
+			require.NoError(t, err)
+			require.Len(t, found, n)
+		}
+		requireStreams(1)
+		_, err := read()
+		require.True(t, redis.HasErrorPrefix(err, "NOGROUP"), err)
+		require.EqualValues(t, 1, client.XPending(ctx, busy, "g").Val().Count, "the failed call has taken nothing")
+
+		requireStreams(1) // a consumer that ignores the error still gets the backlog
+		require.NoError(t, client.XGroupCreate(ctx, other, "g", "0").Err())
+		requireStreams(2)
+	})
+}
