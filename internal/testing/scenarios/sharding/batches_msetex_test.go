@@ -9,6 +9,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/batch"
+	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
@@ -58,5 +59,32 @@ func TestMSetEXAcrossSlotsNamesItsFailedKeys(t *testing.T) {
 		require.Len(c.T, partial.Failed, 1)
 		require.Equal(c.T, failed, partial.Failed[0].Key)
 		require.Equal(c.T, "v", c.Value(written))
+	})
+}
+
+func TestMSetEXInOneSlotWorksOnEachServer(t *testing.T) {
+	harness.Run(t, func(c *harness.Cluster) {
+		ctx, slot := c.Context(), c.NewSlot()
+		a, b := harness.KeyIn(slot, "a"), harness.KeyIn(slot, "b")
+		hour := redis.MSetEXArgs{Expiration: &redis.ExpirationOption{Mode: redis.EX, Value: 3600}}
+		require.EqualValues(c.T, 1, c.Client.MSetEX(ctx, hour, a, "alone").Val())
+		require.Equal(c.T, "alone", c.Value(a))
+
+		pipe := c.Client.Pipeline()
+		set, values, ttl := pipe.MSetEX(ctx, hour, a, "x", b, "y", a, "last"), pipe.MGet(ctx, a, b), pipe.TTL(ctx, b)
+		_, err := pipe.Exec(ctx)
+		require.NoError(c.T, err)
+		require.EqualValues(c.T, 1, set.Val())
+		require.Equal(c.T, []any{"last", "y"}, values.Val())
+		require.InDelta(c.T, time.Hour, ttl.Val(), float64(2*harness.Timeout))
+		require.ErrorContains(c.T, c.Client.Do(ctx, "msetex", 2, a, "x", b, "y", "ex", 0).Err(), "invalid expire time")
+	})
+}
+
+func TestMSetEXInOneSlotStaysAtomicWithoutTheCommand(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		transactions := c.CountRequests(clustertest.Selector{Command: "exec"})
+		require.NoError(c.T, c.Client.MSetEX(c.Context(), redis.MSetEXArgs{}, "{k}a", 1, "{k}b", 2).Err())
+		require.EqualValues(c.T, 1, transactions.Hits())
 	})
 }
