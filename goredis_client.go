@@ -35,8 +35,9 @@ import (
 //	DialTimeout, WriteTimeout, ConnMaxIdleTime, ConnMaxLifetime, ConnMaxLifetimeJitter
 //	ReadTimeout                       is also the longest pause of a node that calls wait for: see Retry.MaxWait
 //	MaxActiveConns, PoolSize          limit the calls of Watch on each node, if they are set: Limits.Watching.
-//	                                  MaxActiveConns also limits all calls with a connection of their own together, unless
-//	                                  you set Limits.Watching or Limits.Blocked. PoolSize can raise Limits.Blocked
+//	                                  MaxActiveConns also limits blocking calls, and all other calls with a connection of
+//	                                  their own together, unless you set Limits.Watching or Limits.Blocked. PoolSize can
+//	                                  raise Limits.Blocked
 //	PoolTimeout                       a call waits at these limits for up to four times this long, as in go-redis. So
 //	                                  does a call without a deadline at a busy node
 //	AutoPipelineOptions
@@ -54,8 +55,9 @@ import (
 //	ClientSideCacheConfig, ClientSideCacheTrackingMode, ClientSideCacheable
 //	                                  Cache, with limits per master. Without MaxStaleness, Cache.MaxAge has its default
 //	NewClient                         is called before the first connection to a node. All connections obey the address,
-//	                                  Dialer, TLSConfig, credentials, OnConnect and DB of the returned client. Its other
-//	                                  options and its hooks apply only where you use it, as in ForEachMaster
+//	                                  Dialer, TLSConfig, credentials, OnConnect and DB of the returned client, and all calls
+//	                                  ask its Limiter. Its other options and its hooks apply only where you use it, as in
+//	                                  ForEachMaster
 //	OTelRecorder                      gets the duration and the error of each command and pipeline, but no ConnInfo.
 //	                                  For connections, retries and pub/sub, use the module otel or Stats
 //	PushNotificationProcessor         its handlers get the messages that OnConnect has asked for, as with CLIENT TRACKING.
@@ -111,7 +113,7 @@ func NewClient(opts *redis.Options) *Client {
 //
 // Unlike with go-redis, the one address may also be a node of a cluster. The client then uses the whole cluster. An address
 // that accepts keys of all slots in one command is still a plain server, as with Envoy, Dragonfly and miniredis. If the address
-// leads to the master of the only shard, the client keeps it in place of the address that the master announces.
+// leads only to the master of the only shard, the client keeps it in place of the address that the master announces.
 func NewUniversalClient(opts *redis.UniversalOptions) *Client {
 	if opts == nil {
 		panic("slotmesh: NewUniversalClient: nil options")

@@ -71,6 +71,7 @@ func (p *Pool) open(ctx context.Context, opts conn.Options) (_ *Conn, err error)
 		return nil, p.orClosed(&ConnectError{Dialed: true, Err: err})
 	}
 	p.connected.Store(true)
+	p.withoutTLS.Store(!c.UsesTLS())
 	took := time.Since(begun)
 	p.greetTime.add(time.Since(dialed))
 	p.connectTime.add(took)

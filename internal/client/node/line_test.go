@@ -73,15 +73,16 @@ func TestBulkyRequestsAreLimitedByTheirSize(t *testing.T) {
 	}
 }
 
-func TestMaxActiveLimitsAllLinesButTheQueries(t *testing.T) {
+func TestMaxActiveLimitsBlockingCallsAndAllOtherBorrowers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, p := newFakeNode(t, PoolOptions{MaxActive: 10, BorrowTimeout: time.Second})
-		require.Equal(t, 7, lendAll(p, Blocking, 0, 7))
+		require.Equal(t, 10, lendAll(p, Blocking, 0, 11))
+		require.Equal(t, 7, lendAll(p, Reading, 0, 7))
 		require.Equal(t, 3, lendAll(p, Watching, 0, 7))
 		_, err := getBorrowed(t.Context(), p)
 		require.ErrorIs(t, err, ErrPoolTimeout)
 		require.ErrorContains(t, err, "MaxActiveConns is 10")
-		require.EqualValues(t, 10, n.dials.Load())
+		require.EqualValues(t, 20, n.dials.Load())
 		require.Equal(t, 1, lendAll(p, Querying, 0, 1))
 	})
 }

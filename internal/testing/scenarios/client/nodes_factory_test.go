@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
+	"errors"
 	"log"
 	"log/slog"
 	"net"
@@ -21,6 +22,7 @@ import (
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
+	"github.com/slotmesh/slotmesh/routing"
 )
 
 // changing returns a function for ClusterOptions.NewClient.
@@ -281,4 +283,81 @@ func TestClientOfANodeClosesAMinuteAfterItsAddressHasLeft(t *testing.T) {
 			require.ErrorIs(t, first.Load().Ping(ctx).Err(), redis.ErrClosed)
 		})
 	}
+}
+
+func TestClientOfAMasterWithoutReplicasServesReadsWhenItIsAReplica(t *testing.T) {
+	pinging := func(o *redis.Options) *redis.Client {
+		node := redis.NewClient(o)
+		node.Ping(context.Background())
+		return node
+	}
+	for name, newClient := range map[string]func(*redis.Options) *redis.Client{"default": nil, "NewClient pings": pinging} {
+		t.Run(name, func(t *testing.T) {
+			harness.Config{Replicas: 1}.Embedded(t, func(c *harness.Cluster) {
+				ctx, key, first := c.Context(), harness.KeyOn(0, "k"), c.Masters()[0]
+				second := c.Faults.Replicas(first)[0]
+				require.NoError(c.T, c.Kill(first))
+				require.NoError(c.T, c.Promote(ctx, second))
+				client := slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: []string{second}, Dialer: c.Dialer, NewClient: newClient})
+				defer client.Close()
+				read := func() {
+					require.NoError(c.T, client.Refresh(ctx))
+					node, err := client.SlaveForKey(ctx, key)
+					require.NoError(c.T, err)
+					require.Equal(c.T, second, node.Options().Addr)
+					require.Equal(c.T, redis.Nil, node.Get(ctx, key).Err())
+				}
+				read()
+				require.NoError(c.T, c.Restart(ctx, first))
+				require.NoError(c.T, c.Promote(ctx, first))
+				read()
+			})
+		})
+	}
+}
+
+// A nodeLimiter records what it is asked and told.
+type nodeLimiter struct {
+	refusal error
+	allowed int
+	results []error
+}
+
+func (l *nodeLimiter) Allow() error {
+	if l.refusal == nil {
+		l.allowed++
+	}
+	return l.refusal
+}
+
+func (l *nodeLimiter) ReportResult(err error) { l.results = append(l.results, err) }
+
+func TestLimiterFromNewClientDecidesForItsNode(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		t, ctx, key, open := c.T, c.Context(), harness.KeyOn(1, "k"), errors.New("the breaker is open")
+		limiter := &nodeLimiter{refusal: open}
+		client := slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: c.Masters()[:1], Dialer: c.Dialer, NewClient: changing(func(o *redis.Options) {
+			if o.NodeAddress == c.Masters()[1] {
+				o.Limiter = limiter
+			}
+		})})
+		defer client.Close()
+		for range 2 { // with a dial, and without
+			harness.RequireOutcome(t, client.Incr(ctx, key).Err(), open, routing.NotExecuted)
+		}
+		require.ErrorIs(t, client.Watch(ctx, func(*redis.Tx) error { return nil }, key), open)
+		require.NoError(t, client.Incr(ctx, harness.KeyOn(0, "k")).Err())
+		require.NoError(t, client.Refresh(ctx))
+		require.Empty(t, limiter.results)
+
+		limiter.refusal = nil
+		require.EqualValues(t, 1, client.Incr(ctx, key).Val())
+		wrongType := client.LPush(ctx, key, 1).Err()
+		require.Equal(t, []error{nil, wrongType}, limiter.results)
+
+		require.NoError(t, c.Kill(c.Masters()[1]))
+		require.Error(t, client.Get(c.Within(time.Second), key).Err())
+		require.Len(t, limiter.results, limiter.allowed)
+		require.Error(t, limiter.results[len(limiter.results)-1], "a breaker learns of the outage")
+	})
 }

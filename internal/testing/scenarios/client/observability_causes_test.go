@@ -186,6 +186,7 @@ var causes = []struct {
 	}},
 	{name: "huge reply to another call", waited: "N KiB of replies to other calls from NODE", call: func(s *stage) error {
 		s.slowLink(s.key + "2")
+		s.Callers.Go(func() { s.client.BLPop(s.Context(), time.Second, s.key+"3") }) // takes the connection to which the call could overflow
 		s.Callers.Go(func() { s.client.Get(s.Context(), s.key+"2") })
 		time.Sleep(15 * time.Millisecond)
 		return s.mget(80 * time.Millisecond)

@@ -3,6 +3,7 @@ package failures_test
 import (
 	"context"
 	"fmt"
+	"net"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -238,4 +239,70 @@ func TestSlowShardBehindAProxyLeavesTheOthersAlone(t *testing.T) {
 			require.Less(t, len(healthy.failures()), healthy.calls/5, "only those that were already sent behind a slow one")
 		})
 	}
+}
+
+func TestIdleWorkersLeaveWatchItsConnections(t *testing.T) {
+	withBusyRig(t, "MaxActiveConns", aPlainServer, func(t *testing.T, r *busyRig) {
+		const limit = 10
+		client := slotmesh.NewClient(&redis.Options{Addr: r.busy, Dialer: r.dial, MaxActiveConns: limit})
+		defer client.Close()
+		workers := burst(limit, 0, func(ctx context.Context, _ int) error { return client.BLPop(ctx, 10*time.Second, "jobs").Err() })
+		time.Sleep(100 * time.Millisecond)
+		burst(100, 500*time.Millisecond, func(ctx context.Context, i int) error {
+			return watchAndIncrement(ctx, client, fmt.Sprint("k", i), nothing)
+		}).requireNoFailure(t, "beside the workers")
+		require.LessOrEqual(t, dialsOf(client), int64(2*limit+2))
+		workers.requireNoFailure(t, "among the workers")
+	})
+}
+
+func TestBurstOfDistantWatchesKeepsItsDeadlineWithoutTLS(t *testing.T) {
+	withBusyRig(t, "20 ms", aPlainServer, func(t *testing.T, r *busyRig) {
+		const roundTrip = 20 * time.Millisecond
+		require.NoError(t, r.Latency(r.busy, roundTrip))
+		client := r.connect(func(o *slotmesh.Options) {
+			o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+				time.Sleep(roundTrip) // the handshake of TCP
+				return r.dial(ctx, network, addr)
+			}
+		})
+		burst(500, 250*time.Millisecond, func(ctx context.Context, i int) error {
+			return watchAndIncrement(ctx, client, fmt.Sprint("k", i), nothing)
+		}).requireNoFailure(t, "in the burst")
+	})
+}
+
+func TestBurstOfWatchLeavesAFullServerRoomForOthers(t *testing.T) {
+	withBusyRig(t, "maxclients", aPlainServer, func(t *testing.T, r *busyRig) {
+		client := r.connect()
+		_, err := r.Do(t.Context(), r.busy, "config", "set", "maxclients", 64)
+		require.NoError(t, err)
+		slowly := func() error { time.Sleep(100 * time.Millisecond); return nil }
+		burst(200, 0, func(ctx context.Context, i int) error {
+			return watchAndIncrement(ctx, client, fmt.Sprint("k", i), slowly)
+		}).requireNoFailure(t, "in the burst")
+		require.LessOrEqual(t, openConns(client), 20)
+	})
+}
+
+func TestLosersOfAHotKeyDoNotWaitForATurnThatComesTooLate(t *testing.T) {
+	withBusyRig(t, "50 callers a second, and time for 19", aPlainServer, func(t *testing.T, r *busyRig) {
+		client := r.connect()
+		var slow atomic.Int64
+		work := func() error { time.Sleep(50 * time.Millisecond); return nil }
+		calls := r.arrive(50, 6*time.Second, 0, func(ctx context.Context, _ int) error {
+			begun, err := time.Now(), error(redis.TxFailedErr)
+			for try := 0; try < 3 && err == redis.TxFailedErr; try++ {
+				err = watchAndIncrement(ctx, client, "hot", work)
+			}
+			if time.Since(begun) > 2*time.Second {
+				slow.Add(1)
+			}
+			return err
+		})
+		calls.running.Wait()
+		t.Logf("%d of %d succeed, and %d are slow", calls.succeeded.Load(), calls.calls, slow.Load())
+		require.Greater(t, calls.succeeded.Load(), int64(80))
+		require.Less(t, slow.Load(), int64(calls.calls/4))
+	})
 }

@@ -49,8 +49,17 @@ var costlyCalls = map[string]func(ctx context.Context, c *slotmesh.Client, i int
 	},
 }
 
+// leastServed returns the share of a node's capacity that clients must get in time in a short spike. Each of them sheds load only
+// once a fifth of its own replies are late.
+func leastServed(clients int) float64 {
+	if clients > 1 {
+		return 0.7
+	}
+	return 0.8
+}
+
 // requireServesSpike checks that the node delivers most of its capacity during a spike, and all calls a second after it.
-func (r *busyRig) requireServesSpike(factor float64, call loadCall) {
+func (r *busyRig) requireServesSpike(clients int, factor float64, call loadCall) {
 	r.arrive(capacity/2, time.Second, usualDeadline, call).requireNoFailure(r.t, "before the spike")
 	length := 3 * time.Second
 	if factor > 2 {
@@ -61,7 +70,7 @@ func (r *busyRig) requireServesSpike(factor float64, call loadCall) {
 	recovery := r.arrive(capacity/2, time.Second, usualDeadline, call)
 	r.arrive(capacity/2, time.Second/2, usualDeadline, call).requireNoFailure(r.t, "a second after the spike")
 	r.t.Logf("served %.2f of the capacity; %d calls failed in the second after the spike", served, len(recovery.failures()))
-	require.GreaterOrEqual(r.t, served, 0.85)
+	require.GreaterOrEqual(r.t, served, leastServed(clients))
 	require.NotEmpty(r.t, spike.failures(), "the node was overloaded")
 }
 
@@ -82,7 +91,7 @@ func TestOverloadedNodeDeliversItsCapacity(t *testing.T) {
 					}
 					others := make(chan *load, 1)
 					go func() { others <- r.arrive(50, 3*time.Second, usualDeadline, getting(clients[0], otherKey)) }()
-					r.requireServesSpike(factor, func(ctx context.Context, i int) error { return clients[i%n].Get(ctx, busyKey).Err() })
+					r.requireServesSpike(n, factor, func(ctx context.Context, i int) error { return clients[i%n].Get(ctx, busyKey).Err() })
 					other := <-others
 					other.requireNoFailure(t, "at another node")
 					require.Zero(t, other.longest, "calls to other nodes notice nothing")
@@ -114,14 +123,14 @@ func TestEachKindOfCallIsServedUnderOverload(t *testing.T) {
 			for range test.clients {
 				clients = append(clients, r.connect())
 			}
-			r.requireServesSpike(2, func(ctx context.Context, i int) error { return costlyCalls[test.call](ctx, clients[i%len(clients)], i) })
+			r.requireServesSpike(test.clients, 2, func(ctx context.Context, i int) error { return costlyCalls[test.call](ctx, clients[i%len(clients)], i) })
 		})
 	}
 	withBusyRig(t, "misses of the cache", aCluster, func(t *testing.T, r *busyRig) {
 		r.Cost.Store(int64(time.Second / capacity / 2)) // a miss also sends PTTL
 		client := r.connect(func(o *slotmesh.Options) { o.Cache = new(routing.CacheOptions) })
 		var keys atomic.Int64
-		r.requireServesSpike(2, func(ctx context.Context, _ int) error { return client.Get(ctx, fmt.Sprint(busyKey, keys.Add(1))).Err() })
+		r.requireServesSpike(1, 2, func(ctx context.Context, _ int) error { return client.Get(ctx, fmt.Sprint(busyKey, keys.Add(1))).Err() })
 	})
 }
 
@@ -131,7 +140,7 @@ func TestOverloadedNodeServesCallersWhoCancel(t *testing.T) {
 		client := r.connect()
 		patient := make(chan *load, 1)
 		go func() { patient <- r.arrive(10, 4*time.Second, 0, getting(client, busyKey)) }()
-		r.requireServesSpike(1.5, func(ctx context.Context, _ int) error {
+		r.requireServesSpike(1, 1.5, func(ctx context.Context, _ int) error {
 			request, cancel := context.WithCancel(context.Background())
 			context.AfterFunc(ctx, cancel)
 			return client.Get(request, busyKey).Err()
@@ -156,7 +165,7 @@ func TestClientsThatStartDuringAnOverloadDoNotMakeItWorse(t *testing.T) {
 		served := float64(calls.succeeded.Load()) / (8 * capacity)
 		calls.running.Wait()
 		t.Logf("served %.2f of the capacity", served)
-		require.GreaterOrEqual(t, served, 0.85)
+		require.GreaterOrEqual(t, served, leastServed(len(clients)))
 	})
 }
 
@@ -386,4 +395,25 @@ func TestBurstHarmsNobody(t *testing.T) {
 			require.GreaterOrEqual(t, long.longest, time.Second/2)
 		})
 	}
+}
+
+func TestIdlenessCostsADistantRequestNoRoundTrip(t *testing.T) {
+	withBusyRig(t, "70 ms", aPlainServer, func(t *testing.T, r *busyRig) {
+		const roundTrip = 70 * time.Millisecond
+		require.NoError(t, r.Latency(r.busy, roundTrip))
+		count := counting(r.connect())
+		burst(1, 0, count).requireNoFailure(t, "at first")
+		for _, test := range []struct {
+			idle, deadline, takes time.Duration
+		}{
+			{50 * time.Second, 0, roundTrip},
+			{2 * time.Minute, 3 * roundTrip, roundTrip},
+			{2 * time.Minute, time.Second, 2 * roundTrip}, // a gateway may have forgotten the connection, and there is time to ask
+		} {
+			time.Sleep(test.idle)
+			call := burst(1, test.deadline, count)
+			call.requireNoFailure(t, "after an idle time")
+			require.Equal(t, test.takes, call.longest)
+		}
+	})
 }
