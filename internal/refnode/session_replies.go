@@ -133,6 +133,12 @@ func (o *replyWriter) next() (segment, bool) {
 	next := o.queue[0]
 	o.queue[0] = segment{}
 	o.queue = o.queue[1:]
+	// As in TCP, all that is due goes out together. Otherwise each segment would wait for its own turn at a limited bandwidth.
+	for len(o.queue) > 0 && len(next.bytes)+len(o.queue[0].bytes) <= maxKept && !o.queue[0].notBefore.After(o.clock.Now()) {
+		next.bytes = append(next.bytes, o.queue[0].bytes...)
+		o.queue[0] = segment{}
+		o.queue = o.queue[1:]
+	}
 	if len(o.queue) == 0 {
 		o.queue = nil
 	}
