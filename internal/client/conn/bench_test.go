@@ -4,9 +4,13 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"net"
+	"runtime"
+	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -118,5 +122,42 @@ func serveOK(l net.Listener) {
 		if _, err := nc.Write(ok[:5*bytes.Count(in[:n], []byte("*"))]); err != nil {
 			return
 		}
+	}
+}
+
+// BenchmarkTimeUnderLock reports how long the reader holds Conn.mu for each reply, and how long it works for one in all. Small
+// replies come 64 in a read, as with many callers.
+func BenchmarkTimeUnderLock(b *testing.B) {
+	for _, test := range []struct{ size, callers int }{{64, 64}, {512, 64}, {64_000, 1}} {
+		b.Run(fmt.Sprintf("bytes=%d", test.size), func(b *testing.B) {
+			nc, peer := net.Pipe() // nothing arrives, so the benchmark is the only reader
+			go func() { _, _ = io.Copy(io.Discard, peer) }()
+			c := New(nc, Options{ReadTimeout: time.Hour, MaxInFlight: 1000})
+			defer c.Close()
+			read := bytes.Repeat([]byte(bulk(strings.Repeat("v", test.size))), test.callers)
+			transfers := make([]Transfer, test.callers)
+			var locked, all time.Duration
+			for b.Loop() {
+				for i := range transfers {
+					transfers[i].Reset()
+					transfers[i].Request = append(transfers[i].Request, Ping...)
+					require.NoError(b, c.Submit(&transfers[i]))
+				}
+				for !c.MayAnswerSoon() {
+					runtime.Gosched()
+				}
+				begun := time.Now()
+				_, _ = c.split(read)
+				split := time.Now()
+				c.applyRead(readResult{size: len(read)})
+				locked += time.Since(split)
+				c.store()
+				all += time.Since(begun)
+				c.completed = c.completed[:0]
+			}
+			replies := float64(b.N * test.callers)
+			b.ReportMetric(float64(locked)/replies, "locked-ns/reply")
+			b.ReportMetric(float64(all)/replies, "all-ns/reply")
+		})
 	}
 }

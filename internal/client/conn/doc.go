@@ -9,5 +9,7 @@
 // There is one rule for writing: a caller writes only what the socket takes at once, and writeLoop writes the rest.
 // TLS and wrapped connections have no such write, so there writeLoop writes everything.
 //
+// A caller that is alone reads in place of readLoop, with the same code: see read_alone.go.
+//
 // Each caller decodes its own replies. So if a caller gives up, the other callers still get theirs.
 package conn
