@@ -87,6 +87,12 @@ func (r *rig) request(id int) {
 	defer cancel()
 	begun := time.Now()
 	err := r.call.run(ctx, r.client, id)
+	if h := r.handicap; !r.isControl() {
+		time.Sleep(h.delay)
+		if h.failEvery > 0 && r.handicapped.Add(1)%int64(h.failEvery) == 0 {
+			err = errHandicap
+		}
+	}
 	if err != nil && r.fallback > 0 && sleep.For(ctx, r.fallback) == nil {
 		err = nil
 	}

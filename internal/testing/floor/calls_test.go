@@ -31,6 +31,9 @@ const (
 
 const shards = 3
 
+// mediumSize is that of the values which calls read over a narrow link.
+const mediumSize = 2 << 10
+
 // Each of these tags belongs to another master of a cluster.
 var tags = [shards]string{"{" + hashtag.ForSlot(0) + "}", "{" + hashtag.ForSlot(6000) + "}", "{" + hashtag.ForSlot(12000) + "}"}
 
@@ -101,15 +104,19 @@ func (c call) run(ctx context.Context, client redis.UniversalClient, id int) err
 
 // fill stores what the calls read, so that each of them has a result at once.
 func (r *rig) fill() {
+	value := "v"
+	if r.event == narrowLink {
+		value = strings.Repeat("v", mediumSize)
+	}
 	for i, tag := range tags {
-		args := []any{"set", tag + source, "v"}
+		args := []any{"set", tag + source, value}
 		switch r.call {
 		case xread:
-			args = []any{"xadd", tag + source, "*", "field", "v"}
+			args = []any{"xadd", tag + source, "*", "field", value}
 		case pop:
 			args = []any{"rpush", tag + source}
 			for range 3000 { // more than any cell takes from one list
-				args = append(args, "v")
+				args = append(args, value)
 			}
 		}
 		masters := r.servers.Masters()

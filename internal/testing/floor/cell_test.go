@@ -25,7 +25,7 @@ type cell struct {
 	rate      float64       // ordinary calls a second
 	loops     int           // number of callers in a loop
 	roundTrip time.Duration // before the event
-	longTrip  time.Duration // after the event longerTrip
+	longTrip  time.Duration // after the event longerTrip, and the longest in a jitter
 	lasts     time.Duration // the event, unless it is a pause
 
 	// One deadline for each class of callers. The classes have equal shares of the calls, and 0 is no deadline.
@@ -35,6 +35,14 @@ type cell struct {
 	fallback    time.Duration // if not 0, a request whose call fails asks a database, which takes this long
 	countFrom   time.Duration // calls count if they begin this long after the start of the event, or later
 	oneServer   bool          // the program uses slotmesh through Client.RedisOptions
+
+	handicap handicap
+}
+
+// A handicap makes the calls of slotmesh worse, to show that the rules notice it.
+type handicap struct {
+	delay     time.Duration
+	failEvery int // if not 0, one in so many calls fails
 }
 
 type deadlines string
@@ -80,7 +88,7 @@ func (c cell) name() string {
 
 func (c cell) magnitudes() string {
 	text := fmt.Sprintf("%.0f/s, round trip %v", c.rate, c.roundTrip)
-	if c.event == longerTrip {
+	if c.event == longerTrip || c.event == jitter {
 		text += fmt.Sprint(" then ", c.longTrip)
 	}
 	if c.deadlines != noDeadline {
@@ -89,11 +97,15 @@ func (c cell) magnitudes() string {
 	return text
 }
 
+var drawnEvents = []event{
+	nothing, burst, shortPause, longPause, longerTrip, overload, cancellations, failover, deadMaster, loading, jitter, narrowLink, export, idleness,
+}
+
 // drawCells returns cells in which each value of a dimension meets each value of every other dimension.
 func drawCells(seed uint64) (cells []cell) {
 	var (
 		allCalls       = []call{get, set, mget, pipeline, transaction, script, watch, xread, pop, largeSet}
-		allEvents      = []event{nothing, burst, shortPause, longPause, longerTrip, overload, cancellations, failover, deadMaster, loading}
+		allEvents      = drawnEvents
 		allCallers     = []callers{ownPace, inGroups, inLoop}
 		allDeadlines   = []deadlines{noDeadline, tight, ample, mixed}
 		allDeployments = []deployment{cluster, plain}
@@ -129,14 +141,23 @@ func (c *cell) drawMagnitudes(random *rand.Rand) {
 	if c.event == overload {
 		c.rate /= 2
 	}
+	if c.event == idleness {
+		c.roundTrip = between(20*ms, 70*ms)
+	}
 	switch c.deadlines {
 	case noDeadline:
 		c.classes = []time.Duration{0}
 	case tight:
 		c.classes = []time.Duration{between(100*ms, 300*ms)}
-		if c.event == longerTrip { // if no call can meet the deadline, the cell compares nothing
+		switch c.event { // if no call can meet the deadline, the cell compares nothing
+		case longerTrip, idleness:
 			needed := c.call.roundTrips() * c.longTrip
+			if c.event == idleness {
+				needed = c.call.roundTrips() * c.roundTrip
+			}
 			c.classes[0] = between(needed*5/4, needed*2)
+		case jitter:
+			c.classes[0] = c.call.roundTrips() * c.longTrip * 98 / 100
 		}
 	case ample:
 		c.classes = []time.Duration{between(5*time.Second, 10*time.Second)}

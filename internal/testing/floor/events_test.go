@@ -2,6 +2,9 @@ package floor
 
 import (
 	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -26,6 +29,10 @@ const (
 	failover      event = "failover"
 	deadMaster    event = "dead-master"
 	loading       event = "LOADING"
+	jitter        event = "jitter"      // with tight deadlines, the slowest round trips pass them
+	narrowLink    event = "narrow-link" // the replies to the ordinary reads need four fifths of the bandwidth
+	export        event = "export"      // the same program reads large values, each once, as fast as the link allows
+	idleness      event = "idleness"    // the program makes no call for over a minute, at some distance
 
 	// Only fixed cells have these events.
 	clusterDown   event = "CLUSTERDOWN"
@@ -40,6 +47,8 @@ func (c cell) duration() time.Duration {
 		return 300 * ms
 	case longPause:
 		return 3 * time.Second
+	case idleness:
+		return 90 * time.Second
 	}
 	return c.lasts
 }
@@ -50,6 +59,12 @@ func (e event) utilization() float64 {
 		return 0.5
 	}
 	return 0.1
+}
+
+// delaysSomeCalls reports whether the event holds up a part of the calls for long. Chance then decides whether the usual call is
+// one of them.
+func (e event) delaysSomeCalls() bool {
+	return slices.Contains([]event{burst, shortPause, longPause, overload, deadMaster, loading, clusterDown}, e)
 }
 
 func (e event) needsReplica() bool { return e == failover || e == deadMaster }
@@ -82,6 +97,15 @@ func (r *rig) happen() {
 		r.promote()
 	case loading:
 		defer r.refuse(r.first, "LOADING Redis is loading the dataset in memory", "ping")()
+	case jitter:
+		r.varyRoundTrip(end)
+	case narrowLink:
+		require.NoError(r.t, r.servers.Bandwidth(r.first, int(r.rateAtFirst()*mediumSize*5/4)))
+	case export:
+		r.export(end)
+	case idleness:
+		wait()
+		r.arrive(1, end.Add(aftermath), r.request)
 	case clusterDown:
 		defer r.refuse("", "CLUSTERDOWN The cluster is down")()
 	case slowNeighbour:
@@ -90,6 +114,38 @@ func (r *rig) happen() {
 		r.runOtherProcess(300, ms/2, end)
 	}
 	wait()
+}
+
+// varyRoundTrip draws a round trip of 70 to 100 % of longTrip every 20 ms. The shortest one stays afterwards.
+func (r *rig) varyRoundTrip(end time.Time) {
+	random, least := rand.New(rand.NewPCG(r.seed, 1)), r.longTrip*7/10
+	for ; time.Now().Before(end); time.Sleep(20 * ms) {
+		r.setRoundTrip(least + time.Duration(random.Int64N(int64(r.longTrip-least))))
+	}
+	r.setRoundTrip(least)
+}
+
+// export reads large values with the client of the ordinary calls. Its results do not count.
+func (r *rig) export(end time.Time) {
+	const workers, rowSize, rowsPerSecond = 4, 200 << 10, 15
+	rows := make(chan string, 3*rowsPerSecond)
+	for i := range cap(rows) {
+		key := fmt.Sprint(tags[0], "row", i)
+		_, err := r.servers.Do(r.t.Context(), r.first, "setrange", key, rowSize, "v")
+		require.NoError(r.t, err)
+		rows <- key
+	}
+	close(rows)
+	require.NoError(r.t, r.servers.Bandwidth(r.first, rowSize*rowsPerSecond))
+	for range workers {
+		r.running.Go(func() {
+			for key := range rows {
+				if time.Now().Before(end) {
+					r.client.Get(context.Background(), key)
+				}
+			}
+		})
+	}
 }
 
 // promote replaces the first master. The address of a plain server then leads to the new master, as at a managed service.

@@ -4,6 +4,7 @@ import (
 	"runtime"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9/logging"
 	"github.com/stretchr/testify/require"
@@ -35,7 +36,7 @@ func selectCells(seed uint64) (cells []cell) {
 	if integration.Enabled() && !testing.Short() {
 		return append(drawn, fixed...)
 	}
-	for i := 0; i < len(drawn); i += 11 { // each call has ten events, so this takes each call with another event
+	for i := 0; i < len(drawn); i += len(drawnEvents) + 1 { // takes each call with another event
 		cells = append(cells, drawn[i])
 	}
 	return append(cells, fixed[:2]...)
@@ -53,7 +54,7 @@ func testCell(t *testing.T, c cell) {
 		}
 	}
 	for _, l := range unknown {
-		t.Errorf("lost in %s: %s", l.rule, l.text)
+		t.Errorf("lost in %s, by %.2f: %s", l.rule, l.by, l.text)
 	}
 }
 
@@ -61,13 +62,28 @@ func testCell(t *testing.T, c cell) {
 func compare(t *testing.T, c cell) (unknown []loss) {
 	our, small, large := measure(t, c, ours), measure(t, c, 20), measure(t, c, 100)
 	t.Logf("%s | ours %v | pool 20: %v | pool 100: %v | %s", c.magnitudes(), our, small, large, our.commonError())
-	require.Positive(t, small.total()+large.total(), "the cell compares nothing: %s", large.commonError())
+	if small.total()+large.total() == 0 {
+		t.Logf("the cell counts for nothing, because no call of go-redis succeeds: %s", large.commonError())
+		return nil
+	}
 	for _, l := range judge(c, our, small, large) {
 		if reason := reasonFor(c, l); reason != "" {
-			t.Logf("known loss in %s: %s: %s", l.rule, l.text, reason)
+			t.Logf("known loss in %s, by %.2f: %s: %s", l.rule, l.by, l.text, reason)
 		} else {
 			unknown = append(unknown, l)
 		}
 	}
 	return unknown
+}
+
+func TestEachHandicapLosesAHealthyCell(t *testing.T) {
+	for want, h := range map[rule]handicap{latency: {delay: 20 * ms}, failures: {failEvery: 50}} {
+		c := cell{
+			call: get, event: nothing, callers: ownPace, deadlines: ample, deployment: cluster, classes: []time.Duration{5 * time.Second},
+			seed: 1, rate: 400, roundTrip: 2 * ms, lasts: time.Second, handicap: h,
+		}
+		losses := compare(t, c)
+		require.Len(t, losses, 1)
+		require.Equal(t, want, losses[0].rule)
+	}
 }

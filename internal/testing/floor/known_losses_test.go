@@ -1,19 +1,22 @@
 package floor
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // knownLosses are the only losses that the test accepts.
 var knownLosses = []knownLoss{
 	{
-		rule: waiting, events: []event{deadMaster, loading},
+		rule: waiting, events: []event{deadMaster, loading}, orWait: 4 * time.Second,
 		reason: "on purpose, a call waits for Retry.MaxWait and outlasts the outage, where go-redis returns an error",
 	},
 	{
-		rule: successes, events: []event{loading}, callers: []callers{inLoop},
+		rule: successes, events: []event{loading}, callers: []callers{inLoop}, atMost: 3,
 		reason: "on purpose, callers wait for the shard that loads, where go-redis returns an error and frees them for the others",
 	},
 	{
-		rule: successes, events: []event{loading, deadMaster}, deadlines: []deadlines{mixed}, atMost: 1.1,
+		rule: successes, events: []event{loading, deadMaster, longPause}, deadlines: []deadlines{mixed}, atMost: 1.1, orShare: 0.12,
 		reason: "the calls that have outlasted the outage keep the node busy for a moment, which go-redis's failed calls do not",
 	},
 	{
@@ -25,11 +28,11 @@ var knownLosses = []knownLoss{
 		reason: "callers get their replies together, and the node is idle while all of them do their other work",
 	},
 	{
-		rule: successes, calls: []call{script}, events: []event{failover},
+		rule: successes, calls: []call{script}, events: []event{failover}, atMost: 1.2,
 		reason: "go-redis sends a script again after READONLY, although the script has begun, and may have published a message",
 	},
 	{
-		rule: connections, calls: []call{pop}, events: []event{burst, overload, shortPause, longPause},
+		rule: connections, calls: []call{pop}, events: []event{burst, overload, shortPause, longPause}, atMost: 20,
 		reason: "a pop that waits for a busy node looks like one that waits for a job, and each of those needs a connection",
 	},
 	{
@@ -37,7 +40,7 @@ var knownLosses = []knownLoss{
 		reason: "so pops queue at an overloaded node, and a pop that was sent waits for its element beyond its deadline",
 	},
 	{
-		rule: connections, calls: []call{watch, pop, largeSet}, events: []event{deadMaster, loading},
+		rule: connections, calls: []call{watch, pop, largeSet}, events: []event{deadMaster, loading}, atMost: 10,
 		reason: "the calls that have outlasted the outage run together, where go-redis has failed them",
 	},
 	{
@@ -49,12 +52,20 @@ var knownLosses = []knownLoss{
 		reason: "an overload looks like a longer round trip until callers leave, so the pool first grows like a large one",
 	},
 	{
-		rule: successes, calls: []call{watch, pop}, callers: []callers{inGroups}, deadlines: []deadlines{mixed},
+		rule: successes, calls: []call{watch, pop}, callers: []callers{inGroups}, deadlines: []deadlines{mixed}, atMost: 1.5,
 		reason: "few dials run at a time, so the pool needs several groups until the hasty calls find a connection at once",
 	},
 	{
 		rule: successes, calls: []call{watch}, events: []event{shortPause}, atMost: 1.05,
 		reason: "the first loans after a pause look long, so callers who have little time left lose their turn to newer ones",
+	},
+	{
+		rule: successes, events: []event{idleness}, callers: []callers{inLoop}, atMost: 1.1,
+		reason: "on purpose, the first write after an idle minute waits for a PING, so its caller makes one call less",
+	},
+	{
+		rule: successes, events: []event{narrowLink, export}, deadlines: []deadlines{mixed}, atMost: 1.3,
+		reason: "a hasty call has no time to wait for the replies that are ahead of it on a shared connection",
 	},
 }
 
@@ -66,17 +77,22 @@ type knownLoss struct {
 	events    []event
 	callers   []callers
 	deadlines []deadlines
-	atMost    float64 // the largest factor by which the limit may be missed; 0 is any
-	orShare   float64 // allows any factor up to this loss.share, for calls that nearly all fail with go-redis too
-	reason    string
+
+	// A loss must be within one of these bounds.
+	atMost  float64       // the factor by which the limit is missed
+	orShare float64       // loss.share, for calls that nearly all fail with go-redis too
+	orWait  time.Duration // loss.wait
+
+	reason string
 }
 
 // reasonFor returns why a cell may have a loss, or "" if it must not.
 func reasonFor(c cell, l loss) string {
 	for _, k := range knownLosses {
 		isOfCell := matches(k.calls, c.call) && matches(k.events, c.event) && matches(k.callers, c.callers) && matches(k.deadlines, c.deadlines)
-		isSmall := k.atMost == 0 || l.by <= k.atMost || k.orShare > 0 && l.share <= k.orShare
-		if k.rule == l.rule && isOfCell && isSmall {
+		isSmall := l.by <= k.atMost || k.orShare > 0 && l.share <= k.orShare || k.orWait > 0 && l.wait <= k.orWait
+		isOfRule := k.rule == l.rule || k.rule == successes && l.rule == failures // the same loss, but smaller
+		if isOfRule && isOfCell && isSmall {
 			return k.reason
 		}
 	}

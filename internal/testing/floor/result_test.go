@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -14,6 +15,7 @@ import (
 var (
 	errLate      = errors.New("succeeded after its deadline")
 	errSentTwice = errors.New("succeeded, but was sent twice")
+	errHandicap  = errors.New("succeeded, but has a handicap")
 )
 
 // A result has the figures of one client in one cell.
@@ -24,6 +26,7 @@ type result struct {
 	calls     []int      // for each class
 	succeeded []int      // for each class
 	longest   time.Duration
+	took      []time.Duration // of the calls that have succeeded
 	errs      []error
 }
 
@@ -38,6 +41,7 @@ func (r *result) add(class int, took time.Duration, err error) {
 	r.longest = max(r.longest, took)
 	if err == nil {
 		r.succeeded[class]++
+		r.took = append(r.took, took)
 	} else {
 		r.errs = append(r.errs, err)
 	}
@@ -50,12 +54,21 @@ func (r *result) total() (succeeded int) {
 	return succeeded
 }
 
+// median returns the usual time of a call that succeeds.
+func (r *result) median() time.Duration {
+	if len(r.took) == 0 {
+		return 0
+	}
+	slices.Sort(r.took)
+	return r.took[len(r.took)/2]
+}
+
 func (r *result) String() string {
 	var classes []string
 	for class, calls := range r.calls {
 		classes = append(classes, fmt.Sprintf("%d/%d", r.succeeded[class], calls))
 	}
-	return fmt.Sprintf("%s ok, longest %v, %d conns", strings.Join(classes, "+"), r.longest.Round(ms), r.connections.Load())
+	return fmt.Sprintf("%s ok, median %v, longest %v, %d conns", strings.Join(classes, "+"), r.median().Round(ms), r.longest.Round(ms), r.connections.Load())
 }
 
 var numbers = regexp.MustCompile(`[0-9][0-9.:]*`)

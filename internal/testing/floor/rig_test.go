@@ -44,6 +44,7 @@ type rig struct {
 	running      sync.WaitGroup
 	started      atomic.Int64 // requests that have their own goroutine
 	lastID       atomic.Int64
+	handicapped  atomic.Int64
 	firstCounted time.Time
 	unanswered   unanswered
 	result       *result
@@ -95,14 +96,22 @@ func (r *rig) run() {
 		time.Sleep(time.Minute) // some goroutines of go-redis sleep beyond Close, and a bubble must not end before them
 	}()
 	for id := range shards {
-		require.NoError(r.t, r.call.run(r.t.Context(), r.client, id), "the first calls")
+		if err := r.call.run(r.t.Context(), r.client, id); err != nil {
+			require.True(r.t, r.isControl(), "one of the first calls has failed: %v", err)
+			r.result.add(0, 0, err)
+			return
+		}
 	}
 
 	// Each client opens the connections that the ordinary calls need, and learns how fast its servers are.
 	warmUp := time.Second + 10*r.roundTrip
 	eventBegins := time.Now().Add(warmUp)
 	r.firstCounted = eventBegins.Add(r.countFrom - 100*ms) // includes the calls that the event interrupts
-	r.arrive(1, eventBegins.Add(r.duration()+aftermath), r.request)
+	if r.event == idleness {
+		r.arrive(1, eventBegins, r.request)
+	} else {
+		r.arrive(1, eventBegins.Add(r.duration()+aftermath), r.request)
+	}
 	time.Sleep(warmUp)
 	r.happen()
 
@@ -114,13 +123,17 @@ func (r *rig) run() {
 	r.running.Wait()
 }
 
+// rateAtFirst returns how many ordinary calls a second reach the first master.
+func (c cell) rateAtFirst() float64 {
+	if c.deployment == cluster && !c.call.usesAllShards() {
+		return c.rate / shards
+	}
+	return c.rate
+}
+
 // costOfCall returns how long the first master works for one call.
 func (c cell) costOfCall() time.Duration {
-	perSecond := c.rate
-	if c.deployment == cluster && !c.call.usesAllShards() {
-		perSecond /= shards
-	}
-	return time.Duration(c.event.utilization() / perSecond * float64(time.Second))
+	return time.Duration(c.event.utilization() / c.rateAtFirst() * float64(time.Second))
 }
 
 func (r *rig) setRoundTrip(d time.Duration) {
