@@ -1,0 +1,183 @@
+package slotmesh
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"sync/atomic"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/slotmesh/slotmesh/batch"
+	"github.com/slotmesh/slotmesh/internal/client/idempotent"
+	"github.com/slotmesh/slotmesh/internal/client/turns"
+	"github.com/slotmesh/slotmesh/routing"
+)
+
+//lint:file-ignore ST1012 like fs.SkipDir, DeleteKey and SkipWrite are instructions and no failures
+
+// The function that you pass to [Update] can return these in place of an error. Update then succeeds.
+var (
+	// DeleteKey makes Update delete the key, unless its value has changed in the meantime.
+	DeleteKey = errors.New("delete the key")
+	// SkipWrite makes Update leave the key as it is. A missing key stays missing.
+	SkipWrite = errors.New("leave the key as it is")
+)
+
+// Update changes the value of a string key, without losing a concurrent change. It reads the value from the master, passes
+// it to `change`, and writes the result only if the key still has the old value. Otherwise it starts again, until ctx
+// ends. So `change` must have no side effects. A value that has changed and changed back is no conflict.
+//
+// If the key is missing, `change` gets the zero value and false. A key that Update creates expires after newKeyTTL, or
+// never if that is 0. An existing key keeps its time to live. `change` may also return [DeleteKey] or [SkipWrite]. After
+// any other error, Update writes nothing and returns that error.
+//
+// Update returns the value that it has left in the key, or the zero value if there is none. If the reply to the write is
+// lost, the error has the outcome [Unknown], also with [Idempotent].
+//
+// For plain strings, pass batch.StringCodec{}. For several keys or other types, use [Client.Watch].
+// docs/reference/transactions.md has the details, such as the permissions.
+func Update[V any](ctx context.Context, client *Client, codec batch.Codec[V], key string, newKeyTTL time.Duration,
+	change func(old V, found bool) (V, error),
+) (V, error) {
+	var none V
+	switch c := reflect.ValueOf(codec); {
+	case client == nil:
+		return none, notUpdated(errors.New("nil client"))
+	case codec == nil, c.Kind() == reflect.Pointer && c.IsNil():
+		return none, notUpdated(errors.New("nil codec: want one such as batch.StringCodec{}"))
+	case newKeyTTL != 0 && newKeyTTL < time.Millisecond:
+		return none, notUpdated(fmt.Errorf("bad time to live %v for a new key: want at least 1ms, or 0 for no expiry", newKeyTTL))
+	case change == nil:
+		return none, notUpdated(errors.New("nil function"))
+	}
+	ctx, release, err := client.Hold(ctx)
+	if err != nil {
+		return none, notUpdated(err)
+	}
+	defer release()
+
+	u := update[V]{client: client, codec: codec, key: key, newKeyTTL: newKeyTTL, change: change}
+	for afterConflict := false; ; afterConflict = true {
+		value, result, err := u.attemptInTurn(ctx, afterConflict)
+		if err != nil {
+			return none, err
+		}
+		if result != updateConflict {
+			return value, nil
+		}
+	}
+}
+
+// updates is what the calls of Update on one client share.
+type updates struct {
+	turns     turns.Queues
+	noScripts atomic.Bool // a server has refused the script, and has accepted SET with IFEQ
+}
+
+// An update holds the arguments of one call of Update.
+type update[V any] struct {
+	client    *Client
+	codec     batch.Codec[V]
+	key       string
+	newKeyTTL time.Duration
+	change    func(old V, found bool) (V, error)
+}
+
+// An updateResult says how one attempt has ended.
+type updateResult uint8
+
+const (
+	updateFailed updateResult = iota
+	updateSkipped
+	updateWritten
+	updateConflict
+)
+
+func (u *update[V]) attemptInTurn(ctx context.Context, afterConflict bool) (value V, result updateResult, err error) {
+	queues := &u.client.updates.turns
+	turn := queues.Await(ctx, u.key, afterConflict)
+	defer func() { queues.End(turn, result == updateWritten || result == updateConflict) }()
+	return u.attempt(ctx)
+}
+
+func (u *update[V]) attempt(ctx context.Context) (V, updateResult, error) {
+	var none V
+	stored, found, err := u.read(ctx)
+	if err != nil {
+		return none, updateFailed, err
+	}
+	old, err := u.decode(stored, found)
+	if err != nil {
+		return none, updateFailed, err
+	}
+	value, err := u.change(old, found)
+	deletes := errors.Is(err, DeleteKey)
+	switch {
+	case errors.Is(err, SkipWrite), deletes && !found:
+		old, err = u.decode(stored, found) // `change` may have modified its argument
+		return old, updateSkipped, err
+	case err != nil && !deletes:
+		return none, updateFailed, err
+	}
+
+	// A write that is sent again would meet its own result. That would look like a conflict, and `change` would apply twice.
+	if idempotent.Is(ctx) {
+		ctx = idempotent.With(ctx, false)
+	}
+	if deletes {
+		value, err = none, u.client.deleteIfUnchanged(ctx, u.key, stored)
+	} else {
+		err = u.write(ctx, stored, found, value)
+	}
+	switch {
+	case err == nil:
+		return value, updateWritten, nil
+	case err == errConflict:
+		return none, updateConflict, nil
+	default:
+		return none, updateFailed, err
+	}
+}
+
+func (u *update[V]) read(ctx context.Context) (stored string, found bool, err error) {
+	stored, err = u.client.Get(redis.WithoutCache(WithReadFrom(ctx, ReadMaster)), u.key).Result()
+	switch {
+	case err == nil:
+		return stored, true, nil
+	case errors.Is(err, redis.Nil):
+		return "", false, nil
+	case OutcomeOf(err) == Unknown: // the outcome of an update is that of its write
+		return "", false, notUpdated(err)
+	default:
+		return "", false, err
+	}
+}
+
+func (u *update[V]) decode(stored string, found bool) (value V, err error) {
+	if found {
+		if err := u.codec.Decode(stored, &value); err != nil {
+			return value, notUpdated(fmt.Errorf("decode key %.100q: %w", u.key, err))
+		}
+	}
+	return value, nil
+}
+
+func (u *update[V]) write(ctx context.Context, stored string, found bool, value V) error {
+	data, err := u.codec.Encode(value)
+	switch {
+	case err != nil:
+		return notUpdated(fmt.Errorf("encode key %.100q: %w", u.key, err))
+	case found:
+		return u.client.setIfUnchanged(ctx, u.key, stored, data)
+	default:
+		return u.client.setIfMissing(ctx, u.key, data, u.newKeyTTL)
+	}
+}
+
+// notUpdated returns the error of an Update that has certainly written nothing.
+func notUpdated(cause error) error {
+	return &Error{Op: "update", Slot: routing.AnySlot, Outcome: NotExecuted, Err: cause}
+}
