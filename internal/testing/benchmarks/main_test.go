@@ -37,7 +37,7 @@ func TestEveryClientRunsEveryKindOfCell(t *testing.T) {
 	names := clientsExcept(worker.Released)
 	var stdout, stderr strings.Builder
 	s, err := parseFlags([]string{
-		"-only", `^((handlers(/tls)?|job|light|watch|hmget|xread|twitter29)/1ms|(get|set)/64B/64|(m.et100|pipeline100|setpipeline2000|lrange10000|tx10)/.*)$`, "-rtt", "1ms",
+		"-only", `^((handlers(/tls)?|job|light|watch|update|hmget|xread|twitter29)/1ms|(get|set)/64B/64|(m.et100|pipeline100|setpipeline2000|lrange10000|tx10)/.*)$`, "-rtt", "1ms",
 		"-clients", names, "-keys", "200", "-rounds", "1", "-slice", "5ms", "-timeout", "1m", "-out", out,
 	}, &stderr)
 	require.NoError(t, err)
@@ -51,7 +51,7 @@ func TestEveryClientRunsEveryKindOfCell(t *testing.T) {
 	require.NoError(t, err)
 	var results []result
 	require.NoError(t, json.Unmarshal(data, &results))
-	require.Len(t, results, 16)
+	require.Len(t, results, 17)
 	clients, err := parseClients(names)
 	require.NoError(t, err)
 	for _, r := range results {

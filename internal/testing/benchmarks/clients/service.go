@@ -19,6 +19,12 @@ type ServiceClient interface {
 	ReadFields(ctx context.Context, keys, fields []string, visit func(field int, value string)) error
 }
 
+// Updater is a client that can change one value safely without WATCH.
+type Updater interface {
+	// UpdateWithoutWatch has the same effect as ServiceClient.Update.
+	UpdateWithoutWatch(ctx context.Context, key string, change func(string) string) error
+}
+
 // IsMissing reports whether an error of Client.Get means that the key does not exist.
 func IsMissing(err error) bool { return err == redis.Nil || rueidis.IsRedisNil(err) }
 

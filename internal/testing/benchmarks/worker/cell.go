@@ -7,8 +7,8 @@ import (
 
 // Cell is one workload: what the callers do, with how much data, and how far away the servers are.
 type Cell struct {
-	// Command is get, set, mget, mset, lrange, pipeline, setpipeline, tx or watch. A service may also have handlers,
-	// job, light, hmget, xread, twitter, typed or load.
+	// Command is get, set, mget, mset, lrange, pipeline, setpipeline, tx, watch or update. A service may also have
+	// handlers, job, light, hmget, xread, twitter, typed or load.
 	Command string
 	Keys    int // number of keys, commands or list elements in each call
 	Size    int // size of a value in bytes
@@ -73,6 +73,8 @@ func (c Cell) isTyped() bool { return c.Command == "typed" }
 func (c Cell) readsPages() bool { return c.isTyped() || c.Command == "load" }
 
 func (c Cell) readsList() bool { return c.Command == "lrange" }
+
+func (c Cell) updatesKeys() bool { return c.Command == "watch" || c.Command == "update" }
 
 func (c Cell) hasJob() bool { return c.Command == "job" }
 

@@ -17,7 +17,7 @@ func prepare(client clients.Client, r MeasureRequest) (_ []caller, err error) {
 	}
 	var prepared calls
 	switch names := c.Dataset().names(); c.Command {
-	case "watch":
+	case "watch", "update":
 		return prepareWatchers(client, c)
 	case "get":
 		prepared = prepareGets(client, c, names)

@@ -29,7 +29,7 @@ func prepareService(client clients.Client, r MeasureRequest) ([]caller, error) {
 	var requests calls
 	var err error
 	switch c.Command {
-	case "watch":
+	case "watch", "update":
 		return prepareWatchers(client, c)
 	case "handlers":
 		requests = prepareHandlers(client, c, names, r.Steps)
@@ -174,23 +174,28 @@ func pacingCost(r MeasureRequest) (time.Duration, error) {
 }
 
 // prepareWatchers returns callers that each increment a key of their own in an optimistic transaction. Each
-// transaction must read the number that the previous one has written.
+// transaction must read the number that the previous one has written. In the cell update, a client uses WATCH only if
+// it has no other way.
 func prepareWatchers(client clients.Client, c Cell) ([]caller, error) {
 	service, ok := client.(clients.ServiceClient)
 	if !ok {
 		return nil, cannotRun(c)
 	}
+	update := service.Update
+	if updater, ok := client.(clients.Updater); ok && c.Command == "update" {
+		update = updater.UpdateWithoutWatch
+	}
 	keys, callers := make([]string, c.Callers), make([]caller, c.Callers)
 	for i := range callers {
-		key, want := fmt.Sprintf("bench:watch:%d:%d", os.Getpid(), i), 0
+		key, want := fmt.Sprintf("bench:%s:%d:%d", c.Command, os.Getpid(), i), 0
 		increment := calls{1, func(ctx context.Context, _ int) error {
 			var got string
-			err := service.Update(ctx, key, func(value string) string {
+			err := update(ctx, key, func(value string) string {
 				got = value
 				return strconv.Itoa(want + 1)
 			})
 			if n, _ := strconv.Atoi(got); err == nil && n != want {
-				err = fmt.Errorf("watch %s: %q, not %d", key, got, want)
+				err = fmt.Errorf("%s %s: %q, not %d", c.Command, key, got, want)
 			}
 			want++
 			return err
