@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -60,6 +61,7 @@ func TestNoUpdateIsLostOrAppliedTwice(t *testing.T) {
 		slots := []uint16{harness.SlotOn(0), harness.SlotOn(1)}
 		keys := []string{harness.KeyOn(0, "a"), harness.KeyOn(0, "b"), harness.KeyOn(1, "a"), harness.KeyOn(1, "b")}
 		l := &updateLedger{outcomes: make(map[string]slotmesh.Outcome), counts: make(map[slotmesh.Outcome]int)}
+		var allowed atomic.Int64 // limits the updates in each step, because the values grow with each of them
 		going, stop := context.WithCancel(ctx)
 		defer stop()
 		for i, from := range []slotmesh.ReadFrom{slotmesh.ReadMaster, slotmesh.PreferReplica, slotmesh.ReadRandom} {
@@ -67,7 +69,9 @@ func TestNoUpdateIsLostOrAppliedTwice(t *testing.T) {
 			for j := range 2 * len(keys) {
 				c.Callers.Go(func() {
 					for n := 0; going.Err() == nil; n++ {
-						l.update(slotmesh.Idempotent(ctx), client, keys[j%len(keys)], fmt.Sprintf("%d.%d.%d", i, j, n))
+						if allowed.Add(-1) >= 0 {
+							l.update(slotmesh.Idempotent(ctx), client, keys[j%len(keys)], fmt.Sprintf("%d.%d.%d", i, j, n))
+						}
 						time.Sleep(20 * time.Millisecond)
 					}
 				})
@@ -77,6 +81,7 @@ func TestNoUpdateIsLostOrAppliedTwice(t *testing.T) {
 			unknown := l.count(slotmesh.Unknown)
 			c.Network.CutBeforeReply("sha1hex")
 			enough := l.count(slotmesh.Done) + 30
+			allowed.Store(400)
 			c.Eventually("a reply is lost, and updates go on", func() bool {
 				return l.count(slotmesh.Unknown) > unknown && l.count(slotmesh.Done) >= enough
 			})
