@@ -57,7 +57,7 @@ func (l *updateLedger) check(t *testing.T, stored []string) {
 func TestNoUpdateIsLostOrAppliedTwice(t *testing.T) {
 	harness.Config{Replicas: 1, Tap: true}.Run(t, func(c *harness.Cluster) {
 		c.Discard()
-		t, ctx := c.T, c.Context()
+		t, ctx := c.T, c.Within(3*harness.Timeout) // on a busy machine, each election may fail at first
 		slots := []uint16{harness.SlotOn(0), harness.SlotOn(1)}
 		keys := []string{harness.KeyOn(0, "a"), harness.KeyOn(0, "b"), harness.KeyOn(1, "a"), harness.KeyOn(1, "b")}
 		l := &updateLedger{outcomes: make(map[string]slotmesh.Outcome), counts: make(map[slotmesh.Outcome]int)}

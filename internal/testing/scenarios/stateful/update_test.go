@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"strconv"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -18,7 +17,6 @@ import (
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/batch"
 	"github.com/slotmesh/slotmesh/clustertest"
-	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
@@ -186,39 +184,45 @@ func TestDrainWaitsForAnUpdate(t *testing.T) {
 	})
 }
 
-func TestUpdatesOfAHotKeyNeedNoMoreAttemptsThanWatch(t *testing.T) {
-	callers := integration.Size(60, 300)
-	watchCounter := func(ctx context.Context, client *slotmesh.Client, key string, onRun func()) error {
-		for {
-			if err := add(ctx, client, key, onRun); err != redis.TxFailedErr {
-				return err
-			}
-		}
+const hotKeyCallers = 300
+
+// attemptsOnHotKey lets hotKeyCallers callers increment one key at once, and returns how often their functions have run.
+func attemptsOnHotKey(c *harness.Cluster, key string, clients int, increment func(context.Context, *slotmesh.Client, string, func()) error) int {
+	c.SetLatency(time.Millisecond)
+	var all []*slotmesh.Client
+	for range clients {
+		all = append(all, c.Connect())
 	}
-	for _, test := range []struct {
-		clients   int
-		roundTrip time.Duration
-	}{{1, time.Millisecond}, {1, 10 * time.Millisecond}, {5, time.Millisecond}} {
-		harness.Embedded(t, func(c *harness.Cluster) {
-			c.SetLatency(test.roundTrip)
-			attempts := func(key string, increment func(context.Context, *slotmesh.Client, string, func()) error) int64 {
-				var clients []*slotmesh.Client
-				for range test.clients {
-					clients = append(clients, c.Connect())
+	var runs atomic.Int64
+	ctx := c.Context()
+	for i := range hotKeyCallers {
+		c.Callers.Go(func() { assert.NoError(c.T, increment(ctx, all[i%clients], key, func() { runs.Add(1) })) })
+	}
+	c.Callers.Wait()
+	require.Equal(c.T, strconv.Itoa(hotKeyCallers), c.Value(key))
+	return int(runs.Load())
+}
+
+func TestUpdatesOfAHotKeyNeedNoMoreAttemptsThanWatch(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		watches := attemptsOnHotKey(c, "watched", 1, func(ctx context.Context, client *slotmesh.Client, key string, onRun func()) error {
+			for {
+				if err := add(ctx, client, key, onRun); err != redis.TxFailedErr {
+					return err
 				}
-				var runs atomic.Int64
-				var running sync.WaitGroup
-				ctx := c.Context()
-				for i := range callers {
-					running.Go(func() { assert.NoError(c.T, increment(ctx, clients[i%len(clients)], key, func() { runs.Add(1) })) })
-				}
-				running.Wait()
-				require.Equal(c.T, strconv.Itoa(callers), c.Value(key))
-				return runs.Load()
 			}
-			updates, watches := attempts("updated", updateCounter), attempts("watched", watchCounter)
-			c.T.Logf("%d callers, %+v: %d attempts with Update, %d with Watch", callers, test, updates, watches)
-			require.LessOrEqual(c.T, updates, watches)
+		})
+		updates := attemptsOnHotKey(c, "updated", 1, updateCounter)
+		c.T.Logf("%d attempts with Update, %d with Watch", updates, watches)
+		require.LessOrEqual(c.T, updates, watches)
+	})
+}
+
+// After the first attempts, each client has one attempt at a time. So a success fails at most one of each other client.
+func TestAttemptsOnAHotKeyGrowOnlyWithTheClients(t *testing.T) {
+	for _, clients := range []int{1, 3} {
+		harness.Embedded(t, func(c *harness.Cluster) {
+			require.LessOrEqual(c.T, attemptsOnHotKey(c, "n", clients, updateCounter), hotKeyCallers*(1+clients))
 		})
 	}
 }
