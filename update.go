@@ -59,7 +59,7 @@ func Update[V any](ctx context.Context, client *Client, codec batch.Codec[V], ke
 	}
 	defer release()
 
-	u := update[V]{client: client, codec: codec, key: key, newKeyTTL: newKeyTTL, change: change}
+	u := updateCall[V]{client: client, codec: codec, key: key, newKeyTTL: newKeyTTL, change: change}
 	for afterConflict := false; ; afterConflict = true {
 		value, result, err := u.attemptInTurn(ctx, afterConflict)
 		if err != nil {
@@ -77,8 +77,8 @@ type updates struct {
 	noScripts atomic.Bool // a server has refused the script, and has accepted SET with IFEQ
 }
 
-// An update holds the arguments of one call of Update.
-type update[V any] struct {
+// An updateCall holds the arguments of one call of Update.
+type updateCall[V any] struct {
 	client    *Client
 	codec     batch.Codec[V]
 	key       string
@@ -96,14 +96,14 @@ const (
 	updateConflict
 )
 
-func (u *update[V]) attemptInTurn(ctx context.Context, afterConflict bool) (value V, result updateResult, err error) {
+func (u *updateCall[V]) attemptInTurn(ctx context.Context, afterConflict bool) (value V, result updateResult, err error) {
 	queues := &u.client.updates.turns
 	turn := queues.Await(ctx, u.key, afterConflict)
 	defer func() { queues.End(turn, result == updateWritten || result == updateConflict) }()
 	return u.attempt(ctx)
 }
 
-func (u *update[V]) attempt(ctx context.Context) (V, updateResult, error) {
+func (u *updateCall[V]) attempt(ctx context.Context) (V, updateResult, error) {
 	var none V
 	stored, found, err := u.read(ctx)
 	if err != nil {
@@ -142,7 +142,7 @@ func (u *update[V]) attempt(ctx context.Context) (V, updateResult, error) {
 	}
 }
 
-func (u *update[V]) read(ctx context.Context) (stored string, found bool, err error) {
+func (u *updateCall[V]) read(ctx context.Context) (stored string, found bool, err error) {
 	stored, err = u.client.Get(redis.WithoutCache(WithReadFrom(ctx, ReadMaster)), u.key).Result()
 	switch {
 	case err == nil:
@@ -156,7 +156,7 @@ func (u *update[V]) read(ctx context.Context) (stored string, found bool, err er
 	}
 }
 
-func (u *update[V]) decode(stored string, found bool) (value V, err error) {
+func (u *updateCall[V]) decode(stored string, found bool) (value V, err error) {
 	if found {
 		if err := u.codec.Decode(stored, &value); err != nil {
 			return value, notUpdated(fmt.Errorf("decode key %.100q: %w", u.key, err))
@@ -165,7 +165,7 @@ func (u *update[V]) decode(stored string, found bool) (value V, err error) {
 	return value, nil
 }
 
-func (u *update[V]) write(ctx context.Context, stored string, found bool, value V) error {
+func (u *updateCall[V]) write(ctx context.Context, stored string, found bool, value V) error {
 	data, err := u.codec.Encode(value)
 	switch {
 	case err != nil:
