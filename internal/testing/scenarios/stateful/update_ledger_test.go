@@ -78,13 +78,15 @@ func TestNoUpdateIsLostOrAppliedTwice(t *testing.T) {
 			}
 		}
 		goOn := func() {
-			unknown := l.count(slotmesh.Unknown)
-			c.Network.CutBeforeReply("sha1hex")
-			enough := l.count(slotmesh.Done) + 30
 			allowed.Store(400)
-			c.Eventually("a reply is lost, and updates go on", func() bool {
-				return l.count(slotmesh.Unknown) > unknown && l.count(slotmesh.Done) >= enough
-			})
+			// A cut can miss: it may hit a connection to a dead master, on which nothing is sent.
+			for unknown := l.count(slotmesh.Unknown); l.count(slotmesh.Unknown) == unknown; {
+				c.Network.CutBeforeReply("sha1hex")
+				enough := l.count(slotmesh.Done) + 30
+				c.Eventually("updates go on until a reply is lost", func() bool {
+					return l.count(slotmesh.Done) >= enough || allowed.Load() < 0 && l.count(slotmesh.Unknown) > unknown
+				})
+			}
 		}
 
 		goOn()
