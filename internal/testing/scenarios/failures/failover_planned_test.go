@@ -65,7 +65,7 @@ func TestPlannedEventsFailNoCall(t *testing.T) {
 					// A replica that has lost an election tries again after four node timeouts.
 					ctx, cancel := context.WithTimeout(t.Context(), 4*defaultNodeTimeout+harness.Timeout)
 					defer cancel()
-					require.NoError(t, servers.WaitReady(ctx))
+					awaitAgreement(ctx, t, servers)
 					usedSlots++
 					e := &plannedEvent{t: t, ctx: ctx, servers: servers, shard: shard, slot: harness.SlotOn(shard) + usedSlots}
 					e.load = newWriteLoad(ctx, t, client, e.slot, size)
@@ -80,6 +80,24 @@ func TestPlannedEventsFailNoCall(t *testing.T) {
 				})
 			}
 		}
+	}
+}
+
+// awaitAgreement waits until all nodes know the result of the previous event. A node learns that a replica has caught up
+// from that replica's next message, which can take half a node timeout. PUBLISH makes each node send one at once.
+func awaitAgreement(ctx context.Context, t *testing.T, servers *realcluster.Cluster) {
+	for patience := 200 * time.Millisecond; ; patience *= 2 {
+		for _, addr := range servers.Addrs() {
+			_, err := servers.Do(ctx, addr, "publish", "gossip", "")
+			require.NoError(t, err)
+		}
+		brief, cancel := context.WithTimeout(ctx, patience)
+		err := servers.WaitReady(brief)
+		cancel()
+		if err == nil {
+			return
+		}
+		require.NoError(t, ctx.Err(), "%v", err)
 	}
 }
 
