@@ -83,9 +83,7 @@ func TestNoUpdateIsLostOrAppliedTwice(t *testing.T) {
 			for unknown := l.count(slotmesh.Unknown); l.count(slotmesh.Unknown) == unknown; {
 				c.Network.CutBeforeReply("sha1hex")
 				enough := l.count(slotmesh.Done) + 30
-				c.Eventually("updates go on until a reply is lost", func() bool {
-					return l.count(slotmesh.Done) >= enough || allowed.Load() < 0 && l.count(slotmesh.Unknown) > unknown
-				})
+				c.Eventually("updates go on", func() bool { return l.count(slotmesh.Done) >= enough })
 			}
 		}
 
