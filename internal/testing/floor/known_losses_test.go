@@ -67,6 +67,10 @@ var knownLosses = []knownLoss{
 		rule: successes, events: []event{narrowLink, export}, deadlines: []deadlines{mixed}, atMost: 1.3,
 		reason: "a hasty call has no time to wait for the replies that are ahead of it on a shared connection",
 	},
+	{
+		rule: successes, events: []event{export}, callers: []callers{inGroups}, atMost: 2.5,
+		reason: "a group is larger than the connections for an overflow, and the rest of it waits behind a large reply",
+	},
 }
 
 // A knownLoss allows cells to break a rule. It names values and not cells, so that it holds for every seed. An empty list
