@@ -71,6 +71,22 @@ var knownLosses = []knownLoss{
 		rule: successes, events: []event{export}, callers: []callers{inGroups}, atMost: 2.5,
 		reason: "a group is larger than the connections for an overflow, and the rest of it waits behind a large reply",
 	},
+	{
+		rule: successes, events: []event{export}, callers: []callers{inLoop}, atMost: 1.3,
+		reason: "the calls that share a connection with a large reply wait for it, because they are sent before it shows",
+	},
+	{
+		rule: successes, events: []event{jitter}, deadlines: []deadlines{tight}, atMost: 1.5,
+		reason: "a late reply delays those behind it on a shared connection, and more than a fifth of late replies count as an overload",
+	},
+	{
+		rule: connections, calls: []call{watch, pop}, events: []event{jitter, longerTrip}, atMost: 2,
+		reason: "the pool grows as far as the longer round trip needs, where callers of go-redis wait for its 100 connections",
+	},
+	{
+		rule: successes, events: []event{deadMaster}, deadlines: []deadlines{tight}, orShare: 0.12,
+		reason: "the next probe finds a replaced server within half a second, where go-redis dials for each call",
+	},
 }
 
 // A knownLoss allows cells to break a rule. It names values and not cells, so that it holds for every seed. An empty list
