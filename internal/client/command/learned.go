@@ -66,17 +66,6 @@ func (l *Learned) Lookup(ctx context.Context, args []any, query Query) (*Info, e
 	}
 }
 
-// Lacks reports whether the cluster has said that it does not know the command in args. It asks as Lookup does.
-func (l *Learned) Lacks(ctx context.Context, args []any, query Query) bool {
-	info, err := l.Lookup(ctx, args, query)
-	if err != nil {
-		return false
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return !l.answers[info.Name].until.IsZero()
-}
-
 // Stored returns the entry that an earlier Lookup has stored for the command in args, or nil.
 func (l *Learned) Stored(args []any) *Info {
 	name, err := fullName(args)

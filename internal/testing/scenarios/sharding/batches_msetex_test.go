@@ -81,7 +81,27 @@ func TestMSetEXInOneSlotWorksOnEachServer(t *testing.T) {
 	})
 }
 
-func TestMSetEXInOneSlotStaysAtomicWithoutTheCommand(t *testing.T) {
+func TestMSetEXInOneSlotFollowsItsSlot(t *testing.T) {
+	harness.Run(t, func(c *harness.Cluster) {
+		slot := c.NewSlot()
+		_, to, _ := c.OwnerAndOthers(slot)
+		c.MoveSlot(slot, to)
+		a, b := harness.KeyIn(slot, "a"), harness.KeyIn(slot, "b")
+		require.NoError(c.T, c.Client.MSetEX(c.Context(), redis.MSetEXArgs{}, a, 1, b, 2).Err())
+		require.Equal(c.T, "2", c.Value(b))
+	})
+}
+
+func TestMSetEXWithAConditionIsLeftToTheServer(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		ctx, onlyNew := c.Context(), redis.MSetEXArgs{Condition: redis.NX}
+		require.ErrorContains(c.T, c.Client.MSetEX(ctx, onlyNew, "a", 1).Err(), "unknown command")
+		_, err := c.Client.Pipelined(ctx, func(p redis.Pipeliner) error { return p.MSetEX(ctx, onlyNew, "a", 1).Err() })
+		require.ErrorContains(c.T, err, "unknown command")
+	})
+}
+
+func TestMSetEXInOneSlotStaysAtomic(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		transactions := c.CountRequests(clustertest.Selector{Command: "exec"})
 		require.NoError(c.T, c.Client.MSetEX(c.Context(), redis.MSetEXArgs{}, "{k}a", 1, "{k}b", 2).Err())
