@@ -36,7 +36,7 @@ func (s *session) exec(ctx context.Context) {
 	queued, whole := s.queue[1:], append(s.queue, redis.NewSliceCmd(ctx, "exec"))
 	var err error
 	switch {
-	case s.stopped:
+	case s.stopped, s.unguarded:
 		err = errStopped
 	case s.watch != nil:
 		err = s.watch.exec(ctx, whole)
@@ -69,7 +69,7 @@ func (s *session) endTransaction(ctx context.Context) {
 	if s.watch != nil {
 		s.watch.close(ctx)
 	}
-	s.queue, s.watch = nil, nil
+	s.queue, s.watch, s.unguarded = nil, nil, false
 }
 
 // watchKeys answers WATCH.
@@ -85,6 +85,7 @@ func (s *session) watchKeys(ctx context.Context, cmd redis.Cmder) {
 		err = s.watch.add(ctx, cmd)
 	}
 	if err != nil {
+		s.unguarded = true
 		s.fail(err)
 		return
 	}

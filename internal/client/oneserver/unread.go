@@ -3,7 +3,6 @@ package oneserver
 import (
 	"context"
 	"net"
-	"slices"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -25,7 +24,10 @@ type unread struct {
 	timerSet  bool
 
 	cancel context.CancelFunc // of the commands that run without a Read; nil if there are none
-	blocks bool               // one of them may block
+	blocks bool               // one of the running commands may block, with or without a Read
+
+	// duplex says that a Write has come during a Read. So a goroutine of its own reads, and no writer waits for its reply.
+	duplex bool
 
 	// split says that commands have run without a Read, and their replies are not read yet. The next commands may then be the
 	// rest of their pipeline.
@@ -57,7 +59,7 @@ func (c *Conn) takePending() []redis.Cmder {
 		u.timerSet = false
 	}
 	cmds := c.pending
-	c.pending = nil
+	c.pending, c.unread.blocks = nil, firstBlocking(cmds) < len(cmds)
 	return cmds
 }
 
@@ -87,7 +89,7 @@ func (c *Conn) runWithoutRead() {
 		c.mu.Unlock()
 		return
 	}
-	c.unread.cancel, c.unread.blocks, c.unread.split = cancel, slices.ContainsFunc(cmds, blocks), true
+	c.unread.cancel, c.unread.split = cancel, true
 	c.mu.Unlock()
 
 	replies, _ := c.session.answer(ctx, nil, cmds, false) // only a command that is alone can break the connection
@@ -98,7 +100,19 @@ func (c *Conn) runWithoutRead() {
 	c.unread.cancel, c.unread.blocks = nil, false
 }
 
-func blocks(cmd redis.Cmder) bool { return command.Blocks(cmd.Args()) }
+// firstBlocking returns the position of the first command that may block, or len(cmds). None does in a transaction.
+func firstBlocking(cmds []redis.Cmder) int {
+	inTransaction := false
+	for i, cmd := range cmds {
+		switch name := cmd.Name(); {
+		case name == "multi", name == "exec", name == "discard":
+			inTransaction = name == "multi"
+		case !inTransaction && command.Blocks(cmd.Args()):
+			return i
+		}
+	}
+	return len(cmds)
+}
 
 // beginRead fills c.running for a Read. If commands are running without a Read, they now get its deadline.
 func (c *Conn) beginRead() error {
@@ -121,24 +135,28 @@ func (c *Conn) endRead() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.reads--
+	c.unread.blocks = false
 	if c.replies.Len() == 0 && len(c.pending) == 0 {
 		c.unread.split = false
 	}
 	<-c.running
 }
 
-// linger is the first part of Close. It runs the commands that nobody will read, up to the first that may block: a server drops
-// that one with its connection. A running Read is not waited for, because clients close a connection to cancel their call.
+// linger is the first part of Close. It runs the commands that were written, up to the first that may block: a server drops that
+// one with its connection. But a client that waits for the reply closes the connection to cancel its call.
 func (c *Conn) linger() {
 	c.mu.Lock()
-	if at := slices.IndexFunc(c.pending, blocks); at >= 0 {
-		c.pending = c.pending[:at]
+	u := &c.unread
+	c.pending = c.pending[:firstBlocking(c.pending)]
+	lingers := len(c.pending) > 0 || u.cancel != nil
+	if c.reads > 0 {
+		lingers = u.duplex && c.pubsub == nil
 	}
-	hasUnread := len(c.pending) > 0 || c.unread.cancel != nil
-	lingers := hasUnread && c.reads == 0 && !c.unread.blocks
+	lingers = lingers && !u.blocks
 	c.lingers = c.lingers || lingers
 	c.mu.Unlock()
 	if lingers {
+		c.wake()
 		c.running <- struct{}{}
 		defer func() { <-c.running }()
 		c.runWithoutRead()

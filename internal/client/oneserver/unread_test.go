@@ -40,6 +40,13 @@ func (b *slowBackend) ProcessPipeline(ctx context.Context, cmds []redis.Cmder) e
 	return b.fakeBackend.ProcessPipeline(ctx, cmds)
 }
 
+func (b *slowBackend) Watch(ctx context.Context, keys []string, fn func(redis.ProcessPipelineHook) error) error {
+	if keys[0] == "unavailable" {
+		return failures["unsent"]
+	}
+	return b.fakeBackend.Watch(ctx, keys, fn)
+}
+
 // An unreadRig is a connection whose client does not read at once.
 type unreadRig struct {
 	*Conn
@@ -60,6 +67,12 @@ func (r *unreadRig) send(commands string, thenWait time.Duration) {
 	_, err := r.Write(inline(commands))
 	require.NoError(r.t, err)
 	time.Sleep(thenWait)
+	synctest.Wait()
+}
+
+// drain reads in the background until the connection ends.
+func (r *unreadRig) drain() {
+	go func() { _, _ = io.Copy(io.Discard, r) }()
 	synctest.Wait()
 }
 
@@ -116,6 +129,16 @@ func TestRestOfASplitPipelineInvitesNoRetry(t *testing.T) {
 	})
 }
 
+func TestTransactionDoesNotRunAfterAnUnreadFailureOfItsWatch(t *testing.T) {
+	withUnreadRig(t, func(t *testing.T, r *unreadRig) {
+		r.send("watch unavailable", readGrace)
+		r.send("multi;a;exec", readGrace)
+		require.Empty(t, r.ran())
+		r.send("multi;b;exec", readGrace)
+		require.Equal(t, "multi b exec", r.ran())
+	})
+}
+
 func TestLateReadBringsItsDeadline(t *testing.T) {
 	withUnreadRig(t, func(t *testing.T, r *unreadRig) {
 		r.send("blpop k 0", readGrace)
@@ -132,11 +155,15 @@ func TestCloseWaitsOnlyForUnreadCommandsThatDoNotBlock(t *testing.T) {
 		ran    string
 		waits  bool
 	}{
-		"pending":          {func(r *unreadRig) { r.send("slow;a", 0) }, "slow a", true},
-		"running":          {func(r *unreadRig) { r.send("slow", readGrace); r.send("a", 0) }, "slow;a", true},
-		"a pending pop":    {func(r *unreadRig) { r.send("a;blpop k 0;b", 0) }, "a", false},
-		"a running pop":    {func(r *unreadRig) { r.send("blpop k 0", readGrace) }, "", false},
-		"a cancelled call": {func(r *unreadRig) { go func() { _, _ = r.Read(make([]byte, 1)) }(); r.send("slow", 0) }, "", false},
+		"pending":                {func(r *unreadRig) { r.send("slow;a", 0) }, "slow a", true},
+		"running":                {func(r *unreadRig) { r.send("slow", readGrace); r.send("a", 0) }, "slow;a", true},
+		"a pending pop":          {func(r *unreadRig) { r.send("a;blpop k 0;b", 0) }, "a", false},
+		"a running pop":          {func(r *unreadRig) { r.send("blpop k 0", readGrace) }, "", false},
+		"a pop in a transaction": {func(r *unreadRig) { r.send("multi;blpop k 0;exec;a", 0) }, "multi blpop exec;a", false},
+		"beside a reader":        {func(r *unreadRig) { r.drain(); r.send("slow", 0); r.send("a", 0) }, "slow;a", true},
+		"an idle reader":         {func(r *unreadRig) { r.drain(); r.send("a", 0) }, "a", false},
+		"a reader at a pop":      {func(r *unreadRig) { r.drain(); r.send("blpop k 0", 0) }, "", false},
+		"a cancelled call":       {func(r *unreadRig) { r.send("slow", 0); r.drain() }, "", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withUnreadRig(t, func(t *testing.T, r *unreadRig) {
