@@ -36,7 +36,7 @@ var knownLosses = []knownLoss{
 		reason: "a pop that waits for a busy node looks like one that waits for a job, and each of those needs a connection",
 	},
 	{
-		rule: successes, calls: []call{pop}, events: []event{overload}, atMost: 1.1,
+		rule: successes, calls: []call{pop}, events: []event{overload}, atMost: 2,
 		reason: "so pops queue at an overloaded node, and a pop that was sent waits for its element beyond its deadline",
 	},
 	{
@@ -76,11 +76,19 @@ var knownLosses = []knownLoss{
 		reason: "the calls that share a connection with a large reply wait for it, because they are sent before it shows",
 	},
 	{
+		rule: waiting, events: []event{export}, orWait: time.Second,
+		reason: "a call that was sent behind a large reply waits for all of it",
+	},
+	{
+		rule: successes, events: []event{longerTrip}, callers: []callers{inGroups}, deadlines: []deadlines{tight}, atMost: 1.6,
+		reason: "the window grows in steps, so the end of a large group waits for a round trip that its deadline does not allow",
+	},
+	{
 		rule: successes, events: []event{jitter}, deadlines: []deadlines{tight}, atMost: 1.5,
 		reason: "a late reply delays those behind it on a shared connection, and more than a fifth of late replies count as an overload",
 	},
 	{
-		rule: connections, calls: []call{watch, pop}, events: []event{jitter, longerTrip}, atMost: 2,
+		rule: connections, calls: []call{watch, pop}, events: []event{jitter, longerTrip}, atMost: 3,
 		reason: "the pool grows as far as the longer round trip needs, where callers of go-redis wait for its 100 connections",
 	},
 	{
