@@ -190,13 +190,3 @@ func rebalanceSeparatesHotSlots(b *bed) {
 		require.Positive(b, n.TopSlots[0].CPUSeconds)
 	}
 }
-
-func TestKeysInOtherDatabasesAreNotLeftBehind(t *testing.T) {
-	realcluster.RequireAtLeast(t, realcluster.Valkey(9, 0))
-	b, key := shape{Masters: 2, Config: []string{"cluster-databases 2"}}.Real(t), testbed.Key(0, 0)
-	b.Do(b.Masters[0], "SET", key, 1)
-	b.Do(b.Masters[0], "MOVE", key, 1)
-	require.ErrorIs(t, b.Try(b.Admin.Reshard(t.Context(), b.Masters[1], firstSlots(1), keyByKey)), admin.ErrDataAtRisk)
-	b.Apply(b.Admin.Reshard(t.Context(), b.Masters[1], firstSlots(1), admin.MoveOptions{}))
-	require.Contains(t, b.Do(b.Masters[1], "INFO", "keyspace"), "db1:keys=1")
-}

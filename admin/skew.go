@@ -62,9 +62,11 @@ type KeyLoad struct {
 	Slot  uint16 `json:"slot"`
 	Keys  int64  `json:"keys"`
 	Bytes int64  `json:"bytes"`
+	DB    int    `json:"db,omitempty"` // the database of a key; 0 for a hash tag, which counts all databases
 }
 
-// Skew measures the load of shards and slots, and finds the keys and hash tags that cause the load.
+// Skew measures the load of shards and slots, and finds the keys and hash tags that cause the load. It counts
+// all databases.
 //
 // The key counts of shards and slots are exact. Sizes are estimated from a sample of keys, so Skew can miss a big
 // key. The sample is read from replicas where possible.
@@ -124,14 +126,14 @@ func (s *Skew) addKeys(slot SlotLoad, keys []sample.Key) {
 	s.Sampled += int64(len(keys))
 	tagged := map[string][]sample.Key{}
 	for _, key := range keys {
-		s.BigKeys = append(s.BigKeys, KeyLoad{key.Name, key.Slot, 1, key.Bytes})
+		s.BigKeys = append(s.BigKeys, KeyLoad{key.Name, key.Slot, 1, key.Bytes, key.DB})
 		if tag := hashtag.Extract(key.Name); tag != key.Name && tag != "" {
 			tagged[tag] = append(tagged[tag], key)
 		}
 	}
 	for tag, some := range tagged {
 		count := slot.Keys * int64(len(some)) / int64(len(keys))
-		s.Tags = append(s.Tags, KeyLoad{tag, slot.Slot, count, sample.Estimate(some, count)})
+		s.Tags = append(s.Tags, KeyLoad{Name: tag, Slot: slot.Slot, Keys: count, Bytes: sample.Estimate(some, count)})
 	}
 }
 

@@ -94,8 +94,6 @@ func (s *session) checkDatabase(c command) error {
 	case db == 0 || c.name == "call" || c.name == "import":
 	case c.name == "restore":
 		return fmt.Errorf("the URL names database %d, but ops restore writes each key to the database that it comes from: leave out /%[1]d", db)
-	case c.name == "skew":
-		return fmt.Errorf("the URL names database %d, but ops skew measures only database 0: leave out /%[1]d", db)
 	default:
 		s.warn("database %d of the URL has no effect: ops %s applies to all databases", db, c.name)
 	}

@@ -69,7 +69,7 @@ func TestNoPartOfAURLIsDroppedInSilence(t *testing.T) {
 	eachCommand(t, func(t *testing.T, c command, with func(string) (int, string)) {
 		database := map[string]string{
 			"call": "not sent: select database 3", "import": "has no database 3",
-			"restore": "usage: the URL names database 3", "skew": "usage: the URL names database 3",
+			"restore": "usage: the URL names database 3",
 		}[c.name]
 		if database == "" {
 			database = "database 3 of the URL has no effect"

@@ -31,6 +31,13 @@ func (p Peer) Beside() Peer {
 	return p
 }
 
+// In returns a copy of p whose commands run in the database db. Each database has its own connections, so no command
+// can follow a SELECT that has failed.
+func (p Peer) In(db int) Peer {
+	p.db = db
+	return p
+}
+
 // Dialed returns the address that the Peer connects to.
 func (p Peer) Dialed() string { return p.addr }
 
@@ -143,6 +150,9 @@ func (p Peer) handshake(ctx context.Context, c *Conn) error {
 		} else {
 			p.pool.passwordless.Delete(p.addr)
 		}
+	}
+	if err == nil && p.db != 0 {
+		_, err = c.Do(ctx, "SELECT", p.db)
 	}
 	if err != nil || p.id == "" {
 		return err

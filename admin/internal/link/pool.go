@@ -32,6 +32,7 @@ type Pool struct {
 
 type endpoint struct {
 	addr, id string
+	db       int  // the database that the connection has selected
 	beside   bool // true for the extra connection that a second goroutine uses; see Peer.Beside
 }
 

@@ -42,7 +42,7 @@ func (p *pair) resolve(ctx context.Context, key sample.Key) error {
 		}
 	}
 	if p.returning {
-		_, err := asking(ctx, other).Do("UNLINK", key.Name)
+		_, err := asking(ctx, other, key.DB).Do("UNLINK", key.Name)
 		return err
 	}
 	return p.migrate(ctx, []sample.Key{key}, "REPLACE")
@@ -53,13 +53,13 @@ func (p *pair) resolve(ctx context.Context, key sample.Key) error {
 // If the duplicate differs from the owner's copy, preserve returns ErrConflict. With SetAsideConflicts, it saves the
 // duplicate under a new name instead.
 func (p *pair) preserve(ctx context.Context, key sample.Key, owner, other *survey.Node) error {
-	equal, err := compare.Equal(key.Name, asking(ctx, owner), asking(ctx, other))
+	equal, err := compare.Equal(key.Name, asking(ctx, owner, key.DB), asking(ctx, other, key.DB))
 	if err != nil || equal {
 		return err
 	}
 	if !p.SetAsideConflicts {
-		return retry.Finalf("%w: clients see %.200q at %v, and %v has a hidden copy: run Fix with SetAsideConflicts to keep both",
-			ErrConflict, key.Name, owner, other)
+		return retry.Finalf("%w: clients see %v at %v, and %v has a hidden copy: run Fix with SetAsideConflicts to keep both",
+			ErrConflict, key, owner, other)
 	}
 	return p.setAside(ctx, key, other)
 }
@@ -72,7 +72,7 @@ func (p *pair) renameStrays(ctx context.Context, keys []sample.Key) (err error) 
 	for _, key := range keys {
 		if err == nil && !strings.HasPrefix(key.Name, asidePrefix) {
 			if err = p.setAside(ctx, key, p.from); err == nil {
-				_, err = asking(ctx, p.from).Do("UNLINK", key.Name)
+				_, err = asking(ctx, p.from, key.DB).Do("UNLINK", key.Name)
 			}
 		}
 	}
@@ -82,29 +82,29 @@ func (p *pair) renameStrays(ctx context.Context, keys []sample.Key) (err error) 
 // setAside saves a duplicate key under a new name in the same slot. The duplicate is on the node `other`, where
 // clients cannot see it.
 func (p *pair) setAside(ctx context.Context, key sample.Key, other *survey.Node) error {
-	dump, err := asking(ctx, other).Do("DUMP", key.Name)
+	dump, err := asking(ctx, other, key.DB).Do("DUMP", key.Name)
 	if err != nil || dump.Text == "" {
 		return err
 	}
 	// The name contains a hash of the value. A second run therefore reuses the name for the same value, and never
 	// overwrites a different value.
 	name := fmt.Sprintf(asidePrefix+"{%s}:%.8x:%s", hashtag.ForSlot(key.Slot), sha256.Sum256([]byte(dump.Text)), key.Name)
-	if _, err := asking(ctx, other).Do("RESTORE", name, 0, dump.Text); err != nil && !link.Refused(err, "BUSYKEY") {
+	if _, err := asking(ctx, other, key.DB).Do("RESTORE", name, 0, dump.Text); err != nil && !link.Refused(err, "BUSYKEY") {
 		return err
 	}
-	p.Report(Event{Key: name, Note: fmt.Sprintf("the hidden copy of %.200q is now %.250q", key.Name, name)})
+	p.Report(Event{Key: name, Note: fmt.Sprintf("the hidden copy of %v is now %.250q", key, name)})
 	return nil
 }
 
 // asking returns a function that sends ASKING before each command to n. With ASKING, n also accepts commands for a slot
 // that it is still importing.
-func asking(ctx context.Context, n *survey.Node) compare.Reader {
+func asking(ctx context.Context, n *survey.Node, db int) compare.Reader {
 	return func(cmds ...link.Cmd) ([]link.Reply, error) {
 		var asked []link.Cmd
 		for _, cmd := range cmds {
 			asked = append(asked, link.Cmd{"ASKING"}, cmd)
 		}
-		replies, err := n.All(ctx, asked...)
+		replies, err := n.In(db).All(ctx, asked...)
 		if err != nil {
 			return nil, err
 		}

@@ -32,7 +32,7 @@ func (p *pair) migrateLarge(ctx context.Context, key sample.Key) (err error) {
 		err = p.migrate(ctx, []sample.Key{key})
 	}
 	if took := time.Since(start); err == nil {
-		note := fmt.Sprintf("key %.200q of %d bytes blocked %v for %v", key.Name, key.Bytes, p.from, took.Round(time.Millisecond))
+		note := fmt.Sprintf("key %v of %d bytes blocked %v for %v", key, key.Bytes, p.from, took.Round(time.Millisecond))
 		p.Report(Event{Note: note, Key: key.Name, Stall: took})
 	}
 	return err
@@ -42,11 +42,12 @@ func (p *pair) migrateLarge(ctx context.Context, key sample.Key) (err error) {
 // cannot get smaller, such as an image or encrypted data. The useless compression makes MIGRATE block the source node
 // about twice as long. On any error, the result is false.
 func (p *pair) compressesInVain(ctx context.Context, key sample.Key) bool {
-	replies, err := p.from.All(ctx, link.Cmd{"CONFIG", "GET", compression}, link.Cmd{"TYPE", key.Name})
+	source := p.from.In(key.DB)
+	replies, err := source.All(ctx, link.Cmd{"CONFIG", "GET", compression}, link.Cmd{"TYPE", key.Name})
 	if err != nil || replies[0].Field(compression).Text != "yes" || replies[1].Text != "string" {
 		return false
 	}
-	length, err := p.from.Do(ctx, "STRLEN", key.Name)
+	length, err := source.Do(ctx, "STRLEN", key.Name)
 	if err != nil {
 		return false
 	}
@@ -55,7 +56,7 @@ func (p *pair) compressesInVain(ctx context.Context, key sample.Key) bool {
 		first := i * length.Int / pieces
 		cmds = append(cmds, link.Cmd{"GETRANGE", key.Name, first, first + pieceSize - 1})
 	}
-	replies, err = p.from.All(ctx, cmds...)
+	replies, err = source.All(ctx, cmds...)
 	return err == nil && incompressible(replies)
 }
 

@@ -63,7 +63,7 @@ func (m *Mover) repair(ctx context.Context, c *survey.Cluster, r Repair) error {
 	if r.kind == returnKeys {
 		return p.returnKeys(ctx, r.Slots)
 	}
-	if err := cmp.Or(p.checkDatabases(), p.checkLastSlots(ctx, r.Slots), member.CopyFunctions(ctx, r.From, r.To)); err != nil {
+	if err := cmp.Or(p.checkLastSlots(ctx, r.Slots), member.CopyFunctions(ctx, r.From, r.To)); err != nil {
 		return err
 	}
 	if err := p.open(ctx, r.Slots); err != nil {

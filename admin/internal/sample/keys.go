@@ -3,6 +3,7 @@ package sample
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/slotmesh/slotmesh/admin/internal/link"
@@ -19,12 +20,35 @@ const elements = 200
 // A Key is a key with its size in memory.
 type Key struct {
 	Name  string
+	DB    int
 	Slot  uint16
 	Bytes int64
 }
 
-// Count returns the number of keys that n has in each of the slots.
+// String returns the quoted name, and the database unless it is 0.
+func (k Key) String() string {
+	if k.DB == 0 {
+		return fmt.Sprintf("%.200q", k.Name)
+	}
+	return fmt.Sprintf("%.200q (database %d)", k.Name, k.DB)
+}
+
+// Count returns the number of keys that n has in each of the slots, in all databases that n.Info lists.
 func Count(ctx context.Context, n *survey.Node, slots []uint16) ([]int64, error) {
+	sums := make([]int64, len(slots))
+	for _, db := range n.Info.DatabasesToSearch() {
+		counts, err := countIn(ctx, n.In(db), slots)
+		if err != nil {
+			return nil, err
+		}
+		for i, count := range counts {
+			sums[i] += count
+		}
+	}
+	return sums, nil
+}
+
+func countIn(ctx context.Context, n link.Peer, slots []uint16) ([]int64, error) {
 	cmds := make([]link.Cmd, len(slots))
 	for i, slot := range slots {
 		cmds[i] = link.Cmd{"CLUSTER", "COUNTKEYSINSLOT", slot}
@@ -37,17 +61,17 @@ func Count(ctx context.Context, n *survey.Node, slots []uint16) ([]int64, error)
 	return counts, err
 }
 
-// List returns up to `limit` keys of each slot, slot after slot, without their sizes.
-func List(ctx context.Context, n *survey.Node, slots []uint16, limit int64) (keys []Key, err error) {
+// list returns up to `limit` keys that each slot has in one database, slot after slot, without their sizes.
+func list(ctx context.Context, n *survey.Node, db int, slots []uint16, limit int64) (keys []Key, err error) {
 	cmds := make([]link.Cmd, len(slots))
 	for i, slot := range slots {
 		cmds[i] = link.Cmd{"CLUSTER", "GETKEYSINSLOT", slot, limit}
 	}
-	replies, err := n.All(ctx, cmds...)
+	replies, err := n.In(db).All(ctx, cmds...)
 	for i, reply := range replies {
 		keys = slices.Grow(keys, len(reply.List))
 		for _, name := range reply.List {
-			keys = append(keys, Key{Name: name.Text, Slot: slots[i]})
+			keys = append(keys, Key{Name: name.Text, DB: db, Slot: slots[i]})
 		}
 	}
 	return keys, err
@@ -57,17 +81,22 @@ func List(ctx context.Context, n *survey.Node, slots []uint16, limit int64) (key
 // no other client until it has answered the whole pipeline.
 const listedAtOnce = 500
 
-// ListInParts is like List, but uses several pipelines if the slots have many keys. `counts` has the number of keys in
-// each slot. The keys of one slot cannot be divided, because CLUSTER GETKEYSINSLOT has no cursor.
+// ListInParts returns up to `limit` keys of each slot and database, without their sizes. It uses several pipelines if
+// the slots have many keys. `counts` has the number of keys in each slot. The keys of one slot cannot be divided,
+// because CLUSTER GETKEYSINSLOT has no cursor.
 func ListInParts(ctx context.Context, n *survey.Node, slots []uint16, counts []int64, limit int64) (keys []Key, err error) {
 	for len(slots) > 0 {
 		length, _ := Fit(counts, listedAtOnce)
-		part, err := List(ctx, n, slots[:length], limit)
-		if err != nil {
-			return nil, err
+		for _, db := range n.Info.DatabasesToSearch() {
+			part, err := list(ctx, n, db, slots[:length], limit)
+			if err != nil {
+				return nil, err
+			}
+			keys = append(keys, part...)
 		}
-		keys, slots, counts = append(keys, part...), slots[length:], counts[length:]
+		slots, counts = slots[length:], counts[length:]
 	}
+	slices.SortStableFunc(keys, func(a, b Key) int { return a.DB - b.DB }) // a pipeline works on one database
 	return keys, nil
 }
 
@@ -95,11 +124,16 @@ func MeasureInParts(ctx context.Context, n *survey.Node, keys []Key, asking bool
 	for i := range questions {
 		questions[i] = link.Cmd{"MEMORY", "USAGE", nil, "SAMPLES", elements}
 	}
-	for part := range slices.Chunk(keys, atOnce) {
+	for len(keys) > 0 {
+		part := keys[:min(len(keys), atOnce)]
+		if other := slices.IndexFunc(part, func(key Key) bool { return key.DB != part[0].DB }); other >= 0 {
+			part = part[:other]
+		}
+		keys = keys[len(part):]
 		for i := range part {
 			questions[i][2] = &part[i].Name
 		}
-		replies, err := read(ctx, n, questions[:len(part)], asking)
+		replies, err := read(ctx, n, part[0].DB, questions[:len(part)], asking)
 		if err != nil {
 			return err
 		}
@@ -115,22 +149,23 @@ func MeasureInParts(ctx context.Context, n *survey.Node, keys []Key, asking bool
 
 // read sends commands that read keys, and returns their replies. It adds READONLY for a replica, or ASKING for an
 // importing master. The replies to these extra commands are not returned.
-func read(ctx context.Context, n *survey.Node, questions []link.Cmd, asking bool) ([]link.Reply, error) {
+func read(ctx context.Context, n *survey.Node, db int, questions []link.Cmd, asking bool) ([]link.Reply, error) {
+	peer := n.In(db)
 	if !n.IsMaster() {
-		replies, err := n.Try(ctx, slices.Concat([]link.Cmd{{"READONLY"}}, questions, []link.Cmd{{"READWRITE"}})...)
+		replies, err := peer.Try(ctx, slices.Concat([]link.Cmd{{"READONLY"}}, questions, []link.Cmd{{"READWRITE"}})...)
 		if err != nil {
 			return nil, err
 		}
 		return replies[1 : len(replies)-1], nil
 	}
 	if !asking {
-		return n.Try(ctx, questions...)
+		return peer.Try(ctx, questions...)
 	}
 	var cmds []link.Cmd
 	for _, question := range questions {
 		cmds = append(cmds, link.Cmd{"ASKING"}, question)
 	}
-	replies, err := n.Try(ctx, cmds...)
+	replies, err := peer.Try(ctx, cmds...)
 	for i := range len(replies) / 2 {
 		replies[i] = replies[2*i+1]
 	}

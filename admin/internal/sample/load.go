@@ -52,40 +52,58 @@ func CountAll(ctx context.Context, c *survey.Cluster) (*Load, error) {
 // another, so a partial scan covers only some of the slots.
 func (l *Load) MeasureMemory(ctx context.Context, samples, perSecond int64) error {
 	return retry.Each(l.cluster.Serving(), func(_ int, master *survey.Node) error {
-		n := append(l.cluster.SyncedReplicas(master), master)[0]
-		fraction := min(1, float64(samples)/float64(max(1, master.Info.Keys())))
-		bySize := map[int64][]uint16{}
-		for _, slot := range l.cluster.SlotsOf(master) {
-			if size := min(maxListing, int64(math.Ceil(l.Keys[slot]*fraction))); size > 0 {
-				bySize[size] = append(bySize[size], slot)
-			}
-		}
 		pace := &retry.Pace{PerSecond: perSecond}
-		for size, slots := range bySize {
-			for part := range slices.Chunk(slots, int(max(1, 256/size))) {
-				if err := l.measureSlots(ctx, n, part, size, pace); err != nil {
-					return err
-				}
+		fraction := min(1, float64(samples)/float64(max(1, master.Info.Keys())))
+		for _, db := range master.Info.DatabasesToSearch() {
+			if err := l.measureDatabase(ctx, master, db, fraction, pace); err != nil {
+				return err
 			}
 		}
 		return nil
 	})
 }
 
-func (l *Load) measureSlots(ctx context.Context, n *survey.Node, slots []uint16, size int64, pace *retry.Pace) error {
-	keys, err := List(ctx, n, slots, size)
+// measureDatabase adds the memory that the slots of a master have in one database.
+func (l *Load) measureDatabase(ctx context.Context, master *survey.Node, db int, fraction float64, pace *retry.Pace) error {
+	n, owned := append(l.cluster.SyncedReplicas(master), master)[0], l.cluster.SlotsOf(master)
+	counts, err := countIn(ctx, master.In(db), owned)
+	if err != nil {
+		return err
+	}
+	bySize, countOf := map[int64][]uint16{}, map[uint16]int64{}
+	for i, slot := range owned {
+		if size := min(maxListing, int64(math.Ceil(float64(counts[i])*fraction))); size > 0 {
+			bySize[size], countOf[slot] = append(bySize[size], slot), counts[i]
+		}
+	}
+	for size, slots := range bySize {
+		for part := range slices.Chunk(slots, int(max(1, 256/size))) {
+			sampled, err := sampleSlots(ctx, n, db, part, size, pace)
+			if err != nil {
+				return err
+			}
+			for slot, keys := range sampled {
+				l.Sampled[slot] = append(l.Sampled[slot], keys...)
+				l.Bytes[slot] += float64(Estimate(keys, countOf[slot]))
+			}
+		}
+	}
+	return nil
+}
+
+// sampleSlots returns up to `size` keys of each slot, with their sizes.
+func sampleSlots(ctx context.Context, n *survey.Node, db int, slots []uint16, size int64, pace *retry.Pace) (map[uint16][]Key, error) {
+	keys, err := list(ctx, n, db, slots, size)
 	for part := range slices.Chunk(keys, 256) {
 		if err == nil {
 			err = cmp.Or(pace.Wait(ctx, len(part)), Measure(ctx, n, part, false))
 		}
 	}
+	sampled := map[uint16][]Key{}
 	for _, key := range keys {
-		l.Sampled[key.Slot] = append(l.Sampled[key.Slot], key)
+		sampled[key.Slot] = append(sampled[key.Slot], key)
 	}
-	for _, slot := range slots {
-		l.Bytes[slot] = float64(Estimate(l.Sampled[slot], int64(l.Keys[slot])))
-	}
-	return err
+	return sampled, err
 }
 
 // MeasureTraffic measures the traffic of each slot for one second. It uses per-slot CPU time if all masters track
