@@ -55,6 +55,7 @@ func (n *Node) applyPersonality() error {
 	if n.cfg.Sentinel != nil {
 		n.commands = command.ForSentinel(p.Version)
 	}
+	n.scripts.Version, n.libraries.Version = p.Version, p.Version
 	n.users.UseCommands(n.commands)
 	s := n.view.Settings()
 	s.ZeroPorts = p.ZeroPorts
@@ -83,7 +84,7 @@ func (n *Node) infoVersion(i *info) {
 		i.add("redis_mode", n.mode())
 		return
 	}
-	i.add("redis_version", "7.2.4")
+	i.add("redis_version", v.AsRedis().Number())
 	i.add("server_name", "valkey")
 	i.add("valkey_version", v.Number())
 	infoBuild(i)

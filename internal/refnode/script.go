@@ -123,6 +123,6 @@ func (r *request) scriptFlush() {
 		r.fail("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
 		return
 	}
-	r.node.scripts = script.Cache{}
+	r.node.scripts = script.Cache{Version: r.node.cfg.Version}
 	r.ok()
 }

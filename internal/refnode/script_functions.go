@@ -81,7 +81,7 @@ func (r *request) functionFlush() {
 	case len(r.args) == 3 && !equalsAny(r.arg(2), "async", "sync"):
 		r.fail("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")
 	default:
-		r.node.libraries = script.Libraries{}
+		r.node.libraries = script.Libraries{Version: r.node.cfg.Version}
 		r.node.propagate(r.now, r.args)
 		r.ok()
 	}
@@ -119,7 +119,7 @@ func (n *Node) librarySources() (sources []string) {
 // restoreLibraries loads the given libraries. If one of them fails, nothing changes. The policy is the option of
 // FUNCTION RESTORE: "flush", "append" or "replace".
 func (n *Node) restoreLibraries(sources []string, policy string) error {
-	var restored script.Libraries
+	restored := script.Libraries{Version: n.cfg.Version}
 	for _, source := range sources {
 		if _, err := restored.Load(source, false, n.loadLimits()); err != nil {
 			return err

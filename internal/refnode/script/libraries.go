@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/slotmesh/slotmesh/internal/refnode/lua"
+	"github.com/slotmesh/slotmesh/internal/shared/dialect"
 )
 
 // A Library is the result of FUNCTION LOAD. It is immutable.
@@ -27,6 +28,8 @@ func (l *Library) find(name string) *Program {
 // Changing a copy does not affect the original. To load several libraries atomically, load them into a copy, and
 // keep the copy only if all of them succeed.
 type Libraries struct {
+	Version dialect.Version // the server to imitate; the zero value means Redis 7.0
+
 	loader *loader
 	all    []*Library
 }
@@ -69,7 +72,7 @@ func (ls *Libraries) Load(source string, replace bool, limits lua.Limits) (name 
 		return "", replyError("Library '" + name + "' already exists")
 	}
 	if ls.loader == nil {
-		ls.loader = newLoader()
+		ls.loader = newLoader(ls.Version)
 	}
 	l := &Library{Name: name, Source: source}
 	if err := ls.loader.load(l, code, limits); err != nil {

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/slotmesh/slotmesh/internal/refnode/lua"
+	"github.com/slotmesh/slotmesh/internal/shared/dialect"
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
 
@@ -44,8 +45,11 @@ func (in *interpreter) redisFunctions(forEval bool) map[string]lua.Native {
 // such as LOG_DEBUG, and the Redis version.
 func (in *interpreter) redisTable(functions map[string]lua.Native) *lua.Table {
 	t := in.NewLibrary(functions)
-	t.Set("REDIS_VERSION", "7.0.15")
-	t.Set("REDIS_VERSION_NUM", float64(0x07_00_0f))
+	setVersion(t, "REDIS", in.version.AsRedis())
+	if in.version.Has(dialect.ServerAPI) {
+		t.Set("SERVER_NAME", "valkey")
+		setVersion(t, "VALKEY", in.version)
+	}
 	for level, name := range logLevels {
 		t.Set(name, float64(level))
 	}
@@ -56,6 +60,19 @@ func (in *interpreter) redisTable(functions map[string]lua.Native) *lua.Table {
 		t.Set("REPL_SLAVE", float64(replicateToReplicas))
 	}
 	return t
+}
+
+func setVersion(t *lua.Table, product string, v dialect.Version) {
+	t.Set(product+"_VERSION", v.Number())
+	t.Set(product+"_VERSION_NUM", float64(v.Major<<16|v.Minor<<8|v.Patch))
+}
+
+// setAPI adds the result of redisTable to the globals, under each of its names.
+func (in *interpreter) setAPI(globals, api *lua.Table) {
+	globals.Set("redis", api)
+	if in.version.Has(dialect.ServerAPI) {
+		globals.Set("server", api)
+	}
 }
 
 // The function `tagged` returns a table with one field, such as {ok="OK"}.

@@ -7,11 +7,13 @@
 package script
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
 	"github.com/slotmesh/slotmesh/internal/refnode/lua"
 	"github.com/slotmesh/slotmesh/internal/refnode/lualib"
+	"github.com/slotmesh/slotmesh/internal/shared/dialect"
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
 
@@ -47,6 +49,7 @@ type Program struct {
 // An interpreter is a Lua state with the libraries of Redis.
 type interpreter struct {
 	*lua.State
+	version dialect.Version
 
 	// These fields belong to the current run.
 	host      Host
@@ -54,10 +57,10 @@ type interpreter struct {
 	replicate bool          // set by redis.set_repl
 }
 
-func newInterpreter(forEval bool) *interpreter {
-	in := &interpreter{State: lua.New()}
+func newInterpreter(version dialect.Version, forEval bool) *interpreter {
+	in := &interpreter{State: lua.New(), version: cmp.Or(version, dialect.Imitated()[0])}
 	lualib.Open(in.State)
-	in.Globals.Set("redis", in.redisTable(in.redisFunctions(forEval)))
+	in.setAPI(in.Globals, in.redisTable(in.redisFunctions(forEval)))
 	in.protect(in.Globals)
 	return in
 }

@@ -36,6 +36,7 @@ var (
 	FieldExpiry   = Feature{Redis(7, 4), Valkey(9, 1)} // HEXPIRE and related commands
 	FieldCommands = Feature{Redis(8, 0), Valkey(9, 1)} // HGETEX, HSETEX and HGETDEL
 	ValkeyOptions = sinceValkey8                       // SET IFEQ, ZSCAN NOSCORES, BITCOUNT without an end, CLIENT CAPA
+	ServerAPI     = sinceValkey8                       // scripts may write server.call for redis.call
 	DeleteIfEqual = sinceValkey9                       // DELIFEQ
 )
 

@@ -61,6 +61,14 @@ func (v Version) Name() string {
 	return fmt.Sprintf("%s-%d.%d", strings.ToLower(string(v.Kind)), v.Major, v.Minor)
 }
 
+// AsRedis returns the version of Redis that v reports. Valkey reports the version from which it was forked.
+func (v Version) AsRedis() Version {
+	if v.Kind == KindValkey {
+		return Version{KindRedis, 7, 2, 4}
+	}
+	return v
+}
+
 // RDB returns the highest RDB format version that v can read. v must be one of the [Imitated] versions.
 func (v Version) RDB() uint16 {
 	switch {
