@@ -3,7 +3,6 @@ package clustertest
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 )
@@ -15,6 +14,9 @@ type Event struct {
 }
 
 func (e Event) String() string { return e.At.Format("15:04:05.000") + " " + e.Text }
+
+// clusterIsUp begins the first event after the start.
+const clusterIsUp = "the cluster is up"
 
 // Events returns all events so far, in order.
 func (c *Cluster) Events() []Event { return c.events.all() }
@@ -40,12 +42,4 @@ func (l *eventLog) all() []Event {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.events)
-}
-
-func (l *eventLog) String() string {
-	var text strings.Builder
-	for _, e := range l.all() {
-		fmt.Fprintln(&text, e)
-	}
-	return text.String()
 }

@@ -14,6 +14,7 @@ type Request struct {
 	Args       [][]byte // valid only during the call
 	Client     string   // name of the client; "" if it has no name
 	RemoteAddr string
+	Batch      int // the same number for the requests of a connection that the node has read together
 
 	commands *command.Table
 }
@@ -24,12 +25,43 @@ func (r Request) HasKey(key string) bool {
 	return err == nil && slices.ContainsFunc(spec.Keys(r.Args, nil), func(k command.Key) bool { return string(r.Args[k.Arg]) == key })
 }
 
+// FirstKey returns the first key of the request. It returns false if the request has no key or is invalid.
+func (r Request) FirstKey() (key string, ok bool) {
+	spec, err := r.commands.Find(r.Args)
+	if err != nil {
+		return "", false
+	}
+	keys := spec.Keys(r.Args, nil)
+	if len(keys) == 0 {
+		return "", false
+	}
+	return string(r.Args[keys[0].Arg]), true
+}
+
 // An Action says what the node does with a request. With the zero Action, the node processes
 // the request as usual.
 type Action struct {
 	Until <-chan struct{} // if not nil: wait until this channel is closed
 	Delay time.Duration   // additional time to wait, after waiting for Until
 	Skip  bool            // do not execute the request
+
+	// Transit is the time that the request still spends in the network. Unlike with Delay, the request arrives even
+	// if the client closes the connection meanwhile.
+	Transit time.Duration
+
+	// Then, if not nil, is called after the waits above. Its result replaces this Action. The node holds no lock
+	// during the call, and Request.Args is still valid.
+	Then func() Action
+
+	// OnReply, if not nil, receives the node's own reply, even if the client will not. It must not keep the slice, and
+	// must not call methods of the node.
+	OnReply func(reply []byte)
+
+	// ReplyDelay is the time between the execution and the reply or the reset.
+	ReplyDelay time.Duration
+
+	// NoLatency exempts the reply from SetLatency and SetJitter.
+	NoLatency bool
 
 	// Reply, if not nil, is sent unchanged instead of the node's reply.
 	Reply []byte
@@ -46,24 +78,36 @@ func (n *Node) intercept(s *session, args [][]byte) Action {
 	if n.cfg.Intercept == nil {
 		return Action{}
 	}
-	return n.cfg.Intercept(Request{Args: args, Client: s.name, RemoteAddr: s.remote, commands: n.commands})
+	return n.cfg.Intercept(Request{Args: args, Client: s.name, RemoteAddr: s.remote, Batch: s.batch, commands: n.commands})
 }
 
-// delayRequest waits for a.Until and then for a.Delay. It returns false if the connection has ended.
+// delayRequest waits for a.Transit, a.Until and a.Delay. It returns false if the connection has ended.
 func (s *session) delayRequest(a Action) bool {
+	if a.Transit > 0 {
+		s.out.flush()
+		s.node.sleep(a.Transit.Seconds())
+	}
 	if a.Until != nil && !s.waitFor(a.Until, 0) {
 		return false
 	}
 	return a.Delay <= 0 || s.waitFor(nil, a.Delay)
 }
 
-func (a Action) changesReply() bool { return a.Reset || a.Silent || a.Reply != nil }
+func (a Action) changesReply() bool { return a.Reset || a.Silent || a.Reply != nil || a.ReplyDelay > 0 }
 
 // changeReply applies the action to the reply. It returns false if the connection must be closed.
 //
 // If the action drops or replaces the reply, the caller must first flush the replies to earlier requests. Otherwise
 // those replies would be lost, because changeReply clears all of s.out.pending.
 func (s *session) changeReply(a Action) bool {
+	if a.ReplyDelay > 0 {
+		reply := s.out.pending
+		s.out.pending = nil
+		if !s.waitFor(nil, a.ReplyDelay) {
+			return false
+		}
+		s.out.pending = reply
+	}
 	switch {
 	case a.Reset:
 		s.out.pending = s.out.pending[:0]
