@@ -43,6 +43,7 @@ func (a *Admin) Create(ctx context.Context, addrs []string, replicas int) (*Plan
 		return member.Replicate(ctx, a.surveyor, d.replicaOf)
 	})
 	p.awaitReady()
+	p.do("wait for the links", func(ctx context.Context) error { return member.AwaitLinks(ctx, a.surveyor) })
 	return p, nil
 }
 

@@ -141,6 +141,7 @@ func TestFixFindsTheSuccessorOfADeadTarget(t *testing.T) {
 		b.AwaitReplicas()
 		b.Kill(b.Masters[1])
 		b.AwaitHealth(func(h *admin.Health) bool { return h.Status == admin.Warning })
+		restartIfValkey(b, b.Masters[1])
 		b.Apply(b.Admin.Fix(b.Context(), admin.FixOptions{}))
 		b.RequireSettled()
 		check()

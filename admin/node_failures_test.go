@@ -29,6 +29,7 @@ func TestKeysOfADeadTargetWithoutSlotsAreNeverGivenUp(t *testing.T) {
 		})
 
 		b.Apply(b.Admin.ForceFailover(ctx, replica, admin.ForceOptions{Takeover: true}))
+		restartIfValkey(b, master)
 		b.Apply(b.Admin.Fix(ctx, admin.FixOptions{}))
 		check()
 	})
@@ -40,7 +41,7 @@ func TestNewMasterCanFailOverBeforeItGetsKeys(t *testing.T) {
 		check, master := b.Fill(testbed.KeysIn(2, 50)), b.Spares[0]
 		b.Apply(b.Admin.AddNode(b.Context(), master, ""))
 		b.Apply(b.Admin.AddNode(b.Context(), b.Spares[1], master))
-		a := b.Before(4, "MIGRATE", func() { b.AwaitReplicas(); b.Kill(master) })
+		a := b.Before(4, "MIGRATE", func() { b.AwaitReplicas(); b.Kill(master); returnIfValkey(b, master, b.Spares[1]) })
 		b.Apply(a.Reshard(b.Context(), master, firstSlots(3), keyByKey))
 		check()
 	})

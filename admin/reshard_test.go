@@ -39,7 +39,12 @@ func TestReshardFollowsAFailoverInsideASlot(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			shape{Masters: 3, Replicas: 1, NodeTimeout: 3 * time.Second}.Run(t, func(b *bed) {
 				check := b.Fill(testbed.KeysIn(3, 100))
-				a := b.Before(5, "MIGRATE", func() { b.AwaitReplicas(); b.Kill(b.Masters[victim]) })
+				a := b.Before(5, "MIGRATE", func() {
+					b.AwaitReplicas()
+					if b.Kill(b.Masters[victim]); name == "target" {
+						returnIfValkey(b, b.Masters[1], b.Replicas[1])
+					}
+				})
 				b.Apply(a.Reshard(b.Context(), b.Masters[1], firstSlots(3), keyByKey))
 				b.RequireSettled()
 				check()

@@ -66,6 +66,9 @@ func ownerless(c *survey.Cluster) []uint16 {
 }
 
 func checkAdoption(c *survey.Cluster, slots []uint16, giveUp []slotmap.Range) error {
+	if c.Unidentified != nil && len(c.Up()) < len(c.Nodes) {
+		return fmt.Errorf("%w: a server in Options.Addrs may have the keys of %s, but does not tell its ID: %w", ErrDataAtRisk, slotset.Describe(slots), c.Unidentified)
+	}
 	for _, n := range c.Up() {
 		master := c.ByID[n.MasterID]
 		if !n.IsMaster() && (!master.Up() || !master.IsMaster()) && n.Info.Keys() > 0 {
@@ -81,7 +84,7 @@ func checkAdoption(c *survey.Cluster, slots []uint16, giveUp []slotmap.Range) er
 	}
 	kept := slices.DeleteFunc(slices.Clone(slots), func(slot uint16) bool { return slotset.Contains(giveUp, slot) })
 	if len(silent) > 0 && len(kept) > 0 {
-		return fmt.Errorf("%w: the keys of %s may be on %v, which do not answer: start these nodes, or name the slots in GiveUp",
+		return fmt.Errorf("%w: the keys of %s may be on %v, which do not answer: start these nodes, add their addresses to Options.Addrs if these have changed, or name the slots in GiveUp",
 			ErrDataAtRisk, slotset.Describe(kept), silent)
 	}
 	if len(c.Masters()) == 0 {

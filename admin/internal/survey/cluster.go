@@ -19,6 +19,10 @@ type Cluster struct {
 	//
 	// If no reachable master claims a slot, the owner can be an unreachable node, as reported by the other nodes.
 	Owner [hashtag.Slots]*Node
+
+	// Unidentified has the errors of running seeds that did not tell their IDs, at addresses that the cluster does not
+	// list. Such a seed may be a member that seems to be down.
+	Unidentified error
 }
 
 // NewCluster builds a Cluster from the information that the given nodes have reported.

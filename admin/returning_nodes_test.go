@@ -1,0 +1,139 @@
+package admin_test
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/admin"
+	"github.com/slotmesh/slotmesh/admin/internal/testbed"
+	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
+)
+
+func runsValkey(b *bed) bool {
+	return b.IsReal && realcluster.ServerVersion(b).AtLeast(realcluster.Valkey(8, 0))
+}
+
+// restartIfValkey starts a dead target again that was replaced, because a move on Valkey does not go on without it.
+func restartIfValkey(b *bed, dead string) {
+	if runsValkey(b) {
+		require.NoError(b, b.Server(dead).Restart(b.Context(), dead))
+		b.AwaitHealth(func(h *admin.Health) bool {
+			return !testbed.Finds(h, "disagreement", "replica-link", "unreachable", "cluster-down")
+		})
+	}
+}
+
+// returnIfValkey is like restartIfValkey, but works in the background, and first waits until the replica has taken over.
+func returnIfValkey(b *bed, dead, replica string) {
+	if !runsValkey(b) {
+		return
+	}
+	done := make(chan struct{})
+	b.Cleanup(func() { <-done })
+	go func() {
+		defer close(done)
+		for ctx := b.Context(); ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
+			if info, _ := b.Server(replica).Do(ctx, replica, "INFO", "replication"); strings.Contains(fmt.Sprint(info), "role:master") {
+				assert.NoError(b, b.Server(dead).Restart(context.WithoutCancel(ctx), dead))
+				return
+			}
+		}
+	}()
+}
+
+func TestMoveStopsWhileItsDeadTargetCouldReturnWithOpenSlots(t *testing.T) {
+	realcluster.RequireAtLeast(t, realcluster.Valkey(8, 0))
+	t.Parallel()
+	b := shape{Masters: 3, Replicas: 1, NodeTimeout: 3 * time.Second}.Real(t)
+	ctx, check, dead, successor := t.Context(), b.Fill(testbed.KeysIn(2, 50)), b.Masters[1], b.Replicas[1]
+	b.Options.Patience = 2 * time.Second
+	a := b.Before(3, "MIGRATE", func() {
+		b.AwaitReplicas()
+		b.Kill(dead)
+		b.AwaitHealth(func(*admin.Health) bool { return b.SlotCounts()[successor] > 0 })
+	})
+	require.Error(t, b.Try(a.Reshard(ctx, dead, firstSlots(2), keyByKey)))
+	for _, err := range []error{
+		b.Try(b.Admin.Reshard(ctx, successor, firstSlots(2), admin.MoveOptions{})), b.Try(b.Admin.Fix(ctx, admin.FixOptions{})),
+	} {
+		require.ErrorIs(t, err, admin.ErrDataAtRisk)
+		require.ErrorContains(t, err, "nodes.conf")
+	}
+	require.Contains(t, b.Health().String(), "nodes.conf")
+
+	plan, err := b.Admin.RemoveNode(ctx, []string{dead}, keyByKey)
+	require.Contains(t, plan.String(), "delete its cluster-config-file")
+	b.Apply(plan, err)
+	b.RequireSettled()
+	check()
+}
+
+// relocate stops all nodes, and starts each with its files at the address of the spare with the same index.
+func relocate(b *bed, nodes []string) {
+	dir := func(addr string) string {
+		dir, err := b.Server(addr).(*realcluster.Cluster).Dir(addr)
+		require.NoError(b, err)
+		return dir
+	}
+	b.Kill(slices.Concat(nodes, b.Spares)...)
+	for i, addr := range nodes {
+		for _, name := range []string{"nodes.conf", "dump.rdb"} {
+			require.NoError(b, os.Rename(filepath.Join(dir(addr), name), filepath.Join(dir(b.Spares[i]), name)))
+		}
+		require.NoError(b, b.Server(b.Spares[i]).Restart(b.Context(), b.Spares[i]))
+	}
+}
+
+func TestFixJoinsNodesThatAllHaveNewAddresses(t *testing.T) {
+	t.Parallel()
+	b := shape{Masters: 2, Replicas: 1, Spares: 4}.Real(t)
+	ctx, keys, old := t.Context(), testbed.Keys(50), slices.Concat(b.Masters, b.Replicas)
+	b.Fill(keys)
+	for _, addr := range old {
+		b.Await(func() error { _, err := b.Server(addr).Do(ctx, addr, "SAVE"); return err })
+	}
+	relocate(b, old)
+	b.Options.Addrs = b.Spares
+
+	// The second master cannot be identified, and its replica is not named.
+	o := b.Options
+	o.Addrs = b.Spares[:3]
+	b.Do(b.Spares[1], "ACL", "SETUSER", "default", "-info")
+	err := b.Try(b.NewAdmin(o).Fix(ctx, admin.FixOptions{GiveUp: firstSlots(16384)}))
+	require.ErrorIs(t, err, admin.ErrDataAtRisk)
+	require.ErrorContains(t, err, "does not tell its ID")
+	b.Do(b.Spares[1], "ACL", "SETUSER", "default", "+@all")
+
+	// This Admin first sees only one of the nodes.
+	reachable := b.Spares[:1]
+	o.Addrs, o.Dialer = b.Spares, func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if !slices.Contains(reachable, addr) {
+			return nil, os.ErrNotExist
+		}
+		return b.Options.Dialer(ctx, network, addr)
+	}
+	b.Admin = b.NewAdmin(o)
+	require.Equal(t, admin.Critical, b.Health().Status)
+	reachable = b.Spares
+	require.True(t, testbed.Finds(mustHealth(b, b.NewAdmin(b.Options)), "new-address"))
+
+	b.Apply(b.Admin.Fix(ctx, admin.FixOptions{}))
+	b.RequireKeys(keys)
+	b.AwaitHealth(func(h *admin.Health) bool { return h.Status == admin.OK })
+}
+
+func mustHealth(b *bed, a *admin.Admin) *admin.Health {
+	h, err := a.Health(b.Context())
+	require.NoError(b, err)
+	return h
+}
