@@ -3,7 +3,6 @@ package clustertest_test
 import (
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -71,12 +70,12 @@ func TestSeedRepeatsTheWinnerOfAnElection(t *testing.T) {
 
 // With the default node timeout, redis-server 7.0.15 usually has a new master after 20 s.
 func TestElectionAfterACrashTakesAsLongAsInRedis(t *testing.T) {
-	var times []time.Duration
-	for seed := range uint64(15) {
+	const elections = 20
+	var sum time.Duration
+	for seed := range uint64(elections) {
 		_, took := crashFirstMaster(t, 1, seed+1)
-		times = append(times, took)
+		sum += took
 	}
-	slices.Sort(times)
-	t.Log(times)
-	require.Less(t, times[len(times)/2], 22*time.Second)
+	t.Log(sum / elections)
+	require.Less(t, sum/elections, 22*time.Second)
 }

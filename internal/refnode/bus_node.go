@@ -36,8 +36,11 @@ func (n *Node) startBus(listener net.Listener) {
 	n.configureBus()
 	n.goroutines.Go(func() { n.bus.driver.Accept(listener) })
 	n.goroutines.Go(func() {
-		for n.stepBus(n.tick) {
-			n.sleep(bus.TickInterval / 1000.0)
+		// Each node ticks in its own phase. In virtual time, the nodes would otherwise send their pings at the same
+		// instant, and the scheduler would decide their order.
+		const interval = bus.TickInterval / 1000.0
+		for pause := interval * n.cfg.random(tickSequence).Float64(); n.stepBus(n.tick); pause = interval {
+			n.sleep(pause)
 		}
 	})
 }

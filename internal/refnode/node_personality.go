@@ -31,6 +31,7 @@ const (
 	idSequence = iota + 1
 	engineSequence
 	jitterSequence
+	tickSequence
 )
 
 func (p Personality) withDefaults() Personality {
