@@ -49,6 +49,9 @@ type Progress struct {
 	Note  string        `json:"note,omitempty"`     // something that the operator should read
 	Key   string        `json:"key,omitempty"`      // the key that Note is about
 	Stall time.Duration `json:"stall_ns,omitempty"` // how long the master was blocked while it moved Key, if that key is large
+
+	// Waiting is set in an event that only says what the plan is waiting for. It comes after 5 s without another event.
+	Waiting string `json:"waiting,omitempty"`
 }
 
 // An action carries out one or more steps.
@@ -91,7 +94,7 @@ func (p *Plan) Run(ctx context.Context, progress func(Progress)) error {
 		progress = func(Progress) {}
 	}
 	ctx = survey.WithSilent(ctx, p.silent)
-	work := func(ctx context.Context) error { return p.runActions(ctx, progress) }
+	work := func(ctx context.Context) error { return withHeartbeat(ctx, progress, p.runActions) }
 	if p.locked == nil || len(p.actions) == 0 {
 		return failed(p.Operation, work(ctx))
 	}

@@ -52,17 +52,28 @@ func returnIfValkey(b *bed, dead, replica string) {
 }
 
 func TestMoveStopsWhileItsDeadTargetCouldReturnWithOpenSlots(t *testing.T) {
-	realcluster.RequireAtLeast(t, realcluster.Valkey(8, 0))
 	t.Parallel()
 	b := shape{Masters: 3, Replicas: 1, NodeTimeout: 3 * time.Second}.Real(t)
+	if !runsValkey(b) {
+		for _, addr := range b.Options.Addrs {
+			b.Do(addr, "CONFIG", "SET", "cluster-allow-replica-migration", "no")
+		}
+	}
 	ctx, check, dead, successor := t.Context(), b.Fill(testbed.KeysIn(2, 50)), b.Masters[1], b.Replicas[1]
-	b.Options.Patience = 2 * time.Second
 	a := b.Before(3, "MIGRATE", func() {
 		b.AwaitReplicas()
 		b.Kill(dead)
 		b.AwaitHealth(func(*admin.Health) bool { return b.SlotCounts()[successor] > 0 })
 	})
-	require.Error(t, b.Try(a.Reshard(ctx, dead, firstSlots(2), keyByKey)))
+	plan, err := a.Reshard(ctx, dead, firstSlots(2), keyByKey)
+	require.NoError(t, err)
+	running, stop := context.WithCancel(ctx)
+	defer stop()
+	require.ErrorIs(t, plan.Run(running, func(p admin.Progress) {
+		if strings.Contains(p.Waiting, "nodes.conf") {
+			stop()
+		}
+	}), context.Canceled)
 	for _, err := range []error{
 		b.Try(b.Admin.Reshard(ctx, successor, firstSlots(2), admin.MoveOptions{})), b.Try(b.Admin.Fix(ctx, admin.FixOptions{})),
 	} {
@@ -71,7 +82,7 @@ func TestMoveStopsWhileItsDeadTargetCouldReturnWithOpenSlots(t *testing.T) {
 	}
 	require.Contains(t, b.Health().String(), "nodes.conf")
 
-	plan, err := b.Admin.RemoveNode(ctx, []string{dead}, keyByKey)
+	plan, err = b.Admin.RemoveNode(ctx, []string{dead}, keyByKey)
 	require.Contains(t, plan.String(), "delete its cluster-config-file")
 	b.Apply(plan, err)
 	b.RequireSettled()

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 
 	"github.com/slotmesh/slotmesh/admin/internal/member"
@@ -47,9 +46,12 @@ func (a *Admin) Scale(ctx context.Context, shards int, opts ScaleOptions) (*Plan
 			return errors.New("it needs 1 to 16384 shards, 0 or more replicas, and a Provisioner")
 		}
 		s := scaler{a, opts, shards}
-		supplied, err := s.supplied(ctx)
+		supplied, silent, err := s.supplied(ctx)
 		if err = cmp.Or(opts.check(), err, c.Covered()); err != nil {
 			return err
+		}
+		for _, err := range silent {
+			p.warn("a supplied node is neither used nor released: %v", err)
 		}
 		empty := len(c.Masters()) - len(c.Serving())
 		if missing := shards - len(c.Serving()); missing > 0 && missing+empty*opts.Replicas >= empty {
@@ -73,20 +75,19 @@ type scaler struct {
 	shards int
 }
 
-func (s scaler) supplied(ctx context.Context) ([]*survey.Node, error) {
+// supplied returns the supplied nodes that answer, and the errors of the others. Scale neither uses nor releases those.
+func (s scaler) supplied(ctx context.Context) (nodes []*survey.Node, silent []error, err error) {
 	addrs, err := s.Provisioner.Supplied(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("list the supplied nodes: %w", err)
+		return nil, nil, fmt.Errorf("list the supplied nodes: %w", err)
 	}
-	nodes := make([]*survey.Node, len(addrs))
-	err = retry.Each(slices.Sorted(slices.Values(addrs)), func(i int, addr string) (err error) {
-		nodes[i], err = member.Contact(ctx, s.admin.surveyor, addr)
-		if failure, ok := errors.AsType[*net.OpError](err); ok && failure.Op == "dial" {
-			return ctx.Err() // skip a node that is down, so that Scale neither uses nor releases it; fail only if ctx has ended
-		}
-		return err
+	nodes, silent = make([]*survey.Node, len(addrs)), make([]error, len(addrs))
+	_ = retry.Each(slices.Sorted(slices.Values(addrs)), func(i int, addr string) error {
+		nodes[i], silent[i] = member.Contact(ctx, s.admin.surveyor, addr)
+		return nil
 	})
-	return slices.DeleteFunc(nodes, func(n *survey.Node) bool { return n == nil }), err
+	nodes = slices.DeleteFunc(nodes, func(n *survey.Node) bool { return n == nil })
+	return nodes, slices.DeleteFunc(silent, func(err error) bool { return err == nil }), ctx.Err()
 }
 
 func unused(c *survey.Cluster, n *survey.Node) bool {
@@ -139,7 +140,7 @@ func (s scaler) nextNode(ctx context.Context) (*Plan, error) {
 // freeNode returns the address of a master without slots. It prefers a node that the Provisioner has supplied earlier
 // and that is not in `taken`. If there is no such node, it asks the Provisioner for a new one.
 func (s scaler) freeNode(ctx context.Context, taken []*survey.Node) (string, error) {
-	supplied, err := s.supplied(ctx)
+	supplied, _, err := s.supplied(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -149,7 +150,14 @@ func (s scaler) freeNode(ctx context.Context, taken []*survey.Node) (string, err
 			return n.Addr, nil
 		}
 	}
-	return s.Provisioner.Supply(ctx)
+	addr, err := s.Provisioner.Supply(ctx)
+	if err != nil {
+		return "", err
+	}
+	if _, err = member.Contact(ctx, s.admin.surveyor, addr); err != nil && ctx.Err() == nil { // or each run would leave one more
+		return "", errors.Join(fmt.Errorf("the new node cannot be used, so it is released: %w", err), s.Provisioner.Release(ctx, addr))
+	}
+	return addr, err
 }
 
 func hasNode(nodes []*survey.Node, id string) bool {
@@ -211,7 +219,7 @@ func (s scaler) release(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	supplied, err := s.supplied(ctx)
+	supplied, _, err := s.supplied(ctx)
 	for _, n := range supplied {
 		if err == nil && unused(c, n) {
 			err = s.Provisioner.Release(ctx, n.Addr)

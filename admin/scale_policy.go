@@ -15,6 +15,9 @@ type Policy struct {
 
 	MemoryBytes Band
 	Operations  Band // commands per second
+
+	// Connections can only keep shards from being removed. More shards do not lower this load, because each client
+	// connects to every master.
 	Connections Band
 }
 
@@ -35,19 +38,21 @@ type criterion struct {
 	Band
 	name string
 	load float64 // sum over the masters
+
+	divisible bool // more shards lower the load of each
 }
 
 func (p Policy) criteria(u Usage) []criterion {
 	return slices.DeleteFunc([]criterion{
-		{p.MemoryBytes, "bytes of memory", float64(u.MemoryBytes)},
-		{p.Operations, "commands per second", u.PerSecond.Commands},
-		{p.Connections, "connections", float64(u.Connections)},
+		{p.MemoryBytes, "bytes of memory", float64(u.MemoryBytes), true},
+		{p.Operations, "commands per second", u.PerSecond.Commands, true},
+		{p.Connections, "connections", float64(u.Connections), false},
 	}, func(c criterion) bool { return c.Band == Band{} })
 }
 
 // Decide recommends a number of shards. The samples come from Metrics, oldest first. Each sample casts a vote:
 //
-//   - Add a shard, if any load is above High.
+//   - Add a shard, if memory or operations are above High.
 //   - Remove a shard, if all loads are below Low and would stay below High after the removal.
 //   - Change nothing, if a node did not answer.
 //
@@ -115,6 +120,8 @@ func adviseByLoad(criteria []criterion, shards float64) (change int, reason stri
 	change, reason = -1, "all loads are below their bands"
 	for _, c := range criteria {
 		switch mean := c.load / shards; {
+		case mean > c.High && !c.divisible:
+			change, reason = 0, fmt.Sprintf("the masters have %.0f %s each, more than %.0f, but more shards would not lower that", mean, c.name, c.High)
 		case mean > c.High:
 			return 1, fmt.Sprintf("the masters have %.0f %s each, more than %.0f", mean, c.name, c.High)
 		case mean >= c.Low:

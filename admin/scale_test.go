@@ -44,6 +44,31 @@ func TestPolicyChangesOnlyForLastingLoad(t *testing.T) {
 	require.ErrorContains(t, err, "MaxShards")
 }
 
+func TestPolicyAddsNoShardForConnections(t *testing.T) {
+	policy := admin.Policy{MaxShards: 6, MemoryBytes: admin.Band{Low: 90, High: 100}, Connections: admin.Band{Low: 10, High: 50}}
+	for memory, change := range map[int64]int{100: 0, 380: 0, 500: 1} {
+		sample := sampleOf(4, memory)
+		sample.Total.Connections = 4 * 60
+		d, err := policy.Decide(sample)
+		require.NoError(t, err)
+		require.Equal(t, change, d.Change, d.Reason)
+	}
+}
+
+func TestScaleReleasesANodeThatItCannotUse(t *testing.T) {
+	shape{Masters: 1, Spares: 1}.Embedded(t, func(b *bed) {
+		b.Do(b.Spares[0], "CONFIG", "SET", "requirepass", "other")
+		nodes := &spareNodes{free: slices.Clone(b.Spares)}
+		require.ErrorContains(b, b.Try(b.Admin.Scale(b.Context(), 2, admin.ScaleOptions{Provisioner: nodes})), "WRONGPASS")
+		require.Empty(b, nodes.supplied)
+
+		nodes.supplied = slices.Clone(b.Spares) // an interrupted run has left it
+		plan, err := b.Admin.Scale(b.Context(), 1, admin.ScaleOptions{Provisioner: nodes})
+		b.Apply(plan, err)
+		require.Contains(b, plan.String(), b.Spares[0])
+	})
+}
+
 // spareNodes is a Provisioner that has exactly the nodes that a test needs.
 type spareNodes struct{ free, supplied []string }
 

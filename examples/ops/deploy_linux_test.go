@@ -42,6 +42,13 @@ func TestCommandsOfTheDeploymentPage(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, os.Symlink(self, filepath.Join(dir, "ops")))
 	newer, _ := realcluster.Find()
+	t.Cleanup(func() { // the nodes of ops scale are daemons
+		nodes := &localNodes{dir: filepath.Join(dir, "nodes")}
+		addrs, _ := nodes.Supplied(context.Background())
+		for _, addr := range addrs {
+			require.NoError(t, nodes.Release(context.Background(), addr))
+		}
+	})
 
 	out, err := runScript(t, dir, script, "PATH="+dir+":"+os.Getenv("PATH"), "HOST="+unusedHost(t), "NEW_SERVER="+newer, "GORACE=atexit_sleep_ms=0")
 	if strings.Contains(out, "Bad directive") && strings.Contains(out, "tls-") {

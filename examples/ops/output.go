@@ -88,6 +88,7 @@ type progressBar struct {
 	*session
 	terminal, verbose bool
 	phase             string
+	waiting           string // the last reason of a wait
 	next              time.Time
 	listed            int // notes about keys in the current list
 }
@@ -116,6 +117,10 @@ func (b *progressBar) endList() {
 }
 
 func (b *progressBar) show(p admin.Progress) {
+	if p.Waiting != "" {
+		b.showWait(p)
+		return
+	}
 	if p.Note = admin.ForOperators(p.Note); b.skips(p) {
 		return
 	}
@@ -134,6 +139,20 @@ func (b *progressBar) show(p admin.Progress) {
 	default:
 		fmt.Fprintln(b.stderr, progressLine(p))
 	}
+}
+
+// showWait prints what a plan is waiting for. It does not repeat a reason.
+func (b *progressBar) showWait(p admin.Progress) {
+	p.Waiting = admin.ForOperators(p.Waiting)
+	switch b.erase(); {
+	case b.json:
+		_ = b.print(p)
+	case p.Waiting != b.waiting:
+		fmt.Fprintf(b.stderr, "%s: waiting: %s\n", p.Phase, p.Waiting)
+	default:
+		fmt.Fprintf(b.stderr, "%s: still waiting\n", p.Phase)
+	}
+	b.waiting = p.Waiting
 }
 
 func (b *progressBar) erase() {

@@ -25,7 +25,8 @@ func scale(s *session) work {
 	s.flags.Var((*duration)(&watch), "watch", "`duration` for which the load must be outside a band")
 	policy := s.policyFlags()
 	return s.planned(func(ctx context.Context, args []string) (*admin.Plan, error) {
-		if nodes.dir = args[0]; *shards != 0 {
+		nodes.dir, nodes.tls = args[0], s.connection.tls.wanted()
+		if *shards != 0 {
 			s.unused("beside -shards", "min", "max", "memory", "ops", "connections", "watch")
 			return s.admin.Scale(ctx, *shards, o)
 		}

@@ -3,7 +3,6 @@
 package compare
 
 import (
-	"cmp"
 	"maps"
 	"math"
 	"reflect"
@@ -15,7 +14,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/shared/rdb"
 )
 
-// A Reader runs a pipeline on the server that holds one of the two copies of a key.
+// A Reader runs a pipeline on the server that holds one of the two copies of the keys.
 type Reader func(cmds ...link.Cmd) ([]link.Reply, error)
 
 // Do runs one command.
@@ -27,96 +26,186 @@ func (r Reader) Do(args ...any) (link.Reply, error) {
 	return replies[0], nil
 }
 
-// Equal reports whether the servers behind a and b have the same value for key. It ignores the time to live of the
-// key.
-func Equal(key string, a, b Reader) (bool, error) {
-	first, err := contents(key, a)
+// Equal reports for each key whether the servers behind a and b have the same value. It ignores the time to live of the
+// keys. It needs a few pipelines for each type, however many keys there are.
+func Equal(keys []string, a, b Reader) ([]bool, error) {
+	first, err := contents(keys, a)
 	if err != nil {
-		return false, err
+		return nil, err
 	}
-	second, err := contents(key, b)
-	return err == nil && reflect.DeepEqual(first, second), err
+	second, err := contents(keys, b)
+	if err != nil {
+		return nil, err
+	}
+	equal := make([]bool, len(keys))
+	for i, key := range keys {
+		equal[i] = reflect.DeepEqual(first[key], second[key])
+	}
+	return equal, nil
 }
 
-// contents returns the type and the value of a key, in a form that is the same on every server.
-func contents(key string, reader Reader) (_ []any, err error) {
-	read := func(args ...any) (reply link.Reply) {
-		if err == nil {
-			reply, err = reader.Do(args...)
-		}
-		return reply
+// A batch reads the values of keys, in a form that is the same on every server. After an error it sends nothing more,
+// and all replies are empty.
+type batch struct {
+	reader Reader
+	parts  map[string][]any // what was read of each key
+	err    error
+}
+
+// contents returns the type and the value of each key.
+func contents(keys []string, reader Reader) (map[string][]any, error) {
+	b := batch{reader: reader, parts: map[string][]any{}}
+	byKind := map[string][]string{}
+	keys = slices.Compact(slices.Sorted(slices.Values(keys))) // a scan can return a key twice
+	for key, kind := range b.each(keys, "TYPE") {
+		byKind[kind.Text] = append(byKind[kind.Text], key)
+		b.add(key, kind.Text)
 	}
-	var value any
-	kind := read("TYPE", key).Text
+	for kind, keys := range byKind {
+		b.readValues(kind, keys)
+	}
+	return b.parts, b.err
+}
+
+func (b *batch) add(key string, parts ...any) { b.parts[key] = append(b.parts[key], parts...) }
+
+func (b *batch) run(cmds []link.Cmd) (replies []link.Reply) {
+	if b.err == nil && len(cmds) > 0 {
+		replies, b.err = b.reader(cmds...)
+	}
+	if b.err != nil {
+		return make([]link.Reply, len(cmds))
+	}
+	return replies
+}
+
+// each runs a command for each key, and returns the replies by key. The arguments follow the key.
+func (b *batch) each(keys []string, command string, args ...any) map[string]link.Reply {
+	return b.eachBuilt(keys, func(key string) link.Cmd { return append(link.Cmd{command, key}, args...) })
+}
+
+func (b *batch) eachBuilt(keys []string, build func(key string) link.Cmd) map[string]link.Reply {
+	cmds := make([]link.Cmd, len(keys))
+	for i, key := range keys {
+		cmds[i] = build(key)
+	}
+	replies := make(map[string]link.Reply, len(keys))
+	for i, reply := range b.run(cmds) {
+		replies[keys[i]] = reply
+	}
+	return replies
+}
+
+func (b *batch) readValues(kind string, keys []string) {
 	switch kind {
 	case "string":
-		value = read("GET", key)
-	case "list":
-		value = read("LRANGE", key, 0, -1)
-	case "set":
-		value = slices.Sorted(slices.Values(read("SMEMBERS", key).Strings()))
-	case "hash":
-		fields := pairs(read("HGETALL", key))
-		times, failure := fieldExpiries(key, fields, reader)
-		value, err = []any{fields, times}, cmp.Or(err, failure)
-	case "zset":
-		scores := map[string]float64{}
-		for name, score := range pairs(read("ZRANGE", key, 0, -1, "WITHSCORES")) {
-			scores[name], _ = strconv.ParseFloat(score, 64)
+		for key, value := range b.each(keys, "GET") {
+			b.add(key, value)
 		}
-		value = scores
+	case "list":
+		for key, elements := range b.each(keys, "LRANGE", 0, -1) {
+			b.add(key, elements)
+		}
+	case "set":
+		for key, members := range b.each(keys, "SMEMBERS") {
+			b.add(key, slices.Sorted(slices.Values(members.Strings())))
+		}
+	case "zset":
+		for key, members := range b.each(keys, "ZRANGE", 0, -1, "WITHSCORES") {
+			scores := map[string]float64{}
+			for name, score := range pairs(members) {
+				scores[name], _ = strconv.ParseFloat(score, 64)
+			}
+			b.add(key, scores)
+		}
+	case "hash":
+		b.readHashes(keys)
 	case "stream":
-		value = stream(key, read)
+		b.readStreams(keys)
 	case "vectorset":
-		value, err = vectors(key, reader)
+		b.readVectorSets(keys)
 	default:
-		payload := []byte(read("DUMP", key).Text)
-		rdb.LowerVersion(payload)
-		value = payload
+		for key, dump := range b.each(keys, "DUMP") {
+			payload := []byte(dump.Text)
+			rdb.LowerVersion(payload)
+			b.add(key, payload)
+		}
 	}
-	return []any{kind, value}, err
 }
 
-func stream(key string, read func(...any) link.Reply) []link.Reply {
-	parts := []link.Reply{read("XRANGE", key, "-", "+"), read("XINFO", "STREAM", key).Field("last-generated-id")}
-	for _, group := range read("XINFO", "GROUPS", key).List {
-		name := group.Field("name")
-		pending := read("XPENDING", key, name.Text, "-", "+", math.MaxInt32)
+// readHashes reads the fields, and the expiry times of those that expire.
+func (b *batch) readHashes(keys []string) {
+	names := map[string][]string{}
+	for key, reply := range b.each(keys, "HGETALL") {
+		fields := pairs(reply)
+		if b.add(key, fields); len(fields) > 0 {
+			names[key] = slices.Sorted(maps.Keys(fields))
+		}
+	}
+	if b.err != nil {
+		return
+	}
+	expiries := b.eachBuilt(slices.Collect(maps.Keys(names)), func(key string) link.Cmd {
+		cmd := link.Cmd{"HPEXPIRETIME", key, "FIELDS", len(names[key])}
+		for _, name := range names[key] {
+			cmd = append(cmd, name)
+		}
+		return cmd
+	})
+	if b.err != nil && strings.Contains(b.err.Error(), "unknown command") { // no field expires on this server
+		b.err = nil
+	}
+	for key, times := range expiries {
+		for i, at := range times.List {
+			if at.Int > 0 {
+				b.add(key, i, at.Int)
+			}
+		}
+	}
+}
+
+func (b *batch) readStreams(keys []string) {
+	entries := b.each(keys, "XRANGE", "-", "+")
+	infos := b.eachBuilt(keys, func(key string) link.Cmd { return link.Cmd{"XINFO", "STREAM", key} })
+	groups := b.eachBuilt(keys, func(key string) link.Cmd { return link.Cmd{"XINFO", "GROUPS", key} })
+	var cmds []link.Cmd
+	for _, key := range keys {
+		b.add(key, entries[key], infos[key].Field("last-generated-id"))
+		for _, group := range groups[key].List {
+			b.add(key, group.Field("name"), group.Field("consumers"), group.Field("last-delivered-id"))
+			cmds = append(cmds, link.Cmd{"XPENDING", key, group.Field("name").Text, "-", "+", math.MaxInt32})
+		}
+	}
+	for i, pending := range b.run(cmds) {
 		for _, entry := range pending.List {
 			if len(entry.List) > 2 {
 				entry.List[2].Int = 0 // leave the idle time out of the comparison
 			}
 		}
-		parts = append(parts, name, group.Field("consumers"), group.Field("last-delivered-id"), pending)
+		b.add(cmds[i][1].(string), pending)
 	}
-	return parts
 }
 
-// vectors returns the settings and the elements of a vector set. It leaves out the links between the elements, which a
-// server orders anew when it loads the set.
-func vectors(key string, read Reader) (_ []link.Reply, err error) {
-	info, err := read.Do("VINFO", key)
-	if err != nil {
-		return nil, err
-	}
-	names, err := read.Do("VRANDMEMBER", key, info.Field("size").Int+1) // more than the size, so that the reply has all elements
-	if err != nil {
-		return nil, err
-	}
-	parts := []link.Reply{info.Field("quant-type"), info.Field("vector-dim"), info.Field("projection-input-dim"), info.Field("hnsw-m")}
-	for some := range slices.Chunk(slices.Sorted(slices.Values(names.Strings())), 128) {
-		var cmds []link.Cmd
-		for _, name := range some {
-			parts = append(parts, link.Reply{Text: name})
+// readVectorSets reads the settings and the elements. It leaves out the links between the elements, which a server
+// orders anew when it loads the set.
+func (b *batch) readVectorSets(keys []string) {
+	infos := b.each(keys, "VINFO")
+	elements := b.eachBuilt(keys, func(key string) link.Cmd {
+		return link.Cmd{"VRANDMEMBER", key, infos[key].Field("size").Int + 1} // more than the size, so that the reply has all elements
+	})
+	var cmds []link.Cmd
+	for _, key := range keys {
+		info, names := infos[key], slices.Sorted(slices.Values(elements[key].Strings()))
+		b.add(key, info.Field("quant-type"), info.Field("vector-dim"), info.Field("projection-input-dim"), info.Field("hnsw-m"), names)
+		for _, name := range names {
 			cmds = append(cmds, link.Cmd{"VEMB", key, name, "RAW"}, link.Cmd{"VGETATTR", key, name})
 		}
-		replies, err := read(cmds...)
-		if err != nil {
-			return nil, err
-		}
-		parts = append(parts, replies...)
 	}
-	return parts, nil
+	for some := range slices.Chunk(cmds, 256) {
+		for i, reply := range b.run(some) {
+			b.add(some[i][1].(string), reply)
+		}
+	}
 }
 
 func pairs(reply link.Reply) map[string]string {
@@ -125,24 +214,4 @@ func pairs(reply link.Reply) map[string]string {
 		values[reply.List[i].Text] = reply.List[i+1].Text
 	}
 	return values
-}
-
-// fieldExpiries returns the expiry times of the fields of a hash. The map key is the index of the field in the
-// sorted list of field names. Fields that never expire are left out.
-func fieldExpiries(key string, fields map[string]string, read Reader) (map[int]int64, error) {
-	cmd := []any{"HPEXPIRETIME", key, "FIELDS", len(fields)}
-	for _, name := range slices.Sorted(maps.Keys(fields)) {
-		cmd = append(cmd, name)
-	}
-	reply, err := read.Do(cmd...)
-	if err != nil && len(fields) > 0 && !strings.Contains(err.Error(), "unknown command") {
-		return nil, err
-	}
-	times := map[int]int64{}
-	for i, at := range reply.List {
-		if at.Int > 0 {
-			times[i] = at.Int
-		}
-	}
-	return times, nil
 }

@@ -28,12 +28,29 @@ func IsFinal(err error) bool {
 	return final
 }
 
+type watcherKey struct{}
+
+// WithWatcher returns a context that passes the reason of each wait to f. Several goroutines may call f at once.
+func WithWatcher(ctx context.Context, f func(reason error)) context.Context {
+	return context.WithValue(ctx, watcherKey{}, f)
+}
+
+// Waiting tells the watcher of ctx, if there is one, why the work cannot go on yet.
+func Waiting(ctx context.Context, reason error) {
+	if f, ok := ctx.Value(watcherKey{}).(func(error)); ok {
+		f(reason)
+	}
+}
+
 // Do calls the function `attempt` until it returns nil or a final error (see Finalf). Do gives up when the attempts
 // have been failing for longer than `patience`.
 func Do(ctx context.Context, patience time.Duration, attempt func() error) error {
 	var failingSince time.Time
 	for pause := 2 * time.Millisecond; ; pause = min(pause*3/2, 250*time.Millisecond) {
 		err := attempt()
+		if err != nil && err != ErrProgress {
+			Waiting(ctx, err)
+		}
 		switch {
 		case err == nil || IsFinal(err):
 			return err

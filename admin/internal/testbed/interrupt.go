@@ -24,6 +24,11 @@ var changes = []string{
 	"EXEC", "FLUSHALL", "UNLINK", "\nLOAD", "\nSET\r",
 }
 
+// Changes reports whether a request modifies a node.
+func Changes(request []byte) bool {
+	return slices.ContainsFunc(changes, func(word string) bool { return bytes.Contains(request, []byte(word)) })
+}
+
 type tappedConn struct {
 	net.Conn
 	tap func(request []byte) int
@@ -123,7 +128,7 @@ func (b *Bed) runUntil(last int64, fraction float64, operation Operation) (kille
 		if sent.Load() >= last {
 			return 0
 		}
-		if !slices.ContainsFunc(changes, func(word string) bool { return bytes.Contains(request, []byte(word)) }) {
+		if !Changes(request) {
 			return len(request)
 		}
 		b.hurryLoad()
