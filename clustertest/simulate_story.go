@@ -1,0 +1,157 @@
+package clustertest
+
+import (
+	"bytes"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// A storyLine is one thing that happened in a run.
+type storyLine struct {
+	at   time.Time
+	kind lineKind
+	text string
+
+	// Only a command has these.
+	node, reply string
+	slot        uint16
+	hit         bool // it has started a fault
+}
+
+type lineKind int
+
+const (
+	commandLine lineKind = iota
+	faultLine
+	eventLine
+	logLine
+	failureLine
+)
+
+const noReply = "not run, or still waiting"
+
+var (
+	// mainEvent matches the events that the text of a fault does not tell already.
+	mainEvent = regexp.MustCompile(`was killed|replaces|was promoted|is now served`)
+
+	// refusal matches the replies that only make a client try again.
+	refusal = regexp.MustCompile(`^(MOVED|ASK|TRYAGAIN|CLUSTERDOWN|READONLY|NOSCRIPT) `)
+)
+
+// story tells the faults of a failed run, the commands around them, the changes of masters, and the log of the test.
+func (o outcome) story() string {
+	if o.cluster == nil {
+		return ""
+	}
+	lines := o.lines
+	if end := slices.IndexFunc(lines, func(l storyLine) bool { return l.kind == failureLine }); end >= 0 {
+		lines = lines[:end+1]
+	}
+	var text strings.Builder
+	shown, n := chooseLines(lines), newNarrator(o.cluster)
+	for i, l := range lines {
+		switch l.kind {
+		case eventLine:
+			l.text = n.tell(l.text) // also if it is not shown, because the narrator follows the roles
+		case faultLine:
+			l.text = n.rename(l.text)
+		case commandLine:
+			if shown[i] {
+				l.text = fmt.Sprintf("  %s: %s -> %s", n.rename(l.node), l.text, n.rename(l.reply))
+			}
+		}
+		if shown[i] {
+			fmt.Fprintf(&text, "%8.3fs %s\n", l.at.Sub(lines[0].at).Seconds(), l.text)
+		}
+	}
+	return text.String()
+}
+
+// chooseLines returns the indexes of the lines that a reader needs.
+func chooseLines(lines []storyLine) (shown map[int]bool) {
+	const before, after, lastWithoutFault, logs = 2, 4, 6, 10
+	shown = map[int]bool{}
+	// pick walks away from a line, and shows up to n different commands. Of the refusals, it shows only the first.
+	pick := func(from, step, n int, wanted func(storyLine) bool) {
+		seen := map[string]bool{}
+		for i := from + step; i >= 0 && i < len(lines) && len(seen) < n; i += step {
+			l := lines[i]
+			identity := l.text + l.reply
+			if refusal.MatchString(l.reply) || l.reply == noReply {
+				identity = ""
+			}
+			if l.kind == commandLine && wanted(l) && !seen[identity] {
+				shown[i], seen[identity] = true, true
+			}
+		}
+	}
+	answered := func(l storyLine) bool { return l.reply != noReply }
+	last, logged := lastWithoutFault, 0
+	for i, l := range slices.Backward(lines) {
+		switch l.kind {
+		case commandLine:
+			if l.hit {
+				sameSlot := func(other storyLine) bool { return other.slot == l.slot }
+				shown[i], last = true, 1
+				pick(i, -1, before, sameSlot)
+				pick(i, +1, after, sameSlot)
+			}
+		case eventLine:
+			shown[i] = mainEvent.MatchString(l.text)
+		case logLine:
+			logged++
+			shown[i] = logged <= logs
+		default:
+			shown[i] = true
+		}
+	}
+	pick(len(lines), -1, last, answered)
+	return shown
+}
+
+// mostWords limits the arguments of a command, and the values of a reply, in a story.
+const mostWords = 8
+
+func describeCommand(command string, args [][]byte) string {
+	const scriptStart = 16
+	words := []string{printable(command)}
+	for i, arg := range args[1:min(len(args), mostWords+1)] {
+		if i == 0 && strings.HasPrefix(command, "EVAL") && len(arg) > scriptStart {
+			arg = fmt.Appendf(nil, "%s...", bytes.Join(bytes.Fields(arg[:scriptStart]), []byte(" ")))
+		}
+		words = append(words, printable(string(arg)))
+	}
+	if len(args) > mostWords+1 {
+		words = append(words, "...")
+	}
+	return strings.Join(words, " ")
+}
+
+// describeReply returns the first values of a reply, without its structure.
+func describeReply(reply []byte) string {
+	var words []string
+	for len(reply) > 0 && len(words) < mostWords {
+		var line []byte
+		line, reply, _ = bytes.Cut(reply, []byte("\r\n"))
+		n, _ := strconv.Atoi(string(line[1:]))
+		isString, isCollection := strings.Contains("$=", string(line[0])), strings.Contains("*%~>", string(line[0]))
+		switch {
+		case line[0] == '_', n < 0 && (isString || isCollection):
+			words = append(words, "nil")
+		case isString:
+			words, reply = append(words, printable(string(reply[:n]))), reply[n+2:]
+		case !isCollection:
+			words = append(words, printable(string(line[1:])))
+		case n == 0:
+			words = append(words, "[]")
+		}
+	}
+	if len(reply) > 0 {
+		words = append(words, "...")
+	}
+	return strings.Join(words, " ")
+}

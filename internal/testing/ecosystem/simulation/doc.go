@@ -1,0 +1,3 @@
+// Package simulation tests clustertest.Simulate with small services that have a classic bug each. Simulate must find
+// each bug, and must pass each fix, with slotmesh, go-redis and rueidis.
+package simulation
