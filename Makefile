@@ -68,6 +68,10 @@ race: ## go test with the race detector, for the client, admin and clustertest; 
 servers: ## the tests on real servers, on Valkey 9.1 and Redis 8.8, and a short form on Redis 6.2 and Kvrocks; needs micromamba, or SLOTMESH_SERVERS=path:path
 	@.ci/check servers
 
+.PHONY: deploy
+deploy: ## check the recipes in examples/deploy, and run their commands in network namespaces; needs Debian, micromamba and root
+	@.ci/check deploy
+
 .PHONY: node-clients
 node-clients: ## run ioredis and node-redis on embedded nodes; needs Node.js and npm
 	cd internal/testing/ecosystem/testdata/node && npm install --no-package-lock --ignore-scripts
@@ -82,9 +86,9 @@ soak: ## the tests at full length and size: hours of outages, all slots resharde
 	SLOTMESH_SOAK=1 go test -tags integration -count=1 -p 1 -timeout 4h -v ./internal/testing/scenarios/...
 	SLOTMESH_SOAK=1 go test -tags integration -count=1 -timeout 30m -run '/MigrationUnderLoad$$' -v ./internal/testing/conformance
 	SLOTMESH_SOAK=1 go test -tags integration -count=1 -timeout 30m -run Cycles -v ./clustertest
-	SLOTMESH_SOAK=1 go test -tags integration -count=1 -parallel 16 -timeout 60m -v ./admin/... ./examples/ops
+	SLOTMESH_SOAK=1 go test -tags integration -count=1 -parallel 16 -timeout 90m -v ./admin/... ./examples/ops
 	servers=$$(.ci/servers) && echo "$$servers" | while read -r server; do \
-		SLOTMESH_SOAK=1 SLOTMESH_SERVER="$$server" SLOTMESH_EMBEDDED=skip go test -tags integration -count=1 -parallel 16 -timeout 60m -run Killed -v ./admin || exit; \
+		SLOTMESH_SOAK=1 SLOTMESH_SERVER="$$server" SLOTMESH_EMBEDDED=skip go test -tags integration -count=1 -parallel 16 -timeout 90m -run 'Killed|Ledger' -v ./admin || exit; \
 	done
 	SLOTMESH_MATRIX=$$( (command -v redis-server && .ci/servers) | paste -sd: -) go test -tags integration -count=1 -run DataMoves ./admin
 	SLOTMESH_SOAK=1 go test -tags integration -count=1 -p 1 -timeout 30m ./internal/refnode/bussim ./internal/testing/mixedcluster
