@@ -30,7 +30,8 @@
 //
 // # How slots move
 //
-// Function libraries that the target lacks are copied first.
+// Function libraries that the target lacks are copied first. Masters with several databases move their keys with
+// MIGRATE, because an atomic migration of Valkey can put writes into the wrong database.
 //
 // Sizes and memory are checked before a slot opens, for up to 20,000 of its keys. Further keys and new keys can stop the
 // plan while the slot is open. The size of a key is an estimate from 200 elements, and a key that grows after its

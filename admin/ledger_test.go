@@ -31,18 +31,18 @@ const ledgerSlots = 12
 // must agree with the ledger, and in the end a restored backup too.
 func TestOperationsAgreeWithTheLedger(t *testing.T) {
 	t.Parallel()
-	seeds, databases := 1, 1
+	seeds := 1
 	if testbed.Soak() {
 		seeds = 30
 	}
-	config := []string{"appendonly yes", "appendfsync no", "cluster-allow-replica-migration no"}
-	version := realcluster.ServerVersion(t)
+	hasDatabases := realcluster.ServerVersion(t).AtLeast(realcluster.Valkey(9, 0))
 	testseed.Run(t, seeds, func(t *testing.T, seed uint64) {
-		config := config
-		if databases = 1; version.AtLeast(realcluster.Valkey(9, 0)) && seed%4 != 0 { // with one database, slots move atomically
-			databases, config = 3, append(slices.Clip(config), "cluster-databases 3")
+		databases, config := 1, []string{"appendonly yes", "appendfsync no", "cluster-allow-replica-migration no"}
+		if hasDatabases && seed%4 != 0 { // with one database, slots move atomically
+			databases, config = 3, append(config, "cluster-databases 3")
 		}
 		b := shape{Masters: 3, Replicas: 1, Spares: 1, NodeTimeout: 3 * time.Second, Config: config}.Real(t)
+		require.Empty(t, b.Health().Findings, "a new cluster")
 		b.Options.Patience = 8 * time.Second // more than an election takes
 		s := story{bed: b, random: rand.New(rand.NewPCG(seed, 0)), ledger: b.StartLedger(testbed.KeysIn(ledgerSlots, 60), databases, seed)}
 		s.move(s.masterOf(b.Masters[1]), []slotmap.Range{{First: 0, Last: ledgerSlots / 2}})
@@ -145,22 +145,23 @@ func (s *story) run(name string, operation testbed.Operation, victims ...string)
 	} else {
 		s.runWithCrash(operation, pick(s.random, victims), victims[0])
 	}
-	s.awaitCalm()
+	s.awaitCalm("open-slot")
 	s.reattach()
 	s.ledger.SourceMayFailOver.Store(false)
 	s.ledger.Still(func() { s.ledger.RequireAt(s.bed) })
 }
 
-// reattach makes a former master a replica again. Redis leaves it a master without slots if its shard has got slots
-// while it was down.
+// reattach makes a former master a replica again. If the slots of its shard have changed while it was down, Redis can
+// leave it a master without slots, and a source keeps its open slots.
 func (s *story) reattach() {
 	counts := s.SlotCounts()
 	for _, n := range s.Health().Nodes {
 		if i := slices.Index(s.Options.Addrs, n.Addr); i >= 0 && n.MasterID == "" && counts[n.Addr] == 0 {
+			s.Apply(s.Admin.Fix(s.Context(), admin.FixOptions{}))
 			s.Apply(s.Admin.AddNode(s.Context(), n.Addr, s.Options.Addrs[(i+len(s.Masters))%len(s.Options.Addrs)]))
-			s.awaitCalm()
 		}
 	}
+	s.awaitCalm()
 }
 
 // runWithCrash kills a node before a random request. The node starts again at once, or after the operation has ended.
