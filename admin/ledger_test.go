@@ -145,19 +145,19 @@ func (s *story) run(name string, operation testbed.Operation, victims ...string)
 	} else {
 		s.runWithCrash(operation, pick(s.random, victims), victims[0])
 	}
-	s.awaitCalm("open-slot")
+	s.awaitCalm("open-slot", "stray-keys")
 	s.reattach()
 	s.ledger.SourceMayFailOver.Store(false)
 	s.ledger.Still(func() { s.ledger.RequireAt(s.bed) })
 }
 
-// reattach makes a former master a replica again. If the slots of its shard have changed while it was down, Redis can
-// leave it a master without slots, and a source keeps its open slots.
+// reattach makes a former master a replica again. If the slots of its shard have changed while it was down, it can
+// stay a master without slots, and keep open slots or outdated keys.
 func (s *story) reattach() {
 	counts := s.SlotCounts()
 	for _, n := range s.Health().Nodes {
 		if i := slices.Index(s.Options.Addrs, n.Addr); i >= 0 && n.MasterID == "" && counts[n.Addr] == 0 {
-			s.Apply(s.Admin.Fix(s.Context(), admin.FixOptions{}))
+			s.Apply(s.Admin.Fix(s.Context(), admin.FixOptions{SetAsideStrays: true}))
 			s.Apply(s.Admin.AddNode(s.Context(), n.Addr, s.Options.Addrs[(i+len(s.Masters))%len(s.Options.Addrs)]))
 		}
 	}

@@ -85,6 +85,9 @@ func (p Peer) Try(ctx context.Context, cmds ...Cmd) ([]Reply, error) {
 	if err != nil || !p.pool.keep(p.endpoint, c) {
 		c.Close()
 	}
+	if err != nil && ctx.Err() == nil { // the node may have restarted, which also breaks the connections to its other databases
+		p.pool.closeIdle(func(e endpoint, _ *Conn) bool { return e.addr == p.addr })
+	}
 	for i := range replies {
 		replies[i].Err = p.describe(cmds[i], replies[i].Err)
 	}

@@ -54,10 +54,14 @@ func (p *Pool) Close() {
 
 // Trim closes the connections that were not used for a while, such as those to nodes that have left.
 func (p *Pool) Trim() {
+	p.closeIdle(func(_ endpoint, c *Conn) bool { return time.Since(c.idleSince) > maxIdle })
+}
+
+func (p *Pool) closeIdle(selects func(endpoint, *Conn) bool) {
 	var old []*Conn
 	p.mu.Lock()
 	for e, c := range p.idle {
-		if time.Since(c.idleSince) > maxIdle {
+		if selects(e, c) {
 			old = append(old, c)
 			delete(p.idle, e)
 		}

@@ -114,6 +114,7 @@ func formerOwner(c *survey.Cluster, slot uint16) *survey.Node {
 func Settle(ctx context.Context, s *survey.Surveyor, planned map[uint16]survey.Shard, giveUp []slotmap.Range) error {
 	var seen string
 	var since time.Time
+	var adopted bool
 	fewest := len(planned)
 	return member.UntilKnown(ctx, s, func(c *survey.Cluster) error {
 		problem := cmp.Or(c.Covered(), c.Agreed())
@@ -139,7 +140,14 @@ func Settle(ctx context.Context, s *survey.Surveyor, planned map[uint16]survey.S
 		if len(adoptions) == 0 {
 			return problem
 		}
-		return cmp.Or(adopt(ctx, c, adoptions, planned), problem)
+		if err := adopt(ctx, c, adoptions, planned); err != nil {
+			return err
+		}
+		if !adopted { // the next survey shows the result, however long this attempt has taken
+			adopted = true
+			return retry.ErrProgress
+		}
+		return problem
 	})
 }
 
