@@ -195,7 +195,7 @@ func (s *story) runWithCrash(operation testbed.Operation, victim, source string)
 	for attempt := 0; err != nil; attempt++ {
 		s.Log("repeat after: ", err)
 		require.Less(s, attempt, 8)
-		s.awaitCalm("open-slot", "stray-keys", "uncovered", "disagreement", "cluster-down")
+		s.awaitCalm("open-slot", "stray-keys", "uncovered", "disagreement", "cluster-down", "not-joined")
 		if strings.Contains(err.Error(), "run Fix") {
 			s.Log("fix: ", s.Try(s.Admin.Fix(s.Context(), admin.FixOptions{MoveOptions: admin.MoveOptions{SetAsideConflicts: true}})))
 		}
