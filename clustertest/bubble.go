@@ -1,11 +1,17 @@
 package clustertest
 
 import (
+	"fmt"
+	"net"
+	"os"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/slotmesh/slotmesh/internal/refnode/transport"
 )
 
 // This file lets go-redis and rueidis, which were not written for virtual time, run in a testing/synctest bubble.
@@ -40,9 +46,37 @@ func (c *Cluster) enterBubble() (leave func()) {
 	return func() {
 		if c.otherClient.Load() && currentBubble() == bubble {
 			time.Sleep(sleepersEnd)
+			c.warnOfOpenClient(c.tb)
 			dropPooledTimers()
 		}
 		watchedBubbles.Delete(c)
+	}
+}
+
+// noteDial remembers whether another client has called Dial. If the dial has failed, conn is nil.
+func (c *Cluster) noteDial(conn net.Conn) {
+	if !c.cfg.InMemory {
+		return
+	}
+	client := callingClient()
+	if client != "" {
+		c.otherClient.Store(true)
+	}
+	if client == goRedis && conn != nil {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.goRedisConns = append(slices.DeleteFunc(c.goRedisConns, transport.Closed), conn)
+	}
+}
+
+// warnOfOpenClient explains the crash that follows if a test has not closed a cluster client of go-redis: the garbage
+// collector then closes a channel of the bubble. It bypasses the log of the test, which that crash would swallow.
+func (c *Cluster) warnOfOpenClient(tb testing.TB) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.goRedisConns = slices.DeleteFunc(c.goRedisConns, transport.Closed); len(c.goRedisConns) > 0 && !c.cfg.Standalone {
+		fmt.Fprintf(os.Stderr, "clustertest: %s has not closed a client of go-redis. Close it with t.Cleanup: an open ClusterClient "+
+			"ends the process with \"close of synctest channel from outside bubble\"\n", tb.Name())
 	}
 }
 

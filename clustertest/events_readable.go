@@ -24,7 +24,7 @@ func (c *Cluster) readableEvents() string {
 // its first master.
 func (m *member) name() string {
 	cfg, founders := m.cluster.cfg, len(m.cluster.founders())
-	switch shard := m.index % cfg.Masters; {
+	switch shard := m.shard(); {
 	case m.isSentinel():
 		return fmt.Sprint("Sentinel ", m.index-cfg.servers()+1)
 	case m.index >= founders:
@@ -74,8 +74,8 @@ func (n *narrator) tell(event string) string {
 	}
 	text := n.rename(event)
 	if match := promotionEvent.FindStringSubmatch(event); match != nil {
-		if m, err := n.cluster.member(match[1]); err == nil && n.isFounder(m) {
-			n.masters[m.index%len(n.masters)] = m
+		if m, err := n.cluster.member(match[1]); err == nil && m.isFounder() {
+			n.masters[m.shard()] = m
 		}
 	}
 	return text
@@ -99,15 +99,13 @@ func (n *narrator) rename(text string) string {
 
 func (n *narrator) role(m *member) string {
 	switch {
-	case !n.isFounder(m):
+	case !m.isFounder():
 		return ""
-	case n.masters[m.index%len(n.masters)] == m:
+	case n.masters[m.shard()] == m:
 		return "master "
 	}
 	return "replica "
 }
-
-func (n *narrator) isFounder(m *member) bool { return m.index < len(n.cluster.founders()) }
 
 // printable shortens an argument or a reply for one line of a log, and quotes it if it has special characters.
 func printable(text string) string {

@@ -57,6 +57,7 @@ func (cfg *Config) checkImitation() error {
 		cfg.Masters = cmp.Or(cfg.Masters, 1)
 	}
 	cfg.Users, cfg.Parameters, cfg.Seed = maps.Clone(cfg.Users), maps.Clone(cfg.Parameters), cmp.Or(cfg.Seed, rand.Uint64())
+	cfg.Commands = maps.Clone(cfg.Commands)
 	_, err := parseVersion(cfg.Version)
 	return err
 }
@@ -88,8 +89,12 @@ func (cfg Config) personality(index int) refnode.Personality {
 			users[name] = append(users[name], strings.Fields(noAdminRules)...)
 		}
 	}
+	commands := map[string]refnode.CustomCommand{}
+	for name, c := range cfg.Commands {
+		commands[name] = refnode.CustomCommand(c)
+	}
 	seed := rand.NewPCG(cfg.Seed, uint64(index)).Uint64()
-	return refnode.Personality{Version: version, Users: users, ZeroPorts: cfg.Managed&PortZero != 0, Seed: seed}
+	return refnode.Personality{Version: version, Users: users, Commands: commands, ZeroPorts: cfg.Managed&PortZero != 0, Seed: seed}
 }
 
 // parameters returns the CONFIG parameters of a node: the given defaults, overridden by Config.Parameters.

@@ -53,6 +53,7 @@ func (m *member) start(ctx context.Context, dataOf *refnode.Node) error {
 		Personality:      m.cluster.cfg.personality(m.index),
 		OnTopologyChange: m.cluster.gossipLater,
 		SendMessage:      m.sendMessage,
+		ShardOf:          m.cluster.shardOf,
 		OnShutdown:       m.shutDown,
 	}
 	if m.cluster.cfg.Elect {
@@ -77,6 +78,19 @@ func (m *member) start(ctx context.Context, dataOf *refnode.Node) error {
 	m.node, m.stopped, m.instanceID = node, nil, node.InstanceID()
 	return nil
 }
+
+// shardOf returns a name for the shard in which the node at addr has started.
+func (c *Cluster) shardOf(addr string) string {
+	if m, err := c.member(addr); err == nil && m.isFounder() {
+		addr = c.members[m.shard()].addr
+	}
+	return fmt.Sprint(c.cfg.Seed, addr)
+}
+
+func (m *member) isFounder() bool { return m.index < len(m.cluster.founders()) }
+
+// shard returns the index of the master with which a founder has started.
+func (m *member) shard() int { return m.index % m.cluster.cfg.Masters }
 
 // stop stops the node and reports whether it was up. If another call of stop is in
 // progress, this call waits for it.

@@ -1,6 +1,7 @@
 package refnode
 
 import (
+	"crypto/sha1"
 	"errors"
 	"fmt"
 	"strconv"
@@ -18,6 +19,7 @@ var clusterHandlers = map[string]handler{
 	"cluster|nodes":                 func(r *request) { r.verbatim(r.currentView().NodesText(r.node.now().UnixMilli())) },
 	"cluster|info":                  (*request).clusterInfo,
 	"cluster|myid":                  func(r *request) { r.bulk(r.node.view.Myself().ID) },
+	"cluster|myshardid":             (*request).myShardID,
 	"cluster|keyslot":               func(r *request) { r.int(int64(hashtag.SlotBytes(r.args[2]))) },
 	"cluster|countkeysinslot":       (*request).countKeysInSlot,
 	"cluster|getkeysinslot":         (*request).getKeysInSlot,
@@ -37,6 +39,19 @@ var clusterHandlers = map[string]handler{
 func (r *request) currentView() *view.View {
 	r.node.view.Myself().Offset = r.node.offset
 	return r.node.view
+}
+
+// myShardID replies with a hash of the name of the shard, because the bus of Redis 7.0 carries no shard IDs.
+func (r *request) myShardID() {
+	master := r.node.view.Myself()
+	if other, ok := r.node.view.Node(master.MasterID); ok {
+		master = other
+	}
+	name := master.ID
+	if r.node.cfg.ShardOf != nil {
+		name = r.node.cfg.ShardOf(clientAddr(master))
+	}
+	r.bulk(fmt.Sprintf("%x", sha1.Sum([]byte(name))))
 }
 
 func (r *request) countKeysInSlot() {

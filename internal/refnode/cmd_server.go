@@ -15,6 +15,7 @@ var serverHandlers = map[string]handler{
 	"config|rewrite":   (*request).ok, // there is no configuration file, so settings are lost when the node is closed
 	"config|help":      func(r *request) { r.help(configHelp) },
 	"role":             (*request).role,
+	"waitaof":          (*request).waitForAOF,
 	"wait":             (*request).waitReplicas,
 	"time":             (*request).time,
 	"lastsave":         func(r *request) { r.int(r.node.started.Unix()) },

@@ -19,17 +19,55 @@ func (r *request) waitReplicas() {
 		r.fail("ERR value is not an integer or out of range")
 		return
 	}
-	ms, ok := r.milliseconds(2)
-	if !ok {
+	if ms, ok := r.milliseconds(2); ok {
+		offset := r.node.lastWriteOffset()
+		r.awaitReplicas(wanted, ms, func() int { return r.node.replicasAt(offset) }, (*request).int)
+	}
+}
+
+// waitForAOF runs the command WAITAOF. A node has no disk. With the parameter appendonly, it takes each write as saved
+// at once, and assumes the same of its replicas.
+func (r *request) waitForAOF() {
+	local, isNumber := decimal.Parse(r.args[1])
+	wanted, isCount := decimal.Parse(r.args[2])
+	switch {
+	case !isNumber:
+		r.fail("ERR value is not an integer or out of range")
+		return
+	case local < 0 || local > 1:
+		r.fail("ERR value is out of range, value must between 0 and 1")
+		return
+	case !isCount || wanted < 0:
+		r.fail("ERR value is out of range, must be positive")
 		return
 	}
-	offset := r.node.lastWriteOffset()
+	n := r.node
+	saves, offset := n.parameter("appendonly") == "yes", n.lastWriteOffset()
+	reply := func(r *request, count int64) {
+		r.array(2)
+		r.ints(map[bool]int64{true: 1}[saves], count)
+	}
+	switch ms, ok := r.milliseconds(3); {
+	case !ok:
+	case n.isReplica():
+		r.fail("ERR WAITAOF cannot be used with replica instances. Please also note that writes to replicas are just local and are not propagated.")
+	case saves:
+		r.awaitReplicas(wanted, ms, func() int { return n.replicasAt(offset) }, reply)
+	case local == 1:
+		r.fail("ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.")
+	default:
+		r.awaitReplicas(wanted, ms, func() int { return 0 }, reply)
+	}
+}
+
+// awaitReplicas blocks the client until `count` returns the wanted number of replicas, or until the timeout.
+func (r *request) awaitReplicas(wanted, ms int64, count func() int, reply func(r *request, count int64)) {
 	attempt := func(r *request) bool {
-		count := int64(r.node.replicasAt(offset))
-		if count < wanted && !r.mustNotBlock {
+		n := int64(count())
+		if n < wanted && !r.mustNotBlock {
 			return false
 		}
-		r.int(count)
+		reply(r, n)
 		return true
 	}
 	if !attempt(r) {

@@ -97,6 +97,10 @@ type Config struct {
 	// A node without OnShutdown refuses the SHUTDOWN command.
 	OnShutdown func(error)
 
+	// ShardOf, if not nil, returns a name for the shard of the master with the given address, which a failover does not
+	// change. It must not call methods of the node.
+	ShardOf func(master string) string
+
 	// WrapConn, if not nil, wraps each accepted connection.
 	WrapConn func(net.Conn) net.Conn
 }
@@ -109,6 +113,7 @@ type Node struct {
 	runID    string
 	started  time.Time
 	commands *command.Table
+	custom   map[string]CustomCommand // by the name of the Spec
 	dialect  dialect.Dialect
 
 	lock chan struct{} // locked while a command runs; it is a channel and not a mutex, so that a goroutine can stop waiting for it

@@ -18,6 +18,9 @@ type Personality struct {
 	// Users defines the users that exist from the start. It maps each user name to rules in the format of ACL SETUSER.
 	Users map[string][]string
 
+	// Commands adds or replaces commands, by name. A Sentinel ignores it.
+	Commands map[string]CustomCommand
+
 	// ZeroPorts makes CLUSTER SLOTS report the port 0.
 	ZeroPorts bool
 
@@ -55,6 +58,8 @@ func (n *Node) applyPersonality() error {
 	n.commands, n.dialect = command.For(p.Version), dialect.Nearest(p.Version)
 	if n.cfg.Sentinel != nil {
 		n.commands = command.ForSentinel(p.Version)
+	} else if err := n.addCustomCommands(); err != nil {
+		return err
 	}
 	n.scripts.Version, n.libraries.Version = p.Version, p.Version
 	n.users.UseCommands(n.commands)

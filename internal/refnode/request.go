@@ -266,6 +266,10 @@ func (r *request) dispatch() {
 		r.fail(fmt.Sprintf("OOM a node of clustertest holds at most %d MiB", r.node.settings.maxData>>20))
 		return
 	}
+	if c, ok := r.customCommand(); ok {
+		r.runCustom(c)
+		return
+	}
 	if run := r.node.handlerOf(r.spec.Name); run != nil {
 		run(r)
 		return

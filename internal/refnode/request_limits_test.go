@@ -97,11 +97,7 @@ func TestEveryCommandRunsOrHasAReason(t *testing.T) {
 				missing = append(missing, spec.Name)
 			}
 		}
-		var newer []string
-		if v.Has(dialect.ClientInfo) {
-			newer = []string{"waitaof", "cluster|myshardid"}
-		}
-		require.ElementsMatch(t, append(newer, want...), missing, v)
+		require.ElementsMatch(t, want, missing, v)
 	}
 }
 

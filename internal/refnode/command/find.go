@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+
+	"github.com/slotmesh/slotmesh/internal/shared/dialect"
 )
 
 // Find returns the command or subcommand of a request, and checks the number of arguments. If the number is wrong,
@@ -45,6 +47,9 @@ func (t *Table) unknown(args [][]byte) error {
 	if t.lookup(args[:1]) != nil {
 		container := strings.ToUpper(string(args[0]))
 		return requestErrorf("unknown subcommand '%s'. Try %s HELP.", truncate(args[1], maxShown), container)
+	}
+	if len(args) == 1 && t.version.Has(dialect.ShortUnknown) && !ofModule.Match(args[0]) {
+		return requestErrorf("unknown command '%s'", truncate(args[0], maxShown))
 	}
 	var list []byte
 	for _, arg := range args[1:] {

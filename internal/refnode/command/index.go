@@ -16,6 +16,7 @@ var mayReplicate = []string{"eval", "evalsha", "fcall", "pfcount", "publish", "s
 
 // A Table has the commands of one version of the server.
 type Table struct {
+	version     dialect.Version
 	specs       []Spec
 	commands    map[string]*Spec
 	subcommands map[string]*Spec // by full name, such as "cluster|slots"
@@ -29,7 +30,7 @@ var tables sync.Map
 func For(v dialect.Version) *Table {
 	t, ok := tables.Load(v)
 	if !ok {
-		t, _ = tables.LoadOrStore(v, newTable(specsOf(v)))
+		t, _ = tables.LoadOrStore(v, newTable(v, specsOf(v)))
 	}
 	return t.(*Table)
 }
@@ -38,8 +39,8 @@ func For(v dialect.Version) *Table {
 var Default = sync.OnceValue(func() *Table { return For(dialect.Imitated()[0]) })
 
 // newTable builds a Table from specs, and fills in the properties that the COMMAND reply does not include.
-func newTable(specs []Spec) *Table {
-	t := &Table{specs: specs, commands: map[string]*Spec{}, subcommands: map[string]*Spec{}}
+func newTable(v dialect.Version, specs []Spec) *Table {
+	t := &Table{version: v, specs: specs, commands: map[string]*Spec{}, subcommands: map[string]*Spec{}}
 	for i := range specs {
 		s := &specs[i]
 		s.keyFinder = keyFinderOf(s)

@@ -65,6 +65,6 @@ func TestMaxNameFitsEveryCommand(t *testing.T) {
 func BenchmarkIndex(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
-		newTable(slices.Clone(table))
+		newTable(Default().version, slices.Clone(table))
 	}
 }

@@ -101,11 +101,11 @@ func (s *Spec) countedKeys(args [][]byte, dst []Key) []Key {
 	sources := &s.KeySpecs[len(s.KeySpecs)-1]
 	first := sources.Index + sources.FirstKey
 	n := leadingInt(args[sources.Index+sources.Count])
-	if n < 1 || n > len(args)-first {
+	if n < 1 || n > (len(args)-first+sources.Step-1)/sources.Step {
 		return dst
 	}
 	for i := range n {
-		dst = append(dst, Key{Arg: first + i, Write: sources.Flags.changes()})
+		dst = append(dst, Key{Arg: first + i*sources.Step, Write: sources.Flags.changes()})
 	}
 	if len(s.KeySpecs) > 1 {
 		dst = append(dst, Key{Arg: s.KeySpecs[0].Index, Write: true})

@@ -84,7 +84,7 @@ func (k *KeySpec) bounds(args [][]byte, begin int) (first, last int) {
 		if !ok {
 			return 0, 0
 		}
-		return begin + k.FirstKey, begin + k.FirstKey + n - 1
+		return begin + k.FirstKey, begin + k.FirstKey + (n-1)*k.Step
 	case k.Step == 0:
 		return 0, 0
 	case k.Last >= 0:

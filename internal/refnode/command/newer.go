@@ -14,10 +14,17 @@ var additions = []struct {
 	specs   []Spec
 }{
 	{dialect.ClientInfo, []Spec{clientCommand("setinfo", 4), clientCommand("no-touch", 3)}},
-	{dialect.ClientInfo, []Spec{
-		{Name: "waitaof", Arity: 4, Flags: NoScript, Categories: "slow connection"},
-		{Name: "cluster|myshardid", Arity: 2, Flags: Stale, Categories: "slow"},
+	{dialect.WaitForAOF, []Spec{
+		{Name: "waitaof", Arity: 4, Flags: NoScript, Categories: "slow connection", Tips: "request_policy:all_shards response_policy:agg_min"},
 	}},
+	{dialect.ShardIDs, []Spec{{Name: "cluster|myshardid", Arity: 2, Flags: Stale, Categories: "slow", Tips: "nondeterministic_output"}}},
+	{dialect.Conditions, []Spec{writer("delex", -2, "string", 0, RW|Delete), reader("digest", 2, "string")}},
+	{dialect.StreamDeletes, []Spec{writer("xackdel", -6, "stream", 0, RW|Update|Delete), writer("xdelex", -5, "stream", 0, RW|Delete)}},
+	{dialect.SetManyExpiring, []Spec{{
+		Name: "msetex", Arity: -4, Flags: Write | DenyOOM | MovableKeys, Categories: "write string slow",
+		Tips:     "request_policy:multi_shard response_policy:all_succeeded",
+		KeySpecs: []KeySpec{{Flags: OW | Update, Index: 1, Counted: true, FirstKey: 1, Step: 2}},
+	}}},
 	{dialect.ValkeyOptions, []Spec{clientCommand("capa", -3)}},
 	{dialect.RankWithScore, []Spec{reader("zrank", -3, "sortedset"), reader("zrevrank", -3, "sortedset")}},
 	{dialect.DeleteIfEqual, []Spec{writer("delifeq", 3, "string", 0, RW|Access|Delete)}},

@@ -29,5 +29,5 @@ func ForSentinel(v dialect.Version) *Table {
 		sentinel.Subcommands = withSpec(sentinel.Subcommands, sub)
 	}
 	specs := slices.DeleteFunc(specsOf(v), func(s Spec) bool { return !slices.Contains(sharedWithSentinel, s.Name) })
-	return newTable(withSpec(specs, sentinel))
+	return newTable(v, withSpec(specs, sentinel))
 }

@@ -15,7 +15,7 @@ type handler func(c *cmd) error
 var handlers = merge(
 	keyCommands, expiryCommands, stringCommands, substringCommands, counterCommands, bitCommands, listCommands, elementCommands,
 	mpopCommands, hashCommands, setCommands, scanCommands, zsetCommands, zrangeCommands, zpopCommands, zcombineCommands,
-	fieldExpiryCommands, fieldCommands,
+	fieldExpiryCommands, fieldCommands, conditionCommands, streamDeleteCommands,
 	hyperLogLogCommands, geoCommands, geosearchCommands, streamCommands, groupCommands, pendingCommands, streamInfoCommands,
 )
 

@@ -36,7 +36,8 @@ func (c *cmd) describeStream() error {
 // describeCounters begins the reply to XINFO STREAM. `more` is the number of additional map fields that the
 // caller will append.
 func (c *cmd) describeCounters(s *stream.Stream, more int) {
-	c.pairs(7 + more)
+	idempotent := c.has(dialect.MoreStreamInfo)
+	c.pairs(choose(idempotent, 13, 7) + more)
 	_ = c.label("length").number(s.Length)
 	_ = c.label("radix-tree-keys").count(len(s.Blocks))
 	_ = c.label("radix-tree-nodes").count(s.RadixNodes())
@@ -44,6 +45,12 @@ func (c *cmd) describeCounters(s *stream.Stream, more int) {
 	c.label("max-deleted-entry-id").id(s.MaxDeletedID)
 	_ = c.label("entries-added").number(s.Added)
 	c.label("recorded-first-entry-id").id(s.FirstID())
+	if idempotent { // XADD IDMP is missing, so these are the defaults
+		_, _ = c.label("idmp-duration").count(100), c.label("idmp-maxsize").count(100)
+		for _, counter := range []string{"pids-tracked", "iids-tracked", "iids-added", "iids-duplicates"} {
+			_ = c.label(counter).count(0)
+		}
+	}
 }
 
 func (c *cmd) describeBriefly(s *stream.Stream) error {
@@ -62,10 +69,13 @@ func (c *cmd) describeFully(s *stream.Stream, count int64) error {
 	c.describeCounters(s, 2)
 	_ = replyEach(c.label("entries"), s.Range(stream.ID{}, stream.MaxID, count), c.replyEntry)
 	return replyEach(c.label("groups"), s.Groups, func(g *stream.Group) {
-		c.pairs(7)
+		c.pairs(choose(c.has(dialect.MoreStreamInfo), 8, 7))
 		_ = c.label("name").bulk(g.Name)
 		c.describePosition(s, g)
 		_ = c.label("pel-count").count(len(g.Pending))
+		if c.has(dialect.MoreStreamInfo) {
+			_ = c.label("nacked-count").count(0) // XNACK is missing
+		}
 		_ = replyEach(c.label("pending"), firstOf(g.Pending, count), func(p stream.Pending) { c.replyPending(p, p.DeliveredAt) })
 		_ = replyEach(c.label("consumers"), g.Consumers, func(reader stream.Consumer) { c.describeConsumerFully(g, reader, count) })
 	})

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"math"
 	"slices"
 
 	"github.com/slotmesh/slotmesh/internal/shared/dialect"
@@ -18,9 +19,7 @@ var stringCommands = map[string]handler{
 	"getdel": (*cmd).getdel,
 	"getex":  (*cmd).getex,
 	"mget":   (*cmd).mget,
-	"delifeq": on(func(c *cmd, s *str) error {
-		return c.bool(s != nil && string(s.bytes) == c.args[2] && c.del(c.args[1]))
-	}),
+	"msetex": (*cmd).msetex,
 }
 
 func (c *cmd) getString() error {
@@ -31,12 +30,12 @@ func (c *cmd) getString() error {
 	return c.bulkOrNull(text, found)
 }
 
-// setOptions are the options of SET or GETEX.
+// setOptions are the options of SET, MSETEX or GETEX.
 type setOptions struct {
-	words  map[string]bool // the options in lower case
-	equal  string          // the value of IFEQ
-	expiry expiry
-	at     int // index of the expiry time in the arguments, or 0 if there is none
+	words     map[string]bool // the options in lower case
+	condition condition       // its word is "" if there is none
+	expiry    expiry
+	at        int // index of the expiry time in the arguments, or 0 if there is none
 }
 
 // expiryWords are the options that set an expiry time.
@@ -48,9 +47,8 @@ var expiryWords = map[string]expiry{
 // conflicts maps each option to the options that cannot be combined with it, such as NX to XX. An expiry option such
 // as EX does not conflict with itself, because Redis allows it to appear twice.
 var conflicts = map[string][]string{
-	"nx":      {"xx", "ifeq"},
-	"xx":      {"nx", "ifeq"},
-	"ifeq":    {"nx", "xx", "ifeq"},
+	"nx":      {"xx"},
+	"xx":      {"nx"},
 	"get":     {},
 	"keepttl": {"persist", "ex", "exat", "px", "pxat"},
 	"persist": {"keepttl", "ex", "exat", "px", "pxat"},
@@ -67,14 +65,15 @@ func (c *cmd) setOptions(i int, allowed ...string) (*setOptions, error) {
 	for ; i < len(c.args); i++ {
 		word := lower(c.args[i])
 		expiry, expires := expiryWords[word]
-		compares := word == "ifeq" && c.name == "set" && c.argsAfter(i) > 0 && c.has(dialect.ValkeyOptions)
-		if !expires && !compares && !slices.Contains(allowed, word) || expires && c.argsAfter(i) == 0 || s.conflictsWith(word) {
+		compares := c.name == "set" && c.argsAfter(i) > 0 && c.isCondition(word)
+		known := compares || expires && c.argsAfter(i) > 0 || slices.Contains(allowed, word)
+		if !known || s.conflictsWith(word) || c.conflictsWithCondition(s, word) {
 			return nil, errSyntax
 		}
 		s.words[word] = true
 		if compares {
 			i++
-			s.equal = c.args[i]
+			s.condition = condition{word, c.args[i]}
 		}
 		if expires {
 			i++
@@ -91,6 +90,16 @@ func (s *setOptions) conflictsWith(word string) bool {
 		}
 	}
 	return false
+}
+
+// conflictsWithCondition reports whether the next option cannot follow the earlier ones, because of a condition. Redis
+// is more lenient than Valkey: it accepts the same condition again, and NX or XX after a condition.
+func (c *cmd) conflictsWithCondition(s *setOptions, word string) bool {
+	earlier, lenient := s.condition.word, c.has(dialect.Conditions)
+	if c.isCondition(word) {
+		return s.words["nx"] || s.words["xx"] || earlier != "" && (earlier != word || !lenient)
+	}
+	return (word == "nx" || word == "xx") && earlier != "" && !lenient
 }
 
 // newExpiry returns the new expiry time, or 0 if no option sets one.
@@ -134,13 +143,20 @@ func (c *cmd) setWithOptions() error {
 	}
 	key := c.args[1]
 	old, found, err := c.str(key)
-	if err != nil && (s.words["get"] || s.words["ifeq"]) {
+	skips := s.words[choose(c.exists(key), "nx", "xx")]
+	compares := !skips && s.condition.word != ""
+	if err != nil && (s.words["get"] || compares) {
 		return err
 	}
-	skips := s.words[choose(c.exists(key), "nx", "xx")] || s.words["ifeq"] && (!found || string(old) != s.equal)
-	if kept := c.deadline(key); !skips {
-		c.put(key, c.args[2], at)
-		c.entries[key].deadline = choose(s.words["keepttl"], kept, at)
+	if compares {
+		holds, err := s.condition.holds(old, found)
+		if err != nil && !s.words["get"] {
+			return err
+		}
+		skips = !holds
+	}
+	if !skips {
+		c.putWithOptions(key, c.args[2], at, s)
 	}
 	if s.words["get"] {
 		return c.bulkOrNull(old, found)
@@ -191,6 +207,45 @@ func (c *cmd) mset(onlyNew bool) error {
 		return c.count(1)
 	}
 	return c.ok()
+}
+
+func (c *cmd) msetex() error {
+	errCount, errPairs := replyError("ERR invalid numkeys value"), replyError("ERR wrong number of key-value pairs")
+	if c.has(dialect.ValkeyOptions) {
+		errCount, errPairs = errCount+" or out of range", errSyntax
+	}
+	n, err := c.intFrom(1, 1, errCount)
+	switch {
+	case err != nil || n > math.MaxInt32:
+		return errCount
+	case 2*n > int64(c.argsAfter(1)):
+		return errPairs
+	}
+	pairs := slices.Collect(slices.Chunk(c.args[2:][:2*n], 2))
+	s, err := c.setOptions(2+2*len(pairs), "nx", "xx", "keepttl")
+	if err != nil {
+		return err
+	}
+	at, err := c.newExpiry(s)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(pairs, func(pair []string) bool { return s.words[choose(c.exists(pair[0]), "nx", "xx")] }) {
+		return c.count(0)
+	}
+	for _, pair := range pairs {
+		c.putWithOptions(pair[0], pair[1], at, s)
+	}
+	return c.count(1)
+}
+
+// putWithOptions is put, but honours KEEPTTL.
+func (c *cmd) putWithOptions(key, text string, deadline int64, s *setOptions) {
+	kept := c.deadline(key)
+	c.put(key, text, deadline)
+	if s.words["keepttl"] {
+		c.entries[key].deadline = kept
+	}
 }
 
 func (c *cmd) getset() error {

@@ -19,3 +19,14 @@ func PeerClosed(conn net.Conn) bool {
 	}
 	return false
 }
+
+// Closed reports whether this end of a connection in memory was closed. For any other connection it returns false.
+func Closed(conn net.Conn) bool {
+	switch c := conn.(type) {
+	case *memoryConn:
+		return c.closed.Load()
+	case interface{ NetConn() net.Conn }:
+		return Closed(c.NetConn())
+	}
+	return false
+}

@@ -3,7 +3,7 @@ package dialect
 // Imitated returns the versions that embedded nodes can imitate. The first one is the default.
 func Imitated() []Version {
 	return []Version{
-		{KindRedis, 7, 0, 15}, {KindRedis, 7, 2, 11}, {KindRedis, 7, 4, 7}, {KindRedis, 8, 0, 2},
+		{KindRedis, 7, 0, 15}, {KindRedis, 7, 2, 11}, {KindRedis, 7, 4, 7}, {KindRedis, 8, 0, 2}, {KindRedis, 8, 8, 0},
 		{KindValkey, 8, 1, 1}, {KindValkey, 9, 1, 2},
 	}
 }
@@ -22,22 +22,28 @@ var (
 	since74      = Feature{Redis(7, 4), Valkey(8, 1)}
 	sinceRedis74 = Feature{Redis(7, 4)}
 	sinceRedis8  = Feature{Redis(8, 0)}
+	sinceRedis88 = Feature{Redis(8, 8)}
 	sinceValkey8 = Feature{Valkey(8, 1)}
 	sinceValkey9 = Feature{Valkey(9, 1)}
 )
 
 // These features add commands or options.
 var (
-	ClientInfo    = since72                            // CLIENT SETINFO and NO-TOUCH
-	RankWithScore = since72                            // ZRANK WITHSCORE
-	ScanNoValues  = since74                            // HSCAN NOVALUES
-	SortPatterns  = since74                            // the options BY and GET of SORT, if their patterns refer to keys in the same slot
-	ReadLastEntry = since74                            // XREAD accepts "+" as the ID of the last entry
-	FieldExpiry   = Feature{Redis(7, 4), Valkey(9, 1)} // HEXPIRE and related commands
-	FieldCommands = Feature{Redis(8, 0), Valkey(9, 1)} // HGETEX, HSETEX and HGETDEL
-	ValkeyOptions = sinceValkey8                       // SET IFEQ, ZSCAN NOSCORES, BITCOUNT without an end, CLIENT CAPA
-	ServerAPI     = sinceValkey8                       // scripts may write server.call for redis.call
-	DeleteIfEqual = sinceValkey9                       // DELIFEQ
+	ClientInfo      = since72                            // CLIENT SETINFO and NO-TOUCH
+	RankWithScore   = since72                            // ZRANK WITHSCORE
+	ScanNoValues    = since74                            // HSCAN NOVALUES
+	SortPatterns    = since74                            // the options BY and GET of SORT, if their patterns refer to keys in the same slot
+	ReadLastEntry   = since74                            // XREAD accepts "+" as the ID of the last entry
+	FieldExpiry     = Feature{Redis(7, 4), Valkey(9, 1)} // HEXPIRE and related commands
+	FieldCommands   = Feature{Redis(8, 0), Valkey(9, 1)} // HGETEX, HSETEX and HGETDEL
+	ValkeyOptions   = sinceValkey8                       // SET IFEQ, ZSCAN NOSCORES, BITCOUNT without an end, CLIENT CAPA
+	ServerAPI       = sinceValkey8                       // scripts may write server.call for redis.call
+	DeleteIfEqual   = sinceValkey9                       // DELIFEQ
+	WaitForAOF      = since72                            // WAITAOF
+	ShardIDs        = since72                            // CLUSTER MYSHARDID
+	Conditions      = sinceRedis88                       // DELEX, DIGEST, and SET with IFEQ, IFNE, IFDEQ and IFDNE
+	StreamDeletes   = sinceRedis88                       // XDELEX and XACKDEL
+	SetManyExpiring = Feature{Redis(8, 8), Valkey(9, 1)} // MSETEX
 )
 
 // These features change replies.
@@ -57,5 +63,7 @@ var (
 	TrimmedLag       = Feature{Redis(7, 2)} // the lag of a group does not count trimmed entries
 	ShortCoordinates = sinceRedis8          // geo coordinates are printed with as few digits as possible
 	PastTimeExpires  = sinceValkey8         // an expiry time in the past causes the event "expired" instead of "del"
+	MoreStreamInfo   = sinceRedis88         // XINFO STREAM has fields on idempotent producers and on XNACK
+	ShortUnknown     = sinceRedis88         // the error for an unknown command without arguments does not mention them
 	NamedMember      = sinceValkey9         // if a geo search is centred on a missing member, the error names that member
 )

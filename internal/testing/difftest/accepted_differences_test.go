@@ -117,6 +117,20 @@ var acceptedInNewerVersions = acceptedDifferenceList{
 		reason: "some versions have a different error for the ID +",
 	},
 	{
+		name: "an odd number of streams and IDs",
+		match: func(_ command, a, b string) bool {
+			return strings.Contains(a, "Unbalanced") && strings.Contains(b, "CROSSSLOT")
+		},
+		reason: "Redis 8.8 checks the slots first",
+	},
+	{
+		name: "faults of Valkey 9.1.0",
+		match: func(c command, a, b string) bool {
+			return c.is("MSETEX") && strings.Contains(a, "CROSSSLOT") || c.is("XREAD") && slices.Contains(c.args, "+") && (b == "*-1" || b == `_""`)
+		},
+		reason: "its MSETEX accepts keys in several slots, and its XREAD finds no last entry in some streams",
+	},
+	{
 		name: "the digits of scores in ZSCAN",
 		match: func(c command, a, b string) bool {
 			return c.is("ZSCAN") && strings.Count(a, "$") == strings.Count(b, "$")
@@ -126,9 +140,9 @@ var acceptedInNewerVersions = acceptedDifferenceList{
 	{
 		name: "unusual numbers",
 		match: func(c command, _, b string) bool {
-			return c.is("LSET") && strings.Contains(c.String(), "922337203685477580") ||
+			return (c.is("LSET") || c.is("LREM")) && strings.Contains(c.String(), "922337203685477580") ||
 				c.is("GETEX") && b[0] == '-' || strings.Contains(b, "scores can't be converted")
 		},
-		reason: "LSET cuts its index to 32 bits; Valkey 9 checks the time of GETEX before the key, and cannot sort an empty string",
+		reason: "LSET cuts its index to 32 bits, and LREM refuses the lowest count; Valkey 9 checks the time of GETEX before the key, and cannot sort an empty string",
 	},
 }

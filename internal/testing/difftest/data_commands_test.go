@@ -201,7 +201,9 @@ func (t acceptedDifferenceList) firstDifference(commands []command, real, embedd
 // the test if they cannot imitate that server.
 func imitatedVersion(t *testing.T) string {
 	v := realcluster.ServerVersion(t)
-	if !slices.Contains(dialect.Imitated(), v) || runtime.GOARCH != "amd64" { // other processors round floats differently
+	// The default version is compared strictly, so its patch must match too.
+	imitates := func(i dialect.Version) bool { return i == v || i != dialect.Imitated()[0] && i.Name() == v.Name() }
+	if !slices.ContainsFunc(dialect.Imitated(), imitates) || runtime.GOARCH != "amd64" { // other processors round floats differently
 		t.Skipf("embedded nodes imitate %v on amd64, and the server is %v on %s", dialect.Imitated(), v, runtime.GOARCH)
 	}
 	return v.Name()
