@@ -3,10 +3,12 @@
 // links, move slots and make single requests fail.
 //
 //   - Start a cluster and connect to it: [Start], and [Cluster.Client] or [Cluster.ClientLikeGoRedis].
+//   - Let many schedules of faults find the bugs of a service: [Simulate].
 //   - Fail a master over: [Cluster.ReplaceMaster], or step by step with [Cluster.Kill] and [Cluster.Promote].
 //   - Move a slot: [Cluster.Migrate].
 //   - Make a request fail or wait: [Cluster.Fault] and [Cluster.Hold].
 //   - Run a server without cluster mode: [Config.Standalone] and [Config.Sentinels].
+//   - Add or replace a command: [Config.Commands].
 //   - Choose the version, TLS, ACL users or virtual time: [Config].
 //
 // For example:
@@ -45,7 +47,7 @@
 //
 // Each method returns once clients can see its effect. With Config.Elect, call [Cluster.WaitReady] after Restart, Resume,
 // Heal and CatchUp. [Cluster.Commands] lists the requests that a node received, and [Cluster.Events] lists what happened
-// to the cluster. With [Start], the events are logged if the test fails.
+// to the cluster. With [Start], the main events are logged if the test fails.
 //
 // # Limits
 //

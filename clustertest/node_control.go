@@ -102,6 +102,8 @@ func (c *Cluster) Resume(addr string) error {
 
 // Latency simulates a round-trip time of d by delaying the replies of the node at addr. The delay applies to
 // requests that arrive after this call. A pipeline is delayed once, not once per request. To end the delay, pass 0.
+//
+// With [Config.InMemory], the reply to CLIENT MAINT_NOTIFICATIONS is not delayed, because go-redis would stop virtual time.
 func (c *Cluster) Latency(addr string, d time.Duration) error {
 	_, node, err := c.running(addr)
 	if err != nil {

@@ -32,7 +32,7 @@ const (
 	failureLine
 )
 
-const noReply = "not run, or still waiting"
+const noReply = "no reply"
 
 var (
 	// mainEvent matches the events that the text of a fault does not tell already.

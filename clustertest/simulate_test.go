@@ -143,6 +143,9 @@ func TestSimulationExplainsAWrongTest(t *testing.T) {
 		"noGo":    {plain, func(t *clustertest.Sim) { t.Client().Incr(t.Context(), "n") }, "", `no command was sent between Sim.Go and Sim.Settle`},
 		"endless": {plain, func(t *clustertest.Sim) { t.Go(func() { <-t.Context().Done() }); t.Settle() }, "",
 			`(?s)has not ended after 2h0m0s of virtual time.*simulate_test.go`},
+		"open": {clustertest.SimOptions{}, func(t *clustertest.Sim) {
+			redis.NewClusterClient(&redis.ClusterOptions{Addrs: t.Addrs(), Dialer: t.Dialer}).Incr(t.Context(), "n")
+		}, "", `has not closed a client of go-redis`},
 		"runs":    {clustertest.SimOptions{Runs: -1}, func(*clustertest.Sim) {}, "", `Runs is -1`},
 		"version": {clustertest.SimOptions{Cluster: clustertest.Config{Version: "1"}}, func(*clustertest.Sim) {}, "", `Version is "1"`},
 		"seed":    {plain, func(*clustertest.Sim) {}, "SLOTMESH_SEED=x", `set it to a number or to random`},

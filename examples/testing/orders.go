@@ -1,4 +1,5 @@
-// Package orders shows how a service tests its own behaviour in a failover. Read orders_test.go, and run it:
+// Package orders shows how a service tests its own behaviour in a failover. orders_test.go stages one, and
+// limiter_test.go lets Simulate choose the faults. Run them:
 //
 //	go test ./examples/testing
 package orders

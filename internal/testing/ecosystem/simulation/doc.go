@@ -1,3 +1,3 @@
 // Package simulation tests clustertest.Simulate with small services that have a classic bug each. Simulate must find
-// each bug, and must pass each fix, with slotmesh, go-redis and rueidis.
+// each bug, and must pass each fix, with slotmesh, go-redis and rueidis. The Loader of slotmesh must pass too.
 package simulation

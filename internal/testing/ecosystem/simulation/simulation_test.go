@@ -24,6 +24,14 @@ func TestMain(m *testing.M) {
 
 var soak = os.Getenv("SLOTMESH_SOAK") == "1"
 
+// fixRuns returns the number of schedules that a correct service must pass.
+func fixRuns() int {
+	if soak {
+		return 1000
+	}
+	return 8
+}
+
 // simulate runs one service, and logs how often it was run.
 func simulate(t *testing.T, opts clustertest.SimOptions, service, clientName string, fixed bool) {
 	opts.LoseWrites = service == "lock"
@@ -46,10 +54,7 @@ func eachServiceAndClient(t *testing.T, test func(t *testing.T, service, client 
 
 func TestFixesPass(t *testing.T) {
 	for name, cfg := range map[string]clustertest.Config{"cluster": {}, "plain": {Standalone: true}, "sentinel": {Sentinels: 3}} {
-		opts := clustertest.SimOptions{Cluster: cfg, Runs: 8}
-		if soak {
-			opts.Runs = 1000
-		}
+		opts := clustertest.SimOptions{Cluster: cfg, Runs: fixRuns()}
 		t.Run(name, func(t *testing.T) {
 			eachServiceAndClient(t, func(t *testing.T, service, client string) { simulate(t, opts, service, client, true) })
 		})
