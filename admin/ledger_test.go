@@ -168,11 +168,11 @@ func (s *story) reattach() {
 func (s *story) runWithCrash(operation testbed.Operation, victim, source string) {
 	left, atOnce := s.random.IntN(6<<s.random.IntN(5)), s.random.IntN(3) == 0
 	var mu sync.Mutex
-	var begun, dead bool
+	var begun, dead, warned bool
 	a := s.Watched(func(request []byte) {
 		mu.Lock()
 		defer mu.Unlock()
-		if begun = begun || testbed.Changes(request); !begun {
+		if begun = begun || testbed.Changes(request); !begun || warned {
 			return
 		}
 		if left--; left == -1 {
@@ -186,7 +186,11 @@ func (s *story) runWithCrash(operation testbed.Operation, victim, source string)
 			}
 		}
 	})
-	err := s.Try(operation(s.Context(), a))
+	plan, err := operation(s.Context(), a)
+	mu.Lock()
+	warned = err == nil && strings.Contains(plan.String(), "deletes the moved keys") // a loss that the plan and the manual name
+	mu.Unlock()
+	err = s.Try(plan, err)
 	_ = a.Close()
 	if dead {
 		s.Logf("without %s: %v", victim, err)

@@ -17,6 +17,7 @@ import (
 	"github.com/slotmesh/slotmesh/admin"
 	"github.com/slotmesh/slotmesh/admin/internal/testbed"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
+	"github.com/slotmesh/slotmesh/slotmap"
 )
 
 func runsValkey(b *bed) bool {
@@ -147,4 +148,30 @@ func mustHealth(b *bed, a *admin.Admin) *admin.Health {
 	h, err := a.Health(b.Context())
 	require.NoError(b, err)
 	return h
+}
+
+func TestKeysThatAPromotedReplicaTrimsAreNamed(t *testing.T) {
+	realcluster.RequireAtLeast(t, realcluster.Redis(8, 4))
+	t.Parallel()
+	for name, avoided := range map[string]bool{"lost": false, "avoided as the plan advises": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := shape{Masters: 3, Replicas: 1, NodeTimeout: 3 * time.Second}.Real(t)
+			ctx, first, check := t.Context(), b.Masters[0], b.Fill(testbed.KeysIn(1, 100))
+			b.Apply(b.Admin.Reshard(ctx, b.Masters[1], firstSlots(1), admin.MoveOptions{}))
+			if avoided {
+				b.Apply(b.Admin.Reshard(ctx, b.Masters[1], []slotmap.Range{{First: 1, Last: 1}}, admin.MoveOptions{}))
+			}
+			a := b.Before(4, "MIGRATE", func() { b.AwaitReplicas(); b.Kill(first) })
+			plan, err := a.Reshard(ctx, first, firstSlots(1), keyByKey)
+			require.NoError(t, err)
+			require.Equal(t, !avoided, strings.Contains(plan.String(), "deletes the moved keys"))
+			if avoided {
+				b.Apply(plan, nil)
+				check()
+			} else {
+				require.ErrorContains(t, plan.Run(ctx, nil), "received slot 0")
+			}
+		})
+	}
 }
