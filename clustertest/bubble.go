@@ -45,7 +45,9 @@ func (c *Cluster) enterBubble() (leave func()) {
 	watchedBubbles.Store(c, &stallWatch{bubble: bubble})
 	return func() {
 		if c.otherClient.Load() && currentBubble() == bubble {
-			time.Sleep(sleepersEnd)
+			if !slices.ContainsFunc(goroutinesOf(bubble), goroutine.waitsForOutside) { // the sleep would never end
+				time.Sleep(sleepersEnd)
+			}
 			c.warnOfOpenClient(c.tb)
 			dropPooledTimers()
 		}

@@ -1,9 +1,11 @@
 package clustertest_test
 
 import (
+	"bytes"
 	"context"
 	"os"
 	"os/exec"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -86,4 +88,20 @@ func TestClientThatStopsVirtualTimeFailsWithTheWayOut(t *testing.T) {
 	require.Contains(t, output, "virtual time stands still, because go-redis waits")
 	require.Contains(t, output, "run this test in real time")
 	require.Contains(t, output, "(*PubSub).Close")
+}
+
+// Such a test cannot sleep, but need not.
+func TestBubbleEndsWhileAGoroutineWaitsForTheOutside(t *testing.T) {
+	outside := make(chan struct{})
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { close(outside) }) // runs after the cleanup of Start
+		go func() { <-outside }()
+		c := clustertest.Start(t, clustertest.Config{Standalone: true, InMemory: true})
+		client := redis.NewClient(&redis.Options{Addr: c.Addr(), Dialer: c.Dialer})
+		defer client.Close()
+		require.NoError(t, client.Set(t.Context(), "name", "Ada", 0).Err())
+		for stacks := make([]byte, 1<<20); !bytes.Contains(stacks[:runtime.Stack(stacks, true)], []byte("[chan receive, synctest")); {
+			runtime.Gosched() // synctest.Wait would not return
+		}
+	})
 }
