@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"regexp"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -217,6 +218,27 @@ func TestSimulationToleratesGoroutinesThatNeverEnd(t *testing.T) {
 		t.Go(func() { client.Incr(t.Context(), "n") })
 	})
 	require.Equal(t, [2]int{3, 3}, [2]int{runs, cleanups})
+}
+
+func TestGoroutineThatNeverEndsDoesNotKeepTheDataOfItsRun(t *testing.T) {
+	const size = 4 << 20
+	heap := func() int64 {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		return int64(stats.HeapAlloc)
+	}
+	before := heap()
+	clustertest.Simulate(t, clustertest.SimOptions{Cluster: clustertest.Config{Standalone: true}, Runs: 4}, func(t *clustertest.Sim) {
+		client := t.Client()
+		require.NoError(t, client.SetRange(t.Context(), "large", size, "x").Err())
+		go func() {
+			defer client.Close()
+			select {}
+		}()
+		t.Go(func() { client.Incr(t.Context(), "n") })
+	})
+	require.Less(t, heap()-before, int64(3*size))
 }
 
 func TestSkipInASimulationSkipsTheTest(t *testing.T) {
