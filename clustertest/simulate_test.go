@@ -147,6 +147,12 @@ func TestSimulationExplainsAWrongTest(t *testing.T) {
 		"open": {clustertest.SimOptions{}, func(t *clustertest.Sim) {
 			redis.NewClusterClient(&redis.ClusterOptions{Addrs: t.Addrs(), Dialer: t.Dialer}).Incr(t.Context(), "n")
 		}, "", `has not closed a client of go-redis`},
+		"chatty": {plain, func(t *clustertest.Sim) {
+			for i := range 300_000 {
+				t.Log("line", i)
+			}
+			t.Fail()
+		}, "", `line 199\d+\n.*the test fails`},
 		"runs":    {clustertest.SimOptions{Runs: -1}, func(*clustertest.Sim) {}, "", `Runs is -1`},
 		"version": {clustertest.SimOptions{Cluster: clustertest.Config{Version: "1"}}, func(*clustertest.Sim) {}, "", `Version is "1"`},
 		"seed":    {plain, func(*clustertest.Sim) {}, "SLOTMESH_SEED=x", `set it to a number or to random`},
