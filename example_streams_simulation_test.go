@@ -1,0 +1,45 @@
+package slotmesh_test
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
+)
+
+func TestConsumerOfTheGuideHandlesEveryEntry(t *testing.T) {
+	const patience = 2 * time.Second
+	clustertest.Simulate(t, clustertest.SimOptions{Runs: integration.Size(3, 20)}, func(t *clustertest.Sim) {
+		ctx, client, streams := t.Context(), t.Client(), []string{"orders", "payments"}
+		for _, stream := range streams {
+			require.NoError(t, client.XGroupCreateMkStream(ctx, stream, "workers", "0").Err())
+		}
+		var handled sync.Map
+		go consume(ctx, client, "worker-1", streams, patience, func(entry redis.XMessage) error {
+			handled.Store(entry.Values["job"], true)
+			return nil
+		})
+		var added []string
+		t.Go(func() {
+			for i := range 6 {
+				job := fmt.Sprint("job", i)
+				if client.XAdd(ctx, &redis.XAddArgs{Stream: streams[i%2], Values: []string{"job", job}}).Err() == nil {
+					added = append(added, job)
+				}
+				time.Sleep(patience / 4)
+			}
+		})
+		t.Settle()
+		time.Sleep(3 * patience)
+		for _, job := range added {
+			_, ok := handled.Load(job)
+			require.True(t, ok, "%s was never handled", job)
+		}
+	})
+}
