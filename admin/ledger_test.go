@@ -29,6 +29,9 @@ const ledgerSlots = 12
 // Random operations run while clients write to all databases. The operator or a node dies at a random request, dead
 // nodes start again with their files, and the operation is repeated. After each operation, all masters and replicas
 // must agree with the ledger, and in the end a restored backup too.
+//
+// Nodes die only with SLOTMESH_SOAK or SLOTMESH_SEED. That form needs a short node timeout, so a slow machine can cause
+// the losses that the manual names: an unplanned failover, or a MIGRATE that times out.
 func TestOperationsAgreeWithTheLedger(t *testing.T) {
 	t.Parallel()
 	seeds := 1
@@ -41,7 +44,11 @@ func TestOperationsAgreeWithTheLedger(t *testing.T) {
 		if hasDatabases && seed%4 != 0 { // with one database, slots move atomically
 			databases, config = 3, append(config, "cluster-databases 3")
 		}
-		b := shape{Masters: 3, Replicas: 1, Spares: 1, NodeTimeout: 3 * time.Second, Config: config}.Real(t)
+		cluster := shape{Masters: 3, Replicas: 1, Spares: 1, Config: config}
+		if killsNodes() {
+			cluster.NodeTimeout = 3 * time.Second
+		}
+		b := cluster.Real(t)
 		require.Empty(t, b.Health().Findings, "a new cluster")
 		b.Options.Patience = 8 * time.Second // more than an election takes
 		s := story{bed: b, random: rand.New(rand.NewPCG(seed, 0)), ledger: b.StartLedger(testbed.KeysIn(ledgerSlots, 60), databases, seed)}
@@ -57,6 +64,8 @@ func TestOperationsAgreeWithTheLedger(t *testing.T) {
 		t.Logf("%d acknowledged writes, %d crashes of the operator, %d of nodes", s.ledger.Writes(), b.Kills, s.crashes)
 	})
 }
+
+func killsNodes() bool { return testbed.Soak() || testseed.Repeats() }
 
 // A story is one run of the test.
 type story struct {
@@ -138,7 +147,7 @@ func (s *story) remove(addr string, opts admin.MoveOptions, victims ...string) {
 // the source of a move.
 func (s *story) run(name string, operation testbed.Operation, victims ...string) {
 	s.Log(name)
-	if s.random.IntN(4) == 0 {
+	if !killsNodes() || s.random.IntN(4) == 0 {
 		patient := *s.bed // an operator that only crashes must meet no error
 		patient.Options.Patience = time.Minute
 		s.Kills += patient.Interrupt(8, operation, nil)
