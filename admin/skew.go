@@ -35,6 +35,9 @@ type Skew struct {
 	BigKeys  []KeyLoad  `json:"big_keys"`  // the largest keys of the sample
 	Tags     []KeyLoad  `json:"tags"`      // the hash tags with the most memory
 	Sampled  int64      `json:"sampled"`   // number of measured keys
+
+	// SkippedDatabases have keys, but are not counted, because the ACL user may not select them.
+	SkippedDatabases []int `json:"skipped_databases,omitempty"`
 }
 
 // ShardLoad is the load of a shard. ID and Addr are those of its master.
@@ -82,6 +85,7 @@ func (a *Admin) Skew(ctx context.Context, opts SkewOptions) (_ *Skew, err error)
 	if err != nil {
 		return nil, err
 	}
+	s := &Skew{SkippedDatabases: sample.SkipForbidden(ctx, c)}
 	load, err := sample.CountAll(ctx, c)
 	if err = cmp.Or(c.Covered(), err); err != nil {
 		return nil, err
@@ -92,7 +96,6 @@ func (a *Admin) Skew(ctx context.Context, opts SkewOptions) (_ *Skew, err error)
 	if err := load.MeasureMemory(ctx, cmp.Or(opts.Samples, defaultSamples), cmp.Or(opts.KeysPerSecond, defaultSampleRate)); err != nil {
 		return nil, err
 	}
-	s := &Skew{}
 	for _, master := range c.Serving() {
 		s.addShard(master, c.SlotsOf(master), load)
 		s.keepTop(cmp.Or(opts.Top, 10))

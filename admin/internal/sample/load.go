@@ -3,6 +3,7 @@ package sample
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"iter"
 	"math"
 	"slices"
@@ -29,6 +30,20 @@ type Load struct {
 	SlotStats   bool // true if the field Traffic comes from CLUSTER SLOT-STATS; false if it is an estimate
 
 	cluster *survey.Cluster
+}
+
+// SkipForbidden makes the measurements of c leave out the databases that the user may not select, and returns them.
+func SkipForbidden(ctx context.Context, c *survey.Cluster) (skipped []int) {
+	for _, n := range c.Serving() {
+		for _, db := range n.Info.DatabasesToSearch()[1:] {
+			if _, err := n.LacksDatabase(ctx, db); link.Unavailable(err) {
+				delete(n.Info, fmt.Sprint("db", db))
+				skipped = append(skipped, db)
+			}
+		}
+	}
+	slices.Sort(skipped)
+	return slices.Compact(skipped)
 }
 
 // CountAll counts the keys of all slots.
