@@ -140,8 +140,8 @@ func TestFixJoinsNodesThatAllHaveNewAddresses(t *testing.T) {
 	require.True(t, testbed.Finds(mustHealth(b, b.NewAdmin(b.Options)), "new-address"))
 
 	b.Apply(b.Admin.Fix(ctx, admin.FixOptions{}))
-	b.RequireKeys(keys)
 	b.AwaitHealth(func(h *admin.Health) bool { return h.Status == admin.OK })
+	b.RequireKeys(keys)
 }
 
 func mustHealth(b *bed, a *admin.Admin) *admin.Health {

@@ -41,6 +41,7 @@ func TestReplicaThatKeepsStartingOverIsNoProgress(t *testing.T) {
 	b := shape{Masters: 1, Spares: 1, Config: []string{"rdb-key-save-delay 100000", "repl-diskless-sync no"}}.Real(t)
 	master, replica := b.Masters[0], b.Spares[0]
 	b.Fill(testbed.Keys(3000))
+	defer b.Do(master, "FLUSHALL") // ends the snapshot's process, which would outlive its server
 	b.Apply(b.Admin.AddNode(b.Context(), replica, ""))
 	b.Options.Patience = 8 * time.Second
 	plan, err := b.NewAdmin(b.Options).AddNode(b.Context(), replica, master)

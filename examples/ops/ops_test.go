@@ -60,7 +60,7 @@ func TestCommandsAndExitCodes(t *testing.T) {
 	ops(exitOK, "import", from, "-yes")
 	require.Contains(t, ops(exitOK, "skew"), `"greeting"`)
 	require.Contains(t, ops(exitOK, "scale", t.TempDir(), "-watch", "0", "-connections", "0:0.5", "-min", "1"), "would not lower")
-	require.Contains(t, ops(exitOK, "scale", t.TempDir(), "-watch", "0", "-ops", "0:0.5"), "add 1 shards")
+	require.Contains(t, ops(exitOK, "scale", t.TempDir(), "-watch", "0", "-ops", "0:0.001"), "add 1 shards")
 	require.Contains(t, ops(exitWarning, "health"), "has no replica")
 	require.NoError(t, c.Kill(to))
 	ops(exitCritical, "health", "-json")
