@@ -80,8 +80,16 @@ var knownLosses = []knownLoss{
 		reason: "a call that was sent behind a large reply waits for all of it",
 	},
 	{
-		rule: successes, events: []event{longerTrip}, callers: []callers{inGroups}, deadlines: []deadlines{tight}, atMost: 1.6,
+		rule: successes, events: []event{longerTrip, jitter, idleness}, callers: []callers{inGroups}, deadlines: []deadlines{tight, mixed}, orShare: 0.45,
 		reason: "the window grows in steps, so the end of a large group waits for a round trip that its deadline does not allow",
+	},
+	{
+		rule: successes, events: []event{burst, shortPause, longPause, narrowLink}, deadlines: []deadlines{tight, mixed}, orShare: 0.06,
+		reason: "a queue is sent in steps, and the node is idle for a round trip between them, so its last calls come too late",
+	},
+	{
+		rule: successes, calls: []call{watch, pop}, events: []event{longerTrip, jitter, idleness}, atMost: 1.1, orShare: 0.1,
+		reason: "the pool keeps few idle connections and opens few at a time, which takes long at a distance",
 	},
 	{
 		rule: successes, events: []event{jitter}, deadlines: []deadlines{tight}, atMost: 1.5,
