@@ -27,10 +27,10 @@ type plannedFault struct {
 }
 
 // drawSchedule returns the schedule for a seed. The map has the number of requests for each command.
-func drawSchedule(seed uint64, counts map[string]int, opts SimOptions) schedule {
+func drawSchedule(seed uint64, counts map[string]int, kinds []*simFault) schedule {
 	const mostFaults = 6
 	random, plan := rand.New(rand.NewPCG(seed, 1)), schedule{seed: seed}
-	commands, kinds := slices.Sorted(maps.Keys(counts)), opts.faultKinds()
+	commands := slices.Sorted(maps.Keys(counts))
 	var f plannedFault
 	for i := range 1 + random.IntN(mostFaults) {
 		if i > 0 && random.IntN(4) == 0 {

@@ -129,6 +129,30 @@ func TestStoryShowsOnlyTheNeededFaultAndItsCommandRepeatsIt(t *testing.T) {
 	require.Contains(t, repeated, command[0])
 }
 
+func TestSimulationLetsAnIdleSubscriberMissAMessage(t *testing.T) {
+	test := func(t *clustertest.Sim) {
+		client := t.Client()
+		subscriber := t.Client().Subscribe(t.Context(), "news")
+		t.Cleanup(func() { _ = subscriber.Close() })
+		messages := subscriber.Channel()
+		time.Sleep(time.Second)
+		var err error
+		t.Go(func() { err = client.Publish(t.Context(), "news", "hello").Err() })
+		t.Settle()
+		require.True(t, err != nil || len(messages) > 0, "the message is missed")
+	}
+	t.Run("drawn", func(t *testing.T) { // no other fault of a plain server loses the message
+		output := failureOf(t, clustertest.SimOptions{Cluster: simulatedServers["plain"]}, test)
+		require.Regexp(t, "(?s)the message is missed.*PUBLISH:1:reset-subscribers", output)
+	})
+	for name, cfg := range simulatedServers {
+		t.Run(name, func(t *testing.T) {
+			output := failureOf(t, clustertest.SimOptions{Cluster: cfg, Runs: 1}, test, "SLOTMESH_FAULTS=PUBLISH:1:reset-subscribers:0s")
+			require.Regexp(t, "(?s)the repeat fails.*the message is missed", output)
+		})
+	}
+}
+
 func TestSimulationExplainsAWrongTest(t *testing.T) {
 	plain := clustertest.SimOptions{Cluster: clustertest.Config{Standalone: true}}
 	for name, c := range map[string]struct {
