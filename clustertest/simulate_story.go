@@ -43,7 +43,8 @@ var (
 )
 
 // story tells the faults of a failed run, the commands around them, the changes of masters, and the log of the test.
-func (o outcome) story() string {
+// The map has the commands of the run without faults.
+func (o outcome) story(usual map[string]bool) string {
 	if o.cluster == nil {
 		return ""
 	}
@@ -52,7 +53,7 @@ func (o outcome) story() string {
 		lines = lines[:end+1]
 	}
 	var text strings.Builder
-	shown, n := chooseLines(lines), newNarrator(o.cluster)
+	shown, n := chooseLines(lines, usual), newNarrator(o.cluster)
 	for i, l := range lines {
 		switch l.kind {
 		case eventLine:
@@ -71,9 +72,20 @@ func (o outcome) story() string {
 	return text.String()
 }
 
+// commands returns the texts of the commands of a run.
+func (o outcome) commands() map[string]bool {
+	texts := map[string]bool{}
+	for _, l := range o.lines {
+		if l.kind == commandLine {
+			texts[l.text] = true
+		}
+	}
+	return texts
+}
+
 // chooseLines returns the indexes of the lines that a reader needs.
-func chooseLines(lines []storyLine) (shown map[int]bool) {
-	const before, after, lastWithoutFault, logs = 2, 4, 6, 10
+func chooseLines(lines []storyLine, usual map[string]bool) (shown map[int]bool) {
+	const before, after, reactions, lastWithoutFault, logs = 2, 3, 2, 6, 10
 	shown = map[int]bool{}
 	// pick walks away from a line, and shows up to n different commands. Of the refusals, it shows only the first.
 	pick := func(from, step, n int, wanted func(storyLine) bool) {
@@ -99,6 +111,8 @@ func chooseLines(lines []storyLine) (shown map[int]bool) {
 				shown[i], last = true, 1
 				pick(i, -1, before, sameSlot)
 				pick(i, +1, after, sameSlot)
+				// A command that the service sends only after a fault is its reaction, such as a refund at another key.
+				pick(i, +1, reactions, func(other storyLine) bool { return !sameSlot(other) && !usual[other.text] })
 			}
 		case eventLine:
 			shown[i] = mainEvent.MatchString(l.text)

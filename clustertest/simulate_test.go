@@ -129,6 +129,24 @@ func TestStoryShowsOnlyTheNeededFaultAndItsCommandRepeatsIt(t *testing.T) {
 	require.Contains(t, repeated, command[0])
 }
 
+func TestStoryShowsTheReactionToAFaultAtAnotherKey(t *testing.T) {
+	output := failureOf(t, clustertest.SimOptions{}, func(t *clustertest.Sim) {
+		ctx, client := t.Context(), t.Client()
+		t.Go(func() {
+			client.Decr(ctx, "ann")
+			err := client.Incr(ctx, "bob").Err()
+			client.Get(ctx, "unrelated")
+			if err != nil {
+				client.Incr(ctx, "ann")
+			}
+		})
+		t.Settle()
+		require.Zero(t, client.IncrBy(ctx, "ann", 0).Val()+client.IncrBy(ctx, "bob", 0).Val())
+	}, "SLOTMESH_FAULTS=INCR:1:reset-reply:0s")
+	require.Regexp(t, `INCR bob -> 1.*\n.*INCR ann -> 0\n`, output)
+	require.NotContains(t, output, "unrelated")
+}
+
 func TestSimulationLetsAnIdleSubscriberMissAMessage(t *testing.T) {
 	test := func(t *clustertest.Sim) {
 		client := t.Client()
