@@ -147,6 +147,36 @@ func TestStoryShowsTheReactionToAFaultAtAnotherKey(t *testing.T) {
 	require.NotContains(t, output, "unrelated")
 }
 
+func TestStoryTellsWhatBecomesOfAReply(t *testing.T) {
+	for name, c := range map[string]struct{ fault, want string }{
+		"reset":       {"reset-reply:0s", "INCR n -> 1 (reply lost)\n"},
+		"slow":        {"slow-reply:1s", "INCR n -> 1 (reply late)\n"},
+		"tooSlow":     {"slow-reply:20s", "INCR n -> 1 (reply lost)\n"},
+		"lateRequest": {"slow-request:10s", "INCR n -> 0 (reply lost)\n"},
+		"shortCut":    {"unreachable:1s", "INCR n -> 1 (reply late)\n"},
+		"longCut":     {"unreachable:30s", "INCR n -> 1 (reply lost)\n"},
+		"crash":       {"crash:2s", "DECR n -> no reply\n"}, // DECR is on its way when the node crashes
+	} {
+		t.Run(name, func(t *testing.T) {
+			runs := 0
+			output := failureOf(t, clustertest.SimOptions{Cluster: simulatedServers["plain"]}, func(t *clustertest.Sim) {
+				runs++
+				client := redis.NewClient(&redis.Options{Addr: t.Addrs()[0], Dialer: t.Dialer, MaxRetries: -1, ReadTimeout: 3 * time.Second})
+				t.Cleanup(func() { _ = client.Close() })
+				client.Set(t.Context(), "n", 0, 0)
+				t.Go(func() {
+					client.Incr(t.Context(), "n")
+					client.Decr(t.Context(), "n")
+				})
+				t.Settle()
+				require.Equal(t, 1, runs)
+			}, "SLOTMESH_FAULTS=INCR:1:"+c.fault)
+			require.Contains(t, output, c.want)
+			require.Contains(t, output, "SET n 0 -> OK\n")
+		})
+	}
+}
+
 func TestSimulationLetsAnIdleSubscriberMissAMessage(t *testing.T) {
 	test := func(t *clustertest.Sim) {
 		client := t.Client()

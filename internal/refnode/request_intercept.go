@@ -17,6 +17,13 @@ type Request struct {
 	Batch      int // the same number for the requests of a connection that the node has read together
 
 	commands *command.Table
+	session  *session
+}
+
+// ClientGone reports whether the connection has ended, even if a cut link still hides this from the node. It may be
+// called at any time, from any goroutine.
+func (r Request) ClientGone() bool {
+	return r.session.ctx.Err() != nil || transport.PeerGone(r.session.conn)
 }
 
 // HasKey reports whether key is one of the keys of the request. An invalid request has no keys.
@@ -54,7 +61,7 @@ type Action struct {
 	Then func() Action
 
 	// OnReply, if not nil, receives the node's own reply, even if the client will not. It must not keep the slice, and
-	// must not call methods of the node.
+	// must not call methods of the node. A closed node has no reply.
 	OnReply func(reply []byte)
 
 	// ReplyDelay is the time between the execution and the reply or the reset.
@@ -78,7 +85,7 @@ func (n *Node) intercept(s *session, args [][]byte) Action {
 	if n.cfg.Intercept == nil {
 		return Action{}
 	}
-	return n.cfg.Intercept(Request{Args: args, Client: s.name, RemoteAddr: s.remote, Batch: s.batch, commands: n.commands})
+	return n.cfg.Intercept(Request{Args: args, Client: s.name, RemoteAddr: s.remote, Batch: s.batch, commands: n.commands, session: s})
 }
 
 // delayRequest waits for a.Transit, a.Until and a.Delay. It returns false if the connection has ended.

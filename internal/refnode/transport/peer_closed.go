@@ -20,6 +20,17 @@ func PeerClosed(conn net.Conn) bool {
 	return false
 }
 
+// PeerGone is like PeerClosed, but also sees through a shut gate.
+func PeerGone(conn net.Conn) bool {
+	switch c := conn.(type) {
+	case *gatedConn:
+		return PeerGone(c.Conn)
+	case interface{ NetConn() net.Conn }:
+		return PeerGone(c.NetConn())
+	}
+	return PeerClosed(conn)
+}
+
 // Closed reports whether this end of a connection in memory was closed. For any other connection it returns false.
 func Closed(conn net.Conn) bool {
 	switch c := conn.(type) {
