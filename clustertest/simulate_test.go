@@ -239,6 +239,16 @@ func TestSimulationExplainsAWrongTest(t *testing.T) {
 	})
 }
 
+func TestSimulationStopsAtTheFirstFailureOfTheOuterTest(t *testing.T) {
+	output := failureOf(t, clustertest.SimOptions{Cluster: simulatedServers["plain"]}, func(sim *clustertest.Sim) {
+		client := sim.Client()
+		sim.Go(func() { require.NoError(t, client.Incr(sim.Context(), "n").Err()) })
+		sim.Settle()
+	})
+	require.Equal(t, 1, strings.Count(output, "Received unexpected error"), output)
+	require.Regexp(t, `(?s)pass it the \*clustertest.Sim instead.*FAULT: .*to repeat it`, output)
+}
+
 func holdMutexAcrossCall(t *clustertest.Sim) {
 	var mu sync.Mutex
 	client := t.Client()
