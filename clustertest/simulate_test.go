@@ -211,7 +211,16 @@ func TestSimulationExplainsAWrongTest(t *testing.T) {
 	}{
 		"failure": {plain, func(t *clustertest.Sim) { t.Go(func() { t.Fatal("wrong") }); t.Settle() }, "",
 			`the test fails without any fault:\s+simulate_test.go:\d+: wrong`},
-		"panic":   {plain, func(t *clustertest.Sim) { t.Go(func() { panic("wrong") }) }, "", `(?s)without any fault:\s+panic: wrong.*simulate_test.go`},
+		"panic": {plain, func(t *clustertest.Sim) { t.Go(func() { panic("wrong") }) }, "", `(?s)without any fault:\s+panic: wrong.*simulate_test.go`},
+		"ownPanic": {plain, func(t *clustertest.Sim) {
+			client := t.Client()
+			t.Go(func() {
+				if err := client.Incr(t.Context(), "n").Err(); err != nil {
+					go panic(err)
+				}
+			})
+			t.Settle()
+		}, "GODEBUG=tracebacklabels=1", `SLOTMESH_FAULTS"?: "?INCR:.*SLOTMESH_SEED"?: "?[1-9]`},
 		"cleanup": {plain, func(t *clustertest.Sim) { t.Cleanup(t.FailNow) }, "", `without any fault`},
 		"noGo":    {plain, func(t *clustertest.Sim) { t.Client().Incr(t.Context(), "n") }, "", `no command was sent between Sim.Go and Sim.Settle`},
 		"endless": {plain, func(t *clustertest.Sim) { t.Go(func() { <-t.Context().Done() }); t.Settle() }, "",
