@@ -14,6 +14,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/admin"
 	"github.com/slotmesh/slotmesh/admin/internal/testbed"
+	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 )
 
 func TestPlanSaysWhatItIsWaitingFor(t *testing.T) {
@@ -100,4 +101,24 @@ func TestImportComparesValuesInPipelines(t *testing.T) {
 	require.ErrorAs(t, b.Try(b.Admin.Import(t.Context(), o, admin.ImportOptions{CompareOnly: true})), &found)
 	require.Equal(t, admin.DifferenceError{Different: 1, Example: "hash7"}, *found)
 	require.Less(t, writes.Load(), int64(keys/2))
+}
+
+func TestPlanSearchesForHiddenKeysOnceForAllOpenSlots(t *testing.T) {
+	realcluster.RequireAtLeast(t, realcluster.Redis(8, 4))
+	t.Parallel()
+	const open = 40
+	b := shape{Masters: 3, Replicas: 1, NodeTimeout: 3 * time.Second}.Real(t)
+	source, dead, successor := b.Masters[0], b.Masters[1], b.Replicas[1]
+	b.Fill(testbed.KeysIn(1, 2))
+	b.Open(0, source, dead, testbed.Key(0, 0))
+	for slot := 1; slot < open; slot++ {
+		b.Open(slot, source, dead)
+	}
+	b.AwaitReplicas()
+	b.Kill(dead)
+	b.AwaitHealth(func(*admin.Health) bool { return b.SlotCounts()[successor] > 0 })
+	b.Do(source, "CONFIG", "RESETSTAT")
+	_, err := b.Admin.Fix(b.Context(), admin.FixOptions{})
+	require.NoError(t, err)
+	require.Regexp(t, `cmdstat_exec:calls=\d,`, b.Do(source, "INFO", "commandstats"), "each search is one transaction")
 }

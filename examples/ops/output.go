@@ -39,7 +39,9 @@ func (s *session) planned(makePlan func(ctx context.Context, args []string) (*ad
 	yes := s.yesFlag("run the plan")
 	verbose := s.flags.Bool("verbose", false, "do not shorten lists of keys")
 	return func(ctx context.Context, args []string) error {
+		stop := reportPlanning(s.stderr)
 		plan, err := makePlan(ctx, args)
+		stop()
 		if err != nil {
 			return err
 		}
@@ -62,6 +64,26 @@ func (s *session) planned(makePlan func(ctx context.Context, args []string) (*ad
 			return err
 		}
 		return s.table(map[string]bool{"finished": true}, func(w io.Writer) { fmt.Fprintln(w, "finished") })
+	}
+}
+
+// reportPlanning prints a line every 5 s, until the returned function is called.
+func reportPlanning(w io.Writer) (stop func()) {
+	done, stopped := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(stopped)
+		for {
+			select {
+			case <-time.After(5 * time.Second):
+				fmt.Fprintln(w, "making the plan: waiting for the servers")
+			case <-done:
+				return
+			}
+		}
+	}()
+	return func() {
+		close(done)
+		<-stopped
 	}
 }
 
