@@ -175,3 +175,37 @@ func TestKeysThatAPromotedReplicaTrimsAreNamed(t *testing.T) {
 		})
 	}
 }
+
+func TestSettingOfALeavingMasterDoesNotStopItsRemoval(t *testing.T) {
+	t.Parallel()
+	b := shape{Masters: 3, Replicas: 1, NodeTimeout: 3 * time.Second}.Real(t)
+	if runsValkey(b) {
+		t.Skip("a dead target of Valkey always stops the move")
+	}
+	// A survey lists the nodes by address. The first master leaves, and the target of slot 0 dies.
+	ctx, first := t.Context(), slices.Index(b.Masters, slices.Min(b.Masters))
+	leaving := b.Masters[first]
+	b.Apply(b.Admin.Reshard(ctx, leaving, firstSlots(1), keyByKey))
+	check := b.Fill(testbed.KeysIn(1, 50))
+	var dead, successor string
+	a := b.Before(3, "MIGRATE", func() {
+		b.AwaitReplicas()
+		b.Kill(dead)
+		b.AwaitHealth(func(*admin.Health) bool { return b.SlotCounts()[successor] > 0 })
+	})
+	plan, err := a.RemoveNode(ctx, []string{leaving}, keyByKey)
+	require.NoError(t, err)
+	step := slices.IndexFunc(plan.Steps, func(s admin.Step) bool { return len(s.Slots) > 0 && s.Slots[0].First == 0 })
+	target := slices.IndexFunc(b.Masters, func(addr string) bool { return b.ID(addr) == plan.Steps[step].To })
+	dead, successor = b.Masters[target], b.Replicas[target]
+
+	running, stop := context.WithCancel(ctx)
+	defer stop()
+	err = plan.Run(running, func(p admin.Progress) {
+		if p.Phase == "forget the nodes" || strings.Contains(p.Waiting, "nodes.conf") {
+			stop()
+		}
+	})
+	require.ErrorContains(t, err, "forget the nodes")
+	check()
+}

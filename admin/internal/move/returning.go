@@ -10,7 +10,7 @@ import (
 )
 
 // RestartAdvice says how a node from DeadTargets can return safely, or leave for good.
-const RestartAdvice = "delete the entries in square brackets from its cluster-config-file (nodes.conf) and start it, or remove it with RemoveNode"
+const RestartAdvice = "delete the entries in square brackets from its cluster-config-file (nodes.conf), if it has any, and start it, or remove it with RemoveNode"
 
 // DeadTargets returns the replaced masters that do not answer, may have died while they imported slots, and could undo
 // the move when they return. Such a node starts as a master that imports these slots, as its cluster-config-file says.
@@ -22,11 +22,12 @@ const RestartAdvice = "delete the entries in square brackets from its cluster-co
 //
 // The open slots at the other masters are the only trace of this danger. So they must be neither finished nor closed.
 func DeadTargets(ctx context.Context, c *survey.Cluster) ([]*survey.Node, error) {
-	return deadTargets(ctx, c, nil)
+	return deadTargets(ctx, c, nil, nil)
 }
 
-// deadTargets is like DeadTargets. `importers` has the IDs of further masters that are known to have imported slots.
-func deadTargets(ctx context.Context, c *survey.Cluster, importers []string) (found []*survey.Node, err error) {
+// deadTargets is like DeadTargets. `importers` has the IDs of further masters that are known to have imported slots,
+// and `leaving` those of the nodes that the plan removes.
+func deadTargets(ctx context.Context, c *survey.Cluster, importers, leaving []string) (found []*survey.Node, err error) {
 	var named []string // the targets that the sources name
 	masters := c.Masters()
 	for _, n := range masters {
@@ -46,7 +47,7 @@ func deadTargets(ctx context.Context, c *survey.Cluster, importers []string) (fo
 		if masters[0].Info.ClaimsImportedSlots() {
 			risky, err = wasInImportingShard(ctx, masters, dead, importers, named)
 		} else if slices.Contains(importers, dead.ID) {
-			risky, err = staysMaster(ctx, masters[0])
+			risky, err = staysMaster(ctx, masters, leaving)
 		}
 		if err != nil {
 			return nil, err
@@ -59,7 +60,8 @@ func deadTargets(ctx context.Context, c *survey.Cluster, importers []string) (fo
 }
 
 // wasInImportingShard reports whether a master of Valkey was replaced in a shard that imports slots. The sources then
-// name its successor, no longer itself. If the nodes do not tell their shards, every other failed master counts.
+// name its successor, no longer itself. So a master that died before the move looks the same, and counts too.
+// If the nodes do not tell their shards, every other failed master counts.
 func wasInImportingShard(ctx context.Context, masters []*survey.Node, dead *survey.Node, importers, named []string) (bool, error) {
 	shard, err := masters[0].ShardWith(ctx, dead.ID)
 	if len(shard) == 0 {
@@ -69,18 +71,20 @@ func wasInImportingShard(ctx context.Context, masters []*survey.Node, dead *surv
 	return replaced && slices.ContainsFunc(importers, func(id string) bool { return slices.Contains(shard, id) }), nil
 }
 
-// staysMaster reports whether a node that is configured like n can stay a master when it loses all its slots.
-func staysMaster(ctx context.Context, n *survey.Node) (bool, error) {
+// staysMaster reports whether a node that is configured like the masters can stay a master when it loses all its slots.
+// It does not ask a leaving master, because member.KeepRoles has changed the setting there.
+func staysMaster(ctx context.Context, masters []*survey.Node, leaving []string) (bool, error) {
+	n := masters[max(0, slices.IndexFunc(masters, func(n *survey.Node) bool { return !slices.Contains(leaving, n.ID) }))]
 	setting, err := n.Setting(ctx, "cluster-allow-replica-migration")
 	return setting == "no", err
 }
 
 // checkDeadTargets returns an error while a node from DeadTargets could return, unless the operator has given it up.
 func (m *Mover) checkDeadTargets(ctx context.Context, c *survey.Cluster) error {
-	found, err := deadTargets(ctx, c, m.history.targets())
+	found, err := deadTargets(ctx, c, m.history.targets(), m.Leaving)
 	for _, n := range found {
 		if len(m.GiveUp) == 0 && !slices.Contains(m.Leaving, n.ID) {
-			return fmt.Errorf("%w: %v may have died while it received slots, and could undo the move and later writes when it starts; to let the move go on, %s",
+			return fmt.Errorf("%w: %v is down, and nothing proves that it died before its shard began to receive slots; if it died later, it could undo the move and later writes when it starts; to let the move go on, %s",
 				ErrDataAtRisk, n, RestartAdvice)
 		}
 	}
