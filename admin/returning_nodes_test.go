@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -207,5 +208,33 @@ func TestSettingOfALeavingMasterDoesNotStopItsRemoval(t *testing.T) {
 		}
 	})
 	require.ErrorContains(t, err, "forget the nodes")
+	check()
+}
+
+func TestSameReshardResumesAfterItsTargetHasReturnedAsAReplica(t *testing.T) {
+	t.Parallel()
+	b := shape{Masters: 3, Replicas: 1, NodeTimeout: 3 * time.Second}.Real(t)
+	ctx, check, dead, successor := t.Context(), b.Fill(testbed.KeysIn(2, 5)), b.Masters[1], b.Replicas[1]
+	before := b.SlotCounts()[dead]
+	dir, err := b.Server(dead).(*realcluster.Cluster).Dir(dead)
+	require.NoError(t, err)
+	b.Open(0, b.Masters[0], dead, testbed.Key(0, 0))
+	b.AwaitReplicas()
+	b.Kill(dead)
+	b.AwaitHealth(func(*admin.Health) bool { return b.SlotCounts()[successor] > 0 })
+
+	file := filepath.Join(dir, "nodes.conf")
+	text, err := os.ReadFile(file)
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(file, regexp.MustCompile(` \[[^]]*\]`).ReplaceAll(text, nil), 0o600))
+	require.NoError(t, b.Server(dead).Restart(ctx, dead))
+	b.AwaitHealth(func(h *admin.Health) bool {
+		return !testbed.Finds(h, "disagreement", "replica-link", "unreachable", "cluster-down", "no-replica")
+	})
+
+	plan, err := b.Admin.Reshard(ctx, dead, firstSlots(2), keyByKey)
+	b.Apply(plan, err)
+	require.Contains(t, plan.String(), "is a replica now")
+	require.Equal(t, before+2, b.SlotCounts()[successor])
 	check()
 }
