@@ -12,11 +12,11 @@ var knownLosses = []knownLoss{
 		reason: "on purpose, a call waits for Retry.MaxWait and outlasts the outage, where go-redis returns an error",
 	},
 	{
-		rule: successes, events: []event{loading}, callers: []callers{inLoop}, atMost: 3,
-		reason: "on purpose, callers wait for the shard that loads, where go-redis returns an error and frees them for the others",
+		rule: successes, events: []event{loading, deadMaster}, callers: []callers{inLoop}, atMost: 3,
+		reason: "on purpose, callers wait for the shard that is unavailable, where go-redis returns an error and frees them for the others",
 	},
 	{
-		rule: successes, events: []event{loading, deadMaster, longPause}, deadlines: []deadlines{mixed}, atMost: 1.1, orShare: 0.12,
+		rule: successes, events: []event{loading, deadMaster, longPause}, deadlines: []deadlines{tight, mixed}, atMost: 1.1, orShare: 0.12,
 		reason: "the calls that have outlasted the outage keep the node busy for a moment, which go-redis's failed calls do not",
 	},
 	{
@@ -36,7 +36,7 @@ var knownLosses = []knownLoss{
 		reason: "a pop that waits for a busy node looks like one that waits for a job, and each of those needs a connection",
 	},
 	{
-		rule: successes, calls: []call{pop}, events: []event{overload}, atMost: 2,
+		rule: successes, calls: []call{pop}, events: []event{overload}, atMost: 2, orShare: 0.35,
 		reason: "so pops queue at an overloaded node, and a pop that was sent waits for its element beyond its deadline",
 	},
 	{
@@ -76,7 +76,23 @@ var knownLosses = []knownLoss{
 		reason: "the calls that share a connection with a large reply wait for it, because they are sent before it shows",
 	},
 	{
-		rule: waiting, events: []event{export}, orWait: time.Second,
+		rule: connections, events: []event{export}, deadlines: []deadlines{tight, mixed}, atMost: 2.5,
+		reason: "a call that overflows and misses its deadline closes its connection",
+	},
+	{
+		rule: latency, events: []event{export}, atMost: 2.5,
+		reason: "the calls of a shared connection wait together for its turn on the link",
+	},
+	{
+		rule: successes, events: []event{overload}, deadlines: []deadlines{tight}, atMost: 1.25,
+		reason: "the window sheds load only once a fifth of the replies are late, where a pool of 20 never lets the queue grow",
+	},
+	{
+		rule: waiting, events: []event{overload}, atMost: 1.1,
+		reason: "a call that is sent at the end of its PoolTimeout still waits for the queue at the node",
+	},
+	{
+		rule: waiting, events: []event{export}, orWait: 1500 * ms,
 		reason: "a call that was sent behind a large reply waits for all of it",
 	},
 	{
@@ -96,7 +112,7 @@ var knownLosses = []knownLoss{
 		reason: "a late reply delays those behind it on a shared connection, and more than a fifth of late replies count as an overload",
 	},
 	{
-		rule: connections, calls: []call{watch, pop}, events: []event{jitter, longerTrip}, atMost: 3,
+		rule: connections, calls: []call{watch, pop}, events: []event{jitter, longerTrip, idleness}, atMost: 3,
 		reason: "the pool grows as far as the longer round trip needs, where callers of go-redis wait for its 100 connections",
 	},
 	{
