@@ -181,7 +181,7 @@ func TestSettingOfALeavingMasterDoesNotStopItsRemoval(t *testing.T) {
 	t.Parallel()
 	b := shape{Masters: 3, Replicas: 1, NodeTimeout: 3 * time.Second}.Real(t)
 	if runsValkey(b) {
-		t.Skip("a dead target of Valkey always stops the move")
+		t.Skip("a dead target of Valkey always stops the move: set SLOTMESH_SERVER to a redis-server, as CI does")
 	}
 	// A survey lists the nodes by address. The first master leaves, and the target of slot 0 dies.
 	ctx, first := t.Context(), slices.Index(b.Masters, slices.Min(b.Masters))

@@ -68,7 +68,7 @@ const childVariable = "SIMULATION_CHILD"
 func TestChild(t *testing.T) {
 	words := strings.Fields(os.Getenv(childVariable))
 	if len(words) == 0 {
-		t.Skip("other tests start it")
+		t.Skip("other tests of this package start it in a process of its own: run the whole package")
 	}
 	simulate(t, clustertest.SimOptions{}, words[0], words[1], words[2] == "fix")
 }
