@@ -28,12 +28,6 @@ import (
 // with each such read, because asking later would make the second read wait for the node.
 type CacheOptions = routing.CacheOptions
 
-// Fresh returns a context that makes reads bypass the client-side cache: they go to the server, and their replies are
-// not cached. It is the same as redis.WithoutCache.
-//
-// An auto-pipeliner may send a lone command as a normal call without your context, so do not rely on Fresh there.
-func Fresh(ctx context.Context) context.Context { return redis.WithoutCache(ctx) }
-
 // WithMaxAge returns a context that limits the age of cached replies. If a cached reply is older than d, the read
 // goes to the server, and the new reply replaces the cached one. CacheOptions.MaxAge still applies. If d is zero or
 // negative, reads do not use the cache.

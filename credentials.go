@@ -75,7 +75,7 @@ func (s *credentialsStream) subscribe(ctx context.Context) error {
 	return nil
 }
 
-// The method `subscribed` records a new subscription. If the method returns an error, the caller must end the
+// subscribed records a new subscription. If the method returns an error, the caller must end the
 // subscription.
 func (s *credentialsStream) subscribed(first auth.Credentials, unsubscribe auth.UnsubscribeFunc) error {
 	s.mu.Lock()

@@ -1,7 +1,6 @@
 package slotmesh
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -160,22 +159,17 @@ func NewWith[T redis.Options | redis.ClusterOptions | redis.FailoverOptions | re
 		o = convertFailover(from)
 		names = []string{"Options.Addrs", "FailoverOptions.SentinelAddrs", "Options.", "FailoverOptions.", "ParseURL", "redis.ParseFailoverURL"}
 	}
-	given, converted, watching := givenOptions(opts), o.Retry, o.Limits.Watching
-	before := o.asClusterOptions()
+	given, converted, before := givenOptions(opts), o, o.asClusterOptions()
 	if adjust != nil {
 		adjust(&o)
 		names = nil // the caller knows our names, and the invalid field may have no other
 	}
-	o.limitLikePool(watching)
+	o.completeProfile(&converted)
 	if adjust != nil {
 		clearChanged(given, before, o.asClusterOptions())
 	}
 	warnOfIgnored(given, opts, &o)
 	var c *Client
-	o.waitsOutPauses = o.Retry.MaxWait == converted.MaxWait && o.Retry.MaxRetries == 0 && o.Retry.OutageWait <= 0
-	if o.Retry.MaxWait == 0 && o.Retry.MaxRetries == 0 {
-		o.Retry.OutageWait = cmp.Or(o.Retry.OutageWait, goRedisOutageWait)
-	}
 	if _, err := o.withDefaults(); err != nil {
 		c = newInvalidClient(errors.New(strings.NewReplacer(names...).Replace(err.Error())))
 	} else {
@@ -203,7 +197,8 @@ func warnOfIgnored(given *redis.ClusterOptions, opts any, o *Options) {
 
 // mustClient returns a client that connects only at its first command. It panics if the options are invalid.
 func mustClient(o Options) *Client {
-	c, err := newClient(context.Background(), o, likeGoRedis)
+	o.profile.lazy, o.profile.anyServer = true, true
+	c, err := newClient(context.Background(), o)
 	if err != nil {
 		panic(err)
 	}

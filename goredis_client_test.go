@@ -74,8 +74,8 @@ func TestOptionsOfAnExistingClientMeanTheSame(t *testing.T) {
 				require.NoError(t, err, "go-redis has filled in what it names")
 				got, err = got.withDefaults()
 				require.NoError(t, err)
-				require.NotNil(t, got.newNodeClient)
-				got.newNodeClient = nil
+				require.NotNil(t, got.extra.newNodeClient)
+				got.extra.newNodeClient = nil
 				require.Equal(t, want, got)
 			}
 		})

@@ -3,15 +3,9 @@ package slotmesh
 import (
 	"context"
 	"io"
-	"reflect"
-	"slices"
 	"time"
 
 	"github.com/redis/go-redis/v9"
-
-	"github.com/slotmesh/slotmesh/internal/client/config"
-
-	"github.com/slotmesh/slotmesh/routing"
 )
 
 // This file has the methods that *redis.ClusterClient offers in addition to redis.Cmdable. Three of them are left
@@ -68,98 +62,4 @@ func (c *Client) CSCStats() redis.CSCStats {
 func (c *Client) CSCRefreshStats() redis.CSCRefreshStats {
 	n := uint64(c.Stats().Cache.Invalidations)
 	return redis.CSCRefreshStats{Invalidations: n, Deletions: n}
-}
-
-// Options returns a copy of the client's options as redis.ClusterOptions. Changing the copy has no effect.
-//
-// The fields that were given to a constructor such as NewClusterClient come back, even those without an effect. The others
-// have the defaults of this client. The copy includes the password. A negative limit or timeout means "switched off".
-// Options that redis.ClusterOptions does not have, such as Zone, are left out.
-func (c *Client) Options() *redis.ClusterOptions {
-	o := c.opts.asClusterOptions()
-	if c.given != nil {
-		for field, value := range reflect.ValueOf(c.given).Elem().Fields() {
-			if !value.IsZero() {
-				reflect.ValueOf(o).Elem().FieldByIndex(field.Index).Set(value)
-			}
-		}
-	}
-	return o
-}
-
-// givenOptions returns the fields that the user has set in the options of go-redis, for Client.Options.
-func givenOptions(from any) *redis.ClusterOptions {
-	if plain, ok := from.(*redis.Options); ok {
-		from = new(plainWithoutDefaults(*plain))
-	}
-	given := withoutDefaults(*sharedFields(from))
-	given.Addrs = nil // the client's own list has one valid address in each element
-	return &given
-}
-
-// clearChanged clears the given fields that the function of NewWith has overridden.
-func clearChanged(given, before, after *redis.ClusterOptions) {
-	was, is := reflect.ValueOf(before).Elem(), reflect.ValueOf(after).Elem()
-	for field, value := range reflect.ValueOf(given).Elem().Fields() {
-		if i := field.Index[0]; field.IsExported() && !reflect.DeepEqual(was.Field(i).Interface(), is.Field(i).Interface()) {
-			value.SetZero()
-		}
-	}
-}
-
-// asClusterOptions returns the options of go-redis that have the same effect as o.
-func (o *Options) asClusterOptions() *redis.ClusterOptions {
-	var poolSize int // MaxActiveConns would limit more than Watch
-	if n := o.Limits.Watching; n > 0 && n != config.DefaultMaxDedicated && n != o.maxActive {
-		poolSize = n
-	}
-	cache, cacheable := goRedisCache(o.Cache)
-	return &redis.ClusterOptions{
-		Addrs:        slices.Clone(o.Addrs),
-		ClusterSlots: o.ClusterSlots,
-		NewClient:    o.newNodeClient,
-
-		OTelRecorder:              o.recorder,
-		PushNotificationProcessor: o.pushProcessor,
-
-		Username:                     o.Username,
-		Password:                     o.Password,
-		AuthEmptyPassword:            o.AuthEmptyPassword,
-		CredentialsProvider:          o.CredentialsProvider,
-		CredentialsProviderContext:   o.CredentialsProviderContext,
-		StreamingCredentialsProvider: o.StreamingCredentialsProvider,
-
-		ClientName:      o.ClientName,
-		IdentitySuffix:  o.IdentitySuffix,
-		DisableIdentity: o.DisableIdentity,
-		OnConnect:       o.OnConnect,
-		Protocol:        o.Protocol,
-		TLSConfig:       o.TLSConfig,
-		Dialer:          o.Dialer,
-
-		DialTimeout:                o.DialTimeout,
-		ReadTimeout:                o.ReadTimeout,
-		WriteTimeout:               o.WriteTimeout,
-		ConnMaxIdleTime:            o.ConnMaxIdleTime,
-		ConnMaxLifetime:            max(0, o.ConnMaxLifetime),
-		ConnMaxLifetimeJitter:      o.lifetimeJitter,
-		PoolSize:                   poolSize,
-		MaxActiveConns:             o.maxActive,
-		PoolTimeout:                o.poolTimeout,
-		ContextTimeoutEnabled:      o.WriteGrace <= 0 || o.strictDeadlines,
-		ClusterStateReloadInterval: o.RefreshInterval,
-
-		MaxRedirects:    o.Retry.MaxRedirects,
-		MaxRetries:      -1, // switches off the retries of go-redis; this client retries according to Options.Retry
-		MinRetryBackoff: o.Retry.MinBackoff,
-		MaxRetryBackoff: o.Retry.MaxBackoff,
-
-		ReadOnly:                o.ReadFrom != ReadMaster,
-		RouteByLatency:          o.ReadFrom == ReadNearest,
-		RouteByLatencyTolerance: o.RouteByLatencyTolerance,
-		RouteRandomly:           o.ReadFrom == routing.ReadRandom,
-		AutoPipelineOptions:     o.AutoPipelineOptions,
-		ClientSideCacheConfig:   cache,
-		ClientSideCacheable:     cacheable,
-	}
 }

@@ -65,7 +65,7 @@ func usedShardPicker(t *testing.T) any {
 	return c.Options().ShardPicker
 }
 
-// The variable `meaningless` lists the go-redis options that have no effect on a slotmesh client. Each value gives the
+// meaningless lists the go-redis options that have no effect on a slotmesh client. Each value gives the
 // reason.
 var meaningless = map[string]string{
 	"ContextTimeoutEnabled":  "matters only with WriteGrace, which FromClusterOptions leaves off",

@@ -10,7 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// The type `hooks` passes each command through the user's hooks and then to the router.
+// hooks passes each command through the user's hooks and then to the router.
 //
 // The commands come from Client.facade, a go-redis client that is used only to build commands. This type is installed
 // as a hook of the facade, and so receives each command.

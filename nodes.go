@@ -48,7 +48,6 @@ func (c *Client) SlaveForKey(ctx context.Context, key string) (*redis.Client, er
 	if len(shard.Replicas) == 0 {
 		return c.nodes.get(shard.Master.Addr)
 	}
-	//lint:ignore SA1019 routing exports it for this module
 	replicas := slices.DeleteFunc(slices.Clone(shard.Replicas), func(n slotmap.Node) bool { return !c.router.Available(n.Addr) })
 	if len(replicas) == 0 {
 		replicas = shard.Replicas
@@ -58,7 +57,6 @@ func (c *Client) SlaveForKey(ctx context.Context, key string) (*redis.Client, er
 
 // shardForKey returns the shard that serves the key.
 func (c *Client) shardForKey(ctx context.Context, key string) (*slotmap.Shard, error) {
-	//lint:ignore SA1019 routing exports it for this module
 	if err := c.router.AwaitSlotMap(ctx); err != nil {
 		return nil, fmt.Errorf("slotmesh: %w", err)
 	}
@@ -103,7 +101,6 @@ func (c *Client) forEach(ctx context.Context, fn func(context.Context, *redis.Cl
 		return fmt.Errorf("slotmesh: %w", err)
 	}
 	defer release()
-	//lint:ignore SA1019 routing exports it for this module
 	slots, err := c.router.RecentSlotMap(ctx)
 	if err != nil {
 		return fmt.Errorf("slotmesh: %w", err)
@@ -148,6 +145,5 @@ func (c *Client) Ready(ctx context.Context) error { return c.router.Ready(ctx) }
 // ReloadState makes the client load the slot map soon, and returns at once. To
 // wait for the new slot map, use Refresh.
 func (c *Client) ReloadState(context.Context) {
-	//lint:ignore SA1019 routing exports it for this module
 	c.router.RefreshSoon()
 }

@@ -6,13 +6,11 @@ import (
 	"net"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/batch"
 	"github.com/slotmesh/slotmesh/internal/client/config"
-	"github.com/slotmesh/slotmesh/internal/client/conn"
 	"github.com/slotmesh/slotmesh/internal/client/decode"
 	"github.com/slotmesh/slotmesh/internal/client/node"
 	"github.com/slotmesh/slotmesh/internal/client/topology"
@@ -21,28 +19,16 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// A constructor has what depends on the function that has created a client, and not on its options.
-type constructor struct {
-	lazy             bool   // the client does not use the network before the first command
-	anyServer        bool   // the server of Options.Standalone may also be a Sentinel or a node of a cluster
-	standaloneAdvice string // how the user gets a client for a server without cluster mode
-}
-
-var (
-	withNew     = constructor{standaloneAdvice: "Options.AllowStandalone"}
-	likeGoRedis = constructor{lazy: true, anyServer: true, standaloneAdvice: "NewClient, or NewUniversalClient without IsClusterMode,"}
-)
-
 // newRouter returns the router for options that have passed withDefaults.
-func (o *Options) newRouter(ctx context.Context, by constructor, dial redis.DialHook) (*routing.Router, error) {
-	//lint:ignore SA1019 routing exports it for this module
-	return routing.NewFromConfig(ctx, o.resolve(by, dial), routing.Options{
+func (o *Options) newRouter(ctx context.Context, dial redis.DialHook, factory *nodeFactory) (*routing.Router, error) {
+	return routing.NewFromConfig(ctx, o.resolve(dial, factory), routing.Options{
 		Policy: o.Retry.policy(), ReadFrom: o.ReadFrom, Split: batch.Split, Cache: o.Cache, Trace: o.Trace,
 	})
 }
 
 // resolve converts options that have passed withDefaults. They switch a limit off with -1, and the result with 0.
-func (o *Options) resolve(by constructor, dial redis.DialHook) *config.Config {
+// The factory may be nil.
+func (o *Options) resolve(dial redis.DialHook, factory *nodeFactory) *config.Config {
 	return &config.Config{
 		Deployment: topology.Deployment{
 			Seeds:            o.Addrs,
@@ -52,14 +38,14 @@ func (o *Options) resolve(by constructor, dial redis.DialHook) *config.Config {
 			AllowStandalone:  o.AllowStandalone,
 			SkipClusterCheck: o.SkipClusterCheck,
 			NewClusterAfter:  o.NewClusterAfter,
-			NoStandaloneWait: o.noStandaloneWait,
-			AnyServer:        by.anyServer,
-			StandaloneAdvice: by.standaloneAdvice,
+			NoStandaloneWait: o.profile.noStandaloneWait,
+			AnyServer:        o.profile.anyServer,
+			StandaloneAdvice: o.profile.standaloneAdvice(),
 		},
 		Refresh: slotmap.CacheOptions{Period: o.RefreshInterval},
-		Lazy:    by.lazy,
+		Lazy:    o.profile.lazy,
 
-		Pool:         o.nodePools(dial),
+		Pool:         o.nodePools(dial, factory),
 		SentinelPool: o.forEachAddr(o.sentinelPool(), dial),
 
 		RetryBudget:     max(0, o.Retry.Budget),
@@ -68,7 +54,7 @@ func (o *Options) resolve(by constructor, dial redis.DialHook) *config.Config {
 		OutageWait:      max(0, o.Retry.OutageWait),
 		LongestPause:    o.longestPause(),
 		WriteGrace:      max(0, o.WriteGrace),
-		StrictDeadlines: o.strictDeadlines,
+		StrictDeadlines: o.profile.strictDeadlines,
 
 		Zone:             o.Zone,
 		ZoneOf:           o.ZoneOf,
@@ -89,43 +75,25 @@ func (o *Options) pool(login config.Login) node.PoolOptions {
 		},
 		ReadTimeout:    max(0, o.ReadTimeout),
 		WriteTimeout:   max(0, o.WriteTimeout),
-		BorrowTimeout:  config.BorrowTimeout(o.poolTimeout, max(0, o.ReadTimeout)),
+		BorrowTimeout:  config.BorrowTimeout(o.extra.poolTimeout, max(0, o.ReadTimeout)),
 		MaxIdleTime:    config.Age(o.ConnMaxIdleTime, config.DefaultMaxIdleTime),
 		MaxLifetime:    config.Age(o.ConnMaxLifetime, 0),
-		LifetimeJitter: o.lifetimeJitter,
+		LifetimeJitter: o.extra.lifetimeJitter,
 		ReplyLimits:    resp.ReplyLimits{Bulk: max(0, o.Limits.BulkBytes), Reply: max(0, o.Limits.ReplyBytes)},
 	}
 	if o.DialTimeout > 0 {
-		pool.DialTimeout = max(o.DialTimeout, o.connectTimeout) // dialerOf applies the shorter one to the dial
+		pool.DialTimeout = max(o.DialTimeout, o.profile.connectTimeout) // dialerOf applies the shorter one to the dial
 	}
 	return pool
 }
 
-// longestPause returns config.Config.LongestPause. go-redis keeps sending to a silent server, so its programs survive a
-// pause below ReadTimeout even without retries. This client holds such calls back, and must give them as much time.
-func (o *Options) longestPause() time.Duration {
-	if !o.waitsOutPauses {
-		return 0
-	}
-	return cmp.Or(max(0, o.ReadTimeout), defaultReadTimeout)
-}
-
-// heldLimit lets a call without a deadline wait at a busy node for as long as it would wait for the pool of go-redis.
-func (o *Options) heldLimit(poolTimeout time.Duration) conn.HeldLimit {
-	if o.poolWaits == 0 {
-		return conn.HeldLimit{}
-	}
-	waits := time.Duration(o.poolWaits)
-	return conn.HeldLimit{Wait: min(poolTimeout, config.Longest/waits) * waits, PoolSize: o.poolSize}
-}
-
 // nodePools returns config.Config.Pool.
-func (o *Options) nodePools(dial redis.DialHook) func(addr string) node.PoolOptions {
+func (o *Options) nodePools(dial redis.DialHook, factory *nodeFactory) func(addr string) node.PoolOptions {
 	common := o.nodePool()
-	if o.factory == nil {
+	if factory == nil {
 		return o.forEachAddr(common, dial)
 	}
-	return func(addr string) node.PoolOptions { return o.factory.pool(common, addr) }
+	return func(addr string) node.PoolOptions { return factory.pool(common, addr) }
 }
 
 func (o *Options) nodePool() node.PoolOptions {
@@ -135,19 +103,19 @@ func (o *Options) nodePool() node.PoolOptions {
 	})
 	pool.Handshake.Database = o.DB
 	pool.Handshake.OnConnect = decode.OnConnect(o.OnConnect)
-	pool.OnPush = decode.OnPush(o.pushProcessor, o.OnConnect != nil)
+	pool.OnPush = decode.OnPush(o.extra.pushProcessor, o.OnConnect != nil)
 	pool.SuspectAfter = max(0, o.Breaker.SuspectAfter)
 	pool.MaxInFlight = max(0, o.Limits.InFlight)
 	pool.MaxInFlightBytes = max(0, o.Limits.InFlightBytes)
 	pool.HeldLimit = o.heldLimit(pool.BorrowTimeout)
 	pool.MaxBlocked = max(0, o.Limits.Blocked)
-	pool.BlockedWait, pool.MaxActive = o.blockedWait, o.maxActive
+	pool.BlockedWait, pool.MaxActive = o.profile.blockedWait, o.profile.maxActive
 	pool.MaxWatching = max(0, o.Limits.Watching)
 	return pool
 }
 
 func (o *Options) sentinelPool() node.PoolOptions {
-	pool := o.pool(config.Login{Username: o.SentinelUsername, Password: o.SentinelPassword, AuthEmptyPassword: o.sentinelAuthEmptyPassword})
+	pool := o.pool(config.Login{Username: o.SentinelUsername, Password: o.SentinelPassword, AuthEmptyPassword: o.extra.sentinelAuthEmptyPassword})
 	pool.Handshake.Sentinel = true
 	return pool
 }
@@ -170,7 +138,7 @@ func (o *Options) dialerOf(addr string, dial redis.DialHook) func(context.Contex
 			located.Store(new(o.locate(addr)))
 		}
 		at := located.Load()
-		if 0 < o.DialTimeout && o.DialTimeout < o.connectTimeout {
+		if 0 < o.DialTimeout && o.DialTimeout < o.profile.connectTimeout {
 			var cancel context.CancelFunc
 			ctx, cancel = context.WithTimeout(ctx, o.DialTimeout)
 			defer cancel()
@@ -191,8 +159,8 @@ func (o *Options) locate(addr string) endpoint {
 	if isSocket(addr) {
 		network = "unix"
 	}
-	if o.dialAddr != "" && (!o.AllowStandalone || addr == o.Addrs[0]) { // the other nodes of a cluster keep their addresses
-		addr = o.dialAddr
+	if o.extra.dialAddr != "" && (!o.AllowStandalone || addr == o.Addrs[0]) { // the other nodes of a cluster keep their addresses
+		addr = o.extra.dialAddr
 	}
-	return endpoint{cmp.Or(o.network, network), addr}
+	return endpoint{cmp.Or(o.extra.network, network), addr}
 }

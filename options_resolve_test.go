@@ -30,11 +30,11 @@ func TestResolvedOptionsStayTheSame(t *testing.T) {
 		o.Addrs = seed
 		o, err := o.withDefaults()
 		require.NoError(t, err)
-		return o.resolve(withNew, nil)
+		return o.resolve(nil, nil)
 	}
 	goRedis := func(c *Client) *config.Config {
 		defer c.Close()
-		return c.opts.resolve(likeGoRedis, nil)
+		return c.opts.resolve(nil, nil)
 	}
 	var got strings.Builder
 	for _, c := range []struct {

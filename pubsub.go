@@ -82,7 +82,6 @@ func (c *Client) SSubscribe(ctx context.Context, channels ...string) *redis.PubS
 
 // dialPubSub returns the connection of a new redis.PubSub, with Limits.PubSubBytes as its read buffer.
 func (c *Client) dialPubSub() (net.Conn, error) {
-	//lint:ignore SA1019 routing exports it for this module
 	nc, err := c.router.DialPubSub()
 	limit := c.opts.Limits.PubSubBytes
 	if err != nil {

@@ -14,7 +14,6 @@ import (
 type ScanOption func(*scanOptions)
 
 type scanOptions struct {
-	//lint:ignore SA1019 routing exports it for this module
 	filter routing.KeyFilter
 	count  int
 	rate   int
@@ -69,7 +68,6 @@ const defaultScanCount = 10_000
 //		fmt.Println(key)
 //	}
 func (c *Client) ScanAll(ctx context.Context, match string, opts ...ScanOption) iter.Seq2[string, error] {
-	//lint:ignore SA1019 routing exports it for this module
 	o := scanOptions{filter: routing.KeyFilter{Match: match}, count: defaultScanCount}
 	for _, opt := range opts {
 		if opt == nil {
@@ -84,7 +82,6 @@ func (c *Client) ScanAll(ctx context.Context, match string, opts ...ScanOption) 
 		}
 		for position, more := uint64(0), true; more; more = position != 0 {
 			begun := time.Now()
-			//lint:ignore SA1019 routing exports it for this module
 			page, err := c.router.ScanKeys(ctx, position, o.pageSize(), o.filter)
 			if err != nil {
 				yield("", err)

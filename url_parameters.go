@@ -49,8 +49,8 @@ func (o *Options) setParameters(text string) error {
 	o.WriteTimeout = q.duration("write_timeout")
 	o.ConnMaxIdleTime = q.duration("conn_max_idle_time")
 	o.ConnMaxLifetime = q.duration("conn_max_lifetime")
-	o.lifetimeJitter = q.duration("conn_max_lifetime_jitter")
-	o.poolTimeout = q.duration("pool_timeout")
+	o.extra.lifetimeJitter = q.duration("conn_max_lifetime_jitter")
+	o.extra.poolTimeout = q.duration("pool_timeout")
 	o.Retry.MaxRedirects = q.int("max_redirects")
 	o.Retry.MaxRetries = q.int("max_retries")
 	o.Retry.MinBackoff = q.duration("min_retry_backoff")
@@ -232,7 +232,7 @@ func (q *query) skipUnused() {
 	}
 }
 
-// The method `done` returns the errors collected so far. If a parameter was never read, it is reported as unknown.
+// done returns the errors collected so far. If a parameter was never read, it is reported as unknown.
 func (q *query) done() error {
 	var unknown []string
 	for name := range q.left {

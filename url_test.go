@@ -244,8 +244,8 @@ func TestURLWithAMasterNameMeansTheSameAsForGoRedis(t *testing.T) {
 	theirs, err := redis.ParseFailoverURL(url)
 	require.NoError(t, err)
 	want := convertFailover(theirs)
-	want.WriteGrace, want.DialTimeout, want.connectTimeout = 0, 0, 0 // these are for go-redis's constructors
-	want.poolSize, want.poolWaits = 0, 0
+	want.WriteGrace, want.DialTimeout, want.profile.connectTimeout = 0, 0, 0 // these are for go-redis's constructors
+	want.profile.poolSize, want.profile.poolWaits = 0, 0
 	got, err := ParseURL(url)
 	require.NoError(t, err)
 	require.True(t, reflect.DeepEqual(want, got))

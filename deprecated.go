@@ -1,0 +1,121 @@
+package slotmesh
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/slotmesh/slotmesh/internal/client/cache"
+	"github.com/slotmesh/slotmesh/routing"
+)
+
+// This file has the released names that no application should call. They keep working.
+
+// Shutdown calls [Client.Drain], and sends nothing to a server. Use Drain instead, because Shutdown is dangerous:
+//
+//   - With a client of go-redis, the same call compiles and stops the servers.
+//   - Its result is never nil, because redis.UniversalClient requires this type. The error is in its method Err.
+func (c *Client) Shutdown(ctx context.Context) *redis.StatusCmd {
+	cmd := redis.NewStatusCmd(ctx, "shutdown")
+	if err := c.Drain(ctx); err != nil {
+		cmd.SetErr(err)
+	} else {
+		cmd.SetVal("OK")
+	}
+	return cmd
+}
+
+// Fresh returns a context that makes reads bypass the client-side cache: they go to the server, and their replies are
+// not cached. It is the same as redis.WithoutCache.
+//
+// An auto-pipeliner may send a lone command as a normal call without your context, so do not rely on Fresh there.
+func Fresh(ctx context.Context) context.Context { return redis.WithoutCache(ctx) }
+
+// converted lists the fields of redis.ClusterOptions that FromClusterOptions accepts without an error. Each
+// of them is either converted or irrelevant to this client.
+var converted = map[string]bool{
+	"Addrs": true, "ClusterSlots": true, "ClusterStateReloadInterval": true, "MaxRedirects": true,
+	"ReadOnly": true, "RouteByLatency": true, "RouteByLatencyTolerance": true, "RouteRandomly": true,
+	"Dialer": true, "OnConnect": true, "TLSConfig": true, "Protocol": true, "NewClient": true,
+	"ClientName": true, "DisableIdentity": true, "DisableIndentity": true, "IdentitySuffix": true,
+	"Username": true, "Password": true, "AuthEmptyPassword": true,
+	"CredentialsProvider": true, "CredentialsProviderContext": true, "StreamingCredentialsProvider": true,
+	"MinRetryBackoff": true, "MaxRetryBackoff": true,
+	"DialTimeout": true, "ReadTimeout": true, "WriteTimeout": true,
+	"ConnMaxIdleTime": true, "ConnMaxLifetime": true, "ConnMaxLifetimeJitter": true,
+	"MaxActiveConns": true, "PoolSize": true, "PoolTimeout": true,
+	"AutoPipelineOptions": true, "OTelRecorder": true, "PushNotificationProcessor": true,
+	"ClientSideCacheConfig": true, "ClientSideCacheTrackingMode": true, "ClientSideCacheable": true,
+
+	"ContextTimeoutEnabled":         true, // without Options.WriteGrace, a deadline always ends a call
+	"DisableRoutingPolicies":        true, // this field only concerns go-redis's own routing
+	"ClientSideCacheCoalesceMisses": true, // this client always coalesces concurrent misses for a key
+	"UnstableResp3":                 true, // go-redis ignores this field too
+}
+
+// FromClusterOptions converts the options of go-redis's ClusterClient.
+//
+// The options may come from an existing go-redis client, which has written its defaults into them. In that case, a
+// field that equals the default of go-redis counts as unset, and gets the default of slotmesh. This happens even if
+// you have set that value yourself: see NewClusterClient.
+//
+// A client from these Options has the defaults of New, and not those of NewClusterClient. WriteGrace and Retry.OutageWait are
+// off, DialTimeout defaults to 2 s, and a call does not wait beyond Retry.MaxWait for a node that pauses. The retry options of
+// go-redis do not raise Retry.MaxWait. To keep the defaults of NewClusterClient and still change Options, use NewWith.
+//
+// Some fields have no equivalent in Options. If any of them are set, the error lists them. The returned Options are
+// still valid, so you may ignore the error if you do not need these fields.
+func FromClusterOptions(from *redis.ClusterOptions) (Options, error) {
+	if from == nil {
+		return Options{}, errors.New("slotmesh: nil redis.ClusterOptions")
+	}
+	o := convert(from)
+	own := withoutDefaults(*from)
+	var lost []string
+	v := reflect.ValueOf(own)
+	for i := range v.NumField() {
+		name := v.Type().Field(i).Name
+		if name == "MaxRetries" && own.MaxRetries < 0 {
+			continue // not an error: go-redis itself changes an unset MaxRetries to -1
+		}
+		if v.Type().Field(i).IsExported() && !converted[name] && !v.Field(i).IsZero() {
+			lost = append(lost, name)
+		}
+	}
+	if len(lost) > 0 {
+		return o, fmt.Errorf("slotmesh: cannot honour redis.ClusterOptions fields: %s", strings.Join(lost, ", "))
+	}
+	return o, nil
+}
+
+// Run sends ops to the nodes that serve their slots. It is meant for package batch and similar code. It does not call
+// hooks.
+func (c *Client) Run(ctx context.Context, ops []*routing.Op) error { return c.router.Run(ctx, ops) }
+
+// RunMany does the same as Run, but for a batch of requests. It does not call hooks.
+func (c *Client) RunMany(ctx context.Context, batch routing.Requests) { c.router.RunMany(ctx, batch) }
+
+// Op wraps cmd in an Op, which you can pass to Run. All keys of cmd must be in one slot. If cmd cannot be sent, the
+// error is an *Error that says why.
+func (c *Client) Op(ctx context.Context, cmd redis.Cmder) (routing.Op, error) {
+	return c.router.Op(ctx, cmd)
+}
+
+// PipelineHooks returns a function that sends one pipeline through the hooks that were added with AddHook. The
+// function returns the first error of the pipeline. Package batch uses it, so that the hooks also see batches.
+//
+// If the client has no hooks, PipelineHooks returns nil.
+func (c *Client) PipelineHooks() redis.ProcessPipelineHook {
+	switch chain := c.hooks.chain.Load(); {
+	case chain == &c.hooks.base:
+		return nil
+	case c.opts.Cache == nil:
+		return chain.pipeline
+	default:
+		return func(ctx context.Context, cmds []redis.Cmder) error { return chain.pipeline(cache.AsBatch(ctx), cmds) }
+	}
+}
