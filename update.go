@@ -12,7 +12,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/batch"
 	"github.com/slotmesh/slotmesh/internal/client/idempotent"
-	"github.com/slotmesh/slotmesh/internal/client/turns"
+	"github.com/slotmesh/slotmesh/internal/client/keylimit"
 	"github.com/slotmesh/slotmesh/routing"
 )
 
@@ -61,7 +61,7 @@ func Update[V any](ctx context.Context, client *Client, codec batch.Codec[V], ke
 
 	u := updateCall[V]{client: client, codec: codec, key: key, newKeyTTL: newKeyTTL, change: change}
 	for afterConflict := false; ; afterConflict = true {
-		value, result, err := u.attemptInTurn(ctx, afterConflict)
+		value, result, err := u.attemptWithPermit(ctx, afterConflict)
 		if err != nil {
 			return none, err
 		}
@@ -73,7 +73,7 @@ func Update[V any](ctx context.Context, client *Client, codec batch.Codec[V], ke
 
 // updates is what the calls of Update on one client share.
 type updates struct {
-	turns     turns.Queues
+	queues    keylimit.Queues
 	noScripts atomic.Bool // a server has refused the script, and has accepted SET with IFEQ
 }
 
@@ -96,10 +96,10 @@ const (
 	updateConflict
 )
 
-func (u *updateCall[V]) attemptInTurn(ctx context.Context, afterConflict bool) (value V, result updateResult, err error) {
-	queues := &u.client.updates.turns
-	turn := queues.Await(ctx, u.key, afterConflict)
-	defer func() { queues.End(turn, result == updateWritten || result == updateConflict) }()
+func (u *updateCall[V]) attemptWithPermit(ctx context.Context, afterConflict bool) (value V, result updateResult, err error) {
+	queues := &u.client.updates.queues
+	permit := queues.Await(ctx, u.key, afterConflict)
+	defer func() { queues.End(permit, result == updateWritten || result == updateConflict) }()
 	return u.attempt(ctx)
 }
 

@@ -16,7 +16,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/placement"
 )
 
-// CacheOptions configure the client-side cache. The zero value caches all keys, with the default limits.
+// CacheOptions configure the client-side cache. Set slotmesh.Options.Cache in slotmesh.NewWith. The zero value caches all
+// keys, with the default limits.
 type CacheOptions struct {
 	// MaxBytes limits the memory of the cache, including keys, replies and internal tables. A reply larger than
 	// MaxBytes/8 is not cached. Defaults to 64 MiB. -1: no limit.
@@ -157,12 +158,12 @@ func (rc *readCache) invalidate(slot int, cmds ...redis.Cmder) {
 func (rc *readCache) update(e *exchange) {
 	switch all := e.round.(type) {
 	case *missRound:
-		if ticket, ok := e.wire.Tag.(*cache.Ticket); ok {
-			ticket.Finish(rc.store, e.wire)
+		if ticket, ok := e.requestBatch.Tag.(*cache.Ticket); ok {
+			ticket.Finish(rc.store, e.requestBatch)
 		}
 	case *batchRound:
 		if all.flags&FromReplica == 0 && e.err == nil {
-			rc.store.WroteEncoded(e.wire.Request)
+			rc.store.WroteEncoded(e.requestBatch.Request)
 		}
 	default:
 		for _, i := range e.items {
@@ -404,11 +405,11 @@ type missRound struct {
 	fills *cache.Call // stores the replies in the cache; nil if they are not to be cached
 }
 
-func (m *missRound) Len() int                             { return len(m.items) }
-func (m *missRound) route(i int) route                    { return m.round.route(m.items[i]) }
-func (m *missRound) write(x *conn.Transfer, i int) error  { return m.round.write(x, m.items[i]) }
-func (m *missRound) take(x *conn.Transfer, n, i int) bool { return m.round.take(x, n, m.items[i]) }
-func (m *missRound) Op(i int) *Op                         { return m.round.Op(m.items[i]) }
+func (m *missRound) Len() int                                 { return len(m.items) }
+func (m *missRound) route(i int) route                        { return m.round.route(m.items[i]) }
+func (m *missRound) write(x *conn.RequestBatch, i int) error  { return m.round.write(x, m.items[i]) }
+func (m *missRound) take(x *conn.RequestBatch, n, i int) bool { return m.round.take(x, n, m.items[i]) }
+func (m *missRound) Op(i int) *Op                             { return m.round.Op(m.items[i]) }
 
 // addTicket attaches a cache ticket to e. The ticket links each reply to the cache entry in which it will be stored.
 // addTicket does nothing if the replies of e are not to be cached.
@@ -421,6 +422,6 @@ func (rc *readCache) addTicket(e *exchange) {
 	for _, i := range e.items {
 		ticket.Add(&m.fills.Reads[m.items[i]])
 	}
-	ticket.Begin(rc.store, e.wire)
+	ticket.Begin(rc.store, e.requestBatch)
 	e.last = ticket.Replies
 }

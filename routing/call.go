@@ -30,7 +30,7 @@ func (r *Router) Process(ctx context.Context, cmd redis.Cmder) error {
 	return err
 }
 
-// process answers a command from the cache, or sends it. cmd may be a stand-in of package marshaled.
+// process answers a command from the cache, or sends it. cmd may be a wrapper from package marshaled.
 //
 // It deliberately does not use defer to return the call struct to its pool. After a panic, for example in the caller's
 // io.Writer, the struct could still hold the old request and its reply, so it must not be reused.
@@ -144,17 +144,17 @@ func (r *Router) runAsOps(ctx context.Context, cs *commandRound, splits []splitA
 // only a few CPU cache lines. This matters when the goroutine moves to another CPU core, because the new core needs
 // about 50 ns to fetch each cache line.
 type call struct {
-	commands commandRound
-	one      [1]request // backing array for commands.all if there is only one command
-	exchange exchange   // first exchange of the call
-	wire     conn.Transfer
-	item     [1]int // backing array for exchange.items
+	commands     commandRound
+	one          [1]request // backing array for commands.all if there is only one command
+	exchange     exchange   // first exchange of the call
+	requestBatch conn.RequestBatch
+	item         [1]int // backing array for exchange.items
 
-	snap  *placement.Snapshot // slot map and nodes used for the first attempt
-	reads ReadFrom            // selects the nodes to which the call sends its reads
-	turns placement.Turns     // decides which replica gets each read; only valid if the call may read from replicas
-	home  *home               // see borrowHome
-	begun time.Time           // start time; only set if slow or failed calls are reported
+	snap       *placement.Snapshot  // slot map and nodes used for the first attempt
+	reads      ReadFrom             // selects the nodes to which the call sends its reads
+	roundRobin placement.RoundRobin // decides which replica gets each read; only valid if the call may read from replicas
+	sticky     *stickyReplica       // see takeStickyReplica
+	begun      time.Time            // start time; only set if slow or failed calls are reported
 
 	waits    bool // the call is waiting for an unavailable node and counts towards Options.MaxWaiting
 	rejected bool // the call was rejected because too many calls were waiting for unavailable nodes
@@ -175,10 +175,10 @@ func (c *call) timed() *callTimes {
 	return &c.times
 }
 
-// The type `calls` is a pool of reusable calls.
+// calls is a pool of reusable calls.
 type calls struct {
-	idle sync.Pool
-	home atomic.Pointer[home] // nil while a call has it
+	idle   sync.Pool
+	sticky atomic.Pointer[stickyReplica] // nil while a call has it
 }
 
 func (cs *calls) get() *call {
@@ -186,7 +186,7 @@ func (cs *calls) get() *call {
 		return c
 	}
 	c := new(call)
-	c.exchange = exchange{wire: &c.wire, items: c.item[:0], ofCall: true}
+	c.exchange = exchange{requestBatch: &c.requestBatch, items: c.item[:0], ofCall: true}
 	return c
 }
 
@@ -199,14 +199,14 @@ func (cs *calls) put(c *call) {
 	c.one[0] = request{}
 	c.snap, c.waits, c.rejected = nil, false, false
 	c.times = callTimes{}
-	if c.home != nil {
-		cs.home.Store(c.home)
-		c.home = nil
+	if c.sticky != nil {
+		cs.sticky.Store(c.sticky)
+		c.sticky = nil
 	}
 	if c.batch.Requests != nil {
 		c.batch = batchRound{}
 	}
-	if c.exchange.wire != nil {
+	if c.exchange.requestBatch != nil {
 		cs.idle.Put(c)
 	}
 }
@@ -221,6 +221,8 @@ func (cs *calls) put(c *call) {
 //
 // Run returns the first error in the order of ops. It returns redis.Nil only if there is no other error. The deadline
 // of ctx applies to all attempts together. Run is safe for concurrent use, but an Op is not.
+//
+// Deprecated: meant for this module only. Use [Router.ProcessPipeline] or package batch.
 func (r *Router) Run(ctx context.Context, ops []*Op) error {
 	if ctx != nil && len(ops) > 1 && r.readFrom(ctx) != ReadMaster {
 		r.keepConflictsAtMasters(ops)
@@ -236,7 +238,7 @@ func (r *Router) runOps(ctx context.Context, ops []*Op) error {
 	return err
 }
 
-// The method `run` runs the requests of a call and returns the first error in the order of the requests.
+// run runs the requests of a call and returns the first error in the order of the requests.
 func (r *Router) run(ctx context.Context, c *call, all round) error {
 	if err := r.begin(ctx, c, all); err != nil {
 		return err
@@ -264,8 +266,8 @@ func (r *Router) begin(ctx context.Context, c *call, all round) error {
 	if all.Len() != 1 || all.route(0).flags&FromReplica != 0 {
 		c.reads = r.readFrom(ctx)
 		if c.reads != ReadMaster {
-			c.turns.Reset()
-			r.borrowHome(c, all)
+			c.roundRobin.Reset()
+			r.takeStickyReplica(c, all)
 		}
 	}
 	c.snap = r.servers.Snapshot()
@@ -305,7 +307,7 @@ func opsOf(all round) []*Op {
 	return ops
 }
 
-// The method `complete` finishes a call whose requests have all had their first attempt. It retries the failed ops and
+// complete finishes a call whose requests have all had their first attempt. It retries the failed ops and
 // returns the first error.
 func (r *Router) complete(ctx context.Context, c *call, all round, failed []*Op) error {
 	if len(failed) > 0 {

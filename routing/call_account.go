@@ -38,7 +38,7 @@ const (
 	forSlotMap awaited = iota + 1
 	forCacheFill
 	forConnection
-	forTurn
+	forBacklog
 	forReply
 	forOtherReplies
 	forOwnReply
@@ -57,7 +57,7 @@ func (d delay) String() string {
 		return "another call that fills the cache"
 	case forConnection:
 		return "a connection to " + d.addr
-	case forTurn:
+	case forBacklog:
 		return "its turn at " + d.addr + ", which was overloaded or slow"
 	case forReply:
 		return "a reply from " + d.addr
@@ -127,13 +127,13 @@ type trip struct {
 	node       *node.Node
 }
 
-// The method `trip` returns the times of e. Call e.wait first.
+// trip returns the times of e. Call e.wait first.
 func (e *exchange) trip() trip {
 	t := trip{connecting: e.Connecting, confirming: e.Confirming, node: e.Node}
-	if e.err == nil && e.wire.Block >= 0 {
-		t.Timing = *e.wire.Timing()
-		if e.wire.Block > 0 { // until its timeout, a blocking command waits on purpose
-			t.Began = t.Began.Add(e.wire.Block).Add(blockTolerance)
+	if e.err == nil && e.requestBatch.Block >= 0 {
+		t.Timing = *e.requestBatch.Timing()
+		if e.requestBatch.Block > 0 { // until its timeout, a blocking command waits on purpose
+			t.Began = t.Began.Add(e.requestBatch.Block).Add(blockTolerance)
 		}
 	}
 	if t.Ended.IsZero() || t.Ended.Before(t.Began) {
@@ -163,7 +163,7 @@ func (a *account) addTrip(t *trip) {
 	at := func(what awaited) cause { return cause{what: what, addr: t.node.Addr} }
 	a.addConnecting(t.node, t.connecting, t.confirming)
 	take(cause{what: forProcess}, t.Lost, 0)
-	take(at(forTurn), t.Held, 0)
+	take(at(forBacklog), t.Held, 0)
 	if t.Own.Bytes >= largeFlow {
 		take(at(forOwnReply), t.Own.Took, t.Own.Bytes)
 	}
@@ -213,7 +213,7 @@ func (c *callTimes) noteTrip(t trip) {
 	}
 }
 
-// endRound adds the current round to the account. Since its last reply, the call has only waited for a processor, or decoded.
+// endRound adds the current round to the account. Since its last reply, the call has only waited for a CPU, or decoded.
 func (c *callTimes) endRound() {
 	if !c.ended.IsZero() {
 		c.account.addTrip(&c.slowest)
@@ -392,6 +392,6 @@ func (op *Op) isNodeFailure() bool {
 		// A deadline is a usual end of a blocking command, unless its own timeout should have ended it before.
 		end := op.retry.block.end
 		overdue := !end.IsZero() && op.retry.ended.Sub(end) > blockTolerance
-		return op.Block == 0 || overdue || op.res.fault != FaultContext && op.res.err != context.DeadlineExceeded && op.res.err != errEmptyStep
+		return op.Block == 0 || overdue || op.res.fault != FaultContext && op.res.err != context.DeadlineExceeded && op.res.err != errEmptyLongPoll
 	}
 }

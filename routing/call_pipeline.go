@@ -54,7 +54,7 @@ func (r *Router) ProcessPipeline(ctx context.Context, cmds []redis.Cmder) error 
 // A pipeline holds the resolved commands of one call of ProcessPipeline. Its slices have one element for each command.
 type pipeline struct {
 	router   *Router
-	cmds     []redis.Cmder // with stand-ins
+	cmds     []redis.Cmder // with marshaled commands
 	memory   marshaled.Memory
 	requests []request
 	planned  []plan.Command

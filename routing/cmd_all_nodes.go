@@ -179,7 +179,7 @@ func errOfNodes(info *command.Info, kind string, addrs []string, ops []*Op, miss
 	}
 }
 
-// The method `missed` reports whether the request for master i ran on the wrong shard. The router routes each request
+// missed reports whether the request for master i ran on the wrong shard. The router routes each request
 // by one slot of the request's master. If that slot migrates to another shard, the request follows the slot, and
 // master i never runs the command.
 //

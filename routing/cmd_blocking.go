@@ -16,32 +16,32 @@ import (
 
 // A pop is a blocking command that takes data, such as BLPOP. Nothing ends its wait safely: closing the connection can
 // lose an element, and CLIENT UNBLOCK crashes Redis 6.2 to 7.2 while writes are paused. So a pop that may have to end
-// early waits in steps. Each step is the same command with a short timeout, and a cancelled call reads the reply to the
-// running one.
+// early is sent as a series of long polls. Each is the same command with a short timeout, and a cancelled call reads the
+// reply to the running one.
 
 const (
-	// popStep is the timeout of one step.
-	popStep = time.Second
+	// longPollTimeout is the timeout of one long poll.
+	longPollTimeout = time.Second
 	// blockTolerance is how inexactly a wait may end. Servers check these timeouts only every 100 ms.
 	blockTolerance = 100 * time.Millisecond
 	// endless stands for the timeout of a command that has none.
 	endless = 100 * 365 * 24 * time.Hour
 )
 
-// errEmptyStep is the result of a step that has taken nothing.
-var errEmptyStep = errors.New("the step has timed out")
+// errEmptyLongPoll is the result of a long poll that has taken nothing.
+var errEmptyLongPoll = errors.New("the long poll has timed out")
 
 // blockState is the state of an op that blocks.
 type blockState struct {
 	end       time.Time   // when the caller's timeout ends; zero before the first attempt
 	shortened redis.Cmder // copy of the command with the timeout of this attempt, or nil
-	waited    bool        // a step has ended without data
+	waited    bool        // a long poll has ended without data
 }
 
 // A waitPlan says how long the blocking commands of one exchange wait: see planWaits.
 type waitPlan struct {
-	stepping context.Context // context of the call, if its pops wait in steps
-	cutShort *Op             // the last request, if it is a step that ends before the timeout of its pop
+	polling  context.Context // context of the call, if its pops are sent as long polls
+	cutShort *Op             // the last request, if it is a long poll that ends before the timeout of its pop
 	due      time.Time       // when all timeouts have ended
 }
 
@@ -62,15 +62,15 @@ func (op *Op) timeout() (d time.Duration, info *command.Info) {
 	return d, nil
 }
 
-// needsSteps reports whether ops contain a pop that may have to end early: because ctx ends, or because a Sentinel cuts the
+// needsLongPolls reports whether ops contain a pop that may have to end early: because ctx ends, or because a Sentinel cuts the
 // connections of the master that it demotes.
-func (r *Router) needsSteps(ctx context.Context, ops []*Op) bool {
+func (r *Router) needsLongPolls(ctx context.Context, ops []*Op) bool {
 	return slices.ContainsFunc(ops, (*Op).isPop) && (ctx.Done() != nil || r.servers.Rules().DemotesFromOutside)
 }
 
-// sendInSteps sends the requests of an exchange that has not been started, as if they were one pipeline whose pops wait
+// sendAsLongPolls sends the requests of an exchange that has not been started, as if they were one pipeline whose pops wait
 // for their whole timeout. It returns the ops that have failed.
-func (r *Router) sendInSteps(ctx context.Context, whole *exchange) (failed []*Op) {
+func (r *Router) sendAsLongPolls(ctx context.Context, whole *exchange) (failed []*Op) {
 	defer r.exchanges.put(whole)
 	sending := ctx
 	for items := whole.items; len(items) > 0; {
@@ -79,16 +79,16 @@ func (r *Router) sendInSteps(ctx context.Context, whole *exchange) (failed []*Op
 		if whole.Use == node.Pinned {
 			e.Use, e.Conn = node.Pinned, whole.Conn
 		}
-		e.waits.stepping = ctx
-		n, until := e.addStep(items), sending
-		if e.wire.Block != 0 {
+		e.waits.polling = ctx
+		n, until := e.addLongPoll(items), sending
+		if e.requestBatch.Block != 0 {
 			until = ctx // the grace is not for waiting
 		}
 		e.err = cmp.Or(whole.err, r.life.EndedByNow(until))
 		r.start(ctx, e)
 		r.finish(until, e, nil)
 		last := whole.round.Op(items[n-1])
-		again := r.awaitNextStep(ctx, last, n < len(items))
+		again := r.awaitNextLongPoll(ctx, last, n < len(items))
 		if again {
 			n--
 		}
@@ -110,19 +110,19 @@ func (r *Router) sendInSteps(ctx context.Context, whole *exchange) (failed []*Op
 	return failed
 }
 
-// addStep adds as many of the requests to e as can be sent together, and returns their number. Their pops wait for at most
-// one step in all. A pop that needs more steps comes last, because later requests would overtake it.
-func (e *exchange) addStep(items []int) (n int) {
-	step := min(popStep, timeLeft(e.waits.stepping))
-	for left := step; n < len(items); {
+// addLongPoll adds as many of the requests to e as can be sent together, and returns their number. Their pops wait for at most
+// one long poll in all. A pop that needs more long polls comes last, because later requests would overtake it.
+func (e *exchange) addLongPoll(items []int) (n int) {
+	pollTimeout := min(longPollTimeout, timeLeft(e.waits.polling))
+	for left := pollTimeout; n < len(items); {
 		op := e.round.Op(items[n])
 		var wait time.Duration
 		if op.Block != 0 {
 			wait, _ = op.timeout()
 			wait = max(wait, blockTolerance)
 		}
-		if op.isPop() && wait > left && left < step {
-			break // it begins the next step
+		if op.isPop() && wait > left && left < pollTimeout {
+			break // it begins the next long poll
 		}
 		to := e.round.route(items[n])
 		e.add(items[n], &to)
@@ -134,11 +134,11 @@ func (e *exchange) addStep(items []int) (n int) {
 	return n
 }
 
-// planWaits gives each blocking command of e the time that is left of its timeout, and the last one at most a step.
+// planWaits gives each blocking command of e the time that is left of its timeout, and the last one at most a long poll.
 // Timeouts in a pipeline add up: two BLPOPs of 5 s each end after 10 s.
 func (e *exchange) planWaits() {
 	now := time.Now()
-	e.wire.Block, e.wire.Brief, e.waits.due, e.waits.cutShort = 0, e.waits.stepping != nil, now, nil
+	e.requestBatch.Block, e.requestBatch.EndsSoon, e.waits.due, e.waits.cutShort = 0, e.waits.polling != nil, now, nil
 	for n, i := range e.items {
 		if e.round.route(i).block == 0 {
 			continue
@@ -150,18 +150,18 @@ func (e *exchange) planWaits() {
 			b.end = e.waits.due.Add(timeout)
 		}
 		if info == nil || !op.isPop() {
-			e.wire.Brief = false
+			e.requestBatch.EndsSoon = false
 		}
 		b.shortened = nil
 		if info == nil {
-			e.wire.Block = addBlockTimes(e.wire.Block, op.Block)
+			e.requestBatch.Block = addBlockTimes(e.requestBatch.Block, op.Block)
 			continue
 		}
 		wait := max(time.Millisecond, min(timeout, b.end.Sub(now)))
-		e.wire.Block = addBlockTimes(e.wire.Block, min(wait, op.Block)) // not just a step, which is late while writes are paused
-		if e.wire.Brief && n == len(e.items)-1 {
-			if step := min(popStep, timeLeft(e.waits.stepping)); step < wait {
-				wait, e.waits.cutShort = step, op
+		e.requestBatch.Block = addBlockTimes(e.requestBatch.Block, min(wait, op.Block)) // not just a long poll, which is late while writes are paused
+		if e.requestBatch.EndsSoon && n == len(e.items)-1 {
+			if pollTimeout := min(longPollTimeout, timeLeft(e.waits.polling)); pollTimeout < wait {
+				wait, e.waits.cutShort = pollTimeout, op
 			}
 		}
 		if e.waits.cutShort != nil || op.Block > 0 && wait < timeout-blockTolerance {
@@ -174,8 +174,7 @@ func (e *exchange) planWaits() {
 	}
 }
 
-// The method `request` returns the command to send: op.Cmd, or a copy with a shorter timeout. The reply always goes to
-// op.Cmd.
+// request returns the command to send: op.Cmd, or a copy with a shorter timeout. The reply always goes to op.Cmd.
 func (op *Op) request() redis.Cmder {
 	if op.retry != nil && op.retry.block.shortened != nil {
 		return op.retry.block.shortened
@@ -183,25 +182,25 @@ func (op *Op) request() redis.Cmder {
 	return op.sentCmd()
 }
 
-// isEmptyStep reports whether the reply to e.waits.cutShort only says that its step has timed out. If it comes much too early,
-// somebody has ended the whole wait with CLIENT UNBLOCK.
-func (e *exchange) isEmptyStep(reply []byte) bool {
+// isEmptyLongPoll reports whether the reply to e.waits.cutShort only says that its long poll has timed out. If it comes much
+// too early, somebody has ended the whole wait with CLIENT UNBLOCK.
+func (e *exchange) isEmptyLongPoll(reply []byte) bool {
 	return isNull(reply) && time.Until(e.waits.due) <= blockTolerance
 }
 
-// awaitNextStep reports whether op needs another step. Once a pop waits, it also outlasts the refusals that a single long
+// awaitNextLongPoll reports whether op needs another long poll. Once a pop waits, it also outlasts the refusals that a single long
 // wait would not have met. ASK is one of them if the pop has followers, which would overtake it at this node.
-func (r *Router) awaitNextStep(ctx context.Context, op *Op, hasFollowers bool) bool {
+func (r *Router) awaitNextLongPoll(ctx context.Context, op *Op, hasFollowers bool) bool {
 	if op.retry == nil {
 		return false
 	}
 	s, ended := op.retry, error(nil)
 	switch {
-	case op.res.err == errEmptyStep:
+	case op.res.err == errEmptyLongPoll:
 		s.block.waited, s.attempts = true, 1
 		s.restart()
 	case s.block.waited && !op.res.executed && (refusesOnlyNewCommands(&op.res) || hasFollowers && op.res.fault == FaultAsk):
-		ended = r.life.Wait(ctx, time.Now().Add(min(popStep, time.Until(s.block.end))), nil)
+		ended = r.life.Wait(ctx, time.Now().Add(min(longPollTimeout, time.Until(s.block.end))), nil)
 	default:
 		if !s.block.waited && !op.res.executed && rules[op.res.fault].follow {
 			s.block.end = time.Time{} // its timeout begins at the right node
@@ -243,11 +242,11 @@ func (e *exchange) failUnsent(items []int, cause *Op, failed []*Op) []*Op {
 }
 
 // restartWaits gives blocking commands new retry limits for each outage. A BLPOP can block for days, and its node may
-// fail several times in that period. If a command has blocked for as long as a step, the previous outage is over.
+// fail several times in that period. If a command has blocked for as long as a long poll, the previous outage is over.
 //
 // The parameter `sent` is the time when the ops were last sent.
 func restartWaits(ops []*Op, sent time.Time) {
-	if time.Since(sent) < popStep {
+	if time.Since(sent) < longPollTimeout {
 		return
 	}
 	for _, op := range ops {

@@ -92,7 +92,7 @@ func (r *Router) prepareTransaction(ctx context.Context, cmds []redis.Cmder) (*O
 	if op.Slot == AnySlot && slices.ContainsFunc(cmds, isPublish) {
 		r.servers.Topology.CheckSoon() // as for a single PUBLISH
 	}
-	op.setStandInsAside()
+	op.setMarshaledCmdsAside()
 	return op, nil
 }
 
@@ -119,7 +119,7 @@ type transaction struct {
 	cmds    []redis.Cmder // without MULTI and EXEC
 	slot    int           // slot of the commands' keys
 	noSlots bool
-	replies *conn.Transfer
+	replies *conn.RequestBatch
 	first   int // index of the reply to MULTI in the slice `replies`
 	decoder *decode.Decoder
 	explain func(name string, err error) error // adds details to the error if the node refuses a command; see exchange.explain
@@ -127,7 +127,7 @@ type transaction struct {
 
 func (tx *transaction) reply(i int) []byte { return tx.replies.Reply(tx.first + i) }
 
-// The method `name` returns the name of command i. Command 0 is MULTI, and the last one is EXEC.
+// name returns the name of command i. Command 0 is MULTI, and the last one is EXEC.
 func (tx *transaction) name(i int) string {
 	switch {
 	case i == 0:

@@ -20,17 +20,17 @@ func TestTransactionMayHaveRunIfOnlyItsWaitIsUnsent(t *testing.T) {
 		op := &Op{Cmd: redis.NewSliceCmd(ctx, "exec")}
 		op.Tx = op.moveWaits([]redis.Cmder{redis.NewIntCmd(ctx, "incr", "a"), longWait})
 		nc, peer := conntest.Pipe()
-		e := &exchange{Lease: node.Lease{Conn: &node.Conn{Conn: conn.New(nc, conn.Options{})}}, wire: new(conn.Transfer)}
-		require.NoError(t, (&opRound{op}).write(e.wire, 0))
-		require.NoError(t, e.Conn.Submit(e.wire))
+		e := &exchange{Lease: node.Lease{Conn: &node.Conn{Conn: conn.New(nc, conn.Options{})}}, requestBatch: new(conn.RequestBatch)}
+		require.NoError(t, (&opRound{op}).write(e.requestBatch, 0))
+		require.NoError(t, e.Conn.Submit(e.requestBatch))
 		for _, name := range []string{"multi", "incr", "exec"} {
 			require.Equal(t, name, peer.ReadRequest()[0])
 		}
 		e.Conn.Close()
-		e.broken = e.Conn.Wait(ctx, e.wire)
+		e.broken = e.Conn.Wait(ctx, e.requestBatch)
 
 		const wait = 3
-		require.True(t, e.Conn.Unsent(e.wire, wait))
+		require.True(t, e.Conn.Unsent(e.requestBatch, wait))
 		require.Equal(t, FaultBroken, e.result(wait, op, nil).fault)
 	})
 }

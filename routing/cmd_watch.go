@@ -40,13 +40,13 @@ func (r *Router) watch(ctx context.Context, c *call, op *Op, keys []string, fn f
 	defer func() { r.report(ctx, c, &all, all, result) }()
 	var again, conflict bool
 	if len(keys) > 0 {
-		turn := r.awaitTurn(ctx, keys)
-		defer func() { r.contests.leave(turn, conflict) }()
+		permit := r.watchLimits.Await(ctx, keys, r.life.Wait)
+		defer func() { r.watchLimits.End(permit, conflict) }()
 	}
 	attempt := func(snap *placement.Snapshot, _ opRound) bool {
 		result, again = r.attemptWatch(ctx, snap, c, op, func(s *Session) error {
 			err := fn(s)
-			conflict = s.lostContest(keys)
+			conflict = s.hadConflict(keys)
 			return err
 		})
 		if again {
@@ -232,7 +232,7 @@ func (a *arrivedKeys) checkKey(ctx context.Context, r *Router, key string) error
 // errSessionEnded is the error of a command that was sent after the callback of Watch had returned.
 var errSessionEnded = errors.New("the function that Watch called has returned, so its transaction has ended")
 
-// The method `ops` creates an Op for each command, or a single Op if the commands are a transaction.
+// ops creates an Op for each command, or a single Op if the commands are a transaction.
 func (s *Session) ops(ctx context.Context, cmds []redis.Cmder) (ops []*Op, err error) {
 	if isTransaction(cmds) {
 		op, err := s.r.prepareTransaction(ctx, cmds)
@@ -257,7 +257,7 @@ func (s *Session) ops(ctx context.Context, cmds []redis.Cmder) (ops []*Op, err e
 	return ops, nil
 }
 
-// The method `op` creates the Op for cmd. It differs from Router.Op in how it treats a command without keys. A Session
+// op creates the Op for cmd. It differs from Router.Op in how it treats a command without keys. A Session
 // simply sends such a command to its own node, whereas the Router might reject it or send it to several nodes.
 func (s *Session) op(ctx context.Context, cmd redis.Cmder) (*Op, error) {
 	switch cmd.Name() {
@@ -288,7 +288,7 @@ func (s *Session) checkSlot(op *Op) error {
 		"read them with the client, outside of the transaction", ErrCrossSlot, s.slot, op.Slot))
 }
 
-// The method `run` sends ops and stores their results. s.mu must be locked.
+// run sends ops and stores their results. s.mu must be locked.
 func (s *Session) run(ctx context.Context, ops opRound) {
 	err := s.r.life.EndedByNow(ctx)
 	if s.conn == nil {
@@ -335,8 +335,8 @@ func (s *Session) send(ctx context.Context, ops opRound) {
 		s.times.blocks = s.times.blocks || mayBlock(&ops)
 		defer s.times.endRound()
 	}
-	if s.r.needsSteps(ctx, ops) {
-		s.r.sendInSteps(ctx, e)
+	if s.r.needsLongPolls(ctx, ops) {
+		s.r.sendAsLongPolls(ctx, e)
 		return
 	}
 	s.r.start(ctx, e)
@@ -370,16 +370,16 @@ func (s *Session) finish(ctx context.Context, op *Op) {
 	}
 }
 
-// The method `fail` sets the error of an op that was refused or got no reply. If a retry with a new Session may
+// fail sets the error of an op that was refused or got no reply. If a retry with a new Session may
 // succeed, it also stores the reason in s.failure. Router.Watch can then retry.
 func (s *Session) fail(ctx context.Context, op *Op) {
 	a, _ := attempt(ctx, op)
-	step := a.stop()
+	decision := a.stop()
 	if !op.res.answered && s.r.life.Closed() {
-		s.r.fail(op, step.Outcome, ErrClosed)
+		s.r.fail(op, decision.Outcome, ErrClosed)
 		return
 	}
-	s.r.stop(ctx, op, step)
+	s.r.stop(ctx, op, decision)
 	if rule := &rules[op.res.fault]; s.failure != nil || op.Outcome == Done || !rule.follow && !rule.retry {
 		return
 	}
@@ -398,8 +398,8 @@ func (s *Session) fail(ctx context.Context, op *Op) {
 	s.failure = &failure
 }
 
-// lostContest reports whether a transaction has failed that would have changed one of the watched keys.
-func (s *Session) lostContest(watched []string) bool {
+// hadConflict reports whether a transaction has failed that would have changed one of the watched keys.
+func (s *Session) hadConflict(watched []string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.failedTx == nil {

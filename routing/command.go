@@ -46,6 +46,8 @@ func Lookup(name string) (Command, bool) {
 func (c *Command) Refusal() string { return c.refusal }
 
 // OpFlags returns the flags of an Op that sends this command.
+//
+// Deprecated: meant for this module only. Use [Command.Flags].
 func (c *Command) OpFlags() OpFlags { return opFlags(command.Flags(c.Flags)) }
 
 // opFlags returns the flags of an Op whose command has the given flags.
@@ -80,6 +82,8 @@ func Keys(args []any) ([]int, error) { return command.Keys(args) }
 
 // ArgText returns the text that is sent for an argument of a command. If the argument cannot be sent, the error names
 // its type.
+//
+// Deprecated: meant for this module only. Use [fmt.Sprint] to show an argument.
 func ArgText(arg any) (string, error) { return command.ArgText(arg) }
 
 // Flags are the properties of a command that decide what the client may do with it.

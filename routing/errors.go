@@ -45,14 +45,15 @@ func (o Outcome) String() string {
 // Conditions to check with errors.Is.
 var (
 	// ErrTooManyRedirects means that the client gave up following redirections. Either the command exceeded
-	// Policy.MaxRedirects, or it ran out of time or retries in a redirection loop. The full error lists the redirections.
+	// slotmesh.Options.Retry.MaxRedirects (with [New]: [Policy.MaxRedirects]), or it ran out of time or retries in a redirection
+	// loop. The full error lists the redirections.
 	ErrTooManyRedirects = errors.New("too many cluster redirections")
 	// ErrCrossSlot means that a command has keys in several slots but can only run on one node. Nothing was
 	// sent. Give the keys a common hash tag, or use separate commands in a pipeline. It is redis.ErrCrossSlot.
 	ErrCrossSlot error = redis.ErrCrossSlot
 	// ErrUncovered means that no node serves the slot of the command's keys.
 	ErrUncovered = errors.New("no node serves the slot")
-	// ErrCircuitOpen means that a command was not executed because its node is unavailable: the node accepts no
+	// ErrCircuitOpen means that a command was not executed because its node is unavailable, as with [NodeDown]: the node accepts no
 	// connections, or does not reply. The client sends only test requests (probes) to that node, until one gets a
 	// reply. The full error text says why the last attempt failed.
 	ErrCircuitOpen = errors.New("circuit open")

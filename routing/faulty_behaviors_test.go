@@ -29,7 +29,7 @@ var (
 	generalBehaviors = weighted(func(b *behavior) bool { return !b.forScripts && !b.forExec })
 )
 
-// The function `weighted` returns the behaviors for which the function `include` returns true. A behavior with weight
+// weighted returns the behaviors for which the function `include` returns true. A behavior with weight
 // n appears n times in the list, and at least once.
 func weighted(include func(*behavior) bool) (list []*behavior) {
 	for _, b := range behaviors {
@@ -122,7 +122,7 @@ func refusals() []*behavior {
 	return all
 }
 
-// The function `redirections` returns behaviors that reply with MOVED or ASK. Only some of the targets exist.
+// redirections returns behaviors that reply with MOVED or ASK. Only some of the targets exist.
 func redirections() []*behavior {
 	var all []*behavior
 	for _, code := range []string{"MOVED", "ASK"} {

@@ -88,7 +88,7 @@ func (c *faultyCluster) countFault(name string) {
 	c.faults[name]++
 }
 
-// The method `history` returns the history of the key. While the round is running, the caller must hold c.mu.
+// history returns the history of the key. While the round is running, the caller must hold c.mu.
 func (c *faultyCluster) history(key string) *keyHistory {
 	h := c.histories[key]
 	if h == nil {
@@ -136,7 +136,7 @@ func (c *faultyCluster) randomBehavior(r *faultyRequest) *behavior {
 	return from[c.choices.intN(len(from))]
 }
 
-// The method `masters` returns the masters that a node reports in CLUSTER SLOTS. Sometimes these are random nodes.
+// masters returns the masters that a node reports in CLUSTER SLOTS. Sometimes these are random nodes.
 func (c *faultyCluster) masters() []*scriptedNode {
 	nodes := c.scripted.nodes
 	if c.faulty.Load() && c.choices.intN(10) == 1 {

@@ -51,7 +51,7 @@ func TestCloseLeavesNoGoroutine(t *testing.T) {
 	require.Eventually(t, left, 5*time.Second, time.Millisecond, "%d goroutines before, now %v", before, stacks{})
 }
 
-// The type `stacks` has a String method that returns the current stacks of all goroutines.
+// stacks has a String method that returns the current stacks of all goroutines.
 type stacks struct{}
 
 func (stacks) String() string {

@@ -16,25 +16,35 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// AnySlot is the slot of an op without keys. Any master may run such an op.
+// AnySlot is the slot of a command without keys. Any master may run such a command.
 const AnySlot = command.AnySlot
 
-// OpFlags says how an op may be sent.
+// OpFlags says how one [Op] may be sent, unlike [Flags], which describe a command in general.
+//
+// Deprecated: meant for this module only. Use [Flags].
 type OpFlags uint8
 
 const (
 	// Repeatable ops may run twice: reads, and ops that the caller has marked with Idempotent. Any other op is sent
 	// again only if it certainly did not run.
+	//
+	// Deprecated: meant for this module only. Use [ReadOnly] or [Idempotent].
 	Repeatable OpFlags = 1 << iota
 	// Distrusted ops run scripts, functions or module commands. Such code can write data and then return an error that
 	// looks like MOVED or TRYAGAIN. So the router believes that the op did not run in only two cases:
 	//   - The error is a redirection for the op's own slot.
 	//   - The error has exactly the text that the server itself uses.
+	//
+	// Deprecated: meant for this module only. Use [Opaque].
 	Distrusted
 	// Exclusive ops need a connection of their own, because they may block the connection or change its state. An op is
 	// also Exclusive if the client does not know what its command does to a connection.
+	//
+	// Deprecated: meant for this module only. Use [Shared], which says the opposite.
 	Exclusive
 	// FromReplica ops are reads. A replica may run them if the caller allows it.
+	//
+	// Deprecated: meant for this module only. Use [ReadOnly].
 	FromReplica
 
 	// listing marks KEYS, the scans and their kin: see ReadFrom.wantsMaster.
@@ -43,6 +53,8 @@ const (
 
 // Op is one command or one transaction, for one slot. Router.Run sends it, and retries it if necessary.
 // An Op may be passed to Run only once. After Run returns, the Router no longer uses the Op.
+//
+// Deprecated: meant for this module only. Use [Router.ProcessPipeline] or package batch.
 type Op struct {
 	// Cmd is the request. Run stores the reply and the error in it.
 	Cmd redis.Cmder
@@ -73,7 +85,7 @@ type Op struct {
 	progress
 }
 
-// The type `progress` contains the state of an op while the router handles it.
+// progress contains the state of an op while the router handles it.
 type progress struct {
 	res       result // result of the last attempt
 	unhandled bool   // the op was sent in the current round, and Router.handleResults has not handled its result yet
@@ -89,8 +101,8 @@ type rareState struct {
 	waits []redis.Cmder // the commands WAIT and WAITAOF that are sent after the transaction, on the same connection
 	multi redis.Cmder   // the MULTI of a transaction that the caller has queued by hand
 
-	sentCmd redis.Cmder   // if set, the stand-in for Op.Cmd: see package marshaled
-	sentTx  []redis.Cmder // if set, Op.Tx with stand-ins
+	sentCmd redis.Cmder   // if set, the marshaled command for Op.Cmd: see package marshaled
+	sentTx  []redis.Cmder // if set, Op.Tx with marshaled commands
 
 	prefers  func(addr string) bool // if set, a read stays at the node for which it is true, while that node takes reads
 	executed func()                 // if set, it is called when the transaction has run
@@ -99,7 +111,7 @@ type rareState struct {
 	restarted  bool // that scan has had to start again
 }
 
-// The method `only` returns the node on which op must run, or nil if the router may choose the node.
+// only returns the node on which op must run, or nil if the router may choose the node.
 func (op *Op) only() *node.Node {
 	if op == nil || op.rare == nil {
 		return nil
@@ -107,7 +119,7 @@ func (op *Op) only() *node.Node {
 	return op.rare.only
 }
 
-// The method `waits` returns the commands WAIT and WAITAOF that are sent after the transaction, on the same connection.
+// waits returns the commands WAIT and WAITAOF that are sent after the transaction, on the same connection.
 func (op *Op) waits() []redis.Cmder {
 	if op.rare == nil {
 		return nil
@@ -115,8 +127,8 @@ func (op *Op) waits() []redis.Cmder {
 	return op.rare.waits
 }
 
-// setStandInsAside puts the caller's commands into Op.Cmd and Op.Tx, because replies are decoded by their types.
-func (op *Op) setStandInsAside() {
+// setMarshaledCmdsAside puts the caller's commands into Op.Cmd and Op.Tx, because replies are decoded by their types.
+func (op *Op) setMarshaledCmdsAside() {
 	if marshaled.Is(op.Cmd) {
 		op.rare = cmp.Or(op.rare, new(rareState))
 		op.rare.sentCmd, op.Cmd = op.Cmd, marshaled.Original(op.Cmd)
@@ -132,8 +144,8 @@ func (op *Op) setStandInsAside() {
 
 // sentCmd returns the command whose arguments are sent for Op.Cmd. A caller may have replaced that field after Router.Op.
 func (op *Op) sentCmd() redis.Cmder {
-	hasStandIn := op.rare != nil && op.rare.sentCmd != nil && op.Cmd != nil
-	if hasStandIn && command.IdentityOf(marshaled.Original(op.rare.sentCmd)) == command.IdentityOf(op.Cmd) {
+	hasMarshaledCmd := op.rare != nil && op.rare.sentCmd != nil && op.Cmd != nil
+	if hasMarshaledCmd && command.IdentityOf(marshaled.Original(op.rare.sentCmd)) == command.IdentityOf(op.Cmd) {
 		return op.rare.sentCmd
 	}
 	return op.Cmd
@@ -209,7 +221,7 @@ func (op *Op) target() (addr string, asking bool) {
 	return op.retry.target, op.retry.asking
 }
 
-// The method `parts` returns the ops that replaced op when it was split, or nil if op was not split.
+// parts returns the ops that replaced op when it was split, or nil if op was not split.
 func (op *Op) parts() []*Op {
 	if op.retry == nil {
 		return nil
@@ -233,6 +245,8 @@ func (op *Op) setErr(err error, outcome Outcome) {
 func Idempotent(ctx context.Context) context.Context { return idempotent.With(ctx, true) }
 
 // IsIdempotent reports whether ctx, or one of its parents, was returned by Idempotent.
+//
+// Deprecated: meant for this module only. Use [Idempotent] to mark commands, and let the client retry them.
 func IsIdempotent(ctx context.Context) bool { return idempotent.Is(ctx) }
 
 // Requests is a batch of up to a million requests. The keys of each request are in one slot. The type that implements
@@ -240,6 +254,8 @@ func IsIdempotent(ctx context.Context) bool { return idempotent.Is(ctx) }
 //
 // This is cheaper than creating an Op for each request. The router creates an Op only for a request whose first
 // attempt fails, which is rare.
+//
+// Deprecated: meant for this module only. Use package batch.
 type Requests interface {
 	// Name returns the lower-case name of the command that was split into the requests.
 	Name() string
@@ -263,11 +279,13 @@ type Requests interface {
 
 // Many is the former name of Requests.
 //
-// Deprecated: use Requests.
+// Deprecated: meant for this module only. Use package batch.
 type Many = Requests
 
 // RunMany sends a batch of requests and waits until all are complete. Each result is delivered either to batch.Take or
 // to the request's Op. Routing and retries work as described for Run.
+//
+// Deprecated: meant for this module only. Use package batch.
 func (r *Router) RunMany(ctx context.Context, batch Requests) {
 	c := r.calls.get()
 	c.batch = batchRound{batch, batch.Flags()}
@@ -278,6 +296,8 @@ func (r *Router) RunMany(ctx context.Context, batch Requests) {
 }
 
 // Ops returns all requests as ops, for callers that can use Run but not RunMany.
+//
+// Deprecated: meant for this module only. Use [Router.ProcessPipeline] or package batch.
 func Ops(batch Requests) []*Op {
 	ops := make([]*Op, batch.Len())
 	for i := range ops {

@@ -28,7 +28,7 @@ func openWith(ctx context.Context, o *redis.Options) (*node.Conn, resp.Protocol,
 func requestReply(t *testing.T, c *conn.Conn, args ...any) string {
 	request, err := resp.AppendRequest(nil, args)
 	require.NoError(t, err)
-	x := &conn.Transfer{Request: request}
+	x := &conn.RequestBatch{Request: request}
 	require.NoError(t, c.Do(t.Context(), x))
 	return string(x.Reply(0))
 }

@@ -250,7 +250,7 @@ func (s *Session) ProcessPipeline(ctx context.Context, cmds []redis.Cmder) error
 		return setErrs(cmds, err)
 	}
 	for _, op := range ops {
-		op.setStandInsAside()
+		op.setMarshaledCmdsAside()
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

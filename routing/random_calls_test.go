@@ -15,7 +15,7 @@ const (
 	maxCallTime = 10 * time.Second      // maximum duration of a call without a deadline
 )
 
-// The method `call` makes one random call to the router and checks how long it takes.
+// call makes one random call to the router and checks how long it takes.
 func (r *randomRound) call() {
 	ctx, limit, cancel := r.randomContext()
 	defer cancel()

@@ -72,7 +72,7 @@ func FuzzReportedOutcomes(f *testing.F) {
 	})
 }
 
-// The type `choices` makes all random decisions of a round. It uses either a random source or the bytes of a fuzzer.
+// choices makes all random decisions of a round. It uses either a random source or the bytes of a fuzzer.
 type choices struct {
 	mu     sync.Mutex
 	random *rand.Rand // if nil, the field `bytes` is used
@@ -214,7 +214,7 @@ func (totals *roundTotals) add(r *randomRound) {
 
 const fullWindow = "calls wait unwritten"
 
-// The method `missing` returns the names of the faults that never occurred.
+// missing returns the names of the faults that never occurred.
 func (totals *roundTotals) missing() []string {
 	names := append(slices.Clone(dialFaults), fullWindow)
 	for _, b := range behaviors {

@@ -91,28 +91,28 @@ func (r *Router) decide(ctx context.Context, v *verdict, op *Op, next []*Op) []*
 	if op.wasRefusedByNode() && !a.mayBeForged() {
 		s.node.Refusals.Note(v.now)
 	}
-	step := r.nextStep(ctx, v, op, a)
-	reserved.used = reserved.used || step.Spends && step.Action != Stop
+	decision := r.nextDecision(ctx, v, op, a)
+	reserved.used = reserved.used || decision.Spends && decision.Action != Stop
 	redirectsToItself := op.res.fault == FaultMoved && a.Exact && to == s.addr
 	if redirectsToItself || op.res.fault == FaultClusterDown && op.res.err.Error() == errtext.SlotNotServed {
 		s.node.Pool.Reconnect() // the node may have been removed, and its host name may now point to another server
 	}
-	if step.Learn {
+	if decision.Learn {
 		v.moved = append(v.moved, slotmap.Moved{Slot: s.reply.slot, Addr: to})
 	}
-	v.refresh = v.refresh || step.Refresh
-	if step.Outcome == Unknown && s.doubt == nil {
+	v.refresh = v.refresh || decision.Refresh
+	if decision.Outcome == Unknown && s.doubt == nil {
 		s.doubt = op.res.err
 	}
 	switch {
 	case !op.res.answered && r.life.Closed():
-		r.fail(op, step.Outcome, ErrClosed)
+		r.fail(op, decision.Outcome, ErrClosed)
 		return next
-	case step.Action == Stop:
-		r.stop(ctx, op, step)
+	case decision.Action == Stop:
+		r.stop(ctx, op, decision)
 		return next
 	default:
-		return r.reopen(op, step, to, v.now, next)
+		return r.reopen(op, decision, to, v.now, next)
 	}
 }
 
@@ -167,12 +167,12 @@ func attempt(ctx context.Context, op *Op) (a Attempt, to string) {
 }
 
 // reopen prepares op for the next attempt and appends it to the slice `next`. If op is split, reopen appends its parts.
-func (r *Router) reopen(op *Op, step Step, to string, now time.Time, next []*Op) []*Op {
+func (r *Router) reopen(op *Op, decision Step, to string, now time.Time, next []*Op) []*Op {
 	s := op.retry
 	switch {
 	case op.res.fault == FaultTryAgain:
 		s.hops = hops{} // TRYAGAIN shows that op reached the right node, so start counting redirections from zero
-	case s.hops.count > 0 && !op.res.answered && s.target != "" && !step.Stay:
+	case s.hops.count > 0 && !op.res.answered && s.target != "" && !decision.Stay:
 		// The target of the last redirection did not reply, so do not count that redirection. While the target is
 		// down, every retry is redirected to it again. Counting these redirections would make the call fail with "too
 		// many redirections", which would hide that the target is down.
@@ -181,26 +181,26 @@ func (r *Router) reopen(op *Op, step Step, to string, now time.Time, next []*Op)
 	if to != "" {
 		r.noteRedirect(op, to)
 		// Before Redis 7.0, a node also replies ASK if only some of the keys have left. So each part asks that node again.
-		if step.Action != Split {
-			s.target, s.asking = to, step.Asking
+		if decision.Action != Split {
+			s.target, s.asking = to, decision.Asking
 		} else {
 			s.hops.undo()
 		}
-	} else if !step.Stay {
+	} else if !decision.Stay {
 		s.target, s.asking = "", false
 	}
-	if step.Pause > 0 {
-		s.notBefore = now.Add(step.Pause)
+	if decision.Pause > 0 {
+		s.notBefore = now.Add(decision.Pause)
 	}
-	if step.Action == Again {
-		r.noteRetry(op, step.Pause)
+	if decision.Action == Again {
+		r.noteRetry(op, decision.Pause)
 		if op.res.fault == FaultNodeDown {
 			r.servers.WatchTakeover(s.node)
 		}
-	} else if step.Spends {
+	} else if decision.Spends {
 		s.retries++ // in a redirection loop, each redirection counts as a retry
 	}
-	if step.Action != Split {
+	if decision.Action != Split {
 		return append(next, op)
 	}
 	return append(next, r.split(op)...)
@@ -251,21 +251,21 @@ func (r *Router) noteRetry(op *Op, pause time.Duration) {
 }
 
 // stop ends op with its error. An error reply of the server is returned unchanged.
-func (r *Router) stop(ctx context.Context, op *Op, step Step) {
-	res, outcome := &op.res, step.Outcome
+func (r *Router) stop(ctx context.Context, op *Op, decision Step) {
+	res, outcome := &op.res, decision.Outcome
 	if len(op.Tx) > 0 && res.answered {
 		outcome = NotExecuted // the node refused or aborted the transaction, so it did not run
 	}
 	switch {
-	case step.TooMany:
-		r.fail(op, step.Outcome, op.retry.hops.tooMany(op.retry.addr, res.err, step.TooLate))
-	case step.TooLate:
-		r.fail(op, step.Outcome, deadlineError(context.DeadlineExceeded, res.err))
+	case decision.TooMany:
+		r.fail(op, decision.Outcome, op.retry.hops.tooMany(op.retry.addr, res.err, decision.TooLate))
+	case decision.TooLate:
+		r.fail(op, decision.Outcome, deadlineError(context.DeadlineExceeded, res.err))
 	case res.fault == FaultContext:
-		r.fail(op, step.Outcome, lifetime.ContextEnded(ctx))
+		r.fail(op, decision.Outcome, lifetime.ContextEnded(ctx))
 	case op.retry.outOfOrder && !res.answered:
 		r.fail(op, outcome, outOfOrderError(res.err))
-	case step.TooLong && !res.answered:
+	case decision.TooLong && !res.answered:
 		r.fail(op, outcome, waitError{res.err})
 	case !res.answered || op.outcome(outcome) == Unknown || op.retry.postponed:
 		// Wrap the cause in an *Error, so that the caller sees the outcome. A plain error reply, such as LOADING,
@@ -278,10 +278,10 @@ func (r *Router) stop(ctx context.Context, op *Op, step Step) {
 			op.Cmd.SetErr(res.err)
 		}
 		_ = setErrs(op.waits(), res.err)
-	case step.Outcome == Done:
+	case decision.Outcome == Done:
 		op.setErr(asExecuted(res.err), Done)
 	default:
-		op.setErr(res.err, step.Outcome)
+		op.setErr(res.err, decision.Outcome)
 	}
 }
 

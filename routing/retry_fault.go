@@ -13,7 +13,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/errtext"
 )
 
-// Fault is the reason why one attempt to run an op failed.
+// Fault is the reason why one attempt to run a command or a transaction (an op) failed.
 type Fault uint8
 
 // Error replies of a node.
@@ -94,7 +94,7 @@ type rule struct {
 	trustExact bool // believe the reply anyway if its text is exactly the text that a server uses
 }
 
-// The variable `rules` contains the rule for each fault, as the cluster protocol requires.
+// rules contains the rule for each fault, as the cluster protocol requires.
 var rules = [faults]rule{
 	FaultMoved:       {name: "MOVED", outcome: NotExecuted, follow: true, refresh: true, text: true, trustExact: true},
 	FaultAsk:         {name: "ASK", outcome: NotExecuted, follow: true, split: true, text: true, trustExact: true},
@@ -135,7 +135,7 @@ func (f Fault) String() string {
 	return "unknown fault"
 }
 
-// The type `reply` is a parsed error reply of a node. Other code works with this type, not with the error text.
+// reply is a parsed error reply of a node. Other code works with this type, not with the error text.
 type reply struct {
 	fault Fault
 	exact bool // the text is exactly as a server sends it

@@ -21,7 +21,7 @@ type reservation struct {
 	used bool
 }
 
-// The method `reservation` returns this round's token from the retry budget of the node n. The first call for a node
+// reservation returns this round's token from the retry budget of the node n. The first call for a node
 // reserves the token. n may be nil.
 func (v *verdict) reservation(n *node.Node) *reservation {
 	for _, res := range v.reserved {

@@ -262,17 +262,17 @@ func outOfOrderError(cause error) error {
 // would have run in the wrong order. A message that nobody has received would be lost.
 func (e *exchange) setAside(i, last int, write *Op) *Op {
 	to := e.round.route(i)
-	if to.once || to.op != nil && len(to.op.Tx) > 0 || e.Use == node.Pinned || isErrorReply(e.wire.Reply(last)) {
+	if to.once || to.op != nil && len(to.op.Tx) > 0 || e.Use == node.Pinned || isErrorReply(e.requestBatch.Reply(last)) {
 		return nil
 	}
 	// A node of a cluster counts only its own subscribers. But it answers a write to a key with MOVED, not with READONLY.
-	unheard := write.Slot != AnySlot && isPublish(to.command()) && string(e.wire.Reply(last)) == ":0\r\n"
+	unheard := write.Slot != AnySlot && isPublish(to.command()) && string(e.requestBatch.Reply(last)) == ":0\r\n"
 	if to.flags&Repeatable == 0 && !unheard {
 		return nil
 	}
 	op := e.round.Op(i)
 	e.record(op, write.res)
-	op.retry.setAside, op.retry.doubt = bytes.Clone(e.wire.Reply(last)), write.res.err // it has run, so it never counts as not executed
+	op.retry.setAside, op.retry.doubt = bytes.Clone(e.requestBatch.Reply(last)), write.res.err // it has run, so it never counts as not executed
 	return op
 }
 

@@ -9,15 +9,23 @@ import (
 // redirection back to a node that was already asked does not count.
 //
 // A Policy does not use this default automatically: you must set Policy.MaxRedirects.
+//
+// Deprecated: meant for this module only. Use slotmesh.Options.Retry.MaxRedirects, which has this default.
 const DefaultMaxRedirects = 5
 
 // NoRetryLimit is a value for Policy.MaxRetries. With it, only the deadline or Policy.MaxWait ends the retries.
+//
+// Deprecated: meant for this module only. Use [math.MaxInt].
 const NoRetryLimit = math.MaxInt
 
 // NoDeadline is the value of Attempt.Left if the context has no deadline.
+//
+// Deprecated: meant for this module only. Use slotmesh.Options.Retry.
 const NoDeadline time.Duration = 1<<63 - 1
 
 // NoBudget is the value of Attempt.Budget if the node's retry budget is exhausted.
+//
+// Deprecated: meant for this module only. Use slotmesh.Options.Retry.
 const NoBudget time.Duration = -1
 
 // Attempt describes a failed attempt to run an op. Policy.Next uses this description to decide what to do next.
@@ -54,14 +62,22 @@ type Action uint8
 
 const (
 	// Stop returns the error to the caller.
+	//
+	// Deprecated: meant for this module only. Use slotmesh.Options.Retry.
 	Stop Action = iota
 	// Again pauses and then sends the op to the node in the slot map. If Step.Stay is set, it sends the op to the same
 	// node as before.
+	//
+	// Deprecated: meant for this module only. Use slotmesh.Options.Retry.
 	Again
 	// Follow sends the op to the node that the redirection names.
+	//
+	// Deprecated: meant for this module only. Use slotmesh.Options.Retry.
 	Follow
 	// Split resends the op as one request per key. After a redirection, each request goes to the node that has redirected
 	// the op, because that node may still have its key. Without one, they are routed by the slot map.
+	//
+	// Deprecated: meant for this module only. Use slotmesh.Options.Retry.
 	Split
 )
 
@@ -82,11 +98,11 @@ type Step struct {
 	TooLong bool          // the action is Stop because the op has already waited as long as MaxWait allows
 }
 
-// Policy decides what happens after a failed attempt. The decision depends only on the fields of the Policy and on the
-// Attempt, not on a clock or a connection. The zero Policy follows no redirection and retries nothing.
+// Policy limits the redirections and retries of a low-level [Router]; a client has slotmesh.Options.Retry instead. The
+// limits apply to each op, which is a command or a transaction. The zero Policy follows no redirection and retries nothing.
 type Policy struct {
 	MaxRedirects int           // maximum number of redirections of one op; those back to a node that it has already tried do not count
-	MaxRetries   int           // maximum number of retries of one op, or NoRetryLimit
+	MaxRetries   int           // maximum number of retries of one op; math.MaxInt: no limit
 	MinBackoff   time.Duration // upper limit of the random pause before the first retry
 	MaxBackoff   time.Duration // upper limit for every pause before a retry
 	MaxWait      time.Duration // maximum time for the retries of an op that has no deadline; 0: no limit
@@ -108,36 +124,36 @@ func (p Policy) countsAsTimeout(f Fault) bool {
 // connection to the same node.
 const maxStalls = 8
 
-// Next decides what to do after a failed attempt. An op is only sent again if it certainly did not run, or if it is
-// Repeatable.
+// Next decides what to do after a failed attempt. The decision depends only on p and a, not on a clock or a connection. An
+// op is only sent again if it certainly did not run, or if it is Repeatable.
 //
 // Deprecated: meant for this module only. Use slotmesh.Options.Retry.
 func (p Policy) Next(a Attempt) Step {
-	r, step := rules[a.Fault], a.stop()
+	r, decision := rules[a.Fault], a.stop()
 	if a.mayBeForged() {
-		return step
+		return decision
 	}
-	step.Stay = r.sameNode
+	decision.Stay = r.sameNode
 	switch {
 	case r.outcome == Unknown && a.Flags&Repeatable == 0:
-		return step
+		return decision
 	case r.ofConn && a.HeldUps < maxStalls:
-		return step.sendAgain(Again, 0, a.Left) // only this connection is stalled, so retry immediately on another one
+		return decision.sendAgain(Again, 0, a.Left) // only this connection is stalled, so retry immediately on another one
 	case r.follow && !a.Known:
-		return p.retry(step, a)
+		return p.retry(decision, a)
 	case r.follow:
-		return p.follow(step, a)
+		return p.follow(decision, a)
 	case r.split && a.Divisible:
-		step.Action, step.Stay = Split, false
-		return step
+		decision.Action, decision.Stay = Split, false
+		return decision
 	case a.Fault == FaultNodeDown && !a.Room:
-		return step
+		return decision
 	case p.countsAsTimeout(a.Fault) && a.Silences >= maxTimeouts, r.once && a.Retries > 0:
-		return step
+		return decision
 	case r.retry:
-		return p.retry(step, a)
+		return p.retry(decision, a)
 	default:
-		return step
+		return decision
 	}
 }
 
@@ -164,13 +180,13 @@ func (a Attempt) mayBeForged() bool {
 //
 // A loop such as A -> B -> A usually ends once the nodes agree. So an op in such a loop does not fail at MaxRedirects.
 // Instead, each further redirection in the loop counts as a retry. The op gives up when it reaches a retry limit.
-func (p Policy) follow(step Step, a Attempt) Step {
-	step.Learn = a.Fault == FaultMoved && a.Exact
+func (p Policy) follow(decision Step, a Attempt) Step {
+	decision.Learn = a.Fault == FaultMoved && a.Exact
 	if p.MaxRedirects <= 0 || !a.Back && a.Redirects-a.Returns >= p.MaxRedirects {
-		step.TooMany = true
-		return step
+		decision.TooMany = true
+		return decision
 	}
-	step.Asking = a.Fault == FaultAsk
+	decision.Asking = a.Fault == FaultAsk
 	action := Follow
 	if rules[a.Fault].split && a.Divisible {
 		action = Split
@@ -183,12 +199,12 @@ func (p Policy) follow(step Step, a Attempt) Step {
 		pause = max(pause, minLatePause)
 	}
 	if a.Back && (a.Redirects >= p.MaxRedirects || pause > p.waitLeft(a)) {
-		step = p.retryAfter(step, a, action, pause)
+		decision = p.retryAfter(decision, a, action, pause)
 	} else {
-		step = step.sendAgain(action, pause, a.Left)
+		decision = decision.sendAgain(action, pause, a.Left)
 	}
-	step.TooMany = a.Back && step.Action == Stop
-	return step
+	decision.TooMany = a.Back && decision.Action == Stop
+	return decision
 }
 
 // minLastPause is the minimum length of a shortened pause, as a multiple of MinBackoff.
@@ -198,14 +214,14 @@ func (p Policy) follow(step Step, a Attempt) Step {
 // at least 64 ms must remain: 32 ms for the pause and 32 ms for the retry.
 const minLastPause = 4
 
-// The method `retry` returns a Step that resends the op after a pause, if the limits allow it. The pauses get longer
+// retry returns a Step that resends the op after a pause, if the limits allow it. The pauses get longer
 // with each retry, up to MaxBackoff.
-func (p Policy) retry(step Step, a Attempt) Step {
+func (p Policy) retry(decision Step, a Attempt) Step {
 	pause := p.backoff(a.Retries-a.Fresh, a.Rand)
 	if rules[a.Fault].atOnce && a.Retries == 0 {
 		pause = 0
 	}
-	return p.retryAfter(step, a, Again, pause)
+	return p.retryAfter(decision, a, Again, pause)
 }
 
 // These constants prevent a busy loop. Without them, a Policy with NoRetryLimit and no backoff would use a whole CPU
@@ -225,25 +241,25 @@ const (
 // Otherwise a call with a very short deadline could never retry.
 const minReserve = 10 * time.Millisecond
 
-// retryAfter returns `step` with the given action and pause, if all limits allow one more retry. It shortens the pause
+// retryAfter returns `decision` with the given action and pause, if all limits allow one more retry. It shortens the pause
 // if too little time remains.
-func (p Policy) retryAfter(step Step, a Attempt, action Action, pause time.Duration) Step {
+func (p Policy) retryAfter(decision Step, a Attempt, action Action, pause time.Duration) Step {
 	free := rules[a.Fault].free
 	if a.Retries >= p.MaxRetries || a.Budget == NoBudget && !free {
-		return step
+		return decision
 	}
 	wait := p.waitLeft(a)
 	if wait == 0 || !free && a.Budget > wait {
-		step.TooLong = true
-		return step
+		decision.TooLong = true
+		return decision
 	}
 	if p.MaxRetries == NoRetryLimit && a.Retries >= quickRetries {
 		pause = max(pause, minLatePause)
 	}
 	pause = min(pause, wait)
 	if free {
-		step.Action, step.Pause = action, pause // do not stop if the pause is longer than the time left: the pause ends early if the node recovers
-		return step
+		decision.Action, decision.Pause = action, pause // do not stop if the pause is longer than the time left: the pause ends early if the node recovers
+		return decision
 	}
 	left := a.Left
 	if p.MaxRetries == NoRetryLimit && left != NoDeadline {
@@ -254,8 +270,8 @@ func (p Policy) retryAfter(step Step, a Attempt, action Action, pause time.Durat
 	if half := a.Left / 2; pause >= left && half/minLastPause >= p.MinBackoff {
 		pause = half // pause for half of the time that is left, so that there is time for one more attempt
 	}
-	step.Spends = true
-	return step.sendAgain(action, max(pause, a.Budget), left)
+	decision.Spends = true
+	return decision.sendAgain(action, max(pause, a.Budget), left)
 }
 
 // waitLeft returns how much longer the call may keep retrying under Attempt.MaxWait or Policy.MaxWait. It returns

@@ -68,13 +68,13 @@ func TestPolicyForEachFault(t *testing.T) {
 				change(&a)
 				return testPolicy.Next(a)
 			}
-			step := next(func(*Attempt) {})
-			require.Equal(t, p.write, step.Action, "write")
-			require.Equal(t, p.outcome, step.Outcome, "outcome")
-			require.Equal(t, p.learn, step.Learn, "learn")
-			require.Equal(t, p.refresh, step.Refresh, "refresh")
-			require.Equal(t, p.asking, step.Asking, "asking")
-			require.Equal(t, p.stay, step.Stay, "stay")
+			decision := next(func(*Attempt) {})
+			require.Equal(t, p.write, decision.Action, "write")
+			require.Equal(t, p.outcome, decision.Outcome, "outcome")
+			require.Equal(t, p.learn, decision.Learn, "learn")
+			require.Equal(t, p.refresh, decision.Refresh, "refresh")
+			require.Equal(t, p.asking, decision.Asking, "asking")
+			require.Equal(t, p.stay, decision.Stay, "stay")
 			require.Equal(t, p.read, next(func(a *Attempt) { a.Flags = Repeatable }).Action, "read")
 			require.Equal(t, p.scriptExact, next(func(a *Attempt) { a.Flags = Distrusted }).Action, "scriptExact")
 			require.Equal(t, p.divisible, next(func(a *Attempt) { a.Divisible = true }).Action, "divisible")
@@ -99,11 +99,11 @@ func TestPolicyForEachFault(t *testing.T) {
 // If a node does not know the target's address, its redirection has the host "?".
 func TestPolicyRetriesAfterRedirectionWithoutAddress(t *testing.T) {
 	for _, f := range []Fault{FaultMoved, FaultAsk} {
-		step := testPolicy.Next(Attempt{Fault: f, Exact: true, Left: NoDeadline})
-		require.Equal(t, Again, step.Action)
-		require.False(t, step.Learn)
-		require.False(t, step.Asking)
-		require.Positive(t, step.Pause)
+		decision := testPolicy.Next(Attempt{Fault: f, Exact: true, Left: NoDeadline})
+		require.Equal(t, Again, decision.Action)
+		require.False(t, decision.Learn)
+		require.False(t, decision.Asking)
+		require.Positive(t, decision.Pause)
 	}
 }
 
@@ -111,20 +111,20 @@ func TestPolicyPausesFromTheThirdRedirection(t *testing.T) {
 	for _, f := range []Fault{FaultMoved, FaultAsk} {
 		var last time.Duration
 		for followed := range 5 {
-			step := testPolicy.Next(Attempt{Fault: f, Exact: true, Known: true, Redirects: followed, Left: NoDeadline})
-			require.Equal(t, Follow, step.Action)
+			decision := testPolicy.Next(Attempt{Fault: f, Exact: true, Known: true, Redirects: followed, Left: NoDeadline})
+			require.Equal(t, Follow, decision.Action)
 			if followed < 2 {
-				require.Zero(t, step.Pause)
+				require.Zero(t, decision.Pause)
 				continue
 			}
-			require.Greater(t, step.Pause, last)
-			last = step.Pause
+			require.Greater(t, decision.Pause, last)
+			last = decision.Pause
 		}
-		step := testPolicy.Next(Attempt{Fault: f, Exact: true, Known: true, Redirects: 5, Left: NoDeadline})
-		require.Equal(t, Stop, step.Action)
-		require.True(t, step.TooMany)
-		require.Equal(t, NotExecuted, step.Outcome)
-		require.Equal(t, f == FaultMoved, step.Learn, "the slot map learns from the last MOVED too")
+		decision := testPolicy.Next(Attempt{Fault: f, Exact: true, Known: true, Redirects: 5, Left: NoDeadline})
+		require.Equal(t, Stop, decision.Action)
+		require.True(t, decision.TooMany)
+		require.Equal(t, NotExecuted, decision.Outcome)
+		require.Equal(t, f == FaultMoved, decision.Learn, "the slot map learns from the last MOVED too")
 	}
 }
 
@@ -145,9 +145,9 @@ func TestPolicyWaitsForUnavailableNodeBelowTheWaitLimit(t *testing.T) {
 	a := Attempt{Fault: FaultNodeDown, Exact: true, Left: NoDeadline, Budget: NoBudget}
 	require.Equal(t, Step{Action: Stop, Outcome: NotExecuted}, testPolicy.Next(a))
 	a.Room = true
-	step := testPolicy.Next(a)
-	require.Equal(t, Again, step.Action)
-	require.False(t, step.Spends)
+	decision := testPolicy.Next(a)
+	require.Equal(t, Again, decision.Action)
+	require.False(t, decision.Spends)
 	a.Left = 1
 	require.Equal(t, Again, testPolicy.Next(a).Action, "a change may end the pause before the deadline")
 }
@@ -170,24 +170,24 @@ func TestPolicyMakesALastAttemptBeforeTheDeadline(t *testing.T) {
 	a := Attempt{Fault: FaultClusterDown, Exact: true, Retries: 5, Left: 64 * time.Millisecond, Rand: 0.5}
 	require.Equal(t, 32*time.Millisecond, p.Next(a).Pause)
 	a.Left = 63 * time.Millisecond
-	step := p.Next(a)
-	require.Equal(t, Stop, step.Action)
-	require.True(t, step.TooLate)
+	decision := p.Next(a)
+	require.Equal(t, Stop, decision.Action)
+	require.True(t, decision.TooLate)
 }
 
 func TestZeroPolicyNeitherFollowsNorRetries(t *testing.T) {
 	random := newRandom(t)
 	for range 20_000 {
 		a := randomAttempt(random)
-		step := Policy{}.Next(a)
-		require.Zero(t, step.Pause, "%+v", a)
+		decision := Policy{}.Next(a)
+		require.Zero(t, decision.Pause, "%+v", a)
 		if a.Fault == FaultTryAgain && a.Divisible {
 			continue // splitting the op is not a retry
 		}
 		if mayMove := a.Fault == FaultQueued || a.Fault == FaultStalled && a.Flags&Repeatable != 0; mayMove && a.HeldUps < maxStalls && a.Left > 0 {
 			continue // moving the op to another connection is not a retry
 		}
-		require.Equal(t, Stop, step.Action, "%+v", a)
+		require.Equal(t, Stop, decision.Action, "%+v", a)
 	}
 }
 

@@ -78,7 +78,7 @@ func (c *scriptedCluster) stop() {
 // slot returns the first slot of range i. The slots are divided into equal ranges, one for each node.
 func (c *scriptedCluster) slot(i int) uint16 { return uint16(i * hashtag.Slots / len(c.nodes)) }
 
-// The method `key` returns a key in the first slot of range i.
+// key returns a key in the first slot of range i.
 func (c *scriptedCluster) key(i int) string { return hashtag.ForSlot(c.slot(i)) }
 
 // setMaster changes the reply to CLUSTER SLOTS so that the node with index `to` is the master of range i.
@@ -170,7 +170,7 @@ func withReadTimeout(o Options, d time.Duration) Options {
 	return withNodeOptions(o, func(c *redis.Options) { c.ReadTimeout = d })
 }
 
-// The method `router` returns a router with the default options of the cluster. It is closed when the test ends.
+// router returns a router with the default options of the cluster. It is closed when the test ends.
 func (c *scriptedCluster) router(t testing.TB) *Router { return newRouter(t, c.options()) }
 
 // newRouter returns a router that is closed when the test ends.

@@ -43,7 +43,7 @@ type scriptedNode struct {
 	silent    bool // the node does not reply to PING
 }
 
-// The method `handle` sets the handler, which returns the reply to each command.
+// handle sets the handler, which returns the reply to each command.
 func (n *scriptedNode) handle(handler func(receivedCommand) string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -136,7 +136,7 @@ func (n *scriptedNode) forgetReceived() {
 	n.log = nil
 }
 
-// The method `requests` returns the texts of the commands that the node has received.
+// requests returns the texts of the commands that the node has received.
 func (n *scriptedNode) requests() []string {
 	var texts []string
 	for _, r := range n.receivedCommands() {
@@ -249,7 +249,7 @@ func (n *scriptedNode) record(r receivedCommand) {
 	}
 }
 
-// The method `reply` returns the reply to the command r. `multi` points to a flag that is true between MULTI and EXEC.
+// reply returns the reply to the command r. `multi` points to a flag that is true between MULTI and EXEC.
 func (n *scriptedNode) reply(r receivedCommand, multi *bool) string {
 	n.mu.Lock()
 	handler, handshake := n.handler, n.handshake

@@ -13,7 +13,7 @@ import (
 
 // encode writes the requests in the wire format.
 func (e *exchange) encode() {
-	x := e.wire
+	x := e.requestBatch
 	if x.Block != 0 {
 		e.planWaits()
 	}
@@ -26,7 +26,7 @@ func (e *exchange) encode() {
 }
 
 // writeEach writes the requests of e to x, one by one. A request may consist of several commands.
-func (e *exchange) writeEach(x *conn.Transfer) {
+func (e *exchange) writeEach(x *conn.RequestBatch) {
 	for n, i := range e.items {
 		if e.preamble != nil {
 			e.preamble.writeCode(e.Conn, x, e.round.Op(i))
@@ -56,12 +56,12 @@ func consecutive(n int) []int {
 // requestBytes estimates the buffer size for a request. For strings, bytes and integers, the estimate is never too
 // low.
 //
-// To lend an argument means to send it directly from the caller's memory, without a copy in the buffer. If mayLend is
-// true, large arguments will be lent, so the estimate leaves them out. The result `lends` reports whether there is
+// A zero-copy argument is sent directly from the caller's memory, without a copy in the buffer. If allowZeroCopy is
+// true, large arguments are sent that way, so the estimate leaves them out. The result `zeroCopy` reports whether there is
 // such an argument.
 //
-// Pass mayLend = false for reads, because hedging and the cache need the whole request in the buffer.
-func requestBytes(args []any, mayLend bool) (bytes int32, lends bool) {
+// Pass allowZeroCopy = false for reads, because hedging and the cache need the whole request in the buffer.
+func requestBytes(args []any, allowZeroCopy bool) (bytes int32, zeroCopy bool) {
 	size := len("*100\r\n") + len(args)/100
 	for _, arg := range args {
 		n := len("-9223372036854775808")
@@ -72,29 +72,29 @@ func requestBytes(args []any, mayLend bool) (bytes int32, lends bool) {
 			n = len(arg)
 		case *string:
 			if arg != nil {
-				size += len(*arg) // not in n, because it is never lent
+				size += len(*arg) // not in n, because it is always copied
 			}
 		}
 		size += n + len("$99\r\n\r\n") + min(n/100, 8)
-		if n >= conn.MinLent && mayLend {
-			size, lends = size-n, true
+		if n >= conn.MinZeroCopy && allowZeroCopy {
+			size, zeroCopy = size-n, true
 		}
 	}
-	return int32(min(size, math.MaxInt32)), lends
+	return int32(min(size, math.MaxInt32)), zeroCopy
 }
 
-// writeLending appends cmd to the exchange without copying large arguments. They are sent directly from the caller's
+// writeZeroCopy appends cmd to the exchange without copying large arguments. They are sent directly from the caller's
 // memory.
-func writeLending(x *conn.Transfer, cmd redis.Cmder) (err error) {
+func writeZeroCopy(x *conn.RequestBatch, cmd redis.Cmder) (err error) {
 	x.Request = resp.AppendArray(x.Request, len(cmd.Args()))
 	for _, arg := range cmd.Args() {
 		value, _ := arg.([]byte)
 		if text, ok := arg.(string); ok {
 			value = unsafe.Slice(unsafe.StringData(text), len(text)) // the connection only reads these bytes
 		}
-		if len(value) >= conn.MinLent && len(value) < math.MaxInt/2-x.Size() { // the second condition keeps the total size from overflowing on 32-bit platforms
+		if len(value) >= conn.MinZeroCopy && len(value) < math.MaxInt/2-x.Size() { // the second condition keeps the total size from overflowing on 32-bit platforms
 			x.Request = resp.AppendBulkHeader(x.Request, len(value))
-			x.Lend(value)
+			x.AppendZeroCopy(value)
 			x.Request = append(x.Request, "\r\n"...)
 		} else if x.Request, err = resp.AppendArg(x.Request, arg); err != nil {
 			return err
@@ -116,11 +116,11 @@ func (e *exchange) allocate() {
 	case *opRound:
 		for _, i := range e.items {
 			if tx := (*all)[i].sentTx(); len(tx) > 0 {
-				size, commands = size+transactionBytes(tx, all.lends()), commands+len(tx)+1
+				size, commands = size+transactionBytes(tx, all.zeroCopy()), commands+len(tx)+1
 			}
 		}
 	}
-	x := e.wire
+	x := e.requestBatch
 	size += len(x.Request)
 	if size > cap(x.Request) {
 		x.Request = append(e.owner.buffer(size), x.Request...)
@@ -139,17 +139,17 @@ func (es *exchanges) buffer(size int) []byte {
 	return make([]byte, 0, size)
 }
 
-// lends reports whether the round is one transaction whose large arguments are sent from the caller's memory.
-func (ops *opRound) lends() bool {
+// zeroCopy reports whether the round is one transaction whose large arguments are sent from the caller's memory.
+func (ops *opRound) zeroCopy() bool {
 	op := (*ops)[0]
 	return len(*ops) == 1 && op.Flags&Repeatable == 0 && op.Block == 0 && !slices.ContainsFunc(op.Tx, hasWriter)
 }
 
 // transactionBytes estimates the buffer for MULTI, the commands and EXEC.
-func transactionBytes(cmds []redis.Cmder, mayLend bool) int {
+func transactionBytes(cmds []redis.Cmder, allowZeroCopy bool) int {
 	size := len(multiRequest) + len(execRequest)
 	for _, cmd := range cmds {
-		n, _ := requestBytes(cmd.Args(), mayLend)
+		n, _ := requestBytes(cmd.Args(), allowZeroCopy)
 		size += int(n)
 	}
 	return size

@@ -23,7 +23,7 @@ type preamble struct {
 	sentInfo   bool
 
 	callers []*Op      // the ops whose scripts may have to be loaded
-	written [][]byte   // the requests for code that the transfer already has
+	written [][]byte   // the requests for code that the request batch already has
 	asked   *node.Conn // the last connection that was asked for its scripts
 
 	// The clock is read only once for each connection. If the trust in a script ended between two looks, the script would
@@ -66,7 +66,7 @@ func (p *preamble) lacksRunID(c *node.Conn) bool {
 }
 
 // begin writes what goes ahead of all requests. c is nil while the connection is unknown.
-func (p *preamble) begin(c *node.Conn, x *conn.Transfer) {
+func (p *preamble) begin(c *node.Conn, x *conn.RequestBatch) {
 	if p == nil {
 		return
 	}
@@ -77,7 +77,7 @@ func (p *preamble) begin(c *node.Conn, x *conn.Transfer) {
 }
 
 // writeCode writes the requests that load the code of op. While the connection is unknown, it leaves out the scripts.
-func (p *preamble) writeCode(c *node.Conn, x *conn.Transfer, op *Op) {
+func (p *preamble) writeCode(c *node.Conn, x *conn.RequestBatch, op *Op) {
 	if op.retry == nil {
 		return
 	}
@@ -96,7 +96,7 @@ func (p *preamble) writeCode(c *node.Conn, x *conn.Transfer, op *Op) {
 }
 
 // noteOwnReplies is called if x has at least one reply.
-func (p *preamble) noteOwnReplies(c *node.Conn, x *conn.Transfer) {
+func (p *preamble) noteOwnReplies(c *node.Conn, x *conn.RequestBatch) {
 	if p != nil && p.sentInfo {
 		noteInfo(&c.Server, x.Reply(0))
 	}
@@ -127,7 +127,7 @@ func (p *preamble) noteReply(e *exchange, op *Op, n int) {
 		return
 	}
 	for _, s := range op.retry.scripts {
-		if bytes.Contains(e.wire.Reply(n), []byte("-NOSCRIPT ")) {
+		if bytes.Contains(e.requestBatch.Reply(n), []byte("-NOSCRIPT ")) {
 			server.Scripts.Delete(s.SHA)
 		} else if op.mayLeaveOut(server, s) && p.needsScript(e.Conn, op, s) {
 			server.Scripts.Store(s.SHA, time.Now())
@@ -178,7 +178,7 @@ func (p *preamble) mustAsk(c *node.Conn) bool {
 
 // ask notes which of the scripts the server has. If it gets no reply, they are loaded. If ctx ends, it releases l.
 func (p *preamble) ask(ctx context.Context, l *node.Lease) error {
-	server, x := &l.Conn.Server, &conn.Transfer{Shared: l.Use == node.Shared, Lane: uint8(l.ConnLane)}
+	server, x := &l.Conn.Server, &conn.RequestBatch{Shared: l.Use == node.Shared, Lane: uint8(l.ConnLane)}
 	p.asked = l.Conn
 	var asked []string
 	for _, op := range p.callers {

@@ -10,24 +10,15 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/placement"
 )
 
-// ReadFrom says which nodes of a shard get the reads. Reads are the commands that the server flags as readonly.
+// ReadFrom says which nodes of a shard get the reads: the commands that the server flags as readonly. Set
+// slotmesh.Options.ReadFrom in slotmesh.NewWith, or use [WithReadFrom]. A replica may lack the latest write, or keys that
+// have migrated to another shard.
 //
-// The following always go to masters:
-//   - transactions
-//   - scripts that may write
-//   - the reads of a pipeline that writes. With ReadReplica, with PreferMaster and in the batches of an auto-pipeliner,
-//     this applies only to the reads of the keys that it writes
-//   - TOUCH and CLUSTERSCAN
-//   - the scans and the commands without keys
-//
-// Behind Sentinels, some of these may use a replica too: see docs/reference/sentinel.md.
-//
-// A replica may be behind its master, so a read may not see the latest write. While a slot migrates, the replica may
-// lack keys that have already moved to another shard.
-//
-// With ReadReplica and PreferReplica, the replicas of a shard take turns, and with each new slot map a random one begins.
-// Behind Sentinels, scripts stay at one replica unless they overlap.
-// A replica gets no reads if INFO on a new connection shows that it has no keys, and has had no link since its start.
+// These go to masters, with exceptions behind Sentinels (docs/reference/sentinel.md):
+//   - transactions, and scripts that may write
+//   - the reads of a pipeline that writes. With [ReadReplica], [PreferMaster] or an auto-pipeliner, only the reads of the keys
+//     that it writes
+//   - TOUCH, CLUSTERSCAN, the scans, and commands without keys
 type ReadFrom uint8
 
 const (
@@ -37,8 +28,12 @@ const (
 	// If the whole cluster has no replica, the read fails at once.
 	//
 	// A read can still reach a master if a replica redirects it there.
+	//
+	// The replicas of a shard are used round-robin, and with each new slot map a random one begins. Behind Sentinels, scripts
+	// stay at one replica unless they overlap. A replica gets no reads if INFO on a new connection shows that it has no keys, and
+	// has had no link since its start.
 	ReadReplica
-	// PreferReplica reads from replicas. If no replica of the shard is available, it reads from the master.
+	// PreferReplica reads from replicas, as ReadReplica does. If no replica of the shard is available, it reads from the master.
 	PreferReplica
 	// PreferMaster reads from masters. If the master is unavailable, it reads from a replica.
 	PreferMaster
@@ -49,7 +44,7 @@ const (
 	ReadNearest
 	// ReadRandom reads from a random node of the shard. This may be the master or a replica.
 	ReadRandom
-	// PreferZone reads from the nodes of the shard that are in Options.Zone, whether master or replica. If none of them is
+	// PreferZone reads from the nodes of the shard that are in slotmesh.Options.Zone, whether master or replica. If none of them is
 	// available, it reads from the other nodes.
 	PreferZone
 
@@ -80,7 +75,7 @@ var ErrNoReplica = errors.New("no replica serves the slot")
 
 type readFromKey struct{}
 
-// WithReadFrom returns a context that overrides Options.ReadFrom for all reads with this context.
+// WithReadFrom returns a context that overrides slotmesh.Options.ReadFrom, or [Options.ReadFrom], for all reads with this context.
 func WithReadFrom(ctx context.Context, from ReadFrom) context.Context {
 	return context.WithValue(ctx, readFromKey{}, from)
 }
@@ -121,14 +116,14 @@ func (c *call) reader(snap *placement.Snapshot, shard int, to *route) int {
 			return at
 		}
 	}
-	if c.home != nil {
-		if at := snap.Preferred(shard, c.home.is, tried); at >= len(snap.Masters) {
+	if c.sticky != nil {
+		if at := snap.Preferred(shard, c.sticky.is, tried); at >= len(snap.Masters) {
 			return at
 		}
 	}
-	at := snap.Reader(shard, placement.ReadFrom(from), tried, c.turns.Of(snap, shard))
-	if c.home != nil && at >= len(snap.Masters) {
-		c.home.addr = snap.Nodes[at].Addr
+	at := snap.Reader(shard, placement.ReadFrom(from), tried, c.roundRobin.Of(snap, shard))
+	if c.sticky != nil && at >= len(snap.Masters) {
+		c.sticky.addr = snap.Nodes[at].Addr
 	}
 	return at
 }
@@ -138,21 +133,22 @@ func concernsOneConnection(f Fault) bool {
 	return f == FaultBroken || f == FaultStalled || f == FaultUnsent
 }
 
-// A home is the replica that runs successive scripts behind Sentinels. One may pass a cursor to the next, which go-redis
+// A stickyReplica is the replica that runs successive scripts behind Sentinels. One may pass a cursor to the next, which go-redis
 // would send on the same connection.
-type home struct{ addr string }
+type stickyReplica struct{ addr string }
 
-func (h *home) is(addr string) bool { return addr == h.addr }
+func (s *stickyReplica) is(addr string) bool { return addr == s.addr }
 
-// borrowHome sends all reads of a call with a script to the home, unless another call has it. calls.put gives it back.
-func (r *Router) borrowHome(c *call, all round) {
+// takeStickyReplica sends all reads of a call with a script to the sticky replica, unless another call has it. calls.put
+// gives it back.
+func (r *Router) takeStickyReplica(c *call, all round) {
 	if !r.servers.Rules().ReplicasHaveAllKeys || c.reads != ReadReplica && c.reads != PreferReplica {
 		return
 	}
 	const script = FromReplica | Distrusted
-	for i := 0; i < all.Len() && c.home == nil; i++ {
+	for i := 0; i < all.Len() && c.sticky == nil; i++ {
 		if all.route(i).flags&script == script {
-			c.home = r.calls.home.Swap(nil)
+			c.sticky = r.calls.sticky.Swap(nil)
 			return
 		}
 	}
@@ -160,7 +156,7 @@ func (r *Router) borrowHome(c *call, all round) {
 
 // explores reports whether the call's latest read was sent to a node in order to measure that node's latency.
 // ReadNearest needs the latencies of all nodes, so it occasionally sends a read to a node other than the nearest one.
-func (c *call) explores() bool { return c.reads == ReadNearest && c.turns.Explores() }
+func (c *call) explores() bool { return c.reads == ReadNearest && c.roundRobin.Explores() }
 
 // minHedge is the minimum time to wait before sending a read to a second node. With a shorter delay, the extra
 // request would cost more than it saves.
@@ -181,7 +177,7 @@ func (r *Router) hedges(snap *placement.Snapshot, to *route, c *call, first *nod
 		return nil, 0
 	}
 	shard := snap.Slots.Index(uint16(to.slot))
-	return snap.Second(shard, placement.ReadFrom(c.reads), first, c.turns.Of(snap, shard)), max(after, minHedge)
+	return snap.Second(shard, placement.ReadFrom(c.reads), first, c.roundRobin.Of(snap, shard)), max(after, minHedge)
 }
 
 // hedged waits for the reply to e, which must hold a single request. If the reply is late, hedged also sends the
@@ -197,7 +193,7 @@ func (r *Router) hedged(ctx context.Context, c *call, e *exchange) *exchange {
 	}
 	other := r.newExchange(e.round, c, second, nil)
 	other.add(0, &to)
-	other.wire.AnyNode = true
+	other.requestBatch.AnyNode = true
 	if r.start(ctx, other); !other.submitted {
 		other.Release() // there is no open connection to the second node; later reads can use the new one
 		r.drop(other)
@@ -245,8 +241,10 @@ func race(ctx context.Context, a, b *exchange) {
 	waiting.Wait()
 }
 
-// The method `refused` returns true if the reply to the only request is an error.
-func (e *exchange) refused() bool { return isErrorReply(e.wire.Reply(e.wire.Answered() - 1)) }
+// refused returns true if the reply to the only request is an error.
+func (e *exchange) refused() bool {
+	return isErrorReply(e.requestBatch.Reply(e.requestBatch.Answered() - 1))
+}
 
 // readsFromReplicas reports whether the commands that a cluster runs only on masters, such as KEYS and the scans, follow
 // ReadFrom. Behind Sentinels each replica has all keys, and a client may be meant to keep its load off the master.

@@ -70,14 +70,14 @@ func (r *Router) serverEvents() deployment.Events {
 func (r *Router) awaitSlotMap(ctx context.Context) error {
 	var retries queryRetries
 	return r.servers.AwaitSlotMap(ctx, func(failure error) (deployment.Retry, error) {
-		step, end := retries.next(r.situationOf(ctx, nil))
+		decision, end := retries.next(r.situationOf(ctx, nil))
 		switch {
-		case step.TooLong:
+		case decision.TooLong:
 			return deployment.Retry{}, waitError{failure}
-		case step.Action == Stop:
+		case decision.Action == Stop:
 			return deployment.Retry{}, failure
 		}
-		return deployment.Retry{Pause: step.Pause, End: end}, nil
+		return deployment.Retry{Pause: decision.Pause, End: end}, nil
 	})
 }
 

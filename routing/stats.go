@@ -12,9 +12,10 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/node"
 )
 
-// Stats contains a Router's counters. Counting begins when the Router is created, and cannot be disabled.
+// Stats contains the counters that slotmesh.Client.Stats returns. Counting begins when the client is created, and cannot be
+// disabled.
 //
-// An exchange is one round trip to a node, with one or more commands. To keep commands fast, the Router measures
+// An exchange is one round trip to a node, with one or more commands. To keep commands fast, the client measures
 // latency and slot usage for only one in 16 exchanges.
 type Stats struct {
 	Commands      int64 // commands and transactions sent to nodes, retries included
@@ -24,7 +25,7 @@ type Stats struct {
 	Retries       int64 // commands sent again after a pause
 	Hedged        int64 // reads sent to a second node
 	HedgesWon     int64 // hedged reads to which the second node replied first
-	CrossZone     int64 // exchanges with nodes that are known to be in another zone than Options.Zone
+	CrossZone     int64 // exchanges with nodes that are known to be in another zone than slotmesh.Options.Zone
 	Splits        int64 // commands that were split into one command for each key because a slot was migrating
 	Refreshes     int64 // slot maps loaded
 	RefreshErrors int64 // failed attempts to load the slot map
@@ -35,11 +36,11 @@ type Stats struct {
 	Cache  CacheStats  // statistics about the client-side cache
 	Loader LoaderStats // statistics about slotmesh.Loader and GetOrLoad; only slotmesh.Client.Stats fills them
 
-	// Loaders divides the counters of Loader by LoaderOptions.Name. The name "" has the loaders without a name, and GetOrLoad.
-	// PendingDeletes is 0 here, because all loaders of a client share these keys.
+	// Loaders divides the counters of Loader by slotmesh.LoaderOptions.Name. The name "" has the loaders without a name, and
+	// GetOrLoad. PendingDeletes is 0 here, because all loaders of a client share these keys.
 	Loaders map[string]LoaderStats
 
-	// Nodes lists the current nodes and the nodes that left recently, sorted by address. The Router has separate
+	// Nodes lists the current nodes and the nodes that left recently, sorted by address. The client has separate
 	// connections for using a node as a master and as a replica, so one node may have two entries. The entry for the
 	// master comes first. Queries for the slot map use that entry at replicas too, so ask the slot map for a node's role.
 	Nodes []NodeStats
@@ -96,7 +97,7 @@ type Health uint8
 const (
 	NodeUp      Health = iota // the node is available
 	NodeSuspect               // the node has not replied to a probe; only probes are sent to it
-	NodeDown                  // the circuit breaker of the node is open, because connections and probes have failed
+	NodeDown                  // prints as "away", and commands fail with ErrCircuitOpen: connections and probes have failed, so the circuit breaker is open
 )
 
 // NodeAway is the former name of NodeDown.
@@ -129,12 +130,12 @@ func (s BreakerState) String() string {
 	}
 }
 
-// The type `statistics` contains most of the counters of Stats. The counters that change with every command are in
+// statistics contains most of the counters of Stats. The counters that change with every command are in
 // counters.PerCPU instead.
 type statistics struct {
 	moved, asked, retries, crossZone, splits, refreshes, refreshErrors atomic.Int64
 
-	// The field `waited` counts the exchanges that found no open connection. This happens rarely, so the field needs
+	// waited counts the exchanges that found no open connection. This happens rarely, so the field needs
 	// no per-CPU counters.
 	waited atomic.Int64
 	hits   atomic.Int64 // last reported PoolStats.Hits, kept so that the value never decreases

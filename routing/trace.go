@@ -9,9 +9,11 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// Trace is a set of functions that a Router calls at certain events. Any of the functions may be nil. The Router waits
-// for each function to return, often while it runs a caller's command, so the functions must be fast. They must be
-// safe for concurrent use and must not call the client, not even Stats or Close: some run under its locks.
+// Trace is a set of functions that a client calls at certain events. Set slotmesh.Options.Trace in slotmesh.NewWith, for
+// example to a [LogTrace]. Any of the functions may be nil.
+//
+// The client waits for each function to return, often while it runs a caller's command, so the functions must be fast. They
+// must be safe for concurrent use and must not call the client, not even Stats or Close: some run under its locks.
 type Trace struct {
 	// Redirect is called when a command follows a MOVED or ASK redirection.
 	Redirect func(Redirect)
@@ -20,10 +22,9 @@ type Trace struct {
 	// Refresh is called after each attempt to load the slot map.
 	Refresh func(Refresh)
 	// MapChanged is called after each change of the slot map. The calls never overlap. The first call reports the
-	// first slot map, with Delta.From set to nil. That call happens during New. With Options.Lazy, it happens later,
-	// when the first map is loaded.
+	// first slot map, with Delta.From set to nil. That call happens when the client first connects.
 	MapChanged func(slotmap.Delta)
-	// Suspect is called when a node has not replied to a probe within Options.SuspectAfter. Until the node replies,
+	// Suspect is called when a node has not replied to a probe within slotmesh.Options.Breaker.SuspectAfter. Until the node replies,
 	// only probes are sent to it.
 	Suspect func(NodeChange)
 	// NodeDown is called when a node's circuit breaker opens, because several connections and probes in a row have failed.
@@ -36,12 +37,12 @@ type Trace struct {
 	// Expect many calls while a node is down, because the breaker becomes half-open for each probe and then opens
 	// again.
 	Breaker func(BreakerChange)
-	// ForeignNode is called when the Router finds a server that does not belong to the cluster. Such a server gets only
+	// ForeignNode is called when the client finds a server that does not belong to the cluster. Such a server gets only
 	// the handshake. It is reported only once while it stays at the same address.
 	ForeignNode func(ForeignNode)
-	// NewCluster is called when the Router switches to another cluster: see Options.NewClusterAfter.
+	// NewCluster is called when the client switches to another cluster: see slotmesh.Options.NewClusterAfter.
 	NewCluster func(NewCluster)
-	// SentinelRefused is called when a Sentinel begins to refuse the subscription to its events. The Router then asks it
+	// SentinelRefused is called when a Sentinel begins to refuse the subscription to its events. The client then asks it
 	// every second, so a planned failover may lose the writes of that time.
 	SentinelRefused func(NodeChange)
 	// CacheRead is called for each hit and each miss of the client-side cache.
@@ -61,7 +62,7 @@ type Trace struct {
 	// for a blocking command whose deadline comes first. Err, Addr and Waited describe the first such command.
 	Failed func(Slow)
 
-	logs []*repeats // of LogTrace; closing the Router writes what they hold back
+	logs []*repeats // of LogTrace; closing the client writes what they hold back
 }
 
 // With combines two Traces, for example one that logs events and one that counts them. For each event, the combined
@@ -100,7 +101,7 @@ func (t *Trace) With(other *Trace) *Trace {
 	return joined
 }
 
-// The function `both` returns a function that calls a and then b. Either of the two may be nil.
+// both returns a function that calls a and then b. Either of the two may be nil.
 func both[T any](a, b func(T)) func(T) {
 	switch {
 	case a == nil:
@@ -183,7 +184,7 @@ func (t *Trace) newCluster(c NewCluster) {
 	}
 }
 
-// The method `health` calls Suspect, NodeDown or NodeUp after a change of a node's health.
+// health calls Suspect, NodeDown or NodeUp after a change of a node's health.
 func (t *Trace) health(n *node.Node, to node.Health, down time.Duration, cause error) {
 	if t == nil {
 		return
@@ -200,7 +201,7 @@ func (t *Trace) health(n *node.Node, to node.Health, down time.Duration, cause e
 	}
 }
 
-// The method `times` reports whether call durations must be measured.
+// times reports whether call durations must be measured.
 func (t *Trace) times() bool { return t != nil && (t.Slow != nil || t.Failed != nil) }
 
 // threshold returns the duration from which a call is slow.
@@ -242,13 +243,13 @@ type ForeignNode struct {
 	ID   string // node ID of the server; "" if it is unknown
 }
 
-// NewCluster describes a switch of the client to a different cluster. The new cluster may not have the data of the
-// previous one.
+// NewCluster is the event of [Trace.NewCluster], not a constructor like slotmesh.NewClusterClient. The client has switched
+// to a different cluster. The new cluster may not have the data of the previous one.
 type NewCluster struct {
 	Seeds []string // seeds that belong to the new cluster
 }
 
-// Slow describes a call that took at least Trace.SlowAfter, or one that has failed.
+// Slow describes a call that took at least [Trace.SlowAfter], or one that has failed.
 type Slow struct {
 	Op   string        // lower-case name of the first command
 	Ops  int           // number of commands
@@ -279,7 +280,8 @@ type Redirect struct {
 	Hop  int    // 1 for the first redirection of the command; redirections to nodes that did not reply are not counted
 }
 
-// Retry describes a command that is sent again after a pause.
+// Retry is the event of [Trace.Retry], unlike slotmesh.Retry, which holds options. It describes a command that is sent again
+// after a pause. Its alias is slotmesh.RetryEvent.
 type Retry struct {
 	Op    string        // lower-case name of the command
 	Slot  int           // slot of the command's keys, or AnySlot
@@ -290,7 +292,7 @@ type Retry struct {
 	Retry int           // 1 for the first retry of the command
 }
 
-// Refresh describes an attempt to load the slot map.
+// Refresh is the event of [Trace.Refresh]. It describes an attempt to load the slot map.
 type Refresh struct {
 	Map  *slotmap.Map  // slot map in use afterwards; nil if the attempt failed
 	Took time.Duration // duration of the queries

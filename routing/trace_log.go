@@ -15,23 +15,17 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// LogTrace returns a Trace that logs events, with attribute names in snake_case. It uses these levels:
+// LogTrace returns a [Trace] that logs events, with attribute names in snake_case. You may change it, or combine it by
+// [Trace.With].
 //
-//   - Warn: suspect, down or foreign nodes; a replaced cluster; failed slot map loads; slow and failed calls; nodes
-//     that refuse to track keys for the cache; Sentinels that refuse the subscription
+//   - Warn: suspect, down or foreign nodes; a replaced cluster; failed slot map loads; slow calls; failed calls, with their
+//     first failure's [Outcome]; refused key tracking; refused Sentinel subscriptions
 //   - Info: recovered nodes; slot map changes
 //   - Debug: redirections; retries; slot map loads; circuit breaker changes; cache changes
 //
-// Keys, values and other arguments are never logged. Of an error reply, only words that servers are known to send are
-// logged, because the rest may quote arguments. Cache hits and misses are not logged.
-//
-// The line of a failed call has the Outcome of its first failed command.
-//
-// A warning about a call, a load of the slot map or the cache is written at once. Its repeats for the same node and cause
-// become one line every 10 s, which shows the slowest of them and has their number in the attribute "repeats".
-//
-// You may modify the returned Trace: set a function to nil to leave out that event, or change SlowAfter.
-// Use Trace.With to combine it with another Trace.
+// It never logs keys, values, other arguments, unknown words of error replies, or cache reads. A warning about a call, a load
+// or the cache is written at once. Its repeats for one node and cause become one line every 10 s: the slowest, with their
+// number in "repeats".
 func LogTrace(to *slog.Logger) *Trace {
 	l := traceLog{to, &repeats{recent: make(map[warning]*repeated)}}
 	l.repeats.write = func(message string, attrs ...slog.Attr) { l.log(slog.LevelWarn, message, attrs...) }

@@ -14,7 +14,7 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// The function `logged` runs the given function and returns the text that LogTrace logs, without the time.
+// logged runs the given function and returns the text that LogTrace logs, without the time.
 func logged(from slog.Level, call func(*Trace)) string {
 	var out bytes.Buffer
 	call(LogTrace(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: from, ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {

@@ -31,7 +31,7 @@ const (
 	outcomeNotVisible Outcome = 101 // the test cannot tell whether the error belongs to the command or to its whole transaction
 )
 
-// The method `reported` returns the outcome and the error that the router has reported.
+// reported returns the outcome and the error that the router has reported.
 func (c *trackedCommand) reported() (Outcome, error) {
 	err := c.cmd.Err()
 	switch {

@@ -14,7 +14,7 @@ type Read struct {
 	keys    []string // empty if the read bypasses the cache
 	variant []byte
 	isList  bool // the reply is an array with one element for each key
-	// The slice `entries` has one element per key. After Lookup has returned Fetch, it holds the entries that this
+	// entries has one element per key. After Lookup has returned Fetch, it holds the entries that this
 	// read has reserved and must fill. An element is nil if no entry was reserved for its key.
 	entries []*entry
 	fetches bool
@@ -182,7 +182,7 @@ func (c *Call) reserve(q *Read, all bool) bool {
 	return q.fetches
 }
 
-// The method `keeps` reports whether the call keeps the existing cache entry e instead of fetching the reply again. It
+// keeps reports whether the call keeps the existing cache entry e instead of fetching the reply again. It
 // keeps e if it can use e now, or if another caller is already fetching the reply for e. If e is nil, the result is
 // false.
 func (c *Call) keeps(e *entry) bool {

@@ -92,7 +92,7 @@ func (e *entry) settle() {
 	}
 }
 
-// The type `name` identifies a cache entry.
+// name identifies a cache entry.
 type name struct {
 	key           string
 	variant       []byte // the command name and the arguments after the key; empty for GET

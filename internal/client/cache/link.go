@@ -124,7 +124,7 @@ func (l *Link) KeepConfirmed(ctx context.Context, c *conn.Conn) {
 		if from.entries.Load() == 0 || l.store.now()-time.Duration(from.confirmedAt.Load()) < pingEvery/2 {
 			continue
 		}
-		x := &conn.Transfer{Request: []byte("*1\r\n$4\r\nping\r\n")}
+		x := &conn.RequestBatch{Request: []byte("*1\r\n$4\r\nping\r\n")}
 		new(Ticket).attach(l.store, x)
 		_ = c.Do(ctx, x) // ignore the error: without a reply, the cached entries become unusable after the duration Lease
 	}

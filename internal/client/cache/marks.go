@@ -8,18 +8,18 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// The type `marks` records events that affect all entries of a slot, such as a slot migration. Each event gets a
+// marks records events that affect all entries of a slot, such as a slot migration. Each event gets a
 // sequence number, called its epoch. Timestamps could not order the events reliably, because two events may have the
 // same timestamp.
 type marks struct {
 	epoch atomic.Uint64 // number of the last event
 
-	// The field `moved` holds, for each slot, the epoch of the slot's last move. Cache entries of that slot are
+	// moved holds, for each slot, the epoch of the slot's last move. Cache entries of that slot are
 	// invalid if they were created (reserved) before that epoch.
 	moved    [hashtag.Slots]atomic.Uint64
 	anyMoved atomic.Uint64 // the greatest value in `moved`
 
-	// The array `written` tracks this client's commands that may have changed unknown keys, such as scripts. For each
+	// written tracks this client's commands that may have changed unknown keys, such as scripts. For each
 	// slot, it holds the epoch of the last such command.
 	//
 	// The client cannot tell which entries such a command has made stale. So it uses no entry of the slot until the

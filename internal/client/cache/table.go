@@ -79,8 +79,7 @@ func (t *table) remove(hash uint32, e *entry) {
 	t.set(gap, 0, nil)
 }
 
-// The method `all` yields each entry. The loop body may remove the current entry. If it does, other entries may be
-// yielded twice.
+// all yields each entry. The loop body may remove the current entry. If it does, other entries may be yielded twice.
 func (t *table) all(yield func(*entry) bool) {
 	for i := 0; i < len(t.entries); {
 		e := t.entries[i].Load()

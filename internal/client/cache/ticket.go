@@ -38,7 +38,7 @@ func (t *Ticket) Add(q *Read) {
 
 // Begin writes one PTTL command for each reserved cache entry to x, which must be empty. The caller must then append
 // the read commands to x, in the order in which they were passed to Add.
-func (t *Ticket) Begin(s *Store, x *conn.Transfer) {
+func (t *Ticket) Begin(s *Store, x *conn.RequestBatch) {
 	for _, e := range t.entries {
 		askExpiry(x, e)
 	}
@@ -49,18 +49,18 @@ func (t *Ticket) Begin(s *Store, x *conn.Transfer) {
 }
 
 // askExpiry appends a PTTL command for the key of e to the exchange x.
-func askExpiry(x *conn.Transfer, e *entry) {
+func askExpiry(x *conn.RequestBatch, e *entry) {
 	x.Request = resp.AppendBulk(append(x.Request, "*2\r\n$4\r\npttl\r\n"...), e.key())
 	x.Ends = append(x.Ends, len(x.Request))
 }
 
-func (t *Ticket) attach(s *Store, x *conn.Transfer) {
+func (t *Ticket) attach(s *Store, x *conn.RequestBatch) {
 	t.sentAt, t.epoch, x.Tag = s.now(), s.marks.epoch.Load(), t
 }
 
 // Finish stores the replies of x in the cache. Entries without a usable reply are released. Call Finish only when the
 // wait for x is over.
-func (t *Ticket) Finish(s *Store, x *conn.Transfer) {
+func (t *Ticket) Finish(s *Store, x *conn.RequestBatch) {
 	if t.source != nil && x.Answered() == len(x.Ends) {
 		t.fillAll(s, x)
 	}
@@ -69,7 +69,7 @@ func (t *Ticket) Finish(s *Store, x *conn.Transfer) {
 	}
 }
 
-func (t *Ticket) fillAll(s *Store, x *conn.Transfer) {
+func (t *Ticket) fillAll(s *Store, x *conn.RequestBatch) {
 	next := 0 // position of the next reply to PTTL
 	for i, q := range t.reads {
 		rest := q.values(x.Reply(t.Replies[i]))
@@ -90,7 +90,7 @@ func (t *Ticket) fillAll(s *Store, x *conn.Transfer) {
 	}
 }
 
-// The method `values` returns the part of a reply that contains the values of the keys. It returns nil if the reply
+// values returns the part of a reply that contains the values of the keys. It returns nil if the reply
 // must not be cached.
 func (q *Read) values(reply []byte) []byte {
 	switch {

@@ -4,14 +4,14 @@
 // A call first reads the cache. For each key that is missing, it then goes through these steps:
 //
 //	flight.go  It waits in the flight of the key, with all other calls of this Cache that need the key.
-//	queue.go   One of these calls gets a turn, and claims all its flights that nobody else has claimed.
+//	queue.go   One of these calls gets a permit, and claims all its flights that nobody else has claimed.
 //	load.go    That call locks the keys, queries the source and stores the rows. The flights get the results.
 //	lock.go    The lock is in Redis, in the missing key itself. If another process has it, the waiting calls poll.
 //	spare.go   If the load of another call holds it up, the call also loads the key without the cache.
 //
 // Two rules hold everywhere. A call takes only a result that was read or confirmed after the call began, so it sees
-// every earlier deletion. And a call that waits holds neither a turn nor a lock, so calls cannot deadlock, and a call
-// that never gets a turn delays no other.
+// every earlier deletion. And a call that waits holds neither a permit nor a lock, so calls cannot deadlock, and a call
+// that never gets a permit delays no other.
 package cacheaside
 
 import (

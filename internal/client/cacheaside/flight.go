@@ -43,7 +43,7 @@ type flight struct {
 type flightState int
 
 const (
-	unclaimed flightState = iota // waits until one of its calls gets a turn
+	unclaimed flightState = iota // waits until one of its calls gets a permit
 	claimed                      // is part of a load
 	locked                       // waits for the load of another process
 )
@@ -90,7 +90,7 @@ func (c *call) fill(ctx context.Context, missing []int) {
 	}
 }
 
-// await waits in the flights of the keys, and works for them when it is this call's turn. It returns when all have a
+// await waits in the flights of the keys, and works for them when this call has a permit. It returns when all have a
 // result, when ctx ends, or when the client is closed.
 func (c *call) await(ctx context.Context, at []int) {
 	c.enter(ctx, at)
@@ -139,7 +139,7 @@ func (c *call) next() (l *load, p poll, done bool) {
 	defer c.unlock()
 	c.waits = slices.DeleteFunc(c.waits, func(w *wait) bool { return w.flight == nil })
 	again := c.addSpares()
-	if c.askForTurn(); c.load != nil {
+	if c.askForPermit(); c.load != nil {
 		c.load.started = true
 		return c.load, poll{}, false
 	}
@@ -179,9 +179,9 @@ func (c *call) leave(ctx context.Context) {
 
 func (c *call) waitError(f *flight, cause error) error {
 	switch {
-	case f.state == unclaimed && !c.hasTurn(false):
+	case f.state == unclaimed && !c.hasPermit(false):
 		return fmt.Errorf("slotmesh: waiting while %d other loads run (see LoaderOptions.MaxLoads): %w", c.queue.loads, cause)
-	case f.state == unclaimed && !c.hasTurn(f.uncached):
+	case f.state == unclaimed && !c.hasPermit(f.uncached):
 		return fmt.Errorf("slotmesh: the cache has failed, and %d other loads run without it (see LoaderOptions.MaxUncachedLoads): %w", c.queue.uncached, cause)
 	case f.state == locked:
 		return fmt.Errorf("slotmesh: waiting for the load of another caller: %w", cause)
@@ -272,7 +272,7 @@ func (w *wait) take(r Result) {
 	mine := w.result()
 	r.Hit, r.CacheErr = r.Hit && mine.Hit, cmp.Or(r.CacheErr, mine.CacheErr)
 	if w.spare {
-		r.CacheErr = cmp.Or(r.CacheErr, errHeldUp)
+		r.CacheErr = cmp.Or(r.CacheErr, errDelayedByOthers)
 	}
 	*mine = r
 }
@@ -352,7 +352,7 @@ func (c *Cache) touch(call *call) {
 	}
 }
 
-// unlock releases Cache.mu. First it lets the touched calls ask for turns, and wakes them. If they did that themselves,
+// unlock releases Cache.mu. First it lets the touched calls ask for permits, and wakes them. If they did that themselves,
 // chance would decide which of them takes over a flight.
 func (c *Cache) unlock() {
 	defer c.mu.Unlock()
@@ -361,7 +361,7 @@ func (c *Cache) unlock() {
 		c.touched = nil
 		c.queue.sortForTakeover(calls)
 		for _, call := range calls {
-			call.askForTurn()
+			call.askForPermit()
 			call.isTouched = false
 			select {
 			case call.wake <- struct{}{}:

@@ -22,7 +22,7 @@ const (
 	deleteEvery = 500 * time.Millisecond
 )
 
-// The type `deletions` holds the keys that Invalidate could not delete. Their values are not served.
+// deletions holds the keys that Invalidate could not delete. Their values are not served.
 type deletions struct {
 	count    atomic.Int64                    // len(keys), so that hits need no lock while it is 0
 	failures atomic.Uint64                   // number of the latest failure

@@ -11,22 +11,22 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// overtime is how long a query without Options.LoadTimeout keeps its turn after its context has ended. A query that
+// overtime is how long a query without Options.LoadTimeout keeps its permit after its context has ended. A query that
 // ignores the context may still burden the source. But it may also hang for ever.
 const overtime = 10 * time.Second
 
 var errAbandoned = errors.New("slotmesh: the load was abandoned")
 
-// A load is one turn of a call: it locks keys, queries the source and stores the rows.
+// A load is what a call does with one permit: it locks keys, queries the source and stores the rows.
 type load struct {
 	call *call
 
 	// Cache.mu guards these fields. The flights and their positions in the call do not change once the query has begun.
-	flights   []*flight
-	positions []int
-	uncached  bool // the load has a turn for keys whose shard has failed
-	started   bool
-	turnEnded bool
+	flights        []*flight
+	positions      []int
+	uncached       bool // the load has a permit for keys whose shard has failed
+	started        bool
+	permitReleased bool
 
 	locks     locks
 	queried   uint64        // the Cache's clock when the query began
@@ -35,7 +35,7 @@ type load struct {
 	cleanUp   func()        // runs when the flights have ended
 }
 
-// claim adds the unclaimed flights of the call to the load, as far as its turn allows. It needs Cache.mu.
+// claim adds the unclaimed flights of the call to the load, as far as its permit allows. It needs Cache.mu.
 func (l *load) claim(uncached bool) {
 	c := l.call
 	runs := len(l.flights) > 0 || slices.ContainsFunc(c.waits, (*wait).needsQuery)
@@ -67,7 +67,7 @@ func (l *load) giveBack() {
 	for _, f := range l.flights {
 		l.call.setState(f, unclaimed)
 	}
-	l.endTurn()
+	l.releasePermit()
 }
 
 // start runs the load. With Options.LoadTimeout it does so in the background, and only the values of ctx matter.
@@ -111,7 +111,7 @@ func (l *load) run(ctx context.Context) {
 		close(returned)
 		c.mu.Lock()
 		c.queue.record(time.Since(began))
-		l.endTurn()
+		l.releasePermit()
 		c.unlock()
 		switch {
 		case err == nil:
@@ -146,7 +146,7 @@ func (l *load) giveUp(ctx context.Context, returned <-chan struct{}) {
 		}
 		return false
 	}
-	grace := c.opts.LoadTimeout // the source may still be working, so the turn is not free yet
+	grace := c.opts.LoadTimeout // the source may still be working, so the permit is not free yet
 	if grace > 0 {
 		l.abort(ctx, c.timeoutError(ctx), false)
 	} else if grace = overtime - lockLife; hangsFor(lockLife) { // others wait no longer than for a dead process
@@ -155,7 +155,7 @@ func (l *load) giveUp(ctx context.Context, returned <-chan struct{}) {
 	if hangsFor(grace) {
 		c.mu.Lock()
 		defer c.unlock()
-		l.endTurn()
+		l.releasePermit()
 	}
 }
 
@@ -167,7 +167,7 @@ func (c *Cache) timeoutError(ctx context.Context) error {
 	return fmt.Errorf("slotmesh: the load took longer than %v (see LoaderOptions.LoadTimeout): %w", c.opts.LoadTimeout, context.DeadlineExceeded)
 }
 
-// lock tries once to lock the keys. The load keeps the flights that need a query, and ends its turn if there are none.
+// lock tries once to lock the keys. The load keeps the flights that need a query, and releases its permit if there are none.
 func (l *load) lock(ctx context.Context) {
 	c := l.call
 	flights, positions := l.flights, l.positions
@@ -201,7 +201,7 @@ func (l *load) lock(ctx context.Context) {
 	}
 	l.claim(true) // a shard may have failed just now
 	if len(l.flights) == 0 {
-		l.endTurn()
+		l.releasePermit()
 	}
 	l.queried = c.clock.Add(1)
 	for _, f := range l.flights {

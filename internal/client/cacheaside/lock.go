@@ -86,7 +86,7 @@ const (
 // lockLost is the reply of the scripts that need the lock, if the caller no longer has it.
 const lockLost int64 = 0
 
-// The type `locks` describes the locks of one load. A lock gives the right to store its key.
+// locks describes the locks of one load. A lock gives the right to store its key.
 type locks struct {
 	token   string
 	life    time.Duration

@@ -16,7 +16,7 @@ const (
 	pollSample = 8
 )
 
-// A poll names the flights that a call looks at in Redis, without taking a lock or a turn.
+// A poll names the flights that a call looks at in Redis, without taking a lock or a permit.
 type poll struct {
 	sample []*flight
 	rest   []*flight // are looked at if a key of the sample has no lock
@@ -25,7 +25,7 @@ type poll struct {
 
 // planPoll chooses the flights for a poll. It needs Cache.mu.
 //
-// A flight that waits for a turn is polled once. Its key may have a lock or a mark, and then needs no turn.
+// A flight that waits for a permit is polled once. Its key may have a lock or a mark, and then needs no permit.
 func (c *call) planPoll() (p poll) {
 	now := time.Now()
 	var due, recent []*flight // the polls of other calls count too

@@ -9,16 +9,17 @@ import (
 	"time"
 )
 
-// A queue decides which call may start a load. The right to do so is called a turn. Cache.mu guards the queue, and all
+// A queue decides which call may start a load. The right to do so is called a permit. Cache.mu guards the queue, and all
 // methods in this file need it.
 //
-// Calls get their turns in order, as long as the oldest one has time for a load. If it has not, the source is overloaded.
-// In order, each call would then get its turn just before its deadline, and none would succeed. So the newest goes first.
+// The queue is an adaptive LIFO. Calls get their permits in order, as long as the oldest one has time for a load. If it has
+// not, the source is overloaded. In order, each call would then get its permit just before its deadline, and none would
+// succeed. So the newest goes first.
 type queue struct {
 	calls           list.List // of *call, the oldest first
-	loads, uncached int       // turns in use; those for loads without the cache count in both
+	loads, uncached int       // permits in use; those for loads without the cache count in both
 
-	running map[flightKey][]*flight // the flights without the cache whose queries have a turn
+	running map[flightKey][]*flight // the flights without the cache whose queries have a permit
 
 	slow time.Duration // about the longest of the recent queries, even if they were cancelled
 	// cancelledAfter is how long the last call without a deadline had waited when it was cancelled. An HTTP server
@@ -44,56 +45,56 @@ func (q *queue) timeLeft(c *call, now time.Time) time.Duration {
 // hasTime reports whether the call has time even for a slow query.
 func (q *queue) hasTime(c *call, now time.Time) bool { return q.timeLeft(c, now) > q.slow*3/2 }
 
-// hasTurn reports whether a turn is free.
-func (c *Cache) hasTurn(uncached bool) bool {
+// hasPermit reports whether a permit is free.
+func (c *Cache) hasPermit(uncached bool) bool {
 	q := &c.queue
 	return (c.opts.MaxLoads == 0 || q.loads < c.opts.MaxLoads) && (!uncached || c.opts.MaxUncached == 0 || q.uncached < c.opts.MaxUncached)
 }
 
-func (c *Cache) uncachedTurns() int {
+func (c *Cache) uncachedPermits() int {
 	return min(cmp.Or(c.opts.MaxUncached, 8), cmp.Or(c.opts.MaxLoads, math.MaxInt))
 }
 
 // crowded reports whether the key of a flight is in so many queries that it may not start another. Without a lock, each
-// call needs a query that began after it, so one slow row would take all turns. It gets half of them, and a quarter
+// call needs a query that began after it, so one slow row would take all permits. It gets half of them, and a quarter
 // as spares, one for each set of keys that calls are waiting for. All these may contain another row that is slow, so it
 // also gets a spare on its own.
 func (c *Cache) crowded(f *flight) bool {
-	turns := c.uncachedTurns()
+	permits := c.uncachedPermits()
 	running := c.queue.running[f.row()]
 	switch {
 	case !f.spare:
-		return len(running) >= max(1, turns/2)
+		return len(running) >= max(1, permits/2)
 	case slices.ContainsFunc(running, func(g *flight) bool { return g.set == f.set }):
 		return true
-	case f.set != maphash.String(seed, f.key) && len(running) >= max(1, turns/4):
+	case f.set != maphash.String(seed, f.key) && len(running) >= max(1, permits/4):
 		return true
 	}
-	return len(running) > 0 && c.turnsOf(f.key) >= turns-1
+	return len(running) > 0 && c.permitsOf(f.key) >= permits-1
 }
 
-// mayRideAlong reports whether a crowded key may be part of a query that runs anyway. That leaves turns for its spares,
-// and one for other keys. Two turns are too few for that.
+// mayRideAlong reports whether a crowded key may be part of a query that runs anyway. That leaves permits for its spares,
+// and one for other keys. Two permits are too few for that.
 func (c *Cache) mayRideAlong(f *flight) bool {
-	turns := c.uncachedTurns()
-	return !f.spare && (turns <= 2 || c.turnsOf(f.key) < turns-max(1, turns/4)-1)
+	permits := c.uncachedPermits()
+	return !f.spare && (permits <= 2 || c.permitsOf(f.key) < permits-max(1, permits/4)-1)
 }
 
-// turnsOf returns how many turns a key has, or may still take besides its spares.
-func (c *Cache) turnsOf(key string) int {
-	turns := 1 // for the load that has its lock
+// permitsOf returns how many permits a key has, or may still take besides its spares.
+func (c *Cache) permitsOf(key string) int {
+	permits := 1 // for the load that has its lock
 	if n := len(c.queue.running[flightKey{key: key, uncached: true}]); n > 0 {
-		turns = max(n, c.uncachedTurns()/2)
+		permits = max(n, c.uncachedPermits()/2)
 	}
-	return turns + len(c.queue.running[flightKey{key: key, uncached: true, spare: true}])
+	return permits + len(c.queue.running[flightKey{key: key, uncached: true, spare: true}])
 }
 
 func (w *wait) needsQuery() bool {
 	return w.flight != nil && w.flight.state == unclaimed && !w.call.crowded(w.flight)
 }
 
-// askForTurn gives the call a load if it needs one and a turn is free. If none is free, it puts the call in the queue.
-func (c *call) askForTurn() {
+// askForPermit gives the call a load if it needs one and a permit is free. If none is free, it puts the call in the queue.
+func (c *call) askForPermit() {
 	needs, onlyUncached := false, true
 	for _, w := range c.waits {
 		if w.needsQuery() {
@@ -103,7 +104,7 @@ func (c *call) askForTurn() {
 	switch c.onlyUncached = onlyUncached; {
 	case !needs || c.load != nil:
 		c.dequeue()
-	case c.hasTurn(onlyUncached):
+	case c.hasPermit(onlyUncached):
 		c.dequeue()
 		c.load = &load{call: c, finished: make(chan struct{})}
 		c.queue.loads++
@@ -121,14 +122,14 @@ func (c *call) dequeue() {
 	}
 }
 
-// endTurn passes the turn of a load to the queue. It may be called more than once.
-func (l *load) endTurn() {
-	if l.turnEnded {
+// releasePermit passes the permit of a load to the queue. It may be called more than once.
+func (l *load) releasePermit() {
+	if l.permitReleased {
 		return
 	}
-	wasLast := !l.call.hasTurn(l.uncached)
+	wasLast := !l.call.hasPermit(l.uncached)
 	c, q := l.call.Cache, &l.call.queue
-	l.turnEnded, q.loads = true, q.loads-1
+	l.permitReleased, q.loads = true, q.loads-1
 	if l.uncached {
 		q.uncached--
 	}
@@ -142,20 +143,20 @@ func (l *load) endTurn() {
 			delete(q.running, f.row())
 		}
 	}
-	for wasLast && c.hasTurn(false) {
+	for wasLast && c.hasPermit(false) {
 		next := c.choose(time.Now())
 		if next == nil {
 			return
 		}
-		next.askForTurn()
+		next.askForPermit()
 	}
 }
 
-// choose returns the call in the queue that should get a free turn, or nil.
+// choose returns the call in the queue that should get a free permit, or nil.
 func (c *Cache) choose(now time.Time) (best *call) {
 	q := &c.queue
 	for e := q.calls.Front(); e != nil; e = e.Next() {
-		if oldest := e.Value.(*call); c.hasTurn(oldest.onlyUncached) {
+		if oldest := e.Value.(*call); c.hasPermit(oldest.onlyUncached) {
 			if q.hasTime(oldest, now) {
 				return oldest
 			}
@@ -164,7 +165,7 @@ func (c *Cache) choose(now time.Time) (best *call) {
 	}
 	for e := q.calls.Back(); e != nil; e = e.Prev() {
 		switch call := e.Value.(*call); {
-		case !c.hasTurn(call.onlyUncached):
+		case !c.hasPermit(call.onlyUncached):
 		case q.hasTime(call, now):
 			return call
 		case best == nil || q.timeLeft(call, now) > q.timeLeft(best, now):

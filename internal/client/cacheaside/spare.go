@@ -36,7 +36,7 @@ func (c *Cache) setOwner(f *flight, token string) {
 // Cache.mu.
 //
 // A spare needs a reason to be quicker: the other query has keys that this call does not need, or two loads have ended
-// without a value. It also needs a free turn. So a source that is slow for everybody gets few of them. Without
+// without a value. It also needs a free permit. So a source that is slow for everybody gets few of them. Without
 // LoadTimeout there are none: the query would occupy the caller, and perhaps its transaction.
 func (c *call) addSpares() (again time.Time) {
 	if c.deadline.IsZero() || c.opts.MaxUncached == 0 || c.opts.LoadTimeout == 0 {
@@ -46,7 +46,7 @@ func (c *call) addSpares() (again time.Time) {
 	if half := c.since.Add(c.deadline.Sub(c.since) / 2); now.Before(half) {
 		return half
 	}
-	if c.load == nil && c.hasTurn(true) {
+	if c.load == nil && c.hasPermit(true) {
 		needed := make(map[owner]int)
 		var set uint64
 		for _, w := range c.waits {

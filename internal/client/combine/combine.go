@@ -262,7 +262,7 @@ func joinUntyped(cmd *redis.Cmd, parts []redis.Cmder) error {
 	return nil
 }
 
-// The function `each` calls f with each part. The parts are clones of one command, so they all have the type C.
+// each calls f with each part. The parts are clones of one command, so they all have the type C.
 func each[C redis.Cmder](parts []redis.Cmder, f func(part C)) {
 	for _, part := range parts {
 		f(part.(C))

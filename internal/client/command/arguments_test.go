@@ -63,7 +63,7 @@ func TestArgumentsAreEncodedAsByGoRedis(t *testing.T) {
 	}
 }
 
-// The function `captured` returns a client whose server replies OK to every command. The channel receives the first
+// captured returns a client whose server replies OK to every command. The channel receives the first
 // argument of each SET.
 func captured(t *testing.T) (*redis.Client, <-chan string) {
 	sent := make(chan string, 1)

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// The list `blocking` contains the commands that may block, each with the position of its timeout argument. WAIT is
+// blocking contains the commands that may block, each with the position of its timeout argument. WAIT is
 // included, although servers before 7.2 do not flag it as blocking. MIGRATE is included because it blocks the whole
 // node.
 var blocking = []struct {
@@ -29,7 +29,7 @@ var blocking = []struct {
 type blockRule struct {
 	unit time.Duration // unit of the argument
 	arg  int           // position of the argument; a negative position counts from the end
-	// The function `find` returns the position of the timeout, or 0 if the call does not block. If this function is
+	// find returns the position of the timeout, or 0 if the call does not block. If this function is
 	// set, the field `arg` is ignored.
 	find func(args []any) int
 	zero time.Duration // real timeout if the argument is 0, such as 1 s for MIGRATE; if not set, 0 means no limit

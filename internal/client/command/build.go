@@ -89,7 +89,7 @@ func (x *commandIndex) set(names string, flags Flags) {
 	}
 }
 
-// The method `each` returns an iterator over the commands in the string `names`.
+// each returns an iterator over the commands in the string `names`.
 func (x *commandIndex) each(names string) func(yield func(*Info) bool) {
 	return func(yield func(*Info) bool) {
 		for name := range strings.FieldsSeq(names) {
@@ -100,7 +100,7 @@ func (x *commandIndex) each(names string) func(yield func(*Info) bool) {
 	}
 }
 
-// The method `must` returns the command with the given name. It panics if there is none.
+// must returns the command with the given name. It panics if there is none.
 func (x *commandIndex) must(name string) *Info {
 	c := *x.slot("", name)
 	if c == nil {

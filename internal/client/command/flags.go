@@ -40,7 +40,7 @@ func (f Flags) String() string {
 	return strings.Join(set, ", ")
 }
 
-// The constant `reads` lists commands that change nothing, but that the server does not flag as read-only. The server
+// reads lists commands that change nothing, but that the server does not flag as read-only. The server
 // uses that flag only for commands that read keys.
 const reads = `
 	acl|cat acl|dryrun acl|genpass acl|getuser acl|help acl|list acl|users acl|whoami
@@ -69,5 +69,5 @@ const reads = `
 //   - FT.AGGREGATE and FT.HYBRID may create a cursor, which FT.CURSOR looks for at the master.
 const masterReads = `clusterscan hscan sscan touch zscan ft.aggregate ft.hybrid`
 
-// The constant `scripts` lists the commands that run user code, such as scripts and functions.
+// scripts lists the commands that run user code, such as scripts and functions.
 const scripts = `eval eval_ro evalsha evalsha_ro fcall fcall_ro`

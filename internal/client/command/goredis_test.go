@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The map `uncalled` lists the methods of redis.Cmdable that send no command. The value says why.
+// uncalled lists the methods of redis.Cmdable that send no command. The value says why.
 var uncalled = map[string]string{
 
 	"Quit":        "panics: go-redis has not implemented it",

@@ -69,7 +69,7 @@ type keySpec struct {
 	optional     bool // the number of keys may be 0
 	count, first int
 
-	// The fields `last` and `limit` say where the keys end. They are ignored if `counted` is true.
+	// last and limit say where the keys end. They are ignored if `counted` is true.
 	//   - If `last` is 0 or more, the last key is that many positions after the first key.
 	//   - If `last` is negative, it counts from the end: -1 means that the last argument is the last key.
 	//

@@ -42,7 +42,7 @@ const (
 `
 )
 
-// The list `modules` contains the module commands that are not in the lists above.
+// modules contains the module commands that are not in the lists above.
 var modules = []Info{
 	{Name: "cms.merge", Arity: -4, Flags: Write, specs: destinationAndCounted},
 	{Name: "ft.config", Arity: -2, Flags: Keyless | Container},

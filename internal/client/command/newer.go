@@ -1,6 +1,6 @@
 package command
 
-// The list `newer` has the commands of Redis and Valkey that are too new to be in the generated table.go. Each Arity
+// newer has the commands of Redis and Valkey that are too new to be in the generated table.go. Each Arity
 // here is a minimum (a negative number), because future servers may accept more arguments.
 var newer = []Info{
 	{Name: "arcount", Arity: -2, Flags: ReadOnly, Key: 1},

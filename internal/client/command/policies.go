@@ -77,7 +77,7 @@ const oneNode = `
 	cluster|syncslots sflush trimslots
 `
 
-// The list `policies` says to which nodes a command is sent, and how the replies are combined. It corrects and
+// policies says to which nodes a command is sent, and how the replies are combined. It corrects and
 // completes what the server's command tips say.
 var policies = []struct {
 	names    string

@@ -94,7 +94,7 @@ func onPurpose(c *Info, args []any) string {
 	return ""
 }
 
-// The function `words` returns the positions of all arguments that are equal to one of the given words.
+// words returns the positions of all arguments that are equal to one of the given words.
 func words(args []any, words ...string) (at []int) {
 	for i := range args {
 		if slices.ContainsFunc(words, func(word string) bool { return isWord(args[i], word) }) {

@@ -3,7 +3,7 @@ package command
 // Most commands use a connection that many callers share. The lists in this file say which commands may do this, and
 // which commands the client does not send at all.
 
-// The constant `shared` lists the commands that may run on a shared connection. Each command meets two conditions:
+// shared lists the commands that may run on a shared connection. Each command meets two conditions:
 //   - The server replies at once, in order, and with exactly one reply.
 //   - The command does not change the state of the connection.
 //
@@ -44,7 +44,7 @@ const shared = `
 	eval eval_ro evalsha evalsha_ro fcall fcall_ro
 `
 
-// The constant `exclusive` lists the commands that have keys and need a dedicated connection. A test checks that each
+// exclusive lists the commands that have keys and need a dedicated connection. A test checks that each
 // command with keys is listed either here or in `shared`.
 const exclusive = `
 	debug migrate pfdebug restore-asking

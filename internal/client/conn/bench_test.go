@@ -18,27 +18,26 @@ import (
 )
 
 // BenchmarkConn sends small requests over loopback TCP to a server that always replies OK.
-// Each call makes a new Transfer. This costs two allocations, including the memory for the
-// replies.
+// Each call makes a new RequestBatch. This costs two allocations, including the memory for the replies.
 func BenchmarkConn(b *testing.B) {
 	for _, callers := range []int{1, 16, 64, 256} {
 		b.Run(fmt.Sprintf("callers=%d", callers), func(b *testing.B) {
 			benchCallers(b, callers, func(ctx context.Context, c *Conn, request []byte) func() error {
-				return func() error { return c.Do(ctx, &Transfer{Request: request}) }
+				return func() error { return c.Do(ctx, &RequestBatch{Request: request}) }
 			})
 		})
 	}
 }
 
-// BenchmarkUsedTransfers sends small requests over loopback TCP. Each caller reuses one Transfer, as package routing
+// BenchmarkUsedBatches sends small requests over loopback TCP. Each caller reuses one RequestBatch, as package routing
 // does.
-func BenchmarkUsedTransfers(b *testing.B) {
+func BenchmarkUsedBatches(b *testing.B) {
 	for _, callers := range []int{1, 32} {
 		b.Run(fmt.Sprintf("callers=%d", callers), func(b *testing.B) { benchUsed(b, callers, 1) })
 	}
 }
 
-// BenchmarkBatch sends 100 requests in one Transfer.
+// BenchmarkBatch sends 100 requests in one RequestBatch.
 func BenchmarkBatch(b *testing.B) {
 	for _, callers := range []int{1, 32} {
 		b.Run(fmt.Sprintf("callers=%d", callers), func(b *testing.B) { benchUsed(b, callers, 100) })
@@ -47,7 +46,7 @@ func BenchmarkBatch(b *testing.B) {
 
 func benchUsed(b *testing.B, callers, requests int) {
 	benchCallers(b, callers, func(ctx context.Context, c *Conn, request []byte) func() error {
-		x := &Transfer{}
+		x := &RequestBatch{}
 		return func() error {
 			x.Reset()
 			for range requests {
@@ -135,13 +134,13 @@ func BenchmarkTimeUnderLock(b *testing.B) {
 			c := New(nc, Options{ReadTimeout: time.Hour, MaxInFlight: 1000})
 			defer c.Close()
 			read := bytes.Repeat([]byte(bulk(strings.Repeat("v", test.size))), test.callers)
-			transfers := make([]Transfer, test.callers)
+			batches := make([]RequestBatch, test.callers)
 			var locked, all time.Duration
 			for b.Loop() {
-				for i := range transfers {
-					transfers[i].Reset()
-					transfers[i].Request = append(transfers[i].Request, Ping...)
-					require.NoError(b, c.Submit(&transfers[i]))
+				for i := range batches {
+					batches[i].Reset()
+					batches[i].Request = append(batches[i].Request, Ping...)
+					require.NoError(b, c.Submit(&batches[i]))
 				}
 				for !c.MayAnswerSoon() {
 					runtime.Gosched()

@@ -52,8 +52,8 @@ func TestDelayInThisProcessIsNoReadTimeout(t *testing.T) {
 				c := New(nc, Options{ReadTimeout: time.Second, WriteTimeout: time.Minute})
 				defer c.Close()
 				go answerAfter(p, 900*time.Millisecond)
-				require.NoError(t, c.Do(t.Context(), transfer("a")))
-				require.ErrorIs(t, c.Do(t.Context(), transfer("unanswered")), ErrSilent)
+				require.NoError(t, c.Do(t.Context(), batch("a")))
+				require.ErrorIs(t, c.Do(t.Context(), batch("unanswered")), ErrSilent)
 			})
 		})
 	}
@@ -63,7 +63,7 @@ func TestNodeMayEndABlockLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := connect(t, Options{ReadTimeout: 50 * time.Millisecond})
 		go answerAfter(p, 1100*time.Millisecond)
-		x := transfer("a")
+		x := batch("a")
 		x.Block = time.Second
 		require.NoError(t, c.Do(t.Context(), x))
 	})
@@ -74,7 +74,7 @@ func TestLongestTimeoutsDoNotOverflow(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c, p := connect(t, Options{ReadTimeout: math.MaxInt64, WriteTimeout: math.MaxInt64})
 			go answerAfter(p, time.Hour)
-			x := transfer("a")
+			x := batch("a")
 			x.Block = block
 			require.NoError(t, c.Do(t.Context(), x))
 		})

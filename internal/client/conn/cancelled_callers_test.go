@@ -25,7 +25,7 @@ func TestCancelledQueuedRequestsAreNotSentInAnyOrder(t *testing.T) {
 			blockWrites(t, c)
 			ctx, cancel := context.WithCancel(t.Context())
 			cancel()
-			var dropped []*Transfer
+			var dropped []*RequestBatch
 			var kept []*waitingCaller
 			var texts []string
 			for i := range 200 {
@@ -34,7 +34,7 @@ func TestCancelledQueuedRequestsAreNotSentInAnyOrder(t *testing.T) {
 					size = rand.IntN(300 << 10)
 				}
 				text := fmt.Sprint(i) + strings.Repeat("x", size)
-				x := transfer(text)
+				x := batch(text)
 				if rand.IntN(2) == 0 {
 					require.NoError(t, c.Submit(x))
 					dropped = append(dropped, x)
@@ -57,7 +57,7 @@ func TestCancelledQueuedRequestsAreNotSentInAnyOrder(t *testing.T) {
 			}
 			require.Zero(t, c.Unanswered())
 			go p.Echo()
-			require.NoError(t, c.Do(t.Context(), transfer("last")))
+			require.NoError(t, c.Do(t.Context(), batch("last")))
 		})
 	}
 }
@@ -69,11 +69,11 @@ func TestCancellingManyQueuedRequestsIsFast(t *testing.T) {
 	const n, every = 100_000, 1000
 	c, p := connect(t, Options{})
 	ctx, cancel := context.WithCancel(t.Context())
-	filler := transfer(string(make([]byte, 1<<20)))
+	filler := batch(string(make([]byte, 1<<20)))
 	require.NoError(t, c.Submit(filler))
 	var cancelled, others sync.WaitGroup
 	for i := range n {
-		x := transfer(fmt.Sprint(i))
+		x := batch(fmt.Sprint(i))
 		require.NoError(t, c.Submit(x))
 		if i%every == 0 {
 			others.Go(func() {
@@ -114,10 +114,10 @@ func TestCancellingManyQueuedRequestsOneByOneIsFast(t *testing.T) {
 	start := time.Now()
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := connect(t, Options{})
-		require.NoError(t, c.Submit(transfer(string(make([]byte, 1<<20)))))
-		var all []*Transfer
+		require.NoError(t, c.Submit(batch(string(make([]byte, 1<<20)))))
+		var all []*RequestBatch
 		for range n {
-			x := transfer("a")
+			x := batch("a")
 			require.NoError(t, c.Submit(x))
 			all = append(all, x)
 		}
@@ -142,7 +142,7 @@ func TestCancelledCallersLoseNoOtherReplies(t *testing.T) {
 					go cancel()
 				}
 				text := fmt.Sprintf("%d:%d", i, j)
-				x := transfer(text)
+				x := batch(text)
 				err := c.Do(ctx, x)
 				cancel()
 				switch {
@@ -155,7 +155,7 @@ func TestCancelledCallersLoseNoOtherReplies(t *testing.T) {
 		})
 	}
 	callers.Wait()
-	x := transfer("last")
+	x := batch("last")
 	require.NoError(t, c.Do(t.Context(), x))
 	require.Equal(t, bulk("last"), string(x.Reply(0)))
 }
@@ -163,7 +163,7 @@ func TestCancelledCallersLoseNoOtherReplies(t *testing.T) {
 func TestCancelledCallersReturnAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := connect(t, Options{ReadTimeout: time.Hour})
-		reader, waiter := transfer("a"), transfer("b")
+		reader, waiter := batch("a"), batch("b")
 		start := time.Now()
 		ends := make(chan error, 2)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -178,7 +178,7 @@ func TestCancelledCallersReturnAtOnce(t *testing.T) {
 		require.False(t, c.Unsent(reader, 0), "it was sent")
 
 		go p.Echo()
-		x := transfer("c")
+		x := batch("c")
 		require.NoError(t, c.Do(t.Context(), x))
 		require.Equal(t, bulk("c"), string(x.Reply(0)), "unwanted replies are dropped")
 	})
@@ -187,11 +187,11 @@ func TestCancelledCallersReturnAtOnce(t *testing.T) {
 func TestCancelledQueuedRequestIsNotSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := connect(t, Options{})
-		filler := transfer(string(make([]byte, 1<<20))) // larger than the buffers of the connection
+		filler := batch(string(make([]byte, 1<<20))) // larger than the buffers of the connection
 		go func() { _ = c.Do(t.Context(), filler) }()
 		synctest.Wait()
 		ctx, cancel := context.WithCancel(t.Context())
-		queued, behind := transfer("queued"), transfer("behind")
+		queued, behind := batch("queued"), batch("behind")
 		require.NoError(t, c.Submit(queued))
 		require.NoError(t, c.Submit(behind))
 		cancel()
@@ -214,7 +214,7 @@ func TestCancelledCallerKeepsRepliesThatArrived(t *testing.T) {
 		c, p := connect(t, Options{})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		x := transfer("a", "b", "c")
+		x := batch("a", "b", "c")
 		go func() {
 			p.ReadRequest()
 			p.Reply(bulk("a") + "$1\r\n")
@@ -226,7 +226,7 @@ func TestCancelledCallerKeepsRepliesThatArrived(t *testing.T) {
 		}()
 		require.ErrorIs(t, c.Do(ctx, x), context.DeadlineExceeded)
 		require.Equal(t, 1, x.Answered())
-		require.NoError(t, c.Do(t.Context(), transfer("d")))
+		require.NoError(t, c.Do(t.Context(), batch("d")))
 		require.Equal(t, 1, x.Answered())
 		require.Equal(t, bulk("a"), string(x.Reply(0)))
 	})
@@ -236,9 +236,9 @@ func TestCancelledCallerKeepsRepliesThatArrived(t *testing.T) {
 func TestCancelledLargeRequestIsUnchanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := connect(t, Options{})
-		require.NoError(t, c.Submit(transfer(string(make([]byte, 1<<20)))))
+		require.NoError(t, c.Submit(batch(string(make([]byte, 1<<20)))))
 		synctest.Wait()
-		x := transfer(string(make([]byte, 100<<10)))
+		x := batch(string(make([]byte, 100<<10)))
 		before := string(x.Request)
 		require.NoError(t, c.Submit(x))
 		ctx, cancel := context.WithCancel(t.Context())

@@ -14,16 +14,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A retired connection accepts no more transfers, and closes after the last
-// reply.
+// A retired connection accepts no more batches, and closes after the last reply.
 func TestRetiredConnectionClosesAfterLastReply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := connect(t, Options{ReadTimeout: time.Minute})
-		first, second := submitAndWait(t, c, transfer("a")), submitAndWait(t, c, transfer("b"))
+		first, second := submitAndWait(t, c, batch("a")), submitAndWait(t, c, batch("b"))
 		c.Retire()
 		require.True(t, c.Closing())
 		require.False(t, c.Accepts())
-		require.ErrorIs(t, c.Submit(transfer("c")), ErrClosed)
+		require.ErrorIs(t, c.Submit(batch("c")), ErrClosed)
 		time.Sleep(10 * time.Second)
 		require.NoError(t, c.Err())
 		first.requireStillWaits(t)
@@ -44,7 +43,7 @@ func TestRetiredIdleConnectionClosesAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := connect(t, Options{})
 		go p.Echo()
-		require.NoError(t, c.Do(t.Context(), transfer("a")))
+		require.NoError(t, c.Do(t.Context(), batch("a")))
 		c.Retire()
 		require.ErrorIs(t, c.Err(), ErrClosed)
 		c.Retire()
@@ -58,7 +57,7 @@ func TestRetiredConnectionClosesWithoutWaitingCallers(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c, _ := connect(t, Options{})
 			ctx, cancel := context.WithCancel(t.Context())
-			first, second := doInBackground(ctx, c, transfer("a")), doInBackground(ctx, c, transfer("b"))
+			first, second := doInBackground(ctx, c, batch("a")), doInBackground(ctx, c, batch("b"))
 			time.Sleep(time.Second)
 			if before {
 				cancel()
@@ -77,7 +76,7 @@ func TestRetiredConnectionClosesWithoutWaitingCallers(t *testing.T) {
 func TestRetiredConnectionWritesQueuedRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := connect(t, Options{})
-		large, behind := submitAndWait(t, c, transfer(string(make([]byte, 1<<20)))), submitAndWait(t, c, transfer("behind"))
+		large, behind := submitAndWait(t, c, batch(string(make([]byte, 1<<20)))), submitAndWait(t, c, batch("behind"))
 		c.Retire()
 		require.Len(t, p.ReadRequest()[1], 1<<20)
 		require.Equal(t, "behind", p.ReadRequest()[1])
@@ -95,11 +94,11 @@ func TestHugeUnwantedReplyRetiresConnection(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c, p := connect(t, Options{ReadTimeout: time.Minute})
 				ctx, cancel := context.WithCancel(t.Context())
-				gaveUp := doInBackground(ctx, c, transfer("a"))
+				gaveUp := doInBackground(ctx, c, batch("a"))
 				time.Sleep(time.Second)
 				cancel()
 				require.ErrorIs(t, (<-gaveUp).err, context.Canceled)
-				behind := submitAndWait(t, c, transfer("b"))
+				behind := submitAndWait(t, c, batch("b"))
 				p.ReadRequest()
 				p.Reply(fmt.Sprintf("$%d\r\nabc", size))
 				synctest.Wait()
@@ -128,7 +127,7 @@ func TestHugeUnwantedReplyClosesIdleConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := connect(t, Options{ReadTimeout: time.Minute})
 		ctx, cancel := context.WithCancel(t.Context())
-		gaveUp := doInBackground(ctx, c, transfer("a"))
+		gaveUp := doInBackground(ctx, c, batch("a"))
 		p.ReadRequest()
 		p.Reply(fmt.Sprintf("$%d\r\nabc", 64*hugeReply))
 		time.Sleep(time.Second)
@@ -184,7 +183,7 @@ func closeWithinReply(t *testing.T, end func(*Conn), waits bool) {
 
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	x := transfer("hello")
+	x := batch("hello")
 	over := doInBackground(ctx, c, x)
 	p.ReadRequest()
 	p.Reply("$5\r\nhe")

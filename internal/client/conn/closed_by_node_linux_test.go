@@ -11,7 +11,7 @@ import (
 func TestNothingIsWrittenAfterPushAndCloseByNode(t *testing.T) {
 	for range 20 {
 		onTCPAndTLS(t, func(t *testing.T, s *socketPair) {
-			s.requireTransferWorks(t)
+			s.requireBatchWorks(t)
 			s.p.Reply(">2\r\n+invalidate\r\n*1\r\n$1\r\nk\r\n")
 			require.NoError(t, s.p.Close())
 			s.waitForFIN(t)
@@ -38,10 +38,10 @@ func (s *socketPair) waitForFIN(t *testing.T) {
 	}, 10*time.Second, 50*time.Microsecond)
 }
 
-func TestLoanIsUnsentIfItsFirstWriteFails(t *testing.T) {
+func TestZeroCopyBufferIsUnsentIfItsFirstWriteFails(t *testing.T) {
 	s := connectTCP(t, false)
 	require.NoError(t, s.ownSocket.CloseWrite())
-	x := lending(make([]byte, MinLent))
+	x := zeroCopyBatch(make([]byte, MinZeroCopy))
 	require.ErrorIs(t, s.c.Do(t.Context(), x), syscall.EPIPE)
 	require.True(t, s.c.Unsent(x, 0))
 }

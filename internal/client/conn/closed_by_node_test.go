@@ -94,14 +94,14 @@ func onTCPAndTLS(t *testing.T, test func(t *testing.T, s *socketPair)) {
 	}
 }
 
-// requireTransferWorks sends a request and requires its reply.
-func (s *socketPair) requireTransferWorks(t *testing.T) {
+// requireBatchWorks sends a request and requires its reply.
+func (s *socketPair) requireBatchWorks(t *testing.T) {
 	t.Helper()
 	go func() {
 		s.p.ReadRequest()
 		s.p.Reply(bulk("a"))
 	}()
-	x := transfer("a")
+	x := batch("a")
 	require.NoError(t, s.c.Do(t.Context(), x))
 	require.Equal(t, bulk("a"), string(x.Reply(0)))
 }
@@ -110,7 +110,7 @@ func (s *socketPair) requireTransferWorks(t *testing.T) {
 func (s *socketPair) requireSubmitFails(t *testing.T) {
 	t.Helper()
 	before := s.c.written // no lock is needed, because nothing is being written
-	x := transfer("never written")
+	x := batch("never written")
 	require.Error(t, s.c.Submit(x))
 	require.Equal(t, before, s.c.written)
 	require.Error(t, s.c.Err())
@@ -138,7 +138,7 @@ func (s *socketPair) waitUntilIdle(t *testing.T) {
 func TestNothingIsWrittenAfterCloseByNode(t *testing.T) {
 	for range 20 {
 		onTCPAndTLS(t, func(t *testing.T, s *socketPair) {
-			s.requireTransferWorks(t)
+			s.requireBatchWorks(t)
 			require.NoError(t, s.p.Close())
 			s.waitForState(t, bytesToRead)
 			s.waitUntilIdle(t)
@@ -150,7 +150,7 @@ func TestNothingIsWrittenAfterCloseByNode(t *testing.T) {
 func TestNothingIsWrittenAfterResetByNode(t *testing.T) {
 	for range 20 {
 		onTCPAndTLS(t, func(t *testing.T, s *socketPair) {
-			s.requireTransferWorks(t)
+			s.requireBatchWorks(t)
 			require.NoError(t, transport.Reset(s.peerSocket))
 			s.waitForState(t, closedByNode)
 			s.waitUntilIdle(t)
@@ -195,7 +195,7 @@ func TestUnreadPushesDoNotPreventRequests(t *testing.T) {
 			s.p.Reply(">2\r\n+invalidate\r\n*1\r\n$1\r\nk\r\n")
 			s.waitForState(t, nothingToRead)
 			s.waitUntilIdle(t)
-			x, start := transfer("a"), time.Now()
+			x, start := batch("a"), time.Now()
 			if delays.excuse(t, s.c.Submit(x), ErrClosed, start) {
 				s = connectTCP(t, s.c.socket == nil)
 				continue
@@ -224,14 +224,14 @@ func TestStallDuringCheckDoesNotRetireTheConnection(t *testing.T) {
 	require.NoError(t, s.c.closeErr)
 }
 
-func TestCheckLetsTheReaderRunOnOneProcessor(t *testing.T) {
+func TestCheckLetsTheReaderRunOnOneCPU(t *testing.T) {
 	integration.Require(t) // needs the reader to run within maxCheckTime of real time
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	for range 3 {
 		s := connectTCP(t, false)
 		s.waitUntilIdle(t)
 		s.p.Reply(">2\r\n+invalidate\r\n*1\r\n$1\r\nk\r\n")
-		require.NoError(t, s.c.Submit(transfer("a")))
+		require.NoError(t, s.c.Submit(batch("a")))
 	}
 }
 
@@ -247,7 +247,7 @@ func TestCheckThatCannotFinishRetiresTheConnection(t *testing.T) {
 func TestIdleConnectionStaysUsable(t *testing.T) {
 	onTCPAndTLS(t, func(t *testing.T, s *socketPair) {
 		for range 100 {
-			s.requireTransferWorks(t)
+			s.requireBatchWorks(t)
 			s.waitUntilIdle(t)
 		}
 	})
@@ -258,8 +258,8 @@ func TestCallerWithEndedContextGetsRepliesThatArrived(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		for range 20 {
-			s.requireTransferWorks(t)
-			x := transfer("a", "b")
+			s.requireBatchWorks(t)
+			x := batch("a", "b")
 			require.NoError(t, s.c.Submit(x))
 			s.p.ReadRequest()
 			s.p.ReadRequest()
@@ -278,7 +278,7 @@ func TestPeekerSeesSocketState(t *testing.T) {
 	require.Nil(t, newPeeker(struct{ net.Conn }{s.ownSocket}), "there is no socket")
 	s.c.Close()
 	require.Equal(t, closedByNode, look.state())
-	require.ErrorIs(t, s.c.Submit(transfer("a")), ErrClosed)
+	require.ErrorIs(t, s.c.Submit(batch("a")), ErrClosed)
 }
 
 // makeBlocking makes the socket blocking. In a real client, this happens if the
@@ -298,7 +298,7 @@ func TestWriteTimeoutAppliesToBlockingSocket(t *testing.T) {
 	makeBlocking(t, nc)
 	c := New(nc, Options{WriteTimeout: 20 * time.Millisecond})
 	defer c.Close()
-	x := &Transfer{Request: make([]byte, 64<<20)}
+	x := &RequestBatch{Request: make([]byte, 64<<20)}
 	require.NoError(t, c.Submit(x))
 	require.ErrorIs(t, c.Wait(t.Context(), x), os.ErrDeadlineExceeded)
 }

@@ -15,7 +15,7 @@ import (
 
 // cancelAfter sends x and cancels the call after the given duration. It measures how long the call then takes to
 // return.
-func cancelAfter(t *testing.T, c *Conn, x *Transfer, after time.Duration) (late time.Duration) {
+func cancelAfter(t *testing.T, c *Conn, x *RequestBatch, after time.Duration) (late time.Duration) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	over := doInBackground(ctx, c, x)
@@ -32,9 +32,9 @@ func TestCallerReturnsAsSoonAsItsContextEnds(t *testing.T) {
 	for _, after := range []time.Duration{0, time.Microsecond, 5 * time.Millisecond, time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			c, p := connect(t, Options{ReadTimeout: time.Minute})
-			require.Zero(t, cancelAfter(t, c, transfer("first"), after))
-			patient := submitAndWait(t, c, transfer("patient"))
-			require.Zero(t, cancelAfter(t, c, transfer("behind"), after))
+			require.Zero(t, cancelAfter(t, c, batch("first"), after))
+			patient := submitAndWait(t, c, batch("patient"))
+			require.Zero(t, cancelAfter(t, c, batch("behind"), after))
 			go p.Echo()
 			patient.requireReply(t, bulk("patient"))
 		})
@@ -47,7 +47,7 @@ func TestCallerReturnsAtItsDeadline(t *testing.T) {
 		start := time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 		defer cancel()
-		require.ErrorIs(t, c.Do(ctx, transfer("a")), context.DeadlineExceeded)
+		require.ErrorIs(t, c.Do(ctx, batch("a")), context.DeadlineExceeded)
 		require.Equal(t, 50*time.Millisecond, time.Since(start))
 	})
 }
@@ -79,7 +79,7 @@ func TestContextIsNotUsedAfterItsCall(t *testing.T) {
 		var all []*contextOfFinishedCall
 		for range 3 {
 			ctx := &contextOfFinishedCall{Context: parent}
-			require.NoError(t, c.Do(ctx, transfer("a")))
+			require.NoError(t, c.Do(ctx, batch("a")))
 			ctx.returned.Store(true)
 			all = append(all, ctx)
 		}
@@ -95,9 +95,9 @@ func TestCancelledCallerDoesNotInterruptTheNext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := connect(t, Options{ReadTimeout: time.Minute})
 		ctx, cancel := context.WithCancel(t.Context())
-		reader := doInBackground(ctx, c, transfer("a"))
+		reader := doInBackground(ctx, c, batch("a"))
 		synctest.Wait()
-		next := doInBackground(t.Context(), c, transfer("b"))
+		next := doInBackground(t.Context(), c, batch("b"))
 		time.Sleep(time.Second)
 		cancel()
 		require.ErrorIs(t, (<-reader).err, context.Canceled)
@@ -115,7 +115,7 @@ func TestLateCancellationAffectsNoOtherCaller(t *testing.T) {
 			c, p := connect(t, Options{ReadTimeout: time.Minute})
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
-			first := doInBackground(ctx, c, transfer("a"))
+			first := doInBackground(ctx, c, batch("a"))
 			time.Sleep(time.Second)
 			p.ReadRequest()
 			if rand.IntN(2) == 0 {
@@ -125,7 +125,7 @@ func TestLateCancellationAffectsNoOtherCaller(t *testing.T) {
 				go p.Reply(bulk("a"))
 				cancel()
 			}
-			second, start := transfer("b"), time.Now()
+			second, start := batch("b"), time.Now()
 			next := doInBackground(t.Context(), c, second)
 			if err := (<-first).err; err != nil {
 				require.ErrorIs(t, err, context.Canceled)
@@ -136,7 +136,7 @@ func TestLateCancellationAffectsNoOtherCaller(t *testing.T) {
 			require.NoError(t, (<-next).err)
 			require.Equal(t, bulk("b"), string(second.Reply(0)))
 
-			third := doInBackground(t.Context(), c, transfer("c"))
+			third := doInBackground(t.Context(), c, batch("c"))
 			w := <-third
 			require.ErrorIs(t, w.err, ErrSilent)
 			requireTook(t, 119*time.Second, w.at.Sub(start)) // 59 s for "b", plus the full read timeout of 60 s for "c"
@@ -160,12 +160,12 @@ func TestRandomCancellationsAffectNoOtherCaller(t *testing.T) {
 			callers.Go(func() {
 				for j := range 200 {
 					ctx, cancel := context.WithTimeout(t.Context(), time.Duration(rand.Int64N(int64(40*time.Millisecond))))
-					err := c.Do(ctx, transfer("x"))
+					err := c.Do(ctx, batch("x"))
 					if err != nil && ctx.Err() == nil {
 						t.Errorf("%d:%d: %v", i, j, err)
 					}
 					cancel()
-					x, text := transfer(fmt.Sprint(i, j)), bulk(fmt.Sprint(i, j))
+					x, text := batch(fmt.Sprint(i, j)), bulk(fmt.Sprint(i, j))
 					if err := c.Do(context.Background(), x); err != nil || string(x.Reply(0)) != text {
 						t.Errorf("%d:%d: %v", i, j, err)
 					}

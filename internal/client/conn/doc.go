@@ -1,10 +1,10 @@
 // Package conn implements a connection to one node, shared by many callers.
 //
-//	Submit     queues the requests of a Transfer. It does not wait for the node
-//	backlog    keeps transfers unwritten while the node is busy
+//	Submit     queues the requests of a RequestBatch. It does not wait for the node
+//	backlog    keeps batches unwritten while the node is busy
 //	writeLoop  is a goroutine that writes the queued requests of all callers together
-//	readLoop   is a goroutine that splits the stream into replies, and stores each reply in its Transfer
-//	Wait       sleeps until the Transfer has ended, or until the context of its caller ends
+//	readLoop   is a goroutine that splits the stream into replies, and stores each reply in its RequestBatch
+//	Wait       sleeps until the RequestBatch has ended, or until the context of its caller ends
 //
 // There is one rule for writing: a caller writes only what the socket takes at once, and writeLoop writes the rest.
 // TLS and wrapped connections have no such write, so there writeLoop writes everything.

@@ -37,7 +37,7 @@ func TestOnlyAWriteOfNoBytesProvesThatNothingWasSent(t *testing.T) {
 			client, _ := conntest.Pipe()
 			c := New(&breakingConn{client, accepted}, Options{})
 			defer c.Close()
-			x := transfer("a", string(make([]byte, maxPiece)))
+			x := batch("a", string(make([]byte, maxPiece)))
 			require.ErrorIs(t, c.Do(t.Context(), x), io.ErrClosedPipe)
 			require.Equal(t, unsent, []bool{c.Unsent(x, 0), c.Unsent(x, 1)}, "%d bytes accepted", accepted)
 		})

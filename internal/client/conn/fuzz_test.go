@@ -38,11 +38,11 @@ func feed(t *testing.T, stream []byte, r *rand.Rand) {
 		}
 	}})
 	defer p.Close()
-	var all []*Transfer
+	var all []*RequestBatch
 	asked := 0
 	errs := make(chan error, 4)
 	for range 1 + r.IntN(4) {
-		x := transferFor(t, r)
+		x := batchFor(t, r)
 		asked += len(x.Ends)
 		all = append(all, x)
 		require.NoError(t, c.Submit(x))
@@ -69,9 +69,9 @@ func feed(t *testing.T, stream []byte, r *rand.Rand) {
 	compare(t, c, all, stream, asked)
 }
 
-// transferFor returns a transfer of one to three requests. In half of the cases it is a reused Transfer.
-func transferFor(t *testing.T, r *rand.Rand) *Transfer {
-	x := transfer([]string{"a", "b", "c"}[:1+r.IntN(3)]...)
+// batchFor returns a batch of one to three requests. In half of the cases it is a reused RequestBatch.
+func batchFor(t *testing.T, r *rand.Rand) *RequestBatch {
+	x := batch([]string{"a", "b", "c"}[:1+r.IntN(3)]...)
 	if r.IntN(2) == 0 {
 		deliverInPieces(t, x, strings.Repeat("+used\r\n", len(x.Ends)))
 		requests, ends := x.Request, x.Ends
@@ -82,8 +82,8 @@ func transferFor(t *testing.T, r *rand.Rand) *Transfer {
 	return x
 }
 
-// compare checks that the transfers have received the same replies that a Scanner finds in the stream.
-func compare(t *testing.T, c *Conn, all []*Transfer, stream []byte, asked int) {
+// compare checks that the batches have received the same replies that a Scanner finds in the stream.
+func compare(t *testing.T, c *Conn, all []*RequestBatch, stream []byte, asked int) {
 	want, bad := parse(stream, asked)
 	for _, x := range all {
 		n := min(len(want), len(x.Ends))

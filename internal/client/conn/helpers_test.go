@@ -25,9 +25,9 @@ func connect(t *testing.T, opts Options) (*Conn, *conntest.Peer) {
 
 var bulk = conntest.Bulk
 
-// transfer returns a Transfer with an ECHO request for each text.
-func transfer(texts ...string) *Transfer {
-	x := &Transfer{}
+// batch returns a RequestBatch with an ECHO request for each text.
+func batch(texts ...string) *RequestBatch {
+	x := &RequestBatch{}
 	for _, text := range texts {
 		x.Request, _ = resp.AppendRequest(x.Request, []any{"ECHO", text})
 		x.Ends = append(x.Ends, len(x.Request))
@@ -35,8 +35,8 @@ func transfer(texts ...string) *Transfer {
 	return x
 }
 
-func repeatable(texts ...string) *Transfer {
-	x := transfer(texts...)
+func repeatable(texts ...string) *RequestBatch {
+	x := batch(texts...)
 	x.Repeatable = true
 	return x
 }
@@ -48,7 +48,7 @@ type outcome struct {
 }
 
 // doInBackground calls Do on a new goroutine.
-func doInBackground(ctx context.Context, c *Conn, x *Transfer) <-chan outcome {
+func doInBackground(ctx context.Context, c *Conn, x *RequestBatch) <-chan outcome {
 	over := make(chan outcome, 1)
 	go func() {
 		err := c.Do(ctx, x)
@@ -73,13 +73,13 @@ func connectReportingLate(t *testing.T, opts Options) (*Conn, *conntest.Peer, ch
 
 // A waitingCaller is a caller that waits on a goroutine of its own.
 type waitingCaller struct {
-	x   *Transfer
+	x   *RequestBatch
 	err chan error
 }
 
 // submitAndWait submits x, calls Wait on a new goroutine, and returns as soon as that
 // goroutine waits.
-func submitAndWait(t *testing.T, c *Conn, x *Transfer) *waitingCaller {
+func submitAndWait(t *testing.T, c *Conn, x *RequestBatch) *waitingCaller {
 	t.Helper()
 	require.NoError(t, c.Submit(x))
 	s := &waitingCaller{x, make(chan error, 1)}
@@ -127,7 +127,7 @@ func (s *waitingCaller) requireSentAway(t *testing.T) {
 // blockWrites fills the buffers of the connection, so that later requests stay queued until
 // the peer reads.
 func blockWrites(t *testing.T, c *Conn) *waitingCaller {
-	return submitAndWait(t, c, transfer(string(make([]byte, 1<<20))))
+	return submitAndWait(t, c, batch(string(make([]byte, 1<<20))))
 }
 
 // unblockWrites reads the large request that blockWrites has submitted, and replies to it.

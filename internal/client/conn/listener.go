@@ -6,7 +6,7 @@ package conn
 // If a connection has a Listener, use it only for requests that are safe to send twice. The reason is that Submit does
 // not check whether the node has closed such a connection. So a request may be lost, and must then be sent again.
 type Listener interface {
-	// Answered receives Transfer.Tag when the first reply of a transfer is complete. It is not called if the tag is nil,
+	// Answered receives RequestBatch.Tag when the first reply of a batch is complete. It is not called if the tag is nil,
 	// or if the caller has given up.
 	Answered(tag any)
 

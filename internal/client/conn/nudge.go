@@ -28,7 +28,7 @@ func (c *Conn) nudgeIfDue(now time.Time) {
 	if !c.awaitsReplyLocked() { // or nudges could follow each other for ever
 		return
 	}
-	ping := &Transfer{Request: []byte(Ping), abandoned: true, ended: true}
+	ping := &RequestBatch{Request: []byte(Ping), abandoned: true, ended: true}
 	ping.clock.Began = now
 	c.admit(ping)
 	c.wakeWriteLoop()

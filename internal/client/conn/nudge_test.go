@@ -33,7 +33,7 @@ func TestNodeThatStopsBetweenTwoRepliesGetsFurtherBytes(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c, p, requests := connectReady(t)
-				pipeline := submitAndWait(t, c, transfer("held", "stranded", "stranded again"))
+				pipeline := submitAndWait(t, c, batch("held", "stranded", "stranded again"))
 				event(c)
 				time.Sleep(time.Second)
 				require.Len(t, requests, 3, "a node that holds the first request needs no nudge")
@@ -56,11 +56,11 @@ func TestNodeThatStopsBetweenTwoRepliesGetsFurtherBytes(t *testing.T) {
 func TestReplyToANudgeReachesNoCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p, requests := connectReady(t)
-		submitAndWait(t, c, transfer("held"))
-		stranded := submitAndWait(t, c, transfer("stranded"))
+		submitAndWait(t, c, batch("held"))
+		stranded := submitAndWait(t, c, batch("stranded"))
 		p.Reply(bulk("held"))
 		require.Equal(t, []string{"held", "stranded", "ping"}, []string{<-requests, <-requests, <-requests})
-		next := submitAndWait(t, c, transfer("next"))
+		next := submitAndWait(t, c, batch("next"))
 		p.Reply(bulk("stranded") + "-NOPERM no ping\r\n" + bulk("next"))
 		stranded.requireReply(t, bulk("stranded"))
 		next.requireReply(t, bulk("next"))
@@ -78,7 +78,7 @@ func TestNoNudgeWithoutAReason(t *testing.T) {
 				c, p, requests := connectReady(t)
 				ctx, leave := context.WithCancel(t.Context())
 				defer leave()
-				doInBackground(ctx, c, transfer("first", "second"))
+				doInBackground(ctx, c, batch("first", "second"))
 				synctest.Wait()
 				p.Reply(bulk("first"))
 				then(c, p, leave)
@@ -100,10 +100,10 @@ func TestDistantNodeGetsNoNudges(t *testing.T) {
 				time.AfterFunc(roundTrip, func() { p.Reply(bulk(args[len(args)-1])) })
 			}
 		}()
-		require.NoError(t, c.Do(t.Context(), transfer("handshake")))
-		submitAndWait(t, c, transfer("first"))
+		require.NoError(t, c.Do(t.Context(), batch("handshake")))
+		submitAndWait(t, c, batch("first"))
 		time.Sleep(roundTrip - time.Millisecond)
-		require.NoError(t, c.Do(t.Context(), transfer("second")))
+		require.NoError(t, c.Do(t.Context(), batch("second")))
 		require.Zero(t, c.Unanswered())
 	})
 }

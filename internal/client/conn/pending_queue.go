@@ -4,27 +4,27 @@ import (
 	"slices"
 )
 
-// A queue is a FIFO of transfers. A transfer that is withdrawn (cancelled before it was written) stays in the queue
+// A queue is a FIFO of batches. A batch that is withdrawn (cancelled before it was written) stays in the queue
 // until it reaches the front.
 type queue struct {
-	all       []*Transfer
+	all       []*RequestBatch
 	head      int
-	withdrawn int   // number of withdrawn transfers in all[head:]
-	meter     meter // measures what the transfers wait for
+	withdrawn int   // number of withdrawn batches in all[head:]
+	meter     meter // measures what the batches wait for
 }
 
-// noteWithdrawn counts a transfer that was withdrawn before it was sent. It removes all withdrawn transfers from the
+// noteWithdrawn counts a batch that was withdrawn before it was sent. It removes all withdrawn batches from the
 // queue when there are at least 1024 of them and they make up at least half of the queue.
 func (q *queue) noteWithdrawn() {
 	if q.withdrawn++; q.withdrawn < 1024 || q.withdrawn < (len(q.all)-q.head)/2 {
 		return
 	}
-	q.all = slices.DeleteFunc(q.all[q.head:], func(x *Transfer) bool { return x.unsent })
+	q.all = slices.DeleteFunc(q.all[q.head:], func(x *RequestBatch) bool { return x.unsent })
 	q.head, q.withdrawn = 0, 0
 }
 
-// front returns the first transfer, or nil.
-func (q *queue) front() *Transfer {
+// front returns the first batch, or nil.
+func (q *queue) front() *RequestBatch {
 	for q.head < len(q.all) {
 		if x := q.all[q.head]; !x.unsent {
 			return x
@@ -34,12 +34,12 @@ func (q *queue) front() *Transfer {
 	return nil
 }
 
-// len returns the number of transfers that were not withdrawn.
+// len returns the number of batches that were not withdrawn.
 func (q *queue) len() int { return len(q.all) - q.head - q.withdrawn }
 
 func (q *queue) empty() bool { return q.front() == nil }
 
-func (q *queue) push(x *Transfer) {
+func (q *queue) push(x *RequestBatch) {
 	if q.head > len(q.all)/2 && q.head > 16 {
 		n := copy(q.all, q.all[q.head:])
 		clear(q.all[n:])
@@ -48,7 +48,7 @@ func (q *queue) push(x *Transfer) {
 	q.all = append(q.all, x)
 }
 
-func (q *queue) pop() *Transfer {
+func (q *queue) pop() *RequestBatch {
 	x := q.front()
 	if x != nil {
 		q.drop()
@@ -56,7 +56,7 @@ func (q *queue) pop() *Transfer {
 	return x
 }
 
-// drop removes the first transfer. If the queue becomes empty and its memory is large, drop frees this memory.
+// drop removes the first batch. If the queue becomes empty and its memory is large, drop frees this memory.
 func (q *queue) drop() {
 	if q.all[q.head].unsent {
 		q.withdrawn--
@@ -75,8 +75,8 @@ func (q *queue) drop() {
 // maxKeptQueue is the maximum capacity that a queue keeps when it becomes empty.
 const maxKeptQueue = 4096
 
-// each calls f for the transfers in order, until f returns false. It skips withdrawn transfers.
-func (q *queue) each(f func(*Transfer) bool) {
+// each calls f for the batches in order, until f returns false. It skips withdrawn batches.
+func (q *queue) each(f func(*RequestBatch) bool) {
 	for _, x := range q.all[q.head:] {
 		if !x.unsent && !f(x) {
 			return

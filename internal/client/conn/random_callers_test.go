@@ -33,7 +33,7 @@ func TestRandomCallersAndFailures(t *testing.T) {
 
 const (
 	modelTimeout = 2 * time.Second // the read timeout
-	modelSteps   = 1500            // approximate number of transfers in a run
+	modelSteps   = 1500            // approximate number of batches in a run
 )
 
 // A model is one run of the test, with its own connection.
@@ -66,9 +66,9 @@ const (
 	endings
 )
 
-// An attempt is one transfer and its result.
+// An attempt is one batch and its result.
 type attempt struct {
-	x            *Transfer
+	x            *RequestBatch
 	ids          []string
 	began, ended int // values of `clock` at the beginning and at the end of Submit
 	err          error
@@ -142,7 +142,7 @@ func (m *model) checkConn() {
 		return
 	}
 	require.NoError(m.t, m.c.Err(), "nothing has closed it")
-	x := &Transfer{}
+	x := &RequestBatch{}
 	x.Request, _ = resp.AppendRequest(nil, []any{"ECHO", "last", 1, ""})
 	x.Ends = []int{len(x.Request)}
 	m.peer.endless()
@@ -150,8 +150,7 @@ func (m *model) checkConn() {
 	require.Equal(m.t, answer("last", 1), string(x.Reply(0)))
 }
 
-// The method `late` is called when a reply is late. It marks the connection as stalled, at once or after a short
-// delay.
+// late is called when a reply is late. It marks the connection as stalled, at once or after a short delay.
 func (m *model) late(c *Conn, turn int64) {
 	after := []time.Duration{0, time.Microsecond, 50 * time.Millisecond}[rand.IntN(3)]
 	time.AfterFunc(after, func() {
@@ -182,7 +181,7 @@ func (m *model) checkPeer() {
 				require.False(m.t, executed, "%s was unsent", id)
 			}
 			if executed && i > 0 {
-				require.Equal(m.t, at[a.ids[i-1]]+1, where, "%s: the requests of a transfer follow each other", id)
+				require.Equal(m.t, at[a.ids[i-1]]+1, where, "%s: the requests of a batch follow each other", id)
 			}
 		}
 		if _, executed := at[a.ids[0]]; executed {
@@ -203,7 +202,7 @@ type caller struct {
 	name int
 	r    *rand.Rand
 	made int
-	used []*Transfer // finished transfers, to be used again
+	used []*RequestBatch // finished batches, to be used again
 }
 
 func (c *caller) run(steps int) {
@@ -231,7 +230,7 @@ func (c *caller) run(steps int) {
 
 func (c *caller) pause(most time.Duration) { time.Sleep(time.Duration(c.r.Int64N(int64(most)))) }
 
-// giveUp submits a transfer and waits for the replies. The context of the wait ends at a random time.
+// giveUp submits a batch and waits for the replies. The context of the wait ends at a random time.
 func (c *caller) giveUp() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -250,8 +249,7 @@ func (c *caller) giveUp() {
 	c.wait(ctx, c.submit())
 }
 
-// waitLater submits several transfers, as a batch does. Later it waits for them in random
-// order.
+// waitLater submits several batches, as a call to several nodes does. Later it waits for them in random order.
 func (c *caller) waitLater() {
 	var attempts []*attempt
 	for range c.r.IntN(4) + 1 {
@@ -307,11 +305,11 @@ func (c *caller) submit() *attempt {
 	return a
 }
 
-// take returns either a new transfer or a used transfer.
-func (c *caller) take() *Transfer {
+// take returns either a new batch or a used batch.
+func (c *caller) take() *RequestBatch {
 	n := len(c.used)
 	if n == 0 || c.r.IntN(4) == 0 {
-		return &Transfer{}
+		return &RequestBatch{}
 	}
 	x := c.used[n-1]
 	c.used = c.used[:n-1]

@@ -69,7 +69,7 @@ func (r *loneRig) serve(p *conntest.Peer) {
 
 // call does what the router does for a single command.
 func (r *loneRig) call(ctx context.Context, text string) (readItself bool, err error) {
-	x := transfer(text)
+	x := batch(text)
 	x.Shared, x.Awaited = true, true
 	if err := r.Submit(x); err != nil {
 		return false, err
@@ -118,7 +118,7 @@ func TestCallerThatReadsIsEndedLikeAnyOther(t *testing.T) {
 		"sent away": {want: ErrStalled, staysOpen: true, event: func(r *loneRig, _ func()) {
 			r.mu.Lock()
 			defer r.mu.Unlock()
-			r.sendAway(everyTransfer)
+			r.sendAway(everyBatch)
 		}},
 		"a second caller": {staysOpen: true, event: func(r *loneRig, _ func()) {
 			_, err := r.call(r.t.Context(), "second")
@@ -152,7 +152,7 @@ func TestConnectionWithoutAReaderStillNoticesItsEnd(t *testing.T) {
 			defer r.mu.Unlock()
 			return r.peeker.state() == closedByNode
 		})
-		require.ErrorIs(t, r.Submit(transfer("never sent")), io.EOF)
+		require.ErrorIs(t, r.Submit(batch("never sent")), io.EOF)
 	})
 	t.Run("when it is idle", func(t *testing.T) {
 		r := newLoneRig(t, Options{})

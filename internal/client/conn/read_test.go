@@ -17,7 +17,7 @@ func TestReadBufferGrowsOnlyForManySmallReplies(t *testing.T) {
 		c, p := connect(t, Options{ReadBuffer: 4 * minBuffer})
 		bufferAfter := func(replies, size int) int {
 			reply := bulk(strings.Repeat("x", size))
-			caller := submitAndWait(t, c, transfer(slices.Repeat([]string{"a"}, replies)...))
+			caller := submitAndWait(t, c, batch(slices.Repeat([]string{"a"}, replies)...))
 			p.Reply(strings.Repeat(reply, replies))
 			caller.requireReply(t, reply)
 			return len(c.buf)
@@ -29,7 +29,7 @@ func TestReadBufferGrowsOnlyForManySmallReplies(t *testing.T) {
 }
 
 // requireReplyAfterCancel requires that a caller whose context has ended gets the reply to x without waiting.
-func requireReplyAfterCancel(t *testing.T, c *Conn, x *Transfer, reply string) {
+func requireReplyAfterCancel(t *testing.T, c *Conn, x *RequestBatch, reply string) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -44,7 +44,7 @@ func TestCancelledCallerWithoutSocketGetsRepliesThatArrived(t *testing.T) {
 		c, p := connect(t, Options{})
 		go p.Echo()
 		for _, text := range []string{"a", "b", "c"} {
-			x := transfer(text)
+			x := batch(text)
 			require.NoError(t, c.Submit(x))
 			synctest.Wait()
 			requireReplyAfterCancel(t, c, x, bulk(text))
@@ -56,12 +56,12 @@ func TestCloseByNodeIsNoticedWhileIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := connect(t, Options{})
 		go p.Echo()
-		require.NoError(t, c.Do(t.Context(), transfer("a")))
+		require.NoError(t, c.Do(t.Context(), batch("a")))
 		time.Sleep(time.Second)
 		require.NoError(t, p.Close())
 		synctest.Wait()
 		require.ErrorIs(t, c.Err(), io.EOF)
-		x := transfer("b")
+		x := batch("b")
 		require.ErrorIs(t, c.Submit(x), io.EOF, "nothing is sent")
 	})
 }
@@ -69,7 +69,7 @@ func TestCloseByNodeIsNoticedWhileIdle(t *testing.T) {
 func TestReplyWithoutWaitingCallerIsReadAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := connect(t, Options{})
-		x := transfer("a")
+		x := batch("a")
 		require.NoError(t, c.Submit(x))
 		p.ReadRequest()
 		start := time.Now()
@@ -85,8 +85,8 @@ func TestReadTimeoutAppliesWhileNoCallerWaits(t *testing.T) {
 		c, _ := connect(t, Options{ReadTimeout: time.Second})
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
-		require.ErrorIs(t, c.Do(ctx, transfer("a")), context.DeadlineExceeded)
+		require.ErrorIs(t, c.Do(ctx, batch("a")), context.DeadlineExceeded)
 		time.Sleep(2 * time.Second)
-		require.ErrorIs(t, c.Submit(transfer("b")), ErrSilent)
+		require.ErrorIs(t, c.Submit(batch("b")), ErrSilent)
 	})
 }

@@ -21,11 +21,11 @@ func TestReadTimeoutClosesConnection(t *testing.T) {
 				c, _ := connect(t, Options{ReadTimeout: 3 * time.Second})
 				prepare(c)
 				start := time.Now()
-				x := transfer("a")
+				x := batch("a")
 				require.ErrorIs(t, c.Do(t.Context(), x), ErrSilent)
 				requireTook(t, 3*time.Second, time.Since(start))
 				require.False(t, c.Unsent(x, 0))
-				require.ErrorIs(t, c.Submit(transfer("b")), ErrSilent)
+				require.ErrorIs(t, c.Submit(batch("b")), ErrSilent)
 			})
 		})
 	}
@@ -36,7 +36,7 @@ func TestLateWaitIsNoReadTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := connect(t, Options{ReadTimeout: 10 * time.Millisecond})
 		go p.Echo()
-		x := transfer("a")
+		x := batch("a")
 		require.NoError(t, c.Submit(x))
 		time.Sleep(25 * time.Millisecond)
 		require.NoError(t, c.Wait(t.Context(), x))
@@ -47,7 +47,7 @@ func TestLateWaitIsNoReadTimeout(t *testing.T) {
 func TestSlowUploadIsNoReadTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := connect(t, Options{ReadTimeout: 3 * time.Second})
-		x := transfer(string(make([]byte, 4<<20)))
+		x := batch(string(make([]byte, 4<<20)))
 		go func() {
 			for range 16 {
 				time.Sleep(time.Second)
@@ -59,7 +59,7 @@ func TestSlowUploadIsNoReadTimeout(t *testing.T) {
 		require.NoError(t, c.Do(t.Context(), x))
 
 		start := time.Now()
-		require.ErrorIs(t, c.Do(t.Context(), transfer("a")), ErrSilent)
+		require.ErrorIs(t, c.Do(t.Context(), batch("a")), ErrSilent)
 		requireTook(t, 3*time.Second, time.Since(start))
 	})
 }
@@ -71,14 +71,14 @@ func TestEarlierReadDeadlineDoesNotShortenLaterRead(t *testing.T) {
 		c, p := connect(t, Options{ReadTimeout: 3 * time.Second})
 		for range 20 {
 			pause := time.Duration(rand.Int64N(int64(2900 * time.Millisecond)))
-			over := doInBackground(t.Context(), c, transfer("a"))
+			over := doInBackground(t.Context(), c, batch("a"))
 			p.ReadRequest()
 			time.Sleep(pause)
 			p.Reply(bulk("a"))
 			require.NoError(t, (<-over).err)
 		}
 		start := time.Now()
-		require.ErrorIs(t, c.Do(t.Context(), transfer("b")), ErrSilent)
+		require.ErrorIs(t, c.Do(t.Context(), batch("b")), ErrSilent)
 		requireTook(t, 3*time.Second, time.Since(start))
 	})
 }
@@ -88,9 +88,9 @@ func TestEarlierReadDeadlineIsNoReadTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := connect(t, Options{ReadTimeout: 10 * time.Millisecond})
 		go p.Echo()
-		require.NoError(t, c.Do(t.Context(), transfer("a")))
+		require.NoError(t, c.Do(t.Context(), batch("a")))
 		time.Sleep(15 * time.Millisecond)
-		x := transfer("b")
+		x := batch("b")
 		require.NoError(t, c.Submit(x))
 		time.Sleep(15 * time.Millisecond)
 		require.NoError(t, c.Wait(t.Context(), x))
@@ -100,7 +100,7 @@ func TestEarlierReadDeadlineIsNoReadTimeout(t *testing.T) {
 func TestBlockExtendsReadTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := connect(t, Options{ReadTimeout: 3 * time.Second})
-		x := transfer("a")
+		x := batch("a")
 		x.Block = -1
 		over := doInBackground(t.Context(), c, x)
 		p.ReadRequest()
@@ -109,7 +109,7 @@ func TestBlockExtendsReadTimeout(t *testing.T) {
 		require.NoError(t, (<-over).err)
 
 		start := time.Now()
-		x = transfer("b")
+		x = batch("b")
 		x.Block = time.Minute
 		require.ErrorIs(t, c.Do(t.Context(), x), ErrSilent)
 		requireTook(t, time.Minute+minAfterBlock, time.Since(start))
@@ -128,7 +128,7 @@ func TestPushesDoNotPostponeTheReadTimeout(t *testing.T) {
 			}
 		}()
 		start := time.Now()
-		require.ErrorIs(t, c.Do(t.Context(), transfer("a")), ErrSilent)
+		require.ErrorIs(t, c.Do(t.Context(), batch("a")), ErrSilent)
 		requireTook(t, time.Second, time.Since(start))
 		time.Sleep(time.Second)
 	})
@@ -138,7 +138,7 @@ func TestFloodOfPushesDoesNotPreventTheReadTimeout(t *testing.T) {
 	nc, peer := loopback(t)
 	c := New(nc, Options{ReadTimeout: 10 * time.Millisecond})
 	defer c.Close()
-	x := transfer("a")
+	x := batch("a")
 	require.NoError(t, c.Submit(x))
 	go func() {
 		pushes := bytes.Repeat([]byte(push), 10_000)

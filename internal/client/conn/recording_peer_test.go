@@ -48,7 +48,7 @@ func (s *recordingPeer) hasEnded() bool {
 	return len(s.executed) > s.last
 }
 
-// The method `endless` makes the peer keep the connection open, however many requests it executes.
+// endless makes the peer keep the connection open, however many requests it executes.
 func (s *recordingPeer) endless() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -22,7 +22,7 @@ func TestEveryCallerGetsItsOwnReplies(t *testing.T) {
 				for k := range rand.IntN(5) + 1 {
 					texts = append(texts, fmt.Sprintf("%d:%d:%d", i, j, k))
 				}
-				x := transfer(texts...)
+				x := batch(texts...)
 				if err := c.Do(t.Context(), x); err != nil {
 					t.Error(err)
 					return
@@ -53,7 +53,7 @@ func TestPushIsNoReply(t *testing.T) {
 			time.Sleep(time.Second)
 			p.Reply("\r\n" + push)
 		}()
-		x := transfer("a")
+		x := batch("a")
 		require.NoError(t, c.Do(t.Context(), x))
 		require.Equal(t, bulk("a"), string(x.Reply(0)))
 		p.Reply("+OK\r\n")
@@ -69,7 +69,7 @@ func TestAttributesOfPushAreNoReply(t *testing.T) {
 	for cut := range len(stream) {
 		synctest.Test(t, func(t *testing.T) {
 			c, p := connect(t, Options{})
-			x := transfer("a")
+			x := batch("a")
 			require.NoError(t, c.Submit(x))
 			p.ReadRequest()
 			go func() {
@@ -86,7 +86,7 @@ func TestAttributesOfPushAreNoReply(t *testing.T) {
 func TestBrokenConnectionKeepsRepliesThatArrived(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := connect(t, Options{})
-		first := transfer("a", "b")
+		first := batch("a", "b")
 		go func() {
 			p.ReadRequest()
 			p.Reply(bulk("a"))
@@ -105,7 +105,7 @@ func TestBrokenConnectionKeepsRepliesThatArrived(t *testing.T) {
 func TestReplyBeforeRequestClosesConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := connect(t, Options{})
-		x := transfer(string(make([]byte, 1<<20)))
+		x := batch(string(make([]byte, 1<<20)))
 		require.NoError(t, c.Submit(x))
 		synctest.Wait()
 		p.Reply("+OK\r\n")

@@ -8,7 +8,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
 
-// replies stores the replies to one transfer as the node sent them. Small replies share
+// replies stores the replies to one batch as the node sent them. Small replies share
 // chunks of memory, so that most need no allocation.
 type replies struct {
 	complete  [][]byte
@@ -20,12 +20,12 @@ type replies struct {
 	ownMemory bool   // the bytes in `partial` have memory of their own
 	chunk     []byte // free memory for the next small replies
 
-	// The fields `largest` and `announced` take the size of a reply from its length header, even if not all bytes have
+	// largest and announced take the size of a reply from its length header, even if not all bytes have
 	// arrived yet. They ignore replies without memory of their own.
 	largest   int // size of the largest reply
 	announced int // size of the incomplete reply; keeps its value after dropPartial
 
-	// A transfer with only one request uses these fields, so that a tiny reply needs no allocation.
+	// A batch with only one request uses these fields, so that a tiny reply needs no allocation.
 	single  [1][]byte
 	tinyBuf [maxTiny]byte
 }
@@ -35,7 +35,7 @@ const (
 	// these replies, the whole chunk stays in memory.
 	maxChunk = 64 << 10
 
-	// maxTiny is the size of tinyBuf. If a transfer has only one request, a reply up to this size is stored there.
+	// maxTiny is the size of tinyBuf. If a batch has only one request, a reply up to this size is stored there.
 	maxTiny = 128
 
 	// minOwnMemory is the minimum size of a reply that does not share a chunk.
@@ -113,11 +113,11 @@ func (r *replies) add(piece []byte, missing, i, n int) {
 	r.dropPartial()
 }
 
-// needsOwnMemory reports whether a reply of this size gets an allocation of its own, if its transfer has n requests.
+// needsOwnMemory reports whether a reply of this size gets an allocation of its own, if its batch has n requests.
 // The value of the command can then point into that memory, which saves a copy.
 func needsOwnMemory(size, n int) bool { return size >= minOwnMemory || n <= 1 && size > maxTiny }
 
-// The method `free` returns the unused memory after the bytes of the incomplete reply.
+// free returns the unused memory after the bytes of the incomplete reply.
 func (r *replies) free() []byte { return r.partial[len(r.partial):cap(r.partial)] }
 
 // startSmall chooses the buffer for a small reply of at least `size` bytes.

@@ -44,7 +44,7 @@ func TestWindowWakesTheReaderOnlyWhileItHoldsACall(t *testing.T) {
 				}
 			})
 			for range calls {
-				x := transfer("a")
+				x := batch("a")
 				x.Shared = true
 				all.Go(func() { _ = c.Do(t.Context(), x) })
 				synctest.Wait()

@@ -17,12 +17,12 @@ const (
 )
 
 // A segment is a part of the queue of requests. It contains either copies of many small requests, or one large
-// request as a loan. The writer takes it in pieces of at most maxPiece bytes, so copies are always one piece.
+// request as a zero-copy buffer. The writer takes it in pieces of at most maxPiece bytes, so copies are always one piece.
 type segment struct {
 	bytes      []byte
-	loan       *loan // if not nil, the field `bytes` is not used
-	size       int   // bytes that the writer has not taken yet, including withdrawn requests
-	appendable bool  // more requests may be appended
+	zeroCopy   *zeroCopyBuffer // if not nil, the field `bytes` is not used
+	size       int             // bytes that the writer has not taken yet, including withdrawn requests
+	appendable bool            // more requests may be appended
 
 	removed      []span // withdrawn requests that are still in the field `bytes`
 	removedBytes int    // total size of the withdrawn requests
@@ -57,7 +57,7 @@ func (s *segment) recycle() {
 // remove withdraws the request of n bytes at the given offset.
 func (s *segment) remove(at, n int) {
 	if s.removedBytes += n; s.removedBytes == s.size {
-		s.bytes, s.loan, s.removed, s.appendable = nil, nil, nil, false // nothing is left to write
+		s.bytes, s.zeroCopy, s.removed, s.appendable = nil, nil, nil, false // nothing is left to write
 	} else {
 		s.removed = append(s.removed, span{at, at + n})
 	}
@@ -65,7 +65,7 @@ func (s *segment) remove(at, n int) {
 
 // takePiece begins the next piece.
 func (s *segment) takePiece() {
-	if s.loan != nil {
+	if s.zeroCopy != nil {
 		s.taken = min(s.size, maxPiece)
 		s.length = s.taken
 	} else {
@@ -93,10 +93,10 @@ func (s *segment) remaining() []byte {
 // writeTo writes the rest of the piece to w, which may block.
 func (s *segment) writeTo(w io.Writer) (err error) {
 	var n int
-	if s.loan == nil {
+	if s.zeroCopy == nil {
 		n, err = w.Write(s.bytes[s.sent:])
 	} else {
-		n, err = s.loan.copyTo(w, s.length-s.sent)
+		n, err = s.zeroCopy.copyTo(w, s.length-s.sent)
 	}
 	s.sent += n
 	return err

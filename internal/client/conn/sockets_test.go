@@ -37,7 +37,7 @@ func TestRepliesReachTheirCallersWhileOthersGiveUp(t *testing.T) {
 					timeout = time.Duration(random.IntN(3)*random.IntN(500)) * time.Microsecond
 				}
 				ctx, cancel := context.WithTimeout(t.Context(), timeout)
-				x := transfer(value, "a")
+				x := batch(value, "a")
 				err := s.c.Do(ctx, x)
 				cancel()
 				if err == nil && string(x.Reply(0)) != bulk(value) || err != nil && patient {
@@ -94,7 +94,7 @@ func TestNobodyPollsTheSocketBesideGoroutinesThatCompute(t *testing.T) {
 	go conntest.NewPeer(peer).Echo()
 	const calls = 20
 	for range calls {
-		require.NoError(t, c.Do(t.Context(), transfer("a")))
+		require.NoError(t, c.Do(t.Context(), batch("a")))
 	}
 	require.LessOrEqual(t, nc.looks.Load(), int64(3*calls))
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// ErrStalled means that the connection has given up a transfer, because the transfer would have to wait behind a late
+// ErrStalled means that the connection has given up a batch, because the batch would have to wait behind a late
 // reply. The node may still execute the requests, unless Unsent returns true for them.
 //
 // The node's other connections usually still work, because a late reply need not mean that the node has failed. For
@@ -30,14 +30,14 @@ func (c *Conn) lateAt() time.Time {
 }
 
 // awaitedSince returns the time at which the wait for the next reply began. This is the later of two times:
-//   - the time at which `front`, the oldest pending transfer, was written
+//   - the time at which `front`, the oldest pending batch, was written
 //   - lastSign, the time of the node's last sign of life
 //
 // For the read timeout, any byte of a reply counts as a sign of life. For detecting a late reply, only a complete reply
 // counts.
 //
 // The caller must hold c.mu.
-func (c *Conn) awaitedSince(front *Transfer, lastSign time.Time) time.Time {
+func (c *Conn) awaitedSince(front *RequestBatch, lastSign time.Time) time.Time {
 	var since time.Time
 	if c.unwritten(front) {
 		since = time.Now()
@@ -78,23 +78,23 @@ func (c *Conn) isLate(reply int64) bool {
 // MarkStalled tells callers to use other connections until a late reply has arrived. Call it after OnLate, if the node
 // answers on another connection but the reply is still missing.
 //
-// The effect depends on the transfer:
-//   - The late transfer itself keeps waiting, because resending it would only make it slower.
-//   - All other Repeatable transfers fail with ErrStalled. Wait returns this error for pending transfers, and Submit
+// The effect depends on the batch:
+//   - The late batch itself keeps waiting, because resending it would only make it slower.
+//   - All other Repeatable batches fail with ErrStalled. Wait returns this error for pending batches, and Submit
 //     for new ones.
-//   - So do all transfers of the backlog.
+//   - So do all batches of the backlog.
 //   - Writes that are pending keep waiting. New ones should use another connection, because a gateway may have dropped
 //     this one. Submit still takes them, because the node may just as well be pausing all writes.
 func (c *Conn) MarkStalled(reply int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.avoidLocked(reply) {
-		c.dismiss(ErrStalled, everyTransfer)
+		c.dismiss(ErrStalled, everyBatch)
 		c.sendAwayBehind(c.pending.front())
 	}
 }
 
-// Avoid is like MarkStalled, but affects only new transfers.
+// Avoid is like MarkStalled, but affects only new batches.
 func (c *Conn) Avoid(reply int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -115,14 +115,14 @@ func (c *Conn) avoidLocked(reply int64) bool {
 	return true
 }
 
-// sendAwayBehind makes Wait return ErrStalled for all repeatable transfers behind `front`, the first pending transfer.
+// sendAwayBehind makes Wait return ErrStalled for all repeatable batches behind `front`, the first pending batch.
 // The caller must hold c.mu.
-func (c *Conn) sendAwayBehind(front *Transfer) {
-	c.sendAway(func(x *Transfer) bool { return x != front && x.Repeatable })
+func (c *Conn) sendAwayBehind(front *RequestBatch) {
+	c.sendAway(func(x *RequestBatch) bool { return x != front && x.Repeatable })
 }
 
-// sendAway makes Wait return ErrStalled for the pending transfers that `leaves` selects. c.mu must be locked.
-func (c *Conn) sendAway(leaves func(*Transfer) bool) {
+// sendAway makes Wait return ErrStalled for the pending batches that `leaves` selects. c.mu must be locked.
+func (c *Conn) sendAway(leaves func(*RequestBatch) bool) {
 	for _, x := range slices.Collect(c.pending.each) { // a copy, because abandon changes the queue
 		if leaves(x) {
 			c.abandon(x, ErrStalled)
@@ -148,11 +148,11 @@ func (c *Conn) noteReply() {
 // errSuspended means that nothing is sent because the node does not answer.
 var errSuspended = errors.New("the node does not answer")
 
-// SetSuspended suspends or resumes the connection. A suspended connection rejects all new transfers.
+// SetSuspended suspends or resumes the connection. A suspended connection rejects all new batches.
 //
-// Pending transfers keep waiting for their replies, except in two cases, in which Wait returns ErrStalled:
-//   - No byte of the transfer has been written yet.
-//   - Another node can answer the transfer (see Transfer.AnyNode).
+// Pending batches keep waiting for their replies, except in two cases, in which Wait returns ErrStalled:
+//   - No byte of the batch has been written yet.
+//   - Another node can answer the batch (see RequestBatch.AnyNode).
 //
 // The backlog waits as if it had been written, so that the window does not make a pause of the node fail more calls.
 func (c *Conn) SetSuspended(suspend bool) {
@@ -175,6 +175,6 @@ func (c *Conn) SetSuspended(suspend bool) {
 		c.beforeSuspend = s
 	}
 	c.state.Store(suspended)
-	c.sendAway(func(x *Transfer) bool { return x.AnyNode || c.unwritten(x) })
-	c.dismiss(ErrStalled, func(x *Transfer) bool { return x.AnyNode || c.pending.empty() }) // no read timeout would end the wait
+	c.sendAway(func(x *RequestBatch) bool { return x.AnyNode || c.unwritten(x) })
+	c.dismiss(ErrStalled, func(x *RequestBatch) bool { return x.AnyNode || c.pending.empty() }) // no read timeout would end the wait
 }

@@ -16,7 +16,7 @@ func TestLateReplyIsReportedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p, reports := connectReportingLate(t, Options{ReadTimeout: time.Minute})
 		start := time.Now()
-		first := submitAndWait(t, c, transfer("a"))
+		first := submitAndWait(t, c, batch("a"))
 		behind := submitAndWait(t, c, repeatable("b"))
 		late := <-reports
 		require.Equal(t, LateAfter, late.at.Sub(start))
@@ -47,7 +47,7 @@ func TestReplyToUnwrittenRequestIsNotLate(t *testing.T) {
 		c.mu.Lock()
 		c.writing = true
 		c.mu.Unlock()
-		x := submitAndWait(t, c, transfer("a"))
+		x := submitAndWait(t, c, batch("a"))
 		time.Sleep(10 * LateAfter)
 		require.Empty(t, reports)
 		require.NoError(t, c.Err())
@@ -67,14 +67,14 @@ func TestReplyInTimeIsNotReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p, reports := connectReportingLate(t, Options{ReadTimeout: time.Minute})
 		for range 20 {
-			x := submitAndWait(t, c, transfer("a"))
+			x := submitAndWait(t, c, batch("a"))
 			time.Sleep(LateAfter * 9 / 10)
 			p.ReadRequest()
 			p.Reply(bulk("a"))
 			x.requireReply(t, bulk("a"))
 			time.Sleep(time.Second)
 		}
-		large := submitAndWait(t, c, transfer(string(make([]byte, 4<<20))))
+		large := submitAndWait(t, c, batch(string(make([]byte, 4<<20))))
 		for range 16 {
 			time.Sleep(LateAfter * 9 / 10)
 			_, _ = p.Read(make([]byte, 256<<10))
@@ -85,10 +85,10 @@ func TestReplyInTimeIsNotReported(t *testing.T) {
 	})
 }
 
-func TestStalledConnectionSendsRepeatableTransfersAway(t *testing.T) {
+func TestStalledConnectionSendsRepeatableBatchesAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p, reports := connectReportingLate(t, Options{ReadTimeout: time.Minute})
-		first, second, third := submitAndWait(t, c, transfer("a")), submitAndWait(t, c, repeatable("b")), submitAndWait(t, c, transfer("c"))
+		first, second, third := submitAndWait(t, c, batch("a")), submitAndWait(t, c, repeatable("b")), submitAndWait(t, c, batch("c"))
 		fourth, elsewhere := submitAndWait(t, c, repeatable("d", "e")), repeatable("f")
 		require.NoError(t, c.Submit(elsewhere), "its caller does not wait yet")
 		late := <-reports
@@ -115,9 +115,9 @@ func TestStalledConnectionSendsRepeatableTransfersAway(t *testing.T) {
 	})
 }
 
-// If the request with the late reply is repeatable, the stalled connection accepts no new transfers, not even
+// If the request with the late reply is repeatable, the stalled connection accepts no new batches, not even
 // non-repeatable ones.
-func TestConnectionStalledByRepeatableTransferAcceptsNothing(t *testing.T) {
+func TestConnectionStalledByRepeatableBatchAcceptsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p, reports := connectReportingLate(t, Options{ReadTimeout: time.Minute})
 		first, second := submitAndWait(t, c, repeatable("a")), submitAndWait(t, c, repeatable("b"))
@@ -133,12 +133,12 @@ func TestConnectionStalledByRepeatableTransferAcceptsNothing(t *testing.T) {
 	})
 }
 
-// A stall ends with the first reply, even if the transfer expects further replies. One reply shows that the node is
+// A stall ends with the first reply, even if the batch expects further replies. One reply shows that the node is
 // making progress.
 func TestAnyReplyEndsStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p, reports := connectReportingLate(t, Options{ReadTimeout: time.Minute})
-		first := submitAndWait(t, c, transfer("a", "b"))
+		first := submitAndWait(t, c, batch("a", "b"))
 		late := (<-reports).reply
 		c.MarkStalled(late)
 		p.ReadRequest()
@@ -158,9 +158,9 @@ func TestAnyReplyEndsStall(t *testing.T) {
 func TestStalledConnectionSendsReaderAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p, reports := connectReportingLate(t, Options{ReadTimeout: time.Minute})
-		first := transfer("a")
+		first := batch("a")
 		require.NoError(t, c.Submit(first))
-		reader, behind := submitAndWait(t, c, repeatable("b")), submitAndWait(t, c, transfer("c"))
+		reader, behind := submitAndWait(t, c, repeatable("b")), submitAndWait(t, c, batch("c"))
 		waiting := make(chan error, 1)
 		go func() { waiting <- c.Wait(t.Context(), first) }()
 		late := (<-reports).reply
@@ -179,8 +179,8 @@ func TestStalledConnectionSendsReaderAway(t *testing.T) {
 func TestStalledConnectionWithdrawsQueuedRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p, reports := connectReportingLate(t, Options{})
-		first := submitAndWait(t, c, transfer(string(make([]byte, 1<<20)))) // larger than the buffers of the connection
-		queued, behind := submitAndWait(t, c, repeatable("queued")), submitAndWait(t, c, transfer("behind"))
+		first := submitAndWait(t, c, batch(string(make([]byte, 1<<20)))) // larger than the buffers of the connection
+		queued, behind := submitAndWait(t, c, repeatable("queued")), submitAndWait(t, c, batch("behind"))
 		c.MarkStalled((<-reports).reply)
 		queued.requireSentAway(t)
 		require.True(t, c.Unsent(queued.x, 0))
@@ -195,7 +195,7 @@ func TestStalledConnectionWithdrawsQueuedRequests(t *testing.T) {
 func TestHugeReplyStallsConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p, reports := connectReportingLate(t, Options{ReadTimeout: time.Minute})
-		first, second := submitAndWait(t, c, transfer("a")), submitAndWait(t, c, repeatable("b"))
+		first, second := submitAndWait(t, c, batch("a")), submitAndWait(t, c, repeatable("b"))
 		huge := bulk(strings.Repeat("h", 1<<20))
 		go func() {
 			for part := huge; len(part) > 0; part = part[min(4096, len(part)):] {
@@ -211,12 +211,12 @@ func TestHugeReplyStallsConnection(t *testing.T) {
 }
 
 // MarkStalled is called just as replies arrive. Each caller must get either ErrStalled or its own reply. A caller that
-// gets its reply may reuse the transfer immediately.
+// gets its reply may reuse the batch immediately.
 func TestStallWhileRepliesArrive(t *testing.T) {
 	for range 300 {
 		synctest.Test(t, func(t *testing.T) {
 			c, p, reports := connectReportingLate(t, Options{ReadTimeout: time.Minute})
-			first := submitAndWait(t, c, transfer("first"))
+			first := submitAndWait(t, c, batch("first"))
 			ends := make(chan error, 32)
 			for i := range cap(ends) {
 				x := repeatable(fmt.Sprint(i))
@@ -230,7 +230,7 @@ func TestStallWhileRepliesArrive(t *testing.T) {
 			for range cap(ends) {
 				require.NoError(t, <-ends)
 			}
-			last := transfer("last")
+			last := batch("last")
 			require.NoError(t, c.Do(t.Context(), last))
 			require.Equal(t, bulk("last"), string(last.Reply(0)))
 			require.Zero(t, c.Unanswered())
@@ -240,7 +240,7 @@ func TestStallWhileRepliesArrive(t *testing.T) {
 
 // waitTwice waits for the replies to x. If they arrive, it submits x again and waits a second
 // time.
-func waitTwice(ctx context.Context, c *Conn, x *Transfer, text string) error {
+func waitTwice(ctx context.Context, c *Conn, x *RequestBatch, text string) error {
 	for range 2 {
 		switch err := c.Wait(ctx, x); {
 		case errors.Is(err, ErrStalled):
@@ -251,7 +251,7 @@ func waitTwice(ctx context.Context, c *Conn, x *Transfer, text string) error {
 			return fmt.Errorf("%q, not %q", x.Reply(0), text)
 		}
 		x.Reset()
-		x.Request = append(x.Request, transfer(text).Request...)
+		x.Request = append(x.Request, batch(text).Request...)
 		if err := c.Submit(x); err != nil {
 			return err
 		}
@@ -263,7 +263,7 @@ func waitTwice(ctx context.Context, c *Conn, x *Transfer, text string) error {
 func TestWrittenRequestStaysOnASuspendedConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := connect(t, Options{OnSuspendedReply: func() {}})
-		first, second := submitAndWait(t, c, transfer("a")), submitAndWait(t, c, transfer("b"))
+		first, second := submitAndWait(t, c, batch("a")), submitAndWait(t, c, batch("b"))
 		c.SetSuspended(true)
 		first.requireStillWaits(t)
 		second.requireStillWaits(t)

@@ -63,7 +63,7 @@ type tally struct {
 }
 
 type simCall struct {
-	Transfer
+	RequestBatch
 	link        *simLink
 	class       int
 	began, cost time.Duration
@@ -141,7 +141,7 @@ func simulate(c *cell, p policy) score {
 func (s *simulation) connect() {
 	l := &simLink{sim: s}
 	l.conn = &Conn{nc: l, opts: Options{ReadBuffer: defaultBuffer}, buf: make([]byte, 1), wakeWriter: make(chan struct{}, 1)}
-	l.conn.window = window.New(new(window.Distance))
+	l.conn.window = window.New(new(window.MinDelay))
 	if s.policy == withWindow {
 		l.conn.opts.MaxInFlight = 1_000_000
 	}
@@ -171,7 +171,7 @@ func (s *simulation) startClass(class int) {
 		}
 		s.at(callsBegin+time.Duration(random.Int64N(int64(time.Millisecond))), again)
 	}
-	for t := troubleBegins; k.burst > 0 && t < cellEnds; t += burstEvery {
+	for t := faultBegins; k.burst > 0 && t < cellEnds; t += burstEvery {
 		s.at(t, func() {
 			for i := range k.burst {
 				s.call(class, s.links[i%len(s.links)], random, nil)
@@ -200,18 +200,18 @@ func (s *simulation) call(class int, l *simLink, random *rand.Rand, then func())
 		}
 		s.at(s.now+patience, func() {
 			if !x.over && x.result != nil {
-				l.conn.giveUp(&x.Transfer, cause)
+				l.conn.giveUp(&x.RequestBatch, cause)
 				l.write()
 			}
 			s.end(x, false)
 		})
 	}
 	l.waiting = append(l.waiting, x)
-	l.lend()
+	l.checkOut()
 }
 
-// lend submits the calls that the pool, if there is one, has room for.
-func (l *simLink) lend() {
+// checkOut submits the calls that the pool, if there is one, has room for.
+func (l *simLink) checkOut() {
 	for len(l.waiting) > 0 && (l.sim.policy != fixedPool || l.borrowed < poolSize) {
 		x := l.waiting[0]
 		if l.waiting = l.waiting[1:]; !x.over {
@@ -224,7 +224,7 @@ func (s *simulation) submit(x *simCall) {
 	x.Request, x.Shared, x.Tag = binary.BigEndian.AppendUint32(nil, uint32(len(s.calls))), x.class >= 0, x
 	s.calls = append(s.calls, x)
 	x.link.borrowed++
-	if err := x.link.conn.Submit(&x.Transfer); err != nil {
+	if err := x.link.conn.Submit(&x.RequestBatch); err != nil {
 		panic(err)
 	}
 	x.link.write()
@@ -235,7 +235,7 @@ func (s *simulation) end(x *simCall, inTime bool) {
 		return
 	}
 	x.over, x.replies = true, replies{}
-	if x.began >= troubleBegins {
+	if x.began >= faultBegins {
 		n := &s.Classes[x.class]
 		n.Calls, n.took = n.Calls+1, append(n.took, s.now-x.began)
 		if inTime {
@@ -337,7 +337,7 @@ func (l *simLink) answer(n int) {
 			}
 			l.borrowed -= n
 			l.read(p, nil)
-			l.lend()
+			l.checkOut()
 		})
 	}
 	if s.replyBytes == 0 && n > 0 {

@@ -8,7 +8,7 @@ import (
 )
 
 // The functions of this file make raw system calls, which Go's scheduler does not see. In an idle process, a normal
-// call wakes the monitor thread of the runtime, and a command under light load takes 1.5 times the processor time.
+// call wakes the monitor thread of the runtime, and a command under light load takes 1.5 times the CPU time.
 //
 // A raw call must never block, and must be short, because the garbage collector waits for it. So all calls use
 // MSG_DONTWAIT, and transfer at most maxAtOnce bytes.

@@ -19,20 +19,20 @@ const (
 	longWait  = 30 * time.Millisecond
 )
 
-// waiterStates are the two places in which a transfer can wait.
+// waiterStates are the two places in which a batch can wait.
 var waiterStates = map[string]func(t *testing.T, c *Conn, p *conntest.Peer){
 	"first": func(*testing.T, *Conn, *conntest.Peer) {},
 	"second": func(t *testing.T, c *Conn, p *conntest.Peer) {
-		submitAndWait(t, c, transfer("ahead"))
+		submitAndWait(t, c, batch("ahead"))
 		p.ReadRequest()
 	},
 }
 
-// asFirstAndAsSecond runs the test `play` twice, for the transfer x: alone, and behind the transfer of another caller.
+// asFirstAndAsSecond runs the test `play` twice, for the batch x: alone, and behind the batch of another caller.
 //
 // When `play` starts, the peer has already received x. `play` must make the peer send the string `first`, and then the
 // reply to x. `first` is the reply to the other caller, or "" if there is none.
-func asFirstAndAsSecond(t *testing.T, play func(t *testing.T, c *Conn, p *conntest.Peer, x *Transfer, first string)) {
+func asFirstAndAsSecond(t *testing.T, play func(t *testing.T, c *Conn, p *conntest.Peer, x *RequestBatch, first string)) {
 	for name, before := range waiterStates {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -52,7 +52,7 @@ func asFirstAndAsSecond(t *testing.T, play func(t *testing.T, c *Conn, p *connte
 }
 
 func TestWaitForReturnsWithReply(t *testing.T) {
-	asFirstAndAsSecond(t, func(t *testing.T, c *Conn, p *conntest.Peer, x *Transfer, first string) {
+	asFirstAndAsSecond(t, func(t *testing.T, c *Conn, p *conntest.Peer, x *RequestBatch, first string) {
 		begun := time.Now()
 		time.AfterFunc(shortWait, func() { p.Reply(first + bulk("x")) })
 		over, err := c.WaitFor(t.Context(), x, longWait)
@@ -64,7 +64,7 @@ func TestWaitForReturnsWithReply(t *testing.T) {
 }
 
 func TestWaitForFindsEarlierReply(t *testing.T) {
-	asFirstAndAsSecond(t, func(t *testing.T, c *Conn, p *conntest.Peer, x *Transfer, first string) {
+	asFirstAndAsSecond(t, func(t *testing.T, c *Conn, p *conntest.Peer, x *RequestBatch, first string) {
 		p.Reply(first + bulk("x"))
 		synctest.Wait()
 		over, err := c.WaitFor(t.Context(), x, 0)
@@ -79,8 +79,8 @@ func TestWaitForFindsEarlierReply(t *testing.T) {
 // A caller may call WaitFor any number of times. Between the calls, other callers read and get
 // their replies.
 func TestWaitForCanBeRepeated(t *testing.T) {
-	asFirstAndAsSecond(t, func(t *testing.T, c *Conn, p *conntest.Peer, x *Transfer, first string) {
-		other := submitAndWait(t, c, transfer("other"))
+	asFirstAndAsSecond(t, func(t *testing.T, c *Conn, p *conntest.Peer, x *RequestBatch, first string) {
+		other := submitAndWait(t, c, batch("other"))
 		p.ReadRequest()
 		for range 3 {
 			begun := time.Now()
@@ -95,7 +95,7 @@ func TestWaitForCanBeRepeated(t *testing.T) {
 		require.Equal(t, bulk("x"), string(x.Reply(0)))
 		require.NoError(t, c.Err())
 		x.Reset()
-		x.Request = append(x.Request[:0], transfer("again").Request...)
+		x.Request = append(x.Request[:0], batch("again").Request...)
 		go p.Echo()
 		require.NoError(t, c.Do(t.Context(), x))
 		require.Equal(t, bulk("again"), string(x.Reply(0)))
@@ -103,7 +103,7 @@ func TestWaitForCanBeRepeated(t *testing.T) {
 }
 
 func TestWaitForReturnsWhenConnectionBreaks(t *testing.T) {
-	asFirstAndAsSecond(t, func(t *testing.T, c *Conn, p *conntest.Peer, x *Transfer, _ string) {
+	asFirstAndAsSecond(t, func(t *testing.T, c *Conn, p *conntest.Peer, x *RequestBatch, _ string) {
 		begun := time.Now()
 		over, _ := c.WaitFor(t.Context(), x, shortWait)
 		require.False(t, over)
@@ -115,7 +115,7 @@ func TestWaitForReturnsWhenConnectionBreaks(t *testing.T) {
 		require.Equal(t, 2*shortWait, time.Since(begun))
 		require.False(t, c.Unsent(x, 0))
 	})
-	asFirstAndAsSecond(t, func(t *testing.T, c *Conn, p *conntest.Peer, x *Transfer, _ string) {
+	asFirstAndAsSecond(t, func(t *testing.T, c *Conn, p *conntest.Peer, x *RequestBatch, _ string) {
 		over, _ := c.WaitFor(t.Context(), x, shortWait)
 		require.False(t, over)
 		require.NoError(t, p.Close())
@@ -125,7 +125,7 @@ func TestWaitForReturnsWhenConnectionBreaks(t *testing.T) {
 }
 
 func TestWaitForReturnsWhenContextEnds(t *testing.T) {
-	asFirstAndAsSecond(t, func(t *testing.T, c *Conn, p *conntest.Peer, x *Transfer, first string) {
+	asFirstAndAsSecond(t, func(t *testing.T, c *Conn, p *conntest.Peer, x *RequestBatch, first string) {
 		ctx, cancel := context.WithCancel(t.Context())
 		begun := time.Now()
 		time.AfterFunc(shortWait, cancel)
@@ -133,7 +133,7 @@ func TestWaitForReturnsWhenContextEnds(t *testing.T) {
 		require.True(t, over)
 		require.ErrorIs(t, err, context.Canceled)
 		require.Equal(t, shortWait, time.Since(begun))
-		other := submitAndWait(t, c, transfer("other"))
+		other := submitAndWait(t, c, batch("other"))
 		p.ReadRequest()
 		p.Reply(first + bulk("x") + bulk("other"))
 		other.requireReply(t, bulk("other"))
@@ -146,7 +146,7 @@ func TestWaitForReturnsErrStalled(t *testing.T) {
 	for _, between := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			c, p, reports := connectReportingLate(t, Options{ReadTimeout: time.Minute})
-			front := submitAndWait(t, c, transfer("front"))
+			front := submitAndWait(t, c, batch("front"))
 			p.ReadRequest()
 			x := repeatable("x")
 			require.NoError(t, c.Submit(x))
@@ -172,7 +172,7 @@ func TestWaitForReturnsErrStalled(t *testing.T) {
 func TestWaitForReturnsWhenConnectionIsSuspended(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := connect(t, Options{ReadTimeout: time.Minute, WriteTimeout: time.Minute})
-		stuck := transfer("stuck")
+		stuck := batch("stuck")
 		stuck.Request = append(stuck.Request, make([]byte, 16<<20)...) // larger than the buffers of the connection
 		stuck.Ends = nil
 		go func() { _ = c.Do(t.Context(), stuck) }()
@@ -210,7 +210,7 @@ func TestRandomWaitForGetsOwnReplies(t *testing.T) {
 			}
 			callers.Wait()
 			require.NoError(t, c.Err())
-			last := transfer("last")
+			last := batch("last")
 			require.NoError(t, c.Do(t.Context(), last))
 			require.Equal(t, bulk("last"), string(last.Reply(0)))
 			require.Zero(t, c.Unanswered())
@@ -233,7 +233,7 @@ func waitInSteps(ctx context.Context, c *Conn, rnd *rand.Rand, text string) erro
 	if gives {
 		time.AfterFunc(time.Duration(rnd.IntN(20))*time.Millisecond, cancel)
 	}
-	x := transfer(text)
+	x := batch(text)
 	if err := c.Submit(x); err != nil {
 		return err
 	}

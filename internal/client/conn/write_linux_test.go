@@ -18,14 +18,14 @@ func (s *socketPair) isWriting() bool {
 
 // fillSocket submits requests that the peer does not read, until the socket is full and a background goroutine writes.
 // The socket has taken only a part of the last request, or nothing of it.
-func (s *socketPair) fillSocket(t *testing.T) (all []*Transfer, values []string) {
+func (s *socketPair) fillSocket(t *testing.T) (all []*RequestBatch, values []string) {
 	require.NoError(t, s.ownSocket.SetWriteBuffer(128<<10))
 	require.NoError(t, s.peerSocket.SetReadBuffer(128<<10))
 	for !s.isWriting() {
 		s.c.yield.skip = maxPenalty // the caller tries to write, instead of waiting for other callers
 		require.Less(t, len(all), 1000, "the socket never became full")
 		value := strconv.Itoa(len(all)) + string(randomBytes(50_001))
-		all, values = append(all, transfer(value)), append(values, value)
+		all, values = append(all, batch(value)), append(values, value)
 		require.NoError(t, s.c.Submit(all[len(all)-1]))
 	}
 	return all, values
@@ -46,7 +46,7 @@ func TestCallerWritesItsRequestWhileTheSocketAcceptsIt(t *testing.T) {
 func TestRestOfAPartlyWrittenRequestComesBeforeLaterRequests(t *testing.T) {
 	s := connectTCP(t, false)
 	all, values := s.fillSocket(t)
-	all, values = append(all, transfer("later")), append(values, "later")
+	all, values = append(all, batch("later")), append(values, "later")
 	require.NoError(t, s.c.Submit(all[len(all)-1]))
 	go s.p.Echo()
 	for i, x := range all {
@@ -58,8 +58,8 @@ func TestRestOfAPartlyWrittenRequestComesBeforeLaterRequests(t *testing.T) {
 func TestRequestBehindAFullSocketIsUnsent(t *testing.T) {
 	s := connectTCP(t, false)
 	all, _ := s.fillSocket(t)
-	require.NoError(t, s.c.Submit(transfer(string(make([]byte, 2<<20))))) // keeps the socket full
-	later := transfer("later")
+	require.NoError(t, s.c.Submit(batch(string(make([]byte, 2<<20))))) // keeps the socket full
+	later := batch("later")
 	require.NoError(t, s.c.Submit(later))
 	s.c.Close()
 	for _, x := range all[:len(all)-1] {
@@ -73,7 +73,7 @@ func TestRequestBehindAFullSocketIsUnsent(t *testing.T) {
 func TestRequestIsUnsentIfItsCallerCouldWriteNothing(t *testing.T) {
 	s := connectTCP(t, false)
 	require.NoError(t, s.ownSocket.SetWriteBuffer(128<<10))
-	first, second := transfer(string(randomBytes(50_000))), transfer(string(randomBytes(50_000)))
+	first, second := batch(string(randomBytes(50_000))), batch(string(randomBytes(50_000)))
 	require.NoError(t, s.c.Submit(first))
 	require.NoError(t, s.ownSocket.CloseWrite())
 	require.Error(t, s.c.Do(t.Context(), second))
@@ -85,7 +85,7 @@ func TestRequestIsNotUnsentIfOnlyTheWriteOfTheRestFails(t *testing.T) {
 	s := connectTCP(t, false)
 	require.NoError(t, s.ownSocket.SetWriteBuffer(4<<10))
 	require.NoError(t, s.peerSocket.SetReadBuffer(4<<10))
-	x := transfer("complete", string(randomBytes(maxPiece-100)))
+	x := batch("complete", string(randomBytes(maxPiece-100)))
 	require.NoError(t, s.c.Submit(x))
 	require.True(t, s.isWriting(), "the socket has taken only a part")
 	require.NoError(t, s.ownSocket.CloseWrite())

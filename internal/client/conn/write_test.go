@@ -17,7 +17,7 @@ import (
 func TestWriteTimeoutClosesConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := connect(t, Options{WriteTimeout: 10 * time.Second})
-		for _, x := range []*Transfer{transfer(string(make([]byte, 4<<20))), transfer("behind")} {
+		for _, x := range []*RequestBatch{batch(string(make([]byte, 4<<20))), batch("behind")} {
 			require.NoError(t, c.Submit(x))
 		}
 		start := time.Now()
@@ -35,9 +35,9 @@ func TestSubmitDoesNotBlockOnAConnectionWithoutBuffers(t *testing.T) {
 		c := New(client, Options{ReadTimeout: time.Minute, WriteTimeout: time.Minute})
 		defer func() { _ = server.Close(); c.Close() }()
 		p := conntest.NewPeer(server)
-		var all []*Transfer
+		var all []*RequestBatch
 		for i := range 10 {
-			x := transfer(fmt.Sprint(i))
+			x := batch(fmt.Sprint(i))
 			require.NoError(t, c.Submit(x))
 			all = append(all, x)
 		}
@@ -65,7 +65,7 @@ func requireCallersReturn(t *testing.T, c *Conn, own *net.TCPConn) {
 	for unsent, calls := 0, 0; unsent < 20; calls++ {
 		require.Less(t, calls, 10_000, "the socket never became full")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
-		x := transfer(string(make([]byte, 4000)))
+		x := batch(string(make([]byte, 4000)))
 		require.ErrorIs(t, c.Do(ctx, x), context.DeadlineExceeded)
 		cancel()
 		if c.Unsent(x, 0) {

@@ -69,7 +69,7 @@ func TestRunnableCallersShareTheirWrites(t *testing.T) {
 		for range n {
 			callers.Go(func() {
 				for range calls {
-					assert.NoError(t, c.Do(t.Context(), transfer("a")))
+					assert.NoError(t, c.Do(t.Context(), batch("a")))
 				}
 			})
 		}

@@ -46,8 +46,8 @@ type clientConn struct {
 	ctx context.Context
 	c   *conn.Conn
 
-	written  conn.Transfer // requests that the next Read sends
-	scanned  int           // number of bytes of written.Request that belong to complete requests
+	written  conn.RequestBatch // requests that the next Read sends
+	scanned  int               // number of bytes of written.Request that belong to complete requests
 	scanner  resp.Scanner
 	replies  []byte // received bytes that Read has not returned yet
 	deadline time.Time
@@ -86,7 +86,7 @@ func (c *clientConn) exchange() error {
 	if len(c.written.Ends) == 0 {
 		return os.ErrDeadlineExceeded // no complete request was written, so no reply will arrive
 	}
-	x := &conn.Transfer{Request: c.written.Request, Ends: c.written.Ends}
+	x := &conn.RequestBatch{Request: c.written.Request, Ends: c.written.Ends}
 	c.written.Request, c.written.Ends, c.scanned = nil, nil, 0
 	ctx := c.ctx
 	if !c.deadline.IsZero() {

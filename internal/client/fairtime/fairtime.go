@@ -1,5 +1,5 @@
 // Package fairtime provides timeouts by which the client may judge a node. They leave out the time in which this
-// process could not look: while it was stopped or throttled, or while its goroutines waited for a processor.
+// process could not look: while it was stopped or throttled, or while its goroutines waited for a CPU.
 //
 // An ordinary timer does not notice that. Go runs the goroutine of a timer next, but queues the goroutine of a reply
 // behind all others. So in a busy process the timeout would win against a reply that has long arrived.

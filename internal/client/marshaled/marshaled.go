@@ -2,7 +2,7 @@
 //
 // The router looks at the arguments several times: to check them, to find the keys, and to send each attempt. It cannot
 // store the results in the command, whose arguments belong to the caller, and may be in use by other goroutines. So it
-// works with a stand-in, which differs from the command only in its method Args.
+// works with a marshaled command, which differs from the command only in its method Args.
 package marshaled
 
 import (
@@ -15,32 +15,32 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// A standIn is a command with other arguments. Its results go to the original.
-type standIn struct {
+// A marshaledCmd is a command with other arguments. Its results go to the original.
+type marshaledCmd struct {
 	redis.Cmder
 	args []any
 }
 
-func (s *standIn) Args() []any { return s.args }
+func (s *marshaledCmd) Args() []any { return s.args }
 
 // Original returns the command that cmd stands for, or else cmd. Only the original has the type that the caller chose.
 func Original(cmd redis.Cmder) redis.Cmder {
-	if s, ok := cmd.(*standIn); ok {
+	if s, ok := cmd.(*marshaledCmd); ok {
 		return s.Cmder
 	}
 	return cmd
 }
 
-// Is reports whether cmd is a stand-in.
+// Is reports whether cmd is a marshaled command.
 func Is(cmd redis.Cmder) bool {
-	_, ok := cmd.(*standIn)
+	_, ok := cmd.(*marshaledCmd)
 	return ok
 }
 
-// Omit returns a stand-in that has only the name of cmd, if an argument would marshal itself. Otherwise it returns cmd.
+// Omit returns a marshaled command that has only the name of cmd, if an argument would marshal itself. Otherwise it returns cmd.
 func Omit(cmd redis.Cmder) redis.Cmder {
 	if args := cmd.Args(); slices.ContainsFunc(args, marshals) {
-		return &standIn{cmd, args[:1]}
+		return &marshaledCmd{cmd, args[:1]}
 	}
 	return cmd
 }
@@ -60,21 +60,23 @@ type failure struct{ err error }
 
 func (f failure) MarshalBinary() ([]byte, error) { return nil, f.err }
 
-func needsStandIn(cmd redis.Cmder) bool { return slices.ContainsFunc(cmd.Args(), marshals) && !Is(cmd) }
-
-// Cmd returns a stand-in whose arguments have marshaled themselves. If there is nothing to marshal, it returns cmd.
-func Cmd(cmd redis.Cmder) redis.Cmder {
-	if !needsStandIn(cmd) {
-		return cmd
-	}
-	return &standIn{cmd, marshal(slices.Clone(cmd.Args()), bytes.Clone)}
+func needsMarshaling(cmd redis.Cmder) bool {
+	return slices.ContainsFunc(cmd.Args(), marshals) && !Is(cmd)
 }
 
-// A Memory holds the stand-ins of one call, until Release. The zero value is ready for use.
+// Cmd returns a wrapper of cmd whose arguments have marshaled themselves. If there is nothing to marshal, it returns cmd.
+func Cmd(cmd redis.Cmder) redis.Cmder {
+	if !needsMarshaling(cmd) {
+		return cmd
+	}
+	return &marshaledCmd{cmd, marshal(slices.Clone(cmd.Args()), bytes.Clone)}
+}
+
+// A Memory holds the marshaled commands of one call, until Release. The zero value is ready for use.
 type Memory struct{ block *block }
 
 type block struct {
-	cmds  []standIn
+	cmds  []marshaledCmd
 	args  []any
 	bytes []byte
 	used  int // including the bytes in buffers that were outgrown
@@ -84,7 +86,7 @@ var idleBlocks = sync.Pool{New: func() any { return new(block) }}
 
 // Cmd is like the function Cmd, but allocates little.
 func (m *Memory) Cmd(cmd redis.Cmder) redis.Cmder {
-	if !needsStandIn(cmd) {
+	if !needsMarshaling(cmd) {
 		return cmd
 	}
 	if m.block == nil {
@@ -92,7 +94,7 @@ func (m *Memory) Cmd(cmd redis.Cmder) redis.Cmder {
 	}
 	b, from := m.block, len(m.block.args)
 	b.args = append(b.args, cmd.Args()...)
-	b.cmds = append(b.cmds, standIn{cmd, marshal(slices.Clip(b.args[from:]), b.keep)})
+	b.cmds = append(b.cmds, marshaledCmd{cmd, marshal(slices.Clip(b.args[from:]), b.keep)})
 	return &b.cmds[len(b.cmds)-1]
 }
 
@@ -100,7 +102,7 @@ func (m *Memory) Cmd(cmd redis.Cmder) redis.Cmder {
 func (m *Memory) Cmds(cmds []redis.Cmder) []redis.Cmder {
 	cloned := false
 	for i, cmd := range cmds {
-		if !needsStandIn(cmd) {
+		if !needsMarshaling(cmd) {
 			continue
 		}
 		if !cloned {
@@ -141,7 +143,7 @@ func (b *block) keep(text []byte) []byte {
 // A block above these sizes is kept only while calls fill a quarter of it, so that small calls keep no large one alive.
 const keptBytes, keptArgs = 64 << 10, 1 << 10
 
-// Release ends the use of the stand-ins, and of their arguments.
+// Release ends the use of the marshaled commands, and of their arguments.
 func (m *Memory) Release() {
 	b := m.block
 	if b == nil {

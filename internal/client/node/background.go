@@ -4,7 +4,7 @@ import "context"
 
 type backgroundKey struct{}
 
-// The function `background` marks ctx as the context of a background dial, that is, a dial for which no caller is
+// background marks ctx as the context of a background dial, that is, a dial for which no caller is
 // waiting. Health probes and internal queries make such dials, and repeat them as long as a node is unreachable.
 func background(ctx context.Context) context.Context {
 	return context.WithValue(ctx, backgroundKey{}, true)

@@ -246,7 +246,7 @@ func TestRandomBorrowersStayWithinLimit(t *testing.T) {
 			time.Sleep(time.Second)
 			n.setDial(nil)
 			p.mu.Lock()
-			taken, given := p.line(Reading).callers(), len(p.borrowed)
+			taken, given := p.queue(Reading).callers(), len(p.borrowed)
 			p.mu.Unlock()
 			require.Zero(t, taken)
 			require.Zero(t, given)

@@ -117,8 +117,8 @@ func (p *Pool) closeLocked() {
 	p.closed = true
 	p.monitor.stopLocked()
 	p.cancel()
-	for i := range p.lines {
-		p.failBorrowers(&p.lines[i], conn.ErrClosed)
+	for i := range p.queues {
+		p.failBorrowers(&p.queues[i], conn.ErrClosed)
 	}
 	if p.reviewer != nil {
 		p.reviewer.Stop()
@@ -140,7 +140,7 @@ func (p *Pool) Abort(cause error) {
 }
 
 // AbortBorrowed is like Abort, but only for the connections that are borrowed at the moment. It spares a
-// connection whose transfer is Brief, because the reply may contain data that the node has handed over.
+// connection whose request batch has EndsSoon set, because the reply may contain data that the node has handed over.
 func (p *Pool) AbortBorrowed(cause error) {
 	p.mu.Lock()
 	borrowed := slices.Collect(maps.Keys(p.borrowed))

@@ -43,7 +43,7 @@ func (p *Pool) connect(ctx context.Context, opts conn.Options) (*Conn, error) {
 // Listener, it also enables CLIENT TRACKING.
 func (p *Pool) open(ctx context.Context, opts conn.Options) (_ *Conn, err error) {
 	p.dials.Add(1)
-	report := p.trouble.watch(ctx)
+	report := p.failureMode.watch(ctx)
 	defer func() { report(err) }()
 	p.mu.Lock()
 	generation := p.generation
@@ -73,9 +73,9 @@ func (p *Pool) open(ctx context.Context, opts conn.Options) (_ *Conn, err error)
 	p.connected.Store(true)
 	p.withoutTLS.Store(!c.UsesTLS())
 	took := time.Since(begun)
-	p.greetTime.add(time.Since(dialed))
-	p.connectTime.add(took)
-	p.anyConnectTime.add(took)
+	p.greetTime.Note(time.Since(dialed))
+	p.connectTime.Note(took)
+	p.anyConnectTime.Note(took)
 	c.generation, c.renewals = generation, renewals
 	return c, nil
 }

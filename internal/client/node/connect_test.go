@@ -173,6 +173,6 @@ func TestErrorThatArrivesBeforeTheHandshakeIsARefusal(t *testing.T) {
 			return "me", "secret", nil
 		}
 		_, _, err := Open(t.Context(), nc, Handshake{Protocol: resp.RESP3, Credentials: slow}, conn.Options{})
-		require.Equal(t, &HandshakeError{Step: "HELLO", Answer: full}, err)
+		require.Equal(t, &HandshakeError{Command: "HELLO", Answer: full}, err)
 	})
 }

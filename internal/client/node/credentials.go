@@ -145,7 +145,7 @@ func (p *Pool) hasOldLogin(c *Conn) bool {
 // authenticate sends AUTH. If the node rejects the credentials, the connection keeps its old
 // login.
 func authenticate(ctx context.Context, c *Conn, as conn.Login) {
-	if runSteps(ctx, c, []step{authStep(as)}) == nil {
+	if runCmds(ctx, c, []handshakeCmd{authCmd(as)}) == nil {
 		c.SetLogin(as)
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/errtext"
 )
 
-// checkStep is the value of HandshakeError.Step for all commands that check which cluster the node belongs to.
-const checkStep = "CLUSTER"
+// clusterCheck is the value of HandshakeError.Command for all commands that check which cluster the node belongs to.
+const clusterCheck = "CLUSTER"
 
 // A Send sends one command during the handshake and returns its reply in the wire format. This may be an error reply.
 type Send func(ctx context.Context, args []any) (reply []byte, err error)
@@ -22,14 +22,13 @@ type identity struct {
 	needsAuth bool   // the reply was NOAUTH
 }
 
-// askIdentity returns the handshake step that sends CLUSTER MYID. That step stores the reply in *node. askIdentity
-// returns nil if h.CheckNode is not set.
-func (h *Handshake) askIdentity(node *identity) []step {
+// askIdentity returns the command CLUSTER MYID, whose reply is stored in *node. It returns nil if h.CheckNode is not set.
+func (h *Handshake) askIdentity(node *identity) []handshakeCmd {
 	if h.CheckNode == nil {
 		return nil
 	}
-	return []step{{
-		name: checkStep,
+	return []handshakeCmd{{
+		name: clusterCheck,
 		args: []any{"CLUSTER", "MYID"},
 		tolerates: func(answer string) bool {
 			node.needsAuth = strings.HasPrefix(answer, "NOAUTH")
@@ -49,11 +48,11 @@ func (h *Handshake) checkNode(ctx context.Context, c *Conn, id string) error {
 		return nil
 	}
 	err := h.CheckNode(ctx, id, func(ctx context.Context, args []any) (reply []byte, err error) {
-		err = runSteps(ctx, c, []step{{name: checkStep, args: args, tolerates: always, onReply: func(r []byte) { reply = r }}})
+		err = runCmds(ctx, c, []handshakeCmd{{name: clusterCheck, args: args, tolerates: always, onReply: func(r []byte) { reply = r }}})
 		return reply, err
 	})
 	if _, replied := err.(redis.Error); replied {
-		return &HandshakeError{Step: checkStep, Answer: err.Error()}
+		return &HandshakeError{Command: clusterCheck, Answer: err.Error()}
 	}
 	return err
 }
@@ -62,5 +61,5 @@ func (h *Handshake) checkNode(ctx context.Context, c *Conn, id string) error {
 // For example, the node may have replied LOADING.
 func isCheckRefused(err error) bool {
 	refusal, ok := errors.AsType[*HandshakeError](err)
-	return ok && refusal.Step == checkStep && !errtext.ClosesConnection(refusal.Answer)
+	return ok && refusal.Command == clusterCheck && !errtext.ClosesConnection(refusal.Answer)
 }

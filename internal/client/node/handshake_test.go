@@ -38,7 +38,7 @@ func requestReply(t *testing.T, c *Conn, args ...any) string {
 	t.Helper()
 	request, err := resp.AppendRequest(nil, args)
 	require.NoError(t, err)
-	x := &conn.Transfer{Request: request}
+	x := &conn.RequestBatch{Request: request}
 	require.NoError(t, do(t.Context(), c, x))
 	return string(x.Reply(0))
 }

@@ -79,7 +79,7 @@ func (p *Pool) Outage() time.Duration {
 func (p *Pool) MayBePaused(longest time.Duration) bool {
 	err := p.monitor.unavailable.Load()
 	unnoticed := conn.LateAfter + p.opts.SuspectAfter
-	return err != nil && p.trouble.kind.Load() == silent && unnoticed+time.Since(err.Since) < longest
+	return err != nil && p.failureMode.kind.Load() == silent && unnoticed+time.Since(err.Since) < longest
 }
 
 // ProbeSoon shortens the pause before the next probe of an unavailable node, for a call that will not wait long.
@@ -103,7 +103,7 @@ func (p *Pool) Unavailable() error {
 		return nil
 	}
 	if p.monitor.noteDemand(); !p.monitor.watching.Load() {
-		p.trouble.kind.Store(noTrouble) // nobody has looked for a while
+		p.failureMode.kind.Store(noFailure) // nobody has looked for a while
 		p.monitor.startWatching()
 	}
 	return err

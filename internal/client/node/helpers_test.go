@@ -16,8 +16,8 @@ import (
 var bulk = conntest.Bulk
 
 // exchange returns an exchange with an ECHO request for each text.
-func exchange(texts ...string) *conn.Transfer {
-	x := &conn.Transfer{}
+func exchange(texts ...string) *conn.RequestBatch {
+	x := &conn.RequestBatch{}
 	for _, text := range texts {
 		x.Request, _ = resp.AppendRequest(x.Request, []any{"ECHO", text})
 		x.Ends = append(x.Ends, len(x.Request))
@@ -25,8 +25,8 @@ func exchange(texts ...string) *conn.Transfer {
 	return x
 }
 
-// The function `do` submits an exchange and waits for its replies.
-func do(ctx context.Context, c *Conn, x *conn.Transfer) error {
+// do submits an exchange and waits for its replies.
+func do(ctx context.Context, c *Conn, x *conn.RequestBatch) error {
 	if err := c.Submit(x); err != nil {
 		return err
 	}
@@ -35,13 +35,13 @@ func do(ctx context.Context, c *Conn, x *conn.Transfer) error {
 
 // A waitingCaller is a caller that waits on a goroutine of its own.
 type waitingCaller struct {
-	x   *conn.Transfer
+	x   *conn.RequestBatch
 	err chan error
 }
 
 // submitAndWait submits x, calls Wait on a new goroutine, and returns as soon as that
 // goroutine waits.
-func submitAndWait(t *testing.T, c *Conn, x *conn.Transfer) *waitingCaller {
+func submitAndWait(t *testing.T, c *Conn, x *conn.RequestBatch) *waitingCaller {
 	t.Helper()
 	require.NoError(t, c.Submit(x))
 	s := &waitingCaller{x, make(chan error, 1)}
@@ -50,7 +50,7 @@ func submitAndWait(t *testing.T, c *Conn, x *conn.Transfer) *waitingCaller {
 	return s
 }
 
-func repeatable(texts ...string) *conn.Transfer {
+func repeatable(texts ...string) *conn.RequestBatch {
 	x := exchange(texts...)
 	x.Repeatable = true
 	return x

@@ -11,9 +11,9 @@ type Identity struct {
 	MajorVersion int32
 }
 
-// steps returns the steps that fill id. No ACL can refuse HELLO, but not every server has it, or a role in it.
-func (id *Identity) steps() []step {
-	return []step{
+// cmds returns the commands that fill id. No ACL can refuse HELLO, but not every server has it, or a role in it.
+func (id *Identity) cmds() []handshakeCmd {
+	return []handshakeCmd{
 		{name: "HELLO", args: []any{"HELLO"}, tolerates: always, onReply: func(reply []byte) { id.Role = roleIn(reply) }},
 		{name: "INFO", args: []any{"INFO"}, tolerates: always, onReply: func(reply []byte) { id.ReadInfo(string(reply)) }},
 	}

@@ -158,7 +158,7 @@ func (m *monitor) somethingIsLateLocked() bool {
 // The node is working, so the delay must be a problem of that connection.
 func (m *monitor) noteAnswer() {
 	m.endSilence()
-	m.pool.trouble.kind.Store(noTrouble)
+	m.pool.failureMode.kind.Store(noFailure)
 	for _, l := range m.overtakeLateReplies() { // first, or the calls that wait for the node would rush into this connection
 		if l.overtaken == stalledAfter {
 			l.conn.MarkStalled(l.reply)
@@ -226,7 +226,7 @@ func (m *monitor) noteLateReply(c *conn.Conn, reply int64) {
 		return
 	}
 	m.lateReplies = append(m.lateReplies, lateReply{conn: c, reply: reply})
-	m.pool.trouble.kind.Store(silent)
+	m.pool.failureMode.kind.Store(silent)
 	m.startWatchingLocked()
 }
 

@@ -50,7 +50,7 @@ func (m *monitor) applyHealth(next func(was Health) Health, cause error) HealthC
 		m.noteDemand()
 		m.pool.shared.suspend(err)
 		for use := Querying + 1; use < Pinned; use++ { // these callers can follow a failover only if they wait in the router
-			m.pool.failBorrowers(m.pool.line(use), err)
+			m.pool.failBorrowers(m.pool.queue(use), err)
 		}
 		m.startWatchingLocked()
 	default:

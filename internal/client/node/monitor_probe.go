@@ -104,7 +104,7 @@ func (m *monitor) sendProbe(n int) (err error) {
 	if err != nil {
 		return err
 	}
-	err = runStep(ctx, c, "PING", "PING")
+	err = runCmd(ctx, c, "PING", "PING")
 	if isRefusal(err) {
 		err = nil // even an error reply proves that the node is alive
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// An Opening represents a shared connection that is being opened, or the place of a borrower in its line. Callers wait for
+// An Opening represents a shared connection that is being opened, or the place of a borrower in its wait queue. Callers wait for
 // the connection with Wait.
 type Opening struct {
 	p           *Pool
@@ -18,8 +18,8 @@ type Opening struct {
 	nodeAnswers bool // true if the node has answered a probe, which shows that only this dial is slow; guarded by Pool.mu
 
 	// These fields are for a borrower. Pool.mu guards the last two.
-	loan     loan
-	place    *list.Element // in its line; nil once the wait has ended
+	checkout checkout
+	place    *list.Element // in its wait queue; nil once the wait has ended
 	deadline time.Time     // or zero
 }
 
@@ -46,10 +46,10 @@ func (o *Opening) deliver(c *Conn, err error) {
 // *ConnectError.
 func (o *Opening) Wait(ctx context.Context) (*Conn, error) {
 	var timeout <-chan time.Time
-	if l := o.loan.line; l != nil {
+	if q := o.checkout.queue; q != nil {
 		o.noteDeadline(ctx)
-		if l.timeout > 0 {
-			ticker := time.NewTicker(l.timeout)
+		if q.timeout > 0 {
+			ticker := time.NewTicker(q.timeout)
 			defer ticker.Stop()
 			timeout = ticker.C
 		}
@@ -77,7 +77,7 @@ func (o *Opening) noteDeadline(ctx context.Context) {
 
 // Leave tells the pool that the caller no longer wants the connection. A borrowed connection goes back to the pool.
 func (o *Opening) Leave() {
-	if o.loan.line == nil {
+	if o.checkout.queue == nil {
 		return
 	}
 	o.p.mu.Lock()

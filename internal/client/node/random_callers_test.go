@@ -76,7 +76,7 @@ func newModel(t *testing.T, seed uint64) *model {
 	return m
 }
 
-// The method `changed` checks that each health change starts from the health in which the previous change ended.
+// changed checks that each health change starts from the health in which the previous change ended.
 func (m *model) changed(c HealthChange) {
 	if c.From != m.health || c.To == c.From || c.To == Up && c.Cause != nil || (c.Down > 0) != (c.To == Up) && c.To != Up {
 		m.t.Errorf("%v follows %v", c, m.health)
@@ -115,7 +115,7 @@ func (m *model) run() {
 func (m *model) checkPermits() {
 	time.Sleep(time.Minute) // wait until the abandoned dials have finished
 	synctest.Wait()
-	require.Zero(m.t, m.p.line(Reading).callers())
+	require.Zero(m.t, m.p.queue(Reading).callers())
 	require.Empty(m.t, m.p.borrowed)
 	require.LessOrEqual(m.t, m.p.Counts().Open, modelMaxBorrowed+maxShared+1)
 }
@@ -188,7 +188,7 @@ type caller struct {
 	name int
 	r    *rand.Rand
 	made int
-	used []*conn.Transfer
+	used []*conn.RequestBatch
 }
 
 func (c *caller) run(steps int) {
@@ -227,8 +227,7 @@ func (c *caller) context() (context.Context, func()) {
 	return ctx, cancel
 }
 
-// The method `share` sends an exchange over a shared connection. If this connection is stalled, the method tries
-// another one.
+// share sends an exchange over a shared connection. If this connection is stalled, the method tries another one.
 func (c *caller) share(ctx context.Context) {
 	repeatable := c.r.IntN(2) == 0
 	for range maxShared {
@@ -315,9 +314,9 @@ func (c *caller) exchange(ctx context.Context, link *Conn, repeatable bool) bool
 	return true
 }
 
-// The method `make` returns an exchange of up to three requests, and an empty result for it.
-func (c *caller) make() (*conn.Transfer, *result) {
-	x := &conn.Transfer{}
+// make returns an exchange of up to three requests, and an empty result for it.
+func (c *caller) make() (*conn.RequestBatch, *result) {
+	x := &conn.RequestBatch{}
 	if n := len(c.used); n > 0 {
 		x, c.used = c.used[n-1], c.used[:n-1]
 		x.Reset()

@@ -3,6 +3,8 @@ package node
 import (
 	"sync"
 	"time"
+
+	"github.com/slotmesh/slotmesh/internal/client/window"
 )
 
 // keepUnlisted is how long the client keeps a node that is not in the slot map, counted from the last redirection to
@@ -15,7 +17,7 @@ const maxDrain = time.Minute
 // A Set holds all nodes that the client is connected to. Nodes are created on first use. A node stays in the Set as
 // long as it is in the slot map, or has recently been the target of a redirection. A Set is safe for concurrent use.
 type Set struct {
-	ConnectTime ConnectTime // of all nodes: see Pool.ShareConnectTime
+	ConnectTime window.MinDelay // of all nodes: see Pool.ShareConnectTime
 
 	sweeping chan struct{} // has capacity 1 and is used as a lock for Sweep
 

@@ -23,7 +23,7 @@ func (s silence) serve(c *conntest.Peer) {
 
 // newStalledPool returns a pool whose first shared connection is stalled. It stalls the connection by sending the
 // given exchange, which the node does not answer.
-func newStalledPool(t *testing.T, opts PoolOptions, by *conn.Transfer) (*fakeNode, *Pool, *Conn, *waitingCaller, silence) {
+func newStalledPool(t *testing.T, opts PoolOptions, by *conn.RequestBatch) (*fakeNode, *Pool, *Conn, *waitingCaller, silence) {
 	t.Helper()
 	n, p := newFakeNode(t, opts)
 	over := make(silence)

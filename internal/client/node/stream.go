@@ -23,17 +23,17 @@ func OpenStream(ctx context.Context, opts PoolOptions) (net.Conn, StreamLogin, e
 	if err != nil {
 		return nil, StreamLogin{}, &ConnectError{Err: withHint(err)}
 	}
-	lent := &lentConn{Conn: nc}
+	wrapped := &handshakeConn{Conn: nc}
 	greeting, cancel := withLimit(ctx, opts.DialTimeout)
 	defer cancel()
-	c, protocol, err := Open(greeting, lent, opts.Handshake, conn.Options{
+	c, protocol, err := Open(greeting, wrapped, opts.Handshake, conn.Options{
 		ReadTimeout: opts.ReadTimeout, WriteTimeout: opts.WriteTimeout, ReadBuffer: borrowedBuffer,
 		ReplyLimits: opts.ReplyLimits,
 	})
 	if err != nil {
 		return nil, StreamLogin{}, &ConnectError{Dialed: true, Err: withHint(err)}
 	}
-	if err := lent.takeBack(c); err != nil {
+	if err := wrapped.takeBack(c); err != nil {
 		_ = nc.Close()
 		return nil, StreamLogin{}, &ConnectError{Dialed: true, Err: err}
 	}
@@ -62,7 +62,7 @@ func (h *Handshake) NextStreamLogin(ctx context.Context) (StreamLogin, error) {
 }
 
 func (h *Handshake) streamLogin(as conn.Login) StreamLogin {
-	auth, _ := resp.AppendRequest(nil, authStep(as).args) // strings can always be encoded
+	auth, _ := resp.AppendRequest(nil, authCmd(as).args) // strings can always be encoded
 	return StreamLogin{User: h.user(as), Auth: string(auth)}
 }
 
@@ -88,41 +88,41 @@ func ReachesMaster(ctx context.Context, opts PoolOptions) (runID string, ok bool
 	return id.RunID, id.Role != "slave" && id.Role != "replica"
 }
 
-// A lentConn wraps a network connection that a conn.Conn uses only for the handshake. After the handshake, OpenStream
+// A handshakeConn wraps a network connection that a conn.Conn uses only for the handshake. After the handshake, OpenStream
 // uses the network connection directly.
-type lentConn struct {
+type handshakeConn struct {
 	net.Conn
 	returned atomic.Bool // the conn.Conn must not use the network connection any more
 }
 
 // takeBack closes c, but leaves the underlying network connection open for the caller of OpenStream. Closing c loses
 // no buffered data, because the node has sent nothing since the handshake.
-func (l *lentConn) takeBack(c *Conn) error {
-	l.returned.Store(true)
-	if err := l.Conn.SetReadDeadline(time.Unix(1, 0)); err != nil { // interrupts the Read that c has started
+func (h *handshakeConn) takeBack(c *Conn) error {
+	h.returned.Store(true)
+	if err := h.Conn.SetReadDeadline(time.Unix(1, 0)); err != nil { // interrupts the Read that c has started
 		return err
 	}
 	c.Close()
-	return l.Conn.SetDeadline(time.Time{})
+	return h.Conn.SetDeadline(time.Time{})
 }
 
-func (l *lentConn) Read(p []byte) (int, error) {
-	if l.returned.Load() {
+func (h *handshakeConn) Read(p []byte) (int, error) {
+	if h.returned.Load() {
 		return 0, io.EOF
 	}
-	return l.Conn.Read(p)
+	return h.Conn.Read(p)
 }
 
-func (l *lentConn) SetReadDeadline(t time.Time) error {
-	if l.returned.Load() {
+func (h *handshakeConn) SetReadDeadline(t time.Time) error {
+	if h.returned.Load() {
 		return nil
 	}
-	return l.Conn.SetReadDeadline(t)
+	return h.Conn.SetReadDeadline(t)
 }
 
-func (l *lentConn) Close() error {
-	if l.returned.Load() {
+func (h *handshakeConn) Close() error {
+	if h.returned.Load() {
 		return nil
 	}
-	return l.Conn.Close()
+	return h.Conn.Close()
 }

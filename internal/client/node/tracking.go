@@ -51,10 +51,10 @@ func (p *Pool) connectInLane(l Lane) (*Conn, error) {
 	return c, err
 }
 
-const trackingStep, expiryStep = "CLIENT TRACKING", "PTTL"
+const trackingCmd, expiryCmd = "CLIENT TRACKING", "PTTL"
 
 func (e *HandshakeError) forbidsTracking() bool {
-	return (e.Step == trackingStep || e.Step == expiryStep) && !errtext.TryLater(e.Answer)
+	return (e.Command == trackingCmd || e.Command == expiryCmd) && !errtext.TryLater(e.Answer)
 }
 
 // startTracking enables CLIENT TRACKING on c.
@@ -64,10 +64,10 @@ func (e *HandshakeError) forbidsTracking() bool {
 // before it looks at the key.
 func startTracking(ctx context.Context, c *Conn, protocol resp.Protocol) error {
 	if protocol != resp.RESP3 {
-		return &HandshakeError{Step: trackingStep, Answer: "invalidations need RESP3, but the node has refused HELLO 3"}
+		return &HandshakeError{Command: trackingCmd, Answer: "invalidations need RESP3, but the node has refused HELLO 3"}
 	}
-	return runSteps(ctx, c, []step{
-		{name: expiryStep, args: []any{"PTTL", ""}, tolerates: func(answer string) bool { return !strings.Contains(strings.ToLower(answer), "pttl") }},
-		{name: trackingStep, args: []any{"CLIENT", "TRACKING", "ON"}},
+	return runCmds(ctx, c, []handshakeCmd{
+		{name: expiryCmd, args: []any{"PTTL", ""}, tolerates: func(answer string) bool { return !strings.Contains(strings.ToLower(answer), "pttl") }},
+		{name: trackingCmd, args: []any{"CLIENT", "TRACKING", "ON"}},
 	})
 }

@@ -55,12 +55,12 @@ func (h *HedgeBudget) GiveBack() {
 }
 
 // Second chooses the second node for a hedged read. It returns nil if no node except `first` can serve the read.
-func (s *Snapshot) Second(shard int, from ReadFrom, first *node.Node, turn uint) *node.Node {
+func (s *Snapshot) Second(shard int, from ReadFrom, first *node.Node, rotation uint) *node.Node {
 	of := s.Shards[shard]
 	if from == ReadReplica {
 		of = of[1:]
 	}
-	if i := best(of, s.zone, first, turn); i >= 0 {
+	if i := best(of, s.zone, first, rotation); i >= 0 {
 		return of[i]
 	}
 	return nil

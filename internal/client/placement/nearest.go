@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// The constant `explore` says how often a read is used to measure latency. Every 64th read goes to an arbitrary
+	// explore says how often a read is used to measure latency. Every 64th read goes to an arbitrary
 	// node instead of the fastest one, so that the latencies of all nodes are known.
 	explore = 64
 
@@ -18,10 +18,10 @@ const (
 
 // nearest returns the index in s.Nodes of the shard's fastest node. It keeps choosing the same node until the latency
 // of another node is more than 25% lower. This prevents reads from switching back and forth between similar nodes.
-func (s *Snapshot) nearest(shard int, failed *node.Node, turn uint) int {
+func (s *Snapshot) nearest(shard int, failed *node.Node, rotation uint) int {
 	of := s.Shards[shard]
-	if turn%explore == 0 {
-		if i := toMeasure(of, failed, turn/explore); i >= 0 {
+	if rotation%explore == 0 {
+		if i := toMeasure(of, failed, rotation/explore); i >= 0 {
 			return s.position(shard, i)
 		}
 	}
@@ -36,16 +36,16 @@ func (s *Snapshot) nearest(shard int, failed *node.Node, turn uint) int {
 		choice.node.Store(int32(at))
 	}
 	if s.near > 0 {
-		at = s.nearby(shard, at, failed, turn)
+		at = s.nearby(shard, at, failed, rotation)
 	}
 	return s.position(shard, at)
 }
 
 // nearby spreads reads over the nodes that are almost as fast as the fastest node. A node qualifies if its latency is
-// at most s.near above that of the fastest node. The round-robin counter `turn` picks one of these nodes.
+// at most s.near above that of the fastest node. The round-robin counter `rotation` picks one of these nodes.
 //
 // The argument `fastest` and the result are indexes within the shard.
-func (s *Snapshot) nearby(shard, fastest int, failed *node.Node, turn uint) int {
+func (s *Snapshot) nearby(shard, fastest int, failed *node.Node, rotation uint) int {
 	cost := s.costs(shard, failed)
 	limit := cost(fastest) + float64(s.near)
 	near := make([]int, 0, 8)
@@ -54,21 +54,21 @@ func (s *Snapshot) nearby(shard, fastest int, failed *node.Node, turn uint) int 
 			near = append(near, i)
 		}
 	}
-	return near[turn%uint(len(near))]
+	return near[rotation%uint(len(near))]
 }
 
 // toMeasure selects a node whose latency is to be measured. It returns the position of the node in its shard, or -1. It
 // prefers nodes that were never measured.
-func toMeasure(of []*node.Node, failed *node.Node, turn uint) int {
+func toMeasure(of []*node.Node, failed *node.Node, rotation uint) int {
 	for i, n := range of {
 		if n.Latency.Single() == 0 && n.Latency.Batch() == 0 && serves(n, failed) {
 			return i
 		}
 	}
-	return best(of, "", failed, turn)
+	return best(of, "", failed, rotation)
 }
 
-// The method `fastest` returns the index of the fastest node in a shard, according to s.costs. The parameter `at` is
+// fastest returns the index of the fastest node in a shard, according to s.costs. The parameter `at` is
 // the index of the currently chosen node. That node stays chosen unless another node's latency is more than 25% lower.
 func (s *Snapshot) fastest(shard, at int, failed *node.Node) int {
 	cost := s.costs(shard, failed)

@@ -29,22 +29,22 @@ type Tried struct {
 
 // Reader chooses the node that gets a read. It returns the position of this node in s.Nodes, or -1 if there is none.
 //
-// If several replicas are equally good, the counter value `turn` picks one of them, round-robin. See Turns.
-func (s *Snapshot) Reader(shard int, from ReadFrom, tried Tried, turn uint) int {
+// If several replicas are equally good, the counter value `rotation` picks one of them, round-robin. See RoundRobin.
+func (s *Snapshot) Reader(shard int, from ReadFrom, tried Tried, rotation uint) int {
 	replicas := s.replicas[shard]
 	failed := tried.Failed
 	switch {
 	case from == ReadNearest:
-		return s.nearest(shard, failed, turn)
+		return s.nearest(shard, failed, rotation)
 	case from == ReadRandom:
 		return s.position(shard, max(0, best(s.Shards[shard], "", failed, uint(rand.Uint32()))))
 	case from == PreferZone:
-		return s.position(shard, max(0, best(s.Shards[shard], s.zone, failed, turn)))
+		return s.position(shard, max(0, best(s.Shards[shard], s.zone, failed, rotation)))
 	case serves(s.Masters[shard], failed) &&
 		(from == PreferMaster || from == PreferReplica && tried.Retries >= len(replicas)):
 		return shard
 	}
-	if i := best(replicas, s.zone, failed, turn); i >= 0 {
+	if i := best(replicas, s.zone, failed, rotation); i >= 0 {
 		return s.first[shard] + i
 	}
 	switch {
@@ -53,7 +53,7 @@ func (s *Snapshot) Reader(shard int, from ReadFrom, tried Tried, turn uint) int 
 	case len(replicas) == 0:
 		return -1
 	default:
-		return s.first[shard] + int(turn%uint(len(replicas))) // if this replica is unavailable, the read waits for it
+		return s.first[shard] + int(rotation%uint(len(replicas))) // if this replica is unavailable, the read waits for it
 	}
 }
 
@@ -75,9 +75,9 @@ func (s *Snapshot) Preferred(shard int, wanted func(addr string) bool, tried Tri
 func serves(n, failed *node.Node) bool { return n.TakesReads() && n != failed }
 
 // best returns the index of a node that can serve the read, or -1 if there is none. It prefers nodes in the given
-// zone. If several nodes are equally good, the parameter `turn` selects one of them. Only the first 64 nodes are
+// zone. If several nodes are equally good, the parameter `rotation` selects one of them. Only the first 64 nodes are
 // considered.
-func best(of []*node.Node, zone string, failed *node.Node, turn uint) int {
+func best(of []*node.Node, zone string, failed *node.Node, rotation uint) int {
 	var good, near uint64 // bit i represents the node at position i
 	for i, n := range of[:min(len(of), 64)] {
 		if !serves(n, failed) {
@@ -94,7 +94,7 @@ func best(of []*node.Node, zone string, failed *node.Node, turn uint) int {
 	if good == 0 {
 		return -1
 	}
-	for range turn % uint(bits.OnesCount64(good)) {
+	for range rotation % uint(bits.OnesCount64(good)) {
 		good &= good - 1 // clears the lowest bit
 	}
 	return bits.TrailingZeros64(good)

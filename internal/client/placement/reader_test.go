@@ -78,8 +78,8 @@ func TestReadsAreSpreadOverTheRightNodes(t *testing.T) {
 				tried = Tried{Failed: s.Nodes[test.failed], Retries: test.retries}
 			}
 			seen := make(map[int]int)
-			for turn := range uint(60) {
-				seen[s.Reader(0, test.from, tried, turn)]++
+			for rotation := range uint(60) {
+				seen[s.Reader(0, test.from, tried, rotation)]++
 			}
 			got := ""
 			for i := -1; i <= test.replicas; i++ {
@@ -98,10 +98,10 @@ func TestReadsAreSpreadOverTheRightNodes(t *testing.T) {
 func TestChoosingTheNodeOfAReadAllocatesNothing(t *testing.T) {
 	s := newShard(t, 3, "here")
 	for from := range ReadRandom + 1 {
-		turn, tried := uint(0), Tried{}
+		rotation, tried := uint(0), Tried{}
 		require.Zero(t, testing.AllocsPerRun(200, func() {
-			s.Reader(0, from, tried, turn)
-			turn++
+			s.Reader(0, from, tried, rotation)
+			rotation++
 		}), from)
 	}
 }
@@ -116,10 +116,10 @@ func BenchmarkReader(b *testing.B) {
 					n.Latency.AddSingle(time.Millisecond)
 					n.SetZone("")
 				}
-				tried, turn, sum := Tried{}, uint(0), 0
+				tried, rotation, sum := Tried{}, uint(0), 0
 				for b.Loop() {
-					turn++
-					sum += s.Reader(0, from, tried, turn)
+					rotation++
+					sum += s.Reader(0, from, tried, rotation)
 				}
 				_ = sum
 			})
@@ -130,9 +130,9 @@ func BenchmarkReader(b *testing.B) {
 // readers simulates many reads of one shard. It returns the number of reads that each node gets. Node 0 is the master.
 func readers(s *Snapshot, from ReadFrom) []int {
 	seen := make([]int, len(s.Nodes))
-	for turn := range uint(64_000) {
-		if turn%explore != 0 { // skip the reads that ReadNearest sends to arbitrary nodes to measure their latency
-			seen[s.Reader(0, from, Tried{}, turn)]++
+	for rotation := range uint(64_000) {
+		if rotation%explore != 0 { // skip the reads that ReadNearest sends to arbitrary nodes to measure their latency
+			seen[s.Reader(0, from, Tried{}, rotation)]++
 		}
 	}
 	return seen

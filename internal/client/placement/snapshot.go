@@ -18,20 +18,20 @@ import (
 // A Snapshot contains a slot map and the nodes of each shard. The shards are in the same order as in Map.Shards.
 //
 // When a call sends several requests together, package routing uses the same Snapshot for all of them. A Snapshot is
-// immutable, except for the fields `choices` and `turns`.
+// immutable, except for the fields `choices` and `rotations`.
 type Snapshot struct {
-	Slots    *slotmap.Map
-	Rules    topology.Rules // the creator sets them before it shares the Snapshot
-	Masters  []*node.Node
-	replicas [][]*node.Node
-	Shards   [][]*node.Node // for each shard: the master, then its replicas
-	Nodes    []*node.Node   // all nodes: first the masters, then the replicas, shard by shard
-	first    []int          // for each shard, the position of its first replica in Nodes
-	Index    map[string]int // maps the address of a master to its position in Masters
-	zone     string         // availability zone of the callers
-	choices  []choice       // for each shard, the node that ReadNearest uses
-	turns    []turnCounter  // round-robin counters, one for each shard
-	near     time.Duration  // Options.NearestTolerance: a node gets reads if it is at most this much slower than the fastest node
+	Slots     *slotmap.Map
+	Rules     topology.Rules // the creator sets them before it shares the Snapshot
+	Masters   []*node.Node
+	replicas  [][]*node.Node
+	Shards    [][]*node.Node    // for each shard: the master, then its replicas
+	Nodes     []*node.Node      // all nodes: first the masters, then the replicas, shard by shard
+	first     []int             // for each shard, the position of its first replica in Nodes
+	Index     map[string]int    // maps the address of a master to its position in Masters
+	zone      string            // availability zone of the callers
+	choices   []choice          // for each shard, the node that ReadNearest uses
+	rotations []rotationCounter // round-robin counters, one for each shard
+	near      time.Duration     // Options.NearestTolerance: a node gets reads if it is at most this much slower than the fastest node
 }
 
 // A choice says which node of a shard ReadNearest uses.
@@ -44,15 +44,15 @@ type choice struct {
 func NewSnapshot(slots *slotmap.Map, zone string, near time.Duration, at func(node.Endpoint) *node.Node) *Snapshot {
 	shards := slots.Shards()
 	s := &Snapshot{
-		Slots:    slots,
-		Masters:  make([]*node.Node, 0, len(shards)),
-		replicas: make([][]*node.Node, 0, len(shards)),
-		first:    make([]int, 0, len(shards)),
-		Index:    make(map[string]int, len(shards)),
-		zone:     zone,
-		near:     near,
-		turns:    newTurnCounters(len(shards)),
-		choices:  make([]choice, len(shards)),
+		Slots:     slots,
+		Masters:   make([]*node.Node, 0, len(shards)),
+		replicas:  make([][]*node.Node, 0, len(shards)),
+		first:     make([]int, 0, len(shards)),
+		Index:     make(map[string]int, len(shards)),
+		zone:      zone,
+		near:      near,
+		rotations: newRotationCounters(len(shards)),
+		choices:   make([]choice, len(shards)),
 	}
 	for i := range shards {
 		n := at(node.Endpoint{Addr: shards[i].Master.Addr})

@@ -18,13 +18,13 @@ type core struct {
 	net  network
 	opts Options
 
-	slots      *slotmap.Map    // nil until the first slot map is loaded
-	members    map[string]bool // addresses in the slot map that can have subscriptions; the value is true for masters
-	topics     map[Topic]*subscription
-	nodes      map[string]*node // keyed by address
-	home       string           // address of the home node, which gets the new subscriptions that any node can serve (SUBSCRIBE and PSUBSCRIBE)
-	seq        uint64           // sequence number of the last request sent to any node
-	placements int              // counter for placement.number
+	slots       *slotmap.Map    // nil until the first slot map is loaded
+	members     map[string]bool // addresses in the slot map that can have subscriptions; the value is true for masters
+	topics      map[Topic]*subscription
+	nodes       map[string]*node // keyed by address
+	defaultNode string           // address of the default node, which gets the new subscriptions that any node can serve (SUBSCRIBE and PSUBSCRIBE)
+	seq         uint64           // sequence number of the last request sent to any node
+	placements  int              // counter for placement.number
 
 	todo        []*placement                // placements that the method `placeTopics` must check
 	withdrawn   commandList                 // unsubscribe commands that were not sent yet
@@ -73,7 +73,7 @@ type subscription struct {
 	failure  failure   // what was last reported to the Subscribers since the subscription was interrupted
 	refused  bool      // a node has refused the subscription, for example because a permission is missing
 
-	// The field `gap` is true if the Subscribers may have missed messages, or may get some again. They must then get
+	// gap is true if the Subscribers may have missed messages, or may get some again. They must then get
 	// another confirmation before the next message.
 	gap bool
 }
@@ -253,7 +253,7 @@ func (p *placement) isAt(addr string) bool {
 	return p.node != nil && p.node.addr == addr
 }
 
-// The method `judge` updates sub.live, which says whether the subscription is confirmed on all nodes where it is
+// judge updates sub.live, which says whether the subscription is confirmed on all nodes where it is
 // needed. Call it whenever the state of the subscription on one node (a placement) has changed.
 func (c *core) judge(sub *subscription, now time.Time) {
 	for _, p := range sub.placements {

@@ -225,18 +225,18 @@ func TestRefusalIsToldOnceAndTheOthersAreSubscribed(t *testing.T) {
 	s, user := newScript(t, twoNodes(t)), newTestSubscriber()
 	s.core.subscribe(user, topicsOf(Channel, []string{"a", "b"}), s.now)
 	s.accept()
-	home := s.core.home
-	require.Equal(t, []string{"subscribe a b"}, s.take(home))
-	s.reply(home, "-NOPERM no", "PONG")
-	require.Equal(t, []string{"subscribe a", "subscribe b"}, s.take(home))
-	s.reply(home, "subscribe a 1", "PONG", "-NOPERM no", "PONG")
+	defaultNode := s.core.defaultNode
+	require.Equal(t, []string{"subscribe a b"}, s.take(defaultNode))
+	s.reply(defaultNode, "-NOPERM no", "PONG")
+	require.Equal(t, []string{"subscribe a", "subscribe b"}, s.take(defaultNode))
+	s.reply(defaultNode, "subscribe a 1", "PONG", "-NOPERM no", "PONG")
 	require.Equal(t, `*3 $9 subscribe $1 a :1 -NOPERM no (channel "b") `, received(user))
 	attempts := 0
 	for range 600 {
 		s.wait(100 * time.Millisecond)
-		if slices.Equal(s.take(home), []string{"subscribe b"}) {
+		if slices.Equal(s.take(defaultNode), []string{"subscribe b"}) {
 			attempts++
-			s.reply(home, "-NOPERM no", "PONG")
+			s.reply(defaultNode, "-NOPERM no", "PONG")
 		}
 	}
 	require.InDelta(t, 12, attempts, 3, "in a minute")
@@ -294,12 +294,12 @@ func TestLostNodeIsReplaced(t *testing.T) {
 	s, user := newScript(t, twoNodes(t)), newTestSubscriber()
 	s.core.subscribe(user, topicsOf(Pattern, []string{"*"}), s.now)
 	s.accept()
-	first := s.core.nodes[s.core.home]
+	first := s.core.nodes[s.core.defaultNode]
 	s.reply(first.addr, "psubscribe * 1", "PONG")
 	s.core.disconnected(first, first.session, io.EOF, s.now)
 	s.accept()
-	require.NotEqual(t, first.addr, s.core.home)
-	require.Equal(t, []string{"psubscribe *"}, s.take(s.core.home))
+	require.NotEqual(t, first.addr, s.core.defaultNode)
+	require.Equal(t, []string{"psubscribe *"}, s.take(s.core.defaultNode))
 	s.core.connected(first, first.session, s.now) // the core must ignore this event of the old connection
 	require.Equal(t, disconnected, first.state)
 }
@@ -386,7 +386,7 @@ func TestSubscriptionLeavesANodeThatLeftTheClusterOnlyOnce(t *testing.T) {
 	s, user := newScript(t, twoNodes(t)), newTestSubscriber()
 	s.core.subscribe(user, topicsOf(Channel, []string{"news"}), s.now)
 	s.accept()
-	left := s.core.home
+	left := s.core.defaultNode
 	s.reply(left, "subscribe news 1", "PONG")
 	other := map[string]string{one: two, two: one}[left]
 	slots, err := slotmap.Parse([]any{[]any{int64(0), int64(16383), []any{strings.TrimSuffix(other, ":1"), int64(1), "id"}}}, other)
@@ -421,11 +421,11 @@ func TestLaterSubscriberLearnsOfTheRefusalToo(t *testing.T) {
 func TestChannelDoesNotWaitForANodeThatCannotBeReached(t *testing.T) {
 	s, user := newScript(t, twoNodes(t)), newTestSubscriber()
 	s.core.subscribe(user, topicsOf(Channel, []string{"news"}), s.now)
-	first := s.core.home
+	first := s.core.defaultNode
 	s.wait(2 * suspectAfter)
-	require.NotEqual(t, first, s.core.home)
+	require.NotEqual(t, first, s.core.defaultNode)
 	s.accept()
-	require.Equal(t, []string{"subscribe news"}, s.take(s.core.home))
+	require.Equal(t, []string{"subscribe news"}, s.take(s.core.defaultNode))
 }
 
 func TestRefusedShardChannelLeavesADeadTarget(t *testing.T) {
@@ -462,9 +462,9 @@ func TestKeyEventsBeforeTheFirstSlotMap(t *testing.T) {
 func TestChannelUsesTheFirstNodeIfAllAreSlowToConnect(t *testing.T) {
 	s, user := newScript(t, twoNodes(t)), newTestSubscriber()
 	s.core.subscribe(user, topicsOf(Channel, []string{"news"}), s.now)
-	first := s.core.nodes[s.core.home]
+	first := s.core.nodes[s.core.defaultNode]
 	s.wait(suspectAfter + suspectAfter/2)
-	require.NotEqual(t, first.addr, s.core.home)
+	require.NotEqual(t, first.addr, s.core.defaultNode)
 	s.core.connected(first, first.session, s.now)
 	require.Equal(t, []string{"subscribe news"}, s.take(first.addr))
 	s.reply(first.addr, "subscribe news 1", "PONG")
@@ -575,18 +575,18 @@ func TestGapInKeyEventsIsToldIfAMasterLosesItsLastSlot(t *testing.T) {
 	require.Empty(t, s.core.interrupted)
 }
 
-// stallHome subscribes to the channel "n", and lets its node stall until the other node has the subscription.
-func stallHome(t *testing.T) (s *script, user *Subscriber, stalled, other string) {
+// stallDefaultNode subscribes to the channel "n", and lets its node stall until the other node has the subscription.
+func stallDefaultNode(t *testing.T) (s *script, user *Subscriber, stalled, other string) {
 	s, user = newScript(t, twoNodes(t)), newTestSubscriber()
 	s.core.subscribe(user, topicsOf(Channel, []string{"n"}), s.now)
 	s.accept()
-	stalled = s.core.home
+	stalled = s.core.defaultNode
 	s.reply(stalled, "subscribe n 1", "PONG")
 	s.take(stalled)
 	s.silent = true
 	s.wait(pingAfter + suspectAfter + 100*time.Millisecond)
 	s.accept()
-	other = s.core.home
+	other = s.core.defaultNode
 	require.Equal(t, []string{"subscribe n"}, s.take(other))
 	s.reply(other, "subscribe n 1", "PONG")
 	require.Empty(t, s.take(stalled))
@@ -597,7 +597,7 @@ func stallHome(t *testing.T) (s *script, user *Subscriber, stalled, other string
 const nConfirmed = "*3 $9 subscribe $1 n :1 "
 
 func TestSubscriptionReturnsToAStalledNodeThatReplies(t *testing.T) {
-	s, user, stalled, other := stallHome(t)
+	s, user, stalled, other := stallDefaultNode(t)
 	s.core.subscribe(user, topicsOf(Channel, []string{"later"}), s.now)
 	s.take(other)
 	s.reply(stalled, "PONG") // a node may reply to PING before it has read the messages from the other nodes
@@ -609,14 +609,14 @@ func TestSubscriptionReturnsToAStalledNodeThatReplies(t *testing.T) {
 }
 
 func TestLossOfAStalledNodeDoesNotInterruptAgain(t *testing.T) {
-	s, user, stalled, other := stallHome(t)
+	s, user, stalled, other := stallDefaultNode(t)
 	s.reconnect(stalled)
 	s.reply(other, "message n 1")
 	require.Equal(t, "*3 $7 message $1 n $1 1 ", received(user))
 }
 
 func TestUnsubscribingEndsAParkedSubscriptionToo(t *testing.T) {
-	s, user, stalled, other := stallHome(t)
+	s, user, stalled, other := stallDefaultNode(t)
 	s.core.unsubscribe(user, Channel, topicsOf(Channel, []string{"n"}), s.now)
 	require.Equal(t, []string{"unsubscribe n"}, s.take(stalled))
 	s.reply(other, "unsubscribe n 0", "PONG")
@@ -701,7 +701,7 @@ func TestChannelStaysWithTheMasterOfServersWithoutClusterMode(t *testing.T) {
 // Garnet sends "message" for a shard channel too.
 func TestMessageIsForTheShardChannelUnlessTheNodeHasAChannelOfThatName(t *testing.T) {
 	s, sharded, classic := newScript(t, twoNodes(t)), newTestSubscriber(), newTestSubscriber()
-	s.core.home = one
+	s.core.defaultNode = one
 	s.core.subscribe(sharded, shardTopics("b"), s.now)
 	s.accept()
 	s.reply(one, "ssubscribe b 1", "PONG", "message b first")

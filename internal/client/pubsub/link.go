@@ -118,7 +118,7 @@ func closeNow(nc net.Conn) {
 	_ = nc.Close()
 }
 
-// The method `read` passes all data from the node to the core, until the connection breaks.
+// read passes all data from the node to the core, until the connection breaks.
 func (l *link) read(nc net.Conn) error {
 	var frames splitter
 	frames.scan.Limits = l.hub.opts.ReplyLimits
@@ -156,7 +156,7 @@ func (l *link) send(request []byte) {
 	}
 }
 
-// The method `write` writes the requests to the node, until the link is closed.
+// write writes the requests to the node, until the link is closed.
 func (l *link) write(nc net.Conn) {
 	defer l.cancel()
 	for {

@@ -60,7 +60,7 @@ type node struct {
 	reachable bool      // the node has replied to a probe, while this connection was silent
 }
 
-// The method `node` returns the node at addr. It creates the node if necessary.
+// node returns the node at addr. It creates the node if necessary.
 func (c *core) node(addr string) *node {
 	n := c.nodes[addr]
 	if n == nil {
@@ -97,8 +97,8 @@ func (c *core) connected(n *node, session uint64, now time.Time) {
 	for p := range n.waiting {
 		c.check(p)
 	}
-	if home := c.nodes[c.home]; home != nil && home.state != connected && c.members[n.addr] {
-		c.setHome(n.addr) // the node for SUBSCRIBE and PSUBSCRIBE (the home) is not connected, so use this master
+	if defaultNode := c.nodes[c.defaultNode]; defaultNode != nil && defaultNode.state != connected && c.members[n.addr] {
+		c.setDefaultNode(n.addr) // the node for SUBSCRIBE and PSUBSCRIBE (the default node) is not connected, so use this master
 	}
 	c.placeTopics(now)
 }
@@ -157,7 +157,7 @@ func (c *core) lose(n *node, err error, now time.Time) {
 	c.net.refresh()
 }
 
-// The method `close` resets the state of the connection to n. It removes all placements (subscriptions on this node)
+// close resets the state of the connection to n. It removes all placements (subscriptions on this node)
 // from n and returns them.
 func (n *node) close() (placements []*placement) {
 	n.releaseDepartures()
@@ -176,22 +176,22 @@ func (n *node) close() (placements []*placement) {
 	return placements
 }
 
-// chooseHome chooses a new home node if the current one no longer works. The home node gets the subscriptions to
+// chooseDefaultNode chooses a new default node if the current one no longer works. The default node gets the subscriptions to
 // channels and patterns.
 //
 // It prefers masters, because the slot map may still list a replica that has lost contact with the cluster. Such a
 // replica would miss messages.
-func (c *core) chooseHome(now time.Time) {
-	if c.isMember(c.home) && c.works(c.home, now) {
+func (c *core) chooseDefaultNode(now time.Time) {
+	if c.isMember(c.defaultNode) && c.works(c.defaultNode, now) {
 		return
 	}
-	if home := c.bestHome(now); home != c.home {
-		c.setHome(home)
+	if defaultNode := c.bestDefaultNode(now); defaultNode != c.defaultNode {
+		c.setDefaultNode(defaultNode)
 	}
 }
 
-func (c *core) setHome(addr string) {
-	c.home = addr
+func (c *core) setDefaultNode(addr string) {
+	c.defaultNode = addr
 	for _, sub := range c.topics {
 		if sub.topic.anyNode() {
 			c.check(sub.placements[0])
@@ -199,13 +199,13 @@ func (c *core) setHome(addr string) {
 	}
 }
 
-// bestHome returns a random working master, or else a working replica. If no node works, it returns the node whose
+// bestDefaultNode returns a random working master, or else a working replica. If no node works, it returns the node whose
 // last failure is the oldest, because that node has had the most time to recover.
-func (c *core) bestHome(now time.Time) string {
+func (c *core) bestDefaultNode(now time.Time) string {
 	var masters, replicas []string
 	best := ""
-	if c.isMember(c.home) {
-		best = c.home
+	if c.isMember(c.defaultNode) {
+		best = c.defaultNode
 	}
 	for addr, isMaster := range c.members {
 		switch {
@@ -228,7 +228,7 @@ func (c *core) bestHome(now time.Time) string {
 	return masters[rand.N(len(masters))]
 }
 
-// The method `works` reports whether the node at addr has no overdue reply and no recent connection failure.
+// works reports whether the node at addr has no overdue reply and no recent connection failure.
 func (c *core) works(addr string, now time.Time) bool {
 	n := c.nodes[addr]
 	return n == nil || !n.suspect && !now.Before(n.avoidUntil)

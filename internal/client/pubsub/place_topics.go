@@ -57,7 +57,7 @@ func (b *commandList) add(key commandKey, p *placement) {
 // A move stops taking messages from the old node before it subscribes on the new node. Otherwise both nodes could
 // deliver the same message.
 func (c *core) placeTopics(now time.Time) {
-	c.chooseHome(now)
+	c.chooseDefaultNode(now)
 	// Sort the placements, because Subscribers expect confirmations in the order in which they subscribed. c.todo is
 	// often in random order, because it was filled by iterating over a map.
 	slices.SortFunc(c.todo, func(a, b *placement) int { return a.number - b.number })
@@ -114,7 +114,7 @@ func (c *core) place(p *placement) string {
 				return n.addr
 			}
 		}
-		return c.home
+		return c.defaultNode
 	case p.target != "":
 		return p.target
 	default:
@@ -180,7 +180,7 @@ func (c *core) sendCommand(key commandKey, placements []*placement, now time.Tim
 	c.request(n, r, append(command, ping...))
 }
 
-// The method `request` sends a command to the node n. The bytes in `command` must end with a PING, or be an AUTH.
+// request sends a command to the node n. The bytes in `command` must end with a PING, or be an AUTH.
 func (c *core) request(n *node, r request, command []byte) {
 	n.requests = append(n.requests, r)
 	c.net.send(n, command)

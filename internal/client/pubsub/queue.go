@@ -71,7 +71,7 @@ func (q *queue) hasTimedOut() bool {
 	return q.timedOut
 }
 
-// The method `message` queues the message f for the topic t.
+// message queues the message f for the topic t.
 //
 // If the queue is full, the message is dropped. The subscriber later gets a repeated "subscribe" reply, which tells it
 // that messages are missing. That reply contains the number of subscriptions, so the caller passes it as `count`.
@@ -101,8 +101,7 @@ func (q *queue) subscribed(t Topic, count int) {
 	q.confirm(t, count)
 }
 
-// The method `unsubscribed` queues the frame f, which tells the subscriber that its subscription to the topic t has
-// ended.
+// unsubscribed queues the frame f, which tells the subscriber that its subscription to the topic t has ended.
 func (q *queue) unsubscribed(t Topic, f frame) {
 	q.mu.Lock()
 	delete(q.owed, t)
@@ -110,7 +109,7 @@ func (q *queue) unsubscribed(t Topic, f frame) {
 	q.reply(f)
 }
 
-// The method `reply` queues a reply or an error. The queue accepts replies even when it is too full for messages. It
+// reply queues a reply or an error. The queue accepts replies even when it is too full for messages. It
 // drops a reply only if it would grow beyond its limit by more than defaultQueueSize. That happens only if the
 // redis.PubSub keeps sending commands without reading.
 func (q *queue) reply(f frame) {
@@ -228,14 +227,14 @@ func (q *queue) SetReadDeadline(t time.Time) error {
 	return nil
 }
 
-// The method `wake` wakes up a waiting Read, so that Read checks its deadline again.
+// wake wakes up a waiting Read, so that Read checks its deadline again.
 func (q *queue) wake() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.changed.Broadcast()
 }
 
-// The method `close` drops all frames in the queue, and makes a blocked Read return.
+// close drops all frames in the queue, and makes a blocked Read return.
 func (q *queue) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()

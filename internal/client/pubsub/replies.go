@@ -10,7 +10,7 @@ import (
 // maxRedirects is the number of MOVED replies in a row that a subscription follows without a pause.
 const maxRedirects = 5
 
-// The method `received` processes a frame from the node n. It ignores the frame if the session number belongs to an
+// received processes a frame from the node n. It ignores the frame if the session number belongs to an
 // earlier connection.
 //
 // The caller must call c.placeTopics afterwards, preferably once for a whole batch of frames. c.placeTopics can then combine
@@ -84,7 +84,7 @@ func (c *core) deliver(n *node, t Topic, channel string, f frame) {
 	}
 }
 
-// The method `confirmed` is called when the node n confirms the subscription to t.
+// confirmed is called when the node n confirms the subscription to t.
 func (c *core) confirmed(n *node, t Topic, now time.Time) {
 	p := n.placements[t]
 	if p == nil || len(n.requests) == 0 || p.seq != n.requests[0].seq {
@@ -114,7 +114,7 @@ func (c *core) ended(n *node, t Topic, now time.Time) {
 	c.net.refresh()
 }
 
-// The method `failed` handles an error reply from n. The error belongs to the oldest request.
+// failed handles an error reply from n. The error belongs to the oldest request.
 //
 // Each request consists of a command and a PING, so the first step is to decide which of the two has failed. An error
 // for the PING ends the request, just as a PONG would. PING can fail because the node is loading, because it cannot
@@ -144,7 +144,7 @@ func (c *core) failed(n *node, text string, now time.Time) {
 	c.rejected(n, text, reply, now)
 }
 
-// The method `rejected` handles an error reply from the node n. The reply belongs to the command in n.requests[0], the
+// rejected handles an error reply from the node n. The reply belongs to the command in n.requests[0], the
 // oldest unanswered request.
 func (c *core) rejected(n *node, text string, reply Reply, now time.Time) {
 	temporary := reply.Temporary || reply.Moved
@@ -180,7 +180,7 @@ func (c *core) rejected(n *node, text string, reply Reply, now time.Time) {
 	}
 }
 
-// The method `answered` is called when the node n has replied to a PING. It removes the oldest request of n. If n has
+// answered is called when the node n has replied to a PING. It removes the oldest request of n. If n has
 // not confirmed a subscription of that request, the subscription is retried after a pause.
 func (c *core) answered(n *node, now time.Time) {
 	if len(n.requests) == 0 {

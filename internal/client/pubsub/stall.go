@@ -59,7 +59,7 @@ func (c *core) watchStall(n *node, stall time.Duration, now time.Time) {
 	}
 }
 
-// The method `probed` receives the result of network.probe.
+// probed receives the result of network.probe.
 func (c *core) probed(n *node, session uint64, err error, now time.Time) {
 	if n.session != session || n.state != connected {
 		return
@@ -69,7 +69,7 @@ func (c *core) probed(n *node, session uint64, err error, now time.Time) {
 	c.callAt(now.Add(maxPause))
 }
 
-// The method `heard` is called when data arrives from n, even if it is only part of a frame. It must be called before
+// heard is called when data arrives from n, even if it is only part of a frame. It must be called before
 // core.received gets the frames.
 func (c *core) heard(n *node, session uint64, now time.Time) {
 	if n.session != session || n.state != connected {

@@ -75,7 +75,7 @@ func (s *Subscriber) Close() error {
 	return nil
 }
 
-// The method `run` runs the command words[0] with the arguments words[1:]. It returns the topics of a subscribe
+// run runs the command words[0] with the arguments words[1:]. It returns the topics of a subscribe
 // command. Hub.mu must be locked.
 func (s *Subscriber) run(words []string, now time.Time) (added []Topic) {
 	name := strings.ToLower(words[0])
@@ -105,7 +105,7 @@ func (s *Subscriber) run(words []string, now time.Time) (added []Topic) {
 	return nil
 }
 
-// The method `unsubscribe` ends subscriptions of one kind: those with the given names, or all if there are no names.
+// unsubscribe ends subscriptions of one kind: those with the given names, or all if there are no names.
 func (s *Subscriber) unsubscribe(kind Kind, names []string, now time.Time) {
 	if len(names) == 0 {
 		for t := range s.topics {

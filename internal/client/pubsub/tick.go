@@ -14,7 +14,7 @@ const (
 	// grows to refreshEvery.
 	minRefreshEvery = 250 * time.Millisecond
 
-	// The constant `patience` is how long a subscription may stay interrupted before its Subscribers receive an error.
+	// patience is how long a subscription may stay interrupted before its Subscribers receive an error.
 	patience = 5 * time.Second
 )
 
@@ -136,7 +136,7 @@ func (c *core) tidy(n *node) {
 		return
 	}
 	if n.state == connecting && len(c.topics) > 0 {
-		return // let the dial finish: if this node connects first, it may become the node for SUBSCRIBE and PSUBSCRIBE (c.home)
+		return // let the dial finish: if this node connects first, it may become the node for SUBSCRIBE and PSUBSCRIBE (c.defaultNode)
 	}
 	if n.state != disconnected {
 		c.net.disconnect(n)

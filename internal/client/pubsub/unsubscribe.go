@@ -75,7 +75,7 @@ func (c *core) remove(sub *subscription, s *Subscriber) (last bool) {
 	return len(sub.users) == 0
 }
 
-// The method `end` ends a subscription that nobody uses. The caller must then call c.placeTopics.
+// end ends a subscription that nobody uses. The caller must then call c.placeTopics.
 func (c *core) end(sub *subscription) {
 	delete(c.topics, sub.topic)
 	delete(c.unused, sub)

@@ -219,7 +219,7 @@ func firstSlotOfMastersWith(m *slotmap.Map, slot uint16) uint16 {
 // maxCursors limits the memory for scans that callers do not finish. Each takes about 4 KiB.
 const maxCursors = 1024
 
-// The type `cursors` remembers the progress for the latest cursor of each scan.
+// cursors remembers the progress for the latest cursor of each scan.
 type cursors struct {
 	mu     sync.Mutex
 	issued []issuedCursor // guarded by mu; oldest first. Scans that are at the same point have an entry each

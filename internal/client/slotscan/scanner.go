@@ -80,7 +80,7 @@ func (s *Scanner) Next(ctx context.Context, cursor uint64, n int, filter Filter)
 	return c.page, nil
 }
 
-// The type `progress` is the state of a scan between two pages.
+// progress is the state of a scan between two pages.
 type progress struct {
 	todo     slotSet // slots that are not read yet
 	pass     *pass   // the SCAN that is running on a master, or nil

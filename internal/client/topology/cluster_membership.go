@@ -238,7 +238,7 @@ func (m *membership) isForeign(addr string) bool {
 	return s != nil && s.foreign
 }
 
-// The method `at` returns the entry of an address, and creates it if necessary. The caller must hold m.mu.
+// at returns the entry of an address, and creates it if necessary. The caller must hold m.mu.
 func (m *membership) at(addr string) *server {
 	if m.servers[addr] == nil {
 		m.servers[addr] = &server{checking: make(chan struct{}, 1), unchecked: make(nodeIDs)}

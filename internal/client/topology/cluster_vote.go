@@ -197,7 +197,7 @@ func (v *vote) count(a answer) {
 	}
 }
 
-// The method `settled` reports whether the answers so far are enough to decide on a slot map.
+// settled reports whether the answers so far are enough to decide on a slot map.
 func (v *vote) settled() bool {
 	switch n := v.poll.Len(); {
 	case n == 0, v.clusterIsUndecided():
@@ -257,7 +257,7 @@ func (v *vote) result() (*slotmap.Map, error) {
 	}), nil
 }
 
-// The method `interrupted` returns the error of a vote whose context ended before any node sent a map.
+// interrupted returns the error of a vote whose context ended before any node sent a map.
 func (v *vote) interrupted() error {
 	for i, addr := range v.addrs[:v.queried] {
 		if v.errs[i] == nil {

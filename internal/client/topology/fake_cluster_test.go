@@ -27,7 +27,7 @@ type cluster struct {
 	replicas map[int][]string                   // maps a master's index to its replicas; every node lists them in its slot map
 	answers  map[string]func(redis.Cmder) error // maps an address to the function that replies for this node, if any
 	received []string                           // received commands, each in the form "address command"
-	// The field `reports` maps a node's address to the slot map that the node reports. A slot map is a list with one
+	// reports maps a node's address to the slot map that the node reports. A slot map is a list with one
 	// node index for each equal part of the slots. For example, {2, 0} means that node 2 serves the first part, and
 	// node 0 serves the second part. If the list is nil, the node replies with an error.
 	reports   map[string][]int
@@ -171,7 +171,7 @@ func (c *cluster) all() []int {
 	return all
 }
 
-// The method `slots` returns a reply to CLUSTER SLOTS in which the node masters[i] serves part i of the slots.
+// slots returns a reply to CLUSTER SLOTS in which the node masters[i] serves part i of the slots.
 func (c *cluster) slots(masters []int) []any {
 	var reply []any
 	for part, master := range masters {

@@ -94,7 +94,7 @@ const (
 func (s *sentinelSource) load(ctx context.Context) (*slotmap.Map, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.awaitTurn(ctx); err != nil {
+	if err := s.awaitRateLimit(ctx); err != nil {
 		return nil, err
 	}
 	s.round++
@@ -134,8 +134,8 @@ func (s *sentinelSource) load(ctx context.Context) (*slotmap.Map, error) {
 	}
 }
 
-// awaitTurn waits until the limit on queries allows a load, or a Sentinel names another master. The caller must hold s.mu.
-func (s *sentinelSource) awaitTurn(ctx context.Context) error {
+// awaitRateLimit waits until the limit on queries allows a load, or a Sentinel names another master. The caller must hold s.mu.
+func (s *sentinelSource) awaitRateLimit(ctx context.Context) error {
 	for s.ours.master != "" && !s.urgent && ctx.Err() == nil {
 		delay := s.queries.delay()
 		if delay <= 0 {
@@ -169,7 +169,7 @@ func (s *sentinelSource) notify() {
 }
 
 // patienceWithSentinels returns a context after whose end a load does without the missing answers. At the start, calls
-// wait for the load, but a caller's short deadline is no reason to believe a minority, and neither is a busy processor.
+// wait for the load, but a caller's short deadline is no reason to believe a minority, and neither is a busy CPU.
 // Later there is a master, and a wrong move is worse than a late one.
 func (s *sentinelSource) patienceWithSentinels(ctx context.Context) (context.Context, context.CancelFunc) {
 	if s.ours.master == "" {

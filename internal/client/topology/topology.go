@@ -84,12 +84,12 @@ type Tracker struct {
 	opts   Options
 	source source
 
-	// The field `known` holds the same slot map as t.Cache. A subscription to the Cache keeps it up to date.
+	// known holds the same slot map as t.Cache. A subscription to the Cache keeps it up to date.
 	//
 	// The code that loads a slot map must read this field instead of t.Cache. NewCache may start a load before it
 	// returns, and at that point t.Cache is still nil.
 	known atomic.Pointer[slotmap.Map]
-	// The field `first` passes the initial slot map to the Cache. LoadFirst stores the map here, and the next call of
+	// first passes the initial slot map to the Cache. LoadFirst stores the map here, and the next call of
 	// Tracker.loadForCache takes it.
 	first atomic.Pointer[slotmap.Map]
 

@@ -74,7 +74,7 @@ type transport string
 
 const (
 	tcp transport = "TCP"
-	tls transport = "TLS" // a handshake takes another round trip, and handshakeCost of the first master's processor
+	tls transport = "TLS" // a handshake takes another round trip, and handshakeCost of the first master's CPU
 )
 
 const handshakeCost = 3 * ms

@@ -53,7 +53,7 @@ func (c cell) duration() time.Duration {
 	return c.lasts
 }
 
-// utilization returns the part of the first master's processor that the ordinary calls use.
+// utilization returns the part of the first master's CPU that the ordinary calls use.
 func (e event) utilization() float64 {
 	if e == overload {
 		return 0.5

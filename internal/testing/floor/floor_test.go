@@ -23,7 +23,7 @@ const (
 func TestFloor(t *testing.T) {
 	logging.Disable() // go-redis logs each failed dial
 
-	// With one processor, virtual time is cheaper, and the figures do not depend on the machine.
+	// With one CPU, virtual time is cheaper, and the figures do not depend on the machine.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 
 	for _, c := range selectCells(testseed.First(t)) {

@@ -36,7 +36,7 @@ type rig struct {
 
 	servers     *clustertest.Cluster
 	first       string          // address of the first master
-	processor   *eventloop.Loop // of the first master; the other nodes have no limit
+	cpu         *eventloop.Loop // of the first master; the other nodes have no limit
 	currentTrip atomic.Int64
 	firstIsDead atomic.Bool
 	promoted    atomic.Bool
@@ -81,8 +81,8 @@ func (r *rig) startServers() {
 	r.first = r.servers.Masters()[0]
 	r.fill()
 	r.setRoundTrip(r.roundTrip)
-	r.processor = eventloop.Start(r.t.Context(), r.seed)
-	r.processor.Cost.Store(int64(r.costOfCall()))
+	r.cpu = eventloop.Start(r.t.Context(), r.seed)
+	r.cpu.Cost.Store(int64(r.costOfCall()))
 }
 
 func (r *rig) run() {
@@ -175,7 +175,7 @@ func (r *rig) dial(ctx context.Context, network, addr string) (net.Conn, error) 
 	}
 	if r.transport == tls {
 		if addr == r.first {
-			r.processor.Work(ctx, handshakeCost)
+			r.cpu.Work(ctx, handshakeCost)
 		}
 		_ = sleep.For(ctx, time.Duration(r.currentTrip.Load())) // the dialer returns the error of ctx
 	}
@@ -185,7 +185,7 @@ func (r *rig) dial(ctx context.Context, network, addr string) (net.Conn, error) 
 	}
 	nodeIsDead := new(atomic.Bool)
 	if addr == r.first {
-		nc, nodeIsDead = r.processor.Wrap(nc), &r.firstIsDead
+		nc, nodeIsDead = r.cpu.Wrap(nc), &r.firstIsDead
 	}
 	if r.transport == tls {
 		nc = secureConn{nc}
@@ -196,7 +196,7 @@ func (r *rig) dial(ctx context.Context, network, addr string) (net.Conn, error) 
 	return nc, nil
 }
 
-// A secureConn shows that it has TLS, although the processor's wrapper hides that.
+// A secureConn shows that it has TLS, although the CPU's wrapper hides that.
 type secureConn struct{ net.Conn }
 
 func (secureConn) ConnectionState() cryptotls.ConnectionState { return cryptotls.ConnectionState{} }

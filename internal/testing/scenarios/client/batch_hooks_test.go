@@ -17,7 +17,7 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// The function `passing` returns a hook that forwards pipelines unchanged.
+// passing returns a hook that forwards pipelines unchanged.
 func passing() *hook {
 	h := &hook{}
 	h.pipeline = func(ctx context.Context, cmds []redis.Cmder) error { return h.next.pipeline(ctx, cmds) }

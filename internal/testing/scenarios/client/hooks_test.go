@@ -254,7 +254,7 @@ func TestAddHookWhileCommandsRun(t *testing.T) {
 	})
 }
 
-// The type `counting` is a hook that counts calls. Adding the hook to a client does not modify the hook, so it can be
+// counting is a hook that counts calls. Adding the hook to a client does not modify the hook, so it can be
 // added while commands run.
 type counting struct {
 	count func(context.Context)

@@ -16,10 +16,10 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
-// fillRunQueue leaves the process one processor, and starts goroutines that compute for 1 ms at a time. So a goroutine
+// fillRunQueue leaves the process one CPU, and starts goroutines that compute for 1 ms at a time. So a goroutine
 // that a reply has woken waits for n milliseconds, whereas timers fire on time.
 func fillRunQueue(n int) (stop func()) {
-	processors := runtime.GOMAXPROCS(1)
+	cpus := runtime.GOMAXPROCS(1)
 	var stopped atomic.Bool
 	var computing sync.WaitGroup
 	for range n {
@@ -34,7 +34,7 @@ func fillRunQueue(n int) (stop func()) {
 	return func() {
 		stopped.Store(true)
 		computing.Wait()
-		runtime.GOMAXPROCS(processors)
+		runtime.GOMAXPROCS(cpus)
 	}
 }
 

@@ -45,7 +45,7 @@ func (n *network) start(cfg clustertest.Config) *clustertest.Cluster {
 	return c
 }
 
-// The method `give` assigns addr to the given host: new connections to addr go to that host.
+// give assigns addr to the given host: new connections to addr go to that host.
 func (n *network) give(addr string, to host) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -19,7 +19,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
-// The table `methods` has test cases for those methods of *redis.ClusterClient that package typedcheck does not test.
+// methods has test cases for those methods of *redis.ClusterClient that package typedcheck does not test.
 // Before each case, the key "k" has the value "stored".
 //
 // Each case calls one method and returns what a caller can observe. If slotmesh and go-redis behave differently, the
@@ -261,7 +261,7 @@ func visited(ctx context.Context, each func(context.Context, func(context.Contex
 	return results(all, err)
 }
 
-// The function `received` returns the first reply on sub, which is the subscription confirmation.
+// received returns the first reply on sub, which is the subscription confirmation.
 func received(ctx context.Context, sub *redis.PubSub) any {
 	defer sub.Close()
 	message, err := sub.Receive(ctx)

@@ -57,7 +57,7 @@ func startMonitor(c *harness.Cluster, reply func(net.Conn, []byte) (int, error))
 }
 
 // redis.MonitorCmd ignores read errors and reads again at once. After the connection has broken, this loop must not
-// keep a processor busy.
+// keep a CPU busy.
 func TestMonitorPausesAfterItsConnectionHasBroken(t *testing.T) {
 	harness.Sockets(t, func(c *harness.Cluster) {
 		var reads atomic.Int64

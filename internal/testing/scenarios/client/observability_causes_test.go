@@ -255,7 +255,7 @@ func TestErrorAndLogNameTheCauseAndTheNode(t *testing.T) {
 	}
 }
 
-// Goroutines that compute keep the only processor. The servers are other processes, and answer at once.
+// Goroutines that compute keep the only CPU. The servers are other processes, and answer at once.
 //
 // A starved reader shows only when it has clearly missed the deadline of its read, which is conn.LateAfter away. So a call that
 // takes hardly longer than that looks like one at a slow node.

@@ -57,7 +57,7 @@ func set(ctx context.Context, client redis.UniversalClient) error {
 	return client.Set(ctx, "k", "v", 0).Err()
 }
 
-// The variable `rejected` lists the error checks that differ between slotmesh and go-redis when EXEC replies with
+// rejected lists the error checks that differ between slotmesh and go-redis when EXEC replies with
 // null. The server sends that reply if a watched key has changed. The variable is a value for errorCase.differs.
 var rejected = func() map[string]string {
 	differs, reason := make(map[string]string), "ClusterClient says redis.TxFailedErr only within Watch"

@@ -29,7 +29,7 @@ func embedded(t *testing.T, cfg harness.Config, test func(c *cluster), change ..
 	cfg.Embedded(t, func(c *harness.Cluster) { test(prepare(c, change...)) })
 }
 
-// The function `real` runs a test on real servers with one replica of each master.
+// real runs a test on real servers with one replica of each master.
 func real(t *testing.T, test func(c *cluster), change ...func(*slotmesh.Options)) {
 	t.Helper()
 	oneReplica.Real(t, func(c *harness.Cluster) { test(prepare(c, change...)) })
@@ -37,7 +37,7 @@ func real(t *testing.T, test func(c *cluster), change ...func(*slotmesh.Options)
 
 var oneReplica = harness.Config{Replicas: 1}
 
-// The function `both` runs a test on embedded and on real nodes, with one replica of each master.
+// both runs a test on embedded and on real nodes, with one replica of each master.
 func both(t *testing.T, test func(c *cluster)) {
 	t.Helper()
 	oneReplica.Run(t, func(c *harness.Cluster) { test(prepare(c)) })
@@ -84,7 +84,7 @@ func (c *cluster) get(ctx context.Context, i int) error {
 	return err
 }
 
-// The method `reads` makes n reads of a key in the i-th shard.
+// reads makes n reads of a key in the i-th shard.
 func (c *cluster) reads(ctx context.Context, i, n int) {
 	c.T.Helper()
 	for range n {

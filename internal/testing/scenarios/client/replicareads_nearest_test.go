@@ -56,7 +56,7 @@ func (c *cluster) lastReads(n int) []int {
 	return counts
 }
 
-// The function `nearest` runs a test on a shard with two replicas. The client reads from the nearest node.
+// nearest runs a test on a shard with two replicas. The client reads from the nearest node.
 func nearest(t *testing.T, test func(c *cluster)) {
 	t.Helper()
 	embedded(t, harness.Config{Masters: 1, Replicas: 2}, test, readingFrom(routing.ReadNearest))

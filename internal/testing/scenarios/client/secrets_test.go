@@ -77,7 +77,6 @@ func TestPrintedValuesShowNoPassword(t *testing.T) {
 			check(struct{ Exported any }{v})
 			check(struct{ unexported any }{v}) // fmt cannot call the methods of such a field
 		}
-		//lint:ignore SA1019 routing exports it for this module
 		require.NoError(t, client.Router().Watch(ctx, []string{"k"}, func(s *routing.Session) error { check(s); return nil }))
 	})
 }

@@ -103,7 +103,7 @@ func TestContextOfAShortReadIsNotWatched(t *testing.T) {
 	}
 }
 
-// The function `limited` starts a read on the first node, with the given timeout. The read is expected to time out.
+// limited starts a read on the first node, with the given timeout. The read is expected to time out.
 // The returned channel receives the duration of the read.
 func limited(c *harness.Cluster, limit time.Duration) (took chan time.Duration) {
 	took = make(chan time.Duration, 1)

@@ -21,7 +21,7 @@ type taker struct {
 	limit time.Duration // how long a write waits for its reply after the cancellation; 0 for a pop, which must always get it
 	offer func(ctx context.Context, r *slotmesh.Client, key string) error
 	take  func(ctx context.Context, r *slotmesh.Client, key string) error
-	// The function `reset` removes the offer, and reports whether it was still there.
+	// reset removes the offer, and reports whether it was still there.
 	reset func(ctx context.Context, r *slotmesh.Client, key string) (left bool, err error)
 }
 

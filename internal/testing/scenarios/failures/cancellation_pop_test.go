@@ -134,7 +134,7 @@ func TestCancelledPipelineEndsOnEachNode(t *testing.T) {
 			})
 			return err
 		})
-		require.LessOrEqual(c.T, late, popStep)
+		require.LessOrEqual(c.T, late, longPollTimeout)
 		require.Equal(c.T, []error{redis.Nil, redis.Nil}, errs(cmds[:2]), "these had ended before")
 		for _, err := range errs(cmds[2:]) {
 			harness.RequireOutcome(c.T, err, context.Canceled, routing.NotExecuted)
@@ -183,7 +183,7 @@ func TestCancelledPopAtASilentNodeEndsWithUnknownOutcome(t *testing.T) {
 		time.AfterFunc(100*time.Millisecond, func() { pauseFirst(c) })
 		late, err := cancelAfter(c, 200*time.Millisecond, popFirst(c))
 		harness.RequireOutcome(c.T, err, context.Canceled, routing.Unknown)
-		require.Equal(c.T, popStep+lateStep-200*time.Millisecond, late)
+		require.Equal(c.T, longPollTimeout+longPollGrace-200*time.Millisecond, late)
 		resumeAll(c)
 		synctest.Wait()
 		require.False(c.T, c.HasBlockedClient(c.Masters()[0]))

@@ -15,9 +15,9 @@ import (
 
 // These are the limits that docs/reference/cancellation.md states.
 const (
-	writeGrace = 100 * time.Millisecond
-	popStep    = time.Second
-	lateStep   = time.Second // how long a step that is overdue still waits
+	writeGrace      = 100 * time.Millisecond
+	longPollTimeout = time.Second
+	longPollGrace   = time.Second // how long a step that is overdue still waits
 )
 
 // cancelAfter cancels a call after d. It returns how much longer the call took, and its error.

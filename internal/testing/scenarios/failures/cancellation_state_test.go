@@ -41,7 +41,7 @@ func TestContextEndsACallInAnyState(t *testing.T) {
 	}
 }
 
-// The method `test` starts a call and waits until it is in the state st. One second later, it ends the call's context.
+// test starts a call and waits until it is in the state st. One second later, it ends the call's context.
 func (st *state) test(t *testing.T, cause error, limit func(context.Context) context.Context) {
 	t.Helper()
 	cfg := harness.Config{Client: func(o *slotmesh.Options) {

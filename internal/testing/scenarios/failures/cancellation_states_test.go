@@ -146,7 +146,7 @@ func transaction(ctx context.Context, c *harness.Cluster) []error {
 	return errs(cmds)
 }
 
-// The function `wide` sends a pipeline with commands for all three nodes. It checks that the commands for the second
+// wide sends a pipeline with commands for all three nodes. It checks that the commands for the second
 // and third node succeed. It returns the errors of the first node's commands, followed by the error of the pipeline.
 func wide(ctx context.Context, c *harness.Cluster) []error {
 	cmds, err := c.Client.Pipelined(ctx, incrs(2, 0, 1))

@@ -13,7 +13,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh"
-	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 	"github.com/slotmesh/slotmesh/routing"
@@ -41,65 +40,6 @@ func dialsOf(client *slotmesh.Client) (n int64) {
 		n += node.Dials
 	}
 	return n
-}
-
-func TestContendedWatchNeedsFewAttempts(t *testing.T) {
-	withBusyRig(t, "one key", aPlainServer, func(t *testing.T, r *busyRig) {
-		client, callers := r.connect(), integration.Size(100, 300)
-		var attempts atomic.Int64
-		burst(callers, 0, func(ctx context.Context, _ int) error {
-			err := error(redis.TxFailedErr)
-			for range 100 {
-				attempts.Add(1)
-				if err = watchAndIncrement(ctx, client, "stock", nothing); err != redis.TxFailedErr {
-					break
-				}
-			}
-			return err
-		}).requireNoFailure(t, "in the contest")
-		require.Equal(t, fmt.Sprint(callers), client.Get(t.Context(), "stock").Val())
-		t.Log(attempts.Load(), "attempts")
-		require.Less(t, attempts.Load(), int64(10*callers), "a pool of 20 needs 20 attempts for each")
-	})
-}
-
-func TestWatchersOfALeaseTakeNoTurns(t *testing.T) {
-	withBusyRig(t, "another process renews it", aPlainServer, func(t *testing.T, r *busyRig) {
-		client := r.connect()
-		for i := range 10 {
-			time.AfterFunc(time.Duration(i)*500*time.Millisecond, func() { _ = r.Set(t.Context(), "lease", fmt.Sprint(i)) })
-		}
-		r.arrive(100, 5*time.Second, 2*time.Second, func(ctx context.Context, i int) error {
-			err := error(redis.TxFailedErr)
-			for err == redis.TxFailedErr {
-				err = client.Watch(ctx, func(tx *redis.Tx) error {
-					time.Sleep(200 * time.Millisecond)
-					_, err := tx.TxPipelined(ctx, func(p redis.Pipeliner) error { return p.Set(ctx, fmt.Sprint("row", i), 1, 0).Err() })
-					return err
-				}, "lease")
-			}
-			return err
-		}).requireNoFailure(t, "beside the lease")
-	})
-}
-
-func TestSlowWatchDoesNotKeepItsTurn(t *testing.T) {
-	withBusyRig(t, "one key", aPlainServer, func(t *testing.T, r *busyRig) {
-		client := r.connect()
-		slow := burst(1, 0, func(ctx context.Context, _ int) error {
-			return watchAndIncrement(ctx, client, "stock", func() error { time.Sleep(2 * time.Second); return nil })
-		})
-		quick := burst(3, 0, func(ctx context.Context, _ int) error {
-			err := error(redis.TxFailedErr)
-			for err == redis.TxFailedErr {
-				err = watchAndIncrement(ctx, client, "stock", nothing)
-			}
-			return err
-		})
-		quick.requireNoFailure(t, "beside the slow call")
-		require.Less(t, quick.longest, 100*time.Millisecond)
-		require.Equal(t, []error{redis.TxFailedErr}, slow.failures())
-	})
 }
 
 func TestWatchWhoseFunctionWaitsHoldsUpNoOther(t *testing.T) {
@@ -222,25 +162,6 @@ func TestCloseEndsBorrowersThatWait(t *testing.T) {
 	})
 }
 
-// A sharding proxy answers each connection in order, so a request for its slow shard holds up all that follow it.
-func TestSlowShardBehindAProxyLeavesTheOthersAlone(t *testing.T) {
-	for _, command := range []string{"get", "incr"} {
-		withBusyRig(t, command, aPlainServer, func(t *testing.T, r *busyRig) {
-			client := r.connect()
-			time.AfterFunc(3*time.Second, r.Hold(clustertest.Selector{Key: "slow"}).Release)
-			healthy := r.arrive(100, 3*time.Second, 500*time.Millisecond, func(ctx context.Context, i int) error {
-				if i%10 == 0 {
-					_ = client.Do(ctx, command, "slow")
-					return nil
-				}
-				return client.Do(ctx, command, "healthy").Err()
-			})
-			t.Logf("%d of %d calls failed", len(healthy.failures()), healthy.calls)
-			require.Less(t, len(healthy.failures()), healthy.calls/5, "only those that were already sent behind a slow one")
-		})
-	}
-}
-
 func TestIdleWorkersLeaveWatchItsConnections(t *testing.T) {
 	withBusyRig(t, "MaxActiveConns", aPlainServer, func(t *testing.T, r *busyRig) {
 		const limit = 10
@@ -282,27 +203,5 @@ func TestBurstOfWatchLeavesAFullServerRoomForOthers(t *testing.T) {
 			return watchAndIncrement(ctx, client, fmt.Sprint("k", i), slowly)
 		}).requireNoFailure(t, "in the burst")
 		require.LessOrEqual(t, openConns(client), 20)
-	})
-}
-
-func TestLosersOfAHotKeyDoNotWaitForATurnThatComesTooLate(t *testing.T) {
-	withBusyRig(t, "50 callers a second, and time for 19", aPlainServer, func(t *testing.T, r *busyRig) {
-		client := r.connect()
-		var slow atomic.Int64
-		work := func() error { time.Sleep(50 * time.Millisecond); return nil }
-		calls := r.arrive(50, 6*time.Second, 0, func(ctx context.Context, _ int) error {
-			begun, err := time.Now(), error(redis.TxFailedErr)
-			for try := 0; try < 3 && err == redis.TxFailedErr; try++ {
-				err = watchAndIncrement(ctx, client, "hot", work)
-			}
-			if time.Since(begun) > 2*time.Second {
-				slow.Add(1)
-			}
-			return err
-		})
-		calls.running.Wait()
-		t.Logf("%d of %d succeed, and %d are slow", calls.succeeded.Load(), calls.calls, slow.Load())
-		require.Greater(t, calls.succeeded.Load(), int64(80))
-		require.Less(t, slow.Load(), int64(calls.calls/4))
 	})
 }

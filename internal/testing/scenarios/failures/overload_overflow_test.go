@@ -106,3 +106,22 @@ func TestSlowCommandsOfAnotherClientOpenFewConnections(t *testing.T) {
 		require.LessOrEqual(t, dialsOf(client), before+20, "a pool would need about 50")
 	})
 }
+
+// A sharding proxy answers each connection in order, so a request for its slow shard holds up all that follow it.
+func TestSlowShardBehindAProxyLeavesTheOthersAlone(t *testing.T) {
+	for _, command := range []string{"get", "incr"} {
+		withBusyRig(t, command, aPlainServer, func(t *testing.T, r *busyRig) {
+			client := r.connect()
+			time.AfterFunc(3*time.Second, r.Hold(clustertest.Selector{Key: "slow"}).Release)
+			healthy := r.arrive(100, 3*time.Second, 500*time.Millisecond, func(ctx context.Context, i int) error {
+				if i%10 == 0 {
+					_ = client.Do(ctx, command, "slow")
+					return nil
+				}
+				return client.Do(ctx, command, "healthy").Err()
+			})
+			t.Logf("%d of %d calls failed", len(healthy.failures()), healthy.calls)
+			require.Less(t, len(healthy.failures()), healthy.calls/5, "only those that were already sent behind a slow one")
+		})
+	}
+}

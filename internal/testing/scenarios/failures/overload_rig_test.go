@@ -20,7 +20,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testing/testseed"
 )
 
-// A busyRig is a deployment in virtual time whose first master has a limited processor, and is 1 ms away.
+// A busyRig is a deployment in virtual time whose first master has a limited CPU, and is 1 ms away.
 type busyRig struct {
 	*clustertest.Cluster
 	*eventloop.Loop

@@ -16,7 +16,7 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// The map `temporary` lists the error replies that mean "try again later". A reply maps to true if an outdated slot
+// temporary lists the error replies that mean "try again later". A reply maps to true if an outdated slot
 // map can cause it.
 var temporary = map[string]bool{
 	harness.TryAgain:                   false,

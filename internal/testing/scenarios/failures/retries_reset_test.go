@@ -31,7 +31,7 @@ type caller struct {
 	n, pushes, pops counts
 }
 
-// The type `counts` has the number of writes that ran, and the number of writes that may have run.
+// counts has the number of writes that ran, and the number of writes that may have run.
 type counts struct{ done, perhaps int }
 
 // add records the outcome of a write. The write may fail only with the outcome routing.Unknown.
@@ -121,7 +121,7 @@ func (c *caller) transaction(ctx context.Context) {
 	}
 }
 
-// The method `list` pushes an element to a list, and pops an element if the list has one.
+// list pushes an element to a list, and pops an element if the list has one.
 func (c *caller) list(ctx context.Context) {
 	c.pushes.add(c, c.client.RPush(ctx, c.key+"list", "x").Err())
 	if err := c.client.BLPop(ctx, time.Second, c.key+"list").Err(); err != redis.Nil {

@@ -48,7 +48,7 @@ type Config struct {
 	// client no longer takes the path of production, on which it uses the socket itself.
 	Tap bool
 
-	// The function Client changes the options with which Cluster.Client is created.
+	// Client changes the options with which Cluster.Client is created.
 	Client func(*slotmesh.Options)
 }
 

@@ -48,7 +48,7 @@ func (s *sharedCluster) stop() {
 	}
 }
 
-// The method `real` converts cfg into the configuration for a cluster of real servers.
+// real converts cfg into the configuration for a cluster of real servers.
 func (cfg Config) real() realcluster.Config {
 	// Some tests leave one slot without a master. This setting makes the cluster keep serving the other slots.
 	lines := append([]string{"cluster-require-full-coverage no"}, cfg.Lines...)

@@ -11,7 +11,7 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// The type `contents` describes the state of a key: whether it exists, its value, and whether it expires.
+// contents describes the state of a key: whether it exists, its value, and whether it expires.
 type contents struct {
 	value          string
 	there, expires bool
@@ -41,7 +41,7 @@ func (t report) String() string {
 type possibleState struct {
 	contents
 	ran uint // bit i is set if write number i in trackedKey.open has run
-	// The field `counted` is the sum of the integer replies for this key during the current call. Some calls, such as
+	// counted is the sum of the integer replies for this key during the current call. Some calls, such as
 	// batch.Del, return only one total for all keys. The test checks that total against the values of `counted` of all
 	// keys.
 	counted int
@@ -117,7 +117,7 @@ func (k *trackedKey) contradiction(what string) error {
 	return fmt.Errorf("%v: %s; all reports:%s", k, what, &b)
 }
 
-// The method `after` returns all states that the key can be in once the requests in the slice `left` have run. The
+// after returns all states that the key can be in once the requests in the slice `left` have run. The
 // parameter `before` holds the possible states at the start.
 func (k *trackedKey) after(before possibleStates, left []report, inOrder bool) possibleStates {
 	before = k.drift(before)
@@ -161,7 +161,7 @@ func (k *trackedKey) drift(from possibleStates) possibleStates {
 	return all
 }
 
-// The method `in` applies the request of the report t to each state in `before`, and returns the resulting states.
+// in applies the request of the report t to each state in `before`, and returns the resulting states.
 //
 // It skips a state if the request would get a reply other than t.reply in that state. The key cannot have been in such
 // a state.

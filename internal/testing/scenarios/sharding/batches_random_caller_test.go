@@ -57,7 +57,7 @@ func newCaller(ctx context.Context, m *round, number uint64) *caller {
 	return c
 }
 
-// The method `all` returns all keys, including those that are no longer used.
+// all returns all keys, including those that are no longer used.
 func (c *caller) all() []*trackedKey { return slices.Concat(slices.Concat(c.groups...), c.old) }
 
 // work makes calls until the round is over.

@@ -47,7 +47,7 @@ func (c *caller) unlinkSeq(ctx context.Context, keys []*trackedKey, opts []batch
 	s.write(batch.UnlinkSeq(ctx, c.client, taken(s, names(keys)), opts...))
 }
 
-// The method `write` consumes seq, which yields the results of a stream of write commands.
+// write consumes seq, which yields the results of a stream of write commands.
 func (s *stream) write(seq iter.Seq2[string, error]) {
 	for name, err := range seq {
 		if !s.takes(name, err, "") {
@@ -57,7 +57,7 @@ func (s *stream) write(seq iter.Seq2[string, error]) {
 	s.end(true)
 }
 
-// The function `taken` returns an iterator over the items. The iterator counts the consumed items in s.taken.
+// taken returns an iterator over the items. The iterator counts the consumed items in s.taken.
 func taken[T any](s *stream, items []T) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		for _, item := range items {
@@ -68,7 +68,7 @@ func taken[T any](s *stream, items []T) iter.Seq[T] {
 	}
 }
 
-// The method `takes` records one result of the stream, and reports whether the caller continues the loop.
+// takes records one result of the stream, and reports whether the caller continues the loop.
 func (s *stream) takes(name string, err error, reply string) bool {
 	if s.yielded == s.taken || name != s.keys[s.yielded].name {
 		s.errorf("a stream yields %q, %v as number %d of %q", name, err, s.yielded, names(s.keys[:s.taken]))
@@ -83,7 +83,7 @@ func (s *stream) takes(name string, err error, reply string) bool {
 	return !s.left
 }
 
-// The method `note` records t as the result for the next key of the stream.
+// note records t as the result for the next key of the stream.
 func (s *stream) note(t report, err error) {
 	k := s.keys[s.yielded]
 	t.request, t.at = s.requests[s.yielded], time.Now()
@@ -92,7 +92,7 @@ func (s *stream) note(t report, err error) {
 	s.yielded++
 }
 
-// The method `end` checks the results of the stream against the possible states of the keys. If the caller has stopped
+// end checks the results of the stream against the possible states of the keys. If the caller has stopped
 // iterating early, some keys have no result. Their outcome counts as unknown.
 func (s *stream) end(inOrder bool) {
 	if !s.left && s.yielded < s.taken {

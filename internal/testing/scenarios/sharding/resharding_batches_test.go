@@ -65,7 +65,7 @@ func testBatches(c *harness.Cluster, slots int) {
 	}
 }
 
-// The method `batches` makes calls with 100 keys each, until the test stops the worker or a call fails.
+// batches makes calls with 100 keys each, until the test stops the worker or a call fails.
 func (w *worker) batches(ctx context.Context) error {
 	for !w.stop.Load() {
 		for _, call := range []func(*worker, context.Context) error{(*worker).mset, (*worker).mget} {

@@ -57,7 +57,7 @@ func (w *worker) work(ctx context.Context) error {
 	return nil
 }
 
-// The method `any` returns a random slot. While slots are migrating, it returns one of the migrating slots with a
+// any returns a random slot. While slots are migrating, it returns one of the migrating slots with a
 // probability of at least 1/30.
 func (w *worker) any() *movingSlot {
 	if s := w.current.Load(); s != nil && w.random.IntN(30) == 0 {
@@ -66,7 +66,7 @@ func (w *worker) any() *movingSlot {
 	return w.slots[w.random.IntN(len(w.slots))]
 }
 
-// The method `mine` returns n random slots that belong to the worker. It favors a slot that is migrating: if the
+// mine returns n random slots that belong to the worker. It favors a slot that is migrating: if the
 // worker has such a slot, the result includes one with a probability of at least 1/8.
 func (w *worker) mine(n int) (slots []*movingSlot) {
 	if s := w.current.Load(); s != nil && w.random.IntN(8) == 0 {
@@ -220,7 +220,7 @@ func (w *worker) transaction(ctx context.Context) error {
 	return err
 }
 
-// The method `native` writes all keys of one slot with one command, and then reads them.
+// native writes all keys of one slot with one command, and then reads them.
 func (w *worker) native(ctx context.Context) error {
 	s := w.mine(1)[0]
 	s.text = w.text()
@@ -234,7 +234,7 @@ func (w *worker) native(ctx context.Context) error {
 	return w.read(ctx, s.written(), slices.Repeat([]string{s.text}, writtenKeys))
 }
 
-// The method `pair` reads two keys of a slot and checks that their values are equal. The two keys are always written
+// pair reads two keys of a slot and checks that their values are equal. The two keys are always written
 // together, in one transaction.
 func (w *worker) pair(ctx context.Context) error {
 	s := w.any()
@@ -245,7 +245,7 @@ func (w *worker) pair(ctx context.Context) error {
 	return err
 }
 
-// The method `settled` checks that the final values on the nodes agree with the results of the calls.
+// settled checks that the final values on the nodes agree with the results of the calls.
 func (w *worker) settled(ctx context.Context) error {
 	var keys, want []string
 	add := func(key string, n int) {

@@ -24,7 +24,7 @@ import (
 // Each slot belongs to one worker, and only that worker writes to its keys.
 type movingSlot struct {
 	slot uint16
-	// The field `values` is the number of keys that the test creates in this slot for the workers to read. The value
+	// values is the number of keys that the test creates in this slot for the workers to read. The value
 	// of each key is the key's own name. If the field is 0, the workers read a key that does not exist.
 	values int
 	owner  *worker
@@ -57,7 +57,7 @@ type shift struct {
 	from, to int
 }
 
-// The type `resharding` moves slots between masters.
+// resharding moves slots between masters.
 type resharding struct {
 	addrs []string
 	ids   []string

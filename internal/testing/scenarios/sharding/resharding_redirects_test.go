@@ -7,7 +7,7 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// The type `redirects` counts how many MOVED redirects one client follows for each slot move. The slot and the target
+// redirects counts how many MOVED redirects one client follows for each slot move. The slot and the target
 // node are enough to identify a move, because a slot never moves to the same node twice.
 type redirects struct {
 	r       *resharding
@@ -15,7 +15,7 @@ type redirects struct {
 
 	mu sync.Mutex
 	to map[hop]int
-	// The field `known` holds, for each slot move, how many calls each worker had made when the client corrected its
+	// known holds, for each slot move, how many calls each worker had made when the client corrected its
 	// slot map. These counts help to detect late redirects. A redirect is late if its call began after the correction.
 	known  map[hop][]int64
 	late   int // redirects of calls that began after the slot map was corrected
@@ -87,8 +87,7 @@ func (h *redirects) perMove() (mean float64, moves map[int]int) {
 	return float64(total) / float64(len(h.to)), moves
 }
 
-// The method `right` reports whether h.addr is a correct node for h.slot: the node serves the slot, or will serve it
-// next.
+// right reports whether h.addr is a correct node for h.slot: the node serves the slot, or will serve it next.
 func (r *resharding) right(h hop) bool {
 	goal := r.goal[h.slot].Load()
 	return goal == nil || *goal == h.addr

@@ -85,7 +85,7 @@ func (r *resharding) connect(c *harness.Cluster) (clients []*redirects) {
 	return clients
 }
 
-// The method `under` runs f while the workers make calls. The first error stops f and all workers.
+// under runs f while the workers make calls. The first error stops f and all workers.
 func (r *resharding) under(ctx context.Context, clients []*redirects, f func(context.Context) error) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)

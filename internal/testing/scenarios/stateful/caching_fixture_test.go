@@ -21,7 +21,7 @@ const (
 	refreshEvery = 5 * time.Second
 )
 
-// The constant `missing` stands for the value of a key that does not exist.
+// missing stands for the value of a key that does not exist.
 const missing = "(nil)"
 
 // A fixture holds the caching client under test, in the field `cached`. The field Cluster.Client is a second client,
@@ -49,7 +49,7 @@ func embedded(t *testing.T, test func(f *fixture), change ...func(*slotmesh.Opti
 	harness.Embedded(t, func(c *harness.Cluster) { test(newFixture(c, change...)) })
 }
 
-// The function `everywhere` runs a test on both embedded nodes and real servers. The test must not require cache hits.
+// everywhere runs a test on both embedded nodes and real servers. The test must not require cache hits.
 // Real servers run in real time, so a stall of the machine can turn any hit into a miss.
 func everywhere(t *testing.T, test func(f *fixture)) {
 	harness.Run(t, func(c *harness.Cluster) { test(newFixture(c, harness.RetryForever)) })

@@ -14,7 +14,7 @@ type history struct {
 
 	mu     sync.Mutex
 	writes []write
-	// The field `certain` is the index of the last write that the client is known to have seen. A read must not return
+	// certain is the index of the last write that the client is known to have seen. A read must not return
 	// the result of an earlier write. There is one exception: shortly after a migration, a read may report the key as
 	// missing if one of the earlier writes deleted it.
 	certain  int

@@ -18,7 +18,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 )
 
-// BenchmarkOneServer measures the processor time of this process for a GET, directly and through RedisOptions. The two
+// BenchmarkOneServer measures the CPU time of this process for a GET, directly and through RedisOptions. The two
 // take turns on the same slotmesh client, and the servers are other processes.
 func BenchmarkOneServer(b *testing.B) {
 	client := slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: realcluster.Start(b, realcluster.Config{}).Addrs()})
@@ -43,9 +43,9 @@ func BenchmarkOneServer(b *testing.B) {
 	}
 }
 
-// timeGets returns the processor time that passes while each caller reads its key `calls` times.
+// timeGets returns the CPU time that passes while each caller reads its key `calls` times.
 func timeGets(b *testing.B, client redis.Cmdable, callers, calls int) time.Duration {
-	before := processorTime(b)
+	before := cpuTime(b)
 	var running sync.WaitGroup
 	for i := range callers {
 		running.Go(func() {
@@ -59,10 +59,10 @@ func timeGets(b *testing.B, client redis.Cmdable, callers, calls int) time.Durat
 		})
 	}
 	running.Wait()
-	return processorTime(b) - before
+	return cpuTime(b) - before
 }
 
-func processorTime(b *testing.B) time.Duration {
+func cpuTime(b *testing.B) time.Duration {
 	var usage syscall.Rusage
 	require.NoError(b, syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
 	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())

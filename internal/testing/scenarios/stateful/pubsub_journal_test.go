@@ -115,7 +115,7 @@ func (j *journal) fail(format string, args ...any) {
 	}
 }
 
-// The method `of` returns a copy of the record of a channel.
+// of returns a copy of the record of a channel.
 func (j *journal) of(channel string) record {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -209,7 +209,7 @@ func (p *publisher) last(channel string) int {
 	return p.sent[channel]
 }
 
-// The type `send` is a function that publishes one message. Examples are the client methods SPublish and Publish.
+// send is a function that publishes one message. Examples are the client methods SPublish and Publish.
 type send func(ctx context.Context, channel string, message any) *redis.IntCmd
 
 // requireLive waits for a new message on each channel. Messages published before this call do not count.

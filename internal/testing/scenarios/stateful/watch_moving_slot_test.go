@@ -96,7 +96,7 @@ func TestCountersWhileSlotsMove(t *testing.T) {
 	})
 }
 
-// The function `count` increments one counter per slot, in transactions from several goroutines. Meanwhile it calls
+// count increments one counter per slot, in transactions from several goroutines. Meanwhile it calls
 // `disturb` once per round. Between rounds, it waits until some transactions have succeeded. The only error allowed is
 // redis.TxFailedErr.
 func count(c *harness.Cluster, slots []uint16, rounds int, disturb func(round int)) {

@@ -14,6 +14,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
+// The tests of many callers that watch one key need a busy node, and are in ../failures/watch_contention_test.go.
+
 // add increments a key with a read-modify-write transaction. It returns redis.TxFailedErr if the key changes
 // between the read and the write. The last argument is an optional function to run between these two steps.
 func add(ctx context.Context, client *slotmesh.Client, key string, between func()) error {

@@ -218,12 +218,12 @@ func (c *command) policy(field, tip string) string {
 	return ""
 }
 
-// The method `clear` reports whether s completely describes the positions of its keys.
+// clear reports whether s completely describes the positions of its keys.
 func (s *spec) clear() bool {
 	return s.begin != "unknown" && s.find != "unknown" && !slices.Contains(s.flags, "incomplete")
 }
 
-// The method `single` returns true if s describes exactly one key at a fixed position.
+// single returns true if s describes exactly one key at a fixed position.
 func (s *spec) single() bool {
 	return s.begin == "index" && s.find == "range" && s.bounds["lastkey"] == int64(0)
 }

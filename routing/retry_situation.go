@@ -11,8 +11,8 @@ import (
 
 // This file collects the situation of a failed attempt from the client's state, and hands its allowance to the Policy.
 
-// nextStep decides what follows the failed attempt a of op.
-func (r *Router) nextStep(ctx context.Context, v *verdict, op *Op, a Attempt) Step {
+// nextDecision decides what follows the failed attempt a of op.
+func (r *Router) nextDecision(ctx context.Context, v *verdict, op *Op, a Attempt) Step {
 	t := op.retry
 	isCutOff := t.cuts >= maxCuts && r.policy.MaxRetries == NoRetryLimit
 	if t.outOfOrder || t.once || isCutOff || op.res.err == errNodeBusy {
@@ -32,16 +32,16 @@ func (r *Router) nextStep(ctx context.Context, v *verdict, op *Op, a Attempt) St
 		}
 	}
 	a.Waited, a.MaxWait = s.waited, allowed.limit
-	step := r.policy.Next(a)
-	t.postponed = step.TooLong && allowed.postpones
-	if step.TooLong && s.inBatch {
+	decision := r.policy.Next(a)
+	t.postponed = decision.TooLong && allowed.postpones
+	if decision.TooLong && s.inBatch {
 		batch.noteGivingUp(nodeFault{t.addr, a.Fault}, t.postponed)
 	}
-	step.TooLong = step.TooLong && allowed.why < oldOutage && !t.postponed
-	if t.waitsSince.IsZero() && (step.Pause > 0 || step.Spends) {
+	decision.TooLong = decision.TooLong && allowed.why < oldOutage && !t.postponed
+	if t.waitsSince.IsZero() && (decision.Pause > 0 || decision.Spends) {
 		t.waitsSince = v.now
 	}
-	return step
+	return decision
 }
 
 // situationOf returns the situation of a call that has not waited yet. The unavailable node may be nil.
@@ -134,7 +134,7 @@ type queryRetries struct {
 // next decides whether and when to retry a failed query. It also returns the time when MaxWait expires.
 //
 // These retries do not use the retry budget, because next reports every failure to the Policy as FaultNodeDown.
-func (q *queryRetries) next(s situation) (step Step, end time.Time) {
+func (q *queryRetries) next(s situation) (decision Step, end time.Time) {
 	now := time.Now()
 	if q.since.IsZero() {
 		q.since = now

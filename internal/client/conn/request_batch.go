@@ -7,36 +7,37 @@ import (
 // Ping is the request with which the client asks for a sign of life.
 const Ping = "*1\r\n$4\r\nping\r\n"
 
-// A Transfer holds one or more requests and their replies. The requests are sent together over one connection.
+// A RequestBatch, or batch for short in this package, holds one or more requests and their replies. The requests are sent
+// together over one connection.
 //
-// Submit hands the transfer over to the connection. If Wait returns nil, the transfer belongs to the caller again,
-// and can be reused after Reset. If Wait returns an error, the transfer must not be reused, because the connection
+// Submit hands the batch over to the connection. If Wait returns nil, the batch belongs to the caller again,
+// and can be reused after Reset. If Wait returns an error, the batch must not be reused, because the connection
 // may still be using it.
-type Transfer struct {
+type RequestBatch struct {
 	// Request holds the encoded requests. Ends holds the end offset of each request. If there is only one request,
 	// Ends may be empty.
 	//
-	// Do not change these fields while the connection owns the transfer. There is one exception: if Request has at
+	// Do not change these fields while the connection owns the batch. There is one exception: if Request has at
 	// most maxCopied bytes, Submit copies it. You may then change the bytes of Request as soon as Submit has returned.
 	Request []byte
 	Ends    []int
 
-	// loan holds the large values that the method Lend has added to the request without copying them. It is nil if
+	// zeroCopy holds the large values that the method AppendZeroCopy has added to the request without copying them. It is nil if
 	// there are none.
 	//
-	// A loan has two effects:
+	// A zero-copy buffer has two effects:
 	//   - Submit does not copy the field Request, even if it is small.
-	//   - The offsets in Ends include the lent values, although these values are not stored in Request.
-	loan *loan
+	//   - The offsets in Ends include the zero-copy values, although these values are not stored in Request.
+	zeroCopy *zeroCopyBuffer
 
 	// Block is the time for which the node may delay the reply on purpose, as it does for BLPOP. It is added to the
 	// read timeout. A negative value switches the read timeout off.
 	Block time.Duration
 
-	// Brief means that the node ends the wait much sooner than Block allows, unless it pauses the command.
-	Brief bool
+	// EndsSoon means that the node ends the wait much sooner than Block allows, unless it pauses the command.
+	EndsSoon bool
 
-	// Repeatable means that the transfer is safe to send again. For such a transfer, Submit and Wait return ErrStalled
+	// Repeatable means that the batch is safe to send again. For such a batch, Submit and Wait return ErrStalled
 	// if an earlier reply on the connection is late. The caller can then retry on another connection.
 	Repeatable bool
 
@@ -49,13 +50,13 @@ type Transfer struct {
 	Shared bool
 	Lane   uint8
 
-	// MayOverflow means that the caller could borrow a connection instead, so Submit may refuse the transfer with ErrSlow.
+	// MayOverflow means that the caller could borrow a connection instead, so Submit may refuse the batch with ErrSlow.
 	MayOverflow bool
 
-	// Wary means that the transfer cannot be sent again, so Submit refuses it with ErrIdle after a long idle time.
-	Wary bool
+	// NeedsIdleCheck means that the batch cannot be sent again, so Submit refuses it with ErrIdle after a long idle time.
+	NeedsIdleCheck bool
 
-	// Deadline is when the caller gives up, or zero. The window judges the transfer by it.
+	// Deadline is when the caller gives up, or zero. The window judges the batch by it.
 	Deadline time.Time
 
 	// Awaited means that the caller calls WaitOrWithdraw right after Submit. It may then read the replies itself.
@@ -63,9 +64,9 @@ type Transfer struct {
 
 	// The following fields are private to the connection, and guarded by Conn.mu.
 	start     int64      // offset of the field Request among all bytes submitted on the connection
-	ahead     int        // number of unanswered transfers when it was passed to the writer
+	ahead     int        // number of unanswered batches when it was passed to the writer
 	received  int        // number of replies that have arrived, including those dropped after the caller gave up
-	abandoned bool       // the transfer has ended without its replies, although the connection is open
+	abandoned bool       // the batch has ended without its replies, although the connection is open
 	unsent    bool       // it was abandoned before any byte was written, so the requests are never sent
 	ended     bool       // the connection has sent the result of Wait, or is about to
 	result    chan error // receives the result of Wait, once; capacity 1
@@ -73,8 +74,8 @@ type Transfer struct {
 
 	readsItself bool // Submit has left the role of the reader to the caller
 
-	held         bool      // it is in the backlog, or has ended there
-	older, newer *Transfer // its neighbours in the backlog
+	held         bool          // it is in the backlog, or has ended there
+	older, newer *RequestBatch // its neighbours in the backlog
 
 	// The connection stores replies here until Wait returns. Replies that arrive later are
 	// dropped. Conn.storing guards them.
@@ -84,30 +85,30 @@ type Transfer struct {
 	Tag any
 }
 
-// DropRequests removes all requests, including their lent values.
-func (x *Transfer) DropRequests() { x.Request, x.Ends, x.loan = x.Request[:0], x.Ends[:0], nil }
+// DropRequests removes all requests, including their zero-copy values.
+func (x *RequestBatch) DropRequests() { x.Request, x.Ends, x.zeroCopy = x.Request[:0], x.Ends[:0], nil }
 
 // Reset prepares x for the next use. This invalidates the old replies, except those for which CanKeep returned true.
-func (x *Transfer) Reset() {
+func (x *RequestBatch) Reset() {
 	x.DropRequests()
-	x.Block, x.Brief, x.Repeatable, x.AnyNode, x.Awaited = 0, false, false, false, false
-	x.Shared, x.MayOverflow, x.Wary, x.Tag, x.Deadline = false, false, false, nil, time.Time{}
+	x.Block, x.EndsSoon, x.Repeatable, x.AnyNode, x.Awaited = 0, false, false, false, false
+	x.Shared, x.MayOverflow, x.NeedsIdleCheck, x.Tag, x.Deadline = false, false, false, nil, time.Time{}
 	x.replies.reset()
 	x.received, x.abandoned, x.unsent, x.ended = 0, false, false, false
 }
 
 // Answered returns the number of requests that have a reply. Replies arrive in order, so these are the requests 0 to
 // Answered()-1.
-func (x *Transfer) Answered() int { return len(x.replies.complete) }
+func (x *RequestBatch) Answered() int { return len(x.replies.complete) }
 
 // Reply returns the reply to request i as the node sent it. The index must be less than x.Answered().
 //
-// Replies smaller than 1 KiB share memory with other replies of the same transfer, in chunks of at most 64 KiB.
-func (x *Transfer) Reply(i int) []byte { return x.replies.complete[i] }
+// Replies smaller than 1 KiB share memory with other replies of the same batch, in chunks of at most 64 KiB.
+func (x *RequestBatch) Reply(i int) []byte { return x.replies.complete[i] }
 
 // ReplySize returns the size of reply i in bytes. If the reply is not complete, the size is a lower bound.
 // For a reply that exceeds Options.ReplyLimits, it is math.MaxInt.
-func (x *Transfer) ReplySize(i int) (size int, complete bool) {
+func (x *RequestBatch) ReplySize(i int) (size int, complete bool) {
 	switch {
 	case i < x.Answered():
 		return len(x.Reply(i)), true
@@ -119,19 +120,19 @@ func (x *Transfer) ReplySize(i int) (size int, complete bool) {
 }
 
 // Largest returns the size of the largest reply as reported by ReplySize, or 0 if no reply has memory of its own.
-func (x *Transfer) Largest() int { return x.replies.largest }
+func (x *RequestBatch) Largest() int { return x.replies.largest }
 
-func (x *Transfer) complete() bool { return x.received == max(len(x.Ends), 1) }
+func (x *RequestBatch) complete() bool { return x.received == max(len(x.Ends), 1) }
 
 // CanKeep reports whether reply i stays valid after Reset.
-func (x *Transfer) CanKeep(i int) bool { return len(x.Ends) > 1 || x.OwnsMemory(i) }
+func (x *RequestBatch) CanKeep(i int) bool { return len(x.Ends) > 1 || x.OwnsMemory(i) }
 
 // OwnsMemory reports whether reply i has its own allocation. Such a reply stays valid after Reset, and keeping it
 // does not prevent other replies from being freed.
-func (x *Transfer) OwnsMemory(i int) bool { return needsOwnMemory(len(x.Reply(i)), len(x.Ends)) }
+func (x *RequestBatch) OwnsMemory(i int) bool { return needsOwnMemory(len(x.Reply(i)), len(x.Ends)) }
 
 // end returns the offset at which request i ends, counted from the first byte submitted on the connection.
-func (x *Transfer) end(i int) int64 {
+func (x *RequestBatch) end(i int) int64 {
 	if len(x.Ends) == 0 {
 		return x.start + int64(x.Size())
 	}

@@ -12,24 +12,24 @@ import (
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
 
-// A step is one command of the handshake.
-type step struct {
+// A handshakeCmd is one command of the handshake.
+type handshakeCmd struct {
 	name      string // shown in error messages
 	args      []any
 	tolerates func(answer string) bool  // reports whether the handshake may ignore an error reply; if nil, every error is fatal
-	onReply   func(reply []byte)        // if set, receives the reply unless the step has failed
+	onReply   func(reply []byte)        // if set, receives the reply unless the command has failed
 	rejects   func(reply []byte) string // if set, may turn a reply that is no error into an error reply, by returning its text
 	secret    string                    // an argument, such as the password, that must not appear in error messages
 }
 
 func always(string) bool { return true }
 
-// The method `authenticates` reports whether the connection must authenticate with the given login.
+// authenticates reports whether the connection must authenticate with the given login.
 func (h *Handshake) authenticates(as conn.Login) bool {
 	return as.Password != "" || h.AuthEmptyPassword && as.User != ""
 }
 
-// The method `user` returns the name of the ACL user that the given login selects.
+// user returns the name of the ACL user that the given login selects.
 func (h *Handshake) user(as conn.Login) string {
 	if as.User != "" && h.authenticates(as) {
 		return as.User
@@ -41,8 +41,8 @@ func (h *Handshake) user(as conn.Login) string {
 // AUTH sent by OnConnect does not affect the result.
 func (p *Pool) User(c *Conn) string { return p.opts.Handshake.user(c.Login()) }
 
-// hello returns the step HELLO 3, which also authenticates the connection and sets its name.
-func (h *Handshake) hello(as conn.Login) step {
+// hello returns the command HELLO 3, which also authenticates the connection and sets its name.
+func (h *Handshake) hello(as conn.Login) handshakeCmd {
 	args := []any{"HELLO", 3}
 	if h.authenticates(as) {
 		user := as.User
@@ -54,56 +54,56 @@ func (h *Handshake) hello(as conn.Login) step {
 	if h.ClientName != "" {
 		args = append(args, "SETNAME", h.ClientName)
 	}
-	return step{name: "HELLO", args: args, secret: as.Password}
+	return handshakeCmd{name: "HELLO", args: args, secret: as.Password}
 }
 
-// withoutHello returns the steps that replace HELLO on a RESP2 connection.
-func (h *Handshake) withoutHello(as conn.Login) (steps []step) {
+// withoutHello returns the commands that replace HELLO on a RESP2 connection.
+func (h *Handshake) withoutHello(as conn.Login) (cmds []handshakeCmd) {
 	if h.authenticates(as) {
-		steps = append(steps, authStep(as))
+		cmds = append(cmds, authCmd(as))
 	}
 	if h.ClientName != "" {
-		steps = append(steps, step{name: "CLIENT SETNAME", args: []any{"CLIENT", "SETNAME", h.ClientName}})
+		cmds = append(cmds, handshakeCmd{name: "CLIENT SETNAME", args: []any{"CLIENT", "SETNAME", h.ClientName}})
 	}
-	return steps
+	return cmds
 }
 
-// authStep returns the step AUTH. It ignores the error of a node that has no password, so that an operator can add one to a
+// authCmd returns the command AUTH. It ignores the error of a node that has no password, so that an operator can add one to a
 // running cluster without an outage: the clients get the password first, and the servers afterwards.
-func authStep(as conn.Login) step {
+func authCmd(as conn.Login) handshakeCmd {
 	if as.User == "" {
-		return step{name: "AUTH", args: []any{"AUTH", as.Password}, secret: as.Password, tolerates: errtext.NoPasswordSet}
+		return handshakeCmd{name: "AUTH", args: []any{"AUTH", as.Password}, secret: as.Password, tolerates: errtext.NoPasswordSet}
 	}
-	return step{name: "AUTH", args: []any{"AUTH", as.User, as.Password}, secret: as.Password}
+	return handshakeCmd{name: "AUTH", args: []any{"AUTH", as.User, as.Password}, secret: as.Password}
 }
 
-// The method `settings` returns the steps that are the same for RESP2 and RESP3.
-func (h *Handshake) settings() (steps []step) {
+// settings returns the commands that are the same for RESP2 and RESP3.
+func (h *Handshake) settings() (cmds []handshakeCmd) {
 	if h.Database != 0 {
-		steps = append(steps, step{name: "SELECT", args: []any{"SELECT", h.Database}})
+		cmds = append(cmds, handshakeCmd{name: "SELECT", args: []any{"SELECT", h.Database}})
 	}
 	if h.ReadOnly && !h.CheckRole {
-		steps = append(steps, h.readOnly())
+		cmds = append(cmds, h.readOnly())
 	}
 	if h.ReadOnly {
-		steps = append(steps, h.hasData())
+		cmds = append(cmds, h.hasData())
 	}
 	if h.Identity != nil {
-		steps = append(steps, h.Identity.steps()...)
+		cmds = append(cmds, h.Identity.cmds()...)
 	}
 	if h.Library.Name != "" {
-		steps = append(steps, step{name: "CLIENT SETINFO", args: []any{"CLIENT", "SETINFO", "LIB-NAME", h.Library.Name}, tolerates: always})
+		cmds = append(cmds, handshakeCmd{name: "CLIENT SETINFO", args: []any{"CLIENT", "SETINFO", "LIB-NAME", h.Library.Name}, tolerates: always})
 	}
 	if h.Library.Version != "" {
-		steps = append(steps, step{name: "CLIENT SETINFO", args: []any{"CLIENT", "SETINFO", "LIB-VER", h.Library.Version}, tolerates: always})
+		cmds = append(cmds, handshakeCmd{name: "CLIENT SETINFO", args: []any{"CLIENT", "SETINFO", "LIB-VER", h.Library.Version}, tolerates: always})
 	}
-	return steps
+	return cmds
 }
 
-// readOnly returns the step that sends READONLY. The handshake continues if the node does not know the command,
+// readOnly returns the command READONLY. The handshake continues if the node does not know the command,
 // because some Redis services list replicas without supporting READONLY.
-func (h *Handshake) readOnly() step {
-	return step{
+func (h *Handshake) readOnly() handshakeCmd {
+	return handshakeCmd{
 		name:      "READONLY",
 		args:      []any{"READONLY"},
 		tolerates: func(answer string) bool { return strings.HasPrefix(answer, "ERR") && !errtext.ClosesConnection(answer) },
@@ -115,14 +115,14 @@ func (h *Handshake) readOnly() step {
 	}
 }
 
-// hasData is the step that rejects a replica which has restarted without its data. Until its first synchronization, such
+// hasData is the command that rejects a replica which has restarted without its data. Until its first synchronization, such
 // a replica says that no key exists. A replica that has only lost its master, or has loaded its files, serves reads,
 // except with Handshake.NeedsLink.
 //
 // The replication offset does not tell: an append-only file restores the data without it, and from Redis 7.2 it also
 // rises on an empty server that has such a file.
-func (h *Handshake) hasData() step {
-	return step{
+func (h *Handshake) hasData() handshakeCmd {
+	return handshakeCmd{
 		name:      "INFO",
 		args:      []any{"INFO"},
 		tolerates: func(answer string) bool { return !errtext.ClosesConnection(answer) },
@@ -155,11 +155,11 @@ func (h *Handshake) checkRole(c *Conn, reply []byte) (rejection string) {
 const notMaster = "READONLY the server is not the master"
 
 // ErrNotMaster is the error for a write that has found a connection to a replica.
-var ErrNotMaster error = &ConnectError{Dialed: true, Err: &HandshakeError{Step: "ROLE", Answer: notMaster}}
+var ErrNotMaster error = &ConnectError{Dialed: true, Err: &HandshakeError{Command: "ROLE", Answer: notMaster}}
 
-// isLinked is the step that lets a replica serve the reads for a master, as after a FAILOVER of which the Sentinels know
+// isLinked is the command that lets a replica serve the reads for a master, as after a FAILOVER of which the Sentinels know
 // nothing. Without a link, it may be a master that has restarted as a replica, with old data or none.
-var isLinked = step{
+var isLinked = handshakeCmd{
 	name:      "ROLE",
 	args:      []any{"INFO", "replication"},
 	tolerates: always,
@@ -213,7 +213,7 @@ func elements(reply []byte) (texts []string) {
 // rejection, except for a few errors that have another known cause, such as WRONGPASS.
 func (h *Handshake) mayWorkWithoutHello(err error, as conn.Login) bool {
 	refusal, ok := errors.AsType[*HandshakeError](err)
-	if !ok || refusal.Step != "HELLO" {
+	if !ok || refusal.Command != "HELLO" {
 		return false
 	}
 	switch code, _, _ := strings.Cut(refusal.Answer, " "); code {
@@ -226,19 +226,19 @@ func (h *Handshake) mayWorkWithoutHello(err error, as conn.Login) bool {
 	}
 }
 
-// runStep sends one command and waits for its reply.
-func runStep(ctx context.Context, c *Conn, name string, args ...any) error {
-	return runSteps(ctx, c, []step{{name: name, args: args}})
+// runCmd sends one command and waits for its reply.
+func runCmd(ctx context.Context, c *Conn, name string, args ...any) error {
+	return runCmds(ctx, c, []handshakeCmd{{name: name, args: args}})
 }
 
-// runSteps sends all steps in one write and waits for the replies. It returns the error of the first step that has
+// runCmds sends all commands in one write and waits for the replies. It returns the error of the first command that has
 // failed. For an error reply, this is a *HandshakeError.
-func runSteps(ctx context.Context, c *Conn, steps []step) error {
-	if len(steps) == 0 {
+func runCmds(ctx context.Context, c *Conn, cmds []handshakeCmd) error {
+	if len(cmds) == 0 {
 		return nil
 	}
-	x := new(conn.Transfer)
-	for _, s := range steps {
+	x := new(conn.RequestBatch)
+	for _, s := range cmds {
 		var err error
 		if x.Request, err = resp.AppendRequest(x.Request, s.args); err != nil {
 			return fmt.Errorf("%s: %w", s.name, err)
@@ -248,20 +248,20 @@ func runSteps(ctx context.Context, c *Conn, steps []step) error {
 	broken := c.Do(ctx, x)
 	for i := range x.Answered() {
 		answer, refused := refusal(x.Reply(i))
-		if refused && (steps[i].tolerates == nil || !steps[i].tolerates(answer)) {
-			return &HandshakeError{Step: steps[i].name, Answer: withoutSecret(answer, steps[i].secret)}
+		if refused && (cmds[i].tolerates == nil || !cmds[i].tolerates(answer)) {
+			return &HandshakeError{Command: cmds[i].name, Answer: withoutSecret(answer, cmds[i].secret)}
 		}
-		if steps[i].rejects != nil {
-			if answer := steps[i].rejects(x.Reply(i)); answer != "" {
-				return &HandshakeError{Step: steps[i].name, Answer: answer}
+		if cmds[i].rejects != nil {
+			if answer := cmds[i].rejects(x.Reply(i)); answer != "" {
+				return &HandshakeError{Command: cmds[i].name, Answer: answer}
 			}
 		}
-		if steps[i].onReply != nil {
-			steps[i].onReply(x.Reply(i))
+		if cmds[i].onReply != nil {
+			cmds[i].onReply(x.Reply(i))
 		}
 	}
 	if broken != nil {
-		return fmt.Errorf("%s: %w", steps[x.Answered()].name, broken)
+		return fmt.Errorf("%s: %w", cmds[x.Answered()].name, broken)
 	}
 	return nil
 }

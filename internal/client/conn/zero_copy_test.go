@@ -13,13 +13,13 @@ import (
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
 
-// lending returns a Transfer with an ECHO request for each value. It adds the values with Transfer.Lend, so they are
-// not copied.
-func lending(values ...[]byte) *Transfer {
-	x := &Transfer{}
+// zeroCopyBatch returns a RequestBatch with an ECHO request for each value. It adds the values with
+// RequestBatch.AppendZeroCopy, so they are not copied.
+func zeroCopyBatch(values ...[]byte) *RequestBatch {
+	x := &RequestBatch{}
 	for _, value := range values {
 		x.Request = resp.AppendBulkHeader(append(x.Request, "*2\r\n$4\r\nECHO\r\n"...), len(value))
-		x.Lend(value)
+		x.AppendZeroCopy(value)
 		x.Request = append(x.Request, "\r\n"...)
 		x.Ends = append(x.Ends, x.Size())
 	}
@@ -33,25 +33,25 @@ func randomBytes(n int) []byte {
 }
 
 // overTCPAndTLS runs a test over plain TCP and over TLS. Both are needed, because they handle the values passed to
-// Transfer.Lend differently. Plain TCP writes these values directly to the socket, but TLS needs a copy.
+// RequestBatch.AppendZeroCopy differently. Plain TCP writes these values directly to the socket, but TLS needs a copy.
 func overTCPAndTLS(t *testing.T, test func(t *testing.T, s *socketPair)) {
 	t.Run("TCP", func(t *testing.T) { test(t, connectTCP(t, false)) })
 	t.Run("TLS", func(t *testing.T) { test(t, connectTCP(t, true)) })
 }
 
-func TestLentValuesArriveUnchanged(t *testing.T) {
+func TestZeroCopyValuesArriveUnchanged(t *testing.T) {
 	overTCPAndTLS(t, func(t *testing.T, s *socketPair) {
 		go s.p.Echo()
 		const framing = len("*2\r\n$4\r\nECHO\r\n$262144\r\n\r\n")
 		for _, sizes := range [][]int{
-			{MinLent}, {maxPiece - framing}, {maxPiece - framing + 1}, {severalPieces + 1},
-			{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, MinLent, 3 * maxPiece, MinLent + 1},
+			{MinZeroCopy}, {maxPiece - framing}, {maxPiece - framing + 1}, {severalPieces + 1},
+			{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, MinZeroCopy, 3 * maxPiece, MinZeroCopy + 1},
 		} {
 			var values [][]byte
 			for _, size := range sizes {
 				values = append(values, randomBytes(size))
 			}
-			x := lending(values...)
+			x := zeroCopyBatch(values...)
 			require.NoError(t, s.c.Do(t.Context(), x))
 			s.c.Reclaim(x)
 			for i, value := range values {
@@ -65,7 +65,7 @@ func TestValueMayChangeAfterReclaimWhileItsRequestIsWritten(t *testing.T) {
 	overTCPAndTLS(t, func(t *testing.T, s *socketPair) {
 		require.NoError(t, s.ownSocket.SetWriteBuffer(128<<10))
 		value := randomBytes(severalPieces - 100)
-		want, x := string(value), lending(value)
+		want, x := string(value), zeroCopyBatch(value)
 		require.NoError(t, s.c.Submit(x))
 		_, err := s.p.Read(make([]byte, 1))
 		require.NoError(t, err)
@@ -83,18 +83,18 @@ func TestValueMayChangeAfterReclaimWhileItsRequestIsWritten(t *testing.T) {
 	})
 }
 
-func TestQueuedLoanIsWithdrawn(t *testing.T) {
+func TestQueuedZeroCopyBufferIsWithdrawn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := connect(t, Options{})
 		blockWrites(t, c)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		x := lending(randomBytes(2 * maxPiece))
+		x := zeroCopyBatch(randomBytes(2 * maxPiece))
 		require.ErrorIs(t, c.Do(ctx, x), context.Canceled)
 		c.Reclaim(x)
 		require.True(t, c.Unsent(x, 0))
 
-		next := submitAndWait(t, c, transfer("next"))
+		next := submitAndWait(t, c, batch("next"))
 		unblockWrites(p, t)
 		require.Equal(t, []string{"ECHO", "next"}, p.ReadRequest())
 		p.Reply(bulk("next"))
@@ -102,15 +102,15 @@ func TestQueuedLoanIsWithdrawn(t *testing.T) {
 	})
 }
 
-func TestClosedConnectionDropsTheRestOfALoan(t *testing.T) {
+func TestClosedConnectionDropsTheRestOfAZeroCopyBuffer(t *testing.T) {
 	overTCPAndTLS(t, func(t *testing.T, s *socketPair) {
 		require.NoError(t, s.ownSocket.SetWriteBuffer(128<<10))
-		x := lending(make([]byte, 16<<20))
+		x := zeroCopyBatch(make([]byte, 16<<20))
 		require.NoError(t, s.c.Submit(x))
 		s.c.Close()
 		require.ErrorIs(t, s.c.Wait(t.Context(), x), ErrClosed)
 		s.c.Reclaim(x)
-		require.Empty(t, x.loan.parts)
+		require.Empty(t, x.zeroCopy.parts)
 		require.True(t, s.c.Unsent(x, 0))
 	})
 }
@@ -119,7 +119,7 @@ func TestLargePipelineKeepsItsPlaceIfTheSocketIsFull(t *testing.T) {
 	s := connectTCP(t, false)
 	require.NoError(t, s.ownSocket.SetWriteBuffer(128<<10))
 	value := string(randomBytes(severalPieces - 100))
-	large, next := transfer("a", value, "b"), transfer("next")
+	large, next := batch("a", value, "b"), batch("next")
 	require.NoError(t, s.c.Submit(large))
 	require.NoError(t, s.c.Submit(next))
 	go s.p.Echo()
@@ -134,7 +134,7 @@ func TestOnlyTheEndOfAPartlyWrittenPipelineIsUnsent(t *testing.T) {
 	s := connectTCP(t, false)
 	require.NoError(t, s.ownSocket.SetWriteBuffer(64<<10))
 	require.NoError(t, s.peerSocket.SetReadBuffer(64<<10))
-	x := transfer("a", string(make([]byte, severalPieces-100)), "b")
+	x := batch("a", string(make([]byte, severalPieces-100)), "b")
 	require.NoError(t, s.c.Submit(x))
 	require.Equal(t, []string{"ECHO", "a"}, s.p.ReadRequest())
 	s.c.Close()

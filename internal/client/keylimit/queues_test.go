@@ -1,4 +1,4 @@
-package turns
+package keylimit
 
 import (
 	"context"
@@ -42,7 +42,7 @@ func TestWaitForASlowAttemptIsLimited(t *testing.T) {
 	})
 }
 
-func TestOnlyAttemptsThatCompeteStayInTurn(t *testing.T) {
+func TestOnlyAttemptsThatCompeteStaySerial(t *testing.T) {
 	// Without competition, 1, 2, ... 10 attempts run at once, which makes 55.
 	for competed, rounds := range map[bool]time.Duration{true: 55, false: 10} {
 		synctest.Test(t, func(t *testing.T) {

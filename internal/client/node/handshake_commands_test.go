@@ -12,7 +12,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 )
 
-// The node in this test replies only after it has received all steps. If the client waited for a reply after each step,
+// The node in this test replies only after it has received all commands. If the client waited for a reply after each command,
 // the test would hang.
 func TestHandshakeIsOneRoundTrip(t *testing.T) {
 	client, p := conntest.Pipe()
@@ -35,7 +35,7 @@ func TestHandshakeIsOneRoundTrip(t *testing.T) {
 	_ = p.Close()
 }
 
-func TestFirstRejectedStepIsTheError(t *testing.T) {
+func TestFirstRejectedCommandIsTheError(t *testing.T) {
 	addr := realcluster.Start(t, realcluster.Config{Masters: 1}).Addrs()[0]
 	for _, version := range []resp.Protocol{resp.RESP2, resp.RESP3} {
 		_, _, err := dialAndOpen(t, addr, Handshake{Protocol: version, Database: 3, Library: Library{"a b", "c d"}})

@@ -1,0 +1,121 @@
+package conn
+
+import (
+	"bytes"
+	"io"
+	"sync"
+)
+
+// MinZeroCopy is a size in bytes. A value of at least this size should be passed to RequestBatch.AppendZeroCopy instead of
+// being copied into the request.
+const MinZeroCopy = 32 << 10
+
+// A zeroCopyBuffer is a request whose large values are not copied (see [RequestBatch.AppendZeroCopy]). The connection writes
+// directly from the application's memory. go-redis needs no copy of a large value either.
+//
+// The application may change that memory as soon as its call returns. So before the call returns, Conn.Reclaim locks
+// mu and takes the memory back. The writer follows two rules:
+//   - It reads the memory only while it holds mu.
+//   - It never blocks while it holds mu, because that would keep a cancelled call from returning.
+type zeroCopyBuffer struct {
+	valueBytes int // total size of the zero-copy values
+	cutAt      int // number of bytes of RequestBatch.Request that were already added to `parts`
+
+	mu       sync.Mutex
+	parts    [][]byte // the unwritten bytes: pieces of RequestBatch.Request, and the zero-copy values between them
+	fewParts [3][]byte
+}
+
+// AppendZeroCopy adds value to the request without copying it. The value is sent after the bytes that x.Request contains now. The
+// caller must not change the value until it has called Conn.Reclaim.
+func (x *RequestBatch) AppendZeroCopy(value []byte) {
+	if x.zeroCopy == nil {
+		x.zeroCopy = new(zeroCopyBuffer)
+		x.zeroCopy.parts = x.zeroCopy.fewParts[:0]
+	}
+	z := x.zeroCopy
+	z.parts = append(z.parts, x.Request[z.cutAt:], value)
+	z.cutAt = len(x.Request)
+	z.valueBytes += len(value)
+}
+
+// Size returns the size of all requests in bytes, including the zero-copy values.
+func (x *RequestBatch) Size() int {
+	if x.zeroCopy == nil {
+		return len(x.Request)
+	}
+	return len(x.Request) + x.zeroCopy.valueBytes
+}
+
+// asZeroCopy returns all requests of x as a zero-copy buffer.
+func (x *RequestBatch) asZeroCopy() *zeroCopyBuffer {
+	if x.zeroCopy == nil {
+		x.zeroCopy = new(zeroCopyBuffer) // so that Reclaim takes x.Request back
+	}
+	x.zeroCopy.parts = append(x.zeroCopy.parts, x.Request[x.zeroCopy.cutAt:])
+	return x.zeroCopy
+}
+
+// Reclaim makes the connection stop using the values that were passed to x.AppendZeroCopy. Call Reclaim after Wait has returned.
+//
+// At that time, the request may be only partly written, and the node still expects the rest. So Reclaim copies the
+// unwritten bytes, and the connection writes the copy. A closed connection needs no copy.
+func (c *Conn) Reclaim(x *RequestBatch) {
+	z := x.zeroCopy
+	if z == nil {
+		return
+	}
+	c.mu.Lock()
+	needed := c.closeErr == nil && !x.unsent
+	c.mu.Unlock()
+
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	if needed && len(z.parts) > 0 {
+		z.parts = [][]byte{bytes.Join(z.parts, nil)}
+	} else {
+		z.parts = nil
+	}
+	clear(z.fewParts[:])
+}
+
+// consume passes the unwritten bytes of the zero-copy buffer to the callback `take`, which must not block. It removes as many bytes
+// as the callback has processed, and returns their number.
+func (z *zeroCopyBuffer) consume(take func(parts [][]byte) (int, error)) (int, error) {
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	if len(z.parts) == 0 {
+		return 0, ErrClosed // Conn.Reclaim has dropped the unwritten rest of the request
+	}
+	taken, err := take(z.parts)
+	n := taken
+	for len(z.parts) > 0 && n >= len(z.parts[0]) {
+		n -= len(z.parts[0])
+		z.parts = z.parts[1:]
+	}
+	if n > 0 {
+		z.parts[0] = z.parts[0][n:]
+	}
+	return taken, err
+}
+
+var copyBuffers = sync.Pool{New: func() any { return new([maxPiece]byte) }}
+
+// copyTo writes the next n bytes of the zero-copy buffer to w. n must not exceed maxPiece.
+//
+// copyTo first copies the bytes to a buffer, and then writes the buffer. It must not pass the application's memory to w.Write,
+// because a blocked Write would keep Reclaim from taking that memory back.
+func (z *zeroCopyBuffer) copyTo(w io.Writer, n int) (int, error) {
+	buf := copyBuffers.Get().(*[maxPiece]byte)
+	defer copyBuffers.Put(buf)
+	_, err := z.consume(func(parts [][]byte) (copied int, _ error) {
+		for i := 0; copied < n; i++ {
+			copied += copy(buf[copied:n], parts[i])
+		}
+		return copied, nil
+	})
+	if err != nil {
+		return 0, err
+	}
+	return w.Write(buf[:n])
+}

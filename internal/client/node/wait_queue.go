@@ -1,0 +1,175 @@
+package node
+
+import (
+	"container/list"
+	"fmt"
+	"math"
+	"time"
+)
+
+// A waitQueue holds the borrowers of one Use, so that none waits behind callers of another kind. Each takes whichever comes first,
+// a returned connection or a new one. All wait queues share the idle connections.
+//
+// Pool.mu guards the fields that change. The methods do no I/O and read no clock.
+type waitQueue struct {
+	use     Use
+	max     int           // most connections that may be checked out
+	timeout time.Duration // of a wait at a limit; 0 is none
+
+	waiting      list.List     // of *Opening, the oldest first
+	dials        []time.Time   // when each running dial began, the oldest first
+	lastOpened   time.Time     // when the latest dial began that has succeeded
+	lastCheckout time.Duration // how long the last borrower has kept its connection
+	inUse        int
+	bytesInUse   int
+
+	concurrency gradientLimit
+}
+
+const (
+	// A node keeps a request in memory until it is complete, and may evict keys to make room for it. So the Bulky requests that
+	// are under way have at most maxLargeBytes together. leastLarge of them may be under way whatever their size.
+	maxLargeBytes = 32 << 20
+	leastLarge    = 2
+)
+
+func (q *waitQueue) callers() int { return q.inUse + q.waiting.Len() }
+
+// hasAdaptiveLimit reports whether the time of a reply says how busy the node is.
+func (q *waitQueue) hasAdaptiveLimit() bool {
+	return q.use == Reading || q.use == Writing || q.use == Watching
+}
+
+// headroom returns how many more connections may be checked out, if each request has the given size.
+func (q *waitQueue) headroom(now time.Time, bytes int) int {
+	headroom := min(q.max, q.concurrency.limit(now)) - q.inUse
+	if bytes > 0 {
+		headroom = min(headroom, max(leastLarge-q.inUse, (maxLargeBytes-q.bytesInUse)/bytes))
+	}
+	return headroom
+}
+
+// expectedWait estimates how long a further caller would wait for a connection that comes back.
+func (q *waitQueue) expectedWait() time.Duration {
+	return q.lastCheckout + q.lastCheckout*time.Duration(q.waiting.Len())/time.Duration(max(1, q.inUse))
+}
+
+// errFull returns the error of a caller who is above some limit.
+func (q *waitQueue) errFull() error {
+	if q.use == Blocking {
+		return ErrTooManyBlocked
+	}
+	return ErrPoolTimeout
+}
+
+// errAtMax is errFull for the limit of q itself.
+func (q *waitQueue) errAtMax() error {
+	if q.use == Blocking {
+		return fmt.Errorf("%w: slotmesh.Options.Limits.Blocked is %d", ErrTooManyBlocked, q.max)
+	}
+	return ErrPoolTimeout
+}
+
+func (q *waitQueue) push(o *Opening) { o.place = q.waiting.PushBack(o) }
+
+func (q *waitQueue) remove(o *Opening) {
+	q.waiting.Remove(o.place)
+	o.place = nil
+}
+
+func (q *waitQueue) oldest() *Opening { return q.waiting.Front().Value.(*Opening) }
+
+func (q *waitQueue) newest() *Opening { return q.waiting.Back().Value.(*Opening) }
+
+// next returns the caller to serve, by adaptive LIFO: the oldest, or the newest if the oldest has hardly time left for a
+// checkout. Otherwise an overloaded node would work only for callers who are about to leave.
+func (q *waitQueue) next(now time.Time) *Opening {
+	if o := q.oldest(); o.deadline.IsZero() || o.deadline.Sub(now) > 2*q.lastCheckout {
+		return o
+	}
+	return q.newest()
+}
+
+// A gradientLimit is an adaptive concurrency limit for the checkouts of a waitQueue. It scales their number by the ratio of
+// target latency to measured latency, because more checkouts would only make the node's queue longer. The target is
+// targetLatency, or twice an unavoidable delay. Package window sizes its cwnd by the same rule.
+//
+// A borrower that does something else, such as a slow function of Watch, delays no reply. So it does not lower the limit.
+type gradientLimit struct {
+	leftAt    time.Time // when a borrower last left before its replies
+	notedAt   time.Time
+	took      time.Duration // moving average of the time for a reply
+	inUse     float64       // moving average of the checkouts at these times
+	left      float64       // moving average of the share of the replies that their borrowers have not waited for
+	baseDelay time.Duration // a time that fewer checkouts would not shorten
+	distance  time.Duration // its part that does not grow with the checkouts
+
+	// These fields add up the latest replies at few checkouts.
+	unqueued     int
+	unqueuedTook time.Duration
+}
+
+const (
+	// So many checkouts are always allowed, as in a large pool of go-redis. Only callers who leave before their replies prove that
+	// this does harm. For limitMemory, the number is then that of a small pool.
+	largePool, smallPool = 100, 20
+
+	targetLatency = 10 * time.Millisecond
+	limitMemory   = time.Second
+)
+
+// note records the time for a reply, during which the wait queue had up to the given number of checkouts. An idle node would have
+// needed `roundTrip`.
+func (g *gradientLimit) note(now time.Time, took, roundTrip time.Duration, inUse int, answered bool) {
+	if isFirstInAWhile := now.Add(-took).Sub(g.notedAt) > limitMemory; isFirstInAWhile {
+		g.took, g.inUse, g.left = took, float64(inUse), 0
+	}
+	samples := 4 * inUse // a node answers all checkouts together, and a Watch has four replies, of which only one may be slow
+	g.took += (took - g.took) / time.Duration(samples)
+	g.inUse += (float64(inUse) - g.inUse) / float64(samples)
+	g.left -= g.left / float64(samples)
+	if !answered {
+		g.left += 1 / float64(samples)
+	}
+	g.notedAt = now
+	if inUse <= g.least(now) {
+		g.noteUnqueued(took)
+	}
+	g.baseDelay = min(g.baseDelay, g.took)
+	g.distance = min(roundTrip, g.baseDelay)
+}
+
+// noteUnqueued measures the base delay. The moving average will not do, because it may still remember a long queue.
+func (g *gradientLimit) noteUnqueued(took time.Duration) {
+	g.unqueuedTook += took
+	g.unqueued++
+	if g.unqueued == smallPool {
+		g.baseDelay, g.unqueuedTook, g.unqueued = g.unqueuedTook/smallPool, 0, 0
+	}
+}
+
+// noteLeft records that a borrower has left before its replies.
+func (g *gradientLimit) noteLeft(now time.Time) {
+	if g.least(now) > smallPool {
+		g.baseDelay = g.distance // it may have been measured in a queue of largePool
+	}
+	g.leftAt = now
+}
+
+func (g *gradientLimit) least(now time.Time) int {
+	if now.Sub(g.leftAt) < limitMemory {
+		return smallPool
+	}
+	return largePool
+}
+
+// limit returns how many connections may be checked out.
+func (g *gradientLimit) limit(now time.Time) int {
+	if now.Sub(g.notedAt) > 4*max(g.took, targetLatency) {
+		return math.MaxInt // no replies come, so the checkouts are not in a queue at the node. They may last for ever
+	}
+	target := max(targetLatency, 2*g.baseDelay)
+	gain := float64(target-g.distance) / float64(max(1, g.took-g.distance))
+	gain *= 1 - g.left // a borrower that leaves hides how long its reply takes, so g.took alone would let an overload grow
+	return int(min(max(float64(g.least(now)), g.inUse*gain), math.MaxInt32))
+}
