@@ -49,7 +49,7 @@ type command interface {
 	store(op *routing.Op, keys []int)
 }
 
-// The type `defaults` provides default implementations for methods of the interface `command`. They suit most
+// defaults provides default implementations for methods of the interface `command`. They suit most
 // commands.
 type defaults struct{}
 

@@ -82,7 +82,7 @@ func firstKey(cmd redis.Cmder) *string {
 	return &name
 }
 
-// The type `commands` implements the interface `command` for Do. It holds the caller's commands.
+// commands implements the interface `command` for Do. It holds the caller's commands.
 type commands struct {
 	defaults
 	results *Results

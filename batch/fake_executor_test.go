@@ -147,7 +147,7 @@ func (m *fakeExecutor) runOp(ctx context.Context, op *routing.Op) {
 	}
 }
 
-// The method `transaction` runs the commands of a transaction one by one. Each command gets its own reply.
+// transaction runs the commands of a transaction one by one. Each command gets its own reply.
 func (m *fakeExecutor) transaction(ctx context.Context, op *routing.Op) {
 	for _, cmd := range op.Tx {
 		part := &routing.Op{Cmd: cmd, Slot: op.Slot}

@@ -56,7 +56,7 @@ func (w *requests) runHooked(ctx context.Context, process redis.ProcessPipelineH
 	}
 }
 
-// The method `sent` returns the commands to check to find out whether the op was sent. If the op was not sent, their
+// sent returns the commands to check to find out whether the op was sent. If the op was not sent, their
 // error is still errNotSent.
 //
 // For a transaction, these are the commands between MULTI and EXEC. EXEC itself cannot be used, because its error is

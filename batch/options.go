@@ -118,7 +118,7 @@ func (o *Outcomes) checkCall(ctx context.Context, x Executor, opts []Option) (op
 	return set, nil
 }
 
-// The method `check` validates the arguments that do not depend on the keys. It also sets the defaults.
+// check validates the arguments that do not depend on the keys. It also sets the defaults.
 func (o *options) check(ctx context.Context, x Executor) error {
 	switch {
 	case ctx == nil:

@@ -88,7 +88,7 @@ func (p *Plan) Requests(s Strategy) (n int) {
 	return n
 }
 
-// The method `requests` returns how many commands are needed to send the parts. This is normally one command per part.
+// requests returns how many commands are needed to send the parts. This is normally one command per part.
 // But a pipeline holds at most l.Keys keys. If a part does not fit, the rest of its keys need another command in the
 // next pipeline.
 func (l Limits) requests(parts []Part) (n int) {
@@ -134,7 +134,7 @@ func (l Limits) pipelines(keys int) int {
 	return (keys + l.Keys - 1) / l.Keys
 }
 
-// The method `nodes` returns how many nodes receive a pipeline at the same time.
+// nodes returns how many nodes receive a pipeline at the same time.
 func (l Limits) nodes(s Strategy, groups int) int {
 	switch {
 	case s == Pipelined:

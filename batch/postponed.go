@@ -72,7 +72,7 @@ func (o *Outcomes) sendPass(ctx context.Context, x Executor, positions []int, ma
 	return last
 }
 
-// The method `postponed` reports whether the key will be sent again at the end of the call.
+// postponed reports whether the key will be sent again at the end of the call.
 func (f failure) postponed() bool {
 	//lint:ignore SA1019 routing exports it for this module
 	return routing.IsPostponed(f.err) || errors.Is(f.err, errBehindPostponed)

@@ -12,7 +12,7 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// The type `reads` implements MGET. For a single key it sends GET, which is cheaper.
+// reads implements MGET. For a single key it sends GET, which is cheaper.
 type reads struct {
 	defaults
 	values *Values

@@ -6,7 +6,7 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// The type `requests` describes one round trip of a call, with one request per Part. It implements routing.Requests,
+// requests describes one round trip of a call, with one request per Part. It implements routing.Requests,
 // so the router can send most requests without allocating a routing.Op.
 type requests struct {
 	name     string

@@ -97,7 +97,7 @@ type slotWrites struct {
 	lastOf      map[string]int // for each key, the position of the last write to it
 }
 
-// The method `after` reports whether an entry after position i may have written one of the keys. An empty list means
+// after reports whether an entry after position i may have written one of the keys. An empty list means
 // that the keys are not known. Any later write to the slot then counts.
 func (w *slotWrites) after(i int, keys []string) bool {
 	if len(keys) == 0 {

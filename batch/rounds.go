@@ -2,7 +2,7 @@ package batch
 
 import "slices"
 
-// The type `rounds` divides the requests of a call into groups, called rounds. All requests of a round are sent
+// rounds divides the requests of a call into groups, called rounds. All requests of a round are sent
 // together. The next round starts when all replies have arrived.
 type rounds struct {
 	parts []Part // parts that are not sent yet

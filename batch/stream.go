@@ -115,7 +115,7 @@ func stream[T any, R result](ctx context.Context, x Executor, op string, items i
 	}), nil
 }
 
-// The type `window` holds the window size: how many keys a stream such as MGetSeq processes at a time. WithWindow sets
+// window holds the window size: how many keys a stream such as MGetSeq processes at a time. WithWindow sets
 // the size.
 type window struct {
 	keys     int
@@ -151,7 +151,7 @@ func (v *Values) valueBytes() (n int) {
 
 func (r *Results) valueBytes() int { return 0 }
 
-// The function `windows` divides the items into consecutive groups, called windows, and passes each window to the
+// windows divides the items into consecutive groups, called windows, and passes each window to the
 // function `load`. It returns an iterator over the results. While the caller uses one result, the next window is
 // loaded. Only one window is loaded at a time.
 func windows[T any, R result](ctx context.Context, o options, items iter.Seq[T], size func(T) int, load func(context.Context, []T) R) iter.Seq[R] {

@@ -74,7 +74,7 @@ func newTypedValues[V any](o *Outcomes) *TypedValues[V] {
 	return &TypedValues[V]{Outcomes: o, vals: make([]V, o.n), present: make([]bool, o.n)}
 }
 
-// The method `decoded` records the result of decoding into v.vals[i].
+// decoded records the result of decoding into v.vals[i].
 func (v *TypedValues[V]) decoded(i int, err error) {
 	if v.present[i] = err == nil; err != nil {
 		clear(v.vals[i : i+1]) // the decoder may have filled a part of the value

@@ -34,7 +34,7 @@ func (v *Values) set(i int, val string) {
 	v.present[i/64] |= 1 << (i % 64)
 }
 
-// The method `clear` removes the values of the keys at the given positions.
+// clear removes the values of the keys at the given positions.
 func (v *Values) clear(keys []int) {
 	for _, i := range keys {
 		v.vals[i] = ""

@@ -19,7 +19,7 @@ import (
 // The key "b" is in this slot, which the first of three masters serves.
 const slotOfB = 3300
 
-// The type `electing` is a test cluster that runs in virtual time with Config.Elect, so its nodes hold elections.
+// electing is a test cluster that runs in virtual time with Config.Elect, so its nodes hold elections.
 type electing struct {
 	*clustertest.Cluster
 	t               *testing.T

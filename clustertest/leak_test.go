@@ -13,7 +13,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testing/integration"
 )
 
-// The type `resources` contains the resource usage of the process. The field `heap` is in bytes.
+// resources contains the resource usage of the process. The field `heap` is in bytes.
 type resources struct {
 	goroutines, files int
 	heap              uint64

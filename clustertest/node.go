@@ -154,7 +154,7 @@ func (m *member) isPaused() bool {
 	return m.resume != nil
 }
 
-// The method `running` returns the node, or an error if the node is down.
+// running returns the node, or an error if the node is down.
 func (m *member) running() (*refnode.Node, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

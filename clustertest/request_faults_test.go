@@ -13,7 +13,7 @@ import (
 	"github.com/slotmesh/slotmesh/clustertest"
 )
 
-// The variable `incr` selects INCR requests. The tests below inject their faults into these requests.
+// incr selects INCR requests. The tests below inject their faults into these requests.
 var incr = clustertest.Selector{Command: "incr"}
 
 func TestEachFaultKind(t *testing.T) {

@@ -129,7 +129,7 @@ func slotOf(i int) uint16 { return [...]uint16{0, 5461, 10923}[i] }
 // keyOf returns a key in the slot that slotOf returns. Different names give different keys.
 func keyOf(i int, name string) string { return "{" + hashtag.ForSlot(slotOf(i)) + "}" + name }
 
-// The function `within` returns a context that ends after the duration d, or when the test ends.
+// within returns a context that ends after the duration d, or when the test ends.
 func within(t testing.TB, d time.Duration) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), d)
@@ -137,8 +137,8 @@ func within(t testing.TB, d time.Duration) context.Context {
 	return ctx
 }
 
-// The function `moved` returns the MOVED reply for slotOf(i).
+// moved returns the MOVED reply for slotOf(i).
 func moved(i int, to string) string { return "-MOVED " + strconv.Itoa(int(slotOf(i))) + " " + to }
 
-// The function `ask` returns the ASK reply for slotOf(i).
+// ask returns the ASK reply for slotOf(i).
 func ask(i int, to string) string { return "-ASK " + strconv.Itoa(int(slotOf(i))) + " " + to }

@@ -98,7 +98,7 @@ func (c *Cache) confirm(slot uint16) {
 	c.movedAt[slot] = time.Now()
 }
 
-// The method `unchanged` reports whether the slot has kept its master since the time when `from` was the current Map.
+// unchanged reports whether the slot has kept its master since the time when `from` was the current Map.
 func (c *Cache) unchanged(slot uint16, from *Map) bool {
 	if from == nil || from.cache != c {
 		return from.Master(slot) == c.current.Load().Master(slot)

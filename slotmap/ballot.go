@@ -15,12 +15,12 @@ type ballot struct {
 	addrs        []string          // addresses of the masters; addrs[0] is empty
 	byID, byAddr map[string]uint16 // map the ID and the address of a master to its index in the field `addrs`
 	votes        [][]uint16        // votes[i][j] is the vote of the i-th Map for the range runs[j], as an index into addrs
-	// The field `known` maps each doubted slot (see Poll.Doubt) to the master that the slot had before. The master is
+	// known maps each doubted slot (see Poll.Doubt) to the master that the slot had before. The master is
 	// given as an index into addrs.
 	known map[uint16]uint16
 }
 
-// The method `count` counts the votes in the Maps of all nodes, and returns the result as a ballot.
+// count counts the votes in the Maps of all nodes, and returns the result as a ballot.
 func (p *Poll) count() *ballot {
 	if p.counted != nil {
 		return p.counted
@@ -78,7 +78,7 @@ func (v *ballot) votesOf(view *Map) []uint16 {
 	return votes
 }
 
-// The method `number` returns the index of a master in v.addrs, and adds the master if necessary. It matches by node
+// number returns the index of a master in v.addrs, and adds the master if necessary. It matches by node
 // ID as well as by address, because one master may be known by several addresses.
 func (v *ballot) number(n Node) uint16 {
 	number, ok := v.byID[n.ID]

@@ -43,7 +43,7 @@ func (g *gate) answer(m *slotmap.Map, err error) {
 	synctest.Wait()
 }
 
-// The function `always` returns a Source that returns m immediately. If `calls` is not nil, each call of the Source
+// always returns a Source that returns m immediately. If `calls` is not nil, each call of the Source
 // increments it.
 func always(m *slotmap.Map, calls *atomic.Int32) slotmap.Source {
 	return func(context.Context) (*slotmap.Map, error) {
@@ -54,7 +54,7 @@ func always(m *slotmap.Map, calls *atomic.Int32) slotmap.Source {
 	}
 }
 
-// The function `loaded` returns a Cache whose current Map is m. The returned gate is the Source of the Cache.
+// loaded returns a Cache whose current Map is m. The returned gate is the Source of the Cache.
 func loaded(t *testing.T, m *slotmap.Map) (*slotmap.Cache, *gate) {
 	t.Helper()
 	g := newGate()

@@ -78,7 +78,7 @@ func orNobody(addr string) string {
 	return addr
 }
 
-// The function `moves` returns the slots whose master has changed. It compares shard indexes (see translate), which is
+// moves returns the slots whose master has changed. It compares shard indexes (see translate), which is
 // faster than comparing addresses for all 16384 slots.
 func moves(from, to *Map) []Move {
 	same := translate(from, to)
@@ -124,7 +124,7 @@ func translate(from, to *Map) []int {
 	return same
 }
 
-// The function `missing` returns the nodes whose addresses do not occur in the slice `others`.
+// missing returns the nodes whose addresses do not occur in the slice `others`.
 func missing(nodes, others []Node) []Node {
 	known := make(map[string]bool, len(others))
 	for _, n := range others {

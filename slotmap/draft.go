@@ -12,14 +12,14 @@ type draft struct {
 	m      *Map // the values in m.index are positions in draft.shards, not in m.shards
 	shards []Shard
 
-	// The field `positions` maps the address of a master to its position in `shards`, and that of a replica to -1. The
+	// positions maps the address of a master to its position in `shards`, and that of a replica to -1. The
 	// first call of shardOf fills it.
 	positions map[string]int
 }
 
 func newDraft() *draft { return &draft{m: new(Map)} }
 
-// The method `draft` returns a draft with the content of m. Changes to the draft do not change m.
+// draft returns a draft with the content of m. Changes to the draft do not change m.
 func (m *Map) draft() *draft {
 	d := newDraft()
 	if m != nil {

@@ -202,7 +202,7 @@ func (g *generator) n(n int) int {
 
 func pick[T any](g *generator, from ...T) T { return from[g.n(len(from))] }
 
-// The method `or` returns v in most cases, and sometimes a different, random value.
+// or returns v in most cases, and sometimes a different, random value.
 func (g *generator) or(v any) any {
 	if g.n(256) > 250 {
 		return g.anything(3)

@@ -49,7 +49,7 @@ type world struct {
 	last    *slotmap.Map
 }
 
-// The type `knowledge` describes what the test expects the Cache to know about one slot.
+// knowledge describes what the test expects the Cache to know about one slot.
 type knowledge struct {
 	addr    string
 	epoch   int  // epoch that the slot had when the cluster reported addr as its master
@@ -57,7 +57,7 @@ type knowledge struct {
 	moved   bool // a MOVED reply came since the running refresh began
 }
 
-// The type `dated` contains a Map that may be used to route commands. The field `at` is the step of the test at which
+// dated contains a Map that may be used to route commands. The field `at` is the step of the test at which
 // this Map was current.
 type dated struct {
 	m  *slotmap.Map
@@ -155,7 +155,7 @@ func (w *world) begin() {
 	}
 }
 
-// The method `look` lets the running refresh read the current state of the cluster, unless it has already done so.
+// look lets the running refresh read the current state of the cluster, unless it has already done so.
 func (w *world) look() {
 	if !w.read {
 		*w.refresh, w.read = w.epochs, true

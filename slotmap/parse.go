@@ -125,7 +125,7 @@ func (p *parser) claim(entry int, slots Range) error {
 	return nil
 }
 
-// The method `shard` parses the nodes of an entry and assigns the slots to them. The first node is the master.
+// shard parses the nodes of an entry and assigns the slots to them. The first node is the master.
 func (p *parser) shard(slots Range, list []any) error {
 	nodes := make([]Node, len(list))
 	for i, v := range list {

@@ -77,7 +77,7 @@ func (p *parser) addrAtOrigin(port int) (string, error) {
 	return net.JoinHostPort(host, strconv.Itoa(port)), nil
 }
 
-// The method `known` records n, and returns it. If the reply has already listed a node at the same address, it returns
+// known records n, and returns it. If the reply has already listed a node at the same address, it returns
 // that earlier node instead. It returns an error if n's ID was already listed with another address, or if there are
 // too many nodes.
 func (p *parser) known(n Node) (Node, error) {

@@ -96,7 +96,7 @@ func (p *Poll) addressSupport() []int {
 	return support
 }
 
-// The method `amended` returns a copy of p.views[best] in which each slot has the master that `decisions` names for
+// amended returns a copy of p.views[best] in which each slot has the master that `decisions` names for
 // it.
 func (p *Poll) amended(best int, v *ballot, decisions []decision) *Map {
 	m := p.views[best].draft()

@@ -23,7 +23,7 @@ func pollOf(views ...*slotmap.Map) *slotmap.Poll {
 	return &p
 }
 
-// The function `shared` returns a Map in which each master has the same number of slots.
+// shared returns a Map in which each master has the same number of slots.
 func shared(t testing.TB, masters ...string) *slotmap.Map {
 	var reply []any
 	for i, addr := range masters {
@@ -35,7 +35,7 @@ func shared(t testing.TB, masters ...string) *slotmap.Map {
 	return m
 }
 
-// The function `unused` is a callback for Poll.Result that must never be called. Tests pass it if every slot has a
+// unused is a callback for Poll.Result that must never be called. Tests pass it if every slot has a
 // winner in the vote.
 func unused(uint16, []string) string { panic("settle was called for a slot with a winner") }
 

@@ -193,7 +193,7 @@ func (c *Cache) join() *flight {
 	return c.next
 }
 
-// The method `wanted` reports whether a caller of Refresh is waiting for the next load of the slot map.
+// wanted reports whether a caller of Refresh is waiting for the next load of the slot map.
 func (c *Cache) wanted() bool {
 	c.joining.Lock()
 	defer c.joining.Unlock()

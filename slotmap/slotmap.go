@@ -144,7 +144,7 @@ func (m *Map) coverage() string {
 	}
 }
 
-// The method `same` returns true if two Maps are equal in all details: masters, replicas, host names and ranges.
+// same returns true if two Maps are equal in all details: masters, replicas, host names and ranges.
 func (m *Map) same(other *Map) bool {
 	return slices.EqualFunc(m.Shards(), other.Shards(), func(a, b Shard) bool {
 		return a.Master == b.Master && slices.Equal(a.Replicas, b.Replicas) && slices.Equal(a.Ranges, b.Ranges)
@@ -158,7 +158,7 @@ func plural(n int, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// The function `list` joins at most `limit` items, and appends the number of the remaining items.
+// list joins at most `limit` items, and appends the number of the remaining items.
 func list[T fmt.Stringer](items []T, limit int) string {
 	var b strings.Builder
 	for i, item := range items {

@@ -9,7 +9,7 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// The function `node` returns the part of a CLUSTER SLOTS reply that describes the node at host:port.
+// node returns the part of a CLUSTER SLOTS reply that describes the node at host:port.
 func node(host any, port int64, id string, metadata ...any) []any {
 	return []any{host, port, id, metadata}
 }

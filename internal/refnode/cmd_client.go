@@ -85,7 +85,7 @@ func (s *session) addrs() (remote, local string) {
 
 func seconds(d time.Duration) int64 { return int64(d / time.Second) }
 
-// The method `flags` returns the flags of the session s in CLIENT LIST.
+// flags returns the flags of the session s in CLIENT LIST.
 func (s *session) flags() string {
 	var set []byte
 	for _, flag := range []struct {

@@ -27,7 +27,7 @@ const (
 	pauseAll // delays all commands, even CLIENT UNPAUSE
 )
 
-// The method `holds` reports whether the request r has to wait until the pause ends.
+// holds reports whether the request r has to wait until the pause ends.
 func (p *pause) holds(r *request) bool {
 	switch p.kind {
 	case pauseAll:

@@ -41,7 +41,7 @@ func (n *Node) dumpPayload(key string) ([]byte, error) {
 	return rdb.AppendPayload(nil, v), nil
 }
 
-// The type `restoring` contains the options of RESTORE.
+// restoring contains the options of RESTORE.
 type restoring struct {
 	ttl      int64 // time to live in ms, or a Unix time in ms if the field `absolute` is true
 	replace  bool
@@ -77,7 +77,7 @@ func (r *request) restore() {
 	r.ok()
 }
 
-// The method `restoring` parses the options of RESTORE. It checks them in the same order as Redis, because only the
+// restoring parses the options of RESTORE. It checks them in the same order as Redis, because only the
 // first error is reported.
 func (r *request) restoring() (how restoring, refusal string) {
 	how.idle, how.frequency = -1, -1

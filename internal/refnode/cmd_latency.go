@@ -9,7 +9,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/command"
 )
 
-// The type `spikes` is the history of one LATENCY event. A spike is a duration that reaches the setting
+// spikes is the history of one LATENCY event. A spike is a duration that reaches the setting
 // latency-monitor-threshold.
 type spikes struct {
 	samples []spike // at most one spike per second; the newest is last

@@ -65,7 +65,7 @@ func (r *request) migrate() {
 	r.ok()
 }
 
-// The method `migration` parses the arguments of MIGRATE.
+// migration parses the arguments of MIGRATE.
 func (r *request) migration() (m *migration, refusal string) {
 	m = &migration{addr: net.JoinHostPort(r.arg(1), r.arg(2)), keys: r.args[3:4]}
 options:
@@ -110,7 +110,7 @@ options:
 	return m, ""
 }
 
-// The method `collect` reads the values of the keys. It removes missing keys from the list.
+// collect reads the values of the keys. It removes missing keys from the list.
 func (r *request) collect(m *migration) error {
 	named := m.keys
 	m.keys = nil
@@ -157,7 +157,7 @@ func (n *Node) sendKeys(m *migration) (replies []string, err error) {
 	return m.read(conn)
 }
 
-// The method `requests` returns the requests for the target.
+// requests returns the requests for the target.
 func (m *migration) requests() []byte {
 	var out []byte
 	add := func(args ...any) { out, _ = resp.AppendRequest(out, args) }
@@ -180,7 +180,7 @@ func (m *migration) requests() []byte {
 	return out
 }
 
-// The method `read` reads the replies of the target.
+// read reads the replies of the target.
 func (m *migration) read(conn net.Conn) (replies []string, err error) {
 	in := replyLines{conn: conn}
 	refused, err := m.readGreetings(&in)

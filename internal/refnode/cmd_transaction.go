@@ -28,7 +28,7 @@ type queuedCommand struct {
 	keys []command.Key
 }
 
-// The method `keys` appends the keys of all queued commands to dst.
+// keys appends the keys of all queued commands to dst.
 func (tx *transaction) keys(dst [][]byte) [][]byte {
 	for _, q := range tx.queued {
 		dst = appendKeys(dst, q.args, q.keys)
@@ -79,7 +79,7 @@ func (r *request) discardTransaction() {
 	r.ok()
 }
 
-// The method `discard` removes the transaction and the watched keys of the session s.
+// discard removes the transaction and the watched keys of the session s.
 func (n *Node) discard(s *session) {
 	s.tx = nil
 	n.unwatch(s)

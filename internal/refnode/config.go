@@ -6,7 +6,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/shared/glob"
 )
 
-// The method `parameter` returns the value of a parameter, which must exist.
+// parameter returns the value of a parameter, which must exist.
 func (n *Node) parameter(name string) string { return parameterNamed[name].value(n) }
 
 func (p *parameter) value(n *Node) string {
@@ -109,7 +109,7 @@ func (r *request) configSet() {
 	r.ok()
 }
 
-// The method `settings` parses the arguments of CONFIG SET. It replies with an error if any of the parameters cannot
+// settings parses the arguments of CONFIG SET. It replies with an error if any of the parameters cannot
 // be changed.
 func (r *request) settings() (wanted []setting, ok bool) {
 	seen := map[string]bool{}

@@ -10,7 +10,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/view"
 )
 
-// The method `config` runs CONFIG GET and returns the parameters as a map.
+// config runs CONFIG GET and returns the parameters as a map.
 func (p *rawConn) config(patterns ...string) map[string]string {
 	p.t.Helper()
 	lines := strings.Split(p.do(append([]string{"CONFIG", "GET"}, patterns...)...), "\r\n")

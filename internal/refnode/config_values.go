@@ -59,7 +59,7 @@ func outOfRange(least, most int64) string {
 	return fmt.Sprintf("argument must be between %d and %d inclusive", least, most)
 }
 
-// The function `memory` returns a validator for a size such as "100mb". The size must be at least the given number of
+// memory returns a validator for a size such as "100mb". The size must be at least the given number of
 // bytes. The unit is optional. The value is stored as a plain number of bytes.
 func memory(least int64) validator {
 	return func(value string) (kept, problem string) {

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The method `line` splits a command at its spaces and runs it.
+// line splits a command at its spaces and runs it.
 func (p *rawConn) line(command string) string {
 	p.t.Helper()
 	return p.do(strings.Fields(command)...)

@@ -37,12 +37,12 @@ type infoSection struct {
 	write     func(*Node, *info)
 }
 
-// The type `info` collects the text of the reply to INFO.
+// info collects the text of the reply to INFO.
 type info struct{ text bytes.Buffer }
 
 func (i *info) add(name string, value any) { fmt.Fprintf(&i.text, "%s:%v\r\n", name, value) }
 
-// The method `info` runs INFO [section...].
+// info runs INFO [section...].
 func (r *request) info() {
 	var i info
 	sections := infoSections

@@ -11,7 +11,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/command"
 )
 
-// The type `stats` contains the counters for INFO. CONFIG RESETSTAT sets them to zero.
+// stats contains the counters for INFO. CONFIG RESETSTAT sets them to zero.
 type stats struct {
 	syncs       syncCounts
 	connections int64
@@ -32,7 +32,7 @@ type stats struct {
 	calls    map[*command.Spec]*calls
 }
 
-// The type `calls` contains the counters of one command or subcommand.
+// calls contains the counters of one command or subcommand.
 type calls struct {
 	ran      int64
 	failed   int64 // calls that ran and replied with an error

@@ -60,7 +60,7 @@ const (
 	flows
 )
 
-// The type `traffic` counts the bytes that a node sends and receives. It has its own mutex, because connections read
+// traffic counts the bytes that a node sends and receives. It has its own mutex, because connections read
 // and write without holding the node's lock.
 type traffic struct {
 	clock transport.Clock

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// The type `deadlines` contains the expiry times of all keys that have one.
+// deadlines contains the expiry times of all keys that have one.
 type deadlines struct {
 	byKey  map[string]*deadline
 	byTime deadlineHeap

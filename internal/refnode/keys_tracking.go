@@ -11,7 +11,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
 
-// The type `tracking` records which clients may have cached which keys.
+// tracking records which clients may have cached which keys.
 //
 // Invalidations are collected while the node's lock is held, and are sent just before the lock is released. This
 // guarantees that a client first gets the complete reply to a read, and only then the invalidation for it.

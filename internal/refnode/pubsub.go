@@ -23,7 +23,7 @@ var (
 	unsubscribed = [subscriptionKinds]string{"unsubscribe", "punsubscribe", "sunsubscribe"}
 )
 
-// The type `pubsub` contains the subscriptions of all clients of a node.
+// pubsub contains the subscriptions of all clients of a node.
 type pubsub struct {
 	// subscribers maps each channel or pattern to its clients, in the order in which they subscribed.
 	subscribers [subscriptionKinds]map[string][]*session
@@ -57,7 +57,7 @@ func (s *session) isSubscriber() bool {
 	return s.subscriptions.count(toChannel)+s.subscriptions.count(toShardChannel) > 0
 }
 
-// The method `subscribe` adds a subscription. It does nothing if the client already has it.
+// subscribe adds a subscription. It does nothing if the client already has it.
 func (p *pubsub) subscribe(s *session, kind subscriptionKind, name string) {
 	if slices.Contains(p.subscribers[kind][name], s) {
 		return
@@ -69,7 +69,7 @@ func (p *pubsub) subscribe(s *session, kind subscriptionKind, name string) {
 	s.subscriptions[kind] = append(s.subscriptions[kind], name)
 }
 
-// The method `unsubscribe` removes a subscription. It does nothing if the client does not have it.
+// unsubscribe removes a subscription. It does nothing if the client does not have it.
 func (p *pubsub) unsubscribe(s *session, kind subscriptionKind, name string) {
 	if i := slices.Index(s.subscriptions[kind], name); i >= 0 {
 		s.subscriptions[kind] = slices.Delete(s.subscriptions[kind], i, i+1)

@@ -78,7 +78,7 @@ func (l *masterLink) run(ctx context.Context) {
 	}
 }
 
-// The method `locked` waits until no script is running, and then calls f while holding the node's lock. If ctx ends
+// locked waits until no script is running, and then calls f while holding the node's lock. If ctx ends
 // first, it returns an error without calling f.
 func (l *masterLink) locked(ctx context.Context, f func() error) error {
 	n := l.node

@@ -28,7 +28,7 @@ type attachment struct {
 	ended  chan struct{} // closed when the attachment ends
 }
 
-// The method `master` returns the master to which n is attached, or nil.
+// master returns the master to which n is attached, or nil.
 func (n *Node) master() *Node {
 	if b := n.attachment.Load(); b != nil {
 		return b.master

@@ -194,7 +194,7 @@ func (r *request) redirectExec() (refused bool) {
 	return true
 }
 
-// The method `decide` asks the node's view of the cluster whether this node serves the keys in r.queryKeys.
+// decide asks the node's view of the cluster whether this node serves the keys in r.queryKeys.
 func (r *request) decide(write, queuedWrite bool) view.Decision {
 	r.query = view.Query{
 		Keys:        r.queryKeys,

@@ -101,7 +101,7 @@ func isClosed(c <-chan struct{}) bool {
 // request. processUnlessClosed recovers from the panic.
 type lockLost struct{}
 
-// The method `finish` cleans up after the script has ended.
+// finish cleans up after the script has ended.
 func (s *scriptRun) finish() {
 	if s.lostLock {
 		panic(lockLost{})

@@ -52,7 +52,7 @@ func (c *sessions) count() int {
 	return len(c.byID)
 }
 
-// The method `all` returns all sessions, sorted by ID.
+// all returns all sessions, sorted by ID.
 func (c *sessions) all() []*session {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -74,7 +74,7 @@ func (o *replyWriter) flush() {
 	o.changed.Broadcast()
 }
 
-// The method `drain` waits until all replies are written or the connection has ended.
+// drain waits until all replies are written or the connection has ended.
 func (o *replyWriter) drain() {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -26,7 +26,7 @@ var ownDefaults = map[string]string{
 	"tls-auth-clients": "yes", "tls-cluster": "no", "tls-replication": "no",
 }
 
-// The type `options` holds the directives from the configuration file and from the command line.
+// options holds the directives from the configuration file and from the command line.
 type options struct{ own, forNode map[string]string }
 
 func parseOptions(args []string, stdin io.Reader) (options, error) {

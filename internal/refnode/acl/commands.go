@@ -9,7 +9,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/refnode/command"
 )
 
-// The type commandRules says which commands a user may run.
+// commandRules says which commands a user may run.
 type commandRules struct {
 	all     bool                       // the user may run all commands, except those in `changed`
 	changed map[*command.Spec]struct{} // exceptions: denied if `all` is true, allowed if it is false

@@ -17,7 +17,7 @@ type pattern struct {
 // patterns lists the keys or channels that a user may use. An empty list allows nothing.
 type patterns []pattern
 
-// The variable `everything` is the pattern of the rules ~* and &*, which allow all keys and all channels.
+// everything is the pattern of the rules ~* and &*, which allow all keys and all channels.
 var everything = pattern{text: "*", use: command.Reads | command.Writes}
 
 func (p *patterns) add(added pattern) {

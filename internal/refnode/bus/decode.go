@@ -119,7 +119,7 @@ func (d *decoder) uint32() uint32       { return order.Uint32(d.take(4)) }
 func (d *decoder) uint64() uint64       { return order.Uint64(d.take(8)) }
 func (d *decoder) slots() *view.SlotSet { return new(view.SlotSet(d.take(slotsSize))) }
 
-// The method `text` reads a name that is padded with zeros. Spaces and line ends in the name are invalid, because they
+// text reads a name that is padded with zeros. Spaces and line ends in the name are invalid, because they
 // would break nodes.conf.
 func (d *decoder) text(size int) string {
 	field, _, _ := bytes.Cut(d.take(size), []byte{0})

@@ -42,7 +42,7 @@ func (s *Spec) acceptsArgs(n int) bool {
 	return n == s.Arity || n >= -s.Arity && s.Arity < 0
 }
 
-// The function `unknown` returns the error for an unknown command or subcommand.
+// unknown returns the error for an unknown command or subcommand.
 func (t *Table) unknown(args [][]byte) error {
 	if t.lookup(args[:1]) != nil {
 		container := strings.ToUpper(string(args[0]))

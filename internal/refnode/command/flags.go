@@ -69,7 +69,7 @@ var keyFlagNames = [...]string{
 
 func (f KeyFlags) has(flags KeyFlags) bool { return f&flags == flags }
 
-// The method `changes` reports whether these flags allow a command to change the key.
+// changes reports whether these flags allow a command to change the key.
 func (f KeyFlags) changes() bool { return f&(RW|OW|RM) != 0 }
 
 // appendFlags appends a set with the names of the given flags.

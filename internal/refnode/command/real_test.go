@@ -33,7 +33,7 @@ func dial(t *testing.T, addr string) *server {
 	return &server{t: t, conn: conn}
 }
 
-// The method `do` sends a request and returns the undecoded reply.
+// do sends a request and returns the undecoded reply.
 func (s *server) do(args ...string) string {
 	s.t.Helper()
 	return s.doAll([][][]byte{request(args...)})[0]
@@ -103,7 +103,7 @@ func line(text string) [][]byte {
 	return request(args...)
 }
 
-// The function `all` returns all commands and subcommands.
+// all returns all commands and subcommands.
 func all() []*Spec {
 	var list []*Spec
 	for i := range Default().specs {

@@ -59,7 +59,7 @@ func (t *Table) AppendInfo(dst []byte, proto resp.Protocol, names [][]byte) []by
 	return dst
 }
 
-// The method `append` appends the entry that describes the command s in the reply to COMMAND.
+// append appends the entry that describes the command s in the reply to COMMAND.
 func (s *Spec) append(dst []byte, proto resp.Protocol) []byte {
 	dst = resp.AppendArray(dst, 10)
 	dst = resp.AppendBulk(dst, s.Name)

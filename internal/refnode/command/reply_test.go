@@ -130,7 +130,7 @@ func sortedEntries(t *testing.T, reply string) []string {
 	return entries
 }
 
-// The function `elements` splits an aggregate reply into its first line and its elements.
+// elements splits an aggregate reply into its first line and its elements.
 func elements(t *testing.T, reply string) (header string, list []string) {
 	before, rest, ok := strings.Cut(reply, "\r\n")
 	require.True(t, ok)

@@ -71,7 +71,7 @@ func (c *cmd) argIs(i int, word string) bool {
 // argsAfter returns the number of arguments after the argument with the index `i`.
 func (c *cmd) argsAfter(i int) int { return len(c.args) - i - 1 }
 
-// The method `int` parses the argument with the index `i` as an integer.
+// int parses the argument with the index `i` as an integer.
 func (c *cmd) int(i int) (int64, error) {
 	n, ok := decimal.Parse(c.args[i])
 	if !ok {
@@ -166,7 +166,7 @@ func (c *cmd) bulkArray(texts []string) error {
 	return nil
 }
 
-// The method `set` replies with a set of bulk strings.
+// set replies with a set of bulk strings.
 func (c *cmd) set(texts []string) error {
 	c.out = c.proto.AppendSet(c.out, len(texts))
 	for _, text := range texts {

@@ -20,7 +20,7 @@ func (d *digest) add(text string) {
 	}
 }
 
-// The method `then` returns a copy of the digest with the texts mixed in. The result depends on the order of the
+// then returns a copy of the digest with the texts mixed in. The result depends on the order of the
 // texts, which is not the case with digest.add.
 func (d digest) then(texts ...string) digest {
 	for _, text := range texts {

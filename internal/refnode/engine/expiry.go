@@ -24,7 +24,7 @@ var expiryCommands = map[string]handler{
 // math.MaxInt64.
 func nearestSecond(ms int64) int64 { return ms/1000 + ms%1000/500 }
 
-// The type `expiry` describes the format of a command argument that contains an expiry time.
+// expiry describes the format of a command argument that contains an expiry time.
 type expiry struct {
 	unit     int64 // length of the time unit in ms
 	relative bool  // the argument is relative to the current time

@@ -49,7 +49,7 @@ func (c *cmd) geoadd() error {
 	return c.addAll(a, members)
 }
 
-// The method `position` parses argument i as a longitude and the next argument as a latitude.
+// position parses argument i as a longitude and the next argument as a latitude.
 func (c *cmd) position(i int) (p geohash.Position, err error) {
 	if p.Longitude, err = c.float(i, errFloat); err != nil {
 		return p, err
@@ -64,7 +64,7 @@ func (c *cmd) position(i int) (p geohash.Position, err error) {
 	return p, nil
 }
 
-// The method `degrees` appends an angle to the reply.
+// degrees appends an angle to the reply.
 func (c *cmd) degrees(angle float64) {
 	_ = c.doubleText(choose(c.has(dialect.ShortCoordinates), c.scoreText(angle), formatLong(big.NewFloat(angle))))
 }

@@ -24,7 +24,7 @@ const (
 	right
 )
 
-// The method `end` parses an argument that must be LEFT or RIGHT.
+// end parses an argument that must be LEFT or RIGHT.
 func (c *cmd) end(i int) (end, error) {
 	switch {
 	case c.argIs(i, "left"):

@@ -56,7 +56,7 @@ func (c *cmd) subtract(sets []*set) []string {
 	})
 }
 
-// The method `combined` applies a set operation to the sets at the given keys. It returns an error if a key holds
+// combined applies a set operation to the sets at the given keys. It returns an error if a key holds
 // another type.
 func (c *cmd) combined(keys []string, operation func([]*set) []string) (result *set, err error) {
 	sets := make([]*set, len(keys))

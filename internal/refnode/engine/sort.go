@@ -19,7 +19,7 @@ type sortOptions struct {
 	get                    []string // the GET patterns
 }
 
-// The constant `itself` is the special pattern in "SORT ... GET #". It makes SORT return the element instead of
+// itself is the special pattern in "SORT ... GET #". It makes SORT return the element instead of
 // looking up a key.
 const itself = "#"
 

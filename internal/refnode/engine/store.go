@@ -92,7 +92,7 @@ func lookup[T any](c *cmd, key string) (*T, error) {
 	return typed, nil
 }
 
-// The function `on` returns a handler for a command whose first argument is a key. The handler looks up the key's
+// on returns a handler for a command whose first argument is a key. The handler looks up the key's
 // value and passes the value to the function `run`.
 func on[T any](run func(c *cmd, value *T) error) handler {
 	return func(c *cmd) error {

@@ -83,7 +83,7 @@ func (k *claim) begin(c *cmd) {
 	}
 }
 
-// The method `try` transfers a stream entry to the consumer named in argument 3, if the command's options allow it.
+// try transfers a stream entry to the consumer named in argument 3, if the command's options allow it.
 func (k *claim) try(c *cmd, id stream.ID) {
 	e, old := k.stream.Find(id), k.group.FindPending(id)
 	switch {

@@ -38,7 +38,7 @@ type zsetRange struct {
 	offset, limit int64 // a negative limit means that there is no limit
 }
 
-// The method `options` parses the options after the bounds of the range.
+// options parses the options after the bounds of the range.
 func (r *zsetRange) options(c *cmd) (err error) {
 	r.limit = -1
 	chosen := r.fixed // true once r.by is set, by the command name or by BYSCORE or BYLEX
@@ -87,7 +87,7 @@ func (c *cmd) showRange(r zsetRange) error {
 	}
 }
 
-// The method `selected` returns the members in the range.
+// selected returns the members in the range.
 func (c *cmd) selected(r *zsetRange) (span, error) {
 	selects, err := c.bounds(r)
 	if err != nil {

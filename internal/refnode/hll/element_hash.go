@@ -29,7 +29,7 @@ const (
 	hashShift    = 47
 )
 
-// The function `hash` returns the MurmurHash64A of data.
+// hash returns the MurmurHash64A of data.
 func hash(data []byte) uint64 {
 	h := uint64(hashSeed) ^ uint64(len(data))*hashMultiply
 	for ; len(data) >= 8; data = data[8:] {

@@ -58,7 +58,7 @@ func expand(t *testing.T, words []string) (all []string) {
 	return all
 }
 
-// The function `show` formats a reply for the golden file.
+// show formats a reply for the golden file.
 func show(reply any, err error) string {
 	if err != nil {
 		return err.Error()

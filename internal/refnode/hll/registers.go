@@ -1,6 +1,6 @@
 package hll
 
-// The type `registers` contains the values of all registers.
+// registers contains the values of all registers.
 type registers [registerCount]uint8
 
 // mergeFrom merges the HyperLogLog s into the registers, keeping the higher value of each. If s is corrupted, the

@@ -27,7 +27,7 @@ func startModel(t *testing.T) *redisModel {
 	return &redisModel{t: t, redis: redis, values: map[string][]byte{}}
 }
 
-// The function `random` returns a source of random numbers and logs its seed.
+// random returns a source of random numbers and logs its seed.
 func random(t *testing.T) *rand.Rand {
 	seed := testseed.First(t)
 	return rand.New(rand.NewPCG(seed, 0))

@@ -84,7 +84,7 @@ type runPosition struct {
 	previous int // offset of the previous opcode; for the first opcode, its own offset
 }
 
-// The function `locate` returns the run that contains the register with the given index.
+// locate returns the run that contains the register with the given index.
 func locate(s []byte, index int) (runPosition, error) {
 	at, previous := headerSize, headerSize
 	for first, r := range runs(s) {

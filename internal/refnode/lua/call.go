@@ -82,7 +82,7 @@ func (f *frame) run(args []Value) {
 	st.nesting -= code.depth
 }
 
-// The method `declare` initializes a local variable.
+// declare initializes a local variable.
 //
 // A variable that a closure captures gets new storage each time it is declared. As a result, closures that are created
 // in different iterations of a loop each have their own variable.

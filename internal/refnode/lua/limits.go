@@ -77,7 +77,7 @@ func (s *State) Allocate(n int) {
 	s.Step(n / bytesPerStep)
 }
 
-// The method `exceeded` reports whether allocating n more bytes would exceed the memory limit. It returns true in two
+// exceeded reports whether allocating n more bytes would exceed the memory limit. It returns true in two
 // cases:
 //   - n alone is above the limit.
 //   - This run has allocated more than the limit in total, and the live heap of the process would also have grown by

@@ -17,7 +17,7 @@ func isMultiple(e ast.Expr) bool {
 	return false
 }
 
-// The method `multiple` compiles an expression that can have several values: a function call or "...".
+// multiple compiles an expression that can have several values: a function call or "...".
 func (c *compiler) multiple(e ast.Expr) list {
 	if call, ok := e.(*ast.FuncCallExpr); ok {
 		prepare, name := c.callOperands(call)

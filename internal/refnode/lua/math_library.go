@@ -48,7 +48,7 @@ func mathModf(c Call) []Value {
 	return Values(whole, fraction)
 }
 
-// The function `extreme` returns the largest argument if sign is 1, and the smallest if sign is -1.
+// extreme returns the largest argument if sign is 1, and the smallest if sign is -1.
 func extreme(c Call, sign float64) []Value {
 	best := c.Number(1)
 	for i := 2; i <= len(c.Args); i++ {

@@ -144,7 +144,7 @@ func (s *State) equal(a, b Value) bool {
 	return result
 }
 
-// The method `less` returns a < b, or a <= b if orEqual is true.
+// less returns a < b, or a <= b if orEqual is true.
 func (s *State) less(a, b Value, orEqual bool) bool {
 	switch x := a.(type) {
 	case float64:

@@ -44,7 +44,7 @@ func (m *matcher) search(from int) bool {
 	return false
 }
 
-// The method `match` reports whether the pattern p matches at index i. If so, it sets m.end.
+// match reports whether the pattern p matches at index i. If so, it sets m.end.
 func (m *matcher) match(i int, p string, depth int) bool {
 	if depth++; depth > maxPatternDepth {
 		m.call.Fail("pattern too complex")

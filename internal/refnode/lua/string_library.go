@@ -30,14 +30,14 @@ func (s *State) openString() {
 	s.stringMeta.ReadOnly = true
 }
 
-// The method `own` returns a copy of a substring. Without the copy, the substring would keep the whole original string
+// own returns a copy of a substring. Without the copy, the substring would keep the whole original string
 // in memory.
 func (s *State) own(part string) string {
 	s.Allocate(len(part))
 	return strings.Clone(part)
 }
 
-// The function `absolute` converts a negative position to a position from the start of the text. A negative position
+// absolute converts a negative position to a position from the start of the text. A negative position
 // counts from the end. Other positions are returned unchanged.
 func absolute(position int, text string) int {
 	if position < 0 {

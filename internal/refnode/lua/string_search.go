@@ -82,7 +82,7 @@ func (m *matcher) appendReplacement(out []byte, replacement Value) []byte {
 	return m.call.Append(out, text)
 }
 
-// The method `expand` appends the replacement string of string.gsub to out. It replaces %0 with the whole match, and
+// expand appends the replacement string of string.gsub to out. It replaces %0 with the whole match, and
 // %1 to %9 with the captures.
 func (m *matcher) expand(out []byte, template string) []byte {
 	for {
@@ -104,7 +104,7 @@ func (m *matcher) expand(out []byte, template string) []byte {
 	}
 }
 
-// The method `value` returns capture i, counted from 0. If the pattern has no captures, value(0) returns the whole
+// value returns capture i, counted from 0. If the pattern has no captures, value(0) returns the whole
 // match.
 func (m *matcher) value(i int) Value {
 	switch {

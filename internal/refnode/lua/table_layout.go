@@ -30,7 +30,7 @@ func listIndex(key Value) int {
 	return 0
 }
 
-// The method `home` returns the index of the entry at which the search for a key begins.
+// home returns the index of the entry at which the search for a key begins.
 func (t *Table) home(key Value) int {
 	mask := uint32(len(t.entries) - 1)
 	switch key := key.(type) {

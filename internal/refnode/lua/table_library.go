@@ -150,7 +150,7 @@ func (s sorter) sort(first, last int) {
 	}
 }
 
-// The method `partition` partitions the range first..last as in quicksort. The pivot is the element at index `middle`.
+// partition partitions the range first..last as in quicksort. The pivot is the element at index `middle`.
 // The result is the final index of the pivot.
 func (s sorter) partition(first, middle, last int) int {
 	pivot := s.list.At(middle)

@@ -24,7 +24,7 @@ type field struct {
 
 var fieldSizes = map[byte]int{'b': 1, 'B': 1, 'h': 2, 'H': 2, 'i': 4, 'I': 4, 'l': 8, 'L': 8, 'T': 8, 'f': 4, 'd': 8, 'x': 1, 'c': 1, 's': 0, '!': 8}
 
-// The function `fields` parses the format string in the first argument of the Lua call, and returns the fields that it
+// fields parses the format string in the first argument of the Lua call, and returns the fields that it
 // describes.
 func fields(c lua.Call) iter.Seq[field] {
 	return func(yield func(field) bool) {
@@ -74,7 +74,7 @@ func (f field) padding(offset int) int {
 	return (unit - offset&(unit-1)) & (unit - 1)
 }
 
-// The method `reorder` converts between big-endian and the byte order of the field.
+// reorder converts between big-endian and the byte order of the field.
 func (f field) reorder(data []byte) string {
 	if !f.bigEndian {
 		slices.Reverse(data)

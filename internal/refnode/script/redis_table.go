@@ -75,7 +75,7 @@ func (in *interpreter) setAPI(globals, api *lua.Table) {
 	}
 }
 
-// The function `tagged` returns a table with one field, such as {ok="OK"}.
+// tagged returns a table with one field, such as {ok="OK"}.
 func tagged(s *lua.State, tag string, v lua.Value) *lua.Table {
 	t := s.NewTable(0, 1)
 	t.Set(tag, v)
@@ -92,7 +92,7 @@ func errorTable(s *lua.State, text string) *lua.Table {
 	return tagged(s, "err", code+" "+strings.Trim(message, "\r\n"))
 }
 
-// The function `ensure` raises a Lua error if ok is false. The error value is a table of the form {err = "ERR
+// ensure raises a Lua error if ok is false. The error value is a table of the form {err = "ERR
 // <problem>"}.
 func ensure(c lua.Call, ok bool, problem string) {
 	if !ok {

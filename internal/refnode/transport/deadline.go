@@ -43,7 +43,7 @@ type deadline struct {
 	firesBy time.Time // the timer fires at this time or earlier; zero if the timer is not running
 }
 
-// The method `passed` returns true if a deadline is set and has passed.
+// passed returns true if a deadline is set and has passed.
 func (d *deadline) passed() bool { return !d.at.IsZero() && time.Until(d.at) <= 0 }
 
 // arm sets a timer if necessary, so that the waiting goroutines wake up no later than the deadline.

@@ -69,7 +69,7 @@ func (g *Gate) Wait(ctx context.Context) error {
 	return nil
 }
 
-// The method `opening` returns a channel that is closed when the gate opens. If the gate is open now, the channel is
+// opening returns a channel that is closed when the gate opens. If the gate is open now, the channel is
 // already closed.
 func (g *Gate) opening() <-chan struct{} {
 	g.mu.Lock()

@@ -26,7 +26,7 @@ type gatedConn struct {
 
 	// backlog holds data that was written while the gate was shut. The method `flush` sends this data later.
 	backlog ring
-	// The field `holding` is true while the backlog has data, or while Close is waiting for the backlog to be sent. It
+	// holding is true while the backlog has data, or while Close is waiting for the backlog to be sent. It
 	// may be changed only while the lock is held.
 	holding      atomic.Bool
 	directWrites atomic.Int32 // number of calls of Write that are now writing directly to Conn

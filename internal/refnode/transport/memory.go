@@ -73,7 +73,7 @@ func (m *Memory) remove(at netip.AddrPort) {
 	delete(m.listeners, at)
 }
 
-// The method `free` returns an address with the next free port, or with port 0 if all ports are in use.
+// free returns an address with the next free port, or with port 0 if all ports are in use.
 func (m *Memory) free(ip netip.Addr) netip.AddrPort {
 	for range lastPort - firstListenPort + 1 {
 		at := netip.AddrPortFrom(ip, uint16(m.nextPort))

@@ -30,10 +30,10 @@ func onEach(t *testing.T, test func(t *testing.T, network transport.Network)) {
 	})
 }
 
-// The constant `soon` is a timeout. It is short because tests over TCP wait for it in real time.
+// soon is a timeout. It is short because tests over TCP wait for it in real time.
 const soon = 20 * time.Millisecond
 
-// The variable `past` is a deadline that has already passed.
+// past is a deadline that has already passed.
 var past = time.Unix(1, 0)
 
 // tooMuch is a number of bytes that is too large for the buffers of a connection.

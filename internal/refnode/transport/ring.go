@@ -6,7 +6,7 @@ import "math/bits"
 // blocks. The capacity must be a power of two.
 const capacity = 256 << 10
 
-// The constant `smallest` is the initial size of a ring in bytes. It must be a power of two.
+// smallest is the initial size of a ring in bytes. It must be a power of two.
 const smallest = 4 << 10
 
 // A ring is a queue of bytes that can grow up to the constant `capacity`. The

@@ -91,7 +91,7 @@ func (s *stream) writable() error {
 	return s.writeErr
 }
 
-// The method `written` is called at the end of a Write. It wakes the reader and the next Write.
+// written is called at the end of a Write. It wakes the reader and the next Write.
 func (s *stream) written() {
 	s.writing = false
 	s.changed.Broadcast()

@@ -74,7 +74,7 @@ func (v *View) unbindAll(owner *Node) {
 // inMyShard reports whether n is this node or the master of this node.
 func (v *View) inMyShard(n *Node) bool { return n == v.me || v.replicates(n) }
 
-// The method `replicates` returns true if n is the master of this node.
+// replicates returns true if n is the master of this node.
 func (v *View) replicates(n *Node) bool { return v.me.IsReplica() && v.me.MasterID == n.ID }
 
 // master returns the master of n. If n is a master, the result is n itself. If n is a replica of an unknown

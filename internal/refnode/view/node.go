@@ -37,7 +37,7 @@ type Node struct {
 // ownership summarizes the slots of one node. It is derived from View.owners.
 type ownership struct {
 	slots int // number of slots that the node owns
-	// The field `set` caches the slots of the node. It is nil when it must be rebuilt. A cached set is never modified,
+	// set caches the slots of the node. It is nil when it must be rebuilt. A cached set is never modified,
 	// only replaced.
 	set     *SlotSet
 	disowns bool // the node's last announcement omitted slots that this view still assigns to it

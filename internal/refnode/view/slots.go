@@ -75,7 +75,7 @@ func (v *View) appendAddress(dst []byte, proto resp.Protocol, n *Node) []byte {
 	return metadata.append(dst, proto)
 }
 
-// The type `fields` builds a map for a reply. The number of fields need not be known in advance.
+// fields builds a map for a reply. The number of fields need not be known in advance.
 type fields struct {
 	n    int
 	body []byte

@@ -30,7 +30,7 @@ func (s *SlotSet) Len() int {
 	return n
 }
 
-// The constant `words` is the number of 64-bit words in a SlotSet.
+// words is the number of 64-bit words in a SlotSet.
 const words = hashtag.Slots / 64
 
 func (s *SlotSet) word(i int) uint64 { return binary.LittleEndian.Uint64(s[8*i:]) }

@@ -17,7 +17,7 @@ type dump struct {
 	large  bool   // the payload is too large for testdata
 }
 
-// The constant `defaults` contains commands that restore the default configuration. They reset every parameter that
+// defaults contains commands that restore the default configuration. They reset every parameter that
 // dump.config may change.
 const defaults = `
 	CONFIG SET rdbcompression yes
@@ -111,7 +111,7 @@ func noise(n int) string {
 	return string(b)
 }
 
-// The function `text` returns n bytes that can be compressed.
+// text returns n bytes that can be compressed.
 func text(n int) string {
 	var b strings.Builder
 	for i := 0; b.Len() < n; i++ {
@@ -128,7 +128,7 @@ func sizes(sizes ...int) []string {
 	return items
 }
 
-// The function `count` returns n different strings. Half of them are integers.
+// count returns n different strings. Half of them are integers.
 func count(n int) []string {
 	items := make([]string, n)
 	for i := range items {

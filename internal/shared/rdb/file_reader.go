@@ -160,7 +160,7 @@ func (f *FileReader) metadata(code byte, next *FileKey) bool {
 	return true
 }
 
-// The method `end` verifies the checksum at the end of the file. Files before version 5 have no checksum, and a server
+// end verifies the checksum at the end of the file. Files before version 5 have no checksum, and a server
 // with "rdbchecksum no" writes 0 in its place.
 func (f *FileReader) end() {
 	f.in.discard()

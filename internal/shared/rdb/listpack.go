@@ -21,7 +21,7 @@ func (r *reader) listpack(items []string) []string {
 	return items
 }
 
-// The method `more` reports whether another entry follows. If not, it consumes the end byte.
+// more reports whether another entry follows. If not, it consumes the end byte.
 func (r *reader) more() bool {
 	if len(r.rest) > 0 && r.rest[0] != packEnd {
 		return true
@@ -30,7 +30,7 @@ func (r *reader) more() bool {
 	return false
 }
 
-// The method `entries` checks that the entry count in the header of a listpack or ziplist equals the number of entries
+// entries checks that the entry count in the header of a listpack or ziplist equals the number of entries
 // read. The special count manyEntries means "unknown" and is always accepted.
 func (r *reader) entries(declared uint64, got int) {
 	if declared != manyEntries && declared != uint64(got) {

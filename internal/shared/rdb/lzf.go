@@ -22,7 +22,7 @@ func decompress(src []byte, size int) (dst []byte, ok bool) {
 	return dst, ok && len(dst) == size
 }
 
-// The function `literals` decodes the LZF literal (a run of uncompressed bytes) at the start of src, and appends its
+// literals decodes the LZF literal (a run of uncompressed bytes) at the start of src, and appends its
 // bytes to dst.
 func literals(dst, src []byte) (_, rest []byte, ok bool) {
 	end := 1 + int(src[0]) + 1

@@ -58,13 +58,13 @@ var (
 	lzfOfZiplist = "\xc3\x13\x35" + "\x0c\x35\x00\x00\x00\x0a\x00\x00\x00\x01\x00\x00\x28x" + "\xe0\x1e\x00" + "\x00\xff"
 )
 
-// The function `payload` appends the version and the checksum to a body.
+// payload appends the version and the checksum to a body.
 func payload(version uint16, body string) []byte {
 	p := binary.LittleEndian.AppendUint16([]byte(body), version)
 	return binary.LittleEndian.AppendUint64(p, ^crc64.Update(^uint64(0), crc64.MakeTable(0x95ac9329ac4bc9b5), p))
 }
 
-// The function `blob` encodes s as a string in the RDB format.
+// blob encodes s as a string in the RDB format.
 func blob(s string) string {
 	return string(binary.BigEndian.AppendUint32([]byte{0x80}, uint32(len(s)))) + s
 }

@@ -137,7 +137,7 @@ func (r *reader) parseScore(text string) float64 {
 	return score
 }
 
-// The function `packed` returns a decoder for items that are packed into one string, such as a listpack. The decoder
+// packed returns a decoder for items that are packed into one string, such as a listpack. The decoder
 // calls the parameter `read` to decode the contents of that string.
 func packed(read func(*reader, []string) []string) func(*reader) []string {
 	return func(r *reader) []string { return r.decodeInner(r.bytes(), nil, read) }

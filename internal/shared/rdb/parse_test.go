@@ -86,7 +86,7 @@ func TestParseRefusesTruncatedBodies(t *testing.T) {
 	}
 }
 
-// The function `bodies` returns the bodies of all payloads that can be tested without a server.
+// bodies returns the bodies of all payloads that can be tested without a server.
 func bodies(tb testing.TB) map[string]string {
 	all := make(map[string]string)
 	for name, p := range readGolden(tb) {

@@ -24,7 +24,7 @@ func (r *reader) fail(format string, args ...any) {
 	r.rest = nil
 }
 
-// The method `end` reports an error if there are unread bytes.
+// end reports an error if there are unread bytes.
 func (r *reader) end() {
 	if len(r.rest) > 0 {
 		r.fail("%d bytes too many", len(r.rest))
@@ -46,7 +46,7 @@ func (r *reader) decodeInner(b []byte, items []string, read func(*reader, []stri
 	return items
 }
 
-// The method `take` returns the next n bytes without copying them.
+// take returns the next n bytes without copying them.
 func (r *reader) take(n uint64) []byte {
 	if n > uint64(len(r.rest)) {
 		r.fail("%d bytes where %d were to follow", len(r.rest), n)
@@ -83,15 +83,15 @@ func signed(n uint64, bits int) int64 {
 	return int64(n<<(64-bits)) >> (64 - bits)
 }
 
-// The method `decimal` reads a signed integer and returns it as decimal text.
+// decimal reads a signed integer and returns it as decimal text.
 func (r *reader) decimal(width int) string {
 	return strconv.FormatInt(r.int(width), 10)
 }
 
-// The method `text` reads a string of n bytes.
+// text reads a string of n bytes.
 func (r *reader) text(n uint64) string { return string(r.take(n)) }
 
-// The method `length` reads a length in the format of RDB files.
+// length reads a length in the format of RDB files.
 func (r *reader) length() uint64 {
 	c := r.byte()
 	if c >= formPrefix {

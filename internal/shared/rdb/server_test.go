@@ -78,7 +78,7 @@ func (s server) store(v rdb.Value) {
 	}
 }
 
-// The method `load` returns the value of the key "key".
+// load returns the value of the key "key".
 func (s server) load() rdb.Value {
 	s.t.Helper()
 	switch kind := s.do("TYPE", "key"); kind {

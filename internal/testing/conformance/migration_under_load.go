@@ -57,7 +57,7 @@ func testMigrationUnderLoad(t *testing.T, c Cluster) {
 	_, err = batch.Del(ctx, client, counter)
 	require.NoError(t, err)
 
-	// The variable `share` is the number of INCR calls to wait for between two slot moves. Without this pause, a fast
+	// share is the number of INCR calls to wait for between two slot moves. Without this pause, a fast
 	// cluster would move slots all the time, which would slow down the clients too much.
 	share := incrs / (4 * slots)
 	var moves atomic.Int64

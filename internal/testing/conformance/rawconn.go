@@ -50,7 +50,7 @@ func dialNode(ctx context.Context, c Cluster, addr string) (net.Conn, error) {
 	return d.DialContext(ctx, "tcp", addr)
 }
 
-// The method `do` sends a request and returns the reply.
+// do sends a request and returns the reply.
 func (w *rawConn) do(args ...string) reply {
 	w.t.Helper()
 	w.send(args...)

@@ -35,7 +35,7 @@ func (w unblock) run(d *comparer) error {
 	return err
 }
 
-// The method `unblock` returns a random step in which one client blocks, and another client unblocks it. The second
+// unblock returns a random step in which one client blocks, and another client unblocks it. The second
 // client always sends the data that the first one waits for. So a timeout of the blocking command means that a node
 // has a bug.
 func (g *generator) unblock(node int) step {

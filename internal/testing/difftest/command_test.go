@@ -49,7 +49,7 @@ func plain(arg string) bool {
 	return arg != ""
 }
 
-// The method `request` appends the encoded command to dst. It first replaces placeholders such as <id1> with the real
+// request appends the encoded command to dst. It first replaces placeholders such as <id1> with the real
 // values of the deployment s.
 func (s *side) request(dst []byte, c command) []byte {
 	args := make([]string, len(c.args))

@@ -4,7 +4,7 @@ package difftest
 
 import "fmt"
 
-// The constant `nodes` is the number of masters.
+// nodes is the number of masters.
 const nodes = 3
 
 // deployment is a cluster that can be compared with another one. It has three masters that know each other and serve

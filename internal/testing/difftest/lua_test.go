@@ -66,7 +66,7 @@ func (p nodePair) ask(c *conn, args ...string) string {
 	return string(reply)
 }
 
-// The method `same` checks that both nodes reply with the same bytes.
+// same checks that both nodes reply with the same bytes.
 func (p nodePair) same(args ...string) {
 	p.t.Helper()
 	want, got := p.ask(p.real, args...), p.ask(p.embedded, args...)

@@ -34,7 +34,7 @@ const (
 // report.
 const clockTolerance = 30
 
-// The method `same` reports whether two replies to one command match.
+// same reports whether two replies to one command match.
 func (v matchMode) same(a, b value) bool {
 	if tolerance := v.tolerance(); tolerance > 0 && a.kind == resp.Int && b.kind == resp.Int {
 		return withinTolerance(a.text, b.text, tolerance)

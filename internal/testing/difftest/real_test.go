@@ -63,7 +63,7 @@ var startReal = sync.OnceValues(func() (all [3]*realcluster.Cluster, err error) 
 	return all, err
 })
 
-// The variable `started` contains the clusters that TestMain must close.
+// started contains the clusters that TestMain must close.
 var started []*realcluster.Cluster
 
 func TestMain(m *testing.M) {

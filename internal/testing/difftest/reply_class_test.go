@@ -78,7 +78,7 @@ func errorClass(text string) string {
 	return strings.TrimSpace(code)
 }
 
-// The method `missing` returns the required classes that did not occur.
+// missing returns the required classes that did not occur.
 func (c replyClasses) missing() []string {
 	var missing []string
 	for _, class := range requiredClasses {

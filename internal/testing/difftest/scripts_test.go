@@ -7,7 +7,7 @@ import (
 	"encoding/hex"
 )
 
-// The map `scripts` holds Lua scripts by name, for use in command templates. In a template, %name stands for the
+// scripts holds Lua scripts by name, for use in command templates. In a template, %name stands for the
 // script's text, and #name stands for its SHA1.
 var scripts = map[string]string{
 	"get":        `return redis.call('GET',KEYS[1])`,

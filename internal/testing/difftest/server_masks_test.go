@@ -43,7 +43,7 @@ var masks = map[string]mask{
 	"counters":  infoCounters,
 }
 
-// The function `everywhere` returns a mask that applies m to all nested elements of a reply, and then to the reply
+// everywhere returns a mask that applies m to all nested elements of a reply, and then to the reply
 // itself.
 func everywhere(m mask) mask {
 	return func(v value) value {

@@ -8,7 +8,7 @@ import (
 	"github.com/slotmesh/slotmesh"
 )
 
-// The table `libraries` has one test for each library. Each test uses its library as a real service would, while a
+// libraries has one test for each library. Each test uses its library as a real service would, while a
 // slot moves and a master is replaced.
 var libraries = []struct {
 	name string

@@ -20,7 +20,7 @@ func useFiberStorage(t *testing.T, c *cluster, client *slotmesh.Client) {
 	for n := range sessions {
 		require.NoError(t, store.Set(fmt.Sprint("session:", n), []byte("user"), time.Hour))
 	}
-	// The function `missing` returns the first session that the store does not list.
+	// missing returns the first session that the store does not list.
 	missing := func() (string, error) {
 		keys, err := store.Keys()
 		listed := make(map[string]bool)

@@ -15,7 +15,7 @@ import (
 	"github.com/slotmesh/slotmesh"
 )
 
-// The variable `queues` contains the names of queues in different slots, with their priorities.
+// queues contains the names of queues in different slots, with their priorities.
 var queues = map[string]int{"default": 3, "critical": 6, "low": 1}
 
 // useAsynq checks that Asynq processes each task exactly once, and that a cancelled task stops.

@@ -74,7 +74,7 @@ func (w *network) connect(ctx context.Context, namespace string) error {
 	return nil
 }
 
-// The method `ip` runs the program "ip". If inside is true, the program runs in the new namespace.
+// ip runs the program "ip". If inside is true, the program runs in the new namespace.
 func (w *network) ip(ctx context.Context, inside bool, args string) error {
 	cmd := exec.CommandContext(ctx, "ip", strings.Fields(args)...)
 	var out bytes.Buffer

@@ -30,14 +30,14 @@ type node struct {
 
 var errNotRunning = errors.New("the node is not running")
 
-// The method `live` reports whether the node should answer.
+// live reports whether the node should answer.
 func (n *node) live() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.running() && !n.paused && !n.cut
 }
 
-// The method `running` reports whether the node has a process. The caller must hold n.mu.
+// running reports whether the node has a process. The caller must hold n.mu.
 func (n *node) running() bool { return n.proc != nil && !n.proc.hasEnded() }
 
 func (n *node) start(s *spawner, binary string) (*process, error) {

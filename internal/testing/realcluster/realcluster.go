@@ -126,7 +126,7 @@ func New(ctx context.Context, cfg Config) (*Cluster, error) {
 	return c.started(ctx)
 }
 
-// The method `started` returns c after its servers have started. If that fails, it closes c.
+// started returns c after its servers have started. If that fails, it closes c.
 func (c *Cluster) started(ctx context.Context) (*Cluster, error) {
 	if err := c.bringUp(ctx); err != nil {
 		return nil, errors.Join(fmt.Errorf("realcluster: start: %w", err), c.Close())

@@ -9,7 +9,7 @@ import (
 // the address, so no server can listen there. All calls return the same address.
 func RefusedAddr() string { return selfConnection().client.LocalAddr().String() }
 
-// The type `connection` keeps references to the client connection and the listener. Without these references, the
+// connection keeps references to the client connection and the listener. Without these references, the
 // garbage collector would close both.
 type connection struct {
 	client net.Conn

@@ -33,7 +33,7 @@ func (s *spawner) run() {
 
 func (s *spawner) start(cmd *exec.Cmd) error { return s.do(cmd.Start) }
 
-// The method `do` runs the function `job` on the thread of the spawner.
+// do runs the function `job` on the thread of the spawner.
 func (s *spawner) do(job func() error) error {
 	result := make(chan error, 1)
 	s.jobs <- func() { result <- job() }

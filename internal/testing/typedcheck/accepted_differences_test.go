@@ -85,7 +85,7 @@ func isReply(err error) bool {
 	return ok
 }
 
-// The method `is` returns true if the outcome consists only of the given value and has no error.
+// is returns true if the outcome consists only of the given value and has no error.
 func (o outcome) is(value any) bool {
 	return o.err == nil && len(o.values) == 1 && reflect.DeepEqual(o.values[0], value)
 }

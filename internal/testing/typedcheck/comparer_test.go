@@ -113,7 +113,7 @@ func (d comparer) compare(t *testing.T, r testCase) (want []outcome) {
 	return want
 }
 
-// The slice `parts` names the outcomes that comparer.results returns: parts[i] is the name of outcome i.
+// parts names the outcomes that comparer.results returns: parts[i] is the name of outcome i.
 var parts = []string{ofCommand: "the command", ofPipeline: "the pipeline", before: "the command before", after: "the command after"}
 
 const (
@@ -135,7 +135,7 @@ func (d comparer) goRedisFor(t *testing.T, r testCase) client {
 	return node
 }
 
-// The method `results` sets up the data of a test case, runs its command, and returns the command's outcome.
+// results sets up the data of a test case, runs its command, and returns the command's outcome.
 //
 // In a pipeline or a transaction, the command is sent between two other commands. There are then four outcomes: those
 // of the command, the whole pipeline, the preceding command and the following command.
@@ -191,7 +191,7 @@ func (d comparer) prepareData(t *testing.T, r testCase, keys []string) {
 	}
 }
 
-// The function `call` calls the method with the given name.
+// call calls the method with the given name.
 func call(t *testing.T, client commander, method string, args []any) redis.Cmder {
 	m := reflect.ValueOf(client).MethodByName(method)
 	in := []reflect.Value{reflect.ValueOf(t.Context())}

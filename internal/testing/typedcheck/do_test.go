@@ -4,7 +4,7 @@ package typedcheck
 
 import "github.com/redis/go-redis/v9"
 
-// The function `do` returns an example for the method Do.
+// do returns an example for the method Do.
 func do(data string, words ...any) example {
 	return example{method: "Do", args: words, data: data, extra: allOfCmd}
 }

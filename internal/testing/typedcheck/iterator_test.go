@@ -44,7 +44,7 @@ func (d comparer) iterators(t *testing.T) {
 	}
 }
 
-// The function `all` returns the elements of an iterator, sorted.
+// all returns the elements of an iterator, sorted.
 func all(t *testing.T, cmd *redis.ScanCmd) (list []string, err error) {
 	it := cmd.Iterator()
 	list = slices.Sorted(it.Vals(t.Context()))

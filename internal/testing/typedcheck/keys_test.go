@@ -12,7 +12,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 )
 
-// The constant `dumped` is the reply of redis-server 7.0 to DUMP for the string "value".
+// dumped is the reply of redis-server 7.0 to DUMP for the string "value".
 const dumped = "\x00\x05value\n\x00\x81\xf6\xc18\xc1\xaa\x9bn"
 
 var ofKeys = family{name: "keys", wrong: "SADD", examples: []example{

@@ -43,7 +43,7 @@ func result(cmd redis.Cmder) (values []any, err error) {
 	return values, err
 }
 
-// The method `same` returns true if a caller sees no difference between the two outcomes.
+// same returns true if a caller sees no difference between the two outcomes.
 func (o outcome) same(p outcome) bool {
 	return o.sameValues(p) && sameError(o.err, p.err)
 }

@@ -121,7 +121,7 @@ func (s *servers) isBusy(node *redis.Client) bool {
 	return redis.HasErrorPrefix(node.Ping(context.Background()).Err(), "BUSY")
 }
 
-// The method `where` calls the function `holds` for each node. It returns a summary of the nodes for which the result
+// where calls the function `holds` for each node. It returns a summary of the nodes for which the result
 // was true, such as "no node" or "one node".
 func (s *servers) where(holds func(*servers, *redis.Client) bool) string {
 	var found []int

@@ -15,7 +15,7 @@ const (
 	goneData   = groupData + "; XDEL @a 1-1"
 )
 
-// The variable `claim` holds arguments for XAUTOCLAIM: the consumer "carol" takes over the pending messages of
+// claim holds arguments for XAUTOCLAIM: the consumer "carol" takes over the pending messages of
 // "alice", starting with the oldest.
 var claim = redis.XAutoClaimArgs{Stream: a, Group: "g", Consumer: "carol", Start: "0", Count: 10}
 

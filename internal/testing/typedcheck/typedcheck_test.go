@@ -75,7 +75,7 @@ func newComparer(t *testing.T, cluster *realcluster.Cluster, protocol int) compa
 	return comparer{goRedis: reference(), slotmesh: ours, setup: reference()}
 }
 
-// The method `commands` runs the examples of all command families, with a subtest for each client method.
+// commands runs the examples of all command families, with a subtest for each client method.
 func (d comparer) commands(t *testing.T) {
 	for _, f := range families {
 		t.Run(f.name, func(t *testing.T) { d.family(t, f) })

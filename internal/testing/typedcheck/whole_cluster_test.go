@@ -29,7 +29,7 @@ type clusterRow struct {
 	show   func(s *servers, cmd redis.Cmder) any     // summarizes the reply for comparison; if nil, the reply's value is used
 	effect func(s *servers, node *redis.Client) bool // reports whether the call has changed the node
 
-	// The field `ours` is the expected result of slotmesh, in the form "<reply>" or "<reply> on <nodes>". <nodes>
+	// ours is the expected result of slotmesh, in the form "<reply>" or "<reply> on <nodes>". <nodes>
 	// lists the nodes that the call has changed: see clusterRow.effect.
 	ours string
 	// theirs is the expected result of go-redis, or "" if it is the same as for slotmesh. If the result depends on which

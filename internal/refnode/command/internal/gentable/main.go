@@ -46,7 +46,7 @@ func run(ctx context.Context, addr, out string) error {
 	return os.WriteFile(out, src, 0o644)
 }
 
-// The function `version` returns the version of the server, for example "7.0.15".
+// version returns the version of the server, for example "7.0.15".
 func version(info string) string {
 	_, rest, _ := strings.Cut(info, "redis_version:")
 	version, _, _ := strings.Cut(rest, "\r\n")
@@ -63,7 +63,7 @@ func source(version string, reply []any) []byte {
 	return b.Bytes()
 }
 
-// The function `commands` returns the Go literals of commands or subcommands, one in each line.
+// commands returns the Go literals of commands or subcommands, one in each line.
 func commands(reply []any) string {
 	slices.SortFunc(reply, func(a, b any) int { return cmp.Compare(name(a), name(b)) })
 	var b strings.Builder
@@ -75,7 +75,7 @@ func commands(reply []any) string {
 
 func name(entry any) string { return entry.([]any)[0].(string) }
 
-// The function `command` returns the Go literal for one entry of the reply to COMMAND.
+// command returns the Go literal for one entry of the reply to COMMAND.
 func command(entry []any) string {
 	l := literal{}
 	l.add("Name", "%q", entry[0])
