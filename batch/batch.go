@@ -12,25 +12,22 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// Executor sends the requests of a batch. *slotmesh.Client and *routing.Router implement it.
+// Executor sends the requests of a batch. Pass a *slotmesh.Client, such as the result of slotmesh.NewClusterClient. The
+// low-level *[routing.Router] works too.
 //
-// An Executor may also have these methods of routing.Router:
-//
-//   - Hold keeps Client.Drain waiting until a batch has finished all its round trips.
-//   - RunMany is called instead of Run. It sends most requests without allocating a routing.Op.
-//
-// If your type embeds a Client or a Router and overrides Run, it must override RunMany too. Otherwise a batch calls
-// the embedded RunMany, and your Run is never called. Your RunMany can simply convert the requests with routing.Ops
-// and pass them to Run.
-//
-// If a Client has hooks, a batch calls neither Run nor RunMany. It sends its requests through Client.PipelineHooks.
+// Do not implement Executor yourself. To observe or change the requests, use the client's AddHook. For tests, use a
+// client of package clustertest.
 type Executor interface {
 	// SlotMap returns the current slot map.
 	SlotMap() *slotmap.Map
 	// Run sends each op to the node of its slot and stores the result in the op. It must not use
 	// the ops after it has returned.
+	//
+	// Deprecated: meant for this module only. Use [Do].
 	Run(ctx context.Context, ops []*routing.Op) error
 	// Op returns the Op that Run needs for cmd. Only Do calls it.
+	//
+	// Deprecated: meant for this module only. Use [Do].
 	Op(ctx context.Context, cmd redis.Cmder) (routing.Op, error)
 }
 

@@ -65,7 +65,6 @@ func (o *Outcomes) sendPass(ctx context.Context, x Executor, positions []int, ma
 	r := o.rounds(&p)
 	last = !mayPostpone || r.single() || len(p.groups) == 1
 	if !last {
-		//lint:ignore SA1019 routing exports it for this module
 		ctx = routing.ShareWait(ctx)
 	}
 	o.sendRounds(ctx, x, &r, mem, nil)
@@ -74,7 +73,6 @@ func (o *Outcomes) sendPass(ctx context.Context, x Executor, positions []int, ma
 
 // postponed reports whether the key will be sent again at the end of the call.
 func (f failure) postponed() bool {
-	//lint:ignore SA1019 routing exports it for this module
 	return routing.IsPostponed(f.err) || errors.Is(f.err, errBehindPostponed)
 }
 

@@ -43,7 +43,6 @@ func (o *Outcomes) send(ctx context.Context, x Executor, positions []int) {
 				ctx = during
 			}
 		}
-		//lint:ignore SA1019 routing exports it for this module
 		wait := routing.ShareWait(ctx)
 		o.sendRounds(wait, x, &r, mem, func(keys, failures int) {
 			if wait.Postponed() { // failed keys may still be retried by sendPostponed, so leave them out of the progress for now
@@ -84,7 +83,6 @@ func (o *Outcomes) finishKeys(positions []int) {
 func (o *Outcomes) sendRounds(ctx context.Context, x Executor, r *rounds, mem *planMemory, finished func(keys, failures int)) {
 	var unreachable unreachableMasters
 	var postponed postponedSlots
-	//lint:ignore SA1019 routing exports it for this module
 	wait, shared := ctx.(*routing.SharedWait)
 	for !r.done() {
 		parts, before := r.next(), len(o.failed)

@@ -12,6 +12,8 @@ import (
 // A Claim is a master's own report of its slots, together with its config epoch. The zero value claims no slot.
 //
 // The epoch is a version number. If two masters claim the same slot, the higher epoch wins, as in Redis itself.
+//
+// Deprecated: meant for this module only. Use [Map.Master].
 type Claim struct {
 	Epoch  uint64
 	Ranges []Range
@@ -28,6 +30,8 @@ func (c Claim) Serves(slot uint16) bool {
 }
 
 // ParseClaim returns the claim of a node from the node's reply to CLUSTER NODES. A replica claims no slot.
+//
+// Deprecated: meant for this module only. Use [Parse] with a reply to CLUSTER SLOTS.
 func ParseClaim(nodes string) (Claim, error) {
 	for line := range strings.Lines(nodes) {
 		// The fields of a line are: ID, address, flags, master, ping, pong, config epoch, link, slots ...

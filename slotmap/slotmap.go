@@ -7,10 +7,10 @@
 //   - Keep a map up to date: [Cache].
 //
 // A [Map] is an immutable snapshot of the cluster. The method SlotMap of a slotmesh.Client returns the current one.
-// A [Poll] combines the Maps of several nodes into one.
 //
 // A [Cache] stores the current Map and replaces it when the cluster changes. [Cache.Moved] corrects one slot after a
-// MOVED reply. [Cache.Refresh] loads the whole Map again.
+// MOVED reply. [Cache.Refresh] loads the whole Map again. This is a low-level API for programs that route commands
+// themselves: a slotmesh.Client has its own Cache.
 package slotmap
 
 import (
