@@ -64,14 +64,13 @@ func MSet(ctx context.Context, x Executor, pairs []Pair, opts ...Option) (*Resul
 	return w.results.call(ctx, x, opts, w)
 }
 
-// MSetEx is like MSet, but gives all keys a time to live. An empty list gives [ErrNoKeys] and a nil result. The time to
-// live must be at least one millisecond. Fractions of a millisecond are ignored. See also [WithJitter], and [MSetAs] for
-// a different time for each key.
+// MSetEx is [MSet] with a time to live, and returns an outcome for each key, unlike slotmesh.Client.MSetEX, which has
+// the arguments and the single reply of the command MSETEX. An empty list gives [ErrNoKeys] and a nil result. The time
+// to live is rounded down to milliseconds, and must be at least one. See also [WithJitter], and [MSetAs] for a
+// different time for each key.
 //
-// MSetEx sends a SET for each key, which works with every server version. If all keys share a slot, the SETs run in
-// one transaction. In that case the ACL user must be allowed to run MULTI and EXEC.
-//
-// To send the MSETEX command of Redis 8.4, use client.MSetEX.
+// MSetEx sends a SET for each key, which works with every server version. If all keys share a slot, the SETs run in one
+// transaction, so the ACL user needs MULTI and EXEC.
 func MSetEx(ctx context.Context, x Executor, pairs []Pair, ttl time.Duration, opts ...Option) (*Results, error) {
 	if ttl < time.Millisecond {
 		return nil, fmt.Errorf("msetex: bad time to live %v: want at least 1ms", ttl)

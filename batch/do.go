@@ -10,19 +10,15 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// Do runs commands of any kind, such as INCR, HGETALL or EXPIRE. An empty list gives an error and a nil result.
-// Afterwards each command holds its own reply and error, as in go-redis.
+// Do runs any commands, such as INCR or HGETALL. Afterwards each holds its reply and error. The result has one entry
+// per command, under its first key. [Results.Count] counts the successes, including [redis.Nil].
 //
-// The result has one entry per command, labelled with the command's first key. Results.Count is the number of commands
-// that were answered without an error. redis.Nil is not a failure.
+// Each command needs at least one key, all in one slot, and must not change the connection's state. Otherwise, or for
+// an empty list, Do sends nothing and returns a nil result and an error.
 //
-// The commands for one key run in the given order: a command fails if its retry could break that order, except after
-// MOVED, ASK and TRYAGAIN. If the call needs several pipelines, a write with an unknown outcome may run after the
-// commands of a later pipeline. Reads in a slot that the call also writes go to the master, whatever ReadFrom says.
-//
-// Each command must have a key, and all its keys must be in one slot. Commands that change the state of the connection
-// are not allowed, because other calls share the connection. If any command breaks these rules, Do sends nothing and
-// returns a nil result.
+// Commands for one key run in order: a command fails if its retry could break that order, except after MOVED, ASK and
+// TRYAGAIN. A write with an unknown outcome may run after the call's later pipelines. Reads go to the master if the
+// call also writes to their slot.
 func Do(ctx context.Context, x Executor, cmds []redis.Cmder, opts ...Option) (*Results, error) {
 	r := newResults(opDo, len(cmds), func(i int) *string { return firstKey(cmds[i]) })
 	set := newOptions(opts)

@@ -90,6 +90,10 @@ func WithProgress(f func(Progress)) Option {
 
 // WithWindow sets the window size: how many keys MGetSeq, MSetSeq and UnlinkSeq process at a time. These
 // functions keep two windows in memory. Other calls ignore this option. Defaults to 10,000.
+//
+// While your loop handles one window, [MGetSeq] reads the next. It starts with small windows, and uses smaller ones
+// again after it has seen large values. It cannot foresee a few very large values, so set a small window if you expect
+// any.
 func WithWindow(keys int) Option {
 	return func(o *options) { o.window.keys = keys }
 }

@@ -13,6 +13,14 @@ import (
 
 // Outcomes holds the outcome of each key in a call, indexed by the key's position. It is safe for concurrent
 // use, except while Retry runs.
+//
+// A call over several slots is not atomic. Other clients may see only some of its writes, and after a failure the
+// cluster may stay in this state. Each key has one of these outcomes:
+//
+//   - [routing.Done]: a node ran the request and answered. A missing key is not a failure.
+//   - [routing.NotExecuted]: the request certainly did not run.
+//   - [routing.Unknown]: the connection broke, or time ran out, after the request was sent. A write may have run, or
+//     may still run.
 type Outcomes struct {
 	op     string              // name of the command in lower case
 	n      int                 // number of keys
@@ -107,8 +115,21 @@ func (o *Outcomes) err() error {
 	return e
 }
 
-// PartialError means that some keys of a call failed, possibly all of them. All other keys
-// succeeded.
+// PartialError means that some keys of a call failed, possibly all of them. All other keys succeeded, and the result of
+// the call has them. This is the complete error handling:
+//
+//	done, err := batch.MSet(ctx, client, pairs)
+//	if done == nil {
+//		return err // bad arguments, such as no keys: nothing was sent
+//	}
+//	if err != nil {
+//		err = done.Retry(ctx, client) // sets only keys that were certainly not set
+//	}
+//	if partial, ok := errors.AsType[*batch.PartialError](err); ok {
+//		for _, c := range partial.Causes() {
+//			log.Printf("%d keys at %s: %v: %v", len(c.Keys), c.Addr, c.Outcome, c.Err)
+//		}
+//	}
 type PartialError struct {
 	Op     string     // name of the command in lower case
 	Total  int        // number of keys in the call
@@ -207,7 +228,7 @@ func (e *PartialError) Causes() []Cause {
 }
 
 // SafeToRetry reports whether the whole call can safely be repeated, because none of its requests
-// ran. See routing.SafeToRetry.
+// ran. See slotmesh.SafeToRetry.
 func (e *PartialError) SafeToRetry() bool {
 	if len(e.Failed) < e.Total {
 		return false

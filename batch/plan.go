@@ -41,6 +41,10 @@ type Part struct {
 // pass the same option here. Other options do not change the plan.
 //
 // NewPlan takes time proportional to the number of keys.
+//
+// To see what a call will send, print its plan:
+//
+//	fmt.Print(batch.NewPlan(client.SlotMap(), keys))
 func NewPlan(m *slotmap.Map, keys []string, opts ...Option) *Plan {
 	p := newPlan(m, len(keys), keyStrings(keys), &planMemory{})
 	p.limits = newOptions(opts).limits.withDefaults()

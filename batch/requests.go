@@ -27,6 +27,9 @@ type sentOp struct {
 }
 
 // manySender is an Executor that can send many requests without creating an Op for each of them.
+//
+// RunMany is preferred to Run, so a type that embeds a Client and overrides Run must override RunMany too. If the
+// Client has hooks, neither is called: the requests go through PipelineHooks.
 type manySender interface {
 	RunMany(ctx context.Context, many routing.Requests)
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// shutdownHolder is an Executor whose Shutdown can be delayed. A call that sends its requests in several rounds uses
-// it to finish all rounds before the shutdown.
+// shutdownHolder is an Executor that can keep Client.Drain waiting. A call that sends its requests in several rounds
+// uses it to finish them all.
 type shutdownHolder interface {
 	Hold(ctx context.Context) (held context.Context, release func(), err error)
 }
@@ -43,6 +43,12 @@ func (o *Outcomes) send(ctx context.Context, x Executor, positions []int) {
 				ctx = during
 			}
 		}
+		// The call waits only once for an unavailable node, not again in each round trip. After it has given up on one
+		// node, it waits 100 ms for each other node with the same fault.
+		//
+		// With a deadline and without Retry.MaxRetries, a round trip is retried for at most 1 s. The call then finishes
+		// the keys of the healthy nodes, and sendPostponed uses the rest of the time. With Retry.MaxRetries, a round
+		// trip uses all its retries before the next one starts.
 		wait := routing.ShareWait(ctx)
 		o.sendRounds(wait, x, &r, mem, func(keys, failures int) {
 			if wait.Postponed() { // failed keys may still be retried by sendPostponed, so leave them out of the progress for now

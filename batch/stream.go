@@ -9,26 +9,14 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// MGetSeq reads the keys of an iterator, which need not fit into memory. An empty input yields nothing. It returns an iterator
-// over the keys and their values, in the order of the input. See [MGet] for missing keys.
+// MGetSeq is [MGet] for keys that need not fit into memory. It yields them with their values, in order. The input runs
+// on your goroutine, up to two windows ahead: see [WithWindow].
 //
-// The keys are processed in chunks, called windows. While your loop handles one window, MGetSeq reads the next, so two
-// windows are in memory. The input iterator runs on your goroutine, up to two windows ahead of your loop.
+// If a key fails, its [Value] has the error, and the loop continues. Each window waits again for an unavailable node,
+// so leave the loop or use slotmesh.WithMaxWait. Leaving cancels the requests in flight and waits for them.
 //
-// WithWindow sets the maximum number of keys per window. MGetSeq starts with small windows, and uses smaller windows
-// again after it has seen large values. It cannot foresee a few very large values, so set a small window if you expect
-// any.
-//
-// If a key fails, its Value has the error, and the loop continues. If the cluster is down, MGetSeq waits for it again
-// in every window, so the loop can take very long. To avoid this, leave the loop after an error or use
-// slotmesh.WithMaxWait.
-//
-// The loop can end early in three ways:
-//
-//   - The context ends or the client is closed. MGetSeq stops reading the input, and yields an error for each key that
-//     it has already taken.
-//   - You break out of the loop. MGetSeq cancels the requests in flight and waits for them to end.
-//   - An argument is bad. MGetSeq yields only an empty key with the error.
+// If ctx ends or the client is closed, MGetSeq yields an error for each key already taken, and stops. A bad argument
+// yields only an empty key with the error. An empty input yields nothing.
 func MGetSeq(ctx context.Context, x Executor, keys iter.Seq[string], opts ...Option) iter.Seq2[string, Value] {
 	return func(yield func(string, Value) bool) {
 		all, err := stream(ctx, x, "mget", keys, length, opts, func(keys []string) (*Values, command) {

@@ -9,6 +9,9 @@ import (
 )
 
 // Values holds the results of MGet, in the order of its keys. It is safe for concurrent use.
+//
+// Values below 1 KiB share memory: keeping one of them may keep up to 64 KiB allocated. Use [strings.Clone] for values
+// that you keep for a long time.
 type Values struct {
 	Outcomes
 	keys       []string

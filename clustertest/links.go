@@ -16,6 +16,9 @@ const Clients = "clients"
 // Between two nodes, Cut stops replication, MIGRATE and the exchange of slot map changes.
 // Between Clients and a node, Cut stops requests and replies: clients can still connect to the
 // node, but receive nothing.
+//
+// Pub/sub messages between two nodes are lost while their link is cut, and also while the receiver is paused or down.
+// Keyspace events always stay on their node, as in Redis.
 func (c *Cluster) Cut(a, b string) error { return c.setLink(a, b, true) }
 
 // Heal restores a link that was cut.

@@ -6,13 +6,8 @@
 //   - The part of a key that is hashed: [Extract].
 //   - A hash tag for a slot of your choice: [ForSlot].
 //
-// A cluster has [Slots] slots. The slot of a key is CRC16(key) mod Slots, unless the key has a hash tag. A hash tag is
-// the text between the first '{' and the first '}' after it, if this text is not empty. If there is a hash tag, only
-// the tag is hashed. So keys with the same tag are in the same slot, and a command can use all of them:
-//
-//	user:{42}:name  user:{42}:mail    hashed as "42"
-//	{}user:42                         empty tag: the whole key is hashed
-//	user:{{42}}                       hashed as "{42"
+// Keys with the same hash tag, such as user:{42}:name and user:{42}:mail, are in the same slot, so one command can use
+// all of them.
 //
 // Keys are bytes in any encoding. Every function is safe for concurrent use. No function allocates memory, except the
 // first call of [ForSlot].
@@ -27,6 +22,13 @@ import (
 const Slots = 16384
 
 // Slot returns the slot of key. The slot of the empty key is 0.
+//
+// The slot is CRC16(key) mod [Slots]. If the key has a hash tag, only the tag is hashed. A hash tag is the text between
+// the first '{' and the first '}' after it, if this text is not empty:
+//
+//	user:{42}:name    hashed as "42"
+//	{}user:42         empty tag: the whole key is hashed
+//	user:{{42}}       hashed as "{42"
 func Slot(key string) uint16 { return crc16(Extract(key)) % Slots }
 
 // SlotBytes does the same as [Slot] for a key in bytes. It neither keeps nor changes the key.

@@ -7,23 +7,19 @@ import (
 )
 
 // Moved applies the reply "MOVED slot addr" to the current Map, and reports whether the Map has changed. Subscribers
-// see the change before Moved returns. Other slots may have moved too, so call [Cache.RefreshSoon] next.
+// see the change before Moved returns, and a refresh in progress does not overwrite the slot. Other slots may have
+// moved too, so call [Cache.RefreshSoon] next.
 //
-// Pass the Map that was used to route the command as `from`. Moved uses it to detect a stale reply: if the slot's
-// master has changed since then, Moved ignores the reply.
+// Pass the Map that routed the command as `from`. If the slot's master has changed since then, Moved ignores the reply
+// as stale. With nil or a Map from elsewhere, it only compares the masters, and misses a change from A to B and back.
 //
-// This check is exact only for a Map from this Cache. For any other Map, or nil, Moved just compares the slot's master
-// in that Map with the current master. So it misses a change from master A to B and back to A.
-//
-// Unless Moved ignores the reply, the slot is protected from any refresh that is already in progress. Such a refresh
-// may have older information, so it does not overwrite the slot.
-//
-// Moved does nothing until the Cache has completed its first refresh.
+// Moved does nothing before the first refresh has completed.
 func (c *Cache) Moved(slot uint16, addr string, from *Map) bool {
 	return c.MovedAll([]Moved{{Slot: slot, Addr: addr}}, from) > 0
 }
 
-// Moved represents the reply "MOVED Slot Addr".
+// Moved is the reply "MOVED Slot Addr" of a node, unlike [Move], which is a difference between two Maps.
+// [Cache.MovedAll] applies such replies.
 type Moved struct {
 	Slot uint16
 	Addr string

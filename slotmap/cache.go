@@ -91,22 +91,14 @@ func NewCache(source Source, opts CacheOptions) *Cache {
 // pointer. After Close it returns the last Map.
 func (c *Cache) Load() *Map { return c.current.Load() }
 
-// Subscribe calls fn for every change of the Map, in order and never concurrently. The From of each Delta is the To of
-// the previous Delta.
+// Subscribe calls fn for every change of the Map, in order and never concurrently. The first [Delta] has a nil From. It
+// arrives before Subscribe returns, or with the first Map. Each later From is the previous To.
 //
-// The first Delta has From == nil and delivers the current Map. It arrives before Subscribe returns. If there is no
-// Map yet, it arrives as soon as one is loaded.
+// fn gets each Map before [Cache.Load] returns it, and before the Moved or Refresh that caused it returns. If you
+// derive data from Delta.To, store that Map with the data, and use it instead of Load, also for [Cache.Moved].
 //
-// fn gets each new Map before [Cache.Load] returns that Map, and before the call of Moved or Refresh that caused the
-// change returns. This lets you keep your own data in step with the Map, such as connections indexed by [Map.Index]:
-//   - In fn, build your data from Delta.To, and store the data and this Map together.
-//   - Elsewhere, use the stored Map instead of calling Load. The stored Map is never older, and it is always a valid
-//     argument for Moved.
-//
-// fn must not block, because the Cache cannot change until fn returns. It must not call any method of this Cache
-// except Load and RefreshSoon.
-//
-// Call cancel to end the subscription. If fn is running, cancel waits for it to return.
+// fn delays all changes, so it must not block. Of this Cache, it may call only Load and RefreshSoon. cancel ends the
+// subscription, and waits for a running fn.
 func (c *Cache) Subscribe(fn func(Delta)) (cancel func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -18,7 +18,8 @@ type Delta struct {
 	Joined, Left []Node
 }
 
-// Move is a range of slots that has moved from one master to another.
+// Move is a range of slots whose master differs between two Maps, unlike [Moved], which is the reply of a node. A
+// [Delta] lists the Moves.
 type Move struct {
 	Range
 	// From and To are the addresses of the old and the new master. "" means that the slots are not served.

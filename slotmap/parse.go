@@ -16,34 +16,15 @@ var ErrBadReply = errors.New("bad CLUSTER SLOTS reply")
 // above the size of real clusters.
 const maxNodes = hashtag.Slots
 
-// Parse converts a reply to CLUSTER SLOTS into a Map. The parameter `origin` is the address (host:port) of the node
-// that sent the reply. Parse does not keep the reply.
+// Parse converts a reply to CLUSTER SLOTS into a Map, and does not keep the reply. `origin` is the host:port of the
+// node that answered. It supplies the host of nodes that are listed without one.
 //
-// The reply must have the types that go-redis returns for an untyped command: int64 for integers, string for
-// strings, nil for NULL, []any for lists, and map[any]any for RESP3 maps.
+// The reply must have the types that go-redis returns for an untyped command: int64, string, nil, []any and
+// map[any]any. An empty reply is valid. Nodes without a usable address are left out, so the slots of such a master are
+// [Map.Uncovered].
 //
-// A node in the reply does not always have a usable host and port:
-//   - If the host is NULL or empty, Parse uses the host of the node that sent the reply.
-//   - The host "?" means that the cluster prefers host names, but the node has none. Parse uses the IP address or
-//     the host name in the metadata instead, if there is one.
-//   - Port 0 means that the address of the node is currently unknown (flag "noaddr"). It can also mean that the
-//     node has no port for this kind of connection (TLS or plain).
-//
-// A master without an address cannot be reached, so its slots are uncovered (not served). A replica without an
-// address is left out. Neither case is an error, because the rest of the reply is still valid.
-//
-// Entries may come in any order. Entries with the same master address are merged. Replies vary between servers and
-// cloud services, so Parse also accepts the following:
-//   - Node IDs and metadata may be missing, and metadata may have unknown fields.
-//   - Several IDs may have the same address. Parse keeps the first ID.
-//   - A replica may be listed twice.
-//   - A node may be listed both as a replica and as a master. Parse treats it as a master.
-//
-// A reply without entries is valid. It means that the node knows of no served slots, so all slots are uncovered.
-//
-// Any other defect is an error, for example a slot in two entries, a slot or port out of range, one ID at two
-// addresses, a value of the wrong type, or more than 16,384 different nodes. The error wraps [ErrBadReply] and names the
-// position in the reply.
+// An error wraps [ErrBadReply] and names the position of the defect, such as a wrong type, a number out of range, a
+// slot in two entries, one ID at two addresses, or more than 16,384 nodes.
 func Parse(reply []any, origin string) (*Map, error) {
 	p := parser{
 		origin:  origin,
@@ -62,6 +43,12 @@ func Parse(reply []any, origin string) (*Map, error) {
 	return p.draft.build(), nil
 }
 
+// A parser reads one reply. Entries may come in any order, and those with the same master address are merged. Replies
+// vary between servers and cloud services, so it also accepts the following:
+//   - Node IDs and metadata may be missing, and metadata may have unknown fields.
+//   - Several IDs may have the same address. The first ID is kept.
+//   - A replica may be listed twice.
+//   - A node may be listed both as a replica and as a master. It counts as a master.
 type parser struct {
 	origin  string
 	draft   *draft

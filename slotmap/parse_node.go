@@ -48,6 +48,11 @@ func (p *parser) node(v any) (Node, error) {
 }
 
 // addr returns the address that a client can dial, or "" if the reply does not contain one.
+//
+//   - Port 0 means that the address is unknown (flag "noaddr"), or that the node has no port for this kind of
+//     connection (TLS or plain).
+//   - The host "?" means that the cluster prefers host names, but the node has none.
+//   - A NULL or empty host stands for the host of the node that answered.
 func (p *parser) addr(host string, port int, meta metadata) (string, error) {
 	if port == 0 && host == "" && strings.HasPrefix(p.origin, "/") {
 		return p.origin, nil // the node that answered on a Unix socket
