@@ -46,3 +46,24 @@ jobs:
           go-version-file: go.mod
           cache: false # its key has no place for the target platform
       - run: make cross PLATFORMS=${{ matrix.platform }}
+
+  short:
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { os: macos-latest, arch: arm64 }
+          - { os: windows-latest, arch: amd64 }
+          - { os: ubuntu-latest, arch: "386" }
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go.mod
+      - run: go test -short ./...
+        env:
+          GOARCH: ${{ matrix.arch }}
