@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/internal/shared/errno"
 )
 
 func TestZeroConfigStartsThreeMasters(t *testing.T) {
@@ -74,7 +76,7 @@ func TestNewFailsIfPortIsInUse(t *testing.T) {
 	_, err := fmt.Sscanf(taken.Addrs()[0], "127.0.0.1:%d", &port)
 	require.NoError(t, err)
 	_, err = clustertest.New(clustertest.Config{Masters: 2, Port: port - 1})
-	require.ErrorContains(t, err, "address already in use")
+	require.True(t, errno.Is(err, syscall.EADDRINUSE), "got %v", err)
 	_, err = taken.Dial(t.Context(), fmt.Sprintf("127.0.0.1:%d", port-1))
 	require.Error(t, err)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/shared/errno"
 )
 
 // unknownAddr is not the address of any node.
@@ -29,9 +30,9 @@ func TestKillBreaksConnectionsAndLosesData(t *testing.T) {
 			client.expectClosed()
 			idle.expectClosed()
 			_, err := c.Dial(t.Context(), addr)
-			require.ErrorIs(t, err, syscall.ECONNREFUSED)
+			require.True(t, errno.Is(err, syscall.ECONNREFUSED), "got %v", err)
 			_, err = c.Do(t.Context(), addr, "PING")
-			require.ErrorIs(t, err, syscall.ECONNREFUSED)
+			require.True(t, errno.Is(err, syscall.ECONNREFUSED), "got %v", err)
 			require.Contains(t, c.Addrs(), addr)
 			require.NoError(t, c.Kill(addr), "it is down already")
 			dial(t, c, c.Masters()[1]).expectOK("SET " + keyOf(1, "k") + " v")
@@ -95,7 +96,7 @@ func TestRestartKeepsNodeID(t *testing.T) {
 		require.NoError(t, c.Close())
 		require.Error(t, c.Restart(t.Context(), master))
 		_, err := c.Dial(t.Context(), master)
-		require.ErrorIs(t, err, syscall.ECONNREFUSED)
+		require.True(t, errno.Is(err, syscall.ECONNREFUSED), "got %v", err)
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/shared/errno"
 )
 
 // incr selects INCR requests. The tests below inject their faults into these requests.
@@ -60,11 +61,11 @@ func receives(want string) func(*testing.T, *rawConn) {
 	}
 }
 
-func failsWith(want error) func(*testing.T, *rawConn) {
+func failsWith(want syscall.Errno) func(*testing.T, *rawConn) {
 	return func(t *testing.T, w *rawConn) {
 		t.Helper()
 		_, err := w.in.ReadByte()
-		require.ErrorIs(t, err, want)
+		require.True(t, errno.Is(err, want), "got %v, want %v", err, want)
 	}
 }
 

@@ -3,7 +3,6 @@ package clustertest_test
 import (
 	"bufio"
 	"context"
-	"errors"
 	"io"
 	"net"
 	"strconv"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/internal/shared/errno"
 )
 
 // A rawConn is a RESP2 connection to one node. It returns replies undecoded.
@@ -118,7 +118,7 @@ func (w *rawConn) receivesWithin(d time.Duration) bool {
 func (w *rawConn) expectClosed() {
 	w.t.Helper()
 	_, err := w.in.ReadByte()
-	if !errors.Is(err, syscall.ECONNRESET) {
+	if !errno.Is(err, syscall.ECONNRESET) {
 		require.ErrorIs(w.t, err, io.EOF)
 	}
 }

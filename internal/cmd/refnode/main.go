@@ -20,6 +20,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/internal/refnode"
 	"github.com/slotmesh/slotmesh/internal/refnode/view"
+	"github.com/slotmesh/slotmesh/internal/shared/errno"
 )
 
 // answers maps flags such as --version to the text that the program prints for them. Scripts that start a server parse
@@ -76,7 +77,7 @@ func serve(ctx context.Context, cfg refnode.Config, logger *log.Logger) error {
 	cfg.OnShutdown = end
 	cfg.Bus.OnEvent = func(text string) { logger.Print("This node ", text) }
 	node, err := refnode.Start(ctx, cfg)
-	if errors.Is(err, syscall.EADDRINUSE) {
+	if errno.Is(err, syscall.EADDRINUSE) {
 		logger.Print("Address already in use") // scripts that start redis-server look for this text
 	}
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
+	"runtime"
 	"sync"
 	"syscall"
 	"testing"
@@ -23,7 +24,12 @@ import (
 // time. The third run also proves that virtual time can advance while a call such as Read is blocked.
 func onEach(t *testing.T, test func(t *testing.T, network transport.Network)) {
 	t.Helper()
-	t.Run("tcp", func(t *testing.T) { test(t, transport.TCP()) })
+	t.Run("tcp", func(t *testing.T) {
+		if runtime.GOOS == "windows" {
+			t.Skip("in-memory connections imitate the errors and buffers of Unix; run this comparison there")
+		}
+		test(t, transport.TCP())
+	})
 	t.Run("memory", func(t *testing.T) { test(t, transport.NewMemory()) })
 	t.Run("bubble", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) { test(t, transport.NewMemory()) })
