@@ -45,6 +45,8 @@ type Part struct {
 // To see what a call will send, print its plan:
 //
 //	fmt.Print(batch.NewPlan(client.SlotMap(), keys))
+//
+// A new client may have no slot map yet, so that the plan has no nodes. The client's Refresh loads the map.
 func NewPlan(m *slotmap.Map, keys []string, opts ...Option) *Plan {
 	p := newPlan(m, len(keys), keyStrings(keys), &planMemory{})
 	p.limits = newOptions(opts).limits.withDefaults()
