@@ -2,6 +2,7 @@ package refnode
 
 import (
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 
@@ -111,7 +112,7 @@ func (r *request) scanFilter() (f scanFilter, refusal string) {
 			if n < 1 {
 				return f, "ERR syntax error"
 			}
-			f.count = int(n)
+			f.count = int(min(n, math.MaxInt))
 		default:
 			return f, "ERR syntax error"
 		}
