@@ -132,7 +132,7 @@ func sizes(sizes ...int) []string {
 func count(n int) []string {
 	items := make([]string, n)
 	for i := range items {
-		items[i] = strconv.Itoa(i * i)
+		items[i] = strconv.FormatInt(int64(i)*int64(i), 10)
 		if i%2 == 1 {
 			items[i] = "item " + items[i]
 		}
