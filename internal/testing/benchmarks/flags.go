@@ -111,13 +111,13 @@ func (s *selection) define(flags *flag.FlagSet) {
 }
 
 func (s *settings) define(flags *flag.FlagSet) {
-	flags.Func("addrs", "comma-separated `host:port` addresses of a running cluster, for the loopback guards; its keys bench:... and {bench:...}... are overwritten (default start a cluster)", func(list string) error {
+	flags.Func("addrs", "comma-separated `host:port` addresses of a running cluster, for the microbenchmarks; its keys bench:... and {bench:...}... are overwritten (default start a cluster)", func(list string) error {
 		s.addrs = strings.Split(list, ",")
 		return nil
 	})
 	flags.IntVar(&s.rounds, "rounds", 0, "`number` of slices, or of reshards, for each client (default 9; 1 with -cpuprofile)")
 	flags.IntVar(&s.restarts, "restarts", 2, "`number` of times to replace the processes of all clients in each cell")
-	flags.DurationVar(&s.slice, "slice", 0, "how long to measure in each slice (default 300ms for services, 100ms for most guards; 2s with -overload, 3s with -cpuprofile)")
+	flags.DurationVar(&s.slice, "slice", 0, "how long to measure in each slice (default 300ms for services, 100ms for most microbenchmarks; 2s with -overload, 3s with -cpuprofile)")
 	flags.IntVar(&s.maxKeys, "keys", 100_000, "maximum `number` of keys that the calls of a cell choose from")
 	flags.DurationVar(&s.timeout, "timeout", 0, "read and write timeout of all clients in the cells (default each client's own)")
 	flags.StringVar(&s.out, "out", "", "write the results of all rounds to this `file`, as JSON")

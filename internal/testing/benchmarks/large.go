@@ -13,7 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/clients"
 )
 
 const (
@@ -67,7 +67,7 @@ func measureHugeGet(ctx context.Context, rounds int, w io.Writer) (err error) {
 func (r *hugeReport) connect(ctx context.Context, addrs []string) (redis.UniversalClient, error) {
 	dial := newSlowLink(100).dial
 	if r.client == "slotmesh" {
-		return slotmesh.New(ctx, slotmesh.Options{Addrs: addrs, Dialer: dial})
+		return clients.ConnectSlotmesh(ctx, &redis.ClusterOptions{Addrs: addrs, Dialer: dial}, nil)
 	}
 	return redis.NewClusterClient(&redis.ClusterOptions{
 		Addrs: addrs, Dialer: dial, PoolSize: hugeWriters + 1, ReadTimeout: time.Minute, ContextTimeoutEnabled: true,

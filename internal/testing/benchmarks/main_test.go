@@ -45,7 +45,7 @@ func TestEveryClientRunsEveryKindOfCell(t *testing.T) {
 		s.cells[i].Callers = 2 // hundreds of callers take too long with the race detector
 	}
 	require.NoError(t, s.run(t.Context(), &stdout, &stderr), &stderr)
-	require.Regexp(t, `(?s)\| service \|.*handlers/1ms.*\| guard \|.*mget100/64B/2`, stdout.String())
+	require.Regexp(t, `(?s)\| service \|.*handlers/1ms.*\| microbenchmark \|.*mget100/64B/2`, stdout.String())
 
 	data, err := os.ReadFile(out)
 	require.NoError(t, err)

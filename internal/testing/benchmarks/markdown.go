@@ -12,14 +12,14 @@ const (
 	servicesHead = `| service | PING | requests/s | worst round | p99 | CPU per request | best peer | requests / peer | worst round / peer | p99 / peer | CPU / peer | client's core | servers' cores |
 |---|--:|--:|--:|--:|--:|---|--:|--:|--:|--:|--:|--:|`
 
-	guardsHead = `| guard | calls/s | CPU per call | calls / released | CPU / released | calls / peer | CPU / peer | p99 / peer | memory / peer |
+	microbenchmarksHead = `| microbenchmark | calls/s | CPU per call | calls / released | CPU / released | calls / peer | CPU / peer | p99 / peer | memory / peer |
 |---|--:|--:|--:|--:|--:|--:|--:|--:|`
 )
 
 // printHead starts the table that the cell belongs to.
 func printHead(w io.Writer, c worker.Cell) {
 	if !c.IsService() {
-		fmt.Fprintf(w, "\nLoopback guards. All processes share all cores; \"released\" is commit %s.\n\n%s\n", worker.ReleasedCommit, guardsHead)
+		fmt.Fprintf(w, "\nMicrobenchmarks on loopback. All processes share all cores; \"released\" is commit %s.\n\n%s\n", worker.ReleasedCommit, microbenchmarksHead)
 		return
 	}
 	cores := "The client has NO core of its own, because that needs Linux and two cores"

@@ -14,7 +14,7 @@ import (
 )
 
 // measureManyNodes prints the memory and the connections that each client needs for a large cluster. The nodes are
-// embedded ones, because so many real servers would fill the processors with their gossip.
+// embedded ones, because so many real servers would fill the CPUs with their gossip.
 func measureManyNodes(ctx context.Context, s *settings, w io.Writer) (err error) {
 	cluster, err := clustertest.New(clustertest.Config{Masters: s.nodes})
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 
 const (
 	// overloadMegabits is the default speed of the limited node's link. It is low, so that a client can offer ten times
-	// as much and still has processor time to spare.
+	// as much and still has CPU time to spare.
 	overloadMegabits = 10
 	overloadWindow   = 2 * time.Second
 )
@@ -65,7 +65,7 @@ func measureOverload(ctx context.Context, s *settings, stdout, stderr io.Writer)
 	if s.svg == "" {
 		return nil
 	}
-	return os.WriteFile(s.svg, drawOverload(results), 0o644)
+	return os.WriteFile(s.svg, drawOverload(results, s.megabits), 0o644)
 }
 
 func (s *settings) runOverloadCell(ctx context.Context, config clients.Config, c worker.Cell, progress io.Writer) (r overloadResult, err error) {

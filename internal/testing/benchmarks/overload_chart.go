@@ -28,7 +28,7 @@ type point struct{ x, y float64 }
 type chart struct{ bytes.Buffer }
 
 // drawOverload returns an SVG image. It has a background of its own, because an image cannot know the colour of the page.
-func drawOverload(results []overloadResult) []byte {
+func drawOverload(results []overloadResult, megabits int) []byte {
 	var c chart
 	title := "Calls that succeed within " + formatDuration(worker.OverloadDeadline) + ", as a share of one node's capacity"
 	fmt.Fprintf(&c, `<svg xmlns="http://www.w3.org/2000/svg" width="%g" height="%g" viewBox="0 0 %[1]g %[2]g" role="img" font-family="Helvetica, Arial, sans-serif" fill="#1f2328">
@@ -47,7 +47,7 @@ func drawOverload(results []overloadResult) []byte {
 		x += 56 + 7*float64(len(curve.label()))
 	}
 	c.text(point{marginLeft, legendY + 31}, "start", 14,
-		"The pale part of a bar is the calls that succeed after the deadline. A slow link limits the node's capacity.")
+		fmt.Sprintf("The pale part of a bar is the calls that succeed after the deadline. A link of %d Mbit/s limits the node's capacity.", megabits))
 	c.WriteString("</svg>\n")
 	return c.Bytes()
 }
@@ -69,9 +69,13 @@ func (c *chart) panel(r overloadResult, left, right float64) {
 		for i, curve := range r.curves {
 			s, colour, x := curve.samples[j], colours[i%len(colours)], start+(float64(i)+0.5)*width
 			inTime, withLate := y(s.PerSec/r.capacity), y((s.PerSec+s.LatePerSec)/r.capacity)
-			c.bar(point{x, inTime}, point{x + width - 1, plotBottom + 3}, colour, 1) // it begins below the axis, so that 0 % shows too
 			if withLate < inTime {
 				c.bar(point{x, withLate}, point{x + width - 1, inTime}, colour, pale)
+			}
+			if s.PerSec/r.capacity < 0.005 { // the table shows 0.00, and the bar would be thinner than a pixel
+				c.zero(point{x + (width-1)/2, plotBottom - 3}, colour)
+			} else {
+				c.bar(point{x, inTime}, point{x + width - 1, plotBottom}, colour, 1)
 			}
 		}
 	}
@@ -79,6 +83,11 @@ func (c *chart) panel(r overloadResult, left, right float64) {
 
 func (c *chart) text(at point, anchor string, size int, text string) {
 	fmt.Fprintf(c, `<text x="%.1f" y="%.1f" text-anchor="%s" font-size="%d">%s</text>`+"\n", at.x, at.y, anchor, size, html.EscapeString(text))
+}
+
+// zero writes "0" in place of a bar.
+func (c *chart) zero(at point, colour string) {
+	fmt.Fprintf(c, `<text x="%.1f" y="%.1f" text-anchor="middle" font-size="13" font-weight="bold" fill="%s">0</text>`+"\n", at.x, at.y, colour)
 }
 
 func (c *chart) bar(topLeft, bottomRight point, colour string, opacity float64) {

@@ -36,9 +36,11 @@ func TestOverloadIsShownAsShareOfCapacity(t *testing.T) {
 	r.print(&table)
 	require.Contains(t, table.String(), "|---|--:|--:|--:|--:|\n| a&b | 0.50 | 1.00 | 0.00 (+0.25) | 30% |")
 
-	image := drawOverload([]overloadResult{r})
+	image := drawOverload([]overloadResult{r}, 10)
 	require.NoError(t, xml.Unmarshal(image, new(struct{})))
-	require.Regexp(t, `(?s)y="188.0" \S+ height="103.0".*y="88.0" \S+ height="203.0".*y="288.0" \S+ height="3.0"`, string(image))
+	require.Regexp(t, `(?s)y="188.0" \S+ height="100.0".*y="88.0" \S+ height="200.0".*>0</text>`, string(image))
+	require.NotRegexp(t, `<rect \S+ y="288.0"`, string(image), "no bar begins at the axis")
+	require.Contains(t, string(image), "A link of 10 Mbit/s")
 	require.Regexp(t, `y="238.0" \S+ height="50.0" \S+ opacity="0.25"`, string(image), "the late calls")
 	require.Contains(t, string(image), ">a&amp;b<")
 }

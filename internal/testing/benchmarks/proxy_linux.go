@@ -13,7 +13,7 @@ import (
 // A proxy delays the requests to all nodes of a cluster, and passes the replies on at once.
 //
 // It is one goroutine with epoll and a timerfd. Go's timers are too coarse, because an idle program sleeps for at least
-// a millisecond. And a goroutine for each connection would take more processor time away from the servers.
+// a millisecond. And a goroutine for each connection would take more CPU time away from the servers.
 type proxy struct {
 	addrs   map[string]string // node address -> proxy address
 	delay   atomic.Int64      // a time.Duration

@@ -39,14 +39,14 @@ func serviceCores() (client, servers []int) {
 }
 
 // testbed provides the cluster, the keys and the proxy for one cell after the other. Only one cluster runs at a time,
-// because idle servers use processor time too.
+// because idle servers use CPU time too.
 type testbed struct {
-	addrs []string // a running cluster for the guards, or nil
+	addrs []string // a running cluster for the microbenchmarks, or nil
 
 	kind     clusterKind // zero while there is no cluster
 	config   clients.Config
 	datasets []worker.Dataset // the keys that the cluster holds
-	proxy    *proxy           // nil for the guards
+	proxy    *proxy           // nil for the microbenchmarks
 	cleanups []func() error
 }
 

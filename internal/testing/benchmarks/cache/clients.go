@@ -47,8 +47,12 @@ func openSlotmesh(ctx context.Context, masters []string, bytes int) (client, err
 	if bytes > 0 {
 		cache = &slotmesh.CacheOptions{MaxBytes: int64(bytes)}
 	}
-	c, err := slotmesh.New(ctx, slotmesh.Options{Addrs: masters, Cache: cache})
-	return typed(c), err
+	c := slotmesh.NewWith(&redis.ClusterOptions{Addrs: masters}, func(o *slotmesh.Options) { o.Cache = cache })
+	if err := c.Refresh(ctx); err != nil { // connect before the measurement
+		_ = c.Close()
+		return client{}, err
+	}
+	return typed(c), nil
 }
 
 func typed(c redis.UniversalClient) client {

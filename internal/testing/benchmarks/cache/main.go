@@ -84,7 +84,7 @@ func run(ctx context.Context, out io.Writer, rounds, keys int, only *regexp.Rege
 	return nil
 }
 
-// overhead returns how much the cache raises the client's processor time, in percent. It computes a percentage for
+// overhead returns how much the cache raises the client's CPU time, in percent. It computes a percentage for
 // each round, and formats them as "median (lower quartile to upper quartile)".
 func overhead(with, without []result) string {
 	if len(without) == 0 {

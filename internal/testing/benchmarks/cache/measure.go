@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/batch"
 	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/worker"
@@ -64,16 +66,13 @@ func (b *bench) run(c cell, k kind) (result, error) {
 // reset writes all keys, to remove the CLIENT TRACKING state that earlier measurements have left on the servers. This
 // works because a server stops tracking a key when the key is written.
 func (b *bench) reset() error {
-	c, err := slotmesh.New(b.whole, slotmesh.Options{Addrs: b.cluster.Masters()})
-	if err != nil {
-		return err
-	}
+	c := slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: b.cluster.Masters()})
 	defer c.Close()
 	pairs := make([]batch.Pair, len(b.keys))
 	for i, key := range b.keys {
 		pairs[i] = batch.Pair{Key: key, Value: value}
 	}
-	_, err = batch.MSet(b.whole, c, pairs)
+	_, err := batch.MSet(b.whole, c, pairs)
 	return err
 }
 
@@ -106,9 +105,9 @@ func spread(callers, n int, call func(i int) error) error {
 func (b *bench) measure(callers, n int, call func(i int) error) (r result, err error) {
 	runtime.GC()
 	before, errBefore := b.serverLoad()
-	start, used := time.Now(), worker.ProcessorTime()
+	start, used := time.Now(), worker.CPUTime()
 	err = spread(callers, n, call)
-	r[clientTime], r[throughput] = float64(worker.ProcessorTime()-used)/float64(n), float64(n)/time.Since(start).Seconds()
+	r[clientTime], r[throughput] = float64(worker.CPUTime()-used)/float64(n), float64(n)/time.Since(start).Seconds()
 	after, errAfter := b.serverLoad()
 	for _, figure := range []int{serverTime, serverCommands} {
 		r[figure] = (after[figure] - before[figure]) / float64(n)
@@ -116,7 +115,7 @@ func (b *bench) measure(callers, n int, call func(i int) error) (r result, err e
 	return r, cmp.Or(err, errBefore, errAfter)
 }
 
-// serverLoad returns the processor time and the number of commands since the masters started, summed over all masters.
+// serverLoad returns the CPU time and the number of commands since the masters started, summed over all masters.
 func (b *bench) serverLoad() (sum result, err error) {
 	for _, addr := range b.cluster.Masters() {
 		info, err := b.cluster.Do(b.whole, addr, "info")

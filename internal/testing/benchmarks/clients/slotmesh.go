@@ -5,6 +5,8 @@ import (
 	"io"
 	"log/slog"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/batch"
 )
@@ -14,7 +16,7 @@ type slotmeshClient struct {
 	client *slotmesh.Client
 }
 
-// Slotmesh connects slotmesh with its default options.
+// Slotmesh connects slotmesh with the defaults of NewClusterClient.
 func Slotmesh(ctx context.Context, config Config) (Client, error) {
 	client, err := config.newSlotmesh(ctx, func(*slotmesh.Options) {})
 	if err != nil {
@@ -24,18 +26,19 @@ func Slotmesh(ctx context.Context, config Config) (Client, error) {
 }
 
 func (config Config) newSlotmesh(ctx context.Context, change func(*slotmesh.Options)) (*slotmesh.Client, error) {
-	options := slotmesh.Options{TLSConfig: config.TLS(), ReadTimeout: config.Timeout, WriteTimeout: config.Timeout}
+	options := &redis.ClusterOptions{TLSConfig: config.TLS(), ReadTimeout: config.Timeout, WriteTimeout: config.Timeout}
 	for _, addr := range config.Addrs {
 		options.Addrs = append(options.Addrs, config.ProxyOf(addr))
 	}
-	if config.Proxies != nil {
-		options.Translate = config.ProxyOf
-	}
-	if config.Instrumented {
-		options.Trace = slotmesh.LogTrace(slog.New(slog.NewTextHandler(io.Discard, nil)))
-	}
-	change(&options)
-	client, err := slotmesh.New(ctx, options)
+	client, err := ConnectSlotmesh(ctx, options, func(o *slotmesh.Options) {
+		if config.Proxies != nil {
+			o.Translate = config.ProxyOf
+		}
+		if config.Instrumented {
+			o.Trace = slotmesh.LogTrace(slog.New(slog.NewTextHandler(io.Discard, nil)))
+		}
+		change(o)
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -67,8 +67,9 @@ func parseClients(list string) ([]clientKind, error) {
 type slotmeshCounters struct{ client *slotmesh.Client }
 
 func openSlotmesh(ctx context.Context, addrs []string) (counterClient, error) {
-	client, err := slotmesh.New(ctx, slotmesh.Options{Addrs: addrs})
-	if err != nil {
+	client := slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: addrs})
+	if err := client.Refresh(ctx); err != nil { // connect before the trial
+		_ = client.Close()
 		return nil, err
 	}
 	return slotmeshCounters{client}, nil

@@ -27,7 +27,7 @@
 // after the other without a pause, and INCR and GET alternate. Each call has a context with a
 // deadline of 1 s. A pinned caller uses only the counters of one shard: it increments a counter,
 // reads the same counter, and continues with the next one. An unpinned caller chooses a random shard
-// for each call. The clients have their default options: slotmesh.New, go-redis's ClusterClient and
+// for each call. The clients have their default options: slotmesh.NewClusterClient, go-redis's ClusterClient and
 // rueidis.NewClient.
 //
 // Callers in a loop slow down when a node does, but the requests of a service keep coming. In the test cases named

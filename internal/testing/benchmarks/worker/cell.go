@@ -15,7 +15,7 @@ type Cell struct {
 	Callers int // number of goroutines; each makes one call at a time
 	MaxKeys int // maximum number of keys that the calls choose from
 
-	RoundTrip time.Duration // round trip to the servers; 0 for a loopback guard
+	RoundTrip time.Duration // round trip to the servers; 0 for a microbenchmark
 	Shards    int           // 0 means 3
 	TLS       bool
 	Mix       Mix `json:",omitzero"` // only for the command twitter
@@ -62,7 +62,7 @@ func (c Cell) Name() string {
 	return fmt.Sprintf("%s/%gms", name, float64(c.RoundTrip)/float64(time.Millisecond))
 }
 
-// IsService reports whether the cell is a service, and not a loopback guard.
+// IsService reports whether the cell is a service, and not a microbenchmark.
 func (c Cell) IsService() bool { return c.RoundTrip > 0 }
 
 // IsPaced reports whether the calls start at a fixed rate, so that all clients make the same number of calls.
@@ -84,7 +84,7 @@ func (c Cell) isPipeline() bool {
 	return c.Command == "pipeline" || c.Command == "setpipeline" || c.Command == "tx"
 }
 
-// hasLongCalls reports whether the cell is a guard in which one call takes a noticeable part of a time slice.
+// hasLongCalls reports whether the cell is a microbenchmark in which one call takes a noticeable part of a time slice.
 func (c Cell) hasLongCalls() bool { return !c.IsService() && c.bytesInFlight() >= megabyte/2 }
 
 func (c Cell) bytesInFlight() int { return c.Keys * c.Size * c.Callers }

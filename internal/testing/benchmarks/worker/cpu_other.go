@@ -4,5 +4,5 @@ package worker
 
 import "time"
 
-// ProcessorTime returns 0, because this system has no getrusage.
-func ProcessorTime() time.Duration { return 0 }
+// CPUTime returns 0, because this system has no getrusage.
+func CPUTime() time.Duration { return 0 }

@@ -13,12 +13,12 @@ type Sample struct {
 	PerSec   float64       // calls per second
 	P50, P99 time.Duration // median and 99th percentile of the latency
 	Memory   float64       // peak resident memory of the process since its start, in bytes; 0 if unknown
-	CPU      time.Duration // processor time for each call; 0 if unknown, or beside a background job
-	Pacing   time.Duration // processor time that starts each call of a paced cell; not included in CPU
+	CPU      time.Duration // CPU time for each call; 0 if unknown, or beside a background job
+	Pacing   time.Duration // CPU time that starts each call of a paced cell; not included in CPU
 	Allocs   float64       // allocations for each call
 	Bytes    float64       // allocated bytes for each call
 	JobWork  float64       // units of work that the background job does per second
-	Busy     float64       // processor time of the process, divided by Elapsed
+	Busy     float64       // CPU time of the process, divided by Elapsed
 	// Queries and RoundTrips are the queries at the database and the round trips to single nodes, for each call. They
 	// are counted only for pages.
 	Queries, RoundTrips float64 `json:",omitzero"`
@@ -165,7 +165,7 @@ type snapshot struct {
 func (m *meter) snapshot() snapshot {
 	var memory runtime.MemStats
 	runtime.ReadMemStats(&memory)
-	s := snapshot{allocs: memory.Mallocs, bytes: memory.TotalAlloc, cpu: ProcessorTime(), at: time.Now()}
+	s := snapshot{allocs: memory.Mallocs, bytes: memory.TotalAlloc, cpu: CPUTime(), at: time.Now()}
 	for i := range m.counters {
 		s.calls += m.counters[i].calls.Load()
 	}
@@ -187,7 +187,7 @@ func (m *meter) sample(before, after snapshot) Sample {
 	}
 	s.Allocs = float64(after.allocs-before.allocs) / s.Calls
 	s.Bytes = float64(after.bytes-before.bytes) / s.Calls
-	if !m.Cell.hasJob() { // a background job uses most of the processor time, so the client's share is unknown
+	if !m.Cell.hasJob() { // a background job uses most of the CPU time, so the client's share is unknown
 		s.CPU = time.Duration(float64(after.cpu-before.cpu) / s.Calls)
 	}
 	return s

@@ -112,7 +112,7 @@ func Calibrate() int {
 	return int(steps * computeTime / fastest)
 }
 
-// backgroundJob returns a caller that only computes, and never yields the processor.
+// backgroundJob returns a caller that only computes, and never yields the CPU.
 func backgroundJob(steps int) caller {
 	return func(counter *counter) error {
 		for counter.running() {
@@ -164,7 +164,7 @@ func (p calls) paced(c Cell) caller {
 	}
 }
 
-// pacingCost returns the processor time for each call of a paced cell if the calls do nothing. Most of it is needed to
+// pacingCost returns the CPU time for each call of a paced cell if the calls do nothing. Most of it is needed to
 // wake the idle process.
 func pacingCost(r MeasureRequest) (time.Duration, error) {
 	nothing := calls{1, func(context.Context, int) error { return nil }}

@@ -34,7 +34,7 @@ func newTicker(interval time.Duration) (*ticker, error) {
 }
 
 // wait returns the number of ticks since its last call, at least 1. It reads with a raw system call, because an
-// ordinary one wakes the runtime's monitor thread, and that processor time would count as the client's.
+// ordinary one wakes the runtime's monitor thread, and that CPU time would count as the client's.
 func (t *ticker) wait() (int, error) {
 	var ticks uint64
 	err := t.raw.Read(func(fd uintptr) bool {

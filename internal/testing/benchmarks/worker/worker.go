@@ -58,7 +58,7 @@ type worker struct {
 	callers []caller // nil until the first MeasureRequest
 	traffic *traffic
 
-	otherData [][]byte // see newOtherData; nil in the loopback guards
+	otherData [][]byte // see newOtherData; nil in the microbenchmarks
 }
 
 var errNotOpen = errors.New("the first request must open a client")
