@@ -6,6 +6,8 @@ import (
 	"log"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
 )
@@ -17,10 +19,9 @@ func ExampleClient_GetOrLoad() {
 		log.Fatal(err)
 	}
 	defer cluster.Close()
-	client, err := slotmesh.New(ctx, slotmesh.Options{Addrs: cluster.Addrs(), Cache: &slotmesh.CacheOptions{}})
-	if err != nil {
-		log.Fatal(err)
-	}
+	client := slotmesh.NewWith(&redis.ClusterOptions{Addrs: cluster.Addrs()}, func(o *slotmesh.Options) {
+		o.Cache = &slotmesh.CacheOptions{}
+	})
 	defer client.Close()
 
 	database := map[int]string{1: "Ada"}

@@ -22,10 +22,7 @@ func Example() {
 	defer cluster.Close()
 	ctx := context.Background()
 
-	client, err := slotmesh.New(ctx, slotmesh.Options{Addrs: cluster.Addrs()})
-	if err != nil {
-		log.Fatal(err)
-	}
+	client := slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: cluster.Addrs()})
 	defer client.Close()
 
 	if err := client.MSet(ctx, "user:1", "Ada", "user:2", "Grace").Err(); err != nil {
@@ -39,29 +36,7 @@ func Example() {
 	// Output: [Ada Grace <nil>]
 }
 
-// New connects at once, and finds the other nodes from one address.
-func ExampleNew() {
-	cluster, err := clustertest.New(clustertest.Config{})
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer cluster.Close()
-	ctx := context.Background()
-
-	client, err := slotmesh.New(ctx, slotmesh.Options{Addrs: cluster.Addrs()[:1]})
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer client.Close()
-
-	if err := client.Set(ctx, "user:1", "Ada", time.Hour).Err(); err != nil {
-		log.Fatal(err)
-	}
-	fmt.Println(client.Get(ctx, "user:1").Result())
-	// Output: Ada <nil>
-}
-
-// NewClusterClient takes the options of go-redis, and connects at the first command.
+// NewClusterClient takes the options of go-redis, and connects at the first command. It finds the other nodes from one address.
 func ExampleNewClusterClient() {
 	cluster, err := clustertest.New(clustertest.Config{})
 	if err != nil {
@@ -70,7 +45,7 @@ func ExampleNewClusterClient() {
 	defer cluster.Close()
 	ctx := context.Background()
 
-	var client redis.UniversalClient = slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: cluster.Addrs()})
+	var client redis.UniversalClient = slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: cluster.Addrs()[:1]})
 	defer client.Close()
 
 	fmt.Println(client.Incr(ctx, "visits").Result())
@@ -131,10 +106,7 @@ func ExampleClient_Watch() {
 	defer cluster.Close()
 	ctx := context.Background()
 
-	client, err := slotmesh.New(ctx, slotmesh.Options{Addrs: cluster.Addrs()})
-	if err != nil {
-		log.Fatal(err)
-	}
+	client := slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: cluster.Addrs()})
 	defer client.Close()
 
 	if err := client.Set(ctx, "{user:1}:balance", 100, 0).Err(); err != nil {
@@ -168,10 +140,7 @@ func ExampleClient_ScanAll() {
 	defer cluster.Close()
 	ctx := context.Background()
 
-	client, err := slotmesh.New(ctx, slotmesh.Options{Addrs: cluster.Addrs()})
-	if err != nil {
-		log.Fatal(err)
-	}
+	client := slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: cluster.Addrs()})
 	defer client.Close()
 
 	if err := client.MSet(ctx, "session:1", "Ada", "session:2", "Grace", "page:home", "Welcome").Err(); err != nil {

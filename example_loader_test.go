@@ -6,6 +6,8 @@ import (
 	"log"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/batch"
 	"github.com/slotmesh/slotmesh/clustertest"
@@ -18,10 +20,7 @@ func ExampleLoader() {
 		log.Fatal(err)
 	}
 	defer cluster.Close()
-	client, err := slotmesh.New(ctx, slotmesh.Options{Addrs: cluster.Addrs()})
-	if err != nil {
-		log.Fatal(err)
-	}
+	client := slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: cluster.Addrs()})
 	defer client.Close()
 
 	type User struct{ Name string }
@@ -89,10 +88,7 @@ func ExampleLoader_failedShard() {
 		log.Fatal(err)
 	}
 	defer cluster.Close()
-	client, err := slotmesh.New(ctx, slotmesh.Options{Addrs: cluster.Addrs()})
-	if err != nil {
-		log.Fatal(err)
-	}
+	client := slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: cluster.Addrs()})
 	defer client.Close()
 	if err := cluster.Kill(cluster.Masters()[0]); err != nil {
 		log.Fatal(err)

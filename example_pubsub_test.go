@@ -21,10 +21,7 @@ func ExampleClient_SSubscribe() {
 	}
 	defer cluster.Close()
 	ctx := context.Background()
-	client, err := slotmesh.New(ctx, slotmesh.Options{Addrs: cluster.Addrs()})
-	if err != nil {
-		log.Fatal(err)
-	}
+	client := slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: cluster.Addrs()})
 	defer client.Close()
 
 	events := client.SSubscribe(ctx, "orders").ChannelWithSubscriptions()

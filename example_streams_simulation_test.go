@@ -9,6 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
+	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/internal/testing/integration"
 )
@@ -16,7 +17,9 @@ import (
 func TestConsumerOfTheGuideHandlesEveryEntry(t *testing.T) {
 	const patience = 2 * time.Second
 	clustertest.Simulate(t, clustertest.SimOptions{Runs: integration.Size(3, 20)}, func(t *clustertest.Sim) {
-		ctx, client, streams := t.Context(), t.Client(), []string{"orders", "payments"}
+		client := slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: t.Addrs(), Dialer: t.Dialer})
+		t.Cleanup(func() { _ = client.Close() })
+		ctx, streams := t.Context(), []string{"orders", "payments"}
 		for _, stream := range streams {
 			require.NoError(t, client.XGroupCreateMkStream(ctx, stream, "workers", "0").Err())
 		}

@@ -5,9 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log"
-	"time"
-
-	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/routing"
@@ -24,21 +21,6 @@ func ExampleParseURL() {
 	// Output:
 	// slotmesh.Options{Addrs: ["10.0.0.1:7000" "10.0.0.2:7000"], Username: "ada", Password: (set)}
 	// 2s
-}
-
-// The options of go-redis's ClusterClient can be converted. The error names the options that cannot be converted.
-func ExampleFromClusterOptions() {
-	opts, err := slotmesh.FromClusterOptions(&redis.ClusterOptions{
-		Addrs:        []string{"10.0.0.1:7000"},
-		ReadTimeout:  2 * time.Second,
-		PoolFIFO:     true,
-		MinIdleConns: 10,
-	})
-	fmt.Println(err)
-	fmt.Println(opts.Addrs, opts.ReadTimeout)
-	// Output:
-	// slotmesh: cannot honour redis.ClusterOptions fields: PoolFIFO, MinIdleConns
-	// [10.0.0.1:7000] 2s
 }
 
 // A command that never reached its node can be sent again. A command that may have been executed must not be sent

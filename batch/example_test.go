@@ -21,10 +21,7 @@ func newCluster() (client *slotmesh.Client, cluster *clustertest.Cluster, end fu
 	if err != nil {
 		log.Fatal(err)
 	}
-	client, err = slotmesh.New(context.Background(), slotmesh.Options{Addrs: cluster.Addrs()})
-	if err != nil {
-		log.Fatal(err)
-	}
+	client = slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: cluster.Addrs()})
 	return client, cluster, func() {
 		_ = client.Close()
 		_ = cluster.Close()

@@ -3,8 +3,7 @@
 //
 //	events, err := slotmeshotel.Events(slotmeshotel.MetricsOptions{}) // before the client is created
 //	...
-//	client, err := slotmesh.New(ctx, slotmesh.Options{Addrs: addrs, Trace: events})
-//	...
+//	client := slotmesh.NewWith(&redis.ClusterOptions{Addrs: addrs}, func(o *slotmesh.Options) { o.Trace = events })
 //	slotmeshotel.InstrumentTracing(client, slotmeshotel.TracingOptions{})
 //	metrics, err := slotmeshotel.InstrumentMetrics(client, slotmeshotel.MetricsOptions{})
 //	...

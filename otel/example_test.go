@@ -6,6 +6,7 @@ import (
 	"log"
 	"strings"
 
+	"github.com/redis/go-redis/v9"
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
@@ -35,10 +36,9 @@ func Example() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	client, err := slotmesh.New(ctx, slotmesh.Options{Addrs: cluster.Addrs(), Trace: events})
-	if err != nil {
-		log.Fatal(err)
-	}
+	client := slotmesh.NewWith(&redis.ClusterOptions{Addrs: cluster.Addrs()}, func(o *slotmesh.Options) {
+		o.Trace = events
+	})
 	defer client.Close()
 	slotmeshotel.InstrumentTracing(client, slotmeshotel.TracingOptions{Provider: traces})
 	metrics, err := slotmeshotel.InstrumentMetrics(client, slotmeshotel.MetricsOptions{Provider: meters})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/batch"
+	"github.com/slotmesh/slotmesh/examples/internal/target"
 )
 
 // loader is one run of the program. Its keys have a random prefix, so that they do not clash with
@@ -21,12 +22,12 @@ type loader struct {
 	bytes  int // total size of the keys and values that were read
 }
 
-func runDemo(ctx context.Context, opts slotmesh.Options, n int, out io.Writer) error {
-	client, err := slotmesh.New(ctx, opts)
-	if err != nil {
+func runDemo(ctx context.Context, servers target.Servers, n int, out io.Writer) error {
+	client := slotmesh.NewWith(servers.ClusterOptions(), servers.Adjust)
+	defer client.Close()
+	if err := servers.Connect(ctx, client); err != nil {
 		return err
 	}
-	defer client.Close()
 	l := &loader{client: client, prefix: "bulkload:" + strings.ToLower(rand.Text()[:8]), out: out}
 	fmt.Fprintf(out, "Using %s keys %s:0, ... They are deleted at the end.\n\n", formatCount(n), l.prefix)
 	return l.run(ctx, n)

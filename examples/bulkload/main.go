@@ -31,9 +31,9 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/examples/addrflag"
+	"github.com/slotmesh/slotmesh/examples/internal/target"
 )
 
 func main() {
@@ -78,11 +78,11 @@ func runOnCluster(ctx context.Context, addrs string, keys int, out io.Writer) er
 	if addrs == "" {
 		return embedded(ctx, keys, out)
 	}
-	opts, err := addrflag.Parse(addrs)
+	servers, err := target.Parse(addrs)
 	if err != nil {
 		return err
 	}
-	return runDemo(ctx, opts, keys, out)
+	return runDemo(ctx, servers, keys, out)
 }
 
 // embedded runs the demo on a new cluster in this process.
@@ -94,5 +94,5 @@ func embedded(ctx context.Context, keys int, out io.Writer) (err error) {
 	defer func() { err = errors.Join(err, c.Close()) }()
 	fmt.Fprintf(out, "Started a cluster in this process, with %d masters. Use -addrs for an existing cluster.\n"+
 		"The times and the heap below include the work and the data of its nodes.\n\n", len(c.Masters()))
-	return runDemo(ctx, slotmesh.Options{Addrs: c.Addrs()}, keys, out)
+	return runDemo(ctx, target.At(c.Addrs()), keys, out)
 }

@@ -51,7 +51,7 @@ func isTerminal(out io.Writer) bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// The method `until` yields the given keys until ctx ends or too many keys have failed.
+// until yields the given keys until ctx ends or too many keys have failed.
 func (p *phase) until(ctx context.Context, keys iter.Seq[string]) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for key := range keys {

@@ -28,6 +28,7 @@ import (
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/examples/addrflag"
+	"github.com/slotmesh/slotmesh/examples/internal/target"
 )
 
 type settings struct {
@@ -54,7 +55,7 @@ func main() {
 
 func run(ctx context.Context, set settings, out io.Writer) (err error) {
 	d := &demo{settings: set, out: out}
-	opts, err := addrflag.Parse(set.addrs)
+	servers, err := target.Parse(set.addrs)
 	if err != nil {
 		return err
 	}
@@ -63,12 +64,13 @@ func run(ctx context.Context, set settings, out io.Writer) (err error) {
 			return err
 		}
 		defer d.cluster.Close()
-		opts = slotmesh.Options{Addrs: d.cluster.Addrs()}
+		servers = target.At(d.cluster.Addrs())
 	}
-	if d.client, err = slotmesh.New(ctx, opts); err != nil {
+	d.client = slotmesh.NewWith(servers.ClusterOptions(), servers.Adjust)
+	defer d.client.Close()
+	if err := servers.Connect(ctx, d.client); err != nil {
 		return err
 	}
-	defer d.client.Close()
 	return d.runOnNewDatabase(ctx)
 }
 

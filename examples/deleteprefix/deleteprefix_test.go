@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh"
@@ -15,14 +16,13 @@ import (
 
 func TestOnlyKeysWithThePrefixAreDeleted(t *testing.T) {
 	cluster := clustertest.Start(t, clustertest.Config{})
-	client, err := slotmesh.New(t.Context(), slotmesh.Options{Addrs: cluster.Addrs()})
-	require.NoError(t, err)
+	client := slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: cluster.Addrs()})
 	defer client.Close()
 	pairs := []batch.Pair{{Key: "session"}, {Key: "old session:1"}, {Key: "sessions"}, {Key: "s*:1"}}
 	for i := range 5000 {
 		pairs = append(pairs, batch.Pair{Key: fmt.Sprint("session:", i)})
 	}
-	_, err = batch.MSet(t.Context(), client, pairs)
+	_, err := batch.MSet(t.Context(), client, pairs)
 	require.NoError(t, err)
 
 	deleted, err := deletePrefix(t.Context(), client, "s*:", 0)

@@ -18,6 +18,7 @@ import (
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/batch"
 	"github.com/slotmesh/slotmesh/examples/addrflag"
+	"github.com/slotmesh/slotmesh/examples/internal/target"
 )
 
 func main() {
@@ -29,17 +30,17 @@ func main() {
 	if flag.NArg() != 1 || flag.Arg(0) == "" {
 		log.Fatal("usage: deleteprefix [-addrs host:port,...] [-rate number] prefix")
 	}
-	opts, err := addrflag.Parse(*addrs)
+	servers, err := target.Parse(*addrs)
 	if err != nil {
 		log.Fatal(err)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	client, err := slotmesh.New(ctx, opts)
-	if err != nil {
+	client := slotmesh.NewWith(servers.ClusterOptions(), servers.Adjust)
+	defer client.Close()
+	if err := servers.Connect(ctx, client); err != nil {
 		log.Fatal(err)
 	}
-	defer client.Close()
 	deleted, err := deletePrefix(ctx, client, flag.Arg(0), *rate)
 	fmt.Println(deleted, "keys deleted")
 	if err != nil {

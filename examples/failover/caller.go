@@ -40,7 +40,7 @@ func newCallers(shards []*shard, n int) []*caller {
 	return callers
 }
 
-// The method `slot` divides the slots of the shard into n equal parts, and returns the first slot of part i.
+// slot divides the slots of the shard into n equal parts, and returns the first slot of part i.
 func (s *shard) slot(i, n int) uint16 {
 	all := 0
 	for _, r := range s.ranges {
@@ -78,7 +78,7 @@ func (t *demo) keepCalling(ctx context.Context, c *caller, number int) {
 	}
 }
 
-// The method `call` sends one INCR or one read. The command gets its full timeout, even if the demo ends in the
+// call sends one INCR or one read. The command gets its full timeout, even if the demo ends in the
 // meantime.
 func (t *demo) call(ctx context.Context, c *caller, incr bool) {
 	ctx, cancel := context.WithTimeout(ctx, t.set.deadline)

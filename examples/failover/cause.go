@@ -61,7 +61,7 @@ func root(err error) error {
 	}
 }
 
-// The function `name` returns the code of an error reply, or a short text for other errors.
+// name returns the code of an error reply, or a short text for other errors.
 func name(err error) string {
 	switch err {
 	case io.EOF, io.ErrUnexpectedEOF, io.ErrClosedPipe, syscall.ECONNRESET, syscall.EPIPE, net.ErrClosed:

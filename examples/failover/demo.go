@@ -11,6 +11,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/batch"
+	"github.com/slotmesh/slotmesh/examples/internal/target"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
@@ -63,13 +64,15 @@ func (c clock) waitUntil(ctx context.Context, at time.Duration) bool {
 }
 
 // newDemo connects to the cluster and prints its shards.
-func newDemo(ctx context.Context, set settings, opts slotmesh.Options, out io.Writer) (*demo, error) {
+func newDemo(ctx context.Context, set settings, servers target.Servers, out io.Writer) (*demo, error) {
 	t := &demo{set: set, out: out}
 	t.display = newDisplay(t)
-	opts.Trace = t.display.trace()
-	var err error
-	if t.client, err = slotmesh.New(ctx, opts); err != nil {
-		return nil, err
+	t.client = slotmesh.NewWith(servers.ClusterOptions(), func(o *slotmesh.Options) {
+		servers.Adjust(o)
+		o.Trace = t.display.trace()
+	})
+	if err := servers.Connect(ctx, t.client); err != nil {
+		return nil, errors.Join(err, t.client.Close())
 	}
 	for i, s := range t.client.SlotMap().Shards() {
 		mine := &shard{number: i + 1, ranges: s.Ranges, master: s.Master.Addr}

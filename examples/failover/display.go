@@ -199,7 +199,7 @@ func (s *shard) owner(m *slotmap.Map) (addr string, one bool) {
 	return addr, addr != ""
 }
 
-// The function `causes` returns a list of the causes of failures with their counts, the most frequent
+// causes returns a list of the causes of failures with their counts, the most frequent
 // cause first.
 func causes(of map[string]int) string {
 	names := slices.Sorted(maps.Keys(of))

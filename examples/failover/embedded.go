@@ -7,8 +7,8 @@ import (
 	"io"
 	"time"
 
-	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/examples/internal/target"
 )
 
 // latency is the delay of each reply of the embedded nodes. Without this delay, there would rarely
@@ -40,7 +40,9 @@ func embedded(ctx context.Context, set settings, cfg clustertest.Config, out io.
 		}
 	}
 	fmt.Fprintf(out, "Started a cluster in this process: %d masters, each with a replica. Use -addrs for an existing cluster.\n%s\n\n", cfg.Masters, plan)
-	t, err := newDemo(ctx, set, slotmesh.Options{Addrs: c.Addrs(), Dialer: c.Dialer}, out)
+	servers := target.At(c.Addrs())
+	servers.Dialer = c.Dialer
+	t, err := newDemo(ctx, set, servers, out)
 	if err != nil {
 		return err
 	}
@@ -48,7 +50,7 @@ func embedded(ctx context.Context, set settings, cfg clustertest.Config, out io.
 	return t.run(ctx, f.scenario)
 }
 
-// The type `failover` causes the failover on a cluster that runs in this process.
+// failover causes the failover on a cluster that runs in this process.
 type failover struct {
 	*demo
 	cluster *clustertest.Cluster

@@ -6,12 +6,12 @@ import (
 	"io"
 	"net"
 
-	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/examples/internal/target"
 )
 
-// The function `external` runs the demo on an existing cluster. The user causes the failover.
-func external(ctx context.Context, set settings, opts slotmesh.Options, out io.Writer) error {
-	t, err := newDemo(ctx, set, opts, out)
+// external runs the demo on an existing cluster. The user causes the failover.
+func external(ctx context.Context, set settings, servers target.Servers, out io.Writer) error {
+	t, err := newDemo(ctx, set, servers, out)
 	if err != nil {
 		return err
 	}

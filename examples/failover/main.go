@@ -42,6 +42,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/examples/addrflag"
+	"github.com/slotmesh/slotmesh/examples/internal/target"
 )
 
 func main() {
@@ -133,9 +134,9 @@ func runOnCluster(ctx context.Context, set settings, out io.Writer) error {
 	if set.addrs == "" {
 		return embedded(ctx, set, clustertest.Config{}, out)
 	}
-	opts, err := addrflag.Parse(set.addrs)
+	servers, err := target.Parse(set.addrs)
 	if err != nil {
 		return err
 	}
-	return external(ctx, set, opts, out)
+	return external(ctx, set, servers, out)
 }

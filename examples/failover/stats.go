@@ -7,7 +7,7 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// The type `call` holds the result of one call to the cluster.
+// call holds the result of one call to the cluster.
 type call struct {
 	shard int // index of the shard
 	incr  bool
@@ -15,7 +15,7 @@ type call struct {
 	err   error
 }
 
-// The type `second` holds the call counts for a one-second interval. A call belongs to the interval in which it ends.
+// second holds the call counts for a one-second interval. A call belongs to the interval in which it ends.
 type second struct {
 	ok      []int         // number of successful calls for each shard
 	slowest time.Duration // slowest successful call

@@ -15,6 +15,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
 )
@@ -57,10 +59,7 @@ func measure(ctx context.Context, keys int) ([][]float64, error) {
 	rates := make([][]float64, len(loads))
 	for i, l := range loads {
 		for _, size := range sizes {
-			rate, err := l.hitRate(ctx, keys, slotmesh.Options{
-				Addrs: cluster.Addrs(), Dialer: cluster.Dialer,
-				Cache: &slotmesh.CacheOptions{MaxEntries: keys * size / 100},
-			})
+			rate, err := l.hitRate(ctx, cluster, keys, keys*size/100)
 			if err != nil {
 				return nil, err
 			}
@@ -72,17 +71,16 @@ func measure(ctx context.Context, keys int) ([][]float64, error) {
 
 // hitRate writes the keys, reads them, and returns the cache's hit rate. The first two thirds of the reads are not
 // counted, because they only warm up the cache.
-func (l load) hitRate(ctx context.Context, keys int, opts slotmesh.Options) (float64, error) {
-	client, err := slotmesh.New(ctx, opts)
-	if err != nil {
-		return 0, err
-	}
+func (l load) hitRate(ctx context.Context, cluster *clustertest.Cluster, keys, cacheEntries int) (float64, error) {
+	client := slotmesh.NewWith(&redis.ClusterOptions{Addrs: cluster.Addrs(), Dialer: cluster.Dialer}, func(o *slotmesh.Options) {
+		o.Cache = &slotmesh.CacheOptions{MaxEntries: cacheEntries}
+	})
 	defer client.Close()
 	var pairs []string
 	for i := range keys {
 		pairs = append(pairs, strconv.Itoa(i), value)
 	}
-	err = client.MSet(ctx, pairs).Err()
+	err := client.MSet(ctx, pairs).Err()
 	next, reads, warm := l.chooser(uint64(keys)), 3*keys, int64(0)
 	for i := 0; i < 3*reads && err == nil; i++ {
 		if i == 2*reads {

@@ -17,6 +17,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh"
@@ -42,8 +43,8 @@ type instance struct {
 // startInstance starts an instance. By default, the deadline is 1 s and the rate limit is 100 requests.
 func startInstance(t *testing.T, cluster *clustertest.Cluster, set settings) *instance {
 	set.deadline, set.limit = cmp.Or(set.deadline, time.Second), cmp.Or(set.limit, 100)
-	client, err := slotmesh.New(t.Context(), slotmesh.Options{Addrs: cluster.Addrs(), Dialer: cluster.Dialer})
-	require.NoError(t, err)
+	client := slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: cluster.Addrs(), Dialer: cluster.Dialer})
+	require.NoError(t, client.Refresh(t.Context()))
 	ctx, stop := context.WithCancel(context.Background())
 	i := &instance{t, newPipeListener(), stop, make(chan error, 1)}
 	service := newService(client, set, slog.New(slog.NewTextHandler(t.Output(), nil)))

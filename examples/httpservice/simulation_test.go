@@ -11,15 +11,20 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
 )
 
 // simulatedInstance starts an instance, and returns a function that sends it a request.
 func simulatedInstance(t *clustertest.Sim) func(method, path, body string, cookies ...*http.Cookie) *httptest.ResponseRecorder {
-	s := newService(t.Client(), settings{deadline: time.Second, limit: 100}, slog.New(slog.NewTextHandler(t.Output(), nil)))
+	client := slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: t.Addrs(), Dialer: t.Dialer})
+	t.Cleanup(func() { _ = client.Close() })
+	require.NoError(t, client.Refresh(t.Context()))
+	s := newService(client, settings{deadline: time.Second, limit: 100}, slog.New(slog.NewTextHandler(t.Output(), nil)))
 	subscription := s.pages.subscribe(t.Context())
 	t.Cleanup(func() { _ = subscription.Close() })
 	go s.pages.invalidate(subscription)

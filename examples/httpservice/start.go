@@ -11,7 +11,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
-	"github.com/slotmesh/slotmesh/examples/addrflag"
+	"github.com/slotmesh/slotmesh/examples/internal/target"
 )
 
 // startTimeout limits the time to load the first slot map.
@@ -24,13 +24,12 @@ func start(ctx context.Context, set settings, log *slog.Logger, out io.Writer) (
 		return fmt.Errorf("%w; -listen selects another address", err)
 	}
 	defer listener.Close()
-	opts, closeCluster, err := clusterOptions(set.addrs)
+	servers, closeCluster, err := findServers(set.addrs)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, closeCluster()) }()
-	opts.Trace = slotmesh.LogTrace(log)
-	client, err := connect(ctx, opts)
+	client, err := connect(ctx, servers, log)
 	if err != nil {
 		return err
 	}
@@ -39,25 +38,36 @@ func start(ctx context.Context, set settings, log *slog.Logger, out io.Writer) (
 	return serve(ctx, listener, newService(client, set, log), set.drain)
 }
 
-// clusterOptions returns the options for the cluster at addrs. If addrs is empty, it starts a cluster in this process.
+// findServers returns the servers at addrs. If addrs is empty, it starts a cluster in this process.
 // The caller must call the function `closeCluster`.
-func clusterOptions(addrs string) (opts slotmesh.Options, closeCluster func() error, err error) {
+func findServers(addrs string) (servers target.Servers, closeCluster func() error, err error) {
 	if addrs == "" {
 		cluster, err := clustertest.New(clustertest.Config{})
 		if err != nil {
-			return opts, nil, err
+			return servers, nil, err
 		}
-		return slotmesh.Options{Addrs: cluster.Addrs()}, cluster.Close, nil
+		return target.At(cluster.Addrs()), cluster.Close, nil
 	}
-	opts, err = addrflag.Parse(addrs)
-	opts.AllowStandalone = true // also accept a single redis-server without cluster mode, for local development
-	return opts, func() error { return nil }, err
+	servers, err = target.Parse(addrs)
+	return servers, func() error { return nil }, err
 }
 
-func connect(ctx context.Context, opts slotmesh.Options) (*slotmesh.Client, error) {
+// connect returns a client that has reached its servers. With redis.UniversalOptions, one address may be a node of a
+// cluster, or a plain redis-server for local development.
+func connect(ctx context.Context, servers target.Servers, log *slog.Logger) (*slotmesh.Client, error) {
+	// In your service, pass &redis.UniversalOptions{Addrs: ..., Password: ...}, and leave out servers.Adjust.
+	client := slotmesh.NewWith(servers.UniversalOptions(), func(o *slotmesh.Options) {
+		servers.Adjust(o)
+		o.Trace = slotmesh.LogTrace(log)
+	})
+
+	// The client has not connected yet. Refresh reports a wrong address, password or option before the first request.
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	return slotmesh.New(ctx, opts)
+	if err := client.Refresh(ctx); err != nil {
+		return nil, errors.Join(err, client.Close())
+	}
+	return client, nil
 }
 
 // printExamples prints commands that show what the service does.

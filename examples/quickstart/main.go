@@ -27,6 +27,7 @@ import (
 	"syscall"
 
 	"github.com/slotmesh/slotmesh/examples/addrflag"
+	"github.com/slotmesh/slotmesh/examples/internal/target"
 )
 
 func main() {
@@ -72,9 +73,9 @@ func runOnCluster(ctx context.Context, addrs string, migrate, hold bool, out io.
 	if addrs == "" {
 		return embedded(ctx, migrate, hold, out)
 	}
-	opts, err := addrflag.Parse(addrs)
+	servers, err := target.Parse(addrs)
 	if err != nil {
 		return err
 	}
-	return runDemo(ctx, opts, migrate, out)
+	return runDemo(ctx, servers, migrate, out)
 }

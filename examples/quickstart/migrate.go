@@ -79,7 +79,7 @@ func (t *demo) move(ctx context.Context, load *load, slot uint16, direction, fro
 		return err
 	}
 	defer w.client.Close()
-	m := newMover(slot, from, to, t.client.SlotMap(), t.opts)
+	m := newMover(slot, from, to, t.client.SlotMap(), t.servers.Options)
 	defer m.close()
 	if err := m.openSlot(ctx); err != nil {
 		return err
@@ -119,12 +119,16 @@ type observer struct {
 // might reload it during the next move and learn the new owner. The demo would then have no redirect to show.
 func (t *demo) newObserver(ctx context.Context, addr string) (*observer, error) {
 	w := &observer{demo: t}
-	opts := t.opts
-	opts.Addrs, opts.RefreshInterval = []string{addr}, -1
-	opts.Trace = &routing.Trace{Redirect: w.redirects.add}
-	var err error
-	w.client, err = slotmesh.New(ctx, opts)
-	return w, err
+	w.client = slotmesh.NewWith(t.servers.ClusterOptions(), func(o *slotmesh.Options) {
+		t.servers.Adjust(o)
+		o.Addrs, o.RefreshInterval = []string{addr}, -1
+		o.Trace = &routing.Trace{Redirect: w.redirects.add}
+	})
+	if err := w.client.Refresh(ctx); err != nil { // the client must have its map before the slot moves
+		_ = w.client.Close()
+		return nil, err
+	}
+	return w, nil
 }
 
 // read gets each hash-tagged key and prints the redirects.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/batch"
+	"github.com/slotmesh/slotmesh/examples/internal/target"
 	"github.com/slotmesh/slotmesh/hashtag"
 )
 
@@ -24,19 +25,20 @@ const (
 // demo is one run of the program. Its keys have a random prefix, so that they do not clash with
 // other data.
 type demo struct {
-	client *slotmesh.Client
-	out    io.Writer
-	opts   slotmesh.Options
-	pairs  []batch.Pair // keys that are spread over the cluster
-	group  []batch.Pair // keys that are all in one slot
+	client  *slotmesh.Client
+	out     io.Writer
+	servers target.Servers
+	pairs   []batch.Pair // keys that are spread over the cluster
+	group   []batch.Pair // keys that are all in one slot
 }
 
-func runDemo(ctx context.Context, opts slotmesh.Options, migrate bool, out io.Writer) (err error) {
-	t := &demo{out: out, opts: opts}
-	if t.client, err = slotmesh.New(ctx, opts); err != nil {
+func runDemo(ctx context.Context, servers target.Servers, migrate bool, out io.Writer) (err error) {
+	t := &demo{out: out, servers: servers}
+	t.client = slotmesh.NewWith(servers.ClusterOptions(), servers.Adjust)
+	defer t.client.Close()
+	if err := servers.Connect(ctx, t.client); err != nil {
 		return err
 	}
-	defer t.client.Close()
 
 	prefix := "quickstart:" + strings.ToLower(rand.Text()[:8])
 	for i := range keyCount {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/batch"
 	"github.com/slotmesh/slotmesh/clustertest"
@@ -33,7 +35,7 @@ var strategies = [...]struct {
 	{"hash-tagged", batch.Native, "{strategies}:%d"},
 }
 
-// The type `times` holds the results for one cluster: a median time for each strategy and each number of keys.
+// times holds the results for one cluster: a median time for each strategy and each number of keys.
 type times struct {
 	masters int
 	medians [len(strategies)][len(counts)]time.Duration
@@ -47,11 +49,11 @@ func measure(ctx context.Context, cfg clustertest.Config) (t times, err error) {
 		return t, err
 	}
 	defer func() { err = errors.Join(err, c.Close()) }()
-	client, err := slotmesh.New(ctx, slotmesh.Options{Addrs: c.Addrs(), Dialer: c.Dialer})
-	if err != nil {
+	client := slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: c.Addrs(), Dialer: c.Dialer})
+	defer client.Close()
+	if err := client.Ready(ctx); err != nil { // connect before the measurement
 		return t, err
 	}
-	defer client.Close()
 	for _, addr := range c.Addrs() {
 		if err := c.Latency(addr, latency); err != nil {
 			return t, err

@@ -2,6 +2,8 @@
 // limiter_test.go lets Simulate choose the faults. Run them:
 //
 //	go test ./examples/testing
+//
+// The package only serves as an example. Copy from it, but do not import it.
 package orders
 
 import (
