@@ -153,7 +153,7 @@ func TestFixGivesUpOnlyTheSlotsThatItIsTold(t *testing.T) {
 	shape{Masters: 3, Replicas: 1, NodeTimeout: 3 * time.Second}.Run(t, func(b *bed) {
 		check, dead := b.Fill(testbed.KeysIn(2, 2)), []string{b.Replicas[2], b.Masters[2]}
 		b.Kill(dead...)
-		h := b.AwaitHealth(func(h *admin.Health) bool { return !strings.Contains(h.String(), "(FAIL at 0") })
+		h := b.AwaitHealth(func(h *admin.Health) bool { return strings.Count(h.String(), "(FAIL at ") == len(dead) })
 		lost := h.Findings[slices.IndexFunc(h.Findings, func(f admin.Finding) bool { return f.Code == "master-down" })].Slots
 		for _, giveUp := range [][]slotmap.Range{nil, {{First: 16000, Last: 16383}}} {
 			require.ErrorIs(b, b.Try(b.Admin.Fix(b.Context(), admin.FixOptions{GiveUp: giveUp})), admin.ErrDataAtRisk)

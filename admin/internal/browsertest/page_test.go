@@ -64,8 +64,12 @@ func (b browser) await(id, text string) {
 	}))
 }
 
+// screenshot saves the page down to the end of the table of nodes.
 func (b browser) screenshot() {
 	if name := os.Getenv("SLOTMESH_SCREENSHOT"); name != "" {
+		bottom, err := chromedp.Run(b.ctx, chromedp.Evaluate[int64](`Math.ceil(nodes.closest("section").getBoundingClientRect().bottom)`))
+		require.NoError(b, err)
+		b.run(chromedp.EmulateViewport(1200, bottom+10))
 		picture, err := chromedp.Run(b.ctx, chromedp.CaptureScreenshot())
 		require.NoError(b, err)
 		require.NoError(b, os.WriteFile(name, picture, 0o644))
