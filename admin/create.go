@@ -85,7 +85,7 @@ func (a *Admin) design(ctx context.Context, addrs []string, replicas int) (*desi
 	return d, d.check(d.nodes)
 }
 
-// The method `check` verifies that every node fits the planned cluster d. A node may already be configured, because an
+// check verifies that every node fits the planned cluster d. A node may already be configured, because an
 // earlier Create was interrupted. Such a node is accepted if its configuration matches d.
 func (d *design) check(nodes []*survey.Node) error {
 	return retry.Each(nodes, func(_ int, n *survey.Node) error {

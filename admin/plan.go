@@ -115,7 +115,7 @@ func (p *Plan) runActions(ctx context.Context, progress func(Progress)) error {
 	return nil
 }
 
-// The method `plan` surveys the cluster and creates a Plan. It calls the function `build` to add the steps.
+// plan surveys the cluster and creates a Plan. It calls the function `build` to add the steps.
 func (a *Admin) plan(ctx context.Context, operation string, build func(*Plan, *survey.Cluster) error) (*Plan, error) {
 	p := &Plan{Operation: operation, Steps: []Step{}, admin: a, locked: a.members}
 	c, err := a.look(ctx)
@@ -160,7 +160,7 @@ func databases(numbers []int) string {
 	return "databases " + strings.ReplaceAll(strings.Trim(fmt.Sprint(slices.Sorted(slices.Values(numbers))), "[]"), " ", ",")
 }
 
-// The method `do` adds an action to the plan. The action does not report how much of its work is done.
+// do adds an action to the plan. The action does not report how much of its work is done.
 func (p *Plan) do(phase string, run func(context.Context) error) {
 	p.count(phase, 0, "", func(ctx context.Context, _ *reporter) error { return run(ctx) })
 }

@@ -14,7 +14,7 @@ import (
 	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 )
 
-// The type `durations` is the hook that measures the duration of calls.
+// durations is the hook that measures the duration of calls.
 type durations struct {
 	histogram    metric.Float64Histogram
 	attrs        []attribute.KeyValue

@@ -79,7 +79,7 @@ func (c *eventInstruments) counter(name, unit, text string) func(metric.Measurem
 	return func(with metric.MeasurementOption) { by.Add(context.Background(), 1, with) }
 }
 
-// The method `seconds` creates a histogram. The returned function records a duration in it.
+// seconds creates a histogram. The returned function records a duration in it.
 func (c *eventInstruments) seconds(name, text string) func(float64, metric.MeasurementOption) {
 	by, err := c.meter.Float64Histogram(name, metric.WithUnit("s"), metric.WithDescription(text),
 		metric.WithExplicitBucketBoundaries(0.001, 0.005, 0.01, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300))
@@ -92,7 +92,7 @@ func (c *eventInstruments) node(addr, role string) []attribute.KeyValue {
 	return observer{}.forNode(addr, role).attrs
 }
 
-// The method `with` combines the common attributes with the attributes of one measurement.
+// with combines the common attributes with the attributes of one measurement.
 func (c *eventInstruments) with(first []attribute.KeyValue, more ...attribute.KeyValue) metric.MeasurementOption {
 	attrs := append(c.attrs[:len(c.attrs):len(c.attrs)], first...)
 	return metric.WithAttributes(append(attrs, more...)...)

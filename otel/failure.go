@@ -51,7 +51,7 @@ var connectionErrors = []struct {
 	{net.ErrClosed, "connection_broken"},
 }
 
-// The constant `other` is the fallback value of error.type.
+// other is the fallback value of error.type.
 const other = "_OTHER"
 
 // errorType returns the value of the attribute error.type for err.

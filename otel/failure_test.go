@@ -18,7 +18,7 @@ import (
 	"github.com/slotmesh/slotmesh"
 )
 
-// The type `reply` is a fake error reply of a server. It implements redis.Error.
+// reply is a fake error reply of a server. It implements redis.Error.
 type reply string
 
 func (r reply) Error() string { return string(r) }

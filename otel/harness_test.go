@@ -93,7 +93,7 @@ func asMap(attrs []attribute.KeyValue) map[string]any {
 // attrs are the attributes that a measurement must have.
 type attrs = map[string]any
 
-// The type `collected` maps the name of each instrument to its collected metrics.
+// collected maps the name of each instrument to its collected metrics.
 type collected map[string]metricdata.Metrics
 
 func (s *harness) collect() collected {

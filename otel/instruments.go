@@ -88,7 +88,7 @@ type instruments struct {
 	all      []metric.Observable
 }
 
-// The method `make` creates the instruments.
+// make creates the instruments.
 func (is *instruments) make(meter metric.Meter, slots bool) (err error) {
 	is.ints = make(map[string]metric.Int64Observable)
 	for _, s := range slices.Concat(clientSeries, cacheSeries, sharedLoaderSeries) {

@@ -37,7 +37,7 @@ func (s *harness) node(i int) attrs {
 	return attrs{"server.address": host, "server.port": n, "slotmesh.role": "master"}
 }
 
-// The method `with` returns a copy of these attributes with one more attribute.
+// with returns a copy of these attributes with one more attribute.
 func (a attrsOf) with(k string, v any) attrs {
 	more := attrs{k: v}
 	for k, v := range a {
@@ -148,7 +148,7 @@ func TestHealthAndBreakerHaveOneSeriesPerState(t *testing.T) {
 	})
 }
 
-// The method `call` reads a key. The argument `most` is the timeout.
+// call reads a key. The argument `most` is the timeout.
 func (s *harness) call(t *testing.T, most time.Duration, key string) {
 	ctx, cancel := context.WithTimeout(t.Context(), most)
 	defer cancel()

@@ -37,7 +37,7 @@ func pipelineOperation(cmds []redis.Cmder) operation {
 	return o
 }
 
-// The method `name` returns the value of the attribute db.operation.name.
+// name returns the value of the attribute db.operation.name.
 func (o operation) name() string {
 	switch {
 	case o.mixed, len(o.cmds) == 0:

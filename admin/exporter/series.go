@@ -42,7 +42,7 @@ var nodeSeries = []struct {
 	{perNode("round_trip_seconds", "Time of a PING."), gauge, func(n *node) float64 { return n.RoundTrip.Seconds() }},
 	{perNode("commands_total", "Executed commands."), counter, func(n *node) float64 { return n.Counters.Commands }},
 	{perNode("command_seconds_total", "Time in commands."), counter, func(n *node) float64 { return n.Counters.CommandSeconds }},
-	{perNode("cpu_seconds_total", "Processor time."), counter, func(n *node) float64 { return n.Counters.CPUSeconds }},
+	{perNode("cpu_seconds_total", "CPU time."), counter, func(n *node) float64 { return n.Counters.CPUSeconds }},
 	{perNode("hits_total", "Reads of existing keys."), counter, func(n *node) float64 { return n.Counters.Hits }},
 	{perNode("misses_total", "Reads of missing keys."), counter, func(n *node) float64 { return n.Counters.Misses }},
 	{perNode("evictions_total", "Evicted keys."), counter, func(n *node) float64 { return n.Counters.Evictions }},

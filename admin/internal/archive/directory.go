@@ -103,7 +103,7 @@ func removeShards(dir string) error {
 	return err
 }
 
-// The function `complete` finishes an archive: it writes the manifest atomically, after the other files are on disk.
+// complete finishes an archive: it writes the manifest atomically, after the other files are on disk.
 func complete(dir string, manifest []byte) error {
 	draft := filepath.Join(dir, draftName)
 	f, err := create(draft)

@@ -42,7 +42,7 @@ type balance struct {
 	masters []Master
 	cost    []float64
 	excess  []float64 // for each master, its load minus its ideal load
-	// The field `offers` lists, for each overloaded master, the slots that it could still give away. The slots with
+	// offers lists, for each overloaded master, the slots that it could still give away. The slots with
 	// the highest cost come first. Each slot is considered only once.
 	offers            [][]uint16
 	kept              []int // number of slots that each master has not given away

@@ -13,7 +13,7 @@ import (
 // LargeKey is the minimum size of a large key, in bytes.
 const LargeKey = 1 << 20
 
-// The constant `elements` is the SAMPLES argument of MEMORY USAGE. It is a compromise: with the default of 5, the
+// elements is the SAMPLES argument of MEMORY USAGE. It is a compromise: with the default of 5, the
 // estimate can be wrong by a factor of 100, but sampling all elements would block the server.
 const elements = 200
 

@@ -17,7 +17,7 @@ import (
 // An Operation uses the given Admin to create a plan.
 type Operation func(context.Context, *admin.Admin) (*admin.Plan, error)
 
-// The variable `changes` lists the words that identify a modifying request. Interrupt may crash the Admin at such a
+// changes lists the words that identify a modifying request. Interrupt may crash the Admin at such a
 // request. PSYNC is included, although it only fetches the data of a node.
 var changes = []string{
 	"SETSLOT", "MIGRATE", "IMPORT", "MEET", "FORGET", "RESET", "REPLICATE", "FAILOVER", "ADDSLOTS", "EPOCH", "RESTORE", "PSYNC",

@@ -35,7 +35,7 @@ const (
 	c = "@c"
 )
 
-// The function `fails` marks an example that returns an error or redis.Nil.
+// fails marks an example that returns an error or redis.Nil.
 func fails(e example) example {
 	e.fails = true
 	return e
@@ -61,7 +61,7 @@ func (p keyPrefix) key(text string) (key string, ok bool) {
 	}
 }
 
-// The method `lines` splits `data` into commands at each semicolon, and expands the key placeholders. It returns the
+// lines splits `data` into commands at each semicolon, and expands the key placeholders. It returns the
 // commands and the keys that they use.
 func (p keyPrefix) lines(data string) (commands [][]any, keys []string) {
 	for line := range strings.SplitSeq(data, ";") {

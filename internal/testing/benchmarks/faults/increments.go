@@ -1,6 +1,6 @@
 package main
 
-// The type `increments` counts INCR calls by their outcome. The package comment explains the names of the fields.
+// increments counts INCR calls by their outcome. The package comment explains the names of the fields.
 type increments struct {
 	acknowledged, unknown, refused int64
 

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// The type `outcome` holds the results of one trial, or the medians of several trials. The package comment explains
+// outcome holds the results of one trial, or the medians of several trials. The package comment explains
 // the fields. Times are in seconds.
 type outcome struct {
 	outage    float64
@@ -27,7 +27,7 @@ var (
 	stillFailing = math.Inf(1)
 )
 
-// The method `outcome` computes the results of the trial. If there were several faults, it takes the worst value for
+// outcome computes the results of the trial. If there were several faults, it takes the worst value for
 // each result.
 func (t *trial) outcome(n increments) outcome {
 	log := t.load.log

@@ -111,7 +111,7 @@ type fault struct {
 	// checks whether the shard is writable again.
 	excluded string
 	quiet    time.Duration // the phase ends after this time without failed calls; 0: defaultQuiet
-	// The function `do` causes the fault. The outage is over when a write succeeds that began after the fault took
+	// do causes the fault. The outage is over when a write succeeds that began after the fault took
 	// effect. By default, the fault is assumed to take effect when `do` is called.
 	//
 	// Some faults take effect later, so writes still succeed at first. For such a fault, `do` must call inEffect at

@@ -9,7 +9,7 @@ import (
 // caller makes the calls of one goroutine during one time slice.
 type caller func(counter *counter) error
 
-// The type `calls` is a set of n prepared calls. The field `do` is a function that makes call number i.
+// calls is a set of n prepared calls. The field `do` is a function that makes call number i.
 type calls struct {
 	n  int
 	do func(ctx context.Context, i int) error

@@ -15,7 +15,7 @@ import (
 // queryTime is how long the database takes for a query, whatever the number of rows.
 const queryTime = time.Millisecond
 
-// The type `pages` is the workload of the cells "typed" and "load".
+// pages is the workload of the cells "typed" and "load".
 type pages struct {
 	reader            clients.PageReader
 	requests, queries atomic.Int64
