@@ -1,6 +1,10 @@
-// Package doccheck tests the Markdown pages of the repository: each Go block must compile, and each relative link must
-// resolve. Run it with "make docs". It is a module of its own, because the blocks also use the nested modules and
-// other libraries.
+// Package doccheck tests the Markdown pages of the repository. Run it with "make docs". It checks that:
+//
+//   - each Go block compiles, and each relative link resolves;
+//   - each test that a page names exists, and each guarantee names a test;
+//   - no page, comment or example calls the constructor New, except in the section "How New differs".
+//
+// It is a module of its own, because the blocks also use the nested modules and other libraries.
 //
 // A block is a whole file, or declarations, or statements. Declarations and statements have no imports, and may use the
 // packages and variables of assumed.go and the standard library. A line with only "..." stands for omitted code. An

@@ -2,16 +2,19 @@ package doccheck
 
 import (
 	"io/fs"
+	"maps"
 	"os"
 	"path"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
 
-// A page is a Markdown file.
+// A page is a Markdown file. For a Go file, only text is set.
 type page struct {
+	text   string
 	prose  []string // all lines; those of fenced blocks are empty
 	blocks []block  // the Go blocks
 }
@@ -22,6 +25,7 @@ type block struct {
 }
 
 func parsePage(text string) (p page) {
+	p.text = text
 	var fence string // the marks that opened the current block
 	var isGo bool
 	for line := range strings.Lines(text) {
@@ -45,7 +49,7 @@ func parsePage(text string) (p page) {
 	return p
 }
 
-// A tree has the files and folders of a repository by their path. Only Markdown files have a page.
+// A tree has the files and folders of a repository by their path. Only Markdown and Go files are read.
 type tree map[string]page
 
 func readTree(t *testing.T, files fs.FS) tree {
@@ -59,13 +63,24 @@ func readTree(t *testing.T, files fs.FS) tree {
 			return fs.SkipDir
 		}
 		var text []byte
-		if path.Ext(name) == ".md" {
+		switch path.Ext(name) {
+		case ".md":
 			text, err = fs.ReadFile(files, name)
+			all[name] = parsePage(string(text))
+		case ".go":
+			text, err = fs.ReadFile(files, name)
+			all[name] = page{text: string(text)}
+		default:
+			all[name] = page{}
 		}
-		all[name] = parsePage(string(text))
 		return err
 	}))
 	return all
+}
+
+// files returns the sorted paths that end with suffix.
+func (all tree) files(suffix string) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(name string) bool { return !strings.HasSuffix(name, suffix) })
 }
 
 func repository(t *testing.T) tree {
