@@ -11,6 +11,7 @@ import (
 	"github.com/slotmesh/slotmesh/admin/internal/link"
 	"github.com/slotmesh/slotmesh/admin/internal/retry"
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
+	"github.com/slotmesh/slotmesh/internal/shared/errno"
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
 
@@ -96,7 +97,7 @@ func call(ctx context.Context, n *survey.Node, db int, cmd link.Cmd) (link.Reply
 	switch {
 	case err == nil:
 		return replies[0], replies[0].Err
-	case strings.EqualFold(cmd[0].(string), "SHUTDOWN") && (errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)):
+	case strings.EqualFold(cmd[0].(string), "SHUTDOWN") && (errors.Is(err, io.EOF) || errno.Is(err, syscall.ECONNRESET)):
 		return link.Reply{Kind: resp.Simple, Text: "OK"}, nil // a server replies to SHUTDOWN only if it fails
 	}
 	return link.Reply{}, fmt.Errorf("no reply, but the command may have run: %w", err)

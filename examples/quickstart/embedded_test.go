@@ -14,6 +14,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/internal/shared/errno"
 )
 
 func TestEmbedded(t *testing.T) {
@@ -35,7 +37,7 @@ func TestEmbedded(t *testing.T) {
 func requireDown(t *testing.T, addr string) {
 	t.Helper()
 	_, err := net.Dial("tcp", addr)
-	require.ErrorIs(t, err, syscall.ECONNREFUSED)
+	require.True(t, errno.Is(err, syscall.ECONNREFUSED), "got %v", err)
 }
 
 var addrPattern = regexp.MustCompile(`127\.0\.0\.1:\d+`)

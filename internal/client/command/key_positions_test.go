@@ -2,6 +2,8 @@ package command
 
 import (
 	"errors"
+	"math"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -117,6 +119,7 @@ func TestKeysOfOtherTypes(t *testing.T) {
 }
 
 func TestKeysOfMalformedArguments(t *testing.T) {
+	maxInt := strconv.Itoa(math.MaxInt)
 	for line, want := range map[string]string{
 		"get":                           "malformed arguments of get: 0 of them, want at least 1",
 		"xinfo stream":                  "malformed arguments of xinfo|stream: 1 of them, want at least 2",
@@ -126,7 +129,7 @@ func TestKeysOfMalformedArguments(t *testing.T) {
 		"zunion 3 a b":                  "malformed arguments of zunion: argument 1: more keys than arguments",
 		"zunion 0 a b":                  "malformed arguments of zunion: argument 1: want at least one key",
 		"zunion 99999999999999999999 a": "malformed arguments of zunion: argument 1: not a number of keys",
-		"zunion 9223372036854775807 a":  "malformed arguments of zunion: argument 1: more keys than arguments",
+		"zunion " + maxInt + " a":       "malformed arguments of zunion: argument 1: more keys than arguments",
 		"eval script secret":            "malformed arguments of eval: argument 2: not a number of keys",
 		"eval script 2 a":               "malformed arguments of eval: argument 2: more keys than arguments",
 		"msetex 2 a 1 b":                "malformed arguments of msetex: argument 1: more keys than arguments",

@@ -116,10 +116,19 @@ func (s *socketPair) requireSubmitFails(t *testing.T) {
 	require.Error(t, s.c.Err())
 }
 
+// needPeeker skips the test on systems that cannot peek at a socket.
+func needPeeker(t *testing.T) {
+	t.Helper()
+	if runtime.GOOS == "windows" {
+		t.Skip("peeks at a socket: run it on Unix")
+	}
+}
+
 // waitForState waits until the socket is in the given state. Even on loopback,
 // bytes need some time to arrive.
 func (s *socketPair) waitForState(t *testing.T, what socketState) {
 	t.Helper()
+	needPeeker(t)
 	look := newPeeker(s.ownSocket)
 	require.Eventually(t, func() bool { return s.c.Err() != nil || look.state() >= what }, 10*time.Second, 50*time.Microsecond)
 }
@@ -128,6 +137,7 @@ func (s *socketPair) waitForState(t *testing.T, what socketState) {
 // has closed the connection.
 func (s *socketPair) waitUntilIdle(t *testing.T) {
 	t.Helper()
+	needPeeker(t)
 	require.Eventually(t, func() bool {
 		s.c.mu.Lock()
 		defer s.c.mu.Unlock()
@@ -212,6 +222,7 @@ func TestUnreadPushesDoNotPreventRequests(t *testing.T) {
 // checkClosedByNode must keep the connection open even if the process stalls during the check. A process can stall,
 // for example, because its container is throttled.
 func TestStallDuringCheckDoesNotRetireTheConnection(t *testing.T) {
+	needPeeker(t)
 	s := connectTCP(t, false)
 	s.c.mu.Lock()
 	defer s.c.mu.Unlock()
@@ -272,6 +283,7 @@ func TestCallerWithEndedContextGetsRepliesThatArrived(t *testing.T) {
 }
 
 func TestPeekerSeesSocketState(t *testing.T) {
+	needPeeker(t)
 	s := connectTCP(t, false)
 	look := newPeeker(s.ownSocket)
 	require.Equal(t, nothingToRead, look.state())
@@ -294,6 +306,9 @@ func makeBlocking(t *testing.T, nc *net.TCPConn) {
 // The write timeout must work even if New is given a socket in blocking mode. Otherwise Close would hang when the
 // peer does not read.
 func TestWriteTimeoutAppliesToBlockingSocket(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("needs the blocking mode of a socket: run it on Unix")
+	}
 	nc, _ := loopback(t)
 	makeBlocking(t, nc)
 	c := New(nc, Options{WriteTimeout: 20 * time.Millisecond})

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"io"
 	"net"
+	"runtime"
 	"testing"
 	"testing/synctest"
 
@@ -28,9 +29,9 @@ func (c *breakingConn) Write(p []byte) (int, error) {
 
 func TestOnlyAWriteOfNoBytesProvesThatNothingWasSent(t *testing.T) {
 	for accepted, unsent := range map[int][]bool{
-		0:            {true, true},
-		1:            {false, true}, // the failed Write did not include the end of the second request, so that request is unsent
-		maxPiece:     {false, true},
+		0:            {runtime.GOOS != "windows", true}, // see countsWrites
+		1:            {false, true},                     // the failed Write did not include the end of the second request, so that request is unsent
+		maxPiece:     {false, runtime.GOOS != "windows"},
 		maxPiece + 1: {false, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/slotmesh/slotmesh/internal/shared/errno"
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
 
@@ -56,7 +57,7 @@ func aboutCertificate(alert string) bool {
 // This happens when a TLS node gets a client without TLS, sometimes when the client has no certificate, and when
 // twemproxy gets a command that it does not know. The client cannot tell these apart.
 func withClosedHint(nc net.Conn, h *Handshake, err error) error {
-	if !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
+	if !errors.Is(err, io.EOF) && !errno.Is(err, syscall.ECONNRESET) && !errno.Is(err, syscall.EPIPE) {
 		return err
 	}
 	hint := hintMayNeedTLS

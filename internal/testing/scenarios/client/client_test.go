@@ -27,7 +27,9 @@ func TestNewWithoutSeedThatAnswers(t *testing.T) {
 	err := harness.RequireNewFails(t, slotmesh.Options{Addrs: []string{a, b}})
 	require.ErrorContains(t, err, a+": dial tcp")
 	require.ErrorContains(t, err, b+": dial tcp")
-	require.Equal(t, 2, strings.Count(err.Error(), "connection refused"))
+	_, refused := net.Dial("tcp", a) // the text depends on the system
+	require.ErrorContains(t, refused, "refused")
+	require.Equal(t, 2, strings.Count(err.Error(), errors.Unwrap(refused).Error()))
 	require.ErrorAs(t, err, new(*net.OpError))
 
 	many := make([]string, 8)
