@@ -103,7 +103,7 @@ soak: ## the tests at full length and size: hours of outages, all slots resharde
 	SLOTMESH_RACE=all .ci/check nested fuzz
 
 .PHONY: bench
-bench: ## compare with other clients in services, then run the loopback guards; about 12 minutes; ARGS='-only ^handlers' selects, see go doc ./internal/testing/benchmarks
+bench: ## compare with other clients in services, then run the microbenchmarks; about 12 minutes; ARGS='-only ^handlers' selects, see go doc ./internal/testing/benchmarks
 	go run -C internal/testing/benchmarks . $(ARGS)
 
 .PHONY: reshard

@@ -7,10 +7,11 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// Error describes a command that got no reply. Its Outcome says whether the command was executed. See routing.Error.
+// Error describes a command that got no reply. Find it with [errors.As] and a *Error. Its field Outcome says whether the
+// command was executed, and Err is the cause. [routing.Error] also describes the fields Op, Addr, Slot and Attempts.
 type Error = routing.Error
 
-// Outcome says whether a failed command was executed: Unknown, NotExecuted or Done. See routing.Outcome.
+// Outcome says whether a failed command was executed: Unknown, NotExecuted or Done. See [routing.Outcome].
 type Outcome = routing.Outcome
 
 const (
@@ -53,7 +54,7 @@ var (
 // certainly not executed. Another attempt need not help: the result is also true if the node has refused the password.
 func SafeToRetry(err error) bool { return routing.SafeToRetry(err) }
 
-// OutcomeOf tells whether a command that returned err was executed. It accepts any error. See routing.OutcomeOf.
+// OutcomeOf tells whether a command that returned err was executed. It accepts any error. See [routing.OutcomeOf].
 func OutcomeOf(err error) Outcome { return routing.OutcomeOf(err) }
 
 // Idempotent returns a context that marks commands as safe to run twice. If the connection breaks before the reply
@@ -61,7 +62,7 @@ func OutcomeOf(err error) Outcome { return routing.OutcomeOf(err) }
 // command is not sent again if that could break the order of the commands for its key.
 func Idempotent(ctx context.Context) context.Context { return routing.Idempotent(ctx) }
 
-// ReadFrom says which nodes of a shard get the reads. See routing.ReadFrom.
+// ReadFrom says which nodes of a shard get the reads. See [routing.ReadFrom].
 type ReadFrom = routing.ReadFrom
 
 const (
@@ -86,31 +87,55 @@ func WithReadFrom(ctx context.Context, from ReadFrom) context.Context {
 	return routing.WithReadFrom(ctx, from)
 }
 
-// Trace is a set of functions that the client calls at events such as redirections and retries. See routing.Trace.
+// Trace is a set of functions that the client calls at events. Set [Options.Trace] in [NewWith], usually to a [LogTrace].
+// [routing.Trace] describes all fields, such as:
+//
+//	Failed, Slow      func(Slow)
+//	Redirect          func(Redirect)
+//	Retry             func(RetryEvent)
+//	NodeDown, NodeUp  func(NodeChange)
 type Trace = routing.Trace
 
 // LogTrace returns a Trace that logs each event. It logs no keys and no values. Client.Close writes the last count of
-// repeated warnings. See routing.LogTrace.
+// repeated warnings. See [routing.LogTrace].
 func LogTrace(to *slog.Logger) *Trace { return routing.LogTrace(to) }
 
-// Events that Trace receives. See package routing.
-type (
-	Redirect      = routing.Redirect
-	RetryEvent    = routing.Retry // not named Retry, because that is the type of Options.Retry
-	Refresh       = routing.Refresh
-	NodeChange    = routing.NodeChange
-	BreakerChange = routing.BreakerChange
-	ForeignNode   = routing.ForeignNode
-	NewCluster    = routing.NewCluster
-	Slow          = routing.Slow
-	CacheRead     = routing.CacheRead
-	CacheChange   = routing.CacheChange
-)
+// Redirect is the event of a [Trace] for a MOVED or ASK that a command follows. See [routing.Redirect].
+type Redirect = routing.Redirect
 
-// Stats contains the counters of a client. See routing.Stats.
+// RetryEvent is the event of a [Trace] for a command that is sent again; the options for that are [Retry]. See [routing.Retry].
+type RetryEvent = routing.Retry
+
+// Refresh is the event of a [Trace] for an attempt to load the slot map. See [routing.Refresh].
+type Refresh = routing.Refresh
+
+// NodeChange is the event of a [Trace] for a node whose [Health] has changed. See [routing.NodeChange].
+type NodeChange = routing.NodeChange
+
+// BreakerChange is the event of a [Trace] for a new state of a node's circuit breaker. See [routing.BreakerChange].
+type BreakerChange = routing.BreakerChange
+
+// ForeignNode is the event of a [Trace] for a server that does not belong to the cluster. See [routing.ForeignNode].
+type ForeignNode = routing.ForeignNode
+
+// NewCluster is the event of a [Trace] for a switch to another cluster; the constructor is [NewClusterClient]. See [routing.NewCluster].
+type NewCluster = routing.NewCluster
+
+// Slow is the event of a [Trace] for a slow or failed call. See [routing.Slow].
+type Slow = routing.Slow
+
+// CacheRead is the event of a [Trace] for a hit or a miss of the client-side cache. See [routing.CacheRead].
+type CacheRead = routing.CacheRead
+
+// CacheChange is the event of a [Trace] for a change in the cluster that affects the client-side cache. See [routing.CacheChange].
+type CacheChange = routing.CacheChange
+
+// Stats contains the counters of a client, from [Client.Stats]. Commands, Retries, Moved and Asked are totals, Running and
+// Waiting count the current calls, and Nodes has a [NodeStats] for each node. [routing.Stats] describes all fields.
 type Stats = routing.Stats
 
-// NodeStats contains the state and the counters of one node. See routing.NodeStats.
+// NodeStats contains the state and the counters of one node, such as Addr, Health, Conns, InFlight, Queued and Latency.
+// [routing.NodeStats] describes all fields.
 type NodeStats = routing.NodeStats
 
 // Health says whether a node is available: NodeUp, NodeSuspect or NodeDown.
@@ -119,5 +144,5 @@ type Health = routing.Health
 const (
 	NodeUp      = routing.NodeUp      // the node is available
 	NodeSuspect = routing.NodeSuspect // the node has not replied to a probe
-	NodeDown    = routing.NodeDown    // both dials and probes have failed
+	NodeDown    = routing.NodeDown    // dials and probes have failed; it prints as "away", and calls fail with ErrCircuitOpen
 )

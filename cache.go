@@ -13,19 +13,13 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// CacheOptions configure the client-side cache. See Options.Cache, and routing.CacheOptions for the fields.
+// CacheOptions configure the client-side cache of [Options.Cache]. The zero value caches all keys, in up to 64 MiB.
+// [routing.CacheOptions] describes the fields MaxBytes, MaxEntries, PerMaster, MaxAge, Prefixes and Cacheable.
 //
 // The cache does not store errors, replies after a redirection or a retry, replies above an eighth of MaxBytes, or reads
 // with more than 4 KiB of key or arguments. A full cache evicts entries without recent hits. Hooks see hits like other calls.
 //
-// A read of many keys asks only for the slots in which a key is not cached. One call fills about 10,000 short keys, and
-// skips a slot that has more. Callers that miss the same key wait for one shared read, for up to 500 ms or a quarter of
-// their remaining time. Then they ask the node themselves.
-//
-// Reads that fill the cache have their own connections with CLIENT TRACKING ON. Large replies and stalled connections add
-// further ones. No other read uses them, so a node tracks only the keys that the cache has asked for. OPTIN would do the same
-// with one more command for each read, and BCAST would send every write under a prefix to every client. PTTL goes along
-// with each such read, because asking later would make the second read wait for the node.
+// [redis.WithoutCache] bypasses the cache, except in an auto-pipeliner, which may send a command without your context.
 type CacheOptions = routing.CacheOptions
 
 // WithMaxAge returns a context that limits the age of cached replies. If a cached reply is older than d, the read

@@ -15,10 +15,9 @@ import (
 
 // This file has the released names that no application should call. They keep working.
 
-// Shutdown calls [Client.Drain], and sends nothing to a server. Use Drain instead, because Shutdown is dangerous:
+// Shutdown calls [Client.Drain], and sends nothing to a server. Its result is never nil: the error is in its method Err.
 //
-//   - With a client of go-redis, the same call compiles and stops the servers.
-//   - Its result is never nil, because redis.UniversalClient requires this type. The error is in its method Err.
+// Deprecated: Use [Client.Drain]. With a client of go-redis, the same call compiles and stops the servers.
 func (c *Client) Shutdown(ctx context.Context) *redis.StatusCmd {
 	cmd := redis.NewStatusCmd(ctx, "shutdown")
 	if err := c.Drain(ctx); err != nil {
@@ -29,10 +28,9 @@ func (c *Client) Shutdown(ctx context.Context) *redis.StatusCmd {
 	return cmd
 }
 
-// Fresh returns a context that makes reads bypass the client-side cache: they go to the server, and their replies are
-// not cached. It is the same as redis.WithoutCache.
+// Fresh is the same as [redis.WithoutCache]: reads with the returned context bypass the client-side cache.
 //
-// An auto-pipeliner may send a lone command as a normal call without your context, so do not rely on Fresh there.
+// Deprecated: Use [redis.WithoutCache].
 func Fresh(ctx context.Context) context.Context { return redis.WithoutCache(ctx) }
 
 // converted lists the fields of redis.ClusterOptions that FromClusterOptions accepts without an error. Each
@@ -57,18 +55,12 @@ var converted = map[string]bool{
 	"UnstableResp3":                 true, // go-redis ignores this field too
 }
 
-// FromClusterOptions converts the options of go-redis's ClusterClient.
+// FromClusterOptions converts the options of go-redis's ClusterClient for [New], whose defaults then apply. In the options
+// of an existing go-redis client, a field that equals the default of go-redis counts as unset.
 //
-// The options may come from an existing go-redis client, which has written its defaults into them. In that case, a
-// field that equals the default of go-redis counts as unset, and gets the default of slotmesh. This happens even if
-// you have set that value yourself: see NewClusterClient.
+// If fields without an equivalent in Options are set, the error lists them. The returned Options are still valid.
 //
-// A client from these Options has the defaults of New, and not those of NewClusterClient. WriteGrace and Retry.OutageWait are
-// off, DialTimeout defaults to 2 s, and a call does not wait beyond Retry.MaxWait for a node that pauses. The retry options of
-// go-redis do not raise Retry.MaxWait. To keep the defaults of NewClusterClient and still change Options, use NewWith.
-//
-// Some fields have no equivalent in Options. If any of them are set, the error lists them. The returned Options are
-// still valid, so you may ignore the error if you do not need these fields.
+// Deprecated: Use [NewWith], whose client waits and fails as a program for go-redis expects.
 func FromClusterOptions(from *redis.ClusterOptions) (Options, error) {
 	if from == nil {
 		return Options{}, errors.New("slotmesh: nil redis.ClusterOptions")
@@ -94,13 +86,19 @@ func FromClusterOptions(from *redis.ClusterOptions) (Options, error) {
 
 // Run sends ops to the nodes that serve their slots. It is meant for package batch and similar code. It does not call
 // hooks.
+//
+// Deprecated: meant for this module only. Use Client.Pipelined, or package batch.
 func (c *Client) Run(ctx context.Context, ops []*routing.Op) error { return c.router.Run(ctx, ops) }
 
 // RunMany does the same as Run, but for a batch of requests. It does not call hooks.
+//
+// Deprecated: meant for this module only. Use package batch.
 func (c *Client) RunMany(ctx context.Context, batch routing.Requests) { c.router.RunMany(ctx, batch) }
 
 // Op wraps cmd in an Op, which you can pass to Run. All keys of cmd must be in one slot. If cmd cannot be sent, the
 // error is an *Error that says why.
+//
+// Deprecated: meant for this module only. Use [Client.Process].
 func (c *Client) Op(ctx context.Context, cmd redis.Cmder) (routing.Op, error) {
 	return c.router.Op(ctx, cmd)
 }
@@ -109,6 +107,8 @@ func (c *Client) Op(ctx context.Context, cmd redis.Cmder) (routing.Op, error) {
 // function returns the first error of the pipeline. Package batch uses it, so that the hooks also see batches.
 //
 // If the client has no hooks, PipelineHooks returns nil.
+//
+// Deprecated: meant for this module only. Use Client.Pipelined, which also calls the hooks.
 func (c *Client) PipelineHooks() redis.ProcessPipelineHook {
 	switch chain := c.hooks.chain.Load(); {
 	case chain == &c.hooks.base:

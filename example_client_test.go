@@ -88,7 +88,7 @@ func ExampleNewWith() {
 	ctx := context.Background()
 
 	client := slotmesh.NewWith(&redis.ClusterOptions{Addrs: cluster.Addrs()}, func(o *slotmesh.Options) {
-		o.Retry.MaxWait = 25 * time.Second // calls without a deadline wait for a whole failover
+		o.Retry.MaxWait = 30 * time.Second // calls without a deadline wait for a whole failover
 	})
 	defer client.Close()
 

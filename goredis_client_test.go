@@ -3,9 +3,6 @@ package slotmesh
 import (
 	"context"
 	"errors"
-	"go/ast"
-	"go/parser"
-	"go/token"
 	"reflect"
 	"regexp"
 	"testing"
@@ -16,15 +13,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The doc comment of NewClusterClient names every field of redis.ClusterOptions. The test fails if a new version of
-// go-redis adds a field that the comment does not name.
+// The reference names every field of redis.ClusterOptions. The test fails if a new version of go-redis adds one.
 func TestNewClusterClientDocumentsAllFields(t *testing.T) {
-	file, err := parser.ParseFile(token.NewFileSet(), "goredis_client.go", nil, parser.ParseComments)
-	require.NoError(t, err)
-	doc := file.Scope.Lookup("NewClusterClient").Decl.(*ast.FuncDecl).Doc.Text()
+	doc := documentedOptions(t)
 	for field := range reflect.TypeFor[redis.ClusterOptions]().Fields() {
 		if field.IsExported() {
-			require.Regexp(t, `\b`+regexp.QuoteMeta(field.Name)+`\b`, doc, "add the field to the comment, and to convert if it has an effect here")
+			require.Regexp(t, `\b`+regexp.QuoteMeta(field.Name)+`\b`, doc, "add the field to docs/reference/options.md, and to convert if it has an effect here")
 		}
 	}
 }

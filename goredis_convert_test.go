@@ -19,8 +19,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/config"
 )
 
-// withoutEffect are the fields of go-redis's options that change nothing here. The comments of the constructors give the
-// reasons.
+// withoutEffect are the fields of go-redis's options that change nothing here. docs/reference/options.md gives the reasons.
 var withoutEffect = strings.Fields(`
 	PoolFIFO MinIdleConns MaxIdleConns MaxConcurrentDials ConnMaxLifetimeReapInterval PipelinePoolSize PipelineMinIdleConns
 	ReadBufferSize WriteBufferSize PipelineReadBufferSize PipelineWriteBufferSize FailingTimeoutSeconds
@@ -39,7 +38,7 @@ func TestEveryOptionOfGoRedisWorksOrIsExplained(t *testing.T) {
 
 // checkFields sets each field in each of the bases. It works if that changes the converted options at least once.
 func checkFields[T any](t *testing.T, convert func(*T) Options, bases ...T) {
-	documented := docComments(t)
+	documented := documentedOptions(t)
 	for field := range reflect.TypeFor[T]().Fields() {
 		if !field.IsExported() {
 			continue
@@ -63,10 +62,12 @@ func checkFields[T any](t *testing.T, convert func(*T) Options, bases ...T) {
 	}
 }
 
-func docComments(t *testing.T) string {
-	source, err := os.ReadFile("goredis_client.go")
+// documentedOptions returns the tables that describe the options of go-redis.
+func documentedOptions(t *testing.T) string {
+	page, err := os.ReadFile("docs/reference/options.md")
 	require.NoError(t, err)
-	return strings.Join(regexp.MustCompile(`(?m)^//.*`).FindAllString(string(source), -1), "\n")
+	section, _, _ := strings.Cut(string(page), "## URLs")
+	return strings.Join(regexp.MustCompile(`(?m)^\|.*`).FindAllString(section, -1), "\n")
 }
 
 func TestRetryCountsOfGoRedisOnlyLengthenTheWait(t *testing.T) {

@@ -47,7 +47,7 @@ var mayImport = []struct{ packages, allowed string }{
 	// These use the client as users do.
 	{"admin/...", ". hashtag slotmap admin/... internal/shared/..."},
 	{"clustertest", "public internal/refnode/... internal/shared/..."},
-	{"examples/...", "public"},
+	{"examples/...", "public examples/internal/..."},
 }
 
 func TestImports(t *testing.T) {

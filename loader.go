@@ -32,20 +32,14 @@ type LoaderOptions[ID comparable, V any] struct {
 	// use, and must not call Get of the same Loader.
 	Load func(ctx context.Context, ids []ID) (map[ID]V, error)
 
-	// LoadTimeout is how long a call of Load may take. If it is set, a load belongs to the Loader: it has its own
-	// goroutine, and fills the cache even if its callers give up. Its context has the values of one caller's context,
-	// but ends only after LoadTimeout or with Client.Close. So Load must not use the transaction of a request.
+	// LoadTimeout is how long a call of Load may take. If it is set, a load has its own goroutine, and fills the cache even
+	// if its callers give up. Its context has the values of one caller's context, but ends only after LoadTimeout or with
+	// Client.Close. So Load must not use the transaction of a request.
 	//
 	// With 0, Load runs on the goroutine and with the context of one call of Get. A query that takes longer than its
 	// callers wait is then cancelled each time, and never fills the cache.
 	//
-	// Load should return when its context ends. If it does not, its IDs fail and their locks are released after
-	// LoadTimeout, and it stops counting for MaxLoads after twice that time. Without LoadTimeout, Get keeps waiting for
-	// such a Load. The Loader then keeps the locks for 3 s after the end of the context, and stores the values if they
-	// arrive in that time. After 10 s, that Load stops counting for MaxLoads.
-	//
-	// If other processes keep a key locked, Get waits for LoadTimeout plus 3 s, and then treats the key as if its shard had
-	// failed. Without LoadTimeout, Get waits until the lock is gone or its context ends.
+	// In both cases, Load should return when its context ends.
 	LoadTimeout time.Duration
 
 	// MaxLoads is how many calls of Load may run at once. Defaults to no limit.
@@ -150,37 +144,8 @@ func (o LoaderOptions[ID, V]) withDefaults() (LoaderOptions[ID, V], error) {
 // Create one Loader for each kind of value when your service starts, and share it: its callers share their loads and
 // its limits. It is safe for concurrent use, and needs no Close.
 //
-// # Locks
-//
-// Get locks its missing keys in Redis, and then loads and stores their values. It holds no lock while it waits for other
-// callers, so calls cannot deadlock. If a load is cancelled because its caller's context has ended, the waiting caller with
-// the latest deadline loads the keys instead.
-//
-// A lock expires after 3 s, plus 3 s for every 10,000 keys of its load. The Loader renews it while Load runs, but not while
-// it stores the values. If your values are so large that storing them takes seconds, ask for fewer IDs in each call.
-//
-// For each missing key, the master runs one short script to lock it and one to store it. Renewing the lock takes another
-// script every 750 ms. While another process holds the locks, Get polls up to eight of the keys. The polls slow down to
-// ten a second.
-//
-// # Failed queries
-//
-// If Load fails, the Loader releases the locks. In each process, the callers that were waiting for these IDs make one more
-// attempt together. If that fails too, they all get its error. But a caller never gets the error of a query that included
-// IDs for which it has not asked, because one of those may be the cause.
-//
-// If a query for several IDs keeps failing, its callers pause for 150 ms. Other processes can then lock and load the rows
-// that do not cause the failure.
-//
-// # Slow queries
-//
-// With LoadTimeout and without RequireCache, one slow row does not fail the callers of other rows. When Get has waited for
-// another caller's query for half of the time until its deadline, it starts an extra query for its own IDs. It returns
-// whichever result comes first, and does not store the result of the extra query.
-//
-// Get starts the extra query only if MaxLoads and MaxUncachedLoads allow one more, and if it may be faster. It may be
-// faster if the slow query includes IDs that this call does not need, or if two loads of other processes have ended without
-// a value. The extra queries that include one ID can use a quarter of MaxUncachedLoads. One more is allowed for that ID alone.
+// A missing key holds a lock while it is loaded. The lock lasts about 3 s beyond the query, so if storing your values takes
+// seconds, ask for fewer IDs in each call. See also docs/reference/loader.md.
 type Loader[ID comparable, V any] struct {
 	opts  LoaderOptions[ID, V]
 	cache *cacheaside.Cache
@@ -220,19 +185,13 @@ type Loaded[V any] struct {
 }
 
 // Get returns one result for each ID, in the same order, duplicates included. An ID that does not exist is not an
-// error, and neither is an empty list.
+// error, and neither is an empty list. Get loads the missing IDs together, and waits for those that other callers are loading.
 //
-// If some IDs fail, the error is a *batch.PartialError, and the results of the others are still there. An ID fails if
-// Load fails for it, if ctx ends first, if the codec rejects its loaded value, if its key has another type, if the
-// ACL refuses a command, or if the client is closed. A shard that is down or slow is no failure: see
-// LoaderOptions.CacheWait.
+// If some IDs fail, the error is a [*batch.PartialError], and the results of the others are still there. An ID fails if
+// Load, the codec or the ACL rejects it, its key has another type, ctx ends, or the client is closed. A shard that is down or
+// slow is no failure: see [LoaderOptions.CacheWait].
 //
-// If all values are cached, Get takes one round trip. Otherwise it locks the missing keys, calls Load once, and stores
-// the values: three round trips. It also waits for the keys that other callers are loading. If their load fails or
-// their process dies, Get calls Load for these keys itself. If their load is slow, see "Slow queries" at [Loader].
-// Client.GetOrLoad uses the same locks.
-//
-// Without LoadTimeout, Get waits for its call of Load even if ctx ends, and then up to 200 ms to release its locks.
+// Without LoadTimeout, Get waits for its call of Load even if ctx ends.
 func (l *Loader[ID, V]) Get(ctx context.Context, ids []ID) ([]Loaded[V], error) {
 	results := make([]Loaded[V], len(ids))
 	if ctx == nil {
@@ -256,7 +215,8 @@ func (l *Loader[ID, V]) Get(ctx context.Context, ids []ID) ([]Loaded[V], error) 
 	return results, nil
 }
 
-// GetOne is like Get for one ID. It reports whether the ID exists. The error is that of the ID.
+// GetOne is like [Loader.Get] for one ID, and so, unlike [Client.GetOrLoad], goes on while its shard is down.
+// It reports whether the ID exists. The error is that of the ID.
 func (l *Loader[ID, V]) GetOne(ctx context.Context, id ID) (value V, ok bool, err error) {
 	results, _ := l.Get(ctx, []ID{id})
 	return results[0].Value, results[0].OK, results[0].Err
@@ -372,21 +332,13 @@ func (l *Loader[ID, V]) ttl(id ID, value V) time.Duration {
 	return jitter.Shorten(ttl, l.opts.Jitter)
 }
 
-// Invalidate deletes the keys of the IDs. Call it after you have committed an insert, an update or a delete in the
-// source. A Get that starts after Invalidate has succeeded sees the change, even if an older load is still running.
-// Reads from replicas and the client-side cache add their usual delays, and a failover can lose the deletion.
+// Invalidate deletes the keys of the IDs. Call it after you have committed a change in the source. A Get that starts after
+// Invalidate has succeeded sees the change, even if an older load is still running. docs/reference/loader.md has the
+// exceptions, such as a failover that loses the deletion.
 //
-// Invalidate waits for a failed shard like any other call, not only for CacheWait. It tries for 100 ms even if ctx has
-// ended, so you can pass the context of a request.
-//
-// If Invalidate fails, the error wraps a *batch.PartialError. The client then repeats the deletion in the background until
-// it succeeds or the client is closed. The pause between attempts is 500 ms, plus 500 ms for every 10,000 keys. Meanwhile
-// the loaders of this client treat the keys as if their shard had failed, but other clients may return the old values. The
-// client remembers up to 100,000 such keys. Above that number, the error says that the deletion will not be repeated.
-//
-// Client.Drain makes a last attempt to delete these keys, and you can still call Invalidate in the first 3 s of Drain.
-// Afterwards, LoaderStats.PendingDeletes counts the keys that were not deleted. A load that is still running does not store
-// values for these keys.
+// Invalidate waits for a failed shard like any other call, and tries for 100 ms even if ctx has ended. If it fails, the error
+// wraps a [*batch.PartialError]. The client then repeats the deletion in the background, unless the error says otherwise, and
+// a last time in [Client.Drain]. Meanwhile other clients may return the old values.
 func (l *Loader[ID, V]) Invalidate(ctx context.Context, ids ...ID) error {
 	if ctx == nil {
 		return errors.New("slotmesh: nil context")
@@ -405,30 +357,14 @@ func (l *Loader[ID, V]) keys(ids []ID) []string {
 	return keys
 }
 
-// GetOrLoad returns the value of a string key. If the key does not exist, GetOrLoad calls the function `load` and
-// stores the result. The stored value expires after ttl, or never if ttl is 0. Only one caller across all processes
-// loads the value; the others wait for it. With Options.Cache, most calls are answered from memory.
-// For many keys, typed values, or a service that must go on without the cluster, use a [Loader].
+// GetOrLoad caches one string, and unlike [Loader.GetOne] fails without loading if the key's shard is unavailable.
 //
-// While `load` runs, the key holds a lock instead of the value. The lock is a Redis hash, so during this time GET
-// returns WRONGTYPE and MGET returns nil for the key. If the loading process dies, the lock expires within 3 s and
-// another caller takes over. If ctx ends, GetOrLoad may take up to 100 ms more to return, because it releases the lock
-// first. A `load` that ignores the end of ctx loses the lock after 3 s. A process that cannot reach Redis for 3 s
-// also loses it. A failover can lose the lock too, so `load` must be safe to run twice. Hooks see the WRONGTYPE replies, and they see the
-// scripts for the lock as pipelines.
+// If the key does not exist, one caller across all processes calls `load`, and the others wait. The value expires after ttl,
+// or never if ttl is 0. If `load` fails, nothing is stored, and a waiting caller tries again. A value that cannot be stored is
+// returned without an error.
 //
-// When the source data changes, delete the key. This is safe even while `load` is running: its result may be outdated,
-// so GetOrLoad does not store it.
-//
-// Drain waits for a running load, so that its value is stored.
-//
-// Failures are handled as follows:
-//   - If `load` fails, nothing is stored. If other callers on this client are waiting for the key, one of them calls
-//     `load` again, and the rest keep waiting.
-//   - If the loaded value cannot be stored, GetOrLoad returns the value without an error.
-//   - If the server's memory is full, or Loader.Invalidate could not delete the key yet, GetOrLoad calls `load` without
-//     a lock, and stores nothing.
-//   - If the cluster is unavailable, GetOrLoad returns an error and does not call `load`.
+// While `load` runs, the key holds a lock, so GET returns WRONGTYPE. The lock can be lost, so `load` must be safe to run twice.
+// When the source changes, delete the key; a running `load` then stores nothing. See also docs/reference/loader.md.
 func (c *Client) GetOrLoad(ctx context.Context, key string, ttl time.Duration, load func(context.Context) (string, error)) (string, error) {
 	switch {
 	case ctx == nil:

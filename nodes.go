@@ -14,19 +14,13 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// MasterForKey returns a go-redis client for the master that serves the key. Use it for commands that concern
-// one node, such as INFO and CONFIG GET. If there is no slot map yet, MasterForKey loads it. The error is
-// ErrUncovered if no master serves the key.
+// MasterForKey returns a node client: a go-redis client for the master that serves the key. Use it for commands that concern
+// one node, such as INFO. It loads the slot map if there is none yet, and fails with [ErrUncovered] if no master serves the key.
 //
-// The result is called a node client. It uses the same dialer, credentials, TLS, name and timeouts as the slotmesh
-// Client, but it does not follow redirections or retry commands.
+// A node client has the connection settings of c, but does not follow redirections or retry commands. It stays with its address
+// after a failover. The hooks of c see only its dials: see [Client.OnNewNode].
 //
-// Do not close a node client, because it is shared with other callers. It is closed together with the slotmesh Client,
-// or one minute after its address has left the cluster or a new cluster has replaced it. It stays with that address after a
-// failover, and may then read from a replica.
-//
-// Hooks added with Client.AddHook see a node client's dials, but not its commands. To see the commands, add a hook in
-// OnNewNode.
+// Do not close it, because callers share it. It closes with c, or a minute after its address has left the cluster.
 func (c *Client) MasterForKey(ctx context.Context, key string) (*redis.Client, error) {
 	shard, err := c.shardForKey(ctx, key)
 	if err != nil {

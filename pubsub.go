@@ -11,59 +11,15 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// Subscribe subscribes to channels, using any one node of the cluster. If that node fails or leaves, the client
-// subscribes at another node. PSubscribe and SSubscribe recover in the same way.
+// Subscribe subscribes to channels at any one node, and at another if that node fails or leaves. For keyspace notifications,
+// it subscribes at every master. Close the returned PubSub; [Client.Close] also does.
 //
-// Messages may be lost if the connection breaks, or if more than Limits.PubSubBytes are unread. They may come twice
-// or late after a node has stalled. To notice this, use PubSub.Receive or PubSub.ChannelWithSubscriptions: they deliver
-// a new *redis.Subscription at that point. PubSub.Channel gives no such sign. Stats counts the interruptions and the
-// dropped messages.
+// If the node is up, it has the subscription when Subscribe returns. Otherwise [redis.PubSub.Receive] returns an error, and the
+// client keeps trying.
 //
-// If the node is up, it has the subscription when Subscribe returns. Subscribe waits for the first slot map and then for
-// this, each for at most twice the time limit of a dial, or until the deadline of ctx. If the node refuses (for example, for
-// lack of permission), or has not confirmed after that wait and 5 s in all, PubSub.Receive returns one error for all
-// channels that fail for this cause. The client keeps trying.
-//
-// All subscriptions share one connection per node.
-//
-// Keyspace notifications, such as "__keyevent@0__:expired", are a special case. Each node publishes them only for its
-// own keys, so the client subscribes to these channels at every master.
-//
-// You must close the returned PubSub. Client.Close also closes it.
-//
-// # Confirmations and errors
-//
-// While a call waits for its subscription, go-redis delivers no messages of this PubSub. Unsubscribe and its kin return at
-// once. If no other PubSub has the channel, their confirmation comes when the node has ended the subscription, and so no
-// longer counts the client as a subscriber.
-//
-// An error names one of its channels, and each channel gets its *redis.Subscription when it works. A later call that is
-// refused gets a new error, unless one is still unread. PubSub.Channel hides errors, and sleeps for 100 ms when one follows
-// another.
-//
-// If a master is unavailable, a reader of keyspace notifications gets a *redis.Subscription when the client has subscribed
-// there again, or at its successor. A new reader first gets an error after 5 s, which names the master, and its
-// *redis.Subscription once all masters are subscribed.
-//
-// # A node that stalls
-//
-// A node that is only slow still has the messages of that time, so the client keeps its connection. It sends PING after a
-// second without data.
-//
-//   - After 1 s without a reply, it subscribes to classic channels and patterns at another node too, and delivers the
-//     messages of that node.
-//   - After ReadTimeout, and at least 2 s, it counts shard channels and keyspace notifications as interrupted, and tries a
-//     second connection. If that works, it replaces the first.
-//
-// If the node replies, its subscriptions return to it, and the reader gets a *redis.Subscription. The messages of the stall
-// then arrive from its beginning, also those that the other node has delivered. If the cluster replaces the node, the
-// client closes the connection.
-//
-// # A node that leaves
-//
-// Every second, the client sends CLUSTER INFO to one master, and to each replica that has a subscription. It loads the slot
-// map when these checks start, and when the number of nodes or the epoch changes. Servers without cluster mode are not
-// checked, nor is any other map without node IDs. If such a map has one shard, all subscriptions are at its master.
+// Messages may be lost if the connection breaks, or if more than [Limits.PubSubBytes] are unread. They may come twice or late
+// after a node has stalled. Receive and [redis.PubSub.ChannelWithSubscriptions] then deliver a new [*redis.Subscription], but
+// [redis.PubSub.Channel] gives no sign. See also docs/reference/pubsub.md.
 func (c *Client) Subscribe(ctx context.Context, channels ...string) *redis.PubSub {
 	return c.subscribers.add(c.facade.Subscribe(ctx, channels...))
 }

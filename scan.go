@@ -38,28 +38,10 @@ const defaultScanCount = 10_000
 // and "" matches all keys.
 //
 // A key that exists during the whole scan is returned at least once, even if slots move or masters fail meanwhile.
-// Keys may be returned more than once: if a master is replaced while it is scanned, its keys come again. Keys that are
-// created, deleted or renamed meanwhile may be missing.
+// Keys may come twice. Those that are created, deleted or renamed meanwhile may be missing, and expired ones are left out.
+// Hooks do not see a scan. [WithScanCount] limits its memory, and [WithScanRate] its load.
 //
-// If the scan fails, the iterator returns an empty key with the error, and ends. A scan needs memory for about 10,000
-// keys: see WithScanCount. Hooks do not see the requests of a scan.
-// Keys that have expired are left out.
-//
-// The client runs SCAN on one master after the other. Before and after that, it asks the master for its slots (CLUSTER
-// NODES) and its run ID (INFO), so a scan of a quiet cluster costs four more commands for each master. It departs from
-// this in these cases:
-//   - A slot is moving, or has moved during the scan. It is read with CLUSTER GETKEYSINSLOT, on both masters if need be.
-//     Each key that matches then costs a TYPE command. If GETKEYSINSLOT is refused, the client uses SCAN instead.
-//   - A master is replaced, restarts or gets a new config epoch while it is scanned. It is scanned again. If that
-//     happens three times, or the ACL forbids SCAN, all remaining slots are read with GETKEYSINSLOT.
-//   - The pattern contains a whole hash tag, as in {user:1}:*. Only that slot is read, or its master is scanned if the
-//     slot has more than 10,000 keys.
-//
-// Scan works in the same way. A server without cluster mode gets no CLUSTER commands. There Scan also accepts the
-// cursors of the server, and returns most large ones unchanged. A client without slots passes a COUNT below 500 on.
-// If HScan, SScan or ZScan must start again, they return an empty page whose cursor does that.
-//
-// For example:
+// If the scan fails, the iterator returns an empty key with the error, and ends:
 //
 //	for key, err := range client.ScanAll(ctx, "session:*") {
 //		if err != nil {

@@ -26,19 +26,14 @@ var (
 	SkipWrite = errors.New("leave the key as it is")
 )
 
-// Update changes the value of a string key, without losing a concurrent change. It reads the value from the master, passes
-// it to `change`, and writes the result only if the key still has the old value. Otherwise it starts again, until ctx
-// ends. So `change` must have no side effects. A value that has changed and changed back is no conflict.
+// Update changes the value of a string key without losing a concurrent change, and returns the value that it has left there.
+// It passes the value to `change`, and writes the result only if the key still has the old value. Otherwise it starts again,
+// until ctx ends. So `change` must have no side effects. It may return [DeleteKey] or [SkipWrite]; Update returns any other error.
 //
-// If the key is missing, `change` gets the zero value and false. A key that Update creates expires after newKeyTTL, or
-// never if that is 0. An existing key keeps its time to live. `change` may also return [DeleteKey] or [SkipWrite]. After
-// any other error, Update writes nothing and returns that error.
+// For a missing key, `change` gets the zero value and false. A new key expires after newKeyTTL, or never if that is 0. An
+// existing key keeps its time to live. A lost reply to the write gives the outcome [Unknown], also with [Idempotent].
 //
-// Update returns the value that it has left in the key, or the zero value if there is none. If the reply to the write is
-// lost, the error has the outcome [Unknown], also with [Idempotent].
-//
-// For plain strings, pass batch.StringCodec{}. For several keys or other types, use [Client.Watch].
-// docs/reference/transactions.md has the details, such as the permissions.
+// The codec is usually a [batch.StringCodec] or [batch.JSONCodec]. See also docs/reference/transactions.md.
 func Update[V any](ctx context.Context, client *Client, codec batch.Codec[V], key string, newKeyTTL time.Duration,
 	change func(old V, found bool) (V, error),
 ) (V, error) {

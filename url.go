@@ -11,52 +11,12 @@ import (
 	"strings"
 )
 
-// ParseURL converts a URL into Options:
+// ParseURL converts a URL into Options for [New]; for [NewClusterClient] and [NewWith], use [redis.ParseClusterURL] instead.
 //
 //	redis://user:password@host:port,host2:port2?read_timeout=2s
 //
-// The scheme is redis, or rediss for TLS. The schemes valkey and valkeys mean the same.
-//
-// Each host is the address of a seed node. Each parameter "addr" adds another
-// seed node, or several with commas between them. Blanks around the URL and around a host are ignored. The default host
-// is localhost, and the default port is 6379. A path such as /1 sets Options.DB. These parameters are those of
-// go-redis's ParseClusterURL:
-//
-//	protocol, client_name, identity_suffix, disable_identity, auth_empty_password
-//	dial_timeout, read_timeout, write_timeout, conn_max_idle_time, conn_max_lifetime, conn_max_lifetime_jitter
-//	pool_size, max_active_conns, pool_timeout  for Watch only: see NewClusterClient
-//	read_only, route_by_latency, route_by_latency_tolerance, route_randomly
-//	max_redirects, max_retries, min_retry_backoff, max_retry_backoff
-//	skip_verify, tls_verify_node_host  only for rediss. If tls_verify_node_host is false, the certificate of each node
-//	                                   must be valid for the first host of the URL
-//
-// These parameters set options that go-redis does not have:
-//
-//	outage_wait                      Retry.OutageWait
-//	max_wait, retry_budget           Retry.MaxWait, Retry.Budget
-//	breaker_failures, suspect_after  the fields of Breaker
-//	read_from                        master, replica, prefer_replica, prefer_master, nearest, random or prefer_zone. It
-//	                                 overrides read_only, route_by_latency and route_randomly
-//	zone, hedge, refresh_interval, allow_standalone, standalone, new_cluster_after, skip_cluster_check
-//	                                 the fields of Options with these names
-//	max_waiting_calls, max_in_flight, max_in_flight_bytes, max_blocked, max_watching, max_bulk_bytes,
-//	max_reply_bytes, max_pubsub_bytes
-//	                                 the fields of Limits
-//
-// The scheme unix names a socket. Such a URL sets Standalone and AllowStandalone, unless it has one of their parameters.
-// The parameter db sets Options.DB, with any scheme:
-//
-//	unix://user:password@/run/redis.sock?db=1
-//
-// With the parameter master_name, the URL means the same as for go-redis's ParseFailoverURL. The hosts are Sentinels, and
-// the credentials before them are those of the Sentinels. The parameters username and password are for the master and
-// the replicas, and replica_only is allowed too:
-//
-//	redis://sentinel1:26379,sentinel2:26379?master_name=mymaster&password=secret
-//
-// Parameters such as min_idle_conns have no effect: see NewClusterClient. A duration is a number of seconds, or has the form
-// of time.ParseDuration. As in Options, 0 means the default, and -1 means no limit. The error describes
-// the problem but never contains the password.
+// The scheme is redis, rediss for TLS, or unix. docs/reference/options.md lists all forms and parameters. The error describes
+// the problem, but never contains the password.
 func ParseURL(text string) (Options, error) {
 	o, err := parseURL(strings.TrimSpace(text))
 	if err != nil {

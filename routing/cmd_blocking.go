@@ -18,6 +18,14 @@ import (
 // lose an element, and CLIENT UNBLOCK crashes Redis 6.2 to 7.2 while writes are paused. So a pop that may have to end
 // early is sent as a series of long polls. Each is the same command with a short timeout, and a cancelled call reads the
 // reply to the running one.
+//
+// As one long wait would, a pop outlasts NOREPLICAS, OOM, MISCONF, BUSY and TRYAGAIN. Redis 7.2 and early releases of 7.4
+// forget the timeout of a long poll during a write pause. If no element arrives there, the pop fails with the outcome Unknown
+// when its context ends, or at the read timeout.
+//
+// A pipeline with such pops is sent in several parts, so that one part blocks for about a second. For this division, a pop
+// counts with its timeout, but with at least 0.1 s and at most 1 s. Each part costs a round trip. If a pop has taken data,
+// the later commands that do not block are still sent for 750 ms after the end of the context.
 
 const (
 	// longPollTimeout is the timeout of one long poll.

@@ -153,6 +153,11 @@ func (s situation) allowance() allowance {
 }
 
 // usual returns the allowance of a call that has a reason to expect a recovery.
+//
+// A slow connection is not an outage. So a call may wait beyond MaxWait while a connection to its node is still opening,
+// if a new connection may take more than 2 s, and MaxWait is at least patientWait. The client stops granting this
+// extra time once a dial has timed out, or the node has left a request unanswered. After a time without calls, it may
+// grant it again.
 func (s situation) usual() allowance {
 	withConnection := s.policy.MaxWait + s.connecting
 	isPatient := s.policy.MaxWait >= patientWait && (s.left == NoDeadline || s.neverWaits)

@@ -13,6 +13,15 @@
 //
 // A lost connection or a moved slot makes many entries invalid. These entries are not removed one by one. Instead, the
 // cache sets a flag or a counter, and each lookup checks it. Store.Maintain frees their memory later.
+//
+// A read of many keys asks only for the slots in which a key is not cached. One call fills about 10,000 short keys, and
+// skips a slot that has more. Callers that miss the same key wait for one shared read, for up to 500 ms or a quarter of
+// their remaining time. Then they ask the node themselves.
+//
+// Reads that fill the cache have their own connections with CLIENT TRACKING ON. Large replies and stalled connections add
+// further ones. No other read uses them, so a node tracks only the keys that the cache has asked for. OPTIN would do the same
+// with one more command for each read, and BCAST would send every write under a prefix to every client. PTTL goes along
+// with each such read, because asking later would make the second read wait for the node.
 package cache
 
 import (

@@ -12,6 +12,53 @@
 // Two rules hold everywhere. A call takes only a result that was read or confirmed after the call began, so it sees
 // every earlier deletion. And a call that waits holds neither a permit nor a lock, so calls cannot deadlock, and a call
 // that never gets a permit delays no other.
+//
+// # Locks
+//
+// Get locks its missing keys in Redis, and then loads and stores their values. It holds no lock while it waits for other
+// callers, so calls cannot deadlock. If a load is cancelled because its caller's context has ended, the waiting caller with
+// the latest deadline loads the keys instead.
+//
+// A lock expires after 3 s, plus 3 s for every 10,000 keys of its load. The Loader renews it while Load runs, but not while
+// it stores the values. If your values are so large that storing them takes seconds, ask for fewer IDs in each call.
+//
+// For each missing key, the master runs one short script to lock it and one to store it. Renewing the lock takes another
+// script every 750 ms. While another process holds the locks, Get polls up to eight of the keys. The polls slow down to
+// ten a second.
+//
+// # Failed queries
+//
+// If Load fails, the Loader releases the locks. In each process, the callers that were waiting for these IDs make one more
+// attempt together. If that fails too, they all get its error. But a caller never gets the error of a query that included
+// IDs for which it has not asked, because one of those may be the cause.
+//
+// If a query for several IDs keeps failing, its callers pause for 150 ms. Other processes can then lock and load the rows
+// that do not cause the failure.
+//
+// # Slow queries
+//
+// With LoadTimeout and without RequireCache, one slow row does not fail the callers of other rows. When Get has waited for
+// another caller's query for half of the time until its deadline, it starts an extra query for its own IDs. It returns
+// whichever result comes first, and does not store the result of the extra query.
+//
+// Get starts the extra query only if MaxLoads and MaxUncachedLoads allow one more, and if it may be faster. It may be
+// faster if the slow query includes IDs that this call does not need, or if two loads of other processes have ended without
+// a value. The extra queries that include one ID can use a quarter of MaxUncachedLoads. One more is allowed for that ID alone.
+//
+// # A Load that ignores its context
+//
+// Load should return when its context ends. If it does not, its IDs fail and their locks are released after
+// LoadTimeout, and it stops counting for MaxLoads after twice that time. Without LoadTimeout, Get keeps waiting for
+// such a Load. The Loader then keeps the locks for 3 s after the end of the context, and stores the values if they
+// arrive in that time. After 10 s, that Load stops counting for MaxLoads.
+//
+// If other processes keep a key locked, Get waits for LoadTimeout plus 3 s, and then treats the key as if its shard had
+// failed. Without LoadTimeout, Get waits until the lock is gone or its context ends.
+//
+// # Failed deletions
+//
+// They are repeated with pauses of 500 ms, plus 500 ms for every 10,000 keys. A load that is still running stores no value
+// for such a key, and GetOrLoad loads it without a lock. Invalidate still works in the first 3 s of Client.Drain.
 package cacheaside
 
 import (

@@ -14,4 +14,38 @@
 //
 // Inside the Hub, the type `core` makes all decisions. It does no I/O and reads no clock. Its central method is
 // core.placeTopics, which sends the commands that move each subscription to the right node.
+//
+// # Confirmations and errors
+//
+// While a call waits for its subscription, go-redis delivers no messages of this PubSub. Unsubscribe and its kin return at
+// once. If no other PubSub has the channel, their confirmation comes when the node has ended the subscription, and so no
+// longer counts the client as a subscriber.
+//
+// An error names one of its channels, and each channel gets its *redis.Subscription when it works. A later call that is
+// refused gets a new error, unless one is still unread. PubSub.Channel hides errors, and sleeps for 100 ms when one follows
+// another.
+//
+// If a master is unavailable, a reader of keyspace notifications gets a *redis.Subscription when the client has subscribed
+// there again, or at its successor. A new reader first gets an error after 5 s, which names the master, and its
+// *redis.Subscription once all masters are subscribed.
+//
+// # A node that stalls
+//
+// A node that is only slow still has the messages of that time, so the client keeps its connection. It sends PING after a
+// second without data.
+//
+//   - After 1 s without a reply, it subscribes to classic channels and patterns at another node too, and delivers the
+//     messages of that node.
+//   - After ReadTimeout, and at least 2 s, it counts shard channels and keyspace notifications as interrupted, and tries a
+//     second connection. If that works, it replaces the first.
+//
+// If the node replies, its subscriptions return to it, and the reader gets a *redis.Subscription. The messages of the stall
+// then arrive from its beginning, also those that the other node has delivered. If the cluster replaces the node, the
+// client closes the connection.
+//
+// # A node that leaves
+//
+// Every second, the client sends CLUSTER INFO to one master, and to each replica that has a subscription. It loads the slot
+// map when these checks start, and when the number of nodes or the epoch changes. Servers without cluster mode are not
+// checked, nor is any other map without node IDs. If such a map has one shard, all subscriptions are at its master.
 package pubsub

@@ -6,6 +6,26 @@
 // Slots that are left over, because they have moved or are moving, are read with CLUSTER GETKEYSINSLOT: see readSlots.
 // That needs no cursor of a server, so it makes progress however often the cluster changes. But it costs a command for
 // each slot, the server cannot filter the keys, and some servers do not have it.
+//
+// # Costs
+//
+// The client runs SCAN on one master after the other. Before and after that, it asks the master for its slots (CLUSTER
+// NODES) and its run ID (INFO), so a scan of a quiet cluster costs four more commands for each master. It departs from
+// this in these cases:
+//   - A slot is moving, or has moved during the scan. It is read with CLUSTER GETKEYSINSLOT, on both masters if need be.
+//     Each key that matches then costs a TYPE command. If GETKEYSINSLOT is refused, the client uses SCAN instead.
+//   - A master is replaced, restarts or gets a new config epoch while it is scanned. It is scanned again. If that
+//     happens three times, or the ACL forbids SCAN, all remaining slots are read with GETKEYSINSLOT.
+//   - The pattern contains a whole hash tag, as in {user:1}:*. Only that slot is read, or its master is scanned if the
+//     slot has more than 10,000 keys.
+//
+// Client.ScanAll and Client.Scan both work in this way. A server without cluster mode gets no CLUSTER commands. There Scan also accepts the
+// cursors of the server, and returns most large ones unchanged. A client without slots passes a COUNT below 500 on.
+// If HScan, SScan or ZScan must start again, they return an empty page whose cursor does that.
+//
+// Behind a load balancer, each connection may reach another server, and a scan restarts when its server changes. So the
+// client sends the pages of a scan on the connection that small reads use, even if the pages are large. After the first
+// such restart, it also sends a pipeline on that connection if the pipeline has both a page of a scan and writes.
 package slotscan
 
 import (

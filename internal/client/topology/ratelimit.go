@@ -38,6 +38,15 @@ func (t *Tracker) HasSpareQuery() bool {
 //     are allowed.
 //   - rateLimit does not count the first load from the nodes, or unanswered queries. Only MinInterval limits
 //     them: see TestMinIntervalLimitsLoadsThatAreNotCountedAsQueries.
+//
+// With Sentinel, asking all Sentinels is one query. These do not count either: a query to a Sentinel after its event or
+// in place of a subscription, the check of an unknown node, and the CLUSTER INFO of pub/sub. These are not delayed,
+// because calls may be waiting for them:
+//   - the queries of the first load;
+//   - those of a load in which no node has sent a map yet, except its first query. If all nodes reply with an error,
+//     each load asks each node once;
+//   - the first two after a replica has reported that it is the new master;
+//   - those after a Sentinel has announced a new master.
 type rateLimit struct {
 	unlimited bool
 

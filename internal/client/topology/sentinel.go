@@ -33,6 +33,26 @@ type SentinelOptions struct {
 //
 // A load asks all of them, and ends as soon as chooseMaster has enough answers. The other queries go on, and an answer
 // that brings news starts the next load. So neither a frozen Sentinel delays a load, nor is a distant one overheard.
+//
+// The client asks the Sentinels after an event, after READONLY or a lost connection, and at each RefreshInterval. While a
+// replica has no link, or Sentinels disagree about the servers of one deployment, it asks every second. A single seed
+// is taken for a service address, and has its own two connections.
+//
+// A scan stays at the server where it began, even if another client with the same ReadFrom continues it. HSCAN, SSCAN
+// and ZSCAN start again after a restart of that server. On Kvrocks, these three always continue at the master.
+//
+// If Sentinels disagree, these rules add to those in docs/reference/sentinel.md:
+//   - The client gives up a promotion that one Sentinel has reported if most seeds consider the promoted server down, or
+//     still name the old master after 3 s.
+//   - A vote for a replica counts for the master of that replica.
+//   - Sentinels that are not seeds cannot win a vote alone if their IDs are new and they know none of the client's servers.
+//   - If only one Sentinel names another master, and it has missed the last failover, the client follows it only after
+//     the current master has become a replica or has been unreachable for 5 s.
+//   - The client asks the named servers for their roles, so a frozen server delays the choice by 2 s.
+//
+// A replica that replicates from an IP address which the Sentinels do not know may belong to another deployment. It gets
+// reads only if the master's reply to ROLE lists it under the address that the Sentinels report. A new client waits up
+// to 1 s for that reply. If the master is silent or loading, and there is no other replica, a new client uses it anyway.
 type sentinelSource struct {
 	*Tracker
 
