@@ -52,12 +52,12 @@ func findServers(addrs string) (servers target.Servers, closeCluster func() erro
 	return servers, func() error { return nil }, err
 }
 
-// connect returns a client that has reached its servers. With redis.UniversalOptions, one address may be a node of a
-// cluster, or a plain redis-server for local development.
+// connect returns a client that has reached its servers.
 func connect(ctx context.Context, servers target.Servers, log *slog.Logger) (*slotmesh.Client, error) {
-	// In your service, pass &redis.UniversalOptions{Addrs: ..., Password: ...}, and leave out servers.Adjust.
-	client := slotmesh.NewWith(servers.UniversalOptions(), func(o *slotmesh.Options) {
+	// In your service, pass &redis.ClusterOptions{Addrs: ..., Password: ...}, and leave out servers.Adjust.
+	client := slotmesh.NewWith(servers.ClusterOptions(), func(o *slotmesh.Options) {
 		servers.Adjust(o)
+		o.AllowStandalone = true // also accept a plain redis-server for local development, with the rules of a cluster
 		o.Trace = slotmesh.LogTrace(log)
 	})
 

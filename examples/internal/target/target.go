@@ -30,13 +30,6 @@ func (s Servers) ClusterOptions() *redis.ClusterOptions {
 	return &redis.ClusterOptions{Addrs: s.Addrs, PoolTimeout: s.poolTimeout, ConnMaxLifetimeJitter: s.lifetimeJitter}
 }
 
-// UniversalOptions is like [Servers.ClusterOptions], but one address may also be a plain server.
-func (s Servers) UniversalOptions() *redis.UniversalOptions {
-	return &redis.UniversalOptions{
-		Addrs: s.Addrs, MasterName: s.MasterName, PoolTimeout: s.poolTimeout, ConnMaxLifetimeJitter: s.lifetimeJitter,
-	}
-}
-
 // Adjust copies the options that are set in s. Assigning the whole struct would erase the defaults of the constructor.
 func (s Servers) Adjust(o *slotmesh.Options) {
 	copySetFields(reflect.ValueOf(o).Elem(), reflect.ValueOf(s.Options))

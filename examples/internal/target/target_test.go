@@ -23,15 +23,12 @@ func TestParametersAreAddedToTheDefaultsOfTheConstructor(t *testing.T) {
 		require.Equal(t, 7*time.Second, o.Retry.MaxWait)
 		require.Equal(t, 9, o.Limits.Watching)
 	}
-	for _, client := range []*slotmesh.Client{
-		slotmesh.NewWith(servers.ClusterOptions(), adjust), slotmesh.NewWith(servers.UniversalOptions(), adjust),
-	} {
-		require.Equal(t, []string{"127.0.0.1:1", "127.0.0.1:2"}, client.Options().Addrs)
-		require.Equal(t, 3, client.DB())
-		require.Equal(t, 2*time.Second, client.Options().PoolTimeout)
-		require.Equal(t, 5*time.Millisecond, client.Options().ConnMaxLifetimeJitter)
-		require.NoError(t, client.Close())
-	}
+	client := slotmesh.NewWith(servers.ClusterOptions(), adjust)
+	require.Equal(t, []string{"127.0.0.1:1", "127.0.0.1:2"}, client.Options().Addrs)
+	require.Equal(t, 3, client.DB())
+	require.Equal(t, 2*time.Second, client.Options().PoolTimeout)
+	require.Equal(t, 5*time.Millisecond, client.Options().ConnMaxLifetimeJitter)
+	require.NoError(t, client.Close())
 }
 
 func TestConnectReportsAMistakeAtOnce(t *testing.T) {
