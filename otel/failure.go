@@ -45,6 +45,9 @@ var connectionErrors = []struct {
 }{
 	{syscall.ECONNREFUSED, "connection_refused"},
 	{syscall.ECONNRESET, "connection_broken"},
+	{syscall.Errno(10061), "connection_refused"}, // WSAECONNREFUSED of Windows
+	{syscall.Errno(10053), "connection_broken"},  // WSAECONNABORTED
+	{syscall.Errno(10054), "connection_broken"},  // WSAECONNRESET
 	{syscall.EPIPE, "connection_broken"},
 	{io.EOF, "connection_broken"},
 	{io.ErrUnexpectedEOF, "connection_broken"},
