@@ -76,7 +76,7 @@ func NewWith[T redis.Options | redis.ClusterOptions | redis.FailoverOptions | re
 		panic("slotmesh: NewWith: nil options")
 	}
 	var o Options
-	var names []string // pairs of our name and that of go-redis
+	var names []string // pairs of our name and that of go-redis; the last pair is for the parser of URLs
 	switch from := any(opts).(type) {
 	case *redis.Options:
 		o, names = convertPlain(from), []string{"Options.Addrs", "Options.Addr", "ParseURL", "redis.ParseURL"}
@@ -94,7 +94,7 @@ func NewWith[T redis.Options | redis.ClusterOptions | redis.FailoverOptions | re
 	given, converted, before := givenOptions(opts), o, o.asClusterOptions()
 	if adjust != nil {
 		adjust(&o)
-		names = nil // the caller knows our names, and the invalid field may have no other
+		names = names[len(names)-2:] // the caller knows the names of our fields, and the invalid one may have no other
 	}
 	o.completeProfile(&converted)
 	if adjust != nil {

@@ -71,7 +71,7 @@ func (p *plainSource) load(ctx context.Context) (*slotmap.Map, error) {
 	return oneShard(addr)
 }
 
-var errSentinel = errors.New("this is a Sentinel: use NewFailoverClient, or set MasterName in the options of New or NewUniversalClient")
+var errSentinel = errors.New("this is a Sentinel: use NewFailoverClient, or set MasterName in the options of NewUniversalClient")
 
 // A wrongServerError means that the options are for another kind of server.
 type wrongServerError struct{ error }
