@@ -90,7 +90,8 @@ func FromClusterOptions(from *redis.ClusterOptions) (Options, error) {
 // Deprecated: meant for this module only. Use Client.Pipelined, or package batch.
 func (c *Client) Run(ctx context.Context, ops []*routing.Op) error { return c.router.Run(ctx, ops) }
 
-// RunMany does the same as Run, but for a batch of requests. It does not call hooks.
+// RunMany does the same as Run, but for a batch of requests. It does not call hooks. A type that embeds a Client and
+// overrides Run must override RunMany too.
 //
 // Deprecated: meant for this module only. Use package batch.
 func (c *Client) RunMany(ctx context.Context, batch routing.Requests) { c.router.RunMany(ctx, batch) }

@@ -21,12 +21,13 @@
 //
 // # Redirections and retries
 //
-// The client follows MOVED and ASK, to at most five nodes. If a node is unreachable, or refuses a command for now, the call
+// The client follows MOVED and ASK, by default to five nodes. If a node is unreachable, or refuses a command for now, the call
 // retries until the deadline of its context, within the limits of [Retry]. A write that may have run is never sent again,
 // unless you mark it as [Idempotent].
 //
 // In a pipeline, the commands for one key run in order, and a command fails if its retry could break that order. The exception
-// is a command that gets MOVED, ASK or TRYAGAIN. The commands of a transaction always stay together.
+// is a command that gets MOVED, ASK or TRYAGAIN: it is sent again, and may run after later commands.
+// The commands of a transaction always stay together.
 //
 // # Errors
 //

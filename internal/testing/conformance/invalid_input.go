@@ -120,8 +120,8 @@ func testInvalidInput(t *testing.T, c Cluster) {
 		require.ErrorIs(t, closed.Refresh(ctx), redis.ErrClosed)
 	})
 
-	t.Run("Close interrupts waiting calls, Shutdown lets them finish", func(t *testing.T) {
-		for _, end := range []string{"close", "shutdown"} {
+	t.Run("Close interrupts waiting calls, Drain lets them finish", func(t *testing.T) {
+		for _, end := range []string{"close", "drain"} {
 			client, _ := connect(t, c)
 			key := keysIn(t, 5010, 1)[0] + end
 			// Wait until the node has dropped the blocked clients of earlier tests, so that they are not counted
@@ -136,7 +136,7 @@ func testInvalidInput(t *testing.T, c Cluster) {
 				continue
 			}
 			down := make(chan error, 1)
-			go func() { down <- client.Shutdown(ctx).Err() }()
+			go func() { down <- client.Drain(ctx) }()
 			require.Eventually(t, func() bool {
 				return client.Get(ctx, key).Err() != redis.Nil
 			}, suiteTimeout, pollEvery)

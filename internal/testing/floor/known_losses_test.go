@@ -57,7 +57,7 @@ var knownLosses = []knownLoss{
 	},
 	{
 		rule: successes, calls: []call{watch}, events: []event{shortPause}, atMost: 1.05,
-		reason: "the first loans after a pause look long, so callers who have little time left lose their turn to newer ones",
+		reason: "the first checkouts after a pause look long, so callers who have little time left lose their place to newer ones",
 	},
 	{
 		rule: successes, events: []event{idleness}, callers: []callers{inLoop}, atMost: 1.1,
@@ -97,11 +97,11 @@ var knownLosses = []knownLoss{
 	},
 	{
 		rule: successes, events: []event{longerTrip, jitter, idleness}, callers: []callers{inGroups}, deadlines: []deadlines{tight, mixed}, orShare: 0.45,
-		reason: "the window grows in steps, so the end of a large group waits for a round trip that its deadline does not allow",
+		reason: "the window grows gradually, so the end of a large group waits for a round trip that its deadline does not allow",
 	},
 	{
 		rule: successes, events: []event{burst, shortPause, longPause, narrowLink}, deadlines: []deadlines{tight, mixed}, orShare: 0.06,
-		reason: "a queue is sent in steps, and the node is idle for a round trip between them, so its last calls come too late",
+		reason: "a queue is sent gradually, and the node is idle for a round trip between them, so its last calls come too late",
 	},
 	{
 		rule: successes, calls: []call{watch, pop}, events: []event{longerTrip, jitter, idleness}, atMost: 1.1, orShare: 0.1,
