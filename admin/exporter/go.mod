@@ -6,7 +6,7 @@ replace github.com/slotmesh/slotmesh => ../..
 
 require (
 	github.com/prometheus/client_golang v1.25.0
-	github.com/slotmesh/slotmesh v0.0.0-20261229083801-fa3ba648e687
+	github.com/slotmesh/slotmesh v0.0.0-20261229191639-b6cec7348597
 	github.com/stretchr/testify v1.12.1
 )
 
