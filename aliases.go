@@ -50,11 +50,16 @@ var (
 	ErrClosed = routing.ErrClosed
 )
 
-// SafeToRetry reports whether a command that returned err can be sent again. This is the case if the command was
-// certainly not executed. Another attempt need not help: the result is also true if the node has refused the password.
+// SafeToRetry reports whether a command that returned err was certainly not executed, and can be sent again. It is false if
+// the command itself was rejected, as with NOPERM or [ErrCrossSlot], or if the client is closed. To learn only whether a command
+// has run, use [OutcomeOf].
+//
+// Another attempt need not help: the result is also true if the node has refused the password.
 func SafeToRetry(err error) bool { return routing.SafeToRetry(err) }
 
-// OutcomeOf tells whether a command that returned err was executed. It accepts any error. See [routing.OutcomeOf].
+// OutcomeOf tells whether a command that returned err was executed. It is [Done] for nil, redis.Nil and a result such as
+// WRONGTYPE, and [NotExecuted] for a refusal such as OOM. It is [Unknown] for an error that does not come from a command, and
+// for a batch in which only some keys have run. See [routing.OutcomeOf].
 func OutcomeOf(err error) Outcome { return routing.OutcomeOf(err) }
 
 // Idempotent returns a context that marks commands as safe to run twice. If the connection breaks before the reply

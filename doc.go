@@ -33,7 +33,7 @@
 //
 // As with go-redis, a missing key is [redis.Nil], and an error reply is a [redis.Error]. A command without a reply fails with
 // an [*Error], and a call in which some keys failed with a [*batch.PartialError]. For any error, [OutcomeOf] says whether the
-// command has run, and [SafeToRetry] whether it certainly has not.
+// command has run, and [SafeToRetry] whether you can send it again.
 //
 // # The manual
 //

@@ -16,7 +16,7 @@ import (
 //	redis://user:password@host:port,host2:port2?read_timeout=2s
 //
 // The scheme is redis, rediss for TLS, or unix. docs/reference/options.md lists all forms and parameters. The error describes
-// the problem, but never contains the password.
+// the problem, but never contains the password. That of go-redis may quote the whole URL, so do not log it.
 func ParseURL(text string) (Options, error) {
 	o, err := parseURL(strings.TrimSpace(text))
 	if err != nil {
