@@ -88,7 +88,8 @@ func TestOverloadedWatchersHaveTrueOutcomesAndKeepTheirConnections(t *testing.T)
 		require.LessOrEqual(t, ran, succeeded+unknown.Load())
 		t.Logf("%d calls succeeded, with %d dials", succeeded, dialsOf(client))
 		require.Greater(t, float64(succeeded), 700*length.Seconds())
-		require.Less(t, dialsOf(client), int64(350), "half of the callers have left")
+		closed := int(dialsOf(client)) - openConns(client) // how many the pool opens depends on the order of the goroutines
+		require.Less(t, closed, 25, "half of the callers have left, which should hardly cost a connection")
 	})
 }
 
