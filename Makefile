@@ -99,7 +99,7 @@ soak: ## the tests at full length and size: hours of outages, all slots resharde
 	SLOTMESH_SOAK=1 go test -tags integration -count=1 -timeout 30m -run 'DataCommands|ServerCommands|CloseTakes|Survive' ./internal/testing/difftest -args -survive 10m
 	SLOTMESH_SOAK=1 go test -tags integration -count=1 -timeout 1h -run 'Simulation|ConfirmedChanges' ./clustertest ./examples/httpservice
 	SLOTMESH_SOAK=1 go test -C internal/testing/ecosystem -count=1 -timeout 2h ./simulation
-	SLOTMESH_SEED=random go test -tags integration -count=1 -race -shuffle=on -timeout 30m ./...
+	SLOTMESH_RACE=all SLOTMESH_SEED=random go test -tags integration -count=1 -race -shuffle=on -timeout 1h ./...
 	SLOTMESH_RACE=all .ci/check nested fuzz
 
 .PHONY: bench

@@ -8,6 +8,7 @@
 package integration
 
 import (
+	"os"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -18,10 +19,12 @@ import (
 //
 // It reads the build information. With a constant that depends on the tag, go would compile the harness and all
 // scenarios once with the tag and once without it.
-func Enabled() bool {
+func Enabled() bool { return builtWith("-tags", "integration") }
+
+func builtWith(flag, value string) bool {
 	info, ok := debug.ReadBuildInfo()
 	return ok && slices.ContainsFunc(info.Settings, func(s debug.BuildSetting) bool {
-		return s.Key == "-tags" && slices.Contains(strings.Split(s.Value, ","), "integration")
+		return s.Key == flag && slices.Contains(strings.Split(s.Value, ","), value)
 	})
 }
 
@@ -35,8 +38,10 @@ func Require(tb testing.TB) {
 
 // Size returns full with the tag, and small without it. Use it for the number of rounds or callers of a slow test,
 // whose assertions must hold for both sizes.
+//
+// The race detector is slow with many goroutines, so it gets the small size unless SLOTMESH_RACE is "all".
 func Size[T any](small, full T) T {
-	if Enabled() {
+	if Enabled() && (!builtWith("-race", "true") || os.Getenv("SLOTMESH_RACE") == "all") {
 		return full
 	}
 	return small

@@ -40,7 +40,7 @@ func buildReleased(t *testing.T) string {
 	run("../../../..", "git", "-c", "safe.directory=*", "archive", "-o", filepath.Join(dir, "tree.tar"), firstLoader)
 	run(dir, "tar", "-xf", "tree.tar")
 	require.NoError(t, os.CopyFS(filepath.Join(dir, "released"), os.DirFS("testdata/released")))
-	run(dir, "go", "build", "-o", "program", "./released")
+	run(dir, "go", "build", "-gcflags=./...=-N -l -dwarf=false", "-o", "program", "./released") // unoptimized code compiles faster
 	return filepath.Join(dir, "program")
 }
 
