@@ -101,6 +101,7 @@ soak: ## the tests at full length and size: hours of outages, all slots resharde
 	SLOTMESH_SOAK=1 go test -C internal/testing/ecosystem -count=1 -timeout 2h ./simulation
 	SLOTMESH_RACE=all SLOTMESH_SEED=random go test -tags integration -count=1 -race -shuffle=on -timeout 1h ./...
 	SLOTMESH_RACE=all .ci/check nested fuzz
+	SLOTMESH_SOAK=1 .ci/check api
 
 .PHONY: bench
 bench: ## compare with other clients in services, then run the microbenchmarks; about 12 minutes; ARGS='-only ^handlers' selects, see go doc ./internal/testing/benchmarks
