@@ -19,6 +19,7 @@ import (
 	"github.com/slotmesh/slotmesh/admin"
 	"github.com/slotmesh/slotmesh/admin/internal/archive"
 	"github.com/slotmesh/slotmesh/admin/internal/testbed"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 )
 
@@ -221,7 +222,7 @@ func TestFailoverOfAMasterSaysThatNothingChanges(t *testing.T) {
 }
 
 func TestHealthFindsKeysThatClientsLack(t *testing.T) {
-	skipIfShort(t)
+	integration.Require(t) // slow
 	t.Parallel()
 	shape{Masters: 2}.Embedded(t, func(b *bed) {
 		plan, err := b.Admin.Restore(b.Context(), golden, admin.CopyOptions{})

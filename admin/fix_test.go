@@ -11,6 +11,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/admin"
 	"github.com/slotmesh/slotmesh/admin/internal/testbed"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
@@ -25,7 +26,7 @@ func stable(b *bed, slot int, addrs ...string) {
 }
 
 func TestKilledFixFindsTheKeysOfEveryBrokenMove(t *testing.T) {
-	skipIfShort(t)
+	integration.Require(t) // slow
 	shape{Masters: 3}.Run(t, func(b *bed) {
 		owner, target, third := b.Masters[0], b.Masters[1], b.Masters[2]
 		// In slots 1 to 6, the test breaks the migration. In most of these slots, clients then cannot reach some of
@@ -65,7 +66,7 @@ func TestKilledFixFindsTheKeysOfEveryBrokenMove(t *testing.T) {
 }
 
 func TestFixKeepsBothValuesOfAConflict(t *testing.T) {
-	skipIfShort(t)
+	integration.Require(t) // slow
 	shape{Masters: 2}.Run(t, func(b *bed) {
 		owner, target, client := b.Masters[0], b.Masters[1], b.Client()
 		for slot := range 2 {
@@ -97,7 +98,7 @@ func TestReshardRefusesToRevealStrayKeys(t *testing.T) {
 }
 
 func TestFixGivesOwnersToSlots(t *testing.T) {
-	skipIfShort(t)
+	integration.Require(t) // slow
 	shape{Masters: 3, Replicas: 1}.Run(t, func(b *bed) {
 		first, last := b.Masters[0], b.Masters[2]
 		keys := []string{testbed.Key(16000, 0), testbed.Key(16001, 0), testbed.Key(0, 0)}
@@ -133,7 +134,7 @@ func TestFixEndsADisagreement(t *testing.T) {
 }
 
 func TestFixFindsTheSuccessorOfADeadTarget(t *testing.T) {
-	skipIfShort(t)
+	integration.Require(t) // slow
 	shape{Masters: 3, Replicas: 1, NodeTimeout: 3 * time.Second}.Run(t, func(b *bed) {
 		check := b.Fill(testbed.KeysIn(2, 5))
 		b.Open(0, b.Masters[0], b.Masters[1], testbed.Key(0, 0))
@@ -149,7 +150,7 @@ func TestFixFindsTheSuccessorOfADeadTarget(t *testing.T) {
 }
 
 func TestFixGivesUpOnlyTheSlotsThatItIsTold(t *testing.T) {
-	skipIfShort(t)
+	integration.Require(t) // slow
 	shape{Masters: 3, Replicas: 1, NodeTimeout: 3 * time.Second}.Run(t, func(b *bed) {
 		check, dead := b.Fill(testbed.KeysIn(2, 2)), []string{b.Replicas[2], b.Masters[2]}
 		b.Kill(dead...)

@@ -14,10 +14,11 @@ import (
 	"github.com/slotmesh/slotmesh/admin"
 	"github.com/slotmesh/slotmesh/admin/internal/testbed"
 	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 )
 
 func TestKilledImportCopiesAllAndTellsDifferences(t *testing.T) {
-	skipIfShort(t)
+	integration.Require(t) // slow
 	shape{Masters: 3}.Run(t, func(b *bed) {
 		ctx, client, source, keys := b.Context(), b.Client(), b.Another(shape{Masters: 2}), testbed.Keys(400)
 		source.Fill(keys)
@@ -60,7 +61,7 @@ func TestKilledImportCopiesAllAndTellsDifferences(t *testing.T) {
 // This test follows the steps in docs/operating/admin.md for moving an application to another cluster. During the first step,
 // clients write to both the source and the target.
 func TestKilledImportUnderWritesEndsWithEqualSides(t *testing.T) {
-	skipIfShort(t)
+	integration.Require(t) // slow
 	shape{Masters: 3}.Run(t, func(b *bed) {
 		ctx, client, source, keys := b.Context(), b.Client(), b.Another(shape{Masters: 2}), testbed.Keys(600)
 		sourceClient := source.Client()

@@ -14,6 +14,7 @@ import (
 	"github.com/slotmesh/slotmesh/admin"
 	"github.com/slotmesh/slotmesh/admin/internal/testbed"
 	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
@@ -28,17 +29,10 @@ func firstSlots(n uint16) []slotmap.Range { return []slotmap.Range{{First: 0, La
 
 // kills returns the minimum number of Admin crashes that a test must simulate.
 func kills(short int) int {
-	if testbed.Soak() {
+	if integration.Soak() {
 		return 200
 	}
 	return short
-}
-
-func skipIfShort(t *testing.T) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("takes seconds: run without -short")
-	}
 }
 
 func requireCovered(b *bed) func() {
@@ -49,7 +43,7 @@ func requireCovered(b *bed) func() {
 }
 
 func TestKilledReshardLosesNothing(t *testing.T) {
-	skipIfShort(t)
+	integration.Require(t) // slow
 	shape{Masters: 3, Replicas: 1}.Everywhere(t, func(b *bed) {
 		check, stop := b.Fill(testbed.KeysIn(8, 25)), b.Load(8)
 		for round := 1; b.Kills < kills(8); round++ {
@@ -86,7 +80,7 @@ func TestKilledRebalanceOfSeveralPairsLosesNothing(t *testing.T) {
 }
 
 func TestKilledCreateIsFinished(t *testing.T) {
-	skipIfShort(t)
+	integration.Require(t) // slow
 	shape{Spares: 6}.Run(t, func(b *bed) {
 		for done := 0; done < kills(1); done += b.Kills {
 			if done > 0 {
@@ -102,7 +96,7 @@ func TestKilledCreateIsFinished(t *testing.T) {
 }
 
 func TestKilledChangesOfNodesLoseNothing(t *testing.T) {
-	skipIfShort(t)
+	integration.Require(t) // slow
 	shape{Masters: 3, Spares: 2}.Run(t, func(b *bed) {
 		check, stop := b.Fill(testbed.KeysIn(6, 15)), b.Load(6)
 		master, replica := b.Spares[0], b.Spares[1]

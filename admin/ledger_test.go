@@ -18,6 +18,7 @@ import (
 	"github.com/slotmesh/slotmesh/admin"
 	"github.com/slotmesh/slotmesh/admin/internal/slotset"
 	"github.com/slotmesh/slotmesh/admin/internal/testbed"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 	"github.com/slotmesh/slotmesh/internal/testing/testseed"
 	"github.com/slotmesh/slotmesh/slotmap"
@@ -30,12 +31,12 @@ const ledgerSlots = 12
 // nodes start again with their files, and the operation is repeated. After each operation, all masters and replicas
 // must agree with the ledger, and in the end a restored backup too.
 //
-// Nodes die only with SLOTMESH_SOAK or SLOTMESH_SEED. That form needs a short node timeout, so a slow machine can cause
+// Nodes die only in the soak, or with SLOTMESH_SEED. That form needs a short node timeout, so a slow machine can cause
 // the losses that the manual names: an unplanned failover, or a MIGRATE that times out.
 func TestOperationsAgreeWithTheLedger(t *testing.T) {
 	t.Parallel()
 	seeds := 1
-	if testbed.Soak() {
+	if integration.Soak() {
 		seeds = 30
 	}
 	hasDatabases := realcluster.ServerVersion(t).AtLeast(realcluster.Valkey(9, 0))
@@ -65,7 +66,7 @@ func TestOperationsAgreeWithTheLedger(t *testing.T) {
 	})
 }
 
-func killsNodes() bool { return testbed.Soak() || testseed.Repeats() }
+func killsNodes() bool { return integration.Soak() || testseed.Repeats() }
 
 // A story is one run of the test.
 type story struct {

@@ -12,9 +12,9 @@ import (
 // The second moves data of every type between the servers that it names, in all directions. The third runs 30 random
 // series of operations and crashes, and compares all nodes with a ledger.
 //
-//	SLOTMESH_SOAK=1 go test -tags integration -parallel 16 -timeout 60m -run Killed ./admin
+//	go test -tags integration,soak -parallel 16 -timeout 60m -run Killed ./admin
 //	SLOTMESH_MATRIX=/usr/bin/redis-server:/opt/valkey/bin/valkey-server go test -tags integration -run DataMoves ./admin
-//	SLOTMESH_SOAK=1 go test -tags integration -timeout 60m -run Ledger ./admin
+//	go test -tags integration,soak -timeout 60m -run Ledger ./admin
 func TestMain(m *testing.M) {
 	_ = flag.Set("test.parallel", "4") // the tests on real servers mostly wait for server timers
 	m.Run()

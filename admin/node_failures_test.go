@@ -11,10 +11,11 @@ import (
 	"github.com/slotmesh/slotmesh/admin"
 	"github.com/slotmesh/slotmesh/admin/internal/testbed"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 )
 
 func TestKeysOfADeadTargetWithoutSlotsAreNeverGivenUp(t *testing.T) {
-	skipIfShort(t)
+	integration.Require(t) // slow
 	shape{Masters: 3, Spares: 2, NodeTimeout: 3 * time.Second}.Run(t, func(b *bed) {
 		ctx, check, master, replica := b.Context(), b.Fill(testbed.KeysIn(1, 3)), b.Spares[0], b.Spares[1]
 		b.Apply(b.Admin.AddNode(ctx, master, ""))
@@ -36,7 +37,7 @@ func TestKeysOfADeadTargetWithoutSlotsAreNeverGivenUp(t *testing.T) {
 }
 
 func TestNewMasterCanFailOverBeforeItGetsKeys(t *testing.T) {
-	skipIfShort(t)
+	integration.Require(t) // slow
 	shape{Masters: 3, Spares: 2, NodeTimeout: 3 * time.Second}.Run(t, func(b *bed) {
 		check, master := b.Fill(testbed.KeysIn(2, 50)), b.Spares[0]
 		b.Apply(b.Admin.AddNode(b.Context(), master, ""))

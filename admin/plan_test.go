@@ -18,6 +18,7 @@ import (
 	"github.com/slotmesh/slotmesh/admin/internal/slotset"
 	"github.com/slotmesh/slotmesh/admin/internal/testbed"
 	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 )
 
 // A world is all that a plan can change. Nodes are named by their addresses.
@@ -145,7 +146,7 @@ func asPlanned(b *bed, backups string) func(*admin.Plan, error) {
 }
 
 func TestChangesOfNodesAndSlotsFollowTheirPlans(t *testing.T) {
-	skipIfShort(t)
+	integration.Require(t) // slow
 	t.Parallel()
 	shape{Spares: 4, NodeTimeout: time.Second}.Embedded(t, func(b *bed) {
 		ctx, a, run := b.Context(), b.Admin, asPlanned(b, b.TempDir())
@@ -209,7 +210,7 @@ func TestCopiesOfDataFollowTheirPlans(t *testing.T) {
 
 // The steps of Scale cannot name nodes, because the Provisioner has not started them yet.
 func TestScaleFollowsItsPlan(t *testing.T) {
-	skipIfShort(t)
+	integration.Require(t) // slow
 	t.Parallel()
 	shape{Masters: 3, Spares: 2}.Embedded(t, func(b *bed) {
 		nodes := &spareNodes{free: slices.Clone(b.Spares)}

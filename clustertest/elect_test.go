@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/testseed"
 )
 
@@ -204,9 +205,7 @@ func TestPromoteGivesUpOnAReplicaWithoutData(t *testing.T) {
 }
 
 func TestManualFailoverWaitsForABusyScript(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds: run without -short")
-	}
+	integration.Require(t) // slow
 	runElecting(t, clustertest.Config{}, func(t *testing.T, c electing) {
 		const slow = "redis.call('set', 'b', 'v') local start = redis.call('time')[1] while redis.call('time')[1] - start < 2 do end return 1"
 		c.ok(c.master, "config", "set", "busy-reply-threshold", 10)

@@ -75,11 +75,9 @@ func startUseClose(t *testing.T, cfg clustertest.Config) {
 	require.NoError(t, conn.Close())
 }
 
-// With SLOTMESH_SOAK=1 each case runs ten thousand times, which takes minutes.
+// In the soak each case runs ten thousand times, which takes minutes.
 func TestCyclesLeakNothing(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds: run without -short")
-	}
+	integration.Require(t) // slow
 	for name, test := range map[string]struct {
 		cfg   clustertest.Config
 		times int
@@ -88,7 +86,7 @@ func TestCyclesLeakNothing(t *testing.T) {
 		"memory": {clustertest.Config{InMemory: true}, integration.Size(30, 300)},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if os.Getenv("SLOTMESH_SOAK") == "1" {
+			if integration.Soak() {
 				test.times = 10_000
 			}
 			startUseClose(t, test.cfg)

@@ -3,7 +3,6 @@ package clustertest_test
 import (
 	"fmt"
 	"net"
-	"os"
 	"regexp"
 	"runtime"
 	"strings"
@@ -22,7 +21,7 @@ import (
 
 // simRuns returns the number of schedules for a test that must pass.
 func simRuns(usual int) int {
-	if os.Getenv("SLOTMESH_SOAK") == "1" {
+	if integration.Soak() {
 		return 500
 	}
 	return usual
@@ -293,8 +292,8 @@ func TestSimulationNamesWhatStopsVirtualTime(t *testing.T) {
 		"spin":                {spin, "never waits"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if name == "spin" && os.Getenv("SLOTMESH_SOAK") != "1" {
-				t.Skip("computes for 30 s: set SLOTMESH_SOAK=1")
+			if name == "spin" {
+				integration.RequireSoak(t) // computes for 30 s
 			}
 			t.Parallel()
 			require.Regexp(t, "(?s)virtual time stands still.*"+c.want+`.*clustertest_test\.`+name, failureOf(t, clustertest.SimOptions{}, c.test))

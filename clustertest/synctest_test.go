@@ -29,9 +29,6 @@ func inBubble(t *testing.T, test func(t *testing.T, c *clustertest.Cluster, clie
 
 func TestVirtualTimeWithBlockingCommands(t *testing.T) {
 	integration.Require(t) // slow
-	if testing.Short() {
-		t.Skip("takes seconds: run without -short")
-	}
 	inBubble(t, func(t *testing.T, c *clustertest.Cluster, client redis.UniversalClient) {
 		key := keyOf(0, "list")
 		requireTakes(t, time.Hour, func() {

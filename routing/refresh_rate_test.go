@@ -19,9 +19,6 @@ import (
 // first second on, for any number of waiting callers.
 func TestUnavailableMasterCausesFewSlotMapQueries(t *testing.T) {
 	integration.Require(t) // slow; the scenarios test the same limit by default
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
 	for _, how := range []string{"refuses connections", "is silent", "breaks connections", "says CLUSTERDOWN", "says READONLY"} {
 		t.Run(how, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

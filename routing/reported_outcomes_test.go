@@ -5,7 +5,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net"
-	"os"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -16,20 +15,19 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/testseed"
 )
 
 // Callers send random commands to a cluster with random faults. The nodes count how often they execute each command.
 // The outcomes reported by the router must agree with these counts.
 //
-// SLOTMESH_SOAK=1 sends at least a million commands. SLOTMESH_SEED replays one round with the given seed. A replay may
+// The soak sends at least a million commands. SLOTMESH_SEED replays one round with the given seed. A replay may
 // not reproduce a failure, because goroutine scheduling varies.
 func TestReportedOutcomesAreTrue(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	integration.Require(t) // slow
 	steps := 20_000
-	if os.Getenv("SLOTMESH_SOAK") == "1" {
+	if integration.Soak() {
 		steps = 1_000_000
 	}
 	seed := testseed.First(t)

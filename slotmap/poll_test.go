@@ -140,9 +140,7 @@ func TestMajorityDoesNotOverruleDoubtfulSlot(t *testing.T) {
 
 // The test compares random Polls with a simple count for each slot.
 func TestPollAgreesWithSimpleCount(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	integration.Require(t) // slow
 	seed := testseed.First(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	names := []string{"a", "b", "c", "d"}

@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 )
 
 // simulatedInstance starts an instance, and returns a function that sends it a request.
@@ -43,7 +43,7 @@ func simulatedInstance(t *clustertest.Sim) func(method, path, body string, cooki
 
 func TestConfirmedChangesSurviveAllFaults(t *testing.T) {
 	opts := clustertest.SimOptions{Runs: 20}
-	if os.Getenv("SLOTMESH_SOAK") == "1" {
+	if integration.Soak() {
 		opts.Runs = 500
 	}
 	clustertest.Simulate(t, opts, func(t *clustertest.Sim) {

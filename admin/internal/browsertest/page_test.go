@@ -17,6 +17,7 @@ import (
 	"github.com/slotmesh/slotmesh/admin/internal/retry"
 	"github.com/slotmesh/slotmesh/admin/internal/testbed"
 	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
@@ -78,7 +79,7 @@ func (b browser) screenshot() {
 
 func TestPageShowsAFailoverAndAReshard(t *testing.T) {
 	tab, start, interval := startBrowser(t), testbed.Shape{Masters: 3, Replicas: 1}.InMemory, 300*time.Millisecond
-	if testbed.Soak() {
+	if integration.Soak() {
 		start, interval = testbed.Shape{Masters: 30, Replicas: 1}.Real, 0
 	}
 	b := start(t)

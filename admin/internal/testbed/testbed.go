@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"os"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -21,6 +20,7 @@ import (
 	"github.com/slotmesh/slotmesh/admin/internal/retry"
 	"github.com/slotmesh/slotmesh/admin/internal/slotset"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 	"github.com/slotmesh/slotmesh/internal/testing/testseed"
 )
@@ -65,17 +65,13 @@ type Bed struct {
 	extraCalls chan struct{} // each value lets the background load skip its pause before one call
 }
 
-// Soak reports whether SLOTMESH_SOAK is 1, which selects the long-running versions of the tests.
-func Soak() bool { return os.Getenv("SLOTMESH_SOAK") == "1" }
-
-// Thorough reports whether to run the slow tests on real servers. They run if SLOTMESH_SOAK is 1 or SLOTMESH_SERVER
-// is set.
-func Thorough() bool { return Soak() || os.Getenv("SLOTMESH_SERVER") != "" }
+// Thorough reports whether to run the slow tests on real servers. They run in the soak, or if SLOTMESH_SERVER is set.
+func Thorough() bool { return integration.Soak() || integration.ServerChosen() }
 
 // Slow skips a test unless the run is [Thorough].
 func Slow(t *testing.T) {
 	if !Thorough() {
-		t.Skip("a slow test; SLOTMESH_SOAK=1 or SLOTMESH_SERVER runs it")
+		t.Skip("a slow test; the tag soak or SLOTMESH_SERVER runs it")
 	}
 }
 
@@ -95,9 +91,7 @@ func (s Shape) run(t *testing.T, test func(*Bed), alsoReal bool) {
 
 // Embedded runs a test on embedded nodes in virtual time.
 func (s Shape) Embedded(t *testing.T, test func(*Bed)) {
-	if os.Getenv("SLOTMESH_EMBEDDED") == "skip" {
-		t.Skip("SLOTMESH_EMBEDDED is skip")
-	}
+	integration.RequireEmbedded(t)
 	synctest.Test(t, func(t *testing.T) { test(s.InMemory(t)) })
 }
 

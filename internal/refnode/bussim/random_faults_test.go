@@ -3,7 +3,6 @@ package bussim
 import (
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -54,15 +53,11 @@ type vote struct {
 }
 
 func TestClusterStaysSafeAndHealsUnderRandomFaults(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	integration.Require(t)                             // slow
 	defer debug.SetGCPercent(debug.SetGCPercent(2000)) // collect less often: each run produces megabytes of garbage but has a tiny live heap
 	seeds, promotions, splitBrains := integration.Size(50, 1000), 0, 0
-	if os.Getenv("SLOTMESH_SOAK") == "1" {
+	if integration.Soak() {
 		seeds = 30_000
-	} else if raceDetector {
-		seeds = 50 // fewer runs under the race detector, which only slows down this single-goroutine simulation
 	}
 	testseed.Run(t, seeds, func(t *testing.T, seed uint64) {
 		s := tell(t, seed)

@@ -3,28 +3,22 @@
 package conformance
 
 import (
-	"os"
 	"testing"
 
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 )
 
 func TestEmbedded(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
-	if os.Getenv("SLOTMESH_EMBEDDED") == "skip" {
-		t.Skip("SLOTMESH_EMBEDDED=skip")
-	}
+	integration.Require(t) // slow
+	integration.RequireEmbedded(t)
 	Run(t, clustertest.Start(t, clustertest.Config{Replicas: 1}))
 }
 
 // This test runs only the protocol tests, because the rest of the suite does not depend on the cluster bus or on how
 // nodes replicate.
 func TestEmbeddedWithBus(t *testing.T) {
-	if os.Getenv("SLOTMESH_EMBEDDED") == "skip" {
-		t.Skip("SLOTMESH_EMBEDDED=skip")
-	}
+	integration.RequireEmbedded(t)
 	t.Parallel()
 	Protocol(t, clustertest.Start(t, clustertest.Config{Replicas: 1, Elect: true}))
 }

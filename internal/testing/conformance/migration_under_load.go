@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -19,10 +18,11 @@ import (
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/batch"
 	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 )
 
 // testMigrationUnderLoad moves many slots to other masters and back while clients read and write.
-// With SLOTMESH_SOAK=1 the clients make ten times as many calls, with ten times as many keys.
+// In the soak the clients make ten times as many calls, with ten times as many keys.
 func testMigrationUnderLoad(t *testing.T, c Cluster) {
 	const (
 		counters = 100
@@ -30,7 +30,7 @@ func testMigrationUnderLoad(t *testing.T, c Cluster) {
 		slots    = 40
 	)
 	keyCount, incrs := 1_000, int64(10_000)
-	if os.Getenv("SLOTMESH_SOAK") == "1" {
+	if integration.Soak() {
 		keyCount, incrs = 10_000, 100_000
 	}
 	client, _ := connect(t, c)

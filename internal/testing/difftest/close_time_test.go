@@ -3,7 +3,6 @@
 package difftest
 
 import (
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 )
 
 // These inline requests create large values.
@@ -51,9 +51,7 @@ var workloads = map[string]workload{
 // This test uses the real clock. It cannot use synctest, because virtual time does not advance while a command keeps
 // the CPU busy.
 func TestCloseTakesLessThanASecond(t *testing.T) {
-	if os.Getenv("SLOTMESH_SOAK") != "1" {
-		t.Skip("measures real time; run it with SLOTMESH_SOAK=1 on an idle machine")
-	}
+	integration.RequireSoak(t) // measures real time, so the machine must be idle
 	for name, w := range workloads {
 		t.Run(name, func(t *testing.T) {
 			took := max(w.timeToClose(t, false, 200*time.Millisecond), w.timeToClose(t, true, time.Second))

@@ -16,6 +16,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/internal/shared/dialect"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 	"github.com/slotmesh/slotmesh/internal/testing/testseed"
 )
@@ -23,9 +24,9 @@ import (
 var commandsFlag = flag.Int("commands", 0, "number of random data commands, and of random server commands; the soak runs 1,000,000")
 
 // commandCount returns the number of commands that a random test sends. By default, this is the parameter `short`. The
-// flag -commands and the environment variable SLOTMESH_SOAK override it.
+// flag -commands and the tag soak override it.
 func commandCount(short int) int {
-	if os.Getenv("SLOTMESH_SOAK") == "1" {
+	if integration.Soak() {
 		return max(*commandsFlag, 1_000_000)
 	}
 	return cmp.Or(*commandsFlag, short)

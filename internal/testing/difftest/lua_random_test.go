@@ -4,10 +4,11 @@ package difftest
 
 import (
 	"math/rand/v2"
-	"os"
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 )
 
 // luaGrammar maps the name of each rule to its alternatives, which are separated by "|". An alternative can refer
@@ -62,7 +63,7 @@ func expandRules(random *rand.Rand, text string) string {
 
 func TestRandomScriptsReplyLikeRedis(t *testing.T) {
 	count := 2000
-	if os.Getenv("SLOTMESH_SOAK") == "1" {
+	if integration.Soak() {
 		count = 100_000
 	}
 	p, random := dialPair(t, startReset(t), "2"), rand.New(rand.NewPCG(1, 1))

@@ -33,7 +33,7 @@ func TestFloor(t *testing.T) {
 
 func selectCells(seed uint64) (cells []cell) {
 	drawn, fixed := drawCells(seed), fixedCells(seed)
-	if integration.Enabled() && !testing.Short() {
+	if integration.Enabled() {
 		return append(drawn, fixed...)
 	}
 	for i := 0; i < len(drawn); i += len(drawnEvents) + 1 { // takes each call with another event

@@ -1,7 +1,8 @@
-// Package integration tells tests whether they were built with the tag "integration".
+// Package integration tells tests in which of the three tiers they run.
 //
-//	go test ./...                      needs only Go, and runs the same tests on every machine
-//	go test -tags integration ./...    adds the integration tests, and fails without a redis-server
+//	go test ./...                           quick: needs only Go, and runs the same tests on every machine
+//	go test -tags integration ./...         CI: adds the integration tests, and fails without a redis-server
+//	go test -tags integration,soak ./...    soak: full length and size, with new random seeds
 //
 // CONTRIBUTING.md says which tests need the tag. If a file has only such tests, give it the build constraint, which also
 // saves its compilation. Otherwise call [Require]. Package realcluster calls Require itself.
@@ -15,11 +16,17 @@ import (
 	"testing"
 )
 
-// Enabled reports whether this program was built with the tag.
+// Enabled reports whether this program was built with the tag integration.
 //
 // It reads the build information. With a constant that depends on the tag, go would compile the harness and all
 // scenarios once with the tag and once without it.
 func Enabled() bool { return builtWith("-tags", "integration") }
+
+// Soak reports whether tests should run at full length and size.
+func Soak() bool { return builtWith("-tags", "soak") }
+
+// Race reports whether this program was built with the race detector.
+func Race() bool { return builtWith("-race", "true") }
 
 func builtWith(flag, value string) bool {
 	info, ok := debug.ReadBuildInfo()
@@ -28,7 +35,7 @@ func builtWith(flag, value string) bool {
 	})
 }
 
-// Require skips the test unless it was built with the tag.
+// Require skips the test in the quick tier.
 func Require(tb testing.TB) {
 	tb.Helper()
 	if !Enabled() {
@@ -36,12 +43,31 @@ func Require(tb testing.TB) {
 	}
 }
 
-// Size returns full with the tag, and small without it. Use it for the number of rounds or callers of a slow test,
+// RequireSoak skips the test except in the soak.
+func RequireSoak(tb testing.TB) {
+	tb.Helper()
+	if !Soak() {
+		tb.Skip("a test of the soak: run it with go test -tags integration,soak")
+	}
+}
+
+// ServerChosen reports whether SLOTMESH_SERVER names the server for this run.
+func ServerChosen() bool { return os.Getenv("SLOTMESH_SERVER") != "" }
+
+// RequireEmbedded skips a test on embedded nodes in a run for a chosen server, whose version makes no difference to it.
+func RequireEmbedded(tb testing.TB) {
+	tb.Helper()
+	if ServerChosen() {
+		tb.Skip("the test uses embedded nodes: run it without SLOTMESH_SERVER")
+	}
+}
+
+// Size returns small in the quick tier, and otherwise full. Use it for the number of rounds or callers of a slow test,
 // whose assertions must hold for both sizes.
 //
-// The race detector is slow with many goroutines, so it gets the small size unless SLOTMESH_RACE is "all".
+// The race detector is slow with many goroutines, so it gets the small size too.
 func Size[T any](small, full T) T {
-	if Enabled() && (!builtWith("-race", "true") || os.Getenv("SLOTMESH_RACE") == "all") {
+	if Enabled() && !Race() {
 		return full
 	}
 	return small

@@ -4,7 +4,6 @@ package mixedcluster
 
 import (
 	"math"
-	"os"
 	"regexp"
 	"strconv"
 	"testing"
@@ -13,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/internal/refnode/bussim"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 )
 
@@ -21,7 +21,7 @@ import (
 func TestSimulationPredictsTheGossipOfRealServers(t *testing.T) {
 	t.Parallel()
 	const timeout = 5 * time.Second
-	sizes, soak := []int{10}, os.Getenv("SLOTMESH_SOAK") == "1"
+	sizes, soak := []int{10}, integration.Soak()
 	if soak {
 		sizes = append(sizes, 30)
 	}

@@ -45,8 +45,6 @@ func start(tb testing.TB, create func(context.Context) (*Cluster, error)) *Clust
 
 // Require skips the test without the build tag "integration". With the tag, it fails the test if there is no server,
 // and says how to install one.
-//
-// With go test -short, the test is skipped even if there is a server.
 func Require(tb testing.TB) {
 	tb.Helper()
 	_, err := Find()
@@ -99,11 +97,8 @@ func Tool(tb testing.TB, name string) (path string) {
 func skipOrFail(tb testing.TB, err error) {
 	tb.Helper()
 	integration.Require(tb)
-	switch {
-	case err != nil:
+	if err != nil {
 		tb.Fatal(err)
-	case testing.Short():
-		tb.Skip("-short leaves out the tests on real servers")
 	}
 }
 

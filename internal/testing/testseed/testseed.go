@@ -3,7 +3,7 @@
 // By default, every run uses the same seeds. With new seeds, a test could hit a rare old bug, and fail for a change
 // that has nothing to do with that bug.
 //
-// To search for such bugs with new seeds, set SLOTMESH_SEED=random or SLOTMESH_SOAK=1. To repeat the run with seed
+// To search for such bugs with new seeds, set SLOTMESH_SEED=random, or run the soak. To repeat the run with seed
 // 123, set SLOTMESH_SEED=123. Goroutine scheduling can still differ between runs.
 package testseed
 
@@ -12,6 +12,8 @@ import (
 	"os"
 	"strconv"
 	"testing"
+
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 )
 
 const variable = "SLOTMESH_SEED"
@@ -26,7 +28,7 @@ func First(tb testing.TB) uint64 {
 		if seed, err = strconv.ParseUint(text, 10, 64); err != nil {
 			tb.Fatalf("%s is %q: set it to a number or to random", variable, text)
 		}
-	case text == "random", os.Getenv("SLOTMESH_SOAK") == "1":
+	case text == "random", integration.Soak():
 		seed = uint64(rand.Uint32())
 	}
 	tb.Logf("%s=%d", variable, seed)
@@ -40,10 +42,10 @@ func Repeats() bool {
 }
 
 // Run runs one subtest for each of n seeds and stops at the first failure. If SLOTMESH_SEED is set to a specific
-// seed, Run uses only that seed. With go test -short, it uses only the first seed.
+// seed, Run uses only that seed.
 func Run(t *testing.T, n int, test func(t *testing.T, seed uint64)) {
 	t.Helper()
-	if Repeats() || testing.Short() {
+	if Repeats() {
 		n = 1
 	}
 	first := First(t)

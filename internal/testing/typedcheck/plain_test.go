@@ -4,7 +4,6 @@ package typedcheck
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -15,11 +14,12 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 )
 
 // TestWithoutCluster compares each constructor for a plain server or Sentinel with its namesake in go-redis. Each of them
-// gets a quarter of the examples, or all with SLOTMESH_SOAK.
+// gets a quarter of the examples, or all in the soak.
 func TestWithoutCluster(t *testing.T) {
 	t.Parallel()
 	type constructors func(o *redis.UniversalOptions) (theirs, ours redis.UniversalClient)
@@ -53,7 +53,7 @@ func TestWithoutCluster(t *testing.T) {
 			}
 			theirs, ours := setup.connect(o)
 			d := comparer{goRedis: theirs, slotmesh: ours, setup: redis.NewUniversalClient(o), noSlots: true}
-			if os.Getenv("SLOTMESH_SOAK") == "" {
+			if !integration.Soak() {
 				d.skips = func(method string) bool { return int(hashtag.Slot(method))%len(setups) != n }
 			}
 			t.Cleanup(func() { _, _, _ = theirs.Close(), ours.Close(), d.setup.Close() })

@@ -10,8 +10,8 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
-	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 	"github.com/slotmesh/slotmesh/internal/testing/testseed"
 )
 
@@ -20,7 +20,7 @@ func TestRandomProgramsThroughRedisOptions(t *testing.T) {
 	t.Parallel()
 	cluster, seeds := realcluster.Start(t, realcluster.Config{}), 4
 	server := realcluster.Start(t, realcluster.Config{Standalone: true}).Addrs()
-	if harness.Soaks() {
+	if integration.Soak() {
 		seeds = 200
 	}
 	testseed.Run(t, seeds, func(t *testing.T, seed uint64) {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
-	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/testseed"
 	"github.com/slotmesh/slotmesh/routing"
 )
@@ -102,7 +102,7 @@ func (s setup) connect(servers *clustertest.Cluster, with redis.UniversalOptions
 func TestRandomProgramsWithEachPairOfOptions(t *testing.T) {
 	t.Parallel()
 	seeds := 1
-	if harness.Soaks() {
+	if integration.Soak() {
 		seeds = 20
 	}
 	for i, s := range setups() {

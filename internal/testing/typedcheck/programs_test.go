@@ -24,8 +24,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
-	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 	"github.com/slotmesh/slotmesh/internal/testing/testseed"
 )
 
@@ -41,7 +41,7 @@ const (
 func TestRandomProgramsBehaveAsWithGoRedis(t *testing.T) {
 	t.Parallel()
 	cluster, seeds := realcluster.Start(t, realcluster.Config{}), 4
-	if harness.Soaks() {
+	if integration.Soak() {
 		seeds = 200
 	}
 	testseed.Run(t, seeds, func(t *testing.T, seed uint64) {

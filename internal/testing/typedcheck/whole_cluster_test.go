@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -16,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 )
 
 // A clusterRow is a test case for a method without keys. slotmesh and go-redis each call the method, starting from
@@ -46,7 +46,7 @@ func TestWholeCluster(t *testing.T) {
 	cluster := startServers(t)
 	for _, protocol := range []int{2, 3} {
 		for _, row := range clusterRows {
-			if protocol == 2 && row.method != "Do" && os.Getenv("SLOTMESH_SOAK") != "1" {
+			if protocol == 2 && row.method != "Do" && !integration.Soak() {
 				continue // to save time, test only Do with RESP2; typed methods return the same result with both protocols
 			}
 			t.Run(fmt.Sprintf("RESP%d/%s", protocol, row.method), func(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 )
 
 func TestMain(m *testing.M) {
@@ -22,7 +23,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-var soak = os.Getenv("SLOTMESH_SOAK") == "1"
+var soak = integration.Soak()
 
 // fixRuns returns the number of schedules that a correct service must pass.
 func fixRuns() int {

@@ -11,6 +11,7 @@ import (
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/batch"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
@@ -111,9 +112,7 @@ func TestCallsToOtherRealNodesGoOn(t *testing.T) {
 // At first, calls to the failed node have to wait. Once the client knows that the node is down, it rejects most
 // of these calls immediately. This frees the callers to work with the other nodes.
 func TestCallersOfAllNodesAreNotStuckAtAFailedOne(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	integration.Require(t) // slow
 	harness.Embedded(t, func(c *harness.Cluster) {
 		const callers = 48
 		c.SetLatency(roundTrip)

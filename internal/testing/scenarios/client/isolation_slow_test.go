@@ -9,6 +9,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 	"github.com/slotmesh/slotmesh/routing"
@@ -38,9 +39,7 @@ func do(args ...any) func(c *harness.Cluster, addr string) {
 // Commands for a slow node wait, and succeed when the node answers again. There are no other effects: other
 // nodes are not slower, no connection breaks, no circuit breaker opens, and no write runs twice.
 func TestSlowNodeCausesNoError(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	integration.Require(t) // slow
 	for _, slow := range []slowness{
 		{name: "a Lua loop of 250 ms", lasts: quarter, begin: pause, end: resume},
 		{name: "CLIENT PAUSE ALL", lasts: quarter, begin: do("client", "pause", quarter.Milliseconds(), "all")},

@@ -17,16 +17,15 @@ import (
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/internal/testing/integration"
-	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
 // Each round starts two random clusters, A and B, and the client uses A. The test kills masters of A under load and
 // gives their addresses to nodes of B. Finally, it recreates A.
 //
-// With SLOTMESH_SOAK=1, rounds continue until 1,000,000 writes have been acknowledged.
+// In the soak, rounds continue until 1,000,000 writes have been acknowledged.
 func TestNoAcknowledgedWriteGoesToAnotherCluster(t *testing.T) {
 	wanted := integration.Size[int64](6_000, 30_000)
-	if harness.Soaks() {
+	if integration.Soak() {
 		wanted = 1_000_000
 	}
 	var writes int64

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
@@ -190,7 +191,7 @@ func TestClusterClientSideBySide(t *testing.T) {
 			}
 		}
 		for _, row := range methods {
-			if row.name == "Monitor" && raceDetector {
+			if row.name == "Monitor" && integration.Race() { // redis.MonitorCmd has a data race of its own
 				continue
 			}
 			run := func(client clusterClient) any {

@@ -21,6 +21,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 	"github.com/slotmesh/slotmesh/routing"
 )
@@ -206,7 +207,7 @@ func TestTLSFromNewClientIsUsed(t *testing.T) {
 			client := slotmesh.NewClusterClient(&o)
 			defer client.Close()
 			useEachConnection(t, client)
-			if !raceDetector { // redis.MonitorCmd has a data race of its own
+			if !integration.Race() { // redis.MonitorCmd has a data race of its own
 				require.NoError(t, client.Monitor(t.Context(), make(chan string, 100)).Err())
 			}
 		})

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
@@ -40,7 +41,7 @@ func (c *monitoredConn) Read(p []byte) (int, error) {
 // startMonitor returns a client that runs MONITOR. After that command, the function `reply` handles each Read on the
 // connection.
 func startMonitor(c *harness.Cluster, reply func(net.Conn, []byte) (int, error)) *slotmesh.Client {
-	if raceDetector {
+	if integration.Race() {
 		c.T.Skip("redis.MonitorCmd has a data race of its own: run this test without -race, as .ci/check test does")
 	}
 	client := c.Connect(func(o *slotmesh.Options) {

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
@@ -189,7 +190,7 @@ func TestReadyNamesMasters(t *testing.T) {
 
 // Client.Monitor must report the commands that one master receives.
 func TestMonitor(t *testing.T) {
-	if raceDetector {
+	if integration.Race() {
 		t.Skip("redis.MonitorCmd has a data race of its own: run this test without -race, as .ci/check test does")
 	}
 	harness.Real(t, func(c *harness.Cluster) {

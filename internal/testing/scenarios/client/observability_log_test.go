@@ -17,6 +17,7 @@ import (
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/batch"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
@@ -248,7 +249,7 @@ func TestBlockingCallThatIsOverdueHasFailed(t *testing.T) {
 
 // A new connection to the master waits for the word of the Sentinels.
 func TestMasterIsNotBlamedForSilentSentinels(t *testing.T) {
-	harness.RequireEmbedded(t)
+	integration.RequireEmbedded(t)
 	synctest.Test(t, func(t *testing.T) {
 		servers, log := clustertest.Start(t, clustertest.Config{Sentinels: 1, Replicas: 1, InMemory: true}), new(logBook)
 		client := servers.Client(t, log.Use)

@@ -23,7 +23,7 @@ import (
 // early. Every reply must still be correct, and no call may hang.
 func TestHedgedReadsAreRightUnderRandomFaults(t *testing.T) {
 	seeds := integration.Size(8, 40)
-	if harness.Soaks() {
+	if integration.Soak() {
 		seeds = 200
 	}
 	for seed := range seeds {

@@ -19,6 +19,7 @@ import (
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/internal/shared/sleep"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
@@ -80,7 +81,7 @@ func TestDefaultsWorkWithDistantNodes(t *testing.T) {
 }
 
 func TestSlowDialsMakeNoNodeSuspect(t *testing.T) {
-	harness.RequireEmbedded(t)
+	integration.RequireEmbedded(t)
 	for name, cfg := range map[string]clustertest.Config{"cluster": {}, "plain": {Standalone: true}, "Sentinels": {Sentinels: 3}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -104,7 +105,7 @@ func TestSlowDialsMakeNoNodeSuspect(t *testing.T) {
 
 // A name server, a source of tokens or OnConnect may need seconds for each connection.
 func TestConnectionsMayBeAsSlowAsWithGoRedis(t *testing.T) {
-	harness.RequireEmbedded(t)
+	integration.RequireEmbedded(t)
 	slowDial := func(d, limit time.Duration) func(*redis.UniversalOptions) {
 		return func(o *redis.UniversalOptions) {
 			dial := o.Dialer

@@ -15,6 +15,7 @@ import (
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/internal/shared/sleep"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
@@ -29,7 +30,7 @@ type slowdown struct {
 }
 
 func forEachSlowdown(t *testing.T, maxRetries int, test func(t *testing.T, s *slowdown)) {
-	harness.RequireEmbedded(t)
+	integration.RequireEmbedded(t)
 	for name, cfg := range map[string]clustertest.Config{"cluster": {}, "plain": {Standalone: true}, "Sentinels": {Sentinels: 3}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

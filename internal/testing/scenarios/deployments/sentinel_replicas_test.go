@@ -14,8 +14,8 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
-	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
 const members = 3000
@@ -213,7 +213,7 @@ func TestScriptLoadNeedsNoSentinelAndWorksInATransaction(t *testing.T) {
 }
 
 func TestScriptLoadAsksNoSentinel(t *testing.T) {
-	harness.RequireEmbedded(t)
+	integration.RequireEmbedded(t)
 	synctest.Test(t, func(t *testing.T) {
 		servers := clustertest.Start(t, clustertest.Config{Sentinels: 1, Replicas: 1, InMemory: true})
 		client := servers.Client(t, func(o *slotmesh.Options) { o.RefreshInterval = -1 })

@@ -10,13 +10,13 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
-	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/routing"
 )
 
 // withSpreadReads runs a test for each mode that spreads reads over the master and its replica. Both have the set "old".
 func withSpreadReads(t *testing.T, test func(t *testing.T, servers *clustertest.Cluster, client *slotmesh.Client)) {
-	harness.RequireEmbedded(t)
+	integration.RequireEmbedded(t)
 	for _, from := range []routing.ReadFrom{routing.ReadRandom, routing.ReadNearest, routing.PreferZone} {
 		t.Run(from.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -9,15 +9,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
 // A call returns exactly when its context ends, no matter what it is waiting for. Its error tells whether
 // the command may have run. All other calls succeed.
 func TestContextEndsACallInAnyState(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds: run without -short")
-	}
+	integration.Require(t) // slow
 	for name, st := range states {
 		t.Run(name+", cancelled", func(t *testing.T) {
 			st.test(t, context.Canceled, func(ctx context.Context) context.Context {

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
@@ -40,12 +41,10 @@ func TestFleetCostsTheServersLittle(t *testing.T) {
 
 // TestFleetBesideGoRedis prints what 200 clients cost real servers. It takes about 40 s, and needs an idle machine:
 //
-//	SLOTMESH_SOAK=1 go test -tags integration -v -run FleetBesideGoRedis ./internal/testing/scenarios/failures
+//	go test -tags integration,soak -v -run FleetBesideGoRedis ./internal/testing/scenarios/failures
 func TestFleetBesideGoRedis(t *testing.T) {
-	if !harness.Soaks() {
-		t.Skip("a measurement: set SLOTMESH_SOAK=1")
-	}
-	logging.Disable() // go-redis logs each failed dial
+	integration.RequireSoak(t) // a measurement
+	logging.Disable()          // go-redis logs each failed dial
 	const clients = 200
 	servers := harness.Config{Replicas: 1, Lines: []string{"cluster-node-timeout 8000"}}
 	var ours, theirs fleetCost

@@ -26,10 +26,10 @@ func forEachOutage(t *testing.T, test func(t *testing.T, cfg harness.Config, out
 }
 
 // No matter how long a node is down, the client sends few probes and queries. If no caller uses the
-// node, the client sends almost none. With SLOTMESH_SOAK=1 the node is down for an hour.
+// node, the client sends almost none. In the soak the node is down for an hour.
 func TestNodeThatStaysDownCausesFewRequests(t *testing.T) {
 	minutes := 3
-	if harness.Soaks() {
+	if integration.Soak() {
 		minutes = 60
 	}
 	forEachOutage(t, func(t *testing.T, cfg harness.Config, outage harness.Outage) {
@@ -72,9 +72,7 @@ func countRequests(c *harness.Cluster, seconds int, outage harness.Outage) {
 }
 
 func TestWaitingCallsSucceedWithinASecondAfterAnOutage(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	integration.Require(t) // slow
 	rounds := integration.Size(10, 100)
 	forEachOutage(t, func(t *testing.T, cfg harness.Config, outage harness.Outage) {
 		cfg.Embedded(t, func(c *harness.Cluster) { endOutages(c, outage, rounds) })

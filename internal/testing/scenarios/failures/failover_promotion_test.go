@@ -44,7 +44,7 @@ func promote(c *harness.Cluster) {
 // time before the promotion.
 func TestCallsSucceedSoonAfterAPromotion(t *testing.T) {
 	rounds := integration.Size(5, 20)
-	if harness.Soaks() {
+	if integration.Soak() {
 		rounds = 100
 	}
 	for _, outage := range harness.Outages {
@@ -100,9 +100,7 @@ func failOver(c *harness.Cluster, outage harness.Outage, after time.Duration) (t
 }
 
 func TestAThousandCallersCauseFewQueriesDuringAFailover(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	integration.Require(t) // slow
 	for _, outage := range harness.Outages {
 		t.Run(outage.Name, func(t *testing.T) {
 			withReplicas.Embedded(t, func(c *harness.Cluster) { countQueries(c, outage) })

@@ -189,9 +189,7 @@ func TestRefreshesDoNotOverlap(t *testing.T) {
 }
 
 func TestFewQueriesForTheMapHoweverManyCallers(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	integration.Require(t) // slow
 	withReplicas.Embedded(t, func(c *harness.Cluster) {
 		callers := integration.Size(100, 1000)
 		for _, outage := range harness.Outages {

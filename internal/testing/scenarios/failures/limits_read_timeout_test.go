@@ -10,16 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
-
-// requireSoak skips the test unless SLOTMESH_SOAK is set. It is for tests that need fast replies from real
-// servers.
-func requireSoak(t *testing.T) {
-	if os.Getenv("SLOTMESH_SOAK") != "1" {
-		t.Skip("set SLOTMESH_SOAK=1 to run this test")
-	}
-}
 
 func shortReadTimeout(o *slotmesh.Options) { o.ReadTimeout = 50 * time.Millisecond }
 
@@ -37,7 +30,7 @@ func TestBlockThatEndsLateIsNoReadTimeout(t *testing.T) {
 }
 
 func TestBlockOnARealNodeIsNoReadTimeout(t *testing.T) {
-	requireSoak(t)
+	integration.RequireSoak(t) // needs fast replies from real servers
 	harness.Real(t, func(c *harness.Cluster) {
 		client := c.Connect(shortReadTimeout)
 		for range 5 {
@@ -49,7 +42,7 @@ func TestBlockOnARealNodeIsNoReadTimeout(t *testing.T) {
 // The callers keep the CPU busy, so a goroutine may wait for the CPU for longer than the read timeout.
 // This delay must not make a read time out.
 func TestHundredThousandReadsAtOnceHaveNoReadTimeout(t *testing.T) {
-	requireSoak(t)
+	integration.RequireSoak(t) // needs fast replies from real servers
 	harness.Real(t, func(c *harness.Cluster) {
 		c.Fill()
 		client, events := c.WatchConnected(c.Direct, func(o *slotmesh.Options) {

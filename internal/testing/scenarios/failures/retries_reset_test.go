@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 	"github.com/slotmesh/slotmesh/internal/testing/testseed"
 	"github.com/slotmesh/slotmesh/routing"
@@ -147,7 +148,7 @@ func (c *caller) settle(ctx context.Context) {
 // outcome, and no resources may leak. A soak run takes five minutes.
 func TestOutcomesAreTrueWhileConnectionsAreReset(t *testing.T) {
 	lasts := 3 * time.Second
-	if harness.Soaks() {
+	if integration.Soak() {
 		lasts = 5 * time.Minute
 	}
 	harness.Real(t, func(c *harness.Cluster) {

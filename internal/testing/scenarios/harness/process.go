@@ -12,18 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Soaks reports whether tests should run at full length and size. SLOTMESH_SOAK=1 switches this on.
-func Soaks() bool { return os.Getenv("SLOTMESH_SOAK") == "1" }
-
-// RequireEmbedded skips the test if SLOTMESH_EMBEDDED is "skip". Use that setting to save time when you run the tests
-// once per server version: tests on embedded nodes do not depend on the version.
-func RequireEmbedded(t *testing.T) {
-	t.Helper()
-	if os.Getenv("SLOTMESH_EMBEDDED") == "skip" {
-		t.Skip("the test uses embedded nodes: run it without SLOTMESH_EMBEDDED=skip")
-	}
-}
-
 // NeedMemory skips the test if less than the given number of bytes is available. It does nothing if
 // the available memory is unknown.
 func NeedMemory(t *testing.T, bytes uint64) {
@@ -34,7 +22,7 @@ func NeedMemory(t *testing.T, bytes uint64) {
 		return
 	}
 	if kb, _ := strconv.ParseUint(string(available[1]), 10, 64); kb<<10 < bytes {
-		t.Skipf("it takes %d MB of memory, %d MB are available: run it where there is more, or without SLOTMESH_SOAK=1 at a smaller size", bytes>>20, kb>>10)
+		t.Skipf("it takes %d MB of memory, %d MB are available: run it where there is more, or without the tag soak at a smaller size", bytes>>20, kb>>10)
 	}
 }
 

@@ -63,8 +63,7 @@ func (cfg Config) startReal() *sharedCluster {
 	key := fmt.Sprintf("%+v", real)
 	shared.Lock()
 	defer shared.Unlock()
-	wanted := integration.Enabled() && !testing.Short()
-	if !wanted || !shared.open {
+	if !integration.Enabled() || !shared.open {
 		return nil
 	}
 	s := shared.clusters[key]

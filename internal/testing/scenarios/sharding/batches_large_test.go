@@ -11,6 +11,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/batch"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
@@ -29,7 +30,7 @@ func requireNoLeak(t *testing.T, test func(c *harness.Cluster, client *slotmesh.
 
 func TestLargeValueLeavesNoMemoryBehind(t *testing.T) {
 	size := 64 << 20
-	if harness.Soaks() {
+	if integration.Soak() {
 		size = 512 << 20
 	}
 	harness.NeedMemory(t, uint64(8*size))
@@ -46,7 +47,7 @@ func TestLargeValueLeavesNoMemoryBehind(t *testing.T) {
 
 func TestLargeBatchLeavesNoMemoryBehind(t *testing.T) {
 	size := 100_000
-	if harness.Soaks() {
+	if integration.Soak() {
 		size = 1_000_000
 	}
 	requireNoLeak(t, func(c *harness.Cluster, client *slotmesh.Client) {
@@ -72,7 +73,7 @@ func TestLargeBatchLeavesNoMemoryBehind(t *testing.T) {
 
 func TestManyCallersLeaveNoMemoryBehind(t *testing.T) {
 	callers := 20_000
-	if harness.Soaks() {
+	if integration.Soak() {
 		callers = 100_000
 	}
 	// Before measuring, start as many goroutines as the test will use. The runtime keeps the memory of finished

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/batch"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
@@ -47,10 +48,10 @@ func memoryValue(key string) string { return key + strings.Repeat(".", 64-len(ke
 // A batch must use less memory than twice the size of its keys and values. A streaming call, which takes and returns
 // iterators, must use a constant amount of memory, whatever the number of keys.
 //
-// With SLOTMESH_SOAK=1, the batch has a million keys and the streaming call has ten million.
+// In the soak, the batch has a million keys and the streaming call has ten million.
 func TestBatchMemory(t *testing.T) {
 	n, rounds := 100_000, 3
-	if harness.Soaks() {
+	if integration.Soak() {
 		n, rounds = 1_000_000, 10
 	}
 	harness.NeedMemory(t, 4<<30)

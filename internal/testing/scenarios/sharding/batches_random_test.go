@@ -27,12 +27,10 @@ import (
 // must match what really happened. The test checks this by tracking all values that a key could have (see
 // trackedKey).
 //
-// Set SLOTMESH_SOAK=1 to run more rounds. Set SLOTMESH_SEED to repeat the random choices of a round. The timing
+// The soak runs more rounds. Set SLOTMESH_SEED to repeat the random choices of a round. The timing
 // will still differ.
 func TestRandomBatchesReportTrueOutcomes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	integration.Require(t) // slow
 	t.Run("embedded", func(t *testing.T) {
 		runRounds(t, integration.Size(2, 6), func(m *round) {
 			harness.Config{Replicas: 1}.Embedded(t, m.run)
@@ -57,7 +55,7 @@ const spareRounds = 3
 // runRounds runs rounds, and checks that each important event has happened in at least one of them.
 func runRounds(t *testing.T, rounds int, run func(*round)) {
 	seed := testseed.First(t)
-	if harness.Soaks() {
+	if integration.Soak() {
 		rounds *= 20
 	}
 	if testseed.Repeats() {

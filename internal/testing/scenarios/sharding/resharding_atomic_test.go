@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
@@ -25,7 +26,7 @@ func withAtomicMigration(t *testing.T, test func(c *harness.Cluster, servers *re
 // fail, no write may be lost or run twice, and no scan may miss a key.
 func TestAtomicMigrationCostsNoError(t *testing.T) {
 	slots, groups := 384, 6 // one group of slots for each of the 6 source-target pairs of 3 masters
-	if harness.Soaks() {
+	if integration.Soak() {
 		slots, groups = 3072, 180
 	}
 	withAtomicMigration(t, func(c *harness.Cluster, servers *realcluster.Cluster) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
@@ -16,7 +17,7 @@ import (
 // fail, and every value must be right.
 func TestReshardingCostsBatchesNoError(t *testing.T) {
 	slots := 128 // slots per master; each worker must own at least 20 slots, because one call writes to 20 slots
-	if harness.Soaks() {
+	if integration.Soak() {
 		slots = 1_800
 	}
 	harness.Real(t, func(c *harness.Cluster) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 	"github.com/slotmesh/slotmesh/internal/testing/testseed"
 	"github.com/slotmesh/slotmesh/routing"
@@ -37,7 +38,7 @@ const (
 // may fail, no write may be lost or run twice, and a client follows about one redirect for each move.
 func TestReshardingCostsNoError(t *testing.T) {
 	slots := 384 // each worker must own at least 20 slots, because one call writes to 20 slots
-	if harness.Soaks() {
+	if integration.Soak() {
 		slots = hashtag.Slots
 	}
 	harness.Real(t, func(c *harness.Cluster) { testResharding(c, slots) })

@@ -19,6 +19,7 @@ import (
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/batch"
 	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
@@ -69,10 +70,10 @@ func TestScanRateIsLimited(t *testing.T) {
 }
 
 // ScanAll must find every key while slots move to another master and back. A plain SCAN would miss some keys.
-// With SLOTMESH_SOAK=1, almost all slots move there and back 10 times.
+// In the soak, almost all slots move there and back 10 times.
 func TestScanAllMissesNoKeyWhileSlotsMove(t *testing.T) {
 	slots, runs := 48, 1
-	if harness.Soaks() {
+	if integration.Soak() {
 		slots, runs = hashtag.Slots, 10 // each run moves all slots there and back, so every slot moves 20 times
 	}
 	harness.Run(t, func(c *harness.Cluster) {
@@ -208,10 +209,10 @@ func TestCloseEndsAScan(t *testing.T) {
 	})
 }
 
-// With SLOTMESH_SOAK=1 there are ten million keys.
+// In the soak there are ten million keys.
 func TestScanAllNeedsLittleMemory(t *testing.T) {
 	n := 100_000
-	if harness.Soaks() {
+	if integration.Soak() {
 		n = 10_000_000
 	}
 	harness.NeedMemory(t, 4<<30)

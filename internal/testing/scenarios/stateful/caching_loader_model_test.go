@@ -29,7 +29,7 @@ import (
 // call, no row may be loaded more often than it was invalidated, and no call may hang.
 func TestLoadersKeepTheirPromises(t *testing.T) {
 	seeds, steps := 1, integration.Size(1_000, 2_000)
-	if harness.Soaks() {
+	if integration.Soak() {
 		seeds, steps = 3, 100_000
 	}
 	testseed.Run(t, seeds, func(t *testing.T, seed uint64) {
@@ -39,7 +39,7 @@ func TestLoadersKeepTheirPromises(t *testing.T) {
 
 func TestLoadersKeepTheirPromisesOnRealServers(t *testing.T) {
 	steps := 500
-	if harness.Soaks() {
+	if integration.Soak() {
 		steps = 10_000
 	}
 	// Disable automatic failovers. Otherwise a stall of the machine could cause a failover, which may lose deletions.

@@ -39,9 +39,7 @@ func getWithin(limit time.Duration, l *loader, ids ...int) error {
 }
 
 func TestOverloadedLoaderServesWhatTheDatabaseCan(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds: run without -short")
-	}
+	integration.Require(t) // slow
 	const bound, lasts = 2, 8 * time.Second
 	oneID := func(l *loader, i int) error { return getWithin(time.Second, l, 3*i) }
 	for _, kind := range []struct {

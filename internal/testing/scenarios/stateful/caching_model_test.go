@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 	"github.com/slotmesh/slotmesh/internal/testing/testseed"
@@ -21,7 +22,7 @@ import (
 // that is read must be as fresh as the cache promises.
 func TestNoValueIsOlderThanPromised(t *testing.T) {
 	seeds, steps := 1, 8_000
-	if harness.Soaks() {
+	if integration.Soak() {
 		seeds, steps = 20, 50_000
 	}
 	testseed.Run(t, seeds, func(t *testing.T, seed uint64) {
@@ -31,7 +32,7 @@ func TestNoValueIsOlderThanPromised(t *testing.T) {
 
 func TestNoValueIsOlderThanPromisedOnRealServers(t *testing.T) {
 	steps := 2_400
-	if harness.Soaks() {
+	if integration.Soak() {
 		steps = 30_000
 	}
 	// Disable automatic failovers. Otherwise a stall of the machine could cause a failover, which may lose writes.

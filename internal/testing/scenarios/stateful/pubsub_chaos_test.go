@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 	"github.com/slotmesh/slotmesh/internal/testing/testseed"
 )
@@ -33,7 +34,7 @@ var withReplicas = harness.Config{Replicas: 1}
 //   - Once the cluster has been stable for one second, every new message arrives.
 func TestNothingIsLostInSilenceWhileTheClusterChanges(t *testing.T) {
 	rounds, interval := 1, 400*time.Millisecond
-	if harness.Soaks() {
+	if integration.Soak() {
 		rounds, interval = 20, 50*time.Millisecond
 	}
 	testseed.Run(t, rounds, func(t *testing.T, seed uint64) {

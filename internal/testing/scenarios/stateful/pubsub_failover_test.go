@@ -107,9 +107,9 @@ func requirePrompt(c *harness.Cluster, in *inbox, addr, command, channel string)
 }
 
 // channelCounts returns the numbers of channels to test with. The large one takes seconds, so it needs the build tag
-// "integration", and -short leaves it out.
+// "integration".
 func channelCounts() []int {
-	if testing.Short() || !integration.Enabled() {
+	if !integration.Enabled() {
 		return []int{1}
 	}
 	return []int{1, 20_000}

@@ -1,5 +1,0 @@
-//go:build race
-
-package bussim
-
-const raceDetector = true
