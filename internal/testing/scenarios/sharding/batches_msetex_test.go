@@ -108,3 +108,34 @@ func TestMSetEXInOneSlotStaysAtomic(t *testing.T) {
 		require.EqualValues(c.T, 1, transactions.Hits())
 	})
 }
+
+func TestMSetEXInBatchDoFollowsItsSlot(t *testing.T) {
+	harness.Run(t, func(c *harness.Cluster) {
+		ctx, slot := c.Context(), c.NewSlot()
+		_, to, _ := c.OwnerAndOthers(slot)
+		c.MoveSlot(slot, to)
+		a, b := harness.KeyIn(slot, "a"), harness.KeyIn(slot, "b")
+		set, get := redis.NewIntCmd(ctx, "msetex", 2, a, 1, b, 2, "ex", 60), redis.NewStringCmd(ctx, "get", b)
+		bad := redis.NewIntCmd(ctx, "msetex", 2, a, 3, b, 4, "ex", 0)
+		results, _ := batch.Do(ctx, c.Client, []redis.Cmder{set, bad, get})
+		require.NoError(c.T, results.Err(0))
+		require.ErrorContains(c.T, results.Err(1), "invalid expire time")
+		require.EqualValues(c.T, 2, results.Count())
+		require.EqualValues(c.T, 1, set.Val())
+		require.Equal(c.T, "2", get.Val())
+		require.Equal(c.T, "2", c.Value(b))
+	})
+}
+
+func TestRefusedMSetEXInOneSlotReturnsTheReply(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		c.MustDo(c.Masters()[0], "config", "set", "maxmemory", 1)
+		a, b := harness.KeyIn(0, "a"), harness.KeyIn(0, "b")
+		for _, pairs := range [][]any{{a, 1}, {a, 1, b, 2}} {
+			err := c.Client.MSetEX(c.Context(), redis.MSetEXArgs{}, pairs...).Err()
+			require.IsType(c.T, c.Client.Set(c.Context(), a, 1, 0).Err(), err)
+			require.True(c.T, redis.IsOOMError(err), "%v", err)
+			require.Equal(c.T, slotmesh.NotExecuted, slotmesh.OutcomeOf(err))
+		}
+	})
+}
