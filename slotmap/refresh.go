@@ -5,10 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/slotmesh/slotmesh/internal/shared/random"
 )
 
 // ErrClosed is the error of [Cache.Refresh] if the Cache was closed before or during the call.
@@ -214,5 +215,5 @@ func jittered(now time.Time, d time.Duration, part int64) time.Time {
 	if d <= 0 {
 		return now
 	}
-	return now.Add(d).Add(rand.N(d/time.Duration(part) + 1)) // two calls to Add, because the sum of the durations could overflow
+	return now.Add(d).Add(random.N(d/time.Duration(part) + 1)) // two calls to Add, because the sum of the durations could overflow
 }

@@ -2,9 +2,10 @@ package cacheaside
 
 import (
 	"context"
-	"math/rand/v2"
 	"slices"
 	"time"
+
+	"github.com/slotmesh/slotmesh/internal/shared/random"
 )
 
 const (
@@ -42,7 +43,7 @@ func (c *call) planPoll() (p poll) {
 		}
 	}
 	if n := min(len(due), pollSample-len(recent)); n > 0 {
-		rand.Shuffle(len(due), func(i, j int) { due[i], due[j] = due[j], due[i] })
+		random.Rand.Shuffle(len(due), func(i, j int) { due[i], due[j] = due[j], due[i] })
 		p.sample, p.rest = append(p.sample, due[:n]...), append(due[n:], recent...)
 	}
 	for _, f := range p.sample {

@@ -2,8 +2,9 @@
 package jitter
 
 import (
-	"math/rand/v2"
 	"time"
+
+	"github.com/slotmesh/slotmesh/internal/shared/random"
 )
 
 // Shorten subtracts a random part from ttl, at most the given fraction of it. It never adds time, because callers rely
@@ -13,5 +14,5 @@ func Shorten(ttl time.Duration, fraction float64) time.Duration {
 	if ttl == 0 || fraction == 0 {
 		return ttl
 	}
-	return max(time.Millisecond, ttl-time.Duration(rand.Float64()*fraction*float64(ttl)))
+	return max(time.Millisecond, ttl-time.Duration(random.Rand.Float64()*fraction*float64(ttl)))
 }

@@ -2,9 +2,9 @@ package placement
 
 import (
 	"math/bits"
-	"math/rand/v2"
 
 	"github.com/slotmesh/slotmesh/internal/client/node"
+	"github.com/slotmesh/slotmesh/internal/shared/random"
 )
 
 // ReadFrom says which nodes of a shard get the reads.
@@ -37,7 +37,7 @@ func (s *Snapshot) Reader(shard int, from ReadFrom, tried Tried, rotation uint) 
 	case from == ReadNearest:
 		return s.nearest(shard, failed, rotation)
 	case from == ReadRandom:
-		return s.position(shard, max(0, best(s.Shards[shard], "", failed, uint(rand.Uint32()))))
+		return s.position(shard, max(0, best(s.Shards[shard], "", failed, uint(random.Rand.Uint32()))))
 	case from == PreferZone:
 		return s.position(shard, max(0, best(s.Shards[shard], s.zone, failed, rotation)))
 	case serves(s.Masters[shard], failed) &&

@@ -1,9 +1,10 @@
 package placement
 
 import (
-	"math/rand/v2"
 	"slices"
 	"sync/atomic"
+
+	"github.com/slotmesh/slotmesh/internal/shared/random"
 )
 
 // A rotationCounter is the round-robin counter of one shard. It counts the calls that have read from that shard.
@@ -20,7 +21,7 @@ type rotationCounter struct {
 func newRotationCounters(shards int) []rotationCounter {
 	counters := make([]rotationCounter, shards)
 	for i := range counters {
-		counters[i].Store(rand.Uint32() / 2)
+		counters[i].Store(random.Rand.Uint32() / 2)
 	}
 	return counters
 }

@@ -1,10 +1,10 @@
 package pubsub
 
 import (
-	"math/rand/v2"
 	"time"
 
 	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/internal/shared/random"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
@@ -105,7 +105,7 @@ func newCore(net network, opts Options) *core {
 		net: net, opts: opts,
 		topics: make(map[Topic]*subscription), nodes: make(map[string]*node), paused: make(map[*placement]struct{}),
 		interrupted: make(map[*subscription]struct{}), unused: make(map[*subscription]struct{}),
-		shared: [3]map[string]*subscription{{}, {}, {}}, variation: 0.75 + rand.Float64()/2,
+		shared: [3]map[string]*subscription{{}, {}, {}}, variation: 0.75 + random.Rand.Float64()/2,
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/slotmesh/slotmesh/internal/shared/random"
 	"github.com/slotmesh/slotmesh/internal/testing/integration"
 )
 
@@ -34,6 +35,9 @@ func First(tb testing.TB) uint64 {
 	tb.Logf("%s=%d", variable, seed)
 	return seed
 }
+
+// Jitter seeds the jitter of all clients until the test ends. The test must not be parallel.
+func Jitter(tb testing.TB, seed uint64) { tb.Cleanup(random.Seed(seed)) }
 
 // Repeats reports whether SLOTMESH_SEED is set to a specific seed.
 func Repeats() bool {

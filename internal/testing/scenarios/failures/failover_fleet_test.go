@@ -16,9 +16,11 @@ import (
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
+	"github.com/slotmesh/slotmesh/internal/testing/testseed"
 )
 
 func TestFleetCostsTheServersLittle(t *testing.T) {
+	testseed.Jitter(t, testseed.First(t))
 	electing.Embedded(t, func(c *harness.Cluster) {
 		const clients, rolesPerSecond = 4, 10
 		c.SetLatency(time.Millisecond)
