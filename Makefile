@@ -12,8 +12,8 @@ help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-14s%s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: check
-check: ## the checks that CI runs
-	@.ci/check
+check: ## the checks that CI runs; CHECKS='lint race' selects
+	@.ci/check $(CHECKS)
 
 .PHONY: fmt
 fmt: ## format every file
@@ -56,10 +56,6 @@ test: ## go test, root module: the tests that need only Go
 integration: ## go test, root module, with the integration tests; fails without a redis-server
 	go test -tags integration ./...
 
-.PHONY: short
-short: ## go test -short, root module: no long tests
-	go test -short ./...
-
 .PHONY: race
 race: ## go test with the race detector, for the client, admin and clustertest; fails without a redis-server
 	@.ci/check race
@@ -83,25 +79,28 @@ fuzz: ## run every fuzz target for FUZZTIME each, 10s by default
 
 .PHONY: soak
 soak: ## the tests at full length and size: hours of outages, all slots resharded, ten million keys, new random seeds, fuzzing; hours
-	SLOTMESH_SOAK=1 go test -tags integration -count=1 -p 1 -timeout 4h -v ./internal/testing/scenarios/...
-	SLOTMESH_SOAK=1 go test -tags integration -count=1 -timeout 30m -run '/MigrationUnderLoad$$' -v ./internal/testing/conformance
-	SLOTMESH_SOAK=1 go test -tags integration -count=1 -timeout 30m -run Cycles -v ./clustertest
-	SLOTMESH_SOAK=1 go test -tags integration -count=1 -parallel 16 -timeout 90m -v ./admin/... ./examples/ops
+	go test -tags integration,soak -count=1 -p 1 -timeout 4h -v ./internal/testing/scenarios/...
+	go test -tags integration,soak -count=1 -timeout 30m -run '/MigrationUnderLoad$$' -v ./internal/testing/conformance
+	go test -tags integration,soak -count=1 -timeout 30m -run Cycles -v ./clustertest
+	go test -tags integration,soak -count=1 -parallel 16 -timeout 90m -v ./admin/... ./examples/ops
 	servers=$$(.ci/servers) && echo "$$servers" | while read -r server; do \
-		SLOTMESH_SOAK=1 SLOTMESH_SERVER="$$server" SLOTMESH_EMBEDDED=skip go test -tags integration -count=1 -parallel 16 -timeout 90m -run 'Killed|Ledger' -v ./admin || exit; \
+		SLOTMESH_SERVER="$$server" go test -tags integration,soak -count=1 -parallel 16 -timeout 90m -run 'Killed|Ledger' -v ./admin || exit; \
 	done
 	SLOTMESH_MATRIX=$$( (command -v redis-server && .ci/servers) | paste -sd: -) go test -tags integration -count=1 -run DataMoves ./admin
-	SLOTMESH_SOAK=1 go test -tags integration -count=1 -p 1 -timeout 30m ./internal/refnode/bussim ./internal/testing/mixedcluster
-	SLOTMESH_SOAK=1 go test -tags integration -count=1 -timeout 30m -run 'TestSweep$$' -v ./internal/client/conn
-	SLOTMESH_SOAK=1 go test -tags integration -count=1 -timeout 30m -run 'TestReportedOutcomesAreTrue$$' -v ./routing
+	go test -tags integration,soak -count=1 -p 1 -timeout 30m ./internal/refnode/bussim ./internal/testing/mixedcluster
+	go test -tags integration,soak -count=1 -timeout 30m -run 'TestSweep$$' -v ./internal/client/conn
+	go test -tags integration,soak -count=1 -timeout 30m -run 'TestReportedOutcomesAreTrue$$' -v ./routing
 	SLOTMESH_SEED=random go test -tags integration -count=1 -timeout 30m -v ./internal/testing/floor
 	go test -tags integration -count=1 -timeout 30m -run TestEmbedded ./internal/testing/difftest -args -steps 20000 -seeds 20
-	SLOTMESH_SOAK=1 go test -tags integration -count=1 -timeout 30m -run 'DataCommands|ServerCommands|CloseTakes|Survive' ./internal/testing/difftest -args -survive 10m
-	SLOTMESH_SOAK=1 go test -tags integration -count=1 -timeout 1h -run 'Simulation|ConfirmedChanges' ./clustertest ./examples/httpservice
-	SLOTMESH_SOAK=1 go test -C internal/testing/ecosystem -count=1 -timeout 2h ./simulation
-	SLOTMESH_RACE=all SLOTMESH_SEED=random go test -tags integration -count=1 -race -shuffle=on -timeout 1h ./...
-	SLOTMESH_RACE=all .ci/check nested fuzz
-	SLOTMESH_SOAK=1 .ci/check api
+	go test -tags integration,soak -count=1 -timeout 30m -run 'DataCommands|ServerCommands|CloseTakes|Survive' ./internal/testing/difftest -args -survive 10m
+	go test -tags integration,soak -count=1 -timeout 1h -run 'Simulation|ConfirmedChanges' ./clustertest ./examples/httpservice
+	go test -C internal/testing/ecosystem -tags integration,soak -count=1 -timeout 2h ./simulation
+	SLOTMESH_SEED=random go test -tags integration -count=1 -race -shuffle=on -timeout 1h ./...
+	for mod in $$(find . -mindepth 2 -name go.mod -not -path '*/testdata/*' -not -path '*/tools/*'); do \
+		go test -C "$${mod%/go.mod}" -tags integration -count=1 -race -shuffle=on -timeout 30m ./... || exit; \
+	done
+	.ci/check fuzz vuln
+	.ci/api all
 
 .PHONY: bench
 bench: ## compare with other clients in services, then run the microbenchmarks; about 12 minutes; ARGS='-only ^handlers' selects, see go doc ./internal/testing/benchmarks
