@@ -2,7 +2,6 @@ package floor
 
 import (
 	"runtime"
-	"slices"
 	"testing"
 	"time"
 
@@ -11,13 +10,6 @@ import (
 
 	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/testseed"
-)
-
-// The order of goroutines and the jitter of retries have no seed, and move a figure by a few percent. So a cell fails only
-// if it loses several rounds in a row.
-const (
-	roundsOfWideLoss   = 2
-	roundsOfNarrowLoss = 6
 )
 
 func TestFloor(t *testing.T) {
@@ -42,24 +34,20 @@ func selectCells(seed uint64) (cells []cell) {
 	return append(cells, fixed[:2]...)
 }
 
+// The order of goroutines and the jitter of go-redis have no seed, and can move a figure by a few percent. So a cell that loses
+// is judged by the median of three rounds: one more loss fails it.
 func testCell(t *testing.T, c cell) {
-	var unknown []loss
-	for round := 1; round <= roundsOfNarrowLoss; round++ {
-		unknown = compare(t, c)
-		if len(unknown) == 0 {
-			return
-		}
-		if round >= roundsOfWideLoss && slices.ContainsFunc(unknown, loss.isWide) {
-			break
-		}
+	if len(compare(t, c)) == 0 {
+		return
 	}
-	for _, l := range unknown {
+	for _, l := range append(compare(t, c), compare(t, c)...) {
 		t.Errorf("lost in %s, by %.2f: %s", l.rule, l.by, l.text)
 	}
 }
 
 // compare runs a cell with each client, and returns the losses that are not known.
 func compare(t *testing.T, c cell) (unknown []loss) {
+	testseed.Jitter(t, c.seed)
 	our, small, large := measure(t, c, ours), measure(t, c, 20), measure(t, c, 100)
 	t.Logf("%s | ours %v | pool 20: %v | pool 100: %v | %s", c.magnitudes(), our, small, large, our.commonError())
 	if small.total()+large.total() == 0 {

@@ -44,9 +44,6 @@ type loss struct {
 	wait  time.Duration // of the longest call
 }
 
-// isWide reports whether a loss is too large to be chance.
-func (l loss) isWide() bool { return l.by > 1.15 }
-
 func aboutAsMany(n, best int) bool { return float64(n+successMargin) >= successFactor*float64(best) }
 
 // judge compares slotmesh with the better control.
