@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/internal/testing/workload"
 	"github.com/slotmesh/slotmesh/routing"
 )
 
@@ -97,27 +98,14 @@ func (l *CallLog) Failed(t *testing.T, node int) (n int) {
 // earlier calls to finish. No call may fail. The returned function stops the load and waits for all calls.
 func (c *Cluster) StartLoad(client *slotmesh.Client) (log *CallLog, stop func()) {
 	log = new(CallLog)
-	var callers sync.WaitGroup
 	ctx := c.Context()
-	going, end := context.WithCancel(ctx)
-	callers.Go(func() {
-		for going.Err() == nil {
-			for i := range 6 {
-				callers.Go(func() {
-					call := Call{Node: i / 2, Write: i%2 == 0}
-					if c.call(ctx, client, &call); call.Err != nil {
-						c.T.Error(call.Err)
-					}
-					log.add(call)
-				})
-			}
-			time.Sleep(time.Millisecond)
+	stop = workload.Arrivals(6, time.Millisecond, func(i, _ int) {
+		call := Call{Node: i / 2, Write: i%2 == 0}
+		if c.call(ctx, client, &call); call.Err != nil {
+			c.T.Error(call.Err)
 		}
-	})
-	stop = func() {
-		end()
-		callers.Wait()
-	}
+		log.add(call)
+	}).Stop
 	c.T.Cleanup(stop)
 	return log, stop
 }
@@ -155,18 +143,12 @@ func (c *Cluster) RequireEachWriteOnce(client *slotmesh.Client, log *CallLog) {
 // `turn` is the number of writes that the caller has made so far.
 func (c *Cluster) StartLoops(client *slotmesh.Client, callers int, deadline time.Duration, next func(i, turn int) (node int)) (log *CallLog, stop func()) {
 	log = new(CallLog)
-	going, end := context.WithCancel(context.Background())
-	var all sync.WaitGroup
-	for i := range callers {
-		all.Go(func() {
-			for turn := 0; going.Err() == nil; turn++ {
-				ctx, cancel := context.WithTimeout(context.Background(), deadline)
-				call := Call{Node: next(i, turn), Write: true}
-				c.call(ctx, client, &call)
-				cancel()
-				log.add(call)
-			}
-		})
-	}
-	return log, func() { end(); all.Wait() }
+	return log, workload.Loop(callers, func(i, turn int) bool {
+		ctx, cancel := context.WithTimeout(context.Background(), deadline)
+		defer cancel()
+		call := Call{Node: next(i, turn), Write: true}
+		c.call(ctx, client, &call)
+		log.add(call)
+		return true
+	}).Stop
 }

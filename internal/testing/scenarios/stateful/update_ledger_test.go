@@ -2,9 +2,7 @@ package stateful_test
 
 import (
 	"context"
-	"fmt"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -14,43 +12,16 @@ import (
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/batch"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
+	"github.com/slotmesh/slotmesh/internal/testing/workload"
 )
 
-// An updateLedger has the outcome of each update. An update appends its own ID to the value of a key.
-type updateLedger struct {
-	mu       sync.Mutex
-	outcomes map[string]slotmesh.Outcome // by ID
-	counts   map[slotmesh.Outcome]int
-}
-
-func (l *updateLedger) update(ctx context.Context, client *slotmesh.Client, key, id string) {
+// appendID makes an update that appends its own ID to the value of a key.
+func appendID(ctx context.Context, client *slotmesh.Client, l *workload.Ledger, key string) {
+	id, end := l.Begin("")
 	_, err := slotmesh.Update(ctx, client, batch.StringCodec{}, key, 0, func(old string, _ bool) (string, error) {
 		return old + " " + id, nil
 	})
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.outcomes[id] = slotmesh.OutcomeOf(err)
-	l.counts[l.outcomes[id]]++
-}
-
-func (l *updateLedger) count(outcome slotmesh.Outcome) int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.counts[outcome]
-}
-
-// check compares the ledger with the IDs in the values.
-func (l *updateLedger) check(t *testing.T, stored []string) {
-	applied := make(map[string]bool)
-	for _, id := range stored {
-		require.False(t, applied[id], "update %s was applied twice", id)
-		applied[id] = true
-	}
-	for id, outcome := range l.outcomes {
-		if outcome != slotmesh.Unknown {
-			require.Equal(t, outcome == slotmesh.Done, applied[id], "whether update %s with the outcome %q was applied", id, outcome)
-		}
-	}
+	end(err)
 }
 
 // Three clients compete for four keys, while replies get lost, slots move and masters change.
@@ -60,17 +31,17 @@ func TestNoUpdateIsLostOrAppliedTwice(t *testing.T) {
 		t, ctx := c.T, c.Within(3*harness.Timeout) // on a busy machine, each election may fail at first
 		slots := []uint16{harness.SlotOn(0), harness.SlotOn(1)}
 		keys := []string{harness.KeyOn(0, "a"), harness.KeyOn(0, "b"), harness.KeyOn(1, "a"), harness.KeyOn(1, "b")}
-		l := &updateLedger{outcomes: make(map[string]slotmesh.Outcome), counts: make(map[slotmesh.Outcome]int)}
+		l := new(workload.Ledger)
 		var allowed atomic.Int64 // limits the updates in each step, because the values grow with each of them
 		going, stop := context.WithCancel(ctx)
 		defer stop()
-		for i, from := range []slotmesh.ReadFrom{slotmesh.ReadMaster, slotmesh.PreferReplica, slotmesh.ReadRandom} {
+		for _, from := range []slotmesh.ReadFrom{slotmesh.ReadMaster, slotmesh.PreferReplica, slotmesh.ReadRandom} {
 			client := c.Connect(func(o *slotmesh.Options) { o.ReadFrom, o.Cache = from, &slotmesh.CacheOptions{} })
 			for j := range 2 * len(keys) {
 				c.Callers.Go(func() {
-					for n := 0; going.Err() == nil; n++ {
+					for going.Err() == nil {
 						if allowed.Add(-1) >= 0 {
-							l.update(slotmesh.Idempotent(ctx), client, keys[j%len(keys)], fmt.Sprintf("%d.%d.%d", i, j, n))
+							appendID(slotmesh.Idempotent(ctx), client, l, keys[j%len(keys)])
 						}
 						time.Sleep(20 * time.Millisecond)
 					}
@@ -80,10 +51,10 @@ func TestNoUpdateIsLostOrAppliedTwice(t *testing.T) {
 		goOn := func() {
 			allowed.Store(400)
 			// A cut can miss: it may hit a connection to a dead master, on which nothing is sent.
-			for unknown := l.count(slotmesh.Unknown); l.count(slotmesh.Unknown) == unknown; {
+			for unknown := l.Count(slotmesh.Unknown); l.Count(slotmesh.Unknown) == unknown; {
 				c.Network.CutBeforeReply("sha1hex")
-				enough := l.count(slotmesh.Done) + 30
-				c.Eventually("updates go on", func() bool { return l.count(slotmesh.Done) >= enough })
+				enough := l.Count(slotmesh.Done) + 30
+				c.Eventually("updates go on", func() bool { return l.Count(slotmesh.Done) >= enough })
 			}
 		}
 
@@ -112,7 +83,6 @@ func TestNoUpdateIsLostOrAppliedTwice(t *testing.T) {
 		for _, key := range keys {
 			stored = append(stored, strings.Fields(c.Value(key))...)
 		}
-		t.Logf("outcomes: %v", l.counts)
-		l.check(t, stored)
+		require.NoError(t, l.Check(stored))
 	})
 }
