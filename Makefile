@@ -90,7 +90,7 @@ soak: ## the tests at full length and size: hours of outages, all slots resharde
 	go test -tags integration,soak -count=1 -p 1 -timeout 30m ./internal/refnode/bussim ./internal/testing/mixedcluster
 	go test -tags integration,soak -count=1 -timeout 30m -run 'TestSweep$$' -v ./internal/client/conn
 	go test -tags integration,soak -count=1 -timeout 30m -run 'TestReportedOutcomesAreTrue$$' -v ./routing
-	SLOTMESH_SEED=random go test -tags integration -count=1 -timeout 30m -v ./internal/testing/floor
+	go test -tags integration,soak -count=1 -timeout 1h -v ./internal/testing/floor ./internal/testing/optionwalk
 	go test -tags integration -count=1 -timeout 30m -run TestEmbedded ./internal/testing/difftest -args -steps 20000 -seeds 20
 	go test -tags integration,soak -count=1 -timeout 30m -run 'DataCommands|ServerCommands|CloseTakes|Survive' ./internal/testing/difftest -args -survive 10m
 	go test -tags integration,soak -count=1 -timeout 1h -run 'Simulation|ConfirmedChanges' ./clustertest ./examples/httpservice

@@ -13,6 +13,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
+var manyPoppers = integration.Size(99, 999)
+
 // A call returns exactly when its context ends, no matter what it is waiting for. Its error tells whether
 // the command may have run. All other calls succeed.
 func TestContextEndsACallInAnyState(t *testing.T) {

@@ -12,7 +12,6 @@ import (
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/batch"
 	"github.com/slotmesh/slotmesh/clustertest"
-	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 	"github.com/slotmesh/slotmesh/routing"
 )
@@ -290,5 +289,3 @@ func openForReadsAndWrites(c *harness.Cluster) {
 	read.Release()
 	synctest.Wait()
 }
-
-var manyPoppers = integration.Size(99, 999)
