@@ -8,13 +8,13 @@
 name: slotmesh
 
 x-node: &node
-  image: redis:8
+  image: redis:8.8.2
   network_mode: service:network
   restart: unless-stopped
 
 services:
   network: # holds the namespace, so that any node can stop
-    image: redis:8
+    image: redis:8.8.2
     command: [sleep, infinity]
     init: true
     restart: unless-stopped

@@ -33,7 +33,7 @@ spec:
         - {maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {app: redis}}}
       containers:
         - name: redis
-          image: redis:8
+          image: redis:8.8.2
           command: [sh, /conf/node.sh, start]
           workingDir: /data
           env: [{name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}]
