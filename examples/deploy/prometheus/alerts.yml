@@ -21,6 +21,28 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "Clients get errors, or keys are at risk: run ops health"}
 
+      # The finding "memory" tells that a master is nearly full and evicts no keys. A full cache is no emergency.
+      - alert: SlotmeshMasterFull
+        expr: |
+          slotmesh_node_memory_bytes >= 0.99 * (slotmesh_node_max_memory_bytes > 0)
+          and slotmesh_node_slots > 0
+          and ignoring (id, code, severity) slotmesh_cluster_findings{code="memory"} > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations: {summary: "Master {{ $labels.id }} has reached maxmemory, where it refuses writes"}
+
+      - alert: SlotmeshCannotSave
+        expr: slotmesh_cluster_findings{code="persistence"} > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations: {summary: "A node cannot write to its disk, so as a master it refuses writes: run ops health"}
+
+      - alert: SlotmeshReplicaLacksData
+        expr: slotmesh_node_lacks_data == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations: {summary: "Replica {{ $labels.id }} lacks data, which a failover would lose: run ops health"}
+
       - alert: SlotmeshNodeDown
         expr: slotmesh_node_up == 0
         for: 30s
@@ -28,7 +50,7 @@ groups:
         annotations: {summary: "Node {{ $labels.id }} does not answer"}
 
       - alert: SlotmeshFinding
-        expr: slotmesh_cluster_findings{code!~"open-slot|no-slots|mixed-versions"} > 0
+        expr: slotmesh_cluster_findings{code!~"open-slot|no-slots|mixed-versions|persistence|replica-data"} > 0
         for: 5m
         annotations: {summary: "ops health reports {{ $labels.code }}"}
 
