@@ -10,6 +10,6 @@ configMapGenerator:
 
 secretGenerator:
   - name: redis
-    files: [secret/users.conf, secret/tls.crt, secret/tls.key, secret/app-password, secret/ops-password, secret/monitor-password]
+    files: [secret/users.conf, secret/ca.crt, secret/tls.crt, secret/tls.key, secret/app-password, secret/ops-password, secret/monitor-password]
 
 generatorOptions: {disableNameSuffixHash: true}

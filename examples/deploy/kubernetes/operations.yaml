@@ -5,7 +5,7 @@ metadata: {name: slotmesh}
 data:
   # Name every pod, so that ops fix finds them all after their addresses have changed.
   OPS_ADDRS: redis-0.redis:6379,redis-1.redis:6379,redis-2.redis:6379,redis-3.redis:6379,redis-4.redis:6379,redis-5.redis:6379
-  OPS_CA: /conf/tls.crt
+  OPS_CA: /conf/ca.crt
   OPS_CERT: /conf/tls.crt
   OPS_KEY: /conf/tls.key
 ---
@@ -41,7 +41,7 @@ spec:
           volumeMounts: [{name: conf, mountPath: /conf, readOnly: true}]
       volumes:
         - name: conf
-          secret: {secretName: redis, items: [{key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}]}
+          secret: {secretName: redis, items: [{key: ca.crt, path: ca.crt}, {key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}]}
 ---
 apiVersion: v1
 kind: Service
