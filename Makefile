@@ -101,6 +101,7 @@ soak: ## the tests at full length and size: hours of outages, all slots resharde
 	done
 	.ci/check fuzz vuln
 	.ci/api all
+	.ci/deploy soak
 
 .PHONY: bench
 bench: ## compare with other clients in services, then run the microbenchmarks; about 12 minutes; ARGS='-only ^handlers' selects, see go doc ./internal/testing/benchmarks
