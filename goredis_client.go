@@ -1,10 +1,12 @@
 package slotmesh
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 
 	"github.com/redis/go-redis/v9"
@@ -71,9 +73,14 @@ func NewFailoverClient(opts *redis.FailoverOptions) *Client {
 //	})
 //
 // Set single fields: replacing a whole struct discards what opts and this constructor have put there. adjust may be nil.
-func NewWith[T redis.Options | redis.ClusterOptions | redis.FailoverOptions | redis.UniversalOptions](opts *T, adjust func(*Options)) *Client {
+//
+// opts may also be [Options], such as those from [ParseURL]. Their zero fields get the defaults of NewClusterClient.
+func NewWith[T redis.Options | redis.ClusterOptions | redis.FailoverOptions | redis.UniversalOptions | Options](opts *T, adjust func(*Options)) *Client {
 	if opts == nil {
 		panic("slotmesh: NewWith: nil options")
+	}
+	if own, ok := any(opts).(*Options); ok {
+		return newWithOwn(*own, adjust)
 	}
 	var o Options
 	var names []string // pairs of our name and that of go-redis; the last pair is for the parser of URLs
@@ -109,6 +116,21 @@ func NewWith[T redis.Options | redis.ClusterOptions | redis.FailoverOptions | re
 	}
 	c.given = given
 	return c
+}
+
+// newWithOwn treats the fields that are set in own as if the function of NewWith had set them.
+func newWithOwn(own Options, adjust func(*Options)) *Client {
+	from := &redis.ClusterOptions{
+		PoolSize: own.fromURL.poolSize, MaxActiveConns: own.fromURL.maxActiveConns, ContextTimeoutEnabled: own.fromURL.contextTimeout,
+	}
+	return NewWith(from, func(o *Options) {
+		own.Addrs, own.profile = slices.Clone(own.Addrs), o.profile
+		own.DialTimeout, own.WriteGrace = cmp.Or(own.DialTimeout, o.DialTimeout), cmp.Or(own.WriteGrace, o.WriteGrace)
+		*o = own
+		if adjust != nil {
+			adjust(o)
+		}
+	})
 }
 
 // warnOfIgnored logs the given options that have no effect, although they say where data should go.

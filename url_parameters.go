@@ -51,6 +51,9 @@ func (o *Options) setParameters(text string) error {
 	o.ConnMaxLifetime = q.duration("conn_max_lifetime")
 	o.extra.lifetimeJitter = q.duration("conn_max_lifetime_jitter")
 	o.extra.poolTimeout = q.duration("pool_timeout")
+	o.fromURL = urlProfile{
+		poolSize: q.int("pool_size"), maxActiveConns: q.int("max_active_conns"), contextTimeout: q.bool("context_timeout_enabled"),
+	}
 	o.Retry.MaxRedirects = q.int("max_redirects")
 	o.Retry.MaxRetries = q.int("max_retries")
 	o.Retry.MinBackoff = q.duration("min_retry_backoff")
@@ -107,7 +110,7 @@ func (o *Options) setLimits(q *query) {
 		InFlight:      q.int("max_in_flight"),
 		InFlightBytes: q.int("max_in_flight_bytes"),
 		Blocked:       q.int("max_blocked"),
-		Watching:      cmp.Or(q.int("max_watching"), poolLimit(q.int("pool_size"), q.int("max_active_conns"))),
+		Watching:      cmp.Or(q.int("max_watching"), poolLimit(o.fromURL.poolSize, o.fromURL.maxActiveConns)),
 		BulkBytes:     q.int("max_bulk_bytes"),
 		ReplyBytes:    q.int("max_reply_bytes"),
 		PubSubBytes:   q.int("max_pubsub_bytes"),
@@ -214,7 +217,7 @@ var unused = struct{ ints, bools, durations string }{
 	ints: `dialer_retries read_buffer_size write_buffer_size max_concurrent_dials min_idle_conns max_idle_conns
 		pipeline_pool_size pipeline_min_idle_conns pipeline_read_buffer_size pipeline_write_buffer_size
 		failing_timeout_seconds`,
-	bools:     "context_timeout_enabled pool_fifo",
+	bools:     "pool_fifo",
 	durations: `dialer_retry_timeout conn_max_lifetime_reap_interval`,
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// New has other defaults than the constructors that the manual describes. So only one section may show it.
+// New is deprecated, and has other defaults than the constructors that the manual describes. So only one section may show it.
 const (
 	callOfNew    = "slotmesh.New("
 	pageOfNew    = "docs/reference/options.md"
