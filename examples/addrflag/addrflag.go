@@ -1,5 +1,5 @@
 // Package addrflag describes and reads the flag -addrs. It only serves the example programs, and is not meant for
-// applications. A service passes the result of go-redis's ParseClusterURL to [slotmesh.NewClusterClient].
+// applications. A service passes the result of [slotmesh.ParseURL] to [slotmesh.NewWith].
 package addrflag
 
 import (
@@ -14,6 +14,5 @@ const Usage = "nodes of an existing cluster, as `host:port,...` or URLs such as 
 // Parse returns the options for a list of addresses and URLs, with commas between them. The default port is 6379.
 // The first URL says how to connect to all nodes.
 func Parse(list string) (opts slotmesh.Options, err error) {
-	servers, err := target.Parse(list)
-	return servers.Options, err
+	return target.Parse(list)
 }

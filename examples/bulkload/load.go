@@ -22,10 +22,10 @@ type loader struct {
 	bytes  int // total size of the keys and values that were read
 }
 
-func runDemo(ctx context.Context, servers target.Servers, n int, out io.Writer) error {
-	client := slotmesh.NewWith(servers.ClusterOptions(), servers.Adjust)
+func runDemo(ctx context.Context, servers slotmesh.Options, n int, out io.Writer) error {
+	client := slotmesh.NewWith(&servers, nil)
 	defer client.Close()
-	if err := servers.Connect(ctx, client); err != nil {
+	if err := target.Connect(ctx, client, servers); err != nil {
 		return err
 	}
 	l := &loader{client: client, prefix: "bulkload:" + strings.ToLower(rand.Text()[:8]), out: out}

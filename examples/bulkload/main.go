@@ -31,6 +31,7 @@ import (
 	"os/signal"
 	"syscall"
 
+	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/examples/addrflag"
 	"github.com/slotmesh/slotmesh/examples/internal/target"
@@ -94,5 +95,5 @@ func embedded(ctx context.Context, keys int, out io.Writer) (err error) {
 	defer func() { err = errors.Join(err, c.Close()) }()
 	fmt.Fprintf(out, "Started a cluster in this process, with %d masters. Use -addrs for an existing cluster.\n"+
 		"The times and the heap below include the work and the data of its nodes.\n\n", len(c.Masters()))
-	return runDemo(ctx, target.At(c.Addrs()), keys, out)
+	return runDemo(ctx, slotmesh.Options{Addrs: c.Addrs()}, keys, out)
 }

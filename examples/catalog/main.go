@@ -64,11 +64,11 @@ func run(ctx context.Context, set settings, out io.Writer) (err error) {
 			return err
 		}
 		defer d.cluster.Close()
-		servers = target.At(d.cluster.Addrs())
+		servers = slotmesh.Options{Addrs: d.cluster.Addrs()}
 	}
-	d.client = slotmesh.NewWith(servers.ClusterOptions(), servers.Adjust)
+	d.client = slotmesh.NewWith(&servers, nil)
 	defer d.client.Close()
-	if err := servers.Connect(ctx, d.client); err != nil {
+	if err := target.Connect(ctx, d.client, servers); err != nil {
 		return err
 	}
 	return d.runOnNewDatabase(ctx)

@@ -64,14 +64,13 @@ func (c clock) waitUntil(ctx context.Context, at time.Duration) bool {
 }
 
 // newDemo connects to the cluster and prints its shards.
-func newDemo(ctx context.Context, set settings, servers target.Servers, out io.Writer) (*demo, error) {
+func newDemo(ctx context.Context, set settings, servers slotmesh.Options, out io.Writer) (*demo, error) {
 	t := &demo{set: set, out: out}
 	t.display = newDisplay(t)
-	t.client = slotmesh.NewWith(servers.ClusterOptions(), func(o *slotmesh.Options) {
-		servers.Adjust(o)
+	t.client = slotmesh.NewWith(&servers, func(o *slotmesh.Options) {
 		o.Trace = t.display.trace()
 	})
-	if err := servers.Connect(ctx, t.client); err != nil {
+	if err := target.Connect(ctx, t.client, servers); err != nil {
 		return nil, errors.Join(err, t.client.Close())
 	}
 	for i, s := range t.client.SlotMap().Shards() {

@@ -7,8 +7,8 @@ import (
 	"io"
 	"time"
 
+	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
-	"github.com/slotmesh/slotmesh/examples/internal/target"
 )
 
 // latency is the delay of each reply of the embedded nodes. Without this delay, there would rarely
@@ -40,9 +40,7 @@ func embedded(ctx context.Context, set settings, cfg clustertest.Config, out io.
 		}
 	}
 	fmt.Fprintf(out, "Started a cluster in this process: %d masters, each with a replica. Use -addrs for an existing cluster.\n%s\n\n", cfg.Masters, plan)
-	servers := target.At(c.Addrs())
-	servers.Dialer = c.Dialer
-	t, err := newDemo(ctx, set, servers, out)
+	t, err := newDemo(ctx, set, slotmesh.Options{Addrs: c.Addrs(), Dialer: c.Dialer}, out)
 	if err != nil {
 		return err
 	}

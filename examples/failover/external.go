@@ -6,11 +6,11 @@ import (
 	"io"
 	"net"
 
-	"github.com/slotmesh/slotmesh/examples/internal/target"
+	"github.com/slotmesh/slotmesh"
 )
 
 // external runs the demo on an existing cluster. The user causes the failover.
-func external(ctx context.Context, set settings, servers target.Servers, out io.Writer) error {
+func external(ctx context.Context, set settings, servers slotmesh.Options, out io.Writer) error {
 	t, err := newDemo(ctx, set, servers, out)
 	if err != nil {
 		return err

@@ -40,23 +40,21 @@ func start(ctx context.Context, set settings, log *slog.Logger, out io.Writer) (
 
 // findServers returns the servers at addrs. If addrs is empty, it starts a cluster in this process.
 // The caller must call the function `closeCluster`.
-func findServers(addrs string) (servers target.Servers, closeCluster func() error, err error) {
+func findServers(addrs string) (servers slotmesh.Options, closeCluster func() error, err error) {
 	if addrs == "" {
 		cluster, err := clustertest.New(clustertest.Config{})
 		if err != nil {
 			return servers, nil, err
 		}
-		return target.At(cluster.Addrs()), cluster.Close, nil
+		return slotmesh.Options{Addrs: cluster.Addrs()}, cluster.Close, nil
 	}
 	servers, err = target.Parse(addrs)
 	return servers, func() error { return nil }, err
 }
 
 // connect returns a client that has reached its servers.
-func connect(ctx context.Context, servers target.Servers, log *slog.Logger) (*slotmesh.Client, error) {
-	// In your service, pass &redis.ClusterOptions{Addrs: ..., Password: ...}, and leave out servers.Adjust.
-	client := slotmesh.NewWith(servers.ClusterOptions(), func(o *slotmesh.Options) {
-		servers.Adjust(o)
+func connect(ctx context.Context, servers slotmesh.Options, log *slog.Logger) (*slotmesh.Client, error) {
+	client := slotmesh.NewWith(&servers, func(o *slotmesh.Options) {
 		o.AllowStandalone = true // also accept a plain redis-server for local development, with the rules of a cluster
 		o.Trace = slotmesh.LogTrace(log)
 	})

@@ -10,12 +10,11 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
-	"github.com/slotmesh/slotmesh/examples/internal/target"
 )
 
 func TestPlainServerKeepsTheRulesForSlots(t *testing.T) {
 	server := clustertest.Start(t, clustertest.Config{Standalone: true})
-	client, err := connect(t.Context(), target.At([]string{server.Addr()}), slog.New(slog.DiscardHandler))
+	client, err := connect(t.Context(), slotmesh.Options{Addrs: []string{server.Addr()}}, slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
 	defer client.Close()
 	require.NoError(t, client.Set(t.Context(), "a", 1, 0).Err())

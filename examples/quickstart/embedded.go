@@ -8,8 +8,8 @@ import (
 	"net"
 	"strings"
 
+	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
-	"github.com/slotmesh/slotmesh/examples/internal/target"
 )
 
 // embedded runs the demo on a new cluster in this process. If hold is true, the cluster keeps
@@ -21,7 +21,7 @@ func embedded(ctx context.Context, migrate, hold bool, out io.Writer) (err error
 	}
 	defer func() { err = errors.Join(err, c.Close()) }()
 	fmt.Fprintf(out, "Started a cluster in this process, with %d masters. Use -addrs for an existing cluster.\n\n", len(c.Masters()))
-	if err := runDemo(ctx, target.At(c.Addrs()), migrate, out); err != nil || !hold {
+	if err := runDemo(ctx, slotmesh.Options{Addrs: c.Addrs()}, migrate, out); err != nil || !hold {
 		return err
 	}
 	_, port, err := net.SplitHostPort(c.Addrs()[0])

@@ -79,7 +79,7 @@ func (t *demo) move(ctx context.Context, load *load, slot uint16, direction, fro
 		return err
 	}
 	defer w.client.Close()
-	m := newMover(slot, from, to, t.client.SlotMap(), t.servers.Options)
+	m := newMover(slot, from, to, t.client.SlotMap(), t.servers)
 	defer m.close()
 	if err := m.openSlot(ctx); err != nil {
 		return err
@@ -119,8 +119,7 @@ type observer struct {
 // might reload it during the next move and learn the new owner. The demo would then have no redirect to show.
 func (t *demo) newObserver(ctx context.Context, addr string) (*observer, error) {
 	w := &observer{demo: t}
-	w.client = slotmesh.NewWith(t.servers.ClusterOptions(), func(o *slotmesh.Options) {
-		t.servers.Adjust(o)
+	w.client = slotmesh.NewWith(&t.servers, func(o *slotmesh.Options) {
 		o.Addrs, o.RefreshInterval = []string{addr}, -1
 		o.Trace = &routing.Trace{Redirect: w.redirects.add}
 	})

@@ -27,16 +27,16 @@ const (
 type demo struct {
 	client  *slotmesh.Client
 	out     io.Writer
-	servers target.Servers
+	servers slotmesh.Options
 	pairs   []batch.Pair // keys that are spread over the cluster
 	group   []batch.Pair // keys that are all in one slot
 }
 
-func runDemo(ctx context.Context, servers target.Servers, migrate bool, out io.Writer) (err error) {
+func runDemo(ctx context.Context, servers slotmesh.Options, migrate bool, out io.Writer) (err error) {
 	t := &demo{out: out, servers: servers}
-	t.client = slotmesh.NewWith(servers.ClusterOptions(), servers.Adjust)
+	t.client = slotmesh.NewWith(&servers, nil)
 	defer t.client.Close()
-	if err := servers.Connect(ctx, t.client); err != nil {
+	if err := target.Connect(ctx, t.client, servers); err != nil {
 		return err
 	}
 

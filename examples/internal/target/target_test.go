@@ -16,14 +16,11 @@ func TestParametersAreAddedToTheDefaultsOfTheConstructor(t *testing.T) {
 	servers, err := Parse("127.0.0.1:1,redis://127.0.0.1:2/3?max_wait=7&pool_timeout=2&conn_max_lifetime_jitter=5ms&pool_size=9")
 	require.NoError(t, err)
 	adjust := func(o *slotmesh.Options) {
-		grace := o.WriteGrace
-		servers.Adjust(o)
-		require.Positive(t, grace)
-		require.Equal(t, grace, o.WriteGrace)
+		require.Equal(t, 100*time.Millisecond, o.WriteGrace)
 		require.Equal(t, 7*time.Second, o.Retry.MaxWait)
 		require.Equal(t, 9, o.Limits.Watching)
 	}
-	client := slotmesh.NewWith(servers.ClusterOptions(), adjust)
+	client := slotmesh.NewWith(&servers, adjust)
 	require.Equal(t, []string{"127.0.0.1:1", "127.0.0.1:2"}, client.Options().Addrs)
 	require.Equal(t, 3, client.DB())
 	require.Equal(t, 2*time.Second, client.Options().PoolTimeout)
@@ -60,11 +57,11 @@ func TestConnectReportsAMistakeAtOnce(t *testing.T) {
 				servers, err := Parse(strings.ReplaceAll(tc.list, "ADDR", addr))
 				require.NoError(t, err)
 				servers.Dialer = c.Dialer
-				client := slotmesh.NewWith(servers.ClusterOptions(), servers.Adjust)
+				client := slotmesh.NewWith(&servers, nil)
 				defer client.Close()
 
 				start := time.Now()
-				err = servers.Connect(t.Context(), client)
+				err = Connect(t.Context(), client, servers)
 				if tc.want == "" {
 					require.NoError(t, err)
 					require.NoError(t, client.Set(t.Context(), "key", "value", 0).Err())
