@@ -22,7 +22,7 @@ func TestClosedClientIsFreed(t *testing.T) {
 		t, ctx := c.T, c.Context()
 		use := func() weak.Pointer[routing.Router] {
 			const seed = "seed.example:6379" // no slot map lists it, so the client retires this node
-			client, err := slotmesh.New(ctx, slotmesh.Options{
+			client := slotmesh.NewWith(&slotmesh.Options{
 				Addrs: []string{seed}, Cache: &slotmesh.CacheOptions{}, Zone: "here", ReadFrom: slotmesh.PreferReplica, Hedge: 0.1,
 				Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
 					if addr == seed {
@@ -30,15 +30,14 @@ func TestClosedClientIsFreed(t *testing.T) {
 					}
 					return c.Dialer(ctx, network, addr)
 				},
-			})
-			require.NoError(t, err)
+			}, nil)
 			defer client.Close()
 			require.NoError(t, client.Set(ctx, "k", "v", 0).Err())
 			require.Equal(t, redis.Nil, client.Get(ctx, "missing").Err())
 			require.Equal(t, redis.Nil, client.Do(ctx, "blpop", "list", "0.001").Err())
 			require.NoError(t, client.Watch(ctx, func(tx *redis.Tx) error { return tx.Get(ctx, "k").Err() }, "k"))
 			require.NoError(t, client.ForEachShard(ctx, func(ctx context.Context, node *redis.Client) error { return node.Ping(ctx).Err() }))
-			_, err = client.Subscribe(ctx, "news").Receive(t.Context())
+			_, err := client.Subscribe(ctx, "news").Receive(t.Context())
 			require.NoError(t, err)
 			return weak.Make(client.Router())
 		}

@@ -51,11 +51,12 @@ func TestWrongPasswordIsAnErrorWithoutSecrets(t *testing.T) {
 		} {
 			c.T.Run(name, func(t *testing.T) {
 				tc.o.Addrs = c.Addrs()
-				err := harness.RequireNewFails(t, tc.o)
-				require.ErrorContains(t, err, tc.want)
-				require.NotContains(t, err.Error(), "s3cr3t")
-				for _, addr := range c.Addrs() {
-					require.ErrorContains(t, err, addr)
+				for _, err := range connectErrors(t, tc.o) {
+					require.ErrorContains(t, err, tc.want)
+					require.NotContains(t, err.Error(), "s3cr3t")
+					for _, addr := range c.Addrs() {
+						require.ErrorContains(t, err, addr)
+					}
 				}
 			})
 		}

@@ -29,6 +29,8 @@ func TestServerWithoutSlotsIsNoSeed(t *testing.T) {
 	} {
 		server := realcluster.Start(t, realcluster.Config{Standalone: true, ConfigLines: lines})
 		addr := server.Addrs()[0]
-		require.ErrorContains(t, harness.RequireNewFails(t, slotmesh.Options{Addrs: []string{addr}}), addr+want)
+		for _, err := range connectErrors(t, slotmesh.Options{Addrs: []string{addr}}) {
+			require.ErrorContains(t, err, addr+want)
+		}
 	}
 }

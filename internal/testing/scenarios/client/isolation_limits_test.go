@@ -130,7 +130,7 @@ func TestSuspectNodeRejectsNoCall(t *testing.T) {
 func TestRequestsInFlightAreLimited(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		const limit, key = 4, "limited"
-		client, events := c.WatchConnected(harness.RetryForever, func(o *slotmesh.Options) { o.Limits.InFlight = limit })
+		client, events := c.WatchConnected(harness.RetryForever, harness.NoWriteGrace, func(o *slotmesh.Options) { o.Limits.InFlight = limit })
 		require.NoError(c.T, c.Pause(c.Masters()[0]))
 		for i := range 3 * limit {
 			ctx, cancel := context.WithTimeout(c.T.Context(), 10*time.Millisecond)
@@ -221,7 +221,10 @@ func TestLowWaitingLimitKeepsFewCallersWorking(t *testing.T) {
 	for limit, waiting := range map[int]int64{0: callers, 2: 2} {
 		harness.Embedded(t, func(c *harness.Cluster) {
 			c.SetLatency(roundTrip)
-			client, events := c.WatchConnected(func(o *slotmesh.Options) { o.Limits.Waiting = limit })
+			client, events := c.WatchConnected(func(o *slotmesh.Options) {
+				o.Limits.Waiting = limit
+				o.Retry.OutageWait = -1 // it would free the callers too
+			})
 			failFirst(c, client, events)
 			ctx := c.Within(200 * roundTrip)
 			for range callers {

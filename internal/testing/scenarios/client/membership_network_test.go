@@ -14,6 +14,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
 // A network routes connections to several embedded clusters. It can reassign an address from one node to another.
@@ -64,10 +65,8 @@ func (n *network) connect(o slotmesh.Options) *slotmesh.Client {
 	n.t.Helper()
 	o.Dialer = n.dial
 	o.Trace = &slotmesh.Trace{ForeignNode: appender(&n.mu, &n.foreign), NewCluster: appender(&n.mu, &n.newClusters)}
-	client, err := slotmesh.New(within(n.t, time.Minute), o)
-	require.NoError(n.t, err)
-	n.t.Cleanup(func() { _ = client.Close() })
-	synctest.Wait() // slotmesh.New returns before all seeds have answered, so wait for the remaining queries
+	client := harness.Connect(n.t, o)
+	synctest.Wait() // the first load ends before all seeds have answered, so wait for the remaining queries
 	return client
 }
 

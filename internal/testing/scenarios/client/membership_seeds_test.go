@@ -10,6 +10,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
 func TestMajorityOfSeedsChoosesTheClusterEvenIfItIsSlower(t *testing.T) {
@@ -32,9 +33,10 @@ func TestSeedsOfTwoClustersWithoutMajorityAreAnError(t *testing.T) {
 		n := newNetwork(t)
 		n.start(clustertest.Config{Port: 7000})
 		n.start(clustertest.Config{Port: 8000})
-		_, err := slotmesh.New(t.Context(), slotmesh.Options{Addrs: []string{"127.0.0.1:7000", "127.0.0.1:8000"}, Dialer: n.dial})
-		require.EqualError(t, err, "slotmesh: the seeds belong to 2 different clusters, [127.0.0.1:7000] and [127.0.0.1:8000]: "+
-			"remove the wrong ones from Options.Addrs")
+		errs := harness.ConnectErrors(t, slotmesh.Options{Addrs: []string{"127.0.0.1:7000", "127.0.0.1:8000"}, Dialer: n.dial})
+		const want = "the seeds belong to 2 different clusters, [127.0.0.1:7000] and [127.0.0.1:8000]: remove the wrong ones from Options.Addrs"
+		require.EqualError(t, errs[0], "refresh slot map: "+want)
+		require.EqualError(t, errs[1], "slotmesh: "+want)
 	})
 }
 

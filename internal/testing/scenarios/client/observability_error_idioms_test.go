@@ -111,10 +111,8 @@ func goRedis(c *harness.Cluster, dial harness.DialFunc) redis.UniversalClient {
 }
 
 func ourClient(c *harness.Cluster, dial harness.DialFunc) redis.UniversalClient {
-	client, err := slotmesh.New(c.Context(), slotmesh.Options{
+	return harness.Connect(c.T, slotmesh.Options{
 		Addrs: c.Masters()[:1], Dialer: dial, ReadTimeout: idiomReadTimeout, RefreshInterval: -1,
 		Retry: slotmesh.Retry{MaxRedirects: idiomRetries, MaxRetries: idiomRetries, MinBackoff: time.Millisecond, MaxBackoff: time.Millisecond},
 	})
-	require.NoError(c.T, err)
-	return client
 }

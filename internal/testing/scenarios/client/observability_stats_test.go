@@ -212,9 +212,7 @@ func TestHotSlotsAndLatenciesAreMeasured(t *testing.T) {
 
 func BenchmarkStats(b *testing.B) {
 	c := clustertest.Start(b, clustertest.Config{InMemory: true})
-	client, err := slotmesh.New(b.Context(), slotmesh.Options{Addrs: c.Addrs(), Dialer: c.Dialer})
-	require.NoError(b, err)
-	defer client.Close()
+	client := harness.Connect(b, slotmesh.Options{Addrs: c.Addrs(), Dialer: c.Dialer})
 	for n := range 1000 {
 		require.NoError(b, client.Set(b.Context(), fmt.Sprint(n), n, 0).Err())
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
+	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 	"github.com/slotmesh/slotmesh/routing"
 )
 
@@ -31,9 +32,7 @@ func BenchmarkReadFrom(b *testing.B) {
 		b.Run(mode.name, func(b *testing.B) {
 			o := slotmesh.Options{Addrs: c.Addrs()}
 			mode.set(&o)
-			client, err := slotmesh.New(b.Context(), o)
-			require.NoError(b, err)
-			b.Cleanup(func() { _ = client.Close() })
+			client := harness.Connect(b, o)
 			require.NoError(b, client.Set(b.Context(), "key", strings.Repeat("v", 64), 0).Err())
 			ctx, cancel := context.WithTimeout(b.Context(), time.Hour)
 			defer cancel()

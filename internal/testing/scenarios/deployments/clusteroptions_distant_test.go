@@ -87,8 +87,9 @@ func TestSlowDialsMakeNoNodeSuspect(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				cfg.InMemory = true
 				servers := clustertest.Start(t, cfg)
-				client := servers.Client(t, func(o *slotmesh.Options) {
+				client := servers.ClientLikeGoRedis(t, func(o *slotmesh.Options) {
 					o.Retry.MaxRetries = -1
+					o.AllowStandalone = cfg.Standalone // as in NewUniversalClient, the first load then measures the time to connect
 					o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
 						time.Sleep(1500 * time.Millisecond)
 						return servers.Dialer(ctx, network, addr)
@@ -206,7 +207,7 @@ func TestNodeIsUsedSoonAfterItsDialsHaveHung(t *testing.T) {
 				key, master := harness.KeyOn(0, "k"), c.Masters()[0]
 				var dial atomic.Int64
 				client := c.Connect(func(o *slotmesh.Options) {
-					o.DialTimeout = 5 * time.Second
+					o.Retry.OutageWait = -1 // one call shows how soon the node is used
 					o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
 						if addr == master {
 							if err := sleep.For(ctx, time.Duration(dial.Load())); err != nil {

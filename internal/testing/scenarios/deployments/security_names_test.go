@@ -10,6 +10,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
+	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
 // The URL contains a host name, but the slot map contains IP addresses. The client must accept a node's certificate if
@@ -39,8 +40,6 @@ func TestCertificateMayNameTheSeedOrTheNode(t *testing.T) {
 	ca.issue("wrong", "other.test")
 	install(c.Addrs()[2], "wrong")
 	o.Retry.MaxRetries, o.Breaker.SuspectAfter = -1, -1
-	client, err := slotmesh.New(within(t), o)
-	require.NoError(t, err)
-	defer client.Close()
+	client := harness.Connect(t, o)
 	require.ErrorContains(t, client.Ready(within(t)), "TLSConfig.ServerName")
 }

@@ -172,9 +172,7 @@ func TestClientOfSentinelsSendsOnlyListedCommands(t *testing.T) {
 	} {
 		o.DB, o.Dialer = 1, new(net.Dialer).DialContext
 		tap.use(&o)
-		client, err := slotmesh.New(within(t), o)
-		require.NoError(t, err)
-		defer client.Close()
+		client := harness.Connect(t, o)
 		require.NoError(t, client.Incr(within(t), "k").Err())
 		require.NoError(t, client.StrLen(within(t), "k").Err())
 		require.NoError(t, client.Scan(within(t), 0, "", 0).Err())

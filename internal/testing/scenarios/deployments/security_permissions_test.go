@@ -10,6 +10,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
+	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 	"github.com/slotmesh/slotmesh/routing"
 )
 
@@ -25,11 +26,9 @@ func TestMissingPermissionNamesUserCommandAndNode(t *testing.T) {
 			"+get", "+set", "+multi", "+exec", "+watch", "+unwatch", "+cluster|slots")
 		require.NoError(t, err)
 	}
-	client, err := slotmesh.New(within(t), slotmesh.Options{
+	client := harness.Connect(t, slotmesh.Options{
 		Addrs: c.Masters()[:1], CredentialsProvider: func() (string, string) { return "app", password },
 	})
-	require.NoError(t, err)
-	defer client.Close()
 	ctx, key := within(t), "app:1"
 
 	for name, call := range map[string]func() error{

@@ -21,10 +21,7 @@ import (
 
 func connect(t *testing.T, addr string, secure *tls.Config) *slotmesh.Client {
 	t.Helper()
-	client, err := slotmesh.New(within(t), slotmesh.Options{Addrs: []string{addr}, TLSConfig: secure})
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = client.Close() })
-	return client
+	return harness.Connect(t, slotmesh.Options{Addrs: []string{addr}, TLSConfig: secure})
 }
 
 func TestTLS(t *testing.T) {
@@ -51,16 +48,16 @@ func TestTLS(t *testing.T) {
 		"certificate of another CA": {&tls.Config{RootCAs: ca.pool, Certificates: []tls.Certificate{newAuthority(t).issue("other", "localhost")}}, "TLSConfig.Certificates"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := slotmesh.New(within(t), slotmesh.Options{Addrs: c.Addrs()[:1], TLSConfig: tc.config})
-			t.Log(err)
-			require.ErrorContains(t, err, tc.says)
+			for _, err := range harness.ConnectErrors(t, slotmesh.Options{Addrs: c.Addrs()[:1], TLSConfig: tc.config}) {
+				require.ErrorContains(t, err, tc.says)
+			}
 		})
 	}
 	plain := realcluster.Start(t, realcluster.Config{Standalone: true})
 	t.Run("plain port", func(t *testing.T) {
-		_, err := slotmesh.New(within(t), slotmesh.Options{Addrs: plain.Addrs(), TLSConfig: mutual, DialTimeout: time.Second})
-		t.Log(err)
-		require.ErrorContains(t, err, "set no TLSConfig")
+		for _, err := range harness.ConnectErrors(t, slotmesh.Options{Addrs: plain.Addrs(), TLSConfig: mutual, DialTimeout: time.Second}) {
+			require.ErrorContains(t, err, "set no TLSConfig")
+		}
 	})
 
 	client := connect(t, first, mutual)

@@ -41,10 +41,7 @@ func (m monitored) connect(change ...func(*slotmesh.Options)) *slotmesh.Client {
 	for _, f := range change {
 		f(&o)
 	}
-	client, err := slotmesh.New(within(m.t), o)
-	require.NoError(m.t, err)
-	m.t.Cleanup(func() { _ = client.Close() })
-	return client
+	return harness.Connect(m.t, o)
 }
 
 func (m monitored) do(addr string, args ...any) any {
@@ -112,9 +109,7 @@ func TestThereAreNoSlotsBehindSentinels(t *testing.T) {
 	}
 	clients := []*slotmesh.Client{slotmesh.NewUniversalClient(&universal), slotmesh.NewFailoverClient(universal.Failover())}
 	for _, o := range []slotmesh.Options{fromURL, cached, {Addrs: m.Masters(), Standalone: true, Password: "of-the-servers", DB: 3}} {
-		client, err := slotmesh.New(within(t), o)
-		require.NoError(t, err)
-		clients = append(clients, client)
+		clients = append(clients, harness.Connect(t, o))
 	}
 	for _, client := range clients {
 		useWithoutSlots(t, client)

@@ -33,9 +33,7 @@ func TestFirstCallToAPlainServerMayUseAnyKeys(t *testing.T) {
 		require.NoError(t, call(client), name)
 		require.NoError(t, client.Close())
 	}
-	strict, err := slotmesh.New(ctx, slotmesh.Options{Addrs: []string{addr}, AllowStandalone: true})
-	require.NoError(t, err)
-	defer strict.Close()
+	strict := harness.Connect(t, slotmesh.Options{Addrs: []string{addr}, AllowStandalone: true})
 	require.ErrorIs(t, strict.SInter(ctx, "x", "y").Err(), slotmesh.ErrCrossSlot)
 }
 
@@ -48,8 +46,7 @@ func TestUnixSocket(t *testing.T) {
 	ctx := within(t)
 	parsed, err := slotmesh.ParseURL("unix://" + path + "?db=3")
 	require.NoError(t, err)
-	byURL, err := slotmesh.New(ctx, parsed)
-	require.NoError(t, err)
+	byURL := harness.Connect(t, parsed)
 	for name, client := range map[string]*slotmesh.Client{
 		"NewClient":          slotmesh.NewClient(&redis.Options{Addr: path, DB: 3}),
 		"NewUniversalClient": slotmesh.NewUniversalClient(&redis.UniversalOptions{Addrs: []string{path}, DB: 3}),

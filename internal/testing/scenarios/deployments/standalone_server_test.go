@@ -31,19 +31,18 @@ func TestPlainServerIsRecognizedWhateverItSaysToCluster(t *testing.T) {
 		client := slotmesh.NewUniversalClient(&redis.UniversalOptions{Addrs: []string{addr}})
 		require.NoError(t, client.Set(within(t), "k", 1, 0).Err(), line)
 		require.NoError(t, client.Close())
-		_, err := slotmesh.New(within(t), slotmesh.Options{Addrs: []string{addr}})
-		require.ErrorContains(t, err, "not a cluster node", line)
+		for _, err := range harness.ConnectErrors(t, slotmesh.Options{Addrs: []string{addr}}) {
+			require.ErrorContains(t, err, "not a cluster node", line)
+		}
 	}
 }
 
 func TestNodeOfAClusterIsNeverTakenForAPlainServer(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
-		o := slotmesh.Options{Addrs: c.Addrs()[:1], Dialer: c.Dialer, Standalone: true}
-		_, err := slotmesh.New(c.Context(), o)
-		require.ErrorContains(c.T, err, "is a node of a cluster: remove Options.Standalone")
 		c.MustDo(c.Addrs()[0], "acl", "setuser", "default", "-cluster")
-		o.Standalone, o.AllowStandalone = false, true
-		_, err = slotmesh.New(c.Context(), o)
-		require.ErrorContains(c.T, err, "NOPERM")
+		o := slotmesh.Options{Addrs: c.Addrs()[:1], Dialer: c.Dialer, AllowStandalone: true}
+		for _, err := range harness.ConnectErrors(c.T, o) {
+			require.ErrorContains(c.T, err, "NOPERM")
+		}
 	})
 }

@@ -85,9 +85,7 @@ func TestSameProgramRunsWithClusterAndWithOneServer(t *testing.T) {
 func TestStandaloneServerMayRestart(t *testing.T) {
 	server, addr := startStandalone(t)
 	ctx := within(t)
-	client, err := slotmesh.New(ctx, slotmesh.Options{Addrs: []string{addr}, AllowStandalone: true, RefreshInterval: 50 * time.Millisecond})
-	require.NoError(t, err)
-	defer client.Close()
+	client := harness.Connect(t, slotmesh.Options{Addrs: []string{addr}, AllowStandalone: true, RefreshInterval: 50 * time.Millisecond})
 	for range 3 {
 		require.NoError(t, server.Kill(addr))
 		restarted := make(chan error, 1)

@@ -28,7 +28,7 @@ func TestDeadlineBoundsAllAttemptsTogether(t *testing.T) {
 }
 
 func TestDeadlineBoundsAllRedirectsTogether(t *testing.T) {
-	harness.Embedded(t, func(c *harness.Cluster) {
+	harness.Config{Client: harness.NoWriteGrace}.Embedded(t, func(c *harness.Cluster) {
 		slot := c.NewSlot()
 		a, b, _ := c.OwnerAndOthers(slot)
 		c.MakeBelieve(slot, map[string]string{a: b, b: a})

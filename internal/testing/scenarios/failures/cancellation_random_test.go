@@ -20,7 +20,7 @@ import (
 // No matter when a call is cancelled, it returns soon and reports correctly whether its command ran. All
 // other calls get the right replies.
 func TestOutcomesAreTrueWheneverCallsAreCancelled(t *testing.T) {
-	harness.Embedded(t, func(c *harness.Cluster) {
+	harness.Config{Client: harness.NoWriteGrace}.Embedded(t, func(c *harness.Cluster) {
 		c.Fill()
 		for i, addr := range c.Masters() {
 			require.NoError(c.T, c.Faults.Latency(addr, time.Duration(5*i)*time.Millisecond))
@@ -41,7 +41,7 @@ func TestOutcomesAreTrueWheneverCallsAreCancelled(t *testing.T) {
 // therefore occur in any order.
 func TestOutcomesAreTrueWheneverCallsAreCancelledOverTCP(t *testing.T) {
 	integration.Require(t) // has a bound on real time
-	direct := harness.Config{Client: func(o *slotmesh.Options) { o.Dialer = nil }}
+	direct := harness.Config{Client: func(o *slotmesh.Options) { o.Dialer, o.WriteGrace = nil, -1 }}
 	direct.Sockets(t, func(c *harness.Cluster) {
 		c.Fill()
 		r := &randomCalls{Cluster: c, longest: time.Millisecond, late: harness.Timeout / 6}

@@ -54,10 +54,8 @@ func TestSentWriteWaitsForItsReply(t *testing.T) {
 		connect            func(c *harness.Cluster) *slotmesh.Client
 		cancelled, expired bool // whether the write waits
 	}{
-		"New": {connect: func(c *harness.Cluster) *slotmesh.Client { return c.Client }},
-		"WriteGrace": {func(c *harness.Cluster) *slotmesh.Client {
-			return c.Connect(func(o *slotmesh.Options) { o.WriteGrace = writeGrace })
-		}, true, true},
+		"no WriteGrace":         {connect: func(c *harness.Cluster) *slotmesh.Client { return c.Connect(harness.NoWriteGrace) }},
+		"NewWith":               {func(c *harness.Cluster) *slotmesh.Client { return c.Client }, true, true},
 		"NewClusterClient":      {func(c *harness.Cluster) *slotmesh.Client { return clusterClient(c, false) }, true, true},
 		"ContextTimeoutEnabled": {func(c *harness.Cluster) *slotmesh.Client { return clusterClient(c, true) }, true, false},
 		"NewUniversalClient": {func(c *harness.Cluster) *slotmesh.Client {
@@ -123,7 +121,7 @@ func TestGraceIsOnlyForSentWritesAndDoesNotAddUp(t *testing.T) {
 		"unsent": {before: pauseAndFillBuffers, call: incr, want: routing.NotExecuted},
 	} {
 		t.Run(name, func(t *testing.T) {
-			harness.Config{Client: func(o *slotmesh.Options) { o.WriteGrace = writeGrace }}.Embedded(t, func(c *harness.Cluster) {
+			harness.Embedded(t, func(c *harness.Cluster) {
 				c.Fill()
 				c.OpenConnections(c.Client)
 				run(c, test.before)

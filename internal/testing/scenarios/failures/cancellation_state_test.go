@@ -15,8 +15,8 @@ import (
 
 var manyPoppers = integration.Size(99, 999)
 
-// A call returns exactly when its context ends, no matter what it is waiting for. Its error tells whether
-// the command may have run. All other calls succeed.
+// Without WriteGrace, a call returns exactly when its context ends, no matter what it is waiting for. Its error tells
+// whether the command may have run. All other calls succeed.
 func TestContextEndsACallInAnyState(t *testing.T) {
 	integration.Require(t) // slow
 	for name, st := range states {
@@ -46,6 +46,7 @@ func TestContextEndsACallInAnyState(t *testing.T) {
 func (st *state) test(t *testing.T, cause error, limit func(context.Context) context.Context) {
 	t.Helper()
 	cfg := harness.Config{Client: func(o *slotmesh.Options) {
+		harness.NoWriteGrace(o)
 		if st.slowRetries {
 			o.Retry.MinBackoff, o.Retry.MaxBackoff = time.Minute, time.Minute
 		}

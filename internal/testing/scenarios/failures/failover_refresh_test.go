@@ -219,7 +219,7 @@ func TestSeedsAreResolvedAgainWhenAllNodesAreGone(t *testing.T) {
 		next := clustertest.Start(c.T, clustertest.Config{InMemory: true, Port: 20000})
 		var leads atomic.Pointer[string]
 		leads.Store(&c.Masters()[0])
-		client, err := slotmesh.New(c.T.Context(), slotmesh.Options{
+		client := harness.Connect(c.T, slotmesh.Options{
 			Addrs: []string{name}, RefreshInterval: -1, NewClusterAfter: 100 * time.Millisecond,
 			Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
 				if addr == name {
@@ -232,8 +232,6 @@ func TestSeedsAreResolvedAgainWhenAllNodesAreGone(t *testing.T) {
 				return c.Faults.Dialer(ctx, network, addr)
 			},
 		})
-		require.NoError(c.T, err)
-		c.T.Cleanup(func() { _ = client.Close() })
 		for i := range 3 {
 			require.NoError(c.T, client.Set(c.T.Context(), harness.KeyOn(i, "n"), "old", 0).Err())
 		}

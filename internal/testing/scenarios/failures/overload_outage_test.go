@@ -67,7 +67,7 @@ func TestCallsAreRejectedOnlyToFreeCallersForHealthyShards(t *testing.T) {
 		r.arrive(1000, 2*time.Second, 10*time.Second, getting(client, busyKey)).requireNoFailure(t, "with a healthy master")
 	})
 	withBusyRig(t, "a long outage", aCluster, func(t *testing.T, r *busyRig) {
-		client := r.connect()
+		client := r.connect(func(o *slotmesh.Options) { o.Retry.OutageWait = -1 }) // only a rejection could end a call early
 		require.NoError(t, r.Kill(r.busy))
 		calls := r.arrive(300, 10*time.Second, time.Second, getting(client, busyKey))
 		require.Len(t, calls.failures(), calls.calls)
@@ -249,7 +249,7 @@ func TestOldOutageLeavesCallersTheirTime(t *testing.T) {
 func TestWhoWaitsInAnOldOutage(t *testing.T) {
 	withBusyRig(t, "no deadlines", aPlainServer, func(t *testing.T, r *busyRig) {
 		ctx, options := t.Context(), &redis.Options{Addr: r.busy, Dialer: r.Dialer}
-		client, unconnected, ofNew := slotmesh.NewClient(options), slotmesh.NewClient(options), r.connect()
+		client, unconnected := slotmesh.NewClient(options), slotmesh.NewClient(options)
 		defer client.Close()
 		defer unconnected.Close()
 		require.NoError(t, client.Ready(ctx))
@@ -261,9 +261,8 @@ func TestWhoWaitsInAnOldOutage(t *testing.T) {
 			require.InDelta(t, seconds, time.Since(last).Seconds(), 0.2)
 			last = time.Now()
 		}
-		for range 2 {
+		for range 4 {
 			failsAfter(4, unconnected.Get(ctx, "k"))
-			failsAfter(4, ofNew.Get(ctx, "k"))
 		}
 		failsAfter(4, client.Get(ctx, "k"))
 		failsAfter(0.25, client.Get(ctx, "k"))

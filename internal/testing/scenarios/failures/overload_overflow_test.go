@@ -14,6 +14,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
 // inLoops lets workers call until the returned function is called.
@@ -85,7 +86,7 @@ func TestWritesThatHoldTheirConnectionRunSideBySide(t *testing.T) {
 // A caller whose SET NX has timed out deletes the key, so that no lock stays behind.
 func TestNoWriteOvertakesOneThatWasGivenUp(t *testing.T) {
 	withBusyRig(t, "lock", aPlainServer, func(t *testing.T, r *busyRig) {
-		ctx, client := t.Context(), r.connect()
+		ctx, client := t.Context(), r.connect(harness.NoWriteGrace)
 		require.NoError(t, watchAndIncrement(ctx, client, "n", nothing)) // leaves an idle connection
 		require.NoError(t, client.Incr(ctx, "n").Err())
 		r.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "set"}, Delay: 60 * time.Millisecond})

@@ -163,9 +163,8 @@ func resetConnections(c *harness.Cluster, lasts time.Duration) {
 	seed := testseed.First(c.T)
 	network, random := c.NewNetwork(), rand.New(rand.NewPCG(seed, 0))
 	network.Unwrap()
-	client, err := slotmesh.New(c.Context(), slotmesh.Options{Addrs: c.Addrs(), Dialer: network.Dial})
-	require.NoError(c.T, err)
-	defer func() { require.NoError(c.T, client.Close()) }()
+	client := harness.Connect(c.T, slotmesh.Options{Addrs: c.Addrs(), Dialer: network.Dial})
+	defer func() { require.NoError(c.T, client.Close()) }() // the caller looks for leaks before the test ends
 	for i := range 3 {
 		require.NoError(c.T, client.Set(c.T.Context(), harness.KeyOn(i, "soak"), harness.KeyOn(i, "soak"), 0).Err())
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/batch"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
+	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
 // BenchmarkScan reads a million keys with ScanAll, with Scan, and with SCAN in the ForEachMaster of go-redis, one master
@@ -19,9 +20,7 @@ import (
 func BenchmarkScan(b *testing.B) {
 	const keys = 1_000_000
 	ctx, cluster := b.Context(), realcluster.Start(b, realcluster.Config{})
-	client, err := slotmesh.New(ctx, slotmesh.Options{Addrs: cluster.Masters()})
-	require.NoError(b, err)
-	defer client.Close()
+	client := harness.Connect(b, slotmesh.Options{Addrs: cluster.Masters()})
 	peer := redis.NewClusterClient(&redis.ClusterOptions{Addrs: cluster.Masters()})
 	defer peer.Close()
 	for key, err := range batch.MSetSeq(ctx, client, numberedPairs(keys)) {

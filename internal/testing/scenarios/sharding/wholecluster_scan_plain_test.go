@@ -44,10 +44,7 @@ func TestScanOfPlainServers(t *testing.T) {
 	for i := range clients {
 		var o slotmesh.Options
 		plainMap(func() string { return servers[master.Load()].Options().Addr })(&o)
-		client, err := slotmesh.New(ctx, o)
-		require.NoError(t, err)
-		defer client.Close()
-		clients[i] = client
+		clients[i] = harness.Connect(t, o)
 	}
 	// scan returns how many keys it gets, and how many of them are different. `next` chooses the client for a page.
 	scan := func(match string, next func(page int) redis.Cmdable) (all, different int) {

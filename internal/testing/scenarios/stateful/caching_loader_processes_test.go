@@ -94,9 +94,7 @@ func TestManyCallersOfFourClientsLoadEachRowOnce(t *testing.T) {
 func stampede(t *testing.T, seed string) {
 	o := slotmesh.Options{Addrs: []string{seed}}
 	outlastStalls(&o)
-	client, err := slotmesh.New(t.Context(), o)
-	require.NoError(t, err)
-	defer client.Close()
+	client := harness.Connect(t, o)
 	tb := table{takes: 20 * time.Millisecond}
 	// Keys that share slots need few commands, so that even a slow machine usually finishes within the life of a lock.
 	l := tb.loader(t, client, longWait, func(o *loaderOptions) { o.Key = modelKey })

@@ -389,23 +389,33 @@ func TestLoadsWithoutTheCacheAreBoundedAndShared(t *testing.T) {
 	})
 }
 
-// The shard answers reads, but delays a script beyond CacheWait. The call must not wait, and no lock may stay behind.
+// The shard answers reads, but delays a script beyond CacheWait. The call must not wait, except that the script gets its
+// WriteGrace like any write. No lock may stay behind.
 func TestSlowScriptNeitherHoldsUpTheCallNorLeavesALock(t *testing.T) {
-	for script, wantType := range map[string]string{"lock": "none", "store": "string"} {
-		t.Run(script, func(t *testing.T) {
-			harness.Embedded(t, func(c *harness.Cluster) {
+	for name, test := range map[string]struct {
+		script, wantType string
+		client           func(*slotmesh.Options)
+		takes            time.Duration
+	}{
+		"lock":                     {"lock", "none", nil, 351 * time.Millisecond},
+		"lock without WriteGrace":  {"lock", "none", harness.NoWriteGrace, 251 * time.Millisecond},
+		"store":                    {"store", "string", nil, 351 * time.Millisecond},
+		"store without WriteGrace": {"store", "string", harness.NoWriteGrace, 251 * time.Millisecond},
+	} {
+		t.Run(name, func(t *testing.T) {
+			harness.Config{Client: test.client}.Embedded(t, func(c *harness.Cluster) {
 				tb := table{takes: time.Millisecond}
 				l := tb.loader(c.T, c.Client)
 				c.OpenConnections(c.Client)
 				slow := clustertest.Fault{Match: clustertest.Selector{Command: "eval"}, Delay: 600 * time.Millisecond}
-				if script == "store" {
+				if test.script == "store" {
 					time.AfterFunc(time.Microsecond, func() { c.Faults.Fault(slow) })
 				} else {
 					c.Faults.Fault(slow)
 				}
-				require.Equal(c.T, 251*time.Millisecond, timeOf(func() { require.Error(c.T, getRows(c.Context(), c.T, l, 1)[0].CacheErr) }))
+				require.Equal(c.T, test.takes, timeOf(func() { require.Error(c.T, getRows(c.Context(), c.T, l, 1)[0].CacheErr) }))
 				pass(time.Second)
-				require.Equal(c.T, wantType, c.Client.Type(c.Context(), rowKey(1)).Val())
+				require.Equal(c.T, test.wantType, c.Client.Type(c.Context(), rowKey(1)).Val())
 			})
 		})
 	}
