@@ -79,29 +79,31 @@ func NewWith[T redis.Options | redis.ClusterOptions | redis.FailoverOptions | re
 	if opts == nil {
 		panic("slotmesh: NewWith: nil options")
 	}
-	if own, ok := any(opts).(*Options); ok {
-		return newWithOwn(*own, adjust)
-	}
-	var o Options
-	var names []string // pairs of our name and that of go-redis; the last pair is for the parser of URLs
 	switch from := any(opts).(type) {
 	case *redis.Options:
-		o, names = convertPlain(from), []string{"Options.Addrs", "Options.Addr", "ParseURL", "redis.ParseURL"}
+		return newConverted(from, convertPlain(from), adjust, "redis.ParseURL", "Options.Addrs", "Options.Addr")
 	case *redis.ClusterOptions:
-		o, names = convertCluster(from), []string{"Options.", "ClusterOptions.", "ParseURL", "redis.ParseClusterURL"}
+		return newConverted(from, convertCluster(from), adjust, "redis.ParseClusterURL", "Options.", "ClusterOptions.")
 	case *redis.UniversalOptions:
-		o, names = convertUniversal(from), []string{"Options.", "UniversalOptions.", "ParseURL", "redis.ParseURL"}
+		return newConverted(from, convertUniversal(from), adjust, "redis.ParseURL", "Options.", "UniversalOptions.")
 	case *redis.FailoverOptions:
 		if from.MasterName == "" {
 			return newInvalidClient(errNoMasterName("FailoverOptions"))
 		}
-		o = convertFailover(from)
-		names = []string{"Options.Addrs", "FailoverOptions.SentinelAddrs", "Options.", "FailoverOptions.", "ParseURL", "redis.ParseFailoverURL"}
+		return newConverted(from, convertFailover(from), adjust, "redis.ParseFailoverURL",
+			"Options.Addrs", "FailoverOptions.SentinelAddrs", "Options.", "FailoverOptions.")
+	default:
+		return newWithOwn(*from.(*Options), adjust)
 	}
+}
+
+// newConverted returns the client for o, which was converted from opts. An error advises the given parser of URLs, and uses
+// the caller's names for the fields: `names` has pairs of our name and that of go-redis.
+func newConverted(opts any, o Options, adjust func(*Options), parser string, names ...string) *Client {
 	given, converted, before := givenOptions(opts), o, o.asClusterOptions()
 	if adjust != nil {
 		adjust(&o)
-		names = names[len(names)-2:] // the caller knows the names of our fields, and the invalid one may have no other
+		names = nil // the caller knows the names of our fields, and the invalid one may have no other
 	}
 	o.completeProfile(&converted)
 	if adjust != nil {
@@ -110,7 +112,7 @@ func NewWith[T redis.Options | redis.ClusterOptions | redis.FailoverOptions | re
 	warnOfIgnored(given, opts, &o)
 	var c *Client
 	if _, err := o.withDefaults(); err != nil {
-		c = newInvalidClient(errors.New(strings.NewReplacer(names...).Replace(err.Error())))
+		c = newInvalidClient(errors.New(strings.NewReplacer(append(names, "ParseURL", parser)...).Replace(err.Error())))
 	} else {
 		c = mustClient(o)
 	}
@@ -118,19 +120,29 @@ func NewWith[T redis.Options | redis.ClusterOptions | redis.FailoverOptions | re
 	return c
 }
 
-// newWithOwn treats the fields that are set in own as if the function of NewWith had set them.
+// newWithOwn treats the fields that are set in own as if the function of NewWith had set them. The parameters of a URL that
+// go-redis has too count as its options.
 func newWithOwn(own Options, adjust func(*Options)) *Client {
+	url := own.fromURL
 	from := &redis.ClusterOptions{
-		PoolSize: own.fromURL.poolSize, MaxActiveConns: own.fromURL.maxActiveConns, ContextTimeoutEnabled: own.fromURL.contextTimeout,
+		PoolSize: url.poolSize, MaxActiveConns: url.maxActiveConns, ContextTimeoutEnabled: url.contextTimeout,
+		MaxRetries: url.maxRetries, MinRetryBackoff: own.Retry.MinBackoff, MaxRetryBackoff: own.Retry.MaxBackoff,
 	}
-	return NewWith(from, func(o *Options) {
+	if own.Retry.MaxRetries == url.maxRetries {
+		own.Retry.MaxRetries = 0 // it counts the attempts of go-redis, which are much longer than ours
+	}
+	return newConverted(from, convertCluster(from), func(o *Options) {
 		own.Addrs, own.profile = slices.Clone(own.Addrs), o.profile
 		own.DialTimeout, own.WriteGrace = cmp.Or(own.DialTimeout, o.DialTimeout), cmp.Or(own.WriteGrace, o.WriteGrace)
+		own.Retry.MaxWait = cmp.Or(own.Retry.MaxWait, o.Retry.MaxWait)
+		if own.Standalone {
+			own.profile.forPlainServer(&redis.Options{MaxRetries: url.maxRetries})
+		}
 		*o = own
 		if adjust != nil {
 			adjust(o)
 		}
-	})
+	}, "ParseURL")
 }
 
 // warnOfIgnored logs the given options that have no effect, although they say where data should go.

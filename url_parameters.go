@@ -52,10 +52,11 @@ func (o *Options) setParameters(text string) error {
 	o.extra.lifetimeJitter = q.duration("conn_max_lifetime_jitter")
 	o.extra.poolTimeout = q.duration("pool_timeout")
 	o.fromURL = urlProfile{
-		poolSize: q.int("pool_size"), maxActiveConns: q.int("max_active_conns"), contextTimeout: q.bool("context_timeout_enabled"),
+		poolSize: q.int("pool_size"), maxActiveConns: q.int("max_active_conns"), maxRetries: q.int("max_retries"),
+		contextTimeout: q.bool("context_timeout_enabled"),
 	}
 	o.Retry.MaxRedirects = q.int("max_redirects")
-	o.Retry.MaxRetries = q.int("max_retries")
+	o.Retry.MaxRetries = o.fromURL.maxRetries
 	o.Retry.MinBackoff = q.duration("min_retry_backoff")
 	o.Retry.MaxBackoff = q.duration("max_retry_backoff")
 	o.setReadFrom(&q)
