@@ -1,6 +1,4 @@
-//go:build integration && !race
-
-// These tests take too long for the default run and for the race detector.
+//go:build integration
 
 package admin_test
 
