@@ -33,6 +33,9 @@
 // Function libraries that the target lacks are copied first. Masters with several databases move their keys with
 // MIGRATE, because an atomic migration of Valkey can put writes into the wrong database.
 //
+// A move counts the keys of each group of slots at the source and then at the target, and compares the target's replicas
+// with it. [Progress.Checked] reports the result.
+//
 // Sizes and memory are checked before a slot opens, for up to 20,000 of its keys. Further keys and new keys can stop the
 // plan while the slot is open. The size of a key is an estimate from 200 elements, and a key that grows after its
 // measurement moves unchecked.

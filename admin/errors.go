@@ -31,7 +31,8 @@ var (
 	// ErrConflict means that two masters have different values for one key. See MoveOptions.SetAsideConflicts.
 	ErrConflict = move.ErrConflict
 
-	// ErrDataAtRisk means that an operation was refused because it could lose keys, or leave some behind.
+	// ErrDataAtRisk means that an operation was refused because it could lose keys or leave some behind, or that a move
+	// has stopped because keys have not arrived.
 	ErrDataAtRisk = move.ErrDataAtRisk
 )
 

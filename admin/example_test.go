@@ -29,11 +29,18 @@ func Example() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	err = plan.Run(ctx, func(p admin.Progress) { fmt.Printf("%s: %d of %d\n", p.Phase, p.Done, p.Total) })
+	err = plan.Run(ctx, func(p admin.Progress) {
+		if p.Checked != "" {
+			fmt.Println(p.Checked)
+		} else {
+			fmt.Printf("%s: %d of %d\n", p.Phase, p.Done, p.Total)
+		}
+	})
 	if err != nil {
 		log.Fatal(err)
 	}
 	// Output:
 	// move slots: 0 of 100
 	// move slots: 100 of 100
+	// checked the keys and dropped commands at the new masters (slots: 100, keys: 0, replicas compared: 0)
 }

@@ -50,6 +50,9 @@ type Progress struct {
 	Key   string        `json:"key,omitempty"`      // the key that Note is about
 	Stall time.Duration `json:"stall_ns,omitempty"` // how long the master was blocked while it moved Key, if that key is large
 
+	// Checked is set in the last event of a move. It says what the plan has checked to prove that the keys have arrived.
+	Checked string `json:"checked,omitempty"`
+
 	// Waiting is set in an event that only says what the plan is waiting for. It comes after 5 s without another event.
 	Waiting string `json:"waiting,omitempty"`
 }
@@ -94,11 +97,15 @@ func (p *Plan) Run(ctx context.Context, progress func(Progress)) error {
 		progress = func(Progress) {}
 	}
 	ctx = survey.WithSilent(ctx, p.silent)
-	work := func(ctx context.Context) error { return withHeartbeat(ctx, progress, p.runActions) }
 	if p.locked == nil || len(p.actions) == 0 {
-		return failed(p.Operation, work(ctx))
+		return failed(p.Operation, withHeartbeat(ctx, progress, p.runActions))
 	}
-	return failed(p.Operation, survey.WithLock(ctx, p.admin.opts.Timeout, p.locked, work))
+	return failed(p.Operation, survey.WithLock(ctx, p.admin.opts.Timeout, p.locked, func(ctx context.Context, held bool) error {
+		if !held {
+			progress(Progress{Phase: p.actions[0].phase, Note: "warning: all nodes are out of memory and refuse the lock, so start no other operation until this one has ended"})
+		}
+		return withHeartbeat(ctx, progress, p.runActions)
+	}))
 }
 
 func (p *Plan) runActions(ctx context.Context, progress func(Progress)) error {

@@ -24,9 +24,10 @@ func TestPlanChangesNothingUntilItRuns(t *testing.T) {
 		require.Contains(b, plan.String(), "1. move 3 slots (0-2) with 12 keys from "+b.Masters[0])
 		require.Equal(b, 8192, b.SlotCounts()[b.Masters[1]])
 
+		const checked = "checked the keys and dropped commands at the new masters (slots: 3, keys: 12, replicas compared: 0)"
 		var last admin.Progress
 		require.NoError(b, plan.Run(b.Context(), func(p admin.Progress) { last = p }))
-		require.Equal(b, admin.Progress{Phase: "move slots", Done: 3, Total: 3, Unit: "slots"}, last)
+		require.Equal(b, admin.Progress{Phase: "move slots", Done: 3, Total: 3, Unit: "slots", Checked: checked}, last)
 		require.EqualValues(b, 42, b.Do(b.Masters[1], "FCALL", "answer", 1, testbed.Key(0, 0)))
 		plan, err = b.Admin.Reshard(b.Context(), b.Masters[1], firstSlots(3), admin.MoveOptions{})
 		require.NoError(b, err)

@@ -39,7 +39,7 @@ type collector struct {
 }
 
 func (collector) Describe(out chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{clusterUp, clusterStatus, findings, nodeUp, nodeInfo} {
+	for _, desc := range []*prometheus.Desc{clusterUp, clusterStatus, findings, nodeUp, nodeInfo, lacksData} {
 		out <- desc
 	}
 	for _, s := range nodeSeries {
@@ -71,8 +71,17 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 func collectHealth(out chan<- prometheus.Metric, h *admin.Health) {
 	out <- metric(clusterStatus, gauge, map[admin.Severity]float64{admin.Warning: 1, admin.Critical: 2}[h.Status])
 	counts := map[[2]string]float64{}
+	lacking := map[string]float64{}
 	for _, f := range h.Findings {
 		counts[[2]string{string(f.Severity), f.Code}]++
+		if f.Code == "replica-data" {
+			lacking[f.Nodes[0]] = 1
+		}
+	}
+	for _, n := range h.Nodes {
+		if n.Error == "" {
+			out <- metric(lacksData, gauge, lacking[n.ID], n.ID)
+		}
 	}
 	for labels, n := range counts {
 		out <- metric(findings, gauge, n, labels[:]...)

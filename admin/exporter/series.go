@@ -25,6 +25,7 @@ var (
 	findings      = describe("cluster_findings", "Number of findings.", "severity", "code")
 	nodeInfo      = describe("node_info", "Facts about the node.", "id", "addr", "role", "master_id", "server")
 	nodeUp        = perNode("up", "Whether the node has answered.")
+	lacksData     = perNode("lacks_data", "Whether the node is a replica that has dropped commands, or has fewer keys than its master.")
 )
 
 var nodeSeries = []struct {

@@ -63,7 +63,11 @@ func (s *session) planned(makePlan func(ctx context.Context, args []string) (*ad
 		} else if err != nil {
 			return err
 		}
-		return s.table(map[string]bool{"finished": true}, func(w io.Writer) { fmt.Fprintln(w, "finished") })
+		last := "finished"
+		if bar.checked != "" {
+			last += ": " + bar.checked
+		}
+		return s.table(map[string]bool{"finished": true}, func(w io.Writer) { fmt.Fprintln(w, last) })
 	}
 }
 
@@ -111,6 +115,7 @@ type progressBar struct {
 	terminal, verbose bool
 	phase             string
 	waiting           string // the last reason of a wait
+	checked           string // what the plan has checked, for the last line
 	next              time.Time
 	listed            int // notes about keys in the current list
 }
@@ -141,6 +146,13 @@ func (b *progressBar) endList() {
 func (b *progressBar) show(p admin.Progress) {
 	if p.Waiting != "" {
 		b.showWait(p)
+		return
+	}
+	if p.Checked != "" {
+		b.checked = p.Checked
+		if b.json {
+			_ = b.print(p)
+		}
 		return
 	}
 	if p.Note = admin.ForOperators(p.Note); b.skips(p) {

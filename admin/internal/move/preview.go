@@ -28,7 +28,7 @@ func (p *pair) moveInGroups(ctx context.Context, slots []uint16) error {
 	var ahead *preview
 	quick := true // the previous group moved in less than maxPreviewAge; if not, skip the preview, which would expire before its use
 	defer func() { ahead.stop() }()
-	return p.inGroups(ctx, slots, openSlots, openKeys, func(ctx context.Context, g group) error {
+	return p.inGroups(ctx, slots, openSlots, openKeys, p.audited(func(ctx context.Context, g group) error {
 		keys, err := p.firstKeys(ctx, g, ahead)
 		if err != nil {
 			return err
@@ -40,7 +40,7 @@ func (p *pair) moveInGroups(ctx context.Context, slots []uint16) error {
 		err = p.moveKeyByKey(ctx, g, keys)
 		quick = time.Since(start) < maxPreviewAge
 		return err
-	})
+	}))
 }
 
 // firstKeys returns the keys of the group g, with their sizes. It takes them from the preview v, which has fetched

@@ -66,6 +66,10 @@ func (m *Mover) repair(ctx context.Context, c *survey.Cluster, r Repair) error {
 	if err := cmp.Or(p.checkLastSlots(ctx, r.Slots), member.CopyFunctions(ctx, r.From, r.To)); err != nil {
 		return err
 	}
+	// The next round checks the arrival. To stop between two groups would leave slots open.
+	if err := m.audit.expectRest(ctx, c, r.Transfer); err != nil {
+		return err
+	}
 	if err := p.open(ctx, r.Slots); err != nil {
 		return err
 	}

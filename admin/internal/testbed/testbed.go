@@ -124,12 +124,9 @@ func (s Shape) InMemory(t *testing.T) *Bed {
 // Real starts real servers, and joins them with Create.
 func (s Shape) Real(t *testing.T) *Bed {
 	b := &Bed{T: t, IsReal: true, servers: map[string]Servers{}, Options: admin.Options{Dialer: new(net.Dialer).DialContext}}
-	timeout := fmt.Sprint("cluster-node-timeout ", cmp.Or(s.NodeTimeout, time.Minute).Milliseconds())
-	lines := append([]string{"cluster-enabled yes", timeout}, s.Config...)
 	var addrs []string
 	for range s.Masters*(1+s.Replicas) + s.Spares {
-		c := realcluster.Start(t, realcluster.Config{Standalone: true, Password: Password, ConfigLines: lines, Server: s.Server})
-		addrs, b.servers[c.Addrs()[0]] = append(addrs, c.Addrs()[0]), c
+		addrs = append(addrs, b.StartSpare(s))
 	}
 	if s.NodeTimeout == 0 {
 		b.Options.Timeout = 30 * time.Second
@@ -138,6 +135,15 @@ func (s Shape) Real(t *testing.T) *Bed {
 		b.Apply(b.Admin.Create(t.Context(), slices.Concat(b.Masters, b.Replicas), s.Replicas))
 	}
 	return b
+}
+
+// StartSpare starts a real server with the settings of s, and returns its address. It is in none of the Bed's lists.
+func (b *Bed) StartSpare(s Shape) string {
+	timeout := fmt.Sprint("cluster-node-timeout ", cmp.Or(s.NodeTimeout, time.Minute).Milliseconds())
+	lines := append([]string{"cluster-enabled yes", timeout}, s.Config...)
+	c := realcluster.Start(b.T, realcluster.Config{Standalone: true, Password: Password, ConfigLines: lines, Server: s.Server})
+	b.servers[c.Addrs()[0]] = c
+	return c.Addrs()[0]
 }
 
 func (b *Bed) open(s Shape, addrs []string) {

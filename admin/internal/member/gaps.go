@@ -1,0 +1,72 @@
+package member
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/slotmesh/slotmesh/admin/internal/link"
+	"github.com/slotmesh/slotmesh/admin/internal/retry"
+	"github.com/slotmesh/slotmesh/admin/internal/survey"
+)
+
+// Gaps compares replicas with their masters, and returns those that are found to lack data within `patience`.
+func Gaps(ctx context.Context, c *survey.Cluster, replicas []*survey.Node, patience time.Duration) []*survey.Gap {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	gaps := make([]*survey.Gap, len(replicas))
+	_ = retry.Each(replicas, func(i int, n *survey.Node) error {
+		master := c.ByID[n.MasterID]
+		if !n.Up() || master == nil {
+			return nil
+		}
+		if gaps[i], _ = n.FindDrops(ctx, master); gaps[i] == nil && master.Up() && n.Info.Synced() {
+			gaps[i], _ = n.FindGap(ctx, master, patience)
+		}
+		return nil
+	})
+	return slices.DeleteFunc(gaps, func(g *survey.Gap) bool { return g == nil })
+}
+
+// GapError returns the refusal to rely on a replica that lacks data.
+func GapError(g *survey.Gap) error {
+	return retry.Finalf("%w: %v: %s", ErrDataAtRisk, g, g.Remedy())
+}
+
+// CheckSurvivors refuses to remove the last complete replica of a master while one that lacks data stays. The cluster
+// would promote that one.
+func CheckSurvivors(ctx context.Context, c *survey.Cluster, leaving []string, patience time.Duration) error {
+	return retry.Each(c.Serving(), func(_ int, master *survey.Node) error {
+		leaves := func(n *survey.Node) bool { return slices.Contains(leaving, n.ID) }
+		replicas := c.Replicas(master)
+		if leaves(master) || !slices.ContainsFunc(replicas, leaves) {
+			return nil
+		}
+		var staying *survey.Gap
+		for _, gap := range Gaps(ctx, c, replicas, patience) {
+			replicas = slices.DeleteFunc(replicas, func(n *survey.Node) bool { return n.ID == gap.Replica.ID })
+			if !leaves(gap.Replica) {
+				staying = gap
+			}
+		}
+		completeStays := slices.ContainsFunc(replicas, func(n *survey.Node) bool { return !leaves(n) && n.Info.Synced() })
+		if staying != nil && slices.ContainsFunc(replicas, leaves) && !completeStays {
+			return fmt.Errorf("no complete replica would be left: %w", GapError(staying))
+		}
+		return nil
+	})
+}
+
+// forgetDrops resets the statistics of an empty master that is about to become a replica, if they count dropped commands.
+// Its full sync makes up for these commands, but leaves the counter as it is.
+func forgetDrops(ctx context.Context, n, master *survey.Node) error {
+	gap, err := n.FindDrops(ctx, master)
+	if gap == nil {
+		return err
+	}
+	if err = n.Run(ctx, "CONFIG", "RESETSTAT"); link.Unavailable(err) {
+		return retry.Finalf("%v still counts commands that it has dropped earlier, so it would seem to lack data: restart it, or send it CONFIG RESETSTAT: %w", n, err)
+	}
+	return err
+}

@@ -1,0 +1,79 @@
+package survey
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// decide runs a tally on a master whose number of keys jumps at random by up to `noise` between two readings.
+func decide(random *rand.Rand, noise, lacking int) verdict {
+	offset := 1
+	reading := func(lacking int) Info {
+		offset += noise
+		return Info{"master_repl_offset": fmt.Sprint(offset), "db0": fmt.Sprint("keys=", 10000+random.IntN(noise+1)-lacking)}
+	}
+	for t := (tally{}); ; {
+		if v := t.add(reading(0), reading(lacking), reading(0)); v != undecided {
+			return v
+		}
+	}
+}
+
+func TestTallyTellsAGapFromKeysThatComeAndGo(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 0))
+	for _, noise := range []int{0, 1, 10, 1000} {
+		for range 2000 {
+			require.Equal(t, complete, decide(random, noise, 0))
+		}
+		require.Equal(t, incomplete, decide(random, noise, noise+1))
+		require.Equal(t, complete, decide(random, noise, -noise-1), "more keys")
+	}
+}
+
+func TestDroppedLeavesOutErrorsThatLoseNothing(t *testing.T) {
+	for _, c := range []struct {
+		replica, master string
+		want            int64
+	}{
+		{"cmdstat_restore:calls=3,failed_calls=3", "cmdstat_restore:calls=4,failed_calls=1", 3},
+		{"cmdstat_cluster|setslot:calls=9,failed_calls=2", "", 1},
+		{"cmdstat_ts.madd:calls=1,failed_calls=1", "cmdstat_ts.madd:calls=1,failed_calls=1", 0},
+		{"cmdstat_ts.madd:calls=1,failed_calls=1", "cmdstat_ts.madd:calls=1,failed_calls=0", 3},
+	} {
+		assert.Equal(t, c.want, ParseInfo("unexpected_error_replies:3\n"+c.replica).Dropped(ParseInfo(c.master)), c)
+	}
+}
+
+func TestEarlierErrorsOfAModuleHideNoDrop(t *testing.T) {
+	const module = "cmdstat_json.get:calls=9,failed_calls=1\n"
+	earlier, now := ParseInfo(module+"unexpected_error_replies:2"), ParseInfo(module+"unexpected_error_replies:7")
+	require.EqualValues(t, 5, now.ErrorsSince(earlier).Dropped(ParseInfo(module)))
+}
+
+func TestRemovalsCountWhatCanRemoveAKey(t *testing.T) {
+	removals := func(line string) int64 {
+		keys, bounded := ParseInfo("cmdstat_info:calls=6\n" + line).Removals(ParseInfo("cmdstat_info:calls=5"))
+		if !bounded {
+			return -1
+		}
+		return keys
+	}
+	for want, commands := range map[int64][]string{
+		0: {"set", "setex", "get", "restore", "restore-asking", "migrate", "function|restore", "cluster|delslots", "eval"},
+		2: {
+			"getdel", "delex", "hgetdel", "blmpop", "zremrangebyscore", "ltrim", "smove", "renamenx", "sinterstore", "zrangestore",
+			"geosearchstore", "pexpireat", "hexpire", "getex", "hgetex", "sort", "bitop", "vrem",
+		},
+		-1: {"del", "unlink", "flushall", "json.clear"},
+	} {
+		for _, command := range commands {
+			assert.Equal(t, want, removals("cmdstat_"+command+":calls=2"), command)
+		}
+	}
+	assert.EqualValues(t, 7, removals("expired_keys:3\nevicted_keys:4"))
+	assert.EqualValues(t, -1, removals("cmdstat_info:calls=1"), "after CONFIG RESETSTAT")
+}
