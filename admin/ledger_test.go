@@ -29,7 +29,10 @@ const ledgerSlots = 12
 
 // Random operations run while clients write to all databases. The operator or a node dies at a random request, dead
 // nodes start again with their files, and the operation is repeated. After each operation, all masters and replicas
-// must agree with the ledger, and in the end a restored backup too.
+// must agree with the ledger, and in the end a restored backup too. No operation may report a loss.
+//
+// Each story also meets a hazard: an older server, a full master or a failed save. In the end a target restarts without
+// its files, and the move must name the slots whose keys are lost. SLOTMESH_MATRIX must have a server for "older".
 //
 // Nodes die only in the soak, or with SLOTMESH_SEED. That form needs a short node timeout, so a slow machine can cause
 // the losses that the manual names: an unplanned failover, or a MIGRATE that times out.
@@ -53,15 +56,19 @@ func TestOperationsAgreeWithTheLedger(t *testing.T) {
 		require.Empty(t, b.Health().Findings, "a new cluster")
 		b.Options.Patience = 8 * time.Second // more than an election takes
 		s := story{bed: b, random: rand.New(rand.NewPCG(seed, 0)), ledger: b.StartLedger(testbed.KeysIn(ledgerSlots, 60), databases, seed)}
+		s.storeWitnesses()
+		b.Turnover(ledgerSlots, 20*time.Millisecond)
 		s.move(s.masterOf(b.Masters[1]), []slotmap.Range{{First: 0, Last: ledgerSlots / 2}})
 		for range 3 {
 			s.operate()
 		}
+		s.meetHazard()
 		restored := b.Another(shape{Masters: 1, Config: config})
 		s.ledger.Still(func() {
 			restored.Apply(restored.Admin.Restore(t.Context(), backupOf(b, func() {}), admin.CopyOptions{}))
 			s.ledger.RequireAt(restored)
 		})
+		s.loseTarget()
 		t.Logf("%d acknowledged writes, %d crashes of the operator, %d of nodes", s.ledger.Writes(), b.Kills, s.crashes)
 	})
 }
@@ -158,7 +165,12 @@ func (s *story) run(name string, operation testbed.Operation, victims ...string)
 	s.awaitCalm("open-slot", "stray-keys")
 	s.reattach()
 	s.ledger.SourceMayFailOver.Store(false)
+	s.requireData()
+}
+
+func (s *story) requireData() {
 	s.ledger.Still(func() { s.ledger.RequireAt(s.bed) })
+	require.Empty(s, s.slotsWithoutWitness())
 }
 
 // reattach makes a former master a replica again. If the slots of its shard have changed while it was down, it can
@@ -209,6 +221,7 @@ func (s *story) runWithCrash(operation testbed.Operation, victim, source string)
 	for attempt := 0; err != nil; attempt++ {
 		s.Log("repeat after: ", err)
 		require.Less(s, attempt, 8)
+		require.NotRegexp(s, alarm, err.Error())
 		s.awaitCalm("open-slot", "stray-keys", "uncovered", "disagreement", "cluster-down", "not-joined")
 		if strings.Contains(err.Error(), "run Fix") {
 			s.Log("fix: ", s.Try(s.Admin.Fix(s.Context(), admin.FixOptions{MoveOptions: admin.MoveOptions{SetAsideConflicts: true}})))
