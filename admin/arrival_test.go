@@ -71,19 +71,37 @@ func TestRestartOfTheTargetThatLosesNothingIsNoAlarm(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := shape{Masters: 2, Config: config}.Real(t)
-			if config == nil && b.Info(b.Masters[0])["rdb_last_load_keys_loaded"] == "" {
-				t.Skip("the server does not tell how many keys it has loaded")
-			}
-			to, check := b.Masters[1], b.Fill(testbed.KeysIn(200, 1))
+			to, keys := b.Masters[1], testbed.KeysIn(200, 1)
+			b.Fill(keys)
+			b.Do(to, "DEL", testbed.Key(16383, 0)) // in a cluster without deletions, each missing key is a loss
 			plan, err := b.Admin.Reshard(t.Context(), to, firstSlots(200), keyByKey)
 			require.NoError(t, err)
 			require.NoError(t, afterFirstGroup(b, plan, func() {
+				b.Do(to, "DEL", keys[0])
 				b.Do(to, "SAVE")
 				assert.NoError(t, b.Server(to).Restart(t.Context(), to))
 			}))
-			check()
+			b.RequireKeys(keys[1:])
 		})
 	}
+}
+
+func TestMoveThatGivesUpOnADeadTargetNamesWhatItHadSent(t *testing.T) {
+	shape{Masters: 2}.Embedded(t, func(b *bed) {
+		b.Fill(testbed.KeysIn(200, 1))
+		plan, err := b.Admin.Reshard(b.Context(), b.Masters[1], firstSlots(200), keyByKey)
+		require.NoError(b, err)
+		require.ErrorContains(b, afterFirstGroup(b, plan, func() { b.Kill(b.Masters[1]) }), "128 slots (0-127) with 128 keys: count them yourself")
+	})
+}
+
+func TestMoveSaysThatADelLeavesTheCountUnproven(t *testing.T) {
+	shape{Masters: 2}.Embedded(t, func(b *bed) {
+		keys := testbed.KeysIn(1, 10)
+		b.Fill(keys)
+		a := b.Before(1, "IMPORTING", func() { b.Do(b.Masters[0], "DEL", keys[0], keys[1]) })
+		require.Contains(b, checkedBy(b)(a.Reshard(b.Context(), b.Masters[1], firstSlots(1), keyByKey)), "not checked: whether clients have removed")
+	})
 }
 
 // Clients delete keys here, so a few missing ones prove nothing by themselves.
@@ -193,7 +211,7 @@ func TestTurnoverOfKeysRaisesNoAlarm(t *testing.T) {
 	}
 	for i := range moves {
 		opts := admin.MoveOptions{KeyByKey: i%4 > 1}
-		require.NotContains(t, checkedBy(b)(b.Admin.Reshard(ctx, b.Masters[1-i%2], firstSlots(slots), opts)), "not checked")
+		require.NotContains(t, checkedBy(b)(b.Admin.Reshard(ctx, b.Masters[1-i%2], firstSlots(slots), opts)), "replicas compared: 0")
 	}
 	plan, err := b.Admin.Backup(ctx, t.TempDir(), admin.BackupOptions{})
 	b.Apply(plan, err)

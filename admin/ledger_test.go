@@ -57,7 +57,7 @@ func TestOperationsAgreeWithTheLedger(t *testing.T) {
 		b.Options.Patience = 8 * time.Second // more than an election takes
 		s := story{bed: b, random: rand.New(rand.NewPCG(seed, 0)), ledger: b.StartLedger(testbed.KeysIn(ledgerSlots, 60), databases, seed)}
 		s.storeWitnesses()
-		b.Turnover(ledgerSlots, 20*time.Millisecond)
+		b.Turnover(ledgerSlots, 100*time.Millisecond)
 		s.move(s.masterOf(b.Masters[1]), []slotmap.Range{{First: 0, Last: ledgerSlots / 2}})
 		for range 3 {
 			s.operate()

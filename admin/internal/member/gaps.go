@@ -65,8 +65,8 @@ func forgetDrops(ctx context.Context, n, master *survey.Node) error {
 	if gap == nil {
 		return err
 	}
-	if err = n.Run(ctx, "CONFIG", "RESETSTAT"); link.Unavailable(err) {
-		return retry.Finalf("%v still counts commands that it has dropped earlier, so it would seem to lack data: restart it, or send it CONFIG RESETSTAT: %w", n, err)
+	if err := n.Run(ctx, "CONFIG", "RESETSTAT"); !link.Unavailable(err) { // the shard needs its replica in any case
+		return err
 	}
-	return err
+	return nil
 }

@@ -13,7 +13,7 @@ import (
 func decide(random *rand.Rand, noise, lacking int) verdict {
 	offset := 1
 	reading := func(lacking int) Info {
-		offset += noise
+		offset += 20 * noise
 		return Info{"master_repl_offset": fmt.Sprint(offset), "db0": fmt.Sprint("keys=", 10000+random.IntN(noise+1)-lacking)}
 	}
 	for t := (tally{}); ; {
@@ -35,23 +35,38 @@ func TestTallyTellsAGapFromKeysThatComeAndGo(t *testing.T) {
 }
 
 func TestDroppedLeavesOutErrorsThatLoseNothing(t *testing.T) {
+	const madd = "cmdstat_ts.madd:calls=1,failed_calls=1"
 	for _, c := range []struct {
 		replica, master string
 		want            int64
+		sure            bool
 	}{
-		{"cmdstat_restore:calls=3,failed_calls=3", "cmdstat_restore:calls=4,failed_calls=1", 3},
-		{"cmdstat_cluster|setslot:calls=9,failed_calls=2", "", 1},
-		{"cmdstat_ts.madd:calls=1,failed_calls=1", "cmdstat_ts.madd:calls=1,failed_calls=1", 0},
-		{"cmdstat_ts.madd:calls=1,failed_calls=1", "cmdstat_ts.madd:calls=1,failed_calls=0", 3},
+		{"cmdstat_restore:calls=3,failed_calls=3", "cmdstat_restore:calls=4,failed_calls=1", 3, true},
+		{"valkey_version:9.1.0\ncmdstat_cluster|setslot:calls=9,failed_calls=2", "", 1, true},
+		{"cmdstat_cluster|setslot:calls=9,failed_calls=2", "", 3, true},
+		{madd, madd, 3, false},
+		{madd, "cmdstat_ts.madd:calls=1,failed_calls=0", 3, true},
 	} {
-		assert.Equal(t, c.want, ParseInfo("unexpected_error_replies:3\n"+c.replica).Dropped(ParseInfo(c.master)), c)
+		dropped, sure := ParseInfo("unexpected_error_replies:3\n" + c.replica).Dropped(ParseInfo(c.master))
+		assert.Equal(t, c.want, dropped, c)
+		assert.Equal(t, c.sure, sure, c)
 	}
 }
 
 func TestEarlierErrorsOfAModuleHideNoDrop(t *testing.T) {
 	const module = "cmdstat_json.get:calls=9,failed_calls=1\n"
 	earlier, now := ParseInfo(module+"unexpected_error_replies:2"), ParseInfo(module+"unexpected_error_replies:7")
-	require.EqualValues(t, 5, now.ErrorsSince(earlier).Dropped(ParseInfo(module)))
+	dropped, sure := now.ErrorsSince(earlier).Dropped(ParseInfo(module))
+	require.EqualValues(t, 5, dropped)
+	require.True(t, sure)
+}
+
+func TestLargeGapNeedsFewRounds(t *testing.T) {
+	var rounds tally
+	at := func(offset, keys string) Info { return Info{"master_repl_offset": offset, "db0": "keys=" + keys} }
+	for _, want := range []verdict{undecided, undecided, incomplete} {
+		require.Equal(t, want, rounds.add(at("1000", "900"), at("1300", "100"), at("1600", "905")))
+	}
 }
 
 func TestRemovalsCountWhatCanRemoveAKey(t *testing.T) {
