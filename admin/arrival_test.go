@@ -110,8 +110,8 @@ func TestRestartWithoutTheAppendOnlyFileIsALossOfFewKeysToo(t *testing.T) {
 	t.Parallel()
 	b := shape{Masters: 2, Config: []string{"appendonly yes"}}.Real(t)
 	to := b.Masters[1]
-	b.Fill(append(testbed.KeysIn(1, 2000), testbed.Key(16383, 0)))
-	b.Do(to, "DEL", testbed.Key(16383, 0))
+	b.Fill(testbed.KeysIn(1, 2000))
+	b.Do(b.Masters[0], "DEL", testbed.Key(0, 0))
 	a := b.Before(3, "MIGRATE", func() { assert.NoError(t, b.RestartEmpty(to)) })
 	require.ErrorContains(t, b.Try(a.Reshard(t.Context(), to, firstSlots(1), keyByKey)), "restarted while it received slot 0")
 }
@@ -234,6 +234,8 @@ func TestReplicaThatStartsFromItsAppendOnlyFileLacksNothing(t *testing.T) {
 	})
 	b.Apply(b.Admin.Reshard(t.Context(), b.Masters[1], firstSlots(2), admin.MoveOptions{}))
 	b.Apply(b.Admin.Reshard(t.Context(), b.Masters[0], firstSlots(1), keyByKey)) // the replay then finds two owners
+	b.AwaitReplicas()
+	b.Do(node, "CLUSTER", "SAVECONFIG")
 	require.NoError(t, b.Server(node).Restart(t.Context(), node))
 	b.AwaitHealth(func(h *admin.Health) bool { return !testbed.Finds(h, "replica-link", "unreachable") })
 	t.Log("errors at the replay: ", b.Info(node)["unexpected_error_replies"])

@@ -35,6 +35,7 @@ func TestTallyTellsAGapFromKeysThatComeAndGo(t *testing.T) {
 }
 
 func TestDroppedLeavesOutErrorsThatLoseNothing(t *testing.T) {
+	const valkey = "valkey_version:9.1.0\n"
 	const madd = "cmdstat_ts.madd:calls=1,failed_calls=1"
 	for _, c := range []struct {
 		replica, master string
@@ -44,9 +45,11 @@ func TestDroppedLeavesOutErrorsThatLoseNothing(t *testing.T) {
 		{"cmdstat_restore:calls=3,failed_calls=3", "cmdstat_restore:calls=4,failed_calls=1", 3, true},
 		{"valkey_version:9.1.0\ncmdstat_cluster|setslot:calls=9,failed_calls=2", "", 1, true},
 		{"cmdstat_cluster|setslot:calls=9,failed_calls=2", "", 3, true},
-		{"aof_enabled:1\ncmdstat_select:calls=1,failed_calls=1", "", 0, true},
-		{"aof_enabled:1\ncmdstat_lset:calls=1,failed_calls=1", "", 1, true},
-		{"aof_enabled:1\nredis_version:7.2.0", "redis_version:8.8.0", 3, true},
+		{valkey + "aof_enabled:1\ncmdstat_select:calls=1,failed_calls=1", valkey, 0, true},
+		{valkey + "aof_enabled:1\ncmdstat_lset:calls=1,failed_calls=1", valkey, 1, true},
+		{valkey + "aof_enabled:1\ncmdstat_lset:calls=1,failed_calls=1", valkey + "cmdstat_lset:calls=1,failed_calls=1", 0, true},
+		{valkey + "aof_enabled:1", "valkey_version:9.2.0", 3, true},
+		{"aof_enabled:1", "", 3, true},
 		{madd, madd, 3, false},
 		{madd, "cmdstat_ts.madd:calls=1,failed_calls=0", 3, true},
 	} {
