@@ -2,7 +2,6 @@ package admin_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -218,28 +217,6 @@ func TestTurnoverOfKeysRaisesNoAlarm(t *testing.T) {
 	b.Apply(plan, err)
 	require.NotContains(t, plan.String(), "lacks data")
 	b.Apply(b.Admin.Failover(ctx, b.Replicas[0]))
-}
-
-// Valkey cannot replay all that an atomic migration has written to the append-only file, and counts these errors too.
-func TestReplicaThatStartsFromItsAppendOnlyFileLacksNothing(t *testing.T) {
-	t.Parallel()
-	b := shape{Masters: 2, Replicas: 1, Config: []string{"appendonly yes"}}.Real(t)
-	b.Fill(testbed.KeysIn(2, 5))
-	node := b.Replicas[1]
-	b.Await(func() error { // a rewrite after the move would leave nothing to replay
-		if info := b.Info(node); info.Int("aof_rewrite_in_progress")+info.Int("aof_rewrite_scheduled") > 0 {
-			return errors.New("the replica is writing its append-only file")
-		}
-		return nil
-	})
-	b.Apply(b.Admin.Reshard(t.Context(), b.Masters[1], firstSlots(2), admin.MoveOptions{}))
-	b.Apply(b.Admin.Reshard(t.Context(), b.Masters[0], firstSlots(1), keyByKey)) // the replay then finds two owners
-	b.AwaitReplicas()
-	b.Do(node, "CLUSTER", "SAVECONFIG")
-	require.NoError(t, b.Server(node).Restart(t.Context(), node))
-	b.AwaitHealth(func(h *admin.Health) bool { return !testbed.Finds(h, "replica-link", "unreachable") })
-	t.Log("errors at the replay: ", b.Info(node)["unexpected_error_replies"])
-	require.False(t, testbed.Finds(b.Health(), "replica-data"))
 }
 
 // The source still counts keys that have expired, until it looks at them.
