@@ -3,6 +3,7 @@ package deployments_test
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"net"
 	"strings"
@@ -35,6 +36,7 @@ func TestTLS(t *testing.T) {
 		Cert: ca.path("node.pem"), Key: ca.path("node.key"), CA: ca.path("ca.pem"), Client: own,
 	}})
 	first := c.Masters()[0]
+	_, _ = x509.SystemCertPool() // on a busy machine, loading these takes longer than a handshake may
 
 	for name, tc := range map[string]struct {
 		config *tls.Config
