@@ -83,8 +83,8 @@ soak: ## the tests at full length and size: hours of outages, all slots resharde
 	go test -tags integration,soak -count=1 -timeout 30m -run '/MigrationUnderLoad$$' -v ./internal/testing/conformance
 	go test -tags integration,soak -count=1 -timeout 30m -run Cycles -v ./clustertest
 	go test -tags integration,soak -count=1 -parallel 16 -timeout 90m -v ./admin/... ./examples/ops
-	servers=$$(.ci/servers) && echo "$$servers" | while read -r server; do \
-		SLOTMESH_SERVER="$$server" go test -tags integration,soak -count=1 -parallel 16 -timeout 90m -run 'Killed|Ledger' -v ./admin || exit; \
+	servers=$$(.ci/servers) && older=$$(.ci/servers redis-server=7.2.11):$$(.ci/servers redis-server=8.6.2) && echo "$$servers" | while read -r server; do \
+		SLOTMESH_MATRIX="$$older" SLOTMESH_SERVER="$$server" go test -tags integration,soak -count=1 -parallel 16 -timeout 90m -run 'Killed|Ledger' -v ./admin || exit; \
 	done
 	SLOTMESH_MATRIX=$$( (command -v redis-server && .ci/servers) | paste -sd: -) go test -tags integration -count=1 -run DataMoves ./admin
 	go test -tags integration,soak -count=1 -p 1 -timeout 30m ./internal/refnode/bussim ./internal/testing/mixedcluster
