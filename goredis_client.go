@@ -127,6 +127,7 @@ func newWithOwn(own Options, adjust func(*Options)) *Client {
 	from := &redis.ClusterOptions{
 		PoolSize: url.poolSize, MaxActiveConns: url.maxActiveConns, ContextTimeoutEnabled: url.contextTimeout,
 		MaxRetries: url.maxRetries, MinRetryBackoff: own.Retry.MinBackoff, MaxRetryBackoff: own.Retry.MaxBackoff,
+		DialerRetries: url.dialerRetries, DialerRetryTimeout: url.dialerRetryTimeout,
 	}
 	if own.Retry.MaxRetries == url.maxRetries {
 		own.Retry.MaxRetries = 0 // it counts the attempts of go-redis, which are much longer than ours
@@ -136,7 +137,7 @@ func newWithOwn(own Options, adjust func(*Options)) *Client {
 		own.DialTimeout, own.WriteGrace = cmp.Or(own.DialTimeout, o.DialTimeout), cmp.Or(own.WriteGrace, o.WriteGrace)
 		own.Retry.MaxWait = cmp.Or(own.Retry.MaxWait, o.Retry.MaxWait)
 		if own.Standalone {
-			own.profile.forPlainServer(&redis.Options{MaxRetries: url.maxRetries})
+			own.profile.forPlainServer(&redis.Options{MaxRetries: url.maxRetries, DialerRetries: url.dialerRetries})
 		}
 		*o = own
 		if adjust != nil {

@@ -53,6 +53,7 @@ func (o *Options) setParameters(text string) error {
 	o.extra.poolTimeout = q.duration("pool_timeout")
 	o.fromURL = urlProfile{
 		poolSize: q.int("pool_size"), maxActiveConns: q.int("max_active_conns"), maxRetries: q.int("max_retries"),
+		dialerRetries: q.int("dialer_retries"), dialerRetryTimeout: q.duration("dialer_retry_timeout"),
 		contextTimeout: q.bool("context_timeout_enabled"),
 	}
 	o.Retry.MaxRedirects = q.int("max_redirects")
@@ -215,11 +216,11 @@ func (q *query) duration(name string) time.Duration {
 
 // unused lists the go-redis URL parameters that this client ignores, grouped by type.
 var unused = struct{ ints, bools, durations string }{
-	ints: `dialer_retries read_buffer_size write_buffer_size max_concurrent_dials min_idle_conns max_idle_conns
+	ints: `read_buffer_size write_buffer_size max_concurrent_dials min_idle_conns max_idle_conns
 		pipeline_pool_size pipeline_min_idle_conns pipeline_read_buffer_size pipeline_write_buffer_size
 		failing_timeout_seconds`,
 	bools:     "pool_fifo",
-	durations: `dialer_retry_timeout conn_max_lifetime_reap_interval`,
+	durations: `conn_max_lifetime_reap_interval`,
 }
 
 // skipUnused parses the parameters that have no effect and discards their values. It parses them only to report
