@@ -189,6 +189,26 @@ func TestNoOperationTrustsAReplicaThatLacksData(t *testing.T) {
 	}
 }
 
+func TestRemovalWaitsForTheReplicaThatStays(t *testing.T) {
+	t.Parallel()
+	b := shape{Masters: 1, Replicas: 2}.Real(t)
+	ctx, staying, leaving := t.Context(), b.Replicas[0], b.Replicas[1]
+	b.Do(b.Masters[0], "SET", "k", "v")
+	b.AwaitReplicas()
+	b.Do(staying, "CONFIG", "SET", "masterauth", "wrong")
+	b.Do(staying, "CLIENT", "KILL", "TYPE", "master")
+
+	hasty := b.Options
+	hasty.Patience = time.Second
+	plan, err := b.NewAdmin(hasty).RemoveNode(ctx, []string{leaving}, keyByKey)
+	require.NoError(t, err)
+	require.ErrorContains(t, plan.Run(ctx, nil), "no replica that stays is in sync")
+	require.EqualValues(t, 1, b.Do(leaving, "DBSIZE"))
+
+	b.Do(staying, "CONFIG", "SET", "masterauth", testbed.Password)
+	b.Apply(b.Admin.RemoveNode(ctx, []string{leaving}, keyByKey))
+}
+
 func TestTurnoverOfKeysRaisesNoAlarm(t *testing.T) {
 	t.Parallel()
 	const slots = 8

@@ -2,6 +2,7 @@ package member
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -34,8 +35,11 @@ func GapError(g *survey.Gap) error {
 	return retry.Finalf("%w: %v: %s", ErrDataAtRisk, g, g.Remedy())
 }
 
+// ErrSyncing means that a removal must wait, because the replicas that stay do not have the data yet.
+var ErrSyncing = errors.New("no replica that stays is in sync")
+
 // CheckSurvivors refuses to remove the last complete replica of a master while one that lacks data stays. The cluster
-// would promote that one.
+// would promote that one. If those that stay are only not in sync, the error wraps ErrSyncing, and is not final.
 func CheckSurvivors(ctx context.Context, c *survey.Cluster, leaving []string, patience time.Duration) error {
 	return retry.Each(c.Serving(), func(_ int, master *survey.Node) error {
 		leaves := func(n *survey.Node) bool { return slices.Contains(leaving, n.ID) }
@@ -51,8 +55,15 @@ func CheckSurvivors(ctx context.Context, c *survey.Cluster, leaving []string, pa
 			}
 		}
 		completeStays := slices.ContainsFunc(replicas, func(n *survey.Node) bool { return !leaves(n) && n.Info.Synced() })
-		if staying != nil && slices.ContainsFunc(replicas, leaves) && !completeStays {
+		completeLeaves := slices.ContainsFunc(replicas, func(n *survey.Node) bool { return leaves(n) && n.Info.Synced() })
+		unsynced := slices.DeleteFunc(replicas, leaves)
+		switch {
+		case completeStays || !completeLeaves:
+			return nil
+		case staying != nil:
 			return fmt.Errorf("no complete replica would be left: %w", GapError(staying))
+		case len(unsynced) > 0:
+			return fmt.Errorf("%w with %v: wait until %v has its data, or remove that replica too", ErrSyncing, master, unsynced[0])
 		}
 		return nil
 	})
