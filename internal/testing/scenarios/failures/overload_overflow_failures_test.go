@@ -3,8 +3,6 @@ package failures_test
 import (
 	"context"
 	"fmt"
-	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -26,37 +24,30 @@ func TestReadsThatHaveOverflowedLeaveAHungNode(t *testing.T) {
 	})
 }
 
-// The function of Watch reads another key with the client, while other callers read large values.
+// The functions of Watch have all connections, and read another key with the client while the shared connection is slow.
 func TestReadsDoNotWaitForTheConnectionsOfWatch(t *testing.T) {
 	withBusyRig(t, "MaxActiveConns", aPlainServer, func(t *testing.T, r *busyRig) {
 		const maxActive = 4
 		client := slotmesh.NewClient(&redis.Options{Addr: r.busy, Dialer: r.dial, MaxActiveConns: maxActive})
 		defer client.Close()
-		require.NoError(t, r.Set(t.Context(), "large", strings.Repeat("x", 600<<10)))
-		require.NoError(t, r.Bandwidth(r.busy, 10<<20))
 		readPrice := getting(client, "price")
-
-		var others sync.WaitGroup
-		defer others.Wait()
-		others.Go(func() { r.arrive(200, 5*time.Second, 0, readPrice).failures() })
-		others.Go(func() {
-			r.arrive(7, 5*time.Second, 0, func(ctx context.Context, i int) error {
-				return client.GetRange(ctx, "large", int64(i), -1).Err()
-			}).failures()
-		})
-		watches := new(load)
-		for range 10 {
-			time.Sleep(470 * time.Millisecond)
-			for range maxActive {
-				watches.start(0, func(ctx context.Context, i int) error {
-					return client.Watch(ctx, func(*redis.Tx) error {
-						time.Sleep(20 * time.Millisecond)
-						return readPrice(ctx, i)
-					}, fmt.Sprint("order", i))
-				})
-			}
+		watch := func(ctx context.Context, i int) error {
+			return client.Watch(ctx, func(*redis.Tx) error {
+				time.Sleep(10 * time.Millisecond)
+				return readPrice(ctx, i)
+			}, fmt.Sprint("order", i))
 		}
+		burst(maxActive, 0, watch).requireNoFailure(t, "at first") // leaves idle connections
+
+		time.AfterFunc(80*time.Millisecond, r.Hold(clustertest.Selector{Key: "slow"}).Release)
+		defer burst(1, 0, getting(client, "slow")).failures()
+		time.Sleep(20 * time.Millisecond)
+		overflow := burst(1, 0, readPrice)
+		overflow.requireNoFailure(t, "behind the slow read")
+		require.Less(t, overflow.longest, 20*time.Millisecond, "the read has overflowed")
+
+		watches := burst(maxActive, 0, watch)
 		watches.requireNoFailure(t, "in Watch")
-		require.Less(t, watches.longest, 2*time.Second)
+		require.Less(t, watches.longest, 100*time.Millisecond)
 	})
 }
