@@ -96,18 +96,25 @@ func (e *endpoint) listen(c redis.UniversalClient, channel string) <-chan *redis
 
 func TestMessageBehindARefusedWriteIsRepeatedOnlyIfNobodyHasReceivedIt(t *testing.T) {
 	t.Parallel()
-	e := startEndpoint(t)
-	ctx, p := within(t), e.connect().Pipeline()
-	e.listen(e.old, "heard")
-	inbox := e.listen(e.next, "unheard")
-	e.move()
-	p.Incr(ctx, "n")
-	heard, unheard := p.Publish(ctx, "heard", "hello"), p.Publish(ctx, "unheard", "hello")
-	_, err := p.Exec(ctx)
-	require.NoError(t, err)
-	require.Equal(t, []int64{1, 1}, []int64{heard.Val(), unheard.Val()})
-	require.Equal(t, "hello", (<-inbox).Payload)
-	require.Contains(t, e.next.Info(ctx, "commandstats").Val(), "cmdstat_publish:calls=1,")
+	for range 5 {
+		e := startEndpoint(t)
+		ctx, p := within(t), e.connect().Pipeline()
+		e.listen(e.old, "heard")
+		inbox := e.listen(e.next, "unheard")
+		e.move()
+		p.Incr(ctx, "n")
+		heard, unheard := p.Publish(ctx, "heard", "hello"), p.Publish(ctx, "unheard", "hello")
+		_, err := p.Exec(ctx)
+		require.NoError(t, err)
+		if !strings.Contains(e.old.Info(ctx, "commandstats").Val(), "cmdstat_incr:") {
+			continue // a client that has just started can find the new master first, and then nothing is refused
+		}
+		require.Equal(t, []int64{1, 1}, []int64{heard.Val(), unheard.Val()})
+		require.Equal(t, "hello", (<-inbox).Payload)
+		require.Contains(t, e.next.Info(ctx, "commandstats").Val(), "cmdstat_publish:calls=1,")
+		return
+	}
+	t.Fatal("the old master has never got the pipeline")
 }
 
 func TestScriptFollowsAnEndpointOnlyIfItHasNotBegun(t *testing.T) {
