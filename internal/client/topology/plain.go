@@ -36,8 +36,9 @@ type EndpointOptions struct {
 // changes, and the scans stay at the master's address.
 type plainSource struct {
 	*Tracker
-	following atomic.Bool  // the goroutine of foundReplica is running
-	skips     atomic.Int32 // how many of the next checks ask nothing, because the server does not tell its role
+	following atomic.Bool               // the goroutine of foundReplica is running
+	skips     atomic.Int32              // how many of the next checks ask nothing, because the server does not tell its role
+	servedAt  atomic.Pointer[time.Time] // when the master answered the last PING of masterServes; nil if it did not
 }
 
 func (p *plainSource) rules(*slotmap.Map) Rules {
@@ -52,11 +53,27 @@ func (*plainSource) runID(string) string { return "" }
 
 // masterServes reports whether the master could take the reads of a replica. A client that only reads would not know otherwise.
 // Unlike HELLO, PING fails while the master loads its data.
+//
+// Reads wait for the result, so a silent master gets little time. If a distant one answers later, a refresh checks the replicas again.
 func (p *plainSource) masterServes(ctx context.Context) bool {
-	master := p.opts.Seeds[0]
-	ctx, cancel := fairtime.WithTimeout(ctx, timeForSeeds(ctx))
-	defer cancel()
-	return !p.mayAnswerLater(p.opts.Query(ctx, master, redis.NewStatusCmd(ctx, "ping")))
+	const patience, answerLasts = 100 * time.Millisecond, 10 * time.Second
+	serves := func() bool { at := p.servedAt.Load(); return at != nil && time.Since(*at) < answerLasts }
+	waiting, stopWaiting := fairtime.WithTimeout(ctx, patience)
+	p.opts.Go(func(ctx context.Context) {
+		defer stopWaiting()
+		ctx, cancel := fairtime.WithTimeout(ctx, maxTimeForSeeds)
+		defer cancel()
+		if p.mayAnswerLater(p.opts.Query(ctx, p.opts.Seeds[0], redis.NewStatusCmd(ctx, "ping"))) {
+			p.servedAt.Store(nil)
+			return
+		}
+		if waiting.Err() != nil && !serves() {
+			defer p.RefreshSoon()
+		}
+		p.servedAt.Store(new(time.Now()))
+	})
+	<-waiting.Done()
+	return serves()
 }
 
 // load returns a slot map with the only seed. The first load checks the server.

@@ -279,6 +279,35 @@ func TestListedReplicaServesWhileItsMasterCannot(t *testing.T) {
 	}
 }
 
+func TestNewConnectionToAListedReplicaDoesNotWaitForASilentMaster(t *testing.T) {
+	withService(t, func(t *testing.T, s *service) {
+		s.cutOffReplicas(s.connect(defaults))
+		require.NoError(t, s.Pause(s.Addrs()[0]))
+		client := s.connect(func(o *slotmesh.Options) { o.ConnMaxLifetime = 3 * time.Second })
+		for range 100 {
+			ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+			assert.NoError(t, client.Get(ctx, "k").Err())
+			<-ctx.Done()
+			cancel()
+		}
+	})
+}
+
+func TestListedReplicaWithoutLinkGetsNoReadsAtAnyDistanceOfItsMaster(t *testing.T) {
+	for _, distance := range []time.Duration{10, 45, 55, 95, 105, 300} {
+		withService(t, func(t *testing.T, s *service) {
+			s.cutOffReplicas(s.connect(defaults))
+			require.NoError(t, s.Latency(s.Addrs()[0], distance*time.Millisecond))
+			client := s.connect(defaults)
+			require.NoError(t, client.Get(t.Context(), "k").Err())
+			time.Sleep(time.Second)
+			for range 20 {
+				s.requireReads(client, "new")
+			}
+		})
+	}
+}
+
 func TestListedReplicaServesAUserWithoutInfo(t *testing.T) {
 	withService(t, func(t *testing.T, s *service) {
 		refuseAll(s.Cluster, "", "info", "NOPERM this user has no permissions to run the 'info' command")
