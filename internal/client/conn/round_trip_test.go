@@ -1,6 +1,7 @@
 package conn
 
 import (
+	"context"
 	"errors"
 	"net"
 	"os"
@@ -54,4 +55,32 @@ func TestWindowWakesTheReaderOnlyWhileItHoldsACall(t *testing.T) {
 			assert.Equal(t, want, nc.interruptions.Load(), "%d calls", calls)
 		})
 	}
+}
+
+func TestWriteOfWithdrawnRequestsTimesNoRoundTrip(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const distance = 30 * time.Millisecond
+		c, p := connect(t, Options{MaxInFlight: 1000})
+		first := submitAndWait(t, c, batch("a"))
+		time.Sleep(distance / 2)
+		second := submitAndWait(t, c, batch("b"))
+		time.Sleep(distance / 2)
+		p.Reply(conntest.Bulk(p.ReadRequest()[1]))
+		first.requireReply(t, conntest.Bulk("a"))
+
+		c.mu.Lock()
+		c.writing = true // as if the writer had not got a CPU yet
+		c.mu.Unlock()
+		withdrawn := batch("c")
+		ctx, cancel := context.WithCancel(t.Context())
+		assert.NoError(t, c.Submit(withdrawn))
+		cancel()
+		assert.ErrorIs(t, c.Wait(ctx, withdrawn), context.Canceled)
+		c.wakeWriter <- struct{}{}
+
+		time.Sleep(distance / 2)
+		p.Reply(conntest.Bulk(p.ReadRequest()[1]))
+		second.requireReply(t, conntest.Bulk("b"))
+		assert.Equal(t, distance, c.opts.Distance.Get())
+	})
 }

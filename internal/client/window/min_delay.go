@@ -8,17 +8,55 @@ import (
 
 // A MinDelay is the shortest time that something has taken, such as a round trip or opening a connection. Unlike an average,
 // it grows neither with a pause of the node nor with a busy CPU. It is safe for concurrent use.
-type MinDelay struct{ shortest atomic.Int64 }
+type MinDelay struct {
+	// OnOutdated, if set, is called when a period of round trips ends and IsOutdated is true. It must not block, and must lead to
+	// a call of BeginPeriod.
+	OnOutdated func()
+
+	shortest, inPeriod atomic.Int64
+	periodBegan        atomic.Pointer[time.Time]
+}
+
+// period outlasts a spike of load. A longer distance shows within two periods.
+const period = 3 * time.Minute
 
 // Note adds a measurement.
 func (m *MinDelay) Note(took time.Duration) {
-	d := max(1, int64(took))
-	for old := m.shortest.Load(); old == 0 || d < old; old = m.shortest.Load() {
-		if m.shortest.CompareAndSwap(old, d) {
-			return
-		}
+	lower(&m.inPeriod, max(1, int64(took)))
+	lower(&m.shortest, max(1, int64(took)))
+}
+
+func lower(v *atomic.Int64, to int64) {
+	for old := v.Load(); (old == 0 || to < old) && !v.CompareAndSwap(old, to); {
+		old = v.Load()
 	}
 }
+
+// noteRoundTrip is like Note, and ends the period if it is due.
+func (m *MinDelay) noteRoundTrip(now time.Time, took time.Duration) {
+	began := m.periodBegan.Load()
+	ends := (began == nil || now.Sub(*began) >= period) && m.periodBegan.CompareAndSwap(began, new(now))
+	if ends && began != nil && now.Sub(*began) >= 2*period { // the client was idle, so the measurements are old
+		m.BeginPeriod()
+	}
+	m.Note(took)
+	if ends && m.OnOutdated != nil && m.IsOutdated() {
+		m.OnOutdated()
+	} else if ends {
+		m.BeginPeriod()
+	}
+}
+
+// BeginPeriod makes IsOutdated and Renew ignore the measurements so far.
+func (m *MinDelay) BeginPeriod() { m.inPeriod.Store(0) }
+
+// IsOutdated reports whether all measurements of the period exceed the delay by more than noise.
+func (m *MinDelay) IsOutdated() bool {
+	return time.Duration(m.inPeriod.Load()) > m.Get()+m.Get()/8+time.Millisecond
+}
+
+// Renew forgets the measurements from before the period.
+func (m *MinDelay) Renew() { m.shortest.Store(cmp.Or(m.inPeriod.Load(), m.shortest.Load())) }
 
 // Get returns the delay, or 0 before the first measurement.
 func (m *MinDelay) Get() time.Duration { return time.Duration(m.shortest.Load()) }

@@ -37,6 +37,8 @@ type cell struct {
 	oneServer   bool          // the program uses slotmesh through Client.RedisOptions
 
 	handicap handicap
+
+	afterwards func(*rig) // if set, it runs when all calls have ended, before the client is closed
 }
 
 // A handicap makes the calls of slotmesh worse, to show that the rules notice it.

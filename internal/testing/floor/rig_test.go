@@ -119,8 +119,11 @@ func (r *rig) run() {
 		r.t.Error("calls are still running a minute after the event")
 		_ = r.client.Close()
 	})
-	defer watchdog.Stop()
 	r.running.Wait()
+	watchdog.Stop()
+	if r.afterwards != nil {
+		r.afterwards(r)
+	}
 }
 
 // rateAtFirst returns how many ordinary calls a second reach the first master.
