@@ -78,30 +78,8 @@ fuzz: ## run every fuzz target for FUZZTIME each, 10s by default
 	@FUZZTIME=$${FUZZTIME:-10s} .ci/check fuzz
 
 .PHONY: soak
-soak: ## the tests at full length and size: hours of outages, all slots resharded, ten million keys, new random seeds, fuzzing; hours
-	go test -tags integration,soak -count=1 -p 1 -timeout 4h -v ./internal/testing/scenarios/...
-	go test -tags integration,soak -count=1 -timeout 30m -run '/MigrationUnderLoad$$' -v ./internal/testing/conformance
-	go test -tags integration,soak -count=1 -timeout 30m -run Cycles -v ./clustertest
-	go test -tags integration,soak -count=1 -parallel 16 -timeout 90m -v ./admin/... ./examples/ops
-	servers=$$(.ci/servers) && older=$$(.ci/servers redis-server=7.2.11):$$(.ci/servers redis-server=8.6.2) && echo "$$servers" | while read -r server; do \
-		SLOTMESH_MATRIX="$$older" SLOTMESH_SERVER="$$server" go test -tags integration,soak -count=1 -parallel 16 -timeout 90m -run 'Killed|Ledger' -v ./admin || exit; \
-	done
-	SLOTMESH_MATRIX=$$( (command -v redis-server && .ci/servers) | paste -sd: -) go test -tags integration -count=1 -run DataMoves ./admin
-	go test -tags integration,soak -count=1 -p 1 -timeout 30m ./internal/refnode/bussim ./internal/testing/mixedcluster
-	go test -tags integration,soak -count=1 -timeout 30m -run 'TestHeavy_Sweep$$' -v ./internal/client/conn
-	go test -tags integration,soak -count=1 -timeout 30m -run 'TestReportedOutcomesAreTrue$$' -v ./routing
-	go test -tags integration,soak -count=1 -timeout 1h -v ./internal/testing/floor ./internal/testing/optionwalk
-	go test -tags integration -count=1 -timeout 30m -run TestEmbedded ./internal/testing/difftest -args -steps 20000 -seeds 20
-	go test -tags integration,soak -count=1 -timeout 30m -run 'DataCommands|ServerCommands|CloseTakes|Survive' ./internal/testing/difftest -args -survive 10m
-	go test -tags integration,soak -count=1 -timeout 1h -run 'Simulation|ConfirmedChanges' ./clustertest ./examples/httpservice
-	go test -C internal/testing/ecosystem -tags integration,soak -count=1 -timeout 2h ./simulation
-	SLOTMESH_SEED=random go test -tags integration -count=1 -race -cpu 1 -shuffle=on -timeout 1h ./...
-	for mod in $$(find . -mindepth 2 -name go.mod -not -path '*/testdata/*' -not -path '*/tools/*'); do \
-		go test -C "$${mod%/go.mod}" -tags integration -count=1 -race -cpu 1 -shuffle=on -timeout 30m ./... || exit; \
-	done
-	.ci/check fuzz vuln
-	.ci/api all
-	.ci/deploy soak
+soak: ## the tests at full length and size; takes hours; PARTS='floor race' selects, see .ci/soak
+	@.ci/soak $(PARTS)
 
 .PHONY: bench
 bench: ## compare with other clients in services, then run the microbenchmarks; about 12 minutes; ARGS='-only ^handlers' selects, see go doc ./internal/testing/benchmarks

@@ -198,4 +198,5 @@ func TestPortInUseIsReported(t *testing.T) {
 	require.Equal(t, 1, run(t.Context(), args, io.NopCloser(strings.NewReader("")), &out, &errs))
 	require.Contains(t, errs.String(), other.Addr().String())
 	require.Contains(t, errs.String(), "address already in use")
+	require.Contains(t, errs.String(), "-port")
 }

@@ -3,7 +3,9 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"net"
 	"sync"
 
 	"github.com/slotmesh/slotmesh/clustertest"
@@ -22,6 +24,9 @@ func serve(ctx context.Context, cfg clustertest.Config, stdin io.ReadCloser, std
 		}
 	}
 	c, err := clustertest.New(cfg)
+	if failed, ok := errors.AsType[*net.OpError](err); ok && failed.Op == "listen" {
+		return fmt.Errorf("%w; choose other ports with -port, or free ones with -port 0", err)
+	}
 	if err != nil {
 		return err
 	}
