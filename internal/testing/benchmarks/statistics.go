@@ -1,6 +1,7 @@
 package main
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -49,6 +50,18 @@ func medians(samples []worker.Sample) worker.Sample {
 		RoundTrips:  median(samples, func(s worker.Sample) float64 { return s.RoundTrips }),
 		ServersBusy: median(samples, func(s worker.Sample) float64 { return s.ServersBusy }),
 	}
+}
+
+// geometricMean is 0 if there are no values.
+func geometricMean(values []float64) float64 {
+	if len(values) == 0 {
+		return 0
+	}
+	logs := 0.0
+	for _, v := range values {
+		logs += math.Log(v)
+	}
+	return math.Exp(logs / float64(len(values)))
 }
 
 func perSec(s worker.Sample) float64     { return s.PerSec }

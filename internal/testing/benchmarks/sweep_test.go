@@ -21,4 +21,5 @@ func TestSweepComparesBothWaysWithThePeers(t *testing.T) {
 	image, err := os.ReadFile(path)
 	require.NoError(t, err)
 	require.Contains(t, string(image), ">6 ratios from ")
+	require.Regexp(t, `the limit is \d`, string(image))
 }

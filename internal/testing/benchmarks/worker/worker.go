@@ -99,9 +99,12 @@ func (w *worker) open(r *OpenRequest) error {
 
 func (w *worker) measure(r *MeasureRequest) (_ Response, err error) {
 	if w.callers == nil {
-		if r.Cell.readsPages() {
+		switch {
+		case r.Cell.readsPages():
 			w.pages, w.callers, err = preparePages(w.opened, r.Cell)
-		} else {
+		case w.opened.Client == Raw:
+			w.callers, err = prepareRaw(w.opened.Config, r.Cell)
+		default:
 			w.callers, err = prepare(w.client, *r)
 		}
 		if err != nil {
