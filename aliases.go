@@ -15,7 +15,7 @@ type Error = routing.Error
 type Outcome = routing.Outcome
 
 const (
-	// Unknown means that the command may have been executed, or may still be executed.
+	// Unknown means that the command might have been executed, or might still be executed.
 	Unknown = routing.Unknown
 	// NotExecuted means that the command was certainly not executed.
 	NotExecuted = routing.NotExecuted
@@ -28,14 +28,14 @@ var (
 	// ErrTooManyRedirects: a command was redirected to more nodes than Retry.MaxRedirects allows, or it timed out
 	// in a redirect loop.
 	ErrTooManyRedirects = routing.ErrTooManyRedirects
-	// ErrCrossSlot: a command has keys in several slots but can only run on one node. Give the keys a common hash
-	// tag, or use separate commands in a Pipeline.
+	// ErrCrossSlot: a multi-key command, script or transaction has keys in several slots, and cannot be split. Give the
+	// keys a common hash tag, or use separate commands if you need no atomicity.
 	ErrCrossSlot = routing.ErrCrossSlot
 	// ErrUncovered: no node serves the slot of the command's keys.
 	ErrUncovered = routing.ErrUncovered
-	// ErrCircuitOpen: the node is suspect or down. Until it replies to a probe, no commands are sent to it.
+	// ErrCircuitOpen: the node is suspect or down, so its circuit breaker is open until it answers a probe. See Breaker.
 	ErrCircuitOpen = routing.ErrCircuitOpen
-	// ErrNoReplica: a read may go only to replicas, but the shard has no replica.
+	// ErrNoReplica: a read uses ReadReplica, but the shard has no replica.
 	ErrNoReplica = routing.ErrNoReplica
 	// ErrForeignNode: a command was not sent, because the server at its node's address does not belong to the cluster.
 	ErrForeignNode = routing.ErrForeignNode
@@ -44,7 +44,7 @@ var (
 	// ErrTooManyBlocked: a blocking command was not sent, because its node already has the maximum number of
 	// blocked calls (Limits.Blocked).
 	ErrTooManyBlocked = routing.ErrTooManyBlocked
-	// ErrUnsupported: the client cannot route the command, at least in this version.
+	// ErrUnsupported: the client cannot route the command, or it would change the state of a shared connection.
 	ErrUnsupported = routing.ErrUnsupported
 	// ErrClosed: the client was closed. It is redis.ErrClosed.
 	ErrClosed = routing.ErrClosed
@@ -62,9 +62,10 @@ func SafeToRetry(err error) bool { return routing.SafeToRetry(err) }
 // for a batch in which only some keys have run. See [routing.OutcomeOf].
 func OutcomeOf(err error) Outcome { return routing.OutcomeOf(err) }
 
-// Idempotent returns a context that marks commands as safe to run twice. If the connection breaks before the reply
-// arrives, the client sends a marked command again. Reads are sent again even without this mark. In a pipeline, a
-// command is not sent again if that could break the order of the commands for its key.
+// Idempotent returns a context that lets the client retry a write whose reply was lost, so the write can run twice.
+// Use it only if repeating the write is harmless. It does not deduplicate: a repeated INCR counts twice.
+//
+// Reads are retried without it. In a pipeline, a command is never retried if that could reorder the commands for its key.
 func Idempotent(ctx context.Context) context.Context { return routing.Idempotent(ctx) }
 
 // ReadFrom says which nodes of a shard get the reads. See [routing.ReadFrom].
@@ -109,7 +110,7 @@ func LogTrace(to *slog.Logger) *Trace { return routing.LogTrace(to) }
 // [routing.Redirect] shows its fields.
 type Redirect = routing.Redirect
 
-// RetryEvent is the event of a [Trace] for a command that is sent again; the options for that are [Retry].
+// RetryEvent is the event of a [Trace] for a command that is retried; the options for that are [Retry].
 // [routing.Retry] shows its fields.
 type RetryEvent = routing.Retry
 

@@ -19,7 +19,7 @@ import (
 // The cache does not store errors, replies after a redirection or a retry, replies above an eighth of MaxBytes, or reads
 // with more than 4 KiB of key or arguments. A full cache evicts entries without recent hits. Hooks see hits like other calls.
 //
-// [redis.WithoutCache] bypasses the cache, except in an auto-pipeliner, which may send a command without your context.
+// [redis.WithoutCache] bypasses the cache, except in an auto-pipeliner, which can send a command without your context.
 type CacheOptions = routing.CacheOptions
 
 // WithMaxAge returns a context that limits the age of cached replies. If a cached reply is older than d, the read

@@ -17,9 +17,9 @@ import (
 // If the node is up, it has the subscription when Subscribe returns. Otherwise [redis.PubSub.Receive] returns an error, and the
 // client keeps trying.
 //
-// Messages may be lost if the connection breaks, or if more than [Limits.PubSubBytes] are unread. They may come twice or late
+// Messages can be lost if the connection breaks, or if more than [Limits.PubSubBytes] are unread. They can arrive twice or late
 // after a node has stalled. Receive and [redis.PubSub.ChannelWithSubscriptions] then deliver a new [*redis.Subscription], but
-// [redis.PubSub.Channel] gives no sign. See also
+// [redis.PubSub.Channel] hides it. See also
 // https://github.com/slotmesh/slotmesh/blob/main/docs/reference/pubsub.md.
 func (c *Client) Subscribe(ctx context.Context, channels ...string) *redis.PubSub {
 	return c.subscribers.add(c.facade.Subscribe(ctx, channels...))
@@ -30,7 +30,7 @@ func (c *Client) PSubscribe(ctx context.Context, patterns ...string) *redis.PubS
 	return c.subscribers.add(c.facade.PSubscribe(ctx, patterns...))
 }
 
-// SSubscribe subscribes to shard channels, which may be in different slots. Their messages come from the
+// SSubscribe subscribes to shard channels, which can be in different slots. Their messages come from the
 // masters of the slots. If a slot moves or a master fails over, the client subscribes at the new master. In
 // all other respects, SSubscribe is like Subscribe.
 func (c *Client) SSubscribe(ctx context.Context, channels ...string) *redis.PubSub {

@@ -23,7 +23,7 @@ type scanOptions struct {
 func WithKeyType(name string) ScanOption { return func(o *scanOptions) { o.filter.Type = name } }
 
 // WithScanCount sets roughly how many keys ScanAll reads at once and holds in memory. The default is 10,000.
-// It is the COUNT of each SCAN. ScanAll may exceed this number, above all while slots move.
+// It is the COUNT of each SCAN. ScanAll can exceed this number, especially while slots move.
 func WithScanCount(keys int) ScanOption { return func(o *scanOptions) { o.count = keys } }
 
 // WithScanRate limits how many keys ScanAll reads per second in the whole cluster, including keys that do not
@@ -38,7 +38,7 @@ const defaultScanCount = 10_000
 // and "" matches all keys.
 //
 // A key that exists during the whole scan is returned at least once, even if slots move or masters fail meanwhile.
-// Keys may come twice. Those that are created, deleted or renamed meanwhile may be missing, and expired ones are left out.
+// Keys can repeat. Those that are created, deleted or renamed meanwhile can be missing, and expired ones are left out.
 // Hooks do not see a scan. [WithScanCount] limits its memory, and [WithScanRate] its load.
 //
 // If the scan fails, the iterator returns an empty key with the error, and ends:

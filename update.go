@@ -26,9 +26,9 @@ var (
 	SkipWrite = errors.New("leave the key as it is")
 )
 
-// Update changes the value of a string key without losing a concurrent change, and returns the value that it has left there.
-// It passes the value to `change`, and writes the result only if the key still has the old value. Otherwise it starts again,
-// until ctx ends. So `change` must have no side effects. It may return [DeleteKey] or [SkipWrite].
+// Update is an atomic read-modify-write of a string key, and returns the resulting value.
+// It passes the value to `change`, and writes the result only if the key still has the old value. Otherwise it retries
+// until ctx ends. So `change` must have no side effects. It can return [DeleteKey] or [SkipWrite].
 //
 // After any other error of `change`, nothing is written. Update returns that error itself, so == works for it. Test for your
 // own errors before you call [OutcomeOf], which says [Unknown] for every error that is not from the client or a server.

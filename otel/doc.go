@@ -22,8 +22,8 @@
 //   - db.system.name is redis. db.operation.batch.size is the number of commands in a pipeline or
 //     transaction, if there are several.
 //   - db.namespace is the number of the database.
-//   - server.address and server.port name the master that serves the keys, also if its replica answered.
-//     If the cluster has several masters, a call without keys or with keys at several masters has neither.
+//   - server.address and server.port name the node that ran the call, which can be a replica. If no single node did,
+//     they name the master that serves all keys, if there is one.
 //   - A dial has the address of the node in server.address and server.port.
 //   - Background dials, which probe an unavailable node or load the slot map, have no span.
 //     Otherwise an unreachable node would cause up to two failed spans per second.
@@ -52,7 +52,7 @@
 //
 // Most metrics are read from Client.Stats when they are collected, so they add no cost to commands.
 // The exception is db.client.operation.duration, which the conventions require. It is a histogram
-// of the duration of calls, by db.operation.name and error.type. A call that may wait on purpose, such as BLPOP or
+// of the duration of calls, by db.operation.name and error.type. A blocking call, such as BLPOP or
 // XREAD with BLOCK, also has slotmesh.blocking=true. Leave these calls out of a chart of latency.
 //
 // Metrics of the whole client:
@@ -131,4 +131,7 @@
 //	slotmesh.map.changes          changes of the slot map
 //	slotmesh.refresh.duration     time that it took to load the slot map, in seconds
 //	slotmesh.calls.slow           calls that took 100 ms or longer, by db.operation.name
+//
+// With cumulative temporality, the SDK keeps the first three series for every address that a node has ever had.
+// If addresses change often, use delta temporality, or drop server.address and server.port with a view.
 package slotmeshotel

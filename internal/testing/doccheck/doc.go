@@ -4,6 +4,7 @@
 //   - the blocks that handle a failure work under that failure: tests run copies of them, see copies_test.go;
 //   - each page and heading that a Go comment names exists;
 //   - each test that a page names exists, and each guarantee names a test;
+//   - each exported error and each usual error code has a row in troubleshooting.md;
 //   - no page, comment or example calls the constructor New.
 //
 // It is a module of its own, because the blocks also use the nested modules and other libraries.

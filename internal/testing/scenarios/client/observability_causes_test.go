@@ -282,26 +282,30 @@ func TestFullProcessorIsNotBlamedOnANode(t *testing.T) {
 	})
 }
 
-// The first column of the table has texts in backquotes. Each is that of a staged cause, or stands in the client's source.
+// The first column of the tables has each staged cause. The other texts in the table of waits stand in the client's source.
+// Package doccheck tests the tables of errors.
 func TestTroubleshootingHasExactlyTheRealMessages(t *testing.T) {
 	read := func(path string) string {
 		text, err := os.ReadFile("../../../../" + path)
 		require.NoError(t, err)
 		return string(text)
 	}
-	listed := make(map[string]bool)
-	for _, row := range regexp.MustCompile("(?m)^\\| `[^|]*").FindAllString(read("docs/operating/troubleshooting.md"), -1) {
-		for _, quoted := range regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(row, -1) {
-			listed[quoted[1]] = true
+	firstColumn := func(tables string) map[string]bool {
+		texts := make(map[string]bool)
+		for _, row := range regexp.MustCompile("(?m)^\\| `[^|]*").FindAllString(tables, -1) {
+			for _, quoted := range regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(row, -1) {
+				texts[quoted[1]] = true
+			}
 		}
+		return texts
 	}
-	var staged []string
+	page := read("docs/operating/troubleshooting.md")
+	_, waits, found := strings.Cut(page, "## Where the time went")
+	require.True(t, found)
+	listed := firstColumn(waits)
 	for _, cause := range causes {
-		staged = append(staged, cause.waited+cause.reason)
-		require.Contains(t, listed, cause.waited+cause.reason)
-	}
-	for _, text := range staged {
-		delete(listed, text)
+		require.Contains(t, firstColumn(page), cause.waited+cause.reason)
+		delete(listed, cause.waited+cause.reason)
 	}
 	source := read("routing/trace_log.go") + read("routing/call_account.go") + read("routing/retry_fault.go") + read("internal/client/errtext/loggable.go")
 	for text := range listed {
