@@ -85,6 +85,10 @@ soak: ## the tests at full length and size; takes hours; PARTS='floor race' sele
 bench: ## compare with other clients in services, then run the microbenchmarks; about 12 minutes; ARGS='-only ^handlers' selects, see go doc ./internal/testing/benchmarks
 	go run -C internal/testing/benchmarks . $(ARGS)
 
+.PHONY: sweep
+sweep: ## compare cross-slot MGET and MSET of three sizes with other clients and with raw sockets; SVG=docs/sweep.svg also draws them
+	go run -C internal/testing/benchmarks . -sweep -only '^m[gs]et(10/64B|1000/64B|20/100KB)/' -rounds 11 -slice 100ms $(if $(SVG),-svg '$(abspath $(SVG))') $(ARGS)
+
 .PHONY: reshard
 reshard: ## compare with other clients how long slots take to move while callers read and write 100 keys per call; needs redis-cli
 	go run -C internal/testing/benchmarks . -reshard $(ARGS)

@@ -63,6 +63,9 @@ func sweep(ctx context.Context, s *settings, stdout, stderr io.Writer) error {
 		printRow(stdout, row)
 	})
 	fmt.Fprintln(stdout, "\n"+summarize(results))
+	for _, peer := range []string{"goredis", "rueidis-multi"} { // these run in every cell
+		fmt.Fprintf(stdout, "Against %s alone: %s.\n", peer, formatRatio(meanToPeer(results, peer), 1))
+	}
 	if s.svg != "" {
 		err = errors.Join(err, os.WriteFile(s.svg, drawSweep(results), 0o644))
 	}
@@ -77,6 +80,17 @@ func summarize(results []*result) string {
 	}
 	return fmt.Sprintf("%d ratios from %.2f to %.2f, with a geometric mean of %.2f; that of the limit is %s.",
 		len(ours), slices.Min(ours), slices.Max(ours), geometricMean(ours), formatRatio(geometricMean(limits), 1))
+}
+
+// meanToPeer returns the geometric mean of slotmesh's ratios to one peer. It is 0 if one of them is unknown.
+func meanToPeer(results []*result, peer string) float64 {
+	var ratios []float64
+	for _, r := range results {
+		for _, way := range sweepWays {
+			ratios = append(ratios, ratioByRound(r.client(way).Rounds, r.client(peer).Rounds, perSec))
+		}
+	}
+	return geometricMean(ratios)
 }
 
 func knownRatios(results []*result, clients ...string) (ratios []float64) {

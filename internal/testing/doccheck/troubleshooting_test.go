@@ -63,7 +63,8 @@ func TestEachExportedErrorHasATroubleshootingRow(t *testing.T) {
 }
 
 func TestUsualErrorCodesHaveATroubleshootingRow(t *testing.T) {
-	codes := strings.Fields(`ASK CROSSSLOT EXECABORT MISCONF MOVED NOAUTH NOGROUP NOPERM NOSCRIPT OOM WRONGPASS WRONGTYPE x509`)
+	codes := strings.Fields(`ASK BUSY CROSSSLOT EXECABORT MISCONF MOVED NOAUTH NOGROUP NOPERM NOREPLICAS NOSCRIPT OOM
+		READONLY WRONGPASS WRONGTYPE x509`)
 	codes = slices.AppendSeq(append(codes, errtext.OwnCode), maps.Keys(errtext.Refusals))
 	column := strings.Join(firstCells(repository(t)[troubleshootingPage].text), "")
 	for _, code := range codes {
