@@ -98,6 +98,7 @@ func TestPageShowsAFailoverAndAReshard(t *testing.T) {
 	b.Apply(b.Admin.Failover(t.Context(), b.Replicas[2]))
 	tab.await("events", "failover: "+b.Replicas[2])
 	b.Kill(b.Masters[2])
+	require.NoError(t, client.MGet(t.Context(), testbed.Keys(1000)...).Err()) // an idle client would not notice the failover
 	tab.await("findings", "does not answer")
 	stopLoad := b.Load(hashtag.Slots)
 
