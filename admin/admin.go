@@ -10,7 +10,6 @@ import (
 	"io"
 	"net"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,6 +17,7 @@ import (
 	"github.com/slotmesh/slotmesh/admin/internal/layout"
 	"github.com/slotmesh/slotmesh/admin/internal/link"
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
+	"github.com/slotmesh/slotmesh/internal/shared/secrets"
 )
 
 // Options says how to reach the nodes of a cluster.
@@ -72,7 +72,7 @@ func (o Options) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, o.String
 
 func (o *Options) fill() error {
 	for i, addr := range o.Addrs {
-		if _, _, err := net.SplitHostPort(addr); err != nil || strings.ContainsAny(addr, "@/") || strings.Contains(addr, "password=") {
+		if _, _, err := net.SplitHostPort(addr); err != nil || secrets.MayBeIn(addr) {
 			return fmt.Errorf("address %d of Options.Addrs does not have the form host:port", i+1)
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/slotmesh/slotmesh/internal/shared/secrets"
 )
 
 // Seeds validates Options.Addrs and returns the addresses to dial. The list may be empty only if `optional` is
@@ -56,7 +58,10 @@ func UsableSeeds(addrs []string) []string {
 			usable = append(usable, addr)
 		}
 	}
-	if len(usable) == 0 {
+	switch {
+	case len(usable) == 0 && slices.ContainsFunc(listed, secrets.MayBeIn):
+		return slices.Clone(addrs) // a comma may be a part of the password
+	case len(usable) == 0:
 		return listed
 	}
 	return usable
@@ -89,11 +94,6 @@ func Dialable(addr string) (string, error) {
 	return addr, nil
 }
 
-// mayHoldSecret reports whether addr looks like a URL, or like the connection string "host:6380,password=x".
-func mayHoldSecret(addr string) bool {
-	return isLikeURL(addr) || strings.Contains(strings.ToLower(addr), "password=") && !IsSocket(addr)
-}
-
 // isLikeURL reports whether addr looks like a URL or a part of one.
 func isLikeURL(addr string) bool { return strings.ContainsAny(addr, "@/") && !IsSocket(addr) }
 
@@ -121,11 +121,14 @@ func Check(addr string) error {
 	if IsSocket(addr) {
 		return nil
 	}
-	if mayHoldSecret(addr) {
+	if isLikeURL(addr) || secrets.NamedIn(addr) {
 		return errors.New("not host:port")
 	}
 	if strings.ContainsAny(addr, " \t\r\n,") {
 		return errors.New("a blank or a comma in it: want one host:port in each element")
+	}
+	if secrets.MayBeIn(addr) {
+		return errors.New("not host:port, with a port from 1 to 65535")
 	}
 	_, port, err := net.SplitHostPort(addr)
 	if e, ok := errors.AsType[*net.AddrError](err); ok {
@@ -155,7 +158,7 @@ func rightForm(addr string) string {
 // Shown quotes addr for use in a message. If addr may contain credentials, Shown returns a placeholder
 // instead.
 func Shown(addr string) string {
-	if mayHoldSecret(addr) {
+	if !IsSocket(addr) && slices.ContainsFunc(strings.Split(addr, ","), secrets.MayBeIn) {
 		return "hidden (for a URL, use ParseURL)"
 	}
 	return strconv.Quote(addr)
