@@ -37,9 +37,10 @@ end
 local version = string.format('%.0f ', expiry) .. redis.sha1hex(value) `
 
 	// versionScript returns the version, or 0 unless the key has a value that expires within ARGV[1] milliseconds. A key with more
-	// than ARGV[2] is overlong. The script makes it stale first, because its next load could otherwise have the same version.
+	// than ARGV[2] is overlong. Its writer may use a fixed time of expiry, so that its next load would have the same version.
+	// The script moves that time, but only a little, because the query may fail.
 	versionScript = readValue + `local left = redis.call('pttl', KEYS[1])
-if left > tonumber(ARGV[2]) then redis.call('pexpire', KEYS[1], ARGV[1])
+if left > tonumber(ARGV[2]) then redis.call('pexpire', KEYS[1], string.format('%.0f', math.max(left - 10, 1)))
 elseif left < 0 or left > tonumber(ARGV[1]) then return 0 end ` + readVersion + `return version`
 
 	// These scripts return 0 unless the key has the version ARGV[1].

@@ -414,7 +414,21 @@ func TestRowsAreRefreshedAfterADeployLowersStaleTTL(t *testing.T) {
 	})
 }
 
-// With Jitter, a key that is loaded again can expire in the same millisecond as before.
+func TestKeyWithALongerLifeOutlivesAnOutageOfTheSource(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		var s source
+		s.down.Store(true)
+		require.NoError(c.T, c.Client.Set(c.Context(), rowKey(1), 0, time.Hour).Err())
+		l := s.loader(c.T, c.Client, func(o *loaderOptions) { o.StaleTTL = time.Minute })
+		for range 60 {
+			requireHits(c.T, l, 0, 1)
+			pass(time.Minute)
+		}
+		require.Greater(c.T, s.count(), 50)
+	})
+}
+
+// A key that is stored again can have the same time of expiry as before.
 func TestRefreshOfAKeyWithALongerLifeStoresNothingAfterInvalidate(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		s, expiry := source{table: table{takes: time.Second}}, time.Now().Add(24*time.Hour)
