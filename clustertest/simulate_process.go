@@ -34,7 +34,7 @@ import (
 //
 // A goroutine of a dead or paused process stops only when it uses a client: Go cannot stop it anywhere else. A pause lasts
 // up to a few minutes. The calls of a dead process wait until the test function has returned, and then fail with an error
-// that wraps [context.Canceled].
+// that wraps [context.Canceled]. Return on that error: log.Fatal, or a panic outside the goroutine of main, ends the test binary.
 func (t *Sim) Process(name string, main func(t *Sim)) {
 	t.Helper()
 	switch {

@@ -25,7 +25,7 @@ import (
 // with go-redis and redigo, it stops in the Read of the connection. A caller of slotmesh waits for another goroutine
 // instead, and only until its deadline. It stops in a hook.
 
-var errKilled = errors.New("clustertest: the process was killed")
+var errKilled = errors.New("clustertest: the process was killed (once its Sim.Context has ended, return: do not exit, panic or retry)")
 
 // Hook returns the hook in which the callers of a client stop while their [Sim.Process] is dead or paused. Add it to each
 // client of slotmesh or go-redis that the process creates. [Sim.Client] does that itself. Outside a process, the hook
@@ -101,7 +101,8 @@ func (p *process) stop() error {
 }
 
 // stayDead waits for the end of the run, and then returns the error of a canceled call. It must not end the goroutine: code
-// that waits for it, such as an errgroup, would see a success without a result.
+// that waits for it, such as an errgroup, would see a success without a result. Nor may it wait for ever: the
+// caller may hold a mutex that a cleanup needs, and a wait for a mutex stops virtual time.
 func (p *process) stayDead() error {
 	// The first errors come at once, because their callers may hold a mutex that a cleanup needs. Later ones take time,
 	// or a loop that repeats its call for ever would stop virtual time. Such a loop stays asleep when the bubble ends.
