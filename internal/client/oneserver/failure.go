@@ -33,7 +33,11 @@ func (s *session) fail(err error) {
 	case errors.Is(err, routing.ErrCrossSlot):
 		s.replyError("CROSSSLOT the keys need a common hash tag: " + err.Error())
 	case errors.Is(err, routing.ErrUnsupported), errors.Is(err, routing.ErrArguments):
-		s.replyError("ERR " + err.Error())
+		text, _, advisesLoop := strings.Cut(err.Error(), "ForEachMaster")
+		if advisesLoop { // that of the outer client leads here again
+			text += "a node client of the *slotmesh.Client itself: this connection stands for all nodes"
+		}
+		s.replyError("ERR " + text)
 	case harmless && (late || !wrapsReply): // go-redis would take a wrapped reply for a sign that the connection works
 		s.broken = err
 	case s.alone && errors.Is(err, routing.ErrClosed):

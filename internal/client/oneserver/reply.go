@@ -3,6 +3,7 @@ package oneserver
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math/big"
 	"slices"
 	"strings"
@@ -20,8 +21,11 @@ func newCommand(ctx context.Context, words [][]byte) redis.Cmder {
 	for i, word := range words {
 		args[i] = string(word)
 	}
-	if info, ok := command.LookupArgs(args); ok && passesUnchanged(info, args) {
+	switch info, ok := command.LookupArgs(args); {
+	case ok && passesUnchanged(info, args):
 		return redis.NewRawCmd(ctx, args...)
+	case ok && info.Name == "cluster|slot-stats": // the router merges the replies only for this type
+		return redis.NewClusterSlotStatsCmd(ctx, args...)
 	}
 	return redis.NewCmd(ctx, args...)
 }
@@ -48,6 +52,14 @@ func (s *session) reply(cmd redis.Cmder) {
 	switch cmd := cmd.(type) {
 	case *redis.RawCmd:
 		s.replyRaw(cmd.Val())
+	case *redis.ClusterSlotStatsCmd:
+		s.out = resp.AppendArray(s.out, len(cmd.Val()))
+		for _, v := range cmd.Val() {
+			metrics := map[any]any{"memory-bytes": v.MemoryBytes, "cpu-usec": v.CPUUsec, "network-bytes-in": v.NetworkBytesIn, "network-bytes-out": v.NetworkBytesOut}
+			maps.DeleteFunc(metrics, func(_, n any) bool { return n == int64(0) }) // the server may not have counted it
+			metrics["key-count"] = v.KeyCount
+			s.replyValue([]any{v.Slot, metrics})
+		}
 	case *redis.Cmd:
 		if text, _ := cmd.Val().(string); text == "OK" || text == "PONG" {
 			s.out = resp.AppendSimple(s.out, text) // go-redis has dropped the type, but programs with redigo compare it

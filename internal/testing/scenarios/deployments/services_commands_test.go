@@ -122,6 +122,13 @@ func TestSlotStatsAreThoseOfTheWholeCluster(t *testing.T) {
 		require.NoError(c.T, err)
 		require.Len(c.T, top, 2)
 		require.Equal(c.T, []int64{3, 2}, []int64{top[0].KeyCount, top[1].KeyCount})
+
+		for _, protocol := range []int{2, 3} {
+			bridge := redis.NewClusterClient(c.Connect(func(o *slotmesh.Options) { o.Protocol = protocol }).RedisClusterOptions())
+			defer bridge.Close()
+			require.Equal(c.T, all, bridge.ClusterSlotStats(ctx, 0, 16383).Val())
+			require.Equal(c.T, top, bridge.ClusterSlotStatsOrderBy(ctx, &redis.ClusterSlotStatsOrderByArgs{Metric: "key-count", Limit: 2}).Val())
+		}
 	})
 }
 

@@ -3,7 +3,9 @@
 package stateful_test
 
 import (
+	"context"
 	"fmt"
+	"runtime/pprof"
 	"strconv"
 	"strings"
 	"sync"
@@ -18,42 +20,51 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 )
 
-// BenchmarkOneServer measures the CPU time of this process for a GET, directly and through both bridges. They
-// take turns on the same slotmesh client, and the servers are other processes.
+// BenchmarkOneServer measures the CPU time of this process for a GET or a pipeline of GETs: with go-redis, with slotmesh, and
+// through both bridges. The clients take turns, and the servers are other processes.
 func BenchmarkOneServer(b *testing.B) {
-	client := slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: realcluster.Start(b, realcluster.Config{}).Addrs()})
+	addrs := realcluster.Start(b, realcluster.Config{}).Addrs()
+	peer, client := redis.NewClusterClient(&redis.ClusterOptions{Addrs: addrs}), slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: addrs})
+	readOnly := slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: addrs, ReadOnly: true})
+	defer peer.Close()
 	defer client.Close()
-	rdb, clusterRDB := oneServer(b, client), clusterBridge(b, client)
-	for _, load := range []struct{ callers, calls, bytes int }{{1, 2000, 100}, {64, 300, 100}, {1, 50, 1 << 20}} {
-		b.Run(fmt.Sprintf("callers=%d,bytes=%d", load.callers, load.bytes), func(b *testing.B) {
-			for i := range load.callers {
-				require.NoError(b, client.Set(b.Context(), strconv.Itoa(i), strings.Repeat("v", load.bytes), 0).Err())
+	defer readOnly.Close()
+	clients := map[string]redis.Cmdable{
+		"go-redis": peer, "direct": client, "bridge": oneServer(b, client), "cluster": clusterBridge(b, client), "ReadOnly": clusterBridge(b, readOnly),
+	}
+	for _, load := range []getLoad{{1, 1000, 1, 100}, {64, 100, 1, 100}, {1, 200, 100, 100}, {64, 5, 100, 100}, {1, 50, 1, 1 << 20}} {
+		b.Run(fmt.Sprintf("callers=%d,gets=%d,bytes=%d", load.callers, load.gets, load.bytes), func(b *testing.B) {
+			keys := make([]string, load.callers+load.gets)
+			for i := range keys {
+				keys[i] = "user:" + strconv.Itoa(i)
+				require.NoError(b, client.Set(b.Context(), keys[i], strings.Repeat("v", load.bytes), 0).Err())
 			}
-			var direct, through, cluster time.Duration
+			took := make(map[string]time.Duration)
 			for b.Loop() {
-				direct += timeGets(b, client, load.callers, load.calls)
-				through += timeGets(b, rdb, load.callers, load.calls)
-				cluster += timeGets(b, clusterRDB, load.callers, load.calls)
+				for name, client := range clients {
+					pprof.Do(b.Context(), pprof.Labels("client", name), func(context.Context) { took[name] += load.time(b, client, keys) })
+				}
 			}
-			calls := float64(b.N * load.callers * load.calls)
 			b.ReportMetric(0, "ns/op")
-			b.ReportMetric(float64(direct.Microseconds())/calls, "direct-cpu-µs")
-			b.ReportMetric(float64(through.Microseconds())/calls, "through-cpu-µs")
-			b.ReportMetric(float64(through)/float64(direct), "through/direct")
-			b.ReportMetric(float64(cluster)/float64(direct), "cluster/direct")
+			for name, d := range took {
+				b.ReportMetric(float64(d.Microseconds())/float64(b.N*load.callers*load.calls), name+"-cpu-µs")
+			}
+			b.ReportMetric(float64(took["cluster"])/float64(took["go-redis"]), "cluster/go-redis")
 		})
 	}
 }
 
-// timeGets returns the CPU time that passes while each caller reads its key `calls` times.
-func timeGets(b *testing.B, client redis.Cmdable, callers, calls int) time.Duration {
+// A getLoad has callers who each make a number of calls. A call with several GETs is a pipeline.
+type getLoad struct{ callers, calls, gets, bytes int }
+
+// time returns the CPU time that the load takes.
+func (l getLoad) time(b *testing.B, client redis.Cmdable, keys []string) time.Duration {
 	before := cpuTime(b)
 	var running sync.WaitGroup
-	for i := range callers {
+	for i := range l.callers {
 		running.Go(func() {
-			key := strconv.Itoa(i)
-			for range calls {
-				if err := client.Get(b.Context(), key).Err(); err != nil {
+			for range l.calls {
+				if err := getEach(b.Context(), client, keys[i:i+l.gets]); err != nil {
 					b.Error(err)
 					return
 				}
@@ -62,6 +73,18 @@ func timeGets(b *testing.B, client redis.Cmdable, callers, calls int) time.Durat
 	}
 	running.Wait()
 	return cpuTime(b) - before
+}
+
+func getEach(ctx context.Context, client redis.Cmdable, keys []string) error {
+	if len(keys) == 1 {
+		return client.Get(ctx, keys[0]).Err()
+	}
+	p := client.Pipeline()
+	for _, key := range keys {
+		p.Get(ctx, key)
+	}
+	_, err := p.Exec(ctx)
+	return err
 }
 
 func cpuTime(b *testing.B) time.Duration {

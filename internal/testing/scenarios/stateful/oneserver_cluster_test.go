@@ -221,3 +221,63 @@ func TestClusterBridgeHasTheShardedChannelsOfAllShards(t *testing.T) {
 		})
 	}
 }
+
+func TestClusterBridgeReadsReplicasExceptThroughItsMaster(t *testing.T) {
+	harness.Config{Replicas: 1}.Embedded(t, func(c *harness.Cluster) {
+		t, ctx, key := c.T, c.Context(), harness.KeyOn(0, "k")
+		rdb := clusterBridge(t, c.Connect(func(o *slotmesh.Options) { o.ReadFrom = slotmesh.PreferReplica }))
+		require.True(t, rdb.Options().ReadOnly)
+		require.NoError(t, rdb.Set(ctx, key, "new", 0).Err())
+		lagging := clustertest.Selector{Addr: c.Addrs()[3], Command: "get"}
+		c.Faults.Fault(clustertest.Fault{Match: lagging, Kind: clustertest.Answer, Reply: "$3\r\nold\r\n", Count: -1})
+		read := func(from redis.Cmdable) string {
+			p := from.Pipeline()
+			first, second := p.Get(ctx, key), p.Get(ctx, key)
+			_, _ = p.Exec(ctx)
+			return fmt.Sprint([]string{from.Get(ctx, key).Val(), first.Val(), second.Val()})
+		}
+		require.Equal(t, "[old old old]", read(rdb))
+		async, err := rdb.AsyncAutoPipeline()
+		require.NoError(t, err)
+		first, second := async.Get(ctx, key), async.Get(ctx, key)
+		require.Equal(t, "oldold", first.Val()+second.Val())
+
+		master, err := rdb.MasterForKey(ctx, key)
+		require.NoError(t, err)
+		require.Equal(t, "[new new new]", read(master))
+		var visits []string
+		require.NoError(t, rdb.ForEachShard(ctx, func(_ context.Context, node *redis.Client) error {
+			visits = append(visits, read(node))
+			return nil
+		}))
+		require.Equal(t, []string{"[new new new]"}, visits, "a second node would count keys and hear events twice")
+	})
+}
+
+func TestDialerOfTheClusterBridgeReachesTheNodeAtItsAddress(t *testing.T) {
+	harness.Config{Password: "secret"}.Run(t, func(c *harness.Cluster) {
+		t, ctx, rdb := c.T, c.Context(), clusterBridge(c.T, c.Client)
+		keys := []string{harness.KeyOn(0, "k"), harness.KeyOn(1, "k")}
+		for _, protocol := range []int{2, 3} {
+			require.NoError(t, rdb.MSet(ctx, keys[0], "a", keys[1], "b").Err())
+			node := redis.NewClient(&redis.Options{Addr: c.Masters()[0], Dialer: rdb.Options().Dialer, Protocol: protocol})
+			defer node.Close()
+			require.Equal(t, c.MustDo(c.Masters()[0], "cluster", "myid"), node.ClusterMyID(ctx).Val())
+			require.NoError(t, node.FlushDB(ctx).Err())
+			require.Equal(t, []any{nil, "b"}, rdb.MGet(ctx, keys...).Val())
+		}
+		_, err := rdb.Options().Dialer(ctx, "tcp", "127.0.0.1:0")
+		require.ErrorIs(t, err, slotmesh.ErrUnsupported)
+	})
+}
+
+func TestClusterBridgeDoesNotAdviseItsOwnLoop(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		rdb := clusterBridge(c.T, c.Client)
+		for _, args := range [][]any{{"client", "info"}, {"cluster", "myid"}, {"role"}, {"swapdb", 0, 1}} {
+			err := rdb.ForEachMaster(c.Context(), func(ctx context.Context, node *redis.Client) error { return node.Do(ctx, args...).Err() })
+			require.ErrorContains(c.T, err, "use a node client of the *slotmesh.Client", args)
+			require.NotContains(c.T, err.Error(), "ForEachMaster")
+		}
+	})
+}
