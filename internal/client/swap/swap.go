@@ -83,11 +83,18 @@ func (s Swap) methods() []method {
 // A Swapper runs the swaps of one client. The zero value is ready, and safe for concurrent use.
 type Swapper struct {
 	refused atomic.Uint32 // each method that a server has refused; it is not tried again while another one works
+	retryAt atomic.Int64  // when to forget these refusals; Unix time in seconds
 }
+
+// refusalLasts is finite, because permissions change and servers are replaced.
+const refusalLasts = 5 * time.Minute
 
 // Run runs s with the first method that the server offers to this user. It goes on to another method only after an error
 // that proves that nothing was written.
 func (w *Swapper) Run(ctx context.Context, c Client, s Swap) error {
+	if w.refused.Load() != 0 && time.Now().Unix() >= w.retryAt.Load() {
+		w.refused.Store(0)
+	}
 	for _, m := range s.methods() {
 		if w.refused.Load()&m != 0 {
 			continue
@@ -97,6 +104,7 @@ func (w *Swapper) Run(ctx context.Context, c Client, s Swap) error {
 			return err
 		case m == byEvalSHA && strings.Contains(err.Error(), "NOSCRIPT "): // by its text, because a hook may have wrapped it
 		case refusesMethod(err):
+			w.retryAt.Store(time.Now().Add(refusalLasts).Unix())
 			w.refused.Or(m)
 		default:
 			return err
