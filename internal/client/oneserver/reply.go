@@ -15,11 +15,15 @@ import (
 )
 
 // newCommand returns a *redis.RawCmd if the node's reply can pass unchanged, and otherwise a *redis.Cmd, whose value is
-// encoded again. All its arguments are strings.
-func newCommand(ctx context.Context, words [][]byte) redis.Cmder {
+// encoded again. All its arguments are strings. It shares those that equal the previous command's, such as the name.
+func newCommand(ctx context.Context, words [][]byte, previous []any) redis.Cmder {
 	args := make([]any, len(words))
 	for i, word := range words {
-		args[i] = string(word)
+		if i < len(previous) && previous[i].(string) == string(word) {
+			args[i] = previous[i]
+		} else {
+			args[i] = string(word)
+		}
 	}
 	switch info, ok := command.LookupArgs(args); {
 	case ok && passesUnchanged(info, args):
