@@ -63,14 +63,7 @@ func (p *Pool) keepRetired(c *Conn) {
 // forgetClosed removes closed connections from the list of retired connections.
 // The caller must hold p.mu.
 func (p *Pool) forgetClosed() {
-	kept := p.retired[:0]
-	for _, c := range p.retired {
-		if c.Err() == nil {
-			kept = append(kept, c)
-		}
-	}
-	clear(p.retired[len(kept):])
-	p.retired = kept
+	p.retired = slices.DeleteFunc(p.retired, func(c *Conn) bool { return c.Err() != nil })
 }
 
 // Close closes all connections. Running exchanges, and callers that wait for a connection, get
