@@ -33,7 +33,7 @@ type LoaderOptions[ID comparable, V any] struct {
 	// use, and must not call Get of the same Loader.
 	Load func(ctx context.Context, ids []ID) (map[ID]V, error)
 
-	// LoadTimeout is how long a call of Load may take. If it is set, a load has its own goroutine, and fills the cache even
+	// LoadTimeout limits the duration of a call of Load. If it is set, a load has its own goroutine, and fills the cache even
 	// if its callers give up. Its context has the values of one caller's context, but ends only after LoadTimeout or with
 	// Client.Close. So Load must not use the transaction of a request.
 	//
@@ -43,7 +43,7 @@ type LoaderOptions[ID comparable, V any] struct {
 	// In both cases, Load should return when its context ends.
 	LoadTimeout time.Duration
 
-	// MaxLoads is how many calls of Load may run at once. Defaults to no limit.
+	// MaxLoads limits concurrent calls of Load. Defaults to no limit.
 	//
 	// At the limit, a call of Get with missing IDs waits in a queue until its context ends. Cached IDs never wait there.
 	// The oldest call normally goes first. If that call has less time left than recent queries have taken, the newest call
@@ -63,7 +63,7 @@ type LoaderOptions[ID comparable, V any] struct {
 	//
 	// It needs LoadTimeout, and a TTL other than -1. The context of such a call of Load has no values of any caller. It is
 	// cancelled by Client.Drain, and when a call of Get would otherwise wait because of MaxLoads. Without MaxLoads, up to 32
-	// of them run at once.
+	// of them run at once. With GetOne, rows stay stale longer if that limit is below rows in use × query time ÷ TTL.
 	//
 	// The Loader keeps an ID after Get has returned. It copies a string, but any other ID must not point to memory that changes.
 	// https://github.com/slotmesh/slotmesh/blob/main/docs/reference/loader.md has the further keys and permissions.
@@ -86,15 +86,15 @@ type LoaderOptions[ID comparable, V any] struct {
 	// Defaults to batch.JSONCodec, which alters strings that are not valid UTF-8.
 	Codec batch.Codec[V]
 
-	// CacheWait is how long a shard may take for one round trip. After that time it counts as failed, and its IDs are
+	// CacheWait limits one round trip to a shard. After that time it counts as failed, and its IDs are
 	// loaded without the cache. Defaults to 250 ms.
 	//
 	// The limit grows by CacheWait for every 1,000 keys of a round trip. If a shard refuses commands or is known to be
-	// down, Get waits only a fifth of CacheWait. Unless RequireCache is set, a round trip may use at most half of the time
+	// down, Get waits only a fifth of CacheWait. Unless RequireCache is set, a round trip gets at most half of the time
 	// until the call's deadline, so that time is left for Load. CacheWait does not limit the wait for another caller's load.
 	CacheWait time.Duration
 
-	// MaxUncachedLoads is how many calls of Load may run at once for IDs whose shard has failed. Defaults to 8.
+	// MaxUncachedLoads limits concurrent calls of Load for IDs whose shard has failed. Defaults to 8.
 	// These loads also count for MaxLoads, and further calls of Get wait as described there.
 	//
 	// An ID starts no new query while it uses half of MaxUncachedLoads, or half of MaxLoads if that is lower. So a slow row
@@ -214,7 +214,7 @@ type Loaded[V any] struct {
 //
 // If some IDs fail, the error is a [*batch.PartialError], and the results of the others are still there. An ID fails if
 // Load, the codec or the ACL rejects it, its key has another type, ctx ends, or the client is closed. A shard that is down or
-// slow is no failure: see [LoaderOptions.CacheWait].
+// slow is not a failure: see [LoaderOptions.CacheWait].
 //
 // Without LoadTimeout, Get waits for its call of Load even if ctx ends.
 func (l *Loader[ID, V]) Get(ctx context.Context, ids []ID) ([]Loaded[V], error) {
@@ -391,7 +391,7 @@ func (l *Loader[ID, V]) ttl(id ID, value V) time.Duration {
 // exceptions, such as a failover that loses the deletion.
 //
 // Invalidate waits for a failed shard like any other call, and tries for 100 ms even if ctx has ended. If it fails, the error
-// wraps a [*batch.PartialError]. The client then repeats the deletion in the background, unless the error says otherwise, and
+// wraps a [*batch.PartialError]. The client then retries the deletion in the background, unless the error says otherwise, and
 // a last time in [Client.Drain]. Meanwhile other clients may return the old values.
 func (l *Loader[ID, V]) Invalidate(ctx context.Context, ids ...ID) error {
 	if ctx == nil {
