@@ -19,7 +19,7 @@ import (
 // [Trace.With].
 //
 //   - Warn: suspect, down or foreign nodes; a replaced cluster; failed slot map loads; slow calls; failed calls, with their
-//     first failure's [Outcome]; refused key tracking; refused Sentinel subscriptions
+//     first failure's [Outcome]; refused key tracking; refused Sentinel subscriptions; replies that were out of sync
 //   - Info: recovered nodes; slot map changes
 //   - Debug: redirections; retries; slot map loads; circuit breaker changes; cache changes
 //
@@ -70,6 +70,9 @@ func (l traceLog) redirect(r Redirect) {
 }
 
 func (l traceLog) retry(r Retry) {
+	if isDesync(r.Err) {
+		l.warn(warning{message: "replies were out of sync", addr: r.Addr}, 0, loggable(r.Err), slog.String("addr", r.Addr))
+	}
 	l.log(slog.LevelDebug, "retry",
 		opAttr(r.Op), slotAttr(r.Slot), slog.String("addr", r.Addr), slog.String("fault", r.Fault.String()),
 		slog.Any("error", loggable(r.Err)), slog.Duration("pause", r.Pause), slog.Int("retry", r.Retry))

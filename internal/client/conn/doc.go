@@ -12,4 +12,6 @@
 // A caller that is alone reads in place of readLoop, with the same code: see read_alone.go.
 //
 // Each caller decodes its own replies. So if a caller gives up, the other callers still get theirs.
+//
+// If a server sends a reply too many or too few, the connection closes: see desync.go.
 package conn

@@ -7,7 +7,7 @@ package conn
 // not check whether the node has closed such a connection. So a request may be lost, and must then be sent again.
 type Listener interface {
 	// Answered receives RequestBatch.Tag when the first reply of a batch is complete. It is not called if the tag is nil,
-	// or if the caller has given up.
+	// if the caller has given up, or if the reply may be that of another request.
 	Answered(tag any)
 
 	// Pushed receives a push message. The memory of the message is reused after the call.
@@ -32,7 +32,7 @@ func (c *Conn) listen(piece []byte, isPush, complete bool) {
 		if c.opts.OnPush != nil {
 			c.opts.OnPush(piece)
 		}
-	case complete && c.expected && c.opts.Listener != nil:
+	case complete && c.expected && !c.check.doubted && c.opts.Listener != nil:
 		if x := c.pending.front(); x.received == 0 && !x.abandoned && x.Tag != nil {
 			c.opts.Listener.Answered(x.Tag)
 		}

@@ -12,7 +12,7 @@ import "time"
 // nudgeAt returns when the node gets a nudge unless something arrives, or the zero time. c.mu must be locked.
 func (c *Conn) nudgeAt() time.Time {
 	mayBeStranded := c.replies > c.repliesAtWrite && c.flushed == c.appended && !c.inReply
-	if !c.nudges || !mayBeStranded || c.pending.empty() {
+	if !c.sendsOwn || !mayBeStranded || c.pending.empty() {
 		return time.Time{}
 	}
 	due := c.pending.front().admitted().Add(c.opts.Distance.Get())
@@ -28,8 +28,18 @@ func (c *Conn) nudgeIfDue(now time.Time) {
 	if !c.awaitsReplyLocked() { // or nudges could follow each other for ever
 		return
 	}
-	ping := &RequestBatch{Request: []byte(Ping), abandoned: true, ended: true}
-	ping.clock.Began = now
-	c.admit(ping)
+	if c.checksReplies() {
+		c.mark() // if a reply is lost instead, a plain PONG would take its place
+	}
+	if c.flushed == c.appended {
+		c.sendOwn(&RequestBatch{Request: []byte(Ping)}, now)
+	}
+}
+
+// sendOwn sends a batch that has no caller. c.mu must be locked.
+func (c *Conn) sendOwn(x *RequestBatch, now time.Time) {
+	x.abandoned, x.ended, x.clock.Began = true, true, now
+	c.admit(x)
+	c.wakeReadLoop()
 	c.wakeWriteLoop()
 }

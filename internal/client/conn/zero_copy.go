@@ -18,8 +18,10 @@ const MinZeroCopy = 32 << 10
 //   - It reads the memory only while it holds mu.
 //   - It never blocks while it holds mu, because that would keep a cancelled call from returning.
 type zeroCopyBuffer struct {
-	valueBytes int // total size of the zero-copy values
-	cutAt      int // number of bytes of RequestBatch.Request that were already added to `parts`
+	valueBytes int    // total size of the zero-copy values
+	cutAt      int    // number of bytes of RequestBatch.Request that were already added to `parts`
+	values     []span // their offsets, as in RequestBatch.Ends
+	fewValues  [1]span
 
 	mu       sync.Mutex
 	parts    [][]byte // the unwritten bytes: pieces of RequestBatch.Request, and the zero-copy values between them
@@ -31,12 +33,22 @@ type zeroCopyBuffer struct {
 func (x *RequestBatch) AppendZeroCopy(value []byte) {
 	if x.zeroCopy == nil {
 		x.zeroCopy = new(zeroCopyBuffer)
-		x.zeroCopy.parts = x.zeroCopy.fewParts[:0]
+		x.zeroCopy.parts, x.zeroCopy.values = x.zeroCopy.fewParts[:0], x.zeroCopy.fewValues[:0]
 	}
 	z := x.zeroCopy
 	z.parts = append(z.parts, x.Request[z.cutAt:], value)
+	z.values = append(z.values, span{x.Size(), x.Size() + len(value)})
 	z.cutAt = len(x.Request)
 	z.valueBytes += len(value)
+}
+
+// withoutValues converts an offset of RequestBatch.Ends into one of RequestBatch.Request. z may be nil.
+func (z *zeroCopyBuffer) withoutValues(end int) int {
+	at := end
+	for i := 0; z != nil && i < len(z.values) && z.values[i].to <= end; i++ {
+		at -= z.values[i].to - z.values[i].from
+	}
+	return at
 }
 
 // Size returns the size of all requests in bytes, including the zero-copy values.

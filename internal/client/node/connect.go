@@ -34,9 +34,19 @@ func (p *Pool) connect(ctx context.Context, opts conn.Options) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+	opts.Markers = &p.markers
 	c, err := p.open(ctx, opts)
 	report(err)
 	return c, err
+}
+
+// openForMarkers is conn.MarkerSupport.Open.
+func (p *Pool) openForMarkers(ctx context.Context) (*conn.Conn, error) {
+	c, err := p.open(background(ctx), conn.Options{})
+	if err != nil {
+		return nil, err
+	}
+	return c.Conn, nil
 }
 
 // open opens a connection and does the handshake. It adds the options that all connections have to opts. If there is a

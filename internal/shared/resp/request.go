@@ -132,3 +132,6 @@ func appendHeader(dst []byte, kind Kind, n int) []byte {
 	dst = strconv.AppendInt(dst, int64(n), 10)
 	return append(dst, "\r\n"...)
 }
+
+// MarkerPrefix begins the token with which the client checks that replies match their requests.
+const MarkerPrefix = "slotmesh-marker-"

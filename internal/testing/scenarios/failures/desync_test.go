@@ -1,0 +1,260 @@
+package failures_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
+	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
+	"github.com/slotmesh/slotmesh/internal/testing/testseed"
+	"github.com/slotmesh/slotmesh/routing"
+)
+
+const (
+	wrongTypeReply = "-WRONGTYPE Operation against a key holding the wrong kind of value\r\n"
+	scriptErrorEnd = " script: 1234, on @user_script:1.\r\n"
+)
+
+// A desyncBug is a command, and what a buggy server sends in place of its one reply.
+type desyncBug struct{ command, replies string }
+
+var desyncBugs = []desyncBug{
+	{"eval", "-ERR to buy:\r\n- milk" + scriptErrorEnd},
+	{"eval", "-ERR x\r\nnot RESP" + scriptErrorEnd},
+	{"eval", "-MOVED 1 127.0.0.1:1\r\n+forged\r\n+" + scriptErrorEnd},
+	{"eval", "-NOSCRIPT No matching script. Please use EVAL.\r\n+" + scriptErrorEnd},
+	{"eval", wrongTypeReply + strings.Repeat("+PONG\r\n", 20) + "+" + scriptErrorEnd},
+	{"eval", "-ERR x\r\n" + strings.Repeat("-"+pingIsForbidden+"\r\n", 20) + "+" + scriptErrorEnd},
+	{"eval", "-ERR x\r\n+forged\r\n>2\r\n+" + scriptErrorEnd}, // forges one reply, and swallows another
+	{"eval", "-ERR x\r\n+forged\r\n*3\r\n+" + scriptErrorEnd},
+	{"eval", "-ERR x\r\n$9999\r\n" + scriptErrorEnd},
+	{"getdel", "*2\r\n" + wrongTypeReply},
+	{"getdel", "*999\r\n" + wrongTypeReply},
+	{"getdel", "+old\r\n-ERR bad digest\r\n"},
+	{"getdel", "-ERR cut sho"},
+	{"get", "-ERR syntax error\r\n+value\r\n"},
+	{"get", "*1\r\n>2\r\n+invalidate\r\n*0\r\n+value\r\n"},
+}
+
+// naming returns a command that a buggyServer answers with the text.
+func naming(ctx context.Context, command, text string) *redis.Cmd {
+	if command == "eval" {
+		return redis.NewCmd(ctx, command, "return 1", 1, "k", text)
+	}
+	return redis.NewCmd(ctx, command, text)
+}
+
+func sendNaming(ctx context.Context, client *slotmesh.Client, command, text string) *redis.Cmd {
+	cmd := naming(ctx, command, text)
+	_ = client.Process(ctx, cmd)
+	return cmd
+}
+
+// callFor lets callers repeat a call, and returns the number of calls.
+func callFor(d time.Duration, callers int, seed uint64, call func(random *rand.Rand, name string)) int64 {
+	var all sync.WaitGroup
+	var calls atomic.Int64
+	end := time.Now().Add(d)
+	for i := range callers {
+		all.Go(func() {
+			for random := rand.New(rand.NewPCG(seed, uint64(i))); time.Now().Before(end); {
+				call(random, fmt.Sprint("call ", calls.Add(1)))
+			}
+		})
+	}
+	all.Wait()
+	return calls.Load()
+}
+
+// randomlyBuggy returns a client of a server that is 10 ms away.
+func randomlyBuggy(t *testing.T, seed uint64, anonymous bool) (client *slotmesh.Client, callers int) {
+	random, server := rand.New(rand.NewPCG(seed, 0)), &buggyServer{latency: 10 * time.Millisecond, seed: seed | 1}
+	if refusal := []string{"", "", pingIsForbidden, "MISCONF cannot save", "ERR renamed"}[random.IntN(5)]; refusal != "" {
+		server.marker = refusingPing(refusal)
+	}
+	return server.connect(t, redis.Options{Protocol: 2 + random.IntN(2), DisableIdentity: anonymous}), 1 << random.IntN(5)
+}
+
+func TestSized_NoCallerGetsTheReplyOfAnother(t *testing.T) {
+	testseed.Run(t, integration.Size(2, 40)*len(desyncBugs), func(t *testing.T, seed uint64) {
+		synctest.Test(t, func(t *testing.T) {
+			bug := desyncBugs[seed%uint64(len(desyncBugs))]
+			client, callers := randomlyBuggy(t, seed, seed%2 == 0)
+			callFor(time.Second, callers, seed, func(random *rand.Rand, name string) {
+				ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+				defer cancel()
+				if random.IntN(5) == 0 {
+					defer time.AfterFunc(time.Duration(random.IntN(25))*time.Millisecond, cancel).Stop()
+				}
+				want, hasBug := make(map[*redis.Cmd]string), false
+				fill := func(p redis.Pipeliner) error {
+					for i := range 1 + random.IntN(2)*random.IntN(4) {
+						text := fmt.Sprint(name, ".", i)
+						cmd := naming(ctx, bug.command, text)
+						switch random.IntN(25) {
+						case 0:
+							cmd, hasBug = naming(ctx, bug.command, rawReply+bug.replies), true
+						case 1, 2:
+							cmd = naming(ctx, bug.command, rawReply+"-"+text+"\r\n")
+							fallthrough
+						default:
+							want[cmd] = text
+						}
+						_ = p.Process(ctx, cmd)
+					}
+					return nil
+				}
+				borrows := random.IntN(6) == 0
+				if borrows {
+					_ = client.Watch(ctx, func(tx *redis.Tx) error { _, err := tx.Pipelined(ctx, fill); return err }, "k")
+				} else {
+					_, _ = client.Pipelined(ctx, fill)
+				}
+				for cmd, text := range want {
+					switch err := cmd.Err(); {
+					case err == nil:
+						assert.Equal(t, text, cmd.Val())
+					case errors.As(err, new(redis.Error)):
+						assert.EqualError(t, err, text)
+					default:
+						assert.NotEqual(t, routing.Done, routing.OutcomeOf(err), "%v", err)
+						assert.True(t, bug.command != "get" || hasBug || borrows || ctx.Err() != nil, "a read has failed: %v", err)
+					}
+				}
+			})
+			time.Sleep(10 * time.Second)
+			require.Equal(t, "last", sendNaming(t.Context(), client, bug.command, "last").Val())
+		})
+	})
+}
+
+func TestSized_DesyncWithoutAnErrorEndsWithinASecond(t *testing.T) {
+	testseed.Run(t, integration.Size(9, 45), func(t *testing.T, seed uint64) {
+		synctest.Test(t, func(t *testing.T) {
+			replies := []string{"", "+one\r\n+two\r\n", "*2\r\n+one\r\n"}[seed%3]
+			client, callers := randomlyBuggy(t, seed, false)
+			var sent atomic.Pointer[time.Time]
+			callFor(3*time.Second, callers, seed, func(random *rand.Rand, name string) {
+				if random.IntN(30*callers) == 0 && sent.CompareAndSwap(nil, new(time.Now())) {
+					sendNaming(t.Context(), client, "getdel", rawReply+replies)
+				}
+				if got, err := sendNaming(t.Context(), client, "getdel", name).Result(); err == nil && got != name {
+					assert.Less(t, time.Since(*sent.Load()), 1200*time.Millisecond)
+				}
+			})
+			require.Equal(t, "last", sendNaming(t.Context(), client, "getdel", "last").Val())
+		})
+	})
+}
+
+func TestDesyncNamesTheSuspectButNoArgument(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log bytes.Buffer
+		ctx, server := t.Context(), &buggyServer{}
+		client := harness.Connect(t, slotmesh.Options{
+			Addrs: []string{"127.0.0.1:1"}, Standalone: true, Dialer: server.dial, Trace: routing.LogTrace(slog.New(slog.NewTextHandler(&log, nil))),
+		})
+		p := client.Pipeline()
+		before := p.Do(ctx, "hset", "k", make([]byte, 100<<10), "before")
+		p.Do(ctx, "set", "secret", rawReply+"+old\r\n-ERR secret\r\n")
+		behind := p.Do(ctx, "getdel", "secret")
+		_, _ = p.Exec(ctx)
+		require.Equal(t, "before", before.Val())
+		harness.RequireUnknown(t, behind.Err())
+		require.ErrorContains(t, behind.Err(), `out of sync with the requests (suspect command: "getdel", or "set" before it)`)
+
+		require.ErrorContains(t, client.Get(ctx, rawReply+"-ERR secret\r\n+secret\r\n").Err(), `suspect command: "get"`)
+		require.NoError(t, client.Close())
+		require.Regexp(t, `WARN.*replies were out of sync.*suspect command: \\"get\\"`, log.String())
+		require.NotContains(t, log.String()+behind.Err().Error(), "secret")
+	})
+}
+
+func TestRoutineRepliesCostNoWaitAndOneMarkerASecond(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := &buggyServer{latency: 20 * time.Millisecond, seed: 1}
+		client := server.connect(t, redis.Options{})
+		replies := []string{"_\r\n", wrongTypeReply, "-OOM command not allowed\r\n", "-BUSYGROUP exists\r\n"}
+		callFor(5*time.Second, 1, 1, func(random *rand.Rand, _ string) {
+			reply := replies[random.IntN(len(replies))]
+			assert.ErrorAs(t, sendNaming(t.Context(), client, "getdel", rawReply+reply).Err(), new(redis.Error))
+		})
+		require.EqualValues(t, 4, server.pings.Load())
+		for range 5 {
+			time.Sleep(time.Second)
+			require.NoError(t, client.Get(t.Context(), "k").Err())
+		}
+		require.EqualValues(t, 4, server.pings.Load(), "a connection that is mostly idle needs none")
+	})
+}
+
+func TestPeerThatQuotesNoTokenLosesNoCall(t *testing.T) {
+	always := func(reply string) func([]string) string { return func([]string) string { return reply } }
+	for name, peer := range map[string]struct {
+		marker       func([]string) string
+		options      redis.Options
+		pings, dials int64
+	}{
+		"user without PING": {refusingPing(pingIsForbidden), redis.Options{}, 1, 1},
+		"Envoy":             {always("+PONG\r\n"), redis.Options{}, 2, 2},
+		"agreeing mock":     {always("+OK\r\n"), redis.Options{}, 2, 2},
+		"refusing mock":     {always("-ERR not implemented\r\n"), redis.Options{}, 2, 2},
+		"twemproxy":         {always(""), redis.Options{Protocol: 2, DisableIdentity: true}, 1, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				server := &buggyServer{latency: 20 * time.Millisecond, marker: peer.marker}
+				client := server.connect(t, peer.options)
+				require.NoError(t, sendNaming(t.Context(), client, "eval", "first").Err())
+				before := server.dials.Load() - 1
+				callFor(3*time.Second, 8, 1, scriptsThatFail(t, client, 10))
+				require.Equal(t, peer.pings, server.pings.Load())
+				require.Equal(t, peer.dials, server.dials.Load()-before)
+			})
+		})
+	}
+}
+
+func scriptsThatFail(t *testing.T, client *slotmesh.Client, percent int) func(*rand.Rand, string) {
+	return func(random *rand.Rand, name string) {
+		if random.IntN(100) < percent {
+			assert.EqualError(t, sendNaming(t.Context(), client, "eval", rawReply+"-"+name+"\r\n").Err(), name)
+		} else {
+			assert.Equal(t, name, sendNaming(t.Context(), client, "eval", name).Val())
+		}
+	}
+}
+
+func TestHeavy_FrequentErrorsCostLittleThroughput(t *testing.T) {
+	const latency, rounds = 20 * time.Millisecond, 300
+	for percent, least := range map[int]float64{1: 0.9, 50: 0.75} {
+		for _, callers := range []int{1, 4, 16, 64} {
+			synctest.Test(t, func(t *testing.T) {
+				server := &buggyServer{latency: latency}
+				call := scriptsThatFail(t, server.connect(t, redis.Options{}), percent)
+				calls := callFor(rounds*latency, callers, 1, func(random *rand.Rand, name string) {
+					time.Sleep(time.Duration(random.IntN(100)) * time.Microsecond) // so that each call is a write of its own
+					call(random, name)
+				})
+				share := float64(calls) / float64(rounds*callers)
+				t.Logf("%d%% errors, %d callers: %.2f of the calls, %.2f markers a call", percent, callers, share, float64(server.pings.Load())/float64(calls))
+				assert.GreaterOrEqual(t, share, least)
+			})
+		}
+	}
+}
