@@ -13,7 +13,7 @@ import (
 // each under that failure.
 var blocksThatRun = map[string][]string{
 	"docs/guide/batches.md":                    {"client.MGet(", "batch.MGet(", ".Retry(", "MSetAs", "batch.MGetAs", "HMGetAs"},
-	"docs/guide/failures-and-deadlines.md":     {"SafeToRetry", "WithMaxWait"},
+	"docs/guide/failures-and-deadlines.md":     {"SafeToRetry", "creditOnce", "WithMaxWait"},
 	"docs/guide/loader.md":                     {"products.Get(", "Invalidate"},
 	"docs/guide/moving-from-go-redis.md":       {"useSlotmesh"},
 	"docs/guide/testing.md":                    {"t.Process("},

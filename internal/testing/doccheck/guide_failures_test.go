@@ -50,6 +50,22 @@ type output struct{ lines [][]any }
 func (o *output) Print(args ...any)   { o.lines = append(o.lines, args) }
 func (o *output) Println(args ...any) { o.Print(args...) }
 
+func TestCreditCountsOnceIfItsReplyIsLost(t *testing.T) {
+	inCluster(t, func(t *testing.T, cluster *clustertest.Cluster, client *slotmesh.Client) {
+		ctx := t.Context()
+		loseReply(cluster, "eval")
+		const creditOnce = `
+			if redis.call('exists', KEYS[2]) == 1 then return 0 end
+			redis.call('incrby', KEYS[1], ARGV[1])
+			redis.call('set', KEYS[2], 1, 'ex', 86400) -- must outlast all retries
+			return 1`
+		err := client.Eval(slotmesh.Idempotent(ctx), creditOnce, []string{"{user:1}:balance", "{user:1}:payment:8127"}, 10).Err()
+		require.NoError(t, err)
+		require.Positive(t, client.Stats().Retries)
+		require.Equal(t, "10", client.Get(ctx, "{user:1}:balance").Val())
+	})
+}
+
 func TestReadsNameTheKeyOfADeadMaster(t *testing.T) {
 	inCluster(t, func(t *testing.T, cluster *clustertest.Cluster, client *slotmesh.Client) {
 		ctx := t.Context()
