@@ -61,7 +61,8 @@ func TestRestartOfTheTargetBetweenGroupsNamesTheEarlierSlots(t *testing.T) {
 		require.NoError(b, err)
 		err = afterFirstGroup(b, plan, func() { assert.NoError(b, b.Server(to).Restart(b.Context(), to)) })
 		require.ErrorIs(b, err, admin.ErrDataAtRisk)
-		require.ErrorContains(b, err, "restarted while it received 128 slots (0-127), and 0 of 128 keys are there: a copy may still exist")
+		require.ErrorContains(b, err, "restarted while it received 128 slots (0-127), and 0 of 128 keys are there: ")
+		require.Regexp(b, "may have expired.* lost: a copy may still exist in a backup", err.Error())
 		require.Equal(b, 8192+128, b.SlotCounts()[to])
 	})
 }
@@ -116,8 +117,16 @@ func TestRestartWithoutTheAppendOnlyFileIsALossOfFewKeysToo(t *testing.T) {
 func TestLastLineCountsTheKeysThatAreThereAtTheEnd(t *testing.T) {
 	shape{Masters: 2}.Run(t, func(b *bed) {
 		b.Fill(testbed.KeysIn(200, 1))
-		a := b.Before(2, "IMPORTING", func() { b.Do(b.Masters[1], "FLUSHALL") })
-		require.Regexp(b, "keys: 72,.*the sources had 200", checkedBy(b)(a.Reshard(b.Context(), b.Masters[1], firstSlots(200), keyByKey)))
+		plan, err := b.Admin.Reshard(b.Context(), b.Masters[1], firstSlots(200), keyByKey)
+		require.NoError(b, err)
+		var checked string
+		require.NoError(b, plan.Run(b.Context(), func(p admin.Progress) {
+			checked = p.Checked
+			if p.Done == 128 && p.Waiting == "" {
+				b.Do(b.Masters[1], "FLUSHALL")
+			}
+		}))
+		require.Regexp(b, "keys: 72,.*the sources had 200", checked)
 	})
 }
 

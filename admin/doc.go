@@ -35,6 +35,9 @@
 // the plan names slots that MIGRATE cannot move. Masters with several databases always use MIGRATE, because an atomic
 // migration of Valkey can put writes into the wrong database.
 //
+// At most four slots with keys are open at once between two masters, and a slot with more than 128 keys opens alone.
+// Empty slots open in groups of up to 128.
+//
 // A move counts the keys of each group of slots at the source and then at the target, and compares the target's replicas
 // with it. [Progress.Checked] reports the result.
 //

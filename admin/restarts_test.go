@@ -20,7 +20,7 @@ func restarter(b *bed, addr string) func() {
 func requireStop(b *bed, err error, counts string) {
 	b.Helper()
 	require.ErrorIs(b, err, admin.ErrDataAtRisk)
-	require.Regexp(b, "restarted.* "+counts+" keys are there.*may also have expired", err.Error())
+	require.Regexp(b, "restarted.* "+counts+" keys are there: the missing keys may have expired", err.Error())
 }
 
 func TestMoveStopsIfAnyMasterRestartsWithFewerKeys(t *testing.T) {
@@ -119,7 +119,7 @@ func TestBackupKeepsASnapshotFromBeforeARestart(t *testing.T) {
 				restart()
 			}
 		}))
-		require.Contains(b, notes, "has 0 of 5 keys: keep this backup")
+		require.Contains(b, notes, "has 0 of 5 keys: the missing keys may have expired or been deleted by clients; if not, they are lost: keep this backup")
 	})
 }
 

@@ -7,8 +7,8 @@ import (
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
 )
 
-// OtherCauses ends each message about keys that are missing after a restart. No count can tell a loss from these causes.
-const OtherCauses = "the missing keys may also have expired, or clients may have deleted them"
+// OtherCauses precedes the advice about keys that are missing after a restart. No count can tell a loss from these causes.
+const OtherCauses = "the missing keys may have expired or been deleted by clients; if not, they are lost"
 
 // DescribeRestart says how the master `now` has come to take the place of the process `before`.
 func DescribeRestart(before, now *survey.Node) string {
@@ -23,6 +23,6 @@ func CheckCounts(event string, before, now int64) error {
 	if now >= before {
 		return nil
 	}
-	return retry.Finalf("%w: %s, and %d of %d keys are there: check the data before you run the operation again; %s",
+	return retry.Finalf("%w: %s, and %d of %d keys are there: %s: check the data before you run the operation again",
 		ErrDataAtRisk, event, now, before, OtherCauses)
 }

@@ -73,7 +73,7 @@ func (m *Mover) repair(ctx context.Context, c *survey.Cluster, r Repair) error {
 	if err := p.open(ctx, r.Slots); err != nil {
 		return err
 	}
-	return p.inGroups(ctx, r.Slots, openSlots, openKeys, func(ctx context.Context, g group) error {
+	return p.inGroups(ctx, r.Slots, groupSlots, groupKeys, func(ctx context.Context, g group) error {
 		return p.finish(ctx, g, nil)
 	})
 }
@@ -82,7 +82,10 @@ func (m *Mover) repair(ctx context.Context, c *survey.Cluster, r Repair) error {
 // the stray keys. This is needed because a node refuses MIGRATE for a slot that it neither owns nor imports.
 func (p *pair) returnKeys(ctx context.Context, slots []uint16) error {
 	p.returning = true
-	return p.inGroups(ctx, slots, openSlots, openKeys, func(ctx context.Context, g group) error {
+	if !p.SetAsideStrays {
+		p.audit.suspectDeleted("stray keys were returned to their owner")
+	}
+	return p.inGroups(ctx, slots, groupSlots, groupKeys, func(ctx context.Context, g group) error {
 		if err := setSlots(ctx, p.from, g.slots, "IMPORTING", p.to.ID); err != nil {
 			return err
 		}

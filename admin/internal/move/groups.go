@@ -1,0 +1,94 @@
+package move
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/slotmesh/slotmesh/admin/internal/sample"
+)
+
+const (
+	// Limits on what moves key by key between two checks of the audit.
+	groupSlots = 128
+	groupKeys  = 4000
+
+	// Limits on the slots with keys that are open at once. An open slot refuses multi-key commands, and a failover of
+	// its source hides the keys that have moved. But opening and closing takes longer than moving a few keys, so small
+	// slots share these steps. TestMeasureReshardBesideRedisCLI shows both effects.
+	openSlots = 4
+	openKeys  = 128
+)
+
+// A group is a list of slots with the numbers of their keys.
+type group struct {
+	slots  []uint16
+	counts []int64 // for each slot, before it opens
+	keys   int64   // the sum of counts
+}
+
+// split returns groups of at most maxSlots slots and maxKeys keys. A slot with more keys is a group of its own.
+func (g group) split(maxSlots int, maxKeys int64) (groups []group) {
+	for len(g.slots) > 0 {
+		n, keys := sample.Fit(g.counts[:min(len(g.counts), maxSlots)], maxKeys)
+		groups = append(groups, group{g.slots[:n], g.counts[:n], keys})
+		g.slots, g.counts = g.slots[n:], g.counts[n:]
+	}
+	return groups
+}
+
+// parts divides g into the slots that open together. All empty slots form one part, so that they keep no other slot open.
+func (g group) parts() []group {
+	var filled, empty group
+	for i, count := range g.counts {
+		kind := &filled
+		if count == 0 {
+			kind = &empty
+		}
+		kind.slots, kind.counts = append(kind.slots, g.slots[i]), append(kind.counts, count)
+	}
+	return append(filled.split(openSlots, openKeys), empty.split(groupSlots, 0)...)
+}
+
+// inGroups splits slots into groups, and calls f for each group.
+func (p *pair) inGroups(ctx context.Context, slots []uint16, maxSlots int, maxKeys int64, f func(context.Context, group) error) error {
+	counts, err := sample.Count(ctx, p.from, slots)
+	if err != nil {
+		return err
+	}
+	for _, g := range (group{slots: slots, counts: counts}).split(maxSlots, maxKeys) {
+		if err := f(ctx, g); err != nil {
+			return err
+		}
+		p.advance(len(g.slots))
+		if p.leftOpen.Load() {
+			return errLookAgain
+		}
+	}
+	return nil
+}
+
+func (p *pair) advance(slots int) {
+	if slots > 0 {
+		p.advanced.Store(true)
+		p.Report(Event{Slots: slots})
+	}
+}
+
+// moveInParts uses MIGRATE to move a group of slots whose migration has not begun.
+func (p *pair) moveInParts(ctx context.Context, g group) error {
+	if err := cmp.Or(p.lookAgain(ctx, g.slots), p.checkClosed(g.slots)); err != nil {
+		return err
+	}
+	moved := 0
+	for _, part := range g.parts() {
+		if err := p.moveKeyByKey(ctx, part); err != nil {
+			p.advance(moved)
+			if p.history.hasOpened(part.slots[0]) {
+				p.leftOpen.Store(true)
+			}
+			return err
+		}
+		moved += len(part.slots)
+	}
+	return nil
+}
