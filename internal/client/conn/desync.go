@@ -109,10 +109,15 @@ func (k *replyCheck) errorText() string {
 	return ""
 }
 
-// enclosedScriptError matches the words that Redis appends to the error of a script, if the message goes on behind them. Text in
-// such an error can forge one reply and swallow another, so that the marker still arrives in its place. But whatever swallows a
-// reply has to enclose these words.
-var enclosedScriptError = regexp.MustCompile(errtext.ScriptErrorEnd + `\r\n(?s:.)`)
+var scriptErrorEnd = regexp.MustCompile(errtext.ScriptErrorEnd + `\r\n`)
+
+// enclosesScriptError reports whether text of a message has the words that Redis appends to the error of a script, where they
+// do not belong. Such an error can forge one reply and swallow another, so that the marker still arrives in its place. But
+// whatever swallows a reply has to enclose these words.
+func enclosesScriptError(text []byte, kind resp.Kind, x *RequestBatch) bool {
+	at := scriptErrorEnd.FindIndex(text)
+	return at != nil && (kind == resp.Push || at[1] < len(text) && x.head(x.received).command() != "exec")
+}
 
 // isMisplaced reports whether a piece has bytes of another reply. c.mu must be locked.
 func (c *Conn) isMisplaced(x *RequestBatch, p *piece, atMarker bool) bool {
@@ -120,8 +125,7 @@ func (c *Conn) isMisplaced(x *RequestBatch, p *piece, atMarker bool) bool {
 	k, token := &c.check, c.markers.token()
 	k.recent = append(k.recent, p.bytes[:min(len(p.bytes), overlap)]...)
 	for _, text := range [...][]byte{k.recent, p.bytes} {
-		enclosed := k.ofScript && enclosedScriptError.Match(text) && (p.kind != resp.Array || x.head(x.received).command() != "exec")
-		if enclosed || !atMarker && token != nil && bytes.Contains(text, token) {
+		if k.ofScript && enclosesScriptError(text, p.kind, x) || !atMarker && token != nil && bytes.Contains(text, token) {
 			return true
 		}
 		if len(text) > overlap {
@@ -176,10 +180,7 @@ func (c *Conn) failWithheld(cause error, now time.Time) {
 			x.fail(cause)
 		}
 	}
-	if c.markers.stopProbe != nil {
-		c.markers.stopProbe()
-	}
-	k.withheld, c.markers.pending = nil, nil
+	k.withheld = nil
 }
 
 // A requestHead is the beginning of an encoded request.

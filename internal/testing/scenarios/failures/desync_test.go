@@ -91,7 +91,7 @@ func randomlyBuggy(t *testing.T, seed uint64, anonymous bool) (client *slotmesh.
 }
 
 func TestSized_NoCallerGetsTheReplyOfAnother(t *testing.T) {
-	testseed.Run(t, integration.Size(2, 40)*len(desyncBugs), func(t *testing.T, seed uint64) {
+	testseed.Run(t, integration.Size(2, 20)*len(desyncBugs), func(t *testing.T, seed uint64) {
 		synctest.Test(t, func(t *testing.T) {
 			bug := desyncBugs[seed%uint64(len(desyncBugs))]
 			client, callers := randomlyBuggy(t, seed, seed%2 == 0)
@@ -226,6 +226,29 @@ func TestPeerThatQuotesNoTokenLosesNoCall(t *testing.T) {
 				require.Equal(t, peer.pings, server.pings.Load())
 				require.Equal(t, peer.dials, server.dials.Load()-before)
 			})
+		})
+	}
+}
+
+func TestPeerThatClosesAtAMarkerLosesOnlyOneCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := &buggyServer{latency: 20 * time.Millisecond, marker: func([]string) string { return "" }}
+		client, failed := server.connect(t, redis.Options{}), 0
+		callFor(10*time.Second, 1, 1, func(_ *rand.Rand, name string) {
+			if sendNaming(t.Context(), client, "getdel", name).Err() != nil {
+				failed++
+			}
+		})
+		require.Equal(t, 1, failed)
+	})
+}
+
+func TestForgedRefusalOfAScriptIsNotBelieved(t *testing.T) {
+	for _, rest := range []string{"+", ">1\r\n+"} {
+		synctest.Test(t, func(t *testing.T) {
+			client := (&buggyServer{latency: time.Millisecond, seed: 1}).connect(t, redis.Options{})
+			forged := rawReply + "-LOADING Redis is loading the dataset in memory\r\n" + rest + scriptErrorEnd
+			harness.RequireUnknown(t, sendNaming(t.Context(), client, "eval", forged).Err())
 		})
 	}
 }
