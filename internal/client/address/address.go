@@ -52,12 +52,7 @@ func Replicas(given, master []string) (addrs []string, err error) {
 // with commas is read as a list.
 func UsableSeeds(addrs []string) []string {
 	listed := slices.DeleteFunc(SplitAtCommas(addrs), func(addr string) bool { return addr == "" })
-	var usable []string
-	for _, addr := range listed {
-		if Check(addr) == nil {
-			usable = append(usable, addr)
-		}
-	}
+	usable := slices.DeleteFunc(slices.Clone(listed), func(addr string) bool { return Check(addr) != nil })
 	switch {
 	case len(usable) == 0 && slices.ContainsFunc(listed, secrets.MayBeIn):
 		return slices.Clone(addrs) // a comma may be a part of the password
@@ -121,10 +116,7 @@ func Check(addr string) error {
 	if IsSocket(addr) {
 		return nil
 	}
-	if isLikeURL(addr) || secrets.NamedIn(addr) {
-		return errors.New("not host:port")
-	}
-	if strings.ContainsAny(addr, " \t\r\n,") {
+	if strings.ContainsAny(addr, " \t\r\n,") && !isLikeURL(addr) && !secrets.NamedIn(addr) {
 		return errors.New("a blank or a comma in it: want one host:port in each element")
 	}
 	if secrets.MayBeIn(addr) {

@@ -48,7 +48,10 @@ func (p *Pool) isOverloaded() bool {
 		if sleep.For(p.ctx, random.N(maxPause)) != nil {
 			return true
 		}
-		if n := p.Counts(); n.Queued+n.throttled > 0 {
+		p.mu.Lock()
+		borrowers := p.queue(Reading).waiting.Len() + p.queue(Writing).waiting.Len() + p.queue(Watching).waiting.Len()
+		p.mu.Unlock()
+		if borrowers > 0 || p.shared.some((*Conn).IsCongested) {
 			busy++
 		}
 	}

@@ -59,7 +59,7 @@ func repeatForTenMinutes(call func()) {
 }
 
 func TestDelaysFollowANodeThatMoves(t *testing.T) {
-	distances := []time.Duration{1, 2, 3, 6, 30, 34, 36, 70}
+	distances := []time.Duration{1, 2, 3, 6, 30, 34, 36, 45} // two requests stay below conn.LateAfter, so no probe dials
 	for _, from := range distances {
 		for _, to := range distances {
 			synctest.Test(t, func(t *testing.T) {

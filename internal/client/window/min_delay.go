@@ -47,13 +47,14 @@ func (m *MinDelay) noteRoundTrip(now time.Time, took time.Duration) {
 	}
 }
 
-// BeginPeriod makes IsOutdated and Renew ignore the measurements so far.
+// BeginPeriod makes Recent ignore the measurements so far.
 func (m *MinDelay) BeginPeriod() { m.inPeriod.Store(0) }
 
+// Recent returns the shortest measurement of the period, or 0.
+func (m *MinDelay) Recent() time.Duration { return time.Duration(m.inPeriod.Load()) }
+
 // IsOutdated reports whether all measurements of the period exceed the delay by more than noise.
-func (m *MinDelay) IsOutdated() bool {
-	return time.Duration(m.inPeriod.Load()) > m.Get()+m.Get()/8+time.Millisecond
-}
+func (m *MinDelay) IsOutdated() bool { return m.Recent() > m.Get()+m.Get()/8+time.Millisecond }
 
 // Renew forgets the measurements from before the period.
 func (m *MinDelay) Renew() { m.shortest.Store(cmp.Or(m.inPeriod.Load(), m.shortest.Load())) }

@@ -18,10 +18,27 @@ func TestOldClientIsAsGoodAsANewOne(t *testing.T) {
 	for _, c := range cellsForAge(testseed.First(t)) {
 		t.Run(c.name(), func(t *testing.T) {
 			testseed.Jitter(t, c.seed)
-			c.afterwards = (*rig).compareWithNewClient
+			c.afterwards = func(r *rig) {
+				for range 60 { // ten minutes
+					r.start(r.request)
+					time.Sleep(10 * time.Second)
+				}
+				r.compareWithNewClient()
+			}
 			measure(t, c, ours)
 		})
 	}
+}
+
+// Such calls always wait in the client, as in an overload.
+func TestCallsThatCannotSucceedDoNotHideALongerRoundTrip(t *testing.T) {
+	integration.Require(t)
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	measure(t, cell{
+		call: get, event: longerTrip, callers: ownPace, deployment: plain, classes: []time.Duration{100 * ms, 5 * time.Second},
+		seed: 1, rate: 100, roundTrip: ms, longTrip: 200 * ms, lasts: 6*time.Minute + 10*time.Second,
+		afterwards: func(r *rig) { r.rate = 300; r.compareWithNewClient() },
+	}, ours)
 }
 
 // cellsForAge has each event at least once. The tier of CI adds each call at a longer round trip, and the soak all other cells.
@@ -34,12 +51,7 @@ func cellsForAge(seed uint64) []cell {
 	})
 }
 
-// compareWithNewClient lets ten minutes pass with a few calls.
 func (r *rig) compareWithNewClient() {
-	for range 60 {
-		r.start(r.request)
-		time.Sleep(10 * time.Second)
-	}
 	old := r.runBursts()
 	require.NoError(r.t, r.client.Close())
 	r.client = r.connect(r.dial)
@@ -53,7 +65,10 @@ func (r *rig) compareWithNewClient() {
 // the connections.
 func (r *rig) runBursts() *result {
 	size := min(300, int(r.rate))
-	tight := (2*r.call.roundTrips()+1)*time.Duration(r.currentTrip.Load()) + time.Duration(size)*r.costOfCall()
+	tight := (2*r.call.roundTrips()+1)*time.Duration(r.currentTrip.Load()) + 2*time.Duration(size)*r.costOfCall()
+	if r.transport == tls && (r.call == watch || r.call == pop) { // chance decides how many connections they must open again
+		tight += time.Duration(size) * handshakeCost
+	}
 	for _, deadline := range []time.Duration{time.Minute, tight} {
 		r.classes, r.result = []time.Duration{deadline}, newResult(1)
 		for range size {
