@@ -38,7 +38,7 @@ type plainSource struct {
 	*Tracker
 	following atomic.Bool               // the goroutine of foundReplica is running
 	skips     atomic.Int32              // how many of the next checks ask nothing, because the server does not tell its role
-	servedAt  atomic.Pointer[time.Time] // when the master answered the last PING of masterServes; nil if it did not
+	servedAt  atomic.Pointer[time.Time] // when the master answered the last PING of masterServes; zero if it did not
 }
 
 func (p *plainSource) rules(*slotmap.Map) Rules {
@@ -54,17 +54,20 @@ func (*plainSource) runID(string) string { return "" }
 // masterServes reports whether the master could take the reads of a replica. A client that only reads would not know otherwise.
 // Unlike HELLO, PING fails while the master loads its data.
 //
-// Reads wait for the result, so a silent master gets little time. If a distant one answers later, a refresh checks the replicas again.
+// Reads wait for the result, so the master gets little time, and none if its last PING failed. A later answer causes a new check.
 func (p *plainSource) masterServes(ctx context.Context) bool {
-	const patience, answerLasts = 100 * time.Millisecond, 10 * time.Second
+	const patience, answerLasts = 300 * time.Millisecond, 10 * time.Second
 	serves := func() bool { at := p.servedAt.Load(); return at != nil && time.Since(*at) < answerLasts }
 	waiting, stopWaiting := fairtime.WithTimeout(ctx, patience)
+	if last := p.servedAt.Load(); last != nil && last.IsZero() {
+		stopWaiting()
+	}
 	p.opts.Go(func(ctx context.Context) {
 		defer stopWaiting()
 		ctx, cancel := fairtime.WithTimeout(ctx, maxTimeForSeeds)
 		defer cancel()
 		if p.mayAnswerLater(p.opts.Query(ctx, p.opts.Seeds[0], redis.NewStatusCmd(ctx, "ping"))) {
-			p.servedAt.Store(nil)
+			p.servedAt.Store(new(time.Time))
 			return
 		}
 		if waiting.Err() != nil && !serves() {

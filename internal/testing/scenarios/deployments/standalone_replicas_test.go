@@ -284,8 +284,8 @@ func TestNewConnectionToAListedReplicaDoesNotWaitForASilentMaster(t *testing.T) 
 		s.cutOffReplicas(s.connect(defaults))
 		require.NoError(t, s.Pause(s.Addrs()[0]))
 		client := s.connect(func(o *slotmesh.Options) { o.ConnMaxLifetime = 3 * time.Second })
-		for range 100 {
-			ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+		for _, deadline := range append([]time.Duration{350}, slices.Repeat([]time.Duration{50}, 200)...) {
+			ctx, cancel := context.WithTimeout(t.Context(), deadline*time.Millisecond)
 			assert.NoError(t, client.Get(ctx, "k").Err())
 			<-ctx.Done()
 			cancel()
@@ -294,13 +294,15 @@ func TestNewConnectionToAListedReplicaDoesNotWaitForASilentMaster(t *testing.T) 
 }
 
 func TestListedReplicaWithoutLinkGetsNoReadsAtAnyDistanceOfItsMaster(t *testing.T) {
-	for _, distance := range []time.Duration{10, 45, 55, 95, 105, 300} {
+	for _, distance := range []time.Duration{10, 70, 145, 155, 295, 305} {
 		withService(t, func(t *testing.T, s *service) {
 			s.cutOffReplicas(s.connect(defaults))
 			require.NoError(t, s.Latency(s.Addrs()[0], distance*time.Millisecond))
 			client := s.connect(defaults)
-			require.NoError(t, client.Get(t.Context(), "k").Err())
-			time.Sleep(time.Second)
+			if distance > 150 { // the handshake and the PING outlast the wait of the first read
+				require.NoError(t, client.Get(t.Context(), "k").Err())
+				time.Sleep(time.Second)
+			}
 			for range 20 {
 				s.requireReads(client, "new")
 			}
