@@ -150,7 +150,7 @@ func rightForm(addr string) string {
 // Shown quotes addr for use in a message. If addr may contain credentials, Shown returns a placeholder
 // instead.
 func Shown(addr string) string {
-	if !IsSocket(addr) && slices.ContainsFunc(strings.Split(addr, ","), secrets.MayBeIn) {
+	if secrets.NamedIn(addr) || !IsSocket(addr) && slices.ContainsFunc(strings.Split(addr, ","), secrets.MayBeIn) {
 		return "hidden (for a URL, use ParseURL)"
 	}
 	return strconv.Quote(addr)

@@ -5,8 +5,8 @@ import "regexp"
 
 var (
 	setting = regexp.MustCompile(`(?i)(pass|password|passwd|pwd)\s*(=|%3d)`)
-	// An address has a number as its port, or none. It may also be a bare IPv6 address.
-	address = regexp.MustCompile(`^\s*((\[[^]@/]*]?|[^:@/]*)(:\s*-?\d*)?|[[:xdigit:]]{0,4}(:[[:xdigit:]]{0,4}){2,}[.\d]*)\s*$`)
+	// An address has a number as its port, or is a single word, or a bare IPv6 address.
+	address = regexp.MustCompile(`^\s*((\[[^]@/]*]|[^:@/]*):\s*-?\d*|\[[^]@/]*]?|[^:@/=\s]*|[[:xdigit:]]{0,4}(:[[:xdigit:]]{0,4}){2,}[.\d]*)\s*$`)
 )
 
 // NamedIn reports whether text has a setting such as "Password=x", as the connection strings of other clients do.
