@@ -268,6 +268,11 @@ func TestDialerOfTheClusterBridgeReachesTheNodeAtItsAddress(t *testing.T) {
 		}
 		_, err := rdb.Options().Dialer(ctx, "tcp", "127.0.0.1:0")
 		require.ErrorIs(t, err, slotmesh.ErrUnsupported)
+
+		closed := c.Connect()
+		require.NoError(t, closed.Close())
+		_, err = closed.RedisClusterOptions().Dialer(ctx, "tcp", c.Masters()[0])
+		require.ErrorIs(t, err, slotmesh.ErrClosed)
 	})
 }
 
