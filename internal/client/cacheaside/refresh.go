@@ -38,7 +38,8 @@ local version = string.format('%.0f ', expiry) .. redis.sha1hex(value) `
 
 	// versionScript returns the version, or 0 unless the key has a value that expires within ARGV[1] milliseconds. A key with more
 	// than ARGV[2] is overlong. Its writer may use a fixed time of expiry, so that its next load would have the same version.
-	// The script moves that time, but only a little, because the query may fail.
+	// The script moves that time, but only a little, because the query may fail. Two refreshes would move it alike, so here
+	// the claim also protects a row that changes and changes back during a query.
 	versionScript = readValue + `local left = redis.call('pttl', KEYS[1])
 if left > tonumber(ARGV[2]) then redis.call('pexpire', KEYS[1], string.format('%.0f', math.max(left - 10, 1)))
 elseif left < 0 or left > tonumber(ARGV[1]) then return 0 end ` + readVersion + `return version`
@@ -49,8 +50,8 @@ elseif left < 0 or left > tonumber(ARGV[1]) then return 0 end ` + readVersion + 
 	removeScript  = ifUnchanged + `return redis.call('del', KEYS[1])`
 )
 
-// claimKey returns the key with which one process claims the refresh of a key. A claim only saves queries: a refresh that has lost
-// it is still correct. Other releases use this name too.
+// claimKey returns the key with which one process claims the refresh of a key. A refresh that has lost its claim is still
+// correct, but see versionScript. Other releases use this name too.
 //
 // It begins with the key, so that the patterns of an ACL match. Its hash tag puts it in the slot of the key, so that a failed
 // shard stops only its own refreshes. That fails for a key with stray braces, so no command may use both keys.

@@ -56,14 +56,8 @@ func (p *Pool) keepRetired(c *Conn) {
 	if c == nil {
 		return
 	}
-	p.forgetClosed()
+	p.retired = slices.DeleteFunc(p.retired, func(old *Conn) bool { return old.Err() != nil })
 	p.retired = append(p.retired, c)
-}
-
-// forgetClosed removes closed connections from the list of retired connections.
-// The caller must hold p.mu.
-func (p *Pool) forgetClosed() {
-	p.retired = slices.DeleteFunc(p.retired, func(c *Conn) bool { return c.Err() != nil })
 }
 
 // Close closes all connections. Running exchanges, and callers that wait for a connection, get
