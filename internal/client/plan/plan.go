@@ -2,6 +2,7 @@
 //
 // [Stages] cuts a pipeline into stages that run one after the other. Within a stage, the commands for one node share a
 // connection, which keeps their order. [Reads] says which reads must therefore go to the node that gets the writes.
+// After a failure, [OutOfOrder] and [Due] decide whether a command fails, waits or is sent again.
 //
 // The package sends nothing, and knows neither nodes nor replies. Package routing runs the plans.
 package plan

@@ -50,20 +50,17 @@ func MarkConflicts(cmds []Command, keys func(i int) []string) {
 	if !has(cmds, Write) || !has(cmds, Read) {
 		return
 	}
-	written, allWritten := make(map[string]bool), false
+	var written Uses
 	for i, c := range cmds {
 		if c.Access == Write {
 			own := keys(i)
-			allWritten = allWritten || len(own) == 0
-			for _, key := range own {
-				written[key] = true
-			}
+			written.Add(Use{Keys: own, AllKeys: len(own) == 0, Writes: true})
 		}
 	}
 	for i, c := range cmds {
 		if c.Access == Read {
 			own := keys(i)
-			cmds[i].Conflicts = allWritten || len(own) == 0 || slices.ContainsFunc(own, func(key string) bool { return written[key] })
+			cmds[i].Conflicts = written.Conflict(Use{Keys: own, AllKeys: len(own) == 0})
 		}
 	}
 }

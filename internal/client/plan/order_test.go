@@ -1,0 +1,90 @@
+package plan
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// parseUse reads "get" or "set", and then one letter for each key, * for all keys, or - for none.
+func parseUse(line string) Use {
+	words := strings.Fields(line)
+	return Use{Writes: words[0] == "set", AllKeys: words[1] == "*", Keys: strings.Split(strings.Trim(words[1], "*-"), "")}
+}
+
+func TestOutOfOrder(t *testing.T) {
+	for pipeline, fails := range map[string]bool{ // about the command with the question mark
+		"set a ?; set a refused": false,
+		"set a ?; set a ran":     true,
+		"set a ?; get a ran":     true,
+		"get a ?; set a ran":     true,
+		"get a ?; get a ran":     false,
+		"set a ?; set b ran":     false,
+		"set ab ?; set bc ran":   true,
+		"set a ?; set a lost":    true,
+		"set a ?; get a lost":    false,
+		"set a ran; set a ?":     false,
+		"set a lost; get a ?":    true,
+		"get a lost; set a ?":    false,
+		"set a lost ?":           false,
+		"set * ?; get a ran":     true,
+		"set * ?; get * ran":     true,
+		"set * ?; set - ran":     false,
+		"set - ?; set * ran":     false,
+		"set a ?; get * ran":     true,
+		"get * ?; get a ran":     false,
+		"set * lost; set a ?":    true,
+	} {
+		var cmds []Attempted
+		for line := range strings.SplitSeq(pipeline, ";") {
+			cmds = append(cmds, Attempted{Use: parseUse(line), Ran: strings.Contains(line, "ran"), Lost: strings.Contains(line, "lost")})
+		}
+		before, _, _ := strings.Cut(pipeline, "?")
+		require.Equal(t, fails, OutOfOrder(cmds)[strings.Count(before, ";")], pipeline)
+	}
+}
+
+func TestDue(t *testing.T) {
+	for pipeline, want := range map[string]string{
+		"set a; set a":                       "send send",
+		"set a; set b paused; set c":         "send wait wait",
+		"set a paused; set b elsewhere":      "wait send",
+		"set - paused; set -":                "wait send",
+		"set a @x; set b @x":                 "send send",
+		"set a @x; set b; set c @x":          "send wait wait",
+		"set a @x; set b @y":                 "send wait+reroute",
+		"set a; set b @x; set c":             "send send+reroute send",
+		"set a paused; set b @x":             "wait wait+reroute",
+		"set ab; set a":                      "send send",
+		"set a migrating; set ab":            "send send",
+		"set ab migrating; set c; get a":     "send send wait",
+		"set ab migrating; get a; set c":     "send wait wait",
+		"get ab migrating; get a; set a":     "send send wait",
+		"set ab migrating; set ab; get ab":   "send send send",
+		"get ab migrating; set ab; get a":    "send wait wait",
+		"set ab migrating; set bc migrating": "send wait",
+		"set ab migrating overdue; set a":    "send send",
+		"set ab migrating; set a overdue":    "send wait",
+	} {
+		var cmds []Retry
+		for line := range strings.SplitSeq(pipeline, ";") {
+			c := Retry{Use: parseUse(line), Paused: strings.Contains(line, "paused"), Migrating: strings.Contains(line, "migrating"), Turns: maxTurns}
+			_, c.Target, _ = strings.Cut(line, "@")
+			switch {
+			case len(c.Keys) == 0:
+				c.Slot = AnySlot
+			case strings.Contains(line, "elsewhere"):
+				c.Slot = 1
+			case strings.Contains(line, "overdue"):
+				c.Turns++
+			}
+			cmds = append(cmds, c)
+		}
+		var got []string
+		for _, c := range Due(cmds) {
+			got = append(got, map[bool]string{true: "send", false: "wait"}[c.Send]+map[bool]string{true: "+reroute"}[c.Reroute])
+		}
+		require.Equal(t, want, strings.Join(got, " "), pipeline)
+	}
+}
