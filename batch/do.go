@@ -16,8 +16,8 @@ import (
 // Each command needs at least one key, all in one slot, and must not change the connection's state. Otherwise, or for
 // an empty list, Do sends nothing and returns a nil result and an error.
 //
-// Commands for one key run in order: a command fails if its retry could break that order. A write with an unknown
-// outcome may run after the call's later pipelines. Reads go to the master if the call also writes to their slot.
+// Commands for one key run in order: a command fails if its retry could break that order. After a write with an unknown
+// outcome, the later pipelines of a large call skip its keys. Reads go to the master if the call also writes to their slot.
 func Do(ctx context.Context, x Executor, cmds []redis.Cmder, opts ...Option) (*Results, error) {
 	r := newResults(opDo, len(cmds), func(i int) *string { return firstKey(cmds[i]) })
 	set := newOptions(opts)

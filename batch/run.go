@@ -3,6 +3,8 @@ package batch
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 
 	"github.com/redis/go-redis/v9"
 
@@ -99,9 +101,14 @@ func (o *Outcomes) sendRounds(ctx context.Context, x Executor, r *rounds, mem *p
 	var unreachable unreachableMasters
 	var postponed postponedSlots
 	wait, shared := ctx.(*routing.SharedWait)
+	lost := o.opts.window.lost
+	if o.cmd.ordered() {
+		lost = writeSet{}
+		lost.addLost(o, maps.Keys(o.failed)) // of earlier attempts
+	}
 	for !r.done() {
 		parts, before := r.next(), len(o.failed)
-		due := postponed.holdBack(o, unreachable.avoid(o, x, parts))
+		due := lost.avoid(o, postponed.holdBack(o, unreachable.avoid(o, x, parts)))
 		mem.requests = requests{name: o.op, cmd: o.cmd, outcomes: o, parts: due, divisible: !o.oneCommand}
 		mem.requests.run(ctx, x)
 		if r.done() {
@@ -109,7 +116,12 @@ func (o *Outcomes) sendRounds(ctx context.Context, x Executor, r *rounds, mem *p
 		}
 		if len(o.failed) > before {
 			unreachable.add(o, x, parts)
-			if shared && wait.Postponed() && o.cmd.ordered() {
+		}
+		if len(o.failed) > before && o.cmd.ordered() {
+			for _, part := range due {
+				lost.addLost(o, slices.Values(part.Keys))
+			}
+			if shared && wait.Postponed() {
 				postponed.add(o, parts)
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
 
 	"github.com/slotmesh/slotmesh/routing"
 )
@@ -39,7 +40,7 @@ func MGetSeq(ctx context.Context, x Executor, keys iter.Seq[string], opts ...Opt
 
 // MSetSeq is like MSet, but for more pairs than fit into memory. An empty input yields nothing. It returns an iterator
 // over the keys and their errors, in the order of the input. The error is nil if the key was set. If several pairs have
-// the same key, the last one wins.
+// the same key, the last one wins. After a pair with an unknown outcome, later pairs for its key fail as NotExecuted.
 //
 // Nothing is sent until you iterate. If you leave the loop early, pairs that were already sent may or may not have
 // been set.
@@ -96,9 +97,13 @@ func stream[T any, R result](ctx context.Context, x Executor, op string, items i
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", op, err)
 	}
+	o.window.lost = writeSet{}
 	return windows(ctx, o, items, size, func(ctx context.Context, window []T) R {
 		r, cmd := call(window)
 		_ = r.outcomes().run(ctx, x, o.ofWindow(), cmd) // the error of each key is in r
+		if op == "mset" {
+			o.window.lost.addLost(r.outcomes(), maps.Keys(r.outcomes().failed))
+		}
 		return r
 	}), nil
 }
@@ -107,7 +112,8 @@ func stream[T any, R result](ctx context.Context, x Executor, op string, items i
 // the size.
 type window struct {
 	keys     int
-	ofStream bool // true if this call sends one window of keys for a stream such as MGetSeq
+	ofStream bool     // true if this call sends one window of keys for a stream such as MGetSeq
+	lost     writeSet // the writes of earlier windows with an unknown outcome
 }
 
 // ofWindow returns the options for sending one window (one portion of the keys) of a stream. It disables the progress
