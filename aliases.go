@@ -55,11 +55,13 @@ var (
 // has run, use [OutcomeOf].
 //
 // Another attempt need not help: the result is also true if the node has refused the password.
+//
+// For the error of a pipeline, a batch or Watch, it is true only if none of the call's writes may have run.
 func SafeToRetry(err error) bool { return routing.SafeToRetry(err) }
 
 // OutcomeOf tells whether a command that returned err was executed. It is [Done] for nil, redis.Nil and a result such as
 // WRONGTYPE, and [NotExecuted] for a refusal such as OOM. It is [Unknown] for an error that does not come from a command, and
-// for a batch in which only some keys have run. See [routing.OutcomeOf].
+// for a pipeline or batch of which only a part has run. See [routing.OutcomeOf].
 func OutcomeOf(err error) Outcome { return routing.OutcomeOf(err) }
 
 // Idempotent returns a context that lets the client retry a write whose reply was lost, so the write can run twice.

@@ -1,6 +1,7 @@
 package slotmesh
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/redis/go-redis/v9"
@@ -57,11 +58,21 @@ func failEachKeyOfPipeline(cmds []redis.Cmder, err error) error {
 		if whole, ok := cmd.Clone().Err().(*Error); ok { // Err of the caller's command may wait for this call
 			if both := failEachKey(cmd, whole); err == error(whole) {
 				err = both
+			} else if call, ok := err.(*Error); ok && errors.Unwrap(call.Err) == error(whole) { // it has the outcome of the pipeline
+				call.Err = alsoWrapping{call.Err, both}
 			}
 		}
 	}
 	return err
 }
+
+// alsoWrapping is an error in which errors.Is and errors.As find a second one.
+type alsoWrapping struct {
+	error
+	second error
+}
+
+func (e alsoWrapping) Unwrap() []error { return []error{e.error, e.second} }
 
 // withKeys is a cause that also has a *batch.PartialError. It does not wrap that one, because SafeToRetry and OutcomeOf would
 // take it for the error of several requests.

@@ -28,7 +28,9 @@ func TestCommandThatCannotBeRoutedIsNotSent(t *testing.T) {
 			good := incr(cluster.key(1))
 			err := r.ProcessPipeline(t.Context(), []redis.Cmder{test.cmd, good})
 			require.Error(t, err)
-			require.Equal(t, err, test.cmd.Err())
+			require.ErrorIs(t, err, test.cmd.Err())
+			requireOutcome(t, Unknown, err)
+			err = test.cmd.Err()
 			requireOutcome(t, NotExecuted, err)
 			require.False(t, SafeToRetry(err) && test.want != nil)
 			if test.want != nil {
@@ -59,10 +61,10 @@ func TestArgumentThatCannotBeEncodedFailsOnlyItsCommand(t *testing.T) {
 	bad := redis.NewStatusCmd(t.Context(), "set", cluster.key(0), struct{}{})
 	err := r.ProcessPipeline(t.Context(), []redis.Cmder{a, bad, b, c})
 	var e *Error
-	require.ErrorAs(t, err, &e)
+	require.ErrorAs(t, bad.Err(), &e)
 	require.Equal(t, NotExecuted, e.Outcome)
 	require.ErrorContains(t, err, "argument 2")
-	require.Equal(t, err, bad.Err())
+	require.ErrorIs(t, err, bad.Err())
 	for _, cmd := range []redis.Cmder{a, b, c} {
 		require.NoError(t, cmd.Err())
 	}

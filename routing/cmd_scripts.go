@@ -134,7 +134,7 @@ func (l *codeLoader) load(ctx context.Context, op *Op, cmd redis.Cmder) {
 		if l.libraries == nil {
 			l.libraries = make(map[string][][]byte)
 		}
-		requests = l.r.loaded.Libraries(ctx, callee, masters, l.r.askForCode)
+		requests = l.r.loaded.Libraries(ctx, callee, masters, l.r.askMaster)
 		l.libraries[callee] = requests
 	}
 	if len(requests) > 0 {
@@ -157,14 +157,14 @@ func (l *codeLoader) lacksFunction(ctx context.Context, addr, function string) b
 		if l.lacks == nil {
 			l.lacks = make(map[scripts.Confirmation]bool)
 		}
-		lacks = l.r.loaded.Lacks(ctx, addr, c, l.r.askForCode)
+		lacks = l.r.loaded.Lacks(ctx, addr, c, l.r.askMaster)
 		l.lacks[c] = lacks
 	}
 	return lacks
 }
 
-// askForCode implements scripts.Query. It is a part of a running call, so Shutdown permits it.
-func (r *Router) askForCode(ctx context.Context, addr string, cmd redis.Cmder) error {
+// askMaster sends cmd once, without retries. It is a part of a running call, so Shutdown permits it.
+func (r *Router) askMaster(ctx context.Context, addr string, cmd redis.Cmder) error {
 	n := r.servers.Nodes.Master(addr)
 	if n == nil {
 		return ErrClosed

@@ -42,7 +42,7 @@ func (r *Router) runTransaction(ctx context.Context, cmds []redis.Cmder) error {
 	if op.Flags&FromReplica != 0 && r.readsFromReplicas(ctx) {
 		ctx = WithReadFrom(ctx, PreferMaster) // programs use a transaction to read what they have just written
 	}
-	return r.Run(ctx, []*Op{op})
+	return r.runOps(ctx, []*Op{op})
 }
 
 // prepareTransaction returns the op for a transaction. The commands must start with MULTI and end with EXEC, and all
@@ -68,7 +68,6 @@ func (r *Router) transactionOp(ctx context.Context, cmds []redis.Cmder, hasNode 
 	var first redis.Cmder         // the first command with a key
 	firstKey := make([]int, 0, 1) // position of that key
 	positions := make([]int, 0, 8)
-	var guarded []any // keys
 	for _, cmd := range cmds {
 		info, keys, slot, err := r.resolve(ctx, cmd, positions)
 		if hasNode && info != nil && info.Flags&command.NodeLocal != 0 && errors.Is(err, ErrUnsupported) {
@@ -90,9 +89,6 @@ func (r *Router) transactionOp(ctx context.Context, cmds []redis.Cmder, hasNode 
 		if scripts.IsCall(info.Name) {
 			op.state().ahead = true
 		}
-		if r.isUnredirected(info) {
-			guarded = append(guarded, keysOf(ctx, r, cmd)...)
-		}
 		switch {
 		case slot == AnySlot, slot == op.Slot:
 		case op.Slot == AnySlot:
@@ -106,8 +102,8 @@ func (r *Router) transactionOp(ctx context.Context, cmds []redis.Cmder, hasNode 
 	if op.Slot == AnySlot && slices.ContainsFunc(cmds, isPublish) {
 		r.servers.Topology.CheckSoon() // as for a single PUBLISH
 	}
-	if guarded != nil {
-		op.Tx = append([]redis.Cmder{newGuard(guarded)}, cmds...)
+	if guard := r.guardFor(ctx, op.Slot, cmds...); guard != nil {
+		op.Tx = append([]redis.Cmder{guard}, cmds...)
 	}
 	op.setMarshaledCmdsAside()
 	return op, nil

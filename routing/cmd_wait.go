@@ -82,22 +82,8 @@ func (r *Router) runOnOneConnection(ctx context.Context, slot int, cmds []redis.
 	return err
 }
 
-// waitEachRound runs requests of one slot as an ordinary pipeline, and ends each of its rounds with the commands in `waits`.
-// A round for one slot has one connection, so they count all its writes.
-func (r *Router) waitEachRound(ctx context.Context, requests []request, waits []redis.Cmder) error {
-	cs, slot := &commandRound{all: requests}, AnySlot
-	for _, q := range requests {
-		slot = max(slot, int(q.slot))
-	}
-	r.markCodeAhead(cs, false)
-	whole := opsOf(cs)
-	ops, finishMSetEX := r.replaceMSetEX(ctx, whole)
-	for _, op := range ops {
-		op.Slot, op.Flags = max(slot, 0), op.Flags&^FromReplica
-	}
-	counted := r.runWithWaits(ctx, ops, waits)
-	finishMSetEX()
-	first := firstError(whole)
+// answerWaits stores the result of runWithWaits. `first` is the first error of the commands before the waits.
+func (r *Router) answerWaits(waits []redis.Cmder, counted [][]*Op, first error) error {
 	for i, wait := range waits {
 		err := first // nothing has run
 		if len(counted[i]) > 0 {
@@ -109,8 +95,13 @@ func (r *Router) waitEachRound(ctx context.Context, requests []request, waits []
 	return first
 }
 
-// runWithWaits is like Router.runOps. For each command in `waits`, it returns its copies from the rounds that have run an op.
+// runWithWaits is like Router.runOps for ops of one slot, but ends each round with `waits`. Such a round has one connection, so they
+// count all its writes. For each command in `waits`, it returns its copies from the rounds that have run an op.
 func (r *Router) runWithWaits(ctx context.Context, all opRound, waits []redis.Cmder) (counted [][]*Op) {
+	slot := slices.MaxFunc(all, func(a, b *Op) int { return cmp.Compare(a.Slot, b.Slot) }).Slot
+	for _, op := range all {
+		op.Slot, op.Flags = max(slot, 0), op.Flags&^FromReplica
+	}
 	c, counted := r.calls.get(), make([][]*Op, len(waits))
 	send := func(snap *placement.Snapshot, due opRound) bool {
 		round := slices.Clone(due)

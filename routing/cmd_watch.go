@@ -123,13 +123,8 @@ func (r *Router) attemptWatch(ctx context.Context, snap *placement.Snapshot, c *
 		defer s.end(ctx)
 		err = fn(s)
 	}()
-	if s.changed && SafeToRetry(err) {
-		// fn's error says that a retry is safe, but an earlier command in fn may have changed data. Return an error
-		// that is not SafeToRetry, so that the caller does not repeat Watch.
-		if isReply(err) {
-			return asExecuted(err), false
-		}
-		return &Error{Op: op.Name(), Addr: t.addr, Slot: op.Slot, Attempts: t.attempts, Outcome: Unknown, Err: err}, false
+	if s.changed && err != redis.TxFailedErr && OutcomeOf(err) == NotExecuted { // programs compare TxFailedErr with ==
+		return asPartlyRun(err), false
 	}
 	if err == nil || s.changed || s.failure == nil {
 		return err, false

@@ -70,7 +70,10 @@ func (s *Session) ProcessPipeline(ctx context.Context, cmds []redis.Cmder) error
 	defer s.mu.Unlock()
 	s.run(ctx, ops)
 	memory.Release()
-	return firstError(ops)
+	if len(ops) == 1 { // also a transaction, which has one outcome
+		return ops[0].Err
+	}
+	return errorOfCall(cmds, firstError(ops))
 }
 
 // ops creates an Op for each command, or a single Op if the commands are a transaction.
@@ -250,8 +253,8 @@ func (s *Session) hadConflict(watched []string) bool {
 		return false
 	}
 	return slices.ContainsFunc(s.failedTx.Tx, func(cmd redis.Cmder) bool {
-		keys, writes := s.r.keysOf(&Op{Cmd: cmd})
-		return writes && slices.ContainsFunc(keys, func(key string) bool { return slices.Contains(watched, key) })
+		use := s.r.useOf(&Op{Cmd: cmd})
+		return use.Writes && slices.ContainsFunc(use.Keys, func(key string) bool { return slices.Contains(watched, key) })
 	})
 }
 

@@ -145,7 +145,8 @@ func timedOut(err error) bool {
 //   - err is nil;
 //   - err is the result of the command, such as WRONGTYPE or redis.Nil;
 //   - the command itself was rejected, as with NOPERM or ErrCrossSlot, or the client is closed;
-//   - it is unknown whether the command was executed.
+//   - it is unknown whether the command was executed;
+//   - err is that of a pipeline or of Watch, and another of its writes may have run.
 func SafeToRetry(err error) bool {
 	if err == nil || errors.Is(err, ErrCrossSlot) || errors.Is(err, ErrUnsupported) || errors.Is(err, ErrArguments) || errors.Is(err, ErrClosed) {
 		return false
@@ -172,7 +173,8 @@ func SafeToRetry(err error) bool {
 //   - Unknown for an error that does not come from a command of this client.
 //
 // Some errors, such as a *batch.PartialError, cover several commands. For such an error, the outcome is NotExecuted if
-// SafeToRetry is true for all these commands, and Unknown otherwise.
+// SafeToRetry is true for all these commands, and Unknown otherwise. The error of a pipeline describes all its commands: NotExecuted
+// if nothing but reads may have run, Done if all have run, and Unknown otherwise.
 func OutcomeOf(err error) Outcome {
 	if err == nil || err == redis.Nil {
 		return Done
@@ -191,7 +193,7 @@ func OutcomeOf(err error) Outcome {
 	}
 	reply, ok := errors.AsType[redis.Error](err)
 	switch {
-	case !ok, strings.HasPrefix(reply.Error(), errtext.OwnCode):
+	case !ok, strings.HasPrefix(reply.Error(), errtext.OwnCode), strings.HasSuffix(reply.Error(), errtext.PartlyRun):
 		return Unknown
 	case reply == redis.TxFailedErr, reply == ErrCrossSlot:
 		return NotExecuted
@@ -238,6 +240,42 @@ type severalError interface {
 	error
 	SafeToRetry() bool
 }
+
+// asPartlyRun gives the error of one command the outcome Unknown, for a call of which only some commands may have run. An error
+// reply stays a redis.Error with the same text.
+func asPartlyRun(err error) error {
+	if isReply(err) {
+		return partlyRunReply{partlyRun{err}}
+	}
+	return partlyRunError(err, Error{Slot: AnySlot})
+}
+
+// partlyRunError takes the command and the node from err, or else from `whole`.
+func partlyRunError(err error, whole Error) *Error {
+	if e, ok := errors.AsType[*Error](err); ok {
+		whole = *e
+	}
+	whole.Outcome, whole.Err = Unknown, partlyRun{err}
+	return &whole
+}
+
+// partlyRun is the severalError of asPartlyRun.
+type partlyRun struct{ first error }
+
+func (e partlyRun) Unwrap() error   { return e.first }
+func (partlyRun) SafeToRetry() bool { return false }
+
+func (e partlyRun) Error() string {
+	if first, ok := e.first.(*Error); ok { // the outer Error names the command and the node
+		return fmt.Sprint(first.Err) + errtext.PartlyRun
+	}
+	return e.first.Error() + errtext.PartlyRun
+}
+
+type partlyRunReply struct{ partlyRun }
+
+func (e partlyRunReply) Error() string { return e.first.Error() }
+func (partlyRunReply) RedisError()     {}
 
 // deadlineError returns the error for a call whose context ended while the call was waiting to retry. ctxErr is the
 // error of the context, and `cause` is the error of the last attempt.

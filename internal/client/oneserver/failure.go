@@ -29,6 +29,7 @@ func (s *session) fail(err error) {
 		s.out = resp.AppendError(s.out, err.Error())
 	case isReply(err):
 		s.stopped = s.stopped || routing.SafeToRetry(err)
+		s.partial = s.partial || routing.OutcomeOf(err) != routing.NotExecuted
 		s.replyError(err.Error())
 	case errors.Is(err, routing.ErrCrossSlot):
 		s.replyError("CROSSSLOT the keys need a common hash tag: " + err.Error())
@@ -55,10 +56,18 @@ func isReply(err error) bool {
 	return ok
 }
 
+// A replyText is an error reply as the outer client sees it.
+type replyText string
+
+func (t replyText) Error() string { return string(t) }
+func (replyText) RedisError()     {}
+
 // replyError appends an error reply after which the outer client sends nothing again.
 func (s *session) replyError(text string) {
 	if invitesRetry(text) {
 		text = errtext.OwnCode + strings.ReplaceAll(text, readOnlyInScript, " "+readOnlyInScript[1:])
+	} else if s.partial && routing.OutcomeOf(replyText(text)) == routing.NotExecuted {
+		text += errtext.PartlyRun // go-redis returns this reply for the whole call, and only its text can tell the outcome
 	}
 	s.out = resp.AppendError(s.out, text)
 }

@@ -155,7 +155,7 @@ func TestMSetEXWithAConditionFollowsItsKey(t *testing.T) {
 			"MULTI by hand": func(key string, move func()) any {
 				move()
 				cmds := commands("multi", "msetex 1 "+key+" new xx", "exec")
-				sendThrough(c.Client.Pipeline)(ctx, cmds)
+				_ = sendThrough(c.Client.Pipeline)(ctx, cmds)
 				require.Equal(c.T, []any{int64(1)}, cmds[2].(*redis.Cmd).Val())
 				return cmds[1].(*redis.Cmd).Val()
 			},
@@ -173,6 +173,24 @@ func TestMSetEXWithAConditionFollowsItsKey(t *testing.T) {
 			require.NoError(c.T, c.Client.Set(ctx, key, "old", 0).Err())
 			require.EqualValues(c.T, 1, send(key, sync.OnceFunc(func() { c.OpenSlot(slot, 1) })), name)
 			require.Equal(c.T, "new", c.Client.Get(ctx, key).Val(), name)
+		}
+	})
+}
+
+func TestMSetEXOnRedisNeedsNoPermissionForExists(t *testing.T) {
+	realcluster.RequireAtLeast(t, realcluster.Redis(8, 4))
+	harness.Config{Lines: []string{"user writer on >secret ~* +@write +@transaction +cluster|slots"}}.OwnReal(t, func(c *harness.Cluster) {
+		ctx := c.Context()
+		set := func(via redis.Cmdable) error {
+			return via.MSetEX(ctx, redis.MSetEXArgs{Condition: redis.NX}, "a", 1).Err()
+		}
+		for _, protocol := range []int{2, 3} {
+			client := slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: c.Masters(), Username: "writer", Password: "secret", Protocol: protocol})
+			defer client.Close()
+			_, err := client.TxPipelined(ctx, func(p redis.Pipeliner) error { return set(p) })
+			require.NoError(c.T, err)
+			require.NoError(c.T, client.Watch(ctx, func(tx *redis.Tx) error { return set(tx) }, "a"))
+			require.NoError(c.T, set(client))
 		}
 	})
 }

@@ -16,7 +16,6 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
-	"github.com/slotmesh/slotmesh/hashtag"
 	"github.com/slotmesh/slotmesh/internal/shared/dialect"
 	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
@@ -69,6 +68,7 @@ func newJudge(c *harness.Cluster, plain *redis.Options) *judge {
 	plain.ReadTimeout = harness.Timeout
 	j := &judge{Cluster: c, plain: redis.NewClient(plain), seed: testseed.First(c.T), chanceTag: otherTagOf(0)}
 	c.T.Cleanup(func() { _ = j.plain.Close() })
+	require.NoError(c.T, j.plain.ScriptLoad(c.Context(), appendScript).Err())
 	j.hasMSetEX = j.plain.Do(c.Context(), "msetex", 1, "probe", 1).Err() == nil
 	return j
 }
@@ -117,17 +117,12 @@ const programsOfWave = 50
 // compare runs waves of programs during each event. The soak has 10,000 programs, and counts the errors of go-redis beside ours.
 func (j *judge) compare(events ...event) {
 	client := j.Connect(j.Direct, harness.NoReadTimeout, func(o *slotmesh.Options) { o.Trace, o.Retry.MaxWait = nil, harness.Timeout })
-	auto, err := client.AutoPipeline()
-	require.NoError(j.T, err)
-	async, err := client.AsyncAutoPipeline()
-	require.NoError(j.T, err)
-	bridge := redis.NewClient(client.RedisOptions())
-	defer bridge.Close()
-	clusterBridge := redis.NewClusterClient(client.RedisClusterOptions())
-	defer clusterBridge.Close()
+	faces, closeFaces := j.facesOf(client)
+	defer closeFaces()
 	peer := redis.NewClusterClient(&redis.ClusterOptions{Addrs: j.Masters(), Dialer: j.Dialer})
 	defer peer.Close()
-	faces, common, waves := allFaces(client, auto, async, bridge, clusterBridge), commonFaces(peer), 2
+	require.NoError(j.T, peer.ScriptLoad(j.Context(), appendScript).Err())
+	common, waves := commonFaces(peer), 2
 	if integration.Soak() {
 		waves = 1 + 10_000/programsOfWave/(len(events)-1)
 	}
@@ -139,7 +134,8 @@ func (j *judge) compare(events ...event) {
 		}
 		for wave := range waves {
 			for _, p := range j.runWave(e, faces, j.skips) {
-				j.requireSameResults(e, p)
+				j.requireOnlyOvertakenFail(e, p)
+				j.requireTrueResults(e.name, p)
 				ours.add(p, common)
 			}
 			if integration.Soak() && j.Faults == nil && wave%5 == 0 {
@@ -156,17 +152,32 @@ func (j *judge) compare(events ...event) {
 	require.Positive(j.T, client.Stats().Asked, "the programs have met an open slot")
 }
 
+func (j *judge) facesOf(client *slotmesh.Client) (faces []face, closeFaces func()) {
+	require.NoError(j.T, client.ScriptLoad(j.Context(), appendScript).Err())
+	auto, err := client.AutoPipeline()
+	require.NoError(j.T, err)
+	async, err := client.AsyncAutoPipeline()
+	require.NoError(j.T, err)
+	bridge, clusterBridge := redis.NewClient(client.RedisOptions()), redis.NewClusterClient(client.RedisClusterOptions())
+	return allFaces(client, auto, async, bridge, clusterBridge), func() { _, _ = bridge.Close(), clusterBridge.Close() }
+}
+
+func (j *judge) newPrograms(quiet face) []*program {
+	programs := make([]*program, programsOfWave)
+	for i := range programs {
+		j.programs++
+		programs[i] = newProgram(j.seed, j.programs, j.chanceTag)
+		programs[i].call(j.Context(), quiet, "set K V", "set K V", "set K V ex 5000", "set X V", "rpush L V V")
+	}
+	return programs
+}
+
 // runWave runs programs side by side, each at its own pace, until the event has ended.
 func (j *judge) runWave(e event, faces []face, skips func(face, string) bool) []*program {
 	ctx, cancel := context.WithTimeout(j.T.Context(), 5*harness.Timeout)
 	defer cancel()
 	quiet := face{name: "at rest", send: sendThrough(j.Client.Pipeline), waits: true}
-	programs := make([]*program, programsOfWave)
-	for i := range programs {
-		j.programs++
-		programs[i] = newProgram(j.seed, j.programs, j.chanceTag)
-		programs[i].call(ctx, quiet, "set K V", "set K V", "set K V ex 5000", "set X V", "rpush L V V")
-	}
+	programs := j.newPrograms(quiet)
 	var ended atomic.Bool
 	var running sync.WaitGroup
 	e.run(func() {
@@ -188,29 +199,19 @@ func (j *judge) runWave(e event, faces []face, skips func(face, string) bool) []
 	return programs
 }
 
-func (j *judge) requireSameResults(e event, p *program) {
-	var got, want []redis.Cmder
+func (j *judge) requireOnlyOvertakenFail(e event, p *program) {
 	for _, call := range p.calls {
 		for i, cmd := range call.cmds {
-			if call.atomic && strings.Contains(fmt.Sprint(cmd.Err()), "non local key") {
-				continue // the server has stopped a script, because the transaction had deleted its key
-			}
-			if !wasRefused(cmd) {
-				got, want = append(got, cmd), append(want, redis.NewCmd(j.T.Context(), cmd.Args()...))
+			if claimedOutcome(cmd) == slotmesh.Done {
 				continue
 			}
 			overtakes := func(later redis.Cmder) bool {
-				return !wasRefused(later) && slices.ContainsFunc(keysIn(later), func(key string) bool { return slices.Contains(keysIn(cmd), key) })
+				return claimedOutcome(later) != slotmesh.NotExecuted && slices.ContainsFunc(keysIn(later), func(key string) bool { return slices.Contains(keysIn(cmd), key) })
 			}
-			mayFail := !call.waits && hashtag.Same(keysIn(cmd)...) && slices.ContainsFunc(call.cmds[i+1:], overtakes)
-			require.True(j.T, mayFail, "%s: %v\n%v", e.name, cmd, p)
+			require.True(j.T, !call.waits && slices.ContainsFunc(call.cmds[i+1:], overtakes), "%s: %v\n%v", e.name, cmd, p)
 			require.ErrorContains(j.T, cmd.Err(), "not executed: ")
 			require.ErrorContains(j.T, cmd.Err(), "TxPipeline")
 		}
-	}
-	sendThrough(j.plain.Pipeline)(j.T.Context(), want)
-	for i := range want {
-		require.Equal(j.T, want[i].String(), got[i].String(), "%s:\n%v", e.name, p)
 	}
 }
 

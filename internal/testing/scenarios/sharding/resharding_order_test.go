@@ -32,7 +32,7 @@ func commands(lines ...string) (cmds []redis.Cmder) {
 func mustPipeline(c *harness.Cluster, lines ...string) (replies []any) {
 	c.T.Helper()
 	cmds := commands(lines...)
-	sendThrough(c.Client.Pipeline)(c.Context(), cmds)
+	_ = sendThrough(c.Client.Pipeline)(c.Context(), cmds)
 	for _, cmd := range cmds {
 		require.NoError(c.T, cmd.Err(), cmd.Args())
 		replies = append(replies, cmd.(*redis.Cmd).Val())
@@ -54,7 +54,7 @@ func TestOvertakenCommandFailsAloneAndNamesTheRemedy(t *testing.T) {
 		mustPipeline(c, "set @a old")
 		openSlotFor(c, time.Second)
 		cmds := commands("del @a @b", "set @a new", "multi", "incr @n", "exec")
-		sendThrough(c.Client.Pipeline)(c.Context(), cmds)
+		_ = sendThrough(c.Client.Pipeline)(c.Context(), cmds)
 		require.Equal(c.T, slotmesh.NotExecuted, slotmesh.OutcomeOf(cmds[0].Err()))
 		require.True(c.T, redis.IsTryAgainError(cmds[0].Err()))
 		require.ErrorContains(c.T, cmds[0].Err(), "TxPipeline")
@@ -66,7 +66,7 @@ func TestCommandsBehindARefusedOneWaitWithinOneLimit(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		c.OpenSlot(0, 0)
 		cmds, began := commands("mset @a 1 @b 1", "mset @b 2 @c 2", "mset @c 3 @d 3"), time.Now()
-		sendThrough(c.Client.Pipeline)(slotmesh.WithMaxWait(c.Context(), time.Second), cmds)
+		_ = sendThrough(c.Client.Pipeline)(slotmesh.WithMaxWait(c.Context(), time.Second), cmds)
 		require.InDelta(c.T, time.Second, time.Since(began), float64(100*time.Millisecond))
 		for _, cmd := range cmds {
 			require.True(c.T, redis.IsTryAgainError(cmd.Err()), cmd)
@@ -83,22 +83,32 @@ func TestPostponedCommandOfALargeBatchIsNotOvertaken(t *testing.T) {
 	})
 }
 
-func TestCommandAcrossSlotsIsNeverOvertaken(t *testing.T) {
-	for _, neighbour := range []string{"@b", otherTagOf(0)} {
-		harness.Embedded(t, func(c *harness.Cluster) {
-			mustPipeline(c, "set @a old")
-			c.OpenSlot(0, 0)
-			got := mustPipeline(c, "mset @a 1 "+neighbour+" 2 x 3", "append @a 4", "mget @a "+neighbour+" x", "del @a")
-			require.Equal(c.T, []any{"OK", int64(2), []any{"14", "2", "3"}, int64(1)}, got)
-		})
-	}
+func TestKeysWithoutACommonTagAreNeverOvertaken(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		mustPipeline(c, "set @a old")
+		c.OpenSlot(0, 0)
+		got := mustPipeline(c, "mset @a 1 "+otherTagOf(0)+" 2 x 3", "append @a 4", "mget @a "+otherTagOf(0)+" x", "del @a")
+		require.Equal(c.T, []any{"OK", int64(2), []any{"14", "2", "3"}, int64(1)}, got)
+	})
+}
+
+func TestOvertakenKeysWithACommonTagFailTogether(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		mustPipeline(c, "set @a old")
+		c.OpenSlot(0, 0)
+		var partial *batch.PartialError
+		require.ErrorAs(c.T, sendThrough(c.Client.Pipeline)(c.Context(), commands("mset @a 1 @b 2 x 3", "append @a 4")), &partial)
+		require.Len(c.T, partial.Failed, 2)
+		require.Equal(c.T, slotmesh.NotExecuted, partial.Failed[0].Outcome)
+		require.Equal(c.T, []any{[]any{"old4", nil, "3"}}, mustPipeline(c, "mget @a @b x"))
+	})
 }
 
 func TestLongChainAcrossSlotsIsNotOvertakenWhileItsSlotIsOpen(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		mustPipeline(c, "set @a old")
 		c.OpenSlot(0, 0)
-		got := mustPipeline(c, slices.Repeat([]string{"mget @a @none x", "append @a ."}, 20)...)
+		got := mustPipeline(c, slices.Repeat([]string{"mget @a " + otherTagOf(0) + " x", "append @a ."}, 20)...)
 		require.Equal(c.T, []any{"old" + strings.Repeat(".", 19), nil, nil}, got[38])
 	})
 }
@@ -115,7 +125,7 @@ func TestFailedReadOfAllKeysDoesNotStopWritesToHealthyShards(t *testing.T) {
 		mustPipeline(c, "dbsize")
 		require.NoError(c.T, c.Faults.Kill(c.Masters()[2]))
 		cmds := commands("dbsize", "set @a 1")
-		sendThrough(c.Client.Pipeline)(slotmesh.WithMaxWait(c.Context(), time.Second), cmds)
+		_ = sendThrough(c.Client.Pipeline)(slotmesh.WithMaxWait(c.Context(), time.Second), cmds)
 		require.Error(c.T, cmds[0].Err())
 		require.NoError(c.T, cmds[1].Err())
 	})
@@ -135,9 +145,9 @@ func TestRoundTripsOfDependentCommands(t *testing.T) {
 		"the same keys in an open slot": {open, slices.Repeat(pairs[:1], 50), 2, 100},
 		"one slot by chance":            {nil, []string{"mset @a 1 " + otherTagOf(0) + " 2 x 3", "expire @a 60"}, 1, 0},
 		"common tag":                    {nil, []string{"mset @a 1 @b 2 x 3", "expire x 60", "expire @c 60"}, 1, 1},
-		"a long chain":                  {nil, slices.Repeat([]string{"mset @a 1 @b 2 x 3", "expire @a 60"}, 50), 6, 50},
+		"a long chain":                  {nil, slices.Repeat([]string{"mset @a 1 @b 2 x 3", "expire @a 60"}, 50), 1, 50},
 		"reads of all keys":             {nil, []string{"keys *", "get @a", "dbsize"}, 1, 0},
-		"common tags and conflicts":     {nil, []string{"mset @a 1 @b 2 x 3", "del @a", "mset {y}a 1 {y}b 2 x 3", "del {y}a"}, 2, 2},
+		"common tags and conflicts":     {nil, []string{"mset @a 1 @b 2 x 3", "del @a", "mset {y}a 1 {y}b 2 x 3", "del {y}a"}, 1, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			harness.Embedded(t, func(c *harness.Cluster) {
@@ -161,7 +171,7 @@ func TestRoundTripsOfDependentCommands(t *testing.T) {
 	}
 }
 
-func TestBlockingCommandDoesNotDelayAnEarlierOneThatIsHeldBack(t *testing.T) {
+func TestBlockingCommandDoesNotDelayAnEarlierOneAtAnotherNode(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		c.Callers.Go(func() {
 			mustPipeline(c, "blpop @jobs 0")
@@ -171,7 +181,7 @@ func TestBlockingCommandDoesNotDelayAnEarlierOneThatIsHeldBack(t *testing.T) {
 	})
 }
 
-func TestCommandWithoutKeysDoesNotOvertakeOneThatIsHeldBack(t *testing.T) {
+func TestCommandWithoutKeysDoesNotOvertakeASplitCommand(t *testing.T) {
 	harness.Config{Masters: 1}.Embedded(t, func(c *harness.Cluster) {
 		got := mustPipeline(c, "del @a @b x", "set @a new", "eval return(redis.call('dbsize')) 0")
 		require.Equal(c.T, int64(1), got[2])
@@ -183,7 +193,7 @@ func TestCommandThatTheServerLacksOvertakesNothing(t *testing.T) {
 		harness.Embedded(t, func(c *harness.Cluster) {
 			c.OpenSlot(0, 0)
 			cmds := commands("hset @h f v", newer)
-			sendThrough(c.Client.Pipeline)(c.Context(), cmds)
+			_ = sendThrough(c.Client.Pipeline)(c.Context(), cmds)
 			require.NoError(c.T, cmds[0].Err())
 			require.Error(c.T, cmds[1].Err())
 		})
@@ -223,7 +233,7 @@ func TestWaitBehindAScriptCountsTheWritesAtBothNodesWithoutMulti(t *testing.T) {
 func TestWaitBehindAScriptIsUnknownIfItsReplyIsLost(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		cmds := commands("eval return(redis.call('incr',KEYS[1])) 1 @a", "incr @a", "wait 1 0")
-		sendThrough(c.Client.Pipeline)(c.Within(time.Second), cmds)
+		_ = sendThrough(c.Client.Pipeline)(c.Within(time.Second), cmds)
 		require.Equal(c.T, int64(2), cmds[1].(*redis.Cmd).Val())
 		harness.RequireUnknown(c.T, cmds[2].Err())
 	})

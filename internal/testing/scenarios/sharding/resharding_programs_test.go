@@ -2,6 +2,7 @@ package sharding_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -15,11 +16,13 @@ import (
 	"github.com/slotmesh/slotmesh/hashtag"
 )
 
+const appendScript = "return(redis.call('append',KEYS[1],ARGV[1]))"
+
 // The commands of the random programs. K is a string key, L a list, X a string key in any slot, and V a new value.
 var (
 	withOneKey = []string{
 		"set K V", "set K V ex 5000", "set K V nx", "append K V", "get K", "getdel K", "del K", "expire K 9000", "persist K",
-		"rpush L V", "lpop L", "lrange L 0 -1", "eval return(redis.call('append',KEYS[1],ARGV[1])) 1 K V",
+		"rpush L V", "lpop L", "lrange L 0 -1", "eval " + appendScript + " 1 K V", "evalsha " + redis.NewScript(appendScript).Hash() + " 1 K V",
 	}
 	withSeveralKeys = []string{
 		"mget K K", "mset K V K V", "msetnx K V K V", "del K K", "exists K K", "rename K K", "lmove L L left right",
@@ -32,43 +35,56 @@ var (
 // A face is a way to send commands.
 type face struct {
 	name    string
-	send    func(ctx context.Context, cmds []redis.Cmder)
+	send    func(ctx context.Context, cmds []redis.Cmder) error
 	oneSlot bool // each command's keys must share a slot
 	atomic  bool // the commands are a transaction
 	waits   bool // no command can overtake another, so none may fail
 }
 
-func sendThrough(pipeline func() redis.Pipeliner, last ...any) func(context.Context, []redis.Cmder) {
-	return func(ctx context.Context, cmds []redis.Cmder) {
+func sendThrough(pipeline func() redis.Pipeliner, last ...any) func(context.Context, []redis.Cmder) error {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
 		p := pipeline()
 		_ = p.BatchProcess(ctx, cmds...)
 		if last != nil {
 			p.Do(ctx, last...)
 		}
-		_, _ = p.Exec(ctx)
+		_, err := p.Exec(ctx)
+		return err
 	}
 }
 
-func sendEach(process func(context.Context, redis.Cmder) error) func(context.Context, []redis.Cmder) {
-	return func(ctx context.Context, cmds []redis.Cmder) {
+// errSeparateCalls has an unknown outcome, so it claims nothing.
+var errSeparateCalls = errors.New("each command was a call of its own")
+
+func sendEach(process func(context.Context, redis.Cmder) error) func(context.Context, []redis.Cmder) error {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
 		for _, cmd := range cmds {
 			_ = process(ctx, cmd)
 		}
 		for _, cmd := range cmds {
 			_ = cmd.Err() // waits for an asynchronous auto-pipeliner
 		}
+		return errSeparateCalls
 	}
 }
 
-func sendWatched(client redis.UniversalClient) func(context.Context, []redis.Cmder) {
-	return func(ctx context.Context, cmds []redis.Cmder) {
+func sendWatched(client redis.UniversalClient) func(context.Context, []redis.Cmder) error {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
 		watch := func(tx *redis.Tx) error {
 			_, err := tx.TxPipelined(ctx, func(p redis.Pipeliner) error { return p.BatchProcess(ctx, cmds...) })
 			return err
 		}
-		for client.Watch(ctx, watch, keysIn(cmds[0])[0]) == redis.TxFailedErr { // a move counts as a change
+		err := client.Watch(ctx, watch, keysIn(cmds[0])[0])
+		for err == redis.TxFailedErr { // a move counts as a change
 			time.Sleep(5 * time.Millisecond)
+			err = client.Watch(ctx, watch, keysIn(cmds[0])[0])
 		}
+		if slotmesh.OutcomeOf(err) != slotmesh.Done { // the function may not have been called
+			for _, cmd := range cmds {
+				cmd.SetErr(err)
+			}
+		}
+		return err
 	}
 }
 
@@ -92,7 +108,10 @@ func allFaces(client *slotmesh.Client, auto, async *redis.AutoPipeliner, bridge 
 		face{name: "RedisClusterOptions, Pipeline", send: sendThrough(clusterBridge.Pipeline)},
 		face{name: "RedisClusterOptions, TxPipeline", send: sendThrough(clusterBridge.TxPipeline), oneSlot: true, atomic: true, waits: true},
 		face{name: "RedisClusterOptions, Watch", send: sendWatched(clusterBridge), oneSlot: true, atomic: true, waits: true},
-		face{name: "batch.Do", oneSlot: true, send: func(ctx context.Context, cmds []redis.Cmder) { _, _ = batch.Do(ctx, client, cmds) }},
+		face{name: "batch.Do", oneSlot: true, send: func(ctx context.Context, cmds []redis.Cmder) error {
+			_, err := batch.Do(ctx, client, cmds, batch.WithLimits(batch.Limits{Keys: 4}))
+			return err
+		}},
 		face{name: "Watch", send: sendWatched(client), oneSlot: true, atomic: true, waits: true},
 	)
 }
@@ -126,6 +145,7 @@ type program struct {
 type programCall struct {
 	face
 	cmds []redis.Cmder
+	err  error
 }
 
 // newProgram returns a program whose keys K and L are in slot 0.
@@ -159,7 +179,7 @@ func (p *program) call(ctx context.Context, f face, forms ...string) {
 	for _, form := range forms {
 		call.cmds = append(call.cmds, p.command(form))
 	}
-	f.send(ctx, call.cmds)
+	call.err = f.send(ctx, call.cmds)
 	p.calls = append(p.calls, call)
 }
 
@@ -193,7 +213,7 @@ func (p *program) readAndDelete(ctx context.Context, f face) {
 func (p *program) String() string {
 	var b strings.Builder
 	for _, call := range p.calls {
-		fmt.Fprintln(&b, call.name)
+		fmt.Fprintln(&b, call.name, call.err)
 		for _, cmd := range call.cmds {
 			fmt.Fprintln(&b, "   ", cmd)
 		}

@@ -70,7 +70,7 @@ func TestWaitForWritesToSeveralSlotsIsRefused(t *testing.T) {
 		after := pipe.Get(ctx, harness.KeyOn(0, "k"))
 		_, err := pipe.Exec(ctx)
 		require.ErrorIs(c.T, err, slotmesh.ErrUnsupported)
-		require.Equal(c.T, err, wait.Err())
+		require.ErrorIs(c.T, err, wait.Err())
 		require.ErrorContains(c.T, err, "behind the writes to one slot")
 		require.Equal(c.T, "OK", sets[0].Val())
 		require.Equal(c.T, "OK", sets[1].Val())
