@@ -29,6 +29,7 @@ func TestLearnedCommandsThatConcernOneNode(t *testing.T) {
 		info, err := l.Lookup(t.Context(), fields(line), query)
 		require.NoError(t, err)
 		require.Equal(t, test.want, info.Flags&(NodeLocal|AnyNode), line)
-		require.Same(t, info, l.Stored(fields(line)))
+		stored, _ := l.Stored(fields(line))
+		require.Same(t, info, stored)
 	}
 }

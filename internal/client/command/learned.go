@@ -26,15 +26,15 @@ type answer struct {
 }
 
 const (
-	// unknownFor is how long the client caches the answer "unknown command". The answer must expire, because a node
-	// may load a module at any time.
+	// unknownFor is how long the client caches a refusal, or the answer "unknown command". These must expire, because
+	// permissions change, and a node may load a module at any time.
 	unknownFor = time.Minute
 	// maxAnswers is the maximum number of stored answers. When it is reached, all answers are deleted.
 	maxAnswers = 10_000
 )
 
 // A Query asks a node about the named command with COMMAND INFO, and returns the reply. The result `refused` is
-// true if the server will never answer: either the user lacks the permission, or the server has no COMMAND INFO.
+// true if the server does not answer: either the user lacks the permission, or the server has no COMMAND INFO.
 type Query func(ctx context.Context, name string) (reply []any, refused bool, err error)
 
 // Lookup returns the entry for the command in args. It is meant for commands that LookupArgs does not find.
@@ -46,11 +46,11 @@ func (l *Learned) Lookup(ctx context.Context, args []any, query Query) (*Info, e
 	if err != nil {
 		return nil, err
 	}
-	if info := l.get(name); info != nil {
+	if info, valid := l.get(name); valid {
 		return info.forArgs(args), nil
 	}
 	result := l.queries.DoChan(name, func() (any, error) {
-		if info := l.get(name); info != nil { // another query may have stored the answer since the first check
+		if info, valid := l.get(name); valid { // another query may have stored the answer since the first check
 			return info, nil
 		}
 		return l.ask(context.WithoutCancel(ctx), name, query)
@@ -66,13 +66,15 @@ func (l *Learned) Lookup(ctx context.Context, args []any, query Query) (*Info, e
 	}
 }
 
-// Stored returns the entry that an earlier Lookup has stored for the command in args, or nil.
-func (l *Learned) Stored(args []any) *Info {
+// Stored returns the entry that an earlier Lookup has stored for the command in args, or nil. An expired entry still
+// describes the commands that were sent with it, but is not valid for new ones.
+func (l *Learned) Stored(args []any) (info *Info, valid bool) {
 	name, err := fullName(args)
 	if err != nil {
-		return nil
+		return nil, false
 	}
-	return l.get(name).forArgs(args)
+	info, valid = l.get(name)
+	return info.forArgs(args), valid
 }
 
 // fullName returns the lower-case name of the command in args, including its subcommand.
@@ -105,18 +107,15 @@ func (l *Learned) ask(ctx context.Context, name string, query Query) (*Info, err
 	if refused && managesNode(name) {
 		info = &Info{Name: name, Flags: Opaque | Keyless | NodeLocal}
 	}
-	l.put(name, info, known || refused)
+	l.put(name, info, known)
 	return info, nil
 }
 
-func (l *Learned) get(name string) *Info {
+func (l *Learned) get(name string) (info *Info, valid bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	a, ok := l.answers[name]
-	if !ok || !a.until.IsZero() && time.Now().After(a.until) {
-		return nil
-	}
-	return a.info
+	return a.info, ok && (a.until.IsZero() || !time.Now().After(a.until))
 }
 
 // put stores the entry of a command. If `final` is false, the entry expires after the duration unknownFor.

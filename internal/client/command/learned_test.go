@@ -100,7 +100,7 @@ func TestAnswersAreRemembered(t *testing.T) {
 		later   int // expected total number of queries after another lookup one hour later
 	}{
 		"known":   {infoReply(1), false, 1},
-		"refused": {nil, true, 1},
+		"refused": {nil, true, 2},
 		"unknown": {[]any{nil}, false, 2}, // the server is asked again, because a node may have loaded a module
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -115,6 +115,8 @@ func TestAnswersAreRemembered(t *testing.T) {
 				lookup()
 				require.Equal(t, 1, *calls)
 				time.Sleep(time.Hour)
+				stored, _ := l.Stored(fields("my.set k"))
+				require.NotNil(t, stored, "a retry needs the keys")
 				lookup()
 				require.Equal(t, test.later, *calls)
 			})
