@@ -3,6 +3,7 @@ package conn
 import (
 	"bytes"
 	"io"
+	"slices"
 	"sync"
 )
 
@@ -36,6 +37,9 @@ func (x *RequestBatch) AppendZeroCopy(value []byte) {
 		x.zeroCopy.parts, x.zeroCopy.values = x.zeroCopy.fewParts[:0], x.zeroCopy.fewValues[:0]
 	}
 	z := x.zeroCopy
+	if len(z.values) == len(z.fewValues) { // a second value is seldom the last
+		z.parts, z.values = slices.Grow(z.parts, 16), slices.Grow(z.values, 8)
+	}
 	z.parts = append(z.parts, x.Request[z.cutAt:], value)
 	z.values = append(z.values, span{x.Size(), x.Size() + len(value)})
 	z.cutAt = len(x.Request)
