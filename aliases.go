@@ -56,7 +56,7 @@ var (
 //
 // Another attempt need not help: the result is also true if the node has refused the password.
 //
-// For the error of a pipeline, a batch or Watch, it is true only if none of the call's writes may have run.
+// For the error of a pipeline, a batch or [Client.Watch], it is true only if none of the call's writes may have run.
 func SafeToRetry(err error) bool { return routing.SafeToRetry(err) }
 
 // OutcomeOf tells whether a command that returned err was executed. It is [Done] for nil, redis.Nil and a result such as

@@ -40,7 +40,8 @@ func MGetSeq(ctx context.Context, x Executor, keys iter.Seq[string], opts ...Opt
 
 // MSetSeq is like MSet, but for more pairs than fit into memory. An empty input yields nothing. It returns an iterator
 // over the keys and their errors, in the order of the input. The error is nil if the key was set. If several pairs have
-// the same key, the last one wins. After a pair with an unknown outcome, later pairs for its key fail as NotExecuted.
+// the same key, the last one wins. After a pair with an unknown outcome, all later pairs for its key fail as NotExecuted,
+// because it could overwrite them. If that risk is acceptable, mark ctx with slotmesh.Idempotent, which retries the pair.
 //
 // Nothing is sent until you iterate. If you leave the loop early, pairs that were already sent may or may not have
 // been set.

@@ -102,7 +102,7 @@ func (r *Router) transactionOp(ctx context.Context, cmds []redis.Cmder, hasNode 
 	if op.Slot == AnySlot && slices.ContainsFunc(cmds, isPublish) {
 		r.servers.Topology.CheckSoon() // as for a single PUBLISH
 	}
-	if guard := r.guardFor(ctx, op.Slot, cmds...); guard != nil {
+	if guard := r.guardFor(ctx, cmds...); guard != nil && !r.redirectsMSetEX(ctx, op.Slot) {
 		op.Tx = append([]redis.Cmder{guard}, cmds...)
 	}
 	op.setMarshaledCmdsAside()

@@ -86,6 +86,9 @@ type Error struct {
 // Error returns the error text. The text names the command, the slot, the node, the attempts, what the command has
 // waited for, and the outcome. It ends with the cause.
 func (e *Error) Error() string {
+	if e.Outcome == Unknown && errors.As(e.Err, new(partlyRun)) { // the cause names its command
+		return "unknown: the call may have run in part; first error: " + e.Err.Error()
+	}
 	var b strings.Builder
 	b.WriteString(e.Op)
 	if e.Slot >= 0 {
@@ -260,22 +263,14 @@ func partlyRunError(err error, whole Error) *Error {
 }
 
 // partlyRun is the severalError of asPartlyRun.
-type partlyRun struct{ first error }
+type partlyRun struct{ error }
 
-func (e partlyRun) Unwrap() error   { return e.first }
+func (e partlyRun) Unwrap() error   { return e.error }
 func (partlyRun) SafeToRetry() bool { return false }
-
-func (e partlyRun) Error() string {
-	if first, ok := e.first.(*Error); ok { // the outer Error names the command and the node
-		return fmt.Sprint(first.Err) + errtext.PartlyRun
-	}
-	return e.first.Error() + errtext.PartlyRun
-}
 
 type partlyRunReply struct{ partlyRun }
 
-func (e partlyRunReply) Error() string { return e.first.Error() }
-func (partlyRunReply) RedisError()     {}
+func (partlyRunReply) RedisError() {}
 
 // deadlineError returns the error for a call whose context ended while the call was waiting to retry. ctxErr is the
 // error of the context, and `cause` is the error of the last attempt.

@@ -98,6 +98,7 @@ func (s *session) watchKeys(ctx context.Context, cmd redis.Cmder) {
 type watch struct {
 	send  redis.ProcessPipelineHook
 	armed bool               // the server watches all keys that the outer client has named
+	wrote bool               // the outer client has sent a write outside of the transaction
 	leave context.CancelFunc // lets the function return
 	left  chan error         // receives the result of Backend.Watch
 }

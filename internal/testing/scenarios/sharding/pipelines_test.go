@@ -46,7 +46,7 @@ func TestStalledMasterKeepsNoCommandFromAnother(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		c.OpenConnections(c.Client)
 		defer c.PauseNodes(c.Masters()[2])()
-		require.Error(c.T, sendThrough(c.Client.Pipeline)(c.Within(200*time.Millisecond), commands("mset @a 1 @b 2 x 3", "expire @a 60")))
+		require.Error(c.T, sendThrough(c.Client.Pipeline)(c.Within(200*time.Millisecond), commands("mset @a 1 @b 2 x 3", "msetex 1 y 1 nx", "expire @a 60")))
 		require.Positive(c.T, mustPipeline(c, "ttl @a")[0])
 	})
 }
@@ -152,7 +152,10 @@ func TestRefusalAfterAWriteIsUnknownInWatchAndThroughBridges(t *testing.T) {
 				inWatch = send(tx)
 				return tx.Append(ctx, key, "1").Err()
 			}, key)
-			for i, err := range []error{inWatch, ofWatch, send(bridge), send(clusterBridge)} {
+			ofBridgedWatch := bridge.Watch(c.T.Context(), func(tx *redis.Tx) error {
+				return errors.Join(tx.Incr(ctx, key).Err(), tx.Append(c.T.Context(), key, "1").Err())
+			}, key)
+			for i, err := range []error{inWatch, ofWatch, ofBridgedWatch, send(bridge), send(clusterBridge)} {
 				require.True(c.T, redis.HasErrorPrefix(err, refusal), "%d: %v", i, err)
 				require.Equal(c.T, slotmesh.Unknown, slotmesh.OutcomeOf(err), i)
 				require.False(c.T, slotmesh.SafeToRetry(err), i)
