@@ -2,6 +2,7 @@ package admin_test
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -15,14 +16,20 @@ func TestFailoverWaitsAfterALostElection(t *testing.T) {
 	for name, c := range map[string]struct {
 		nodeTimeout, deadline, wait time.Duration
 		losses                      int
+		electedBefore               bool
 	}{
-		"four node timeouts":  {10 * time.Second, time.Hour, 40 * time.Second, 1},
-		"end of the patience": {time.Minute, time.Hour, 59 * time.Second, 1},
-		"deadline":            {time.Minute, 30 * time.Second, 29 * time.Second, 1},
-		"never elected":       {15 * time.Second, time.Hour, 59 * time.Second, 99},
+		"four node timeouts":  {10 * time.Second, time.Hour, 40 * time.Second, 1, true},
+		"end of the patience": {time.Minute, time.Hour, 59 * time.Second, 1, true},
+		"deadline":            {time.Minute, 30 * time.Second, 26 * time.Second, 1, true},
+		"no attempt succeeds": {15 * time.Second, time.Hour, 59 * time.Second, 99, true},
+		"no election so far":  {time.Minute, time.Hour, 6 * time.Second, 1, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			shape{Masters: 3, Replicas: 1, NodeTimeout: c.nodeTimeout}.Embedded(t, func(b *bed) {
+				if c.electedBefore {
+					b.Apply(b.Admin.Failover(b.Context(), b.Replicas[0]))
+					b.Apply(b.Admin.Failover(b.Context(), b.Masters[0]))
+				}
 				var attempts []time.Time // virtual time
 				a := b.Watched(func(request []byte) {
 					if occurrences(request, "FAILOVER") == 0 {
@@ -47,7 +54,7 @@ func TestFailoverWaitsAfterALostElection(t *testing.T) {
 				}
 				require.Len(b, attempts, 2)
 				require.WithinDuration(b, attempts[0].Add(c.wait), attempts[1], time.Second)
-				require.Contains(b, reasons, "each attempt pauses writes")
+				require.Equal(b, c.electedBefore, strings.Contains(reasons, "each attempt pauses writes"), reasons)
 			})
 		})
 	}

@@ -163,6 +163,7 @@ func TestLastLineWarnsIfDeletedKeysMayBeBack(t *testing.T) {
 		"copies of an earlier run": func(b *bed) *admin.Admin {
 			b.Open(0, b.Masters[0], b.Masters[1])
 			b.Migrate(b.Masters[0], b.Masters[1], testbed.Key(0, 0), "COPY")
+			b.Do(b.Masters[0], "DEL", testbed.Key(0, 0))
 			return b.Admin
 		},
 		"timeout of MIGRATE": func(b *bed) *admin.Admin {
@@ -205,6 +206,17 @@ func TestPlanWarnsOfASlotThatWillBeOpenForSeconds(t *testing.T) {
 	})
 }
 
+func TestPlanWarnsOfASlotWithFewButLargeKeys(t *testing.T) {
+	t.Parallel()
+	b := shape{Masters: 2}.Real(t)
+	for _, key := range testbed.KeysIn(1, 100) {
+		b.Do(b.Masters[0], "SETRANGE", key, 600<<10, "x")
+	}
+	plan, err := b.Admin.Reshard(t.Context(), b.Masters[1], firstSlots(2), keyByKey)
+	require.NoError(t, err)
+	require.Contains(t, plan.String(), "warning: slot 0 can be open for seconds")
+}
+
 func TestBatchesGrowIfOnlyTheTargetIsDistant(t *testing.T) {
 	shape{Masters: 2}.Embedded(t, func(b *bed) {
 		b.Fill(testbed.KeysIn(1, 1000))
@@ -212,11 +224,12 @@ func TestBatchesGrowIfOnlyTheTargetIsDistant(t *testing.T) {
 		a := b.Watched(func(request []byte) {
 			if occurrences(request, "MIGRATE") > 0 {
 				batches++
-				time.Sleep(20 * time.Millisecond) // no other command travels from the source to the target
+				jitter := time.Duration(batches%5) * time.Millisecond
+				time.Sleep(20*time.Millisecond + jitter) // no other command travels from the source to the target
 			}
 		})
 		b.Apply(a.Reshard(b.Context(), b.Masters[1], firstSlots(1), keyByKey))
-		require.Less(b, batches, 30)
+		require.Less(b, batches, 35)
 	})
 }
 

@@ -45,9 +45,6 @@ func (p *pair) resolve(ctx context.Context, key sample.Key) error {
 		_, err := asking(ctx, other, key.DB).Do("UNLINK", key.Name)
 		return err
 	}
-	if !p.history.isEarlierCopy(key) { // other keys of that batch may have been deleted only at the source
-		p.audit.suspectDeleted("an interrupted move had left keys on both masters")
-	}
 	return p.migrate(ctx, []sample.Key{key}, "REPLACE")
 }
 

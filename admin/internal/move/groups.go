@@ -3,8 +3,11 @@ package move
 import (
 	"cmp"
 	"context"
+	"fmt"
 
+	"github.com/slotmesh/slotmesh/admin/internal/retry"
 	"github.com/slotmesh/slotmesh/admin/internal/sample"
+	"github.com/slotmesh/slotmesh/admin/internal/slotset"
 )
 
 const (
@@ -61,7 +64,7 @@ func (p *pair) inGroups(ctx context.Context, slots []uint16, maxSlots int, maxKe
 		}
 		p.advance(len(g.slots))
 		if p.leftOpen.Load() {
-			return errLookAgain
+			break
 		}
 	}
 	return nil
@@ -81,6 +84,7 @@ func (p *pair) moveInParts(ctx context.Context, g group) error {
 	}
 	moved := 0
 	for _, part := range g.parts() {
+		retry.Waiting(ctx, fmt.Errorf("%d keys of %s are moving", part.keys, slotset.Describe(part.slots)))
 		if err := p.moveKeyByKey(ctx, part); err != nil {
 			p.advance(moved)
 			if p.history.hasOpened(part.slots[0]) {

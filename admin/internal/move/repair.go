@@ -66,6 +66,9 @@ func (m *Mover) repair(ctx context.Context, c *survey.Cluster, r Repair) error {
 	if err := cmp.Or(p.checkLastSlots(ctx, r.Slots), member.CopyFunctions(ctx, r.From, r.To)); err != nil {
 		return err
 	}
+	if slices.ContainsFunc(r.Slots, func(slot uint16) bool { return !m.history.hasOpened(slot) }) {
+		m.audit.suspectDeleted("an earlier move was interrupted, and this run cannot tell whether its last MIGRATE failed")
+	}
 	// The next round checks the arrival. To stop between two groups would leave slots open.
 	if err := m.audit.expectRest(ctx, c, r.Transfer); err != nil {
 		return err
