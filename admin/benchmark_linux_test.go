@@ -38,7 +38,7 @@ func TestMeasureReshardBesideRedisCLI(t *testing.T) {
 				if roundTrip > 0 {
 					delayRequests(b, roundTrip)
 				}
-				compareTools(b, keys, size.slots)
+				compareTools(b, keys, size.slots, roundTrip)
 				check()
 			})
 		}
@@ -46,7 +46,7 @@ func TestMeasureReshardBesideRedisCLI(t *testing.T) {
 }
 
 // compareTools moves the first slots back and forth, with each tool in turn. It logs the mean time of each tool.
-func compareTools(b *bed, keys []string, slots int) {
+func compareTools(b *bed, keys []string, slots int, roundTrip time.Duration) {
 	const rounds = 3
 	from, to := b.Masters[0], b.Masters[1]
 	withCLI := func(flags ...string) {
@@ -74,7 +74,8 @@ func compareTools(b *bed, keys []string, slots int) {
 	}
 	for _, tool := range tools {
 		slices.Sort(tool.gets)
-		b.Logf("| `%s` | %.2f s | %.1f ms | %.1f %% | (%d calls, %d failed GETs)", tool.name, tool.took.Seconds()/rounds,
+		b.Logf("| %d | %d ms | `%s` | %.2f s | %.1f ms | %.1f %% | (%d calls, %d failed GETs)",
+			len(keys)/slots, roundTrip.Milliseconds(), tool.name, tool.took.Seconds()/rounds,
 			1000*tool.gets[len(tool.gets)*99/100].Seconds(), 100*float64(tool.failedScripts)/float64(tool.scripts), tool.scripts, tool.failedGets)
 	}
 }
