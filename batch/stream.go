@@ -98,15 +98,18 @@ func stream[T any, R result](ctx context.Context, x Executor, op string, items i
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", op, err)
 	}
-	o.window.lost = writeSet{}
-	return windows(ctx, o, items, size, func(ctx context.Context, window []T) R {
-		r, cmd := call(window)
-		_ = r.outcomes().run(ctx, x, o.ofWindow(), cmd) // the error of each key is in r
-		if op == "mset" {
-			o.window.lost.addLost(r.outcomes(), maps.Keys(r.outcomes().failed))
-		}
-		return r
-	}), nil
+	return func(yield func(R) bool) {
+		o := o // each iteration is a call of its own
+		o.window.lost = writeSet{}
+		windows(ctx, o, items, size, func(ctx context.Context, window []T) R {
+			r, cmd := call(window)
+			_ = r.outcomes().run(ctx, x, o.ofWindow(), cmd) // the error of each key is in r
+			if op == "mset" {
+				o.window.lost.addLost(r.outcomes(), maps.Keys(r.outcomes().failed))
+			}
+			return r
+		})(yield)
+	}, nil
 }
 
 // window holds the window size: how many keys a stream such as MGetSeq processes at a time. WithWindow sets

@@ -87,7 +87,10 @@ func (s *stream) takes(name string, err error, reply string) bool {
 func (s *stream) note(t report, err error) {
 	k := s.keys[s.yielded]
 	t.request, t.at = s.requests[s.yielded], time.Now()
-	s.countReport(t, err)
+	followsLostWrite := slices.ContainsFunc(s.byKey[k], func(r report) bool { return !r.reads && r.outcome == routing.Unknown })
+	if !followsLostWrite || t.outcome != routing.NotExecuted { // otherwise the stream has kept the order of the key
+		s.countReport(t, err)
+	}
 	s.byKey[k] = append(s.byKey[k], t)
 	s.yielded++
 }
