@@ -31,10 +31,10 @@ type group struct {
 
 // split returns groups of at most maxSlots slots and maxKeys keys. A slot with more keys is a group of its own.
 func (g group) split(maxSlots int, maxKeys int64) (groups []group) {
-	for len(g.slots) > 0 {
-		n, keys := sample.Fit(g.counts[:min(len(g.counts), maxSlots)], maxKeys)
-		groups = append(groups, group{g.slots[:n], g.counts[:n], keys})
-		g.slots, g.counts = g.slots[n:], g.counts[n:]
+	for slots, counts := g.slots, g.counts; len(slots) > 0; {
+		n, keys := sample.Fit(counts[:min(len(counts), maxSlots)], maxKeys)
+		groups = append(groups, group{slots[:n], counts[:n], keys})
+		slots, counts = slots[n:], counts[n:]
 	}
 	return groups
 }

@@ -25,6 +25,7 @@ import (
 func prepareRaw(config clients.Config, c Cell) ([]caller, error) {
 	client := config.NewGoRedis()
 	defer client.Close()
+	//lint:ignore SA1019 the measured clients route by it too
 	shards, err := client.ClusterSlots(context.Background()).Result()
 	if err != nil {
 		return nil, err
