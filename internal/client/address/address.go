@@ -151,6 +151,9 @@ func rightForm(addr string) string {
 // instead.
 func Shown(addr string) string {
 	if secrets.NamedIn(addr) || !IsSocket(addr) && slices.ContainsFunc(strings.Split(addr, ","), secrets.MayBeIn) {
+		if host, _, found := strings.Cut(addr, ":"); found && !strings.ContainsAny(addr, "@/=%, \t") { // or the user of user:password
+			return strconv.Quote(host) + " with a hidden port"
+		}
 		return "hidden (for a URL, use ParseURL)"
 	}
 	return strconv.Quote(addr)
