@@ -34,6 +34,8 @@ var failures = map[string]error{
 	"unsent":   &routing.Error{Slot: -1, Outcome: routing.NotExecuted, Err: io.EOF},
 	"lost":     &routing.Error{Slot: -1, Outcome: routing.Unknown, Err: io.EOF},
 	"late":     &routing.Error{Slot: -1, Outcome: routing.Unknown, Err: context.DeadlineExceeded},
+	"closed":   &routing.Error{Slot: -1, Outcome: routing.NotExecuted, Err: routing.ErrClosed},
+	"expired":  &routing.Error{Slot: -1, Outcome: routing.NotExecuted, Err: context.DeadlineExceeded},
 	"exceeded": &routing.Error{Slot: -1, Outcome: routing.NotExecuted, Err: errorReply("LOADING x")},
 }
 
@@ -113,6 +115,34 @@ var conversations = []struct {
 	{"a late transaction", "multi;late;exec", "", context.DeadlineExceeded, "multi late exec"},
 	{"a write between two transactions", "multi;discard;a;multi;unsent;exec", "+OK;+OK;$1;a;+OK;+QUEUED;-SLOTMESH not executed: EOF", nil, "a;multi unsent exec"},
 	{"nothing overtakes a failure", "lost;multi;a;exec", "-SLOTMESH unknown: EOF;+OK;+QUEUED;-SLOTMESH " + errStopped.Error(), nil, "lost"},
+
+	{"a null before a lost reply", "a;get k;get k;lost;b", "$1;a;" + hidden + "unknown: EOF;$-1;-SLOTMESH unknown: EOF;$1;b", nil, "a get get lost b"},
+	{"a null before a refusal", "get k;down", hidden + "CLUSTERDOWN The cluster is down;-SLOTMESH CLUSTERDOWN The cluster is down", nil, "get down"},
+	{"a null before a lost transaction", "get k;multi;lost;exec", hidden + "unknown: EOF;+OK;+QUEUED;-SLOTMESH unknown: EOF", nil, "get;multi lost exec"},
+	{"a null names the first failure", "get k;lost;select 0;a", hidden + "unknown: EOF;-SLOTMESH unknown: EOF;+OK;-SLOTMESH " + errStopped.Error(), nil, "get lost"},
+	{"a null before an ordinary error", "get k;wrong", "$-1;-WRONGTYPE x", nil, "get wrong"},
+	{"a null behind an error", "wrong;get k;lost", "-WRONGTYPE x;$-1;-SLOTMESH unknown: EOF", nil, "wrong get lost"},
+	{"a null within a reply", "multi;get k;exec;lost", "+OK;+QUEUED;*1;$-1;-SLOTMESH unknown: EOF", nil, "multi get exec;lost"},
+}
+
+const hidden = "-SLOTMESH the reply was nil, but another command of the pipeline has failed: "
+
+// The error may become that of Watch, so it keeps its type but must not say that nothing has run.
+func TestErrorAfterAWriteInWatchKeepsItsType(t *testing.T) {
+	for commands, want := range map[string]error{
+		"late": context.DeadlineExceeded, "expired": context.DeadlineExceeded, "multi;late;exec": context.DeadlineExceeded, "closed": routing.ErrClosed,
+	} {
+		c := NewConn(new(fakeBackend), resp.RESP2, 0)
+		defer c.Close()
+		var err error
+		for _, call := range []string{"watch k", "incr n", commands} {
+			require.NoError(t, err)
+			_, _ = c.Write(inline(call))
+			_, err = c.Read(make([]byte, 100))
+		}
+		require.ErrorIs(t, err, want, commands)
+		require.Equal(t, routing.Unknown, routing.OutcomeOf(err), commands)
+	}
 }
 
 func TestConversations(t *testing.T) {

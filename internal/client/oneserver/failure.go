@@ -1,6 +1,7 @@
 package oneserver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -28,7 +29,9 @@ func (s *session) fail(err error) {
 	case isReply(err) && harmless && s.watch == nil: // a repeated transaction would have lost its WATCH
 		s.out = resp.AppendError(s.out, err.Error())
 	case isReply(err):
-		s.stopped = s.stopped || routing.SafeToRetry(err)
+		if routing.SafeToRetry(err) {
+			s.stopped = cmp.Or(s.stopped, err)
+		}
 		s.partial = s.partial || routing.OutcomeOf(err) != routing.NotExecuted
 		s.replyError(err.Error())
 	case errors.Is(err, routing.ErrCrossSlot):
@@ -43,12 +46,40 @@ func (s *session) fail(err error) {
 		s.broken = err
 	case s.alone && errors.Is(err, routing.ErrClosed):
 		s.broken = err
-	case s.alone && late:
+	case s.single && errors.Is(err, routing.ErrClosed):
+		s.broken = routing.ErrClosed // without the outcome, which would not hold for the whole Watch
+	case s.single && late:
 		s.broken = context.DeadlineExceeded // go-redis v8 retries after all other timeouts, and does not unwrap them
 	default:
-		s.stopped = true
+		s.stopped = cmp.Or(s.stopped, err)
 		s.replyError(errtext.OwnCode + err.Error())
 	}
+}
+
+// showFailure keeps a null among the replies in s.out[from:] from hiding s.stopped. go-redis returns the first error of a
+// pipeline, and programs take redis.Nil for success. So if that error would be a null, an error reply takes its place.
+//
+// A real connection would fail instead, but go-redis would then drop the results of all other commands.
+func (s *session) showFailure(from int) {
+	var scanner resp.Scanner
+	for from < len(s.out) {
+		n, _, err := scanner.Scan(s.out[from:])
+		if err != nil || scanner.Kind() == resp.Error {
+			return
+		}
+		if isNull(s.out[from : from+n]) {
+			rest := s.out[from+n:]
+			s.out = slices.Clip(s.out[:from]) // the error must not overwrite the rest
+			s.replyError(errtext.OwnCode + "the reply was nil, but another command of the pipeline has failed: " + s.stopped.Error())
+			s.out = append(s.out, rest...)
+			return
+		}
+		from += n
+	}
+}
+
+func isNull(reply []byte) bool {
+	return string(reply) == "_\r\n" || string(reply) == "$-1\r\n" || string(reply) == "*-1\r\n"
 }
 
 func isReply(err error) bool {

@@ -36,7 +36,7 @@ func (s *session) exec(ctx context.Context) {
 	queued, whole := s.queue[1:], append(s.queue, redis.NewSliceCmd(ctx, "exec"))
 	var err error
 	switch {
-	case s.stopped, s.unguarded:
+	case s.stopped != nil, s.unguarded:
 		err = errStopped
 	case s.watch != nil:
 		err = s.watch.exec(ctx, whole)

@@ -128,6 +128,45 @@ func TestOneServerRepeatsNoPipelineWhoseFirstCommandIsRefused(t *testing.T) {
 	})
 }
 
+func TestNilHidesNoOutageThroughABridge(t *testing.T) {
+	for _, protocol := range []int{2, 3} {
+		harness.Embedded(t, func(c *harness.Cluster) {
+			t, client := c.T, c.Connect(func(o *slotmesh.Options) { o.Protocol = protocol })
+			missing, counter := harness.KeyOn(0, "missing"), harness.KeyOn(0, "n")
+			reads := []func(ctx context.Context, p redis.Pipeliner){
+				func(ctx context.Context, p redis.Pipeliner) { p.Get(ctx, missing) },
+				func(ctx context.Context, p redis.Pipeliner) { p.LPop(ctx, missing) },
+				func(ctx context.Context, p redis.Pipeliner) { p.ZRankWithScore(ctx, missing, "m") }, // a null array in RESP2
+			}
+			require.NoError(t, c.Faults.Pause(c.Masters()[1]))
+			var count int64
+			for _, rdb := range []redis.Cmdable{oneServer(t, client), clusterBridge(t, client, withOwnRetries)} {
+				for _, read := range reads {
+					ctx, p := c.Within(time.Second), rdb.Pipeline()
+					read(ctx, p)
+					p.Set(ctx, harness.KeyOn(1, "k"), "v", 0)
+					incr := p.Incr(ctx, counter)
+					_, err := p.Exec(ctx)
+					require.Equal(t, slotmesh.Unknown, slotmesh.OutcomeOf(err), "%v", err)
+					count++
+					require.Equal(t, count, incr.Val(), "the healthy shard's write runs once, and keeps its result")
+				}
+			}
+			require.NoError(t, c.Faults.Resume(c.Masters()[1]))
+		})
+	}
+}
+
+func TestTimeoutAfterAWriteInWatchKeepsItsTypeThroughABridge(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		ctx := c.Within(time.Second)
+		c.Faults.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "exec"}, Kind: clustertest.DropReply})
+		err := incrementWatched(ctx, oneServer(c.T, c.Client), "n", func(tx *redis.Tx) { tx.Incr(ctx, "attempts") })
+		require.ErrorIs(c.T, err, context.DeadlineExceeded)
+		require.Equal(c.T, []string{"1", "1"}, []string{c.Value("attempts"), c.Value("n")})
+	})
+}
+
 func TestOneServerFailsATransactionWhoseWatchIsLost(t *testing.T) {
 	for name, event := range map[string]func(c *harness.Cluster, slot uint16){
 		"the slot moves": func(c *harness.Cluster, slot uint16) {
