@@ -41,7 +41,7 @@ func (s *session) exec(ctx context.Context) {
 	case s.watch != nil:
 		err = s.watch.exec(ctx, whole)
 	default:
-		err = s.backend.ProcessPipeline(ctx, whole)
+		err = s.backend.ProcessPipeline(s.placeReads(ctx, queued), whole)
 	}
 	spread(err, queued)
 
