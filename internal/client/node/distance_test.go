@@ -1,6 +1,8 @@
 package node
 
 import (
+	"context"
+	"net"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -68,10 +70,65 @@ func TestDelaysFollowANodeThatMoves(t *testing.T) {
 				repeatForTenMinutes(n.call)
 				assert.InDelta(t, want, n.pool.distance.Get(), float64(want/8+time.Millisecond), "from %d ms", from)
 				assert.GreaterOrEqual(t, n.pool.timeToConnect(), n.pool.distance.Get())
-				assert.LessOrEqual(t, n.dials.Load(), 1+int32(min(1, max(0, to-from))), "only a longer distance costs a connection")
+				assert.LessOrEqual(t, n.pool.timeToConnect(), connectTrips*n.pool.distance.Get()+connectWork, "from %d ms", from)
+				dials := 1
+				if to > from || from*time.Millisecond > connectTrips*want+connectWork {
+					dials++
+				}
+				assert.LessOrEqual(t, int(n.dials.Load()), dials, "only a longer or a much shorter distance costs a connection")
 			})
 		}
 	}
+}
+
+// slowDials makes each further dial take the given time.
+func (n *distantNode) slowDials(took time.Duration) {
+	n.setDial(func(context.Context) (net.Conn, error) {
+		time.Sleep(took)
+		return n.accept(), nil
+	})
+}
+
+func (n *distantNode) callFor(d time.Duration) {
+	for begun := time.Now(); time.Since(begun) < d; time.Sleep(time.Minute) {
+		n.call()
+	}
+}
+
+func TestConnectTimeFallsWhenDialsAreFastAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newDistantNode(t, time.Millisecond)
+		n.slowDials(time.Second)
+		n.delay.Store(int64(30 * time.Millisecond))
+		n.callFor(10 * time.Minute)
+		n.delay.Store(int64(time.Millisecond))
+		n.callFor(10 * time.Minute)
+		require.Greater(t, n.pool.timeToConnect(), time.Second, "the dials are still slow")
+
+		n.slowDials(0)
+		n.callFor(20 * time.Minute)
+		require.Equal(t, time.Millisecond, n.pool.timeToConnect())
+		require.Equal(t, time.Millisecond, n.pool.greetTime.Get())
+		require.Equal(t, time.Millisecond, n.pool.anyConnectTime.Get())
+	})
+}
+
+func TestDialsThatStaySlowAreRarelyRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newDistantNode(t, time.Millisecond)
+		n.slowDials(time.Second)
+		n.delay.Store(int64(30 * time.Millisecond))
+		n.callFor(24 * time.Hour)
+		require.Greater(t, n.pool.timeToConnect(), time.Second)
+		require.LessOrEqual(t, int(n.dials.Load()), 2+9, "480 periods have 9 powers of two")
+
+		// After a further slow time, the next check does not wait for the end of the long pause.
+		n.delay.Store(int64(45 * time.Millisecond))
+		n.callFor(10 * time.Minute)
+		n.slowDials(0)
+		n.callFor(20 * time.Minute)
+		require.Equal(t, 45*time.Millisecond, n.pool.timeToConnect())
+	})
 }
 
 func TestFirstCallAfterIdlenessRenewsTheDistance(t *testing.T) {

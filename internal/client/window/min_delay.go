@@ -9,9 +9,8 @@ import (
 // A MinDelay is the shortest time that something has taken, such as a round trip or opening a connection. Unlike an average,
 // it grows neither with a pause of the node nor with a busy CPU. It is safe for concurrent use.
 type MinDelay struct {
-	// OnOutdated, if set, is called when a period of round trips ends and IsOutdated is true. It must not block, and must lead to
-	// a call of BeginPeriod.
-	OnOutdated func()
+	// OnPeriodEnd, if set, is called when a period of round trips ends. It must not block, and must lead to a call of BeginPeriod.
+	OnPeriodEnd func()
 
 	shortest, inPeriod atomic.Int64
 	periodBegan        atomic.Pointer[time.Time]
@@ -40,8 +39,8 @@ func (m *MinDelay) noteRoundTrip(now time.Time, took time.Duration) {
 		m.BeginPeriod()
 	}
 	m.Note(took)
-	if ends && m.OnOutdated != nil && m.IsOutdated() {
-		m.OnOutdated()
+	if ends && began != nil && m.OnPeriodEnd != nil {
+		m.OnPeriodEnd()
 	} else if ends {
 		m.BeginPeriod()
 	}

@@ -1,6 +1,7 @@
 package floor
 
 import (
+	"context"
 	"runtime"
 	"slices"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/testseed"
 )
@@ -23,7 +25,11 @@ func TestOldClientIsAsGoodAsANewOne(t *testing.T) {
 					r.start(r.request)
 					time.Sleep(10 * time.Second)
 				}
-				r.compareWithNewClient()
+				if c.event == slowMinutes {
+					r.compareWithNewClient(r.readWhileMasterHangs)
+				} else {
+					r.compareWithNewClient(r.runBursts)
+				}
 			}
 			measure(t, c, ours)
 		})
@@ -37,25 +43,29 @@ func TestCallsThatCannotSucceedDoNotHideALongerRoundTrip(t *testing.T) {
 	measure(t, cell{
 		call: get, event: longerTrip, callers: ownPace, deployment: plain, classes: []time.Duration{100 * ms, 5 * time.Second},
 		seed: 1, rate: 100, roundTrip: ms, longTrip: 200 * ms, lasts: 6*time.Minute + 10*time.Second,
-		afterwards: func(r *rig) { r.rate = 300; r.compareWithNewClient() },
+		afterwards: func(r *rig) { r.rate = 300; r.compareWithNewClient(r.runBursts) },
 	}, ours)
 }
 
 // cellsForAge has each event at least once. The tier of CI adds each call at a longer round trip, and the soak all other cells.
 func cellsForAge(seed uint64) []cell {
+	slow := cell{
+		title: "eight-slow-minutes", call: get, event: slowMinutes, callers: ownPace, deployment: cluster, classes: []time.Duration{0},
+		seed: seed, rate: 100, roundTrip: ms, longTrip: 400 * ms, lasts: 8 * time.Minute,
+	}
 	seen := make(map[event]bool)
-	return slices.DeleteFunc(append(drawCells(seed), fixedCells(seed)...), func(c cell) bool {
+	return slices.DeleteFunc(slices.Concat(drawCells(seed), fixedCells(seed), []cell{slow}), func(c cell) bool {
 		wanted := !seen[c.event] || integration.Enabled() && c.event == longerTrip || integration.Soak()
 		seen[c.event] = true
 		return !wanted || c.oneServer
 	})
 }
 
-func (r *rig) compareWithNewClient() {
-	old := r.runBursts()
+func (r *rig) compareWithNewClient(run func() *result) {
+	old := run()
 	require.NoError(r.t, r.client.Close())
 	r.client = r.connect(r.dial)
-	fresh := r.runBursts()
+	fresh := run()
 	r.t.Logf("old: %v | new: %v", old, fresh)
 	require.Positive(r.t, fresh.total(), fresh.commonError())
 	assert.GreaterOrEqual(r.t, float64(old.total()), 0.97*float64(fresh.total()), old.commonError())
@@ -78,4 +88,27 @@ func (r *rig) runBursts() *result {
 		time.Sleep(2 * time.Second)
 	}
 	return r.result
+}
+
+// readWhileMasterHangs makes reads that fail until the client notices the hang, and turns to the replica.
+func (r *rig) readWhileMasterHangs() *result {
+	read := func() error {
+		ctx, cancel := context.WithTimeout(slotmesh.WithReadFrom(r.t.Context(), slotmesh.PreferMaster), 200*ms)
+		defer cancel()
+		return r.client.Get(ctx, tags[0]+source).Err()
+	}
+	require.NoError(r.t, read())
+	require.NoError(r.t, r.servers.Pause(r.first))
+	reads := newResult(1)
+	for range 300 {
+		r.running.Go(func() {
+			begun := time.Now()
+			err := read()
+			reads.add(0, time.Since(begun), err)
+		})
+		time.Sleep(10 * ms)
+	}
+	r.running.Wait()
+	require.NoError(r.t, r.servers.Resume(r.first))
+	return reads
 }

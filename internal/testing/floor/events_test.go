@@ -38,6 +38,9 @@ const (
 	clusterDown   event = "CLUSTERDOWN"
 	slowNeighbour event = "slow-neighbour"
 	otherJob      event = "other-job"
+
+	// Only the test of old clients has this event. The program makes few calls meanwhile, so it keeps its connections.
+	slowMinutes event = "slow-minutes"
 )
 
 // duration returns how long the event of a cell takes.
@@ -67,7 +70,7 @@ func (e event) delaysSomeCalls() bool {
 	return slices.Contains([]event{burst, shortPause, longPause, overload, deadMaster, loading, clusterDown}, e)
 }
 
-func (e event) needsReplica() bool { return e == failover || e == deadMaster }
+func (e event) needsReplica() bool { return e == failover || e == deadMaster || e == slowMinutes }
 
 // happen starts the event, and returns when its duration is over.
 func (r *rig) happen() {
@@ -84,6 +87,13 @@ func (r *rig) happen() {
 		require.NoError(r.t, r.servers.Resume(r.first))
 	case longerTrip:
 		r.setRoundTrip(r.longTrip) // it stays so, because the client must also recover without help
+	case slowMinutes:
+		r.setRoundTrip(r.longTrip)
+		for ; time.Now().Before(end); time.Sleep(2 * time.Second) {
+			r.start(r.request)
+		}
+		time.Sleep(5 * r.longTrip) // for the last call
+		r.setRoundTrip(r.roundTrip)
 	case overload:
 		r.arrive(3, end, r.request) // with the ordinary calls, that is twice the capacity
 	case cancellations:

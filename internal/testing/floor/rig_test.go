@@ -107,7 +107,7 @@ func (r *rig) run() {
 	warmUp := time.Second + 10*r.roundTrip
 	eventBegins := time.Now().Add(warmUp)
 	r.firstCounted = eventBegins.Add(r.countFrom - 100*ms) // includes the calls that the event interrupts
-	if r.event == idleness {
+	if r.event == idleness || r.event == slowMinutes {
 		r.arrive(1, eventBegins, r.request)
 	} else {
 		r.arrive(1, eventBegins.Add(r.duration()+aftermath), r.request)
