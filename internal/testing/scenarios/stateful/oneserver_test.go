@@ -136,7 +136,7 @@ func TestNilHidesNoOutageThroughABridge(t *testing.T) {
 			reads := []func(ctx context.Context, p redis.Pipeliner){
 				func(ctx context.Context, p redis.Pipeliner) { p.Get(ctx, missing) },
 				func(ctx context.Context, p redis.Pipeliner) { p.LPop(ctx, missing) },
-				func(ctx context.Context, p redis.Pipeliner) { p.ZRankWithScore(ctx, missing, "m") }, // a null array in RESP2
+				func(ctx context.Context, p redis.Pipeliner) { p.LPopCount(ctx, missing, 2) }, // a null array in RESP2
 			}
 			require.NoError(t, c.Faults.Pause(c.Masters()[1]))
 			var count int64
