@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/admin"
+	"github.com/slotmesh/slotmesh/admin/internal/testbed"
 )
 
 func TestFailoverWaitsAfterALostElection(t *testing.T) {
@@ -55,6 +56,37 @@ func TestFailoverWaitsAfterALostElection(t *testing.T) {
 				require.Len(b, attempts, 2)
 				require.WithinDuration(b, attempts[0].Add(c.wait), attempts[1], time.Second)
 				require.Equal(b, c.electedBefore, strings.Contains(reasons, "each attempt pauses writes"), reasons)
+			})
+		})
+	}
+}
+
+// The replica has won an election before, but that cannot be why its attempt times out.
+func TestFailoverIsRepeatedSoonAfterATimeoutWithoutAnElection(t *testing.T) {
+	for name, version := range map[string]string{"the replica was behind": "redis-8.0", "Valkey elects at each attempt": "valkey-9.1"} {
+		t.Run(name, func(t *testing.T) {
+			shape{Masters: 3, Replicas: 1, NodeTimeout: time.Minute, Version: version}.Embedded(t, func(b *bed) {
+				master, replica, nodes := b.Masters[0], b.Replicas[0], embeddedNodes(b)
+				b.Apply(b.Admin.Failover(b.Context(), replica))
+				b.Apply(b.Admin.Failover(b.Context(), master))
+				time.Sleep(5 * time.Minute)
+				var attempts []time.Time // virtual time
+				a := b.Watched(func(request []byte) {
+					if occurrences(request, "FAILOVER") == 0 {
+						return
+					}
+					if attempts = append(attempts, time.Now()); len(attempts) > 1 {
+						return
+					}
+					assert.NoError(b, nodes.Cut(master, replica))
+					time.AfterFunc(5500*time.Millisecond, func() { assert.NoError(b, nodes.Heal(master, replica)) })
+					if version == "redis-8.0" {
+						b.Do(master, "SET", testbed.Key(0, 0), "value")
+					}
+				})
+				b.Apply(a.Failover(b.Context(), replica))
+				require.Len(b, attempts, 2)
+				require.WithinDuration(b, attempts[0].Add(6*time.Second), attempts[1], time.Second)
 			})
 		})
 	}

@@ -10,7 +10,7 @@ import (
 //
 // The first command below crashes the operator 200 times in each operation, at random requests and under load.
 // The second moves data of every type between the servers that it names, in all directions. The third runs 30 random
-// series of operations and crashes, and compares all nodes with a ledger.
+// series of operations and crashes, and compares all nodes with a ledger, and gives the source of a move 100 failovers.
 //
 //	go test -tags integration,soak -parallel 16 -timeout 60m -run Killed ./admin
 //	SLOTMESH_MATRIX=/usr/bin/redis-server:/opt/valkey/bin/valkey-server go test -tags integration -run DataMoves ./admin

@@ -26,6 +26,8 @@ type Plan struct {
 	census  *sample.Census                                // nil if the plan moves no slots
 	silent  []string                                      // the IDs of the nodes that did not answer when the plan was made
 	locked  func(context.Context) ([]*survey.Node, error) // lists the nodes to lock; nil if the plan needs no lock
+
+	beforeLock *Plan // waits for another operation, which can hold the lock; may be nil
 }
 
 // A Step is a part of a plan.
@@ -100,6 +102,11 @@ func (p *Plan) Run(ctx context.Context, progress func(Progress)) error {
 		progress = func(Progress) {}
 	}
 	ctx = survey.WithSilent(ctx, p.silent)
+	if p.beforeLock != nil {
+		if err := withHeartbeat(ctx, progress, p.beforeLock.runActions); err != nil {
+			return failed(p.Operation, err)
+		}
+	}
 	if p.locked == nil || len(p.actions) == 0 {
 		return failed(p.Operation, withHeartbeat(ctx, progress, p.runActions))
 	}

@@ -124,7 +124,14 @@ func (p Peer) describe(cmd Cmd, err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("%s at %s: %w", cmd.name(), p.addr, err)
+	var advice string
+	if Refused(err, "NOREPLICAS") {
+		advice = " (min-replicas-to-write needs more replicas: run AddNode)"
+		if cmd.name() == "CLUSTER SETSLOT" { // it is no write, but Valkey waits for all connected replicas
+			advice = " (a replica of this node hangs, loads its data or is too slow to confirm the command: wait for it, or stop it)"
+		}
+	}
+	return fmt.Errorf("%s at %s: %w%s", cmd.name(), p.addr, err, advice)
 }
 
 // Connect opens a new connection that only the caller uses. The caller must close it.

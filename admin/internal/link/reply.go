@@ -98,9 +98,6 @@ func errorReply(text string) error {
 	if Refused(err, "NOAUTH", "WRONGPASS") {
 		return retry.Finalf("%w (check Options.Username and Options.Password)", err)
 	}
-	if Refused(err, "NOREPLICAS") {
-		return fmt.Errorf("%w (min-replicas-to-write needs more replicas: run AddNode)", err)
-	}
 	if Unknown(err) || Refused(err, "NOPERM", "OOM ", "payload version", "support disabled") {
 		return retry.Finalf("%w", err)
 	}
