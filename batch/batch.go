@@ -16,7 +16,7 @@ import (
 // low-level *[routing.Router] works too.
 //
 // Do not implement Executor yourself. To observe or change the requests, use the client's AddHook. For tests, use a
-// client of package clustertest.
+// client of package clustertest. A large call uses its Executor from several goroutines at once.
 type Executor interface {
 	// SlotMap returns the current slot map.
 	SlotMap() *slotmap.Map

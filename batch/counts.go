@@ -34,7 +34,7 @@ func (c *counts) encode(dst []byte, keys []int) ([]byte, error) {
 
 func (c *counts) decode(_ []int, raw []byte, _ bool) bool {
 	v := resp.ReadValue(raw)
-	c.results.count += v.Int
+	c.results.count.Add(v.Int)
 	return v.Kind == resp.Int
 }
 
@@ -47,5 +47,5 @@ func (c *counts) store(op *routing.Op, keys []int) {
 		c.results.fail(keys, op.Err, op.Outcome)
 		return
 	}
-	c.results.count += op.Cmd.(*redis.IntCmd).Val()
+	c.results.count.Add(op.Cmd.(*redis.IntCmd).Val())
 }

@@ -108,7 +108,7 @@ func (c *commands) fillOp(op *routing.Op, keys []int) { *op = c.ops[keys[0]] }
 
 func (c *commands) store(op *routing.Op, keys []int) {
 	if op.Err == redis.Nil { // the key does not exist, which is not a failure
-		c.results.count++
+		c.results.count.Add(1)
 		return
 	}
 	c.results.store(keys, op.Err, op.Outcome)

@@ -25,6 +25,6 @@
 // A call is divided by slot, so it is atomic only if its keys share one: see [Native].
 //
 // The context limits the whole call. The client's options for timeouts, retries and replica reads apply, and its hooks
-// see the commands as pipelines. A call survives moving slots. To outlast a failover, it needs enough time: see
-// [github.com/slotmesh/slotmesh.Retry].
+// see the commands as pipelines, in a large call several at once. A call survives moving slots. To outlast a
+// failover, it needs enough time: see [github.com/slotmesh/slotmesh.Retry].
 package batch

@@ -14,6 +14,8 @@ import (
 // RunMany runs the requests of a batch. For each request, it calls m.withoutOp. If the result is true, RunMany tries
 // runEncoded first. All requests that runEncoded has not answered then run as routing.Op values.
 func (m *fakeExecutor) RunMany(ctx context.Context, many routing.Requests) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	var run, ops []*routing.Op
 	for i := range many.Len() {
 		if m.withoutOp != nil && m.withoutOp() {
@@ -25,7 +27,7 @@ func (m *fakeExecutor) RunMany(ctx context.Context, many routing.Requests) {
 		ops = append(ops, many.Op(i))
 	}
 	if len(ops) > 0 {
-		_ = m.Run(ctx, ops)
+		_ = m.runLocked(ctx, ops)
 		run = append(run, m.runs[len(m.runs)-1]...)
 		m.runs = m.runs[:len(m.runs)-1]
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"sync"
 
 	"github.com/redis/go-redis/v9"
 
@@ -17,6 +18,8 @@ import (
 
 // fakeExecutor is an Executor that runs ops on a map instead of a cluster.
 type fakeExecutor struct {
+	mu sync.Mutex // held by Run and RunMany
+
 	slots *slotmap.Map
 	data  map[string]string
 	lists map[string]bool // keys that hold a list
@@ -65,6 +68,12 @@ func newFake(slots *slotmap.Map, pairs ...string) *fakeExecutor {
 func (m *fakeExecutor) SlotMap() *slotmap.Map { return m.slots }
 
 func (m *fakeExecutor) Run(ctx context.Context, ops []*routing.Op) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.runLocked(ctx, ops)
+}
+
+func (m *fakeExecutor) runLocked(ctx context.Context, ops []*routing.Op) error {
 	m.runs = append(m.runs, copyOps(ops))
 	var first error
 	for _, op := range ops {

@@ -37,7 +37,7 @@ func hooksOf(x Executor) redis.ProcessPipelineHook {
 // client divides the keys anyway. The result is false if nothing was sent.
 func (o *Outcomes) readWithoutPlan(ctx context.Context, x Executor, mem *planMemory) bool {
 	_, isMGet := o.cmd.(*reads)
-	isParallel := (o.opts.strategy == Auto || o.opts.strategy == Parallel) && o.opts.limits.Nodes <= 0
+	isParallel := o.opts.mayBeParallel() && o.opts.limits.Nodes <= 0
 	if !isMGet || !isParallel {
 		return false
 	}
@@ -53,9 +53,12 @@ func (o *Outcomes) readWithoutPlan(ctx context.Context, x Executor, mem *planMem
 	if c := (cutter{o.cmd, o.opts.limits}); !c.fit([]Group{{Parts: []Part{all}}}) {
 		return false
 	}
-	o.used, mem.requests = Parallel, requests{name: o.op, cmd: o.cmd, outcomes: o}
-	mem.requests.op(all)
-	mem.requests.runHooked(ctx, process)
+	o.used, mem.senders = Parallel, resize(mem.senders, 1)
+	w := &mem.senders[0].requests
+	*w = requests{name: o.op, cmd: o.cmd, outcomes: o}
+	w.op(all)
+	w.sendHooked(ctx, process)
+	w.finish()
 	return true
 }
 
@@ -70,9 +73,9 @@ func (o *Outcomes) spansMasters(m *slotmap.Map) bool {
 	return false
 }
 
-// runHooked sends w.ops as a pipeline through the hooks. A hook may change the context, reject the pipeline,
+// sendHooked sends w.ops as a pipeline through the hooks. A hook may change the context, reject the pipeline,
 // or answer some commands without sending them.
-func (w *requests) runHooked(ctx context.Context, process redis.ProcessPipelineHook) {
+func (w *requests) sendHooked(ctx context.Context, process redis.ProcessPipelineHook) {
 	var cmds []redis.Cmder
 	for _, m := range w.ops {
 		for _, cmd := range m.sent() {
@@ -95,10 +98,8 @@ func (w *requests) runHooked(ctx context.Context, process redis.ProcessPipelineH
 		}
 		ctx = plan.WithPlaced(ctx, atMaster)
 	}
+	w.hooked = true
 	w.assignHookError(process(ctx, cmds))
-	for _, m := range w.ops {
-		w.storeHooked(m)
-	}
 }
 
 // sent returns the commands to check to find out whether the op was sent. If the op was not sent, their

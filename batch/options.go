@@ -38,6 +38,8 @@ func newOptions(opts []Option) options {
 	return o
 }
 
+func (o *options) mayBeParallel() bool { return o.strategy == Auto || o.strategy == Parallel }
+
 // WithStrategy chooses how the requests of a call are sent. The default is Auto.
 func WithStrategy(s Strategy) Option {
 	return func(o *options) { o.strategy = s }
@@ -83,7 +85,7 @@ type Progress struct {
 }
 
 // WithProgress calls f whenever a part of the batch is finished, and at least once per batch. The size of a part
-// depends on Limits. The callback runs on the caller's goroutine, so the batch waits until it returns.
+// depends on Limits. The callback runs on the caller's goroutine, and the batch sends no further part until it returns.
 func WithProgress(f func(Progress)) Option {
 	return func(o *options) { o.progress = f }
 }

@@ -40,7 +40,8 @@ type planMemory struct {
 	partOf        []uint16
 	positions     []int
 	groups        []Group
-	requests      requests
+	rounds        rounds
+	senders       []sender
 }
 
 var planMemories = sync.Pool{New: func() any { return new(planMemory) }}
@@ -54,7 +55,8 @@ func (mem *planMemory) recycle() {
 	if cap(mem.positions) > maxKept {
 		return
 	}
-	mem.requests = requests{}
+	mem.rounds = rounds{}
+	clear(mem.senders)
 	clear(mem.groups) // let the garbage collector free the address strings in the groups
 	planMemories.Put(mem)
 }

@@ -2,6 +2,7 @@ package batch
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/slotmesh/slotmesh/slotmap"
@@ -115,19 +116,17 @@ func (l Limits) requests(parts []Part) (n int) {
 }
 
 // Waits returns how many network round trips strategy s makes one after the other. Round trips that run in parallel
-// count as one. Redirects and Limits.Bytes may cause more round trips.
+// count as one, and all are assumed to take the same time. Redirects and Limits.Bytes may cause more round trips.
 func (p *Plan) Waits(s Strategy) (n int) {
 	groups := p.served()
 	if p.Native() || s == Serial || s == Native {
 		return p.Requests(s)
 	}
-	atOnce := p.limits.nodes(s, len(groups))
-	for i := 0; i < len(groups); i += atOnce {
-		most := 0
-		for _, g := range groups[i:min(i+atOnce, len(groups))] {
-			most = max(most, p.limits.pipelines(g.Keys()))
-		}
-		n += most
+	waits := make([]int, min(p.limits.nodes(s, len(groups)), len(groups))) // of each sender
+	for _, g := range groups {
+		first := slices.Index(waits, slices.Min(waits)) // the first to finish takes the next node
+		waits[first] += p.limits.pipelines(g.Keys())
+		n = max(n, waits[first])
 	}
 	return n
 }

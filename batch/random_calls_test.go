@@ -69,10 +69,12 @@ func newRandomCall(t *testing.T, rnd *rand.Rand) *randomCall {
 	for key, val := range g.exec.data {
 		g.before[key] = val
 	}
-	g.exec.respond = randomResponses(rnd, []int{0, 50, 90, 100}[rnd.IntN(4)])
-	g.exec.cut = func([]string) bool { return rnd.IntN(3) == 0 }
+	// The order of concurrent rounds must not change the later cases, so the executor has numbers of its own.
+	ofExecutor := rand.New(rand.NewPCG(rnd.Uint64(), 0))
+	g.exec.respond = randomResponses(ofExecutor, []int{0, 50, 90, 100}[rnd.IntN(4)])
+	g.exec.cut = func([]string) bool { return ofExecutor.IntN(3) == 0 }
 	if rnd.IntN(2) == 0 {
-		g.exec.withoutOp = func() bool { return rnd.IntN(4) > 0 }
+		g.exec.withoutOp = func() bool { return ofExecutor.IntN(4) > 0 }
 	}
 	g.limits = batch.Limits{Keys: []int{0, -1, 1, 2, 5}[rnd.IntN(5)], Nodes: rnd.IntN(3)}
 	return g
@@ -154,6 +156,8 @@ func (g *randomCall) checkRequests(keys []string, s batch.Strategy, distinct boo
 			}
 		}
 		require.Len(g, runs, len(seen), "overwritten pairs are not sent")
+	} else if s == batch.Parallel && len(runs) > 1 {
+		g.checkConcurrentRounds(runs, plan.Waits(s))
 	} else {
 		require.Len(g, runs, plan.Waits(s))
 	}
@@ -180,6 +184,25 @@ func (g *randomCall) checkRequests(keys []string, s batch.Strategy, distinct boo
 	}
 	if !distinct || s != batch.Serial {
 		require.Equal(g, plan.Requests(s), ops)
+	}
+}
+
+// checkConcurrentRounds checks the number of waits that a plan has predicted for rounds that go to one node each.
+func (g *randomCall) checkConcurrentRounds(runs [][]*routing.Op, waits int) {
+	byNode, most := make(map[string]int), 0
+	for _, run := range runs {
+		addr := g.exec.slots.Master(uint16(run[0].Slot))
+		byNode[addr]++
+		most = max(most, byNode[addr])
+	}
+	switch g.limits.Nodes {
+	case 0:
+		require.Equal(g, most, waits)
+	case 1:
+		require.Len(g, runs, waits)
+	default:
+		require.GreaterOrEqual(g, waits, max(most, len(runs)/g.limits.Nodes))
+		require.LessOrEqual(g, waits, len(runs))
 	}
 }
 

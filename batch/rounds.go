@@ -2,61 +2,59 @@ package batch
 
 import "slices"
 
-// rounds divides the requests of a call into groups, called rounds. All requests of a round are sent
-// together. The next round starts when all replies have arrived.
+// rounds divides the requests of a call into rounds. The requests of a round are sent together.
+//
+// If the keys for all nodes fit into one round, the router sends them to the nodes at the same time. Otherwise each
+// round goes to one node, and Parallel has several senders.
 type rounds struct {
+	senders int // number of rounds that may be in flight at once
+
 	parts []Part // parts that are not sent yet
 	size  int    // number of parts in each round
 
-	// The fields below are used only if the field `size` is 0. The rounds then come from the groups in the field
-	// `current`, not from the field `parts`. For each round, the cutter takes one pipeline from each of these groups.
+	// If the field `size` is 0, each sender takes a group from `pending`, and cuts it into rounds.
+	pending []Group
 	cutter  cutter
-	current []Group
-	pending []Group // groups that must wait until all keys of the groups in `current` have been sent
-	atOnce  int     // maximum number of groups in the field `current`
 }
 
-func (o *Outcomes) rounds(p *Plan) rounds {
+// rounds returns the rounds of p, which go to at most `atOnce` nodes at the same time.
+func (o *Outcomes) rounds(p *Plan, atOnce int) rounds {
 	if o.oneCommand {
-		return rounds{parts: p.parts, size: 1}
+		return rounds{senders: 1, parts: p.parts, size: 1}
 	}
 	parts, groups := p.parts, p.groups
 	if o.cmd.onePerKey() || o.used == Serial {
 		parts, groups = onePartPerKey(p)
 	}
 	c := cutter{cmd: o.cmd, limits: o.opts.limits}
-	atOnce := c.limits.nodes(o.used, len(groups))
 	switch {
 	case o.used == Serial:
 		slices.SortFunc(parts, func(a, b Part) int { return a.Keys[0] - b.Keys[0] })
-		return rounds{parts: parts, size: 1}
+		return rounds{senders: 1, parts: parts, size: 1}
 	case atOnce >= len(groups) && c.fit(groups):
-		return rounds{parts: parts, size: len(parts)}
+		return rounds{senders: 1, parts: parts, size: len(parts)}
 	default:
-		return rounds{cutter: c, pending: groups, atOnce: atOnce}
+		return rounds{senders: min(atOnce, len(groups)), pending: groups, cutter: c}
 	}
 }
-
-func (r *rounds) done() bool { return len(r.parts)+len(r.current)+len(r.pending) == 0 }
 
 // single reports whether one round contains all parts. It must be called before the first round.
 func (r *rounds) single() bool { return r.size > 0 && r.size >= len(r.parts) }
 
-// next returns the parts of the next round.
-func (r *rounds) next() (round []Part) {
+// done reports whether no round is left for a sender that has taken the given group.
+func (r *rounds) done(taken *Group) bool { return len(r.parts)+len(r.pending)+len(taken.Parts) == 0 }
+
+// next returns the parts of the next round of a sender, and removes them from the group that it has taken. If that
+// group is empty, the sender takes another.
+func (r *rounds) next(taken *Group) (round []Part) {
 	if r.size > 0 {
 		round, r.parts = r.parts[:r.size], r.parts[r.size:]
 		return round
 	}
-	if len(r.current) == 0 {
-		n := min(r.atOnce, len(r.pending))
-		r.current, r.pending = slices.Clone(r.pending[:n]), r.pending[n:]
+	if len(taken.Parts) == 0 {
+		*taken, r.pending = r.pending[0], r.pending[1:]
 	}
-	for i := range r.current {
-		round = append(round, r.cutter.pipeline(&r.current[i])...)
-	}
-	r.current = slices.DeleteFunc(r.current, func(g Group) bool { return len(g.Parts) == 0 })
-	return round
+	return r.cutter.pipeline(taken)
 }
 
 // onePartPerKey returns the parts and groups of p, but with a part for each key.

@@ -16,13 +16,15 @@ const (
 	Auto Strategy = iota
 	// Serial sends one request per key, and waits for the reply before it sends the next. It takes longest, but puts
 	// the least load on the cluster, so it suits background jobs. If all keys of the call are in one slot, they are
-	// sent as one command.
+	// sent as one command. A node that does not answer holds up all later keys.
 	Serial
 	// Pipelined sends a pipeline to one node after the other, unlike the method Pipelined of slotmesh.Client, which
-	// sends to all nodes at once. It takes one round trip per node, and keeps at most one node busy.
+	// sends to all nodes at once. It takes one round trip per node, and keeps at most one node busy. A node that
+	// does not answer holds up the later nodes.
 	Pipelined
-	// Parallel sends one pipeline to each node, to all nodes at the same time. The call takes as long as the slowest
-	// node. This gives the lowest latency for keys on several nodes.
+	// Parallel sends one pipeline to each node, to all nodes at the same time. If the keys exceed the [Limits], each
+	// node gets its next pipeline when it has answered the last, whatever the other nodes do. The call takes as long
+	// as the slowest node. This gives the lowest latency for keys on several nodes.
 	Parallel
 	// Native sends one atomic command. If the keys do not share a slot, the call fails with slotmesh.ErrCrossSlot, and
 	// nothing is sent. The other strategies also send one command if all keys share a slot, but accept other keys too.

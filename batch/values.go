@@ -3,6 +3,7 @@ package batch
 import (
 	"context"
 	"iter"
+	"sync/atomic"
 
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 	"github.com/slotmesh/slotmesh/routing"
@@ -16,14 +17,14 @@ type Values struct {
 	Outcomes
 	keys       []string
 	vals       []string
-	present    []uint64 // one bit for each key, set if the key has a value
-	presentBuf [1]uint64
+	present    []bool // whether a key has a value; not a bit set, because the rounds for several nodes write at once
+	presentBuf [64]bool
 }
 
 func newValues(op string, keys []string) *Values {
 	v := &Values{keys: keys, vals: make([]string, len(keys))}
-	if v.present = v.presentBuf[:]; len(keys) > 64 {
-		v.present = make([]uint64, (len(keys)+63)/64)
+	if v.present = v.presentBuf[:]; len(keys) > len(v.presentBuf) {
+		v.present = make([]bool, len(keys))
 	}
 	v.Outcomes = Outcomes{op: op, n: len(keys), key: v.at}
 	return v
@@ -34,19 +35,19 @@ func (v *Values) at(i int) *string { return &v.keys[i] }
 // set stores the value at position i.
 func (v *Values) set(i int, val string) {
 	v.vals[i] = val
-	v.present[i/64] |= 1 << (i % 64)
+	v.present[i] = true
 }
 
 // clear removes the values of the keys at the given positions.
 func (v *Values) clear(keys []int) {
 	for _, i := range keys {
 		v.vals[i] = ""
-		v.present[i/64] &^= 1 << (i % 64)
+		v.present[i] = false
 	}
 }
 
 // has returns true if the key at position i has a value.
-func (v *Values) has(i int) bool { return v.present[i/64]&(1<<(i%64)) != 0 }
+func (v *Values) has(i int) bool { return v.present[i] }
 
 // Value is the result for one key. If Err is not nil, the key failed. Otherwise the field OK tells whether the key has
 // a value.
@@ -87,7 +88,7 @@ func (v *Values) Map() map[string]string {
 // for concurrent use.
 type Results struct {
 	Outcomes
-	count int64
+	count atomic.Int64 // the rounds for several nodes add to it at once
 }
 
 func newResults(op string, n int, key func(i int) *string) *Results {
@@ -114,7 +115,7 @@ func (r *Results) call(ctx context.Context, x Executor, opts []Option, cmd comma
 //   - MSet, MSetEx: keys that were set, each once
 //   - JSONMSet: documents that were set
 //   - Do: commands that were answered without an error
-func (r *Results) Count() int64 { return r.count }
+func (r *Results) Count() int64 { return r.count.Load() }
 
 // store records the outcome of a command whose reply is only a status, such as OK. The outcome applies to all given
 // keys.
@@ -123,7 +124,7 @@ func (r *Results) store(keys []int, err error, outcome routing.Outcome) {
 		r.fail(keys, err, outcome)
 		return
 	}
-	r.count += int64(len(keys))
+	r.count.Add(int64(len(keys)))
 }
 
 // decodeStatus handles the reply to a command that writes the given keys: it counts the keys as written. It returns
@@ -132,6 +133,6 @@ func (r *Results) decodeStatus(keys []int, raw []byte) bool {
 	if string(raw) != resp.OK && resp.ReadValue(raw).Kind != resp.Simple {
 		return false
 	}
-	r.count += int64(len(keys))
+	r.count.Add(int64(len(keys)))
 	return true
 }
