@@ -16,7 +16,8 @@ import (
 //   - Writes that may have run. To retry them anyway, mark ctx with slotmesh.Idempotent. They may then run twice.
 //   - Requests that ran and were answered with an error, such as WRONGTYPE.
 //   - Entries of [Do] and [JSONMSet] that could undo a later write. For example, a failed "SET k 1" is not retried
-//     if a later "SET k 2" may have run. For a command with several keys, Retry checks each of them.
+//     if a later "SET k 2" may have run, unless that is retried too. For a command with several keys, Retry checks
+//     each of them.
 //   - Entries of these two calls whose key has an earlier write that may still run, unless that write is retried too.
 //
 // If an earlier attempt of a key may have run, its outcome never changes to NotExecuted.
@@ -76,18 +77,25 @@ func (e retriedError) Unwrap() []error { return []error{e.last, e.earlier} }
 
 // safeToRepeat returns the positions of the failed keys that may be sent again, in ascending order.
 func (o *Outcomes) safeToRepeat(ctx context.Context) (again []int) {
-	twice, later := routing.IsIdempotent(ctx), writeSet{}
+	twice := routing.IsIdempotent(ctx)
 	ordered := o.cmd.ordered() && !o.oneCommand // one atomic command is sent again as a whole
+	// These are the later writes that may have run. A write may go ahead of those that are sent again, because they then
+	// follow it once more. A read may not: it could see their first attempt.
+	kept, repeated := writeSet{}, writeSet{}
+	lost := writeSet{} // the writes that may still run, and are not sent again
 	for i := o.n - 1; i >= 0 && len(o.failed) > 0; i-- {
-		outcome := o.Outcome(i)
-		may := outcome == routing.NotExecuted || outcome == routing.Unknown && (twice || o.cmd.repeatable(i))
-		if may && !later.conflicts(o, i) {
-			again = append(again, i)
+		outcome, isRead := o.Outcome(i), o.cmd.repeatable(i)
+		isSafe := outcome == routing.NotExecuted || outcome == routing.Unknown && (twice || isRead)
+		later := kept
+		if isSafe && !kept.conflicts(o, i) && !(isRead && repeated.conflicts(o, i)) {
+			again, later = append(again, i), repeated
+		} else if ordered && outcome == routing.Unknown {
+			lost.add(o, i)
 		}
 		if ordered && outcome != routing.NotExecuted {
 			later.add(o, i)
 		}
 	}
 	slices.Reverse(again)
-	return again
+	return slices.DeleteFunc(again, func(i int) bool { return lost.conflicts(o, i) })
 }

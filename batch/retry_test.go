@@ -255,3 +255,27 @@ func TestRetryKeepsAnAtomicJSONMSetWhole(t *testing.T) {
 	require.Len(t, sent, 2)
 	require.Equal(t, sent[0], sent[1])
 }
+
+// A broken connection leaves several writes of one key unknown, and the later pipelines skip that key.
+func TestIdempotentRetryFinishesTheWritesOfOneKeyInOrder(t *testing.T) {
+	x := newFake(threeMasters(t))
+	x.respond = func([]string) response { return response{runs: true, err: errBroke, outcome: routing.Unknown} }
+	read := redis.NewStringCmd(bg, "get", "a")
+	cmds := []redis.Cmder{read}
+	for i := range 10 {
+		cmds = append(cmds, redis.NewStatusCmd(bg, "set", "a", i))
+	}
+	r, err := batch.Do(t.Context(), x, cmds, batch.WithLimits(batch.Limits{Keys: 4}))
+	require.ErrorIs(t, err, errBroke)
+
+	x.respond = nil
+	skipped := r.Err(10)
+	require.Error(t, r.Retry(t.Context(), x))
+	require.Equal(t, "2", x.data["a"], "without the mark, no write is sent")
+	require.Same(t, skipped, r.Err(10), "a skipped entry is not even planned")
+
+	require.ErrorIs(t, r.Retry(routing.Idempotent(t.Context()), x), errBroke)
+	require.Equal(t, "9", x.data["a"])
+	require.EqualValues(t, 10, r.Count())
+	require.ErrorIs(t, read.Err(), errBroke, "the read would see a later write")
+}
