@@ -31,7 +31,8 @@ type Executor interface {
 	Op(ctx context.Context, cmd redis.Cmder) (routing.Op, error)
 }
 
-// ErrNoKeys means that a call was made without keys. Nothing was sent, and the result of the call is nil.
+// ErrNoKeys means that a call was made without keys. As with other bad arguments, nothing was sent, the outcome of the
+// error is NotExecuted, and the result of the call is nil.
 var ErrNoKeys = errors.New("no keys")
 
 // Pair is a key and its value.
@@ -73,7 +74,7 @@ func MSet(ctx context.Context, x Executor, pairs []Pair, opts ...Option) (*Resul
 // transaction, so the ACL user needs MULTI and EXEC.
 func MSetEx(ctx context.Context, x Executor, pairs []Pair, ttl time.Duration, opts ...Option) (*Results, error) {
 	if ttl < time.Millisecond {
-		return nil, fmt.Errorf("msetex: bad time to live %v: want at least 1ms", ttl)
+		return nil, badArguments("msetex", fmt.Errorf("bad time to live %v: want at least 1ms", ttl))
 	}
 	w := newWrites("msetex", pairs)
 	w.ttl = func(int) time.Duration { return ttl }

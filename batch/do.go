@@ -22,25 +22,25 @@ func Do(ctx context.Context, x Executor, cmds []redis.Cmder, opts ...Option) (*R
 	r := newResults(opDo, len(cmds), func(i int) *string { return firstKey(cmds[i]) })
 	set := newOptions(opts)
 	if err := set.check(ctx, x); err != nil {
-		return nil, fmt.Errorf("do: %w", err)
+		return nil, badArguments("do", err)
 	}
 	switch {
 	case len(cmds) == 0:
-		return nil, errors.New("do: no commands")
+		return nil, badArguments("do", errors.New("no commands"))
 	case set.strategy == Native:
-		return nil, errors.New("do: the native strategy cannot run several commands: use TxPipelined for a transaction")
+		return nil, badArguments("do", errors.New("the native strategy cannot run several commands: use TxPipelined for a transaction"))
 	}
 	ops := make([]routing.Op, len(cmds))
 	for i, cmd := range cmds {
 		if isNil(cmd) {
-			return nil, fmt.Errorf("do: command %d is nil", i)
+			return nil, badArguments("do", fmt.Errorf("command %d is nil", i))
 		}
 		var err error
 		if ops[i], err = x.Op(ctx, cmd); err != nil {
 			return nil, fmt.Errorf("do: command %d: %w", i, err)
 		}
 		if ops[i].Slot == routing.AnySlot {
-			return nil, fmt.Errorf("do: command %d: %s has no key", i, cmd.Name())
+			return nil, badArguments("do", fmt.Errorf("command %d: %s has no key", i, cmd.Name()))
 		}
 	}
 	keepWrittenSlotsAtMasters(ops)

@@ -26,7 +26,7 @@ import (
 func HMGetAs[V any](ctx context.Context, x Executor, keys []string, opts ...Option) (*TypedValues[V], error) {
 	all := &resultsOf("hmget", keys).Outcomes
 	if newOptions(opts).strategy == Native {
-		return nil, errors.New("hmget: the native strategy cannot read several hashes: use TxPipelined for a transaction")
+		return nil, badArguments("hmget", errors.New("the native strategy cannot read several hashes: use TxPipelined for a transaction"))
 	}
 	o, err := all.checkCall(ctx, x, opts)
 	if err != nil {
@@ -34,7 +34,7 @@ func HMGetAs[V any](ctx context.Context, x Executor, keys []string, opts ...Opti
 	}
 	fields, err := hashFields(reflect.TypeFor[V]())
 	if err != nil {
-		return nil, fmt.Errorf("hmget: %w", err)
+		return nil, badArguments("hmget", err)
 	}
 	v := newTypedValues[V](all)
 	// The mark is for a client with hooks, where a pipeline of one command would use the cache.

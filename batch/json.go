@@ -28,7 +28,7 @@ func JSONMGet(ctx context.Context, x Executor, keys []string, path string, opts 
 		return nil, err
 	}
 	if path == "" {
-		return nil, errors.New("json.mget: no path: want $ for whole documents")
+		return nil, badArguments("json.mget", errors.New("no path: want $ for whole documents"))
 	}
 	return v, v.run(ctx, x, o, &jsonReads{reads{values: v}, path})
 }
@@ -43,7 +43,7 @@ func JSONMSet(ctx context.Context, x Executor, docs []Document, opts ...Option) 
 	}
 	for i := range docs {
 		if docs[i].Path == "" {
-			return nil, fmt.Errorf("json.mset: document %d, of key %s, has no path: want $ for all of it", i, quote(docs[i].Key))
+			return nil, badArguments("json.mset", fmt.Errorf("document %d, of key %s, has no path: want $ for all of it", i, quote(docs[i].Key)))
 		}
 	}
 	return r, r.run(ctx, x, o, &jsonWrites{results: r, docs: docs})

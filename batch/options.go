@@ -119,10 +119,23 @@ func (o *Outcomes) checkCall(ctx context.Context, x Executor, opts []Option) (op
 		err = o.oneSlot()
 	}
 	if err != nil {
-		return set, fmt.Errorf("%s: %w", o.op, err)
+		return set, badArguments(o.op, err)
 	}
 	return set, nil
 }
+
+// badArguments returns the error of a call that has sent nothing because of its arguments.
+func badArguments(op string, cause error) error {
+	return argumentError{&routing.Error{Op: op, Slot: routing.AnySlot, Outcome: routing.NotExecuted, Err: cause}}
+}
+
+// An argumentError has the outcome NotExecuted. It matches routing.ErrArguments, so that routing.SafeToRetry is false:
+// a loop of retries would never end.
+type argumentError struct{ refusal *routing.Error }
+
+func (e argumentError) Error() string      { return e.refusal.Op + ": " + e.refusal.Err.Error() }
+func (e argumentError) Unwrap() error      { return e.refusal }
+func (argumentError) Is(target error) bool { return target == routing.ErrArguments }
 
 // check validates the arguments that do not depend on the keys. It also sets the defaults.
 func (o *options) check(ctx context.Context, x Executor) error {

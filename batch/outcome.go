@@ -21,6 +21,9 @@ import (
 //   - [routing.NotExecuted]: the request certainly did not run.
 //   - [routing.Unknown]: the connection broke, or time ran out, after the request was sent. A write may have run, or
 //     may still run.
+//
+// A call with bad arguments returns a nil result. A nil *Values or *Results has no keys, and reports each position as
+// not executed.
 type Outcomes struct {
 	op     string              // name of the command in lower case
 	n      int                 // number of keys
@@ -69,10 +72,20 @@ func (o *Outcomes) overwrite(i, later int) {
 }
 
 // Len returns the number of keys of the call, duplicates included.
-func (o *Outcomes) Len() int { return o.n }
+func (o *Outcomes) Len() int {
+	if o == nil {
+		return 0
+	}
+	return o.n
+}
 
 // Key returns the key at position i of the call.
-func (o *Outcomes) Key(i int) string { return *o.key(i) }
+func (o *Outcomes) Key(i int) string {
+	if o == nil {
+		return ""
+	}
+	return *o.key(i)
+}
 
 // Err returns the error of the key at position i, or nil if it succeeded.
 func (o *Outcomes) Err(i int) error {
@@ -82,6 +95,9 @@ func (o *Outcomes) Err(i int) error {
 
 // failure returns the failure of the key at position i, and whether there is one.
 func (o *Outcomes) failure(i int) (f failure, failed bool) {
+	if o == nil {
+		return failure{errNilResult, routing.NotExecuted}, true
+	}
 	if i < 0 || i >= o.n {
 		panic(fmt.Sprintf("batch: position %d of %s", i, count(o.n, "key")))
 	}
@@ -100,7 +116,12 @@ func (o *Outcomes) Outcome(i int) routing.Outcome {
 
 // Strategy returns the strategy that was used. If you chose Auto, this is the strategy that Auto
 // has selected.
-func (o *Outcomes) Strategy() Strategy { return o.used }
+func (o *Outcomes) Strategy() Strategy {
+	if o == nil {
+		return Auto
+	}
+	return o.used
+}
 
 // err returns nil if no key failed. Otherwise it returns a *PartialError with all failed keys.
 func (o *Outcomes) err() error {

@@ -24,6 +24,9 @@ import (
 //
 // The result must not be used by other goroutines while Retry runs.
 func (o *Outcomes) Retry(ctx context.Context, x Executor) error {
+	if o == nil {
+		return errNilResult
+	}
 	if err := o.opts.check(ctx, x); err != nil {
 		return fmt.Errorf("%s: %w", o.op, err)
 	}

@@ -3,8 +3,10 @@ package batch_test
 import (
 	"context"
 	"errors"
+	"maps"
 	"testing"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/batch"
@@ -46,12 +48,78 @@ func TestBadArguments(t *testing.T) {
 				require.ErrorContains(t, err, text)
 				require.False(t, result)
 				require.False(t, errors.As(err, new(*batch.PartialError)))
+				requireRefused(t, err)
 			}
 			_, err := call(t.Context(), x, false)
 			require.ErrorIs(t, err, batch.ErrNoKeys)
 			require.Empty(t, x.runs)
 		})
 	}
+}
+
+// requireRefused checks the error of a call that has sent nothing, and would fail again.
+func requireRefused(t *testing.T, err error) {
+	t.Helper()
+	require.Equal(t, routing.NotExecuted, routing.OutcomeOf(err), "%v", err)
+	require.False(t, routing.SafeToRetry(err), "%v", err)
+}
+
+func errOf[T any](_ T, err error) error { return err }
+
+func TestEachKindOfBadArgumentIsNotExecuted(t *testing.T) {
+	x, keys, ctx := newFake(threeMasters(t)), []string{"a", "b"}, t.Context()
+	native, get := batch.WithStrategy(batch.Native), redis.NewStringCmd(ctx, "get", "a")
+	errs := []error{
+		errOf(batch.MGet(ctx, x, keys, native)),
+		errOf(batch.MSetEx(ctx, x, []batch.Pair{{}}, 0)),
+		errOf(batch.MGetAs[string](ctx, x, nil, keys)),
+		errOf(batch.MSetAs(ctx, x, nil, []batch.Item[string]{{}})),
+		errOf(batch.MSetAs(ctx, x, batch.StringCodec{}, []batch.Item[string]{{TTL: 1}})),
+		errOf(batch.MSetAs(ctx, x, batch.JSONCodec[func()]{}, []batch.Item[func()]{{}})),
+		errOf(batch.HMGetAs[int](ctx, x, keys)),
+		errOf(batch.HMGetAs[int](ctx, x, keys, native)),
+		errOf(batch.JSONMGet(ctx, x, keys, "")),
+		errOf(batch.JSONMSet(ctx, x, []batch.Document{{}})),
+		errOf(batch.Do(ctx, x, nil)),
+		errOf(batch.Do(ctx, nil, []redis.Cmder{get})),
+		errOf(batch.Do(ctx, x, []redis.Cmder{get}, native)),
+		errOf(batch.Do(ctx, x, []redis.Cmder{nil})),
+		errOf(batch.Do(ctx, x, []redis.Cmder{redis.NewStatusCmd(ctx, "ping")})),
+	}
+	for _, v := range batch.MGetSeq(ctx, x, nil) {
+		errs = append(errs, v.Err)
+	}
+	for _, err := range errs {
+		requireRefused(t, err)
+	}
+	require.Empty(t, x.runs)
+}
+
+func TestNilResultHasNoKeysAndNoSuccess(t *testing.T) {
+	var values *batch.Values
+	var results *batch.Results
+	for _, r := range []interface {
+		keyOutcomes
+		Strategy() batch.Strategy
+		Retry(context.Context, batch.Executor) error
+	}{values, results} {
+		require.Zero(t, r.Len())
+		require.Empty(t, r.Key(0))
+		require.Equal(t, routing.NotExecuted, r.Outcome(0))
+		require.Equal(t, batch.Auto, r.Strategy())
+		requireRefused(t, r.Err(0))
+		requireRefused(t, r.Retry(t.Context(), newFake(threeMasters(t))))
+	}
+	require.Zero(t, results.Count())
+	require.Empty(t, values.Map())
+	require.Empty(t, maps.Collect(values.All()))
+	_, ok := values.At(0)
+	require.False(t, ok)
+
+	var typed *batch.TypedValues[int]
+	require.Empty(t, typed.Map())
+	_, ok = typed.At(0)
+	require.False(t, ok)
 }
 
 func ifSome[T any](some bool, list []T) []T {

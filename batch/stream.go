@@ -3,7 +3,6 @@ package batch
 import (
 	"context"
 	"errors"
-	"fmt"
 	"iter"
 	"maps"
 
@@ -96,7 +95,7 @@ func stream[T any, R result](ctx context.Context, x Executor, op string, items i
 		err = errors.New("the native strategy cannot be used for streams")
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", op, err)
+		return nil, badArguments(op, err)
 	}
 	return func(yield func(R) bool) {
 		o := o // each iteration is a call of its own
@@ -137,8 +136,6 @@ type result interface {
 	outcomes() *Outcomes
 	valueBytes() int // total size of the values
 }
-
-func (o *Outcomes) outcomes() *Outcomes { return o }
 
 func (v *Values) valueBytes() (n int) {
 	for _, val := range v.vals {

@@ -17,7 +17,7 @@ func MGetAs[V any](ctx context.Context, x Executor, codec Codec[V], keys []strin
 		return nil, err
 	}
 	if isNil(codec) {
-		return nil, fmt.Errorf("mget: %w", errNilCodec)
+		return nil, badArguments("mget", errNilCodec)
 	}
 	v := newTypedValues[V](&raw.Outcomes)
 	raw.received = func(i int) {
@@ -43,20 +43,20 @@ type Item[V any] struct {
 // A value that cannot be encoded is a bad argument: nothing is sent, and the error names its key.
 func MSetAs[V any](ctx context.Context, x Executor, codec Codec[V], items []Item[V], opts ...Option) (*Results, error) {
 	if isNil(codec) {
-		return nil, fmt.Errorf("mset: %w", errNilCodec)
+		return nil, badArguments("mset", errNilCodec)
 	}
 	pairs, ttls := make([]Pair, len(items)), make([]time.Duration, len(items))
 	w := newWrites("mset", pairs)
 	for i, item := range items {
 		if item.TTL != 0 {
 			if item.TTL < time.Millisecond {
-				return nil, fmt.Errorf("mset: bad time to live %v of key %s: want at least 1ms, or 0 for no expiry", item.TTL, quote(item.Key))
+				return nil, badArguments("mset", fmt.Errorf("bad time to live %v of key %s: want at least 1ms, or 0 for no expiry", item.TTL, quote(item.Key)))
 			}
 			w.ttl = func(i int) time.Duration { return ttls[i] }
 		}
 		data, err := codec.Encode(item.Value)
 		if err != nil {
-			return nil, fmt.Errorf("mset: encode key %s: %w", quote(item.Key), err)
+			return nil, badArguments("mset", fmt.Errorf("encode key %s: %w", quote(item.Key), err))
 		}
 		pairs[i], ttls[i] = Pair{item.Key, data}, item.TTL
 	}
@@ -64,6 +64,8 @@ func MSetAs[V any](ctx context.Context, x Executor, codec Codec[V], items []Item
 }
 
 // TypedValues holds the results of [MGetAs] or [HMGetAs], in the order of the keys. It is safe for concurrent use.
+//
+// A nil *TypedValues has no values: you can call At and Map, but not the methods of its Outcomes.
 type TypedValues[V any] struct {
 	*Outcomes
 	vals    []V
@@ -84,10 +86,18 @@ func (v *TypedValues[V]) decoded(i int, err error) {
 
 // At returns the value of the key at position i. The bool is false if the key is missing or has failed. To tell these
 // cases apart, call Err(i): it is nil for a missing key.
-func (v *TypedValues[V]) At(i int) (V, bool) { return v.vals[i], v.present[i] }
+func (v *TypedValues[V]) At(i int) (value V, ok bool) {
+	if v == nil {
+		return value, false
+	}
+	return v.vals[i], v.present[i]
+}
 
 // Map returns the values by key, without missing and failed keys.
 func (v *TypedValues[V]) Map() map[string]V {
+	if v == nil {
+		return map[string]V{}
+	}
 	m := make(map[string]V, v.n)
 	for i, value := range v.vals {
 		if v.present[i] {

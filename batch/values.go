@@ -59,14 +59,19 @@ type Value struct {
 
 // At returns the value of the key at position i. The bool is false if the key is missing or could not be read. To
 // tell these cases apart, call Err(i): it is nil for a missing key.
-func (v *Values) At(i int) (string, bool) { return v.vals[i], v.has(i) }
+func (v *Values) At(i int) (string, bool) {
+	if v == nil {
+		return "", false
+	}
+	return v.vals[i], v.has(i)
+}
 
 // All returns an iterator over the keys of the call and their results, in order, duplicates
 // included.
 func (v *Values) All() iter.Seq2[string, Value] {
 	return func(yield func(string, Value) bool) {
-		for i, key := range v.keys {
-			if !yield(key, Value{Data: v.vals[i], OK: v.has(i), Err: v.failed[i].err}) {
+		for i := range v.Len() {
+			if !yield(v.keys[i], Value{Data: v.vals[i], OK: v.has(i), Err: v.failed[i].err}) {
 				return
 			}
 		}
@@ -75,10 +80,10 @@ func (v *Values) All() iter.Seq2[string, Value] {
 
 // Map returns the values by key, without missing and failed keys.
 func (v *Values) Map() map[string]string {
-	m := make(map[string]string, len(v.keys))
-	for i, key := range v.keys {
+	m := make(map[string]string, v.Len())
+	for i := range v.Len() {
 		if v.has(i) {
-			m[key] = v.vals[i]
+			m[v.keys[i]] = v.vals[i]
 		}
 	}
 	return m
@@ -115,7 +120,12 @@ func (r *Results) call(ctx context.Context, x Executor, opts []Option, cmd comma
 //   - MSet, MSetEx: keys that were set, each once
 //   - JSONMSet: documents that were set
 //   - Do: commands that were answered without an error
-func (r *Results) Count() int64 { return r.count.Load() }
+func (r *Results) Count() int64 {
+	if r == nil {
+		return 0
+	}
+	return r.count.Load()
+}
 
 // store records the outcome of a command whose reply is only a status, such as OK. The outcome applies to all given
 // keys.
