@@ -8,9 +8,7 @@ import (
 // DefaultMaxRedirects is how many MOVED and ASK redirections a slotmesh.Client follows per command by default. A
 // redirection back to a node that was already asked does not count.
 //
-// A Policy does not use this default automatically: you must set Policy.MaxRedirects.
-//
-// Deprecated: meant for this module only. Use slotmesh.Options.Retry.MaxRedirects, which has this default.
+// Deprecated: meant for this module only. Use [DefaultPolicy], or slotmesh.Options.Retry.MaxRedirects, which has this default.
 const DefaultMaxRedirects = 5
 
 // NoRetryLimit is a value for Policy.MaxRetries. With it, only the deadline or Policy.MaxWait ends the retries.
@@ -99,13 +97,26 @@ type Step struct {
 }
 
 // Policy limits the redirections and retries of a low-level [Router]; a client has slotmesh.Options.Retry instead. The
-// limits apply to each op, which is a command or a transaction. The zero Policy follows no redirection and retries nothing.
+// limits apply to each op, which is a command or a transaction. The zero Policy follows no redirection and retries nothing,
+// so start from [DefaultPolicy].
 type Policy struct {
 	MaxRedirects int           // maximum number of redirections of one op; those back to a node that it has already tried do not count
 	MaxRetries   int           // maximum number of retries of one op; math.MaxInt: no limit
 	MinBackoff   time.Duration // upper limit of the random pause before the first retry
 	MaxBackoff   time.Duration // upper limit for every pause before a retry
 	MaxWait      time.Duration // maximum time for the retries of an op that has no deadline; 0: no limit
+}
+
+// DefaultPolicy returns the default limits of a slotmesh.Client. An op follows up to five MOVED and ASK redirections. If it
+// is safe to repeat, it is retried until its deadline, or for 4 s without one, after pauses that grow from 8 ms to 512 ms.
+func DefaultPolicy() Policy {
+	return Policy{
+		MaxRedirects: DefaultMaxRedirects,
+		MaxRetries:   NoRetryLimit,
+		MinBackoff:   8 * time.Millisecond,
+		MaxBackoff:   512 * time.Millisecond,
+		MaxWait:      4 * time.Second,
+	}
 }
 
 // maxTimeouts is the maximum number of retries after timeouts. A timeout takes seconds, so fewer retries are allowed

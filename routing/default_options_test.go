@@ -1,0 +1,54 @@
+package routing_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/routing"
+)
+
+func TestConnectDefaultsToTheAddressOfTheNode(t *testing.T) {
+	cluster := clustertest.Start(t, clustertest.Config{})
+	forAll := &redis.Options{ClientName: "shared"}
+	for name, connect := range map[string]func(string) *redis.Options{
+		"no function": nil,
+		"no options":  func(string) *redis.Options { return nil },
+		"no address":  func(string) *redis.Options { return forAll },
+	} {
+		router, err := routing.New(t.Context(), routing.Options{Seeds: cluster.Addrs(), Connect: connect})
+		require.NoError(t, err, name)
+		assert.NoError(t, router.Ready(t.Context()), name)
+		router.Close()
+	}
+	require.Empty(t, forAll.Addr)
+}
+
+func TestDefaultPolicyOutlastsAFailoverAndThenGivesUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cluster := t.Context(), clustertest.Start(t, clustertest.Config{InMemory: true, Replicas: 1})
+		router, err := routing.New(ctx, routing.Options{
+			Seeds: cluster.Addrs(), Policy: routing.DefaultPolicy(),
+			Connect: func(string) *redis.Options { return &redis.Options{Dialer: cluster.Dialer} },
+		})
+		require.NoError(t, err)
+		defer router.Close()
+		get := func() error { return router.Process(ctx, redis.NewStringCmd(ctx, "get", "b")) } // at the first master
+		master := cluster.Masters()[0]
+		replica := cluster.Replicas(master)[0]
+
+		require.NoError(t, cluster.Kill(master))
+		time.AfterFunc(time.Second, func() { assert.NoError(t, cluster.Promote(ctx, replica)) })
+		require.ErrorIs(t, get(), redis.Nil)
+
+		require.NoError(t, cluster.Kill(replica))
+		begun := time.Now()
+		require.ErrorContains(t, get(), "gave up waiting")
+		require.Equal(t, routing.DefaultPolicy().MaxWait, time.Since(begun))
+	})
+}
