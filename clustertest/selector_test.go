@@ -75,6 +75,16 @@ func TestFaultThatWasNeverAppliedIsLogged(t *testing.T) {
 	require.Equal(t, []string{"clustertest: a Fault or Hold for {Addr: Command:incr Key: Client:} was never applied"}, tb.lines)
 }
 
+func TestFaultThatMissesACrossSlotCallSaysWhy(t *testing.T) {
+	tb := &recordingTB{TB: t}
+	c := clustertest.Start(tb, clustertest.Config{InMemory: true, Masters: 1})
+	c.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "MSET"}, Kind: clustertest.Reset})
+	require.NoError(t, c.ClientLikeGoRedis(t).MSet(t.Context(), "a", 1, "b", 2).Err())
+	tb.cleanup()
+	require.Len(t, tb.lines, 1)
+	require.Contains(t, tb.lines[0], "was never applied: slotmesh sends keys in different slots as one SET each")
+}
+
 func TestReplicasAreTheOtherNodesOfAShard(t *testing.T) {
 	c := clustertest.Start(t, clustertest.Config{InMemory: true, Masters: 2, Replicas: 2})
 	addrs := c.Addrs()

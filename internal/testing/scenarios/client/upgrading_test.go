@@ -76,7 +76,7 @@ func TestSubscriptionOutlivesTheDeadlineOfItsWait(t *testing.T) {
 
 func TestKeysFindsTheMissingArgumentsThatTheServerRejects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client := clustertest.Start(t, clustertest.Config{InMemory: true}).Client(t)
+		client := clustertest.Start(t, clustertest.Config{InMemory: true}).ClientLikeGoRedis(t)
 		cmd := client.Del(t.Context())
 		require.True(t, redis.HasErrorPrefix(cmd.Err(), "wrong number of arguments"), cmd.Err())
 		_, err := routing.Keys(cmd.Args())
