@@ -28,18 +28,16 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
-	"syscall"
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/examples/addrflag"
+	"github.com/slotmesh/slotmesh/examples/internal/interrupt"
 	"github.com/slotmesh/slotmesh/examples/internal/target"
 )
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop) // after the first signal, restore the default handling: a second signal then ends the program at once
+	ctx := interrupt.Context("bulkload")
 	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
 }
 

@@ -19,7 +19,6 @@ import (
 	"io"
 	"log"
 	"os"
-	"os/signal"
 	"path/filepath"
 	"time"
 
@@ -28,6 +27,7 @@ import (
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/examples/addrflag"
+	"github.com/slotmesh/slotmesh/examples/internal/interrupt"
 	"github.com/slotmesh/slotmesh/examples/internal/target"
 )
 
@@ -42,12 +42,15 @@ func main() {
 	set := settings{second: time.Second}
 	flag.StringVar(&set.addrs, "addrs", "", addrflag.Usage+"\n(default: start a cluster in this process)")
 	flag.IntVar(&set.requests, "requests", 300, "`number` of pages in each second")
+	flag.Usage = func() {
+		fmt.Fprint(flag.CommandLine.Output(), "Serves product pages from a SQLite database, with a cluster as its cache.\n\nUsage: catalog [flags]\n\n")
+		flag.PrintDefaults()
+	}
 	flag.Parse()
 	if set.requests < 1 || flag.NArg() > 0 {
 		log.Fatal("catalog: want a positive number for -requests, and no arguments")
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	defer stop()
+	ctx := interrupt.Context("catalog")
 	if err := run(ctx, set, os.Stdout); err != nil {
 		log.Fatal("catalog: ", err)
 	}

@@ -22,16 +22,14 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
-	"syscall"
 	"time"
 
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/examples/internal/interrupt"
 )
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop) // Restore the default signal handling after the first signal, so that a second signal ends the program at once.
+	ctx := interrupt.Context("cluster")
 	// Force an exit one second after the signal. If nobody reads the output, the program would otherwise hang in a
 	// Write that cannot be interrupted.
 	context.AfterFunc(ctx, func() {

@@ -36,18 +36,16 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
-	"syscall"
 	"time"
 
 	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/examples/addrflag"
+	"github.com/slotmesh/slotmesh/examples/internal/interrupt"
 	"github.com/slotmesh/slotmesh/examples/internal/target"
 )
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop) // Restore the default signal handling after the first signal, so that a second signal ends the program at once.
+	ctx := interrupt.Context("failover")
 	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
 }
 

@@ -5,9 +5,9 @@ package main
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"log"
-	"os"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -15,7 +15,9 @@ import (
 )
 
 func main() {
-	client := slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: os.Args[1:]})
+	flag.Usage = func() { fmt.Println("Usage: hello host:port ...") }
+	flag.Parse()
+	client := slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: flag.Args()})
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
@@ -23,7 +25,7 @@ func main() {
 	// Each key is on another shard, so Redis alone would refuse both commands.
 	err := client.MSet(ctx, "hello:tea", 3, "hello:juice", 4, "hello:water", 1).Err()
 	if err != nil {
-		log.Fatal(slotmesh.OutcomeOf(err), ": ", err) // the outcome says whether it has run
+		log.Fatal(err) // says how many keys have failed, and whether they may have been set
 	}
 	fmt.Println(client.MGet(ctx, "hello:tea", "hello:juice", "hello:water").Result()) // [3 4 1] <nil>
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/examples/internal/interrupt"
 )
 
 // A load is an access pattern: it determines how often each key is read.
@@ -35,8 +36,12 @@ var (
 
 func main() {
 	file := flag.String("o", filepath.Join(os.TempDir(), "slotmesh-hitrate.png"), "name of the picture")
+	flag.Usage = func() {
+		fmt.Fprint(flag.CommandLine.Output(), "Measures the hit rate of the client-side cache by its size, and draws a chart.\n\nUsage: hitrate [flags]\n\n")
+		flag.PrintDefaults()
+	}
 	flag.Parse()
-	rates, err := measure(context.Background(), 10_000)
+	rates, err := measure(interrupt.Context("hitrate"), 10_000)
 	if err != nil {
 		log.Fatal(err)
 	}

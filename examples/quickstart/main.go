@@ -23,16 +23,14 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
-	"syscall"
 
 	"github.com/slotmesh/slotmesh/examples/addrflag"
+	"github.com/slotmesh/slotmesh/examples/internal/interrupt"
 	"github.com/slotmesh/slotmesh/examples/internal/target"
 )
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop) // a second signal stops the program at once
+	ctx := interrupt.Context("quickstart")
 	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
 }
 
