@@ -144,7 +144,7 @@ func TestTypedCallsFailWhileAllNodesAreDown(t *testing.T) {
 		read := func() error {
 			keys := []string{"user:1", "user:2"}
 			users, err := batch.MGetAs(ctx, client, batch.JSONCodec[User]{}, keys)
-			if err != nil {
+			if err != nil && !errors.Is(err, batch.ErrNoKeys) {
 				return err // in the map, a failed key would look like a missing one
 			}
 			byKey := users.Map()
@@ -285,20 +285,21 @@ func TestLoaderReportsItsDatabaseAndInvalidatesAfterTheDeadline(t *testing.T) {
 	})
 }
 
-func connect(opts *redis.ClusterOptions, useSlotmesh bool) (rdb *redis.ClusterClient, closeAll func() error) {
+func connect(opts *redis.ClusterOptions, useSlotmesh bool) (rdb *redis.ClusterClient, client *slotmesh.Client, closeAll func() error) {
 	if !useSlotmesh {
 		rdb = redis.NewClusterClient(opts)
-		return rdb, rdb.Close
+		return rdb, nil, rdb.Close
 	}
-	client := slotmesh.NewClusterClient(opts)
+	client = slotmesh.NewClusterClient(opts)
 	rdb = redis.NewClusterClient(client.RedisClusterOptions())
-	return rdb, func() error { return errors.Join(rdb.Close(), client.Close()) }
+	return rdb, client, func() error { return errors.Join(rdb.Close(), client.Close()) }
 }
 
 func TestSwitchHasAWayBack(t *testing.T) {
 	opts := &redis.ClusterOptions{Addrs: clustertest.Start(t, clustertest.Config{}).Addrs()}
 	for i, useSlotmesh := range []bool{false, true, false} {
-		rdb, closeAll := connect(new(*opts), useSlotmesh)
+		rdb, client, closeAll := connect(new(*opts), useSlotmesh)
+		require.Equal(t, useSlotmesh, client != nil)
 		require.EqualValues(t, i+1, rdb.Incr(t.Context(), "starts").Val())
 		require.Equal(t, useSlotmesh, rdb.MGet(t.Context(), keys...).Err() == nil)
 		require.NoError(t, closeAll())
