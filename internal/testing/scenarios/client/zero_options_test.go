@@ -64,7 +64,7 @@ func TestZeroOptionsWorkOrNameWhatIsMissing(t *testing.T) {
 		require.NoError(t, errOf(a.Backup(ctx, t.TempDir(), admin.BackupOptions{})))
 		require.Error(t, errOf(a.Restore(ctx, t.TempDir(), admin.CopyOptions{})), "there is no backup")
 		require.ErrorContains(t, errOf(a.Import(ctx, slotmesh.Options{}, admin.ImportOptions{})), "Addrs")
-		require.NoError(t, errOf(a.ForceFailover(ctx, cluster.Replicas(master)[0], admin.ForceOptions{})))
+		require.ErrorContains(t, errOf(a.ForceFailover(ctx, cluster.Replicas(master)[0], admin.ForceOptions{})), "use Failover")
 		require.Error(t, errOf(admin.Policy{}.Decide()), "there are no samples")
 		page := httptest.NewRecorder()
 		admin.Handler(a, admin.HandlerOptions{}).ServeHTTP(page, httptest.NewRequestWithContext(ctx, "GET", "/", nil))
