@@ -91,13 +91,15 @@ func TestHungMasterHoldsUpNoOtherNode(t *testing.T) {
 			return small
 		},
 		"client without a slot map": func(c *largeCall) batch.Option {
-			c.client = c.ClientLikeGoRedis(c.T, func(o *slotmesh.Options) { o.Addrs = c.Masters()[1:] })
+			c.client = c.ClientLikeGoRedis(c.T)
 			return small
 		},
 	} {
 		runLargeCall(t, name, func(c *largeCall) {
 			limits, hung := prepare(c), c.Masters()[0]
-			require.NoError(c, c.Pause(hung))
+			for _, command := range []string{"get", "incr"} { // it accepts a new client, and hangs during the call
+				c.Cleanup(c.Hold(clustertest.Selector{Addr: hung, Command: command}).Release)
+			}
 			values, _ := batch.MGet(c.within(2*time.Second), c.client, c.keys, limits)
 			c.requireOnlyFailed(hung, values)
 
