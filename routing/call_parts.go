@@ -1,11 +1,25 @@
 package routing
 
 import (
+	"context"
 	"slices"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/internal/client/command"
+	"github.com/slotmesh/slotmesh/internal/client/marshaled"
 	"github.com/slotmesh/slotmesh/internal/client/plan"
 )
+
+// isDivisible reports whether a batch has passed cmd through the hooks, and wants it split although its keys share a slot.
+func (r *Router) isDivisible(ctx context.Context, cmd redis.Cmder) bool {
+	if ctx == nil || !r.servers.Rules().Slots {
+		return false
+	}
+	marked := plan.Divisible(ctx)
+	return marked != nil && marked == command.IdentityOf(marshaled.Original(cmd))
+}
 
 // cutConflictingParts replaces each part of a split command that conflicts with a later op by one op for each key. A multi-key part
 // can be refused while its slot moves, and would have to fail if the later op overtook it. Keys with a common hash tag stay one
