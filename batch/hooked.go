@@ -98,6 +98,9 @@ func (w *requests) sendHooked(ctx context.Context, process redis.ProcessPipeline
 		}
 		ctx = plan.WithPlaced(ctx, atMaster)
 	}
+	if len(w.parts) == 1 && w.ops[0].op.Cut != nil { // the client divides a command within one slot only if it is told to
+		ctx = plan.WithDivisible(ctx, commandinfo.IdentityOf(cmds[0]))
+	}
 	w.hooked = true
 	w.assignHookError(process(ctx, cmds))
 }
@@ -117,25 +120,17 @@ func (m *sentOp) sent() []redis.Cmder {
 // fillHooked creates the ops of the pipeline. Usually a single op holds all keys of the round. The client later
 // divides that op among the nodes.
 func (w *requests) fillHooked() {
-	switch {
-	case w.cmd.onePerKey():
+	if w.cmd.onePerKey() {
 		for _, part := range w.parts {
 			w.op(part)
 		}
-	case len(w.parts) == 1 && w.divisible:
-		// Send one command per key, so that the call also works while the slot is migrating. A single command with all
-		// keys would fail if some keys had already moved to the other node. The client would not split that command,
-		// because all its keys are in one slot.
-		for k := range w.parts[0].Keys {
-			w.op(w.parts[0].cut(k, k+1))
-		}
-	default:
-		keys := make([]int, 0, (&Group{Parts: w.parts}).Keys())
-		for _, part := range w.parts {
-			keys = append(keys, part.Keys...)
-		}
-		w.op(Part{Slot: w.parts[0].Slot, Keys: keys})
+		return
 	}
+	keys := make([]int, 0, (&Group{Parts: w.parts}).Keys())
+	for _, part := range w.parts {
+		keys = append(keys, part.Keys...)
+	}
+	w.op(Part{Slot: w.parts[0].Slot, Keys: keys})
 }
 
 // assignHookError decides which ops get err, the error that the hooks returned:

@@ -255,3 +255,34 @@ func TestPanicReachesTheCallerAfterAllRoundsHaveEnded(t *testing.T) {
 		})
 	}
 }
+
+// With a hook, a round within one slot is one command, as without it. It still does not wait for a moving slot.
+func TestRoundWithinOneSlotIsOneCommandBehindAHook(t *testing.T) {
+	for name, cache := range map[string]*slotmesh.CacheOptions{"no cache": nil, "cache": {}} {
+		runLargeCall(t, name, func(c *largeCall) {
+			client := c.ClientLikeGoRedis(c.T, func(o *slotmesh.Options) { o.Cache = cache })
+			client.AddHook(pipelineHook(func(_ []redis.Cmder, send func() error) error { return send() }))
+			var keys []string
+			for i := range 20 {
+				keys = append(keys, fmt.Sprint("{a}", i), fmt.Sprint("{b}", i))
+			}
+			for _, key := range keys {
+				require.NoError(c, client.Set(c.Context(), key, "v", 0).Err())
+			}
+			before := client.Stats().Commands
+			_, err := batch.Exists(c.Context(), client, keys, small)
+			require.NoError(c, err)
+			require.EqualValues(c, 4, client.Stats().Commands-before)
+
+			require.NoError(c, c.BeginMigration(c.Context(), hashtag.Slot("a"), c.Masters()[1]))
+			_, err = c.MoveKeys(c.Context(), hashtag.Slot("a"), 7)
+			require.NoError(c, err)
+			values, err := batch.MGet(c.Context(), client, keys, small)
+			require.NoError(c, err)
+			require.Len(c, values.Map(), len(keys))
+			deleted, err := batch.Del(c.Context(), client, keys, small)
+			require.NoError(c, err)
+			require.EqualValues(c, len(keys), deleted.Count())
+		})
+	}
+}
