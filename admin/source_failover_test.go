@@ -112,7 +112,24 @@ func failoverNotes(ctx context.Context, b *bed) (notes string, err error) {
 	return notes, err
 }
 
-func TestFailoverGoesOnWithAWarningIfAnotherToolKeepsMoving(t *testing.T) {
+func TestFailoverGoesOnWithAWarningIfAMoveHasNoSlotOpen(t *testing.T) {
+	t.Parallel()
+	shape{Masters: 3, Replicas: 1}.Embedded(t, func(b *bed) {
+		start := time.Now() // in virtual time
+		var tool sync.WaitGroup
+		defer tool.Wait()
+		tool.Go(func() {
+			for ; time.Since(start) < time.Minute; time.Sleep(700 * time.Millisecond) {
+				b.Do(b.Masters[0], "MIGRATE", "127.0.0.1", 1, "", 0, 1, "KEYS", testbed.Key(0, 0)) // without that key, it connects nowhere
+			}
+		})
+		notes, err := failoverNotes(b.Context(), b)
+		require.NoError(b, err)
+		require.Regexp(b, "waiting up to .*warning: slots are still moving", notes)
+	})
+}
+
+func TestFailoverRefusesAnOpenSlotIfAnotherToolKeepsMoving(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		deadline, wait time.Duration
@@ -145,12 +162,32 @@ func TestFailoverGoesOnWithAWarningIfAnotherToolKeepsMoving(t *testing.T) {
 					}
 				})
 				notes, err := failoverNotes(ctx, b)
-				require.NoError(b, err)
-				require.Regexp(b, "waiting up to .*warning: slots are still moving", notes)
+				require.ErrorContains(b, err, "are moving")
+				require.Contains(b, notes, "waiting up to")
 				require.WithinDuration(b, start.Add(c.wait), time.Now(), 2*time.Second)
 			})
 		})
 	}
+}
+
+func TestFailoverStopsWaitingForTheMoveOfAMasterThatDies(t *testing.T) {
+	t.Parallel()
+	shape{Masters: 3, Replicas: 1}.Embedded(t, func(b *bed) {
+		from, to, key := b.Masters[0], b.Masters[1], testbed.Key(0, 0)
+		b.Fill([]string{key})
+		b.Open(0, from, to)
+		var tool sync.WaitGroup
+		defer tool.Wait()
+		tool.Go(func() {
+			time.Sleep(500 * time.Millisecond) // in virtual time
+			b.Migrate(from, to, key)
+			time.Sleep(time.Second)
+			b.Kill(from)
+		})
+		notes, _ := failoverNotes(b.Context(), b)
+		require.Contains(b, notes, "waiting up to")
+		require.NotContains(b, notes, "still moving")
+	})
 }
 
 func TestFailoverWaitsForAnAtomicMigrationAndNeverInterruptsIt(t *testing.T) {

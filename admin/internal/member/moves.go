@@ -2,8 +2,10 @@ package member
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"time"
 
@@ -32,10 +34,9 @@ func AwaitMove(ctx context.Context, master *survey.Node, patience time.Duration,
 	}
 	for sleep.For(ctx, quietTime) == nil {
 		now, err := withMoves(ctx, master)
-		if err != nil { // a large key can block the master
-			if running {
-				continue
-			}
+		if timeout, ok := errors.AsType[net.Error](err); running && (ctx.Err() != nil || ok && timeout.Timeout()) {
+			continue // a large key can block the master
+		} else if err != nil {
 			return false
 		}
 		if !hasMoved(before, now) {

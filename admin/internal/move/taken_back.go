@@ -40,7 +40,7 @@ func (a *audit) takenBack(c *survey.Cluster) (err error) {
 		}
 		if len(slots) > 0 {
 			err = errors.Join(err, retry.Finalf("%w: %v received %s, but a failover of the source has taken them back, so it has deleted their %d keys "+
-				"and all later writes: copy the missing keys from a backup, and run the operation again", ErrDataAtRisk, target, nameAll(slots), keys))
+				"and all later writes: copy the missing keys from its replica, which keeps them on Redis 7.0, or from a backup, and only then run the operation again", ErrDataAtRisk, target, nameAll(slots), keys))
 		}
 	}
 	return err
