@@ -206,6 +206,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return int(code)
 	}
 	text := forSource(admin.ForOperators(err.Error()))
+	if ctx.Err() != nil && !strings.Contains(text, "interrupted") {
+		text += " (interrupted)"
+	}
 	if fmt.Fprintln(stderr, "ops:", strings.TrimPrefix(text, "admin: ")); s.json {
 		_ = s.print(map[string]string{"error": text})
 	}

@@ -145,7 +145,7 @@ func TestInterruptionIsNotBlamedOnTheCluster(t *testing.T) {
 	cancel()
 	var out strings.Builder
 	require.Equal(t, exitFailed, run(ctx, []string{"health", clustertest.Start(t, clustertest.Config{Masters: 1}).Addrs()[0]}, &out, &out))
-	require.Equal(t, "ops: health: context canceled\n", out.String())
+	require.Equal(t, "ops: health: context canceled (interrupted)\n", out.String())
 }
 
 func TestEndlessScriptIsNamedAndCanBeKilled(t *testing.T) {
