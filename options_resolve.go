@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"slices"
 	"strconv"
@@ -80,6 +81,7 @@ func (o *Options) pool(login config.Login) node.PoolOptions {
 			FromProvider:      login.HasProvider(),
 			AuthEmptyPassword: login.AuthEmptyPassword,
 			ClientName:        o.ClientName,
+			HasTLSConfig:      o.TLSConfig != nil && o.Dialer != nil,
 			Library:           config.Library(o.IdentitySuffix, o.DisableIdentity),
 		},
 		ReadTimeout:    max(0, o.ReadTimeout),
@@ -120,6 +122,9 @@ func (o *Options) nodePool() node.PoolOptions {
 	pool.MaxBlocked = max(0, o.Limits.Blocked)
 	pool.BlockedWait, pool.MaxActive = o.profile.blockedWait, o.profile.maxActive
 	pool.MaxWatching = max(0, o.Limits.Watching)
+	if o.DisableConnSharing {
+		pool.DisableSharing, pool.MaxUnshared = true, min(o.profile.poolSize, math.MaxInt32/2) // sums with it must not overflow
+	}
 	return pool
 }
 

@@ -3,6 +3,8 @@ package batch
 import (
 	"context"
 	"runtime"
+
+	"github.com/slotmesh/slotmesh/internal/client/node"
 )
 
 // flights has the rounds of a call that are in flight, at most one of each sender. The zero value is for a single
@@ -25,7 +27,7 @@ type flight struct {
 // allowSeveral prepares f for that many senders, and returns the context for their rounds. Call abort afterwards.
 func (f *flights) allowSeveral(ctx context.Context, senders int) context.Context {
 	f.ended = make(chan flight, senders)
-	ctx, f.cancel = context.WithCancel(ctx)
+	ctx, f.cancel = context.WithCancel(node.WithParty(ctx))
 	return ctx
 }
 

@@ -86,6 +86,8 @@ type Progress struct {
 
 // WithProgress calls f whenever a part of the batch is finished, and at least once per batch. The size of a part
 // depends on Limits. The callback runs on the caller's goroutine, and the batch sends no further part until it returns.
+// With Parallel, the parts of other nodes can be in flight meanwhile. So do not read the commands of Do in f. If f cancels
+// the call, writes in those parts can end as Unknown.
 func WithProgress(f func(Progress)) Option {
 	return func(o *options) { o.progress = f }
 }

@@ -286,3 +286,17 @@ func TestRoundWithinOneSlotIsOneCommandBehindAHook(t *testing.T) {
 		})
 	}
 }
+
+func TestLargeCallTakesOnePlaceAmongTheWaitingCalls(t *testing.T) {
+	runLargeCall(t, "two masters are down", func(c *largeCall) {
+		client := c.ClientLikeGoRedis(c.T, func(o *slotmesh.Options) { o.Limits.Waiting = 1 })
+		require.NoError(c, client.Ready(c.within(time.Second)))
+		for _, addr := range c.Masters()[:2] {
+			require.NoError(c, c.Kill(addr))
+			time.AfterFunc(3*time.Second, func() { _ = c.RestartWithData(c.T.Context(), addr) })
+		}
+		_, err := batch.MGet(c.within(time.Minute), client, c.keys, small)
+		require.NoError(c, err)
+		require.Zero(c, client.Stats().Waiting)
+	})
+}

@@ -55,7 +55,9 @@ var _ Requests = (*masterRequests)(nil)
 func (m *masterRequests) Name() string      { return m.cmd.Name() }
 func (m *masterRequests) Len() int          { return len(m.slots) }
 func (m *masterRequests) Slot(i int) uint16 { return m.slots[i] }
-func (m *masterRequests) Flags() OpFlags    { return opFlags(m.info.Flags) &^ FromReplica }
+func (m *masterRequests) Flags() OpFlags {
+	return (opFlags(m.info.Flags) | pausableIf(m.info)) &^ FromReplica
+}
 
 func (m *masterRequests) Append(dst []byte, _ int) ([]byte, error) {
 	return resp.AppendRequest(dst, m.cmd.Args())

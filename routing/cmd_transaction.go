@@ -86,6 +86,10 @@ func (r *Router) transactionOp(ctx context.Context, cmds []redis.Cmder, hasNode 
 			op.Flags &^= FromReplica
 		}
 		op.Flags |= opFlags(info.FlagsFor(cmd.Args())) & Exclusive
+		op.Flags |= pausableIf(info)
+		if info.IsScript {
+			op.Flags |= hasScript
+		}
 		if scripts.IsCall(info.Name) {
 			op.state().ahead = true
 		}

@@ -73,7 +73,11 @@ func (s *Session) ProcessPipeline(ctx context.Context, cmds []redis.Cmder) error
 	if len(ops) == 1 { // also a transaction, which has one outcome
 		return ops[0].Err
 	}
-	return errorOfCall(cmds, firstError(ops))
+	err = firstError(ops)
+	if slices.ContainsFunc(ops, func(op *Op) bool { return op.Outcome != Done }) { // errorOfCall has to copy the commands
+		err = errorOfCall(cmds, err)
+	}
+	return err
 }
 
 // ops creates an Op for each command, or a single Op if the commands are a transaction.

@@ -70,6 +70,14 @@ func opFlags(flags command.Flags) OpFlags {
 	return f
 }
 
+// pausableIf returns the flag pausable if the command needs it. The exported Flags have no place for it.
+func pausableIf(info *command.Info) OpFlags {
+	if info.Pausable {
+		return pausable
+	}
+	return 0
+}
+
 // Keys returns the positions of the keys in args, in ascending order. For example, for "mset", "a", 1, "b", 2 it
 // returns 1 and 3. Pass a subcommand as a separate argument. A command without keys has an empty result and no error.
 //

@@ -58,7 +58,8 @@ func (v *verdict) giveBack() {
 //   - c ends.
 //   - c sends a blocking command to an available node.
 //   - mayWait rejects c at a later retry. This is possible because the limit can shrink.
-func (r *Router) mayWait(c *call, op *Op, patience time.Duration) bool {
+func (r *Router) mayWait(ctx context.Context, c *call, op *Op, patience time.Duration) bool {
+	c.party = node.PartyOf(ctx)
 	enter := r.waitLimit.Enter
 	if c.waits {
 		enter = r.waitLimit.Stay
@@ -66,7 +67,7 @@ func (r *Router) mayWait(c *call, op *Op, patience time.Duration) bool {
 	masters, pool := r.servers.Snapshot().Masters, op.retry.node.Pool
 	hasHealthyShards := len(masters) > 1 && slices.ContainsFunc(masters, (*node.Node).IsUp)
 	mayOutlastPause := pool.MayBePaused(min(patience, cmp.Or(r.config.LongestPause, config.DefaultReadTimeout)))
-	rejection := enter(hasHealthyShards && pool.LongUnavailable() && !mayOutlastPause)
+	rejection := enter(c.party, hasHealthyShards && pool.LongUnavailable() && !mayOutlastPause)
 	c.waits, c.rejected = rejection == nil, rejection != nil
 	if open, ok := op.res.err.(circuitError); ok && c.rejected {
 		open.rejection = rejection
@@ -112,7 +113,7 @@ func (r *Router) leaveBeforeBlocking(c *call, snap *placement.Snapshot, due opRo
 		}
 		to := due.route(i)
 		if n, err := r.node(snap, r.place(snap, &to, c), &to); err == nil && n.IsUp() {
-			r.waitLimit.Leave()
+			r.waitLimit.Leave(c.party)
 			c.waits = false
 		}
 	}
@@ -125,7 +126,7 @@ func (r *Router) leaveBeforeBlocking(c *call, snap *placement.Snapshot, due opRo
 // for a moment. This keeps callers that retry in a loop from using up the CPU.
 func (r *Router) leaveWaitLimit(ctx context.Context, c *call) {
 	if c.waits {
-		r.waitLimit.Leave()
+		r.waitLimit.Leave(c.party)
 	} else if c.rejected {
 		if pause := r.waitLimit.RejectionPause(); pause > 0 {
 			_ = r.life.Wait(ctx, time.Now().Add(pause), nil)

@@ -59,7 +59,7 @@ func (r *Router) awaitFailover(ctx context.Context, c *call, op *Op, a Attempt, 
 		decision.Action, op.retry.passesHold = Again, true
 	case wait == 0:
 		decision.TooLong = true
-	case op.retry.block.waited || r.mayWait(c, op, s.patience()):
+	case op.retry.block.waited || r.mayWait(ctx, c, op, s.patience()):
 		decision.Action, decision.Pause = Again, min(wait, op.retry.node.HoldLeft())
 	}
 	return decision

@@ -191,7 +191,7 @@ func (r *Router) hedges(snap *placement.Snapshot, to *route, c *call, first *nod
 // hedged waits for the reply to e, which must hold a single request. If the reply is late, hedged also sends the
 // request to a second node. It returns the exchange that got the reply.
 func (r *Router) hedged(ctx context.Context, c *call, e *exchange) *exchange {
-	if !e.submitted || e.Use != node.Shared && e.slow == nil || e.Lane.IsHuge() {
+	if !e.submitted || !e.isOrdinary() && e.slow == nil || e.Lane.IsHuge() {
 		return e
 	}
 	to := e.round.route(0)

@@ -27,7 +27,16 @@ func newIndex() *commandIndex {
 	x.set(reads, ReadOnly)
 	x.set(anyNode, AnyNode)
 	x.set(masterReads, MasterOnly)
-	x.set(scripts, Opaque)
+	for c := range x.each(scripts) {
+		c.Flags |= Opaque
+		c.IsScript = true
+	}
+	for c := range x.each(pausableReads) {
+		c.Pausable = true
+	}
+	for c := range x.each(takingWrites) {
+		c.takes = true
+	}
 	for i := range policies {
 		for c := range x.each(policies[i].names) {
 			c.Request, c.Response = policies[i].request, policies[i].response

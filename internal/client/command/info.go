@@ -37,6 +37,10 @@ type Info struct {
 	Response ResponsePolicy // how the replies of several nodes are combined
 	Key      int            // position of the key if the command has exactly one; otherwise 0, and AppendKeys finds the keys
 
+	Pausable bool // the command is a read that a pause of writes holds
+	IsScript bool // the command runs a script or a function
+
+	takes   bool       // the command is a write that returns stored data
 	specs   []keySpec  // positions of the keys, if Key is 0 and find is nil
 	find    keyFinder  // finds the keys if specs cannot describe their positions
 	block   *blockRule // position and unit of the block timeout; nil if the command has none or the position is unknown

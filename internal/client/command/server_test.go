@@ -3,9 +3,13 @@
 package command
 
 import (
+	"fmt"
+	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
@@ -113,4 +117,34 @@ func comparePositions(t *testing.T, c *Info, s serverCommand, fewest int) {
 		require.NoError(t, err, "%s with %d arguments", c.Name, n)
 		require.Equal(t, want, got, "%s with %d arguments", c.Name, n)
 	}
+}
+
+// A server decides about a pause before it looks at the arguments, apart from their number.
+func TestPausableReadsMatchServer(t *testing.T) {
+	client := realServer(t)
+	commands := serverCommands(t, client)
+	require.NoError(t, client.Do(t.Context(), "client", "pause", 600_000, "write").Err())
+	var calls sync.WaitGroup
+	pausable := 0
+	for _, s := range commands {
+		c, ok := Lookup(s.name)
+		if !ok || c.Flags&(ReadOnly|Shared) != ReadOnly|Shared {
+			continue
+		}
+		args := fields(strings.ReplaceAll(s.name, "|", " "))
+		for len(args) < max(s.arity, -s.arity) {
+			args = append(args, "0")
+		}
+		if !c.Pausable {
+			require.False(t, os.IsTimeout(client.Do(t.Context(), args...).Err()), "a pause of writes holds %s", s.name)
+		} else if c.keyed() { // only Redis 6.2 holds SCRIPT EXISTS
+			pausable++
+			calls.Go(func() { client.Do(t.Context(), args...) })
+		}
+	}
+	require.Eventually(t, func() bool {
+		return strings.Contains(client.Info(t.Context(), "clients").Val(), fmt.Sprint("blocked_clients:", pausable))
+	}, time.Minute, 10*time.Millisecond)
+	require.NoError(t, client.Do(t.Context(), "client", "unpause").Err())
+	calls.Wait()
 }

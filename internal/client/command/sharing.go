@@ -1,5 +1,10 @@
 package command
 
+import (
+	"slices"
+	"strings"
+)
+
 // Most commands use a connection that many callers share. The lists in this file say which commands may do this, and
 // which commands the client does not send at all.
 
@@ -43,6 +48,24 @@ const shared = `
 
 	eval eval_ro evalsha evalsha_ro fcall fcall_ro
 `
+
+// pausableReads lists the reads that have the servers' flag may-replicate, so a pause of writes holds them, and all requests behind
+// them. Since Redis 7.0, COMMAND does not show that flag. Redis 6.2 has it for all subcommands of SCRIPT.
+const pausableReads = `pfcount script|exists`
+
+// takingWrites lists the writes among `shared` that return stored data, apart from scripts and SET.
+const takingWrites = `
+	georadius georadiusbymember getdel getex getset hgetdel hgetex lmove lmovem lmpop lpop rpop rpoplpush sort spop
+	xautoclaim xclaim xreadgroup zmove zmovemember zmpop zpopmax zpopmin
+`
+
+// ReturnsData reports whether the reply to a call that shares a connection may be much longer than the request.
+func (c *Info) ReturnsData(args []any) bool {
+	if c.Name == "set" {
+		return slices.ContainsFunc(args[min(3, len(args)):], func(arg any) bool { return strings.EqualFold(Text(arg), "get") })
+	}
+	return c.takes || c.Flags&(ReadOnly|Opaque) != 0
+}
 
 // exclusive lists the commands that have keys and need a dedicated connection. A test checks that each
 // command with keys is listed either here or in `shared`.

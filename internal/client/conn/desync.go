@@ -3,7 +3,6 @@ package conn
 import (
 	"bytes"
 	"fmt"
-	"regexp"
 	"slices"
 	"time"
 
@@ -19,24 +18,29 @@ import (
 // ends are not to blame, so reads should be sent again.
 type DesyncError struct {
 	command, previous string // where the first unusual reply has arrived; "" if there was none
+
+	// EnclosesError means that a reply contains the error of a script that may have just failed. That may also be stored text.
+	EnclosesError bool
 }
 
 func (e *DesyncError) Error() string {
-	const text = "the connection was closed, because the server's replies were out of sync with the requests"
-	switch {
-	case e.command == "":
-		return text
-	case e.previous == "" || e.previous == e.command:
-		return fmt.Sprintf("%s (suspect command: %q)", text, e.command)
+	text := "the connection was closed, because the server's replies were out of sync with the requests"
+	if e.previous != "" && e.previous != e.command {
+		text += fmt.Sprintf(" (suspect command: %q, or %q before it)", e.command, e.previous)
+	} else if e.command != "" {
+		text += fmt.Sprintf(" (suspect command: %q)", e.command)
 	}
-	return fmt.Sprintf("%s (suspect command: %q, or %q before it)", text, e.command, e.previous)
+	if e.EnclosesError {
+		text += ", or a reply has the stored text of a script's error: if you store such text, set DisableConnSharing"
+	}
+	return text
 }
 
 // A replyCheck is the state of the check for a desync. Conn.mu guards it.
 type replyCheck struct {
 	doubted  bool
 	suspects DesyncError
-	ofScript bool            // a script may have caused one of the doubted errors
+	scripts  errtext.Scripts // those that may have caused a doubted error
 	withheld []*RequestBatch // complete batches that wait for the marker
 	errorEnd int64           // number of reply bytes up to the end of the first doubted reply, if that is an error
 
@@ -50,7 +54,7 @@ const maxLine = 512
 
 // checkPiece looks at a piece before it is delivered to x, the first pending batch. For a push message, x may be nil.
 // c.mu and c.storing must be locked.
-func (c *Conn) checkPiece(x *RequestBatch, p *piece) error {
+func (c *Conn) checkPiece(x *RequestBatch, p *piece) {
 	k := &c.check
 	if p.isLast() {
 		defer func() { k.line, k.recent = k.line[:0], k.recent[:0] }()
@@ -61,26 +65,37 @@ func (c *Conn) checkPiece(x *RequestBatch, p *piece) error {
 	}
 	switch {
 	case c.isMisplaced(x, p, atMarker):
-		if !k.doubted && x != nil && !x.ended { // no error shows where it has begun
+		if !k.doubted { // no error shows where it has begun
 			x.doubted, x.trusted = true, 0
 		}
-		return c.desync()
+		c.abortLocked(c.desync())
 	case atMarker && p.isLast():
-		return c.readMarker(x)
-	case atMarker, p.kind == resp.Push:
-		return nil
+		c.readMarker(x)
+	case p.kind == resp.Push:
 	case p.irregular && k.isUnusual(x, p) && c.checksReplies():
 		if !k.doubted && p.kind == resp.Error {
 			k.errorEnd = c.pending.meter.flow.Bytes + int64(len(p.bytes))
 		}
-		k.ofScript = k.ofScript || x.awaitsScript() || p.kind != resp.Error
+		c.suspectScript(x, p.kind != resp.Error)
 		c.doubt(x)
 		c.markAfterError()
+	case len(k.scripts) > 0: // forged replies may have pushed this script's error into a later place
+		c.suspectScript(x, false)
 	}
-	if k.doubted && !x.doubted && !x.ended {
+	if k.doubted && p.kind != resp.Push && !x.doubted && !x.ended {
 		x.doubted, x.trusted = true, x.received
 	}
-	return nil
+}
+
+// suspectScript adds the script that awaits the current reply to the search. An error inside a reply may be of any. c.mu must be locked.
+func (c *Conn) suspectScript(x *RequestBatch, isInside bool) {
+	switch {
+	case c.RemovesLineBreaks:
+	case isInside:
+		c.check.scripts.Add(nil, MinZeroCopy)
+	case x.awaitsScript():
+		c.check.scripts.Add(x.request(x.received), MinZeroCopy)
+	}
 }
 
 // isUnusual reports whether an irregular piece of a reply to x is a reason for doubt.
@@ -109,23 +124,18 @@ func (k *replyCheck) errorText() string {
 	return ""
 }
 
-var scriptErrorEnd = regexp.MustCompile(errtext.ScriptErrorEnd + `\r\n`)
-
-// enclosesScriptError reports whether text of a message has the words that Redis appends to the error of a script, where they
-// do not belong. Such an error can forge one reply and swallow another, so that the marker still arrives in its place. But
-// whatever swallows a reply has to enclose these words.
-func enclosesScriptError(text []byte, kind resp.Kind, x *RequestBatch) bool {
-	at := scriptErrorEnd.FindIndex(text)
-	return at != nil && (kind == resp.Push || at[1] < len(text) && x.head(x.received).command() != "exec")
-}
-
 // isMisplaced reports whether a piece has bytes of another reply. c.mu must be locked.
+//
+// The text of a script's error can forge one reply and swallow another, so that the marker still arrives in its place. But whatever
+// swallows a reply has to enclose the words that Redis appends to that error. In the reply to EXEC, they are in their place.
 func (c *Conn) isMisplaced(x *RequestBatch, p *piece, atMarker bool) bool {
 	const overlap = 64 // more than the length of what is searched
 	k, token := &c.check, c.markers.token()
 	k.recent = append(k.recent, p.bytes[:min(len(p.bytes), overlap)]...)
 	for _, text := range [...][]byte{k.recent, p.bytes} {
-		if k.ofScript && enclosesScriptError(text, p.kind, x) || !atMarker && token != nil && bytes.Contains(text, token) {
+		end := k.scripts.ErrorEnd(text)
+		k.suspects.EnclosesError = end > 0 && (p.kind == resp.Push || end < len(text) && x.head(x.received).command() != "exec")
+		if k.suspects.EnclosesError || !atMarker && token != nil && bytes.Contains(text, token) {
 			return true
 		}
 		if len(text) > overlap {
@@ -164,7 +174,7 @@ func (c *Conn) trust(completed []*RequestBatch, now time.Time) []*RequestBatch {
 	if x := c.pending.front(); x != nil && !x.ended {
 		x.doubted = false
 	}
-	k.doubted, k.ofScript, k.suspects, k.withheld, k.errorEnd = false, false, DesyncError{}, nil, 0
+	k.doubted, k.scripts, k.suspects, k.withheld, k.errorEnd = false, nil, DesyncError{}, nil, 0
 	return completed
 }
 
@@ -181,25 +191,4 @@ func (c *Conn) failWithheld(cause error, now time.Time) {
 		}
 	}
 	k.withheld = nil
-}
-
-// A requestHead is the beginning of an encoded request.
-type requestHead [48]byte
-
-// head returns the beginning of request i.
-func (x *RequestBatch) head(i int) (h requestHead) {
-	at := 0
-	if i > 0 {
-		at = x.zeroCopy.withoutValues(x.Ends[i-1])
-	}
-	copy(h[:], x.Request[at:])
-	return h
-}
-
-// command returns the first word of the command's name, because a caller may have passed the arguments in the same string.
-func (h requestHead) command() string {
-	if words := bytes.Fields(h[:]); len(words) > 2 {
-		return string(bytes.ToLower(words[2]))
-	}
-	return ""
 }

@@ -15,8 +15,7 @@ func (c *Conn) nudgeAt() time.Time {
 	if !c.sendsOwn || !mayBeStranded || c.pending.empty() {
 		return time.Time{}
 	}
-	due := c.pending.front().admitted().Add(c.opts.Distance.Get())
-	return later(due, c.lastReply).Add(LateAfter)
+	return c.overdueAt(c.pending.front().admitted(), c.lastReply)
 }
 
 // nudgeIfDue sends the nudge, whose reply nobody waits for. c.mu must be locked.

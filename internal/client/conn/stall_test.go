@@ -5,11 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/internal/client/window"
 )
 
 func TestLateReplyIsReportedOnce(t *testing.T) {
@@ -272,5 +275,20 @@ func TestWrittenRequestStaysOnASuspendedConnection(t *testing.T) {
 			p.Reply(bulk(text))
 			x.requireReply(t, bulk(text))
 		}
+	})
+}
+
+func TestReplyOfADistantNodeIsNotLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const distance = 120 * time.Millisecond
+		var late atomic.Bool
+		opts := Options{Distance: new(window.MinDelay), OnLate: func(*Conn, int64) { late.Store(true) }}
+		opts.Distance.Note(distance)
+		c, _ := connect(t, opts)
+		submitAndWait(t, c, batch("a"))
+		time.Sleep(distance + LateAfter - time.Millisecond)
+		require.False(t, late.Load())
+		time.Sleep(2 * time.Millisecond)
+		require.True(t, late.Load())
 	})
 }

@@ -128,12 +128,13 @@ func (p *Pool) Abort(cause error) {
 
 // AbortBorrowed is like Abort, but only for the connections that are borrowed at the moment. It spares a
 // connection whose request batch has EndsSoon set, because the reply may contain data that the node has handed over.
+// It also spares Unshared calls, which wait for their replies as they would on a shared connection.
 func (p *Pool) AbortBorrowed(cause error) {
 	p.mu.Lock()
-	borrowed := slices.Collect(maps.Keys(p.borrowed))
+	borrowed := maps.Clone(p.borrowed)
 	p.mu.Unlock()
-	for _, c := range borrowed {
-		if !c.EndsSoon() {
+	for c, to := range borrowed {
+		if to.queue.use != Unshared && !c.EndsSoon() {
 			c.Abort(cause)
 		}
 	}

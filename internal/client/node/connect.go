@@ -9,6 +9,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/internal/client/await"
 	"github.com/slotmesh/slotmesh/internal/client/conn"
+	"github.com/slotmesh/slotmesh/internal/client/errtext"
 	"github.com/slotmesh/slotmesh/internal/client/fairtime"
 )
 
@@ -44,6 +45,12 @@ func (p *Pool) connect(ctx context.Context, opts conn.Options) (*Conn, error) {
 func (p *Pool) openForMarkers(ctx context.Context) (*conn.Conn, error) {
 	c, err := p.open(background(ctx), conn.Options{})
 	if err != nil {
+		return nil, err
+	}
+	// The handshake may have been empty. A full server, or a balancer without one, would then seem to close connections at a marker.
+	isLasting := func(answer string) bool { return !errtext.ClosesConnection(answer) && !errtext.TryLater(answer) }
+	if err := runCmds(ctx, c, []handshakeCmd{{name: "PING", args: []any{"PING"}, tolerates: isLasting}}); err != nil {
+		c.Close()
 		return nil, err
 	}
 	return c.Conn, nil
@@ -82,6 +89,7 @@ func (p *Pool) open(ctx context.Context, opts conn.Options) (_ *Conn, err error)
 	}
 	p.connected.Store(true)
 	p.withoutTLS.Store(!c.UsesTLS())
+	p.lastBugs.Store(new(c.Server.Bugs))
 	took := time.Since(begun)
 	p.greetTime.Note(time.Since(dialed))
 	p.connectTime.Note(took)

@@ -80,7 +80,7 @@ func (p *Pool) isOverloaded() bool {
 			return true
 		}
 		p.mu.Lock()
-		borrowers := p.queue(Reading).waiting.Len() + p.queue(Writing).waiting.Len() + p.queue(Watching).waiting.Len()
+		borrowers := p.queue(Reading).waiting.Len() + p.queue(Writing).waiting.Len() + p.queue(Unshared).waiting.Len() + p.queue(Watching).waiting.Len()
 		p.mu.Unlock()
 		if borrowers > 0 || p.shared.some((*Conn).IsCongested) {
 			busy++

@@ -88,9 +88,6 @@ func (h *Handshake) settings() (cmds []handshakeCmd) {
 	if h.ReadOnly {
 		cmds = append(cmds, h.hasData())
 	}
-	if h.Identity != nil {
-		cmds = append(cmds, h.Identity.cmds()...)
-	}
 	if h.Library.Name != "" {
 		cmds = append(cmds, handshakeCmd{name: "CLIENT SETINFO", args: []any{"CLIENT", "SETINFO", "LIB-NAME", h.Library.Name}, tolerates: always})
 	}

@@ -3,6 +3,8 @@ package node
 import (
 	"fmt"
 	"strings"
+
+	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
 
 // An Identity is what a plain server says about itself. A field is empty if the server does not tell.
@@ -11,10 +13,14 @@ type Identity struct {
 	MajorVersion int32
 }
 
-// cmds returns the commands that fill id. No ACL can refuse HELLO, but not every server has it, or a role in it.
-func (id *Identity) cmds() []handshakeCmd {
+// cmds returns the commands that fill id, which may be nil. No ACL can refuse HELLO, but not every server has it, or a role in it.
+// Without a version, it would switch a connection to Kvrocks to RESP2.
+func (id *Identity) cmds(protocol resp.Protocol) []handshakeCmd {
+	if id == nil {
+		return nil
+	}
 	return []handshakeCmd{
-		{name: "HELLO", args: []any{"HELLO"}, tolerates: always, onReply: func(reply []byte) { id.Role = roleIn(reply) }},
+		{name: "HELLO", args: []any{"HELLO", int(protocol)}, tolerates: always, onReply: func(reply []byte) { id.Role = roleIn(reply) }},
 		{name: "INFO", args: []any{"INFO"}, tolerates: always, onReply: func(reply []byte) { id.ReadInfo(string(reply)) }},
 	}
 }

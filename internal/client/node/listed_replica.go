@@ -45,8 +45,22 @@ func (p *Pool) CheckLink() {
 	}
 	p.goroutines.Go(func() {
 		defer p.checkingLink.Store(false)
-		if p.shared.some(func(c *Conn) bool { return c.Usable() && isRefusal(p.opts.Handshake.checkLink(p.ctx, c)) }) {
+		isCutOff := func(c *Conn) bool { return c.Usable() && isRefusal(p.opts.Handshake.checkLink(p.ctx, c)) }
+		if p.shared.some(isCutOff) || p.opts.DisableSharing && p.withNextBorrowed(isCutOff) {
 			p.ReconnectNow()
 		}
 	})
+}
+
+// withNextBorrowed calls isCutOff for the connection that the next read would borrow. A new one checks the link in its handshake.
+func (p *Pool) withNextBorrowed(isCutOff func(*Conn) bool) bool {
+	c, opening := p.Borrow(Querying, Demand{})
+	if c == nil {
+		var err error
+		if c, err = opening.Wait(p.ctx); err != nil {
+			return isRefusal(err)
+		}
+	}
+	defer p.GiveBack(c)
+	return isCutOff(c)
 }

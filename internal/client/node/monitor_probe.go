@@ -73,7 +73,7 @@ func (m *monitor) probe(n int) error {
 			return nil
 		case <-suspect:
 			switch suspect = nil; {
-			case m.pool.shared.some(func(c *Conn) bool { return c.HeardSince(m.silence.since) }):
+			case m.heardSince(m.silence.since):
 				return nil
 			case m.somethingIsLate():
 				m.setHealth(Suspect, nil)

@@ -14,9 +14,9 @@ func (c *fakeCalls) Begun() int64   { return c.begun }
 func (c *fakeCalls) Running() int64 { return c.running }
 
 // repeat calls f n times, and returns how often it has allowed a wait.
-func repeat(n int, f func(bool) error, worthFreeing bool) (waiting int) {
+func repeat(n int, f func(*Party, bool) error, worthFreeing bool) (waiting int) {
 	for range n {
-		if f(worthFreeing) == nil {
+		if f(nil, worthFreeing) == nil {
 			waiting++
 		}
 	}

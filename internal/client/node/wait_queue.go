@@ -22,6 +22,7 @@ type waitQueue struct {
 	lastCheckout time.Duration // how long the last borrower has kept its connection
 	inUse        int
 	bytesInUse   int
+	pipelines    int // among inUse
 
 	concurrency gradientLimit
 }
@@ -31,20 +32,36 @@ const (
 	// are under way have at most maxLargeBytes together. leastLarge of them may be under way whatever their size.
 	maxLargeBytes = 32 << 20
 	leastLarge    = 2
+
+	// go-redis has that many connections for pipelines and transactions, on top of PoolSize.
+	forPipelines = 10
 )
 
 func (q *waitQueue) callers() int { return q.inUse + q.waiting.Len() }
 
 // hasAdaptiveLimit reports whether the time of a reply says how busy the node is.
 func (q *waitQueue) hasAdaptiveLimit() bool {
-	return q.use == Reading || q.use == Writing || q.use == Watching
+	return q.use == Reading || q.use == Writing || q.use == Unshared || q.use == Watching
 }
 
-// headroom returns how many more connections may be checked out, if each request has the given size.
-func (q *waitQueue) headroom(now time.Time, bytes int) int {
-	headroom := min(q.max, q.concurrency.limit(now)) - q.inUse
-	if bytes > 0 {
-		headroom = min(headroom, max(leastLarge-q.inUse, (maxLargeBytes-q.bytesInUse)/bytes))
+// count adds n checkouts with the given demand.
+func (q *waitQueue) count(d Demand, n int) {
+	q.inUse += n
+	q.bytesInUse += n * d.Bytes
+	if d.IsPipeline {
+		q.pipelines += n
+	}
+}
+
+// headroom returns how many more connections may be checked out, if each caller has the given demand.
+func (q *waitQueue) headroom(now time.Time, d Demand) int {
+	exempt := min(q.pipelines, forPipelines)
+	if d.IsPipeline {
+		exempt = forPipelines
+	}
+	headroom := min(q.max-q.inUse+exempt, q.concurrency.limit(now)-q.inUse)
+	if d.Bytes > 0 {
+		headroom = min(headroom, max(leastLarge-q.inUse, (maxLargeBytes-q.bytesInUse)/d.Bytes))
 	}
 	return headroom
 }

@@ -36,6 +36,9 @@ type cell struct {
 	countFrom   time.Duration // calls count if they begin this long after the start of the event, or later
 	oneServer   bool          // the program uses slotmesh through Client.RedisOptions
 
+	// unsharedPool, if not 0, is the PoolSize of slotmesh with DisableConnSharing. Only go-redis with the same pool is the control then.
+	unsharedPool int
+
 	handicap handicap
 
 	afterwards func(*rig) // if set, it runs when all calls have ended, before the client is closed

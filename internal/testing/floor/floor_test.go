@@ -1,6 +1,7 @@
 package floor
 
 import (
+	"cmp"
 	"runtime"
 	"testing"
 	"time"
@@ -20,6 +21,19 @@ func TestFloor(t *testing.T) {
 
 	for _, c := range selectCells(testseed.First(t)) {
 		t.Run(c.name(), func(t *testing.T) { testCell(t, c) })
+	}
+}
+
+// CI runs every third cell, and the soak all.
+func TestFloorWithoutSharing(t *testing.T) {
+	integration.Require(t) // slow
+	logging.Disable()
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	for i, c := range drawCells(testseed.First(t)) {
+		c.unsharedPool = []int{20, 100}[i%2]
+		if integration.Soak() || i%3 == 0 {
+			t.Run(c.name(), func(t *testing.T) { testCell(t, c) })
+		}
 	}
 }
 
@@ -48,8 +62,12 @@ func testCell(t *testing.T, c cell) {
 // compare runs a cell with each client, and returns the losses that are not known.
 func compare(t *testing.T, c cell) (unknown []loss) {
 	testseed.Jitter(t, c.seed)
-	our, small, large := measure(t, c, ours), measure(t, c, 20), measure(t, c, 100)
-	t.Logf("%s | ours %v | pool 20: %v | pool 100: %v | %s", c.magnitudes(), our, small, large, our.commonError())
+	our, small := measure(t, c, ours), measure(t, c, cmp.Or(c.unsharedPool, 20))
+	large := small
+	if c.unsharedPool == 0 {
+		large = measure(t, c, 100)
+	}
+	t.Logf("%s | ours %v | smaller pool: %v | larger pool: %v | %s", c.magnitudes(), our, small, large, our.commonError())
 	if small.total()+large.total() == 0 {
 		t.Logf("the cell counts for nothing, because no call of go-redis succeeds: %s", large.commonError())
 		return nil

@@ -44,6 +44,10 @@ var knownLosses = []knownLoss{
 		reason: "the calls that have outlasted the outage run together, where go-redis has failed them",
 	},
 	{
+		rule: connections, unshared: true, events: []event{deadMaster, loading}, atMost: 10,
+		reason: "without sharing, so do all calls, up to PoolSize",
+	},
+	{
 		rule: connections, calls: []call{watch}, events: []event{burst, shortPause, longPause}, atMost: 4,
 		reason: "the pool grows while callers wait and the node answers quickly, because their functions may be slow",
 	},
@@ -129,6 +133,7 @@ type knownLoss struct {
 	events    []event
 	callers   []callers
 	deadlines []deadlines
+	unshared  bool // only with DisableConnSharing
 
 	// A loss must be within one of these bounds.
 	atMost  float64       // the factor by which the limit is missed
@@ -144,7 +149,7 @@ func reasonFor(c cell, l loss) string {
 		isOfCell := matches(k.calls, c.call) && matches(k.events, c.event) && matches(k.callers, c.callers) && matches(k.deadlines, c.deadlines)
 		isSmall := l.by <= k.atMost || k.orShare > 0 && l.share <= k.orShare || k.orWait > 0 && l.wait <= k.orWait
 		isOfRule := k.rule == l.rule || k.rule == successes && l.rule == failures // the same loss, but smaller
-		if isOfRule && isOfCell && isSmall {
+		if isOfRule && isOfCell && isSmall && (!k.unshared || c.unsharedPool != 0) {
 			return k.reason
 		}
 	}

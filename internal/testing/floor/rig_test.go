@@ -162,10 +162,13 @@ func (r *rig) connect(dial func(ctx context.Context, network, addr string) (net.
 			client.SetCommandInfoResolver(client.NewDynamicResolver())
 		}
 		return client
-	case r.deployment == plain:
-		return slotmesh.NewClient(o.Simple())
 	}
-	return slotmesh.NewClusterClient(o.Cluster())
+	o.PoolSize = r.unsharedPool
+	sharing := func(o *slotmesh.Options) { o.DisableConnSharing = r.unsharedPool != 0 }
+	if r.deployment == plain {
+		return slotmesh.NewWith(o.Simple(), sharing)
+	}
+	return slotmesh.NewWith(o.Cluster(), sharing)
 }
 
 // dial takes a round trip, as TCP's handshake does.

@@ -104,6 +104,7 @@ var usual = slices.Concat(
 	each("Breaker.SuspectAfter", 50*ms, off),
 
 	// Pools and limits
+	each("DisableConnSharing", true),
 	each("PoolSize", 1, 1000),
 	each("PoolFIFO", true),
 	each("PoolTimeout", 100*ms, 30*second),

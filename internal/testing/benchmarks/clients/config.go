@@ -27,6 +27,7 @@ type Config struct {
 	PoolSize int
 
 	contextTimeout bool // ContextTimeoutEnabled of go-redis
+	ownPoolSize    int  // PoolSize of slotmesh
 }
 
 // ServerName is the name that the certificate of the nodes must contain.

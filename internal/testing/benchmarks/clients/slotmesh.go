@@ -27,7 +27,7 @@ func Slotmesh(ctx context.Context, config Config) (Client, error) {
 }
 
 func (config Config) newSlotmesh(ctx context.Context, change func(*slotmesh.Options)) (*slotmesh.Client, error) {
-	options := &redis.ClusterOptions{TLSConfig: config.TLS(), ReadTimeout: config.Timeout, WriteTimeout: config.Timeout}
+	options := &redis.ClusterOptions{TLSConfig: config.TLS(), ReadTimeout: config.Timeout, WriteTimeout: config.Timeout, PoolSize: config.ownPoolSize}
 	for _, addr := range config.Addrs {
 		options.Addrs = append(options.Addrs, config.ProxyOf(addr))
 	}

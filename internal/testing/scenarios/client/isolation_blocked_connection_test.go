@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -143,4 +144,25 @@ func TestReadPassesAHeldWriteWithoutRetries(t *testing.T) {
 		held.Release()
 		require.NoError(c.T, <-written)
 	})
+}
+
+func TestReadsDoNotWaitBehindAReadThatAPauseOfWritesHolds(t *testing.T) {
+	key := harness.KeyOn(0, "k")
+	for name, call := range map[string]func(context.Context, redis.Pipeliner){
+		"pfcount":       func(ctx context.Context, p redis.Pipeliner) { p.PFCount(ctx, key) },
+		"script exists": func(ctx context.Context, p redis.Pipeliner) { p.ScriptExists(ctx, "sha") },
+	} {
+		for _, begin := range []func(*slotmesh.Client) redis.Pipeliner{(*slotmesh.Client).Pipeline, (*slotmesh.Client).TxPipeline} {
+			harness.Embedded(t, func(c *harness.Cluster) {
+				ctx, p := c.Context(), begin(c.Client)
+				c.OpenConnections(c.Client)
+				held := c.Faults.Hold(clustertest.Selector{Command: name})
+				defer held.Release()
+				call(ctx, p)
+				c.Callers.Go(func() { _, _ = p.Exec(ctx) })
+				synctest.Wait()
+				require.Zero(c.T, atOnce(1, func(int) { c.Client.Get(ctx, key) }), name)
+			})
+		}
+	}
 }

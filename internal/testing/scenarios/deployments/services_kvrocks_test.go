@@ -157,3 +157,28 @@ func TestKvrocksReportsAConflictOfWatch(t *testing.T) {
 		}, "n"), "RESP%d", protocol)
 	}
 }
+
+// Kvrocks takes HELLO without a version for HELLO 2.
+func TestKvrocksKeepsItsProtocolAfterTheQueryForMSetEX(t *testing.T) {
+	ctx, _, client := onKvrocks(t, realcluster.Config{})
+	require.NoError(t, client.HSet(ctx, "hash", "field", "value").Err())
+	client.Do(ctx, "msetex", 1, "{hash}k", "v", "nx", "ex", 60)
+	require.Equal(t, map[any]any{"field": "value"}, client.Do(ctx, "hgetall", "hash").Val())
+}
+
+func TestKvrocksGivesNoCallerAReplyThatAScriptArgumentHasForged(t *testing.T) {
+	ctx, _, client := onKvrocks(t, realcluster.Config{Standalone: true})
+	var all sync.WaitGroup
+	for i := range 8 {
+		all.Go(func() {
+			for range 50 {
+				if i == 0 {
+					client.Eval(ctx, "return redis.error_reply('INVALID ' .. ARGV[1])", nil, "x\r\n:-7\r\n>2\r\n+")
+				} else if got, err := client.Eval(ctx, "return tonumber(ARGV[1])", nil, i).Int(); err != nil || got != i {
+					t.Errorf("caller %d got %d, %v", i, got, err)
+				}
+			}
+		})
+	}
+	all.Wait()
+}

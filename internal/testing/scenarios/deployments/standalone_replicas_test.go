@@ -239,6 +239,7 @@ func TestListedReplicaWithoutLinkGetsNoReads(t *testing.T) {
 		"defaults": defaults,
 		"RESP2":    func(o *slotmesh.Options) { o.Protocol = 2 },
 		"cache":    func(o *slotmesh.Options) { o.Cache = &slotmesh.CacheOptions{} },
+		"unshared": func(o *slotmesh.Options) { o.DisableConnSharing = true },
 	} {
 		t.Run(name, func(t *testing.T) {
 			withService(t, func(t *testing.T, s *service) {

@@ -6,7 +6,9 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -16,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
@@ -40,6 +43,41 @@ func TestBugsOfRealServersGiveNoCallerTheReplyOfAnother(t *testing.T) {
 			})
 		}
 	})
+}
+
+// Each job has the error that `failing` has raised before. Other calls of that script fail meanwhile, or calls of another one.
+func TestStoredErrorsOfScriptsLoseFewJobsOrNone(t *testing.T) {
+	const jobs, workers = 2000, 8
+	const failing, rejecting = "return redis.call('incrby', KEYS[1], 'x')", "return redis.error_reply('LIMITED')"
+	for script, mostLost := range map[string]int{rejecting: 0, failing: workers} {
+		harness.Real(t, func(c *harness.Cluster) {
+			ctx, queue := c.Context(), harness.KeyOn(0, "jobs")
+			stored := c.Client.Eval(ctx, failing, []string{queue + "n"}).Err().Error()
+			require.NoError(t, c.Client.RPush(ctx, queue, slices.Repeat([]any{stored}, jobs)...).Err())
+			if v := realcluster.ServerVersion(t); v.AtLeast(realcluster.Valkey(9, 1)) || !v.AtLeast(realcluster.Redis(7, 0), realcluster.Valkey(7, 2)) {
+				mostLost = 0 // the server removes line breaks
+			}
+			var taken atomic.Int64
+			var all sync.WaitGroup
+			for range workers {
+				all.Go(func() {
+					for n := 0; ctx.Err() == nil; n++ {
+						if n%3 == 0 {
+							c.Client.Eval(ctx, script, []string{queue + "n"})
+						}
+						job, err := c.Client.Eval(ctx, "local job = redis.call('lpop', KEYS[1]) return job and {job, 1} or {}", []string{queue}).Slice()
+						if err == nil && len(job) == 0 {
+							return
+						} else if err == nil {
+							taken.Add(1)
+						}
+					}
+				})
+			}
+			all.Wait()
+			require.LessOrEqual(t, jobs-int(taken.Load()), mostLost, script)
+		})
+	}
 }
 
 func TestRefusedLoginFailsNoCall(t *testing.T) {

@@ -1,6 +1,7 @@
 package failures_test
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"net"
@@ -19,19 +20,25 @@ import (
 // A buggyServer answers each command with its last argument, so each value names its request. If that argument begins with
 // rawReply, the server sends the rest of it instead, which need not be one reply. It runs in virtual time.
 type buggyServer struct {
-	latency time.Duration
-	seed    uint64                     // if not 0, replies arrive in packets of random sizes, with pauses between them
-	marker  func(args []string) string // answers a marker; "" closes the connection. Default: as Redis does
+	latency  time.Duration
+	seed     uint64                     // if not 0, replies arrive in packets of random sizes, with pauses between them
+	hello    string                     // the reply to HELLO 3. Default: one that does not say what the server is
+	unshared bool                       // its clients have DisableConnSharing
+	marker   func(args []string) string // answers a marker; "" closes the connection. Default: as Redis does
 
+	turnsAway    atomic.Pointer[string] // if set, a new connection gets this reply to its first request, and is closed
 	dials, pings atomic.Int64
 	running      sync.WaitGroup
 }
 
-const rawReply = "raw:"
+const (
+	rawReply        = "raw:"
+	storedLineBreak = "|" // stands for CRLF in a rawReply, as if a script had read that text from a key
+)
 
 func (s *buggyServer) connect(t *testing.T, o redis.Options) *slotmesh.Client {
 	o.Addr, o.Dialer, o.ContextTimeoutEnabled = "127.0.0.1:1", s.dial, true
-	client := slotmesh.NewClient(&o)
+	client := slotmesh.NewWith(&o, func(o *slotmesh.Options) { o.DisableConnSharing = s.unshared })
 	t.Cleanup(func() {
 		_ = client.Close()
 		s.running.Wait()
@@ -48,6 +55,11 @@ func (s *buggyServer) dial(context.Context, string, string) (net.Conn, error) {
 	replies, random := make(chan reply, 1024), rand.New(rand.NewPCG(s.seed, uint64(s.dials.Add(1))))
 	s.running.Go(func() {
 		defer close(replies)
+		if lastWords := s.turnsAway.Load(); lastWords != nil {
+			peer.ReadRequest()
+			replies <- reply{text: *lastWords}
+			return
+		}
 		for args := peer.ReadRequest(); args != nil; args = peer.ReadRequest() {
 			text, closes := s.answer(args)
 			if closes {
@@ -78,11 +90,11 @@ func (s *buggyServer) dial(context.Context, string, string) (net.Conn, error) {
 func (s *buggyServer) answer(args []string) (text string, closes bool) {
 	name, last := strings.ToLower(args[0]), args[len(args)-1]
 	if text, ok := strings.CutPrefix(last, rawReply); ok {
-		return text, false
+		return strings.ReplaceAll(text, storedLineBreak, "\r\n"), false
 	}
 	switch {
 	case name == "hello" && len(args) == 2:
-		return "%1\r\n+proto\r\n:3\r\n", false
+		return cmp.Or(s.hello, "%1\r\n+proto\r\n:3\r\n"), false
 	case name == "client", name == "watch", name == "unwatch":
 		return "+OK\r\n", false
 	case !strings.HasPrefix(last, "slotmesh-"):

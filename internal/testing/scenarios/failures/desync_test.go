@@ -27,7 +27,7 @@ import (
 
 const (
 	wrongTypeReply = "-WRONGTYPE Operation against a key holding the wrong kind of value\r\n"
-	scriptErrorEnd = " script: 1234, on @user_script:1.\r\n"
+	scriptErrorEnd = " script: e0e1f9fabfc9d4800c877a703b823ac0578ff8db, on @user_script:1.\r\n" // for "return 1"
 )
 
 // A desyncBug is a command, and what a buggy server sends in place of its one reply.
@@ -54,7 +54,7 @@ var desyncBugs = []desyncBug{
 // naming returns a command that a buggyServer answers with the text.
 func naming(ctx context.Context, command, text string) *redis.Cmd {
 	if command == "eval" {
-		return redis.NewCmd(ctx, command, "return 1", 1, "k", text)
+		return redis.NewCmd(ctx, command, "return 1", 1, "k", strings.ReplaceAll(text, "\r\n", storedLineBreak))
 	}
 	return redis.NewCmd(ctx, command, text)
 }
@@ -82,8 +82,8 @@ func callFor(d time.Duration, callers int, seed uint64, call func(random *rand.R
 }
 
 // randomlyBuggy returns a client of a server that is 10 ms away.
-func randomlyBuggy(t *testing.T, seed uint64, anonymous bool) (client *slotmesh.Client, callers int) {
-	random, server := rand.New(rand.NewPCG(seed, 0)), &buggyServer{latency: 10 * time.Millisecond, seed: seed | 1}
+func randomlyBuggy(t *testing.T, seed uint64, anonymous, unshared bool) (client *slotmesh.Client, callers int) {
+	random, server := rand.New(rand.NewPCG(seed, 0)), &buggyServer{latency: 10 * time.Millisecond, seed: seed | 1, unshared: unshared}
 	if refusal := []string{"", "", pingIsForbidden, "MISCONF cannot save", "ERR renamed"}[random.IntN(5)]; refusal != "" {
 		server.marker = refusingPing(refusal)
 	}
@@ -91,10 +91,15 @@ func randomlyBuggy(t *testing.T, seed uint64, anonymous bool) (client *slotmesh.
 }
 
 func TestSized_NoCallerGetsTheReplyOfAnother(t *testing.T) {
-	testseed.Run(t, integration.Size(2, 20)*len(desyncBugs), func(t *testing.T, seed uint64) {
+	t.Run("shared", func(t *testing.T) { noCallerGetsTheReplyOfAnother(t, integration.Size(2, 20), false) })
+	t.Run("unshared", func(t *testing.T) { noCallerGetsTheReplyOfAnother(t, integration.Size(1, 6), true) })
+}
+
+func noCallerGetsTheReplyOfAnother(t *testing.T, seedsPerBug int, unshared bool) {
+	testseed.Run(t, seedsPerBug*len(desyncBugs), func(t *testing.T, seed uint64) {
 		synctest.Test(t, func(t *testing.T) {
 			bug := desyncBugs[seed%uint64(len(desyncBugs))]
-			client, callers := randomlyBuggy(t, seed, seed%2 == 0)
+			client, callers := randomlyBuggy(t, seed, seed%2 == 0, unshared)
 			callFor(time.Second, callers, seed, func(random *rand.Rand, name string) {
 				ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 				defer cancel()
@@ -144,10 +149,10 @@ func TestSized_NoCallerGetsTheReplyOfAnother(t *testing.T) {
 }
 
 func TestSized_DesyncWithoutAnErrorEndsWithinASecond(t *testing.T) {
-	testseed.Run(t, integration.Size(9, 45), func(t *testing.T, seed uint64) {
+	testseed.Run(t, integration.Size(12, 60), func(t *testing.T, seed uint64) {
 		synctest.Test(t, func(t *testing.T) {
 			replies := []string{"", "+one\r\n+two\r\n", "*2\r\n+one\r\n"}[seed%3]
-			client, callers := randomlyBuggy(t, seed, false)
+			client, callers := randomlyBuggy(t, seed, false, seed%4 == 0)
 			var sent atomic.Pointer[time.Time]
 			callFor(3*time.Second, callers, seed, func(random *rand.Rand, name string) {
 				if random.IntN(30*callers) == 0 && sent.CompareAndSwap(nil, new(time.Now())) {
@@ -230,7 +235,7 @@ func TestPeerThatQuotesNoTokenLosesNoCall(t *testing.T) {
 	}
 }
 
-func TestPeerThatClosesAtAMarkerLosesOnlyOneCall(t *testing.T) {
+func TestPeerThatClosesAtAMarkerFailsNoCallOfALoneCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := &buggyServer{latency: 20 * time.Millisecond, marker: func([]string) string { return "" }}
 		client, failed := server.connect(t, redis.Options{}), 0
@@ -239,7 +244,7 @@ func TestPeerThatClosesAtAMarkerLosesOnlyOneCall(t *testing.T) {
 				failed++
 			}
 		})
-		require.Equal(t, 1, failed)
+		require.Zero(t, failed)
 	})
 }
 
@@ -279,5 +284,111 @@ func TestHeavy_FrequentErrorsCostLittleThroughput(t *testing.T) {
 				assert.GreaterOrEqual(t, share, least)
 			})
 		}
+	}
+}
+
+// helloOf returns a buggyServer.hello.
+func helloOf(server, version string, fields ...string) string {
+	fields = append(fields, "server", server, "version", version)
+	return fmt.Sprintf("%%%d\r\n+%s\r\n", len(fields)/2, strings.Join(fields, "\r\n+"))
+}
+
+// together makes some calls at the same time, in the given order, and returns how many connections they have opened.
+func (s *buggyServer) together(calls ...func()) (dials int64) {
+	var all sync.WaitGroup
+	before := s.dials.Load()
+	for _, call := range calls {
+		all.Go(call)
+		synctest.Wait()
+	}
+	all.Wait()
+	return s.dials.Load() - before
+}
+
+func TestStoredErrorOfAFailingScriptClosesOneConnectionInTenMinutes(t *testing.T) {
+	for hello, closes := range map[string]bool{helloOf("redis", "8.8.0", "id", "1"): true, helloOf("valkey", "9.1.0"): false} {
+		synctest.Test(t, func(t *testing.T) {
+			server := &buggyServer{latency: time.Millisecond, hello: hello}
+			ctx, client := t.Context(), server.connect(t, redis.Options{})
+			takeJob := func() (err error) {
+				require.NoError(t, sendNaming(ctx, client, "getdel", "opens the connection").Err())
+				server.together(
+					func() { sendNaming(ctx, client, "eval", rawReply+"-ERR failed"+scriptErrorEnd) },
+					func() {
+						err = sendNaming(ctx, client, "getdel", rawReply+"*2\r\n+ERR failed"+scriptErrorEnd+"+job\r\n").Err()
+					},
+				)
+				return err
+			}
+			for range 2 {
+				if err := takeJob(); closes {
+					require.ErrorContains(t, err, "if you store such text, set DisableConnSharing")
+				} else {
+					require.NoError(t, err)
+				}
+				for range 9 {
+					time.Sleep(61 * time.Second)
+					require.NoError(t, takeJob())
+				}
+				time.Sleep(time.Minute)
+			}
+		})
+	}
+}
+
+type note string
+
+func (n note) MarshalBinary() ([]byte, error) { return []byte(n), nil }
+
+func TestScriptWithALineBreakBorrowsAConnectionOnlyAtKvrocks(t *testing.T) {
+	const lines = "a\r\nb"
+	for hello, borrows := range map[string]bool{helloOf("redis", "4.0.0"): true, helloOf("redis", "8.8.0", "id", "1"): false} {
+		for _, arg := range []any{lines, []byte(lines), new(lines), note(lines), "a\nb", 1} {
+			for _, inTransaction := range []bool{false, true} {
+				synctest.Test(t, func(t *testing.T) {
+					server := &buggyServer{latency: time.Millisecond, hello: hello}
+					ctx, client := t.Context(), server.connect(t, redis.Options{})
+					require.NoError(t, sendNaming(ctx, client, "getdel", lines).Err())
+					dials := server.together(func() {
+						p := client.Pipeline()
+						if inTransaction {
+							p = client.TxPipeline()
+						}
+						p.Eval(ctx, "return\r\n1", []string{"k"}, arg)
+						_, _ = p.Exec(ctx)
+					})
+					_, isNumber := arg.(int)
+					require.Equal(t, borrows && !isNumber && fmt.Sprint(arg) != "a\nb", dials == 1, "%q", arg)
+				})
+			}
+		}
+	}
+}
+
+func TestReadIsSentAgainAfterTheMalformedReplyOfAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := &buggyServer{latency: time.Millisecond}
+		ctx, client := t.Context(), server.connect(t, redis.Options{})
+		require.NoError(t, client.Get(ctx, "opens the connection").Err())
+		server.together(
+			func() { assert.ErrorContains(t, client.Get(ctx, rawReply+"*2\r\nnot RESP\r\n").Err(), "invalid reply") },
+			func() { assert.Equal(t, "mine", client.Get(ctx, "mine").Val()) },
+		)
+		harness.RequireUnknown(t, sendNaming(ctx, client, "getdel", rawReply+"not RESP\r\n").Err())
+	})
+}
+
+// With these options the handshake is empty, so only a request shows that the server has turned the connection away.
+func TestFullServerIsNotTakenForAProxyThatClosesAtAMarker(t *testing.T) {
+	for _, lastWords := range []string{"-ERR max number of clients reached\r\n", ""} {
+		synctest.Test(t, func(t *testing.T) {
+			server := &buggyServer{latency: time.Millisecond}
+			ctx, client := t.Context(), server.connect(t, redis.Options{Protocol: 2, DisableIdentity: true})
+			require.NoError(t, sendNaming(ctx, client, "eval", "opens the connection").Err())
+			server.turnsAway.Store(&lastWords)
+			require.EqualError(t, sendNaming(ctx, client, "eval", rawReply+"-ERR unusual\r\n").Err(), "ERR unusual")
+			require.EqualValues(t, 1, server.pings.Load(), "markers")
+			require.Equal(t, "next", sendNaming(ctx, client, "eval", "next").Val())
+		})
 	}
 }

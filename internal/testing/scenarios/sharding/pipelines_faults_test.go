@@ -33,31 +33,36 @@ const (
 // Random programs run while single commands are refused, lose their replies or are cancelled. A standalone server must explain
 // all replies, all outcomes and the final data. The soak has over 10,000 programs.
 func TestFaultsChangeNoResult(t *testing.T) {
-	t.Run("embedded", func(t *testing.T) {
-		harness.Embedded(t, func(c *harness.Cluster) {
-			judgeFaults(c, func() *redis.Options {
-				s := clustertest.Start(c.T, clustertest.Config{Standalone: true, InMemory: true})
-				return &redis.Options{Addr: s.Addr(), Dialer: s.Dialer}
+	for name, unshared := range map[string]bool{"embedded": false, "embedded, unshared": true} {
+		t.Run(name, func(t *testing.T) {
+			harness.Embedded(t, func(c *harness.Cluster) {
+				judgeFaults(c, unshared, func() *redis.Options {
+					s := clustertest.Start(c.T, clustertest.Config{Standalone: true, InMemory: true})
+					return &redis.Options{Addr: s.Addr(), Dialer: s.Dialer}
+				})
 			})
 		})
-	})
+	}
 	t.Run("real", func(t *testing.T) {
 		harness.Config{}.OwnReal(t, func(c *harness.Cluster) {
-			judgeFaults(c, func() *redis.Options {
+			judgeFaults(c, false, func() *redis.Options {
 				return &redis.Options{Addr: realcluster.Start(t, realcluster.Config{Standalone: true}).Addrs()[0], Dialer: c.Dialer}
 			})
 		})
 	})
 }
 
-func judgeFaults(c *harness.Cluster, startStandalone func() *redis.Options) {
+func judgeFaults(c *harness.Cluster, unshared bool, startStandalone func() *redis.Options) {
 	j, standalone, waves := newJudge(c, startStandalone()), startStandalone(), 1
 	direct := slotmesh.NewClient(standalone)
 	defer direct.Close()
 	if integration.Soak() {
 		waves = 19
 	}
-	impatient := func(o *slotmesh.Options) { o.WriteGrace, o.Retry.MaxRetries = -1, 2 }
+	impatient := func(o *slotmesh.Options) {
+		o.WriteGrace, o.Retry.MaxRetries = -1, 2
+		o.DisableConnSharing = unshared
+	}
 	for range waves {
 		for _, fault := range []string{harness.Loading, harness.ClusterDown, harness.Busy, outOfMemory, noScript, lostReply, cancelled} {
 			r := &relay{fault: fault, seed: j.seed + uint64(j.programs), dial: c.Dialer}

@@ -26,13 +26,15 @@ import (
 // Random programs run while their slot moves or fails over. A plain server then gets the same commands, except those that
 // have reported that they did not run. All replies, values and TTLs must be equal.
 func TestMovingSlotChangesNoResult(t *testing.T) {
-	t.Run("embedded", func(t *testing.T) {
-		harness.Config{Replicas: 1}.Embedded(t, func(c *harness.Cluster) {
-			plain := clustertest.Start(c.T, clustertest.Config{Standalone: true, InMemory: true})
-			j := newJudge(c, &redis.Options{Addr: plain.Addr(), Dialer: plain.Dialer})
-			j.compare(event{"half moved", j.moveHalf}, event{"failover", j.failOver})
+	for name, option := range map[string]func(*slotmesh.Options){"embedded": nil, "embedded, unshared": harness.Unshared} {
+		t.Run(name, func(t *testing.T) {
+			harness.Config{Replicas: 1, Client: option}.Embedded(t, func(c *harness.Cluster) {
+				plain := clustertest.Start(c.T, clustertest.Config{Standalone: true, InMemory: true})
+				j := newJudge(c, &redis.Options{Addr: plain.Addr(), Dialer: plain.Dialer})
+				j.compare(event{"half moved", j.moveHalf}, event{"failover", j.failOver})
+			})
 		})
-	})
+	}
 	t.Run("real", func(t *testing.T) {
 		harness.Config{Replicas: 1, Lines: []string{"cluster-replica-no-failover yes"}}.OwnReal(t, func(c *harness.Cluster) {
 			j := newJudge(c, &redis.Options{Addr: realcluster.Start(t, realcluster.Config{Standalone: true}).Addrs()[0]})

@@ -180,6 +180,12 @@ func (p *program) call(ctx context.Context, f face, forms ...string) {
 		call.cmds = append(call.cmds, p.command(form))
 	}
 	call.err = f.send(ctx, call.cmds)
+	for i, cmd := range call.cmds { // through a bridge, a nil reply shows a later failure, and must still be true
+		failsLater := slices.ContainsFunc(call.cmds[i+1:], func(later redis.Cmder) bool { return claimedOutcome(later) != slotmesh.Done })
+		if failsLater && redis.HasErrorPrefix(cmd.Err(), "SLOTMESH the reply was nil") {
+			cmd.SetErr(redis.Nil)
+		}
+	}
 	p.calls = append(p.calls, call)
 }
 

@@ -1,0 +1,78 @@
+package scripts
+
+import (
+	"bytes"
+	"hash/maphash"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+)
+
+// ShortReplies remembers which scripts and functions return only short replies, such as rate limiters and locks. If it is
+// in doubt, as after a collision of hashes, a script counts as long. It is safe for concurrent use, and its zero value is ready.
+type ShortReplies struct {
+	cells [1024]atomic.Uint64 // 0, the hash of a short script, or `long`
+}
+
+const long = 1
+
+// maxShortReply keeps the replies to the largest window of a connection, 512 calls, within 64 KiB: see node.Bugs.
+const maxShortReply = 128
+
+var seed = maphash.MakeSeed()
+
+// cell returns the place and the hash of the script that a command calls.
+func (s *ShortReplies) cell(script string) (*atomic.Uint64, uint64) {
+	hash := maphash.String(seed, script)
+	return &s.cells[hash%uint64(len(s.cells))], hash
+}
+
+// Has reports whether the replies of a script have been short. `script` is its source, its SHA-1 or its name.
+func (s *ShortReplies) Has(script string) bool {
+	cell, hash := s.cell(script)
+	return cell.Load() == hash
+}
+
+// Note records a reply. Its length alone proves little, because a small job can precede large ones. So only numbers and statuses
+// count as short, and any other text counts as long for ever.
+func (s *ShortReplies) Note(script string, reply []byte) {
+	cell, hash := s.cell(script)
+	switch was, found := cell.Load(), contentOf(reply); {
+	case found == data && was != long:
+		cell.Store(long)
+	case found == numbers && was != long && was != hash:
+		cell.CompareAndSwap(was, hash)
+	}
+}
+
+type content int
+
+const (
+	numbers content = iota // also statuses, and strings that are numbers
+	nothing                // a script that takes jobs returns that while its queue is empty: some part is nil, empty or an error
+	data
+)
+
+func contentOf(reply []byte) (found content) {
+	if reply[0] == '-' {
+		return nothing
+	}
+	if len(reply) > maxShortReply {
+		return data
+	}
+	isString := false
+	for line := range bytes.Lines(reply) {
+		text := string(bytes.TrimSpace(line))
+		switch {
+		case isString && text != "":
+			if _, err := strconv.ParseFloat(text, 64); err != nil {
+				return data
+			}
+		case slices.Contains([]string{"", "_", "$-1", "*-1", "*0", "%0", "#f"}, text), text[0] == '-':
+			found = nothing
+		}
+		isString = !isString && strings.HasPrefix(text, "$") && text != "$-1"
+	}
+	return found
+}

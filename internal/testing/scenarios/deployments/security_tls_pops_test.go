@@ -1,0 +1,164 @@
+package deployments_test
+
+import (
+	"context"
+	"io"
+	"math"
+	"net"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/clustertest"
+)
+
+type tlsCall func(ctx context.Context, client *slotmesh.Client) error
+
+func do(args ...any) tlsCall {
+	return func(ctx context.Context, client *slotmesh.Client) error { return client.Do(ctx, args...).Err() }
+}
+
+// borrows reports whether a burst of calls opens a connection for most of them, after one such call.
+func borrows(t *testing.T, cfg clustertest.Config, protocol int, call tlsCall) (does bool) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg.Standalone, cfg.InMemory = true, true
+		server := clustertest.Start(t, cfg)
+		client := slotmesh.NewClient(&redis.Options{Addr: server.Addr(), Dialer: server.Dialer, Protocol: protocol})
+		defer client.Close()
+		require.NoError(t, server.Set(t.Context(), "long", strings.Repeat("x", 200)))
+		require.NoError(t, server.Latency(server.Addr(), 5*time.Millisecond))
+		for _, calls := range []int{1, 10} {
+			var all sync.WaitGroup
+			for range calls {
+				all.Go(func() {
+					if err := call(t.Context(), client); err != redis.Nil {
+						assert.NoError(t, err)
+					}
+				})
+			}
+			all.Wait()
+		}
+		does = client.PoolStats().TotalConns > 4
+	})
+	return does
+}
+
+func TestOnlyWritesThatReturnDataBorrowAConnectionWithTLS(t *testing.T) {
+	pipeline := func(start func(*slotmesh.Client) redis.Pipeliner, second ...any) tlsCall {
+		return func(ctx context.Context, client *slotmesh.Client) error {
+			p := start(client)
+			p.Incr(ctx, "n")
+			p.Do(ctx, second...)
+			_, err := p.Exec(ctx)
+			return err
+		}
+	}
+	for name, c := range map[string]struct {
+		call    tlsCall
+		borrows bool
+	}{
+		"LPOP":                           {do("lpop", "jobs"), true},
+		"SET with GET":                   {do("set", "k", "v", "GET", "ex", 9), true},
+		"pipeline with a read":           {pipeline((*slotmesh.Client).Pipeline, "get", "k"), true},
+		"transaction with a pop":         {pipeline((*slotmesh.Client).TxPipeline, "spop", "k"), true},
+		"script with a long reply":       {do("eval", "return redis.call('get', KEYS[1])", 1, "long"), true},
+		"script with empty replies":      {do("eval", "return {}", 0), true},
+		"script with a nil in its reply": {do("eval", "return {1, redis.call('lpop', KEYS[1])}", 1, "jobs"), true},
+		"transaction with such a script": {pipeline((*slotmesh.Client).TxPipeline, "eval", "return {}", 0), true},
+		"script with a small job":        {do("eval", "return 'job'", 0), true},
+
+		"GET":                       {do("get", "long"), false},
+		"SET":                       {do("set", "k", "get"), false},
+		"XADD":                      {do("xadd", "stream", "*", "a", "b"), false},
+		"pipeline of writes":        {pipeline((*slotmesh.Client).Pipeline, "expire", "n", 9), false},
+		"rate limiter":              {do("eval", "return {redis.call('incr', KEYS[1]), 0}", 1, "n"), false},
+		"transaction with a script": {pipeline((*slotmesh.Client).TxPipeline, "eval", "return 1", 0), false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			require.Equal(t, c.borrows, borrows(t, clustertest.Config{TLS: clustertest.ValidCertificate}, 3, c.call))
+		})
+	}
+}
+
+func TestPopsBorrowAConnectionOnlyAtServersWithTheBug(t *testing.T) {
+	for _, protocol := range []int{2, 3} {
+		require.True(t, borrows(t, clustertest.Config{Version: "redis-8.8", TLS: clustertest.ValidCertificate}, protocol, do("lpop", "jobs")))
+		require.False(t, borrows(t, clustertest.Config{Version: "valkey-9.1", TLS: clustertest.ValidCertificate}, protocol, do("lpop", "jobs")))
+		require.False(t, borrows(t, clustertest.Config{Version: "redis-8.8"}, protocol, do("lpop", "jobs")))
+	}
+}
+
+// A tlsQueue is an embedded Redis with TLS, 5 ms away, and a client whose dialer hides the TLS.
+type tlsQueue struct {
+	*slotmesh.Client
+	dials, mostDials atomic.Int32
+}
+
+func withTLSQueue(t *testing.T, test func(t *testing.T, q *tlsQueue)) {
+	synctest.Test(t, func(t *testing.T) {
+		server := clustertest.Start(t, clustertest.Config{Standalone: true, InMemory: true, TLS: clustertest.ValidCertificate})
+		require.NoError(t, server.Latency(server.Addr(), 5*time.Millisecond))
+		q := new(tlsQueue)
+		q.mostDials.Store(math.MaxInt32)
+		q.Client = slotmesh.NewClient(&redis.Options{
+			Addr: server.Addr(), TLSConfig: server.TLSConfig(), PoolSize: 1,
+			Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+				if q.dials.Add(1) > q.mostDials.Load() {
+					return nil, io.EOF // with TLS, a full server cannot say why
+				}
+				nc, err := server.Dialer(ctx, network, addr)
+				return struct{ net.Conn }{nc}, err
+			},
+		})
+		defer q.Close()
+		test(t, q)
+	})
+}
+
+// pop lets workers pop ten times each, and returns how long that took.
+func (q *tlsQueue) pop(t *testing.T, workers int) time.Duration {
+	var all sync.WaitGroup
+	begun := time.Now()
+	for range workers {
+		all.Go(func() {
+			for range 10 {
+				assert.Equal(t, redis.Nil, q.LPop(slotmesh.WithMaxWait(t.Context(), 0), "jobs").Err())
+			}
+		})
+	}
+	all.Wait()
+	return time.Since(begun)
+}
+
+func TestPopsBorrowAConnectionBehindAWrappingDialerAndBeyondPoolSize(t *testing.T) {
+	withTLSQueue(t, func(t *testing.T, q *tlsQueue) {
+		q.pop(t, 20)
+		require.Greater(t, int(q.dials.Load()), 20)
+	})
+}
+
+func TestPopsMakeDoWithTheConnectionsOfAFullServer(t *testing.T) {
+	withTLSQueue(t, func(t *testing.T, q *tlsQueue) {
+		q.pop(t, 3)
+		q.mostDials.Store(q.dials.Load())
+		q.pop(t, 30)
+		require.Less(t, int(q.dials.Load()), 40, "no storm of dials")
+	})
+}
+
+func TestFirstPopWaitsForOneDialIfTheServerIsKnown(t *testing.T) {
+	withTLSQueue(t, func(t *testing.T, q *tlsQueue) {
+		begun := time.Now()
+		require.NoError(t, q.Exists(t.Context(), "jobs").Err())
+		withADial := time.Since(begun)
+		require.LessOrEqual(t, q.pop(t, 1), withADial+9*5*time.Millisecond)
+	})
+}
