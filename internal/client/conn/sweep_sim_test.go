@@ -140,7 +140,7 @@ func simulate(c *cell, p policy) score {
 
 func (s *simulation) connect() {
 	l := &simLink{sim: s}
-	l.conn = &Conn{nc: l, opts: Options{ReadBuffer: defaultBuffer, Distance: new(window.MinDelay)}, buf: make([]byte, 1), wakeWriter: make(chan struct{}, 1)}
+	l.conn = &Conn{nc: l, opts: Options{ReadBuffer: defaultBuffer, Distance: new(window.MinDelay), YieldCredit: new(YieldCredit)}, buf: make([]byte, 1), wakeWriter: make(chan struct{}, 1)}
 	l.conn.window = window.New(new(window.MinDelay))
 	if s.policy == withWindow {
 		l.conn.opts.MaxInFlight = 1_000_000

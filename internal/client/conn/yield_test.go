@@ -25,17 +25,42 @@ func TestWriterDoesWithoutYieldsThatDoNotPay(t *testing.T) {
 		"a goroutine computes": {3, 10 * time.Millisecond, 18},
 	} {
 		var y yield
+		var credit YieldCredit
 		yields := 0
 		for range 10_000 {
 			if y.skip == 0 {
 				yields++
 				y.submitted = c.submitted
-				y.learn(c.took, 3*int64(c.submitted))
+				y.learn(&credit, c.took, 3*int64(c.submitted))
 			}
 			y.noteWrite()
 		}
 		require.Equal(t, c.yields, yields, name)
 	}
+}
+
+// With many nodes, a connection often has several yields in a row that no other caller joins. If it then did without,
+// most requests would get a system call of their own.
+func TestWritersKeepYieldingWhileThatPaysInTotal(t *testing.T) {
+	var credit YieldCredit
+	busy, quiet := yield{submitted: 3}, Conn{opts: Options{YieldCredit: &credit}, queued: []*segment{newSegment()}}
+	yieldInVain := func() (n int) {
+		for ; quiet.shouldYield(); n++ {
+			quiet.yield.learn(&credit, time.Microsecond, 0)
+		}
+		return n
+	}
+	busy.learn(&credit, 100*time.Microsecond, 30)
+	require.Equal(t, 3*perSavedWrite-1, yieldInVain())
+
+	for range 1000 {
+		busy.learn(&credit, 100*time.Microsecond, 30)
+	}
+	require.Equal(t, maxYieldCredit, yieldInVain(), "the other callers have left")
+
+	busy.learn(&credit, 100*time.Microsecond, 30)
+	busy.learn(&credit, 10*time.Millisecond, 3)
+	require.Zero(t, yieldInVain(), "a goroutine computes")
 }
 
 // A writeCounter counts the calls of Write.

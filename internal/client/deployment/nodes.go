@@ -48,6 +48,7 @@ func (s *Servers) newNode(at node.Endpoint) *node.Node {
 	})
 	n.Dial = dial
 	n.Pool.ShareConnectTime(&s.Nodes.ConnectTime)
+	n.Pool.ShareYieldCredit(&s.Nodes.YieldCredit)
 	return n
 }
 

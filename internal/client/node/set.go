@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/slotmesh/slotmesh/internal/client/conn"
 	"github.com/slotmesh/slotmesh/internal/client/window"
 )
 
@@ -17,7 +18,8 @@ const maxDrain = time.Minute
 // A Set holds all nodes that the client is connected to. Nodes are created on first use. A node stays in the Set as
 // long as it is in the slot map, or has recently been the target of a redirection. A Set is safe for concurrent use.
 type Set struct {
-	ConnectTime window.MinDelay // of all nodes: see Pool.ShareConnectTime
+	ConnectTime window.MinDelay  // of all nodes: see Pool.ShareConnectTime
+	YieldCredit conn.YieldCredit // see Pool.ShareYieldCredit
 
 	sweeping chan struct{} // has capacity 1 and is used as a lock for Sweep
 

@@ -34,7 +34,7 @@ func (p *Pool) RefusesTracking() bool {
 
 // connectInLane opens a shared connection for l.
 func (p *Pool) connectInLane(l Lane) (*Conn, error) {
-	opts := conn.Options{Lane: uint8(l), OnLate: p.monitor.noteLateReply, Overtime: p.overtime()}
+	opts := conn.Options{Lane: uint8(l), OnLate: p.monitor.noteLateReply, Overtime: p.overtime(), YieldCredit: p.yieldCredit}
 	if l < TrackedLane {
 		return p.connect(p.ctx, opts)
 	}
