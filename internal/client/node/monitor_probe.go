@@ -38,6 +38,14 @@ func (m *monitor) endSilence() {
 	}
 }
 
+// dueForSuspicion returns a channel that closes when the current silence has lasted too long, or nil if that changes nothing.
+func (m *monitor) dueForSuspicion() <-chan struct{} {
+	if m.silence == nil || m.pool.opts.SuspectAfter <= 0 || m.health() != Up {
+		return nil
+	}
+	return m.silence.tooLong.Done()
+}
+
 // probe sends a PING, and returns nil as soon as the node shows a sign of life. A sign of life is the reply to the
 // PING, any other data, or an accepted connection. If the node stays silent for SuspectAfter, it becomes Suspect.
 // The probe may need a new connection, so a distant node gets the time for that too.
@@ -60,10 +68,7 @@ func (m *monitor) probe(n int) error {
 		m.silence = &unanswered{since: time.Now()}
 		m.silence.tooLong, m.silence.stop = fairtime.WithTimeout(m.pool.ctx, m.pool.opts.SuspectAfter+m.pool.timeToConnect())
 	}
-	var suspect <-chan struct{}
-	if m.pool.opts.SuspectAfter > 0 && m.health() == Up {
-		suspect = m.silence.tooLong.Done()
-	}
+	suspect := m.dueForSuspicion()
 	for {
 		select {
 		case err := <-m.probeResult:

@@ -100,3 +100,30 @@ func TestCloseDoesNotWaitForProbe(t *testing.T) {
 		})
 	}
 }
+
+// A halfOpenBreaker refuses all attempts once its only trial is running.
+type halfOpenBreaker struct{ inTrial atomic.Bool }
+
+func (b *halfOpenBreaker) Allow() (func(error), error) {
+	if b.inTrial.Load() {
+		return nil, errBreakerOpen
+	}
+	return func(error) {}, nil
+}
+
+func (b *halfOpenBreaker) IsOpen() bool { return false }
+
+func TestNodeBecomesSuspectInTimeIfTheBreakerRefusesProbes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const suspectAfter = 250 * time.Millisecond // in the pause after the third probe
+		var breaker halfOpenBreaker
+		n, p := newFakeNode(t, PoolOptions{ReadTimeout: time.Second, SuspectAfter: suspectAfter, Breaker: &breaker})
+		n.setServe(func(c *conntest.Peer) { _, _ = io.Copy(io.Discard, c) })
+		c := mustShare(t, p)
+		breaker.inTrial.Store(true)
+		unanswered := submitAndWait(t, c, exchange("a"))
+		time.Sleep(conn.LateAfter + suspectAfter + time.Millisecond)
+		require.Equal(t, Suspect, p.monitor.health())
+		require.Error(t, <-unanswered.err)
+	})
+}
