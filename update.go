@@ -52,7 +52,7 @@ func Update[V any](ctx context.Context, client *Client, codec batch.Codec[V], ke
 	case change == nil:
 		return none, notUpdated(errors.New("nil function"))
 	}
-	ctx, release, err := client.Hold(ctx)
+	ctx, release, err := client.router.Hold(ctx)
 	if err != nil {
 		return none, notUpdated(err)
 	}

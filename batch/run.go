@@ -3,6 +3,7 @@ package batch
 import (
 	"context"
 
+	"github.com/slotmesh/slotmesh/internal/client/plan"
 	"github.com/slotmesh/slotmesh/routing"
 )
 
@@ -30,17 +31,20 @@ func (o *Outcomes) send(ctx context.Context, x Executor, positions []int) {
 	}
 	failed := len(o.failed)
 	p := o.planRounds(x, positions, mem)
+	source, _ := x.(plan.MapSource)
 	if h, ok := x.(shutdownHolder); ok && !mem.rounds.single() {
 		// Hold fails only if the client is closing. Its error can be ignored here, because sending then fails with
 		// the same error for each key.
 		if during, release, err := h.Hold(ctx); err == nil {
 			defer release()
-			ctx = during
+			if ctx = during; source == nil {
+				source = plan.MapSourceOf(during)
+			}
 		}
 	}
 	// A new client has no slot map. If the call went on without one, each round would wait for the slowest node.
-	if p.masters == 0 && !mem.rounds.single() && o.opts.mayBeParallel() {
-		if err := awaitSlotMap(ctx, x); err != nil {
+	if p.masters == 0 && source != nil && !mem.rounds.single() && o.opts.mayBeParallel() {
+		if err := source.AwaitSlotMap(ctx); err != nil {
 			for _, part := range p.parts {
 				o.skip(part, "", err)
 			}
@@ -59,18 +63,6 @@ func (o *Outcomes) planRounds(x Executor, positions []int, mem *planMemory) Plan
 	o.cmd.dropOverwritten(p.parts)
 	mem.rounds = o.rounds(&p, o.opts.limits.nodes(o.used, len(p.groups)))
 	return p
-}
-
-// awaitSlotMap waits for the first slot map of x, for as long as a command would.
-func awaitSlotMap(ctx context.Context, x Executor) error {
-	switch x := x.(type) {
-	case *routing.Router:
-		return x.AwaitSlotMap(ctx)
-	case interface{ Router() *routing.Router }:
-		return x.Router().AwaitSlotMap(ctx)
-	default:
-		return nil
-	}
 }
 
 // finishCall reports the results of an attempt for that many keys, before which `failed` others had failed.
