@@ -48,6 +48,22 @@ var knownLosses = []knownLoss{
 		reason: "without sharing, so do all calls, up to PoolSize",
 	},
 	{
+		rule: connections, calls: []call{pipeline}, transports: []transport{tls}, events: []event{burst, overload}, atMost: 2.5,
+		reason: "with TLS, a pipeline that reads and writes borrows a connection, and the pool grows like a large one",
+	},
+	{
+		rule: successes, calls: []call{pipeline}, transports: []transport{tls}, events: []event{burst}, deadlines: []deadlines{tight}, atMost: 1.6,
+		reason: "the handshakes of these connections take the node's time in the burst",
+	},
+	{
+		rule: successes, calls: []call{pipeline}, transports: []transport{tls}, events: []event{idleness}, orShare: 0.05,
+		reason: "few of these connections stay open while the client is idle",
+	},
+	{
+		rule: latency, calls: []call{pipeline}, transports: []transport{tls}, events: []event{longerTrip}, atMost: 2.5,
+		reason: "few of these connections open at a time, which takes long at a distance",
+	},
+	{
 		rule: connections, calls: []call{watch}, events: []event{burst, shortPause, longPause}, atMost: 4,
 		reason: "the pool grows while callers wait and the node answers quickly, because their functions may be slow",
 	},
@@ -128,12 +144,13 @@ var knownLosses = []knownLoss{
 // A knownLoss allows cells to break a rule. It names values and not cells, so that it holds for every seed. An empty list
 // matches all values.
 type knownLoss struct {
-	rule      rule
-	calls     []call
-	events    []event
-	callers   []callers
-	deadlines []deadlines
-	unshared  bool // only with DisableConnSharing
+	rule       rule
+	calls      []call
+	events     []event
+	callers    []callers
+	deadlines  []deadlines
+	transports []transport
+	unshared   bool // only with DisableConnSharing
 
 	// A loss must be within one of these bounds.
 	atMost  float64       // the factor by which the limit is missed
@@ -146,7 +163,8 @@ type knownLoss struct {
 // reasonFor returns why a cell may have a loss, or "" if it must not.
 func reasonFor(c cell, l loss) string {
 	for _, k := range knownLosses {
-		isOfCell := matches(k.calls, c.call) && matches(k.events, c.event) && matches(k.callers, c.callers) && matches(k.deadlines, c.deadlines)
+		isOfCell := matches(k.calls, c.call) && matches(k.events, c.event) && matches(k.callers, c.callers) && matches(k.deadlines, c.deadlines) &&
+			matches(k.transports, c.transport)
 		isSmall := l.by <= k.atMost || k.orShare > 0 && l.share <= k.orShare || k.orWait > 0 && l.wait <= k.orWait
 		isOfRule := k.rule == l.rule || k.rule == successes && l.rule == failures // the same loss, but smaller
 		if isOfRule && isOfCell && isSmall && (!k.unshared || c.unsharedPool != 0) {
