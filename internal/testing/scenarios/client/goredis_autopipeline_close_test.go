@@ -28,7 +28,7 @@ func forEachEnding(t *testing.T, test func(c *harness.Cluster, client *slotmesh.
 		"Shutdown": func(ctx context.Context, client *slotmesh.Client) error { return client.Shutdown(ctx).Err() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			harness.Embedded(t, func(c *harness.Cluster) { test(c, c.Connect(), end) })
+			withOwnTimers(t, harness.Config{}, func(c *harness.Cluster) { test(c, c.Connect(), end) })
 		})
 	}
 }
@@ -115,7 +115,7 @@ func TestCloseSendsThePendingCommandsOfTheSynchronousAutoPipeliner(t *testing.T)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			harness.Embedded(t, func(c *harness.Cluster) {
+			withOwnTimers(t, harness.Config{}, func(c *harness.Cluster) {
 				client := c.Connect()
 				delayCommands(client, 5*time.Second)
 				queue(c, client)
@@ -127,7 +127,7 @@ func TestCloseSendsThePendingCommandsOfTheSynchronousAutoPipeliner(t *testing.T)
 }
 
 func TestHeldCallUsesTheAutoPipelinersDuringShutdown(t *testing.T) {
-	harness.Embedded(t, func(c *harness.Cluster) {
+	withOwnTimers(t, harness.Config{}, func(c *harness.Cluster) {
 		client := c.Connect()
 		held, release, err := client.Hold(c.Context())
 		require.NoError(c.T, err)
@@ -153,7 +153,7 @@ func blockSynchronous(c *harness.Cluster, client *slotmesh.Client) *redis.AutoPi
 }
 
 func TestCloseLetsAHookOfTheSynchronousAutoPipelinerUseTheOther(t *testing.T) {
-	harness.Embedded(t, func(c *harness.Cluster) {
+	withOwnTimers(t, harness.Config{}, func(c *harness.Cluster) {
 		client := c.Connect()
 		auto, async := blockSynchronous(c, client), oneBatch(c.T, client)
 		var called atomic.Bool
@@ -171,7 +171,7 @@ func TestCloseLetsAHookOfTheSynchronousAutoPipelinerUseTheOther(t *testing.T) {
 }
 
 func TestShortShutdownFlushesWhileCloseWaitsForABlockedCommand(t *testing.T) {
-	harness.Embedded(t, func(c *harness.Cluster) {
+	withOwnTimers(t, harness.Config{}, func(c *harness.Cluster) {
 		client := c.Connect()
 		blockSynchronous(c, client)
 		incr := oneBatch(c.T, client).Incr(c.Context(), "n")
@@ -183,7 +183,7 @@ func TestShortShutdownFlushesWhileCloseWaitsForABlockedCommand(t *testing.T) {
 }
 
 func TestShutdownLetsAHookOfTheAsynchronousAutoPipelinerUseTheOther(t *testing.T) {
-	harness.Embedded(t, func(c *harness.Cluster) {
+	withOwnTimers(t, harness.Config{}, func(c *harness.Cluster) {
 		client := c.Connect()
 		auto, err := client.AutoPipeline()
 		require.NoError(c.T, err)
@@ -230,7 +230,7 @@ func TestSecondClosingWaitsForTheQueuedCommandsToo(t *testing.T) {
 }
 
 func TestCloseRefusesNewAutoPipeliners(t *testing.T) {
-	harness.Embedded(t, func(c *harness.Cluster) {
+	withOwnTimers(t, harness.Config{}, func(c *harness.Cluster) {
 		t, ctx, client := c.T, c.Context(), c.Connect()
 		delayCommands(client, 100*time.Millisecond)
 		oneBatch(t, client).Incr(ctx, "n")
@@ -266,7 +266,7 @@ func TestClosingEndsABlockedCommandOfAnAutoPipeliner(t *testing.T) {
 }
 
 func TestShutdownRefusesNewCallsWhileAnAutoPipelinerIsBlocked(t *testing.T) {
-	harness.Embedded(t, func(c *harness.Cluster) {
+	withOwnTimers(t, harness.Config{}, func(c *harness.Cluster) {
 		t, ctx, client, start := c.T, c.Context(), c.Connect(), time.Now()
 		blockSynchronous(c, client)
 		result := beginEnding(ctx, client, func(ctx context.Context, client *slotmesh.Client) error { return client.Shutdown(ctx).Err() })
@@ -286,7 +286,7 @@ func TestShutdownReportsAnUnfinishedFlush(t *testing.T) {
 		"by the limit of go-redis": func(*harness.Cluster, *slotmesh.Client) {},
 	} {
 		t.Run(name, func(t *testing.T) {
-			harness.Embedded(t, func(c *harness.Cluster) {
+			withOwnTimers(t, harness.Config{}, func(c *harness.Cluster) {
 				client := c.Connect()
 				delayCommands(client, 40*time.Second)
 				incr := oneBatch(c.T, client).Incr(c.Context(), "n")
@@ -300,7 +300,7 @@ func TestShutdownReportsAnUnfinishedFlush(t *testing.T) {
 }
 
 func TestSubscriptionsOutlastTheFlushOfShutdown(t *testing.T) {
-	harness.Embedded(t, func(c *harness.Cluster) {
+	withOwnTimers(t, harness.Config{}, func(c *harness.Cluster) {
 		t, ctx, client := c.T, c.Context(), c.Connect()
 		sub := oneBatch(t, client).SSubscribe(ctx, "news")
 		defer sub.Close()
