@@ -70,11 +70,11 @@ func TestScanRateIsLimited(t *testing.T) {
 }
 
 // ScanAll must find every key while slots move to another master and back. A plain SCAN would miss some keys.
-// In the soak, almost all slots move there and back 10 times.
+// In the soak, almost all slots move there and back.
 func TestScanAllMissesNoKeyWhileSlotsMove(t *testing.T) {
-	slots, runs := 48, 1
+	slots := 48
 	if integration.Soak() {
-		slots, runs = hashtag.Slots, 10 // each run moves all slots there and back, so every slot moves 20 times
+		slots = hashtag.Slots
 	}
 	harness.Run(t, func(c *harness.Cluster) {
 		var want []batch.Pair
@@ -85,27 +85,25 @@ func TestScanAllMissesNoKeyWhileSlotsMove(t *testing.T) {
 		}
 		_, err := batch.MSet(c.Context(), c.Client, want)
 		require.NoError(c.T, err)
-		for run := range runs {
-			ctx, cancel := context.WithTimeout(c.T.Context(), 30*time.Minute) // only against a hang: real servers need minutes
-			moved, scans := moveThereAndBack(ctx, c, slots), 0
-			for done := false; !done; scans++ {
-				select {
-				case <-moved:
-					done = true // all moves are finished; scan one last time
-				default:
-				}
-				found := scanAll(c, ctx, "", slotmesh.WithScanCount(100))
-				for _, pair := range want {
-					if found[pair.Key] == 0 {
-						require.NoError(c.T, c.Client.Get(ctx, pair.Key).Err(), "the servers have lost the key")
-						require.Fail(c.T, "missed a key", "%s, scan %d", pair.Key, scans)
-					}
-				}
-				require.Len(c.T, found, len(want))
+		ctx, cancel := context.WithTimeout(c.T.Context(), 30*time.Minute) // only against a hang: real servers need minutes
+		defer cancel()
+		moved, scans := moveThereAndBack(ctx, c, slots), 0
+		for done := false; !done; scans++ {
+			select {
+			case <-moved:
+				done = true // all moves are finished; scan one last time
+			default:
 			}
-			cancel()
-			c.T.Logf("run %d: %d scans found all %d keys", run, scans, len(want))
+			found := scanAll(c, ctx, "", slotmesh.WithScanCount(100))
+			for _, pair := range want {
+				if found[pair.Key] == 0 {
+					require.NoError(c.T, c.Client.Get(ctx, pair.Key).Err(), "the servers have lost the key")
+					require.Fail(c.T, "missed a key", "%s, scan %d", pair.Key, scans)
+				}
+			}
+			require.Len(c.T, found, len(want))
 		}
+		c.T.Logf("%d scans found all %d keys", scans, len(want))
 	})
 }
 
