@@ -219,6 +219,25 @@ func TestUnreadPushesDoNotPreventRequests(t *testing.T) {
 	})
 }
 
+// A busy process reads a push long after it has arrived, and the node may have closed the connection in between.
+func TestPushThatWasJustReadDoesNotSkipTheCheck(t *testing.T) {
+	s := connectTCP(t, false)
+	s.requireBatchWorks(t)
+	s.waitUntilIdle(t)
+	for range 20 {
+		sent := time.Now()
+		s.p.Reply(">2\r\n+invalidate\r\n*1\r\n$1\r\nk\r\n")
+		for wasRead := false; !wasRead; runtime.Gosched() { // a sleep would take longer than checkAfter
+			require.NoError(t, s.c.Err())
+			s.c.mu.Lock()
+			wasRead = !s.c.lastRead.Before(sent)
+			checks := s.c.mayBeClosed()
+			s.c.mu.Unlock()
+			require.True(t, checks)
+		}
+	}
+}
+
 // checkClosedByNode must keep the connection open even if the process stalls during the check. A process can stall,
 // for example, because its container is throttled.
 func TestStallDuringCheckDoesNotRetireTheConnection(t *testing.T) {
