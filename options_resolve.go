@@ -81,7 +81,7 @@ func (o *Options) pool(login config.Login) node.PoolOptions {
 			FromProvider:      login.HasProvider(),
 			AuthEmptyPassword: login.AuthEmptyPassword,
 			ClientName:        o.ClientName,
-			HasTLSConfig:      o.TLSConfig != nil && o.Dialer != nil,
+			HasTLSConfig:      o.TLSConfig != nil,
 			Library:           config.Library(o.IdentitySuffix, o.DisableIdentity),
 		},
 		ReadTimeout:    max(0, o.ReadTimeout),

@@ -18,6 +18,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/routing"
 )
 
 type tlsCall func(ctx context.Context, client *slotmesh.Client) error
@@ -143,6 +144,79 @@ func TestPopsBorrowAConnectionBehindAWrappingDialerAndBeyondPoolSize(t *testing.
 		q.pop(t, 20)
 		require.Greater(t, int(q.dials.Load()), 20)
 	})
+}
+
+// A wrappingHook hides the TLS of each connection, as one that counts bytes does.
+type wrappingHook struct {
+	getCounter
+	incrConn, lpopConn atomic.Pointer[wrappedConn]
+}
+
+type wrappedConn struct {
+	net.Conn
+	hook *wrappingHook
+}
+
+func (c *wrappedConn) Write(p []byte) (int, error) {
+	if strings.Contains(string(p), "incr") {
+		c.hook.incrConn.Store(c)
+	}
+	if strings.Contains(string(p), "lpop") {
+		c.hook.lpopConn.Store(c)
+	}
+	return c.Conn.Write(p)
+}
+
+func (h *wrappingHook) DialHook(next redis.DialHook) redis.DialHook {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		nc, err := next(ctx, network, addr)
+		if err != nil {
+			return nil, err
+		}
+		return &wrappedConn{nc, h}, nil
+	}
+}
+
+func TestPopsBorrowAConnectionWhereverTLSConfigIsSet(t *testing.T) {
+	type processor interface {
+		Process(context.Context, redis.Cmder) error
+	}
+	cluster := clustertest.Start(t, clustertest.Config{Masters: 1, TLS: clustertest.ValidCertificate})
+	newClient := func(o redis.ClusterOptions) *slotmesh.Client {
+		o.Addrs = cluster.Addrs()
+		client := slotmesh.NewClusterClient(&o)
+		t.Cleanup(func() { _ = client.Close() })
+		return client
+	}
+	for name, connect := range map[string]func(*testing.T, *wrappingHook) processor{
+		"without a Dialer": func(_ *testing.T, hook *wrappingHook) processor {
+			client := newClient(redis.ClusterOptions{TLSConfig: cluster.TLSConfig()})
+			client.AddHook(hook)
+			return client
+		},
+		"in NewClient": func(_ *testing.T, hook *wrappingHook) processor {
+			return newClient(redis.ClusterOptions{NewClient: func(o *redis.Options) *redis.Client {
+				o.TLSConfig, o.Dialer = cluster.TLSConfig(), hook.DialHook(cluster.Dialer)
+				return redis.NewClient(o)
+			}})
+		},
+		"of a Router": func(t *testing.T, hook *wrappingHook) processor {
+			router, err := routing.New(t.Context(), routing.Options{Seeds: cluster.Addrs(), Connect: func(string) *redis.Options {
+				return &redis.Options{TLSConfig: cluster.TLSConfig(), Dialer: hook.DialHook(cluster.Dialer)}
+			}})
+			require.NoError(t, err)
+			t.Cleanup(router.Close)
+			return router
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			hook := new(wrappingHook)
+			client := connect(t, hook)
+			require.NoError(t, client.Process(t.Context(), redis.NewCmd(t.Context(), "incr", "n")))
+			require.Equal(t, redis.Nil, client.Process(t.Context(), redis.NewCmd(t.Context(), "lpop", "jobs")))
+			require.NotSame(t, hook.incrConn.Load(), hook.lpopConn.Load())
+		})
+	}
 }
 
 func TestPopsMakeDoWithTheConnectionsOfAFullServer(t *testing.T) {
