@@ -66,7 +66,9 @@ func testSlow(c *harness.Cluster, slow slowness) {
 	time.Sleep(second)
 	start := time.Now()
 	slow.begin(c, addr)
-	time.Sleep(slow.lasts)
+	time.Sleep(slow.lasts - time.Microsecond)
+	dialsWhileSlow := c.Network.Dials(addr)
+	time.Sleep(time.Microsecond)
 	if slow.end != nil {
 		slow.end(c, addr)
 	}
@@ -92,7 +94,9 @@ func testSlow(c *harness.Cluster, slow slowness) {
 		require.Equal(c.T, start.Add(slow.lasts), events.Of(harness.Up)[0].At, "up as soon as it answers")
 	} else {
 		require.Empty(c.T, events.Of(harness.Suspect))
-		require.LessOrEqual(c.T, c.Network.Dials(addr)-2, 7, "besides the first dial of each client: one for reads, three shared and two borrowed ones for writes, one for probes")
+		require.LessOrEqual(c.T, dialsWhileSlow-2, 7, "besides the first dial of each client: one for reads, three shared and two borrowed ones for writes, one for probes")
+		// The node resumes its connections in any order. If a borrowed one overtakes a shared one, the waiting calls overflow.
+		require.LessOrEqual(c.T, c.Network.Dials(addr)-dialsWhileSlow, 2*20, "at most the overflow for reads and that for writes")
 	}
 	requireNoFaults(c.T, client)
 }

@@ -229,7 +229,10 @@ func TestHeavy_OldOutageLeavesCallersTheirTime(t *testing.T) {
 			if test.cfg.Sentinels > 0 {
 				o.Addrs, o.MasterName = r.Sentinels(), "mymaster"
 			}
-			client := slotmesh.NewWith(o, func(o *slotmesh.Options) { o.Retry = cmp.Or(test.retry, o.Retry) })
+			client := slotmesh.NewWith(o, func(o *slotmesh.Options) {
+				o.Retry = cmp.Or(test.retry, o.Retry)
+				o.Limits.Waiting = -1 // among so few random arrivals, a lull can look like stuck callers
+			})
 			defer client.Close()
 			require.NoError(t, client.Ready(t.Context()))
 			require.NoError(t, r.Kill(r.busy))
