@@ -87,7 +87,7 @@ bench: ## compare with other clients in services, then run the microbenchmarks; 
 
 .PHONY: sweep
 sweep: ## compare cross-slot MGET and MSET of three sizes with other clients and with raw sockets; SVG=docs/sweep.svg also draws them
-	go run -C internal/testing/benchmarks . -sweep -only '^m[gs]et(10/64B|1000/64B|20/100KB)/' -rounds 11 -slice 100ms $(if $(SVG),-svg '$(abspath $(SVG))') $(ARGS)
+	go run -C internal/testing/benchmarks . -sweep -only '^m[gs]et(10/64B|1000/64B|20/100KB)/' -slice 100ms $(if $(SVG),-svg '$(abspath $(SVG))') $(ARGS)
 
 .PHONY: reshard
 reshard: ## compare with other clients how long slots take to move while callers read and write 100 keys per call; needs redis-cli

@@ -17,13 +17,14 @@ var errFailed = errors.New("cells failed, see above")
 func compare(ctx context.Context, s *settings, stdout, stderr io.Writer) error {
 	s.steps = worker.Calibrate()
 	var last *result
-	_, err := s.runCells(ctx, stderr, func(r *result) {
+	results, err := s.runCells(ctx, stderr, func(r *result) {
 		if last == nil || r.Cell.IsService() != last.Cell.IsService() {
 			printHead(stdout, r.Cell)
 		}
 		printRow(stdout, r.columns())
 		last = r
 	})
+	fmt.Fprintln(stdout, "\nThroughput: "+summarize(results, worker.Slotmesh))
 	return err
 }
 

@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"math"
 	"regexp"
 	"slices"
 	"strconv"
@@ -14,6 +15,9 @@ import (
 
 	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/worker"
 )
+
+// defaultRounds gives intervals that ignore the three lowest and the three highest rounds.
+const defaultRounds = 15
 
 // settings are the values of the flags.
 type settings struct {
@@ -55,6 +59,7 @@ type settings struct {
 type selection struct {
 	clients    string
 	against    []string
+	self       bool
 	roundTrips []time.Duration
 	only, skip regexp.Regexp
 }
@@ -62,7 +67,7 @@ type selection struct {
 func parseFlags(args []string, stderr io.Writer) (_ *settings, err error) {
 	flags := flag.NewFlagSet("benchmarks", flag.ContinueOnError)
 	flags.SetOutput(stderr)
-	s := settings{loads: defaultLoads}
+	s := settings{loads: defaultLoads, restarts: math.MaxInt}
 	var selected selection
 	s.define(flags)
 	selected.define(flags)
@@ -72,8 +77,14 @@ func parseFlags(args []string, stderr io.Writer) (_ *settings, err error) {
 	if flags.NArg() > 0 {
 		return nil, fmt.Errorf("unexpected argument %q", flags.Arg(0))
 	}
-	if s.clients, err = parseClients(cmp.Or(selected.clients, s.defaultClients(selected.against))); err != nil {
+	if s.clients, err = parseClients(cmp.Or(selected.clients, s.defaultClients(&selected))); err != nil {
 		return nil, err
+	}
+	if selected.self {
+		if selected.clients != "" {
+			return nil, errors.New("-self chooses the clients: it does not go with -clients")
+		}
+		s.clients = append(s.clients, worker.Self)
 	}
 	for _, commit := range selected.against {
 		s.clients, s.verbose = append(s.clients, worker.SlotmeshAt(commit)), true
@@ -84,7 +95,8 @@ func parseFlags(args []string, stderr io.Writer) (_ *settings, err error) {
 	if s.profile != "" {
 		s.rounds, s.slice = cmp.Or(s.rounds, 1), cmp.Or(s.slice, 3*time.Second)
 	}
-	s.rounds = cmp.Or(s.rounds, 9)
+	s.rounds = cmp.Or(s.rounds, defaultRounds)
+	s.restarts = min(s.restarts, s.rounds-1)
 	return &s, s.validate()
 }
 
@@ -99,7 +111,8 @@ func (s *selection) define(flags *flag.FlagSet) {
 		}
 		return nil
 	})
-	flags.Func("rtt", "comma-separated round `trips` for every service, for example 0.3ms,1ms (default one or both of these, by service)", func(list string) error {
+	flags.BoolVar(&s.self, "self", false, "compare slotmesh with a second process of the same program, to see the noise of this machine")
+	flags.Func("rtt", "comma-separated round `trips` for every service, for example 0.3ms,1ms (default one of these, by service)", func(list string) error {
 		for text := range strings.SplitSeq(list, ",") {
 			d, err := time.ParseDuration(text)
 			if err != nil || d <= 0 {
@@ -116,8 +129,11 @@ func (s *settings) define(flags *flag.FlagSet) {
 		s.addrs = strings.Split(list, ",")
 		return nil
 	})
-	flags.IntVar(&s.rounds, "rounds", 0, "`number` of slices, or of reshards, for each client (default 9; 1 with -cpuprofile)")
-	flags.IntVar(&s.restarts, "restarts", 2, "`number` of times to replace the processes of all clients in each cell")
+	flags.IntVar(&s.rounds, "rounds", 0, fmt.Sprintf("`number` of slices, or of reshards, for each client; an interval needs 6 (default %d; 1 with -cpuprofile)", defaultRounds))
+	flags.Func("restarts", "`number` of times to replace the clients' processes in each cell; fewer save time, but make the intervals too narrow (default after each round)", func(text string) (err error) {
+		s.restarts, err = strconv.Atoi(text)
+		return err
+	})
 	flags.DurationVar(&s.slice, "slice", 0, "how long to measure in each slice (default 300ms for services, 100ms for most microbenchmarks; 2s with -overload, 3s with -cpuprofile)")
 	flags.IntVar(&s.maxKeys, "keys", 100_000, "maximum `number` of keys that the calls of a cell choose from")
 	flags.DurationVar(&s.timeout, "timeout", 0, "read and write timeout of all clients in the cells (default each client's own)")
@@ -182,13 +198,15 @@ func (s *settings) validate() error {
 	return nil
 }
 
-func (s *settings) defaultClients(against []string) string {
+func (s *settings) defaultClients(selected *selection) string {
 	switch {
+	case selected.self:
+		return worker.Slotmesh
 	case s.overload:
 		return "slotmesh,rueidis,goredis,goredis-context"
 	case s.reshard || s.nodes > 0:
 		return "slotmesh,rueidis,goredis"
-	case s.profile != "" || against != nil:
+	case s.profile != "" || selected.against != nil:
 		return worker.Slotmesh
 	case s.sweep:
 		return clientsExcept(worker.Released)

@@ -9,10 +9,12 @@ require (
 	github.com/redis/rueidis/rueidisaside v1.0.74
 	github.com/slotmesh/slotmesh v0.0.0-00010101000000-000000000000
 	github.com/stretchr/testify v1.12.1
+	golang.org/x/perf v0.0.0-20260908200009-22c9c6c9d4da
 	golang.org/x/sys v0.50.0
 )
 
 require (
+	github.com/aclements/go-moremath v0.0.0-20210112150236-f10218a38794 // indirect
 	github.com/cespare/xxhash/v2 v2.3.0 // indirect
 	github.com/klauspost/compress v1.19.2 // indirect
 	github.com/sony/gobreaker/v2 v2.4.0 // indirect

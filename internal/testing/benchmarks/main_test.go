@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -79,6 +80,7 @@ func TestWrongFlagsAreExplained(t *testing.T) {
 		"-only nothing":              "no cell matches",
 		"-clients slotmesh,someone":  "no client \"someone\"",
 		"-against a,":                "a commit is empty",
+		"-self -clients goredis":     "does not go with -clients",
 		"-rounds -1":                 "must be positive",
 		"-overload -loads 0":         "no number from",
 		"-overload -megabits 0":      "from 1 to 100",
@@ -103,6 +105,24 @@ func TestFailedCellDoesNotStopTheNext(t *testing.T) {
 	require.Equal(t, 1, run(t.Context(), strings.Fields(args), &stdout, &stderr))
 	require.Contains(t, stderr.String(), "FAILED get/64B/1: preload")
 	require.Regexp(t, `get/64B/1. \(failed: slotmesh.*\n.*get/64B/64. \(failed`, stdout.String())
+}
+
+func TestProgramIsComparedWithItself(t *testing.T) {
+	t.Parallel()
+	realcluster.Require(t)
+	var stdout, stderr strings.Builder
+	require.Zero(t, run(t.Context(), strings.Fields("-self -only ^mset24 -keys 100 -rounds 6 -slice 5ms -timeout 1m"), &stdout, &stderr), &stderr)
+	require.Regexp(t, `\| self \| [\d.*]+ \([\d.]+–[\d.]+\) \|`, stdout.String())
+}
+
+func TestEachRoundHasNewProcessesByDefault(t *testing.T) {
+	s, err := parseFlags(nil, &strings.Builder{})
+	require.NoError(t, err)
+	require.GreaterOrEqual(t, s.rounds, 15)
+	d := driver{settings: s}
+	for round := range s.rounds {
+		require.Equal(t, round, d.restartsBefore(round))
+	}
 }
 
 func TestProfileIsWritten(t *testing.T) {
@@ -140,7 +160,7 @@ func TestCellNamesAreUnique(t *testing.T) {
 		require.False(t, names[c.Name()], c.Name())
 		names[c.Name()] = true
 	}
-	require.Contains(t, names, "handlers/0.3ms")
+	require.Contains(t, names, "handlers/1ms")
 	require.Contains(t, names, "get/64B/1024")
 	require.Contains(t, names, "mget95/30shards/1ms")
 }
@@ -148,7 +168,7 @@ func TestCellNamesAreUnique(t *testing.T) {
 func TestServiceIsComparedWithItsBestPeer(t *testing.T) {
 	client := func(name string, cpu time.Duration, perSec ...float64) *clientResult {
 		c := &clientResult{Client: name, client: worker.Client{Peer: name != worker.Slotmesh && name[0] != '@'}}
-		for _, n := range perSec {
+		for _, n := range slices.Repeat(perSec, 6/len(perSec)) {
 			c.Rounds = append(c.Rounds, worker.Sample{PerSec: n, CPU: cpu, P99: 100 * cpu, Busy: 0.9})
 		}
 		c.Median = medians(c.Rounds)
@@ -160,10 +180,10 @@ func TestServiceIsComparedWithItsBestPeer(t *testing.T) {
 		client("fast", 40*time.Microsecond, 200),
 		client("cheap", 20*time.Microsecond, 150),
 	}}
-	require.Equal(t, []string{"`s`", "1 ms", "300", "100", "1 ms", "10 us", "fast", "1.50", "0.50", "0.25", "0.50 (cheap)", "90%", "-"}, r.columns())
+	require.Equal(t, []string{"`s`", "1 ms", "300", "100", "1 ms", "10 us", "fast", "1.50 (0.50–2.00)", "**0.25** (0.25–0.25)", "**0.50** (0.50–0.50), cheap", "90%", "-"}, r.columns())
 
 	r.Clients[2].Error = "broken"
-	require.Subset(t, r.columns(), []string{"`s` (failed: fast)", "cheap", "2.00"})
+	require.Subset(t, r.columns(), []string{"`s` (failed: fast)", "cheap", "2.00 (0.67–2.67)"})
 }
 
 func TestMediansAndSpread(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	servicesHead = `| service | PING | requests/s | worst round | p99 | CPU per request | best peer | requests / peer | worst round / peer | p99 / peer | CPU / peer | client's core | servers' cores |
-|---|--:|--:|--:|--:|--:|---|--:|--:|--:|--:|--:|--:|`
+	servicesHead = `| service | PING | requests/s | worst round | p99 | CPU per request | best peer | requests / peer | p99 / peer | CPU / peer | client's core | servers' cores |
+|---|--:|--:|--:|--:|--:|---|--:|--:|--:|--:|--:|`
 
 	microbenchmarksHead = `| microbenchmark | calls/s | CPU per call | calls / released | CPU / released | calls / peer | CPU / peer | p99 / peer | memory / peer |
 |---|--:|--:|--:|--:|--:|--:|--:|--:|`
@@ -34,37 +34,37 @@ func (r *result) columns() []string {
 	if r.Cell.IsService() {
 		return r.serviceColumns()
 	}
-	ours, released := r.client(worker.Slotmesh).Median, r.client(worker.Released).Median
+	ours, released := r.client(worker.Slotmesh).Median, r.client(worker.Released)
 	toBest := func(field func(worker.Sample) float64, more bool) string {
-		return formatRatio(field(ours), field(r.bestPeer(field, more).Median))
+		return r.ratioColumn(r.bestPeer(field, more), field)
 	}
 	return []string{
 		r.title(), formatRate(ours.PerSec), formatTime(ours.CPU),
-		formatRatio(ours.PerSec, released.PerSec), formatRatio(ours.CPU, released.CPU),
+		r.ratioColumn(released, perSec), r.ratioColumn(released, cpuTime),
 		toBest(perSec, true), toBest(cpuTime, false), toBest(p99, false), toBest(peakMemory, false),
 	}
 }
 
 func (r *result) serviceColumns() []string {
-	slotmesh, best, cheapest := r.client(worker.Slotmesh), r.bestPeer(perSec, true), r.bestPeer(cpuTime, false)
-	if r.Cell.IsPaced() {
-		best = cheapest
-	}
-	ours, worst := slotmesh.Median, worstRound(slotmesh.Rounds)
-	cpu := formatRatio(ours.CPU, cheapest.Median.CPU)
+	slotmesh, best, cheapest := r.client(worker.Slotmesh), r.rival(), r.bestPeer(cpuTime, false)
+	ours, cpu := slotmesh.Median, r.ratioColumn(cheapest, cpuTime)
 	switch {
 	case ours.JobWork > 0:
-		cpu = "job's work: " + formatRatio(ours.JobWork, best.Median.JobWork)
+		cpu = "job's work: " + r.ratioColumn(best, jobWork)
 	case cheapest.Client != best.Client && cheapest.Client != "":
-		cpu += " (" + cheapest.Client + ")"
+		cpu += ", " + cheapest.Client
 	}
 	return []string{
-		r.title(), formatTime(r.Ping), formatRate(ours.PerSec), formatRate(worst), formatTime(ours.P99),
+		r.title(), formatTime(r.Ping), formatRate(ours.PerSec), formatRate(worstRound(slotmesh.Rounds)), formatTime(ours.P99),
 		formatTime(ours.CPU) + choose(ours.Pacing > 0, " (+ "+formatTime(ours.Pacing)+" pacing)", ""),
-		choose(best.Client == "", "-", best.Client), formatRatio(ours.PerSec, best.Median.PerSec),
-		formatRatio(worst, best.Median.PerSec), formatRatio(ours.P99, best.Median.P99), cpu,
+		choose(best.Client == "", "-", best.Client), r.ratioColumn(best, perSec), r.ratioColumn(best, p99), cpu,
 		formatShare(ours.Busy), formatShare(ours.ServersBusy),
 	}
+}
+
+// ratioColumn divides a figure of slotmesh by that of another client.
+func (r *result) ratioColumn(other clientResult, field func(worker.Sample) float64) string {
+	return ratioByRound(r.client(worker.Slotmesh).Rounds, other.Rounds, field).markdown()
 }
 
 func (r *result) title() string {

@@ -46,7 +46,7 @@ func comparePages(ctx context.Context, s *settings, stdout, stderr io.Writer) (e
 			m := client.Median
 			printRow(stdout, []string{
 				r.title(), client.Client, formatRate(m.PerSec), formatTime(m.P99), formatTime(m.CPU),
-				formatRatio(ratioByRound(client.Rounds, r.client(worker.Slotmesh).Rounds, cpuTime), 1),
+				ratioByRound(client.Rounds, r.client(worker.Slotmesh).Rounds, cpuTime).markdown(),
 				fmt.Sprintf("%.1f", m.Queries), fmt.Sprintf("%.1f", m.RoundTrips),
 			})
 		}

@@ -35,11 +35,10 @@ const extraTime = 90 * time.Second
 // start starts a worker and connects its client. See startProcess for ownCore.
 func (l launcher) start(ctx context.Context, client worker.Client, config clients.Config, ownCore bool) (*process, error) {
 	open, program := &worker.OpenRequest{Client: client.Name, Config: config}, l.programs[client.Commit]
-	if client.Commit != "" {
-		// Do not fall back to the current program, because it would measure the working tree.
-		if program == "" {
-			return nil, fmt.Errorf("commit %s has not been built", client.Commit)
-		}
+	if client.Commit != "" && program == "" { // the current program would measure the working tree
+		return nil, fmt.Errorf("commit %s has not been built", client.Commit)
+	}
+	if client.Commit != "" || client.Name == worker.Self.Name {
 		open.Client = worker.Slotmesh
 	}
 	p, err := startProcess(ctx, client.Name, program, ownCore)

@@ -1,8 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"text/tabwriter"
 
 	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/worker"
@@ -20,8 +22,25 @@ func printDetails(w io.Writer, r *result) {
 				formatRate(m.PerSec), formatRate(worstRound(c.Rounds)), 100*spread(c.Rounds),
 				formatTime(m.P50), formatTime(m.P99), formatTime(m.CPU), formatRate(m.JobWork),
 				formatShare(m.Busy), formatShare(m.ServersBusy), m.Allocs, formatCount(m.Bytes), m.Memory/megabyte,
-				formatRatio(ratioByRound(ours, c.Rounds, perSec), 1), formatRatio(ratioByRound(ours, c.Rounds, cpuTime), 1))
+				ratioByRound(ours, c.Rounds, perSec), ratioByRound(ours, c.Rounds, cpuTime))
 		}
 	}
 	_ = table.Flush()
+}
+
+// summarize compares the throughput of the given clients with that of the best peers, in one sentence.
+func summarize(results []*result, clients ...string) string {
+	var ratios []ratio
+	for _, r := range results {
+		for _, client := range clients {
+			if toRival := r.toRival(client); toRival.isKnown() {
+				ratios = append(ratios, toRival)
+			}
+		}
+	}
+	if len(ratios) == 0 {
+		return "No cell has both slotmesh and a peer."
+	}
+	slices.SortFunc(ratios, func(a, b ratio) int { return cmp.Compare(a.median, b.median) })
+	return fmt.Sprintf("%d ratios from %s to %s: %s.", len(ratios), ratios[0], ratios[len(ratios)-1], countVerdicts(ratios))
 }

@@ -67,3 +67,16 @@ func (r *result) bestPeer(field func(worker.Sample) float64, more bool) (best cl
 	}
 	return best
 }
+
+// rival returns the best peer of the cell: the fastest, or the one with the least CPU time if all have the same pace.
+func (r *result) rival() clientResult {
+	if r.Cell.IsPaced() {
+		return r.bestPeer(cpuTime, false)
+	}
+	return r.bestPeer(perSec, true)
+}
+
+// toRival divides the throughput of a client by that of the rival.
+func (r *result) toRival(client string) ratio {
+	return ratioByRound(r.client(client).Rounds, r.rival().Rounds, perSec)
+}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"math"
 	"slices"
 	"time"
 
@@ -52,21 +51,10 @@ func medians(samples []worker.Sample) worker.Sample {
 	}
 }
 
-// geometricMean is 0 if there are no values.
-func geometricMean(values []float64) float64 {
-	if len(values) == 0 {
-		return 0
-	}
-	logs := 0.0
-	for _, v := range values {
-		logs += math.Log(v)
-	}
-	return math.Exp(logs / float64(len(values)))
-}
-
 func perSec(s worker.Sample) float64     { return s.PerSec }
 func cpuTime(s worker.Sample) float64    { return float64(s.CPU) }
 func peakMemory(s worker.Sample) float64 { return s.Memory }
+func jobWork(s worker.Sample) float64    { return s.JobWork }
 func p99(s worker.Sample) float64        { return float64(s.P99) }
 
 // spread returns half the interquartile range of the throughput, divided by the median.
@@ -85,16 +73,4 @@ func worstRound(samples []worker.Sample) float64 {
 		return 0
 	}
 	return sorted(samples, perSec)[0]
-}
-
-// ratioByRound divides a figure of `a` by that of `b` in each round, and returns the median of these ratios. A slow
-// period of the machine affects it less than the ratio of two medians. It is 0 if the figure is unknown.
-func ratioByRound(a, b []worker.Sample, field func(worker.Sample) float64) float64 {
-	var ratios []float64
-	for i := range min(len(a), len(b)) {
-		if field(b[i]) > 0 {
-			ratios = append(ratios, field(a[i])/field(b[i]))
-		}
-	}
-	return median(ratios, func(ratio float64) float64 { return ratio })
 }

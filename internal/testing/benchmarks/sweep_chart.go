@@ -12,15 +12,15 @@ import (
 // The layout of the sweep's chart, in pixels. It has a panel for each number of shards and of callers, with a row for each
 // shape, and a column for each command and client.
 const (
-	panelWidth, tileHeight = 324.0, 24.0
-	panelLeft, panelTop    = 136.0, 108.0 // of the first panel's tiles
-	panelGap, panelHead    = 32.0, 72.0
+	panelWidth, tileHeight = 348.0, 36.0
+	panelLeft, panelTop    = 108.0, 108.0 // of the first panel's tiles
+	panelGap, panelHead    = 20.0, 72.0
 )
 
 var (
 	sweepHeadings = map[string]string{worker.Slotmesh: "batch", worker.Methods: "client", worker.Raw: "limit"}
 	sweepLegend   = []string{
-		"10 × 64B: 10 keys per call, with values of 64 bytes. Blue is faster than the best other client, orange slower.",
+		"10 × 64B: 10 keys per call, with values of 64 bytes. Blue is faster, orange slower. Without a colour, the 95 % interval includes 1.",
 		"batch: slotmesh's package batch. client: its methods MGet and MSet. limit: raw sockets with pre-encoded requests.",
 	}
 )
@@ -66,10 +66,10 @@ func drawSweep(results []*result) []byte {
 		at.x += float64(slices.Index(g.commands, cell.Command)) * g.commandWidth()
 		at.y += float64(slices.Index(g.shapes, shape{cell.Keys, cell.Size})) * tileHeight
 		for i, client := range sweepColumns {
-			c.tile(point{at.x + float64(i)*g.tileWidth(), at.y}, g.tileWidth(), r.toBestPeer(client), client == worker.Raw)
+			c.tile(point{at.x + float64(i)*g.tileWidth(), at.y}, g.tileWidth(), r.toRival(client), client == worker.Raw)
 		}
 	}
-	c.text(point{chartWidth / 2, bottom + 28}, "middle", 14, summarize(results))
+	c.text(point{chartWidth / 2, bottom + 28}, "middle", 14, summarize(results, sweepWays...))
 	for i, line := range sweepLegend {
 		c.text(point{chartWidth / 2, bottom + 54 + 18*float64(i)}, "middle", 12, line)
 	}
@@ -87,17 +87,21 @@ func (c *chart) sweepLabels(g grid, corner point, title string) {
 	}
 	if corner.x == panelLeft {
 		for i, s := range g.shapes {
-			c.text(point{corner.x - 10, corner.y + float64(i)*tileHeight + 16}, "end", 13, fmt.Sprintf("%d × %s", s.keys, worker.SizeName(s.size)))
+			c.text(point{corner.x - 10, corner.y + float64(i)*tileHeight + 21}, "end", 13, fmt.Sprintf("%d × %s", s.keys, worker.SizeName(s.size)))
 		}
 	}
 }
 
-// tile shows a ratio: blue above 1, orange below, and stronger up to a factor of two. A limit has no colour, because it is
-// not a result of slotmesh.
-func (c *chart) tile(topLeft point, tileWidth, ratio float64, isLimit bool) {
-	if ratio > 0 && !isLimit {
-		opacity := math.Round(60*min(1, math.Abs(math.Log2(ratio)))) / 100
-		c.bar(topLeft, point{topLeft.x + tileWidth - 2, topLeft.y + tileHeight - 2}, choose(ratio >= 1, colours[0], colours[2]), opacity)
+// tile shows a ratio with its interval: blue above 1, orange below, and stronger up to a factor of two. It has no colour if
+// the interval includes 1, or if it is a limit, which is not a result of slotmesh.
+func (c *chart) tile(topLeft point, tileWidth float64, r ratio, isLimit bool) {
+	if r.isSignificant() && !isLimit {
+		opacity := math.Round(15+45*min(1, math.Abs(math.Log2(r.median)))) / 100
+		c.bar(topLeft, point{topLeft.x + tileWidth - 2, topLeft.y + tileHeight - 2}, choose(r.isAbove(), colours[0], colours[2]), opacity)
 	}
-	c.text(point{topLeft.x + tileWidth/2 - 1, topLeft.y + 16}, "middle", 13, formatRatio(ratio, 1))
+	middle := topLeft.x + tileWidth/2 - 1
+	c.text(point{middle, topLeft.y + 15}, "middle", 13, formatRatio(r.median, 1))
+	if r.isKnown() {
+		c.text(point{middle, topLeft.y + 29}, "middle", min(10, int(tileWidth/5)), r.interval())
+	}
 }

@@ -21,5 +21,5 @@ func TestSweepComparesBothWaysWithThePeers(t *testing.T) {
 	image, err := os.ReadFile(path)
 	require.NoError(t, err)
 	require.Contains(t, string(image), ">6 ratios from ")
-	require.Regexp(t, `the limit is \d`, string(image))
+	require.Equal(t, 9, strings.Count(string(image), ">±∞<"), "both ways and the limit have an interval for each command")
 }
