@@ -100,6 +100,26 @@ func TestFaultEndsPipeline(t *testing.T) {
 	}
 }
 
+func TestAnswerLeavesATransactionAsARefusalOfRedisDoes(t *testing.T) {
+	const refusal = "-CLUSTERDOWN The cluster is down"
+	for name, test := range map[string]struct{ command, reply, toIncr, toExec string }{
+		"EXEC is refused":       {"exec", refusal, "+QUEUED", refusal},
+		"a watched key changed": {"exec", "*-1", "+QUEUED", "*-1"},
+		"a command is refused":  {"incr", refusal, refusal, "-EXECABORT Transaction discarded because of previous errors."},
+		"a command is left out": {"incr", "+QUEUED", "+QUEUED", "*0"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := clustertest.Start(t, clustertest.Config{InMemory: true, Masters: 1})
+			c.Fault(clustertest.Fault{Match: clustertest.Selector{Command: test.command}, Kind: clustertest.Answer, Reply: test.reply + "\r\n"})
+			w := dial(t, c, c.Masters()[0])
+			w.expect("+OK", "MULTI")
+			w.expect(test.toIncr, "INCR n")
+			w.expect(test.toExec, "EXEC")
+			w.expect("$-1", "GET n")
+		})
+	}
+}
+
 // The test sends PING and BLPOP in one pipeline, with a fault for BLPOP. The reply to PING arrives intact. The fault
 // affects only the reply that BLPOP gets later, when it stops blocking.
 func TestFaultAppliesToReplyOfBlockedCommand(t *testing.T) {

@@ -1,6 +1,7 @@
 package refnode
 
 import (
+	"bytes"
 	"slices"
 	"time"
 
@@ -109,6 +110,22 @@ func (s *session) delayRequest(a Action) bool {
 		return false
 	}
 	return a.Delay <= 0 || s.waitFor(nil, a.Delay)
+}
+
+// skipRequest leaves an open transaction as it is after this reply of Redis: any reply to EXEC ends it, and an error to
+// another command makes it fail.
+func (s *session) skipRequest(args [][]byte, reply []byte) {
+	// Only this goroutine sets s.tx. Other requests must not wait for the lock, which a script or a pause may hold.
+	if s.tx == nil || len(reply) == 0 || !s.node.acquire() {
+		return
+	}
+	defer s.node.release()
+	switch {
+	case bytes.EqualFold(args[0], []byte("exec")):
+		s.node.discard(s)
+	case reply[0] == '-':
+		s.tx.hasErrors = true
+	}
 }
 
 func (a Action) changesReply() bool { return a.Reset || a.Silent || a.Reply != nil || a.ReplyDelay > 0 }
