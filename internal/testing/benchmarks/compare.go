@@ -24,7 +24,7 @@ func compare(ctx context.Context, s *settings, stdout, stderr io.Writer) error {
 		printRow(stdout, r.columns())
 		last = r
 	})
-	fmt.Fprintln(stdout, "\nThroughput: "+summarize(results, worker.Slotmesh))
+	fmt.Fprintln(stdout, "\n"+summarize(results, worker.Slotmesh))
 	return err
 }
 

@@ -49,7 +49,7 @@ func (d *driver) runRounds(ctx context.Context) {
 	window := cmp.Or(d.settings.slice, c.Window())
 	request := worker.MeasureRequest{Cell: c, Ramp: window / 8, Window: window, Steps: d.settings.steps}
 	warmUp := request
-	warmUp.Ramp, warmUp.Window = 0, c.Window()/4
+	warmUp.Ramp, warmUp.Window = 0, c.Window()/2
 	if c.IsService() {
 		warmUp.Window *= 2 // a client may have to open hundreds of connections
 	}

@@ -81,8 +81,8 @@ func parseFlags(args []string, stderr io.Writer) (_ *settings, err error) {
 		return nil, err
 	}
 	if selected.self {
-		if selected.clients != "" {
-			return nil, errors.New("-self chooses the clients: it does not go with -clients")
+		if selected.clients != "" || s.large {
+			return nil, errors.New("-self chooses the clients: it does not go with -clients or -large")
 		}
 		s.clients = append(s.clients, worker.Self)
 	}

@@ -33,14 +33,14 @@ func summarize(results []*result, clients ...string) string {
 	var ratios []ratio
 	for _, r := range results {
 		for _, client := range clients {
-			if toRival := r.toRival(client); toRival.isKnown() {
+			if toRival := r.toRival(client); toRival.isKnown() && !r.Cell.IsPaced() {
 				ratios = append(ratios, toRival)
 			}
 		}
 	}
 	if len(ratios) == 0 {
-		return "No cell has both slotmesh and a peer."
+		return "No cell compares the throughput with that of a peer."
 	}
 	slices.SortFunc(ratios, func(a, b ratio) int { return cmp.Compare(a.median, b.median) })
-	return fmt.Sprintf("%d ratios from %s to %s: %s.", len(ratios), ratios[0], ratios[len(ratios)-1], countVerdicts(ratios))
+	return fmt.Sprintf("Throughput: %d ratios from %s to %s: %s.", len(ratios), ratios[0], ratios[len(ratios)-1], countVerdicts(ratios))
 }

@@ -20,6 +20,6 @@ func TestSweepComparesBothWaysWithThePeers(t *testing.T) {
 	require.Contains(t, stdout.String(), "`msetex10/64B/1/3shards`")
 	image, err := os.ReadFile(path)
 	require.NoError(t, err)
-	require.Contains(t, string(image), ">6 ratios from ")
+	require.Contains(t, string(image), " 6 ratios from ")
 	require.Equal(t, 9, strings.Count(string(image), ">±∞<"), "both ways and the limit have an interval for each command")
 }

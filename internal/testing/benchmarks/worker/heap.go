@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"math/rand/v2"
 	"os"
 	"runtime"
 )
@@ -24,5 +25,7 @@ func newOtherData() [][]byte {
 		garbage[i] = 1
 	}
 	runtime.GC()
+	// Begin at a random point between two collections. Otherwise a client would meet one in each round or in none.
+	runtime.KeepAlive(make([]byte, rand.N(otherDataSize)))
 	return records
 }

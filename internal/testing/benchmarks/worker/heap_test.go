@@ -12,7 +12,7 @@ func TestEachBenchmarkKeepsOtherData(t *testing.T) {
 	liveHeap := func(roundTrip time.Duration) int {
 		client := newFakeClient()
 		client.change = func(string) string { return "v" }
-		w := &worker{client: client}
+		w := &worker{client: client, opened: &OpenRequest{Client: Slotmesh}}
 		c := Cell{Command: "get", Keys: 1, Size: 1, Callers: 1, RoundTrip: roundTrip}
 		_, err := w.measure(&MeasureRequest{Cell: c, Window: time.Millisecond})
 		require.NoError(t, err)

@@ -41,8 +41,12 @@ func prepareService(client clients.Client, r MeasureRequest) ([]caller, error) {
 		requests, err = prepareStreamReads(client, c, names)
 	case "mget":
 		requests = prepareReads(client, c, names)
-	default:
+	case "mset":
+		requests = prepareWrites(client, c, names)
+	case "get", "job", "light":
 		requests = prepareGets(client, c, names)
+	default:
+		return nil, fmt.Errorf("no service has the command %s", c.Command)
 	}
 	requests = requests.withOwnContext()
 	switch {

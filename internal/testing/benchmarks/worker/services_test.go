@@ -5,6 +5,7 @@ import (
 	"math"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
@@ -52,4 +53,18 @@ func TestMixHasItsSharesAndKeySize(t *testing.T) {
 	}
 	require.Equal(t, []int{600, 150, 250}, []int{client.hits, client.misses, client.writes})
 	require.Equal(t, map[int]bool{36: true}, client.keySizes)
+}
+
+func TestServiceRunsTheCommandOfItsName(t *testing.T) {
+	client := newFakeClient()
+	r := MeasureRequest{Cell: Cell{Command: "mset", Keys: 10, Size: 1, Callers: 1, MaxKeys: 10, RoundTrip: time.Millisecond}, Window: time.Millisecond}
+	callers, err := prepareService(client, r)
+	require.NoError(t, err)
+	_, err = measure(callers, r)
+	require.NoError(t, err)
+	require.Len(t, client.values, 10)
+
+	r.Cell.Command = "lrange"
+	_, err = prepareService(client, r)
+	require.ErrorContains(t, err, "no service has the command lrange")
 }
