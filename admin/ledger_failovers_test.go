@@ -16,6 +16,7 @@ import (
 	"github.com/slotmesh/slotmesh/admin/internal/slotset"
 	"github.com/slotmesh/slotmesh/admin/internal/testbed"
 	"github.com/slotmesh/slotmesh/internal/testing/integration"
+	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 	"github.com/slotmesh/slotmesh/internal/testing/testseed"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
@@ -47,11 +48,15 @@ func TestHeavy_LedgerOfPlannedFailoversOfTheSource(t *testing.T) {
 				}
 				bus.SetDistant(s.ID(target))
 				first := uint16(turn%masters*(16384/masters) + 100*(1+turn/masters))
-				if s.moveBesideFailover(slotmap.Range{First: first, Last: first + 23}, target, replica) {
+				lost := s.moveBesideFailover(slotmap.Range{First: first, Last: first + 23}, target, replica)
+				if lost {
 					losses++
 				}
 				if s.masterOf(replica) == replica {
 					elections++
+				}
+				if lost && !realcluster.ServerVersion(t).AtLeast(realcluster.Redis(7, 2), realcluster.Valkey(7, 2)) {
+					return // the target's replica keeps the lost keys, so later moves would refuse that shard
 				}
 			}
 		})
