@@ -9,9 +9,26 @@ permissions:
   contents: read
 
 jobs:
-  soak:
+  parts:
     runs-on: ubuntu-latest
-    timeout-minutes: 360
+    timeout-minutes: 5
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - id: list
+        run: echo "names=$(.ci/soak -list | jq -Rnc '[inputs]')" >>"$GITHUB_OUTPUT"
+
+  soak: # together, the parts take longer than a job may
+    needs: parts
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        part: ${{ fromJSON(needs.parts.outputs.names) }}
     container:
       image: golang:1.26-bookworm
       options: --init # reaps the servers that tests kill
@@ -23,7 +40,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2 # .ci/servers installs newer servers with it
         with:
           init-shell: none
-      - run: .ci/run make soak
+      - run: .ci/run make soak PARTS=${{ matrix.part }}
 
   newest: # users may build with versions that go.mod does not name: see "What we assume of go-redis" in docs/contributing/architecture.md
     runs-on: ubuntu-latest
