@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"iter"
-	"runtime/metrics"
 	"slices"
 	"strconv"
 	"strings"
@@ -219,26 +218,21 @@ func TestScanAllNeedsLittleMemory(t *testing.T) {
 		for key, err := range batch.MSetSeq(ctx, client, numberedPairs(n)) {
 			require.NoError(c.T, err, key)
 		}
-		objects := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
-		seen, found, peak := make([]bool, n), 0, uint64(0)
-		before := harness.MeasureFootprint().Heap
-		began := time.Now()
-		for key, err := range client.ScanAll(ctx, "scan:*") {
-			if err != nil {
-				c.T.Fatal(err)
+		seen, found, began := make([]bool, n), 0, time.Now()
+		heap := heapOf(func() {
+			for key, err := range client.ScanAll(ctx, "scan:*") {
+				if err != nil {
+					c.T.Fatal(err)
+				}
+				if i, err := strconv.Atoi(strings.TrimPrefix(key, "scan:")); err == nil && !seen[i] {
+					seen[i] = true
+					found++
+				}
 			}
-			if i, err := strconv.Atoi(strings.TrimPrefix(key, "scan:")); err == nil && !seen[i] {
-				seen[i] = true
-				found++
-			}
-			if found%1000 == 0 {
-				metrics.Read(objects)
-				peak = max(peak, objects[0].Value.Uint64())
-			}
-		}
-		c.T.Logf("%d keys in %v, %d MiB of heap", found, time.Since(began).Round(time.Millisecond), (int(peak)-int(before))>>20)
+		})
+		c.T.Logf("%d keys in %v, %d MiB of heap", found, time.Since(began).Round(time.Millisecond), heap>>20)
 		require.Equal(c.T, n, found)
-		require.Less(c.T, int(peak), int(before)+64<<20)
+		require.Less(c.T, heap, 64<<20)
 		require.NoError(c.T, client.FlushAll(ctx).Err())
 		require.Empty(c.T, scanAll(c, ctx, ""))
 	})
