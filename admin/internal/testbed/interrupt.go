@@ -26,7 +26,7 @@ var changes = []string{
 
 // Changes reports whether a request modifies a node.
 func Changes(request []byte) bool {
-	if bytes.HasSuffix(request, []byte("\nKEYS\r\n")) { // a plan tries MIGRATE without keys
+	if bytes.HasSuffix(request, []byte("}slotmesh:absent\r\n")) { // a plan tries MIGRATE with a key that does not exist
 		return false
 	}
 	return slices.ContainsFunc(changes, func(word string) bool { return bytes.Contains(request, []byte(word)) })
