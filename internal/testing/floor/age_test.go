@@ -25,6 +25,7 @@ func TestOldClientIsAsGoodAsANewOne(t *testing.T) {
 					r.start(r.request)
 					time.Sleep(10 * time.Second)
 				}
+				r.running.Wait()
 				if c.event == slowMinutes {
 					r.compareWithNewClient(r.readWhileMasterHangs)
 				} else {

@@ -86,7 +86,7 @@ func (r *rig) startServers() {
 }
 
 func (r *rig) run() {
-	r.client = r.connect(r.dialAndCount)
+	r.client = r.connect(r.dialerCountingIn(r.result))
 	if inner, ok := r.client.(*slotmesh.Client); ok && r.oneServer {
 		defer inner.Close()
 		r.client = redis.NewClient(inner.RedisOptions())
@@ -207,10 +207,12 @@ type secureConn struct{ net.Conn }
 
 func (secureConn) ConnectionState() cryptotls.ConnectionState { return cryptotls.ConnectionState{} }
 
-func (r *rig) dialAndCount(ctx context.Context, network, addr string) (net.Conn, error) {
-	nc, err := r.dial(ctx, network, addr)
-	if err == nil {
-		r.result.connections.Add(1)
+func (r *rig) dialerCountingIn(counted *result) redis.DialHook {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		nc, err := r.dial(ctx, network, addr)
+		if err == nil {
+			counted.connections.Add(1)
+		}
+		return nc, err
 	}
-	return nc, err
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -253,6 +254,7 @@ func (r *rig) hangMaster() {
 		}
 		return false
 	})
+	synctest.Wait() // the write goes first, or a read could take over its idle connection
 	arrivals := workload.Arrivals(3, 70*ms, r.callDuringHang)
 	time.Sleep(500 * ms)
 	arrivals.Stop()

@@ -112,10 +112,18 @@ func (c *Cluster) SentinelFailover(ctx context.Context) (old, master string, err
 		return "", "", err
 	}
 	err = poll(ctx, func(ctx context.Context) (done bool, why error) {
+		// Look at the state before the address. Otherwise the failover could end in between, and a second one would undo it.
+		last := c.sentinels[len(c.sentinels)-1]
+		state, why := c.call(ctx, last, "SENTINEL", "MASTER", MasterName)
+		if why != nil {
+			return false, why
+		}
 		if master, why = c.SentinelMaster(ctx); why != nil || master != old {
 			return why == nil, why
 		}
-		_, why = c.call(ctx, c.sentinels[len(c.sentinels)-1], "SENTINEL", "FAILOVER", MasterName) // refused while it runs
+		if !strings.Contains(fmt.Sprint(state), "failover_in_progress") {
+			_, why = c.call(ctx, last, "SENTINEL", "FAILOVER", MasterName)
+		}
 		return false, fmt.Errorf("%s is still the master: %v", old, why)
 	})
 	return old, master, err
