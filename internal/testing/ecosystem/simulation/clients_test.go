@@ -75,6 +75,9 @@ func connectRueidisWith(t *clustertest.Sim, cfg clustertest.Config, replicas, di
 		},
 	}
 	if replicas {
+		// rueidis keeps the connection to the seed that answers first, and sends no READONLY on it. With a replica among
+		// the seeds, the order of goroutines would decide whether that replica serves reads.
+		opts.InitAddress = opts.InitAddress[:1]
 		opts.SendToReplicas = func(cmd rueidis.Completed) bool { return cmd.IsReadOnly() }
 	}
 	c, err := rueidis.NewClient(opts)
