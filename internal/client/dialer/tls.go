@@ -83,6 +83,9 @@ func (d *tlsDialer) dialAs(ctx context.Context, network, addr, name string) (net
 	}
 	config := d.config.Clone()
 	config.ServerName = name
+	// Redis replies after each record, and Go's first records have only a few KB. The replies to one pipeline would pile up
+	// step by step, which can lose them: see node.Bugs.CutsPiledReplies.
+	config.DynamicRecordSizingDisabled = true
 	ctx, cancel := d.beforeEnd(ctx, begun)
 	defer cancel()
 	nc := tls.Client(raw, config)

@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"io"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -42,21 +43,62 @@ func dialNarrow(ctx context.Context, network, addr string) (net.Conn, error) {
 	return narrowConn{nc}, err
 }
 
+// narrowRelay returns an address that leads to the server through dialNarrow, for a client that dials by itself.
+func narrowRelay(t *testing.T, server string) (addr string) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	var relays sync.WaitGroup
+	t.Cleanup(func() {
+		assert.NoError(t, listener.Close())
+		relays.Wait()
+	})
+	forward := func(to, from net.Conn) {
+		defer to.Close()
+		_, _ = io.Copy(to, from)
+	}
+	relays.Go(func() {
+		for {
+			near, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			far, err := dialNarrow(t.Context(), "tcp", server)
+			if err != nil {
+				_ = near.Close()
+				continue
+			}
+			relays.Go(func() { forward(far, near) })
+			relays.Go(func() { forward(near, far) })
+		}
+	})
+	return listener.Addr().String()
+}
+
+// startTLSServer returns a plain server with TLS, and the configuration of its clients.
+func startTLSServer(t *testing.T) (*realcluster.Cluster, *tls.Config) {
+	ca := newAuthority(t)
+	secure := &tls.Config{RootCAs: ca.pool, ServerName: "localhost", Certificates: []tls.Certificate{ca.issue("node", "localhost", net.IPv4(127, 0, 0, 1))}}
+	return realcluster.Start(t, realcluster.Config{Standalone: true, TLS: &realcluster.TLS{
+		Cert: ca.path("node.pem"), Key: ca.path("node.key"), CA: ca.path("ca.pem"), Client: secure,
+	}}), secure
+}
+
+// pushJobs adds jobs of one to three times the shortest length to the list "jobs".
+func pushJobs(t *testing.T, server *realcluster.Cluster, count, shortest int) {
+	const script = "for i = 1, ARGV[1] do redis.call('rpush', KEYS[1], string.rep('j', ARGV[2] + math.random(2*ARGV[2]))) end return 1"
+	_, err := server.Do(within(t), server.Addrs()[0], "eval", script, 1, "jobs", count, shortest)
+	require.NoError(t, err)
+}
+
 // With TLS, Redis closes a connection if replies pile up behind its full socket. That mostly hits a new connection, whose
 // buffers are still small.
 func TestPopsOverTLSLoseNoJob(t *testing.T) {
 	t.Parallel()
-	ca := newAuthority(t)
-	secure := &tls.Config{RootCAs: ca.pool, ServerName: "localhost", Certificates: []tls.Certificate{ca.issue("node", "localhost", net.IPv4(127, 0, 0, 1))}}
-	server := realcluster.Start(t, realcluster.Config{Standalone: true, TLS: &realcluster.TLS{
-		Cert: ca.path("node.pem"), Key: ca.path("node.key"), CA: ca.path("ca.pem"), Client: secure,
-	}})
+	server, secure := startTLSServer(t)
 	const starts, workers, each = 10, 96, 10
-	const fill = "for i = 1, ARGV[1] do redis.call('rpush', KEYS[1], string.rep('j', 1024 + math.random(2048))) end return 1"
 	for range starts {
 		ctx := within(t)
-		_, err := server.Do(ctx, server.Addrs()[0], "eval", fill, 1, "jobs", workers*each)
-		require.NoError(t, err)
+		pushJobs(t, server, workers*each, 1024)
 		client := slotmesh.NewClient(&redis.Options{Addr: server.Addrs()[0], Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			nc, err := dialNarrow(ctx, network, addr)
 			if err != nil {
@@ -78,5 +120,25 @@ func TestPopsOverTLSLoseNoJob(t *testing.T) {
 		all.Wait()
 		assert.NoError(t, client.Close())
 		require.EqualValues(t, workers*each, taken.Load())
+	}
+}
+
+// The requests fit into one TLS record, so the server has all replies before it writes the first.
+func TestPipelinedPopsOverTLSLoseNoJob(t *testing.T) {
+	t.Parallel()
+	server, secure := startTLSServer(t)
+	relay := narrowRelay(t, server.Addrs()[0])
+	const pops = 16 << 10 / len("*2\r\n$4\r\nlpop\r\n$4\r\njobs\r\n")
+	for shortest := 100; shortest <= 500; shortest += 20 {
+		ctx := within(t)
+		pushJobs(t, server, pops, shortest)
+		client := slotmesh.NewClient(&redis.Options{Addr: relay, TLSConfig: secure})
+		pipe := client.Pipeline()
+		for range pops {
+			pipe.LPop(ctx, "jobs")
+		}
+		_, err := pipe.Exec(ctx)
+		assert.NoError(t, err, "jobs from %d bytes", shortest)
+		assert.NoError(t, client.Close())
 	}
 }
