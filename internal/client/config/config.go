@@ -5,6 +5,7 @@ package config
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"net"
 	"reflect"
@@ -103,6 +104,19 @@ func (l Login) Credentials() func(context.Context) (user, password string, err e
 	default:
 		return nil
 	}
+}
+
+// WithFullRecords returns a copy of c whose connections write up to 16 KiB in one TLS record, or nil if c is nil.
+//
+// By default, Go's first records have only a few KB, and Redis replies after each. The replies to one pipeline would pile up
+// step by step, which can lose them: see node.Bugs.CutsPiledReplies.
+func WithFullRecords(c *tls.Config) *tls.Config {
+	if c == nil {
+		return nil
+	}
+	c = c.Clone()
+	c.DynamicRecordSizingDisabled = true
+	return c
 }
 
 // Dialed checks the results of a user's dialer. Its connection may be an interface that holds a nil pointer, which the pool

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/slotmesh/slotmesh/internal/client/config"
 )
 
 // A tlsDialer opens TLS connections. If ServerName is not set, it accepts a certificate for the node's host or for the
@@ -81,14 +83,11 @@ func (d *tlsDialer) dialAs(ctx context.Context, network, addr, name string) (net
 	if err != nil {
 		return nil, err
 	}
-	config := d.config.Clone()
-	config.ServerName = name
-	// Redis replies after each record, and Go's first records have only a few KB. The replies to one pipeline would pile up
-	// step by step, which can lose them: see node.Bugs.CutsPiledReplies.
-	config.DynamicRecordSizingDisabled = true
+	secure := config.WithFullRecords(d.config)
+	secure.ServerName = name
 	ctx, cancel := d.beforeEnd(ctx, begun)
 	defer cancel()
-	nc := tls.Client(raw, config)
+	nc := tls.Client(raw, secure)
 	if err := nc.HandshakeContext(ctx); err != nil {
 		_ = raw.Close()
 		if errors.Is(err, context.DeadlineExceeded) {

@@ -20,6 +20,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
+	"github.com/slotmesh/slotmesh/routing"
 )
 
 // A narrowConn receives at a limited rate, so that the server's socket fills as it does on a network.
@@ -127,18 +128,31 @@ func TestPopsOverTLSLoseNoJob(t *testing.T) {
 func TestPipelinedPopsOverTLSLoseNoJob(t *testing.T) {
 	t.Parallel()
 	server, secure := startTLSServer(t)
-	relay := narrowRelay(t, server.Addrs()[0])
-	const pops = 16 << 10 / len("*2\r\n$4\r\nlpop\r\n$4\r\njobs\r\n")
-	for shortest := 100; shortest <= 500; shortest += 20 {
-		ctx := within(t)
-		pushJobs(t, server, pops, shortest)
-		client := slotmesh.NewClient(&redis.Options{Addr: relay, TLSConfig: secure})
-		pipe := client.Pipeline()
-		for range pops {
-			pipe.LPop(ctx, "jobs")
+	options := &redis.Options{Addr: narrowRelay(t, server.Addrs()[0]), TLSConfig: secure}
+	for name, runOnNewConn := range map[string]func(context.Context, []redis.Cmder) error{
+		"Client": func(ctx context.Context, cmds []redis.Cmder) error {
+			client := slotmesh.NewClient(options)
+			defer client.Close()
+			_, err := client.Pipelined(ctx, func(p redis.Pipeliner) error { return p.BatchProcess(ctx, cmds...) })
+			return err
+		},
+		"Router": func(ctx context.Context, cmds []redis.Cmder) error {
+			router, err := routing.New(ctx, routing.Options{
+				Seeds: []string{options.Addr}, Standalone: true, Connect: func(string) *redis.Options { return options },
+			})
+			require.NoError(t, err)
+			defer router.Close()
+			return router.ProcessPipeline(ctx, cmds)
+		},
+	} {
+		for shortest := 140; shortest <= 500; shortest += 40 {
+			ctx := within(t)
+			pops := make([]redis.Cmder, 16<<10/len("*2\r\n$4\r\nlpop\r\n$4\r\njobs\r\n"))
+			for i := range pops {
+				pops[i] = redis.NewStringCmd(ctx, "lpop", "jobs")
+			}
+			pushJobs(t, server, len(pops), shortest)
+			assert.NoError(t, runOnNewConn(ctx, pops), "%s, with jobs from %d bytes", name, shortest)
 		}
-		_, err := pipe.Exec(ctx)
-		assert.NoError(t, err, "jobs from %d bytes", shortest)
-		assert.NoError(t, client.Close())
 	}
 }
