@@ -81,6 +81,23 @@ func TestUnsharedPipelinesHaveTenFurtherConnectionsAsInGoRedis(t *testing.T) {
 	})
 }
 
+func TestUnsharedPipelineWithOneCommandForEachNodeHasTheFurtherConnections(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		const trip = 10 * time.Millisecond
+		ctx, client := c.Context(), unsharedClient(c, redis.ClusterOptions{PoolSize: 2})
+		c.SetLatency(trip)
+		pipeline := func(int) {
+			pipe := client.Pipeline()
+			pipe.Incr(ctx, harness.KeyOn(0, "k"))
+			pipe.Incr(ctx, harness.KeyOn(1, "k"))
+			_, err := pipe.Exec(ctx)
+			assert.NoError(c.T, err)
+		}
+		atOnce(100, pipeline)
+		require.Equal(c.T, 3*trip, atOnce(36, pipeline))
+	})
+}
+
 func TestUnsharedCallWaitsForThePoolAsLongAsInGoRedis(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		const timeout = 100 * time.Millisecond
@@ -101,7 +118,9 @@ func TestUnsharedCallsToAHungNodeKeepNoConnectionOfAnother(t *testing.T) {
 		hung, healthy := harness.KeyOn(0, "k"), harness.KeyOn(1, "k")
 		require.NoError(c.T, client.MGet(ctx, hung, healthy).Err())
 		defer c.PauseNodes(c.Masters()[0])()
-		c.Callers.Go(func() { client.MGet(c.Within(time.Second), hung, healthy) })
+		for range 11 { // the pool, and the further connections for pipelines
+			c.Callers.Go(func() { client.MGet(c.Within(time.Second), hung, healthy) })
+		}
 		synctest.Wait()
 		require.Zero(c.T, atOnce(1, func(int) { assert.NoError(c.T, client.Incr(ctx, healthy).Err()) }))
 	})
