@@ -40,6 +40,14 @@ var knownLosses = []knownLoss{
 		reason: "so pops queue at an overloaded node, and a pop that was sent waits for its element beyond its deadline",
 	},
 	{
+		rule: connections, calls: []call{pop}, events: []event{narrowLink}, atMost: 2,
+		reason: "a pop that waits for a narrow link also looks like one that waits for a job",
+	},
+	{
+		rule: successes, calls: []call{pop}, events: []event{narrowLink}, deadlines: []deadlines{tight, mixed}, orShare: 0.12,
+		reason: "on purpose, a late pop still gets its element over the link, where go-redis drops it and frees the link",
+	},
+	{
 		rule: connections, calls: []call{watch, pop, largeSet}, events: []event{deadMaster, loading}, atMost: 10,
 		reason: "the calls that have outlasted the outage run together, where go-redis has failed them",
 	},
@@ -62,6 +70,14 @@ var knownLosses = []knownLoss{
 	{
 		rule: latency, calls: []call{pipeline}, transports: []transport{tls}, events: []event{longerTrip}, atMost: 2.5,
 		reason: "few of these connections open at a time, which takes long at a distance",
+	},
+	{
+		rule: latency, unshared: true, transports: []transport{tls}, events: []event{longerTrip}, atMost: 2.5,
+		reason: "without sharing, all calls wait for these few dials",
+	},
+	{
+		rule: successes, unshared: true, transports: []transport{tls}, events: []event{longerTrip}, atMost: 1.1,
+		reason: "so fewer of them end in time",
 	},
 	{
 		rule: connections, calls: []call{watch}, events: []event{burst, shortPause, longPause}, atMost: 4,
