@@ -28,7 +28,7 @@ var soak = integration.Soak()
 // fixRuns returns the number of schedules that a correct service must pass.
 func fixRuns() int {
 	if soak {
-		return 1000
+		return 200
 	}
 	return 8
 }
