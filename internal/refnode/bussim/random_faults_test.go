@@ -19,7 +19,8 @@ import (
 
 // A story is one simulation run of a random cluster with random faults. It checks two rules after each step of a
 // node:
-//   - Two masters never accept writes for the same slot in the same epoch.
+//   - Two masters never accept writes for the same slot in the same epoch. An epoch that resolves a collision does not count:
+//     as in Redis, a master takes it without a vote, so a replica can win the same one before it has heard of that.
 //   - A master never votes twice in the same epoch.
 type story struct {
 	*Sim
@@ -28,6 +29,7 @@ type story struct {
 	log    []logEntry
 
 	writers map[uint64][]writer // the masters that have accepted writes in each config epoch
+	epochOf map[*Node]uint64    // the config epoch of each master, from the start, its import or its election
 	votes   map[vote]bool
 	shardOf map[uint16]int // for each slot, the shard that is expected to own it; see Node.Shard
 	masters []*Node        // the newest master of each shard
@@ -86,7 +88,9 @@ func tell(t *testing.T, seed uint64) *story {
 		Masters: 3 + r.IntN(3), Replicas: 1 + r.IntN(3)/2, NodeTimeout: 1000 + r.Int64N(2000), MaxDelay: 1 + r.Int64N(100), Seed: seed,
 	})
 	s.OnStep, s.masters = s.checkStep, slices.Clone(s.Nodes[:s.cfg.Masters])
-	for i := range s.cfg.Masters {
+	s.epochOf = map[*Node]uint64{}
+	for i, n := range s.masters {
+		s.noteEpoch(n)
 		s.shardOf[uint16(i*hashtag.Slots/s.cfg.Masters)] = i
 	}
 	if r.IntN(2) == 0 {
@@ -118,7 +122,10 @@ func (s *story) moveSlot() {
 	s.note(to, fmt.Sprint("imports slot ", slot))
 	require.NoError(s.t, to.View.SetImporting(slot, from.ID()))
 	for _, n := range []*Node{to, from} {
-		n.Do(func(*bus.Machine) { require.NoError(s.t, n.View.SetNode(slot, to.ID(), false)) })
+		n.Do(func(*bus.Machine) {
+			require.NoError(s.t, n.View.SetNode(slot, to.ID(), false))
+			s.noteEpoch(n)
+		})
 	}
 	for seen := 0; seen <= s.cfg.Masters/2; s.Run(1) {
 		s.check(s.Now() < 10_000, "the masters do not learn the new owner")
@@ -179,6 +186,7 @@ func (s *story) checkStep(n *Node, out bus.Output) {
 			s.check(!s.votes[vote{n, e.Epoch}], "a master votes twice in one epoch")
 			s.votes[vote{n, e.Epoch}] = true
 		case bus.Replaces:
+			s.noteEpoch(n)
 			s.replaceWitness(n)
 			if s.promotions++; n.TakesWrites() && s.Nodes[e.About.Port-firstPort].TakesWrites() {
 				s.splitBrains++
@@ -186,7 +194,7 @@ func (s *story) checkStep(n *Node, out bus.Output) {
 		}
 	}
 	if n.TakesWrites() {
-		s.checkWriter(n.View.Myself().ConfigEpoch, writer{n, n.Slots()})
+		s.checkWriter(s.epochOf[n], writer{n, n.Slots()})
 	}
 }
 
@@ -210,6 +218,8 @@ func (s *story) replaceWitness(promoted *Node) {
 		}
 	}
 }
+
+func (s *story) noteEpoch(n *Node) { s.epochOf[n] = n.View.Myself().ConfigEpoch }
 
 func (s *story) checkWriter(epoch uint64, w writer) {
 	if slices.Contains(s.writers[epoch], w) {
