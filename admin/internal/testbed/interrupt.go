@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/admin"
+	"github.com/slotmesh/slotmesh/admin/internal/move"
 )
 
 // An Operation uses the given Admin to create a plan.
@@ -26,7 +27,7 @@ var changes = []string{
 
 // Changes reports whether a request modifies a node.
 func Changes(request []byte) bool {
-	if bytes.HasSuffix(request, []byte("}slotmesh:absent\r\n")) { // a plan tries MIGRATE with a key that does not exist
+	if bytes.HasSuffix(request, []byte(move.AbsentKey+"\r\n")) {
 		return false
 	}
 	return slices.ContainsFunc(changes, func(word string) bool { return bytes.Contains(request, []byte(word)) })
