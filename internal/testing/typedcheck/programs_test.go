@@ -219,6 +219,8 @@ type caller struct {
 
 	tag string // the hash tag of the next keys; "" for a random one
 	log []line
+
+	cancelled bool // the context of this step has ended; a hook may hide that in the error
 }
 
 // A typedFace is any face of a client that has the typed commands.
@@ -238,7 +240,7 @@ func (c *caller) logResults(cmds ...redis.Cmder) {
 		if strings.HasSuffix(fmt.Sprint(cmd.Args()[1]), "shared") {
 			values = nil // it depends on the other callers
 		}
-		if cmd.Name() == "mget" && errors.Is(err, context.Canceled) {
+		if cmd.Name() == "mget" && err != nil && c.cancelled {
 			values = nil // slotmesh returns a nil for each key: see docs/reference/go-redis-differences.md
 		}
 		c.logf("%s: %s, %s", short(cmd.Args()), short(values), describeError(err))
@@ -409,7 +411,7 @@ func (c *caller) step(ctx context.Context) {
 	if face.hooked {
 		ctx = context.WithValue(ctx, hookOrderKey{}, hookOrder{c, c.IntN(10)})
 	}
-	if c.IntN(10) == 0 && face.name != "blocking" {
+	if c.cancelled = c.IntN(10) == 0 && face.name != "blocking"; c.cancelled {
 		ended, cancel := context.WithCancel(ctx)
 		cancel()
 		ctx = ended
