@@ -77,7 +77,7 @@ func (r *rig) compareWithNewClient(run func() *result) {
 func (r *rig) runBursts() *result {
 	size := min(300, int(r.rate))
 	tight := (2*r.call.roundTrips()+1)*time.Duration(r.currentTrip.Load()) + 2*time.Duration(size)*r.costOfCall()
-	if r.transport == tls && (r.call == watch || r.call == pop) { // chance decides how many connections they must open again
+	if r.transport == tls && (r.call == watch || r.call == pop || r.call == pipeline) { // chance decides how many connections they must open again
 		tight += time.Duration(size) * handshakeCost
 	}
 	for _, deadline := range []time.Duration{time.Minute, tight} {

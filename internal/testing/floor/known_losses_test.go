@@ -40,8 +40,12 @@ var knownLosses = []knownLoss{
 		reason: "so pops queue at an overloaded node, and a pop that was sent waits for its element beyond its deadline",
 	},
 	{
-		rule: connections, calls: []call{pop}, events: []event{narrowLink}, atMost: 2,
-		reason: "a pop that waits for a narrow link also looks like one that waits for a job",
+		rule: connections, calls: []call{pop}, callers: []callers{inGroups}, atMost: 2,
+		reason: "a pop that waits for the others of its group also looks like one that waits for a job",
+	},
+	{
+		rule: successes, calls: []call{pop}, events: []event{burst}, deadlines: []deadlines{tight}, atMost: 1.1,
+		reason: "so all pops of a burst are sent, and the last ones get their elements too late",
 	},
 	{
 		rule: successes, calls: []call{pop}, events: []event{narrowLink}, deadlines: []deadlines{tight, mixed}, orShare: 0.12,
@@ -56,12 +60,16 @@ var knownLosses = []knownLoss{
 		reason: "without sharing, so do all calls, up to PoolSize",
 	},
 	{
-		rule: connections, calls: []call{pipeline}, transports: []transport{tls}, events: []event{burst, overload}, atMost: 2.5,
+		rule: connections, calls: []call{pipeline}, transports: []transport{tls}, events: []event{burst, overload, loading}, atMost: 2.5,
 		reason: "with TLS, a pipeline that reads and writes borrows a connection, and the pool grows like a large one",
 	},
 	{
 		rule: successes, calls: []call{pipeline}, transports: []transport{tls}, events: []event{burst}, deadlines: []deadlines{tight}, atMost: 1.6,
 		reason: "the handshakes of these connections take the node's time in the burst",
+	},
+	{
+		rule: successes, unshared: true, transports: []transport{tls}, events: []event{burst}, deadlines: []deadlines{tight}, atMost: 1.6,
+		reason: "without sharing, so do those of all calls",
 	},
 	{
 		rule: successes, calls: []call{pipeline}, transports: []transport{tls}, events: []event{idleness}, orShare: 0.05,
@@ -76,7 +84,7 @@ var knownLosses = []knownLoss{
 		reason: "without sharing, all calls wait for these few dials",
 	},
 	{
-		rule: successes, unshared: true, transports: []transport{tls}, events: []event{longerTrip}, atMost: 1.1,
+		rule: successes, unshared: true, transports: []transport{tls}, events: []event{longerTrip, jitter}, atMost: 1.1,
 		reason: "so fewer of them end in time",
 	},
 	{
@@ -110,6 +118,10 @@ var knownLosses = []knownLoss{
 	{
 		rule: successes, events: []event{export}, callers: []callers{inLoop}, atMost: 1.3,
 		reason: "the calls that share a connection with a large reply wait for it, because they are sent before it shows",
+	},
+	{
+		rule: successes, events: []event{export}, deadlines: []deadlines{tight}, orShare: 0.06,
+		reason: "a tight deadline leaves no time for that wait, or for a link that more connections share than those of a pool",
 	},
 	{
 		rule: connections, events: []event{export}, deadlines: []deadlines{tight, mixed}, atMost: 2.5,
