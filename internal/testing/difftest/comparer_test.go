@@ -17,8 +17,8 @@ import (
 type comparer struct {
 	a, b *side
 
-	// queued holds the match modes of the commands in each open transaction.
-	queued map[connID][]matchMode
+	// queued holds the commands in each open transaction.
+	queued map[connID][]command
 
 	classes  replyClasses
 	accepted map[string]int // number of occurrences of each accepted difference
@@ -36,7 +36,7 @@ func newComparer(a, b deployment) (*comparer, error) {
 		sideA.close()
 		return nil, fmt.Errorf("side B: %w", err)
 	}
-	return &comparer{a: sideA, b: sideB, queued: map[connID][]matchMode{}, classes: replyClasses{}, accepted: map[string]int{}}, nil
+	return &comparer{a: sideA, b: sideB, queued: map[connID][]command{}, classes: replyClasses{}, accepted: map[string]int{}}, nil
 }
 
 func (d *comparer) close() {
@@ -132,45 +132,49 @@ func (d *comparer) compare(at connID, c command, rawA, rawB []byte) error {
 		return nil
 	}
 	a, b := d.a.normalize(parse(rawA), at.node), d.b.normalize(parse(rawB), at.node)
-	if sameReply(c, queued, a, b) {
-		return nil
-	}
-	if name, ok := acceptedDifferences.find(c, a.String(), b.String()); ok {
-		d.accepted[name]++
+	if d.sameReply(c, queued, a, b) {
 		return nil
 	}
 	return d.differs(at, c, rawA, rawB)
 }
 
-// track records, for each command in the connection's open transaction, how its replies must be compared (its
-// matchMode). The comparer needs these modes for the elements of the reply to EXEC.
+// track records the commands in the connection's open transaction, to compare the elements of the reply to EXEC.
 //
-// An EXEC or DISCARD with extra arguments may leave the transaction open, but track forgets the modes anyway. This is
+// An EXEC or DISCARD with extra arguments may leave the transaction open, but track forgets the commands anyway. This is
 // harmless, because such a transaction will fail and return no elements.
 func (d *comparer) track(at connID, c command, raw []byte) {
 	switch {
 	case string(raw) == "+QUEUED\r\n":
-		d.queued[at] = append(d.queued[at], c.mode)
+		d.queued[at] = append(d.queued[at], c)
 	case c.is("EXEC"), c.is("DISCARD"), c.is("RESET"):
 		delete(d.queued, at)
 	}
 }
 
-// sameReply reports whether two replies match. For EXEC, it compares the replies of the queued
-// commands one by one, each with the match mode of its command.
-func sameReply(c command, queued []matchMode, a, b value) bool {
+// sameReply reports whether two replies match, or differ in an accepted way. For EXEC, it compares the replies of the
+// queued commands one by one.
+func (d *comparer) sameReply(c command, queued []command, a, b value) bool {
 	if !c.is("EXEC") || a.kind != resp.Array || len(a.elems) != len(queued) {
-		return c.mode.same(a, b)
+		return c.mode.same(a, b) || d.accept(c, a, b)
 	}
 	if b.kind != resp.Array || len(b.elems) != len(queued) {
 		return false
 	}
-	for i, view := range queued {
-		if !view.same(a.elems[i], b.elems[i]) {
+	for i, inner := range queued {
+		if !d.sameReply(inner, nil, a.elems[i], b.elems[i]) {
 			return false
 		}
 	}
 	return true
+}
+
+// accept counts the difference between two replies if it is an accepted one.
+func (d *comparer) accept(c command, a, b value) bool {
+	name, ok := acceptedDifferences.find(c, a.String(), b.String())
+	if ok {
+		d.accepted[name]++
+	}
+	return ok
 }
 
 func (d *comparer) differs(at connID, c command, rawA, rawB []byte) error {

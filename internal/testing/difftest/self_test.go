@@ -163,9 +163,10 @@ func TestRepliesOfTransactionAreComparedOneByOne(t *testing.T) {
 	a := parse([]byte("*2\r\n*2\r\n+a\r\n+b\r\n*2\r\n+a\r\n+b\r\n"))
 	b := parse([]byte("*2\r\n*2\r\n+b\r\n+a\r\n*2\r\n+a\r\n+b\r\n"))
 	exec := newCommand(exact, "exec")
-	require.True(t, sameReply(exec, []matchMode{sorted, exact}, a, b))
-	require.False(t, sameReply(exec, []matchMode{exact, sorted}, a, b))
-	require.False(t, sameReply(exec, nil, a, b))
+	d, members, list := new(comparer), newCommand(sorted, "SMEMBERS s"), newCommand(exact, "LRANGE l 0 -1")
+	require.True(t, d.sameReply(exec, []command{members, list}, a, b))
+	require.False(t, d.sameReply(exec, []command{list, members}, a, b))
+	require.False(t, d.sameReply(exec, nil, a, b))
 }
 
 func TestNormalizeReplacesNodeSpecificValues(t *testing.T) {
