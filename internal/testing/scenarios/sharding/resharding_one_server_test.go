@@ -131,8 +131,9 @@ func (j *judge) compare(events ...event) {
 	var ours, theirs callCount
 	for _, e := range events {
 		redirects := client.Stats().Moved
+		withPeer := integration.Soak() && j.Faults == nil
 		if e.name == "failover" { // the last event
-			waves = 2 // a server delays a replica's second election, until the master may accept writes again and lose them
+			waves, withPeer = 2, false // a second election of one node so soon can lose writes (redis/redis#8753)
 		}
 		for wave := range waves {
 			for _, p := range j.runWave(e, faces, j.skips) {
@@ -140,7 +141,7 @@ func (j *judge) compare(events ...event) {
 				j.requireTrueResults(e.name, p)
 				ours.add(p, common)
 			}
-			if integration.Soak() && j.Faults == nil && wave%5 == 0 {
+			if withPeer && wave%5 == 0 {
 				for _, p := range j.runWave(e, common, j.peerSkips) {
 					theirs.add(p, common)
 				}

@@ -233,7 +233,7 @@ func TestScanAllNeedsLittleMemory(t *testing.T) {
 		c.T.Logf("%d keys in %v, %d MiB of heap", found, time.Since(began).Round(time.Millisecond), heap>>20)
 		require.Equal(c.T, n, found)
 		require.Less(c.T, heap, 64<<20)
-		require.NoError(c.T, client.FlushAll(ctx).Err())
+		require.NoError(c.T, client.FlushAllAsync(ctx).Err()) // freeing the keys can outlast ReadTimeout
 		require.Empty(c.T, scanAll(c, ctx, ""))
 	})
 }
