@@ -58,7 +58,7 @@ func (d directive) format(c Call, arg int) string {
 	case "c":
 		return CString(d.pad(string([]byte{byte(c.Int(arg))})))
 	case "d", "i":
-		return d.print("d", Truncate(c.Number(arg)))
+		return d.formatSigned(Truncate(c.Number(arg)))
 	case "u", "o", "x", "X":
 		d.flags = strings.ReplaceAll(strings.ReplaceAll(d.flags, "+", ""), " ", "")
 		return d.print(strings.Replace(d.verb, "u", "d", 1), TruncateUnsigned(c.Number(arg)))
@@ -76,6 +76,13 @@ func (d directive) format(c Call, arg int) string {
 
 func (d directive) print(verb string, v any) string {
 	return fmt.Sprintf("%"+d.flags+d.width+d.precision+verb, v)
+}
+
+func (d directive) formatSigned(n int64) string {
+	if n == 0 && strings.TrimRight(d.precision, "0") == "." { // there are no digits, but unlike fmt, C writes the sign
+		return d.pad(strings.TrimSuffix(directive{flags: d.flags}.print("d", n), "0"))
+	}
+	return d.print("d", n)
 }
 
 func (d directive) formatFloat(f float64) string {
