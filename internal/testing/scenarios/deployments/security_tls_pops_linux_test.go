@@ -93,8 +93,9 @@ func pushJobs(t *testing.T, server *realcluster.Cluster, count, shortest int) {
 
 // With TLS, Redis closes a connection if replies pile up behind its full socket. That mostly hits a new connection, whose
 // buffers are still small.
-func TestPopsOverTLSLoseNoJob(t *testing.T) {
-	t.Parallel()
+//
+// The test is not parallel, because its handshakes would take the CPU from those of other tests until they time out.
+func TestHeavy_PopsOverTLSLoseNoJob(t *testing.T) {
 	server, secure := startTLSServer(t)
 	const starts, workers, each = 10, 96, 10
 	for range starts {
@@ -125,8 +126,7 @@ func TestPopsOverTLSLoseNoJob(t *testing.T) {
 }
 
 // The requests fit into one TLS record, so the server has all replies before it writes the first.
-func TestPipelinedPopsOverTLSLoseNoJob(t *testing.T) {
-	t.Parallel()
+func TestHeavy_PipelinedPopsOverTLSLoseNoJob(t *testing.T) {
 	server, secure := startTLSServer(t)
 	options := &redis.Options{Addr: narrowRelay(t, server.Addrs()[0]), TLSConfig: secure}
 	for name, runOnNewConn := range map[string]func(context.Context, []redis.Cmder) error{
