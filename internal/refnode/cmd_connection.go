@@ -166,6 +166,7 @@ func (r *request) helloOptions() (ok bool) {
 			}
 			i += 2
 		default:
+			option, _, _ = strings.Cut(option, "\x00") // Redis prints a C string
 			r.fail("ERR Syntax error in HELLO option '" + option + "'")
 			return false
 		}
