@@ -139,7 +139,7 @@ release: ## prepare the release VERSION=v0.1.0, and print the commands that publ
 	@.ci/release $(VERSION)
 
 .PHONY: rehearse
-rehearse: ## make a release in a temporary clone, and install it from there; some minutes
+rehearse: ## make a release in a temporary clone, and install it from there; up to an hour
 	@.ci/release-test
 
 .PHONY: tidy
