@@ -37,6 +37,9 @@ func newIndex() *commandIndex {
 	for c := range x.each(takingWrites) {
 		c.takes = true
 	}
+	for c := range x.each(readingWrites) {
+		c.reads = true
+	}
 	for i := range policies {
 		for c := range x.each(policies[i].names) {
 			c.Request, c.Response = policies[i].request, policies[i].response

@@ -40,7 +40,8 @@ type Info struct {
 	Pausable bool // the command is a read that a pause of writes holds
 	IsScript bool // the command runs a script or a function
 
-	takes   bool       // the command is a write that returns stored data
+	takes   bool       // see takingWrites
+	reads   bool       // see readingWrites
 	specs   []keySpec  // positions of the keys, if Key is 0 and find is nil
 	find    keyFinder  // finds the keys if specs cannot describe their positions
 	block   *blockRule // position and unit of the block timeout; nil if the command has none or the position is unknown

@@ -53,18 +53,23 @@ const shared = `
 // them. Since Redis 7.0, COMMAND does not show that flag. Redis 6.2 has it for all subcommands of SCRIPT.
 const pausableReads = `pfcount script|exists`
 
-// takingWrites lists the writes among `shared` that return stored data, apart from scripts and SET.
+// takingWrites lists the writes among `shared` that return data which a second call would not find.
 const takingWrites = `
-	georadius georadiusbymember getdel getex getset hgetdel hgetex lmove lmovem lmpop lpop rpop rpoplpush sort spop
-	xautoclaim xclaim xreadgroup zmove zmovemember zmpop zpopmax zpopmin
+	getdel hgetdel lmove lmovem lmpop lpop rpop rpoplpush spop xautoclaim xclaim xreadgroup zmove zmovemember zmpop zpopmax zpopmin
 `
+
+// readingWrites lists the other writes among `shared` that return stored data, apart from scripts and SET.
+const readingWrites = `georadius georadiusbymember getex getset hgetex sort`
+
+// TakesData reports whether the command removes or claims the data that it returns, as LPOP does. It is false for blocking pops.
+func (c *Info) TakesData() bool { return c.takes }
 
 // ReturnsData reports whether the reply to a call that shares a connection may be much longer than the request.
 func (c *Info) ReturnsData(args []any) bool {
 	if c.Name == "set" {
 		return slices.ContainsFunc(args[min(3, len(args)):], func(arg any) bool { return strings.EqualFold(Text(arg), "get") })
 	}
-	return c.takes || c.Flags&(ReadOnly|Opaque) != 0
+	return c.takes || c.reads || c.Flags&(ReadOnly|Opaque) != 0
 }
 
 // exclusive lists the commands that have keys and need a dedicated connection. A test checks that each

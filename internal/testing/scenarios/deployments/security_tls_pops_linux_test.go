@@ -125,7 +125,7 @@ func TestHeavy_PopsOverTLSLoseNoJob(t *testing.T) {
 	}
 }
 
-// The requests fit into one TLS record, so the server has all replies before it writes the first.
+// Whether replies pile up depends on their size, and on the number of TLS records that the requests fill.
 func TestHeavy_PipelinedPopsOverTLSLoseNoJob(t *testing.T) {
 	server, secure := startTLSServer(t)
 	options := &redis.Options{Addr: narrowRelay(t, server.Addrs()[0]), TLSConfig: secure}
@@ -145,14 +145,16 @@ func TestHeavy_PipelinedPopsOverTLSLoseNoJob(t *testing.T) {
 			return router.ProcessPipeline(ctx, cmds)
 		},
 	} {
-		for shortest := 140; shortest <= 500; shortest += 40 {
-			ctx := within(t)
-			pops := make([]redis.Cmder, 16<<10/len("*2\r\n$4\r\nlpop\r\n$4\r\njobs\r\n"))
-			for i := range pops {
-				pops[i] = redis.NewStringCmd(ctx, "lpop", "jobs")
+		for shortest := 20; shortest <= 500; shortest += 1 + shortest/5 {
+			for _, records := range []int{1, 4} {
+				ctx := within(t)
+				pops := make([]redis.Cmder, records*popsPerRecord)
+				for i := range pops {
+					pops[i] = redis.NewStringCmd(ctx, "lpop", "jobs")
+				}
+				pushJobs(t, server, len(pops), shortest)
+				assert.NoError(t, runOnNewConn(ctx, pops), "%s, with %d jobs from %d bytes", name, len(pops), shortest)
 			}
-			pushJobs(t, server, len(pops), shortest)
-			assert.NoError(t, runOnNewConn(ctx, pops), "%s, with jobs from %d bytes", name, shortest)
 		}
 	}
 }
