@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/slotmesh/slotmesh/internal/refnode/acl"
+	"github.com/slotmesh/slotmesh/internal/refnode/cstring"
 	"github.com/slotmesh/slotmesh/internal/shared/decimal"
 	"github.com/slotmesh/slotmesh/internal/shared/dialect"
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
@@ -166,8 +167,7 @@ func (r *request) helloOptions() (ok bool) {
 			}
 			i += 2
 		default:
-			option, _, _ = strings.Cut(option, "\x00") // Redis prints a C string
-			r.fail("ERR Syntax error in HELLO option '" + option + "'")
+			r.fail("ERR Syntax error in HELLO option '" + cstring.Of(option) + "'")
 			return false
 		}
 	}

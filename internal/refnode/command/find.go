@@ -1,11 +1,11 @@
 package command
 
 import (
-	"bytes"
 	"fmt"
 	"regexp"
 	"strings"
 
+	"github.com/slotmesh/slotmesh/internal/refnode/cstring"
 	"github.com/slotmesh/slotmesh/internal/shared/dialect"
 )
 
@@ -74,11 +74,8 @@ const maxShown = 128
 
 // truncate limits arg to the given number of bytes, for use in an error message. It also cuts arg at the first
 // zero byte, because Redis treats arg as a C string.
-func truncate(arg []byte, most int) []byte {
-	if i := bytes.IndexByte(arg, 0); i >= 0 {
-		arg = arg[:i]
-	}
-	return arg[:min(len(arg), most)]
+func truncate(arg []byte, most int) string {
+	return cstring.Of(string(arg[:min(len(arg), most)]))
 }
 
 // lookup returns the command or subcommand of a request, or nil. For a request such as CLUSTER without a subcommand,

@@ -3,6 +3,7 @@ package engine
 import (
 	"math"
 
+	"github.com/slotmesh/slotmesh/internal/refnode/cstring"
 	"github.com/slotmesh/slotmesh/internal/shared/dialect"
 )
 
@@ -96,7 +97,7 @@ func (c *cmd) expireConditions() (allows func(current, next int64) bool, err err
 	for _, word := range c.args[3:] {
 		name := lower(word)
 		if expireWhen[name] == nil {
-			return nil, replyError("ERR Unsupported option " + cString(word))
+			return nil, replyError("ERR Unsupported option " + cstring.Of(word))
 		}
 		given[name] = true
 	}

@@ -6,6 +6,8 @@ import (
 	"math/big"
 	"strconv"
 	"strings"
+
+	"github.com/slotmesh/slotmesh/internal/refnode/cstring"
 )
 
 // parseFloat parses a float in the same way as Redis. It follows the C function strtod, but rejects NaN and text that
@@ -18,17 +20,11 @@ func parseFloat(text string) (f float64, ok bool) {
 // parseLimit parses the minimum or maximum of a score range. Like Redis, it follows the rules of C's strtod, without
 // further checks. So the empty string means 0, leading spaces are ignored, and a zero byte ends the number.
 func parseLimit(text string) (f float64, ok bool) {
-	text = strings.TrimLeft(cString(text), " \t\n\v\f\r")
+	text = strings.TrimLeft(cstring.Of(text), " \t\n\v\f\r")
 	if text == "" {
 		return 0, true
 	}
 	return parseFloat(text)
-}
-
-// cString returns the part of text before the first zero byte, because a C string ends there.
-func cString(text string) string {
-	text, _, _ = strings.Cut(text, "\x00")
-	return text
 }
 
 // A longDouble imitates C's long double, which Redis uses for INCRBYFLOAT and HINCRBYFLOAT. The C type has 80

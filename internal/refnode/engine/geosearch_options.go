@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 
+	"github.com/slotmesh/slotmesh/internal/refnode/cstring"
 	"github.com/slotmesh/slotmesh/internal/shared/dialect"
 )
 
@@ -93,7 +94,7 @@ func (g *geosearch) parseArea(c *cmd, i int) (n int, err error) {
 func (g *geosearch) centerAt(c *cmd, name string) error {
 	var ok bool
 	if g.area.Center, ok = positionOf(g.source, name); !ok && g.source != nil {
-		return replyError(choose(c.has(dialect.NamedMember), "ERR member "+cString(name)+" does not exist", "ERR could not decode requested zset member"))
+		return replyError(choose(c.has(dialect.NamedMember), "ERR member "+cstring.Of(name)+" does not exist", "ERR could not decode requested zset member"))
 	}
 	return nil
 }

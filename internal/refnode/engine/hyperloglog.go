@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 
+	"github.com/slotmesh/slotmesh/internal/refnode/cstring"
 	"github.com/slotmesh/slotmesh/internal/refnode/hll"
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
@@ -109,7 +110,7 @@ func (c *cmd) pfdebug() error {
 	case c.argIs(1, "decode"):
 		return replyError("ERR PFDEBUG DECODE is not supported by clustertest")
 	case !c.argIs(1, "todense") && !c.argIs(1, "getreg"):
-		return replyError("ERR Unknown PFDEBUG subcommand '" + cString(c.args[1]) + "'")
+		return replyError("ERR Unknown PFDEBUG subcommand '" + cstring.Of(c.args[1]) + "'")
 	}
 	dense, err := hll.Dense(values[0])
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/slotmesh/slotmesh/internal/refnode/cstring"
 	"github.com/slotmesh/slotmesh/internal/shared/dialect"
 )
 
@@ -46,7 +47,7 @@ func scanner[T any](fill func(*cmd, *T, *page)) handler {
 
 // ParseCursor parses the cursor of a scan. Like Redis, it accepts a leading + or -, and it accepts an empty string.
 func ParseCursor(text string) (cursor uint64, ok bool) {
-	text = cString(text)
+	text = cstring.Of(text)
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil || text == "" {
 		return uint64(n), true
 	}

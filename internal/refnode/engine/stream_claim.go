@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/slotmesh/slotmesh/internal/refnode/cstring"
 	"github.com/slotmesh/slotmesh/internal/shared/dialect"
 	"github.com/slotmesh/slotmesh/internal/shared/stream"
 )
@@ -71,7 +72,7 @@ func (k *claim) parseOptions(c *cmd, i int) (err error) {
 			i++
 			k.lastID, err = parseID(c.args[i], 0)
 		default:
-			err = replyError("ERR Unrecognized XCLAIM option '" + cString(c.args[i]) + "'")
+			err = replyError("ERR Unrecognized XCLAIM option '" + cstring.Of(c.args[i]) + "'")
 		}
 	}
 	return err

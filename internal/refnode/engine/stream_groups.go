@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 
+	"github.com/slotmesh/slotmesh/internal/refnode/cstring"
 	"github.com/slotmesh/slotmesh/internal/shared/stream"
 )
 
@@ -18,7 +19,7 @@ const errGroupNeedsKey replyError = "ERR The XGROUP subcommand requires the key 
 	"Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically."
 
 func errNoKeyOrGroup(key, group string) replyError {
-	return replyError("NOGROUP No such key '" + cString(key) + "' or consumer group '" + cString(group) + "'")
+	return replyError("NOGROUP No such key '" + cstring.Of(key) + "' or consumer group '" + cstring.Of(group) + "'")
 }
 
 // namedGroup returns the stream whose key is argument 2, and the consumer group whose name is argument 3.
@@ -29,7 +30,7 @@ func (c *cmd) namedGroup(noKey replyError) (*stream.Stream, *stream.Group, error
 	}
 	g := s.Group(c.args[3])
 	if g == nil {
-		err = replyError("NOGROUP No such consumer group '" + cString(c.args[3]) + "' for key name '" + cString(c.args[2]) + "'")
+		err = replyError("NOGROUP No such consumer group '" + cstring.Of(c.args[3]) + "' for key name '" + cstring.Of(c.args[2]) + "'")
 	}
 	return s, g, err
 }

@@ -5,6 +5,7 @@ import (
 	"math"
 	"strings"
 
+	"github.com/slotmesh/slotmesh/internal/refnode/cstring"
 	"github.com/slotmesh/slotmesh/internal/shared/dialect"
 	"github.com/slotmesh/slotmesh/internal/shared/stream"
 )
@@ -24,7 +25,7 @@ var streamCommands = map[string]handler{
 const errStreamID replyError = "ERR Invalid stream ID specified as stream command argument"
 
 func parseID(text string, defaultSeq uint64) (stream.ID, error) {
-	id, ok := stream.ParseID(cString(text), defaultSeq)
+	id, ok := stream.ParseID(cstring.Of(text), defaultSeq)
 	if !ok {
 		return id, errStreamID
 	}

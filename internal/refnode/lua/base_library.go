@@ -4,6 +4,8 @@ import (
 	"errors"
 	"strconv"
 	"strings"
+
+	"github.com/slotmesh/slotmesh/internal/refnode/cstring"
 )
 
 func (s *State) openBase() {
@@ -183,7 +185,7 @@ func baseToNumber(c Call) []Value {
 	}
 	c.Step(len(c.Text(1)))
 	c.Require(base >= 2 && base <= 36, 2, "base out of range")
-	digits, negative := strings.CutPrefix(strings.Trim(CString(c.Text(1)), spaces), "-")
+	digits, negative := strings.CutPrefix(strings.Trim(cstring.Of(c.Text(1)), spaces), "-")
 	if !negative {
 		digits = strings.TrimPrefix(digits, "+")
 	}

@@ -5,6 +5,8 @@ import (
 	"math"
 	"strconv"
 	"strings"
+
+	"github.com/slotmesh/slotmesh/internal/refnode/cstring"
 )
 
 const spaces = " \t\n\v\f\r"
@@ -29,7 +31,7 @@ func IsFinite(f float64) bool { return !math.IsNaN(f) && !math.IsInf(f, 0) }
 
 // ParseNumber parses a number like strtod in C. Spaces may surround the number.
 func ParseNumber(text string) (f float64, ok bool) {
-	text = strings.Trim(CString(text), spaces)
+	text = strings.Trim(cstring.Of(text), spaces)
 	switch {
 	case strings.Contains(text, "_"): // Go allows underscores in numbers, but C does not
 		return 0, false
@@ -66,10 +68,4 @@ func TruncateUnsigned(f float64) uint64 {
 		return uint64(Truncate(f-(1<<63))) ^ 1<<63
 	}
 	return uint64(Truncate(f))
-}
-
-// CString returns the text before the first zero byte. C functions see only this part.
-func CString(text string) string {
-	text, _, _ = strings.Cut(text, "\x00")
-	return text
 }

@@ -1,6 +1,10 @@
 package lua
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/slotmesh/slotmesh/internal/refnode/cstring"
+)
 
 const (
 	maxCaptures     = 32
@@ -26,7 +30,7 @@ const (
 )
 
 func newMatcher(c Call, allowAnchor bool) *matcher {
-	m := &matcher{call: c, text: c.Text(1), pattern: CString(c.Text(2))}
+	m := &matcher{call: c, text: c.Text(1), pattern: cstring.Of(c.Text(2))}
 	c.Step(len(m.pattern))
 	if allowAnchor {
 		m.pattern, m.anchored = strings.CutPrefix(m.pattern, "^")

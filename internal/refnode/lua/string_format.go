@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+
+	"github.com/slotmesh/slotmesh/internal/refnode/cstring"
 )
 
 // A directive is one conversion in a format string, such as %-5.2f. The field `precision` includes the dot: ".2".
@@ -56,7 +58,7 @@ func parseDirective(c Call, format string) (d directive, rest string) {
 func (d directive) format(c Call, arg int) string {
 	switch d.verb {
 	case "c":
-		return CString(d.pad(string([]byte{byte(c.Int(arg))})))
+		return cstring.Of(d.pad(string([]byte{byte(c.Int(arg))})))
 	case "d", "i":
 		return d.formatSigned(Truncate(c.Number(arg)))
 	case "u", "o", "x", "X":
@@ -104,7 +106,7 @@ func (d directive) formatText(text string) string {
 	if len(text) >= 100 { // as in Lua: a long string stays unchanged; a shorter one goes through C's sprintf, which stops at a zero byte
 		return text
 	}
-	return d.pad(CString(text))
+	return d.pad(cstring.Of(text))
 }
 
 // pad pads text to the directive's width in bytes. Package fmt would measure the width in runes.

@@ -1,6 +1,10 @@
 package lua
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/slotmesh/slotmesh/internal/refnode/cstring"
+)
 
 func searchStart(c Call, text string) int {
 	return min(max(absolute(c.IntOr(3, 1), text)-1, 0), len(text))
@@ -9,7 +13,7 @@ func searchStart(c Call, text string) int {
 func stringFind(c Call) []Value {
 	m := newMatcher(c, true)
 	from := searchStart(c, m.text)
-	if literal := c.Text(2); IsTrue(c.Arg(4)) || !strings.ContainsAny(CString(literal), "^$*+?.([%-") {
+	if literal := c.Text(2); IsTrue(c.Arg(4)) || !strings.ContainsAny(cstring.Of(literal), "^$*+?.([%-") {
 		i := strings.Index(m.text[from:], literal)
 		if i < 0 {
 			c.Step((len(m.text) - from) / bytesPerStep)

@@ -7,6 +7,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
+	"github.com/slotmesh/slotmesh/internal/refnode/cstring"
 	"github.com/slotmesh/slotmesh/internal/refnode/lua"
 )
 
@@ -35,7 +36,7 @@ const maxNumberLength = 2048
 
 func (j *jsonSettings) decode(c lua.Call) []lua.Value {
 	c.Require(len(c.Args) == 1, 1, "expected 1 argument")
-	text := lua.CString(c.Text(1))
+	text := cstring.Of(c.Text(1))
 	if len(text) < 2 && len(c.Text(1)) >= 2 {
 		c.Fail("JSON parser does not support UTF-16 or UTF-32")
 	}

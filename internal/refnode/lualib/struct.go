@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/slotmesh/slotmesh/internal/refnode/cstring"
 	"github.com/slotmesh/slotmesh/internal/refnode/lua"
 )
 
@@ -29,7 +30,7 @@ var fieldSizes = map[byte]int{'b': 1, 'B': 1, 'h': 2, 'H': 2, 'i': 4, 'I': 4, 'l
 func fields(c lua.Call) iter.Seq[field] {
 	return func(yield func(field) bool) {
 		f := field{alignment: 1}
-		for format := lua.CString(c.Text(1)); format != ""; {
+		for format := cstring.Of(c.Text(1)); format != ""; {
 			f.kind = format[0]
 			f.size, format = cutSize(c, f.kind, format[1:])
 			switch _, known := fieldSizes[f.kind]; {
@@ -162,7 +163,7 @@ func (f field) unpack(data string) lua.Value {
 	case 'c':
 		return strings.Clone(data)
 	case 's':
-		return strings.Clone(lua.CString(data))
+		return strings.Clone(cstring.Of(data))
 	}
 	switch data = f.reorder([]byte(data)); f.kind {
 	case 'f':

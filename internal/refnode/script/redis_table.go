@@ -3,6 +3,7 @@ package script
 import (
 	"strings"
 
+	"github.com/slotmesh/slotmesh/internal/refnode/cstring"
 	"github.com/slotmesh/slotmesh/internal/refnode/lua"
 	"github.com/slotmesh/slotmesh/internal/shared/dialect"
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
@@ -85,7 +86,7 @@ func tagged(s *lua.State, tag string, v lua.Value) *lua.Table {
 // errorTable returns the Lua table for an error reply. If text is a single word, it is prefixed with the code ERR.
 func errorTable(s *lua.State, text string) *lua.Table {
 	s.Allocate(len(text))
-	code, message, ok := strings.Cut(lua.CString(text), " ")
+	code, message, ok := strings.Cut(cstring.Of(text), " ")
 	if !ok {
 		code, message = "ERR", code
 	}

@@ -3,6 +3,7 @@ package script
 import (
 	"bytes"
 
+	"github.com/slotmesh/slotmesh/internal/refnode/cstring"
 	"github.com/slotmesh/slotmesh/internal/refnode/lua"
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
@@ -136,9 +137,9 @@ func (w *replyWriter) field(t *lua.Table, name string) (text string, ok bool) {
 // for any other table.
 func (w *replyWriter) scalar(t *lua.Table) bool {
 	if text, ok := w.field(t, "err"); ok {
-		w.out = appendError(w.out, lua.CString(text))
+		w.out = appendError(w.out, cstring.Of(text))
 	} else if text, ok := w.field(t, "ok"); ok {
-		w.out = resp.AppendSimple(w.out, oneLine.Replace(lua.CString(text)))
+		w.out = resp.AppendSimple(w.out, oneLine.Replace(cstring.Of(text)))
 	} else if f, ok := t.Get("double").(float64); ok {
 		w.out = w.proto.AppendDouble(w.out, f)
 	} else if text, ok := w.field(t, "big_number"); ok {
@@ -157,7 +158,7 @@ func (w *replyWriter) verbatim(t *lua.Table) bool {
 		return false
 	}
 	format := [3]byte{' ', ' ', ' '}
-	copy(format[:], lua.CString(name))
+	copy(format[:], cstring.Of(name))
 	w.out = w.proto.AppendVerbatim(w.out, format, text)
 	return true
 }

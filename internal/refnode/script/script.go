@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/slotmesh/slotmesh/internal/refnode/cstring"
 	"github.com/slotmesh/slotmesh/internal/refnode/lua"
 	"github.com/slotmesh/slotmesh/internal/refnode/lualib"
 	"github.com/slotmesh/slotmesh/internal/shared/dialect"
@@ -121,10 +122,10 @@ func (in *interpreter) stringList(texts [][]byte) *lua.Table {
 func errorText(err *lua.Error) string {
 	t, ok := err.Value.(*lua.Table)
 	if !ok {
-		return "ERR " + lua.CString(lua.Describe(err.Value))
+		return "ERR " + cstring.Of(lua.Describe(err.Value))
 	}
 	if text, ok := lua.ToString(t.Get("err")); ok {
-		return lua.CString(text)
+		return cstring.Of(text)
 	}
 	return "ERR unknown error"
 }

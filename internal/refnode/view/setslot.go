@@ -1,5 +1,7 @@
 package view
 
+import "github.com/slotmesh/slotmesh/internal/refnode/cstring"
+
 // SetSlot runs CLUSTER SETSLOT. args must have at least two elements, and args[0] is the slot. The function hasKeys
 // reports whether this node has keys in a slot. Errors have the type [Error].
 func (v *View) SetSlot(args [][]byte, hasKeys func(slot uint16) bool) error {
@@ -72,7 +74,7 @@ func (v *View) SetImporting(slot uint16, id string) error {
 func (v *View) setSlotMaster(id string) (*Node, error) {
 	n, ok := v.byID[id]
 	if !ok {
-		return nil, errorf("I don't know about node %s", shown(id))
+		return nil, errorf("I don't know about node %s", cstring.Of(id))
 	}
 	return n, checkTarget(n)
 }
