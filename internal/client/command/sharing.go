@@ -53,15 +53,15 @@ const shared = `
 // them. Since Redis 7.0, COMMAND does not show that flag. Redis 6.2 has it for all subcommands of SCRIPT.
 const pausableReads = `pfcount script|exists`
 
-// takingWrites lists the writes among `shared` that return data which a second call would not find.
+// takingWrites lists the writes among `shared` that remove or claim the data that they return.
 const takingWrites = `
-	getdel hgetdel lmove lmovem lmpop lpop rpop rpoplpush spop xautoclaim xclaim xreadgroup zmove zmovemember zmpop zpopmax zpopmin
+	getdel getset hgetdel lmove lmovem lmpop lpop rpop rpoplpush spop xautoclaim xclaim xreadgroup zmove zmovemember zmpop zpopmax zpopmin
 `
 
 // readingWrites lists the other writes among `shared` that return stored data, apart from scripts and SET.
-const readingWrites = `georadius georadiusbymember getex getset hgetex sort`
+const readingWrites = `georadius georadiusbymember getex hgetex sort`
 
-// TakesData reports whether the command removes or claims the data that it returns, as LPOP does. It is false for blocking pops.
+// TakesData reports whether the command is a pop that need not block: see takingWrites.
 func (c *Info) TakesData() bool { return c.takes }
 
 // ReturnsData reports whether the reply to a call that shares a connection may be much longer than the request.

@@ -19,11 +19,10 @@ const (
 // A segment is a part of the queue of requests. It contains either copies of many small requests, or one large
 // request as a zero-copy buffer. The writer takes it in pieces of at most maxPiece bytes, so copies are always one piece.
 type segment struct {
-	bytes        []byte
-	zeroCopy     *zeroCopyBuffer // if not nil, the field `bytes` is not used
-	size         int             // bytes that the writer has not taken yet, including withdrawn requests
-	afterBarrier int             // the last of those bytes, which it may not take yet: see RequestBatch.Barriers
-	appendable   bool            // more requests may be appended
+	bytes      []byte
+	zeroCopy   *zeroCopyBuffer // if not nil, the field `bytes` is not used
+	size       int             // bytes that the writer has not taken yet, including withdrawn requests
+	appendable bool            // more requests may be appended
 
 	removed      []span // withdrawn requests that are still in the field `bytes`
 	removedBytes int    // total size of the withdrawn requests
@@ -58,7 +57,7 @@ func (s *segment) recycle() {
 // remove withdraws the request of n bytes at the given offset.
 func (s *segment) remove(at, n int) {
 	if s.removedBytes += n; s.removedBytes == s.size {
-		s.bytes, s.zeroCopy, s.removed, s.afterBarrier, s.appendable = nil, nil, nil, 0, false // nothing is left to write
+		s.bytes, s.zeroCopy, s.removed, s.appendable = nil, nil, nil, false // nothing is left to write
 	} else {
 		s.removed = append(s.removed, span{at, at + n})
 	}
@@ -67,7 +66,7 @@ func (s *segment) remove(at, n int) {
 // takePiece begins the next piece.
 func (s *segment) takePiece() {
 	if s.zeroCopy != nil {
-		s.taken = min(s.size-s.afterBarrier, maxPiece)
+		s.taken = min(s.size, maxPiece)
 		s.length = s.taken
 	} else {
 		s.bytes = s.remaining()

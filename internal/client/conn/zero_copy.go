@@ -46,6 +46,9 @@ func (x *RequestBatch) AppendZeroCopy(value []byte) {
 	z.valueBytes += len(value)
 }
 
+// value returns zero-copy value i of a batch that has not been submitted.
+func (z *zeroCopyBuffer) value(i int) []byte { return z.parts[2*i+1] }
+
 // withoutValues converts an offset of RequestBatch.Ends into one of RequestBatch.Request. z may be nil.
 func (z *zeroCopyBuffer) withoutValues(end int) int {
 	at := end
@@ -78,7 +81,7 @@ func (x *RequestBatch) asZeroCopy() *zeroCopyBuffer {
 // unwritten bytes, and the connection writes the copy. A closed connection needs no copy.
 func (c *Conn) Reclaim(x *RequestBatch) {
 	z := x.zeroCopy
-	if z == nil {
+	if z == nil || x.lastPart != nil { // the connection has only had the parts
 		return
 	}
 	c.mu.Lock()

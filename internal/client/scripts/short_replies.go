@@ -34,6 +34,12 @@ func (s *ShortReplies) Has(script string) bool {
 	return cell.Load() == hash
 }
 
+// HasSeenData reports whether a script has returned something that may be a job.
+func (s *ShortReplies) HasSeenData(script string) bool {
+	cell, _ := s.cell(script)
+	return cell.Load() == long
+}
+
 // Note records a reply. Its length alone proves little, because a small job can precede large ones. So only numbers and statuses
 // count as short, and any other text counts as long for ever.
 func (s *ShortReplies) Note(script string, reply []byte) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
 const (
@@ -21,40 +22,46 @@ const (
 	queueRoundTrip = 20 * time.Millisecond
 )
 
-var redisWithTLS = clustertest.Config{TLS: clustertest.ValidCertificate}
+var redisWithTLS = clustertest.Config{Masters: 2, TLS: clustertest.ValidCertificate}
 
-// A distantQueue is an embedded server with the list "jobs", and a client that has opened a connection for pops.
+// A distantQueue is an embedded cluster with the list "jobs", and a client that has opened a connection for pops.
 type distantQueue struct {
 	*slotmesh.Client
-	server *clustertest.Cluster
+	cluster *clustertest.Cluster
 }
 
-func withDistantQueue(t *testing.T, cfg clustertest.Config, jobs int, test func(t *testing.T, q distantQueue)) {
+type queueSetup struct {
+	cluster                  clustertest.Config
+	jobs                     int
+	strictDeadlines, noGrace bool
+}
+
+func withDistantQueue(t *testing.T, s queueSetup, test func(t *testing.T, q distantQueue)) {
 	synctest.Test(t, func(t *testing.T) {
-		cfg.Standalone, cfg.InMemory = true, true
-		server := clustertest.Start(t, cfg)
-		require.NoError(t, server.Latency(server.Addr(), queueRoundTrip))
-		client := slotmesh.NewClient(&redis.Options{Addr: server.Addr(), Dialer: server.Dialer})
-		defer client.Close()
-		require.NoError(t, client.RPush(t.Context(), "jobs", slices.Repeat([]any{"job"}, jobs+1)...).Err())
-		require.NoError(t, client.LPop(t.Context(), "jobs").Err())
-		test(t, distantQueue{client, server})
+		s.cluster.InMemory = true
+		q := distantQueue{cluster: clustertest.Start(t, s.cluster)}
+		q.setRoundTrip(t, queueRoundTrip)
+		options := &redis.ClusterOptions{Addrs: q.cluster.Addrs(), Dialer: q.cluster.Dialer, ContextTimeoutEnabled: s.strictDeadlines}
+		q.Client = slotmesh.NewWith(options, func(o *slotmesh.Options) {
+			if s.noGrace {
+				harness.NoWriteGrace(o)
+			}
+		})
+		defer q.Close()
+		require.NoError(t, q.RPush(t.Context(), "jobs", slices.Repeat([]any{"job"}, s.jobs+1)...).Err())
+		require.NoError(t, q.LPop(t.Context(), "jobs").Err())
+		test(t, q)
 	})
 }
 
-// pop runs a pipeline of pops, and counts their outcomes.
-func (q distantQueue) pop(ctx context.Context, count int) (outcomes map[slotmesh.Outcome]int, took time.Duration) {
-	p := q.Pipeline()
-	for range count {
-		p.LPop(ctx, "jobs")
+func (q distantQueue) eachNode(t *testing.T, do func(addr string) error) {
+	for _, addr := range q.cluster.Addrs() {
+		assert.NoError(t, do(addr))
 	}
-	begun := time.Now()
-	cmds, _ := p.Exec(ctx)
-	outcomes = make(map[slotmesh.Outcome]int)
-	for _, cmd := range cmds {
-		outcomes[slotmesh.OutcomeOf(cmd.Err())]++
-	}
-	return outcomes, time.Since(begun)
+}
+
+func (q distantQueue) setRoundTrip(t *testing.T, d time.Duration) {
+	q.eachNode(t, func(addr string) error { return q.cluster.Latency(addr, d) })
 }
 
 func (q distantQueue) jobsLeft(t *testing.T) int {
@@ -63,65 +70,110 @@ func (q distantQueue) jobsLeft(t *testing.T) int {
 	return int(left)
 }
 
+// run sends a pipeline, and counts the outcomes of its LPOPs.
+func (q distantQueue) run(ctx context.Context, cmds [][]any) (outcomes map[slotmesh.Outcome]int, took time.Duration, err error) {
+	p := q.Pipeline()
+	for _, args := range cmds {
+		p.Do(ctx, args...)
+	}
+	begun := time.Now()
+	results, err := p.Exec(ctx)
+	outcomes = make(map[slotmesh.Outcome]int)
+	for _, cmd := range results {
+		if cmd.Name() == "lpop" {
+			outcomes[slotmesh.OutcomeOf(cmd.Err())]++
+		}
+	}
+	return outcomes, time.Since(begun), err
+}
+
+func repeated(count int, args ...any) [][]any { return slices.Repeat([][]any{args}, count) }
+
+func lpops(count int) [][]any { return repeated(count, "lpop", "jobs") }
+
 func TestOnlyPopsCostAPipelineRoundTripsWithTLS(t *testing.T) {
-	repeat := func(count int, args ...any) [][]any { return slices.Repeat([][]any{args}, count) }
-	pops := func(count int) [][]any { return repeat(count, "lpop", "jobs") }
-	long := strings.Repeat("x", 40<<10)
-	sets := repeat(10, "set", "k", long)
-	mended := clustertest.Config{Version: "valkey-9.1", TLS: clustertest.ValidCertificate}
+	long := "{jobs}" + strings.Repeat("x", 40<<10)
+	sets := repeated(30, "set", "{jobs}k", long) // too large for a shared connection
+	otherShard := slices.Concat(repeated(200, "zpopmin", "b"), repeated(30, "set", "{b}k", long))
 	for name, c := range map[string]struct {
-		server     clustertest.Config
+		cluster    clustertest.Config
 		cmds       [][]any
 		roundTrips int
 	}{
-		"one record":          {redisWithTLS, pops(popsPerRecord), 1},
-		"one pop more":        {redisWithTLS, pops(popsPerRecord + 1), 2},
-		"five records":        {redisWithTLS, pops(5 * popsPerRecord), 5},
-		"pop before writes":   {redisWithTLS, slices.Concat(pops(1), sets), 2},
-		"pop between writes":  {redisWithTLS, slices.Concat(sets, pops(1), sets), 3},
-		"pop with a long key": {redisWithTLS, slices.Concat(repeat(1, "zpopmin", long), pops(1)), 2},
-		"transaction":         {redisWithTLS, slices.Concat(repeat(1, "multi"), pops(5*popsPerRecord), repeat(1, "exec")), 2},
-		"writes and reads":    {redisWithTLS, slices.Concat(sets, repeat(1, "getex", "k"), sets, repeat(1, "get", "k")), 1},
-		"mended server":       {mended, slices.Concat(pops(1), sets, sets, sets), 1},
-		"without TLS":         {clustertest.Config{}, slices.Concat(pops(1), sets, sets, sets), 1},
+		"one record":          {redisWithTLS, lpops(popsPerRecord), 1},
+		"one pop more":        {redisWithTLS, lpops(popsPerRecord + 1), 2},
+		"five records":        {redisWithTLS, lpops(5 * popsPerRecord), 5},
+		"blocking pops":       {redisWithTLS, repeated(popsPerRecord, "blpop", "jobs", 1), 2},
+		"scripts that pop":    {redisWithTLS, repeated(300, "eval", "return redis.call('lpop', KEYS[1])", 1, "jobs"), 2},
+		"scripts that write":  {redisWithTLS, repeated(300, "eval", "redis.call('rpush', KEYS[1], 'job') return {}", 1, "jobs"), 1},
+		"pops before writes":  {redisWithTLS, slices.Concat(lpops(200), sets), 2},
+		"on two shards":       {redisWithTLS, slices.Concat(lpops(200), sets, otherShard), 2},
+		"pops between writes": {redisWithTLS, slices.Concat(sets, lpops(200), sets), 3},
+		"pop with a long key": {redisWithTLS, slices.Concat(repeated(1, "zpopmin", long), lpops(200)), 2},
+		"a write after each":  {redisWithTLS, slices.Repeat(slices.Concat(lpops(1), sets[:1]), 50), 1},
+		"transaction":         {redisWithTLS, slices.Concat(repeated(1, "multi"), lpops(5*popsPerRecord), repeated(1, "exec")), 1},
+		"no pops":             {redisWithTLS, slices.Concat(repeated(1, "set", "k", 1), repeated(2000, "getex", "k")), 1},
+		"mended server":       {clustertest.Config{Version: "valkey-9.1", TLS: clustertest.ValidCertificate}, slices.Concat(lpops(200), sets), 1},
+		"without TLS":         {clustertest.Config{}, slices.Concat(lpops(200), sets), 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withDistantQueue(t, c.server, 10*popsPerRecord, func(t *testing.T, q distantQueue) {
-				var begun time.Time
-				for range 2 { // the first may open a connection
-					p := q.Pipeline()
-					for _, args := range c.cmds {
-						p.Do(t.Context(), args...)
-					}
-					begun = time.Now()
-					_, err := p.Exec(t.Context())
-					require.NoError(t, err)
-				}
-				require.EqualValues(t, c.roundTrips, time.Since(begun)/queueRoundTrip)
+			withDistantQueue(t, queueSetup{cluster: c.cluster, jobs: 10 * popsPerRecord}, func(t *testing.T, q distantQueue) {
+				_, _, err := q.run(context.Background(), c.cmds) // may open connections
+				require.NoError(t, err)
+				_, took, err := q.run(context.Background(), c.cmds)
+				require.NoError(t, err)
+				require.EqualValues(t, c.roundTrips, took/queueRoundTrip)
 			})
 		})
 	}
 }
 
-func TestCancelledPipelineOfPopsGoesOnWithTLS(t *testing.T) {
-	const jobs = 20 * popsPerRecord
-	withDistantQueue(t, redisWithTLS, jobs, func(t *testing.T, q distantQueue) {
-		ctx, cancel := context.WithTimeout(t.Context(), queueRoundTrip/2)
+func TestPipelineOfPopsGoesOnAfterItsDeadlineWithTLS(t *testing.T) {
+	const jobs, roundTrip = 5 * popsPerRecord, 150 * time.Millisecond // longer than WriteGrace
+	withDistantQueue(t, queueSetup{cluster: redisWithTLS, jobs: jobs}, func(t *testing.T, q distantQueue) {
+		q.setRoundTrip(t, roundTrip)
+		ctx, cancel := context.WithTimeout(t.Context(), roundTrip+time.Millisecond)
 		defer cancel()
-		outcomes, _ := q.pop(ctx, jobs)
-		require.Equal(t, jobs, outcomes[slotmesh.Done])
+		_, _, err := q.run(ctx, lpops(jobs))
+		require.NoError(t, err)
 	})
 }
 
-func TestCancelledPipelineOfManyPopsEndsBetweenItsParts(t *testing.T) {
-	const jobs = 60 * popsPerRecord
-	withDistantQueue(t, redisWithTLS, jobs, func(t *testing.T, q distantQueue) {
-		ctx, cancel := context.WithTimeout(t.Context(), queueRoundTrip/2)
-		defer cancel()
-		outcomes, took := q.pop(ctx, jobs)
-		require.Less(t, took, time.Second)
-		left := q.jobsLeft(t)
-		require.Equal(t, map[slotmesh.Outcome]int{slotmesh.Done: jobs - left, slotmesh.NotExecuted: left}, outcomes)
+func TestDeadlineEndsAPipelineOfPopsBetweenItsParts(t *testing.T) {
+	const jobs, deadline = 50 * popsPerRecord, 110 * time.Millisecond
+	for name, c := range map[string]struct {
+		setup  queueSetup
+		cmds   [][]any
+		within time.Duration
+	}{
+		"by default":              {queueSetup{}, lpops(jobs), time.Second},
+		"after an unusual error":  {queueSetup{}, slices.Concat(repeated(1, "eval", "error()", 1, "jobs"), lpops(jobs)), time.Second},
+		"ahead of a blocking pop": {queueSetup{}, slices.Concat(lpops(jobs), repeated(1, "blpop", "jobs", 5)), deadline + queueRoundTrip},
+		"ContextTimeoutEnabled":   {queueSetup{strictDeadlines: true}, lpops(jobs), deadline},
+		"without WriteGrace":      {queueSetup{noGrace: true}, lpops(jobs), deadline},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c.setup.cluster, c.setup.jobs = redisWithTLS, jobs
+			withDistantQueue(t, c.setup, func(t *testing.T, q distantQueue) {
+				ctx, cancel := context.WithTimeout(t.Context(), deadline)
+				defer cancel()
+				outcomes, took, _ := q.run(ctx, c.cmds)
+				require.LessOrEqual(t, took, c.within)
+				left := q.jobsLeft(t)
+				require.Equal(t, map[slotmesh.Outcome]int{slotmesh.Done: jobs - left, slotmesh.NotExecuted: left}, outcomes)
+			})
+		})
+	}
+}
+
+func TestCancelledPipelineOfPopsEndsAtOnceWithoutWriteGrace(t *testing.T) {
+	const jobs, after = 5 * popsPerRecord, queueRoundTrip * 3 / 2
+	withDistantQueue(t, queueSetup{cluster: redisWithTLS, jobs: jobs, noGrace: true}, func(t *testing.T, q distantQueue) {
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(after, cancel)
+		_, took, err := q.run(ctx, lpops(jobs))
+		require.ErrorIs(t, err, context.Canceled)
+		require.Equal(t, after, took)
 	})
 }
 
@@ -132,14 +184,14 @@ func TestHungServerLeavesOnePartOfThePopsUnknown(t *testing.T) {
 		"at the read timeout": {time.Hour, 6 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withDistantQueue(t, redisWithTLS, jobs, func(t *testing.T, q distantQueue) {
-				time.AfterFunc(queueRoundTrip*5/4, func() { assert.NoError(t, q.server.Pause(q.server.Addr())) })
+			withDistantQueue(t, queueSetup{cluster: redisWithTLS, jobs: jobs}, func(t *testing.T, q distantQueue) {
+				time.AfterFunc(queueRoundTrip*5/4, func() { q.eachNode(t, q.cluster.Pause) })
 				ctx, cancel := context.WithTimeout(t.Context(), c.deadline)
 				defer cancel()
-				outcomes, took := q.pop(ctx, jobs)
+				outcomes, took, _ := q.run(ctx, lpops(jobs))
 				require.LessOrEqual(t, took, c.within)
 				require.Equal(t, popsPerRecord, outcomes[slotmesh.Unknown])
-				require.NoError(t, q.server.Resume(q.server.Addr()))
+				q.eachNode(t, q.cluster.Resume)
 				time.Sleep(time.Minute)
 				require.GreaterOrEqual(t, q.jobsLeft(t), outcomes[slotmesh.NotExecuted])
 			})

@@ -1,0 +1,123 @@
+package routing
+
+import (
+	"context"
+
+	"github.com/slotmesh/slotmesh/internal/client/command"
+	"github.com/slotmesh/slotmesh/internal/client/conn"
+	"github.com/slotmesh/slotmesh/internal/client/node"
+)
+
+// To a server with node.Bugs.CutsPiledReplies, an exchange with pops is sent in parts, each when the one before has its replies.
+// A part with a pop fits into one read of the server, so its replies cannot grow while they wait for the socket. Other parts have any
+// length, because each costs a round trip. A transaction is never divided, because the connection's own PING could get into it.
+
+// maxReadAtOnce is the size of a full TLS record, and of a server's read (PROTO_IOBUF_LEN).
+const maxReadAtOnce = 16 << 10
+
+// minCommandsPerTrip limits the price. If pops alternate with large writes, nearly each would need a round trip, so such a pipeline is
+// sent whole, with the risk that it has in go-redis.
+const minCommandsPerTrip = 64
+
+// laterParts is the rest of an exchange whose first part has been submitted.
+type laterParts struct {
+	whole *conn.RequestBatch
+	ends  []int // for each part, the number of replies that the exchange has after it
+}
+
+// submitFirstPart submits all requests, or their first part. In that case, it sets e.later.
+func (e *exchange) submitFirstPart() error {
+	ends := e.partEnds()
+	if len(ends) <= 1 {
+		return e.Conn.Submit(e.requestBatch)
+	}
+	first := e.requestBatch.NextPart(ends[0])
+	if err := e.Conn.Submit(first); err != nil {
+		return err
+	}
+	e.requestBatch, e.later = first, &laterParts{e.requestBatch, ends[1:]}
+	return nil
+}
+
+// partEnds divides the requests: see laterParts.ends. It may return nil for a single part.
+func (e *exchange) partEnds() (ends []int) {
+	x := e.requestBatch
+	if !e.Conn.Server.Bugs.CutsPiledReplies || e.Use == node.Shared || x.Size() <= maxReadAtOnce { // pops do not share: see avoidBugs
+		return nil
+	}
+	partStart, partPops := 0, false
+	for n, i := range e.items {
+		pops := e.hasPop(i)
+		partPops = partPops || pops
+		if n > 0 && partPops && x.Ends[e.lastReply(n)]-partStart > maxReadAtOnce {
+			previous := e.lastReply(n - 1)
+			ends = append(ends, previous+1)
+			partStart, partPops = x.Ends[previous], pops
+		}
+	}
+	if len(x.Ends) < len(ends)*minCommandsPerTrip {
+		return nil
+	}
+	return append(ends, len(x.Ends))
+}
+
+// hasPop reports whether request i takes data, with or without blocking. A script counts once it has returned data, because most
+// long pipelines of scripts only write.
+func (e *exchange) hasPop(i int) bool {
+	for cmd := range sentCommands(e.round, i) {
+		if script, ok := scriptOf(cmd); ok && e.owner.shortScripts.HasSeenData(script) {
+			return true
+		}
+		if info, known := command.LookupArgs(cmd.Args()); known && info.TakesData() {
+			return true
+		}
+	}
+	return e.round.route(i).block != 0 && e.round.Op(i).isPop()
+}
+
+// sendLaterParts is called when the first part has ended. It leaves e as if all requests had been one batch.
+//
+// Parts are still sent for longPollGrace after ctx has ended: if they failed, the caller might drop what the earlier ones have taken.
+func (r *Router) sendLaterParts(ctx context.Context, e *exchange) {
+	whole, sending := e.later.whole, ctx
+	if r.config.WriteGrace > 0 && whole.Block == 0 { // the grace is not for waiting
+		var stop func()
+		sending, stop = withGrace(ctx)
+		defer stop()
+	}
+	for ends := e.later.ends; ; ends = ends[1:] {
+		e.Conn.Reclaim(e.requestBatch)
+		whole.Collect(e.requestBatch)
+		if e.broken != nil || len(ends) == 0 {
+			break
+		}
+		if err := r.sendPart(ctx, sending, e, whole.NextPart(ends[0])); err != nil {
+			e.broken = err
+			break
+		}
+	}
+	e.requestBatch, e.later = whole, nil
+}
+
+// sendPart sends the part that follows e.requestBatch and waits for it, or returns why it was not sent.
+//
+// A part that is given up loses its data. So it is only sent if it can have twice the time of the part before it.
+func (r *Router) sendPart(ctx, sending context.Context, e *exchange, part *conn.RequestBatch) error {
+	before := e.requestBatch.Timing()
+	needs, hasGrace := min(2*before.Ended.Sub(before.Began), longPollGrace), r.config.WriteGrace > 0
+	if sending.Err() != nil || (r.config.StrictDeadlines || !hasGrace) && timeLeft(ctx) < needs {
+		<-ctx.Done() // or a retry would send the part
+		return ctx.Err()
+	}
+	if err := e.Conn.Submit(part); err != nil {
+		return err
+	}
+	e.requestBatch, e.over = part, false
+	if hasGrace {
+		e.waitFor(context.Background(), needs)
+	}
+	if !e.waitOrWithdraw(ctx) {
+		r.linger(ctx, e)
+	}
+	return nil
+}
