@@ -1,7 +1,9 @@
 package routing
 
 import (
+	"cmp"
 	"context"
+	"time"
 
 	"github.com/slotmesh/slotmesh/internal/client/command"
 	"github.com/slotmesh/slotmesh/internal/client/conn"
@@ -79,19 +81,16 @@ func (e *exchange) hasPop(i int) bool {
 //
 // Parts are still sent for longPollGrace after ctx has ended: if they failed, the caller might drop what the earlier ones have taken.
 func (r *Router) sendLaterParts(ctx context.Context, e *exchange) {
-	whole, sending := e.later.whole, ctx
-	if r.config.WriteGrace > 0 && whole.Block == 0 { // the grace is not for waiting
-		var stop func()
-		sending, stop = withGrace(ctx)
-		defer stop()
-	}
+	graced, stop := withGrace(ctx)
+	defer stop()
+	whole := e.later.whole
 	for ends := e.later.ends; ; ends = ends[1:] {
 		e.Conn.Reclaim(e.requestBatch)
 		whole.Collect(e.requestBatch)
 		if e.broken != nil || len(ends) == 0 {
 			break
 		}
-		if err := r.sendPart(ctx, sending, e, whole.NextPart(ends[0])); err != nil {
+		if err := r.sendPart(ctx, graced, e, whole.NextPart(ends[0])); err != nil {
 			e.broken = err
 			break
 		}
@@ -101,13 +100,17 @@ func (r *Router) sendLaterParts(ctx context.Context, e *exchange) {
 
 // sendPart sends the part that follows e.requestBatch and waits for it, or returns why it was not sent.
 //
-// A part that is given up loses its data. So it is only sent if it can have twice the time of the part before it.
-func (r *Router) sendPart(ctx, sending context.Context, e *exchange, part *conn.RequestBatch) error {
+// A part that is given up loses its data. So it is only sent if it can have twice the time of the part before it, up to lastReply.
+func (r *Router) sendPart(ctx, graced context.Context, e *exchange, part *conn.RequestBatch) error {
 	before := e.requestBatch.Timing()
-	needs, hasGrace := min(2*before.Ended.Sub(before.Began), longPollGrace), r.config.WriteGrace > 0
-	if sending.Err() != nil || (r.config.StrictDeadlines || !hasGrace) && timeLeft(ctx) < needs {
-		<-ctx.Done() // or a retry would send the part
-		return ctx.Err()
+	needs, hasGrace := min(2*before.Ended.Sub(before.Began), lastReply), r.config.WriteGrace > 0
+	if left := timeLeft(ctx); left < needs && (r.config.StrictDeadlines || !hasGrace) {
+		return cmp.Or(r.life.Wait(ctx, time.Now().Add(left), nil), context.DeadlineExceeded) // before the deadline, a retry would send it
+	}
+	if ctx.Err() != nil {
+		if _, blocks := e.unanswered(e.later.whole.Answered()); blocks || !hasGrace || graced.Err() != nil { // the grace is not for waiting
+			return ctx.Err()
+		}
 	}
 	if err := e.Conn.Submit(part); err != nil {
 		return err

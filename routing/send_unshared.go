@@ -45,7 +45,6 @@ func (e *exchange) meets(bugs node.Bugs) bool {
 			meets = meets || mayLoseData && e.returnsData(cmd) || mayForge && bugs.HidesForgery && quotesLineBreak(cmd)
 		}
 	}
-	e.learnsScripts = mayLoseData && e.scripts
 	return meets
 }
 

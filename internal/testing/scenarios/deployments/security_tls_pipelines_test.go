@@ -92,6 +92,7 @@ func repeated(count int, args ...any) [][]any { return slices.Repeat([][]any{arg
 func lpops(count int) [][]any { return repeated(count, "lpop", "jobs") }
 
 func TestOnlyPopsCostAPipelineRoundTripsWithTLS(t *testing.T) {
+	const popScript = "return redis.call('lpop', KEYS[1])"
 	long := "{jobs}" + strings.Repeat("x", 40<<10)
 	sets := repeated(30, "set", "{jobs}k", long) // too large for a shared connection
 	otherShard := slices.Concat(repeated(200, "zpopmin", "b"), repeated(30, "set", "{b}k", long))
@@ -100,21 +101,22 @@ func TestOnlyPopsCostAPipelineRoundTripsWithTLS(t *testing.T) {
 		cmds       [][]any
 		roundTrips int
 	}{
-		"one record":          {redisWithTLS, lpops(popsPerRecord), 1},
-		"one pop more":        {redisWithTLS, lpops(popsPerRecord + 1), 2},
-		"five records":        {redisWithTLS, lpops(5 * popsPerRecord), 5},
-		"blocking pops":       {redisWithTLS, repeated(popsPerRecord, "blpop", "jobs", 1), 2},
-		"scripts that pop":    {redisWithTLS, repeated(300, "eval", "return redis.call('lpop', KEYS[1])", 1, "jobs"), 2},
-		"scripts that write":  {redisWithTLS, repeated(300, "eval", "redis.call('rpush', KEYS[1], 'job') return {}", 1, "jobs"), 1},
-		"pops before writes":  {redisWithTLS, slices.Concat(lpops(200), sets), 2},
-		"on two shards":       {redisWithTLS, slices.Concat(lpops(200), sets, otherShard), 2},
-		"pops between writes": {redisWithTLS, slices.Concat(sets, lpops(200), sets), 3},
-		"pop with a long key": {redisWithTLS, slices.Concat(repeated(1, "zpopmin", long), lpops(200)), 2},
-		"a write after each":  {redisWithTLS, slices.Repeat(slices.Concat(lpops(1), sets[:1]), 50), 1},
-		"transaction":         {redisWithTLS, slices.Concat(repeated(1, "multi"), lpops(5*popsPerRecord), repeated(1, "exec")), 1},
-		"no pops":             {redisWithTLS, slices.Concat(repeated(1, "set", "k", 1), repeated(2000, "getex", "k")), 1},
-		"mended server":       {clustertest.Config{Version: "valkey-9.1", TLS: clustertest.ValidCertificate}, slices.Concat(lpops(200), sets), 1},
-		"without TLS":         {clustertest.Config{}, slices.Concat(lpops(200), sets), 1},
+		"one record":           {redisWithTLS, lpops(popsPerRecord), 1},
+		"one pop more":         {redisWithTLS, lpops(popsPerRecord + 1), 2},
+		"five records":         {redisWithTLS, lpops(5 * popsPerRecord), 5},
+		"blocking pops":        {redisWithTLS, repeated(popsPerRecord, "blpop", "jobs", 1), 2},
+		"scripts that pop":     {redisWithTLS, repeated(300, "eval", popScript, 1, "jobs"), 2},
+		"scripts, then writes": {redisWithTLS, slices.Concat(repeated(100, "eval", popScript, 1, "jobs"), sets), 2},
+		"scripts that write":   {redisWithTLS, repeated(300, "eval", "redis.call('rpush', KEYS[1], 'job') return {}", 1, "jobs"), 1},
+		"pops before writes":   {redisWithTLS, slices.Concat(lpops(200), sets), 2},
+		"on two shards":        {redisWithTLS, slices.Concat(lpops(200), sets, otherShard), 2},
+		"pops between writes":  {redisWithTLS, slices.Concat(sets, lpops(200), sets), 3},
+		"pop with a long key":  {redisWithTLS, slices.Concat(repeated(1, "zpopmin", long), lpops(200)), 2},
+		"a write after each":   {redisWithTLS, slices.Repeat(slices.Concat(lpops(1), sets[:1]), 50), 1},
+		"transaction":          {redisWithTLS, slices.Concat(repeated(1, "multi"), lpops(5*popsPerRecord), repeated(1, "exec")), 1},
+		"no pops":              {redisWithTLS, slices.Concat(repeated(1, "set", "k", 1), repeated(2000, "getex", "k")), 1},
+		"mended server":        {clustertest.Config{Version: "valkey-9.1", TLS: clustertest.ValidCertificate}, slices.Concat(lpops(200), sets), 1},
+		"without TLS":          {clustertest.Config{}, slices.Concat(lpops(200), sets), 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withDistantQueue(t, queueSetup{cluster: c.cluster, jobs: 10 * popsPerRecord}, func(t *testing.T, q distantQueue) {
@@ -136,6 +138,41 @@ func TestPipelineOfPopsGoesOnAfterItsDeadlineWithTLS(t *testing.T) {
 		defer cancel()
 		_, _, err := q.run(ctx, lpops(jobs))
 		require.NoError(t, err)
+	})
+}
+
+func TestPopsFollowABlockingPopThatEndsAfterTheCancellation(t *testing.T) {
+	const jobs = 2 * popsPerRecord
+	withDistantQueue(t, queueSetup{cluster: redisWithTLS}, func(t *testing.T, q distantQueue) {
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(200*time.Millisecond, func() {
+			cancel()
+			assert.NoError(t, q.RPush(t.Context(), "jobs", slices.Repeat([]any{"job"}, jobs+1)...).Err())
+		})
+		_, _, err := q.run(ctx, slices.Concat(repeated(1, "blpop", "jobs", 1), lpops(jobs)))
+		require.NoError(t, err)
+	})
+}
+
+func TestOneSlowPartDoesNotEndAPipelineOfPops(t *testing.T) {
+	const jobs = 2 * popsPerRecord
+	withDistantQueue(t, queueSetup{cluster: redisWithTLS, jobs: jobs, strictDeadlines: true}, func(t *testing.T, q distantQueue) {
+		q.cluster.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "lpop"}, Delay: 500 * time.Millisecond})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, _, err := q.run(ctx, lpops(jobs))
+		require.NoError(t, err)
+	})
+}
+
+func TestBlockingPopOfAnEarlierPartDoesNotExtendTheDeadline(t *testing.T) {
+	const deadline = 1100 * time.Millisecond
+	withDistantQueue(t, queueSetup{cluster: redisWithTLS, jobs: 101, strictDeadlines: true}, func(t *testing.T, q distantQueue) {
+		q.cluster.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "set"}, Kind: clustertest.Drop})
+		ctx, cancel := context.WithTimeout(t.Context(), deadline)
+		defer cancel()
+		_, took, _ := q.run(ctx, slices.Concat(repeated(1, "blpop", "jobs", 1), lpops(100), repeated(1, "set", "{jobs}k", make([]byte, 20<<10))))
+		require.Equal(t, deadline, took)
 	})
 }
 
