@@ -25,6 +25,7 @@ type unscheduledConn struct {
 func (c *unscheduledConn) Read(p []byte) (int, error) {
 	if c.starves {
 		<-c.scheduled
+		defer time.Sleep(20 * time.Millisecond) // it loses the CPU again, when the socket is already empty
 	}
 	n, err := c.TCPConn.Read(p)
 	c.starves = c.starves || bytes.Contains(p[:n], []byte("starve"))
