@@ -4,8 +4,12 @@ package client_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"errors"
+	"io"
 	"net"
+	"syscall"
 	"testing"
 	"time"
 
@@ -20,16 +24,37 @@ type unscheduledConn struct {
 	*net.TCPConn
 	scheduled <-chan struct{}
 	starves   bool
+	peeked    int
 }
 
 func (c *unscheduledConn) Read(p []byte) (int, error) {
 	if c.starves {
 		<-c.scheduled
-		defer time.Sleep(20 * time.Millisecond) // it loses the CPU again, when the socket is already empty
+		c.starves = false
+		return c.peek(p)
 	}
+	if _, err := io.CopyN(io.Discard, c.TCPConn, int64(c.peeked)); err != nil {
+		return 0, err
+	}
+	c.peeked = 0
 	n, err := c.TCPConn.Read(p)
-	c.starves = c.starves || bytes.Contains(p[:n], []byte("starve"))
+	c.starves = bytes.Contains(p[:n], []byte("starve"))
 	return n, err
+}
+
+// peek leaves the bytes in the socket until the next Read. A caller may give up as soon as the socket is empty, even if
+// the reader has not yet delivered its reply.
+func (c *unscheduledConn) peek(p []byte) (n int, err error) {
+	socket, err := c.SyscallConn()
+	if err != nil {
+		return 0, err
+	}
+	waitErr := socket.Read(func(fd uintptr) bool {
+		n, _, err = syscall.Recvfrom(int(fd), p, syscall.MSG_PEEK)
+		return !errors.Is(err, syscall.EAGAIN)
+	})
+	c.peeked = max(n, 0)
+	return c.peeked, cmp.Or(waitErr, err)
 }
 
 func TestReadGetsTheReplyThatLayInItsSocketAtTheDeadline(t *testing.T) {
