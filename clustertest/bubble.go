@@ -28,6 +28,8 @@ var realTimersPooled atomic.Bool
 
 // dropPooledTimers empties the global sync.Pool in which go-redis keeps the timers of callers that wait for a
 // connection. Using a timer of another bubble is a fatal error, and a real timer stops virtual time.
+//
+// It is not called for every bubble: it is slow with a large heap, and fatal if a ClusterClient was left open.
 func dropPooledTimers() {
 	runtime.GC()
 	runtime.GC() // a sync.Pool releases its objects only in the second collection
@@ -61,8 +63,10 @@ func (c *Cluster) noteDial(conn net.Conn) {
 		return
 	}
 	client := callingClient()
-	if client != "" {
-		c.otherClient.Store(true)
+	if client != "" && !c.otherClient.Swap(true) {
+		if _, inBubble := watchedBubbles.Load(c); inBubble {
+			dropPooledTimers() // realTimersPooled knows nothing of tests on other servers
+		}
 	}
 	if client == goRedis && conn != nil {
 		c.mu.Lock()

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"testing"
@@ -70,6 +71,33 @@ func TestManyCallersOfGoRedisWorkWithLatencyInOneBubbleAfterAnother(t *testing.T
 			require.EqualValues(t, callers, client.IncrBy(t.Context(), "visits", 0).Val())
 		})
 	}
+}
+
+// The earlier test has not called Start, like one on a real server.
+func TestGoRedisWaitsForItsPoolInABubbleAfterATestInRealTime(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // a collection would drop the pooled timers by chance
+	const callers = 20
+	cfg := clustertest.Config{Standalone: true, InMemory: true}
+	waitForThePool := func(t *testing.T, c *clustertest.Cluster) {
+		require.NoError(t, c.Latency(c.Addr(), 10*time.Millisecond))
+		client := redis.NewClient(&redis.Options{Addr: c.Addr(), Dialer: c.Dialer, PoolSize: 1})
+		defer client.Close()
+		require.NoError(t, client.Ping(t.Context()).Err())
+		var running sync.WaitGroup
+		for range callers {
+			running.Go(func() { assert.NoError(t, client.Incr(t.Context(), "visits").Err()) })
+		}
+		running.Wait()
+		require.Positive(t, client.PoolStats().WaitCount)
+	}
+	inBubble := func(t *testing.T) { waitForThePool(t, clustertest.Start(t, cfg)) }
+	inRealTime, err := clustertest.New(cfg)
+	require.NoError(t, err)
+	defer inRealTime.Close()
+
+	synctest.Test(t, inBubble) // makes the result independent of earlier calls of Start
+	waitForThePool(t, inRealTime)
+	synctest.Test(t, inBubble)
 }
 
 func TestHeavy_ClientThatStopsVirtualTimeFailsWithTheWayOut(t *testing.T) {
