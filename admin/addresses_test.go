@@ -2,6 +2,7 @@ package admin_test
 
 import (
 	"context"
+	"errors"
 	"net"
 	"runtime"
 	"strings"
@@ -50,9 +51,14 @@ func TestFixFindsTheNewAddressesOfNodesWithNames(t *testing.T) {
 	o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		return b.Options.Dialer(ctx, network, strings.Replace(addr, name, newIP, 1))
 	}
-	b.Admin = b.NewAdmin(o)
-	b.Await(func() error { _, err := b.Admin.Health(t.Context()); return err })
-	b.AwaitHealth(func(h *admin.Health) bool { return !testbed.Finds(h, "unreachable", "master-unreachable") })
+	b.Await(func() error {
+		b.Admin = b.NewAdmin(o) // only its first Health asks all of o.Addrs, and a node may not have started by then
+		h, err := b.Admin.Health(t.Context())
+		if err == nil && testbed.Finds(h, "unreachable", "master-unreachable") {
+			return errors.New(h.String())
+		}
+		return err
+	})
 
 	b.Apply(b.Admin.Fix(t.Context(), admin.FixOptions{}))
 	b.AwaitHealth(func(h *admin.Health) bool { return h.Status == admin.OK })
