@@ -76,6 +76,9 @@ func (m *Mover) repair(ctx context.Context, c *survey.Cluster, r Repair) error {
 	if err := p.open(ctx, r.Slots); err != nil {
 		return err
 	}
+	if err := p.keepReplicas(ctx); err != nil {
+		return err
+	}
 	return p.inGroups(ctx, r.Slots, groupSlots, groupKeys, func(ctx context.Context, g group) error {
 		return p.finish(ctx, g, nil)
 	})

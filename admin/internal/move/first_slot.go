@@ -1,0 +1,49 @@
+package move
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/slotmesh/slotmesh/admin/internal/link"
+	"github.com/slotmesh/slotmesh/admin/internal/retry"
+	"github.com/slotmesh/slotmesh/admin/internal/survey"
+)
+
+// keepReplicas prepares a target without slots, so that its replicas stay with it when it gets the first one.
+//
+// The replicas of Valkey run SETSLOT NODE before their master, which raises its epoch only then. If one of them hears
+// the source's claim in between, it concludes that its master has lost its last slot, and follows the source. So the
+// replicas must know beforehand that the target has the higher epoch.
+//
+// If the nodes do not allow that, the move goes on with a note.
+func (p *pair) keepReplicas(ctx context.Context) error {
+	replicas := p.cluster.Replicas(p.to)
+	if len(p.to.Slots) > 0 || len(replicas) == 0 || !p.to.Info.ReplicatesSetSlot() {
+		return nil
+	}
+	err := raiseEpoch(ctx, p.cluster, p.to)
+	if err == nil {
+		err = p.awaitEpoch(ctx, replicas)
+	} else if !link.Refused(err, "NOPERM", "ERR") {
+		return err
+	}
+	if err != nil && ctx.Err() == nil {
+		p.Report(Event{Note: fmt.Sprintf("the replicas of %v may leave it for %v, unless cluster-allow-replica-migration is off: %v", p.to, p.from, err)})
+	}
+	return ctx.Err()
+}
+
+// awaitEpoch waits until the replicas that answer know that the target has a higher epoch than the source. Valkey 8.0
+// tells them only with its next ping.
+func (p *pair) awaitEpoch(ctx context.Context, replicas []*survey.Node) error {
+	return retry.Each(replicas, func(_ int, n *survey.Node) error {
+		return retry.Do(ctx, p.nodeTimeout, func() error {
+			if now, err := n.Refresh(ctx, false); err == nil {
+				if target := now.View[p.to.ID]; target == nil || target.Epoch <= p.from.Epoch {
+					return fmt.Errorf("%v does not know the epoch of %v", n, p.to)
+				}
+			}
+			return nil
+		})
+	})
+}
