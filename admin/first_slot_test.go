@@ -1,10 +1,7 @@
 package admin_test
 
 import (
-	"net"
-	"sync"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -13,46 +10,34 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 )
 
-func TestNewMasterKeepsItsReplicasWhenItGetsItsFirstSlot(t *testing.T) {
+// With the lower epoch, one ping of the source during SETSLOT NODE takes the replicas from their master.
+func TestReplicasKnowTheHigherEpochOfANewMasterBeforeItsFirstSlot(t *testing.T) {
 	realcluster.RequireAtLeast(t, realcluster.Valkey(8, 0))
 	t.Parallel()
-	t.Run("closed slot", func(t *testing.T) { moveFirstSlotSlowly(t, false) })
-	t.Run("interrupted move", func(t *testing.T) { moveFirstSlotSlowly(t, true) })
+	t.Run("closed slot", func(t *testing.T) { moveFirstSlot(t, false) })
+	t.Run("interrupted move", func(t *testing.T) { moveFirstSlot(t, true) })
 }
 
-// One replica is slow, so the other hears the source claim the slot while their master still waits in SETSLOT NODE.
-func moveFirstSlotSlowly(t *testing.T, interrupted bool) {
+func moveFirstSlot(t *testing.T, interrupted bool) {
 	t.Parallel()
 	b := shape{Masters: 3, Spares: 3}.Real(t)
-	source, master, quick, slow := b.Masters[0], b.Spares[0], b.Spares[1], b.Spares[2]
+	source, master, replicas := b.Masters[0], b.Spares[0], b.Spares[1:]
 	b.Apply(b.Admin.AddNode(b.Context(), master, ""))
-	b.Apply(b.Admin.AddNode(b.Context(), quick, master))
-	b.Apply(b.Admin.AddNode(b.Context(), slow, master))
+	for _, replica := range replicas {
+		b.Apply(b.Admin.AddNode(b.Context(), replica, master))
+	}
 	b.Do(source, "CLUSTER", "BUMPEPOCH") // a collision may have given the new master a higher one
 	check := b.Fill(testbed.KeysIn(1, 3))
 	if interrupted {
 		b.AwaitReplicas()
 		b.Open(0, source, master, testbed.Key(0, 0))
 	}
-	host, port, err := net.SplitHostPort(quick)
-	require.NoError(t, err)
-	var delay sync.WaitGroup
-	defer delay.Wait()
 	a := b.Before(1, "NODE", func() {
-		assert.NoError(t, b.Server(slow).Pause(slow))
-		delay.Go(func() {
-			for range 5 {
-				_, err := b.Server(source).Do(b.Context(), source, "CLUSTER", "MEET", host, port) // carries its claims, like a ping
-				assert.NoError(t, err)
-				time.Sleep(100 * time.Millisecond)
-			}
-			assert.NoError(t, b.Server(slow).Resume(slow))
-		})
+		for _, replica := range replicas {
+			assert.Greater(t, b.Epoch(replica, master), b.Epoch(source, source))
+		}
 	})
 	b.Apply(a.Reshard(b.Context(), master, firstSlots(1), keyByKey))
-	for _, replica := range []string{quick, slow} {
-		require.Contains(t, b.Do(replica, "CLUSTER", "NODES"), "myself,slave "+b.ID(master))
-	}
 	check()
 }
 

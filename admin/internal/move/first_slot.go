@@ -9,11 +9,14 @@ import (
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
 )
 
-// keepReplicas prepares a target without slots, so that its replicas stay with it when it gets the first one.
+// keepReplicas prepares a target without slots, whose replicas may otherwise leave it when it gets the first one.
 //
 // The replicas of Valkey run SETSLOT NODE before their master, which raises its epoch only then. If one of them hears
 // the source's claim in between, it concludes that its master has lost its last slot, and follows the source. So the
 // replicas must know beforehand that the target has the higher epoch.
+//
+// That narrows the race, and does not close it: a replica that also hears its master in between takes the slot for
+// unclaimed, and then accepts the source's claim with any epoch.
 //
 // If the nodes do not allow that, the move goes on with a note.
 func (p *pair) keepReplicas(ctx context.Context) error {

@@ -23,6 +23,15 @@ import (
 // Info returns the INFO of a node.
 func (b *Bed) Info(addr string) survey.Info { return survey.ParseInfo(fmt.Sprint(b.Do(addr, "INFO"))) }
 
+// Epoch returns the config epoch that the observer knows for the node at addr.
+func (b *Bed) Epoch(observer, addr string) uint64 {
+	view, _, err := survey.ParseView(fmt.Sprint(b.Do(observer, "CLUSTER", "NODES")))
+	require.NoError(b, err)
+	entry := view[b.ID(addr)]
+	require.NotNil(b, entry, "%s does not know %s", observer, addr)
+	return entry.Epoch
+}
+
 // Path returns the path of a file in the directory of a real server.
 func (b *Bed) Path(addr, name string) string {
 	dir, err := b.Server(addr).(*realcluster.Cluster).Dir(addr)
