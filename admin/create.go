@@ -118,7 +118,17 @@ func (d *design) assign(ctx context.Context) error {
 	if err := d.check(nodes); err != nil {
 		return err
 	}
-	return retry.Each(nodes, func(i int, n *survey.Node) error { return member.Assign(ctx, n, i+1, d.slots[n.ID]) })
+	return retry.Each(nodes, func(i int, n *survey.Node) error { return member.Assign(ctx, n, d.epoch(i), d.slots[n.ID]) })
+}
+
+// epoch returns the first config epoch of node i. Masters get the higher ones: a Valkey node that has received the
+// messages of a new replica out of order ignores it for as long as it had a higher epoch than its master has
+// (valkey-io/valkey#2811).
+func (d *design) epoch(i int) int {
+	if _, isMaster := d.slots[d.nodes[i].ID]; isMaster {
+		return len(d.nodes) + i + 1
+	}
+	return i + 1
 }
 
 func (p *Plan) describeReplica(replica, master *survey.Node) {
