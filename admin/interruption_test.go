@@ -127,7 +127,8 @@ func TestKilledChangesOfNodesLoseNothing(t *testing.T) {
 				require.Contains(b, b.Do(addr, "CLUSTER", "INFO"), "cluster_known_nodes:1\r")
 			}
 			if b.IsReal { // restart the replica, or Redis delays its next election by four node timeouts, even after CLUSTER RESET
-				require.NoError(b, b.Server(replica).Restart(b.Context(), replica))
+				// The client may still route to it, and a call that meets the restart rightly ends as Unknown.
+				b.BetweenCalls(func() { require.NoError(b, b.Server(replica).Restart(b.Context(), replica)) })
 			}
 		}
 		stop()

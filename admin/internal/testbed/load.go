@@ -54,7 +54,9 @@ func (b *Bed) repeat(call func(ctx context.Context, i int) bool) (stop func()) {
 	wg.Go(func() {
 		for i, ok := 0, true; ok && running.Err() == nil; i++ {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+			b.calling.RLock()
 			ok = call(ctx, i)
+			b.calling.RUnlock()
 			cancel()
 			select {
 			case <-running.Done():
@@ -65,6 +67,13 @@ func (b *Bed) repeat(call func(ctx context.Context, i int) bool) (stop func()) {
 	})
 	b.Cleanup(wg.Wait)
 	return func() { end(); wg.Wait() }
+}
+
+// BetweenCalls runs f while the background load has no call in progress.
+func (b *Bed) BetweenCalls(f func()) {
+	b.calling.Lock()
+	defer b.calling.Unlock()
+	f()
 }
 
 // hurryLoad makes the background callers skip the pause before their next few calls.

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -63,6 +64,7 @@ type Bed struct {
 	servers    map[string]Servers
 	random     *rand.Rand
 	extraCalls chan struct{} // each value lets the background load skip its pause before one call
+	calling    sync.RWMutex  // the background load holds the read lock during each call
 }
 
 // Thorough reports whether to run the slow tests on real servers. They run in the soak, or if SLOTMESH_SERVER is set.
