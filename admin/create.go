@@ -121,9 +121,7 @@ func (d *design) assign(ctx context.Context) error {
 	return retry.Each(nodes, func(i int, n *survey.Node) error { return member.Assign(ctx, n, d.epoch(i), d.slots[n.ID]) })
 }
 
-// epoch returns the first config epoch of node i. Masters get the higher ones: a Valkey node that has received the
-// messages of a new replica out of order ignores it for as long as it had a higher epoch than its master has
-// (valkey-io/valkey#2811).
+// epoch returns the first config epoch of node i. Masters get the higher ones: [member.AvoidCollision] says why.
 func (d *design) epoch(i int) int {
 	if _, isMaster := d.slots[d.nodes[i].ID]; isMaster {
 		return len(d.nodes) + i + 1

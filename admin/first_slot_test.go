@@ -26,7 +26,7 @@ func moveFirstSlot(t *testing.T, interrupted bool) {
 	for _, replica := range replicas {
 		b.Apply(b.Admin.AddNode(b.Context(), replica, master))
 	}
-	b.Do(source, "CLUSTER", "BUMPEPOCH") // a collision may have given the new master a higher one
+	b.Do(source, "CLUSTER", "BUMPEPOCH") // as after a failover: AddNode has given the new master a higher one
 	check := b.Fill(testbed.KeysIn(1, 3))
 	if interrupted {
 		b.AwaitReplicas()

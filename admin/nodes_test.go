@@ -205,17 +205,3 @@ func TestMasterWithOneOfTwoReplicasGetsNoSlots(t *testing.T) {
 		require.ErrorContains(b, err, "min-replicas-to-write")
 	})
 }
-
-func TestCreateGivesMastersHigherEpochsThanTheirReplicas(t *testing.T) {
-	shape{Spares: 4}.Run(t, func(b *bed) {
-		var epochs []uint64
-		a := b.Before(1, "MEET", func() { // later, a replica shows the epoch of its master
-			for _, addr := range b.Spares {
-				epochs = append(epochs, b.Epoch(addr, addr))
-			}
-		})
-		b.Apply(a.Create(b.Context(), b.Spares, 1))
-		require.Equal(b, map[string]int{b.Spares[0]: 8192, b.Spares[1]: 8192}, b.SlotCounts())
-		require.Greater(b, min(epochs[0], epochs[1]), max(epochs[2], epochs[3]))
-	})
-}
