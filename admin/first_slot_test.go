@@ -1,11 +1,14 @@
 package admin_test
 
 import (
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/slotmesh/slotmesh/admin"
 	"github.com/slotmesh/slotmesh/admin/internal/testbed"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 )
@@ -52,5 +55,22 @@ func TestFirstSlotMovesWithANoteIfTheEpochMayNotBeRaised(t *testing.T) {
 	notes := b.Apply(b.Admin.Reshard(b.Context(), master, firstSlots(1), keyByKey))
 	require.NotEmpty(t, notes)
 	require.Regexp(t, "may leave it.*NOPERM.*bumpepoch", notes[0].Note)
+	check()
+}
+
+func TestMoveNamesAReplicaThatLeavesANewMaster(t *testing.T) {
+	realcluster.RequireAtLeast(t, realcluster.Valkey(8, 0))
+	t.Parallel()
+	b := shape{Masters: 1, Spares: 3, Config: []string{"cluster-allow-replica-migration no"}}.Real(t) // only the test moves a replica
+	check, master, leaver := b.Fill(testbed.KeysIn(2, 3)), b.Spares[0], b.Spares[1]
+	b.Apply(b.Admin.AddNode(b.Context(), master, ""))
+	for _, replica := range b.Spares[1:] {
+		b.Apply(b.Admin.AddNode(b.Context(), replica, master))
+	}
+	a := b.Before(1, "NODE", func() { b.Do(leaver, "CLUSTER", "REPLICATE", b.ID(b.Masters[0])) })
+	notes := b.Apply(a.Reshard(b.Context(), master, firstSlots(2), keyByKey))
+	notes = slices.DeleteFunc(notes, func(p admin.Progress) bool { return !strings.Contains(p.Note, "has left") })
+	require.Len(t, notes, 1)
+	require.Regexp(t, "replica "+leaver+" .*CLUSTER REPLICATE "+b.ID(master), notes[0].Note)
 	check()
 }

@@ -16,13 +16,16 @@ import (
 // replicas must know beforehand that the target has the higher epoch.
 //
 // That narrows the race, and does not close it: a replica that also hears its master in between takes the slot for
-// unclaimed, and then accepts the source's claim with any epoch.
+// unclaimed, and then accepts the source's claim with any epoch. reportLeavers names such a replica.
 //
 // If the nodes do not allow that, the move goes on with a note.
 func (p *pair) keepReplicas(ctx context.Context) error {
 	replicas := p.cluster.Replicas(p.to)
 	if len(p.to.Slots) > 0 || len(replicas) == 0 || !p.to.Info.ReplicatesSetSlot() {
 		return nil
+	}
+	for _, n := range replicas {
+		p.mayLeave.Store(n.ID, Transfer{From: p.from, To: p.to})
 	}
 	err := raiseEpoch(ctx, p.cluster, p.to)
 	if err == nil {
@@ -34,6 +37,17 @@ func (p *pair) keepReplicas(ctx context.Context) error {
 		p.Report(Event{Note: fmt.Sprintf("the replicas of %v may leave it for %v, unless cluster-allow-replica-migration is off: %v", p.to, p.from, err)})
 	}
 	return ctx.Err()
+}
+
+// reportLeavers warns once of each replica that has left a new master for the source of its first slot.
+func (m *Mover) reportLeavers(c *survey.Cluster) {
+	for _, n := range c.Up() {
+		value, _ := m.mayLeave.Load(n.ID)
+		if t, ok := value.(Transfer); ok && n.MasterID == t.From.ID {
+			m.mayLeave.Delete(n.ID)
+			m.Report(Event{Note: fmt.Sprintf("warning: replica %v has left %v for %v: after the move, send it CLUSTER REPLICATE %s", n, t.To, t.From, t.To.ID)})
+		}
+	}
 }
 
 // awaitEpoch waits until the replicas that answer know that the target has a higher epoch than the source. Valkey 8.0
