@@ -71,7 +71,11 @@ func TestFailoverOfTheSourceExcusesMissingKeysOnlyIfItLostNoWrite(t *testing.T) 
 			require.NoError(t, err)
 		} else {
 			require.ErrorIs(t, err, admin.ErrDataAtRisk)
-			require.Regexp(t, "failed over while.* slot 0, and 4 of 5 keys are there", err.Error())
+			event := "failed over while.* slot 0"
+			if runsValkey(b) { // a target that does not know the replica's shard ID yet closes the slot, so the census finds the loss
+				event += "|has replaced " + from + ".*"
+			}
+			require.Regexp(t, "("+event+"), and 4 of 5 keys are there", err.Error())
 		}
 	}
 }
