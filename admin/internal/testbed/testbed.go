@@ -64,7 +64,7 @@ type Bed struct {
 	servers    map[string]Servers
 	random     *rand.Rand
 	extraCalls chan struct{} // each value lets the background load skip its pause before one call
-	calling    sync.RWMutex  // the background load holds the read lock during each call
+	calling    *sync.RWMutex // the background load holds the read lock during each call
 }
 
 // Thorough reports whether to run the slow tests on real servers. They run in the soak, or if SLOTMESH_SERVER is set.
@@ -154,7 +154,7 @@ func (b *Bed) open(s Shape, addrs []string) {
 	b.Masters, b.Replicas, b.Spares = addrs[:s.Masters], addrs[s.Masters:members], addrs[members:]
 	b.Options.Addrs, b.Options.Password = addrs[:cmp.Or(members, len(addrs))], Password
 	b.Options.Locate = func(addr string) (host, zone string) { return addr, "" }
-	b.extraCalls = make(chan struct{}, callsPerChange)
+	b.extraCalls, b.calling = make(chan struct{}, callsPerChange), new(sync.RWMutex)
 	b.Admin, b.random = b.NewAdmin(b.Options), rand.New(rand.NewPCG(testseed.First(b.T), 0))
 }
 
