@@ -18,8 +18,9 @@ import (
 // LogTrace returns a [Trace] that logs events, with attribute names in snake_case. You may change it, or combine it by
 // [Trace.With].
 //
-//   - Warn: suspect, down or foreign nodes; a replaced cluster; failed slot map loads; slow calls; failed calls, with their
-//     first failure's [Outcome]; refused key tracking; refused Sentinel subscriptions; replies that were out of sync
+//   - Warn: suspect, down or foreign nodes; replicas with a malformed address; a replaced cluster; failed slot map loads; slow
+//     calls; failed calls, with their first failure's [Outcome]; refused key tracking; refused Sentinel subscriptions; replies
+//     that were out of sync
 //   - Info: recovered nodes; slot map changes
 //   - Debug: redirections; retries; slot map loads; circuit breaker changes; cache changes
 //
@@ -110,6 +111,13 @@ func (l traceLog) breaker(c BreakerChange) {
 
 func (l traceLog) foreignNode(n ForeignNode) {
 	l.log(slog.LevelWarn, "server does not belong to the cluster", slog.String("addr", n.Addr), slog.String("id", n.ID))
+}
+
+// badReplica writes a warning to each LogTrace in t. A Trace has no function for this event.
+func (t *Trace) badReplica(defect error) {
+	for _, log := range t.logs {
+		log.write("replica is not used, because its entry in CLUSTER SLOTS is malformed", slog.Any("error", defect))
+	}
 }
 
 func (l traceLog) newCluster(c NewCluster) {

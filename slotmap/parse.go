@@ -16,6 +16,8 @@ var ErrBadReply = errors.New("bad CLUSTER SLOTS reply")
 // above the size of real clusters.
 const maxNodes = hashtag.Slots
 
+var errTooManyNodes = fmt.Errorf("more than %d nodes", maxNodes)
+
 // Parse converts a reply to CLUSTER SLOTS into a Map, and does not keep the reply. `origin` is the host:port of the
 // node that answered. It supplies the host of nodes that are listed without one.
 //
@@ -40,8 +42,25 @@ func Parse(reply []any, origin string) (*Map, error) {
 		}
 	}
 	p.dropMasters()
+	if p.bad.error != nil {
+		p.bad.rest = p.draft.build()
+		return nil, new(p.bad)
+	}
 	return p.draft.build(), nil
 }
+
+// badReplicas is the error for a reply whose only defects are in the entries of replicas. A client can do without those.
+type badReplicas struct {
+	error   // the first defect, with its position
+	rest    *Map
+	defects []error
+}
+
+func (e *badReplicas) Unwrap() error { return e.error }
+
+// WithoutReplicas returns the Map without these replicas, and their defects. The text of a defect does not depend on its
+// position in the reply.
+func (e *badReplicas) WithoutReplicas() (rest *Map, defects []error) { return e.rest, e.defects }
 
 // A parser reads one reply. Entries may come in any order, and those with the same master address are merged. Replies
 // vary between servers and cloud services, so it also accepts the following:
@@ -57,6 +76,7 @@ type parser struct {
 	nodes   map[string]Node       // maps an address to the first node that is listed with it
 	addrs   map[string]string     // maps a node ID to an address
 	listed  map[replicaOf]bool    // the replicas that draft.shards already contains
+	bad     badReplicas
 }
 
 // A replicaOf identifies a replica of one shard.
@@ -80,7 +100,7 @@ func (p *parser) entry(i int, v any) error {
 	if err := p.claim(i, slots); err != nil {
 		return fmt.Errorf("slots %v: %w", slots, err)
 	}
-	if err := p.shard(slots, fields[2:]); err != nil {
+	if err := p.shard(i, slots, fields[2:]); err != nil {
 		return fmt.Errorf("slots %v: %w", slots, err)
 	}
 	return nil
@@ -113,14 +133,21 @@ func (p *parser) claim(entry int, slots Range) error {
 }
 
 // shard parses the nodes of an entry and assigns the slots to them. The first node is the master.
-func (p *parser) shard(slots Range, list []any) error {
+func (p *parser) shard(entry int, slots Range, list []any) error {
 	nodes := make([]Node, len(list))
 	for i, v := range list {
 		n, err := p.node(v)
-		if err != nil {
+		switch {
+		case err == nil:
+			nodes[i] = n
+		case i == 0, err == errTooManyNodes:
 			return fmt.Errorf("%s: %w", role(i), err)
+		default:
+			p.bad.defects = append(p.bad.defects, fmt.Errorf("replica of %s: %w", nodes[0].Addr, err))
+			if p.bad.error == nil {
+				p.bad.error = fmt.Errorf("%w: entry %d: slots %v: %s: %w", ErrBadReply, entry, slots, role(i), err)
+			}
 		}
-		nodes[i] = n
 	}
 	master, replicas := nodes[0], nodes[1:]
 	if master.Addr == "" {

@@ -96,7 +96,7 @@ func (p *parser) known(n Node) (Node, error) {
 		return first, nil
 	}
 	if len(p.nodes) == maxNodes {
-		return Node{}, fmt.Errorf("more than %d nodes", maxNodes)
+		return Node{}, errTooManyNodes
 	}
 	p.nodes[n.Addr] = n
 	return n, nil

@@ -56,6 +56,7 @@ type Events struct {
 	Health          func(*node.Node, node.HealthChange)
 	Breaker         func(at node.Endpoint, from, to node.BreakerState)
 	ForeignNode     func(addr, id string)
+	BadReplica      func(defect error)
 	NewCluster      func(seeds []string)
 	SentinelRefused func(addr string, err error)
 }

@@ -32,6 +32,7 @@ func (s *Servers) newTopology(built <-chan struct{}) *topology.Tracker {
 		TryConnect:    s.tryConnect,
 		Reconnect:     s.reconnect,
 		OnForeignNode: s.opts.Events.ForeignNode,
+		OnBadReplica:  s.opts.Events.BadReplica,
 		OnNewCluster:  s.leaveOldCluster,
 		Query:         query,
 		TimeToConnect: func() time.Duration { return s.Nodes.ConnectTime.Or(firstDial) },

@@ -97,7 +97,7 @@ func (c *clusterSource) checkNode(ctx context.Context, addr, id string, ask Ask)
 	case err != nil:
 		return nil // accept the server: it refuses CLUSTER SLOTS, so it cannot be checked
 	}
-	slots, _ := parseSlots(cmd.Val(), addr) // an invalid reply is treated as an empty slot map
+	slots, _ := c.parseSlots(cmd.Val(), addr) // an invalid reply is treated as an empty slot map
 	if err := c.checkMap(ctx, addr, id, slots, ask); err != nil {
 		return err
 	}

@@ -81,7 +81,7 @@ func TestForeignMapOnAnOpenConnectionIsRejected(t *testing.T) {
 }
 
 func TestPortZeroOfSomeNodesMeansNoAddress(t *testing.T) {
-	slots, err := parseSlots([]any{
+	slots, err := new(Tracker).parseSlots([]any{
 		[]any{int64(0), int64(0), []any{"a.test", int64(0)}},
 		[]any{int64(1), int64(1), []any{"b.test", int64(7001)}},
 	}, "b.test:7001")

@@ -45,7 +45,7 @@ func (c *clusterSource) viewFromSeed(ctx context.Context, reply []any, slots *sl
 	for _, entry := range reply {
 		copy(entry.([]any)[2].([]any), endpoint)
 	}
-	return slotmap.Parse(reply, seed)
+	return c.parseSlots(reply, seed)
 }
 
 // ignoresSlots reports whether the seed accepts keys of several slots in one command. HELLO cannot tell: Dragonfly calls its

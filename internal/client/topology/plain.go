@@ -100,7 +100,7 @@ func (p *plainSource) load(ctx context.Context) (*slotmap.Map, error) {
 		if err := p.opts.Query(ctx, addr, slots); p.mayAnswerLater(err) {
 			return nil, loadError{fmt.Errorf("%s: %w", addr, err)}
 		}
-		if m, err := parseSlots(slots.Val(), addr); err != nil || len(m.Shards()) != 1 {
+		if m, err := p.parseSlots(slots.Val(), addr); err != nil || len(m.Shards()) != 1 {
 			return nil, wrongServerError{fmt.Errorf("%s is a node of a cluster: remove Options.Standalone", addr)}
 		}
 	}

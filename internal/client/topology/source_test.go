@@ -11,7 +11,7 @@ import (
 
 func TestRulesOfEachDeployment(t *testing.T) {
 	c := newCluster(2)
-	ofCluster, err := parseSlots(c.slots(c.all()), c.addrs[0])
+	ofCluster, err := new(Tracker).parseSlots(c.slots(c.all()), c.addrs[0])
 	require.NoError(t, err)
 	ofServer, err := oneShard(c.addrs[0])
 	require.NoError(t, err)

@@ -43,6 +43,9 @@ type Options struct {
 	// OnForeignNode is called when the server at addr turns out not to belong to the cluster. The node ID may be empty.
 	OnForeignNode func(addr, id string)
 
+	// OnBadReplica is called once for each defect that keeps a replica out of the slot map.
+	OnBadReplica func(defect error)
+
 	// OnNewCluster is called when the Tracker switches to the cluster of the given seeds.
 	OnNewCluster func(seeds []string)
 
@@ -95,6 +98,8 @@ type Tracker struct {
 
 	lastCheck      atomic.Pointer[time.Time] // start of the last Check
 	admitBusyUntil atomic.Pointer[time.Time] // see AdmitBusyNodes
+
+	replicaDefects sync.Map // set of the texts that OnBadReplica has got
 
 	queries   rateLimit
 	newMaster atomic.Pointer[string] // address of a replica that took over; the next load queries it first
