@@ -57,6 +57,19 @@ func requireTooManyRedirects(t *testing.T, cluster *scriptedCluster, err error, 
 	require.ErrorContains(t, err, fmt.Sprint(requests-6, " more among these nodes"))
 }
 
+func TestZeroPolicyFailsAtMovedAndNamesDefaultPolicy(t *testing.T) {
+	for _, policy := range []Policy{{}, {MaxRetries: 3}} {
+		cluster := newCluster(t, 2)
+		opts := cluster.options()
+		opts.Policy = policy
+		cluster.nodes[0].replyAlways(errorReply(fmt.Sprintf("MOVED %d %s", cluster.slot(0), cluster.nodes[1].addr)))
+		err := newRouter(t, opts).Process(t.Context(), incr(cluster.key(0)))
+		require.ErrorIs(t, err, ErrTooManyRedirects)
+		requireOutcome(t, NotExecuted, err)
+		require.Equal(t, policy == Policy{}, strings.Contains(err.Error(), "DefaultPolicy"), err)
+	}
+}
+
 func TestFiveRedirectionsAreFollowed(t *testing.T) {
 	cluster := newCluster(t, 2)
 	r := cluster.router(t)
