@@ -45,9 +45,10 @@ type Pair struct{ Key, Value string }
 // If some keys could not be read, the error is a *PartialError, and the result still has the other values. Bad
 // arguments give a nil result.
 //
-// The result refers to the slice `keys`: do not change that slice while you use the result.
+// The result refers to the slice `keys`: do not change that slice while you use the result. Its [Values] share memory.
 func MGet(ctx context.Context, x Executor, keys []string, opts ...Option) (*Values, error) {
 	v := newValues("mget", keys)
+	v.sharesMemory = true
 	o, err := v.checkCall(ctx, x, opts)
 	if err != nil {
 		return nil, err

@@ -44,6 +44,9 @@ type command interface {
 	decode(keys []int, raw []byte, keep bool) bool
 
 	// fillOp stores in op the Redis command for the keys at the given positions. op.Slot and op.Flags are already set.
+	//
+	// Hooks get this command, and may change its arguments. So it must have the types that go-redis's method would give
+	// it, and arguments of its own.
 	fillOp(op *routing.Op, keys []int)
 	// store records the result of op for the keys at the given positions.
 	store(op *routing.Op, keys []int)
@@ -73,22 +76,24 @@ func flagsOf(name string) routing.OpFlags {
 	return c.OpFlags()
 }
 
-// commandArgs returns the arguments of a command for the keys at the given positions. The keys are
-// not copied.
+// commandArgs returns the arguments of a command for the keys at the given positions.
 func (o *Outcomes) commandArgs(name string, positions []int) []any {
 	args := append(make([]any, 0, 2+len(positions)), name)
 	for _, i := range positions {
-		args = append(args, o.key(i))
+		args = append(args, *o.key(i))
 	}
 	return args
 }
 
-// encodeKeys appends the encoded command to dst. It builds the same command as commandArgs, but without
-// allocating an argument slice.
-func (o *Outcomes) encodeKeys(dst []byte, name string, positions []int) []byte {
-	dst = resp.AppendBulk(resp.AppendArray(dst, 1+len(positions)), name)
+// encodeKeys appends the encoded command to dst. It builds the same command as commandArgs, followed by the further
+// arguments, but allocates nothing.
+func (o *Outcomes) encodeKeys(dst []byte, name string, positions []int, further ...string) []byte {
+	dst = resp.AppendBulk(resp.AppendArray(dst, 1+len(positions)+len(further)), name)
 	for _, i := range positions {
 		dst = resp.AppendBulk(dst, *o.key(i))
+	}
+	for _, arg := range further {
+		dst = resp.AppendBulk(dst, arg)
 	}
 	return dst
 }

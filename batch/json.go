@@ -23,6 +23,7 @@ type Document struct{ Key, Path, JSON string }
 // result and the errors.
 func JSONMGet(ctx context.Context, x Executor, keys []string, path string, opts ...Option) (*Values, error) {
 	v := newValues("json.mget", keys)
+	v.sharesMemory = true
 	o, err := v.checkCall(ctx, x, opts)
 	if err != nil {
 		return nil, err
@@ -60,11 +61,7 @@ type jsonReads struct {
 func (r *jsonReads) flags() routing.OpFlags { return jsonReadFlags }
 
 func (r *jsonReads) encode(dst []byte, keys []int) ([]byte, error) {
-	return resp.AppendRequest(dst, r.args(keys))
-}
-
-func (r *jsonReads) args(keys []int) []any {
-	return append(r.values.commandArgs("json.mget", keys), r.path)
+	return r.values.encodeKeys(dst, "json.mget", keys, r.path), nil
 }
 
 func (r *jsonReads) decode(keys []int, raw []byte, keep bool) bool {
@@ -72,7 +69,7 @@ func (r *jsonReads) decode(keys []int, raw []byte, keep bool) bool {
 }
 
 func (r *jsonReads) fillOp(op *routing.Op, keys []int) {
-	op.Cmd = redis.NewSliceCmd(context.Background(), r.args(keys)...)
+	op.Cmd = redis.NewJSONSliceCmd(context.Background(), append(r.values.commandArgs("JSON.MGET", keys), r.path)...)
 }
 
 // jsonWrites implements JSON.MSET.
@@ -92,7 +89,12 @@ func (w *jsonWrites) flags() routing.OpFlags { return jsonWriteFlags }
 func (w *jsonWrites) withoutOp() bool        { return true }
 
 func (w *jsonWrites) encode(dst []byte, keys []int) ([]byte, error) {
-	return resp.AppendRequest(dst, w.args(keys))
+	dst = resp.AppendBulk(resp.AppendArray(dst, 1+3*len(keys)), "json.mset")
+	for _, i := range keys {
+		doc := &w.docs[i]
+		dst = resp.AppendBulk(resp.AppendBulk(resp.AppendBulk(dst, doc.Key), doc.Path), doc.JSON)
+	}
+	return dst, nil
 }
 
 func (w *jsonWrites) decode(keys []int, raw []byte, _ bool) bool {
@@ -100,16 +102,12 @@ func (w *jsonWrites) decode(keys []int, raw []byte, _ bool) bool {
 }
 
 func (w *jsonWrites) fillOp(op *routing.Op, keys []int) {
-	op.Cmd = redis.NewStatusCmd(context.Background(), w.args(keys)...)
-}
-
-func (w *jsonWrites) args(keys []int) []any {
-	args := append(make([]any, 0, 1+3*len(keys)), "json.mset")
+	args := append(make([]any, 0, 1+3*len(keys)), "JSON.MSET")
 	for _, i := range keys {
 		doc := &w.docs[i]
-		args = append(args, &doc.Key, &doc.Path, &doc.JSON)
+		args = append(args, doc.Key, doc.Path, doc.JSON)
 	}
-	return args
+	op.Cmd = redis.NewStatusCmd(context.Background(), args...)
 }
 
 func (w *jsonWrites) store(op *routing.Op, keys []int) { w.results.store(keys, op.Err, op.Outcome) }

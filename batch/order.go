@@ -62,7 +62,7 @@ func (o *Outcomes) useOf(i int) plan.Use {
 	if !ok {
 		return plan.Use{Keys: []string{o.Key(i)}, Writes: !o.cmd.repeatable(i)}
 	}
-	args := given.ops[i].Cmd.Args()
+	args := given.args(i)
 	positions, err := routing.Keys(args)
 	use := plan.Use{AllKeys: err != nil || len(positions) == 0, Writes: !o.cmd.repeatable(i)}
 	for _, at := range positions {

@@ -43,6 +43,8 @@ type Outcomes struct {
 	opts       options
 	used       Strategy
 	oneCommand bool // whether the call is one atomic command
+
+	sharesMemory bool // the values may share memory, as the comment of Values says; otherwise each keeps only itself alive
 }
 
 type failure struct {

@@ -89,20 +89,22 @@ func (r *reads) store(op *routing.Op, keys []int) {
 			v.fail(keys, op.Err, op.Outcome)
 		}
 	case *redis.SliceCmd:
-		v.storeSlice(op, cmd, keys)
+		v.storeSlice(op, cmd.Val(), keys)
+	case *redis.JSONSliceCmd:
+		v.storeSlice(op, cmd.Val(), keys)
 	}
 }
 
 // storeSlice stores the reply to a command for several keys.
-func (v *Values) storeSlice(op *routing.Op, cmd *redis.SliceCmd, keys []int) {
-	if op.Err == nil && len(cmd.Val()) != len(keys) {
-		op.Err = fmt.Errorf("%s returned %s for %s", cmd.Name(), count(len(cmd.Val()), "value"), count(len(keys), "key"))
+func (v *Values) storeSlice(op *routing.Op, vals []any, keys []int) {
+	if op.Err == nil && len(vals) != len(keys) {
+		op.Err = fmt.Errorf("%s returned %s for %s", op.Cmd.Name(), count(len(vals), "value"), count(len(keys), "key"))
 	}
 	if op.Err != nil {
 		v.fail(keys, op.Err, op.Outcome)
 		return
 	}
-	for i, val := range cmd.Val() {
+	for i, val := range vals {
 		if text, ok := val.(string); ok {
 			v.set(keys[i], text)
 		}

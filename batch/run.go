@@ -3,6 +3,7 @@ package batch
 import (
 	"context"
 
+	"github.com/slotmesh/slotmesh/internal/client/node"
 	"github.com/slotmesh/slotmesh/internal/client/plan"
 	"github.com/slotmesh/slotmesh/routing"
 )
@@ -44,7 +45,9 @@ func (o *Outcomes) send(ctx context.Context, x Executor, positions []int) {
 	}
 	// A new client has no slot map. If the call went on without one, each round would wait for the slowest node.
 	if p.masters == 0 && source != nil && !mem.rounds.single() && o.opts.mayBeParallel() {
-		if err := source.AwaitSlotMap(ctx); err != nil {
+		waiting, release := node.Interruptible(ctx)
+		defer release()
+		if err := source.AwaitSlotMap(waiting); err != nil {
 			for _, part := range p.parts {
 				o.skip(part, "", err)
 			}

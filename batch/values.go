@@ -9,10 +9,10 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// Values holds the results of MGet, in the order of its keys. It is safe for concurrent use.
+// Values holds the results of [MGet] or [JSONMGet], in the order of its keys. It is safe for concurrent use.
 //
-// Values below 1 KiB share memory: keeping one of them may keep up to 64 KiB allocated. Use [strings.Clone] for values
-// that you keep for a long time.
+// Values below 64 KiB can share memory: keeping one of them can keep up to 64 KiB allocated. Use [strings.Clone] for values
+// that you keep for a long time. The values of [MGetAs] and [MGetSeq] share nothing.
 type Values struct {
 	Outcomes
 	keys       []string

@@ -86,6 +86,8 @@ import (
 // A Client sends commands to the cluster.
 type Client interface {
 	batch.Executor
+	RunMany(ctx context.Context, many routing.Requests)
+	PipelineHooks() redis.ProcessPipelineHook
 	Get(ctx context.Context, key string) *redis.StringCmd
 
 	// Hold makes a graceful shutdown wait until `release` is called. During that shutdown, the client still sends
@@ -142,10 +144,11 @@ type Result struct {
 
 // A Cache reads keys, and loads those that are missing. It is safe for concurrent use.
 type Cache struct {
-	client   Client
-	group    *Group
-	opts     Options
-	counters *counters
+	client     Client
+	background Client // for commands that are not sent by the goroutine of a caller
+	group      *Group
+	opts       Options
+	counters   *counters
 
 	// clock orders events. A call reads it when it begins, and whoever reads or confirms a row advances it first.
 	clock  atomic.Uint64
@@ -162,10 +165,12 @@ type Cache struct {
 // New returns a Cache. The group must be that of the client.
 func New(client Client, group *Group, opts Options) *Cache {
 	named, _ := group.counters.LoadOrStore(opts.Name, new(counters))
-	return &Cache{
+	c := &Cache{
 		client: client, group: group, opts: opts, counters: named.(*counters),
 		flights: make(map[flightKey]*flight), queue: queue{running: make(map[flightKey][]*flight)},
 	}
+	c.background = backgroundClient{client, c}
+	return c
 }
 
 // Get returns a result for each key. It passes each value to `decode`, on the goroutine of the caller. If that rejects
@@ -272,7 +277,8 @@ func (c *call) read(ctx context.Context, at []int) (missing []int) {
 	}
 	limited, cancel := c.limit(ctx, len(at))
 	defer cancel()
-	values, _ := batch.MGet(limited, c.client, keys) // the arguments are valid, and each key has its own error
+	// The values of batch.MGet would share memory. The arguments are valid, and each key has its own error.
+	values, _ := batch.MGetAs(limited, c.client, batch.StringCodec{}, keys)
 	for n, i := range at {
 		value, found := values.At(n)
 		switch err := values.Err(n); {

@@ -39,7 +39,7 @@ type deletions struct {
 func (c *Cache) Invalidate(ctx context.Context, keys []string) error {
 	attempt, cancel := outlast(ctx, releaseWait)
 	defer cancel()
-	failed, err := c.delete(attempt, keys)
+	failed, err := c.delete(attempt, c.client, keys)
 
 	c.mu.Lock()
 	for _, key := range keys {
@@ -83,13 +83,13 @@ func outlast(ctx context.Context, d time.Duration) (context.Context, context.Can
 }
 
 // delete sends DEL, and returns the keys for which that has failed.
-func (c *Cache) delete(ctx context.Context, keys []string) (failed []string, err error) {
+func (c *Cache) delete(ctx context.Context, client Client, keys []string) (failed []string, err error) {
 	d := &c.group.deletions
 	before := d.failures.Load()
 	if held := d.held.Load(); held != nil {
 		ctx = heldContext{ctx, *held}
 	}
-	results, err := batch.Del(idempotent.With(ctx, true), c.client, keys)
+	results, err := batch.Del(idempotent.With(ctx, true), client, keys)
 	if err == nil && d.count.Load() == 0 {
 		return nil, nil
 	}
@@ -128,7 +128,7 @@ func (c *Cache) retryDeletions() {
 func (c *Cache) retry(ctx context.Context, keys []string) {
 	ctx, cancel := context.WithTimeout(routing.WithMaxWait(ctx, deleteEvery), lockLifeFor(len(keys)))
 	defer cancel()
-	_, _ = c.delete(ctx, keys)
+	_, _ = c.delete(ctx, c.background, keys)
 }
 
 // BeginShutdown lets the deletions of all caches of the client pass a graceful shutdown, and makes that wait for a last

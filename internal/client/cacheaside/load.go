@@ -80,15 +80,15 @@ func (l *load) start(ctx context.Context) {
 	}()
 	l.cleanUp = func() {}
 	if c.opts.LoadTimeout == 0 {
-		l.run(ctx)
+		l.run(ctx, c.client)
 		return
 	}
 	ctx, l.cleanUp = c.detached(ctx)
-	go l.run(ctx)
+	go l.run(ctx, c.background)
 }
 
-func (l *load) run(ctx context.Context) {
-	l.lock(ctx)
+func (l *load) run(ctx context.Context, client Client) {
+	l.lock(ctx, client)
 	if len(l.flights) == 0 {
 		l.cleanUp()
 		return
@@ -168,7 +168,7 @@ func (c *Cache) timeoutError(ctx context.Context) error {
 }
 
 // lock tries once to lock the keys. The load keeps the flights that need a query, and releases its permit if there are none.
-func (l *load) lock(ctx context.Context) {
+func (l *load) lock(ctx context.Context, client Client) {
 	c := l.call
 	flights, positions := l.flights, l.positions
 	cached := slices.DeleteFunc(slices.Clone(flights), func(f *flight) bool { return f.uncached })
@@ -181,7 +181,7 @@ func (l *load) lock(ctx context.Context) {
 			l.giveBack()
 		}
 	}()
-	answers := c.acquire(ctx, cached, l.locks.token, l.locks.life)
+	answers := c.acquire(ctx, client, cached, l.locks.token, l.locks.life)
 	answered = true
 
 	c.mu.Lock()

@@ -105,9 +105,9 @@ func replyOf(script redis.Cmder) any { return script.(*redis.Cmd).Val() }
 
 // run sends at least one script, each to the master of its key. The value of `repeatable` says whether they may run
 // twice. It overrides slotmesh.Idempotent, if the caller has used it.
-func (c *Cache) run(ctx context.Context, repeatable bool, scripts []redis.Cmder) *batch.Results {
+func run(ctx context.Context, client Client, repeatable bool, scripts []redis.Cmder) *batch.Results {
 	ctx = expendable.With(ctx)
-	results, _ := batch.Do(idempotent.With(ctx, repeatable), c.client, scripts) // the scripts are valid, and each has its own error
+	results, _ := batch.Do(idempotent.With(ctx, repeatable), client, scripts) // the scripts are valid, and each has its own error
 	return results
 }
 
@@ -128,7 +128,7 @@ func (a answer) holder() (token string, locked bool) {
 }
 
 // acquire tries once to lock each key. If `life` is 0, it only looks at the keys.
-func (c *call) acquire(ctx context.Context, flights []*flight, token string, life time.Duration) []answer {
+func (c *call) acquire(ctx context.Context, client Client, flights []*flight, token string, life time.Duration) []answer {
 	if len(flights) == 0 {
 		return nil
 	}
@@ -139,7 +139,7 @@ func (c *call) acquire(ctx context.Context, flights []*flight, token string, lif
 	asOf := c.clock.Add(1)
 	limited, cancel := c.limit(ctx, len(flights))
 	// Taking a lock must not be retried. A delayed duplicate could recreate the lock after a DEL has revoked it.
-	sent := c.run(limited, life == 0, scripts)
+	sent := run(limited, client, life == 0, scripts)
 	cancel()
 
 	answers, bypassed := make([]answer, len(flights)), false
@@ -237,7 +237,7 @@ func (l *load) renew(ctx context.Context, flights []*flight) (kept []*flight) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, l.locks.life/2) // a failed shard must not let the locks on other shards expire
 	defer cancel()
-	if c.run(ctx, true, scripts).Count() == int64(len(scripts)) && !l.locks.mayHaveExpired() {
+	if run(ctx, c.background, true, scripts).Count() == int64(len(scripts)) && !l.locks.mayHaveExpired() {
 		l.locks.renewed = began
 	}
 	c.mu.Lock()
@@ -282,7 +282,7 @@ func (l *load) store(ctx context.Context, rows []Row) []storeOutcome {
 			}
 			scripts[k] = row.script(key, l.locks.token)
 		}
-		sent := c.run(ctx, true, scripts)
+		sent := run(ctx, c.background, true, scripts)
 		for k, n := range at {
 			switch err := sent.Err(k); {
 			case err != nil:
@@ -346,7 +346,7 @@ func (c *Cache) release(ctx context.Context, flights []*flight, token string) (d
 	if len(scripts) == 0 {
 		return nil
 	}
-	return c.inBackground(ctx, lockLifeFor(len(scripts)), func(ctx context.Context) { c.run(ctx, true, scripts) })
+	return c.inBackground(ctx, lockLifeFor(len(scripts)), func(ctx context.Context) { run(ctx, c.background, true, scripts) })
 }
 
 // keepReleasing repeats a release for the life of a lock. The first one may have overtaken the script that takes the
@@ -359,7 +359,7 @@ func (c *Cache) keepReleasing(flights []*flight, token string, life time.Duratio
 		for n, f := range flights {
 			scripts[n] = script(releaseScript, f.key, token)
 		}
-		c.run(ctx, true, scripts)
+		run(ctx, c.background, true, scripts)
 	}
 }
 
@@ -382,7 +382,7 @@ func (c *call) discard(ctx context.Context, at []int) (missing []int) {
 	}
 	limited, cancel := c.limit(ctx, len(at))
 	defer cancel()
-	sent := c.run(limited, true, scripts)
+	sent := run(limited, c.client, true, scripts)
 	for n, i := range at {
 		if err := sent.Err(n); err != nil {
 			c.noteMistake(err)

@@ -53,12 +53,12 @@ func (c *call) planPoll() (p poll) {
 }
 
 func (c *call) poll(ctx context.Context, p poll) {
-	flights, answers := p.sample, c.acquire(ctx, p.sample, "", 0)
+	flights, answers := p.sample, c.acquire(ctx, c.client, p.sample, "", 0)
 	if slices.ContainsFunc(answers, func(a answer) bool {
 		_, locked := a.holder()
 		return a.reply != nil && !locked
 	}) {
-		flights, answers = append(flights, p.rest...), append(answers, c.acquire(ctx, p.rest, "", 0)...)
+		flights, answers = append(flights, p.rest...), append(answers, c.acquire(ctx, c.client, p.rest, "", 0)...)
 	}
 	c.mu.Lock()
 	defer c.unlock()

@@ -113,11 +113,11 @@ func (f *refresh) claim(ctx context.Context) (claimed []int) {
 	cmds := make([]redis.Cmder, len(f.keys))
 	for i, key := range f.keys {
 		life := f.opts.LoadTimeout.Milliseconds() + (lockLife + random.N(10*f.pause)).Milliseconds()
-		cmds[i] = redis.NewCmd(ctx, "set", claimKey(key), "", "px", life, "nx")
+		cmds[i] = redis.NewStatusCmd(ctx, "set", claimKey(key), "", "px", life, "nx")
 	}
 	f.send(ctx, cmds)
 	for i, cmd := range cmds {
-		if replyOf(cmd) != nil {
+		if cmd.(*redis.StatusCmd).Val() != "" {
 			claimed = append(claimed, i)
 		}
 	}
@@ -217,9 +217,9 @@ func (f *refresh) store(ctx context.Context, at []int, rows []Row) {
 // unclaim makes the claim of a key end with this refresh, or some time after it.
 func (f *refresh) unclaim(ctx context.Context, i int, after time.Duration) {
 	if claim := claimKey(f.keys[i]); after > 0 {
-		f.releases = append(f.releases, redis.NewCmd(ctx, "set", claim, "", "px", max(1, after.Milliseconds())))
+		f.releases = append(f.releases, redis.NewStatusCmd(ctx, "set", claim, "", "px", max(1, after.Milliseconds())))
 	} else {
-		f.releases = append(f.releases, redis.NewCmd(ctx, "del", claim))
+		f.releases = append(f.releases, redis.NewIntCmd(ctx, "del", claim))
 	}
 }
 
@@ -236,7 +236,7 @@ func (c *Cache) runForRefresh(ctx context.Context, cmds []redis.Cmder) (failed i
 	// No call waits, so a slow shard gets more than Options.Wait. But one that is down must not hold up the others.
 	limited, cancel := context.WithTimeout(routing.WithMaxWait(ctx, c.opts.Wait/5), max(c.opts.Wait, lockLifeFor(len(cmds))))
 	defer cancel()
-	sent := c.run(limited, true, cmds)
+	sent := run(limited, c.background, true, cmds)
 	for n := range cmds {
 		err := sent.Err(n)
 		if err == nil || err == redis.Nil || errors.Is(err, routing.ErrClosed) || ctx.Err() != nil {

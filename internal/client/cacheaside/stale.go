@@ -174,7 +174,7 @@ func (r *Refresher[ID]) closeRound(round *round[ID]) (keys []*noted[ID], values 
 func (r *Refresher[ID]) findStale(ctx context.Context, keys []*noted[ID], values []fingerprint) map[string]bool {
 	cmds := make([]redis.Cmder, len(keys))
 	for i, n := range keys {
-		cmds[i] = redis.NewCmd(ctx, "pttl", n.key)
+		cmds[i] = redis.NewDurationCmd(ctx, time.Millisecond, "pttl", n.key)
 	}
 	asked := r.fresh.now()
 	r.cache.runForRefresh(ctx, cmds)
@@ -182,11 +182,12 @@ func (r *Refresher[ID]) findStale(ctx context.Context, keys []*noted[ID], values
 	stale := make(map[string]bool)
 	for i, n := range keys {
 		const noKey, noExpiry = -2, -1
-		left, ok := replyOf(cmds[i]).(int64)
+		ttl, err := cmds[i].(*redis.DurationCmd).Result()
+		left := ttl.Milliseconds()
 		n.overlong = left > r.times.longestLife
 		switch {
-		case !ok || left == noKey:
-		case left == noExpiry:
+		case err != nil || ttl == noKey:
+		case ttl == noExpiry:
 			r.fresh.add(values[i], asked+recheck)
 		case left > staleTTL && !n.overlong:
 			r.fresh.add(values[i], asked+min(left-staleTTL, recheck))

@@ -159,10 +159,6 @@ func valueOf(v *resp.Value, keep bool) (val any, ok bool) {
 	}
 }
 
-// maxSharedArray is the size up to which the strings of an array, such as the fields of one HMGET, share one copy. A caller that
-// keeps one of them keeps all.
-const maxSharedArray = 512
-
 // decodeSlice decodes an array of strings, integers and nulls. For all other replies, ok is false.
 func decodeSlice(raw []byte) (vals []any, ok bool) {
 	n, size, ok := resp.ReadArray(raw)
@@ -171,12 +167,8 @@ func decodeSlice(raw []byte) (vals []any, ok bool) {
 	}
 	vals = make([]any, n)
 	raw = raw[size:]
-	shared := len(raw) <= maxSharedArray
-	if shared {
-		raw = bytes.Clone(raw)
-	}
 	for i := range vals {
-		if text, size := resp.ReadBulk(raw, shared); size > 0 {
+		if text, size := resp.ReadBulk(raw, false); size > 0 {
 			vals[i], raw = text, raw[size:]
 			continue
 		}

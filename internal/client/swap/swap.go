@@ -26,7 +26,7 @@ var (
 		"give this user the permissions +eval +evalsha, or use Watch", command.ErrUnsupported)
 )
 
-// A Client runs commands.
+// A Client runs commands. Its hooks see them, so each has the type and the arguments that go-redis's method would give it.
 type Client interface {
 	Process(ctx context.Context, cmd redis.Cmder) error
 }
@@ -34,9 +34,9 @@ type Client interface {
 // Create sets a key if it is missing. With a ttl of 0, the key does not expire.
 func Create(ctx context.Context, c Client, key, data string, ttl time.Duration) error {
 	if ttl == 0 {
-		return writeIf(ctx, c, "set", key, data, "nx")
+		return writeIf(ctx, c, redis.NewStatusCmd(ctx, "set", key, data, "nx"))
 	}
-	return writeIf(ctx, c, "set", key, data, "nx", "px", ttl.Milliseconds())
+	return writeIf(ctx, c, redis.NewStatusCmd(ctx, "set", key, data, "px", ttl.Milliseconds(), "nx"))
 }
 
 // A Swap replaces the value of a key with New, or deletes it, if that value is still Old. The key keeps its time to live.
@@ -117,7 +117,7 @@ func (w *Swapper) Run(ctx context.Context, c Client, s Swap) error {
 func (s Swap) send(ctx context.Context, c Client, m method) error {
 	switch m {
 	case bySetIfEq:
-		return writeIf(ctx, c, "set", s.Key, s.New, "ifeq", s.Old, "keepttl")
+		return writeIf(ctx, c, redis.NewStatusCmd(ctx, "set", s.Key, s.New, "keepttl", "ifeq", s.Old))
 	case byDelEx:
 		return deleteIf(ctx, c, "delex", s.Key, "ifeq", s.Old)
 	case byDelIfEq:
@@ -130,17 +130,17 @@ func (s Swap) send(ctx context.Context, c Client, m method) error {
 	switch {
 	case s.isLarge(): // the old value need not travel back
 		sum := sha1.Sum([]byte(s.Old))
-		return writeIf(ctx, c, "eval", script.Source, 1, s.Key, hex.EncodeToString(sum[:]), s.New, "sha1")
+		return writeIf(ctx, c, redis.NewCmd(ctx, "eval", script.Source, 1, s.Key, hex.EncodeToString(sum[:]), s.New, "sha1"))
 	case m == byEval:
-		return writeIf(ctx, c, "eval", script.Source, 1, s.Key, s.Old, s.New)
+		return writeIf(ctx, c, redis.NewCmd(ctx, "eval", script.Source, 1, s.Key, s.Old, s.New))
 	default:
-		return writeIf(ctx, c, "evalsha", script.SHA, 1, s.Key, s.Old, s.New)
+		return writeIf(ctx, c, redis.NewCmd(ctx, "evalsha", script.SHA, 1, s.Key, s.Old, s.New))
 	}
 }
 
 // writeIf sends a write that replies with nil if its condition does not hold.
-func writeIf(ctx context.Context, c Client, args ...any) error {
-	err := c.Process(ctx, redis.NewStatusCmd(ctx, args...))
+func writeIf(ctx context.Context, c Client, cmd redis.Cmder) error {
+	err := c.Process(ctx, cmd)
 	if errors.Is(err, redis.Nil) {
 		return ErrConflict
 	}
@@ -149,12 +149,9 @@ func writeIf(ctx context.Context, c Client, args ...any) error {
 
 // deleteIf sends a deletion that replies with 0 if its condition does not hold.
 func deleteIf(ctx context.Context, c Client, args ...any) error {
-	cmd := redis.NewCmd(ctx, args...)
-	if err := c.Process(ctx, cmd); err != nil {
-		return err
-	}
-	deleted, err := cmd.Int()
-	if err == nil && deleted == 0 {
+	cmd := redis.NewIntCmd(ctx, args...)
+	err := c.Process(ctx, cmd)
+	if err == nil && cmd.Val() == 0 {
 		return ErrConflict
 	}
 	return err

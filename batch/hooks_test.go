@@ -1,0 +1,202 @@
+package batch_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/batch"
+	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/routing"
+)
+
+// addPrefix is a hook that changes the key of each command in place.
+var addPrefix = pipelineHook(func(cmds []redis.Cmder, send func() error) error {
+	for _, cmd := range cmds {
+		cmd.Args()[1] = "app:" + cmd.Args()[1].(string)
+	}
+	return send()
+})
+
+func (c *largeCall) refuse(command string) *clustertest.ActiveFault {
+	return c.Fault(clustertest.Fault{
+		Match: clustertest.Selector{Addr: c.Masters()[0], Command: command}, Count: -1,
+		Kind: clustertest.Answer, Reply: "-LOADING Redis is loading the dataset in memory\r\n",
+	})
+}
+
+// requireIncremented checks that the servers have each key once, with one prefix and the value 1.
+func (c *largeCall) requireIncremented(done *batch.Results) {
+	plain := c.ClientLikeGoRedis(c.T)
+	require.EqualValues(c, len(c.keys), plain.DBSize(c.Context()).Val())
+	for i, key := range c.keys {
+		require.Equal(c, "1", plain.Get(c.Context(), "app:"+key).Val(), key)
+		require.Equal(c, key, done.Key(i))
+	}
+}
+
+func TestChangeOfAHookIsAppliedOnceToACommandThatIsSentAgain(t *testing.T) {
+	runLargeCall(t, "later pass", func(c *largeCall) {
+		c.client.AddHook(addPrefix)
+		time.AfterFunc(2500*time.Millisecond, c.refuse("incr").Remove)
+		done, err := batch.Do(c.within(time.Minute), c.client, c.increments()[:len(c.keys)], small)
+		require.NoError(c, err)
+		c.requireIncremented(done)
+	})
+	runLargeCall(t, "Retry", func(c *largeCall) {
+		c.client.AddHook(addPrefix)
+		outage, impatient := c.refuse("incr"), slotmesh.WithMaxWait(c.Context(), 0)
+		done, err := batch.Do(impatient, c.client, c.increments()[:len(c.keys)])
+		require.Error(c, err)
+		require.Error(c, done.Retry(impatient, c.client))
+		outage.Remove()
+		require.NoError(c, done.Retry(c.Context(), c.client))
+		c.requireIncremented(done)
+	})
+}
+
+func TestDoKeepsTheOrderOfAKeyThatAHookChanges(t *testing.T) {
+	one := batch.WithLimits(batch.Limits{Keys: 1})
+	sets := func(c *largeCall) []redis.Cmder {
+		return []redis.Cmder{redis.NewStatusCmd(c.Context(), "set", "k", "old"), redis.NewStatusCmd(c.Context(), "set", "k", "new")}
+	}
+	runLargeCall(t, "Retry undoes no later write", func(c *largeCall) {
+		rejections := 1
+		c.client.AddHook(pipelineHook(func(_ []redis.Cmder, send func() error) error {
+			if rejections--; rejections >= 0 {
+				return errors.New("the breaker is open")
+			}
+			return send()
+		}))
+		c.client.AddHook(addPrefix)
+		done, _ := batch.Do(c.Context(), c.client, sets(c), one)
+		require.Error(c, done.Retry(c.Context(), c.client))
+		require.Equal(c, "new", c.client.Get(c.Context(), "app:k").Val())
+	})
+	runLargeCall(t, "no write follows a lost one", func(c *largeCall) {
+		c.client.AddHook(addPrefix)
+		c.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "set"}, Kind: clustertest.ResetReply})
+		done, _ := batch.Do(c.Context(), c.client, sets(c), one)
+		require.Equal(c, routing.Unknown, done.Outcome(0))
+		require.Equal(c, routing.NotExecuted, done.Outcome(1))
+	})
+}
+
+// contextHook records the contexts of pipelines.
+type contextHook struct {
+	pipelineHook
+	mu   sync.Mutex
+	seen []context.Context
+}
+
+func (h *contextHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		h.mu.Lock()
+		h.seen = append(h.seen, ctx)
+		h.mu.Unlock()
+		return next(ctx, cmds)
+	}
+}
+
+// A hook may copy writes in the background, with the context that it got.
+func TestContextOfAHookEndsOnlyWithThatOfTheCaller(t *testing.T) {
+	for name, call := range map[string]func(context.Context, *largeCall){
+		"large call": func(ctx context.Context, c *largeCall) {
+			_, err := batch.Del(ctx, c.client, c.keys, small)
+			require.NoError(c, err)
+		},
+		"stream": func(ctx context.Context, c *largeCall) {
+			for _, err := range batch.UnlinkSeq(ctx, c.client, slices.Values(c.keys), small, batch.WithWindow(50)) {
+				require.NoError(c, err)
+			}
+		},
+		"stream that is left": func(ctx context.Context, c *largeCall) {
+			for range batch.UnlinkSeq(ctx, c.client, slices.Values(c.keys), batch.WithWindow(50)) {
+				break
+			}
+		},
+	} {
+		runLargeCall(t, name, func(c *largeCall) {
+			hook := new(contextHook)
+			c.client.AddHook(hook)
+			ctx, cancel := context.WithCancel(c.Context())
+			defer cancel()
+			call(ctx, c)
+			require.NotEmpty(c, hook.seen)
+			for _, seen := range hook.seen {
+				require.NoError(c, seen.Err())
+			}
+			if name != "stream that is left" {
+				_, err := batch.Exists(hook.seen[len(hook.seen)-1], c.ClientLikeGoRedis(c.T), c.keys)
+				require.NoError(c, err, "another client cannot use the context")
+			}
+			cancel()
+			for _, seen := range hook.seen {
+				require.ErrorIs(c, seen.Err(), context.Canceled)
+			}
+		})
+	}
+}
+
+func TestLeavingAStreamDoesNotWaitForAHungMaster(t *testing.T) {
+	for _, hooked := range []bool{false, true} {
+		for _, limits := range []batch.Limits{{}, {Keys: 5}} {
+			runLargeCall(t, fmt.Sprint(hooked, limits), func(c *largeCall) {
+				if hooked {
+					c.client.AddHook(new(contextHook))
+				}
+				c.Cleanup(c.Hold(clustertest.Selector{Key: c.keys[50]}).Release)
+				begun := time.Now()
+				for range batch.MGetSeq(c.Context(), c.client, slices.Values(c.keys), batch.WithWindow(50), batch.WithLimits(limits)) {
+					synctest.Wait() // until the second window hangs
+					break
+				}
+				require.Zero(c, time.Since(begun))
+			})
+		}
+	}
+}
+
+func TestLeavingAStreamDoesNotWaitForTheSlotMap(t *testing.T) {
+	runLargeCall(t, "no seed answers", func(c *largeCall) {
+		for _, addr := range c.Masters() {
+			require.NoError(c, c.Kill(addr))
+		}
+		var left time.Time
+		for range batch.MGetSeq(c.Context(), c.ClientLikeGoRedis(c.T), slices.Values(c.keys), batch.WithWindow(50), small) {
+			left = time.Now()
+			break
+		}
+		require.Zero(c, time.Since(left))
+	})
+}
+
+func TestPanicOfAHookReachesTheCallerOfAStream(t *testing.T) {
+	for name, leaves := range map[string]bool{"to the end": false, "left while the window loads": true} {
+		runLargeCall(t, name, func(c *largeCall) {
+			windows := 0
+			c.client.AddHook(pipelineHook(func(_ []redis.Cmder, send func() error) error {
+				if windows++; windows == 2 {
+					panic("a bug")
+				}
+				return send()
+			}))
+			require.PanicsWithValue(c, "a bug", func() {
+				for range batch.MGetSeq(c.Context(), c.client, slices.Values(c.keys), batch.WithWindow(50)) {
+					if leaves {
+						break
+					}
+				}
+			})
+		})
+	}
+}
