@@ -122,9 +122,9 @@ func (p *Plan) Waits(s Strategy) (n int) {
 	if p.Native() || s == Serial || s == Native {
 		return p.Requests(s)
 	}
-	waits := make([]int, min(p.limits.nodes(s, len(groups)), len(groups))) // of each sender
+	waits := make([]int, min(p.limits.nodes(s, len(groups)), len(groups))) // number of round trips of each sender
 	for _, g := range groups {
-		first := slices.Index(waits, slices.Min(waits)) // the first to finish takes the next node
+		first := slices.Index(waits, slices.Min(waits)) // the sender that finishes first takes the next node
 		waits[first] += p.limits.pipelines(g.Keys())
 		n = max(n, waits[first])
 	}

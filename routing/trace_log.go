@@ -135,14 +135,14 @@ func (l traceLog) cacheChange(c CacheChange) {
 func (l traceLog) slow(s Slow) {
 	w := warning{message: "slow call"}
 	switch {
-	case s.failed && (s.Addr == s.failedAt || s.Addr == ""): // the line of the failure says it all
-	case errors.Is(s.Err, ErrClosed): // Close may have written the last count already
+	case s.failed && (s.Addr == s.failedAt || s.Addr == ""): // Trace.Failed logs this call next, and no other node has delayed it
+	case errors.Is(s.Err, ErrClosed): // Close may have flushed the log already, and no line may follow that
 	case s.failed, s.Err == nil, s.Err == redis.Nil:
 		l.call(w, s, nil)
 	case isReply(s.Err), s.Op != "watch" && isOfAttempt(s.Err):
 		l.call(w, s, s.loggable())
 	default:
-		l.call(w, s, errNotLogged) // it comes from the caller, such as the function of Watch
+		l.call(w, s, errNotLogged) // the error comes from the caller, for example from the function of Watch, and may quote keys or values
 	}
 }
 
@@ -167,7 +167,7 @@ func (s Slow) loggable() error {
 // call logs a slow or failed call, with err in place of s.Err.
 func (l traceLog) call(w warning, s Slow, err error) {
 	attrs := []slog.Attr{opAttr(s.Op), slog.Int("ops", s.Ops)}
-	if s.Ops == 1 { // otherwise the first slot may be a healthy one
+	if s.Ops == 1 { // with several commands, the slot of the first one may not be the slow or failed one
 		attrs = append(attrs, slotAttr(s.Slot))
 	}
 	attrs = append(attrs, slog.Duration("took", s.Took))
