@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/batch"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/hashtag"
 	"github.com/slotmesh/slotmesh/routing"
 )
 
@@ -119,32 +121,139 @@ func TestContextOfAHookEndsOnlyWithThatOfTheCaller(t *testing.T) {
 				require.NoError(c, err)
 			}
 		},
-		"stream that is left": func(ctx context.Context, c *largeCall) {
-			for range batch.UnlinkSeq(ctx, c.client, slices.Values(c.keys), batch.WithWindow(50)) {
-				break
-			}
-		},
 	} {
+		for _, end := range []error{context.Canceled, context.DeadlineExceeded} {
+			runLargeCall(t, fmt.Sprint(name, "/", end), func(c *largeCall) {
+				hook := new(contextHook)
+				c.client.AddHook(hook)
+				ctx, cancel := context.WithCancel(c.Context())
+				defer cancel()
+				if end == context.DeadlineExceeded {
+					ctx = c.within(time.Second)
+				}
+				call(ctx, c)
+				require.NotEmpty(c, hook.seen)
+				for _, seen := range hook.seen {
+					require.NoError(c, seen.Err())
+				}
+				cancel()
+				time.Sleep(2 * time.Second)
+				for _, seen := range hook.seen {
+					<-seen.Done()
+					require.ErrorIs(c, seen.Err(), end)
+				}
+			})
+		}
+	}
+}
+
+// watchedContext counts the children that it would have to keep until it ends.
+type watchedContext struct {
+	context.Context
+	done     chan struct{}
+	children atomic.Int32
+}
+
+func (w *watchedContext) Done() <-chan struct{} { return w.done }
+
+func (w *watchedContext) AfterFunc(func()) (stop func() bool) {
+	w.children.Add(1)
+	return func() bool { w.children.Add(-1); return true }
+}
+
+func TestStreamLeavesNothingInALongLivedContext(t *testing.T) {
+	runLargeCall(t, "hook", func(c *largeCall) {
+		c.client.AddHook(new(contextHook))
+		ctx := &watchedContext{Context: context.Background(), done: make(chan struct{})}
+		most := int32(0)
+		for range batch.MGetSeq(ctx, c.client, slices.Values(c.keys), small, batch.WithWindow(50)) {
+			most = max(most, ctx.children.Load())
+		}
+		require.Positive(c, most)
+		require.Zero(c, ctx.children.Load())
+	})
+}
+
+// waitingHook lets the first pipeline pass. The others wait until their context ends, as at a rate limiter.
+type waitingHook struct {
+	pipelineHook
+	calls atomic.Int32
+}
+
+func (h *waitingHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		if h.calls.Add(1) > 1 {
+			<-ctx.Done()
+		}
+		return next(ctx, cmds)
+	}
+}
+
+func TestHookThatWaitsEndsWithItsStream(t *testing.T) {
+	for name, leaves := range map[string]bool{"left": true, "cancelled": false} {
 		runLargeCall(t, name, func(c *largeCall) {
-			hook := new(contextHook)
-			c.client.AddHook(hook)
+			c.client.AddHook(new(waitingHook))
 			ctx, cancel := context.WithCancel(c.Context())
 			defer cancel()
-			call(ctx, c)
-			require.NotEmpty(c, hook.seen)
-			for _, seen := range hook.seen {
-				require.NoError(c, seen.Err())
+			begun := time.Now()
+			for range batch.MGetSeq(ctx, c.client, slices.Values(c.keys), batch.WithWindow(50)) {
+				synctest.Wait()
+				if leaves {
+					break
+				}
+				cancel()
 			}
-			if name != "stream that is left" {
-				_, err := batch.Exists(hook.seen[len(hook.seen)-1], c.ClientLikeGoRedis(c.T), c.keys)
-				require.NoError(c, err, "another client cannot use the context")
-			}
-			cancel()
-			for _, seen := range hook.seen {
-				require.ErrorIs(c, seen.Err(), context.Canceled)
-			}
+			require.Zero(c, time.Since(begun))
 		})
 	}
+}
+
+func TestCancellationInProgressStopsTheNextPartsBehindAHook(t *testing.T) {
+	runLargeCall(t, "del", func(c *largeCall) {
+		hook := new(contextHook)
+		c.client.AddHook(hook)
+		ctx, cancel := context.WithCancel(c.Context())
+		defer cancel()
+		_, err := batch.Del(ctx, c.client, c.keys, small, batch.WithProgress(func(batch.Progress) {
+			synctest.Wait()
+			cancel()
+			require.Error(c, hook.seen[0].Err())
+		}))
+		partial, _ := errors.AsType[*batch.PartialError](err)
+		require.Len(c, partial.Failed, len(c.keys)-3*10)
+	})
+}
+
+func TestRetrySendsAnArgumentThatTheCallerHasReplaced(t *testing.T) {
+	runLargeCall(t, "set", func(c *largeCall) {
+		c.client.AddHook(addPrefix)
+		c.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "set"}, Kind: clustertest.Answer, Reply: "-LOADING Redis is loading the dataset in memory\r\n"})
+		set := redis.NewStatusCmd(c.Context(), "set", "k", "old")
+		done, err := batch.Do(slotmesh.WithMaxWait(c.Context(), 0), c.client, []redis.Cmder{set})
+		require.Error(c, err)
+		set.Args()[2] = "new"
+		require.NoError(c, done.Retry(c.Context(), c.client))
+		require.Equal(c, "new", c.client.Get(c.Context(), "app:k").Val())
+	})
+}
+
+func TestCommandThatAHookSpreadsOverSeveralSlotsFailsAlone(t *testing.T) {
+	runLargeCall(t, "mget", func(c *largeCall) {
+		c.client.AddHook(pipelineHook(func(cmds []redis.Cmder, send func() error) error {
+			for _, cmd := range cmds {
+				if cmd.Name() == "mget" {
+					copy(cmd.Args(), []any{"mget", "b", "a"})
+				}
+			}
+			return send()
+		}))
+		require.NoError(c, c.Kill(c.client.SlotMap().Master(hashtag.Slot("a"))))
+		done, _ := batch.Do(slotmesh.WithMaxWait(c.Context(), 0), c.client, []redis.Cmder{
+			redis.NewSliceCmd(c.Context(), "mget", "{b}1", "{b}2"), redis.NewIntCmd(c.Context(), "incr", "{b}3"),
+		})
+		require.Error(c, done.Err(0))
+		require.NoError(c, done.Err(1))
+	})
 }
 
 func TestLeavingAStreamDoesNotWaitForAHungMaster(t *testing.T) {

@@ -3,7 +3,6 @@ package batch
 import (
 	"context"
 
-	"github.com/slotmesh/slotmesh/internal/client/node"
 	"github.com/slotmesh/slotmesh/internal/client/plan"
 	"github.com/slotmesh/slotmesh/routing"
 )
@@ -45,9 +44,7 @@ func (o *Outcomes) send(ctx context.Context, x Executor, positions []int) {
 	}
 	// A new client has no slot map. If the call went on without one, each round would wait for the slowest node.
 	if p.masters == 0 && source != nil && !mem.rounds.single() && o.opts.mayBeParallel() {
-		waiting, release := node.Interruptible(ctx)
-		defer release()
-		if err := source.AwaitSlotMap(waiting); err != nil {
+		if err := source.AwaitSlotMap(ctx); err != nil {
 			for _, part := range p.parts {
 				o.skip(part, "", err)
 			}

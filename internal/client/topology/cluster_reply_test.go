@@ -39,18 +39,25 @@ func TestDefectInTheEntryOfAReplicaCostsOnlyThatReplica(t *testing.T) {
 }
 
 func TestOnlyNodeWithoutHostAndPortIsTheOneThatWasDialled(t *testing.T) {
+	const dialled, other = "a.test:6380", "b.test:6380"
 	for name, tc := range map[string]struct {
-		ids  [2]string
-		want string
+		ids               [2]string
+		seed, known, want string
 	}{
-		"one node":   {[2]string{"a", "a"}, "a.test:6380"},
-		"two nodes":  {[2]string{"a", "b"}, ""},
-		"without ID": {},
+		"one node":                {[2]string{"a", "a"}, dialled, dialled, dialled},
+		"two nodes":               {[2]string{"a", "b"}, dialled, dialled, ""},
+		"without ID":              {[2]string{}, dialled, dialled, ""},
+		"another seed":            {[2]string{"a", "a"}, other, dialled, ""},
+		"another node in the map": {[2]string{"a", "a"}, dialled, other, ""},
 	} {
-		slots, err := new(Tracker).parseSlots([]any{
+		tracker := &Tracker{opts: Options{Deployment: Deployment{Seeds: []string{dialled, tc.seed}}}}
+		known, err := oneShard(tc.known)
+		require.NoError(t, err)
+		tracker.known.Store(known)
+		slots, err := tracker.parseSlots([]any{
 			[]any{int64(0), int64(0), []any{"", int64(0), tc.ids[0]}},
 			[]any{int64(2), int64(2), []any{"", int64(0), tc.ids[1]}},
-		}, "a.test:6380")
+		}, dialled)
 		require.NoError(t, err, name)
 		require.Equal(t, tc.want, slots.Master(0), name)
 		require.Equal(t, tc.want, slots.Master(2), name)
