@@ -39,11 +39,12 @@ func (r *Router) observe(add func(*observers)) {
 
 // An answerer is the node that has run the requests of a call.
 type answerer struct {
-	addr  string // "" if there were several
+	addr  string // "" if several nodes have run requests
 	found bool
 }
 
-// note is called after an exchange. `failed` are those of its ops that have had an error.
+// note records the node of a finished exchange, if that node has run any of its requests. `failed` has the ops of the
+// exchange that have an error.
 func (a *answerer) note(e *exchange, failed []*Op) {
 	switch {
 	case len(failed) == len(e.items) && !slices.ContainsFunc(failed, func(op *Op) bool { return op.res.executed }):
@@ -54,7 +55,7 @@ func (a *answerer) note(e *exchange, failed []*Op) {
 	}
 }
 
-// reportAnswer may be called on nil, as may reportSlow.
+// reportAnswer calls the functions of OnAnswer. Like reportSlow, it accepts a nil receiver.
 func (o *observers) reportAnswer(ctx context.Context, by answerer) {
 	if o == nil || !by.found {
 		return

@@ -65,7 +65,8 @@ func anyShareTag(keys []string) bool {
 	return len(tags) < len(keys)
 }
 
-// cut calls op.Cut. The plan of a pipeline may have kept op at the master, which then holds for its parts too.
+// cut returns the parts that op.Cut creates. If op must run on the master, for example to see a write of its pipeline,
+// its parts must run there too.
 func (op *Op) cut() []*Op {
 	parts := op.Cut()
 	if len(parts) == 0 {

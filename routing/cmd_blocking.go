@@ -90,7 +90,9 @@ func (r *Router) sendAsLongPolls(ctx context.Context, whole *exchange) (failed [
 		e.waits.polling = ctx
 		n, until := e.addLongPoll(items), sending
 		if e.requestBatch.Block != 0 {
-			until = ctx // the grace is not for waiting
+			// The grace after the end of ctx is only for commands that do not block. A blocking command would delay the
+			// cancelled call.
+			until = ctx
 		}
 		e.err = cmp.Or(whole.err, r.life.EndedByNow(until))
 		r.start(ctx, e)
@@ -130,7 +132,7 @@ func (e *exchange) addLongPoll(items []int) (n int) {
 			wait = max(wait, blockTolerance)
 		}
 		if op.isPop() && wait > left && left < pollTimeout {
-			break // it begins the next long poll
+			break // this pop does not fit into the time that is left, so it begins the next long poll
 		}
 		to := e.round.route(items[n])
 		e.add(items[n], &to)
@@ -154,7 +156,9 @@ func (e *exchange) planWaits() {
 		op := e.round.Op(i)
 		timeout, info := op.timeout()
 		b := &op.state().block
-		if b.end.IsZero() || e.Conn != nil && op.retry.attempts == 0 { // opening the first connection does not count
+		// The timeout starts again when the first attempt has its connection, so that the dial does not shorten the
+		// wait.
+		if b.end.IsZero() || e.Conn != nil && op.retry.attempts == 0 {
 			b.end = e.waits.due.Add(timeout)
 		}
 		if info == nil || !op.isPop() {
@@ -166,7 +170,9 @@ func (e *exchange) planWaits() {
 			continue
 		}
 		wait := max(time.Millisecond, min(timeout, b.end.Sub(now)))
-		e.requestBatch.Block = addBlockTimes(e.requestBatch.Block, min(wait, op.Block)) // not just a long poll, which is late while writes are paused
+		// Extend the read timeout by the whole remaining wait, not by one long poll: a pause of writes delays the reply
+		// to a long poll.
+		e.requestBatch.Block = addBlockTimes(e.requestBatch.Block, min(wait, op.Block))
 		if e.requestBatch.EndsSoon && n == len(e.items)-1 {
 			if pollTimeout := min(longPollTimeout, timeLeft(e.waits.polling)); pollTimeout < wait {
 				wait, e.waits.cutShort = pollTimeout, op
@@ -211,7 +217,7 @@ func (r *Router) awaitNextLongPoll(ctx context.Context, op *Op, hasFollowers boo
 		ended = r.life.Wait(ctx, time.Now().Add(min(longPollTimeout, time.Until(s.block.end))), nil)
 	default:
 		if !s.block.waited && !op.res.executed && rules[op.res.fault].follow {
-			s.block.end = time.Time{} // its timeout begins at the right node
+			s.block.end = time.Time{} // the op was redirected before it could wait, so its timeout starts again at the next node
 		}
 		return false
 	}
@@ -222,7 +228,7 @@ func (r *Router) awaitNextLongPoll(ctx context.Context, op *Op, hasFollowers boo
 	}
 	ended = r.life.EndedByNow(ctx)
 	if ended != nil {
-		op.res = unanswered(FaultUnsent, ended) // it took nothing, so it is as if it had not been sent
+		op.res = unanswered(FaultUnsent, ended) // the pop has taken no data, so its outcome is NotExecuted
 	}
 	return ended == nil
 }

@@ -23,7 +23,7 @@ func (r *Router) splitPublish(q *request) (split, bool) {
 		topic.Kind = pubsub.Channel
 	}
 	topic.Name, _ = command.ArgText(cmd.Args()[1])     // Router.resolve has checked the arguments
-	others := int64(r.servers.PubSub.Uncounted(topic)) // now, because a receiver may unsubscribe before the reply is here
+	others := int64(r.servers.PubSub.Uncounted(topic)) // count before sending, because a receiver may unsubscribe before the reply arrives
 	if others == 0 {
 		return split{}, false
 	}

@@ -160,7 +160,7 @@ func (r *Router) scan(ctx context.Context, cmd redis.Cmder) error {
 	}
 	page, err := r.ScanKeys(ctx, s.Cursor, s.Count, KeyFilter{Match: s.Match, Type: s.Type})
 	if e, ok := err.(*Error); ok && !r.servers.Rules().Slots && isFinalReply(e.Err) {
-		return e.Err // the only server has refused
+		return e.Err // without slots there is one server, so return its error reply unchanged
 	}
 	if err != nil {
 		return err

@@ -48,7 +48,7 @@ func singleAttempt(n *node.Node, cmd redis.Cmder) *Op {
 // call has more requests than those in cs, `alone` must be false.
 func (r *Router) markCodeAhead(cs *commandRound, alone bool) (found bool) {
 	if alone && cs.Len() == 1 && !isRaw(cs.all[0].cmd) {
-		return false // the usual case, which need not clear the table below
+		return false // a single command can be sent again after NOSCRIPT; return before the cost of clearing the array below
 	}
 	var later [hashtag.Slots / 8]byte // one bit for each slot that a later command uses
 	for i := len(cs.all) - 1; i >= 0; i-- {
@@ -187,7 +187,8 @@ func (r *Router) loadCodeAhead(ctx context.Context, ops []*Op) {
 	}
 }
 
-// noteMissingCode ends the trust that the nodes have their functions, if op has missed some code.
+// noteMissingCode checks whether op has failed because its node lacks a script or function. If so, the router forgets
+// which functions the masters were seen to have.
 func (r *Router) noteMissingCode(op *Op) {
 	if err := op.res.err; err != nil && isReply(err) && errtext.MissingCode(err.Error()) {
 		r.loaded.Doubt()

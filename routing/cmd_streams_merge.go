@@ -10,13 +10,13 @@ import (
 
 // A streamsPoll merges the replies for single streams. It works on their wire format, so the caller's command may have any type.
 type streamsPoll struct {
-	kind       resp.Kind // of a reply that lists streams: an array in RESP2, and a map in RESP3
+	kind       resp.Kind // type of a reply that lists streams: an array in RESP2, and a map in RESP3
 	streams    [][]byte  // each has the name of a stream, followed by its entries
 	hasEntries bool      // false if the streams only report that a consumer has no pending entries
 
 	null       []byte
-	errorReply []byte // the first one, such as NOGROUP
-	failure    error  // the most serious one among the streams that have no reply
+	errorReply []byte // the first error reply, such as NOGROUP
+	failure    error  // the most serious error among the streams that have no reply
 }
 
 // add takes the reply for the next stream.

@@ -74,7 +74,7 @@ func (r *Router) transactionOp(ctx context.Context, cmds []redis.Cmder, hasNode 
 			err = nil
 		}
 		if _, whole := err.(*wholeClusterError); whole && !r.servers.Rules().Slots {
-			r.noteCodeAfter(op) // the only master can run the command
+			r.noteCodeAfter(op) // without slots, the one master can run a command for all nodes, such as SCRIPT LOAD
 		} else if err != nil {
 			return nil, refuse(cmd, err)
 		}
@@ -104,7 +104,7 @@ func (r *Router) transactionOp(ctx context.Context, cmds []redis.Cmder, hasNode 
 		}
 	}
 	if op.Slot == AnySlot && slices.ContainsFunc(cmds, isPublish) {
-		r.servers.Topology.CheckSoon() // as for a single PUBLISH
+		r.servers.Topology.CheckSoon() // a node that has left the cluster accepts PUBLISH, and forwards nothing
 	}
 	if guard := r.guardFor(ctx, cmds...); guard != nil && !r.redirectsMSetEX(ctx, op.Slot) {
 		op.Tx = append([]redis.Cmder{guard}, cmds...)
@@ -122,7 +122,7 @@ func (r *Router) noteCodeAfter(op *Op) {
 		for _, cmd := range op.Tx {
 			if info, ok := command.LookupArgs(cmd.Args()); ok && info.Flags&command.Keyless != 0 {
 				cmd = cmd.Clone()
-				if cmd.Err() == nil { // Err of the caller's command may wait for this call
+				if cmd.Err() == nil { // cmd is a copy: in an asynchronous auto-pipeline, Err of the original waits for this very call
 					r.loaded.Note(info.Name, cmd)
 				}
 			}

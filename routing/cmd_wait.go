@@ -64,7 +64,7 @@ func (r *Router) runAndWait(ctx context.Context, cmds []redis.Cmder, atomic bool
 // them is wrong, or because up to Redis 7.2 a server with full memory refuses every command there, even a DEL.
 func failsOnlyTogether(err error) bool {
 	return isReply(err) && (redis.IsOOMError(err) || redis.IsExecAbortError(err) || parseReply(err.Error()).fault == FaultReply ||
-		redis.HasErrorPrefix(err, "CROSSSLOT ")) // a client without slots, at a node of a cluster
+		redis.HasErrorPrefix(err, "CROSSSLOT ")) // a client without slots gets CROSSSLOT if its server is a node of a cluster
 }
 
 // runOnOneConnection runs cmds at the master of a slot, without a transaction. In a transaction, no command blocks.
@@ -85,7 +85,7 @@ func (r *Router) runOnOneConnection(ctx context.Context, slot int, cmds []redis.
 // answerWaits stores the result of runWithWaits. `first` is the first error of the commands before the waits.
 func (r *Router) answerWaits(waits []redis.Cmder, counted [][]*Op, first error) error {
 	for i, wait := range waits {
-		err := first // nothing has run
+		err := first // if no command has run, WAIT has nothing to count, and gets the error of the commands
 		if len(counted[i]) > 0 {
 			err = r.storeLeast(wait, counted[i])
 		}

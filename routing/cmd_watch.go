@@ -82,7 +82,7 @@ func (r *Router) watch(ctx context.Context, c *call, op *Op, keys []string, fn f
 			return err
 		})
 		if again {
-			c.times.failure = nil // op has the reason now
+			c.times.failure = nil // op.res now has the reason for the retry, so the report must not name the failure of the old Session
 		}
 		return again
 	}
@@ -102,7 +102,7 @@ func (r *Router) watch(ctx context.Context, c *call, op *Op, keys []string, fn f
 func (r *Router) attemptWatch(ctx context.Context, snap *placement.Snapshot, c *call, op *Op, fn func(*Session) error) (err error, again bool) {
 	t := op.state()
 	if op.res.fault == FaultTryAgain {
-		t.target, t.asking = "", false // the slot's master knows which keys have moved
+		t.target, t.asking = "", false // start again at the slot's master, because only it knows which keys have moved
 	}
 	from, asking := t.addr, t.asking
 	s, err := r.openSession(ctx, snap, c, op)
@@ -123,7 +123,7 @@ func (r *Router) attemptWatch(ctx context.Context, snap *placement.Snapshot, c *
 		defer s.end(ctx)
 		err = fn(s)
 	}()
-	if s.changed && err != redis.TxFailedErr && OutcomeOf(err) == NotExecuted { // programs compare TxFailedErr with ==
+	if s.changed && err != redis.TxFailedErr && OutcomeOf(err) == NotExecuted { // TxFailedErr stays unwrapped, because programs compare it with ==
 		return asPartlyRun(err), false
 	}
 	if err == nil || s.changed || s.failure == nil {

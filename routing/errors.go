@@ -86,7 +86,7 @@ type Error struct {
 // Error returns the error text. The text names the command, the slot, the node, the attempts, what the command has
 // waited for, and the outcome. It ends with the cause.
 func (e *Error) Error() string {
-	if e.Outcome == Unknown && errors.As(e.Err, new(partlyRun)) { // the cause names its command
+	if e.Outcome == Unknown && errors.As(e.Err, new(partlyRun)) { // the text of the cause already names the command and the node
 		return "unknown: the call may have run in part; first error: " + e.Err.Error()
 	}
 	var b strings.Builder

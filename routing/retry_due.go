@@ -41,7 +41,7 @@ func (r *Router) due(open []*Op) (due []*Op, wake time.Time) {
 			wake = s.notBefore
 		}
 		anyMigrating = anyMigrating || retry.Migrating
-		if anyMigrating { // otherwise the keys do not matter
+		if anyMigrating { // plan.Due needs the keys only from the first op that has met a migration
 			retry.Use = r.useOf(op)
 		}
 		retries[i] = retry
@@ -54,7 +54,7 @@ func (r *Router) due(open []*Op) (due []*Op, wake time.Time) {
 		if choice.Send {
 			due = append(due, open[i])
 		} else if s.waitsSince.IsZero() {
-			s.waitsSince = open[choice.First].retry.waitsSince // a pipeline has one limit
+			s.waitsSince = open[choice.First].retry.waitsSince // an op that waits behind another shares its MaxWait, so the waits do not add up
 		}
 	}
 	return due, wake
@@ -69,7 +69,7 @@ func (op *Op) hasChanged(slots *slotmap.Map) bool {
 		return false
 	case s.node != nil && s.node.Recoveries.Load() != s.recovered:
 		return true
-	case op.res.err == errFailingOver: // also for an op without keys
+	case op.res.err == errFailingOver: // Sentinels have one master, so slot 0 also stands for an op without keys
 		return slots.Master(0) != s.routed.Master(0)
 	case s.target != "" || op.Slot == AnySlot:
 		return false

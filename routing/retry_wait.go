@@ -47,26 +47,26 @@ type situation struct {
 	outageWait time.Duration // slotmesh.Retry.OutageWait, or 0
 	neverWaits bool          // Options.NoStandaloneWait applies
 
-	left   time.Duration // until the deadline, or NoDeadline
-	waited time.Duration // since the first pause
-	asked  time.Duration // by WithMaxWait, or 0
+	left   time.Duration // time until the deadline, or NoDeadline
+	waited time.Duration // time since the first pause began
+	asked  time.Duration // the limit that WithMaxWait has set, or 0
 	blocks bool          // the command waits on purpose, as BLPOP does
 
 	// These fields describe a node that is unavailable or refuses commands.
-	paused        bool          // it has been silent for less than config.Config.LongestPause
-	connecting    time.Duration // how long a connection to it may still take, if it is merely slow
-	outage        time.Duration // for how long it has not served
+	paused        bool          // the node has been silent for less than config.Config.LongestPause
+	connecting    time.Duration // how long a new connection may still take, if the node is merely slow
+	outage        time.Duration // for how long the node has served no command
 	mayBeReplaced bool          // a failover may end the outage
 
 	// These failures are unlikely to pass.
 	hopeless  bool // the cluster has no replica for a read that needs one, or the only node for the command has left
-	noReplica bool // only the shard has no replica
+	noReplica bool // a read needs a replica, and its shard has none
 	badTLS    bool
 
 	// These fields describe the earlier calls of a batch: see SharedWait.
 	inBatch         bool
-	gaveUpElsewhere bool // on the same fault, at some node
-	gaveUpHere      bool // on the same fault, at this node
+	gaveUpElsewhere bool // an earlier call has given up on the same fault, at any node
+	gaveUpHere      bool // an earlier call has given up on the same fault, at this node
 }
 
 // An allowance says how long a call may retry in all, and why.
@@ -166,7 +166,7 @@ func (s situation) usual() allowance {
 		return allowance{limit: s.asked, why: byContext}
 	case s.paused:
 		return allowance{limit: NoDeadline, why: forPause}
-	case isPatient && withConnection > s.policy.MaxWait: // false after an overflow
+	case isPatient && withConnection > s.policy.MaxWait: // the comparison is false if s.connecting is 0, or if the sum has overflowed
 		return allowance{limit: withConnection, why: forSlowConnection}
 	case s.neverWaits:
 		return allowance{limit: noWait, why: byOption}

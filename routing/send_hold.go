@@ -55,7 +55,7 @@ func mayChangeData(cmd redis.Cmder) bool {
 func (r *Router) awaitFailover(ctx context.Context, c *call, op *Op, a Attempt, s situation) Step {
 	decision, wait := a.stop(), r.policy.waitLeft(a)
 	switch {
-	case expendable.Is(ctx): // asked only now, so that other writes pay nothing for it
+	case expendable.Is(ctx): // the context is searched only for a held write, so that other writes pay nothing for it
 		decision.Action, op.retry.passesHold = Again, true
 	case wait == 0:
 		decision.TooLong = true

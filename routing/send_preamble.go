@@ -26,8 +26,9 @@ type preamble struct {
 	written [][]byte   // the requests for code that the request batch already has
 	asked   *node.Conn // the last connection that was asked for its scripts
 
-	// The clock is read only once for each connection. If the trust in a script ended between two looks, the script would
-	// be loaded without the question of the method ask.
+	// needsScript reads the clock only once for each connection. Otherwise the trustTime of a script could end between
+	// mustAsk and writeCode, and the script would be loaded although the method ask has not checked whether the server
+	// has it.
 	judged   *node.Conn
 	judgedAt time.Time
 }
@@ -95,19 +96,21 @@ func (p *preamble) writeCode(c *node.Conn, x *conn.RequestBatch, op *Op) {
 	}
 }
 
-// noteOwnReplies is called if x has at least one reply.
+// noteOwnReplies reads the reply to INFO, if the preamble has sent that command. x must have at least one reply.
 func (p *preamble) noteOwnReplies(c *node.Conn, x *conn.RequestBatch) {
 	if p != nil && p.sentInfo {
 		noteInfo(&c.Server, x.Reply(0))
 	}
 }
 
-// noteInfo stores what the reply to infoRequest says. A refusal for good counts as an empty reply.
+// noteInfo stores the run ID and the version from the reply to infoRequest. A permanent refusal, such as NOPERM, counts
+// as an empty reply. After a temporary one, noteInfo stores nothing, so that INFO is sent again.
 func noteInfo(server *node.Server, reply []byte) {
 	if isErrorReply(reply) && isTemporary(parseReply(strings.TrimSpace(string(reply[1:]))).fault) {
 		return
 	}
-	id := node.Identity{MajorVersion: 6} // the first with ACLs, and so with a reason not to tell
+	// If the server refuses INFO, assume Redis 6. It is the first version with ACLs, which can forbid INFO.
+	id := node.Identity{MajorVersion: 6}
 	id.ReadInfo(string(reply))
 	server.RunID.Store(&id.RunID)
 	server.MajorVersion.CompareAndSwap(0, id.MajorVersion)
@@ -182,7 +185,7 @@ func (p *preamble) ask(ctx context.Context, l *node.Lease) error {
 	p.asked = l.Conn
 	var asked []string
 	for _, op := range p.callers {
-		for _, script := range op.retry.scripts { // also those that are trusted, which spares a question soon after
+		for _, script := range op.retry.scripts { // ask about the trusted scripts too, which saves a query when their trustTime ends
 			if !slices.Contains(asked, script.SHA) {
 				request, _ := resp.AppendRequest(nil, []any{"script", "exists", script.SHA})
 				writeRaw(x, request)
