@@ -353,3 +353,5 @@ func TestSkipInASimulationSkipsTheTest(t *testing.T) {
 	})
 	require.True(t, inner.Skipped())
 }
+
+func TestExampleOfSimulatePasses(t *testing.T) { checkNoUserStaysBlocked(t) }

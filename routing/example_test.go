@@ -77,3 +77,34 @@ func Example() {
 	// 3 - the map has the new master: true
 	// map[juice:4 tea:3 water:1] parallel
 }
+
+// Connect gives a Router its TLS configuration and its password. The Router calls it for each node.
+func ExampleNew_tlsAndPassword() {
+	ctx := context.Background()
+	cluster, err := clustertest.New(clustertest.Config{TLS: clustertest.ValidCertificate, Password: "secret"})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer cluster.Close()
+	tlsConfig := cluster.TLSConfig() // trusts the certificate of the nodes
+
+	router, err := routing.New(ctx, routing.Options{
+		Seeds:  cluster.Addrs(),
+		Policy: routing.DefaultPolicy(),
+		Connect: func(addr string) *redis.Options {
+			return &redis.Options{Addr: addr, TLSConfig: tlsConfig, Password: "secret"}
+		},
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer router.Close()
+
+	visits := redis.NewIntCmd(ctx, "incr", "visits")
+	if err := router.Process(ctx, visits); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(visits)
+	// Output:
+	// incr visits: 1
+}
