@@ -25,6 +25,7 @@ import (
 //   - A blocking command above the limit fails at once. PoolSize and MaxActiveConns limit only Watch.
 //   - Large MaxRetries or DialerRetries of go-redis do not raise Retry.MaxWait.
 //   - While a shared connection is slow, reads and writes each borrow up to 20 connections, whatever PoolSize is.
+//   - Calls that avoid a bug of their server, such as LPOP over TLS, borrow up to 1,000 connections, of which 16 stay open.
 //   - The dial and the handshake both have DialTimeout, by default 2 s. Only a larger value lets a call wait beyond MaxWait for them.
 //   - New fails if the seeds tie between two clusters, or if Standalone alone leads to a Sentinel or a cluster of several shards.
 //

@@ -31,8 +31,8 @@ func (p *Pool) IsolatesScripts() bool {
 
 // watchIfUnshared is called for each checkout. Other borrowers may be slow by nature. The caller must hold p.mu.
 func (p *Pool) watchIfUnshared(c *Conn, use Use) {
-	if wanted := use == Unshared; wanted != c.reportsLate {
-		c.reportsLate = wanted
+	if wanted := use == Unshared; wanted != c.unshared {
+		c.unshared = wanted
 		if wanted {
 			c.SetOnLate(p.monitor.noteLateReply)
 		} else {
