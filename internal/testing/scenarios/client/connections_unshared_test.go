@@ -112,6 +112,18 @@ func TestUnsharedCallWaitsForThePoolAsLongAsInGoRedis(t *testing.T) {
 	})
 }
 
+func TestUnsharedCallThatIsGivenUpFreesItsPlaceOnceItHasStalled(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		client, key := unsharedClient(c, redis.ClusterOptions{PoolSize: 1, ContextTimeoutEnabled: true}), harness.KeyOn(0, "k")
+		held := c.Faults.Hold(clustertest.Selector{Command: "incr"})
+		defer held.Release()
+		for _, deadline := range []time.Duration{10 * time.Millisecond, halfASecond} { // it is given up before and after it stalls
+			harness.RequireUnknown(c.T, client.Incr(c.Within(deadline), key).Err())
+			require.NoError(c.T, client.Exists(c.Within(halfASecond), key).Err())
+		}
+	})
+}
+
 func TestUnsharedCallsToAHungNodeKeepNoConnectionOfAnother(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		ctx, client := c.Context(), unsharedClient(c, redis.ClusterOptions{PoolSize: 1})
