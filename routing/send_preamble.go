@@ -171,7 +171,7 @@ func (p *preamble) lacksScripts(c *node.Conn) bool {
 }
 
 // mustAsk reports whether loading the scripts could do harm. On Kvrocks, which claims to be Redis 4, each load makes the open
-// WATCH of all clients fail. With RESP2, the version is unknown until the method ask has run.
+// WATCH of all clients fail. Without HELLO, the version is unknown until the method ask has run.
 func (p *preamble) mustAsk(c *node.Conn) bool {
 	return p != nil && p.asked != c && c.Server.MajorVersion.Load() < 6 && p.lacksScripts(c)
 }

@@ -20,6 +20,7 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/batch"
+	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/internal/client/command"
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
@@ -134,6 +135,9 @@ func TestClientSendsOnlyListedCommands(t *testing.T) {
 	var tap wiretap
 	for _, protocol := range []int{2, 3} {
 		harness.Config{Replicas: 1, Password: password}.Embedded(t, func(c *harness.Cluster) {
+			if protocol == 2 { // some commands go only to a server that does not tell its version
+				c.AnswerAll(clustertest.Selector{Command: "hello"}, "ERR unknown command 'HELLO'")
+			}
 			client := c.Connect(tap.use, func(o *slotmesh.Options) {
 				o.Protocol, o.ClientName, o.Zone, o.RefreshInterval = protocol, "app", "a", time.Second
 				if o.ReadFrom = slotmesh.PreferReplica; protocol == 3 {

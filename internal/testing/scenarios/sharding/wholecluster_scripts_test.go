@@ -255,8 +255,9 @@ func TestMissingLibraryComesFromMemoryOnlyIfNoMasterHasIt(t *testing.T) {
 
 var longScript = harness.IncrementScript + " -- " + strings.Repeat("x", 4000)
 
-// connectToVersion returns a client with RESP2, to which the nodes answer INFO with the given version.
+// connectToVersion returns a client with RESP2, to which the nodes refuse HELLO, and answer INFO with the given version.
 func connectToVersion(c *harness.Cluster, version string) *slotmesh.Client {
+	c.AnswerAll(clustertest.Selector{Command: "hello"}, "ERR unknown command 'HELLO'")
 	c.Faults.Fault(clustertest.Fault{
 		Match: clustertest.Selector{Command: "info"}, Count: -1, Kind: clustertest.Answer, Reply: "$19\r\nredis_version:" + version + "\r\n",
 	})
