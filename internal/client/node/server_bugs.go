@@ -16,7 +16,7 @@ type Bugs struct {
 
 	// CutsPiledReplies means that the server closes the connection if its unsent replies grow beyond 64 KiB while its socket
 	// is full. It then repeats an SSL_write with fewer bytes, which OpenSSL refuses (valkey-io/valkey#1135). That needs TLS, and
-	// Redis from 7.0 or Valkey before 8.1.
+	// Redis from 7.0 or Valkey before 8.0.3.
 	CutsPiledReplies bool
 }
 
@@ -27,7 +27,7 @@ func bugsOf(hello []byte, usesTLS bool) Bugs {
 	before := func(other ...int) bool { return slices.Compare(version, other) < 0 }
 	switch server := helloField(hello, "server"); {
 	case server == "valkey":
-		return Bugs{KeepsLineBreaks: before(9, 0, 3), CutsPiledReplies: usesTLS && before(8, 1)}
+		return Bugs{KeepsLineBreaks: before(9, 0, 3), CutsPiledReplies: usesTLS && before(8, 0, 3)}
 	case server != "redis":
 		return Bugs{KeepsLineBreaks: true, HidesForgery: true, CutsPiledReplies: usesTLS}
 	case !slices.Contains(elements(hello), "id"): // Kvrocks calls itself Redis, but leaves that field out
