@@ -88,7 +88,7 @@ func (p *Pool) open(ctx context.Context, opts conn.Options) (_ *Conn, err error)
 		return nil, p.orClosed(&ConnectError{Dialed: true, Err: err})
 	}
 	p.connected.Store(true)
-	p.withoutTLS.Store(!c.UsesTLS())
+	p.withoutTLS.Store(!c.mayUseTLS)
 	p.lastBugs.Store(new(c.Server.Bugs))
 	took := time.Since(begun)
 	p.greetTime.Note(time.Since(dialed))
