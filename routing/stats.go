@@ -238,6 +238,9 @@ func poolStats(nodes []*node.Node) *redis.PoolStats {
 		c := n.Pool.Counts()
 		sum.Misses += uint32(c.Dials)
 		sum.Timeouts += uint32(c.Timeouts)
+		sum.WaitCount += uint32(c.Waits)
+		sum.WaitDurationNs += int64(c.Waited)
+		sum.PendingRequests += uint32(c.Borrowers)
 		sum.TotalConns += uint32(c.Open)
 		sum.IdleConns += uint32(c.Idle)
 	}

@@ -112,6 +112,27 @@ func TestUnsharedCallWaitsForThePoolAsLongAsInGoRedis(t *testing.T) {
 	})
 }
 
+func TestPoolStatsShowTheWaitsForThePool(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		const trip = 10 * time.Millisecond
+		ctx, client, key := c.Context(), unsharedClient(c, redis.ClusterOptions{PoolSize: 2}), harness.KeyOn(0, "k")
+		c.SetLatency(trip)
+		call := func(int) { assert.NoError(c.T, client.Exists(ctx, key).Err()) }
+		atOnce(2, call)
+		require.Zero(c.T, client.PoolStats().WaitCount, "a dial is no wait")
+
+		var callers sync.WaitGroup
+		callers.Go(func() { atOnce(5, call) })
+		synctest.Wait()
+		assert.EqualValues(c.T, 3, client.PoolStats().PendingRequests)
+		callers.Wait()
+		stats := client.PoolStats()
+		require.Zero(c.T, stats.PendingRequests)
+		require.EqualValues(c.T, 3, stats.WaitCount)
+		require.EqualValues(c.T, trip+trip+2*trip, stats.WaitDurationNs)
+	})
+}
+
 func TestUnsharedCallThatIsGivenUpFreesItsPlaceOnceItHasStalled(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		client, key := unsharedClient(c, redis.ClusterOptions{PoolSize: 1, ContextTimeoutEnabled: true}), harness.KeyOn(0, "k")
