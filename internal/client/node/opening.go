@@ -17,11 +17,12 @@ type Opening struct {
 	err         error
 	nodeAnswers bool // true if the node has answered a probe, which shows that only this dial is slow; guarded by Pool.mu
 
-	// These fields are for a borrower. Pool.mu guards the last three.
-	checkout checkout
-	place    *list.Element // in its wait queue; nil once the wait has ended
-	deadline time.Time     // or zero
-	atLimit  bool          // it waits for more than a dial
+	// These fields are for a borrower. Pool.mu guards all but the first.
+	checkout      checkout
+	place         *list.Element // in its wait queue; nil once the wait has ended
+	pipelinePlace *list.Element // in waitingPipelines
+	deadline      time.Time     // or zero
+	atLimit       bool          // it waits for more than a dial
 }
 
 func (p *Pool) newOpening() *Opening {

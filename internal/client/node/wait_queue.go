@@ -16,13 +16,14 @@ type waitQueue struct {
 	max     int           // most connections that may be checked out
 	timeout time.Duration // of a wait at a limit; 0 is none
 
-	waiting      list.List     // of *Opening, the oldest first
-	dials        []time.Time   // when each running dial began, the oldest first
-	lastOpened   time.Time     // when the latest dial began that has succeeded
-	lastCheckout time.Duration // how long the last borrower has kept its connection
-	inUse        int
-	bytesInUse   int
-	pipelines    int // among inUse
+	waiting          list.List     // of *Opening, the oldest first
+	waitingPipelines list.List     // those of them with IsPipeline
+	dials            []time.Time   // when each running dial began, the oldest first
+	lastOpened       time.Time     // when the latest dial began that has succeeded
+	lastCheckout     time.Duration // how long the last borrower has kept its connection
+	inUse            int
+	bytesInUse       int
+	pipelines        int // among inUse
 
 	concurrency gradientLimit
 }
@@ -87,10 +88,18 @@ func (q *waitQueue) errAtMax() error {
 	return ErrPoolTimeout
 }
 
-func (q *waitQueue) push(o *Opening) { o.place = q.waiting.PushBack(o) }
+func (q *waitQueue) push(o *Opening) {
+	o.place = q.waiting.PushBack(o)
+	if o.checkout.IsPipeline {
+		o.pipelinePlace = q.waitingPipelines.PushBack(o)
+	}
+}
 
 func (q *waitQueue) remove(o *Opening) {
 	q.waiting.Remove(o.place)
+	if o.checkout.IsPipeline {
+		q.waitingPipelines.Remove(o.pipelinePlace)
+	}
 	o.place = nil
 }
 
@@ -98,13 +107,22 @@ func (q *waitQueue) oldest() *Opening { return q.waiting.Front().Value.(*Opening
 
 func (q *waitQueue) newest() *Opening { return q.waiting.Back().Value.(*Opening) }
 
+// eligible returns the callers that may be next. While single calls have all their connections, pipelines pass them.
+func (q *waitQueue) eligible() *list.List {
+	if q.inUse-q.pipelines >= q.max {
+		return &q.waitingPipelines
+	}
+	return &q.waiting
+}
+
 // next returns the caller to serve, by adaptive LIFO: the oldest, or the newest if the oldest has hardly time left for a
 // checkout. Otherwise an overloaded node would work only for callers who are about to leave.
 func (q *waitQueue) next(now time.Time) *Opening {
-	if o := q.oldest(); o.deadline.IsZero() || o.deadline.Sub(now) > 2*q.lastCheckout {
+	callers := q.eligible()
+	if o := callers.Front().Value.(*Opening); o.deadline.IsZero() || o.deadline.Sub(now) > 2*q.lastCheckout {
 		return o
 	}
-	return q.newest()
+	return callers.Back().Value.(*Opening)
 }
 
 // A gradientLimit is an adaptive concurrency limit for the checkouts of a waitQueue. It scales their number by the ratio of

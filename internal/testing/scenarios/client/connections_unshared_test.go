@@ -98,6 +98,35 @@ func TestUnsharedPipelineWithOneCommandForEachNodeHasTheFurtherConnections(t *te
 	})
 }
 
+func TestUnsharedPipelinePassesSingleCallsThatWait(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		client, key := unsharedClient(c, redis.ClusterOptions{PoolSize: 2}), harness.KeyOn(0, "k")
+		held := c.Faults.Hold(clustertest.Selector{Command: "incr"})
+		defer held.Release()
+		for range 5 {
+			c.StartCall(func(ctx context.Context) error { return client.Incr(ctx, key).Err() })
+		}
+		synctest.Wait()
+		atOnce(30, func(int) { assert.NoError(c.T, readTwice(c.Within(halfASecond), client, key)) })
+	})
+}
+
+func TestUnsharedPipelinesWaitForTheirDialsBeyondPoolTimeout(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		client := unsharedClient(c, redis.ClusterOptions{PoolSize: 1, PoolTimeout: time.Millisecond})
+		c.SetLatency(20 * time.Millisecond)
+		atOnce(11, func(int) { assert.NoError(c.T, readTwice(context.Background(), client, harness.KeyOn(0, "k"))) })
+	})
+}
+
+func readTwice(ctx context.Context, client *slotmesh.Client, key string) error {
+	pipe := client.Pipeline()
+	pipe.Exists(ctx, key)
+	pipe.Exists(ctx, key)
+	_, err := pipe.Exec(ctx)
+	return err
+}
+
 func TestUnsharedCallWaitsForThePoolAsLongAsInGoRedis(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		const timeout = 100 * time.Millisecond
