@@ -80,14 +80,13 @@ func (p *Pool) open(ctx context.Context, opts conn.Options) (_ *Conn, err error)
 	if err != nil {
 		p.failures.Add(1)
 		err = withHint(err)
-		if !p.connected.Load() {
+		if p.lastBugs.Load() == nil {
 			// Suggest checking the TLS options only if the pool has never connected. One successful connection proves
 			// that they are correct.
 			err = withClosedHint(nc, &p.opts.Handshake, err)
 		}
 		return nil, p.orClosed(&ConnectError{Dialed: true, Err: err})
 	}
-	p.connected.Store(true)
 	p.withoutTLS.Store(!c.mayUseTLS)
 	p.lastBugs.Store(new(c.Server.Bugs))
 	took := time.Since(begun)

@@ -223,11 +223,6 @@ func (h *Handshake) mayWorkWithoutHello(err error, as conn.Login) bool {
 	}
 }
 
-// runCmd sends one command and waits for its reply.
-func runCmd(ctx context.Context, c *Conn, name string, args ...any) error {
-	return runCmds(ctx, c, []handshakeCmd{{name: name, args: args}})
-}
-
 // runCmds sends all commands in one write and waits for the replies. It returns the error of the first command that has
 // failed. For an error reply, this is a *HandshakeError.
 func runCmds(ctx context.Context, c *Conn, cmds []handshakeCmd) error {

@@ -68,7 +68,7 @@ func (p *Pool) LongUnavailable() bool {
 // may just be slow, or if no recent probe confirms the outage, because probes stop while nobody needs the node.
 func (p *Pool) Outage() time.Duration {
 	err := p.monitor.unavailable.Load()
-	if err == nil || !p.connected.Load() || p.Patience() > 0 || time.Since(err.confirmed) > longProbeTimeout+2*maxProbePause {
+	if err == nil || p.lastBugs.Load() == nil || p.Patience() > 0 || time.Since(err.confirmed) > longProbeTimeout+2*maxProbePause {
 		return 0
 	}
 	return time.Since(err.Since)

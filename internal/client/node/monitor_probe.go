@@ -109,10 +109,7 @@ func (m *monitor) sendProbe(n int) (err error) {
 	if err != nil {
 		return err
 	}
-	err = runCmd(ctx, c, "PING", "PING")
-	if isRefusal(err) {
-		err = nil // even an error reply proves that the node is alive
-	}
+	err = runCmds(ctx, c, []handshakeCmd{{name: "PING", args: []any{"PING"}, tolerates: always}}) // even an error reply is a sign of life
 	m.keepProbeConn(c, err == nil)
 	return err
 }
