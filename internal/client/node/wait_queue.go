@@ -131,6 +131,8 @@ func (q *waitQueue) next(now time.Time) *Opening {
 //
 // A borrower that does something else, such as a slow function of Watch, delays no reply. So it does not lower the limit.
 type gradientLimit struct {
+	tolerated float64 // up to this value of `left`, borrowers that leave do not count as harm
+
 	leftAt    time.Time // when a borrower last left before its replies
 	notedAt   time.Time
 	took      time.Duration // moving average of the time for a reply
@@ -148,6 +150,10 @@ const (
 	// So many checkouts are always allowed, as in a large pool of go-redis. Only callers who leave before their replies prove that
 	// this does harm. For limitMemory, the number is then that of a small pool.
 	largePool, smallPool = 100, 20
+
+	// Unshared calls may be all the calls of a program, so a few with short deadlines must not shrink their pool. From 0.02,
+	// the start of an overload costs more calls.
+	unsharedMayLeave = 0.005
 
 	targetLatency = 10 * time.Millisecond
 	limitMemory   = time.Second
@@ -186,6 +192,9 @@ func (g *gradientLimit) noteUnqueued(took time.Duration) {
 // noteLeft records that a borrower has left before its replies.
 func (g *gradientLimit) noteLeft(now time.Time) {
 	if g.least(now) > smallPool {
+		if g.left < g.tolerated {
+			return
+		}
 		g.baseDelay = g.distance // it may have been measured in a queue of largePool
 	}
 	g.leftAt = now

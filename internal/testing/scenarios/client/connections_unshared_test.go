@@ -127,6 +127,22 @@ func readTwice(ctx context.Context, client *slotmesh.Client, key string) error {
 	return err
 }
 
+func TestOneExpiredCallDoesNotShrinkALargePool(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		const delay = 50 * time.Millisecond // of a proxy, for each command
+		client, key := unsharedClient(c, redis.ClusterOptions{PoolSize: 200, ContextTimeoutEnabled: true}), harness.KeyOn(0, "k")
+		c.Faults.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "exists"}, Count: -1, Delay: delay})
+		atOnce(150, func(caller int) {
+			for turn := range 20 {
+				if caller == 0 && turn == 10 {
+					assert.Error(c.T, client.Exists(c.Within(delay/2), key).Err())
+				}
+				assert.NoError(c.T, client.Exists(c.Within(4*delay), key).Err())
+			}
+		})
+	})
+}
+
 func TestUnsharedCallWaitsForThePoolAsLongAsInGoRedis(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		const timeout = 100 * time.Millisecond
