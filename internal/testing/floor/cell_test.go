@@ -36,8 +36,10 @@ type cell struct {
 	countFrom   time.Duration // calls count if they begin this long after the start of the event, or later
 	oneServer   bool          // the program uses slotmesh through Client.RedisOptions
 
-	// unsharedPool, if not 0, is the PoolSize of slotmesh with DisableConnSharing. Only go-redis with the same pool is the control then.
-	unsharedPool int
+	// ourPool is the PoolSize of slotmesh in a cell whose calls borrow from that pool, and otherwise 0. Only go-redis with the same
+	// pool is the control then.
+	ourPool  int
+	unshared bool // DisableConnSharing
 
 	handicap handicap
 
@@ -84,6 +86,11 @@ const (
 
 const handshakeCost = 3 * ms
 
+// avoidsABug reports whether the calls borrow by default. In a cluster, the read and the write of the pipeline go to different nodes.
+func (c cell) avoidsABug() bool {
+	return c.call == pipeline && c.transport == tls && c.deployment == plain
+}
+
 func (c cell) name() string {
 	if c.title != "" {
 		return c.title
@@ -95,6 +102,9 @@ func (c cell) magnitudes() string {
 	text := fmt.Sprintf("%.0f/s, round trip %v", c.rate, c.roundTrip)
 	if c.event == longerTrip || c.event == jitter {
 		text += fmt.Sprint(" then ", c.longTrip)
+	}
+	if c.ourPool != 0 {
+		text += fmt.Sprint(", PoolSize ", c.ourPool)
 	}
 	if c.deadlines != noDeadline {
 		text += ", deadline " + strings.Trim(fmt.Sprint(c.classes), "[]")

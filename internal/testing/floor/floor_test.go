@@ -20,7 +20,13 @@ func TestFloor(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 
 	for _, c := range selectCells(testseed.First(t)) {
-		t.Run(c.name(), func(t *testing.T) { testCell(t, c) })
+		pools := []int{0}
+		if c.avoidsABug() {
+			pools = []int{20, 100}
+		}
+		for _, c.ourPool = range pools {
+			t.Run(c.name(), func(t *testing.T) { testCell(t, c) })
+		}
 	}
 }
 
@@ -30,7 +36,7 @@ func TestFloorWithoutSharing(t *testing.T) {
 	logging.Disable()
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	for i, c := range drawCells(testseed.First(t)) {
-		c.unsharedPool = []int{20, 100}[i%2]
+		c.unshared, c.ourPool = true, []int{20, 100}[i%2]
 		if integration.Soak() || i%3 == 0 {
 			t.Run(c.name(), func(t *testing.T) { testCell(t, c) })
 		}
@@ -51,20 +57,20 @@ func selectCells(seed uint64) (cells []cell) {
 // The order of goroutines and the jitter of go-redis have no seed, and can move a figure by a few percent. So a cell that loses
 // is judged by the median of three rounds: one more loss fails it.
 func testCell(t *testing.T, c cell) {
-	if len(compare(t, c)) == 0 {
+	if len(allCells.add(t, c, compare(t, c))) == 0 {
 		return
 	}
-	for _, l := range append(compare(t, c), compare(t, c)...) {
+	for _, l := range allCells.unknown(t, c, append(compare(t, c), compare(t, c)...)) {
 		t.Errorf("lost in %s, by %.2f: %s", l.rule, l.by, l.text)
 	}
 }
 
-// compare runs a cell with each client, and returns the losses that are not known.
-func compare(t *testing.T, c cell) (unknown []loss) {
+// compare runs a cell with each client, and returns the losses.
+func compare(t *testing.T, c cell) []loss {
 	testseed.Jitter(t, c.seed)
-	our, small := measure(t, c, ours), measure(t, c, cmp.Or(c.unsharedPool, 20))
+	our, small := measure(t, c, ours), measure(t, c, cmp.Or(c.ourPool, 20))
 	large := small
-	if c.unsharedPool == 0 {
+	if c.ourPool == 0 {
 		large = measure(t, c, 100)
 	}
 	t.Logf("%s | ours %v | smaller pool: %v | larger pool: %v | %s", c.magnitudes(), our, small, large, our.commonError())
@@ -72,14 +78,7 @@ func compare(t *testing.T, c cell) (unknown []loss) {
 		t.Logf("the cell counts for nothing, because no call of go-redis succeeds: %s", large.commonError())
 		return nil
 	}
-	for _, l := range judge(c, our, small, large) {
-		if reason := reasonFor(c, l); reason != "" {
-			t.Logf("known loss in %s, by %.2f: %s: %s", l.rule, l.by, l.text, reason)
-		} else {
-			unknown = append(unknown, l)
-		}
-	}
-	return unknown
+	return judge(c, our, small, large)
 }
 
 func TestEachHandicapLosesAHealthyCell(t *testing.T) {
@@ -88,7 +87,7 @@ func TestEachHandicapLosesAHealthyCell(t *testing.T) {
 			call: get, event: nothing, callers: ownPace, deadlines: ample, deployment: cluster, classes: []time.Duration{5 * time.Second},
 			seed: 1, rate: 400, roundTrip: 2 * ms, lasts: time.Second, handicap: h,
 		}
-		losses := compare(t, c)
+		losses := new(tally).unknown(t, c, compare(t, c))
 		require.Len(t, losses, 1)
 		require.Equal(t, want, losses[0].rule)
 	}

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// knownLosses are the only losses that the test accepts.
+// knownLosses are the only losses that the test accepts. Delete an entry if the soak reports that no cell needs it.
 var knownLosses = []knownLoss{
 	{
 		rule: waiting, events: []event{deadMaster, loading}, orWait: 4 * time.Second,
@@ -188,18 +188,21 @@ type knownLoss struct {
 	reason string
 }
 
-// reasonFor returns why a cell may have a loss, or "" if it must not.
-func reasonFor(c cell, l loss) string {
+func (k knownLoss) appliesTo(c cell) bool {
+	return matches(k.calls, c.call) && matches(k.events, c.event) && matches(k.callers, c.callers) && matches(k.deadlines, c.deadlines) &&
+		matches(k.transports, c.transport) && (!k.unshared || c.unshared)
+}
+
+// reasonsFor returns why a cell may have a loss. It returns none if the cell must not.
+func reasonsFor(c cell, l loss) (reasons []string) {
 	for _, k := range knownLosses {
-		isOfCell := matches(k.calls, c.call) && matches(k.events, c.event) && matches(k.callers, c.callers) && matches(k.deadlines, c.deadlines) &&
-			matches(k.transports, c.transport)
 		isSmall := l.by <= k.atMost || k.orShare > 0 && l.share <= k.orShare || k.orWait > 0 && l.wait <= k.orWait
 		isOfRule := k.rule == l.rule || k.rule == successes && l.rule == failures // the same loss, but smaller
-		if isOfRule && isOfCell && isSmall && (!k.unshared || c.unsharedPool != 0) {
-			return k.reason
+		if isOfRule && isSmall && k.appliesTo(c) {
+			reasons = append(reasons, k.reason)
 		}
 	}
-	return ""
+	return reasons
 }
 
 func matches[T comparable](values []T, value T) bool {

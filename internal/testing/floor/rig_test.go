@@ -21,7 +21,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testing/eventloop"
 )
 
-// ours stands for slotmesh where a control has its PoolSize. slotmesh runs without that option, as most programs do.
+// ours stands for slotmesh where a control has its PoolSize. slotmesh runs without that option, as most programs do,
+// unless the cell has ourPool.
 const ours = 0
 
 // The ordinary calls continue this long after the event, so that a slow recovery counts too.
@@ -163,8 +164,8 @@ func (r *rig) connect(dial func(ctx context.Context, network, addr string) (net.
 		}
 		return client
 	}
-	o.PoolSize = r.unsharedPool
-	sharing := func(o *slotmesh.Options) { o.DisableConnSharing = r.unsharedPool != 0 }
+	o.PoolSize = r.ourPool
+	sharing := func(o *slotmesh.Options) { o.DisableConnSharing = r.unshared }
 	if r.deployment == plain {
 		return slotmesh.NewWith(o.Simple(), sharing)
 	}
