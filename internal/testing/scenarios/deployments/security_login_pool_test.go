@@ -23,7 +23,7 @@ func TestMaxActiveConnsCountsConnectionsThatLogInAgain(t *testing.T) {
 		dials int
 	}{
 		"accepted":   {clustertest.Fault{Delay: 50 * time.Millisecond}, 0},
-		"unanswered": {clustertest.Fault{Kind: clustertest.Drop}, maxActive}, // the waiting calls get new connections
+		"unanswered": {clustertest.Fault{Kind: clustertest.Drop}, maxActive + 1}, // the waiting calls get new connections, and a probe gets one
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
