@@ -16,13 +16,14 @@ type waitQueue struct {
 	max     int           // most connections that may be checked out
 	timeout time.Duration // of a wait at a limit; 0 is none
 
-	waiting      list.List     // of *Opening, the oldest first
-	dials        []time.Time   // when each running dial began, the oldest first
-	lastOpened   time.Time     // when the latest dial began that has succeeded
-	lastCheckout time.Duration // how long the last borrower has kept its connection
-	inUse        int
-	bytesInUse   int
-	pipelines    int // among inUse
+	waiting          list.List     // of *Opening, the oldest first
+	waitingPipelines list.List     // those of them with IsPipeline
+	dials            []time.Time   // when each running dial began, the oldest first
+	lastOpened       time.Time     // when the latest dial began that has succeeded
+	lastCheckout     time.Duration // how long the last borrower has kept its connection
+	inUse            int
+	bytesInUse       int
+	pipelines        int // among inUse
 
 	concurrency gradientLimit
 }
@@ -87,10 +88,18 @@ func (q *waitQueue) errAtMax() error {
 	return ErrPoolTimeout
 }
 
-func (q *waitQueue) push(o *Opening) { o.place = q.waiting.PushBack(o) }
+func (q *waitQueue) push(o *Opening) {
+	o.place = q.waiting.PushBack(o)
+	if o.checkout.IsPipeline {
+		o.pipelinePlace = q.waitingPipelines.PushBack(o)
+	}
+}
 
 func (q *waitQueue) remove(o *Opening) {
 	q.waiting.Remove(o.place)
+	if o.checkout.IsPipeline {
+		q.waitingPipelines.Remove(o.pipelinePlace)
+	}
 	o.place = nil
 }
 
@@ -98,13 +107,22 @@ func (q *waitQueue) oldest() *Opening { return q.waiting.Front().Value.(*Opening
 
 func (q *waitQueue) newest() *Opening { return q.waiting.Back().Value.(*Opening) }
 
+// eligible returns the callers that may be next. While single calls have all their connections, pipelines pass them.
+func (q *waitQueue) eligible() *list.List {
+	if q.inUse-q.pipelines >= q.max {
+		return &q.waitingPipelines
+	}
+	return &q.waiting
+}
+
 // next returns the caller to serve, by adaptive LIFO: the oldest, or the newest if the oldest has hardly time left for a
 // checkout. Otherwise an overloaded node would work only for callers who are about to leave.
 func (q *waitQueue) next(now time.Time) *Opening {
-	if o := q.oldest(); o.deadline.IsZero() || o.deadline.Sub(now) > 2*q.lastCheckout {
+	callers := q.eligible()
+	if o := callers.Front().Value.(*Opening); o.deadline.IsZero() || o.deadline.Sub(now) > 2*q.lastCheckout {
 		return o
 	}
-	return q.newest()
+	return callers.Back().Value.(*Opening)
 }
 
 // A gradientLimit is an adaptive concurrency limit for the checkouts of a waitQueue. It scales their number by the ratio of
@@ -113,6 +131,8 @@ func (q *waitQueue) next(now time.Time) *Opening {
 //
 // A borrower that does something else, such as a slow function of Watch, delays no reply. So it does not lower the limit.
 type gradientLimit struct {
+	tolerated float64 // up to this value of `left`, borrowers that leave do not count as harm
+
 	leftAt    time.Time // when a borrower last left before its replies
 	notedAt   time.Time
 	took      time.Duration // moving average of the time for a reply
@@ -130,6 +150,10 @@ const (
 	// So many checkouts are always allowed, as in a large pool of go-redis. Only callers who leave before their replies prove that
 	// this does harm. For limitMemory, the number is then that of a small pool.
 	largePool, smallPool = 100, 20
+
+	// Unshared calls may be all the calls of a program, so a few with short deadlines must not shrink their pool. From 0.02,
+	// the start of an overload costs more calls.
+	unsharedMayLeave = 0.005
 
 	targetLatency = 10 * time.Millisecond
 	limitMemory   = time.Second
@@ -168,6 +192,9 @@ func (g *gradientLimit) noteUnqueued(took time.Duration) {
 // noteLeft records that a borrower has left before its replies.
 func (g *gradientLimit) noteLeft(now time.Time) {
 	if g.least(now) > smallPool {
+		if g.left < g.tolerated {
+			return
+		}
 		g.baseDelay = g.distance // it may have been measured in a queue of largePool
 	}
 	g.leftAt = now

@@ -98,6 +98,51 @@ func TestUnsharedPipelineWithOneCommandForEachNodeHasTheFurtherConnections(t *te
 	})
 }
 
+func TestUnsharedPipelinePassesSingleCallsThatWait(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		client, key := unsharedClient(c, redis.ClusterOptions{PoolSize: 2}), harness.KeyOn(0, "k")
+		held := c.Faults.Hold(clustertest.Selector{Command: "incr"})
+		defer held.Release()
+		for range 5 {
+			c.StartCall(func(ctx context.Context) error { return client.Incr(ctx, key).Err() })
+		}
+		synctest.Wait()
+		atOnce(30, func(int) { assert.NoError(c.T, readTwice(c.Within(halfASecond), client, key)) })
+	})
+}
+
+func TestUnsharedPipelinesWaitForTheirDialsBeyondPoolTimeout(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		client := unsharedClient(c, redis.ClusterOptions{PoolSize: 1, PoolTimeout: time.Millisecond})
+		c.SetLatency(20 * time.Millisecond)
+		atOnce(11, func(int) { assert.NoError(c.T, readTwice(context.Background(), client, harness.KeyOn(0, "k"))) })
+	})
+}
+
+func readTwice(ctx context.Context, client *slotmesh.Client, key string) error {
+	pipe := client.Pipeline()
+	pipe.Exists(ctx, key)
+	pipe.Exists(ctx, key)
+	_, err := pipe.Exec(ctx)
+	return err
+}
+
+func TestOneExpiredCallDoesNotShrinkALargePool(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		const delay = 50 * time.Millisecond // of a proxy, for each command
+		client, key := unsharedClient(c, redis.ClusterOptions{PoolSize: 200, ContextTimeoutEnabled: true}), harness.KeyOn(0, "k")
+		c.Faults.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "exists"}, Count: -1, Delay: delay})
+		atOnce(150, func(caller int) {
+			for turn := range 20 {
+				if caller == 0 && turn == 10 {
+					assert.Error(c.T, client.Exists(c.Within(delay/2), key).Err())
+				}
+				assert.NoError(c.T, client.Exists(c.Within(4*delay), key).Err())
+			}
+		})
+	})
+}
+
 func TestUnsharedCallWaitsForThePoolAsLongAsInGoRedis(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		const timeout = 100 * time.Millisecond
@@ -109,6 +154,39 @@ func TestUnsharedCallWaitsForThePoolAsLongAsInGoRedis(t *testing.T) {
 		begun := time.Now()
 		harness.RequireOutcome(c.T, client.Get(context.Background(), key).Err(), redis.ErrPoolTimeout, routing.NotExecuted)
 		require.InDelta(c.T, 4*timeout, time.Since(begun), float64(timeout/2))
+	})
+}
+
+func TestPoolStatsShowTheWaitsForThePool(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		const trip = 10 * time.Millisecond
+		ctx, client, key := c.Context(), unsharedClient(c, redis.ClusterOptions{PoolSize: 2}), harness.KeyOn(0, "k")
+		c.SetLatency(trip)
+		call := func(int) { assert.NoError(c.T, client.Exists(ctx, key).Err()) }
+		atOnce(2, call)
+		require.Zero(c.T, client.PoolStats().WaitCount, "a dial is no wait")
+
+		var callers sync.WaitGroup
+		callers.Go(func() { atOnce(5, call) })
+		synctest.Wait()
+		assert.EqualValues(c.T, 3, client.PoolStats().PendingRequests)
+		callers.Wait()
+		stats := client.PoolStats()
+		require.Zero(c.T, stats.PendingRequests)
+		require.EqualValues(c.T, 3, stats.WaitCount)
+		require.EqualValues(c.T, trip+trip+2*trip, stats.WaitDurationNs)
+	})
+}
+
+func TestUnsharedCallThatIsGivenUpFreesItsPlaceOnceItHasStalled(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		client, key := unsharedClient(c, redis.ClusterOptions{PoolSize: 1, ContextTimeoutEnabled: true}), harness.KeyOn(0, "k")
+		held := c.Faults.Hold(clustertest.Selector{Command: "incr"})
+		defer held.Release()
+		for _, deadline := range []time.Duration{10 * time.Millisecond, halfASecond} { // it is given up before and after it stalls
+			harness.RequireUnknown(c.T, client.Incr(c.Within(deadline), key).Err())
+			require.NoError(c.T, client.Exists(c.Within(halfASecond), key).Err())
+		}
 	})
 }
 
