@@ -16,9 +16,9 @@ func (s *service) live(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w,
 
 // ready is the readiness check: it reports whether this instance should receive requests.
 //
-// The check fails while any master is unreachable, for example during a failover. All instances use the same
-// cluster, so they all fail the check together. If your service is useful with only a part of its data, call
-// client.Ping instead of client.Ready. Ping fails only if no master replies.
+// Ping fails while no master replies. It can also fail once when a master begins to hang, so the load balancer should act only on
+// several failures in a row. Use client.Ready instead only if your service needs every shard: all instances use the same
+// cluster, so one dead master then makes them all unready.
 func (s *service) ready(w http.ResponseWriter, r *http.Request) {
 	if s.draining.Load() {
 		http.Error(w, "shutting down", http.StatusServiceUnavailable)
@@ -26,9 +26,9 @@ func (s *service) ready(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), readyTimeout)
 	defer cancel()
-	if err := s.client.Ready(ctx); err != nil {
+	if err := s.client.Ping(ctx).Err(); err != nil {
 		s.log.Warn("not ready", "error", err)
-		http.Error(w, "a part of the cluster is unreachable", http.StatusServiceUnavailable)
+		http.Error(w, "the cluster is unreachable", http.StatusServiceUnavailable)
 		return
 	}
 	fmt.Fprintln(w, "ok")

@@ -55,8 +55,7 @@ func findServers(addrs string) (servers slotmesh.Options, closeCluster func() er
 // connect returns a client that has reached its servers.
 func connect(ctx context.Context, servers slotmesh.Options, log *slog.Logger) (*slotmesh.Client, error) {
 	client := slotmesh.NewWith(&servers, func(o *slotmesh.Options) {
-		o.AllowStandalone = true  // also accept a plain redis-server for local development, with the rules of a cluster
-		o.DisableWriteHold = true // in a planned failover of Sentinel, lose a second of writes, logouts too, rather than fail requests
+		o.AllowStandalone = true // also accept a plain redis-server for local development, with the rules of a cluster
 		o.Trace = slotmesh.LogTrace(log)
 	})
 
