@@ -12,12 +12,13 @@ import (
 // blocksThatRun has a word of each block that handles a failure, by page. People copy these blocks, so a test runs a copy of
 // each under that failure.
 var blocksThatRun = map[string][]string{
-	"docs/guide/batches.md":                    {"client.MGet(", "batch.MGet(", ".Retry(", "MSetAs", "batch.MGetAs", "HMGetAs"},
+	"docs/guide/batches.md":                    {"client.MGet(", "batch.MGet(", ".Retry(", "MSetAs", "batch.MGetAs", "users.At(", "HMGetAs"},
 	"docs/guide/failures-and-deadlines.md":     {"SafeToRetry", "creditOnce", "WithMaxWait"},
 	"docs/guide/loader.md":                     {"products.Get(", "Invalidate"},
 	"docs/guide/moving-from-go-redis.md":       {"useSlotmesh"},
+	"docs/guide/observability.md":              {"func serveMetrics"},
 	"docs/guide/testing.md":                    {"t.Process("},
-	"docs/guide/transactions-and-streams.md":   {"client.Watch(", "BLPop", "func consume"},
+	"docs/guide/transactions-and-streams.md":   {"client.Watch(", `"wait"`, "BLPop", "func consume"},
 	"docs/reference/clustertest-simulation.md": {"t.Process("},
 }
 

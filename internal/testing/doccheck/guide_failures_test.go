@@ -104,28 +104,95 @@ func TestReadsNameTheKeyOfADeadMaster(t *testing.T) {
 	})
 }
 
-func TestRetryOutlastsTheFirstDeadline(t *testing.T) {
-	inCluster(t, func(t *testing.T, cluster *clustertest.Cluster, client *slotmesh.Client) {
-		ctx, master := t.Context(), cluster.Masters()[0]
-		pairs := []batch.Pair{{Key: keys[0], Value: "1"}, {Key: keys[1], Value: "2"}}
-		write := func() error {
-			first, cancel := context.WithTimeout(ctx, time.Second) // leaves time for the retry
-			defer cancel()
-			done, err := batch.MSetEx(first, client, pairs, time.Hour) // MSET with a time to live
-			if done != nil && err != nil {
-				second, cancel := context.WithTimeout(ctx, 10*time.Second)
-				defer cancel()
-				err = done.Retry(second, client)
-			}
-			return err
-		}
-		kill(t, cluster, master)
-		time.AfterFunc(3*time.Second, func() { _ = cluster.Restart(ctx, master) })
-		require.NoError(t, write())
-		require.Equal(t, []any{"1", "2", nil}, client.MGet(ctx, keys...).Val())
+func writeAndRetry(ctx context.Context, client *slotmesh.Client, pairs []batch.Pair) error {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second) // long enough for a failover
+	defer cancel()
+	done, err := batch.MSetEx(ctx, client, pairs, time.Hour) // MSET with a time to live
+	if done != nil && err != nil && ctx.Err() == nil {
+		time.Sleep(time.Second) // a full node might have free memory by then
+		err = done.Retry(ctx, client)
+	}
+	return err
+}
 
-		kill(t, cluster, master)
-		require.ErrorContains(t, write(), "refused")
+// One plain call survives the first two faults, so the block must too. Only Retry survives the third.
+func TestWriteWithRetrySurvivesWhatOneCallSurvives(t *testing.T) {
+	pairs := []batch.Pair{{Key: keys[0], Value: "1"}, {Key: keys[1], Value: "2"}}
+	for name, fault := range map[string]func(*testing.T, *clustertest.Cluster, string){
+		"pause": func(t *testing.T, cluster *clustertest.Cluster, master string) {
+			require.NoError(t, cluster.Pause(master))
+			time.AfterFunc(2*time.Second, func() { _ = cluster.Resume(master) })
+		},
+		"outage as long as a failover": func(t *testing.T, cluster *clustertest.Cluster, master string) {
+			kill(t, cluster, master)
+			time.AfterFunc(17*time.Second, func() { _ = cluster.Restart(t.Context(), master) })
+		},
+		"full memory": func(t *testing.T, cluster *clustertest.Cluster, master string) {
+			_, err := cluster.Do(t.Context(), master, "config", "set", "maxmemory", 1)
+			require.NoError(t, err)
+			time.AfterFunc(time.Second/2, func() { _, _ = cluster.Do(t.Context(), master, "config", "set", "maxmemory", 0) })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCluster(t, func(t *testing.T, cluster *clustertest.Cluster, client *slotmesh.Client) {
+				require.NoError(t, client.MSet(t.Context(), keys[0], "old", keys[1], "old").Err()) // opens the connections for writes
+				fault(t, cluster, cluster.Masters()[0])
+				require.NoError(t, writeAndRetry(t.Context(), client, pairs))
+				require.Equal(t, []any{"1", "2", nil}, client.MGet(t.Context(), keys...).Val())
+			})
+		})
+	}
+	inCluster(t, func(t *testing.T, cluster *clustertest.Cluster, client *slotmesh.Client) {
+		kill(t, cluster, cluster.Masters()[0])
+		require.ErrorContains(t, writeAndRetry(t.Context(), client, pairs), "refused")
+	})
+}
+
+func TestTypedReadKeepsTheValuesOfHealthyMasters(t *testing.T) {
+	inCluster(t, func(t *testing.T, cluster *clustertest.Cluster, client *slotmesh.Client) {
+		ctx := t.Context()
+		var fmt output
+		read := func(keys []string) error {
+			users, err := batch.MGetAs(ctx, client, batch.JSONCodec[User]{}, keys)
+			if users == nil {
+				return err // bad arguments: nothing was sent
+			}
+			for i, key := range keys {
+				user, found := users.At(i)
+				fmt.Println(key, user, found, users.Err(i)) // a missing key is not found, and has no error
+			}
+			return nil
+		}
+		require.NoError(t, client.Set(ctx, keys[1], `{"Name":"Ada"}`, 0).Err())
+		kill(t, cluster, cluster.Masters()[0])
+		require.ErrorIs(t, read(nil), batch.ErrNoKeys)
+		require.NoError(t, read(keys))
+		require.NotNil(t, fmt.lines[0][3])
+		require.Equal(t, [][]any{{keys[1], User{"Ada"}, true, nil}, {keys[2], User{}, false, nil}}, fmt.lines[1:])
+	})
+}
+
+func TestWriteThatNoReplicaHasIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := clustertest.Start(t, clustertest.Config{InMemory: true, Replicas: 1})
+		ctx, client := t.Context(), cluster.ClientLikeGoRedis(t)
+		pay := func() error {
+			pipe := client.Pipeline()
+			pipe.Set(ctx, "order:7", "paid", 0)
+			replicas := pipe.Do(ctx, "wait", 1, 100) // 1 replica, 100 ms
+			if _, err := pipe.Exec(ctx); err != nil {
+				return err
+			}
+			if n, _ := replicas.Int(); n < 1 {
+				return errors.New("the order is written, but no replica has confirmed it")
+			}
+			return nil
+		}
+		require.NoError(t, pay())
+		for _, master := range cluster.Masters() {
+			require.NoError(t, cluster.Cut(master, cluster.Replicas(master)[0]))
+		}
+		require.ErrorContains(t, pay(), "no replica")
 	})
 }
 
