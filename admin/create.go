@@ -121,9 +121,13 @@ func (d *design) assign(ctx context.Context) error {
 	return retry.Each(nodes, func(i int, n *survey.Node) error { return member.Assign(ctx, n, d.epoch(i), d.slots[n.ID]) })
 }
 
-// epoch returns the first config epoch of node i. Masters get the higher ones: [member.AvoidCollision] says why.
+// epoch returns the first config epoch of node i. On Valkey, masters get the higher ones: [member.AvoidCollision] says why.
+//
+// On Redis, replicas do. A replica of Redis 6.2 restarts with the epoch of its master. If that is the highest one, a takeover
+// does not raise it, and the other nodes ignore the new master (redis/redis#10798).
 func (d *design) epoch(i int) int {
-	if _, isMaster := d.slots[d.nodes[i].ID]; isMaster {
+	onValkey := slices.ContainsFunc(d.nodes, func(n *survey.Node) bool { return n.Info.IsValkey() })
+	if _, isMaster := d.slots[d.nodes[i].ID]; isMaster == onValkey {
 		return len(d.nodes) + i + 1
 	}
 	return i + 1

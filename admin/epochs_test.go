@@ -2,6 +2,7 @@ package admin_test
 
 import (
 	"bytes"
+	"slices"
 	"sync/atomic"
 	"testing"
 
@@ -11,18 +12,25 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 )
 
-func TestCreateGivesMastersHigherEpochsThanTheirReplicas(t *testing.T) {
-	shape{Spares: 4}.Run(t, func(b *bed) {
-		var epochs []uint64
-		a := b.Before(1, "MEET", func() { // later, a replica shows the epoch of its master
-			for _, addr := range b.Spares {
-				epochs = append(epochs, b.Epoch(addr, addr))
+func TestCreateGivesMastersTheHigherEpochsOnlyOnValkey(t *testing.T) {
+	t.Parallel()
+	for version, mastersAreHigher := range map[string]bool{"redis-7.0": false, "valkey-9.1": true} {
+		shape{Spares: 4, Version: version}.Embedded(t, func(b *bed) {
+			var epochs []uint64
+			a := b.Before(1, "MEET", func() { // later, a replica shows the epoch of its master
+				for _, addr := range b.Spares {
+					epochs = append(epochs, b.Epoch(addr, addr))
+				}
+			})
+			b.Apply(a.Create(b.Context(), b.Spares, 1))
+			require.Equal(b, map[string]int{b.Spares[0]: 8192, b.Spares[1]: 8192}, b.SlotCounts())
+			higher, lower := epochs[2:], epochs[:2]
+			if mastersAreHigher {
+				higher, lower = lower, higher
 			}
+			require.Greater(b, slices.Min(higher), slices.Max(lower), version)
 		})
-		b.Apply(a.Create(b.Context(), b.Spares, 1))
-		require.Equal(b, map[string]int{b.Spares[0]: 8192, b.Spares[1]: 8192}, b.SlotCounts())
-		require.Greater(b, min(epochs[0], epochs[1]), max(epochs[2], epochs[3]))
-	})
+	}
 }
 
 // bumpsOfAdd adds a node, and returns how often that has sent BUMPEPOCH.
