@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -78,6 +80,42 @@ func TestFailoverOfTheSourceExcusesMissingKeysOnlyIfItLostNoWrite(t *testing.T) 
 			require.Regexp(t, "("+event+"), and 4 of 5 keys are there", err.Error())
 		}
 	}
+}
+
+// A source that gives away its last slot becomes a replica of the target. A deleted key is no loss while it loads.
+func TestDrainedSourceThatLoadsHasNotFailedOver(t *testing.T) {
+	t.Parallel()
+	b := shape{Masters: 1, Spares: 1, Config: []string{
+		"repl-diskless-sync yes", "repl-diskless-sync-delay 3600", "rdbcompression no",
+		"key-load-delay 50000", "loading-process-events-interval-bytes 1024",
+	}}.Real(t)
+	ctx, from, to, keys := t.Context(), b.Spares[0], b.Masters[0], testbed.KeysIn(1, 5)
+	b.Apply(b.Admin.AddNode(ctx, from, ""))
+	b.Apply(b.Admin.Reshard(ctx, from, firstSlots(1), keyByKey))
+	b.Fill(keys)
+	for i := range 60 {
+		b.Do(to, "SET", testbed.Key(1, i), strings.Repeat("v", 1024))
+	}
+	var handedOver, loaded atomic.Bool
+	a := b.Watched(func(request []byte) {
+		switch {
+		case occurrences(request, "MIGRATING") > 0:
+			b.Do(from, "DEL", keys[0])
+		case bytes.Contains(request, []byte("\nNODE\r")):
+			handedOver.Store(true)
+		case occurrences(request, "COUNTKEYSINSLOT") > 0 && handedOver.Load() && !loaded.Swap(true):
+			b.Do(to, "CONFIG", "SET", "repl-diskless-sync-delay", 0)
+			b.Await(func() error {
+				if info := b.Info(from); info["loading"] != "1" && !info.Synced() {
+					return errors.New("the source does not load")
+				}
+				return nil
+			})
+		}
+	})
+	b.Apply(a.Reshard(ctx, to, firstSlots(1), keyByKey))
+	require.True(t, loaded.Load())
+	b.RequireKeys(keys[1:])
 }
 
 func TestFailoverWaitsForAnotherPlanThatMovesSlotsOfItsMaster(t *testing.T) {

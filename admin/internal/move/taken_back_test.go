@@ -1,10 +1,15 @@
 package move
 
 import (
+	"context"
+	"errors"
+	"net"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/slotmesh/slotmesh/admin/internal/link"
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
@@ -77,4 +82,16 @@ func TestErrorsOfAModuleExcuseNoMissingKey(t *testing.T) {
 	require.Len(t, warnings, 1)
 	_, err = judge([]count{{delivery: d, master: after, source: after, missing: 1}})
 	require.ErrorContains(t, err, "9 of 10 keys are there")
+}
+
+func TestSourceThatHidesItsMasterWasReplacedUnlessItFollowsTheTarget(t *testing.T) {
+	pool := &link.Pool{Timeout: time.Second, Dial: func(context.Context, string) (net.Conn, error) { return nil, errors.New("no answer") }}
+	source := nodeOf("source", "")
+	source.Peer = pool.Peer("127.0.0.1:7000", "source")
+	source.View["target"] = &survey.Entry{IP: "127.0.0.1", Port: 7001}
+	d := &delivery{from: source, shard: survey.Shard{"unknown to the source", "target"}}
+	for master, drained := range map[[2]string]bool{{"127.0.0.1", "7001"}: true, {"127.0.0.1", "7002"}: false, {"127.0.0.2", "7001"}: false} {
+		replaced, inherited := d.sourceFailover(t.Context(), survey.Info{"master_host": master[0], "master_port": master[1]})
+		require.Equal(t, []bool{!drained, drained}, []bool{replaced, inherited}, master)
+	}
 }
