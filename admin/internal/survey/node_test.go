@@ -1,9 +1,15 @@
 package survey
 
 import (
+	"context"
+	"io"
+	"net"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/admin/internal/link"
 )
 
 // The node has no connection, so any command would fail.
@@ -11,4 +17,25 @@ func TestServerThatCouldCrashIsNotAskedForItsPorts(t *testing.T) {
 	ports, err := (&Node{Info: Info{"redis_version": "7.2.3"}}).Ports(t.Context())
 	require.NoError(t, err)
 	require.Empty(t, ports)
+}
+
+func TestAdviceNamesTheSettingOfTheFileThatFails(t *testing.T) {
+	for reply, advice := range map[string]string{
+		"MISCONF Errors writing to the AOF file: No space left on device": "CONFIG SET appendonly no, at the risk",
+		"MISCONF cannot persist (stop-writes-on-bgsave-error option)":     "CONFIG SET stop-writes-on-bgsave-error no, at the risk",
+	} {
+		pool := &link.Pool{
+			Timeout:     time.Minute,
+			Credentials: func(context.Context) (string, string, error) { return "", "", nil },
+			Dial: func(context.Context, string) (net.Conn, error) {
+				client, server := net.Pipe()
+				go func() { _, _ = io.Copy(io.Discard, server) }()
+				go func() { _, _ = io.WriteString(server, "-"+reply+"\r\n") }()
+				return client, nil
+			},
+		}
+		require.ErrorContains(t, WithDiskAdvice(pool.Peer("127.0.0.1:7000", "").Run(t.Context(), "PING")), advice)
+		pool.Close()
+	}
+	require.Equal(t, io.EOF, WithDiskAdvice(io.EOF))
 }
