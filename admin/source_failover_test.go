@@ -82,6 +82,40 @@ func TestFailoverOfTheSourceExcusesMissingKeysOnlyIfItLostNoWrite(t *testing.T) 
 	}
 }
 
+// The successor gives away the last slot of the shard, so it and the source both end as replicas of the target.
+func TestDrainHidesNoFailoverOfTheSource(t *testing.T) {
+	t.Parallel()
+	for _, planned := range []bool{true, false} {
+		b := shape{Masters: 2, Spares: 2, Config: []string{"repl-ping-replica-period 3600"}}.Real(t)
+		ctx, from, replica, to, keys := t.Context(), b.Spares[0], b.Spares[1], b.Masters[0], testbed.KeysIn(1, 5)
+		b.Apply(b.Admin.AddNode(ctx, from, ""))
+		b.Apply(b.Admin.Reshard(ctx, from, firstSlots(1), keyByKey))
+		b.Apply(b.Admin.AddNode(ctx, replica, from))
+		b.Fill(keys[1:])
+		b.AwaitReplicas()
+		plan, err := b.Before(1, "MIGRATING", func() {
+			if planned {
+				b.Do(from, "DEL", keys[0])
+				elect(b, replica, from)
+			} else {
+				elect(b, replica, from, "TAKEOVER")
+			}
+		}).Reshard(ctx, to, firstSlots(1), keyByKey)
+		require.NoError(t, err)
+		if !planned {
+			b.Do(replica, "CONFIG", "SET", "masterauth", "wrong")
+			b.Do(replica, "CLIENT", "KILL", "TYPE", "master")
+		}
+		b.Do(from, "SET", keys[0], "the last write")
+		if err := plan.Run(ctx, nil); planned {
+			require.NoError(t, err)
+		} else {
+			require.ErrorIs(t, err, admin.ErrDataAtRisk)
+			require.ErrorContains(t, err, "4 of 5 keys are there")
+		}
+	}
+}
+
 // A source that gives away its last slot becomes a replica of the target. A deleted key is no loss while it loads.
 func TestDrainedSourceThatLoadsHasNotFailedOver(t *testing.T) {
 	t.Parallel()
