@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/admin/internal/link"
+	"github.com/slotmesh/slotmesh/slotmap"
 )
 
 // The node has no connection, so any command would fail.
@@ -38,4 +39,16 @@ func TestAdviceNamesTheSettingOfTheFileThatFails(t *testing.T) {
 		pool.Close()
 	}
 	require.Equal(t, io.EOF, WithDiskAdvice(io.EOF))
+}
+
+func TestMastersOfAFailoverAreNotSeparate(t *testing.T) {
+	node := func(role string, slots ...slotmap.Range) *Node {
+		return &Node{Entry: &Entry{Flags: []string{role}, Slots: slots}}
+	}
+	low, high := slotmap.Range{First: 0, Last: 9}, slotmap.Range{First: 10, Last: 19}
+	require.True(t, AreSeparateMasters([]*Node{node("master", low), node("master", high)}))
+	require.True(t, AreSeparateMasters([]*Node{node("master", low), node("master")}))
+	require.False(t, AreSeparateMasters([]*Node{node("master", low), node("master", low, high)}))
+	require.False(t, AreSeparateMasters([]*Node{node("master"), node("master")}))
+	require.False(t, AreSeparateMasters([]*Node{node("master", low), node("slave")}))
 }
