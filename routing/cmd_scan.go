@@ -203,6 +203,7 @@ func (r *Router) splitKeyScan(ctx context.Context, q *request) (split, bool) {
 	return split{requests: oneRequest{op}, asOps: op.rare != nil, finish: func() error {
 		err := op.Err
 		if err == nil {
+			// Without a run ID or a node ID, the name is the address. Clients that share a cursor must then use the same one.
 			name := cmp.Or(orEmpty(op.retry.runID), r.servers.NodeName(op.retry.addr))
 			if err = scan.Finish(name, r.isReplica(op.retry.addr)); err != nil {
 				err = refuse(cmd, err)

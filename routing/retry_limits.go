@@ -66,6 +66,8 @@ func (r *Router) mayWait(ctx context.Context, c *call, op *Op, patience time.Dur
 	}
 	masters, pool := r.servers.Snapshot().Masters, op.retry.node.Pool
 	hasHealthyShards := len(masters) > 1 && slices.ContainsFunc(masters, (*node.Node).IsUp)
+	// A call that can outlast a pause of its node is not rejected to free its caller. A silence counts as a pause for as long
+	// as the call may wait, and at most for the read timeout.
 	mayOutlastPause := pool.MayBePaused(min(patience, cmp.Or(r.config.LongestPause, config.DefaultReadTimeout)))
 	rejection := enter(c.party, hasHealthyShards && pool.LongUnavailable() && !mayOutlastPause)
 	c.waits, c.rejected = rejection == nil, rejection != nil

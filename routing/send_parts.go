@@ -44,7 +44,7 @@ func (e *exchange) submitFirstPart() error {
 // partEnds divides the requests: see laterParts.ends. It may return nil for a single part.
 func (e *exchange) partEnds() (ends []int) {
 	x := e.requestBatch
-	if !e.Conn.Server.Bugs.CutsPiledReplies || e.Use == node.Shared || x.Size() <= maxReadAtOnce { // pops do not share: see avoidBugs
+	if !e.Conn.Server.Bugs.CutsPiledReplies || e.Use == node.Shared || x.Size() <= maxReadAtOnce { // a shared connection needs no parts, because avoidBugs keeps pops off it
 		return nil
 	}
 	partStart, partPops := 0, false
@@ -105,10 +105,13 @@ func (r *Router) sendPart(ctx, graced context.Context, e *exchange, part *conn.R
 	before := e.requestBatch.Timing()
 	needs, hasGrace := min(2*before.Ended.Sub(before.Began), lastReply), r.config.WriteGrace > 0
 	if left := timeLeft(ctx); left < needs && (r.config.StrictDeadlines || !hasGrace) {
-		return cmp.Or(r.life.Wait(ctx, time.Now().Add(left), nil), context.DeadlineExceeded) // before the deadline, a retry would send it
+		// Wait for the deadline. If the part failed earlier, the router would retry it, with too little time for its reply.
+		return cmp.Or(r.life.Wait(ctx, time.Now().Add(left), nil), context.DeadlineExceeded)
 	}
 	if ctx.Err() != nil {
-		if _, blocks := e.unanswered(e.later.whole.Answered()); blocks || !hasGrace || graced.Err() != nil { // the grace is not for waiting
+		// After ctx has ended, a part is sent only within the grace, and only if no unanswered request is a blocking pop, which
+		// would delay the cancelled call.
+		if _, blocks := e.unanswered(e.later.whole.Answered()); blocks || !hasGrace || graced.Err() != nil {
 			return ctx.Err()
 		}
 	}

@@ -12,7 +12,7 @@
 // With a Refresher, a hit may be stale. The call returns it, and two further steps run in the background:
 //
 //	stale.go    A round asks Redis which of the recent hits are stale.
-//	refresh.go  A refresh claims up to 100 of them, queries the source, and replaces the values whose keys are unchanged.
+//	refresh.go  A refresh claims those of one call, queries the source, and replaces the values whose keys are unchanged.
 //
 // Two rules hold everywhere. A call takes only a result that was read or confirmed after the call began, so it sees
 // every earlier deletion. And a call that waits holds neither a permit nor a lock, so calls cannot deadlock, and a call

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	maxNoted = 10_000 // keys that wait for their round or their refresh
+	maxNoted = 10_000 // keys that wait for their round or their refresh; a further key stays stale until a later hit
 
 	// defaultWorkers limits the refreshes without Options.MaxLoads. No caller waits for them, so a single loop over stale rows would
 	// otherwise start thousands of queries at once.

@@ -13,6 +13,8 @@ import (
 // Servers have bugs that send a reply too many or too few, nearly always along with an error. Callers would then get each other's
 // replies. So from an unusual error on, the connection withholds all replies until a marker comes back in its place: see marker.go.
 // The error itself is withheld too, because it may be left over from the request before.
+//
+// A check costs the failed call and the calls behind it one round trip. So the first Script.Run, which gets NOSCRIPT, takes three.
 
 // A DesyncError means that the replies did not match the requests. It is no ErrProtocol, because most of the requests that it
 // ends are not to blame, so reads should be sent again.

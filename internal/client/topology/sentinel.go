@@ -345,6 +345,8 @@ func (s *sentinelSource) pollSoon() {
 
 // learntSentinels returns the Sentinels of the master, except those that are seeds under another address. A single seed
 // is no such exception: it is often a service address, at which each connection reaches another Sentinel.
+//
+// Only SENTINEL MYID shows that two addresses are one Sentinel. If an ACL refuses it, such a Sentinel counts twice.
 func (s *sentinelSource) learntSentinels(master string, opinions []opinion) (addrs []string) {
 	ids, ofSeeds := make(map[string]string), make(map[string]bool)
 	for _, o := range opinions {

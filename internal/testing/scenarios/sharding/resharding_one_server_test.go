@@ -75,7 +75,34 @@ func newJudge(c *harness.Cluster, plain *redis.Options) *judge {
 	return j
 }
 
-// skips leaves out what the server lacks, and what it loses itself: see "Known faults of servers" in docs/reference/servers.md.
+// skips leaves out what the server lacks, and what it loses itself: see "Known server bugs" in docs/reference/servers.md.
+//
+// To reproduce the servers' own bugs by hand, let `a` be redis-cli at the master of slot 0, `b` at the master of slot 15495,
+// and `r` at the replica of b:
+//
+//	move() {
+//	  a eval "for i = 1, 2000 do redis.call('setrange', KEYS[1] .. i, 999, 'x') end" 1 {06S}
+//	  a config set rdb-key-save-delay 1000
+//	  b cluster migration import 0 0                                # Redis
+//	  a cluster migrateslots slotsrange 0 0 node $(b cluster myid)  # Valkey
+//	  sleep 1
+//	}
+//	finish() { while b exists {06S}k | grep -q MOVED; do sleep 1; done; }
+//
+//	# Redis 8.6 and 8.8 lose MSETEX: nil
+//	move; a msetex 1 {06S}k v; finish; b get {06S}k
+//	# Valkey 9.1.0 loses the writes after a script in a transaction: nil
+//	move; a <<< $'multi\neval redis.call([[incr]],KEYS[1]) 1 {06S}n\nset {06S}k v\nexec'; finish; b get {06S}k
+//	# Valkey 9.1.0 leaves evicted keys at the target's replica: r has more
+//	b setrange {a}k 9000000 x; b config set maxmemory-policy allkeys-lru maxmemory $(($(b memory stats | sed -n 4p) + 1000000)); move; finish; b dbsize; r dbsize
+//	# Valkey 9.1.0 writes to the wrong database: v
+//	a -n 1 set {06S}j v; move; a set {06S}k v; finish; b -n 1 get {06S}k
+//	# Both lose the pending entries of deleted messages: 0
+//	s={06S}s; a xadd $s 1 f v; a -r 999 xadd $s '*' f v; a xgroup create $s g 0; a xreadgroup group g c count 1 streams $s '>'; a xdel $s 1; move; finish; b xpending $s g
+//	# Valkey 9.1.0 does not redirect MSETEX: 1, nil
+//	b msetex 1 {06S}k v; a get {06S}k
+//	# Valkey 9.1.0 with appendonly yes and user default off: the key is gone after a restart
+//	a <<< $'multi\nincr {06S}k\nincr {06S}k\nexec'
 func (j *judge) skips(f face, form string) bool {
 	switch {
 	case isMSetEX(form) && !j.hasMSetEX:
