@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/slotmesh/slotmesh/internal/client/plan"
 )
 
 // hooks passes each command through the user's hooks and then to the router.
@@ -48,8 +50,18 @@ func (h *hooks) add(hook redis.Hook) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.users = slices.Insert(h.users, len(h.users)-h.inner, hook)
-	c := h.aroundLocked(h.base)
+	c := h.aroundLocked(chain{h.base.process, h.sendPipeline, h.base.dial})
 	h.chain.Store(&c)
+}
+
+// sendPipeline follows the last hook. It lets package batch know that its commands may run from now on.
+func (h *hooks) sendPipeline(ctx context.Context, cmds []redis.Cmder) error {
+	for _, cmd := range cmds {
+		if cmd.Err() == plan.ErrNotSent {
+			cmd.SetErr(plan.ErrSending)
+		}
+	}
+	return h.base.pipeline(ctx, cmds)
 }
 
 // addInnermost adds a hook that is also called after the hooks that are added later. The client must not be in use yet.

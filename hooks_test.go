@@ -296,7 +296,7 @@ func TestHookThatAddsAPrefixChangesOnlyTheKeys(t *testing.T) {
 		"prints the key":   func(key any) any { return fmt.Sprint("app:", key) },
 	}
 	for name, program := range hookedPrograms {
-		for _, keys := range [][]string{{"a", "b", "c"}, {"{u}a", "{u}b", "{u}c"}} {
+		for _, keys := range [][]string{{"a", "b", "c"}, {"{u}a", "{u}b", "{u}c"}, {"x", "{x}b", "{x}c"}} {
 			t.Run(name+"/"+keys[0], func(t *testing.T) {
 				wantResults, wantStored := runBesideAnotherTenant(t, program, keys, nil)
 				for hook, rename := range hooks {

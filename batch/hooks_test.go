@@ -256,6 +256,35 @@ func TestCommandThatAHookSpreadsOverSeveralSlotsFailsAlone(t *testing.T) {
 	})
 }
 
+func TestWriteIsUnknownIfItsHookReturnsBeforeTheReply(t *testing.T) {
+	errTimeout := errors.New("the hook has timed out")
+	runLargeCall(t, "incr", func(c *largeCall) {
+		c.client.AddHook(pipelineHook(func(_ []redis.Cmder, send func() error) error {
+			go func() { _ = send() }()
+			synctest.Wait()
+			return errTimeout
+		}))
+		hold := c.Hold(clustertest.Selector{Command: "incr"})
+		done, err := batch.Do(c.Context(), c.client, c.increments()[:2])
+		require.ErrorIs(c, err, errTimeout)
+		require.Equal(c, routing.Unknown, done.Outcome(0))
+		require.Error(c, done.Retry(c.Context(), c.client))
+		synctest.Wait()
+		hold.Release()
+		synctest.Wait()
+		require.Equal(c, "1", c.client.Get(c.Context(), c.keys[0]).Val())
+	})
+}
+
+func TestNativeCallIsNotDividedAfterAHookHasSpreadItsKeys(t *testing.T) {
+	runLargeCall(t, "msetex", func(c *largeCall) {
+		c.client.AddHook(pipelineHook(func(cmds []redis.Cmder, send func() error) error { return addPrefix(cmds[1:2], send) }))
+		_, err := batch.MSetEx(c.Context(), c.client, []batch.Pair{{Key: "x"}, {Key: "{x}y"}}, time.Hour, batch.WithStrategy(batch.Native))
+		require.ErrorIs(c, err, routing.ErrCrossSlot)
+		require.Zero(c, c.client.DBSize(c.Context()).Val())
+	})
+}
+
 func TestLeavingAStreamDoesNotWaitForAHungMaster(t *testing.T) {
 	for _, hooked := range []bool{false, true} {
 		for _, limits := range []batch.Limits{{}, {Keys: 5}} {

@@ -2,6 +2,9 @@ package batch
 
 import (
 	"context"
+	"errors"
+	"maps"
+	"slices"
 
 	"github.com/slotmesh/slotmesh/internal/client/plan"
 	"github.com/slotmesh/slotmesh/routing"
@@ -54,7 +57,22 @@ func (o *Outcomes) send(ctx context.Context, x Executor, positions []int) {
 		p = o.planRounds(x, positions, mem)
 	}
 	o.sendRounds(ctx, x, mem, p.keys)
+	if o.wasSpreadByHook(x) {
+		again := slices.Sorted(maps.Keys(o.failed))
+		o.oneCommand, o.used, o.failed = false, Parallel, nil
+		o.send(ctx, x, again)
+		return
+	}
 	o.finishCall(positions, p.keys, failed)
+}
+
+// wasSpreadByHook reports whether the call was refused as one command, because a hook has moved its keys to several slots.
+// Keys without a hash tag can share a slot by chance, and a prefix then separates them.
+func (o *Outcomes) wasSpreadByHook(x Executor) bool {
+	if !o.oneCommand || len(o.failed) < o.n || o.opts.strategy == Native || hooksOf(x) == nil {
+		return false
+	}
+	return o.Outcome(0) == routing.NotExecuted && errors.Is(o.Err(0), routing.ErrCrossSlot)
 }
 
 // planRounds plans the keys at the given positions, as Outcomes.plan does, and stores their rounds in mem.
