@@ -2,7 +2,7 @@ package batch
 
 import "context"
 
-// abortable returns the context for work on other goroutines, which `abort` cancels. Call `release` instead if the work has ended.
+// abortable returns the context for a window of a stream, which `abort` cancels. Call `release` instead if the window has ended.
 //
 // Hooks may go on using their context, for example to copy writes in the background. So with hooks, `release` cancels nothing.
 func abortable(parent context.Context, hooked bool) (ctx context.Context, abort, release func()) {
@@ -23,6 +23,7 @@ func abortable(parent context.Context, hooked bool) (ctx context.Context, abort,
 }
 
 // A follower is a context that its parent need not know. It notices the parent's cancellation whenever it is used.
+// After `release`, that cancellation does not wake a goroutine that is already waiting.
 type follower struct {
 	context.Context
 	cancel context.CancelCauseFunc

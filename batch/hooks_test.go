@@ -208,19 +208,24 @@ func TestHookThatWaitsEndsWithItsStream(t *testing.T) {
 	}
 }
 
-func TestCancellationInProgressStopsTheNextPartsBehindAHook(t *testing.T) {
-	runLargeCall(t, "del", func(c *largeCall) {
+func TestWorkOfAHookIsWokenWhenTheCallerCancelsAfterTheCall(t *testing.T) {
+	runLargeCall(t, "large call and short stream", func(c *largeCall) {
 		hook := new(contextHook)
 		c.client.AddHook(hook)
 		ctx, cancel := context.WithCancel(c.Context())
 		defer cancel()
-		_, err := batch.Del(ctx, c.client, c.keys, small, batch.WithProgress(func(batch.Progress) {
-			synctest.Wait()
-			cancel()
-			require.Error(c, hook.seen[0].Err())
-		}))
-		partial, _ := errors.AsType[*batch.PartialError](err)
-		require.Len(c, partial.Failed, len(c.keys)-3*10)
+		_, err := batch.Del(ctx, c.client, c.keys, small)
+		require.NoError(c, err)
+		for range batch.MGetSeq(ctx, c.client, slices.Values(c.keys)) {
+		}
+		var waiting atomic.Int32
+		for _, seen := range hook.seen {
+			waiting.Add(1)
+			context.AfterFunc(seen, func() { waiting.Add(-1) })
+		}
+		cancel()
+		synctest.Wait()
+		require.Zero(c, waiting.Load())
 	})
 }
 

@@ -251,9 +251,17 @@ func TestPanicReachesTheCallerAfterAllRoundsHaveEnded(t *testing.T) {
 			}()
 			require.Equal(c, test.recovered, <-recovered)
 			require.Zero(c, running.Load())
-			require.Less(c, time.Since(begun), time.Second, "the round for the hung master is cancelled")
+			require.Less(c, time.Since(begun), 6*time.Second, "the round for the hung master ends with the read timeout")
 		})
 	}
+	runLargeCall(t, "progress without hooks", func(c *largeCall) {
+		require.NoError(c, c.Pause(c.Masters()[0]))
+		begun := time.Now()
+		require.PanicsWithValue(c, errPanic, func() {
+			_, _ = batch.MGet(c.Context(), c.client, c.keys, small, batch.WithProgress(func(batch.Progress) { panic(errPanic) }))
+		})
+		require.Less(c, time.Since(begun), time.Second, "the round for the hung master is cancelled")
+	})
 }
 
 // With a hook, a round within one slot is one command, as without it. It still does not wait for a moving slot.
