@@ -29,7 +29,7 @@ func (p *Pool) IsolatesScripts() bool {
 	return until != nil && time.Now().Before(*until)
 }
 
-// watchIfUnshared is called for each checkout. Other borrowers may be slow by nature. The caller must hold p.mu.
+// watchIfUnshared is called for each checkout and dial. Other borrowers may be slow by nature. The caller must hold p.mu.
 func (p *Pool) watchIfUnshared(c *Conn, use Use) {
 	if wanted := use == Unshared; wanted != c.unshared {
 		c.unshared = wanted

@@ -21,6 +21,7 @@ type waitQueue struct {
 	dials            []time.Time   // when each running dial began, the oldest first
 	lastOpened       time.Time     // when the latest dial began that has succeeded
 	lastCheckout     time.Duration // how long the last borrower has kept its connection
+	needs            time.Duration // a caller with less time left may not get its replies
 	inUse            int
 	bytesInUse       int
 	pipelines        int // among inUse
@@ -119,10 +120,28 @@ func (q *waitQueue) eligible() *list.List {
 // checkout. Otherwise an overloaded node would work only for callers who are about to leave.
 func (q *waitQueue) next(now time.Time) *Opening {
 	callers := q.eligible()
-	if o := callers.Front().Value.(*Opening); o.deadline.IsZero() || o.deadline.Sub(now) > 2*q.lastCheckout {
+	if o := callers.Front().Value.(*Opening); o.deadline.IsZero() || o.deadline.Sub(now) > q.needs {
 		return o
 	}
 	return callers.Back().Value.(*Opening)
+}
+
+// maxPassed bounds the work of pick.
+const maxPassed = 256
+
+// pick is like next. But if only PoolSize makes callers wait, the oldest with half of its time left goes before the newest.
+// With a fixed number of callers, LIFO would never end: those that it passes expire, and so keep it going.
+func (q *waitQueue) pick(now time.Time) *Opening {
+	next, at := q.next(now), q.eligible().Front()
+	if q.use != Unshared || q.concurrency.limit(now) <= q.max {
+		return next
+	}
+	for passed := 0; passed < maxPassed && at.Value != next; passed, at = passed+1, at.Next() {
+		if o := at.Value.(*Opening); o.deadline.IsZero() || o.deadline.Sub(now) > max(q.needs, now.Sub(o.start)) {
+			return o
+		}
+	}
+	return next
 }
 
 // A gradientLimit is an adaptive concurrency limit for the checkouts of a waitQueue. It scales their number by the ratio of
