@@ -126,24 +126,6 @@ func (q *waitQueue) next(now time.Time) *Opening {
 	return callers.Back().Value.(*Opening)
 }
 
-// maxPassed bounds the work of pick.
-const maxPassed = 256
-
-// pick is like next. But if only PoolSize makes callers wait, the oldest with half of its time left goes before the newest.
-// With a fixed number of callers, LIFO would never end: those that it passes expire, and so keep it going.
-func (q *waitQueue) pick(now time.Time) *Opening {
-	next, at := q.next(now), q.eligible().Front()
-	if q.use != Unshared || q.concurrency.limit(now) <= q.max {
-		return next
-	}
-	for passed := 0; passed < maxPassed && at.Value != next; passed, at = passed+1, at.Next() {
-		if o := at.Value.(*Opening); o.deadline.IsZero() || o.deadline.Sub(now) > max(q.needs, now.Sub(o.start)) {
-			return o
-		}
-	}
-	return next
-}
-
 // A gradientLimit is an adaptive concurrency limit for the checkouts of a waitQueue. It scales their number by the ratio of
 // target latency to measured latency, because more checkouts would only make the node's queue longer. The target is
 // targetLatency, or twice an unavoidable delay. Package window sizes its cwnd by the same rule.
