@@ -44,14 +44,6 @@ var knownLosses = []knownLoss{
 		reason: "a pop that waits for the others of its group also looks like one that waits for a job",
 	},
 	{
-		rule: successes, calls: []call{pop}, events: []event{burst}, deadlines: []deadlines{tight}, atMost: 1.1,
-		reason: "so all pops of a burst are sent, and the last ones get their elements too late",
-	},
-	{
-		rule: successes, calls: []call{pop}, events: []event{narrowLink}, deadlines: []deadlines{tight, mixed}, orShare: 0.12,
-		reason: "on purpose, a late pop still gets its element over the link, where go-redis drops it and frees the link",
-	},
-	{
 		rule: connections, calls: []call{watch, pop, largeSet}, events: []event{deadMaster, loading}, atMost: 10,
 		reason: "the calls that have outlasted the outage run together, where go-redis has failed them",
 	},
@@ -60,44 +52,12 @@ var knownLosses = []knownLoss{
 		reason: "without sharing, so do all calls, up to PoolSize",
 	},
 	{
-		rule: connections, calls: []call{pipeline}, transports: []transport{tls}, events: []event{burst, overload, loading}, atMost: 2.5,
-		reason: "with TLS, a pipeline that reads and writes borrows a connection, and the pool grows like a large one",
-	},
-	{
-		rule: successes, calls: []call{pipeline}, transports: []transport{tls}, events: []event{burst}, deadlines: []deadlines{tight}, atMost: 1.6,
-		reason: "the handshakes of these connections take the node's time in the burst",
-	},
-	{
-		rule: successes, unshared: true, transports: []transport{tls}, events: []event{burst}, deadlines: []deadlines{tight}, atMost: 1.6,
-		reason: "without sharing, so do those of all calls",
-	},
-	{
-		rule: successes, calls: []call{pipeline}, transports: []transport{tls}, events: []event{idleness}, orShare: 0.05,
-		reason: "few of these connections stay open while the client is idle",
-	},
-	{
-		rule: latency, calls: []call{pipeline}, transports: []transport{tls}, events: []event{longerTrip}, atMost: 2.5,
-		reason: "few of these connections open at a time, which takes long at a distance",
-	},
-	{
-		rule: latency, unshared: true, transports: []transport{tls}, events: []event{longerTrip}, atMost: 2.5,
-		reason: "without sharing, all calls wait for these few dials",
-	},
-	{
 		rule: successes, unshared: true, transports: []transport{tls}, events: []event{longerTrip, jitter}, atMost: 1.1,
-		reason: "so fewer of them end in time",
+		reason: "few connections open at a time, which takes long at a distance, so fewer calls end in time",
 	},
 	{
 		rule: connections, calls: []call{watch}, events: []event{burst, shortPause, longPause}, atMost: 4,
 		reason: "the pool grows while callers wait and the node answers quickly, because their functions may be slow",
-	},
-	{
-		rule: connections, calls: []call{watch}, events: []event{overload}, atMost: 3,
-		reason: "an overload looks like a longer round trip until callers leave, so the pool first grows like a large one",
-	},
-	{
-		rule: successes, calls: []call{watch, pop}, callers: []callers{inGroups}, deadlines: []deadlines{mixed}, atMost: 1.5,
-		reason: "few dials run at a time, so the pool needs several groups until the hasty calls find a connection at once",
 	},
 	{
 		rule: successes, calls: []call{watch}, events: []event{shortPause}, atMost: 1.05,
@@ -120,28 +80,12 @@ var knownLosses = []knownLoss{
 		reason: "the calls that share a connection with a large reply wait for it, because they are sent before it shows",
 	},
 	{
-		rule: successes, events: []event{export}, deadlines: []deadlines{tight}, orShare: 0.06,
-		reason: "a tight deadline leaves no time for that wait, or for a link that more connections share than those of a pool",
-	},
-	{
-		rule: connections, events: []event{export}, deadlines: []deadlines{tight, mixed}, atMost: 2.5,
-		reason: "a call that overflows and misses its deadline closes its connection",
-	},
-	{
 		rule: latency, events: []event{export}, atMost: 2.5,
 		reason: "the calls of a shared connection wait together for its turn on the link",
 	},
 	{
-		rule: successes, events: []event{overload}, deadlines: []deadlines{tight}, atMost: 1.25,
-		reason: "the window sheds load only once a fifth of the replies are late, where a pool of 20 never lets the queue grow",
-	},
-	{
 		rule: waiting, events: []event{overload}, atMost: 1.1,
 		reason: "a call that is sent at the end of its PoolTimeout still waits for the queue at the node",
-	},
-	{
-		rule: waiting, events: []event{export}, orWait: 1500 * ms,
-		reason: "a call that was sent behind a large reply waits for all of it",
 	},
 	{
 		rule: successes, events: []event{longerTrip, jitter, idleness}, callers: []callers{inGroups}, deadlines: []deadlines{tight, mixed}, orShare: 0.45,
@@ -150,10 +94,6 @@ var knownLosses = []knownLoss{
 	{
 		rule: successes, events: []event{burst, shortPause, longPause, narrowLink}, deadlines: []deadlines{tight, mixed}, orShare: 0.06,
 		reason: "a queue is sent gradually, and the node is idle for a round trip between them, so its last calls come too late",
-	},
-	{
-		rule: successes, calls: []call{watch, pop}, events: []event{longerTrip, jitter, idleness}, atMost: 1.1, orShare: 0.1,
-		reason: "the pool keeps few idle connections and opens few at a time, which takes long at a distance",
 	},
 	{
 		rule: successes, events: []event{jitter}, deadlines: []deadlines{tight}, atMost: 1.5,
