@@ -21,6 +21,7 @@ type waitQueue struct {
 	dials            []time.Time   // when each running dial began, the oldest first
 	lastOpened       time.Time     // when the latest dial began that has succeeded
 	lastCheckout     time.Duration // how long the last borrower has kept its connection
+	needs            time.Duration // a caller with less time left may not get its replies
 	inUse            int
 	bytesInUse       int
 	pipelines        int // among inUse
@@ -119,7 +120,7 @@ func (q *waitQueue) eligible() *list.List {
 // checkout. Otherwise an overloaded node would work only for callers who are about to leave.
 func (q *waitQueue) next(now time.Time) *Opening {
 	callers := q.eligible()
-	if o := callers.Front().Value.(*Opening); o.deadline.IsZero() || o.deadline.Sub(now) > 2*q.lastCheckout {
+	if o := callers.Front().Value.(*Opening); o.deadline.IsZero() || o.deadline.Sub(now) > q.needs {
 		return o
 	}
 	return callers.Back().Value.(*Opening)
