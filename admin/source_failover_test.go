@@ -95,7 +95,7 @@ func TestDrainHidesNoFailoverOfTheSource(t *testing.T) {
 		b.AwaitReplicas()
 		plan, err := b.Before(1, "MIGRATING", func() {
 			if planned {
-				b.Do(from, "DEL", keys[0])
+				b.Do(from, "DEL", keys[0], keys[1], keys[2])
 				elect(b, replica, from)
 			} else {
 				elect(b, replica, from, "TAKEOVER")
