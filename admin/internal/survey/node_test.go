@@ -24,6 +24,7 @@ func TestAdviceNamesTheSettingOfTheFileThatFails(t *testing.T) {
 	for reply, advice := range map[string]string{
 		"MISCONF Errors writing to the AOF file: No space left on device": "CONFIG SET appendonly no, at the risk",
 		"MISCONF cannot persist (stop-writes-on-bgsave-error option)":     "CONFIG SET stop-writes-on-bgsave-error no, at the risk",
+		"ERR Target instance replied with error: MISCONF Errors writing":  "to let the target of the move accept writes",
 	} {
 		pool := &link.Pool{
 			Timeout:     time.Minute,
