@@ -252,7 +252,7 @@ func (s *story) restart(addr, source string) {
 
 // awaitCalm waits until health has no finding but the tolerated ones, and all nodes have their data on disk.
 func (s *story) awaitCalm(tolerated ...string) {
-	tolerated = append(tolerated, "no-replica", "no-slots")
+	tolerated = append(tolerated, "no-replica", "no-slots", "same-shard") // a former master can return empty: see reattach
 	h := s.AwaitHealth(func(h *admin.Health) bool {
 		return !slices.ContainsFunc(h.Findings, func(f admin.Finding) bool { return !slices.Contains(tolerated, f.Code) })
 	})
