@@ -55,10 +55,14 @@ func (h *hooks) add(hook redis.Hook) {
 }
 
 // sendPipeline follows the last hook. It lets package batch know that its commands may run from now on.
+//
+// It leaves other pipelines alone, because Err of an asynchronous auto-pipeliner's command may wait for this call.
 func (h *hooks) sendPipeline(ctx context.Context, cmds []redis.Cmder) error {
-	for _, cmd := range cmds {
-		if cmd.Err() == plan.ErrNotSent {
-			cmd.SetErr(plan.ErrSending)
+	if isOfBatch := ctx != nil && plan.Placed(ctx) != nil; isOfBatch {
+		for _, cmd := range cmds {
+			if cmd.Err() == plan.ErrNotSent {
+				cmd.SetErr(plan.ErrSending)
+			}
 		}
 	}
 	return h.base.pipeline(ctx, cmds)

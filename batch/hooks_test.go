@@ -274,6 +274,9 @@ func TestWriteIsUnknownIfItsHookReturnsBeforeTheReply(t *testing.T) {
 		require.ErrorIs(c, err, errTimeout)
 		require.Equal(c, routing.Unknown, done.Outcome(0))
 		require.Error(c, done.Retry(c.Context(), c.client))
+		c.Cleanup(c.Hold(clustertest.Selector{Command: "del"}).Release)
+		done, _ = batch.Del(c.Context(), c.client, c.keys[2:3])
+		require.Equal(c, routing.Unknown, done.Outcome(0))
 		synctest.Wait()
 		hold.Release()
 		synctest.Wait()
@@ -281,12 +284,42 @@ func TestWriteIsUnknownIfItsHookReturnsBeforeTheReply(t *testing.T) {
 	})
 }
 
-func TestNativeCallIsNotDividedAfterAHookHasSpreadItsKeys(t *testing.T) {
-	runLargeCall(t, "msetex", func(c *largeCall) {
-		c.client.AddHook(pipelineHook(func(cmds []redis.Cmder, send func() error) error { return addPrefix(cmds[1:2], send) }))
-		_, err := batch.MSetEx(c.Context(), c.client, []batch.Pair{{Key: "x"}, {Key: "{x}y"}}, time.Hour, batch.WithStrategy(batch.Native))
-		require.ErrorIs(c, err, routing.ErrCrossSlot)
-		require.Zero(c, c.client.DBSize(c.Context()).Val())
+func TestAtomicCallIsNotDividedAfterAHookHasSpreadItsKeys(t *testing.T) {
+	for first, strategy := range map[string]batch.Strategy{"x": batch.Native, "{x}": batch.Auto} {
+		runLargeCall(t, first, func(c *largeCall) {
+			c.client.AddHook(pipelineHook(func(cmds []redis.Cmder, send func() error) error {
+				cmds[1].Args()[1] = "another slot"
+				return send()
+			}))
+			_, err := batch.MSetEx(c.Context(), c.client, []batch.Pair{{Key: first}, {Key: "{x}y"}}, time.Hour, batch.WithStrategy(strategy))
+			require.ErrorIs(c, err, routing.ErrCrossSlot)
+			require.Zero(c, c.client.DBSize(c.Context()).Val())
+		})
+	}
+}
+
+func TestHookCanPassTheCommandsOfAnAutoPipelinerToAClientWithHooks(t *testing.T) {
+	runLargeCall(t, "mirror", func(c *largeCall) {
+		mirror := c.ClientLikeGoRedis(c.T)
+		mirror.AddHook(new(contextHook))
+		c.client.AddHook(pipelineHook(func(cmds []redis.Cmder, send func() error) error {
+			copied := make(chan error, 1)
+			go func() {
+				_, err := mirror.Pipelined(c.Context(), func(p redis.Pipeliner) error { return p.BatchProcess(c.Context(), cmds...) })
+				copied <- err
+			}()
+			select {
+			case err := <-copied:
+				return errors.Join(err, send())
+			case <-time.After(time.Minute):
+				return errors.New("the mirror waits for this hook")
+			}
+		}))
+		async, err := c.client.AsyncAutoPipelineWithOptions(&redis.AutoPipelineOptions{MaxFlushDelay: time.Millisecond})
+		require.NoError(c, err)
+		first, second := async.Incr(c.Context(), "a"), async.Incr(c.Context(), "b")
+		require.NoError(c, errors.Join(first.Err(), second.Err()))
+		require.EqualValues(c, 2, first.Val())
 	})
 }
 

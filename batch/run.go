@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/slotmesh/slotmesh/internal/client/plan"
 	"github.com/slotmesh/slotmesh/routing"
@@ -72,7 +73,11 @@ func (o *Outcomes) wasSpreadByHook(x Executor) bool {
 	if !o.oneCommand || len(o.failed) < o.n || o.opts.strategy == Native || hooksOf(x) == nil {
 		return false
 	}
-	return o.Outcome(0) == routing.NotExecuted && errors.Is(o.Err(0), routing.ErrCrossSlot)
+	byChance := false // with a tag in each key, the caller has asked for atomicity
+	for i := range o.n {
+		byChance = byChance || !strings.Contains(o.Key(i), "{")
+	}
+	return byChance && o.Outcome(0) == routing.NotExecuted && errors.Is(o.Err(0), routing.ErrCrossSlot)
 }
 
 // planRounds plans the keys at the given positions, as Outcomes.plan does, and stores their rounds in mem.

@@ -3,8 +3,8 @@ package plan
 import "errors"
 
 // A hook may return without having sent a pipeline, or while another goroutine still sends it, as after a timeout. Until a
-// command of a batch has its result, one of these errors tells the two cases apart. The context cannot, because a hook may
-// replace it.
+// command of a batch has its result, one of these errors tells the two cases apart. ErrSending needs a context from
+// WithPlaced, which a batch passes unless it only reads.
 var (
 	// ErrNotSent is set by package batch, before the hooks run.
 	ErrNotSent = errors.New("not sent")
