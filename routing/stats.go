@@ -213,9 +213,9 @@ func statsOf(n *node.Node) NodeStats {
 	return s
 }
 
-// connHits returns the number of exchanges that found an open connection.
-func (c *statistics) connHits(s *counters.PerCPU) int64 {
-	now := s.Exchanges() - c.waited.Load()
+// connHits returns the number of exchanges that found an open connection, at once or after one of the waitsAtLimit.
+func (c *statistics) connHits(s *counters.PerCPU, waitsAtLimit int64) int64 {
+	now := s.Exchanges() - c.waited.Load() + waitsAtLimit
 	for {
 		// Never return less than last time, because monitoring would mistake a decrease for a process restart.
 		//

@@ -166,6 +166,7 @@ func TestPoolStatsShowTheWaitsForThePool(t *testing.T) {
 		atOnce(2, call)
 		require.Zero(c.T, client.PoolStats().WaitCount, "a dial is no wait")
 
+		hits := client.PoolStats().Hits
 		var callers sync.WaitGroup
 		callers.Go(func() { atOnce(5, call) })
 		synctest.Wait()
@@ -175,6 +176,7 @@ func TestPoolStatsShowTheWaitsForThePool(t *testing.T) {
 		require.Zero(c.T, stats.PendingRequests)
 		require.EqualValues(c.T, 3, stats.WaitCount)
 		require.EqualValues(c.T, trip+trip+2*trip, stats.WaitDurationNs)
+		require.Equal(c.T, hits+5, stats.Hits, "as in go-redis, a call that has waited for an open connection is a hit")
 	})
 }
 
