@@ -14,7 +14,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/conn"
 )
 
-// In the order of their arrival, each call takes three round trips, so one is left to spare.
+// In the order of their arrival, each call takes three round trips, so a quarter of one is left to spare.
 func TestLoopingCallersOfAFullPoolMeetTheirDeadlines(t *testing.T) {
 	const trip, pool = 20 * time.Millisecond, 10
 	synctest.Test(t, func(t *testing.T) {
@@ -26,7 +26,7 @@ func TestLoopingCallersOfAFullPoolMeetTheirDeadlines(t *testing.T) {
 			callers.Go(func() {
 				time.Sleep(time.Duration(i) * trip / pool)
 				for range 50 {
-					ctx, cancel := context.WithTimeout(t.Context(), 4*trip)
+					ctx, cancel := context.WithTimeout(t.Context(), 3*trip+trip/4)
 					c, opening := p.Borrow(Unshared, Demand{})
 					if opening != nil {
 						c, _ = opening.Wait(ctx)
