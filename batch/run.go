@@ -5,8 +5,8 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 
+	"github.com/slotmesh/slotmesh/hashtag"
 	"github.com/slotmesh/slotmesh/internal/client/plan"
 	"github.com/slotmesh/slotmesh/routing"
 )
@@ -75,7 +75,7 @@ func (o *Outcomes) wasSpreadByHook(x Executor) bool {
 	}
 	byChance := false // with a tag in each key, the caller has asked for atomicity
 	for i := range o.n {
-		byChance = byChance || !strings.Contains(o.Key(i), "{")
+		byChance = byChance || hashtag.Extract(o.Key(i)) == o.Key(i)
 	}
 	return byChance && o.Outcome(0) == routing.NotExecuted && errors.Is(o.Err(0), routing.ErrCrossSlot)
 }
