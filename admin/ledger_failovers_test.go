@@ -32,6 +32,7 @@ func TestHeavy_LedgerOfPlannedFailoversOfTheSource(t *testing.T) {
 		want = 100
 	}
 	random := rand.New(rand.NewPCG(testseed.First(t), 0))
+	isOld := !realcluster.ServerVersion(t).AtLeast(realcluster.Redis(7, 2), realcluster.Valkey(7, 2))
 	var elections, losses int
 	for clusters := 0; elections < want && !t.Failed(); clusters++ {
 		require.Less(t, clusters, want+3, "the replicas are not elected")
@@ -43,7 +44,10 @@ func TestHeavy_LedgerOfPlannedFailoversOfTheSource(t *testing.T) {
 			// Each node is promoted once, because Redis allows no second election within four node timeouts.
 			for turn, replica := range slices.Concat(s.Replicas, s.Masters) {
 				source, target := s.masterOf(replica), s.masterOf(s.Masters[(turn+1)%masters])
-				if source == replica || elections == want {
+				if isOld { // the failover of a former target can lose slots of an earlier move (redis/redis#12564)
+					target = s.Masters[0]
+				}
+				if source == replica || source == target || elections == want {
 					continue
 				}
 				bus.SetDistant(s.ID(target))
@@ -55,7 +59,7 @@ func TestHeavy_LedgerOfPlannedFailoversOfTheSource(t *testing.T) {
 				if s.masterOf(replica) == replica {
 					elections++
 				}
-				if lost && !realcluster.ServerVersion(t).AtLeast(realcluster.Redis(7, 2), realcluster.Valkey(7, 2)) {
+				if lost && isOld {
 					return // the target's replica keeps the lost keys, so later moves would refuse that shard
 				}
 			}
