@@ -242,6 +242,24 @@ func TestRetrySendsAnArgumentThatTheCallerHasReplaced(t *testing.T) {
 	})
 }
 
+// The race detector fails this test if Retry writes to the arguments.
+func TestHookMayReadArgumentsInTheBackgroundDuringARetry(t *testing.T) {
+	runLargeCall(t, "set", func(c *largeCall) {
+		logged := make(chan any, 2)
+		c.client.AddHook(pipelineHook(func(cmds []redis.Cmder, send func() error) error {
+			args := cmds[0].Args()
+			go func() { logged <- args[2] }()
+			return send()
+		}))
+		c.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "set"}, Kind: clustertest.Answer, Reply: "-LOADING Redis is loading the dataset in memory\r\n"})
+		done, err := batch.Do(slotmesh.WithMaxWait(c.Context(), 0), c.client, []redis.Cmder{redis.NewStatusCmd(c.Context(), "set", "k", "v")})
+		require.Error(c, err)
+		require.NoError(c, done.Retry(c.Context(), c.client))
+		require.Equal(c, "v", <-logged)
+		require.Equal(c, "v", <-logged)
+	})
+}
+
 func TestCommandThatAHookSpreadsOverSeveralSlotsFailsAlone(t *testing.T) {
 	runLargeCall(t, "mget", func(c *largeCall) {
 		c.client.AddHook(pipelineHook(func(cmds []redis.Cmder, send func() error) error {
