@@ -180,6 +180,32 @@ func TestPoolStatsShowTheWaitsForThePool(t *testing.T) {
 	})
 }
 
+// Prometheus takes a counter that falls for a restart.
+func TestPoolStatsKeepTheTotalsOfANodeThatHasLeft(t *testing.T) {
+	harness.Config{Replicas: 1}.Embedded(t, func(c *harness.Cluster) {
+		ctx, client, key := c.Context(), unsharedClient(c, redis.ClusterOptions{PoolSize: 2}), harness.KeyOn(0, "k")
+		c.SetLatency(time.Millisecond)
+		call := func(int) { assert.NoError(c.T, client.Exists(ctx, key).Err()) }
+		atOnce(50, call)
+		before := client.PoolStats()
+		require.NotZero(c.T, before.WaitCount)
+
+		_, err := c.Faults.ReplaceMaster(ctx, c.Masters()[0])
+		require.NoError(c.T, err)
+		require.NoError(c.T, client.Refresh(ctx))
+		call(0)
+		after := client.PoolStats()
+		require.Equal(c.T, before.WaitCount, after.WaitCount)
+		require.Equal(c.T, before.WaitDurationNs, after.WaitDurationNs)
+		require.Greater(c.T, after.Misses, before.Misses)
+		call(0)
+		require.Equal(c.T, after.Hits+1, client.PoolStats().Hits)
+
+		require.NoError(c.T, client.Close())
+		require.Equal(c.T, before.WaitCount, client.PoolStats().WaitCount)
+	})
+}
+
 func TestUnsharedCallThatIsGivenUpFreesItsPlaceOnceItHasStalled(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		client, key := unsharedClient(c, redis.ClusterOptions{PoolSize: 1, ContextTimeoutEnabled: true}), harness.KeyOn(0, "k")
