@@ -242,6 +242,24 @@ func TestRetrySendsAnArgumentThatTheCallerHasReplaced(t *testing.T) {
 	})
 }
 
+func TestRetryRestoresAPointerThatAHookHasReplacedWithAnEqualCopy(t *testing.T) {
+	runLargeCall(t, "set", func(c *largeCall) {
+		var seen *int
+		c.client.AddHook(pipelineHook(func(cmds []redis.Cmder, send func() error) error {
+			args := cmds[0].Args()
+			seen = args[2].(*int)
+			args[2] = new(*seen)
+			return send()
+		}))
+		c.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "set"}, Kind: clustertest.Answer, Reply: "-LOADING Redis is loading the dataset in memory\r\n"})
+		value := 1
+		done, err := batch.Do(slotmesh.WithMaxWait(c.Context(), 0), c.client, []redis.Cmder{redis.NewStatusCmd(c.Context(), "set", "k", &value)})
+		require.Error(c, err)
+		require.NoError(c, done.Retry(c.Context(), c.client))
+		require.Same(c, &value, seen)
+	})
+}
+
 // The race detector fails this test if Retry writes to the arguments.
 func TestHookMayReadArgumentsInTheBackgroundDuringARetry(t *testing.T) {
 	runLargeCall(t, "set", func(c *largeCall) {
