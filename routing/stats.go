@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/slotmesh/slotmesh/internal/client/counters"
 	"github.com/slotmesh/slotmesh/internal/client/node"
 )
@@ -227,6 +229,20 @@ func (c *statistics) connHits(s *counters.PerCPU, waitsAtLimit int64) int64 {
 			return now
 		}
 	}
+}
+
+// poolStats returns statistics about the connections to all nodes, with the fields of go-redis.
+func poolStats(nodes []*node.Node) *redis.PoolStats {
+	var sum redis.PoolStats
+	for _, n := range nodes {
+		c := n.Pool.Counts()
+		sum.Misses += uint32(c.Dials)
+		sum.Timeouts += uint32(c.Timeouts)
+		sum.PendingRequests += uint32(c.Borrowers)
+		sum.TotalConns += uint32(c.Open)
+		sum.IdleConns += uint32(c.Idle)
+	}
+	return &sum
 }
 
 // sampled is the sampling interval: one in 16 exchanges is measured.

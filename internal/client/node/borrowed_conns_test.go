@@ -155,7 +155,7 @@ func TestConnectionOfLeftBorrowerIsReused(t *testing.T) {
 		// The connection is ready and ctx is cancelled, so Wait may return either the connection or an error.
 		if err != nil {
 			require.ErrorIs(t, err, context.Canceled)
-			require.Equal(t, Counts{Open: 1, Idle: 1, Dials: 1, Waits: 1}, p.Counts())
+			require.Equal(t, Counts{Open: 1, Idle: 1, Dials: 1}, p.Counts())
 			c = mustBorrow(t, p)
 		}
 		require.Same(t, a, c)

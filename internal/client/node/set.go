@@ -20,6 +20,7 @@ const maxDrain = time.Minute
 type Set struct {
 	ConnectTime window.MinDelay  // of all nodes: see Pool.ShareConnectTime
 	YieldCredit conn.YieldCredit // see Pool.ShareYieldCredit
+	Waits       Waits            // see Pool.ShareWaits
 
 	sweeping chan struct{} // has capacity 1 and is used as a lock for Sweep
 
@@ -28,7 +29,6 @@ type Set struct {
 	members  map[Endpoint]*member
 	listed   map[string]bool // addresses in the current slot map
 	draining map[*Node]drain // removed nodes that still wait for replies
-	gone     Counts          // the totals of the removed nodes
 	closed   bool
 }
 
@@ -134,23 +134,6 @@ func (s *Set) All() []*Node {
 	return all
 }
 
-// Counts adds up the statistics of all nodes. The totals include the removed nodes, so they never fall.
-func (s *Set) Counts() Counts {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	sum := s.gone
-	for _, m := range s.members {
-		c := m.node.Pool.Counts()
-		sum.addTotals(c)
-		sum.Open += c.Open
-		sum.Idle += c.Idle
-		sum.InFlight += c.InFlight
-		sum.Queued += c.Queued
-		sum.Borrowers += c.Borrowers
-	}
-	return sum
-}
-
 // Sweep removes the nodes that are not in the slot map, except for recent targets of redirections (see keepUnlisted).
 // A removed node gets up to maxDrain to deliver outstanding replies before its connections close.
 func (s *Set) Sweep() {
@@ -179,7 +162,6 @@ func (s *Set) removeUnlisted() (drained []*Node) {
 	for at, m := range s.members {
 		if !s.listed[at.Addr] && time.Since(m.followed) > keepUnlisted {
 			delete(s.members, at)
-			s.gone.addTotals(m.node.Pool.Counts())
 			s.draining[m.node] = drain{time.Now(), time.AfterFunc(maxDrain, s.Sweep)}
 			m.node.Pool.Retire()
 		}
@@ -204,7 +186,6 @@ func (s *Set) removeAll() (all []*Node) {
 	s.make = nil // it refers to the whole client, and the runtime may keep a stopped timer, and thus s, until it is due
 	for _, m := range s.members {
 		all = append(all, m.node)
-		s.gone.addTotals(m.node.Pool.Counts())
 	}
 	for n, d := range s.draining {
 		d.timer.Stop()

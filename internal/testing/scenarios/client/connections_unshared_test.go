@@ -181,7 +181,7 @@ func TestPoolStatsShowTheWaitsForThePool(t *testing.T) {
 }
 
 // Prometheus takes a counter that falls for a restart.
-func TestPoolStatsKeepTheTotalsOfANodeThatHasLeft(t *testing.T) {
+func TestPoolStatsKeepTheWaitsOfANodeThatHasLeft(t *testing.T) {
 	harness.Config{Replicas: 1}.Embedded(t, func(c *harness.Cluster) {
 		ctx, client, key := c.Context(), unsharedClient(c, redis.ClusterOptions{PoolSize: 2}), harness.KeyOn(0, "k")
 		c.SetLatency(time.Millisecond)
@@ -197,7 +197,6 @@ func TestPoolStatsKeepTheTotalsOfANodeThatHasLeft(t *testing.T) {
 		after := client.PoolStats()
 		require.Equal(c.T, before.WaitCount, after.WaitCount)
 		require.Equal(c.T, before.WaitDurationNs, after.WaitDurationNs)
-		require.Greater(c.T, after.Misses, before.Misses)
 		call(0)
 		require.Equal(c.T, after.Hits+1, client.PoolStats().Hits)
 
