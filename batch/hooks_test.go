@@ -242,21 +242,26 @@ func TestRetrySendsAnArgumentThatTheCallerHasReplaced(t *testing.T) {
 	})
 }
 
-func TestRetryRestoresAPointerThatAHookHasReplacedWithAnEqualCopy(t *testing.T) {
+// A lazyValue is equal to nothing, because it is a function.
+type lazyValue func() string
+
+func (v lazyValue) MarshalBinary() ([]byte, error) { return []byte(v()), nil }
+
+func TestRetryRestoresAnArgumentThatCannotBeCompared(t *testing.T) {
 	runLargeCall(t, "set", func(c *largeCall) {
-		var seen *int
+		plain := c.ClientLikeGoRedis(c.T)
 		c.client.AddHook(pipelineHook(func(cmds []redis.Cmder, send func() error) error {
 			args := cmds[0].Args()
-			seen = args[2].(*int)
-			args[2] = new(*seen)
+			inner := args[2].(lazyValue)
+			args[2] = lazyValue(func() string { return "<" + inner() + ">" })
 			return send()
 		}))
 		c.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "set"}, Kind: clustertest.Answer, Reply: "-LOADING Redis is loading the dataset in memory\r\n"})
-		value := 1
-		done, err := batch.Do(slotmesh.WithMaxWait(c.Context(), 0), c.client, []redis.Cmder{redis.NewStatusCmd(c.Context(), "set", "k", &value)})
+		set := redis.NewStatusCmd(c.Context(), "set", "k", lazyValue(func() string { return "v" }))
+		done, err := batch.Do(slotmesh.WithMaxWait(c.Context(), 0), c.client, []redis.Cmder{set})
 		require.Error(c, err)
 		require.NoError(c, done.Retry(c.Context(), c.client))
-		require.Same(c, &value, seen)
+		require.Equal(c, "<v>", plain.Get(c.Context(), "k").Val())
 	})
 }
 
