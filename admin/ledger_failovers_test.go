@@ -50,6 +50,13 @@ func TestHeavy_LedgerOfPlannedFailoversOfTheSource(t *testing.T) {
 				if source == replica || source == target || elections == want {
 					continue
 				}
+				// A stale message can make a former master take its new master for its replica. From Redis 8.4, a count of its
+				// keys then never ends, because the search for its master goes round in a circle.
+				if n := s.node(func(n admin.Node) bool { return n.Addr == replica }); n.Error != "" {
+					require.True(t, realcluster.ServerVersion(t).AtLeast(realcluster.Redis(8, 4)), n.Error)
+					t.Log("a former master hangs:", n.Error)
+					continue
+				}
 				bus.SetDistant(s.ID(target))
 				first := uint16(turn%masters*(16384/masters) + 100*(1+turn/masters))
 				lost := s.moveBesideFailover(slotmap.Range{First: first, Last: first + 23}, target, replica)
