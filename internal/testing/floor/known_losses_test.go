@@ -36,14 +36,6 @@ var knownLosses = []knownLoss{
 		reason: "a pop that waits for a busy node looks like one that waits for a job, and each of those needs a connection",
 	},
 	{
-		rule: successes, calls: []call{pop}, events: []event{overload}, atMost: 2, orShare: 0.35,
-		reason: "so pops queue at an overloaded node, and a pop that was sent waits for its element beyond its deadline",
-	},
-	{
-		rule: connections, calls: []call{pop}, callers: []callers{inGroups}, atMost: 2,
-		reason: "a pop that waits for the others of its group also looks like one that waits for a job",
-	},
-	{
 		rule: connections, calls: []call{watch, pop, largeSet}, events: []event{deadMaster, loading}, atMost: 10,
 		reason: "the calls that have outlasted the outage run together, where go-redis has failed them",
 	},
@@ -52,16 +44,8 @@ var knownLosses = []knownLoss{
 		reason: "without sharing, so do all calls, up to PoolSize",
 	},
 	{
-		rule: successes, unshared: true, transports: []transport{tls}, events: []event{longerTrip, jitter}, atMost: 1.1,
-		reason: "few connections open at a time, which takes long at a distance, so fewer calls end in time",
-	},
-	{
 		rule: connections, calls: []call{watch}, events: []event{burst, shortPause, longPause}, atMost: 4,
 		reason: "the pool grows while callers wait and the node answers quickly, because their functions may be slow",
-	},
-	{
-		rule: successes, calls: []call{watch}, events: []event{shortPause}, atMost: 1.05,
-		reason: "the first checkouts after a pause look long, so callers who have little time left lose their place to newer ones",
 	},
 	{
 		rule: successes, events: []event{idleness}, callers: []callers{inLoop}, atMost: 1.1,
@@ -96,16 +80,8 @@ var knownLosses = []knownLoss{
 		reason: "a queue is sent gradually, and the node is idle for a round trip between them, so its last calls come too late",
 	},
 	{
-		rule: successes, events: []event{jitter}, deadlines: []deadlines{tight}, atMost: 1.5,
-		reason: "a late reply delays those behind it on a shared connection, and more than a fifth of late replies count as an overload",
-	},
-	{
 		rule: connections, calls: []call{watch, pop}, events: []event{jitter, longerTrip, idleness}, atMost: 3,
 		reason: "the pool grows as far as the longer round trip needs, where callers of go-redis wait for its 100 connections",
-	},
-	{
-		rule: successes, events: []event{deadMaster}, deadlines: []deadlines{tight}, orShare: 0.12,
-		reason: "the next probe finds a replaced server within half a second, where go-redis dials for each call",
 	},
 }
 
