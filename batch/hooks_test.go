@@ -29,10 +29,16 @@ var addPrefix = pipelineHook(func(cmds []redis.Cmder, send func() error) error {
 	return send()
 })
 
+const loadingReply = "-LOADING Redis is loading the dataset in memory\r\n"
+
+func (c *largeCall) refuseOnce(command string) {
+	c.Fault(clustertest.Fault{Match: clustertest.Selector{Command: command}, Kind: clustertest.Answer, Reply: loadingReply})
+}
+
 func (c *largeCall) refuse(command string) *clustertest.ActiveFault {
 	return c.Fault(clustertest.Fault{
 		Match: clustertest.Selector{Addr: c.Masters()[0], Command: command}, Count: -1,
-		Kind: clustertest.Answer, Reply: "-LOADING Redis is loading the dataset in memory\r\n",
+		Kind: clustertest.Answer, Reply: loadingReply,
 	})
 }
 
@@ -232,7 +238,7 @@ func TestWorkOfAHookIsWokenWhenTheCallerCancelsAfterTheCall(t *testing.T) {
 func TestRetrySendsAnArgumentThatTheCallerHasReplaced(t *testing.T) {
 	runLargeCall(t, "set", func(c *largeCall) {
 		c.client.AddHook(addPrefix)
-		c.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "set"}, Kind: clustertest.Answer, Reply: "-LOADING Redis is loading the dataset in memory\r\n"})
+		c.refuseOnce("set")
 		set := redis.NewStatusCmd(c.Context(), "set", "k", "old")
 		done, err := batch.Do(slotmesh.WithMaxWait(c.Context(), 0), c.client, []redis.Cmder{set})
 		require.Error(c, err)
@@ -256,7 +262,7 @@ func TestRetryRestoresAnArgumentThatCannotBeCompared(t *testing.T) {
 			args[2] = lazyValue(func() string { return "<" + inner() + ">" })
 			return send()
 		}))
-		c.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "set"}, Kind: clustertest.Answer, Reply: "-LOADING Redis is loading the dataset in memory\r\n"})
+		c.refuseOnce("set")
 		set := redis.NewStatusCmd(c.Context(), "set", "k", lazyValue(func() string { return "v" }))
 		done, err := batch.Do(slotmesh.WithMaxWait(c.Context(), 0), c.client, []redis.Cmder{set})
 		require.Error(c, err)
@@ -274,7 +280,7 @@ func TestHookMayReadArgumentsInTheBackgroundDuringARetry(t *testing.T) {
 			go func() { logged <- args[2] }()
 			return send()
 		}))
-		c.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "set"}, Kind: clustertest.Answer, Reply: "-LOADING Redis is loading the dataset in memory\r\n"})
+		c.refuseOnce("set")
 		done, err := batch.Do(slotmesh.WithMaxWait(c.Context(), 0), c.client, []redis.Cmder{redis.NewStatusCmd(c.Context(), "set", "k", "v")})
 		require.Error(c, err)
 		require.NoError(c, done.Retry(c.Context(), c.client))
