@@ -30,8 +30,9 @@ type unscheduledConn struct {
 func (c *unscheduledConn) Read(p []byte) (int, error) {
 	if c.starves {
 		<-c.scheduled
-		c.starves = false
-		return c.peek(p)
+		n, err := c.peek(p)
+		c.starves = n == 0 // the read deadline has passed meanwhile, so the first try gets no bytes
+		return n, err
 	}
 	if _, err := io.CopyN(io.Discard, c.TCPConn, int64(c.peeked)); err != nil {
 		return 0, err
