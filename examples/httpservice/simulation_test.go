@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -88,8 +89,9 @@ func TestConfirmedChangesSurviveDyingAndPausingInstances(t *testing.T) {
 		healthy := simulatedInstance(t)
 		cookies := healthy("POST", "/login", "user=ann").Result().Cookies()
 		require.Equal(t, http.StatusNoContent, healthy("PUT", "/pages/home", "old").Code)
+		// The killed lives of a process all go on at once when the run ends.
 		var inCart, instances sync.Map
-		var changed bool
+		var changed atomic.Bool
 		t.Process("shop", func(t *clustertest.Sim) {
 			send := simulatedInstance(t)
 			instances.Store("shop", send)
@@ -103,7 +105,7 @@ func TestConfirmedChangesSurviveDyingAndPausingInstances(t *testing.T) {
 		t.Process("editor", func(t *clustertest.Sim) {
 			send := simulatedInstance(t)
 			instances.Store("editor", send)
-			changed = send("PUT", "/pages/home", "new").Code == http.StatusNoContent
+			changed.Store(send("PUT", "/pages/home", "new").Code == http.StatusNoContent)
 		})
 		t.Settle()
 
@@ -114,7 +116,7 @@ func TestConfirmedChangesSurviveDyingAndPausingInstances(t *testing.T) {
 			for item := range inCart.Range {
 				require.Contains(t, session.Body.String(), item, name)
 			}
-			if changed {
+			if changed.Load() {
 				require.Contains(t, send("GET", "/pages?name=home", "").Body.String(), "new", name)
 			}
 		}
