@@ -21,7 +21,10 @@ import (
 
 // elect promotes a replica without an Admin, and waits until `old` follows it.
 func elect(b *bed, replica, old string, mode ...any) {
-	b.Do(replica, append([]any{"CLUSTER", "FAILOVER"}, mode...)...)
+	b.Await(func() error { // a replica that has just joined refuses until it has a bus link to its master
+		_, err := b.Server(replica).Do(b.Context(), replica, append([]any{"CLUSTER", "FAILOVER"}, mode...)...)
+		return err
+	})
 	b.Await(func() error {
 		if b.Info(old)["role"] == "master" {
 			return errors.New("no election")
