@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"syscall"
+	"time"
 )
 
 // process is a redis-server process. It may already have ended.
@@ -72,3 +73,13 @@ func (p *process) terminate(ctx context.Context) error {
 
 func (p *process) stop() error { return stopProcess(p.cmd.Process) }
 func (p *process) cont() error { return continueProcess(p.cmd.Process) }
+
+// removeFiles removes the directory of killed servers. A process that a server has forked for a snapshot outlives it,
+// and can still create its file there.
+func removeFiles(dir string) error {
+	for end := time.Now().Add(time.Minute); ; {
+		if err := os.RemoveAll(dir); !errors.Is(err, syscall.ENOTEMPTY) || time.Now().After(end) {
+			return err
+		}
+	}
+}

@@ -236,7 +236,7 @@ func (c *Cluster) close() error {
 			errs = append(errs, fmt.Errorf("realcluster: close: %w", err))
 		}
 	}
-	if err := os.RemoveAll(c.dir); err != nil {
+	if err := removeFiles(c.dir); err != nil {
 		errs = append(errs, fmt.Errorf("realcluster: close: %w", err))
 	}
 	return errors.Join(errs...)
