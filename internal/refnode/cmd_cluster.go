@@ -1,7 +1,6 @@
 package refnode
 
 import (
-	"crypto/sha1"
 	"errors"
 	"fmt"
 	"strconv"
@@ -9,6 +8,7 @@ import (
 	"github.com/slotmesh/slotmesh/hashtag"
 	"github.com/slotmesh/slotmesh/internal/refnode/view"
 	"github.com/slotmesh/slotmesh/internal/shared/decimal"
+	"github.com/slotmesh/slotmesh/internal/shared/sha"
 )
 
 // clusterHandlers are the subcommands of CLUSTER, except the subcommands that need the cluster
@@ -51,7 +51,7 @@ func (r *request) myShardID() {
 	if r.node.cfg.ShardOf != nil {
 		name = r.node.cfg.ShardOf(clientAddr(master))
 	}
-	r.bulk(fmt.Sprintf("%x", sha1.Sum([]byte(name))))
+	r.bulk(sha.Hex([]byte(name)))
 }
 
 func (r *request) countKeysInSlot() {

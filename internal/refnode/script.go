@@ -1,11 +1,11 @@
 package refnode
 
 import (
-	"crypto/sha1"
 	"strings"
 
 	"github.com/slotmesh/slotmesh/internal/refnode/script"
 	"github.com/slotmesh/slotmesh/internal/shared/decimal"
+	"github.com/slotmesh/slotmesh/internal/shared/sha"
 )
 
 var scriptHandlers = map[string]handler{
@@ -71,7 +71,7 @@ func (r *request) eval() {
 }
 
 func (r *request) evalDigest() {
-	if len(r.args[1]) == 2*sha1.Size {
+	if len(r.args[1]) == 2*sha.Size {
 		keys, ok := r.countScriptKeys(notAnInteger)
 		if !ok {
 			return

@@ -1,21 +1,21 @@
 package engine
 
 import (
-	"crypto/sha1"
 	"encoding/hex"
 	"strings"
 
 	"github.com/slotmesh/slotmesh/internal/shared/dialect"
+	"github.com/slotmesh/slotmesh/internal/shared/sha"
 	"github.com/slotmesh/slotmesh/internal/shared/stream"
 )
 
 // A digest is the checksum that DEBUG DIGEST returns. It is computed as in Redis, so tools can compare data between
 // embedded nodes and real servers.
-type digest [sha1.Size]byte
+type digest [sha.Size]byte
 
 // add mixes text into the digest. The result does not depend on the order of the calls.
 func (d *digest) add(text string) {
-	for i, b := range sha1.Sum([]byte(text)) {
+	for i, b := range sha.Sum([]byte(text)) {
 		d[i] ^= b
 	}
 }
@@ -25,7 +25,7 @@ func (d *digest) add(text string) {
 func (d digest) then(texts ...string) digest {
 	for _, text := range texts {
 		d.add(text)
-		d = sha1.Sum(d[:])
+		d = sha.Sum(d[:])
 	}
 	return d
 }

@@ -1,9 +1,10 @@
 package dialect
 
 import (
-	"crypto/sha1"
 	"fmt"
 	"strings"
+
+	"github.com/slotmesh/slotmesh/internal/shared/sha"
 )
 
 // ScriptErrors are the errors that a script gets when it calls a command that is not allowed. [ScriptErrors.Reply]
@@ -30,7 +31,7 @@ func (e ScriptErrors) Reply(text, command, script string, line int) string {
 	if e.OmitsSHA {
 		return fmt.Sprintf("%s script: on @user_script:%d.", text, line)
 	}
-	return fmt.Sprintf("%s script: %x, on @user_script:%d.", text, sha1.Sum([]byte(script)), line)
+	return fmt.Sprintf("%s script: %s, on @user_script:%d.", text, sha.Hex([]byte(script)), line)
 }
 
 // For replaces the placeholder "{command}" in an error text with the command name. The text must be one of the fields
