@@ -99,6 +99,15 @@ func TestHeavy_SimulationLosesWritesOnRequest(t *testing.T) {
 	}
 }
 
+func TestStoryOmitsTheFramesOfSimulateInAFolderWithASpace(t *testing.T) {
+	const folder, indent = "C:/Users/Ada L", "\n\t            \t\t\t\t"
+	output := failureOf(t, clustertest.SimOptions{}, func(t *clustertest.Sim) {
+		t.Errorf("%s", "\n\tError Trace:\t"+folder+"/shop/cart_test.go:9"+indent+folder+"/clustertest/simulate_run.go:211"+
+			indent+folder+"/runtime/asm_amd64.s:1771\n\tError:      \tno reply from node:7000\n") // as testify prints it
+	})
+	require.Regexp(t, `cart_test.go:9\s+Error:\s+no reply from node:7000`, output)
+}
+
 func TestStoryShowsOnlyTheNeededFaultAndItsCommandRepeatsIt(t *testing.T) {
 	opts := clustertest.SimOptions{Cluster: clustertest.Config{Password: "hunter2"}}
 	test := func(t *clustertest.Sim) {
