@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"net"
 	"strings"
@@ -23,6 +24,22 @@ import (
 func connect(t *testing.T, addr string, secure *tls.Config) *slotmesh.Client {
 	t.Helper()
 	return harness.Connect(t, slotmesh.Options{Addrs: []string{addr}, TLSConfig: secure})
+}
+
+// Without RootCAs, macOS checks a certificate itself, and package x509 gives most of its verdicts no type.
+func TestCertificateThatTheSystemRejectsFailsEarlyWithAHint(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		client := slotmesh.NewClusterClient(&redis.ClusterOptions{
+			Addrs: c.Masters(),
+			Dialer: func(context.Context, string, string) (net.Conn, error) {
+				return nil, &tls.CertificateVerificationError{Err: errors.New("x509: “node” certificate is not standards compliant")}
+			},
+		})
+		defer client.Close()
+		err := client.Ping(c.Context()).Err()
+		require.ErrorContains(c.T, err, "TLSConfig.RootCAs")
+		require.NotErrorIs(c.T, err, context.DeadlineExceeded)
+	})
 }
 
 func TestTLS(t *testing.T) {
