@@ -73,6 +73,7 @@ func (c *cluster) options() Options {
 		Query:         c.query,
 		TimeToConnect: func() time.Duration { return 0 },
 		Available:     func(addr string) bool { return !c.is(c.unwell, addr) },
+		Silent:        func(string) bool { return false },
 		Temporary:     func(err error) bool { return strings.HasPrefix(err.Error(), "LOADING") },
 		NeedsTakeover: func(master string) bool { return c.is(c.takeovers, master) },
 		Go: func(f func(context.Context)) {

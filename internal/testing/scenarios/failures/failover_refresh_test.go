@@ -250,3 +250,30 @@ func TestSeedsAreResolvedAgainWhenAllNodesAreGone(t *testing.T) {
 		}
 	})
 }
+
+// By default, a Router never takes a node for suspect. After a read timeout, a call has too little time left for a
+// refresh that asks the hung master first.
+func TestRouterFindsTheSuccessorOfAHungMaster(t *testing.T) {
+	const readTimeout = 3 * time.Second
+	for range 10 { // the order of the masters is random
+		withReplicas.Embedded(t, func(c *harness.Cluster) {
+			router, err := routing.New(c.Context(), routing.Options{
+				Seeds: c.Masters(), Policy: routing.DefaultPolicy(),
+				Connect: func(string) *redis.Options { return &redis.Options{Dialer: c.Dialer} },
+			})
+			require.NoError(c.T, err)
+			defer router.Close()
+			read := func() error {
+				return router.Process(context.Background(), redis.NewIntCmd(c.Context(), "exists", harness.KeyOn(0, "k")))
+			}
+			require.NoError(c.T, read())
+			hung := c.Masters()[0]
+			replica := c.Faults.Replicas(hung)[0]
+			c.PauseNodes(hung)
+			require.NoError(c.T, c.Promote(c.Context(), replica))
+			began := time.Now()
+			require.NoError(c.T, read())
+			require.Less(c.T, time.Since(began), readTimeout+100*time.Millisecond)
+		})
+	}
+}
