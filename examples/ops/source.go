@@ -71,6 +71,6 @@ func forSource(message string) string {
 		return message
 	}
 	words := strings.NewReplacer("OPS_PASSWORD", "OPS_SOURCE_PASSWORD", " -addrs", " the source's URL",
-		"Options.DB", "the database in the source's URL", "needs Options.AllowStandalone and ", "")
+		"Options.DB", "the database in the source's URL", "needs Options.AllowStandalone, or standalone=true in its URL, and ", "")
 	return connectionFlag.ReplaceAllString(words.Replace(message), " -source-$1")
 }
