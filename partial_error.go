@@ -3,6 +3,7 @@ package slotmesh
 import (
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/redis/go-redis/v9"
 
@@ -25,10 +26,10 @@ func failEachKey(cmd redis.Cmder, err error) error {
 	if len(positions) == 0 {
 		return err
 	}
-	partial := &batch.PartialError{Op: cmd.Name(), Total: len(positions), Failed: make([]batch.KeyError, len(positions))}
+	partial := &batch.PartialError{Op: command.CloneName(cmd.Name()), Total: len(positions), Failed: make([]batch.KeyError, len(positions))}
 	for i, at := range positions {
 		key, _ := routing.ArgText(cmd.Args()[at]) // err says if a key cannot be encoded
-		partial.Failed[i] = batch.KeyError{Index: i, Key: key, Outcome: whole.Outcome, Err: whole}
+		partial.Failed[i] = batch.KeyError{Index: i, Key: strings.Clone(key), Outcome: whole.Outcome, Err: whole}
 	}
 	if cmd.Name() == "mget" || cmd.Name() == "json.mget" {
 		switch cmd := cmd.(type) {

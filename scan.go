@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"strings"
 	"time"
 
 	"github.com/slotmesh/slotmesh/internal/shared/sleep"
@@ -20,7 +21,9 @@ type scanOptions struct {
 }
 
 // WithKeyType makes ScanAll return only keys of one type. Use a name that TYPE returns, such as "hash" or "string".
-func WithKeyType(name string) ScanOption { return func(o *scanOptions) { o.filter.Type = name } }
+func WithKeyType(name string) ScanOption {
+	return func(o *scanOptions) { o.filter.Type = strings.Clone(name) }
+}
 
 // WithScanCount sets roughly how many keys ScanAll reads at once and holds in memory. The default is 10,000.
 // It is the COUNT of each SCAN. ScanAll can exceed this number, especially while slots move.
@@ -50,7 +53,7 @@ const defaultScanCount = 10_000
 //		fmt.Println(key)
 //	}
 func (c *Client) ScanAll(ctx context.Context, match string, opts ...ScanOption) iter.Seq2[string, error] {
-	o := scanOptions{filter: routing.KeyFilter{Match: match}, count: defaultScanCount}
+	o := scanOptions{filter: routing.KeyFilter{Match: strings.Clone(match)}, count: defaultScanCount}
 	for _, opt := range opts {
 		if opt == nil {
 			return func(yield func(string, error) bool) { yield("", errors.New("slotmesh: ScanAll: nil option")) }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -124,6 +125,7 @@ func (d *durations) addToCache(c call) []metric.RecordOption {
 		c = c.unnamed()
 	}
 	if _, ok := known[c]; !ok {
+		c.name = strings.Clone(c.name) // it may be the caller's memory
 		known[c] = []metric.RecordOption{metric.WithAttributeSet(attribute.NewSet(d.attrsOf(c)...))}
 		d.cached.Store(&known)
 	}

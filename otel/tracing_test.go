@@ -9,6 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"unsafe"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
@@ -300,6 +301,22 @@ func TestArgumentsAreRecordedOnlyOnRequest(t *testing.T) {
 		_, _ = p.Exec(ctx)
 	})
 	require.Equal(t, "incr k; get k", attributesOf(span)["db.query.text"])
+}
+
+// Fiber hands out strings that point into the buffer of a request.
+func TestSpansAndMetricsKeepNoMemoryOfTheCaller(t *testing.T) {
+	s := newHarness(t)
+	s.instrumentMetrics(MetricsOptions{})
+	s.instrumentTracing(TracingOptions{QueryText: func(cmd redis.Cmder) string { return cmd.Args()[1].(string) }})
+	buffer := []byte("incr ann")
+	span := s.spanOf(func(ctx context.Context) {
+		require.NoError(t, s.client.Do(ctx, unsafe.String(&buffer[0], 4), unsafe.String(&buffer[5], 3)).Err())
+	})
+	copy(buffer, "decr bob")
+	require.Equal(t, "incr", span.Name())
+	require.Equal(t, "ann", attributesOf(span)["db.query.text"])
+	_, series := s.collect().sumAndCount("db.client.operation.duration", attrs{"db.operation.name": "incr"})
+	require.Equal(t, 1, series)
 }
 
 func TestRedirectedCallHasOneSpan(t *testing.T) {

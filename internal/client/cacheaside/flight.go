@@ -278,7 +278,7 @@ func (w *wait) take(r Result) {
 }
 
 // fail ends flights after a failed attempt of this call, which gets the error. If `private` is true, the cause was the
-// context or a panic of this call, so all others try again.
+// context, a panic or an ID of this call, so all others try again.
 //
 // Otherwise they try again once, because the cause may have passed. Then they share the error, so that a source that is
 // down gets no query from every caller. But a call never gets the error of a query with keys that it has not asked for,

@@ -49,6 +49,7 @@ func (l *Learned) Lookup(ctx context.Context, args []any, query Query) (*Info, e
 	if info, valid := l.get(name); valid {
 		return info.forArgs(args), nil
 	}
+	name = strings.Clone(name) // the query and its answer outlive this call
 	result := l.queries.DoChan(name, func() (any, error) {
 		if info, valid := l.get(name); valid { // another query may have stored the answer since the first check
 			return info, nil

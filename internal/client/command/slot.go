@@ -34,7 +34,7 @@ func SlotOf(info *Info, args []any, keys []int) (int, error) {
 			return 0, err
 		}
 		if other != slot {
-			return 0, &crossSlotError{Text(args[keys[0]]), Text(args[k]), slot, other}
+			return 0, &crossSlotError{quote(args[keys[0]]), quote(args[k]), slot, other}
 		}
 	}
 	return int(slot), nil
@@ -63,13 +63,13 @@ func cursorSlot(info *Info, args []any) (int, error) {
 // A crossSlotError names two keys in different slots. Its text is built only on demand, because most such commands are
 // split by slot, and nobody sees the error.
 type crossSlotError struct {
-	key, other      string
+	key, other      quotedKey
 	slot, otherSlot uint16
 }
 
 func (e *crossSlotError) Error() string {
 	return fmt.Sprintf("%v: key %s is in slot %d, key %s in slot %d: %s",
-		redis.ErrCrossSlot, quoteKey(e.key), e.slot, quoteKey(e.other), e.otherSlot, CrossSlotRemedy)
+		redis.ErrCrossSlot, e.key, e.slot, e.other, e.otherSlot, CrossSlotRemedy)
 }
 
 // CrossSlotRemedy ends the text of an ErrCrossSlot.
@@ -109,13 +109,25 @@ func KeyName(args []any, keys []int) string {
 	if len(keys) == 0 {
 		return "(none)"
 	}
-	return quoteKey(Text(args[keys[0]]))
+	return quote(args[keys[0]]).String()
 }
 
-func quoteKey(key string) string {
-	const most = 64
-	if len(key) > most {
-		return fmt.Sprintf("%q... (%d bytes)", key[:most], len(key))
+// A quotedKey is a key for the text of an error. It holds a copy of its first bytes, because an error outlives its call.
+type quotedKey struct {
+	start [64]byte
+	size  int
+}
+
+func quote(arg any) (q quotedKey) {
+	key := Text(arg)
+	copy(q.start[:], key)
+	q.size = len(key)
+	return q
+}
+
+func (q quotedKey) String() string {
+	if q.size > len(q.start) {
+		return fmt.Sprintf("%q... (%d bytes)", q.start[:], q.size)
 	}
-	return fmt.Sprintf("%q", key)
+	return fmt.Sprintf("%q", q.start[:q.size])
 }

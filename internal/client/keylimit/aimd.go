@@ -93,8 +93,8 @@ func (a *AIMD) enter(keys string, patience time.Duration) *AIMDPermit {
 	}
 	l := a.byKeys[keys]
 	if l == nil {
-		l = &limiter{keys: keys}
-		a.byKeys[keys] = l
+		l = &limiter{keys: strings.Clone(keys)} // it can outlive this call
+		a.byKeys[l.keys] = l
 	}
 	p := &AIMDPermit{limiter: l}
 	if l.limit == 0 || l.running < l.limit || l.quickest*time.Duration(l.waiting.Len()) > patience {

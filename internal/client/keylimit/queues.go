@@ -8,6 +8,7 @@ package keylimit
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"time"
 )
@@ -72,8 +73,8 @@ func (qs *Queues) join(key string, create bool) *queue {
 		if qs.byKey == nil {
 			qs.byKey = make(map[string]*queue)
 		}
-		q = &queue{key: key, permit: make(chan struct{}, 1), pass: make(chan struct{})}
-		qs.byKey[key] = q
+		q = &queue{key: strings.Clone(key), permit: make(chan struct{}, 1), pass: make(chan struct{})} // it can outlive this call
+		qs.byKey[q.key] = q
 	}
 	q.attempts++
 	return q

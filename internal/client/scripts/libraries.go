@@ -93,6 +93,7 @@ func (l *Loaded) Lacks(ctx context.Context, addr string, c Confirmation, query Q
 	if l.confirmed == nil || len(l.confirmed) == maxConfirmed {
 		l.confirmed = make(map[Confirmation]bool)
 	}
+	c.Function = strings.Clone(c.Function)
 	l.confirmed[c] = true
 	return false
 }

@@ -1,0 +1,66 @@
+package cacheaside
+
+import (
+	"errors"
+	"reflect"
+	"strings"
+)
+
+// ErrChangedID fails a query whose ID has got another key since its call returned. It concerns no other caller of that key.
+var ErrChangedID = errors.New("an ID has changed after its call of Get, so it has another key now: pass IDs that point to nothing that changes")
+
+// IsPlain reports whether values of type t point to no memory, as integers and the bytes of a UUID do.
+func IsPlain(t reflect.Type) bool {
+	switch t.Kind() {
+	case reflect.Array:
+		return IsPlain(t.Elem())
+	case reflect.Struct:
+		for field := range t.Fields() {
+			if !IsPlain(field.Type) {
+				return false
+			}
+		}
+		return true
+	default:
+		return t.Kind() <= reflect.Complex128
+	}
+}
+
+// CloneStrings replaces all strings in the IDs with copies. Frameworks such as Fiber hand out strings that point into a buffer,
+// which the next request overwrites. It reports whether an ID has a pointer, whose copy would be another ID.
+func CloneStrings[ID comparable](ids []ID) (hasPointer bool) {
+	for i := range ids {
+		hasPointer = cloneStrings(reflect.ValueOf(&ids[i]).Elem()) || hasPointer
+	}
+	return hasPointer
+}
+
+// cloneStrings needs a value that can be set.
+func cloneStrings(v reflect.Value) (hasPointer bool) {
+	switch v.Kind() {
+	case reflect.String:
+		v.SetString(strings.Clone(v.String()))
+	case reflect.Array:
+		if !IsPlain(v.Type()) {
+			for i := range v.Len() {
+				hasPointer = cloneStrings(v.Index(i)) || hasPointer
+			}
+		}
+	case reflect.Struct:
+		for i := range v.NumField() {
+			field := v.Field(i)
+			field = reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Elem() // or an unexported field could not be set
+			hasPointer = cloneStrings(field) || hasPointer
+		}
+	case reflect.Interface:
+		if !v.IsNil() {
+			content := reflect.New(v.Elem().Type()).Elem()
+			content.Set(v.Elem())
+			hasPointer = cloneStrings(content)
+			v.Set(content)
+		}
+	default:
+		hasPointer = !IsPlain(v.Type())
+	}
+	return hasPointer
+}
