@@ -18,8 +18,9 @@ var blocksThatRun = map[string][]string{
 	"docs/guide/moving-from-go-redis.md":       {"useSlotmesh"},
 	"docs/guide/observability.md":              {"func serveMetrics"},
 	"docs/guide/testing.md":                    {"t.Process("},
-	"docs/guide/transactions-and-streams.md":   {"client.Watch(", `"wait"`, "BLPop", "func consume"},
+	"docs/guide/transactions-and-streams.md":   {"client.Watch(", `"wait"`, "BLPop"},
 	"docs/reference/clustertest-simulation.md": {"t.Process("},
+	"docs/reference/streams.md":                {"func consume"},
 }
 
 // A copy of a test that must fail cannot keep its head.
