@@ -29,6 +29,7 @@ var (
 // Update is an atomic read-modify-write of a string key, and returns the resulting value.
 // It passes the value to `change`, and writes the result only if the key still has the old value. Otherwise it retries
 // until ctx ends. So `change` must have no side effects. It can return [DeleteKey] or [SkipWrite].
+// After a conflict, the calls of one client for that key take turns, but none waits more than 1 s for its turn. There is no backoff.
 //
 // After any other error of `change`, nothing is written. Update returns that error itself, so == works for it. Test for your
 // own errors before you call [OutcomeOf], which says [Unknown] for every error that is not from the client or a server.

@@ -6,6 +6,10 @@
 //
 // The client at the other end is called the outer client. It may have retries of its own, so failure.go chooses for each
 // error a form after which it repeats no write.
+//
+// A Conn closes with an error after a malformed request, an argument above 512 MiB or a request above 1 GiB. It also closes at an
+// ordinary command once it has subscribed, even if it has unsubscribed since. The pool of redigo sends ECHO on such a connection,
+// and then replaces it.
 package oneserver
 
 import (

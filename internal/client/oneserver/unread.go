@@ -30,7 +30,7 @@ type unread struct {
 	duplex bool
 
 	// split says that commands have run without a Read, and their replies are not read yet. The next commands may then be the
-	// rest of their pipeline.
+	// rest of their pipeline. A nil reply of the first part cannot be replaced by an error if a command of the rest fails.
 	split bool
 }
 

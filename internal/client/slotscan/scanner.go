@@ -26,6 +26,21 @@
 // Behind a load balancer, each connection may reach another server, and a scan restarts when its server changes. So the
 // client sends the pages of a scan on the connection that small reads use, even if the pages are large. After the first
 // such restart, it also sends a pipeline on that connection if the pipeline has both a page of a scan and writes.
+//
+// # Limits
+//
+// A server's cursor does not fit into ours on Kvrocks, if a master has more than about 268 million keys, or if a slot of Valkey
+// or of Redis from 7.4 has more than about 2 million. In a cluster, another client can continue such a scan only slot by slot, and
+// fails if GETKEYSINSLOT is refused.
+//
+// Besides the cases in docs/reference/cluster-wide-commands.md, a scan can miss keys or elements without an error in these:
+//   - A slot migration begins and is undone, with its keys moved back, while the old master is being scanned.
+//   - Another client continues the scan after the cluster has changed, and the fingerprint in the cursor matches by chance. That
+//     happens in 1 of 65,535 cases.
+//   - A server without cluster mode is replaced, and another client continues the scan. It misses the change if the server
+//     reports no run ID, or if Scan has returned the server's cursor unchanged.
+//   - The key of HSCAN, SSCAN or ZSCAN gets another master, and the cursor does not name its node. That is so in a transaction,
+//     in Watch, with DoRaw, and on a server whose cursors leave no room for the name, such as Kvrocks.
 package slotscan
 
 import (

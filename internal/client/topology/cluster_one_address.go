@@ -49,7 +49,8 @@ func (c *clusterSource) viewFromSeed(ctx context.Context, reply []any, slots *sl
 }
 
 // ignoresSlots reports whether the seed accepts keys of several slots in one command. HELLO cannot tell: Dragonfly calls its
-// mode "cluster" without enforcing slots, and a proxy may call itself standalone and enforce them.
+// mode "cluster" without enforcing slots, and a proxy may call itself standalone and enforce them. If an ACL denies the
+// test, the seed counts as a node of a cluster.
 func (c *clusterSource) ignoresSlots(ctx context.Context, reply []any) (bool, error) {
 	// The keys cover each range of slots, because a service may accept any slots of one shard, and its shards may share an address.
 	args := []any{"exists", "slotmesh:a", "slotmesh:b"} // in two slots
