@@ -13,12 +13,13 @@ import (
 // each under that failure.
 var blocksThatRun = map[string][]string{
 	"docs/guide/batches.md":                    {"client.MGet(", "batch.MGet(", ".Retry(", "MSetAs", "batch.MGetAs", "users.At(", "HMGetAs"},
-	"docs/guide/failures-and-deadlines.md":     {"SafeToRetry", "creditOnce", "WithMaxWait"},
+	"docs/guide/failures-and-deadlines.md":     {"250*time.Millisecond", "SafeToRetry", "creditOnce", "WithMaxWait"},
+	"docs/guide/getting-started.md":            {"func shutDown"},
 	"docs/guide/loader.md":                     {"products.Get(", "Invalidate"},
-	"docs/guide/moving-from-go-redis.md":       {"useSlotmesh"},
+	"docs/guide/moving-from-go-redis.md":       {"useSlotmesh", "client.ForEachShard("},
 	"docs/guide/observability.md":              {"func serveMetrics"},
 	"docs/guide/testing.md":                    {"t.Process("},
-	"docs/guide/transactions-and-streams.md":   {"client.Watch(", `"wait"`, "BLPop"},
+	"docs/guide/transactions-and-streams.md":   {"slotmesh.Update(", "client.Watch(", `"wait"`, "BLPop"},
 	"docs/reference/clustertest-simulation.md": {"t.Process("},
 	"docs/reference/streams.md":                {"func consume"},
 }
