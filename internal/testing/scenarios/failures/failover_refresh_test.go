@@ -277,3 +277,20 @@ func TestRouterFindsTheSuccessorOfAHungMaster(t *testing.T) {
 		})
 	}
 }
+
+// Replicas can be unreachable or behind, so masters that are briefly late keep their places.
+func TestRefreshAsksMastersThatAreLateBeforeReplicas(t *testing.T) {
+	withReplicas.Embedded(t, func(c *harness.Cluster) {
+		c.OpenConnections(c.Client)
+		time.Sleep(time.Second)
+		for _, master := range c.Masters() {
+			c.PauseNodes(c.Faults.Replicas(master)...)
+		}
+		time.AfterFunc(200*time.Millisecond, c.PauseNodes(c.Masters()...))
+		for i := range c.Masters() {
+			c.StartCall(func(ctx context.Context) error { return c.Client.Exists(ctx, harness.KeyOn(i, "k")).Err() })
+		}
+		time.Sleep(150 * time.Millisecond)
+		require.NoError(c.T, c.Client.Refresh(c.Within(100*time.Millisecond)))
+	})
+}
