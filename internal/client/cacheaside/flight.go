@@ -77,6 +77,7 @@ func (c *call) fill(ctx context.Context, missing []int) {
 		return
 	}
 	defer release()
+	c.source.Keep(missing)
 	first := make(map[string]int, len(missing)) // a key that is given twice is loaded once
 	var distinct []int
 	for _, i := range missing {

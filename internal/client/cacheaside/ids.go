@@ -15,8 +15,8 @@ func IsPlain(t reflect.Type) bool {
 	case reflect.Array:
 		return IsPlain(t.Elem())
 	case reflect.Struct:
-		for field := range t.Fields() {
-			if !IsPlain(field.Type) {
+		for i := range t.NumField() {
+			if !IsPlain(t.Field(i).Type) {
 				return false
 			}
 		}
@@ -26,14 +26,9 @@ func IsPlain(t reflect.Type) bool {
 	}
 }
 
-// CloneStrings replaces all strings in the IDs with copies. Frameworks such as Fiber hand out strings that point into a buffer,
-// which the next request overwrites. It reports whether an ID has a pointer, whose copy would be another ID.
-func CloneStrings[ID comparable](ids []ID) (hasPointer bool) {
-	for i := range ids {
-		hasPointer = cloneStrings(reflect.ValueOf(&ids[i]).Elem()) || hasPointer
-	}
-	return hasPointer
-}
+// CloneStrings replaces all strings in an ID with copies. Frameworks such as Fiber hand out strings that point into a buffer,
+// which the next request overwrites. It reports whether the ID has a pointer, whose copy would be another ID.
+func CloneStrings[ID any](id *ID) (hasPointer bool) { return cloneStrings(reflect.ValueOf(id).Elem()) }
 
 // cloneStrings needs a value that can be set.
 func cloneStrings(v reflect.Value) (hasPointer bool) {

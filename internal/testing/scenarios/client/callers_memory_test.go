@@ -253,6 +253,10 @@ var callsOfHandlers = map[string]func(ctx context.Context, h *handler) error{
 	"Loader with LoadTimeout": func(ctx context.Context, h *handler) error {
 		return loadRow(ctx, h, h.text("ann"), itself, time.Second)
 	},
+	"Loader that refreshes a hit": func(ctx context.Context, h *handler) error {
+		h.client.Set(ctx, "ann", "row", 500*time.Millisecond)
+		return loadRow(ctx, h, h.text("ann"), itself, time.Second)
+	},
 	"Loader with a struct as its ID": func(ctx context.Context, h *handler) error {
 		id := tenantID{7, [1]string{h.text("ann")}, tenantID{any: h.text("bob")}}
 		return loadRow(ctx, h, id, func(id tenantID) string { return id.names[0] }, time.Second)

@@ -1,0 +1,82 @@
+package slotmesh
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/slotmesh/slotmesh/internal/client/cacheaside"
+)
+
+// A loaderSource loads the IDs of one call of Get, or of one refresh. It can outlive the call, whose caller then reuses its memory.
+// That matters even without LoadTimeout, because other calls share the keys and the rows, and locks are released in the background.
+type loaderSource[ID comparable, V any] struct {
+	loader *Loader[ID, V]
+	ids    []ID
+	keys   []string
+	names  []string // the keys as the cache knows them; see separate
+
+	// Only the goroutine of the caller uses these fields.
+	ownsSlice  bool   // `ids` is no longer the slice of the caller
+	isCopied   []bool // by position; nil before the first copy
+	hasPointer bool   // an ID could not be copied entirely
+
+	mayChange atomic.Bool // an ID can point to memory that nobody keeps unchanged
+}
+
+// Keep copies the IDs and keys at these positions, so that hits cost no copies. It leaves alone those that a load may be reading.
+func (s *loaderSource[ID, V]) Keep(positions []int) {
+	plain := s.loader.plainIDs
+	if plain && s.loader.opts.LoadTimeout == 0 {
+		return
+	}
+	if !s.ownsSlice {
+		s.ids, s.ownsSlice = slices.Clone(s.ids), true
+	}
+	if plain {
+		return
+	}
+	if s.isCopied == nil {
+		s.isCopied = make([]bool, len(s.ids))
+	}
+	for _, i := range positions {
+		if s.isCopied[i] {
+			continue
+		}
+		s.isCopied[i] = true
+		s.hasPointer = cacheaside.CloneStrings(&s.ids[i]) || s.hasPointer
+		key := strings.Clone(s.keys[i])
+		if s.names[i] == key {
+			s.names[i] = key
+		}
+		s.keys[i] = key
+	}
+}
+
+// noteReturn is called when Get returns.
+func (s *loaderSource[ID, V]) noteReturn() { s.mayChange.Store(s.hasPointer) }
+
+// Query fails if an ID has another key by now, because its row would be stored under the key of another ID.
+func (s *loaderSource[ID, V]) Query(ctx context.Context, positions []int) ([]cacheaside.Row, error) {
+	if !s.areUnchanged(positions) {
+		return nil, cacheaside.ErrChangedID
+	}
+	rows, err := s.loader.load(ctx, s.ids, s.keys, positions)
+	if err == nil && !s.areUnchanged(positions) {
+		return nil, cacheaside.ErrChangedID
+	}
+	return rows, err
+}
+
+func (s *loaderSource[ID, V]) areUnchanged(positions []int) bool {
+	defer func() { _ = recover() }() // Key may panic for an ID that has changed
+	return !s.mayChange.Load() || !slices.ContainsFunc(positions, func(i int) bool { return s.loader.opts.Key(s.ids[i]) != s.keys[i] })
+}
+
+// refreshQuery returns the query of a refresh, which runs after the call that gave the IDs has returned.
+func (l *Loader[ID, V]) refreshQuery(ids []ID, keys []string) cacheaside.Query {
+	s := &loaderSource[ID, V]{loader: l, ids: ids, keys: keys}
+	s.mayChange.Store(true)
+	return s.Query
+}
