@@ -128,7 +128,8 @@ func TestKilledChangesOfNodesLoseNothing(t *testing.T) {
 			}
 			if b.IsReal { // restart the replica, or Redis delays its next election by four node timeouts, even after CLUSTER RESET
 				// The client may still route to it, and a call that meets the restart rightly ends as Unknown.
-				b.BetweenCalls(func() { require.NoError(b, b.Server(replica).Restart(b.Context(), replica)) })
+				// Without snapshots, FLUSHALL leaves the RDB file of the node's last full sync, which may have keys.
+				b.BetweenCalls(func() { require.NoError(b, b.RestartEmpty(replica)) })
 			}
 		}
 		stop()
