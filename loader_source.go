@@ -18,23 +18,15 @@ type loaderSource[ID comparable, V any] struct {
 	names  []string // the keys as the cache knows them; see separate
 
 	// Only the goroutine of the caller uses these fields.
-	ownsSlice  bool   // `ids` is no longer the slice of the caller
 	isCopied   []bool // by position; nil before the first copy
 	hasPointer bool   // an ID could not be copied entirely
 
 	mayChange atomic.Bool // an ID can point to memory that nobody keeps unchanged
 }
 
-// Keep copies the IDs and keys at these positions, so that hits cost no copies. It leaves alone those that a load may be reading.
+// Keep copies the strings of the IDs and keys at these positions. It leaves alone those that a load may be reading.
 func (s *loaderSource[ID, V]) Keep(positions []int) {
-	plain := s.loader.plainIDs
-	if plain && s.loader.opts.LoadTimeout == 0 {
-		return
-	}
-	if !s.ownsSlice {
-		s.ids, s.ownsSlice = slices.Clone(s.ids), true
-	}
-	if plain {
+	if s.loader.plainIDs {
 		return
 	}
 	if s.isCopied == nil {

@@ -55,7 +55,7 @@ func cloneStrings(v reflect.Value) (hasPointer bool) {
 			v.Set(content)
 		}
 	default:
-		hasPointer = !IsPlain(v.Type())
+		hasPointer = !IsPlain(v.Type()) && !v.IsZero()
 	}
 	return hasPointer
 }
