@@ -123,13 +123,14 @@ func (n *node) setCut(cut bool) {
 
 func (n *node) logPath() string { return filepath.Join(n.dir, "log") }
 
-// logTail returns the last lines of the node's log.
+// logTail returns the last lines of the node's log. After a crash, it returns those up to the cause, without the long report.
 func (n *node) logTail() string {
 	const lines = 30
 	log, err := os.ReadFile(n.logPath())
 	if err != nil {
 		return err.Error()
 	}
+	log, _, _ = bytes.Cut(log, []byte("------ STACK TRACE ------"))
 	log = bytes.TrimSpace(log)
 	start := len(log)
 	for range lines {
