@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -119,6 +120,9 @@ func TestKilledChangesOfNodesLoseNothing(t *testing.T) {
 			b.Interrupt(1, func(ctx context.Context, a *admin.Admin) (*admin.Plan, error) {
 				return a.Reshard(ctx, master, firstSlots(6), atomically)
 			}, requireCovered(b))
+			if runsValkey(b) {
+				returnTo(b, replica, master)
+			}
 			b.Interrupt(1, failover(replica), requireCovered(b))
 			removing += b.Interrupt(1, remove, requireCovered(b))
 			b.RequireSettled()
@@ -134,6 +138,22 @@ func TestKilledChangesOfNodesLoseNothing(t *testing.T) {
 		}
 		stop()
 		check()
+	})
+}
+
+// returnTo follows the advice for a replica of Valkey that has left a new master for the source of its first slot. A crash of the
+// operator makes that likelier, because the replica runs SETSLOT NODE before its master.
+func returnTo(b *bed, replica, master string) {
+	_, port, _ := strings.Cut(master, ":")
+	replication := func() string { return b.Do(replica, "INFO", "replication").(string) }
+	if strings.Contains(replication(), "master_port:"+port+"\r") {
+		return
+	}
+	b.Log("the replica has left its master")
+	b.Do(replica, "CLUSTER", "REPLICATE", b.ID(master))
+	b.AwaitHealth(func(h *admin.Health) bool {
+		follows := func(n admin.Node) bool { return n.Addr == replica && n.MasterID == b.ID(master) }
+		return slices.ContainsFunc(h.Nodes, follows) && strings.Contains(replication(), "master_link_status:up")
 	})
 }
 
