@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -144,7 +145,13 @@ var callsOfHandlers = map[string]func(ctx context.Context, h *handler) error{
 	},
 	"hedged read": func(ctx context.Context, h *handler) error {
 		ctx = slotmesh.WithReadFrom(ctx, slotmesh.PreferReplica)
-		for i := 0; i < 400 && h.client.Get(ctx, "ann").Err() == redis.Nil; i++ { // the client learns the usual latency
+		knowsUsualLatency := func() bool { // it is learned from a sample of the reads
+			return slices.ContainsFunc(h.client.Stats().Nodes, func(n slotmesh.NodeStats) bool { return n.Latency.Count() >= 25 })
+		}
+		for i := 0; i%100 != 0 || !knowsUsualLatency(); i++ {
+			if h.client.Get(ctx, "ann").Err() != redis.Nil {
+				break
+			}
 		}
 		h.c.PauseNodes(h.c.Faults.Replicas(h.client.SlotMap().Master(hashtag.Slot("ann")))...)
 		err := h.client.Get(ctx, h.text("ann")).Err()
