@@ -42,18 +42,20 @@ func fillTypes(b *bed) {
 	}
 	for _, cmd := range [][]any{
 		{"SET", "expiring", "v", "PXAT", expiry}, {"SET", "binary\x00\xff\r\n", "\x00"}, {"SET", "", ""},
-		{"RPUSH", "list", "a", "b"}, {"SADD", "set", "a"}, {"ZADD", "zset", 1.1, "a"}, large, {"FUNCTION", "LOAD", library},
+		{"RPUSH", "list", "a", "b"}, {"SADD", "set", "a"}, {"ZADD", "zset", 1.1, "a"}, large,
 		{"XADD", "stream", "1-1", "a", "b"}, {"XGROUP", "CREATE", "stream", "group", 0},
 		{"XREADGROUP", "GROUP", "group", "reader", "STREAMS", "stream", ">"},
 	} {
 		require.NoError(b, client.Do(b.Context(), cmd...).Err())
+	}
+	if !isRedis62(b) {
+		require.NoError(b, client.FunctionLoad(b.Context(), library).Err())
 	}
 }
 
 func requireTypes(b *bed) {
 	ctx, c := b.Context(), b.Client()
 	defer c.Close()
-	require.InDelta(b, expiry, c.Do(ctx, "PEXPIRETIME", "expiring").Val(), 60000)
 	require.Equal(b, []any{"\x00", "", nil}, c.MGet(ctx, "binary\x00\xff\r\n", "", "slotmesh:restore").Val())
 	require.Equal(b, []string{"a", "b"}, c.LRange(ctx, "list", 0, -1).Val())
 	require.EqualValues(b, -1, c.TTL(ctx, "list").Val())
@@ -63,6 +65,10 @@ func requireTypes(b *bed) {
 	pending, err := c.XPending(ctx, "stream", "group").Result()
 	require.NoError(b, err)
 	require.Equal(b, map[string]int64{"reader": 1}, pending.Consumers)
+	if isRedis62(b) { // it lacks the following commands
+		return
+	}
+	require.InDelta(b, expiry, c.Do(ctx, "PEXPIRETIME", "expiring").Val(), 60000)
 	for _, master := range b.Masters {
 		require.EqualValues(b, 42, b.Do(master, "FCALL", "answer", 0))
 	}

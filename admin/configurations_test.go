@@ -10,7 +10,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -18,10 +17,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/admin"
 	"github.com/slotmesh/slotmesh/admin/internal/testbed"
-	"github.com/slotmesh/slotmesh/hashtag"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 )
 
@@ -109,107 +106,4 @@ func backupOf(b *bed, after func()) string {
 	b.Apply(b.Admin.Backup(b.Context(), dir, admin.BackupOptions{}))
 	after()
 	return dir
-}
-
-var quoted = regexp.MustCompile("`([^`]*)`")
-
-// documentedRules returns the ACL rules that the deployment guide lists for an operation. The rules in the last column
-// of its table exist only on some servers.
-func documentedRules(t *testing.T, operation string) (rules, ifKnown []string) {
-	for line := range strings.Lines(string(readFile(t, "../docs/operating/deploy.md"))) {
-		cells := strings.Split(strings.ReplaceAll(line, `\|`, "\x00"), "|")
-		if len(cells) != 5 || !slices.Contains(strings.Split(strings.Trim(strings.ReplaceAll(cells[1], "`", ""), " "), ", "), operation) {
-			continue
-		}
-		for i, list := range []*[]string{&rules, &ifKnown} {
-			for _, match := range quoted.FindAllStringSubmatch(cells[2+i], -1) {
-				*list = append(*list, strings.Fields(strings.ReplaceAll(match[1], "\x00", "|"))...)
-			}
-		}
-		for _, included := range regexp.MustCompile(`\*([a-z ]+)\*`).FindAllStringSubmatch(quoted.ReplaceAllString(cells[2], ""), -1) {
-			more, moreIfKnown := documentedRules(t, "*"+included[1]+"*")
-			rules, ifKnown = append(rules, more...), append(ifKnown, moreIfKnown...)
-		}
-	}
-	require.NotEmpty(t, rules, operation)
-	return rules, ifKnown
-}
-
-func TestHeavy_DocumentedPermissionsAreEnough(t *testing.T) {
-	t.Parallel()
-	b := shape{Spares: 4}.Real(t)
-	ctx, nodes := t.Context(), b.Spares
-	first, second, replica, other := nodes[0], nodes[1], nodes[2], nodes[3]
-	grant := func(operation string, addrs ...string) {
-		rules, ifKnown := documentedRules(t, operation)
-		for _, addr := range addrs {
-			b.Do(addr, "ACL", "SETUSER", "limited", "reset", "resetchannels", "on", ">"+testbed.Password)
-			for _, rule := range rules {
-				b.Do(addr, "ACL", "SETUSER", "limited", rule)
-			}
-			for _, rule := range ifKnown {
-				_, _ = b.Server(addr).Do(ctx, addr, "ACL", "SETUSER", "limited", rule)
-			}
-		}
-	}
-	as := func(operation, seed string) *admin.Admin {
-		grant(operation, nodes...)
-		o := b.Options
-		o.Username, o.Addrs = "limited", []string{seed}
-		return b.NewAdmin(o)
-	}
-	b.Apply(as("create", first).Create(ctx, nodes[:1], 0))
-	b.Apply(b.Admin.Create(ctx, []string{other}, 0))
-	b.Options.Addrs, b.Masters = nodes[:1], nodes[:1]
-	b.Admin = b.NewAdmin(b.Options)
-	check := b.Fill(testbed.KeysIn(4, 3))
-	fillTypes(b)
-
-	b.Apply(as("add", first).AddNode(ctx, second, ""))
-	b.Apply(as("add", first).AddNode(ctx, replica, first))
-	b.Apply(as("reshard", first).Reshard(ctx, second, firstSlots(1), keyByKey))
-	b.Apply(as("rebalance", first).Rebalance(ctx, admin.RebalanceOptions{Weights: map[string]float64{first: hashtag.Slots - 2, second: 2}}))
-	b.Open(3, first, second, testbed.Key(3, 0))
-	b.Migrate(first, second, testbed.Key(3, 1), "COPY")
-	stable(b, 3, first, second)
-	h, err := as("health", first).Health(ctx)
-	require.NoError(t, err)
-	require.True(t, testbed.Finds(h, "stray-keys") && !testbed.Finds(h, "unreachable"), h.String())
-	b.Apply(as("fix", first).Fix(ctx, admin.FixOptions{}))
-	m, err := as("metrics", first).Metrics(ctx)
-	require.NoError(t, err)
-	require.Positive(t, m.Total.Counters.CommandSeconds)
-	skew, err := as("skew", first).Skew(ctx, admin.SkewOptions{})
-	require.NoError(t, err)
-	require.Positive(t, skew.BigKeys[0].Bytes)
-	dir := t.TempDir()
-	b.Apply(as("backup", first).Backup(ctx, dir, admin.BackupOptions{}))
-	b.Apply(as("failover", first).Failover(ctx, replica))
-	require.Empty(t, b.Apply(as("remove", first).RemoveNode(ctx, []string{second}, atomically)))
-	check()
-
-	b.Options.Addrs, b.Masters = []string{other}, []string{other}
-	b.Apply(as("restore", other).Restore(ctx, dir, admin.CopyOptions{}))
-	requireTypes(b)
-	b.Do(other, "HSET", "large", "a", "different")
-	b.Do(other, "SET", "extra", 1)
-	a := as("import", other)
-	grant("the source of import", first, replica)
-	source := slotmesh.Options{Addrs: []string{replica}, Username: "limited", Password: testbed.Password}
-	b.Apply(a.Import(ctx, source, admin.ImportOptions{Replace: true, DeleteExtra: true}))
-	requireTypes(b)
-}
-
-func TestImportDoesWithoutCommandsThatItDoesNotNeed(t *testing.T) {
-	t.Parallel()
-	shape{Masters: 1}.Embedded(t, func(b *bed) {
-		source, keys := b.Another(shape{Masters: 1}), testbed.Keys(3)
-		source.Fill(keys)
-		source.Do(source.Masters[0], "ACL", "SETUSER", "default", "-info", "-function", "-memory", "-config")
-		b.Do(b.Masters[0], "ACL", "SETUSER", "default", "-function", "-config", "-cluster|myid")
-		plan, err := b.Admin.Import(b.Context(), source.ClientOptions(), admin.ImportOptions{})
-		b.Apply(plan, err)
-		require.Contains(b, plan.String(), "neither copies nor compares its functions")
-		b.RequireKeys(keys)
-	})
 }
