@@ -82,7 +82,7 @@ soak: ## the tests at full length and size; takes hours; PARTS='floor race' sele
 	@.ci/soak $(PARTS)
 
 .PHONY: bench
-bench: ## compare with other clients in services, then run the microbenchmarks; the services alone take half an hour; ARGS='-only ^handlers' selects, see go doc ./internal/testing/benchmarks
+bench: ## compare with other clients in services, then run the microbenchmarks; the services alone take an hour; ARGS='-only ^handlers' selects, see go doc ./internal/testing/benchmarks
 	go run -C internal/testing/benchmarks . $(ARGS)
 
 .PHONY: sweep

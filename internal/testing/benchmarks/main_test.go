@@ -84,6 +84,8 @@ func TestWrongFlagsAreExplained(t *testing.T) {
 		"-rounds -1":                 "must be positive",
 		"-overload -loads 0":         "no number from",
 		"-overload -megabits 0":      "from 1 to 100",
+		"-overload -ramp 1s":         "does not go with -ramp",
+		"-ramp -1s":                  "not negative",
 		"-svg file":                  "needs -overload",
 		"extra":                      "unexpected argument",
 		"-cancel -addrs " + noRedis:  "does not go with -addrs",
@@ -122,6 +124,14 @@ func TestEachRoundHasNewProcessesByDefault(t *testing.T) {
 	d := driver{settings: s}
 	for round := range s.rounds {
 		require.Equal(t, round, d.restartsBefore(round))
+	}
+}
+
+func TestRampFollowsTheSliceUnlessItIsGiven(t *testing.T) {
+	for args, want := range map[string]time.Duration{"": 250 * time.Millisecond, "-slice 3s": time.Second, "-slice 3s -ramp 1ns": 1} {
+		s, err := parseFlags(strings.Fields(args), &strings.Builder{})
+		require.NoError(t, err)
+		require.Equal(t, want, s.sliceOf(services[0]).Ramp, args)
 	}
 }
 

@@ -105,10 +105,30 @@ func (c Cell) latencyInterval() int {
 
 // Window returns how long to measure the cell in each round, unless the user chooses a time.
 func (c Cell) Window() time.Duration {
-	if c.IsService() || c.bytesInFlight() > 8*megabyte {
+	switch {
+	case c.IsService():
+		return 750 * time.Millisecond
+	case c.bytesInFlight() > 8*megabyte:
 		return 300 * time.Millisecond
 	}
 	return 100 * time.Millisecond
+}
+
+// Ramp returns how long the callers run before a window of the given length, unless the user chooses a time. A client
+// has been idle while the others ran, and needs a few round trips of all its callers to reach its steady state.
+func (c Cell) Ramp(window time.Duration) time.Duration {
+	if c.IsService() {
+		return window / 3
+	}
+	return window / 8
+}
+
+// WarmUp returns how long a new process runs the cell, to open its connections and fill its buffers.
+func (c Cell) WarmUp() time.Duration {
+	if c.IsService() {
+		return 300 * time.Millisecond // a client may have to open hundreds of connections
+	}
+	return c.Window() / 2
 }
 
 // SizeName returns a number of bytes as it stands in the name of a cell.
