@@ -68,6 +68,10 @@ var knownLosses = []knownLoss{
 		reason: "the calls of a shared connection wait together for its turn on the link",
 	},
 	{
+		rule: latency, events: []event{otherJob}, atMost: 1.3,
+		reason: "the other process's window keeps 25 ms of work at the node, and a pool of 20 only 10 ms; a pool of 100 keeps 50 ms",
+	},
+	{
 		rule: waiting, events: []event{overload}, atMost: 1.1,
 		reason: "a call that is sent at the end of its PoolTimeout still waits for the queue at the node",
 	},
