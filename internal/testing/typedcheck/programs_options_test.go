@@ -63,6 +63,9 @@ func (s setup) allows() staleness {
 // start returns servers whose replicas receive no writes, so a read at the wrong node shows.
 func (s setup) start(t *testing.T) (*clustertest.Cluster, redis.UniversalOptions) {
 	servers := clustertest.Start(t, deployments[s.deployment])
+	for _, sentinel := range servers.Sentinels() {
+		freezeReplicas(t, servers, sentinel)
+	}
 	for _, master := range servers.Masters() {
 		for _, replica := range servers.Replicas(master) {
 			require.NoError(t, servers.Cut(master, replica))
@@ -77,6 +80,19 @@ func (s setup) start(t *testing.T) (*clustertest.Cluster, redis.UniversalOptions
 		o.Addrs, o.MasterName = servers.Sentinels(), "mymaster"
 	}
 	return servers, o
+}
+
+// freezeReplicas makes a Sentinel repeat its current list of replicas. Otherwise the client would drop a replica 10 s after its
+// link was cut, and the speed of the machine would decide which reads use it.
+func freezeReplicas(t *testing.T, servers *clustertest.Cluster, sentinel string) {
+	client := redis.NewClient(&redis.Options{Addr: sentinel, Protocol: 2, ReadTimeout: time.Minute})
+	defer client.Close()
+	reply, err := client.DoRaw(t.Context(), "sentinel", "replicas", "mymaster").Result()
+	require.NoError(t, err)
+	servers.Fault(clustertest.Fault{
+		Match: clustertest.Selector{Addr: sentinel, Command: "sentinel", Key: "replicas"},
+		Count: -1, Kind: clustertest.Answer, Reply: string(reply),
+	})
 }
 
 func (s setup) connect(servers *clustertest.Cluster, with redis.UniversalOptions) *slotmesh.Client {
