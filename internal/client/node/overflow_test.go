@@ -25,9 +25,9 @@ func TestLaneIsBetweenTrialsOnlyWhileItsCallsWouldAskInVain(t *testing.T) {
 		time.Sleep(2 * conn.SlowAfter)
 		requireOverflow(ReadLane, true, "the first trial")
 		requireOverflow(ShortWriteLane, true, "another lane on the same connection")
-		time.Sleep(overflowTrialEvery - 1)
+		time.Sleep(overflowTrialEvery - time.Nanosecond)
 		requireOverflow(ReadLane, false, "just before the second trial")
-		time.Sleep(1)
+		time.Sleep(time.Nanosecond)
 		requireOverflow(ReadLane, true, "the second trial")
 
 		p.NoteOverflow(ReadLane, slow, time.Now())
