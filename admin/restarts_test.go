@@ -140,6 +140,7 @@ func TestPlannedFailoverAndARemovedKeyStopNoMove(t *testing.T) {
 	b := shape{Masters: 3, Replicas: 1, Config: []string{"repl-ping-replica-period 3600"}}.Real(t)
 	b.Fill(append(testbed.KeysIn(1, 5), testbed.Key(8000, 0)))
 	b.AwaitReplicas()
+	b.AwaitVoters()
 	a := b.Before(1, "MIGRATING", func() {
 		b.Do(b.Masters[0], "DEL", testbed.Key(0, 0))
 		b.Do(b.Replicas[1], "CLUSTER", "FAILOVER")

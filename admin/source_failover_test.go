@@ -19,12 +19,9 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 )
 
-// elect promotes a replica without an Admin, and waits until `old` follows it.
+// elect promotes a replica without an Admin, and waits until `old` follows it. On real servers, call AwaitVoters first.
 func elect(b *bed, replica, old string, mode ...any) {
-	b.Await(func() error { // a replica that has just joined refuses until it has a bus link to its master
-		_, err := b.Server(replica).Do(b.Context(), replica, append([]any{"CLUSTER", "FAILOVER"}, mode...)...)
-		return err
-	})
+	b.Do(replica, append([]any{"CLUSTER", "FAILOVER"}, mode...)...)
 	b.Await(func() error {
 		if b.Info(old)["role"] == "master" {
 			return errors.New("no election")
@@ -58,6 +55,7 @@ func TestFailoverOfTheSourceExcusesMissingKeysOnlyIfItLostNoWrite(t *testing.T) 
 		from, replica, keys := b.Masters[0], b.Replicas[0], testbed.KeysIn(1, 5)
 		b.Fill(keys[1:])
 		b.AwaitReplicas()
+		b.AwaitVoters()
 		plan, err := b.Before(1, "MIGRATING", func() {
 			if planned {
 				b.Do(from, "DEL", keys[0])
@@ -96,6 +94,7 @@ func TestDrainHidesNoFailoverOfTheSource(t *testing.T) {
 		b.Apply(b.Admin.AddNode(ctx, replica, from))
 		b.Fill(keys[1:])
 		b.AwaitReplicas()
+		b.AwaitVoters()
 		plan, err := b.Before(1, "MIGRATING", func() {
 			if planned {
 				b.Do(from, "DEL", keys[0], keys[1], keys[2])
