@@ -4,7 +4,9 @@ package admin_test
 
 import (
 	"math/rand/v2"
+	"os"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -41,6 +43,7 @@ func TestHeavy_LedgerOfPlannedFailoversOfTheSource(t *testing.T) {
 			bus := s.RelayBus(20 * time.Millisecond)
 			s.Masters, s.Replicas = s.Spares[:masters], s.Spares[masters:]
 			s.Apply(s.Admin.Create(t.Context(), s.Spares, 1))
+			s.AwaitVoters()
 			// Each node is promoted once, because Redis allows no second election within four node timeouts.
 			for turn, replica := range slices.Concat(s.Replicas, s.Masters) {
 				source, target := s.masterOf(replica), s.masterOf(s.Masters[(turn+1)%masters])
@@ -50,10 +53,8 @@ func TestHeavy_LedgerOfPlannedFailoversOfTheSource(t *testing.T) {
 				if source == replica || source == target || elections == want {
 					continue
 				}
-				// A stale message can make a former master take its new master for its replica. From Redis 8.4, a count of its
-				// keys then never ends, because the search for its master goes round in a circle.
 				if n := s.node(func(n admin.Node) bool { return n.Addr == replica }); n.Error != "" {
-					require.True(t, realcluster.ServerVersion(t).AtLeast(realcluster.Redis(8, 4)), n.Error)
+					require.True(t, s.hangsInReplicaCycle(replica, source), n.Error)
 					t.Log("a former master hangs:", n.Error)
 					continue
 				}
@@ -73,6 +74,16 @@ func TestHeavy_LedgerOfPlannedFailoversOfTheSource(t *testing.T) {
 		})
 	}
 	t.Logf("%d failovers, of which %d have deleted keys", elections, losses)
+}
+
+// hangsInReplicaCycle reports whether a bug of the server explains why a replica is silent. A stale message can make a former master
+// take its new master for its replica. From Redis 8.4, the search for its master then goes round in a circle. Only the log shows
+// that, because the node can hang before it saves its view.
+func (s *story) hangsInReplicaCycle(replica, master string) bool {
+	log, err := os.ReadFile(s.Path(replica, "log"))
+	require.NoError(s, err)
+	return realcluster.ServerVersion(s.T).AtLeast(realcluster.Redis(8, 4)) &&
+		strings.Contains(string(log), "Ignore stale message from "+s.ID(master))
 }
 
 // moveBesideFailover moves the slots, and promotes the replica at a random moment. It reports whether keys are lost.
