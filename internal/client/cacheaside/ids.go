@@ -4,6 +4,7 @@ import (
 	"errors"
 	"reflect"
 	"strings"
+	"time"
 )
 
 // ErrChangedID fails a query whose ID has got another key since its call returned. It concerns no other caller of that key.
@@ -27,7 +28,8 @@ func IsPlain(t reflect.Type) bool {
 }
 
 // CloneStrings replaces all strings in an ID with copies. Frameworks such as Fiber hand out strings that point into a buffer,
-// which the next request overwrites. It reports whether the ID has a pointer, whose copy would be another ID.
+// which the next request overwrites. It reports whether the ID has a pointer, whose copy would be another ID. The zone of a time.Time
+// does not count, because it never changes.
 func CloneStrings[ID any](id *ID) (hasPointer bool) { return cloneStrings(reflect.ValueOf(id).Elem()) }
 
 // cloneStrings needs a value that can be set.
@@ -55,7 +57,7 @@ func cloneStrings(v reflect.Value) (hasPointer bool) {
 			v.Set(content)
 		}
 	default:
-		hasPointer = !IsPlain(v.Type()) && !v.IsZero()
+		hasPointer = !IsPlain(v.Type()) && !v.IsZero() && v.Type() != reflect.TypeFor[*time.Location]()
 	}
 	return hasPointer
 }

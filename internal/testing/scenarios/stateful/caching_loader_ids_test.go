@@ -76,22 +76,25 @@ func TestKeyOfAPointerMayChangeWhileItsCallerWaits(t *testing.T) {
 	})
 }
 
-// A time.Time has a pointer, which is nil in UTC.
-func TestKeyOfAnIDWithANilPointerMayChangeAfterItsCall(t *testing.T) {
-	harness.Embedded(t, func(c *harness.Cluster) {
-		l, err := slotmesh.NewLoader(c.Client, slotmesh.LoaderOptions[time.Time, string]{
-			Key: func(time.Time) string { return time.Now().Format(time.TimeOnly) }, TTL: time.Hour, LoadTimeout: time.Minute,
-			Load: func(_ context.Context, days []time.Time) (map[time.Time]string, error) {
-				time.Sleep(time.Second)
-				return map[time.Time]string{days[0]: "row"}, nil
-			},
+func TestKeyMayChangeAfterItsCallIfTheIDCannot(t *testing.T) {
+	ids := map[string]any{"nil pointer": (*pooledID)(nil), "time with a zone": time.Unix(1e9, 0)}
+	for name, id := range ids {
+		t.Run(name, func(t *testing.T) {
+			harness.Embedded(t, func(c *harness.Cluster) {
+				l, err := slotmesh.NewLoader(c.Client, slotmesh.LoaderOptions[any, string]{
+					Key: func(any) string { return time.Now().Format(time.TimeOnly) }, TTL: time.Hour, LoadTimeout: time.Minute,
+					Load: func(_ context.Context, ids []any) (map[any]string, error) {
+						time.Sleep(time.Second)
+						return map[any]string{ids[0]: "row"}, nil
+					},
+				})
+				require.NoError(c.T, err)
+				_, _, err = l.GetOne(c.Within(100*time.Millisecond), id)
+				require.ErrorIs(c.T, err, context.DeadlineExceeded)
+				_, _, err = l.GetOne(c.Context(), id)
+				require.NoError(c.T, err)
+				require.EqualValues(c.T, 1, c.Client.Stats().Loader.Loads)
+			})
 		})
-		require.NoError(c.T, err)
-		day := time.Now().UTC()
-		_, _, err = l.GetOne(c.Within(100*time.Millisecond), day)
-		require.ErrorIs(c.T, err, context.DeadlineExceeded)
-		_, _, err = l.GetOne(c.Context(), day)
-		require.NoError(c.T, err)
-		require.EqualValues(c.T, 1, c.Client.Stats().Loader.Loads)
-	})
+	}
 }
