@@ -2,6 +2,7 @@ package cacheaside
 
 import (
 	"errors"
+	"net/netip"
 	"reflect"
 	"strings"
 	"time"
@@ -28,12 +29,14 @@ func IsPlain(t reflect.Type) bool {
 }
 
 // CloneStrings replaces all strings in an ID with copies. Frameworks such as Fiber hand out strings that point into a buffer,
-// which the next request overwrites. It reports whether the ID has a pointer, whose copy would be another ID. The zone of a time.Time
-// does not count, because it never changes.
+// which the next request overwrites. It reports whether the ID has a pointer, whose copy would be another ID.
 func CloneStrings[ID any](id *ID) (hasPointer bool) { return cloneStrings(reflect.ValueOf(id).Elem()) }
 
 // cloneStrings needs a value that can be set.
 func cloneStrings(v reflect.Value) (hasPointer bool) {
+	if isImmutable(v.Type()) {
+		return false
+	}
 	switch v.Kind() {
 	case reflect.String:
 		v.SetString(strings.Clone(v.String()))
@@ -57,7 +60,12 @@ func cloneStrings(v reflect.Value) (hasPointer bool) {
 			v.Set(content)
 		}
 	default:
-		hasPointer = !IsPlain(v.Type()) && !v.IsZero() && v.Type() != reflect.TypeFor[*time.Location]()
+		hasPointer = !IsPlain(v.Type()) && !v.IsZero()
 	}
 	return hasPointer
+}
+
+// isImmutable knows the pointers that hide in times and IP addresses. What they point to never changes, so they do not count.
+func isImmutable(t reflect.Type) bool {
+	return t == reflect.TypeFor[*time.Location]() || t == reflect.TypeFor[netip.Addr]()
 }
