@@ -34,7 +34,7 @@ func CloneStrings[ID any](id *ID) (hasPointer bool) { return cloneStrings(reflec
 
 // cloneStrings needs a value that can be set.
 func cloneStrings(v reflect.Value) (hasPointer bool) {
-	if isImmutable(v.Type()) {
+	if isImmutable(v) {
 		return false
 	}
 	switch v.Kind() {
@@ -65,7 +65,8 @@ func cloneStrings(v reflect.Value) (hasPointer bool) {
 	return hasPointer
 }
 
-// isImmutable knows the pointers that hide in times and IP addresses. What they point to never changes, so they do not count.
-func isImmutable(t reflect.Type) bool {
-	return t == reflect.TypeFor[*time.Location]() || t == reflect.TypeFor[netip.Addr]()
+// isImmutable knows the pointers that hide in IP addresses and local times. What they point to never changes, so they do not count.
+// Any other time zone keeps its name without a copy, which can be in the buffer of a request.
+func isImmutable(v reflect.Value) bool {
+	return v.Type() == reflect.TypeFor[netip.Addr]() || v.Equal(reflect.ValueOf(time.Local))
 }

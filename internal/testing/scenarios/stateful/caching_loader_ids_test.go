@@ -78,7 +78,7 @@ func TestKeyOfAPointerMayChangeWhileItsCallerWaits(t *testing.T) {
 }
 
 func TestKeyMayChangeAfterItsCallIfTheIDCannot(t *testing.T) {
-	ids := map[string]any{"nil pointer": (*pooledID)(nil), "time with a zone": time.Unix(1e9, 0), "network": netip.MustParsePrefix("127.0.0.0/8")}
+	ids := map[string]any{"nil pointer": (*pooledID)(nil), "local time": time.Unix(1e9, 0), "network": netip.MustParsePrefix("127.0.0.0/8")}
 	for name, id := range ids {
 		t.Run(name, func(t *testing.T) {
 			harness.Embedded(t, func(c *harness.Cluster) {
