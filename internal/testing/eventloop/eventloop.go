@@ -21,6 +21,7 @@ const Costly = "#"
 type Loop struct {
 	Cost      atomic.Int64 // nanoseconds for each Costly byte
 	Neighbour atomic.Bool  // another client runs a script of 30 to 80 ms in each turn
+	Even      atomic.Bool  // that script always takes 50 ms
 	Ran       atomic.Int64 // Costly bytes
 
 	wake   chan struct{}
@@ -101,7 +102,9 @@ func (l *Loop) run(ctx context.Context, random *rand.Rand) {
 		for _, c := range chores {
 			work += c.takes
 		}
-		if l.Neighbour.Load() {
+		if l.Neighbour.Load() && l.Even.Load() {
+			work += 50 * time.Millisecond
+		} else if l.Neighbour.Load() {
 			work += time.Duration(30+random.IntN(50)) * time.Millisecond
 		} else if len(taken)+len(chores) == 0 {
 			select {

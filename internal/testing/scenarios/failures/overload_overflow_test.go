@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -97,15 +98,22 @@ func TestNoWriteOvertakesOneThatWasGivenUp(t *testing.T) {
 	})
 }
 
+// A call in a short turn of the node can seem to overtake one that has also waited for a long turn. So with uneven scripts, calls
+// overflow with some seeds, and only PoolSize limits their connections.
 func TestSlowCommandsOfAnotherClientOpenFewConnections(t *testing.T) {
-	withBusyRig(t, "slow node", aPlainServer, func(t *testing.T, r *busyRig) {
-		client := r.connect()
-		r.arrive(400, time.Second, 0, getting(client, busyKey)).requireNoFailure(t, "at first")
-		before := dialsOf(client)
-		r.Neighbour.Store(true)
-		r.arrive(400, 5*time.Second, 0, getting(client, busyKey)).requireNoFailure(t, "beside the neighbour")
-		require.LessOrEqual(t, dialsOf(client), before+20, "a pool would need about 50")
-	})
+	const poolSize, few = 20, 4
+	for scripts, limit := range map[string]int{"even": few, "uneven": poolSize + few} {
+		withBusyRig(t, scripts, aPlainServer, func(t *testing.T, r *busyRig) {
+			client := slotmesh.NewClient(&redis.Options{Addr: r.busy, Dialer: r.dial, PoolSize: poolSize})
+			defer client.Close()
+			r.arrive(400, time.Second, 0, getting(client, busyKey)).requireNoFailure(t, "at first")
+			before := dialsOf(client)
+			r.Even.Store(scripts == "even")
+			r.Neighbour.Store(true)
+			r.arrive(400, 5*time.Second, 0, getting(client, busyKey)).requireNoFailure(t, "beside the neighbour")
+			require.LessOrEqual(t, int(dialsOf(client)-before), limit, "a connection for each call would make about 50")
+		})
+	}
 }
 
 // A sharding proxy answers each connection in order, so a request for its slow shard holds up all that follow it.
