@@ -69,7 +69,12 @@ func TestHeavy_CallsAreRejectedOnlyToFreeCallersForHealthyShards(t *testing.T) {
 	withBusyRig(t, "a long outage", aCluster, func(t *testing.T, r *busyRig) {
 		client := r.connect(func(o *slotmesh.Options) { o.Retry.OutageWait = -1 }) // only a rejection could end a call early
 		require.NoError(t, r.Kill(r.busy))
-		calls := r.arrive(300, 10*time.Second, time.Second, getting(client, busyKey))
+		// The pace is even. Once the first deadlines have passed, a lull among random arrivals can look like stuck callers.
+		calls := new(load)
+		for range 3000 {
+			calls.start(time.Second, getting(client, busyKey))
+			time.Sleep(time.Second / 300)
+		}
 		require.Len(t, calls.failures(), calls.calls)
 		for _, err := range calls.failures() {
 			require.ErrorIs(t, err, context.DeadlineExceeded, "requests that arrive at their own pace hold nobody up")
