@@ -154,8 +154,10 @@ func TestSized_DesyncWithoutAnErrorEndsWithinASecond(t *testing.T) {
 			replies := []string{"", "+one\r\n+two\r\n", "*2\r\n+one\r\n"}[seed%3]
 			client, callers := randomlyBuggy(t, seed, false, seed%4 == 0)
 			var sent atomic.Pointer[time.Time]
-			callFor(3*time.Second, callers, seed, func(random *rand.Rand, name string) {
-				if random.IntN(30*callers) == 0 && sent.CompareAndSwap(nil, new(time.Now())) {
+			// The calls go on for two seconds after the bug, whenever it strikes.
+			healthy, begun := time.Duration(rand.New(rand.NewPCG(seed, 1)).Int64N(int64(2*time.Second))), time.Now()
+			callFor(healthy+2*time.Second, callers, seed, func(_ *rand.Rand, name string) {
+				if time.Since(begun) >= healthy && sent.CompareAndSwap(nil, new(time.Now())) {
 					sendNaming(t.Context(), client, "getdel", rawReply+replies)
 				}
 				if got, err := sendNaming(t.Context(), client, "getdel", name).Result(); err == nil && got != name {
