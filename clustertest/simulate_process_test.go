@@ -344,8 +344,9 @@ func TestProcessMayWaitForALongLockOfItsFormerLife(t *testing.T) {
 }
 
 func TestPausePastTheTTLSeesTheWholePipeline(t *testing.T) {
+	const ttlAndPatience = `continues after 1m(30|29\.999)s` // the server's clock may tick before the TTL is read
 	for range 10 {
-		require.Contains(t, passWith(t, plainServer, "INCR:1:pause-past-ttl:30s", func(t *Sim) {
+		require.Regexp(t, ttlAndPatience, passWith(t, plainServer, "INCR:1:pause-past-ttl:30s", func(t *Sim) {
 			t.Process("worker", func(t *Sim) {
 				pipe := t.Client().Pipeline()
 				pipe.Incr(t.Context(), "n")
@@ -355,7 +356,7 @@ func TestPausePastTheTTLSeesTheWholePipeline(t *testing.T) {
 				pipe.Expire(t.Context(), "n", time.Minute)
 				_, _ = pipe.Exec(t.Context())
 			})
-		}), "continues after 1m30s")
+		}))
 	}
 }
 
