@@ -28,6 +28,9 @@ func fixedCells(seed uint64) (cells []cell) {
 	add("short-PoolTimeout-in-an-overload", overload, func(c *cell) {
 		c.rate, c.poolTimeout, c.deadlines, c.classes = 250, 200*ms, noDeadline, []time.Duration{0}
 	})
+	add("groups-in-an-overload", overload, func(c *cell) {
+		c.call, c.callers, c.rate, c.lasts, c.classes = script, inGroups, 250, 3*time.Second, []time.Duration{100 * ms}
+	})
 	// The first calls of an outage use all their time, so that they can outlast a failover. Only later calls count.
 	withFallback := func(c *cell) { c.rate, c.fallback, c.lasts, c.countFrom = 100, 50*ms, 8*time.Second, 5*time.Second }
 	add("fallback-after-long-LOADING", loading, withFallback)

@@ -24,6 +24,10 @@ var knownLosses = []knownLoss{
 		reason: "an overload looks like a delay at first, so patient calls fill the node sooner than a pool of 20 lets them",
 	},
 	{
+		rule: successes, events: []event{overload}, callers: []callers{inGroups}, deadlines: []deadlines{tight}, atMost: 2,
+		reason: "the window sends more of a group than a pool of 20, so that more replies come too late, or it sends too little",
+	},
+	{
 		rule: successes, events: []event{burst, overload}, callers: []callers{inLoop}, atMost: 1.1,
 		reason: "callers get their replies together, and the node is idle while all of them do their other work",
 	},
