@@ -311,8 +311,14 @@ func (a assignment) String() string {
 
 func oneSeed(r *rig) any { return r.seeds()[:1] }
 
-// The dialer of the embedded nodes refuses this address, without using the network.
-func deadSeedFirst(r *rig) any { return append([]string{"127.0.0.1:1"}, r.seeds()...) }
+// The dialer of the embedded nodes refuses this address, without using the network. go-redis gets no dead Sentinel: it waits
+// for one with a mutex locked, so a second dial, as for MinIdleConns, would stop virtual time.
+func deadSeedFirst(r *rig) any {
+	if r.control && r.deployment == sentinel {
+		return r.seeds()
+	}
+	return append([]string{"127.0.0.1:1"}, r.seeds()...)
+}
 
 func hostName(r *rig) any { return strings.Replace(r.first, "127.0.0.1", "localhost", 1) }
 
