@@ -72,6 +72,7 @@ var knownLosses = []knownLoss{
 		reason: "the calls of a shared connection wait together for its turn on the link",
 	},
 	{
+		// This cell is at the limit, and loses in only some runs. Keep the entry even if a run of the soak has not needed it.
 		rule: latency, events: []event{otherJob}, atMost: 1.3,
 		reason: "the other process's window keeps 25 ms of work at the node, and a pool of 20 only 10 ms; a pool of 100 keeps 50 ms",
 	},
