@@ -33,7 +33,7 @@ var usual = slices.Concat(
 	each("Network", "tcp4").onSockets(),
 	each("MasterName", masterName).on(sentinel),
 	each("IsClusterMode", true).with("Addrs", made{"one-seed", oneSeed}).on(cluster),
-	each("ClusterSlots", made{"fixed", fixedSlots}).on(cluster),
+	each("ClusterSlots", made{"fixed", fixedSlots}).on(cluster).excluding("Addrs"), // UniversalOptions with one address select one server
 	each("Standalone", true).on(plain),
 	each("AllowStandalone", true),
 	each("DB", 3).on(plain|sentinel),
