@@ -155,7 +155,8 @@ var usual = slices.Concat(
 	each("ClientSideCacheConfig.Sizer", func(string, []string, []byte) int64 { return 100 }),
 	each("ClientSideCache", made{"local", func(*rig) any { return redis.NewLocalCache(redis.CacheConfig{MaxEntries: 100}) }}),
 	each("ClientSideCacheTrackingMode", redis.TrackingModeOptIn, redis.TrackingModeOptOut).with("ClientSideCacheConfig", zero),
-	each("ClientSideCacheable", func(string, []string) bool { return true }).with("ClientSideCacheConfig", zero),
+	each("ClientSideCacheable", func(string, []string) bool { return true }).with("ClientSideCacheConfig", zero).
+		excluding("Cache"), // NewWith would replace the function
 	each("ClientSideCacheRefreshOnInvalidate", true).with("ClientSideCacheConfig", zero),
 	each("ClientSideCacheCoalesceMisses", true).with("ClientSideCacheConfig", zero),
 	each("ClientSideCacheInvalidationBatchWindow", 10*ms).with("ClientSideCacheConfig", zero),
