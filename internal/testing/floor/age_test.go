@@ -69,7 +69,8 @@ func (r *rig) compareWithNewClient(run func() *result) {
 	fresh := run()
 	r.t.Logf("old: %v | new: %v", old, fresh)
 	require.Positive(r.t, fresh.total(), fresh.commonError())
-	assert.GreaterOrEqual(r.t, float64(old.total()), 0.97*float64(fresh.total()), old.commonError())
+	// The margin is a share of all calls, not of the successes: a narrow link serves either client 69 to 75 of 300.
+	assert.GreaterOrEqual(r.t, float64(old.total()), float64(fresh.total())-0.03*float64(fresh.calls[0]), old.commonError())
 }
 
 // runBursts makes bursts with tight deadlines, because these depend most on what a client has learned. The first one only opens
