@@ -78,8 +78,13 @@ func (s *fakeSentinel) switchTo(master string, epoch int) {
 	s.replicas = append(slices.DeleteFunc(slices.Clone(s.replicas), func(r string) bool { return r == master }), s.master)
 	s.master, s.epoch = master, epoch
 	for _, nc := range s.subscribers {
-		go func() { _, _ = nc.Write([]byte("*3\r\n$7\r\nmessage\r\n$14\r\n+switch-master\r\n$8\r\nmain a b\r\n")) }()
+		writeLater(nc, "*3\r\n$7\r\nmessage\r\n$14\r\n+switch-master\r\n$8\r\nmain a b\r\n")
 	}
+}
+
+// writeLater stands in for the buffer of a socket, which a net.Pipe lacks. Without it, both ends could wait for the other to read.
+func writeLater(nc net.Conn, text string) {
+	go func() { _, _ = nc.Write([]byte(text)) }()
 }
 
 var errConnectionRefused = errors.New("connection refused")
@@ -181,7 +186,7 @@ func (w *world) dial(_ context.Context, addr string) (net.Conn, error) {
 			var dropped bool
 			w.change(func() { dropped = !s.noEvents && !slices.Contains(s.subscribers, server) })
 			if !dropped && (lines.Text() == "subscribe" || lines.Text() == "ping") {
-				_, _ = server.Write([]byte(reply))
+				writeLater(server, reply)
 			}
 		}
 	}()
