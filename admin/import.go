@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/admin/internal/advice"
 	"github.com/slotmesh/slotmesh/admin/internal/keycopy"
 	"github.com/slotmesh/slotmesh/admin/internal/member"
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
@@ -50,8 +51,7 @@ type DifferenceError struct {
 // Error returns a message with the numbers of missing, different and extra keys, and with advice on how to fix the
 // difference.
 func (e *DifferenceError) Error() string {
-	return fmt.Sprintf("%d keys are missing, %d differ and %d are extra, such as %.200q: stop the writes to the source, and run Import with Replace",
-		e.Missing, e.Different, e.Extra, e.Example)
+	return fmt.Sprintf("%d keys are missing, %d differ and %d are extra, such as %.200q: %s", e.Missing, e.Different, e.Extra, e.Example, advice.ReplaceDifferences)
 }
 
 // Import plans to copy keys and functions from a single server or another cluster. Keys keep their types and TTLs.
@@ -182,7 +182,7 @@ func (job *importer) describeCopy(ctx context.Context, p *Plan, im *keycopy.Impo
 		if err := job.servers.CheckCurrent(); err != nil {
 			return 0, err
 		}
-		p.warn("keys of this cluster that differ from the source will be overwritten")
+		p.warn("keys of this cluster that differ from the source will be overwritten: %s", advice.BackUpFirst)
 	}
 	if job.DeleteExtra {
 		if err := im.CheckDeletion(ctx); err != nil {
@@ -194,6 +194,9 @@ func (job *importer) describeCopy(ctx context.Context, p *Plan, im *keycopy.Impo
 		return 0, err
 	}
 	keys = preview.Keys + preview.Misfits
+	if keys == 0 {
+		p.warn("the source has no key to copy: check its address, its database and the pattern; a server loads append-only files only with --appendonly yes")
+	}
 	p.step("copy the functions, and the %d keys of the source that match %q, from its database %d to database %d of this cluster",
 		preview.Keys, cmp.Or(job.Match, "*"), job.source.DB, job.DB)
 	job.addPhase(p, "copy keys", keys, func(ctx context.Context, im *keycopy.Import, _ *reporter) error { return im.Copy(ctx) })
@@ -207,7 +210,7 @@ func (job *importer) describeDeletion(ctx context.Context, p *Plan, im *keycopy.
 	var extra int
 	err := im.Extra(ctx, func(keys []string) error { extra += len(keys); return nil })
 	p.step("delete the %d keys of this cluster that match and that the source does not have, in database %d", extra, job.DB)
-	p.warn("keys of this cluster that match and that the source does not have will be deleted")
+	p.warn("keys of this cluster that match and that the source does not have will be deleted: %s", advice.BackUpFirst)
 	return err
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/admin/internal/advice"
 	"github.com/slotmesh/slotmesh/admin/internal/archive"
 	"github.com/slotmesh/slotmesh/admin/internal/keycopy"
 	"github.com/slotmesh/slotmesh/admin/internal/member"
@@ -70,7 +71,7 @@ func (a *Admin) RestoreFiles(ctx context.Context, paths []string, opts CopyOptio
 		}
 		for _, s := range content.Files {
 			if s.Unread != "" {
-				return fmt.Errorf("%s: %s: use a newer release of slotmesh, or start a server from the file: %w", s.File, s.Unread, errors.ErrUnsupported)
+				return fmt.Errorf("%s: %s: use a newer release of slotmesh, or start a server from a copy of the file: %w", s.File, s.Unread, errors.ErrUnsupported)
 			}
 			p.step("restore %d keys from %s to %s, written by %s %s", s.Keys+s.OtherDBKeys, s.File, databases(s.Databases), s.Server, when(cmp.Or(s.Written(), b.Started)))
 			p.Warnings = append(p.Warnings, omissions(s)...)
@@ -81,6 +82,9 @@ func (a *Admin) RestoreFiles(ctx context.Context, paths []string, opts CopyOptio
 		}
 		if content.Expired > 0 {
 			p.warn("%d of the keys have expired since, and will not be restored", content.Expired)
+		}
+		if resumes {
+			p.warn("this plan resumes a restore: %s", advice.KeepNewerValues)
 		}
 		if !resumes && !opts.AllowEviction { // the keys of an earlier run would count twice
 			if err := content.CheckMemory(c); err != nil {

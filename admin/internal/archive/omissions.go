@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/slotmesh/slotmesh/admin/internal/advice"
 	"github.com/slotmesh/slotmesh/admin/internal/slotset"
 	"github.com/slotmesh/slotmesh/hashtag"
 	"github.com/slotmesh/slotmesh/slotmap"
@@ -15,13 +16,11 @@ import (
 
 // Plain RDB files have no manifest that says what belongs to them. This file looks for signs of data that they lack.
 
-const adviseImport = "start a server with --appendonly yes and without cluster mode on a copy of the directory, and run Import from it"
-
 // checkDataDirectory returns an error if dir has no RDB file. Otherwise it notes the append-only file beside each.
 func checkDataDirectory(dir string, files []Shard) error {
 	if len(files) == 0 {
 		if name, _ := appendOnlyBeside(filepath.Join(dir, "dump.rdb")); name != "" {
-			return fmt.Errorf("%w: %s has only an append-only file, which Restore does not read: %s", ErrInvalid, dir, adviseImport)
+			return fmt.Errorf("%w: %s has only an append-only file, which Restore does not read: %s", ErrInvalid, dir, advice.ConvertAppendOnly)
 		}
 		return fmt.Errorf("%w: %s has neither %s nor a file named *.rdb or *.rdb.gz", ErrInvalid, dir, manifestName)
 	}
@@ -40,7 +39,7 @@ func (s Shard) checkNewest() error {
 	}
 	if at := s.Written(); s.appended.After(stat.ModTime()) || !at.IsZero() && s.appended.After(at.Add(time.Second)) {
 		return fmt.Errorf("%w: the append-only file %s is newer than %s, and Restore does not read it: %s; or name the RDB file to accept its older data",
-			ErrInvalid, s.AppendOnly, s.File, adviseImport)
+			ErrInvalid, s.AppendOnly, s.File, advice.ConvertAppendOnly)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/slotmesh/slotmesh/admin/internal/advice"
 	"github.com/slotmesh/slotmesh/admin/internal/archive"
 	"github.com/slotmesh/slotmesh/admin/internal/link"
 	"github.com/slotmesh/slotmesh/admin/internal/member"
@@ -36,7 +37,7 @@ func CheckRestorable(ctx context.Context, c *survey.Cluster, m *archive.Manifest
 		return false, retry.Finalf("the cluster is %w: it has an unfinished restore of another backup", member.ErrNotEmpty)
 	}
 	if full := c.Where(func(n *survey.Node) bool { return n.IsMaster() && n.Info.Keys() > 0 }); len(full) > 0 {
-		return false, retry.Finalf("the cluster is %w: %v have keys; if all are from a restore that has failed, delete them with FLUSHALL", member.ErrNotEmpty, full)
+		return false, retry.Finalf("the cluster is %w: %v have keys; %s", member.ErrNotEmpty, full, advice.EmptyCluster)
 	}
 	return false, nil
 }
@@ -50,7 +51,7 @@ func CheckComplete(ctx context.Context, c *survey.Cluster) error {
 	case link.Unavailable(err):
 		return nil
 	case marker.Int > 0:
-		return retry.Finalf("the cluster has an unfinished restore: run Restore again, or delete the key %s", markerKey)
+		return retry.Finalf("the cluster has an unfinished restore: to accept it as it is, delete the key %s; otherwise, %s", markerKey, advice.RestoreAgain)
 	}
 	return err
 }
@@ -116,8 +117,7 @@ func (content *Content) CheckMemory(c *survey.Cluster) error {
 			need += content.slotBytes[slot]
 		}
 		if free := n.Info.FreeMemory(); need > free {
-			return fmt.Errorf("%w: %v would get at least %d bytes, and has %d below 90 %% of maxmemory: raise it, add shards, or set AllowEviction",
-				move.ErrNoMemory, n, need, free)
+			return fmt.Errorf("%w: %v would get at least %d bytes, and has %d below 90 %% of maxmemory: %s", move.ErrNoMemory, n, need, free, advice.MoreMemory)
 		}
 	}
 	return nil
@@ -190,7 +190,7 @@ func (t *Target) Confirm(ctx context.Context, b archive.Stored, began Servers) (
 		return 0, err
 	}
 	if lost != nil {
-		err = fmt.Errorf("%w: %d of %d keys are there, and %w: run Restore again", member.ErrDataAtRisk, total-gone, total, lost)
+		err = fmt.Errorf("%w: %d of %d keys are there, and %w: %s", member.ErrDataAtRisk, total-gone, total, lost, advice.RestoreAgain)
 	} else {
 		err = t.CheckRestarts(ctx, "this cluster", servers)
 	}

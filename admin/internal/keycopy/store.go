@@ -15,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/admin/internal/advice"
 	"github.com/slotmesh/slotmesh/admin/internal/compare"
 	"github.com/slotmesh/slotmesh/admin/internal/link"
 	"github.com/slotmesh/slotmesh/admin/internal/member"
@@ -227,7 +228,7 @@ func (t *Target) reserve(ctx context.Context, size int64) error {
 		t.room, t.checked = math.MaxInt64, time.Now()
 		for _, n := range c.Serving() {
 			if t.room = min(t.room, n.Info.FreeMemory()); t.room < size {
-				return retry.Finalf("%w: %v is near 90 %% of its maxmemory: raise it, add shards, or set AllowEviction", move.ErrNoMemory, n)
+				return retry.Finalf("%w: %v is near 90 %% of its maxmemory: %s", move.ErrNoMemory, n, advice.MoreMemory)
 			}
 		}
 		t.room -= size * expansion

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/slotmesh/slotmesh/admin/internal/advice"
 	"github.com/slotmesh/slotmesh/admin/internal/link"
 	"github.com/slotmesh/slotmesh/admin/internal/retry"
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
@@ -74,7 +75,8 @@ func CheckSurvivors(ctx context.Context, c *survey.Cluster, leaving []string, pa
 		case staying != nil:
 			return fmt.Errorf("no complete replica would be left: %w", GapError(staying))
 		case len(unsynced) > 0:
-			return fmt.Errorf("%w with %v: wait until %v has its data, or remove that replica too", ErrSyncing, master, unsynced[0])
+			return fmt.Errorf("%w with %v: wait until %v has its data, or %s",
+				ErrSyncing, master, unsynced[0], advice.Keep(survey.Holders(unsynced[0]), "remove that replica too"))
 		}
 		return nil
 	})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/slotmesh/slotmesh/admin/internal/advice"
 	"github.com/slotmesh/slotmesh/admin/internal/link"
 	"github.com/slotmesh/slotmesh/admin/internal/retry"
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
@@ -45,7 +46,8 @@ func (m *Mover) reportLeavers(c *survey.Cluster) {
 		value, _ := m.mayLeave.Load(n.ID)
 		if t, ok := value.(Transfer); ok && n.MasterID == t.From.ID {
 			m.mayLeave.Delete(n.ID)
-			m.Report(Event{Note: fmt.Sprintf("warning: replica %v has left %v for %v: after the move, send it CLUSTER REPLICATE %s", n, t.To, t.From, t.To.ID)})
+			m.Report(Event{Note: fmt.Sprintf("warning: replica %v has left %v for %v: after the move, %s",
+				n, t.To, t.From, advice.Keep(survey.Holders(n), advice.Replicate(t.To.ID)))})
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/slotmesh/slotmesh/admin/internal/advice"
 	"github.com/slotmesh/slotmesh/admin/internal/link"
 	"github.com/slotmesh/slotmesh/admin/internal/member"
 	"github.com/slotmesh/slotmesh/admin/internal/retry"
@@ -73,7 +74,7 @@ func checkAdoption(c *survey.Cluster, slots []uint16, giveUp []slotmap.Range) er
 		master := c.ByID[n.MasterID]
 		if !n.IsMaster() && (!master.Up() || !master.IsMaster()) && n.Info.Keys() > 0 {
 			return fmt.Errorf("%w: replica %v has the keys of a master that is gone, and has not taken over: %s",
-				ErrDataAtRisk, n, member.AdviseTakeover(c, master))
+				ErrDataAtRisk, n, member.AdviseTakeover(c, n))
 		}
 	}
 	silent := c.Where(func(n *survey.Node) bool { return n.Err != nil && (n.IsMaster() || !c.ByID[n.MasterID].Up()) })
@@ -84,8 +85,7 @@ func checkAdoption(c *survey.Cluster, slots []uint16, giveUp []slotmap.Range) er
 	}
 	kept := slices.DeleteFunc(slices.Clone(slots), func(slot uint16) bool { return slotset.Contains(giveUp, slot) })
 	if len(silent) > 0 && len(kept) > 0 {
-		return fmt.Errorf("%w: the keys of %s may be on %v, which do not answer: start these nodes, add their addresses to Options.Addrs if these have changed, or name the slots in GiveUp",
-			ErrDataAtRisk, slotset.Describe(kept), silent)
+		return fmt.Errorf("%w: the keys of %s may be on %v, which do not answer: %s", ErrDataAtRisk, slotset.Describe(kept), silent, advice.StartOrGiveUp)
 	}
 	if len(c.Masters()) == 0 {
 		return errors.New("no master answers")

@@ -6,11 +6,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/slotmesh/slotmesh/admin/internal/advice"
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
 )
-
-// RestartAdvice says how a node from DeadTargets can return safely, or leave for good.
-const RestartAdvice = "delete the entries in square brackets from its cluster-config-file (nodes.conf), if it has any, and start it, or remove it with RemoveNode"
 
 // DeadTargets returns the replaced masters that do not answer, may have died while they imported slots, and could undo
 // the move when they return. Such a node starts as a master that imports these slots, as its cluster-config-file says.
@@ -85,7 +83,7 @@ func (m *Mover) checkDeadTargets(ctx context.Context, c *survey.Cluster) error {
 	for _, n := range found {
 		if len(m.GiveUp) == 0 && !slices.Contains(m.Leaving, n.ID) {
 			return fmt.Errorf("%w: %v is down, and nothing proves that it died before its shard began to receive slots; if it died later, it could undo the move and later writes when it starts; to let the move go on, %s",
-				ErrDataAtRisk, n, RestartAdvice)
+				ErrDataAtRisk, n, advice.StartTarget)
 		}
 	}
 	return err

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/slotmesh/slotmesh/admin/internal/advice"
 	"github.com/slotmesh/slotmesh/admin/internal/retry"
 	"github.com/slotmesh/slotmesh/admin/internal/slotset"
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
@@ -39,8 +40,8 @@ func (a *audit) takenBack(c *survey.Cluster) (err error) {
 			d.drop(slots)
 		}
 		if len(slots) > 0 {
-			err = errors.Join(err, retry.Finalf("%w: %v received %s, but a failover of the source has taken them back, so it has deleted their %d keys "+
-				"and all later writes: copy the missing keys from its replica, which keeps them on Redis 7.0, or from a backup, and only then run the operation again", ErrDataAtRisk, target, nameAll(slots), keys))
+			err = errors.Join(err, retry.Finalf("%w: %v received %s, but a failover of the source has taken them back, so it has deleted their %d keys and all later writes: %s",
+				ErrDataAtRisk, target, nameAll(slots), keys, advice.TakenBack(survey.Holders(c.Replicas(target)...))))
 		}
 	}
 	return err

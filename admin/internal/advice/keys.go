@@ -1,0 +1,59 @@
+package advice
+
+import "fmt"
+
+// This file is about steps that overwrite or delete keys, and about the files of a node.
+
+// ReplaceDifferences is for an import whose two sides differ. Only the operator knows which side is newer.
+const ReplaceDifferences = "if clients write only to the source, stop them, run Backup, and then run Import with Replace; " +
+	"if they write to this cluster, do not, because that overwrites their values"
+
+// BackUpFirst ends the warning of a plan that overwrites or deletes keys.
+const BackUpFirst = "to keep them, run Backup first"
+
+// Backup refuses a cluster with an unfinished restore, so these texts need redis-cli.
+const (
+	KeepNewerValues   = "if clients have written since the restore began, save each master with redis-cli --rdb FILE, because the restore overwrites their values"
+	RestoreAgain      = KeepNewerValues + "; then run Restore again"
+	UnfinishedRestore = "unless the restore is running, keep clients away; " + RestoreAgain
+)
+
+// EmptyCluster is for the target of a restore that has keys.
+const EmptyCluster = "if all are from a restore that has failed, run Backup, and then delete them with FLUSHALL"
+
+// TakenBack is for keys that the target of a move has deleted. `holders` are its replicas that have keys.
+func TakenBack[N Node](holders []N) string {
+	const resume = "from a backup, and only then run the operation again"
+	if len(holders) == 0 {
+		return "get the keys " + resume
+	}
+	return Keep(holders, "get the keys from that copy, which has them on Redis 7.0, or "+resume+"; "+Recover)
+}
+
+// FindCopies is for keys that have left the sources of a move, and are not at its target.
+func FindCopies(sources []string) string {
+	return fmt.Sprintf("a copy may still exist in a backup, in an older RDB or append-only file of the source %v or of its replicas, "+
+		"or on a node of either shard that is down: copy these files before they are rewritten", sources)
+}
+
+// A change in the configuration file would need a restart, so these texts name CONFIG SET.
+const (
+	RaiseMemory = "raise maxmemory with CONFIG SET if the machine has the RAM, or run AddNode and Rebalance"
+	MoreMemory  = "raise maxmemory with CONFIG SET, or add shards; for a cache, you can run Backup and then set AllowEviction, which lets the node delete keys"
+)
+
+// These texts say how a node that cannot write its RDB file or its append-only file accepts writes again.
+// With "appendonly no", the node would still load its old append-only file at its next start.
+const (
+	CannotSave = makeRoom + " and send it BGSAVE, or send it CONFIG SET stop-writes-on-bgsave-error no, " +
+		"at the risk that it loses the writes that it has not saved when it restarts"
+	CannotAppend = makeRoom + "; if you cannot, send it CONFIG SET appendonly no, at the risk that a restart loses all later writes, even saved ones, " +
+		"until CONFIG SET appendonly yes has rewritten the file"
+	CheckDisk = "check the disk and the log of the node, but do not restart it, because its files lack its last writes"
+	makeRoom  = "make room on its disk (keep its data files)"
+)
+
+// ConvertAppendOnly makes a file that Restore reads. Without cluster mode, Redis would keep the old keys of slots that an
+// atomic migration has moved away. With its cluster-config-file, the server would take the place of the node.
+const ConvertAppendOnly = "copy the directory without its cluster-config-file (nodes.conf), start a server on the copy with --appendonly yes --cluster-enabled yes, " +
+	"save it with redis-cli --rdb FILE, and restore that file"

@@ -1,0 +1,128 @@
+package survey
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/slotmesh/slotmesh/admin/internal/advice"
+)
+
+// This file chooses the advice that fits the state of a node. The choice decides only the order of the steps: each text of
+// package advice keeps the copies first, so a wrong guess loses nothing.
+
+// Holders returns those of the nodes that have keys.
+func Holders(nodes ...*Node) []*Node {
+	return slices.DeleteFunc(slices.Clone(nodes), func(n *Node) bool { return n.Info.Keys() == 0 })
+}
+
+// AdviseSilent says what to do about a node that does not answer.
+func (c *Cluster) AdviseSilent(n *Node) string {
+	replicas := c.Replicas(n)
+	holders := Holders(replicas...)
+	switch {
+	case len(c.SlotsOf(n)) == 0 && len(holders) == 0:
+		return advice.StartNode
+	case !c.Failed(n): // a takeover would lose the writes of a master that still works
+		return advice.AwaitVerdict
+	case len(replicas) == 0:
+		return advice.StartAlone
+	}
+	addressTaken := c.Flagged(n, "noaddr") > 0
+	foreign := func(r *Node) bool { return addressTaken && r.Info.Synced() }
+	if current := slices.DeleteFunc(slices.Clone(holders), func(r *Node) bool { return foreign(r) || !r.seemsCurrent() }); len(current) > 0 {
+		successor := furthest(current)
+		return advice.Replace(holders, successor, !c.CanElect(successor))
+	}
+	successor := furthest(replicas)
+	if slices.ContainsFunc(replicas, foreign) {
+		return advice.StartElsewhere(holders, successor, !c.CanElect(successor))
+	}
+	return advice.StartOrReplace(holders, successor, !c.CanElect(successor))
+}
+
+// furthest returns the replica that has received most of the replication stream.
+func furthest(replicas []*Node) *Node {
+	return slices.MaxFunc(replicas, func(a, b *Node) int { return cmp.Compare(a.Info.Offset(), b.Info.Offset()) })
+}
+
+// seemsCurrent reports whether the replica n is probably a better copy than the files of its dead master.
+//
+// It is not if it has heard from the master on the cluster bus after it lost its replication link, or if it has had no link
+// since its own start. Nor is it if it may have dropped commands, and the nodes have append-only files, which contain them.
+func (n *Node) seemsCurrent() bool {
+	down, master := n.Info.Int("master_link_down_since_seconds"), n.View[n.MasterID]
+	if down < 0 || master == nil || (n.Info.MayHaveDropped() && n.Info["aof_enabled"] == "1") {
+		return false
+	}
+	// Both times come from the clock of n. The server counts `down` in whole seconds.
+	return master.LastPong/1e3 <= n.Info.Int("server_time_usec")/1e6-down+1
+}
+
+// CanElect reports whether the cluster may be able to elect the replica. It must know the replica's master.
+func (c *Cluster) CanElect(replica *Node) bool {
+	master := c.ByID[replica.MasterID]
+	voters := c.Where(func(n *Node) bool { return n.IsMaster() && len(n.Slots) > 0 })
+	alive := slices.DeleteFunc(slices.Clone(voters), func(n *Node) bool { return n == master || c.Failed(n) })
+	return (len(master.Slots) > 0 || replica.Info.ElectsWithoutSlots()) && len(alive) > len(voters)/2
+}
+
+// Unlinked returns the replicas that have keys, and that their master is not sending its data to. If the master has lost keys,
+// such a replica has their only copy, until something lets it connect.
+func (c *Cluster) Unlinked() []*Node { return c.Where(c.isUnlinked) }
+
+func (c *Cluster) isUnlinked(n *Node) bool {
+	if !n.Up() || n.IsMaster() || n.Info.Synced() || n.Info.Keys() == 0 {
+		return false
+	}
+	master := c.ByID[n.MasterID]
+	return !master.Up() || master.Info.Int("connected_slaves") < int64(len(c.ShardOf(master))-1)
+}
+
+// reconnectSeconds is the time after which a replica without a link needs help. It tries to connect once a second, and the
+// servers count whole seconds.
+const reconnectSeconds = 3
+
+// AdviseLink says what to do about the replica n, which lacks the data of its master. It names no repair while the replica
+// can still connect by itself, as after each restart.
+func (c *Cluster) AdviseLink(n *Node) string {
+	const wait = "wait for the synchronization"
+	master := c.ByID[n.MasterID]
+	switch {
+	case !master.Up():
+		return "follow the remedy for its master"
+	case n.Info.Keys() == 0:
+		return wait + ", or " + advice.CheckLogin
+	}
+	down := n.Info.Int("master_link_down_since_seconds")
+	if down < 0 {
+		down = n.Info.Int("uptime_in_seconds")
+	}
+	if !c.isUnlinked(n) || master.Info["loading"] == "1" || min(down, master.Info.Int("uptime_in_seconds")) < reconnectSeconds {
+		return wait + ", and try again"
+	}
+	return advice.Keep([]*Node{n}, advice.Reconnect)
+}
+
+// AdviseRestart precedes a step that restarts n with the way to keep its keys.
+func (c *Cluster) AdviseRestart(n *Node, step string) string {
+	if n.IsMaster() && n.Info.Keys() > 0 {
+		return advice.BeforeRestart(len(c.Replicas(n)) > 0, step)
+	}
+	return advice.Keep(Holders(n), step)
+}
+
+// Remedy says how to close the gap.
+func (g *Gap) Remedy() string {
+	if !g.Master.Up() {
+		return "follow the remedy for its master first, because the replica may be the best copy that is left"
+	}
+	var server string
+	if g.Replica.Info.OlderThan(g.Master.Info) {
+		server = g.Master.Info.Server()
+	}
+	steps := advice.Keep(Holders(g.Replica), advice.FullSync(server))
+	if g.Surplus {
+		return "it may have the only copy of lost keys, so " + steps + "; " + advice.Recover
+	}
+	return steps
+}
