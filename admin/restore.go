@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/slotmesh/slotmesh"
-	"github.com/slotmesh/slotmesh/admin/internal/advice"
 	"github.com/slotmesh/slotmesh/admin/internal/archive"
 	"github.com/slotmesh/slotmesh/admin/internal/keycopy"
 	"github.com/slotmesh/slotmesh/admin/internal/member"
@@ -82,9 +81,6 @@ func (a *Admin) RestoreFiles(ctx context.Context, paths []string, opts CopyOptio
 		}
 		if content.Expired > 0 {
 			p.warn("%d of the keys have expired since, and will not be restored", content.Expired)
-		}
-		if resumes {
-			p.warn("this plan resumes a restore: %s", advice.KeepNewerValues)
 		}
 		if !resumes && !opts.AllowEviction { // the keys of an earlier run would count twice
 			if err := content.CheckMemory(c); err != nil {

@@ -45,7 +45,7 @@ func keep(replica, step string) string {
 
 // Recover says how a copy becomes keys of the cluster again. The server needs a copy of its own, because it overwrites its
 // files. Import from the replica itself would read its master.
-const Recover = "to get lost keys back, start a server without cluster mode on a further copy (with --appendonly yes if that has append-only files), " +
+const Recover = "to get lost keys back, start a server without cluster mode on a further copy (with --appendonly yes to read append-only files), " +
 	"and run Import from it"
 
 // oneSide is the reason for most copies.

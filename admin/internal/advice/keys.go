@@ -11,13 +11,6 @@ const ReplaceDifferences = "if clients write only to the source, stop them, run 
 // BackUpFirst ends the warning of a plan that overwrites or deletes keys.
 const BackUpFirst = "to keep them, run Backup first"
 
-// Backup refuses a cluster with an unfinished restore, so these texts need redis-cli.
-const (
-	KeepNewerValues   = "if clients have written since the restore began, save each master with redis-cli --rdb FILE, because the restore overwrites their values"
-	RestoreAgain      = KeepNewerValues + "; then run Restore again"
-	UnfinishedRestore = "unless the restore is running, keep clients away; " + RestoreAgain
-)
-
 // EmptyCluster is for the target of a restore that has keys.
 const EmptyCluster = "if all are from a restore that has failed, run Backup, and then delete them with FLUSHALL"
 

@@ -51,7 +51,7 @@ func CheckComplete(ctx context.Context, c *survey.Cluster) error {
 	case link.Unavailable(err):
 		return nil
 	case marker.Int > 0:
-		return retry.Finalf("the cluster has an unfinished restore: to accept it as it is, delete the key %s; otherwise, %s", markerKey, advice.RestoreAgain)
+		return retry.Finalf("the cluster has an unfinished restore: run Restore again, or delete the key %s", markerKey)
 	}
 	return err
 }
@@ -190,7 +190,7 @@ func (t *Target) Confirm(ctx context.Context, b archive.Stored, began Servers) (
 		return 0, err
 	}
 	if lost != nil {
-		err = fmt.Errorf("%w: %d of %d keys are there, and %w: %s", member.ErrDataAtRisk, total-gone, total, lost, advice.RestoreAgain)
+		err = fmt.Errorf("%w: %d of %d keys are there, and %w: run Restore again", member.ErrDataAtRisk, total-gone, total, lost)
 	} else {
 		err = t.CheckRestarts(ctx, "this cluster", servers)
 	}

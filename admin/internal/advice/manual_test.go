@@ -1,0 +1,204 @@
+//go:build integration
+
+package advice_test
+
+import (
+	"context"
+	"errors"
+	"os"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/admin"
+	"github.com/slotmesh/slotmesh/admin/internal/testbed"
+)
+
+// These are the recipes of docs/operating that change data, and that the other tests of this package do not follow.
+func TestHeavy_RecipesOfTheManualKeepTheKeys(t *testing.T) {
+	runTrials(t, map[string]trial{
+		"add, fail over and remove": {shape: testbed.Shape{Masters: 2, Spares: 2}, run: ordinaryChanges},
+		"full masters":              {shape: testbed.Shape{Masters: 2, Spares: 1}, run: relieveFullMasters},
+		"stray keys":                {shape: single, run: formerMasterWithStrayKeys},
+		"disk without room":         {shape: oneShard, run: masterThatCannotSave},
+		"appendonly no and yes":     {shape: oneShard, run: switchAppendOnlyOffAndOn},
+		"append-only files":         {shape: testbed.Shape{Masters: 2, Config: []string{"appendonly yes"}}, run: restoreAppendOnlyFiles},
+		"lost keys from a backup":   {shape: single, run: lostKeysFromABackup},
+		"import in three steps":     {shape: single, run: moveAnApplication},
+		"unfinished restore":        {shape: single, run: unfinishedRestore},
+		"lost volume":               {shape: testbed.Shape{Masters: 3, Spares: 1}, run: masterLosesItsVolume},
+	})
+}
+
+// An ordinary change must also get no advice to keep a copy.
+func ordinaryChanges(o *operator) {
+	master, replica, check := o.Spares[0], o.Spares[1], o.Fill(slices.Concat(saved, late))
+	calmly := func(plan *admin.Plan, err error) {
+		o.Helper()
+		o.Apply(plan, err)
+		require.NotRegexp(o, "copy the data|SAVE|Backup", plan.String())
+	}
+	calmly(o.Admin.AddNode(o.Context(), master, ""))
+	calmly(o.Admin.AddNode(o.Context(), replica, master))
+	calmly(o.Admin.Reshard(o.Context(), master, slot(0), admin.MoveOptions{}))
+	calmly(o.Admin.Failover(o.Context(), replica))
+	o.AwaitReplicas()
+	calmly(o.Admin.Fix(o.Context(), admin.FixOptions{}))
+	calmly(o.Admin.RemoveNode(o.Context(), o.Spares, admin.MoveOptions{}))
+	check()
+}
+
+func relieveFullMasters(o *operator) {
+	check := o.Fill(testbed.Keys(50))
+	for _, addr := range o.Masters {
+		o.Do(addr, "CONFIG", "SET", "maxmemory", 1)
+	}
+	require.Contains(o, o.remedy("memory"), "Rebalance")
+	require.NoError(o, o.add(o.Spares[0], ""))
+	o.Apply(o.Admin.Rebalance(o.Context(), admin.RebalanceOptions{Weights: map[string]float64{o.Spares[0]: 0.05}}))
+	require.Contains(o, o.SlotCounts(), o.Spares[0])
+	check()
+}
+
+func formerMasterWithStrayKeys(o *operator) {
+	master, former, key := o.Masters[0], o.Spares[0], saved[0]
+	require.NoError(o, o.add(former, ""))
+	o.Fill(saved)
+	o.Open(0, master, former, key)
+	for _, addr := range o.nodes {
+		o.Do(addr, "CLUSTER", "SETSLOT", 0, "STABLE")
+	}
+	require.Contains(o, o.remedy("stray-keys"), "SetAsideStrays")
+	notes := o.Apply(o.Admin.Fix(o.Context(), admin.FixOptions{SetAsideStrays: true}))
+	require.NoError(o, o.add(former, master))
+	require.Equal(o, []any{nil, key}, o.Do(master, "MGET", key, notes[0].Key))
+}
+
+func masterThatCannotSave(o *operator) {
+	master, replica, check := o.Masters[0], o.Replicas[0], o.Fill(saved)
+	o.AwaitReplicas()
+	o.awaitFiles(master)
+	makeRoom := o.FailSaves(master)
+	require.ErrorContains(o, o.send(master, "SET", late[0], 1), "MISCONF")
+	o.Do(master, "CONFIG", "SET", "stop-writes-on-bgsave-error", "no")
+	checkLate := o.Fill(late)
+	o.Do(master, "CONFIG", "SET", "stop-writes-on-bgsave-error", "yes")
+	makeRoom()
+	checkUnsaved := o.Fill(unsaved)
+
+	o.FailSaves(master)
+	require.NoError(o, o.backUp())
+	o.Apply(o.Admin.Failover(o.Context(), replica))
+	o.Options.Addrs = o.Replicas // the old master can exit
+	check()
+	checkLate()
+	checkUnsaved()
+}
+
+func switchAppendOnlyOffAndOn(o *operator) {
+	master := o.Masters[0]
+	if o.Info(master)["aof_enabled"] == "0" {
+		o.Skip("the recipe is for a node with an append-only file")
+	}
+	o.Fill(saved)
+	o.Do(master, "CONFIG", "SET", "appendonly", "no")
+	o.Fill(late)
+	o.Do(master, "CONFIG", "SET", "appendonly", "yes")
+	o.awaitFiles(master)
+	require.Equal(o, "ok", o.Info(master)["aof_last_bgrewrite_status"])
+	require.NoError(o, o.start(master))
+	o.AwaitHealth(func(h *admin.Health) bool { return h.Status == admin.OK })
+	o.RequireKeys(slices.Concat(saved, late))
+}
+
+// Slots have moved, atomically where the servers can, and clients have since changed their keys.
+func restoreAppendOnlyFiles(o *operator) {
+	from, to := o.Masters[0], o.Masters[1]
+	o.Fill(slices.Concat(saved, late))
+	o.Apply(o.Admin.Reshard(o.Context(), to, slot(0), admin.MoveOptions{Atomic: true}))
+	o.Do(to, "DEL", saved[0])
+	o.Do(to, "SET", saved[1], "newer")
+	o.AwaitHealth(func(*admin.Health) bool { return o.Info(from).Keys() == int64(len(late)) })
+	want := o.served()
+
+	empty := newOperator(o.T, testbed.Shape{Masters: 1, Config: o.Shape.Config})
+	var files []string
+	for _, addr := range o.Masters {
+		o.shutDown(addr)
+		require.NoError(o, os.Remove(o.Path(addr, "dump.rdb")))
+		text := empty.refusal(empty.Admin.Restore(o.Context(), o.Path(addr, ""), admin.CopyOptions{}))
+		require.Contains(o, text, "--appendonly yes --cluster-enabled yes")
+		server, at := o.serve(o.Path(addr, ""), "appendonly yes", "cluster-enabled yes")
+		files = append(files, o.download(at))
+		require.NoError(o, server.Close())
+	}
+	empty.Apply(empty.Admin.RestoreFiles(o.Context(), files, admin.CopyOptions{}))
+	require.Equal(o, want, empty.served())
+}
+
+func lostKeysFromABackup(o *operator) {
+	backup, master := o.backupOfSaved(), o.Masters[0]
+	o.Do(master, "SET", saved[0], "newer")
+	other := newOperator(o.T, testbed.Shape{Masters: 1, Config: o.Shape.Config})
+	other.Apply(other.Admin.Restore(o.Context(), backup, admin.CopyOptions{}))
+	o.importFrom(other.Masters[0])
+	o.RequireKeys(saved[1:])
+	require.Equal(o, "newer", o.Do(master, "GET", saved[0]))
+}
+
+func moveAnApplication(o *operator) {
+	server, addr := o.serve(o.TempDir())
+	send := func(args ...any) {
+		_, err := server.Do(o.Context(), addr, args...)
+		require.NoError(o, err)
+	}
+	plan, err := o.Admin.Import(o.Context(), source(addr), admin.ImportOptions{})
+	text, _ := o.warnings(plan, err)
+	require.Contains(o, text, "no key to copy")
+
+	send("MSET", "kept", 1, "changed", 1, "deleted", 1)
+	plan, err = o.Admin.Import(o.Context(), source(addr), admin.ImportOptions{})
+	o.Apply(plan, err)
+	require.Empty(o, plan.Warnings)
+	send("SET", "changed", 2)
+	send("DEL", "deleted")
+	require.NoError(o, o.backUp())
+	o.Apply(o.Admin.Import(o.Context(), source(addr), admin.ImportOptions{Replace: true, DeleteExtra: true}))
+	require.Equal(o, o.valuesAt(server, addr), o.served())
+}
+
+// The node returns at its address with a new ID, after its replica has taken over.
+func masterLosesItsVolume(o *operator) {
+	master, replica, check := o.Masters[0], o.Spares[0], o.Fill(saved)
+	require.NoError(o, o.add(replica, master))
+	id := o.ID(master)
+	o.AwaitVoters()
+	o.Kill(master)
+	o.wipe(master)
+	require.NoError(o, os.Remove(o.Path(master, "nodes.conf")))
+	o.Apply(o.Admin.ForceFailover(o.Context(), replica, admin.ForceOptions{}))
+	require.NoError(o, errors.Join(o.start(master), o.add(master, replica)))
+	require.NoError(o, o.remove(id))
+	o.heal()
+	check()
+}
+
+// The advice needs no copy, because a restore overwrites no key.
+func unfinishedRestore(o *operator) {
+	backup := o.backupOfSaved()
+	ctx, interrupt := context.WithCancel(o.Context())
+	defer interrupt()
+	plan, err := o.Admin.Restore(ctx, backup, admin.CopyOptions{})
+	require.NoError(o, err)
+	require.Error(o, plan.Run(ctx, func(p admin.Progress) {
+		if p.Done > 0 {
+			interrupt()
+		}
+	}))
+	o.Do(o.Masters[0], "SET", saved[0], "a client's value")
+	o.follow(o.remedy("unfinished-restore"), "",
+		on(`run Restore again`, func() error { return o.Try(o.Admin.Restore(o.Context(), backup, admin.CopyOptions{})) }))
+	o.RequireKeys(saved[1:])
+	require.Equal(o, "a client's value", o.Do(o.Masters[0], "GET", saved[0]))
+}

@@ -1,0 +1,461 @@
+//go:build integration
+
+package advice_test
+
+import (
+	"cmp"
+	"errors"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/admin"
+	"github.com/slotmesh/slotmesh/admin/internal/advice"
+	"github.com/slotmesh/slotmesh/admin/internal/testbed"
+	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
+	"github.com/slotmesh/slotmesh/slotmap"
+)
+
+// A trial sets a stage, and follows advice there.
+type trial struct {
+	shape testbed.Shape
+	run   func(*operator)
+	needs []realcluster.Version // see realcluster.RequireAtLeast; nil for all servers
+}
+
+var (
+	single    = testbed.Shape{Masters: 1, Spares: 1}
+	oneShard  = testbed.Shape{Masters: 1, Replicas: 1}
+	twoShards = testbed.Shape{Masters: 2, Replicas: 1}
+)
+
+func runTrials(t *testing.T, trials map[string]trial) {
+	t.Parallel()
+	for name, tr := range trials {
+		for setup, config := range settings(t) {
+			t.Run(name+","+setup, func(t *testing.T) {
+				t.Parallel()
+				if tr.needs != nil {
+					realcluster.RequireAtLeast(t, tr.needs...)
+				}
+				shape := tr.shape
+				shape.Config = slices.Concat(config, shape.Config)
+				tr.run(newOperator(t, shape))
+			})
+		}
+	}
+}
+
+// Each trial has a state in which its advice, without the first steps, would lose keys for good.
+func TestHeavy_AdviceKeepsTheCopyThatItDestroys(t *testing.T) {
+	runTrials(t, map[string]trial{
+		"replica-surplus":        {shape: oneShard, run: fullSyncByFiles},
+		"replica-data":           {shape: oneShard, run: fullSyncByRemoval},
+		"slots taken back":       {shape: oneShard, run: keysOfSlotsThatWereTakenBack},
+		"users":                  {shape: oneShard, run: userForReplication},
+		"failover without link":  {shape: oneShard, run: failoverWithoutLink},
+		"removal without link":   {shape: oneShard, run: removalOf((*operator).strandReplica)},
+		"removal with surplus":   {shape: oneShard, run: removalOf((*operator).dropAtMaster)},
+		"replica of another":     {shape: twoShards, run: addReplicaOfAnotherShard},
+		"new-address":            {shape: testbed.Shape{Masters: 1, Replicas: 1, Spares: 2}, run: newAddresses(false)},
+		"plan for new addresses": {shape: testbed.Shape{Masters: 1, Replicas: 1, Spares: 2}, run: newAddresses(true)},
+		"chained-replica": {
+			shape: testbed.Shape{Masters: 1, Replicas: 2}, run: chainedReplica,
+			needs: []realcluster.Version{realcluster.Redis(7, 2), realcluster.Valkey(7, 2)},
+		},
+		"forced failover": {shape: testbed.Shape{Masters: 1, Replicas: 2}, run: promotionOfTheWorseReplica},
+		"endless script":  {shape: testbed.Shape{Masters: 3, Spares: 1, Config: []string{"lua-time-limit 10"}}, run: endlessScript},
+		"given-up slots":  {shape: testbed.Shape{Masters: 3}, run: slotsThatAreGivenUp},
+		"dead target":     {shape: testbed.Shape{Masters: 3, Spares: 1}, run: deadTarget},
+		"no-slots":        {shape: single, run: resetOfAFormerMaster(func(o *operator) string { return o.remedy("no-slots") })},
+		"same-shard":      {shape: single, run: resetOfAFormerMaster(func(*operator) string { return advice.SameShard })},
+		"databases": {
+			shape: testbed.Shape{Masters: 2, Replicas: 1}, run: restartForADatabase, needs: []realcluster.Version{realcluster.Valkey(9, 0)},
+		},
+		"upgrade of a master":        {shape: oneShard, run: restartOfAMaster(advice.BeforeRestart(true, advice.Upgrade))},
+		"upgrade of a lone master":   {shape: single, run: restartOfAMaster(advice.BeforeRestart(false, advice.Upgrade))},
+		"mixed-versions":             {shape: oneShard, run: restartOfAMaster(advice.FinishUpgrade)},
+		"master-data":                {shape: oneShard, run: restartOfAMaster(advice.DroppedByMaster)},
+		"upgrade after the failover": {shape: oneShard, run: upgradeOfTheOlderReplica},
+		"differences of an import":   {shape: single, run: importThatReplaces},
+		"extra keys of an import":    {shape: single, run: importThatDeletes},
+		"restore into keys":          {shape: single, run: restoreIntoKeys},
+		"eviction":                   {shape: testbed.Shape{Masters: 2}, run: moveWithEviction},
+	})
+}
+
+// dropAtMaster fills the first shard, and lets its master lose keys without telling its replica. So does a master of
+// Redis 7.0 that loses slots.
+func (o *operator) dropAtMaster() {
+	o.Fill(slices.Concat(saved, unsaved))
+	o.AwaitReplicas()
+	for _, key := range unsaved {
+		o.Do(o.Masters[0], "EVAL", "redis.set_repl(redis.REPL_AOF) return redis.call('del', KEYS[1])", 1, key)
+	}
+}
+
+// strandReplica fills the first shard, and empties its master while its replica cannot log in.
+func (o *operator) strandReplica() {
+	o.Fill(saved)
+	o.AwaitReplicas()
+	o.cutOff(o.Replicas[0])
+	require.NoError(o, o.RestartEmpty(o.Masters[0]))
+}
+
+// warnings returns the warnings of a plan as one text, and a step that runs the plan where that text says so.
+func (o *operator) warnings(plan *admin.Plan, err error) (string, step) {
+	o.Helper()
+	require.NoError(o, err)
+	return strings.Join(plan.Warnings, "\n"), on(`run the plan`, func() error { return plan.Run(o.Context(), nil) })
+}
+
+// refusal returns the text of an error that must exist.
+func (o *operator) refusal(plan *admin.Plan, err error) string {
+	o.Helper()
+	err = o.Try(plan, err)
+	require.Error(o, err)
+	return err.Error()
+}
+
+func (o *operator) remove(addr string) error {
+	return o.Try(o.Admin.RemoveNode(o.Context(), []string{addr}, admin.MoveOptions{}))
+}
+
+func (o *operator) add(addr, master string) error {
+	return o.Try(o.Admin.AddNode(o.Context(), addr, master))
+}
+
+func slot(number uint16) []slotmap.Range { return []slotmap.Range{{First: number, Last: number}} }
+
+func fullSyncByFiles(o *operator) {
+	o.dropAtMaster()
+	o.remedy("replica-surplus")
+	o.heal()
+	o.requireRescued()
+}
+
+// The replica lacks keys, and has others that its master has lost.
+func fullSyncByRemoval(o *operator) {
+	master, replica := o.Masters[0], o.Replicas[0]
+	o.dropAtMaster()
+	for _, key := range testbed.Keys(10) {
+		o.Do(master, "EVAL", "redis.set_repl(redis.REPL_AOF) return redis.call('set', KEYS[1], 1)", 1, key)
+	}
+	o.follow(o.remedy("replica-data"), replica,
+		on(`run RemoveNode and AddNode`, func() error { return cmp.Or(o.remove(replica), o.add(replica, master)) }))
+	o.heal()
+	o.requireRescued()
+}
+
+// A node has a name for messages.
+type node string
+
+func (n node) String() string { return string(n) }
+
+// The next run of the move would ask for a full sync. Package admin tests the error itself.
+func keysOfSlotsThatWereTakenBack(o *operator) {
+	o.dropAtMaster()
+	o.follow(advice.TakenBack([]node{node(o.Replicas[0])}), "",
+		on(`run the operation again`, func() error { return o.RestartEmpty(o.Replicas[0]) }))
+	o.requireRescued()
+}
+
+// A restart takes the keys of the master, and also the user with which its replica logs in.
+func userForReplication(o *operator) {
+	createUser := func() (err error) {
+		for _, addr := range o.nodes {
+			err = errors.Join(err, o.send(addr, "ACL", "SETUSER", "sync", "on", ">"+testbed.Password, "+@all"))
+		}
+		return err
+	}
+	require.NoError(o, createUser())
+	o.Do(o.Replicas[0], "CONFIG", "SET", "masteruser", "sync")
+	o.Fill(saved)
+	o.AwaitReplicas()
+	require.NoError(o, o.RestartEmpty(o.Masters[0]))
+	o.follow(o.remedy("users"), "", on(`send the same ACL SETUSER`, createUser))
+	o.AwaitReplicas()
+	o.requireRescued()
+}
+
+func failoverWithoutLink(o *operator) {
+	o.strandReplica()
+	o.AwaitHealth(func(h *admin.Health) bool { return strings.Contains(h.String(), "masterauth") })
+	hasty := o.Options
+	hasty.Patience = time.Millisecond
+	o.follow(o.refusal(o.NewAdmin(hasty).Failover(o.Context(), o.Replicas[0])), "",
+		on(`check masteruser`, func() error { return o.setLogin(o.Replicas[0], testbed.Password) }))
+	o.AwaitReplicas()
+	o.requireRescued()
+}
+
+func removalOf(stage func(*operator)) func(*operator) {
+	return func(o *operator) {
+		stage(o)
+		text, run := o.warnings(o.Admin.RemoveNode(o.Context(), o.Replicas, admin.MoveOptions{}))
+		o.follow(text, "", run)
+		o.requireRescued()
+	}
+}
+
+func addReplicaOfAnotherShard(o *operator) {
+	o.dropAtMaster()
+	o.follow(o.refusal(o.Admin.AddNode(o.Context(), o.Replicas[0], o.Masters[1])), "",
+		on(`remove it first`, func() error { return o.remove(o.Replicas[0]) }))
+	o.requireRescued()
+}
+
+// Both nodes restart at new addresses, and only the replica has its data.
+func newAddresses(byPlan bool) func(*operator) {
+	return func(o *operator) {
+		o.Fill(saved)
+		o.AwaitReplicas()
+		master, replica := o.ID(o.Masters[0]), o.ID(o.Replicas[0])
+		require.NoError(o, o.save(o.Replicas[0]))
+		o.moveNode(master, o.Spares[0])
+		o.moveNode(replica, o.Spares[1])
+		o.wipe(o.Spares[0])
+		require.NoError(o, errors.Join(o.start(o.Spares[0]), o.start(o.Spares[1])))
+		o.Options.Addrs = o.Spares
+		o.Admin = o.NewAdmin(o.Options)
+
+		text := o.remedy("new-address")
+		fix := on(`run Fix`, func() error { return o.Try(o.Admin.Fix(o.Context(), admin.FixOptions{})) })
+		if byPlan {
+			text, fix = o.warnings(o.Admin.Fix(o.Context(), admin.FixOptions{}))
+		}
+		o.follow(text, "", fix)
+		o.AwaitReplicas()
+		o.requireRescued()
+	}
+}
+
+// The last replica misses a failover, because it ignores the cluster bus. The new master then loses its keys.
+func chainedReplica(o *operator) {
+	successor, last := o.Replicas[0], o.Replicas[1]
+	o.Fill(saved)
+	o.AwaitReplicas()
+	o.AwaitVoters()
+	o.cutOff(last)
+	o.Do(last, "DEBUG", "DROP-CLUSTER-PACKET-FILTER", -2)
+	o.Do(successor, "CLUSTER", "FAILOVER", "TAKEOVER")
+	text := o.remedy("chained-replica")
+	o.Await(func() error { return o.send(successor, "FLUSHALL") })
+	o.follow(text, last, on(`send it CLUSTER REPLICATE`, func() error {
+		o.Do(last, "DEBUG", "DROP-CLUSTER-PACKET-FILTER", -1)
+		o.Await(func() error { return o.send(last, "CLUSTER", "REPLICATE", o.ID(successor)) })
+		return o.setLogin(last, testbed.Password)
+	}))
+	o.AwaitReplicas()
+	o.requireRescued()
+}
+
+// Each of the three nodes has keys that the other two lack, and the operator promotes one without asking Health.
+func promotionOfTheWorseReplica(o *operator) {
+	master, chosen, other := o.Masters[0], o.Replicas[0], o.Replicas[1]
+	o.Fill(saved)
+	o.AwaitReplicas()
+	o.cutOff(chosen)
+	o.Fill(unsaved)
+	o.Await(func() error {
+		if o.Info(other).Keys() < o.Info(master).Keys() {
+			return errors.New("the replica lags")
+		}
+		return nil
+	})
+	o.cutOff(other)
+	o.diverge(master)
+	o.Kill(master)
+	o.awaitFailure()
+	require.NoError(o, o.setLogin(other, testbed.Password))
+
+	text, run := o.warnings(o.Admin.ForceFailover(o.Context(), chosen, admin.ForceOptions{Takeover: true}))
+	o.follow(text, master, run)
+	require.NoError(o, o.start(master))
+	o.AwaitReplicas()
+	require.ElementsMatch(o, slices.Concat(unsaved, late), o.requireRecoverable())
+}
+
+func endlessScript(o *operator) {
+	master, replica := o.Masters[0], o.Spares[0]
+	o.Fill(saved)
+	require.NoError(o, o.add(replica, master))
+	o.AwaitVoters()
+	o.cutOff(replica)
+	o.diverge(master)
+	o.takeStock()
+	go func() { _ = o.send(master, "EVAL", "redis.call('del', KEYS[1]) while true do end", 1, unsaved[0]) }()
+	o.AwaitHealth(func(h *admin.Health) bool { return strings.Contains(h.String(), "SCRIPT KILL") })
+	o.follow(o.remedy("master-unreachable"), master,
+		on(`run ForceFailover`, func() error { return o.Try(o.Admin.ForceFailover(o.Context(), replica, admin.ForceOptions{})) }))
+	require.NoError(o, o.start(master))
+	o.AwaitHealth(func(*admin.Health) bool { return o.Info(master).Synced() || o.Info(master).Keys() == 0 })
+	o.requireRescued()
+}
+
+func slotsThatAreGivenUp(o *operator) {
+	master := o.Masters[0]
+	o.Fill(saved)
+	require.NoError(o, o.save(master))
+	o.Kill(master)
+	o.awaitFailure()
+	require.Contains(o, o.refusal(o.Admin.Fix(o.Context(), admin.FixOptions{})), "GiveUp")
+	plan, err := o.Admin.Fix(o.Context(), admin.FixOptions{GiveUp: []slotmap.Range{{First: 0, Last: 5461}}})
+	text, _ := o.warnings(plan, err)
+	o.Apply(plan, err)
+	o.follow(text, master, on(`remove it with RemoveNode`, func() error { return o.remove(master) }),
+		on(`delete its cluster-config-file`, func() error { return os.Remove(o.Path(master, "nodes.conf")) }))
+	o.wipe(master) // as for its next use
+	o.requireRescued()
+}
+
+// The target of a move dies while a slot is open, with keys that its replica has not received.
+func deadTarget(o *operator) {
+	source, target, replica := o.Masters[1], o.Masters[0], o.Spares[0]
+	for _, addr := range o.nodes {
+		o.Do(addr, "CONFIG", "SET", "cluster-allow-replica-migration", "no") // Redis needs the advice only then
+	}
+	const open = 8000
+	moved, stays := testbed.Key(open, 0), testbed.Key(open, 1)
+	o.Fill(append([]string{moved, stays}, saved...))
+	require.NoError(o, o.add(replica, target))
+	o.Open(open, source, target, moved)
+	o.AwaitReplicas()
+	o.AwaitVoters()
+	o.cutOff(replica)
+	o.diverge(target)
+	o.Do(target, "CLUSTER", "SAVECONFIG")
+	o.Kill(target)
+	o.Apply(o.Admin.ForceFailover(o.Context(), replica, admin.ForceOptions{}))
+
+	o.AwaitHealth(func(h *admin.Health) bool { return strings.Contains(h.String(), "square brackets") })
+	o.follow(o.remedy("unreachable"), target,
+		on(`delete any entries in square brackets`, func() error { return o.edit(target, "nodes.conf", ` \[[^\]]*\]`, "") }),
+		on(`start the node`, func() error { return o.start(target) }))
+	o.heal(on(`^run Fix`, func() error { return o.Try(o.Admin.Fix(o.Context(), admin.FixOptions{})) }))
+	o.Apply(o.Admin.Reshard(o.Context(), replica, slot(open), admin.MoveOptions{}))
+	require.ElementsMatch(o, late, o.requireRecoverable())
+}
+
+// A master without slots has keys in its RDB file only, as one that has lost its slots while it was down.
+func resetOfAFormerMaster(text func(*operator) string) func(*operator) {
+	return func(o *operator) {
+		master, former := o.Masters[0], o.Spares[0]
+		require.NoError(o, o.add(former, ""))
+		o.Fill(saved)
+		require.NoError(o, errors.Join(o.save(master), os.Rename(o.Path(master, "dump.rdb"), o.Path(former, "dump.rdb"))))
+		o.Do(master, "FLUSHALL")
+		o.follow(text(o), former, on(`run RemoveNode`, func() error { return o.remove(former) }))
+		o.requireRescued()
+	}
+}
+
+func restartForADatabase(o *operator) {
+	source, target, replica := o.Masters[1], o.Masters[0], o.Replicas[0]
+	restart := func(addr string) error {
+		return errors.Join(o.edit(addr, "redis.conf", `\z`, "cluster-databases 2\n"), o.RestartEmpty(addr))
+	}
+	require.NoError(o, errors.Join(restart(source), restart(o.Replicas[1])))
+	o.AwaitHealth(func(h *admin.Health) bool { return h.Status == admin.OK })
+	check := o.Fill(saved)
+	options := o.ClientOptions()
+	options.DB = 1
+	o.setIn(options, testbed.Key(16000, 0))
+	o.AwaitReplicas()
+	for range 2 { // once for each node of the target's shard
+		text := o.refusal(o.Admin.Reshard(o.Context(), target, slot(16000), admin.MoveOptions{}))
+		named := address.FindString(text)
+		steps := []step{on(`restart it`, func() error { return restart(named) })}
+		if named == target {
+			steps = append(steps, on(`Failover for its replica`, func() error {
+				target, replica = replica, target
+				return o.Try(o.Admin.Failover(o.Context(), target))
+			}))
+		}
+		o.follow(text, named, steps...)
+		o.AwaitHealth(func(h *admin.Health) bool { return h.Status == admin.OK })
+	}
+	o.Apply(o.Admin.Reshard(o.Context(), target, slot(16000), admin.MoveOptions{}))
+	check()
+}
+
+// The master returns without its data, as after an upgrade that cannot read its files. No failover comes first.
+func restartOfAMaster(text string) func(*operator) {
+	return func(o *operator) {
+		o.Fill(saved)
+		o.follow(text, o.Masters[0], on(`upgrade it|finish the upgrade|restart the node`, func() error { return o.RestartEmpty(o.Masters[0]) }))
+		o.AwaitHealth(func(h *admin.Health) bool { return h.Status != admin.Critical })
+		o.requireRescued()
+	}
+}
+
+func upgradeOfTheOlderReplica(o *operator) {
+	o.dropAtMaster()
+	o.follow(advice.UpgradeNext(node(o.Replicas[0])), "", on(`start it without`, func() error { return o.RestartEmpty(o.Replicas[0]) }))
+	o.requireRescued()
+}
+
+// olderSource returns the address of a server with older values of the keys `saved`, and gives the cluster newer ones.
+func (o *operator) olderSource() string {
+	o.Fill(slices.Concat(saved, late))
+	_, addr := o.serve(o.TempDir())
+	for _, key := range saved {
+		o.setIn(source(addr), key)
+	}
+	return addr
+}
+
+// The operator is wrong about where the clients write.
+func importThatReplaces(o *operator) {
+	from := source(o.olderSource())
+	o.follow(o.refusal(o.Admin.Import(o.Context(), from, admin.ImportOptions{})), "", on(`run Import with Replace`, func() error {
+		return o.Try(o.Admin.Import(o.Context(), from, admin.ImportOptions{Replace: true}))
+	}))
+	o.requireRescued()
+}
+
+func importThatDeletes(o *operator) {
+	plan, err := o.Admin.Import(o.Context(), source(o.olderSource()), admin.ImportOptions{Replace: true, DeleteExtra: true})
+	text, _ := o.warnings(plan, err)
+	o.follow(text, "")
+	o.Apply(plan, err)
+	require.ElementsMatch(o, slices.Concat(saved, late), o.requireRecoverable())
+}
+
+// backupOfSaved returns a backup of the keys `saved`, and empties the cluster.
+func (o *operator) backupOfSaved() string {
+	dir := o.TempDir()
+	o.Fill(saved)
+	o.Apply(o.Admin.Backup(o.Context(), dir, admin.BackupOptions{}))
+	o.Do(o.Masters[0], "FLUSHALL")
+	return dir
+}
+
+// The operator is wrong about where the keys come from.
+func restoreIntoKeys(o *operator) {
+	backup := o.backupOfSaved()
+	o.Fill(late)
+	o.follow(o.refusal(o.Admin.Restore(o.Context(), backup, admin.CopyOptions{})), "",
+		on(`delete them with FLUSHALL`, func() error { return o.send(o.Masters[0], "FLUSHALL") }))
+	o.Apply(o.Admin.Restore(o.Context(), backup, admin.CopyOptions{}))
+	o.requireRescued()
+}
+
+func moveWithEviction(o *operator) {
+	source, target := o.Masters[1], o.Masters[0]
+	for i := range 40 {
+		o.Do(target, "SETRANGE", testbed.Key(0, i), 100_000, i)
+		o.Do(source, "SETRANGE", testbed.Key(16000, i), 100_000, i)
+	}
+	o.takeStock()
+	o.Do(target, "CONFIG", "SET", "maxmemory-policy", "allkeys-random", "maxmemory", o.Info(target).Int("used_memory")+1<<20)
+	o.follow(o.refusal(o.Admin.Reshard(o.Context(), target, slot(16000), admin.MoveOptions{})), "", on(`set AllowEviction`, func() error {
+		return o.Try(o.Admin.Reshard(o.Context(), target, slot(16000), admin.MoveOptions{AllowEviction: true}))
+	}))
+	o.Do(target, "CONFIG", "SET", "maxmemory", 0)
+	o.requireRescued()
+}

@@ -1,0 +1,94 @@
+package survey
+
+import (
+	"errors"
+	"maps"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/admin/internal/advice"
+)
+
+const linkDown = "master_link_down_since_seconds"
+
+// shardWith returns a cluster of one master, and of a replica with ten keys for each Info. The clocks of the replicas show 1,000 s,
+// and they have last heard from the master at 900.5 s.
+func shardWith(t *testing.T, masterFlags string, replicas ...Info) (c *Cluster, master *Node) {
+	var nodes []*Node
+	for i, change := range replicas {
+		id := string(rune('r' + i))
+		view, self, err := ParseView("m 127.0.0.1:1@2 " + masterFlags + " - 0 900500 1 connected 0-16383\n" + id + " 127.0.0.1:3@4 myself,slave m 0 0 1 connected")
+		require.NoError(t, err)
+		info := Info{"server_time_usec": "1000000000", "uptime_in_seconds": "500", "db0": "keys=10"}
+		maps.Copy(info, change)
+		nodes, master = append(nodes, &Node{Entry: self, Addr: id, View: view, Info: info}), &Node{Entry: view["m"], View: view}
+	}
+	return NewCluster(append(nodes, master)), master
+}
+
+func TestAdviceAboutADeadMasterBeginsWithTheBetterCopy(t *testing.T) {
+	const (
+		promote   = "SAVE.* ForceFailover with Takeover for r .* only then start the master"
+		start     = "SAVE.* start the master, .* ForceFailover with Takeover for r "
+		elsewhere = "SAVE.* start the master at another address"
+	)
+	for name, row := range map[string]struct {
+		flags    string
+		replicas []Info
+		want     string
+	}{
+		"the link ended with the master":  {"master,fail", []Info{{linkDown: "100"}}, promote},
+		"the server has rounded":          {"master,fail", []Info{{linkDown: "101"}}, promote},
+		"the master outlived the link":    {"master,fail", []Info{{linkDown: "102"}}, start},
+		"the master hangs":                {"master,fail", []Info{{"master_link_status": "up"}}, promote},
+		"the replica has restarted":       {"master,fail", []Info{{linkDown: "-1"}}, start},
+		"drops, and append-only files":    {"master,fail", []Info{{linkDown: "100", errorsField: "1", "aof_enabled": "1"}}, start},
+		"drops, and only snapshots":       {"master,fail", []Info{{linkDown: "100", errorsField: "1"}}, promote},
+		"no drops, and append-only files": {"master,fail", []Info{{linkDown: "100", "aof_enabled": "1"}}, promote},
+		"the replica is empty":            {"master,fail", []Info{{linkDown: "100", "db0": "keys=0"}}, "^copy the master's data files, and start"},
+		"the replica follows a stranger":  {"master,noaddr", []Info{{"master_link_status": "up"}}, elsewhere},
+		"the stranger has refused it":     {"master,noaddr", []Info{{linkDown: "100"}}, promote},
+		"the cluster has not noticed":     {"master", []Info{{linkDown: "100"}}, "do not start it"},
+		"the second replica is further":   {"master,fail", []Info{{linkDown: "100"}, {linkDown: "100", "slave_repl_offset": "9"}}, "replica r .* and replica s .* Takeover for s "},
+		"the further replica was cut off": {"master,fail", []Info{{linkDown: "100"}, {linkDown: "200", "slave_repl_offset": "9"}}, promote},
+	} {
+		c, master := shardWith(t, row.flags, row.replicas...)
+		master.Err = errors.New("no answer")
+		assert.Regexp(t, row.want, c.AdviseSilent(master), name)
+	}
+}
+
+func TestOnlyAReplicaThatCannotConnectIsToldToKeepItsKeys(t *testing.T) {
+	advise := func(ofReplica, ofMaster Info) string {
+		c, master := shardWith(t, "master", ofReplica)
+		master.Info = Info{"uptime_in_seconds": "3"}
+		maps.Copy(master.Info, ofMaster)
+		return c.AdviseLink(c.ByID["r"])
+	}
+	for _, stuck := range []Info{{linkDown: "3"}, {linkDown: "-1"}} {
+		assert.Regexp(t, "SAVE.* masterauth", advise(stuck, nil), "%v", stuck)
+	}
+	for _, ordinary := range [][2]Info{
+		{{linkDown: "2"}, nil},
+		{{linkDown: "-1", "uptime_in_seconds": "2"}, nil},
+		{{linkDown: "100"}, {"uptime_in_seconds": "2"}},
+		{{linkDown: "100"}, {"loading": "1"}},
+		{{linkDown: "100"}, {"connected_slaves": "1"}},
+	} {
+		assert.NotRegexp(t, "SAVE|masterauth", advise(ordinary[0], ordinary[1]), "%v", ordinary)
+	}
+	empty := advise(Info{linkDown: "1", "db0": "keys=0"}, nil)
+	assert.True(t, strings.HasSuffix(empty, advice.CheckLogin) && !strings.Contains(empty, "SAVE"), empty)
+}
+
+func TestReplicaOfADeadMasterGetsNoFullSync(t *testing.T) {
+	c, master := shardWith(t, "master,fail", Info{linkDown: "100"})
+	master.Err = errors.New("no answer")
+	replica := c.ByID["r"]
+	for _, text := range []string{c.AdviseLink(replica), (&Gap{Replica: replica, Master: master}).Remedy()} {
+		assert.Regexp(t, "^follow the remedy for its master", text)
+	}
+}
