@@ -27,7 +27,9 @@ func TestHeavy_RecipesOfTheManualKeepTheKeys(t *testing.T) {
 		"lost keys from a backup":   {shape: single, run: lostKeysFromABackup},
 		"import in three steps":     {shape: single, run: moveAnApplication},
 		"unfinished restore":        {shape: single, run: unfinishedRestore},
-		"lost volume":               {shape: testbed.Shape{Masters: 3, Spares: 1}, run: masterLosesItsVolume},
+		"lost volume":               {shape: testbed.Shape{Masters: 3, Spares: 1}, run: masterLosesItsVolume(false)},
+		"lost volume, early start":  {shape: testbed.Shape{Masters: 3, Spares: 1}, run: masterLosesItsVolume(true)},
+		"restart of a lone master":  {shape: single, run: restartWithShutdownSave},
 	})
 }
 
@@ -168,18 +170,33 @@ func moveAnApplication(o *operator) {
 	require.Equal(o, o.valuesAt(server, addr), o.served())
 }
 
-// The node returns at its address with a new ID, after its replica has taken over.
-func masterLosesItsVolume(o *operator) {
-	master, replica, check := o.Masters[0], o.Spares[0], o.Fill(saved)
-	require.NoError(o, o.add(replica, master))
-	id := o.ID(master)
-	o.AwaitVoters()
-	o.Kill(master)
-	o.wipe(master)
-	require.NoError(o, os.Remove(o.Path(master, "nodes.conf")))
-	o.Apply(o.Admin.ForceFailover(o.Context(), replica, admin.ForceOptions{}))
-	require.NoError(o, errors.Join(o.start(master), o.add(master, replica)))
-	require.NoError(o, o.remove(id))
+// The node returns at its address with a new ID. If it does so early, its replica copies it.
+func masterLosesItsVolume(early bool) func(*operator) {
+	return func(o *operator) {
+		master, replica, check := o.Masters[0], o.Spares[0], o.Fill(saved)
+		require.NoError(o, errors.Join(o.add(replica, master), o.backUp()))
+		id := o.ID(master)
+		o.AwaitVoters()
+		o.takeStock()
+		o.Kill(master)
+		o.wipe(master)
+		require.NoError(o, os.Remove(o.Path(master, "nodes.conf")))
+		if early {
+			require.NoError(o, o.start(master))
+			o.AwaitHealth(func(*admin.Health) bool { return o.Info(replica).Keys() == 0 && o.Info(replica).Synced() })
+		}
+		o.Apply(o.Admin.ForceFailover(o.Context(), replica, admin.ForceOptions{}))
+		require.NoError(o, errors.Join(o.start(master), o.add(master, replica), o.remove(id)))
+		o.heal()
+		require.Equal(o, early, len(o.requireRecoverable()) > 0)
+		check()
+	}
+}
+
+func restartWithShutdownSave(o *operator) {
+	master, check := o.Masters[0], o.Fill(saved)
+	require.Error(o, o.send(master, "SHUTDOWN", "SAVE"), "the server ends without a reply")
+	require.NoError(o, o.start(master))
 	o.heal()
 	check()
 }
