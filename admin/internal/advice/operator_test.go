@@ -147,6 +147,9 @@ func (o *operator) heal(steps ...step) {
 			return err
 		}
 		h.Findings = slices.DeleteFunc(h.Findings, func(f admin.Finding) bool { return f.Code == "no-replica" })
+		if testbed.Finds(h, "replica-link", "suspected") { // the remedy of no-failover says to wait for these
+			h.Findings = slices.DeleteFunc(h.Findings, func(f admin.Finding) bool { return f.Code == "no-failover" })
+		}
 		for _, f := range h.Findings {
 			var subject string
 			if len(f.Nodes) > 0 {
@@ -181,6 +184,12 @@ func (o *operator) repairs(subject string) []step {
 		}},
 		on(`start the (master|node)`, func() error { return o.start(subject) }),
 		on(`check masteruser, masterauth`, func() error { return o.setLogin(subject, testbed.Password) }),
+		on(`set cluster-replica-no-failover to no`, func() (err error) {
+			for _, addr := range o.running() {
+				err = errors.Join(err, o.send(addr, "CONFIG", "SET", "cluster-replica-no-failover", "no"))
+			}
+			return err
+		}),
 		on(`start it without its RDB and append-only files`, func() error { return o.RestartEmpty(subject) }),
 	}
 }

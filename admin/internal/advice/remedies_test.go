@@ -65,7 +65,7 @@ func TestHeavy_AdviceKeepsTheCopyThatItDestroys(t *testing.T) {
 		"plan for new addresses": {shape: testbed.Shape{Masters: 1, Replicas: 1, Spares: 2}, run: newAddresses(true)},
 		"chained-replica": {
 			shape: testbed.Shape{Masters: 1, Replicas: 2}, run: chainedReplica,
-			needs: []realcluster.Version{realcluster.Redis(7, 2), realcluster.Valkey(7, 2)},
+			needs: []realcluster.Version{realcluster.Valkey(8, 0)}, // Redis cannot ignore the whole bus
 		},
 		"forced failover": {shape: testbed.Shape{Masters: 1, Replicas: 2}, run: promotionOfTheWorseReplica},
 		"endless script":  {shape: testbed.Shape{Masters: 3, Spares: 1, Config: []string{"lua-time-limit 10"}}, run: endlessScript},
@@ -447,12 +447,12 @@ func restoreIntoKeys(o *operator) {
 
 func moveWithEviction(o *operator) {
 	source, target := o.Masters[1], o.Masters[0]
-	for i := range 40 {
+	for i := range 100 {
 		o.Do(target, "SETRANGE", testbed.Key(0, i), 100_000, i)
 		o.Do(source, "SETRANGE", testbed.Key(16000, i), 100_000, i)
 	}
 	o.takeStock()
-	o.Do(target, "CONFIG", "SET", "maxmemory-policy", "allkeys-random", "maxmemory", o.Info(target).Int("used_memory")+1<<20)
+	o.Do(target, "CONFIG", "SET", "maxmemory-policy", "allkeys-random", "maxmemory", o.Info(target).Int("used_memory")+6<<20)
 	o.follow(o.refusal(o.Admin.Reshard(o.Context(), target, slot(16000), admin.MoveOptions{})), "", on(`set AllowEviction`, func() error {
 		return o.Try(o.Admin.Reshard(o.Context(), target, slot(16000), admin.MoveOptions{AllowEviction: true}))
 	}))

@@ -16,6 +16,9 @@ const (
 	UpgradeOrRemove = "upgrade or remove it"
 )
 
+// AllowFailover lets the cluster promote a replica. The setting can be there because the replica lacks data.
+const AllowFailover = "first follow the remedies of any other findings about this shard; then set cluster-replica-no-failover to no at a replica, or run AddNode with another one"
+
 // Replicate gives a replica the master that `id` names.
 func Replicate(id string) string { return "send it CLUSTER REPLICATE " + id }
 

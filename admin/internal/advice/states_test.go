@@ -93,6 +93,7 @@ func (s state) masterIsDown() bool { return s.master == "dead" || s.master == "w
 
 func (s state) stage(o *operator, master, replica string) {
 	o.Apply(o.Admin.AddNode(o.Context(), replica, master))
+	o.AwaitVoters() // an open handshake would bring a stranger into the cluster
 	o.Fill(saved)
 	require.NoError(o, o.save(master))
 	o.Fill(unsaved)
@@ -136,7 +137,7 @@ func (s state) stage(o *operator, master, replica string) {
 	if !s.majority && !s.masterIsDown() {
 		o.Kill(o.Masters[1])
 	}
-	if !s.majority || s.masterIsDown() {
+	if !s.majority || s.masterIsDown() || s.replica == "foreign" { // Valkey marks a master without an address as failed
 		o.noticeFailuresSoon()
 	}
 }
@@ -175,6 +176,8 @@ func (o *operator) takeAddress(masterID, replica, stranger string) {
 	o.Do(stranger, "CLUSTER", "ADDSLOTSRANGE", 0, 16383)
 	o.Await(func() error { return o.send(stranger, "SET", key, key) })
 	require.NoError(o, o.save(stranger))
+	o.Do(stranger, "CLUSTER", "SAVECONFIG")
+	o.Do(replica, "CONFIG", "SET", "cluster-replica-no-failover", "yes") // Valkey can elect it before it syncs
 	o.moveNode(masterID, stranger)
 	require.NoError(o, o.start(addr))
 	o.Await(func() error {
@@ -212,6 +215,9 @@ func (o *operator) wipe(addr string) {
 func (o *operator) noticeFailuresSoon() {
 	for _, addr := range o.running() {
 		o.Do(addr, "CONFIG", "SET", "cluster-node-timeout", 2000)
+	}
+	for _, addr := range o.nodes {
+		require.NoError(o, o.edit(addr, "redis.conf", `cluster-node-timeout .*`, "cluster-node-timeout 2000"))
 	}
 }
 
