@@ -149,7 +149,7 @@ func (job *importer) describe(ctx context.Context, p *Plan, c *survey.Cluster, i
 	im.Planned = job.servers
 	keys, others := job.servers.Count(job.source.DB)
 	if others > 0 {
-		p.warn("the source has %d keys outside database %d, which this plan neither copies nor compares", others, job.source.DB)
+		p.warn("the source has %d keys outside database %d, which this plan neither copies nor compares: import each database by itself", others, job.source.DB)
 	}
 	if replica := job.servers.Replica(); replica != nil {
 		p.warn("the source is a replica whose link is %s, so it may be behind its master", replica["master_link_status"])
@@ -195,7 +195,7 @@ func (job *importer) describeCopy(ctx context.Context, p *Plan, im *keycopy.Impo
 	}
 	keys = preview.Keys + preview.Misfits
 	if keys == 0 {
-		p.warn("the source has no key to copy: check its address, its database and the pattern; a server loads append-only files only with --appendonly yes")
+		p.warn("the source has no key to copy: check its address, its database and the pattern; a server loads its append-only files with --appendonly yes, and its RDB file without")
 	}
 	p.step("copy the functions, and the %d keys of the source that match %q, from its database %d to database %d of this cluster",
 		preview.Keys, cmp.Or(job.Match, "*"), job.source.DB, job.DB)

@@ -10,43 +10,58 @@ package advice
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
 // A Node is a node that a text names.
 type Node = fmt.Stringer
 
-// Keep precedes a step with the way to keep the data of running replicas. Without replicas, it returns the step alone.
+// Keep precedes a step with the way to keep the data of running nodes. Without nodes, it returns the step alone.
+func Keep[N Node](nodes []N, step string) string {
+	if len(nodes) == 0 {
+		return step
+	}
+	return keep(nodes) + "; then " + step
+}
+
+// keep returns "" if there are no nodes.
 //
 // A replica without a link to its master refuses "redis-cli --rdb", so it needs SAVE. That overwrites its RDB file,
 // which can have keys that the replica has lost since. Hence the two copies.
-func Keep[N Node](replicas []N, step string) string {
-	names := make([]string, len(replicas))
-	for i, n := range replicas {
-		names[i] = "replica " + n.String()
+func keep[N Node](nodes []N) string {
+	const (
+		steps = "send it SAVE, and copy them again to a second place"
+		named = 5 // after a restart of a whole cluster, there can be hundreds
+	)
+	var names []string
+	for _, n := range nodes[:min(len(nodes), named)] {
+		names = append(names, n.String())
 	}
-	switch len(replicas) {
-	case 0:
-		return step
-	case 1:
-		return keep(names[0], step)
+	switch {
+	case len(nodes) == 0:
+		return ""
+	case len(nodes) == 1:
+		return fmt.Sprintf("copy the data files of %s, %s", names[0], steps)
+	case len(nodes) > named:
+		names = append(names, fmt.Sprintf("the %d other nodes in that state", len(nodes)-named))
 	}
-	return keep("each of "+strings.Join(names, " and "), step)
+	return fmt.Sprintf("at each of %s: copy the data files, %s", strings.Join(names, " and "), steps)
 }
 
-// KeepUnlinked is like Keep, for all replicas that Health reports as not connected. They can be hundreds.
-func KeepUnlinked(step string) string {
-	return keep("each replica that is not connected to its master", step)
+// numbered joins the steps that are not empty.
+func numbered(steps ...string) string {
+	steps = slices.DeleteFunc(steps, func(step string) bool { return step == "" })
+	for i, step := range steps {
+		steps[i] = fmt.Sprintf("(%d) %s", i+1, step)
+	}
+	return strings.Join(steps, "; ")
 }
 
-func keep(replica, step string) string {
-	return fmt.Sprintf("copy the data files of %s, send it SAVE, and copy them again; then %s", replica, step)
-}
-
-// Recover says how a copy becomes keys of the cluster again. The server needs a copy of its own, because it overwrites its
+// Recover says how a copy becomes keys of the cluster again. The server needs a duplicate, because it overwrites its
 // files. Import from the replica itself would read its master.
-const Recover = "to get lost keys back, start a server without cluster mode on a further copy (with --appendonly yes to read append-only files), " +
-	"and run Import from it"
+const Recover = "if keys are missing afterwards, start a server without cluster mode on a duplicate of each copy " +
+	"(with --appendonly yes only for append-only files), and run Import from it"
 
 // oneSide is the reason for most copies.
 const oneSide = "because a full sync keeps only the master's keys"

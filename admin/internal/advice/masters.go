@@ -9,21 +9,39 @@ const AwaitVerdict = "check the way from here: the network, Options.Translate an
 	"but wait for cluster-node-timeout, and try again"
 
 // ClusterDown is for a cluster that refuses commands. The findings about its masters have the steps.
-const ClusterDown = "follow the remedies of the other findings before you start any master; without other findings, run Fix"
+const ClusterDown = "follow the remedies of the other findings, each in the order of its steps; without other findings, run Fix"
 
 // StartNode is for a node that serves no slots, such as a replica or a master that was replaced.
 const StartNode = "copy its data files, which a full sync replaces, and start the node"
 
-// StartOrRemoveNode is like StartNode, for an operator who has no plan for the node yet.
-const StartOrRemoveNode = StartNode + ", or run RemoveNode; if it is running, check Options.Translate, the certificates and the credentials"
+// ReachNode is like StartNode, for a node that may still be running. Its files then lack its last writes.
+const ReachNode = "if it is running, send it SAVE on its own host and copy its data files, before you repair its network or end it; otherwise " + StartNode
+
+// OrRemoveNode follows StartNode or ReachNode, for an operator who has no plan for the node yet.
+const OrRemoveNode = ", or run RemoveNode; if only this tool cannot reach it, check Options.Translate, the certificates and the credentials"
+
+// Loading is for a master that has restarted, and is still loading its files. `holders` are its replicas that have keys.
+func Loading[N Node](holders []N) string {
+	const wait = "wait until the master has loaded its data"
+	if len(holders) == 0 {
+		return wait
+	}
+	return "if the master has crashed and has no append-only file, its replicas will soon drop the keys that it had not saved, so " + Keep(holders, wait)
+}
 
 // StartTarget is for a former master that may have died while it received slots. The brackets record these slots.
 const StartTarget = "copy its data files and its cluster-config-file (nodes.conf); then delete any entries in square brackets from that file, and start the node, " +
 	"or remove it with RemoveNode"
 
-// StartAlone is for a master of which no replica is running.
-const StartAlone = "copy the data files of the master and of any replica, and start the master with its own; if it cannot start with them, start a replica instead; " +
-	"without one, Fix with GiveUp gives up its keys"
+// StartAlone is for a master of which no replica answers.
+func StartAlone(hasReplica bool) string {
+	const giveUp = "run Fix with GiveUp for its slots, which loses their keys"
+	if !hasReplica {
+		return "copy the master's data files, and start the master; if they are lost or it cannot start, " + giveUp
+	}
+	return numbered("copy the data files of its replicas, after a SAVE on its own host for one that is running",
+		"copy the master's data files, and start the master; if they are lost or it cannot start, start a replica instead, or as a last resort "+giveUp, Recover)
+}
 
 // StartOrGiveUp is for several nodes that may have the keys of slots without an owner.
 const StartOrGiveUp = "if their addresses have changed, add the new ones to Options.Addrs; otherwise copy their data files, and start these nodes, " +
@@ -31,21 +49,23 @@ const StartOrGiveUp = "if their addresses have changed, add the new ones to Opti
 
 // Replace is for a master whose successor seems to have all its writes. `holders` are the replicas that have keys.
 func Replace[N Node](holders []N, successor N, takeover bool) string {
-	return Keep(holders, fmt.Sprintf("make sure that the master has stopped (SHUTDOWN SAVE, if it still answers), and run %s; "+
-		"then copy the master's data files, and only then start the master, %s", force(successor, takeover), oneSide))
+	return numbered(keep(holders), "make sure that the master has stopped (SHUTDOWN SAVE, if it still answers)", "run "+force(successor, takeover),
+		"copy the master's data files, and only then start the master, "+oneSide)
 }
 
 // StartOrReplace is for a master whose files may be a better copy than its replicas.
 func StartOrReplace[N Node](holders []N, successor N, takeover bool) string {
-	return Keep(holders, fmt.Sprintf("copy the master's data files, and start the master, because its replicas may be outdated; "+
-		"if it cannot start with these files, run %s instead; %s",
-		force(successor, takeover), Recover))
+	return numbered(keep(holders), "copy the master's data files, and start the master, because its replicas may be outdated"+orForce(successor, takeover), Recover)
 }
 
 // StartElsewhere is for a master whose address belongs to another server, with which a replica has synced.
 func StartElsewhere[N Node](holders []N, successor N, takeover bool) string {
-	return Keep(holders, fmt.Sprintf("copy the master's data files, and start the master at another address, because a replica has the keys of the server that took its address; "+
-		"if it cannot start with these files, check the keys of the replica, and run %s instead; %s", force(successor, takeover), Recover))
+	return "another server has taken the master's address, and the replica has copied that server: " +
+		numbered(keep(holders), "copy the master's data files, and start the master at another address"+orForce(successor, takeover), Recover)
+}
+
+func orForce(successor Node, takeover bool) string {
+	return "; if they are lost or it cannot start, run " + force(successor, takeover) + " instead"
 }
 
 func force(successor Node, takeover bool) string {

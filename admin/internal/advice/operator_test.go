@@ -74,25 +74,22 @@ var address = regexp.MustCompile(`127\.0\.0\.1:\d+`)
 
 // keepingSteps returns the steps that make copies. `subject` is the node that the advice is about.
 func (o *operator) keepingSteps(subject string) []step {
-	var replicas []string
+	var named []string
 	each := func(do func(addr string) error) (err error) {
-		for _, addr := range replicas {
+		for _, addr := range named {
 			err = errors.Join(err, do(addr))
 		}
 		return err
 	}
 	return []step{
-		{`copy the data files of (each of )?replica [^,]*`, func(match []string) error {
-			replicas = address.FindAllString(match[0], -1)
+		{`copy the data files of [\d.:]+|at each of [^;]*: copy the data files`, func(match []string) error {
+			named = address.FindAllString(match[0], -1)
 			return each(o.copyFiles)
 		}},
-		on(`copy the data files of each replica that is not connected`, func() error {
-			replicas = slices.DeleteFunc(o.running(), func(addr string) bool { return o.Info(addr)["master_link_status"] != "down" })
-			return each(o.copyFiles)
-		}),
-		on(`send it SAVE`, func() error { return each(o.save) }),
+		on(`send it SAVE on its own host`, func() error { return o.save(subject) }),
+		on(`send it SAVE,`, func() error { return each(o.save) }),
 		on(`copy them again`, func() error { return each(o.copyFiles) }),
-		on(`copy ((its|their|the master's|the node's) (data|append-only) files|the data files of (the master|the one|these nodes))`,
+		on(`copy ((its|their|the master's|the node's) (data|append-only) files|the data files of (the one|these nodes))`,
 			func() error { return o.copyFiles(subject) }),
 		on(`run Backup`, o.backUp),
 	}
@@ -169,7 +166,7 @@ func (o *operator) heal(steps ...step) {
 
 // choose keeps one of the two ways in the advice about a dead master.
 func (o *operator) choose(text, master string) string {
-	usual, other, _ := strings.Cut(text, "; if it cannot start")
+	usual, other, _ := strings.Cut(text, "; if they are lost")
 	if strings.Contains(other, "ForceFailover") && len(dataFiles(o.Path(master, ""))) == 0 {
 		return strings.Replace(usual, "start the master", "", 1) + other + "; start the node"
 	}

@@ -4,8 +4,11 @@ package advice_test
 
 import (
 	"cmp"
+	"context"
 	"errors"
+	"net"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -67,12 +70,19 @@ func TestHeavy_AdviceKeepsTheCopyThatItDestroys(t *testing.T) {
 			shape: testbed.Shape{Masters: 1, Replicas: 2}, run: chainedReplica,
 			needs: []realcluster.Version{realcluster.Valkey(8, 0)}, // Redis cannot ignore the whole bus
 		},
-		"forced failover": {shape: testbed.Shape{Masters: 1, Replicas: 2}, run: promotionOfTheWorseReplica},
-		"endless script":  {shape: testbed.Shape{Masters: 3, Spares: 1, Config: []string{"lua-time-limit 10"}}, run: endlessScript},
-		"given-up slots":  {shape: testbed.Shape{Masters: 3}, run: slotsThatAreGivenUp},
-		"dead target":     {shape: testbed.Shape{Masters: 3, Spares: 1}, run: deadTarget},
-		"no-slots":        {shape: single, run: resetOfAFormerMaster(func(o *operator) string { return o.remedy("no-slots") })},
-		"same-shard":      {shape: single, run: resetOfAFormerMaster(func(*operator) string { return advice.SameShard })},
+		"restart before the sync": {shape: oneShard, run: restartBeforeTheSync},
+		"loading master":          {shape: testbed.Shape{Masters: 1, Replicas: 1, Config: slowLoading}, run: loadingMaster},
+		"split brain": {
+			shape: testbed.Shape{Masters: 3, Spares: 1}, run: splitBrain, needs: []realcluster.Version{realcluster.Valkey(8, 0)},
+		},
+		"node behind a firewall":   {shape: oneShard, run: replicaBehindAFirewall},
+		"replica with less memory": {shape: oneShard, run: replicaWithLessMemory},
+		"forced failover":          {shape: testbed.Shape{Masters: 1, Replicas: 2}, run: promotionOfTheWorseReplica},
+		"endless script":           {shape: testbed.Shape{Masters: 3, Spares: 1, Config: []string{"lua-time-limit 10"}}, run: endlessScript},
+		"given-up slots":           {shape: testbed.Shape{Masters: 3}, run: slotsThatAreGivenUp},
+		"dead target":              {shape: testbed.Shape{Masters: 3, Spares: 1}, run: deadTarget},
+		"no-slots":                 {shape: single, run: resetOfAFormerMaster(func(o *operator) string { return o.remedy("no-slots") })},
+		"same-shard":               {shape: single, run: resetOfAFormerMaster(func(*operator) string { return advice.SameShard })},
 		"databases": {
 			shape: testbed.Shape{Masters: 2, Replicas: 1}, run: restartForADatabase, needs: []realcluster.Version{realcluster.Valkey(9, 0)},
 		},
@@ -104,6 +114,11 @@ func (o *operator) strandReplica() {
 	o.AwaitReplicas()
 	o.cutOff(o.Replicas[0])
 	require.NoError(o, o.RestartEmpty(o.Masters[0]))
+}
+
+// awaitAttempts waits until the replica has had the time to connect by itself.
+func (o *operator) awaitAttempts() {
+	o.AwaitHealth(func(h *admin.Health) bool { return strings.Contains(h.String(), "masterauth") })
 }
 
 // warnings returns the warnings of a plan as one text, and a step that runs the plan where that text says so.
@@ -177,6 +192,7 @@ func userForReplication(o *operator) {
 	o.Fill(saved)
 	o.AwaitReplicas()
 	require.NoError(o, o.RestartEmpty(o.Masters[0]))
+	o.awaitAttempts()
 	o.follow(o.remedy("users"), "", on(`send the same ACL SETUSER`, createUser))
 	o.AwaitReplicas()
 	o.requireRescued()
@@ -184,7 +200,7 @@ func userForReplication(o *operator) {
 
 func failoverWithoutLink(o *operator) {
 	o.strandReplica()
-	o.AwaitHealth(func(h *admin.Health) bool { return strings.Contains(h.String(), "masterauth") })
+	o.awaitAttempts()
 	hasty := o.Options
 	hasty.Patience = time.Millisecond
 	o.follow(o.refusal(o.NewAdmin(hasty).Failover(o.Context(), o.Replicas[0])), "",
@@ -223,6 +239,7 @@ func newAddresses(byPlan bool) func(*operator) {
 		o.Options.Addrs = o.Spares
 		o.Admin = o.NewAdmin(o.Options)
 
+		o.awaitAttempts()
 		text := o.remedy("new-address")
 		fix := on(`run Fix`, func() error { return o.Try(o.Admin.Fix(o.Context(), admin.FixOptions{})) })
 		if byPlan {
@@ -251,6 +268,104 @@ func chainedReplica(o *operator) {
 		return o.setLogin(last, testbed.Password)
 	}))
 	o.AwaitReplicas()
+	o.requireRescued()
+}
+
+// The master returns empty, and delays the full sync, as it does for 5 s by default.
+func restartBeforeTheSync(o *operator) {
+	master := o.Masters[0]
+	o.Fill(saved)
+	o.AwaitReplicas()
+	require.NoError(o, errors.Join(o.edit(master, "redis.conf", `\z`, "repl-diskless-sync yes\nrepl-diskless-sync-delay 3600\n"), o.RestartEmpty(master)))
+	o.AwaitHealth(func(*admin.Health) bool { return o.Info(master).Int("connected_slaves") > 0 })
+	o.follow(o.remedy("replica-link"), "", on(`wait for it`, func() error { return o.send(master, "CONFIG", "SET", "repl-diskless-sync-delay", 0) }))
+	o.AwaitReplicas()
+	o.requireRescued()
+}
+
+var slowLoading = []string{"loading-process-events-interval-bytes 1024", "rdbcompression no"}
+
+// The master restarts from old files, and loads them slowly.
+func loadingMaster(o *operator) {
+	master, old := o.Masters[0], o.TempDir()
+	for i := range 600 {
+		o.Do(master, "SETRANGE", testbed.Key(5, i), 1024, i)
+	}
+	o.Do(master, "CONFIG", "SET", "appendonly", "no")
+	require.NoError(o, errors.Join(o.save(master), os.Rename(o.Path(master, "dump.rdb"), filepath.Join(old, "dump.rdb"))))
+	o.Fill(unsaved)
+	o.AwaitReplicas()
+	o.takeStock()
+	o.Kill(master)
+	o.wipe(master)
+	require.NoError(o, errors.Join(copyDataFiles(old, o.Path(master, "")), o.edit(master, "redis.conf", `\z`, "appendonly no\nkey-load-delay 100000\n")))
+	started := make(chan error, 1)
+	go func() { started <- o.start(master) }()
+	const phrase = "wait until the master has loaded"
+	h := o.AwaitHealth(func(h *admin.Health) bool { return strings.Contains(h.String(), phrase) })
+	text := h.Findings[slices.IndexFunc(h.Findings, func(f admin.Finding) bool { return strings.Contains(f.Remedy, phrase) })].Remedy
+	o.follow(text, master, on(phrase, func() error {
+		if o.send(master, "CONFIG", "SET", "key-load-delay", 0) != nil { // older servers refuse that while they load
+			o.Kill(master)
+			<-started
+			return errors.Join(o.edit(master, "redis.conf", `key-load-delay .*`, ""), o.start(master))
+		}
+		return <-started
+	}))
+	o.AwaitReplicas()
+	require.ElementsMatch(o, unsaved, o.requireRecoverable())
+}
+
+// The master hears nothing on the cluster bus, and accepts writes after the cluster has replaced it.
+func splitBrain(o *operator) {
+	master, replica := o.Masters[0], o.Spares[0]
+	require.NoError(o, o.add(replica, master))
+	o.Fill(saved)
+	o.AwaitReplicas()
+	o.AwaitVoters()
+	o.Do(master, "DEBUG", "DROP-CLUSTER-PACKET-FILTER", -2)
+	o.cutOff(replica)
+	o.diverge(master)
+	o.Do(master, "SET", unsaved[0], "in no snapshot")
+	o.noticeFailuresSoon()
+	o.AwaitHealth(func(*admin.Health) bool { return o.Info(replica)["role"] == "master" })
+	o.AwaitHealth(func(h *admin.Health) bool { return testbed.Finds(h, "suspected") })
+	o.follow(o.remedy("disagreement"), "", on(`repair any missing link`, func() error { return o.send(master, "DEBUG", "DROP-CLUSTER-PACKET-FILTER", -1) }))
+	o.AwaitHealth(func(*admin.Health) bool { return o.Info(master).Synced() })
+	o.requireRescued()
+}
+
+// The Admin's connections to the replica time out, and its master has restarted empty.
+func replicaBehindAFirewall(o *operator) {
+	o.strandReplica()
+	replica, options := o.Replicas[0], o.Options
+	options.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if addr == replica {
+			return nil, os.ErrDeadlineExceeded
+		}
+		return o.Options.Dialer(ctx, network, addr)
+	}
+	usual := o.Admin
+	o.Admin = o.NewAdmin(options)
+	o.follow(o.remedy("unreachable"), replica, on(`repair its network`, func() error { return o.setLogin(replica, testbed.Password) }))
+	o.Admin = usual
+	o.AwaitReplicas()
+	o.requireRescued()
+}
+
+func replicaWithLessMemory(o *operator) {
+	master, replica := o.Masters[0], o.Replicas[0]
+	for i := range 100 {
+		o.Do(master, "SETRANGE", testbed.Key(0, i), 100_000, i)
+	}
+	o.AwaitReplicas()
+	o.Do(replica, "CONFIG", "SET", "maxmemory-policy", "allkeys-random", "maxmemory", o.Info(replica).Int("used_memory")-5<<20)
+	plan, err := o.Admin.Failover(o.Context(), replica)
+	text, _ := o.warnings(plan, err)
+	o.follow(text, "")
+	o.Apply(plan, err)
+	o.AwaitHealth(func(*admin.Health) bool { return o.Info(replica).Keys() < 100 })
+	o.Do(replica, "CONFIG", "SET", "maxmemory", 0)
 	o.requireRescued()
 }
 

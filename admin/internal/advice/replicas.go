@@ -16,6 +16,29 @@ const (
 	UpgradeOrRemove = "upgrade or remove it"
 )
 
+// These steps let a node that was cut off hear the cluster again. It then becomes a replica, or gets a full sync.
+const (
+	OpenLinks     = "open the bus ports in both directions; if an address has changed, run Fix"
+	CheckNetwork  = "check the network between the nodes, and SLOWLOG GET at the node"
+	SettleDispute = "if it lasts longer than cluster-node-timeout, repair any missing link between the nodes, and run Fix"
+)
+
+// Rejoin wraps a step that can make the given nodes drop their keys. Without nodes, it returns the step alone.
+func Rejoin[N Node](cutOff []N, step string) string {
+	if len(cutOff) == 0 {
+		return step
+	}
+	return "a node that is cut off drops its keys when it returns, so " + numbered(keep(cutOff), step, Recover)
+}
+
+// Rescue is for a replica that is about to sync with a master that has restarted with fewer keys.
+func Rescue(replica Node) string {
+	return "its master has restarted with fewer keys, and the synchronization will drop the others, so at once " + Keep([]Node{replica}, "wait for it") + "; " + Recover
+}
+
+// RaiseMemoryFirst is for a replica that would evict keys as a master.
+const RaiseMemoryFirst = "first raise its maxmemory with CONFIG SET, or run Backup"
+
 // AllowFailover lets the cluster promote a replica. The setting can be there because the replica lacks data.
 const AllowFailover = "first follow the remedies of any other findings about this shard; then set cluster-replica-no-failover to no at a replica, or run AddNode with another one"
 

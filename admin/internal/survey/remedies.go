@@ -2,9 +2,13 @@ package survey
 
 import (
 	"cmp"
+	"errors"
+	"net"
 	"slices"
+	"syscall"
 
 	"github.com/slotmesh/slotmesh/admin/internal/advice"
+	"github.com/slotmesh/slotmesh/internal/shared/errno"
 )
 
 // This file chooses the advice that fits the state of a node. The choice decides only the order of the steps: each text of
@@ -21,11 +25,13 @@ func (c *Cluster) AdviseSilent(n *Node) string {
 	holders := Holders(replicas...)
 	switch {
 	case len(c.SlotsOf(n)) == 0 && len(holders) == 0:
-		return advice.StartNode
+		return n.AdviseStart()
+	case n.Loading():
+		return advice.Loading(holders)
 	case !c.Failed(n): // a takeover would lose the writes of a master that still works
 		return advice.AwaitVerdict
 	case len(replicas) == 0:
-		return advice.StartAlone
+		return advice.StartAlone(len(c.ShardOf(n)) > 1)
 	}
 	addressTaken := c.Flagged(n, "noaddr") > 0
 	foreign := func(r *Node) bool { return addressTaken && r.Info.Synced() }
@@ -38,6 +44,15 @@ func (c *Cluster) AdviseSilent(n *Node) string {
 		return advice.StartElsewhere(holders, successor, !c.CanElect(successor))
 	}
 	return advice.StartOrReplace(holders, successor, !c.CanElect(successor))
+}
+
+// AdviseStart says how a node that does not answer, and serves no slots, can return.
+func (n *Node) AdviseStart() string {
+	timeout, ok := errors.AsType[net.Error](n.Err)
+	if (ok && timeout.Timeout()) || errno.Is(n.Err, syscall.EHOSTUNREACH) || errno.Is(n.Err, syscall.ENETUNREACH) {
+		return advice.ReachNode
+	}
+	return advice.StartNode
 }
 
 // furthest returns the replica that has received most of the replication stream.
@@ -66,41 +81,64 @@ func (c *Cluster) CanElect(replica *Node) bool {
 	return (len(master.Slots) > 0 || replica.Info.ElectsWithoutSlots()) && len(alive) > len(voters)/2
 }
 
-// Unlinked returns the replicas that have keys, and that their master is not sending its data to. If the master has lost keys,
-// such a replica has their only copy, until something lets it connect.
-func (c *Cluster) Unlinked() []*Node { return c.Where(c.isUnlinked) }
+// CutOff returns the running nodes that drop their keys as soon as they reach the other nodes again. Each can have the only copy
+// of some keys: a replica if its master has lost them, and a replaced master if clients have written to it.
+func (c *Cluster) CutOff() []*Node {
+	return Holders(c.Where(func(n *Node) bool { return n.Up() && (c.cannotConnect(n) || c.isDeposed(n)) })...)
+}
 
-func (c *Cluster) isUnlinked(n *Node) bool {
-	if !n.Up() || n.IsMaster() || n.Info.Synced() || n.Info.Keys() == 0 {
-		return false
-	}
-	master := c.ByID[n.MasterID]
-	return !master.Up() || master.Info.Int("connected_slaves") < int64(len(c.ShardOf(master))-1)
+// isDeposed reports whether the cluster has replaced the master n, which has not heard of that.
+func (c *Cluster) isDeposed(n *Node) bool {
+	return len(n.Slots) > 0 && c.Owner[n.Slots[0].First] != n && n.Info["loading"] != "1" && c.Failed(n)
 }
 
 // reconnectSeconds is the time after which a replica without a link needs help. It tries to connect once a second, and the
 // servers count whole seconds.
 const reconnectSeconds = 3
 
+// cannotConnect reports whether n is a replica that has had the time to connect to its running master, and has not.
+// Behind a firewall, it takes its old link for working until repl-timeout.
+func (c *Cluster) cannotConnect(n *Node) bool {
+	master := c.ByID[n.MasterID]
+	if !master.Up() || master.Info["loading"] == "1" || (n.Info.Synced() && n.Info["master_replid"] == master.Info["master_replid"]) {
+		return false
+	}
+	allConnected := master.Info.Int("connected_slaves") >= int64(len(c.ShardOf(master))-1)
+	return !allConnected && min(n.secondsWithoutMaster(), master.Info.Int("uptime_in_seconds")) >= reconnectSeconds
+}
+
+// secondsWithoutMaster returns how long the replica n has got nothing from its master, as far as it knows.
+func (n *Node) secondsWithoutMaster() int64 {
+	if down := n.Info.Int("master_link_down_since_seconds"); down >= 0 {
+		return max(down, n.Info.Int("master_last_io_seconds_ago"))
+	}
+	return n.Info.Int("uptime_in_seconds")
+}
+
 // AdviseLink says what to do about the replica n, which lacks the data of its master. It names no repair while the replica
 // can still connect by itself, as after each restart.
 func (c *Cluster) AdviseLink(n *Node) string {
 	const wait = "wait for the synchronization"
-	master := c.ByID[n.MasterID]
-	switch {
+	switch master := c.ByID[n.MasterID]; {
 	case !master.Up():
 		return "follow the remedy for its master"
 	case n.Info.Keys() == 0:
 		return wait + ", or " + advice.CheckLogin
+	case master.Info["loading"] == "1":
+		return advice.Loading([]*Node{n})
+	case c.cannotConnect(n):
+		return advice.Keep([]*Node{n}, advice.Reconnect)
+	case n.hasOutlived(master):
+		return advice.Rescue(n)
 	}
-	down := n.Info.Int("master_link_down_since_seconds")
-	if down < 0 {
-		down = n.Info.Int("uptime_in_seconds")
-	}
-	if !c.isUnlinked(n) || master.Info["loading"] == "1" || min(down, master.Info.Int("uptime_in_seconds")) < reconnectSeconds {
-		return wait + ", and try again"
-	}
-	return advice.Keep([]*Node{n}, advice.Reconnect)
+	return wait + ", and try again"
+}
+
+// hasOutlived reports whether the master has restarted since the replica n lost it, and has lost keys. Keys that can have
+// expired meanwhile count only if the master has none at all.
+func (n *Node) hasOutlived(master *Node) bool {
+	restarted := master.Info.Int("uptime_in_seconds") <= n.secondsWithoutMaster()+1 // the servers count whole seconds
+	return restarted && (master.Info.Keys() == 0 || master.Info.persistentKeys() < n.Info.persistentKeys())
 }
 
 // AdviseRestart precedes a step that restarts n with the way to keep its keys.
