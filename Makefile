@@ -45,7 +45,7 @@ lint: ## staticcheck, every module
 	@.ci/check lint
 
 .PHONY: vuln
-vuln: ## govulncheck; passes if the vulnerability database cannot be reached
+vuln: ## govulncheck; outside CI, it passes if the vulnerability database cannot be reached
 	@.ci/check vuln
 
 .PHONY: test

@@ -31,7 +31,8 @@ jobs:
         part: ${{ fromJSON(needs.parts.outputs.names) }}
     container:
       image: golang:1.26-bookworm
-      options: --init # reaps the servers that tests kill
+      # --init reaps the servers that tests kill. The rest lets .ci/deploy and some tests create namespaces, and mount files there.
+      options: --init --cap-add SYS_ADMIN --cap-add NET_ADMIN --security-opt apparmor=unconfined
     steps:
       - uses: actions/checkout@v5
         with:

@@ -18,6 +18,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 )
 
@@ -28,7 +29,7 @@ func TestCommandsOfTheDeploymentPage(t *testing.T) {
 	realcluster.Require(t)
 	for _, program := range []string{"bash", "openssl", "redis-server", "redis-cli"} {
 		if _, err := exec.LookPath(program); err != nil {
-			t.Skipf("install %s to run this test: %v", program, err)
+			integration.Lacks(t, "install %s to run this test: %v", program, err)
 		}
 	}
 	text, err := os.ReadFile("../../docs/operating/deploy.md")
@@ -52,7 +53,7 @@ func TestCommandsOfTheDeploymentPage(t *testing.T) {
 
 	out, err := runScript(t, dir, script, "PATH="+dir+":"+os.Getenv("PATH"), "HOST="+unusedHost(t), "NEW_SERVER="+newer, "GORACE=atexit_sleep_ms=0")
 	if strings.Contains(out, "Bad directive") && strings.Contains(out, "tls-") {
-		t.Skip("redis-server was built without TLS: put one that was built with BUILD_TLS=yes on PATH")
+		integration.Lacks(t, "redis-server was built without TLS: put one that was built with BUILD_TLS=yes on PATH")
 	}
 	require.NoError(t, err, out)
 	require.Equal(t, 3, strings.Count(out, "\nhello\n"), "after the scaling, the restore and the upgrade:\n%s", out)
@@ -67,7 +68,7 @@ func unusedHost(t *testing.T) string {
 	for i := range 14 {
 		listener, err := net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(7001+i/2+i%2*10000)))
 		if err != nil {
-			t.Skip("stop the server that uses this port on all addresses: ", err)
+			integration.Lacks(t, "stop the server that uses this port on all addresses: %v", err)
 		}
 		listener.Close()
 	}

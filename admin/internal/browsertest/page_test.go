@@ -30,7 +30,7 @@ type browser struct {
 func startBrowser(t *testing.T) browser {
 	program, err := exec.LookPath("chromium")
 	if err != nil {
-		t.Skip("this test needs chromium on PATH: apt-get install chromium")
+		integration.Lacks(t, "this test needs chromium on PATH: apt-get install chromium")
 	}
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(program), chromedp.DisableGPU,
 		chromedp.WSURLReadTimeout(2*time.Minute), chromedp.Flag("disable-component-update", true), chromedp.Flag("disable-quic", true),

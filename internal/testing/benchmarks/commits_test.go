@@ -10,6 +10,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/clients"
 	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/worker"
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 )
 
@@ -44,7 +45,7 @@ func TestAgainstRunsACommitInTheSameRounds(t *testing.T) {
 	t.Parallel()
 	realcluster.Require(t)
 	if _, err := findCommit(t.Context(), worker.ReleasedCommit); err != nil {
-		t.Skipf("this test needs a clone with its whole history (git fetch --unshallow): %v", err)
+		integration.Lacks(t, "this test needs a clone with its whole history (git fetch --unshallow): %v", err)
 	}
 	var stdout, stderr strings.Builder
 	args := "-only ^light -keys 100 -rounds 1 -slice 5ms -timeout 1m -against " + worker.ReleasedCommit

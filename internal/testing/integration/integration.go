@@ -62,6 +62,16 @@ func SkipWithRace(tb testing.TB, reason string) {
 	}
 }
 
+// Lacks skips a test because the machine lacks something. In CI's tier it fails the test instead if the variable CI is set,
+// so that no check passes there without running.
+func Lacks(tb testing.TB, format string, args ...any) {
+	tb.Helper()
+	if Enabled() && os.Getenv("CI") != "" {
+		tb.Fatalf(format, args...)
+	}
+	tb.Skipf(format, args...)
+}
+
 // ServerChosen reports whether SLOTMESH_SERVER names the server for this run.
 func ServerChosen() bool { return os.Getenv("SLOTMESH_SERVER") != "" }
 

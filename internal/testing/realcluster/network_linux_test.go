@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 )
 
 const isolatedEnv = "REALCLUSTER_TEST_ISOLATED"
@@ -46,7 +48,7 @@ func runIsolated(t *testing.T) {
 	t.Parallel()
 	Require(t)
 	if _, err := exec.LookPath("ip"); err != nil {
-		t.Skipf("the program ip is missing (apt-get install iproute2): %v", err)
+		integration.Lacks(t, "the program ip is missing (apt-get install iproute2): %v", err)
 	}
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
 	cmd.Env = append(os.Environ(), isolatedEnv+"=1")
@@ -56,7 +58,7 @@ func runIsolated(t *testing.T) {
 	}
 	out, err := cmd.CombinedOutput()
 	if cmd.Process == nil {
-		t.Skipf("cannot create a network namespace: %v", err)
+		integration.Lacks(t, "cannot create a network namespace: %v", err)
 	}
 	require.NoError(t, err, "%s", out)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/redis/rueidis"
 	"github.com/stretchr/testify/require"
 
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 	"github.com/slotmesh/slotmesh/routing"
 )
@@ -51,7 +52,7 @@ func TestLostMasterIsReported(t *testing.T) {
 	}, &stdout, &stderr)
 	require.Zero(t, code, stderr.String())
 	if strings.Contains(stderr.String(), "SKIPPED") {
-		t.Skip(stderr.String())
+		integration.Lacks(t, "%s", &stderr)
 	}
 	require.Contains(t, stdout.String(), "unreachable/pinned")
 }

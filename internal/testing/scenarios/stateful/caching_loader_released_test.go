@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
@@ -35,7 +36,7 @@ func buildReleased(t *testing.T) string {
 		require.NoError(t, err, "%s: %s", cmd, out)
 	}
 	if exec.Command("git", "-c", "safe.directory=*", "cat-file", "-e", firstLoader+"^{commit}").Run() != nil {
-		t.Skipf("needs the commit %s: run git fetch --unshallow", firstLoader)
+		integration.Lacks(t, "needs the commit %s: run git fetch --unshallow", firstLoader)
 	}
 	run("../../../..", "git", "-c", "safe.directory=*", "archive", "-o", filepath.Join(dir, "tree.tar"), firstLoader)
 	run(dir, "tar", "-xf", "tree.tar")
