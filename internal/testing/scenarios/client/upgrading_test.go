@@ -16,7 +16,7 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// These tests follow steps of docs/operating/upgrading.md.
+// These tests follow steps of docs/operating/upgrading-from-a-commit.md.
 
 func TestWithMaxWaitOverridesDisabledRetries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
