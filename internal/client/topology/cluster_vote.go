@@ -36,6 +36,7 @@ const (
 //   - A change is accepted if more than half of the answers contain it.
 //   - If there is no majority, or the majority contradicts a recent MOVED reply, the config epochs decide.
 //     The vote asks the affected masters for these epochs (see queryClaims).
+//   - One answer is enough to add a replica, but not to remove one (see mayHideReplicas).
 //
 // Epochs alone would be simpler. But CLUSTER SLOTS does not contain them, and users' ACLs need not allow CLUSTER NODES.
 //
@@ -54,7 +55,7 @@ type vote struct {
 	answers       chan answer
 	allowed       <-chan time.Time // fires when the rate limit allows a postponed query; nil if no query is postponed
 	errs          loadError        // errors of the nodes, by position in addrs
-	first         *slotmap.Map     // slot map in the first answer
+	views         []answer         // the answers that have a slot map, in the order of arrival
 	poll          slotmap.Poll
 	readdressed   bool      // an answer has another address for a master than the first answer
 	ends          time.Time // end of the vote; zero before the first answer
@@ -185,10 +186,8 @@ func (v *vote) count(a answer) {
 		v.queryNext()
 		return
 	}
-	if v.first == nil {
-		v.first = a.slots
-	}
-	v.readdressed = v.readdressed || v.known != nil && !sameAddresses(v.first, a.slots)
+	v.views = append(v.views, a)
+	v.readdressed = v.readdressed || v.known != nil && !sameAddresses(v.views[0].slots, a.slots)
 	if v.choosesCluster() {
 		v.countSeed(v.addrs[a.from], a.slots)
 	} else {
@@ -202,7 +201,7 @@ func (v *vote) count(a answer) {
 // settled reports whether the answers so far are enough to decide on a slot map.
 func (v *vote) settled() bool {
 	switch n := v.poll.Len(); {
-	case n == 0, v.clusterIsUndecided():
+	case n == 0, v.clusterIsUndecided(), v.mayHideReplicas():
 		return false
 	case v.newMaster && v.queried <= v.atOnce():
 		return v.firstAnswered && (v.pending == 0 || n == 1 && v.nothingNew())
@@ -231,11 +230,14 @@ func sameAddresses(a, b *slotmap.Map) bool {
 }
 
 // nothingNew reports whether the first answer agrees with the slot map that the client already has.
-func (v *vote) nothingNew() bool {
+func (v *vote) nothingNew() bool { return sameMasters(v.views[0].slots, v.known) }
+
+// sameMasters reports whether both maps give each slot to the same master, at the same address.
+func sameMasters(a, b *slotmap.Map) bool {
 	var both slotmap.Poll
-	both.Add(v.first)
-	both.Add(v.known)
-	return len(both.Undecided()) == 0 && sameAddresses(v.first, v.known)
+	both.Add(a)
+	both.Add(b)
+	return len(both.Undecided()) == 0 && sameAddresses(a, b)
 }
 
 // result combines all answers into one slot map.
@@ -249,14 +251,14 @@ func (v *vote) result() (*slotmap.Map, error) {
 		// config epochs decide.
 		v.poll.Add(v.known)
 	}
-	undecided := v.poll.Undecided()
-	if len(undecided) == 0 {
-		return v.poll.Result(nil), nil
+	var claims map[string]slotmap.Claim
+	if undecided := v.poll.Undecided(); len(undecided) > 0 {
+		claims = v.cluster.queryClaims(v.ctx, undecided)
 	}
-	claims := v.cluster.queryClaims(v.ctx, undecided)
-	return v.poll.Result(func(slot uint16, masters []string) string {
+	slots := v.poll.Result(func(slot uint16, masters []string) string {
 		return strongest(claims, slot, masters, v.known.Master(slot))
-	}), nil
+	})
+	return v.withMostReplicas(slots), nil
 }
 
 // interrupted returns the error of a vote whose context ended before any node sent a map.

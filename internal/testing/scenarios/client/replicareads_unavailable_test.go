@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -255,4 +256,30 @@ func killMaster(c *cluster) {
 	require.NoError(c.T, c.Faults.Promote(c.T.Context(), c.replicas(0)[0]))
 	require.NoError(c.T, <-written)
 	c.reads(c.T.Context(), 0, 10)
+}
+
+// From Redis 7.2 on, a restarted master sends its slot map while it loads its data, and lists no replica of any shard.
+func TestReadsFromReplicasGoOnWhileTheirMasterLoads(t *testing.T) {
+	for _, masters := range []int{1, 3} {
+		harness.Config{Masters: masters, Replicas: 1}.Embedded(t, func(c *harness.Cluster) {
+			client, key, loading := c.Connect(readingFrom(routing.PreferReplica)), harness.KeyOn(0, "k"), c.Masters()[0]
+			require.NoError(c.T, client.Set(c.Context(), key, "v", 0).Err())
+			slots := fmt.Sprintf("*%d\r\n", masters)
+			for _, shard := range client.SlotMap().Shards() {
+				host, port, _ := net.SplitHostPort(shard.Master.Addr)
+				slots += fmt.Sprintf("*3\r\n:%d\r\n:%d\r\n*3\r\n+%s\r\n:%s\r\n+%s\r\n",
+					shard.Ranges[0].First, shard.Ranges[0].Last, host, port, shard.Master.ID)
+			}
+			c.Faults.Fault(clustertest.Fault{
+				Match: clustertest.Selector{Addr: loading, Command: "cluster slots"}, Count: -1, Kind: clustertest.Answer, Reply: slots,
+			})
+			for _, command := range []string{"get", "ping"} {
+				c.AnswerAll(clustertest.Selector{Addr: loading, Command: command}, "LOADING Redis is loading the dataset in memory")
+			}
+			for range 30 {
+				require.NoError(c.T, client.Refresh(c.Context()))
+				require.NoError(c.T, client.Get(c.Within(time.Second), key).Err())
+			}
+		})
+	}
 }
