@@ -1,11 +1,13 @@
 package node
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/slotmesh/slotmesh/internal/client/conn"
+	"github.com/slotmesh/slotmesh/internal/shared/sleep"
 )
 
 // reconnectEvery is the minimum time between two effective calls of Reconnect. An earlier call does nothing.
@@ -73,7 +75,7 @@ func (p *Pool) Close() {
 }
 
 // Retire stops the pool from providing connections. Shared connections close when no caller is waiting for a
-// reply, and borrowed connections close when they are given back.
+// reply, and borrowed connections close when they are given back. Call it at most once, and not after Close.
 func (p *Pool) Retire() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -89,6 +91,38 @@ func (p *Pool) Retire() {
 	if p.monitor.probeConn != nil {
 		p.monitor.probeConn.Abort(conn.ErrClosed)
 	}
+	ctx, cancel := context.WithCancel(context.Background())
+	p.stopLastProbe = cancel
+	p.goroutines.Go(func() { p.probeRetired(ctx) })
+}
+
+// probeRetired sends away the reads that wait in vain after Retire. The monitor has stopped, so they would wait for their read
+// timeout. A node that still answers keeps the reads that have reached it, because they may just be slow.
+func (p *Pool) probeRetired(ctx context.Context) {
+	if sleep.For(ctx, conn.LateAfter+p.distance.Or(0)) != nil {
+		return
+	}
+	for _, c := range p.awaitedConns() {
+		if c.IsCutOff() {
+			c.SendAwayReads()
+		}
+	}
+	if len(p.awaitedConns()) == 0 || p.monitor.ping(ctx, probeTimeout) == nil {
+		return
+	}
+	for _, c := range p.awaitedConns() {
+		c.SendAwayReads()
+	}
+}
+
+// awaitedConns returns the connections on which ordinary calls wait. It leaves out other borrowers, which may be slow by nature.
+func (p *Pool) awaitedConns() []*Conn {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.DeleteFunc(p.allConns(), func(c *Conn) bool {
+		to, isBorrowed := p.borrowed[c]
+		return (isBorrowed && to.queue.use != Unshared) || !c.HasWaitingCallers()
+	})
 }
 
 // closeForNew stops the pool from handing out connections, and returns all its existing connections.
@@ -96,6 +130,9 @@ func (p *Pool) closeForNew() []*Conn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.closeLocked()
+	if p.stopLastProbe != nil {
+		p.stopLastProbe()
+	}
 	return p.allConns()
 }
 

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -105,4 +106,38 @@ func TestOnlyAWriteAfterALongIdleTimeCostsAPing(t *testing.T) {
 		require.Len(c.T, c.Network.Written("ping"), 1)
 		require.Equal(c.T, dials, c.Network.Dials(c.Masters()[0]), "a refusal is a sign of life too")
 	})
+}
+
+// The fault may hit the PING before the write. Neither request may leave its connection just because that was idle.
+func TestDelayStillDelaysTheFirstCallAfterALongIdleTime(t *testing.T) {
+	harness.Config{Masters: 1, Client: func(o *slotmesh.Options) { o.ReadFrom = slotmesh.PreferMaster }}.Embedded(t, func(c *harness.Cluster) {
+		for _, command := range []string{"incr", "get"} {
+			require.NoError(c.T, c.Client.Incr(c.Context(), "n").Err())
+			require.NoError(c.T, c.Client.Get(c.Context(), "n").Err())
+			time.Sleep(10 * time.Second)
+			c.Faults.Fault(clustertest.Fault{Delay: time.Second})
+			begun := time.Now()
+			require.NoError(c.T, c.Client.Do(c.Context(), command, "n").Err())
+			require.GreaterOrEqual(c.T, time.Since(begun), time.Second, command)
+		}
+	})
+}
+
+// After a thaw, the first call and the overdue load of the slot map begin together.
+func TestFirstCallLeavesASilentMasterThatLeavesTheMap(t *testing.T) {
+	for _, command := range []string{"get", "incr"} {
+		harness.Config{Replicas: 1, Client: harness.NoReadTimeout}.Embedded(t, func(c *harness.Cluster) {
+			key, old := harness.KeyOn(0, "n"), c.Masters()[0]
+			require.NoError(c.T, c.Client.Incr(c.Context(), key).Err())
+			require.NoError(c.T, c.Client.Get(c.Context(), key).Err())
+			time.Sleep(10 * time.Second)
+			require.NoError(c.T, c.Faults.Pause(old))
+			require.NoError(c.T, c.Faults.Promote(c.Context(), c.Faults.Replicas(old)[0]))
+			done := make(chan error, 1)
+			go func() { done <- c.Client.Do(c.Within(3*time.Second), command, key).Err() }()
+			synctest.Wait()
+			require.NoError(c.T, c.Client.Refresh(c.Context()))
+			require.NoError(c.T, <-done, command)
+		})
+	}
 }
