@@ -14,6 +14,8 @@ func DropPackets(socket *net.TCPConn) error {
 		return err
 	}
 	var optionErr error
-	err = raw.Control(func(fd uintptr) { optionErr = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_IP, syscall.IP_MINTTL, 255) })
+	err = raw.Control(func(fd uintptr) {
+		optionErr = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_IP, syscall.IP_MINTTL, 255)
+	})
 	return cmp.Or(err, optionErr)
 }
