@@ -59,9 +59,14 @@ var (
 // For the error of a pipeline, a batch or [Client.Watch], it is true only if none of the call's writes may have run.
 func SafeToRetry(err error) bool { return routing.SafeToRetry(err) }
 
-// OutcomeOf tells whether a command that returned err was executed. It is [Done] for nil, redis.Nil and a result such as
-// WRONGTYPE, and [NotExecuted] for a refusal such as OOM. It is [Unknown] for an error that does not come from a command, and
-// for a pipeline or batch of which only a part has run. See [routing.OutcomeOf].
+// OutcomeOf tells whether a command that returned err was executed:
+//
+//   - [Done]: a node ran the command. Examples are nil, redis.Nil and the reply WRONGTYPE.
+//   - [NotExecuted]: the command certainly did not run. An example is the reply OOM.
+//   - [Unknown]: the command might have run, or might still run. An example is a connection that broke before the reply.
+//
+// The outcome is also Unknown if only some writes of a pipeline or batch have run, or if err does not come from a command.
+// See [routing.OutcomeOf] and https://github.com/slotmesh/slotmesh/blob/main/docs/guide/failures-and-deadlines.md#did-the-command-run.
 func OutcomeOf(err error) Outcome { return routing.OutcomeOf(err) }
 
 // Idempotent returns a context that lets the client retry a write whose reply was lost, so the write can run twice.

@@ -126,8 +126,8 @@ func (c *Client) forEach(ctx context.Context, fn func(context.Context, *redis.Cl
 // The callback must not call MasterForKey or any other method that returns a node client.
 func (c *Client) OnNewNode(fn func(rdb *redis.Client)) { c.nodes.onNewNode(fn) }
 
-// Ready returns nil if the client can reach every master. A service can call Ready before it accepts traffic. In a
-// periodic readiness check, one dead master makes all instances unready, so use it there only if you need every shard.
+// Ready returns nil if the client can reach every master. A service can call Ready before it accepts traffic. Use it in a
+// periodic readiness check only if you need every shard, because one dead master then makes all instances of your service unready.
 //
 // Ready sends PING to all masters at the same time. It uses the same connections as normal commands, and opens them
 // if necessary. Once they are open, Ready takes only one round trip.

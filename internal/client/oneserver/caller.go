@@ -16,6 +16,9 @@ import (
 // With ReadOnly, a redis.ClusterClient reads from replicas, but the node client from its MasterForKey or ForEachMaster does not.
 // Both send the same bytes on the same connections, so only the call stack tells them apart. A virtual replica would do so too,
 // but ForEachShard would then count each key and hear each event twice.
+//
+// The call stack can mislead. The reads of a redis.ClusterClient can go to masters after its SetCommandInfoResolver, or if a hook
+// from its OnNewNode calls `next` in another goroutine. If such a hook reads through MasterForKey, that read can go to a replica.
 
 // KeepNodeClientsAtMasters lets only the calls of a redis.ClusterClient read from replicas or from the cache. An unknown caller
 // reads from masters. Call it before the first Write.
