@@ -2,6 +2,7 @@ package admin_test
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -165,5 +166,24 @@ func TestFixGivesUpOnlyTheSlotsThatItIsTold(t *testing.T) {
 		b.Apply(b.Admin.RemoveNode(b.Context(), dead, keyByKey))
 		b.AwaitHealth(func(h *admin.Health) bool { return h.Status == admin.OK })
 		check()
+	})
+}
+
+func TestFixWithoutAStepExplainsOnlyAClusterWhoseNodesDoNotHearEachOther(t *testing.T) {
+	t.Parallel()
+	shape{Masters: 2, NodeTimeout: time.Second}.Embedded(t, func(b *bed) {
+		warnings := func() string {
+			b.AwaitHealth(func(h *admin.Health) bool { return testbed.Finds(h, "cluster-down") })
+			plan, err := b.Admin.Fix(b.Context(), admin.FixOptions{})
+			require.NoError(b, err)
+			require.Empty(b, plan.Steps)
+			return fmt.Sprint(plan.Warnings)
+		}
+		require.NoError(b, b.Server(b.Masters[0]).Restart(b.Context(), b.Masters[0]))
+		require.Equal(b, "[]", warnings())
+
+		b.AwaitHealth(func(h *admin.Health) bool { return h.Status != admin.Critical })
+		require.NoError(b, embeddedNodes(b).Cut(b.Masters[0], b.Masters[1]))
+		require.Contains(b, warnings(), "cluster-announce-ip")
 	})
 }

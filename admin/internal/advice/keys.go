@@ -48,5 +48,6 @@ const (
 
 // ConvertAppendOnly makes a file that Restore reads. Without cluster mode, Redis would keep the old keys of slots that an
 // atomic migration has moved away. With its cluster-config-file, the server would take the place of the node.
-const ConvertAppendOnly = "copy the directory without its cluster-config-file (nodes.conf), start a server on the copy with --appendonly yes --cluster-enabled yes, " +
+const ConvertAppendOnly = "copy the directory without its cluster-config-file (nodes.conf), start a server on the copy with --appendonly yes --cluster-enabled yes " +
+	"(and the node's --cluster-databases, if it has several), " +
 	"save it with redis-cli --rdb FILE, and restore that file"

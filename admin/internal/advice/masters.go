@@ -15,7 +15,9 @@ const ClusterDown = "follow the remedies of the other findings, each in the orde
 const StartNode = "copy its data files, which a full sync replaces, and start the node"
 
 // ReachNode is like StartNode, for a node that may still be running. Its files then lack its last writes.
-const ReachNode = "if it is running, send it SAVE on its own host and copy its data files, before you repair its network or end it; otherwise " + StartNode
+const ReachNode = "copy its data files, which a full sync replaces; " + ifRunning + ", and only then repair its network or end it; otherwise start the node"
+
+const ifRunning = "if it is still running, send it SAVE on its own host, and copy the files again to a second place"
 
 // OrRemoveNode follows StartNode or ReachNode, for an operator who has no plan for the node yet.
 const OrRemoveNode = ", or run RemoveNode; if only this tool cannot reach it, check Options.Translate, the certificates and the credentials"
@@ -39,7 +41,7 @@ func StartAlone(hasReplica bool) string {
 	if !hasReplica {
 		return "copy the master's data files, and start the master; if they are lost or it cannot start, " + giveUp
 	}
-	return numbered("copy the data files of its replicas, after a SAVE on its own host for one that is running",
+	return numbered("at each of its replicas, copy the data files; "+ifRunning,
 		"copy the master's data files, and start the master; if they are lost or it cannot start, start a replica instead, or as a last resort "+giveUp, Recover)
 }
 
@@ -49,7 +51,7 @@ const StartOrGiveUp = "if their addresses have changed, add the new ones to Opti
 
 // Replace is for a master whose successor seems to have all its writes. `holders` are the replicas that have keys.
 func Replace[N Node](holders []N, successor N, takeover bool) string {
-	return numbered(keep(holders), "make sure that the master has stopped (SHUTDOWN SAVE, if it still answers)", "run "+force(successor, takeover),
+	return numbered(keep(holders), "make sure that the master has stopped (if it still answers, copy its files, and send it SHUTDOWN SAVE)", "run "+force(successor, takeover),
 		"copy the master's data files, and only then start the master, "+oneSide)
 }
 

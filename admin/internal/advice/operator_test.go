@@ -82,11 +82,16 @@ func (o *operator) keepingSteps(subject string) []step {
 		return err
 	}
 	return []step{
-		{`copy the data files of [\d.:]+|at each of [^;]*: copy the data files`, func(match []string) error {
+		{`copy the data files of [\d.:]+|at each of 127[^;]*: copy the data files`, func(match []string) error {
 			named = address.FindAllString(match[0], -1)
 			return each(o.copyFiles)
 		}},
-		on(`send it SAVE on its own host`, func() error { return o.save(subject) }),
+		on(`send it SAVE on its own host, and copy the files again`, func() error {
+			if !slices.Contains(o.running(), subject) {
+				return nil
+			}
+			return cmp.Or(o.save(subject), o.copyFiles(subject))
+		}),
 		on(`send it SAVE,`, func() error { return each(o.save) }),
 		on(`copy them again`, func() error { return each(o.copyFiles) }),
 		on(`copy ((its|their|the master's|the node's) (data|append-only) files|the data files of (the one|these nodes))`,

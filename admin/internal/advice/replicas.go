@@ -19,6 +19,7 @@ const (
 // These steps let a node that was cut off hear the cluster again. It then becomes a replica, or gets a full sync.
 const (
 	OpenLinks     = "open the bus ports in both directions; if an address has changed, run Fix"
+	RepairBus     = "check that the nodes reach each other's bus ports, correct any old cluster-announce-ip with CONFIG SET, and run Fix again"
 	CheckNetwork  = "check the network between the nodes, and SLOWLOG GET at the node"
 	SettleDispute = "if it lasts longer than cluster-node-timeout, repair any missing link between the nodes, and run Fix"
 )

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/slotmesh/slotmesh/admin/internal/slotset"
 	"github.com/slotmesh/slotmesh/hashtag"
@@ -23,12 +24,15 @@ type Cluster struct {
 	// Unidentified has the errors of running seeds that did not tell their IDs, at addresses that the cluster does not
 	// list. Such a seed may be a member that seems to be down.
 	Unidentified error
+
+	voters func() (all int, alive []*Node) // findVoters, once: it compares each master with each node
 }
 
 // NewCluster builds a Cluster from the information that the given nodes have reported.
 func NewCluster(nodes []*Node) *Cluster {
 	slices.SortFunc(nodes, func(a, b *Node) int { return cmp.Or(cmp.Compare(a.Addr, b.Addr), cmp.Compare(a.ID, b.ID)) })
 	c := &Cluster{Nodes: nodes, ByID: map[string]*Node{}}
+	c.voters = sync.OnceValues(c.findVoters)
 	for _, n := range nodes {
 		c.ByID[n.ID] = n
 		if n.Err != nil {

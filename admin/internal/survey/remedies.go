@@ -76,9 +76,19 @@ func (n *Node) seemsCurrent() bool {
 // CanElect reports whether the cluster may be able to elect the replica. It must know the replica's master.
 func (c *Cluster) CanElect(replica *Node) bool {
 	master := c.ByID[replica.MasterID]
+	voters, alive := c.voters()
+	others := len(alive)
+	if slices.Contains(alive, master) {
+		others--
+	}
+	return (len(master.Slots) > 0 || replica.Info.ElectsWithoutSlots()) && others > voters/2
+}
+
+// findVoters returns the number of masters with slots, and those of them that have not failed.
+func (c *Cluster) findVoters() (all int, alive []*Node) {
 	voters := c.Where(func(n *Node) bool { return n.IsMaster() && len(n.Slots) > 0 })
-	alive := slices.DeleteFunc(slices.Clone(voters), func(n *Node) bool { return n == master || c.Failed(n) })
-	return (len(master.Slots) > 0 || replica.Info.ElectsWithoutSlots()) && len(alive) > len(voters)/2
+	all = len(voters)
+	return all, slices.DeleteFunc(voters, c.Failed)
 }
 
 // CutOff returns the running nodes that drop their keys as soon as they reach the other nodes again. Each can have the only copy
@@ -131,7 +141,13 @@ func (c *Cluster) AdviseLink(n *Node) string {
 	case n.hasOutlived(master):
 		return advice.Rescue(n)
 	}
-	return wait + ", and try again"
+	return wait + ", and look again in a few seconds"
+}
+
+// MayOutlive reports whether the replica n may have keys that its master has lost, as far as their link shows.
+func (c *Cluster) MayOutlive(n *Node) bool {
+	master := c.ByID[n.MasterID]
+	return c.cannotConnect(n) || (master.Up() && !n.Info.Synced() && n.hasOutlived(master))
 }
 
 // hasOutlived reports whether the master has restarted since the replica n lost it, and has lost keys. Keys that can have
@@ -139,6 +155,12 @@ func (c *Cluster) AdviseLink(n *Node) string {
 func (n *Node) hasOutlived(master *Node) bool {
 	restarted := master.Info.Int("uptime_in_seconds") <= n.secondsWithoutMaster()+1 // the servers count whole seconds
 	return restarted && (master.Info.Keys() == 0 || master.Info.persistentKeys() < n.Info.persistentKeys())
+}
+
+// Includes reports whether the replica n seems to have all data of another replica of its master.
+func (n *Node) Includes(other *Node) bool {
+	sameStream := n.Info["master_replid"] == other.Info["master_replid"]
+	return sameStream && n.Info.Offset() >= other.Info.Offset() && n.Info.Keys() >= other.Info.Keys()
 }
 
 // AdviseRestart precedes a step that restarts n with the way to keep its keys.

@@ -122,3 +122,27 @@ func TestOnlyANodeThatMayBeRunningIsToldToSave(t *testing.T) {
 	}
 	assert.NotContains(t, (&Node{Err: syscall.ECONNREFUSED}).AdviseStart(), "SAVE")
 }
+
+func TestOnlyAReplicaWithOtherDataIsNotIncluded(t *testing.T) {
+	replica := func(change Info) *Node {
+		n := &Node{Info: Info{"master_replid": "a", "slave_repl_offset": "5", "db0": "keys=5"}}
+		maps.Copy(n.Info, change)
+		return n
+	}
+	assert.True(t, replica(nil).Includes(replica(Info{"slave_repl_offset": "4"})))
+	for _, other := range []Info{{"master_replid": "b"}, {"slave_repl_offset": "6"}, {"db0": "keys=6"}} {
+		assert.False(t, replica(nil).Includes(replica(other)), "%v", other)
+	}
+}
+
+func TestReplicaThatWaitsForAnOrdinarySyncHasNoOnlyCopy(t *testing.T) {
+	mayOutlive := func(ofMaster Info) bool {
+		c, master := shardWith(t, "master", Info{linkDown: "100"})
+		master.Info = Info{"uptime_in_seconds": "50", "connected_slaves": "1", "db0": "keys=10"}
+		maps.Copy(master.Info, ofMaster)
+		return c.MayOutlive(c.ByID["r"])
+	}
+	assert.False(t, mayOutlive(nil))
+	assert.True(t, mayOutlive(Info{"connected_slaves": "0"}))
+	assert.True(t, mayOutlive(Info{"db0": "keys=9"}))
+}
