@@ -172,7 +172,7 @@ func (o *options) check(ctx context.Context, x Executor) error {
 // isNil reports whether v is nil or a nil pointer.
 func isNil(v any) bool {
 	value := reflect.ValueOf(v)
-	return v == nil || value.Kind() == reflect.Pointer && value.IsNil()
+	return v == nil || (value.Kind() == reflect.Pointer && value.IsNil())
 }
 
 // oneSlot returns an ErrCrossSlot unless all keys share a slot.

@@ -88,7 +88,7 @@ func (o *Outcomes) safeToRepeat(ctx context.Context) (again []int) {
 	lost := writeSet{} // the writes that may still run, and are not sent again
 	for i := o.n - 1; i >= 0 && len(o.failed) > 0; i-- {
 		outcome, isRead := o.Outcome(i), o.cmd.repeatable(i)
-		isSafe := outcome == routing.NotExecuted || outcome == routing.Unknown && (twice || isRead)
+		isSafe := outcome == routing.NotExecuted || (outcome == routing.Unknown && (twice || isRead))
 		later := kept
 		if isSafe && !kept.conflicts(o, i) && !(isRead && repeated.conflicts(o, i)) {
 			again, later = append(again, i), repeated

@@ -111,7 +111,7 @@ func (c *cutter) pipeline(g *Group) (taken []Part) {
 	for n, part := range g.Parts {
 		for k, i := range part.Keys {
 			size := c.cmd.size(i)
-			full := c.limits.Keys > 0 && keys == c.limits.Keys || c.limits.Bytes > 0 && bytes+size > c.limits.Bytes
+			full := (c.limits.Keys > 0 && keys == c.limits.Keys) || (c.limits.Bytes > 0 && bytes+size > c.limits.Bytes)
 			if full && keys > 0 {
 				taken, g.Parts = g.Parts[:n:n], g.Parts[n:]
 				if k > 0 {

@@ -106,7 +106,7 @@ func (c *Cluster) checkView(v *view.View, linked bool, reports map[string]selfRe
 		case !live && n.Slots() > 0 && foreign == nil:
 			return fmt.Errorf("sends clients to %s, which is down or paused", addr)
 		case !live:
-		case n.Fail || n.PFail || !n.Connected && n != v.Myself():
+		case n.Fail || n.PFail || (!n.Connected && n != v.Myself()):
 			return fmt.Errorf("has no contact with %s", addr)
 		case n.MasterID != r.node.MasterID || !v.Agrees(n, r.slots),
 			n.IsReplica() && n.Offset == 0, n.IsMaster() && n.ConfigEpoch < r.node.ConfigEpoch:

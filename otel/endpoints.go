@@ -69,7 +69,7 @@ func masterOf(slots *slotmap.Map, cmds []redis.Cmder) (addr string) {
 			case []byte:
 				master = slots.Master(hashtag.Slot(string(key)))
 			}
-			if master == "" || addr != "" && addr != master {
+			if master == "" || (addr != "" && addr != master) {
 				return ""
 			}
 			addr = master

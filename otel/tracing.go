@@ -69,7 +69,7 @@ func InstrumentTracing(client *slotmesh.Client, o TracingOptions) {
 // set of attributes, because one span may cover several calls, as that of a SCAN does.
 func recordWaits(ctx context.Context, s slotmesh.Slow) {
 	span := trace.SpanFromContext(ctx)
-	if !span.IsRecording() || s.Addr == "" && s.Waited == "" {
+	if !span.IsRecording() || (s.Addr == "" && s.Waited == "") {
 		return
 	}
 	attrs := peerAttrs(s.Addr)
@@ -92,7 +92,7 @@ var _ redis.Hook = (*tracing)(nil)
 
 func (t *tracing) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
-		if !t.needsSpan(ctx) || t.SkipCommand != nil && t.SkipCommand(cmd) {
+		if !t.needsSpan(ctx) || (t.SkipCommand != nil && t.SkipCommand(cmd)) {
 			return next(ctx, cmd)
 		}
 		o := commandOperation(cmd)
@@ -108,7 +108,7 @@ func (t *tracing) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 
 func (t *tracing) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(ctx context.Context, cmds []redis.Cmder) error {
-		if !t.needsSpan(ctx) || t.SkipPipeline != nil && t.SkipPipeline(cmds) {
+		if !t.needsSpan(ctx) || (t.SkipPipeline != nil && t.SkipPipeline(cmds)) {
 			return next(ctx, cmds)
 		}
 		o := pipelineOperation(cmds)
@@ -147,7 +147,7 @@ func (t *tracing) DialHook(next redis.DialHook) redis.DialHook {
 func (t *tracing) needsSpan(ctx context.Context) bool {
 	parent := trace.SpanFromContext(ctx)
 	of := parent.SpanContext()
-	return parent.IsRecording() || of.IsSampled() || t.Roots && !of.IsValid()
+	return parent.IsRecording() || of.IsSampled() || (t.Roots && !of.IsValid())
 }
 
 // start starts the span of a call.

@@ -158,7 +158,7 @@ func (e *exchange) planWaits() {
 		b := &op.state().block
 		// The timeout starts again when the first attempt has its connection, so that the dial does not shorten the
 		// wait.
-		if b.end.IsZero() || e.Conn != nil && op.retry.attempts == 0 {
+		if b.end.IsZero() || (e.Conn != nil && op.retry.attempts == 0) {
 			b.end = e.waits.due.Add(timeout)
 		}
 		if info == nil || !op.isPop() {
@@ -178,7 +178,7 @@ func (e *exchange) planWaits() {
 				wait, e.waits.cutShort = pollTimeout, op
 			}
 		}
-		if e.waits.cutShort != nil || op.Block > 0 && wait < timeout-blockTolerance {
+		if e.waits.cutShort != nil || (op.Block > 0 && wait < timeout-blockTolerance) {
 			b.shortened = redis.NewCmd(context.Background(), info.WithBlockTimeout(op.sentCmd().Args(), wait)...)
 		}
 		e.waits.due = e.waits.due.Add(wait)
@@ -213,7 +213,7 @@ func (r *Router) awaitNextLongPoll(ctx context.Context, op *Op, hasFollowers boo
 	case op.res.err == errEmptyLongPoll:
 		s.block.waited, s.attempts = true, 1
 		s.restart()
-	case s.block.waited && !op.res.executed && (refusesOnlyNewCommands(&op.res) || hasFollowers && op.res.fault == FaultAsk):
+	case s.block.waited && !op.res.executed && (refusesOnlyNewCommands(&op.res) || (hasFollowers && op.res.fault == FaultAsk)):
 		ended = r.life.Wait(ctx, time.Now().Add(min(longPollTimeout, time.Until(s.block.end))), nil)
 	default:
 		if !s.block.waited && !op.res.executed && rules[op.res.fault].follow {

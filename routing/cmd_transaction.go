@@ -267,7 +267,7 @@ func (tx *transaction) refused(exec error) result {
 		}
 	}
 	// For a mistake in a command, go-redis's Client returns the error of EXEC, and its ClusterClient that of the command.
-	if why == nil || tx.noSlots && redis.IsExecAbortError(exec) && parseReply(why.Error()).fault == FaultReply {
+	if why == nil || (tx.noSlots && redis.IsExecAbortError(exec) && parseReply(why.Error()).fault == FaultReply) {
 		why = exec
 	}
 	res := replied(why)

@@ -251,7 +251,7 @@ func (a *arrivedKeys) checkKey(ctx context.Context, r *Router, key string) error
 	err := r.servers.Query(ctx, a.from, redis.NewIntCmd(ctx, "exists", key))
 	if err != nil {
 		answer := parseReply(err.Error())
-		if hasMoved := rules[answer.fault].follow && answer.target(a.from) == a.to || answer.mayMeanNameless(a.to); !hasMoved {
+		if hasMoved := (rules[answer.fault].follow && answer.target(a.from) == a.to) || answer.mayMeanNameless(a.to); !hasMoved {
 			return fmt.Errorf("asking %s whether a key has moved: %w", a.from, err)
 		}
 		a.arrived[key] = true

@@ -263,7 +263,7 @@ func (op *Op) believes(r reply) bool {
 // replica refuses it before it begins. EVALSHA does not show which kind of script it calls.
 func declaresWrites(cmd redis.Cmder) bool {
 	args := cmd.Args()
-	return cmd.Name() == "fcall" || cmd.Name() == "eval" && len(args) > 1 && strings.HasPrefix(command.Text(args[1]), "#!")
+	return cmd.Name() == "fcall" || (cmd.Name() == "eval" && len(args) > 1 && strings.HasPrefix(command.Text(args[1]), "#!"))
 }
 
 // target returns the address that r redirects to, or "" if the replying node does not know the address.
@@ -273,7 +273,7 @@ func declaresWrites(cmd redis.Cmder) bool {
 // "10.0.0.1:7001".
 func (r reply) target(origin string) string {
 	host, port, err := net.SplitHostPort(origin)
-	if r.host == "?" || err != nil && (r.host == "" || r.port == "") {
+	if r.host == "?" || (err != nil && (r.host == "" || r.port == "")) {
 		return ""
 	}
 	to := net.JoinHostPort(cmp.Or(r.host, host), cmp.Or(r.port, port))

@@ -150,7 +150,7 @@ func (s *stickyReplica) is(addr string) bool { return addr == s.addr }
 // takeStickyReplica sends all reads of a call with a script to the sticky replica, unless another call has it. calls.put
 // gives it back.
 func (r *Router) takeStickyReplica(c *call, all round) {
-	if !r.servers.Rules().ReplicasHaveAllKeys || c.reads != ReadReplica && c.reads != PreferReplica {
+	if !r.servers.Rules().ReplicasHaveAllKeys || (c.reads != ReadReplica && c.reads != PreferReplica) {
 		return
 	}
 	const script = FromReplica | Distrusted
@@ -176,7 +176,7 @@ const minHedge = time.Millisecond
 // The result `second` is nil if no other node may run the read, or if the limit on hedged reads is reached.
 func (r *Router) hedges(snap *placement.Snapshot, to *route, c *call, first *node.Node) (second *node.Node, after time.Duration) {
 	if c.reads == ReadMaster || c.reads.wantsMaster(to.flags) || to.slot == AnySlot ||
-		to.flags&(FromReplica|Exclusive) != FromReplica || to.op != nil && to.op.retry != nil {
+		to.flags&(FromReplica|Exclusive) != FromReplica || (to.op != nil && to.op.retry != nil) {
 		return nil, 0
 	}
 	r.hedge.Reads.Add(1)
@@ -191,7 +191,7 @@ func (r *Router) hedges(snap *placement.Snapshot, to *route, c *call, first *nod
 // hedged waits for the reply to e, which must hold a single request. If the reply is late, hedged also sends the
 // request to a second node. It returns the exchange that got the reply.
 func (r *Router) hedged(ctx context.Context, c *call, e *exchange) *exchange {
-	if !e.submitted || !e.isOrdinary() && e.slow == nil || e.Lane.IsHuge() {
+	if !e.submitted || (!e.isOrdinary() && e.slow == nil) || e.Lane.IsHuge() {
 		return e
 	}
 	to := e.round.route(0)

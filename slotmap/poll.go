@@ -70,7 +70,7 @@ func (p *Poll) Result(settle func(slot uint16, masters []string) string) *Map {
 	}
 	best, support := 0, p.addressSupport()
 	for i, n := range agreeing {
-		if n > agreeing[best] || n == agreeing[best] && support[i] > support[best] {
+		if n > agreeing[best] || (n == agreeing[best] && support[i] > support[best]) {
 			best = i
 		}
 	}

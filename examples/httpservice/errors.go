@@ -51,5 +51,5 @@ func unavailable(err error) bool {
 		return false
 	}
 	failed, ok := errors.AsType[*slotmesh.Error](err)
-	return slotmesh.SafeToRetry(err) || ok && failed.Outcome == slotmesh.Unknown
+	return slotmesh.SafeToRetry(err) || (ok && failed.Outcome == slotmesh.Unknown)
 }

@@ -241,9 +241,9 @@ func (c *connection) placeOf(ctx context.Context, places map[string]string, addr
 func (c *connection) sameAddress(ctx context.Context, a, b string) bool {
 	hostA, portA, _ := net.SplitHostPort(a)
 	hostB, portB, _ := net.SplitHostPort(b)
-	return a == b || portA == portB && slices.ContainsFunc(c.resolve(ctx, hostA), func(ip string) bool {
+	return a == b || (portA == portB && slices.ContainsFunc(c.resolve(ctx, hostA), func(ip string) bool {
 		return slices.Contains(c.resolve(ctx, hostB), ip)
-	})
+	}))
 }
 
 func (c *connection) resolve(ctx context.Context, host string) []string {

@@ -181,7 +181,7 @@ func (s *session) dispatch(ctx context.Context, words []string) error {
 		}
 	}
 	switch similar := closest(name, names); {
-	case name == "help" || name == "-help" || name == "--help" || name == "-h" && len(words) == 1:
+	case name == "help" || name == "-help" || name == "--help" || (name == "-h" && len(words) == 1):
 		printHelp(s.stdout)
 		return nil
 	case slices.Contains([]string{"version", "-version", "--version", "-v"}, name):

@@ -125,11 +125,11 @@ const listLength = 20
 
 // skips reports whether a note is left out, because it is part of a long list.
 func (b *progressBar) skips(p admin.Progress) bool {
-	if p.Phase != b.phase || p.Note != "" && p.Key == "" {
+	if p.Phase != b.phase || (p.Note != "" && p.Key == "") {
 		b.endList()
 	}
 	// A note of a move tells of a key that needs attention, unless it only reports a stall. No later run can repeat it.
-	if p.Key == "" || b.json || b.verbose || p.Unit == "slots" && p.Stall == 0 {
+	if p.Key == "" || b.json || b.verbose || (p.Unit == "slots" && p.Stall == 0) {
 		return false
 	}
 	b.listed++

@@ -90,7 +90,7 @@ func (s *session) parse(c command, words []string) (args []string, err error) {
 		switch {
 		case words[0] == "--":
 			return append(args, words[1:]...), nil
-		case !strings.HasPrefix(words[0], "-") || words[0] == "-" || known == nil && c.name == "call" && len(args) > 0:
+		case !strings.HasPrefix(words[0], "-") || words[0] == "-" || (known == nil && c.name == "call" && len(args) > 0):
 			args, words = append(args, words[0]), words[1:]
 			continue
 		case known != nil && !hasValue && !isSwitch(known):

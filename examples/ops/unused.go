@@ -79,7 +79,7 @@ func (s *session) checkInputs(c command, args []string) error {
 	if !c.locates() {
 		s.unused(here, "host", "zone")
 	}
-	if s.flags.Lookup("yes") == nil && c.name != "serve" || c.name == "call" {
+	if (s.flags.Lookup("yes") == nil && c.name != "serve") || c.name == "call" {
 		s.unused(here+", which repeats no step", "patience")
 	}
 	if c.name == "create" && slices.ContainsFunc(conn.Addrs, func(addr string) bool { return !slices.Contains(args, addr) }) {

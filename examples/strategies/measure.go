@@ -87,7 +87,7 @@ func median(ctx context.Context, client *slotmesh.Client, s batch.Strategy, pair
 		keys[i] = p.Key
 	}
 	var took []time.Duration
-	for first := time.Now(); len(took) == 0 || len(took) < maxRuns && time.Since(first) < maxTime; {
+	for first := time.Now(); len(took) == 0 || (len(took) < maxRuns && time.Since(first) < maxTime); {
 		start := time.Now()
 		values, err := batch.MGet(ctx, client, keys, batch.WithStrategy(s))
 		took = append(took, time.Since(start))

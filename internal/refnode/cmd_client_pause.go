@@ -35,7 +35,7 @@ func (p *pause) holds(r *request) bool {
 		if isScript(r.spec.Name) && !r.scriptFlags().HasAny(script.Undeclared) {
 			return r.isWrite()
 		}
-		return heldWithWrites(r.spec) || r.spec.Name == "exec" && r.session.tx.heldWithWrites()
+		return heldWithWrites(r.spec) || (r.spec.Name == "exec" && r.session.tx.heldWithWrites())
 	default:
 		return false
 	}
@@ -109,7 +109,7 @@ func (n *Node) pauseClients(kind pauseKind, d time.Duration) {
 func (n *Node) renewPause() {
 	now := n.now()
 	kind, d := n.userPause.kind, n.userPause.until.Sub(now)
-	if d <= 0 && (n.shuttingDown || n.bus != nil && n.bus.pausesWrites) {
+	if d <= 0 && (n.shuttingDown || (n.bus != nil && n.bus.pausesWrites)) {
 		kind, d = pauseWrites, time.Hour // the hour is a placeholder: the pause is lifted when the failover or shutdown ends
 	}
 	if d <= 0 || kind < n.pause.kind {

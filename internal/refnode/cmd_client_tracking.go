@@ -101,7 +101,7 @@ func (r *request) startTracking(t *tracker) (refusal string) {
 		return "ERR OPTIN and OPTOUT are not compatible with BCAST"
 	case t.optIn && t.optOut:
 		return "ERR You can't specify both OPTIN mode and OPTOUT mode"
-	case t.optIn && old.optOut || t.optOut && old.optIn:
+	case (t.optIn && old.optOut) || (t.optOut && old.optIn):
 		return "ERR You can't switch OPTIN/OPTOUT mode" + turnOffFirst
 	}
 	if overlap := findOverlap(old.prefixes, t.prefixes); overlap != "" {

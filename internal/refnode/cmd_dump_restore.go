@@ -66,7 +66,7 @@ func (r *request) restore() {
 		return
 	}
 	v, err := rdb.ParseUpTo(r.args[3], r.node.cfg.Version.RDB())
-	if errors.Is(err, rdb.ErrFormat) || v.Deadlines != nil && !r.node.has(dialect.FieldExpiry) {
+	if errors.Is(err, rdb.ErrFormat) || (v.Deadlines != nil && !r.node.has(dialect.FieldExpiry)) {
 		err = rdb.ErrFormat // as in Redis, the reply does not say which part is wrong
 	}
 	if err != nil {

@@ -37,7 +37,7 @@ func (r *request) randomKey() {
 
 // flush runs FLUSHALL and FLUSHDB.
 func (r *request) flush() {
-	if len(r.args) > 2 || len(r.args) == 2 && !equalsAny(r.arg(1), "async", "sync") {
+	if len(r.args) > 2 || (len(r.args) == 2 && !equalsAny(r.arg(1), "async", "sync")) {
 		r.fail("ERR syntax error")
 		return
 	}

@@ -43,7 +43,7 @@ func onObject(run func(r *request, key string)) handler {
 func (r *request) objectRefCount(key string) {
 	const sharedIntegers = 10000
 	n, count := r.node, int64(1)
-	if n.keys.data.Encoding(key) == "int" && (n.settings.maxMemory == 0 || !n.evictsBy("lru") && !n.evictsBy("lfu")) {
+	if n.keys.data.Encoding(key) == "int" && (n.settings.maxMemory == 0 || (!n.evictsBy("lru") && !n.evictsBy("lfu"))) {
 		v, _ := n.keys.data.Snapshot(key)
 		if i, _ := decimal.Parse(v.Str); i >= 0 && i < sharedIntegers {
 			count = math.MaxInt32

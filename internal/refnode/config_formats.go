@@ -45,7 +45,7 @@ func clamped(check validator, least, most int64) validator {
 func savePoints(value string) (kept, problem string) {
 	words := strings.Fields(value)
 	for i, word := range words {
-		if n, ok := decimal.Parse(word); !ok || n < 0 || n == 0 && i%2 == 0 || len(words)%2 != 0 {
+		if n, ok := decimal.Parse(word); !ok || n < 0 || (n == 0 && i%2 == 0) || len(words)%2 != 0 {
 			return "", "Invalid save parameters"
 		}
 	}

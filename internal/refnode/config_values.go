@@ -100,7 +100,7 @@ func hostname(value string) (kept, problem string) {
 }
 
 func isAlphanumeric(c byte) bool {
-	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9'
+	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9')
 }
 
 func percentages(value string) (kept, problem string) {

@@ -50,7 +50,7 @@ func (st *stats) countRun(spec *command.Spec, reply []byte, at time.Time, took t
 	c.ran++
 	c.took += took
 	c.histogram[bits.Len64(uint64(max(took.Microseconds(), 1)-1))]++
-	if st.passedOn && bytes.HasPrefix(reply, []byte("-")) || st.countError(reply) {
+	if (st.passedOn && bytes.HasPrefix(reply, []byte("-"))) || st.countError(reply) {
 		c.failed++
 	}
 	st.passedOn = false

@@ -22,7 +22,7 @@ func (n *Node) usedMemory() int64 {
 // SetFull makes a master refuse the commands that need memory, as if it exceeded maxmemory and found no key to evict.
 func (n *Node) SetFull(full bool) { n.madeFull.Store(full) }
 
-func (n *Node) isFull() bool { return n.exceedsMaxMemory() || n.madeFull.Load() && !n.isReplica() }
+func (n *Node) isFull() bool { return n.exceedsMaxMemory() || (n.madeFull.Load() && !n.isReplica()) }
 
 // exceedsMaxMemory reports whether the node is above that limit. Replicas ignore it.
 func (n *Node) exceedsMaxMemory() bool {

@@ -105,7 +105,7 @@ func (t *tracking) collectBroadcasts() {
 
 func (n *Node) sendInvalidations() {
 	t := n.tracking
-	if len(t.clients)+len(t.changed)+len(t.due) == 0 && n.settings.events == "" || n.isBusy() || n.ctx.Err() != nil {
+	if (len(t.clients)+len(t.changed)+len(t.due) == 0 && n.settings.events == "") || n.isBusy() || n.ctx.Err() != nil {
 		return
 	}
 	t.limitReaders(n.settings.maxTrackedKeys)
@@ -132,7 +132,7 @@ func (n *Node) sendInvalidation(i invalidation) {
 				return resp.AppendInt(resp.AppendBulk(resp.RESP3.AppendPush(dst, 2), "tracking-redir-broken"), redirect)
 			})
 		}
-	case receiver.proto == resp.RESP3 || redirect != 0 && receiver.isSubscriber():
+	case receiver.proto == resp.RESP3 || (redirect != 0 && receiver.isSubscriber()):
 		n.push(receiver, func(dst []byte) []byte { return i.append(dst, receiver.proto) })
 	}
 }
@@ -161,7 +161,7 @@ func (n *Node) scheduleExpiry() {
 	t := n.tracking
 	for _, k := range n.databases {
 		next := k.deadlines.byTime
-		if len(next) == 0 || k.lazy || t.expiry != nil && !next[0].at.Before(t.expiryAt) {
+		if len(next) == 0 || k.lazy || (t.expiry != nil && !next[0].at.Before(t.expiryAt)) {
 			continue
 		}
 		t.stopTimer()

@@ -42,7 +42,7 @@ func (s *session) expectsOneReply() bool { return s.conn == nil }
 // subscribe adds a subscription for each argument and confirms it. As in Redis, a transaction may contain SUBSCRIBE
 // and PSUBSCRIBE, but not SSUBSCRIBE.
 func (r *request) subscribe(kind subscriptionKind) {
-	if r.session.expectsOneReply() || kind == toShardChannel && r.mustNotBlock {
+	if r.session.expectsOneReply() || (kind == toShardChannel && r.mustNotBlock) {
 		r.fail("ERR " + title(r.spec) + " isn't allowed for a DENY BLOCKING client")
 		return
 	}

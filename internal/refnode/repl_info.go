@@ -129,5 +129,5 @@ func (n *Node) masterLink() *masterLink {
 // isLinked reports whether the node receives the writes of a master, directly or over the network.
 func (n *Node) isLinked() bool {
 	link := n.masterLink()
-	return n.hasMaster() || link != nil && link.up
+	return n.hasMaster() || (link != nil && link.up)
 }

@@ -109,7 +109,7 @@ func (n *Node) tickReplication() {
 func (n *Node) updateRole(changes view.Changes) {
 	s, id := n.stream, n.view.Myself().MasterID
 	old := s.master
-	if old == nil && id == "" || old != nil && old.masterID == id {
+	if (old == nil && id == "") || (old != nil && old.masterID == id) {
 		return
 	}
 	n.commitBatch()

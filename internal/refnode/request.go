@@ -231,7 +231,7 @@ func isShardPubSub(name string) bool {
 // without keys, such as FLUSHALL. Writes with keys are redirected to the master before the check.
 func (n *Node) mustNotWrite(r *request) bool {
 	tx := r.session.tx
-	return n.isReplica() && (r.isWrite() || r.spec.Name == "exec" && tx != nil && tx.writes)
+	return n.isReplica() && (r.isWrite() || (r.spec.Name == "exec" && tx != nil && tx.writes))
 }
 
 // run runs the command in the database of its client.

@@ -45,7 +45,7 @@ func (r *request) refuseByLimits() (refusal string) {
 	switch {
 	case n.isFull() && !n.isBusy() && r.needsMemory():
 		return outOfMemory
-	case n.lacksReplicas() && (r.isWrite() || r.spec.Name == "exec" && tx != nil && tx.writes):
+	case n.lacksReplicas() && (r.isWrite() || (r.spec.Name == "exec" && tx != nil && tx.writes)):
 		return tooFewReplicas
 	case n.isReplica() && n.settings.values["replica-serve-stale-data"] == "no" && !n.isLinked() && !r.spec.Flags.Has(command.Stale):
 		return "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'."

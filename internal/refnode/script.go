@@ -119,7 +119,7 @@ func (r *request) scriptExists() {
 }
 
 func (r *request) scriptFlush() {
-	if len(r.args) > 3 || len(r.args) == 3 && !equalsAny(r.arg(2), "async", "sync") {
+	if len(r.args) > 3 || (len(r.args) == 3 && !equalsAny(r.arg(2), "async", "sync")) {
 		r.fail("ERR SCRIPT FLUSH only support SYNC|ASYNC option")
 		return
 	}

@@ -54,7 +54,7 @@ func (s *scriptRun) timeLimit() time.Duration {
 // limit, poll releases the node's lock during the sleep, so that the node can answer other clients.
 func (s *scriptRun) poll(pause time.Duration) error {
 	n, limit := s.request.node, s.timeLimit()
-	s.busy = s.busy || n.ctx.Err() != nil || limit > 0 && time.Since(s.started) >= limit
+	s.busy = s.busy || n.ctx.Err() != nil || (limit > 0 && time.Since(s.started) >= limit)
 	if s.busy {
 		n.release()
 	}

@@ -106,7 +106,7 @@ func DefaultCommandFilter(cmd redis.Cmder) bool {
 		word, _ := arg.(string)
 		return strings.EqualFold(word, "auth")
 	}
-	return cmd.Name() == "auth" || cmd.Name() == "hello" && slices.ContainsFunc(cmd.Args(), isAuth)
+	return cmd.Name() == "auth" || (cmd.Name() == "hello" && slices.ContainsFunc(cmd.Args(), isAuth))
 }
 
 // BasicCommandFilter is the same as DefaultCommandFilter.

@@ -81,7 +81,7 @@ func InstrumentMetrics(rdb redis.UniversalClient, opts ...MetricsOption) error {
 
 func clientOf(rdb redis.UniversalClient) (*slotmesh.Client, error) {
 	client, ok := any(rdb).(*slotmesh.Client) // compiles even if go-redis adds a method to the interface
-	if ok && client == nil || rdb == nil {
+	if (ok && client == nil) || rdb == nil {
 		return nil, errors.New("redisotel: nil client")
 	}
 	if !ok {

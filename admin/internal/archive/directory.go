@@ -32,7 +32,7 @@ func CheckTarget(dir string) error {
 	}
 	unfinished := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == draftName })
 	for _, e := range entries {
-		if !unfinished || e.Name() != draftName && !shardFile.MatchString(e.Name()) {
+		if !unfinished || (e.Name() != draftName && !shardFile.MatchString(e.Name())) {
 			return fmt.Errorf("each backup needs a directory of its own: %s: %w", filepath.Join(dir, e.Name()), fs.ErrExist)
 		}
 	}

@@ -37,7 +37,7 @@ func (s Shard) checkNewest() error {
 	if err != nil {
 		return err
 	}
-	if at := s.Written(); s.appended.After(stat.ModTime()) || !at.IsZero() && s.appended.After(at.Add(time.Second)) {
+	if at := s.Written(); s.appended.After(stat.ModTime()) || (!at.IsZero() && s.appended.After(at.Add(time.Second))) {
 		return fmt.Errorf("%w: the append-only file %s is newer than %s, and Restore does not read it: %s; or name the RDB file to accept its older data",
 			ErrInvalid, s.AppendOnly, s.File, advice.ConvertAppendOnly)
 	}

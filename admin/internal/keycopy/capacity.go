@@ -137,7 +137,7 @@ func (c *Capacity) accepts(ctx context.Context, subject string, question func(*s
 // readsAll reports whether the target certainly reads all encodings that a server uses for the basic types.
 func (c *Capacity) readsAll(source survey.Info) bool {
 	format := source.Format()
-	return slices.Equal(c.servers, []string{source.Server()}) || source["redis_version"] != "" && format.Shared() && c.format.Reads(format)
+	return slices.Equal(c.servers, []string{source.Server()}) || (source["redis_version"] != "" && format.Shared() && c.format.Reads(format))
 }
 
 // A Preview says what a copy would do with the keys of its source.

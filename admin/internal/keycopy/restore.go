@@ -207,7 +207,7 @@ func hasExpired(key rdb.FileKey) bool {
 }
 
 func mayHaveExpired(key rdb.FileKey) bool {
-	return key.HasExpiringFields() || key.ExpiresAt != 0 && key.ExpiresAt < time.Now().Add(clockTolerance).UnixMilli()
+	return key.HasExpiringFields() || (key.ExpiresAt != 0 && key.ExpiresAt < time.Now().Add(clockTolerance).UnixMilli())
 }
 
 // inBatches reads the keys of a backup, in the encodings for the target. It calls f with each batch of one database and
@@ -237,7 +237,7 @@ func (t *Target) inBatches(ctx context.Context, b archive.Stored, skipped func(k
 		case value.obstacle != "":
 			skipped(key.Name, value.obstacle)
 			return nil
-		case len(keys) == batchKeys || size >= batchBytes || len(keys) > 0 && keys[0].DB != key.DB:
+		case len(keys) == batchKeys || size >= batchBytes || (len(keys) > 0 && keys[0].DB != key.DB):
 			err = flush()
 		}
 		key.Payload = value.payload

@@ -86,7 +86,7 @@ func Unavailable(err error) bool { return Unknown(err) || Refused(err, "NOPERM")
 func Rejected(err error) bool {
 	_, certificate := errors.AsType[*tls.CertificateVerificationError](err)
 	alert, ok := errors.AsType[*net.OpError](err)
-	return certificate || ok && alert.Op == "remote error" || Unavailable(err) || Refused(err, "NOAUTH", "WRONGPASS")
+	return certificate || (ok && alert.Op == "remote error") || Unavailable(err) || Refused(err, "NOAUTH", "WRONGPASS")
 }
 
 // errorReply converts an error reply to an error. If retrying cannot help, the error is marked as final (see

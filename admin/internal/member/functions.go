@@ -12,7 +12,7 @@ import (
 // Libraries returns the source code of each function library on node n, by library name.
 func Libraries(ctx context.Context, n *survey.Node) (map[string]string, error) {
 	reply, err := n.Do(ctx, "FUNCTION", "LIST", "WITHCODE")
-	if link.Unknown(err) || link.Unavailable(err) && n.Info.LacksFunctions() {
+	if link.Unknown(err) || (link.Unavailable(err) && n.Info.LacksFunctions()) {
 		return nil, nil
 	}
 	code := map[string]string{}

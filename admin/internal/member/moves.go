@@ -37,7 +37,7 @@ func AwaitMove(ctx context.Context, master *survey.Node, patience time.Duration,
 	}
 	for sleep.For(ctx, quietTime) == nil {
 		now, err := withMoves(ctx, master)
-		if timeout, ok := errors.AsType[net.Error](err); running && (ctx.Err() != nil || ok && timeout.Timeout()) {
+		if timeout, ok := errors.AsType[net.Error](err); running && (ctx.Err() != nil || (ok && timeout.Timeout())) {
 			continue // a large key can block the master
 		} else if err != nil {
 			return false

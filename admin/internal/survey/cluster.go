@@ -109,7 +109,7 @@ func (c *Cluster) Flagged(n *Node, flag string) int {
 // The flag FAIL needs a majority of the masters. If the majority is gone, it counts that all other nodes suspect n.
 func (c *Cluster) Failed(n *Node) bool {
 	witnesses := len(c.Where(func(other *Node) bool { return other != n && other.View[n.ID] != nil }))
-	return !n.Loading() && (c.Flagged(n, "fail")+c.Flagged(n, "noaddr") > 0 || witnesses > 0 && c.Flagged(n, "fail?") == witnesses)
+	return !n.Loading() && (c.Flagged(n, "fail")+c.Flagged(n, "noaddr") > 0 || (witnesses > 0 && c.Flagged(n, "fail?") == witnesses))
 }
 
 // A Shard lists the IDs of a master and its replicas, master first. After a failover, MasterOf uses these IDs to find

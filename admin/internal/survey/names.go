@@ -26,7 +26,7 @@ func (n *Node) Addrs() []string {
 // any name of the node's host, and either of its ports.
 func (c *Cluster) Find(ctx context.Context, name string) (*Node, error) {
 	matches := c.Where(func(n *Node) bool {
-		return slices.Contains(n.Addrs(), name) || len(name) >= 8 && strings.HasPrefix(n.ID, name)
+		return slices.Contains(n.Addrs(), name) || (len(name) >= 8 && strings.HasPrefix(n.ID, name))
 	})
 	if host, port, err := net.SplitHostPort(name); len(matches) == 0 && err == nil {
 		matches = c.at(ctx, host, port)

@@ -101,7 +101,7 @@ func IsSocket(addr string) bool {
 func IsLoopback(addr string) bool {
 	host, _, _ := net.SplitHostPort(addr)
 	ip, err := netip.ParseAddr(host)
-	return err == nil && ip.IsLoopback() || strings.EqualFold(host, "localhost") || IsSocket(addr)
+	return (err == nil && ip.IsLoopback()) || strings.EqualFold(host, "localhost") || IsSocket(addr)
 }
 
 // IsNumber reports whether text has only digits. As an address, it is a port without a host.
@@ -150,7 +150,7 @@ func rightForm(addr string) string {
 // Shown quotes addr for use in a message. If addr may contain credentials, Shown returns a placeholder
 // instead.
 func Shown(addr string) string {
-	if secrets.NamedIn(addr) || !IsSocket(addr) && slices.ContainsFunc(strings.Split(addr, ","), secrets.MayBeIn) {
+	if secrets.NamedIn(addr) || (!IsSocket(addr) && slices.ContainsFunc(strings.Split(addr, ","), secrets.MayBeIn)) {
 		if host, _, found := strings.Cut(addr, ":"); found && !strings.ContainsAny(addr, "@/=%, \t") { // or the user of user:password
 			return strconv.Quote(host) + " with a hidden port"
 		}

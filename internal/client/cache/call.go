@@ -72,7 +72,7 @@ func (c *Call) AddEncoded(request []byte) {
 	c.keys, _ = appendArgs(c.keys, request)
 	var q Read
 	if args := c.keys[first:]; len(args) >= 2 {
-		if q.isList = strings.EqualFold(args[0], "mget"); q.isList || len(args) == 2 && strings.EqualFold(args[0], "get") {
+		if q.isList = strings.EqualFold(args[0], "mget"); q.isList || (len(args) == 2 && strings.EqualFold(args[0], "get")) {
 			q.keys = args[1:]
 		}
 	}
@@ -193,7 +193,7 @@ func (c *Call) keeps(e *entry) bool {
 		return false
 	}
 	state := e.state.Load()
-	return state == ready && c.accepts(e) || state == reserved && !c.store.hasMoved(e)
+	return (state == ready && c.accepts(e)) || (state == reserved && !c.store.hasMoved(e))
 }
 
 // NewTicket returns an empty Ticket. The Ticket is valid until c.Close is called.

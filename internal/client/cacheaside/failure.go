@@ -106,7 +106,7 @@ func (c *Cache) warnOfLoad(problem string, err error) {
 func (c *Cache) log(message, problem string, details ...any) {
 	now := time.Now()
 	last, seen := c.logged.LoadOrStore(problem, now)
-	if !seen || now.Sub(last.(time.Time)) >= time.Minute && c.logged.CompareAndSwap(problem, last, now) {
+	if !seen || (now.Sub(last.(time.Time)) >= time.Minute && c.logged.CompareAndSwap(problem, last, now)) {
 		cmp.Or(c.opts.Logger, slog.Default()).Warn(message, append([]any{"problem", problem}, details...)...)
 	}
 }

@@ -144,7 +144,7 @@ func (c *call) next() (l *load, p poll, done bool) {
 		c.load.started = true
 		return c.load, poll{}, false
 	}
-	if p = c.planPoll(); p.next.IsZero() || !again.IsZero() && again.Before(p.next) {
+	if p = c.planPoll(); p.next.IsZero() || (!again.IsZero() && again.Before(p.next)) {
 		p.next = again
 	}
 	return nil, p, len(c.waits) == 0
@@ -197,7 +197,7 @@ func (c *call) waitError(f *flight, cause error) error {
 func (c *Cache) join(w *wait) {
 	key := flightKey{w.call.keys[w.position], w.spare || w.result().CacheErr != nil, w.spare, w.set}
 	f := c.flights[key]
-	if f == nil || f.unstored && f.queried <= w.call.began {
+	if f == nil || (f.unstored && f.queried <= w.call.began) {
 		f = &flight{flightKey: key, queried: math.MaxUint64, unstored: key.uncached}
 		c.flights[key] = f
 	}
@@ -299,7 +299,7 @@ func (c *call) fail(flights []*flight, err error, private bool) (told bool) {
 	for _, f := range flights {
 		c.end(f, func(w *wait) bool {
 			again = again || w.retried
-			if w.call == c || !private && w.retried && asked[w.call] == len(flights) {
+			if w.call == c || (!private && w.retried && asked[w.call] == len(flights)) {
 				if w.spare && w.twin.flight != nil {
 					w.twin = nil // the first wait goes on
 				} else {

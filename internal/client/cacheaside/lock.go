@@ -153,7 +153,7 @@ func (c *call) acquire(ctx context.Context, client Client, flights []*flight, to
 		}
 		c.noteMistake(err)
 		// If too little time is left for a retry, the client returns DeadlineExceeded before ctx ends.
-		private := ended(ctx) != nil || c.opts.Wait == 0 && errors.Is(err, context.DeadlineExceeded)
+		private := ended(ctx) != nil || (c.opts.Wait == 0 && errors.Is(err, context.DeadlineExceeded))
 		if c.group.context().Err() != nil {
 			err = routing.ErrClosed
 		}

@@ -101,7 +101,7 @@ func parseKeySpec(spec any) (s keySpec, ok bool) {
 	case "keynum":
 		s.counted, s.optional, s.count, s.first = true, true, number(find, "keynumidx"), number(find, "firstkey")
 	}
-	return s, (s.from > 0 || s.from < 0 && s.keyword != "") && s.step > 0 && s.count >= 0 && s.first >= 0 && s.limit >= 0
+	return s, (s.from > 0 || (s.from < 0 && s.keyword != "")) && s.step > 0 && s.count >= 0 && s.first >= 0 && s.limit >= 0
 }
 
 // concernsOneNode reports whether the result of a keyless command depends on which node runs it. This is true for:
@@ -117,7 +117,7 @@ func concernsOneNode(name string, entry []any) bool {
 		text, _ := tip.(string)
 		return strings.HasPrefix(text, "request_policy:")
 	})
-	return hasPolicy || managesNode(name) || slices.Contains(flags, "admin") || slices.Contains(flags, "write") && !ofModule
+	return hasPolicy || managesNode(name) || slices.Contains(flags, "admin") || (slices.Contains(flags, "write") && !ofModule)
 }
 
 // managesNode reports whether name is a subcommand of a node management command, such as CONFIG or CLIENT.

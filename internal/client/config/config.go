@@ -99,7 +99,7 @@ func (l Login) Credentials() func(context.Context) (user, password string, err e
 			user, password := l.Provider()
 			return user, password, nil
 		}
-	case l.Password != "" || l.AuthEmptyPassword && l.Username != "":
+	case l.Password != "" || (l.AuthEmptyPassword && l.Username != ""):
 		return func(context.Context) (string, string, error) { return l.Username, l.Password, nil }
 	default:
 		return nil
@@ -125,7 +125,7 @@ func Dialed(nc net.Conn, err error) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if v := reflect.ValueOf(nc); !v.IsValid() || v.Kind() == reflect.Pointer && v.IsNil() {
+	if v := reflect.ValueOf(nc); !v.IsValid() || (v.Kind() == reflect.Pointer && v.IsNil()) {
 		return nil, errors.New("the dialer returned no connection")
 	}
 	return nc, nil

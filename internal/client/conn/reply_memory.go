@@ -115,7 +115,7 @@ func (r *replies) add(piece []byte, missing, i, n int) {
 
 // needsOwnMemory reports whether a reply of this size gets an allocation of its own, if its batch has n requests.
 // The value of the command can then point into that memory, which saves a copy.
-func needsOwnMemory(size, n int) bool { return size >= minOwnMemory || n <= 1 && size > maxTiny }
+func needsOwnMemory(size, n int) bool { return size >= minOwnMemory || (n <= 1 && size > maxTiny) }
 
 // free returns the unused memory after the bytes of the incomplete reply.
 func (r *replies) free() []byte { return r.partial[len(r.partial):cap(r.partial)] }
@@ -139,7 +139,7 @@ func (r *replies) makeRoom(n, missing int) {
 	if r.ownMemory && have <= cap(r.partial) {
 		return
 	}
-	if r.blocks != nil || have > firstBlock && len(r.partial) > 0 && resp.Kind(r.partial[0]) != resp.Bulk {
+	if r.blocks != nil || (have > firstBlock && len(r.partial) > 0 && resp.Kind(r.partial[0]) != resp.Bulk) {
 		r.blocks, r.inBlocks = append(r.blocks, r.partial), r.inBlocks+len(r.partial)
 		r.partial, r.inChunk, r.ownMemory = r.newBlock(n), false, true
 		return

@@ -53,7 +53,7 @@ func (l *Slots) Hottest() []SlotLoad {
 	for slot := range l.counts {
 		n := int64(l.counts[slot].Load())
 		total += n
-		if n == 0 || len(hot) == most && n <= hot[most-1].Samples {
+		if n == 0 || (len(hot) == most && n <= hot[most-1].Samples) {
 			continue
 		}
 		if len(hot) < most {

@@ -24,7 +24,7 @@ func (m *failureMode) watch(ctx context.Context) (report func(error)) {
 	end, limited := ctx.Deadline()
 	slow := time.AfterFunc(refusalTime, func() { m.kind.CompareAndSwap(refusing, noFailure) })
 	return func(err error) {
-		quick, cut := slow.Stop(), ctx.Err() != nil || limited && !time.Now().Before(end)
+		quick, cut := slow.Stop(), ctx.Err() != nil || (limited && !time.Now().Before(end))
 		switch failed, _ := errors.AsType[*ConnectError](err); {
 		case failed == nil:
 			m.kind.Store(noFailure)

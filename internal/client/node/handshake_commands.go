@@ -26,7 +26,7 @@ func always(string) bool { return true }
 
 // authenticates reports whether the connection must authenticate with the given login.
 func (h *Handshake) authenticates(as conn.Login) bool {
-	return as.Password != "" || h.AuthEmptyPassword && as.User != ""
+	return as.Password != "" || (h.AuthEmptyPassword && as.User != "")
 }
 
 // user returns the name of the ACL user that the given login selects.
@@ -127,10 +127,10 @@ func (h *Handshake) hasData() handshakeCmd {
 			neverLinked, hasKeys := false, false
 			for line := range strings.Lines(string(reply)) {
 				name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
-				neverLinked = neverLinked || name == "master_link_down_since_seconds" && value == "-1"
-				hasKeys = hasKeys || strings.HasPrefix(name, "db") && strings.HasPrefix(value, "keys=") // only databases with keys are listed
+				neverLinked = neverLinked || (name == "master_link_down_since_seconds" && value == "-1")
+				hasKeys = hasKeys || (strings.HasPrefix(name, "db") && strings.HasPrefix(value, "keys=")) // only databases with keys are listed
 			}
-			needsLink := !hasKeys || h.NeedsLink != nil && h.NeedsLink()
+			needsLink := !hasKeys || (h.NeedsLink != nil && h.NeedsLink())
 			if neverLinked && needsLink {
 				return "LOADING the replica has not received the data of its master yet"
 			}

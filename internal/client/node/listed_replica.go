@@ -46,7 +46,7 @@ func (p *Pool) CheckLink() {
 	p.goroutines.Go(func() {
 		defer p.checkingLink.Store(false)
 		isCutOff := func(c *Conn) bool { return c.Usable() && isRefusal(p.opts.Handshake.checkLink(p.ctx, c)) }
-		if p.shared.some(isCutOff) || p.opts.DisableSharing && p.withNextBorrowed(isCutOff) {
+		if p.shared.some(isCutOff) || (p.opts.DisableSharing && p.withNextBorrowed(isCutOff)) {
 			p.ReconnectNow()
 		}
 	})

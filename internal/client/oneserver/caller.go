@@ -27,7 +27,7 @@ func (c *Conn) KeepNodeClientsAtMasters() { c.session.checksCaller = true }
 // placeReads returns the context for cmds. It must run in the goroutine that calls Read.
 func (s *session) placeReads(ctx context.Context, cmds []redis.Cmder) context.Context {
 	watching := s.watch != nil // a value from a replica or the cache may be older than WATCH
-	if watching || s.checksCaller && slices.ContainsFunc(cmds, mayUseReplica) && !calledByClusterClient() {
+	if watching || (s.checksCaller && slices.ContainsFunc(cmds, mayUseReplica) && !calledByClusterClient()) {
 		return redis.WithoutCache(routing.WithReadFrom(ctx, routing.ReadMaster))
 	}
 	return ctx

@@ -46,7 +46,7 @@ func (s *session) exec(ctx context.Context) {
 	spread(err, queued)
 
 	// err may concern the whole transaction, or be the result of one of its commands.
-	failedWhole := err != nil && !isReply(err) || routing.SafeToRetry(err) || redis.IsExecAbortError(err)
+	failedWhole := (err != nil && !isReply(err)) || routing.SafeToRetry(err) || redis.IsExecAbortError(err)
 	switch {
 	case err == redis.TxFailedErr:
 		s.out = s.spoken.AppendNullArray(s.out)

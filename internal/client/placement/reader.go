@@ -41,7 +41,7 @@ func (s *Snapshot) Reader(shard int, from ReadFrom, tried Tried, rotation uint) 
 	case from == PreferZone:
 		return s.position(shard, max(0, best(s.Shards[shard], s.zone, failed, rotation)))
 	case serves(s.Masters[shard], failed) &&
-		(from == PreferMaster || from == PreferReplica && tried.Retries >= len(replicas)):
+		(from == PreferMaster || (from == PreferReplica && tried.Retries >= len(replicas))):
 		return shard
 	}
 	if i := best(replicas, s.zone, failed, rotation); i >= 0 {

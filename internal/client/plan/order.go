@@ -34,8 +34,8 @@ func (us *Uses) Add(u Use) {
 
 // Conflict reports whether u conflicts with any of the commands.
 func (us *Uses) Conflict(u Use) bool {
-	conflicts := func(other Access) bool { return other == Write || other == Read && u.Writes }
-	return u.AllKeys && conflicts(us.some) || slices.ContainsFunc(u.Keys, func(key string) bool { return conflicts(max(us.all, us.keys[key])) })
+	conflicts := func(other Access) bool { return other == Write || (other == Read && u.Writes) }
+	return (u.AllKeys && conflicts(us.some)) || slices.ContainsFunc(u.Keys, func(key string) bool { return conflicts(max(us.all, us.keys[key])) })
 }
 
 // An Attempted is a command of a pipeline after at least one attempt.
@@ -52,7 +52,7 @@ func OutOfOrder(cmds []Attempted) []bool {
 	var later, earlier Uses
 	for i, c := range slices.Backward(cmds) {
 		fails[i] = later.Conflict(c.Use)
-		if c.Ran || c.Lost && c.Writes {
+		if c.Ran || (c.Lost && c.Writes) {
 			later.Add(c.Use)
 		}
 	}
@@ -108,7 +108,7 @@ func Due(cmds []Retry) []Choice {
 		target := cmds[q.first].Target
 		sharesFate := slices.Equal(c.Keys, q.last.Keys) && (q.last.Writes || !c.Writes)
 		overtakes := !sharesFate && q.refusable.Conflict(c.Use)
-		q.blocked = q.blocked || c.Paused || overtakes || target != "" && c.Target != target
+		q.blocked = q.blocked || c.Paused || overtakes || (target != "" && c.Target != target)
 		choices[i] = Choice{Send: !q.blocked, Reroute: c.Target != "" && c.Target != target, First: q.first}
 		if !q.blocked && !sharesFate && c.Migrating && len(c.Keys) > 1 && c.Turns <= maxTurns {
 			q.refusable.Add(c.Use)

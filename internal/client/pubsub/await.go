@@ -25,7 +25,7 @@ func (s *Subscriber) await(topics []Topic, confirmed bool) {
 			topics = topics[1:]
 			continue
 		}
-		if timeout == nil || !hasMap && h.core.slots != nil {
+		if timeout == nil || (!hasMap && h.core.slots != nil) {
 			hasMap = h.core.slots != nil
 			limit := h.core.maxAwait()
 			if !s.writeDeadline.IsZero() {
@@ -99,7 +99,7 @@ func (c *core) underway(sub *subscription, confirmed bool, now time.Time) bool {
 		if n := p.node; n != nil && !n.suspect && (confirmed || n.written < p.seq) {
 			return true
 		}
-		if n := p.waits; n != nil && n.state == connecting && !n.isRedialing() && (confirmed && c.mayBeSlow(n) || now.Sub(n.since) < suspectAfter) {
+		if n := p.waits; n != nil && n.state == connecting && !n.isRedialing() && ((confirmed && c.mayBeSlow(n)) || now.Sub(n.since) < suspectAfter) {
 			return true
 		}
 	}

@@ -41,7 +41,7 @@ func (t Topic) String() string {
 // own subscribers. Those for parts of a key, such as hash fields, have several prefixes that begin with "__subkey".
 func isKeyEvent(channel string) bool {
 	return strings.HasPrefix(channel, "__keyspace@") || strings.HasPrefix(channel, "__keyevent@") ||
-		strings.HasPrefix(channel, "__subkey") && strings.Contains(channel, "@")
+		(strings.HasPrefix(channel, "__subkey") && strings.Contains(channel, "@"))
 }
 
 // anyNode reports whether any one node of the cluster can serve the topic.

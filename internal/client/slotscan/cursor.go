@@ -153,8 +153,8 @@ func (s *Scanner) decode(ctx context.Context, cursor uint64, filter Filter) (p p
 	if _, single := filter.slot(); !single {
 		guesses, fallback = nil, slotsOfMastersFrom(m, firstSlotOfMastersWith(m, low))
 		for _, shard := range m.Shards() {
-			if first := shard.Ranges[0].First; form == formWithSlot && shard.Master.Addr == m.Master(uint16(value%hashtag.Slots)) ||
-				form != formWithSlot && first/groupSize == low/groupSize {
+			if first := shard.Ranges[0].First; (form == formWithSlot && shard.Master.Addr == m.Master(uint16(value%hashtag.Slots))) ||
+				(form != formWithSlot && first/groupSize == low/groupSize) {
 				guesses = append(guesses, slotsOfMastersFrom(m, first))
 			}
 		}

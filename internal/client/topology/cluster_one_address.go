@@ -30,7 +30,7 @@ func (c *clusterSource) viewFromSeed(ctx context.Context, reply []any, slots *sl
 			return oneShard(seed)
 		}
 	}
-	if !c.isAliasOfOnlyMaster(slots) || isFirst && c.leadsToSeveralNodes(ctx, slots) {
+	if !c.isAliasOfOnlyMaster(slots) || (isFirst && c.leadsToSeveralNodes(ctx, slots)) {
 		return slots, nil
 	}
 	// After a MOVED or a failover, the client returns only if the announced address fails and the ID proves the seed right.

@@ -57,7 +57,7 @@ func (c *clusterSource) acceptsStandalone(addr string) bool {
 		return false
 	}
 	known := c.known.Load().Nodes()
-	return len(known) == 0 || c.loadedPlain.Load() || len(known) == 1 && known[0].Addr == addr
+	return len(known) == 0 || c.loadedPlain.Load() || (len(known) == 1 && known[0].Addr == addr)
 }
 
 // withoutSlots handles the server at addr after it has refused CLUSTER SLOTS for good.

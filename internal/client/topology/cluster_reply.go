@@ -50,7 +50,7 @@ func (t *Tracker) fillInPorts(reply []any, origin string) {
 	nodes := nodesIfNoneHasPort(reply)
 	isAlone := t.knowsOnly(origin) && !slices.ContainsFunc(nodes, func(node []any) bool { return idOf(node) != idOf(nodes[0]) })
 	for _, node := range nodes {
-		if host, _ := node[0].(string); host != "" || isAlone && idOf(node) != "" {
+		if host, _ := node[0].(string); host != "" || (isAlone && idOf(node) != "") {
 			node[1] = port
 		}
 	}

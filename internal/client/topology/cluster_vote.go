@@ -145,7 +145,7 @@ func (v *vote) duration() time.Duration {
 //   - The first queries after a failover, because they are sent before any answer arrives.
 //   - The queries of the first load, because the rate limit has not counted any query yet.
 func (v *vote) queryNext() {
-	if v.queried == len(v.addrs) || v.poll.Len() > 0 && v.queried-v.failed >= maxVoters && !v.clusterIsUndecided() {
+	if v.queried == len(v.addrs) || (v.poll.Len() > 0 && v.queried-v.failed >= maxVoters && !v.clusterIsUndecided()) {
 		return
 	}
 	if d := v.cluster.queries.delay(); d > 0 && v.poll.Len() > 0 {
@@ -187,7 +187,7 @@ func (v *vote) count(a answer) {
 		return
 	}
 	v.views = append(v.views, a)
-	v.readdressed = v.readdressed || v.known != nil && !sameAddresses(v.views[0].slots, a.slots)
+	v.readdressed = v.readdressed || (v.known != nil && !sameAddresses(v.views[0].slots, a.slots))
 	if v.choosesCluster() {
 		v.countSeed(v.addrs[a.from], a.slots)
 	} else {
@@ -204,7 +204,7 @@ func (v *vote) settled() bool {
 	case n == 0, v.clusterIsUndecided(), v.mayHideReplicas():
 		return false
 	case v.newMaster && v.queried <= v.atOnce():
-		return v.firstAnswered && (v.pending == 0 || n == 1 && v.nothingNew())
+		return v.firstAnswered && (v.pending == 0 || (n == 1 && v.nothingNew()))
 	case n == 1 && v.known == nil:
 		return v.pending == 0
 	case n == 1:
@@ -310,7 +310,7 @@ func strongest(claims map[string]slotmap.Claim, slot uint16, masters []string, k
 	best, found := masters[0], false
 	for _, addr := range masters {
 		c := claims[addr]
-		if c.Serves(slot) && (!found || c.Epoch > claims[best].Epoch || c.Epoch == claims[best].Epoch && addr == known) {
+		if c.Serves(slot) && (!found || c.Epoch > claims[best].Epoch || (c.Epoch == claims[best].Epoch && addr == known)) {
 			best, found = addr, true
 		}
 	}

@@ -63,7 +63,7 @@ func (c *chooser) countSentinels() {
 		for _, o := range c.opinions {
 			answered := !o.waiting && o.master != ""
 			same := func(v opinion) bool { return v.id == o.id && v.master == o.master } // an ID may be derived from a pod's name
-			if o.seed != seed || answered && o.id != "" && slices.ContainsFunc(c.voters, same) {
+			if o.seed != seed || (answered && o.id != "" && slices.ContainsFunc(c.voters, same)) {
 				continue
 			}
 			if seed {
@@ -93,7 +93,7 @@ func (c *chooser) choose() (master string, final bool) {
 	case c.ours.master == "":
 		return master, final || c.hasMostSeeds(winner)
 	case master != c.ours.master && c.mayLeave(winner, votes):
-		return master, final || c.hasMostSeeds(winner) && winner.all > 1
+		return master, final || (c.hasMostSeeds(winner) && winner.all > 1)
 	case winner.master == c.ours.master:
 		// A Sentinel that has failed last time is not worth a wait. If it answers after all, that starts another load.
 		final = c.hasMostSeeds(winner) || !slices.ContainsFunc(c.opinions, func(o opinion) bool { return o.waiting && o.err == nil })
@@ -239,7 +239,7 @@ func (c *chooser) mayLeave(winner tally, votes int) bool {
 		return false
 	case alone && outdated, 2*winner.votes < votes:
 		ours := c.role(c.ours.master)
-		return ours == isReplica || ours == unreachable && c.lost && len(c.voters) == 1 && c.role(winner.master) == isMaster
+		return ours == isReplica || (ours == unreachable && c.lost && len(c.voters) == 1 && c.role(winner.master) == isMaster)
 	case alone || outdated:
 		return c.role(c.ours.master) != isMaster
 	default:

@@ -37,7 +37,7 @@ func (u *User) Check(spec *command.Spec, args [][]byte) Denial {
 	denial, passed := u.check(spec, args)
 	for i := 0; i < len(u.Selectors) && denial.Reason != Allowed; i++ {
 		d, n := u.Selectors[i].check(spec, args)
-		if d.Reason == Allowed || d.Reason > denial.Reason || d.Reason == denial.Reason && n > passed {
+		if d.Reason == Allowed || d.Reason > denial.Reason || (d.Reason == denial.Reason && n > passed) {
 			denial, passed = d, n
 		}
 	}

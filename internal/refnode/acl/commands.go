@@ -28,7 +28,7 @@ func (c *commandRules) clone() commandRules {
 
 func (c *commandRules) allow(spec *command.Spec, args [][]byte) bool {
 	_, changed := c.changed[spec]
-	return c.all != changed || len(args) > 1 && slices.Contains(c.firstArgs[spec], strings.ToLower(string(args[1])))
+	return c.all != changed || (len(args) > 1 && slices.Contains(c.firstArgs[spec], strings.ToLower(string(args[1]))))
 }
 
 // apply applies a rule that allows or forbids commands, such as "+get", "-config|get" or "+@read".
@@ -42,7 +42,7 @@ func (c *commandRules) apply(table *command.Table, rule string) error {
 	found := false
 	for spec := range table.All() {
 		container, _, _ := strings.Cut(spec.Name, "|")
-		if isCategory && spec.InCategory(category) || !isCategory && (name == spec.Name || name == container) {
+		if (isCategory && spec.InCategory(category)) || (!isCategory && (name == spec.Name || name == container)) {
 			found = true
 			c.set(spec, allowed)
 		}

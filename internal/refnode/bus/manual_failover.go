@@ -65,7 +65,7 @@ func (m *Machine) masterHasPaused(offset int64) {
 
 func (m *Machine) manualFailoverIsReady() bool {
 	f := &m.manual
-	f.ready = f.ready || f.masterPaused && f.masterOffset == m.data.Offset() && m.data.MasterContact() != 0
+	f.ready = f.ready || (f.masterPaused && f.masterOffset == m.data.Offset() && m.data.MasterContact() != 0)
 	return f.ready && m.now <= f.endsAt // after endsAt the master accepts writes again, so a later failover could lose them
 }
 

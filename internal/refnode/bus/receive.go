@@ -100,7 +100,7 @@ func (m *Machine) receiveHeartbeat(sender *peer, l *Link, msg *Message) {
 // Messages can arrive out of order, because each pair of nodes has two connections.
 func (m *Machine) isOvertaken(sender *peer, msg *Message) bool {
 	revertsRole := sender.IsMaster() != (msg.MasterID == "") && m.since(sender.roleChangedAt) < m.Settings.NodeTimeout
-	return msg.CurrentEpoch < sender.ConfigEpoch || revertsRole && msg.Sender.Epoch < sender.ConfigEpoch && msg.Sender.Slots.Len() > 0
+	return msg.CurrentEpoch < sender.ConfigEpoch || (revertsRole && msg.Sender.Epoch < sender.ConfigEpoch && msg.Sender.Slots.Len() > 0)
 }
 
 func (m *Machine) setRole(p *peer, masterID string) {

@@ -26,7 +26,7 @@ func (m *Machine) followChain() {
 // hasReplica reports whether at least one of the selected masters has a replica. A master is selected if the function
 // `of` returns true for its ID.
 func (m *Machine) hasReplica(of func(masterID string) bool) bool {
-	return m.me.IsReplica() && of(m.me.MasterID) ||
+	return (m.me.IsReplica() && of(m.me.MasterID)) ||
 		slices.ContainsFunc(m.peers, func(p *peer) bool { return p.IsReplica() && of(p.MasterID) })
 }
 
@@ -100,6 +100,6 @@ func (m *Machine) isFirstToMigrate(working map[string]int) bool {
 	mine := working[m.me.MasterID]
 	return !slices.ContainsFunc(m.peers, func(p *peer) bool {
 		theirs := working[p.MasterID]
-		return !p.Fail && (theirs > mine || theirs == mine && p.ID < m.me.ID)
+		return !p.Fail && (theirs > mine || (theirs == mine && p.ID < m.me.ID))
 	})
 }

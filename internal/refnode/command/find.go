@@ -39,7 +39,7 @@ func requestErrorf(format string, args ...any) error {
 
 // acceptsArgs reports whether a request may have n arguments.
 func (s *Spec) acceptsArgs(n int) bool {
-	return n == s.Arity || n >= -s.Arity && s.Arity < 0
+	return n == s.Arity || (n >= -s.Arity && s.Arity < 0)
 }
 
 // unknown returns the error for an unknown command or subcommand.

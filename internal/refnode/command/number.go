@@ -10,7 +10,7 @@ import (
 func leadingInt(text []byte) int {
 	text = bytes.TrimLeft(text, " \t\n\v\f\r")
 	end := 0
-	for end < len(text) && (isDigit(text[end]) || end == 0 && (text[0] == '-' || text[0] == '+')) {
+	for end < len(text) && (isDigit(text[end]) || (end == 0 && (text[0] == '-' || text[0] == '+'))) {
 		end++
 	}
 	n, _ := strconv.ParseInt(string(text[:end]), 10, 64) // if the number is out of range, n is the nearest 64-bit integer, as in C

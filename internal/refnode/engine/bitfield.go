@@ -33,7 +33,7 @@ func (c *cmd) bitfield() error {
 			_ = c.null()
 			continue
 		}
-		if value != old || grown && o.verb != "get" {
+		if value != old || (grown && o.verb != "get") {
 			o.write(text, value)
 			changed = true
 		}
@@ -142,7 +142,7 @@ func (o bitOperation) result(old int64) (value int64, ok bool) {
 	}
 	most := int64(1)<<choose(o.signed, o.width-1, o.width) - 1
 	// Redis also takes a negative value of SET for too high, if the field is unsigned or the distance to the maximum overflows.
-	if o.operand > 0 || o.verb == "set" && (!o.signed || most-o.operand < 0) {
+	if o.operand > 0 || (o.verb == "set" && (!o.signed || most-o.operand < 0)) {
 		return most, o.overflow == "sat"
 	}
 	return choose(o.signed, -most-1, 0), o.overflow == "sat"

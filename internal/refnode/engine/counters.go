@@ -38,7 +38,7 @@ func addInt(text string, found bool, by int64, invalid replyError) (int64, error
 	if found && !ok {
 		return 0, invalid
 	}
-	if by > 0 && n > math.MaxInt64-by || by < 0 && n < math.MinInt64-by {
+	if (by > 0 && n > math.MaxInt64-by) || (by < 0 && n < math.MinInt64-by) {
 		return 0, errOverflow
 	}
 	return n + by, nil

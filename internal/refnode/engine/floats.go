@@ -80,7 +80,7 @@ func shortest(f float64) string {
 	mantissa, power, _ := strings.Cut(strconv.FormatFloat(f, 'e', -1, 64), "e")
 	exponent, _ := strconv.Atoi(power)
 	_, decimals, _ := strings.Cut(mantissa, ".")
-	if last := exponent - len(decimals); last > -7 && last < 8 || exponent > -4 && exponent < 4 {
+	if last := exponent - len(decimals); (last > -7 && last < 8) || (exponent > -4 && exponent < 4) {
 		return strconv.FormatFloat(f, 'f', -1, 64)
 	}
 	return fmt.Sprintf("%se%+d", mantissa, exponent)

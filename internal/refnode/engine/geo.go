@@ -35,7 +35,7 @@ func (c *cmd) geoadd() error {
 		}
 		a[word] = true
 	}
-	if first == len(c.args) || (len(c.args)-first)%3 != 0 || a["nx"] && a["xx"] {
+	if first == len(c.args) || (len(c.args)-first)%3 != 0 || (a["nx"] && a["xx"]) {
 		return errSyntax
 	}
 	var members []member

@@ -25,7 +25,7 @@ var hyperLogLogCommands = map[string]handler{
 func (c *cmd) sketches(keys ...string) (values [][]byte, err error) {
 	for _, key := range keys {
 		value, found, err := c.str(key)
-		if err != nil || found && !hll.Valid(value) {
+		if err != nil || (found && !hll.Valid(value)) {
 			return values, cmp.Or(err, hll.ErrInvalid)
 		}
 		values = append(values, value)

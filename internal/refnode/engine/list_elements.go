@@ -128,7 +128,7 @@ func (c *cmd) lrem() error {
 	}
 	removed := int64(0)
 	kept = slices.DeleteFunc(kept, func(element string) bool {
-		if element != c.args[3] || n != 0 && removed == max(n, -n) {
+		if element != c.args[3] || (n != 0 && removed == max(n, -n)) {
 			return false
 		}
 		removed++

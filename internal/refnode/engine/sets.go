@@ -223,7 +223,7 @@ func (e *Engine) addToSet(s *set, name string) bool {
 	const maxPacked, maxPackedBytes = 128, 64
 	at, staysNumeric := s.Len(), s.Sorted && isInteger(name)
 	s.Sorted = staysNumeric && at < e.Limits.IntsetEntries
-	s.Compact = s.Sorted || s.Compact && !staysNumeric && e.has(dialect.MoreListpacks) && at < maxPacked && len(name) <= maxPackedBytes
+	s.Compact = s.Sorted || (s.Compact && !staysNumeric && e.has(dialect.MoreListpacks) && at < maxPacked && len(name) <= maxPackedBytes)
 	if s.Sorted {
 		at, _ = slices.BinarySearchFunc(s.Names(), name, compareIntegers)
 	}

@@ -95,7 +95,7 @@ func (c *cmd) xadd() error {
 		return replyError("ERR The ID specified in XADD must be greater than 0-0")
 	}
 	s, err := lookup[stream.Stream](c, c.args[1])
-	if err != nil || s == nil && o.mustExist {
+	if err != nil || (s == nil && o.mustExist) {
 		return c.orNull(err)
 	}
 	if s == nil {

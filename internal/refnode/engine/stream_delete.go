@@ -52,7 +52,7 @@ func (c *cmd) deleteEntries(s *stream.Stream, i int) error {
 		return err
 	}
 	acks, group := c.name == "xackdel", s.Group(c.args[2])
-	if s == nil || acks && group == nil {
+	if s == nil || (acks && group == nil) {
 		return replyEach(c, texts, func(string) { _ = c.count(entryMissing) })
 	}
 	ids, err := parseIDs(texts)

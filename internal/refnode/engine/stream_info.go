@@ -105,7 +105,7 @@ func (c *cmd) describePosition(s *stream.Stream, g *stream.Group) {
 }
 
 func (c *cmd) lag(s *stream.Stream, g *stream.Group) (lag int64, known bool) {
-	if first := s.FirstID(); c.has(dialect.TrimmedLag) && (s.Length == 0 || g.LastID.Before(first) && s.MaxDeletedID.Before(first)) {
+	if first := s.FirstID(); c.has(dialect.TrimmedLag) && (s.Length == 0 || (g.LastID.Before(first) && s.MaxDeletedID.Before(first))) {
 		return s.Length, true
 	}
 	return s.Lag(g)

@@ -47,7 +47,7 @@ func (c *cmd) readOptions() (o readOptions, err error) {
 		case word == "streams" && left > 0:
 			o.keys, o.ids = c.args[i+1:][:left/2], c.args[i+1+left/2:]
 			return o, o.check(c)
-		case c.name == "xread" && (word == "group" && left >= 2 || word == "noack"):
+		case c.name == "xread" && ((word == "group" && left >= 2) || word == "noack"):
 			err = replyError("ERR The " + strings.ToUpper(word) + " option is only supported by XREADGROUP. You called XREAD instead.")
 		case word == "group" && left >= 2:
 			o.inGroup, o.group, o.consumer = true, c.args[i+1], c.args[i+2]

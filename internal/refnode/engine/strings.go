@@ -66,7 +66,7 @@ func (c *cmd) setOptions(i int, allowed ...string) (*setOptions, error) {
 		word := lower(c.args[i])
 		expiry, expires := expiryWords[word]
 		compares := c.name == "set" && c.argsAfter(i) > 0 && c.isCondition(word)
-		known := compares || expires && c.argsAfter(i) > 0 || slices.Contains(allowed, word)
+		known := compares || (expires && c.argsAfter(i) > 0) || slices.Contains(allowed, word)
 		if !known || s.conflictsWith(word) || c.conflictsWithCondition(s, word) {
 			return nil, errSyntax
 		}
@@ -97,7 +97,7 @@ func (s *setOptions) conflictsWith(word string) bool {
 func (c *cmd) conflictsWithCondition(s *setOptions, word string) bool {
 	earlier, lenient := s.condition.word, c.has(dialect.Conditions)
 	if c.isCondition(word) {
-		return s.words["nx"] || s.words["xx"] || earlier != "" && (earlier != word || !lenient)
+		return s.words["nx"] || s.words["xx"] || (earlier != "" && (earlier != word || !lenient))
 	}
 	return (word == "nx" || word == "xx") && earlier != "" && !lenient
 }

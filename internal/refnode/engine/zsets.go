@@ -83,7 +83,7 @@ func (a zaddOptions) skips(exists bool, old, score float64) bool {
 	if !exists {
 		return a["xx"]
 	}
-	return a["nx"] || a["gt"] && score <= old || a["lt"] && score >= old
+	return a["nx"] || (a["gt"] && score <= old) || (a["lt"] && score >= old)
 }
 
 // An outcome is the result of ZADD for one member.

@@ -47,7 +47,7 @@ func scoresWithin(low, high string) (func(*sortedSet) span, error) {
 }
 
 func afterScore(score float64, orEqual bool) func(member) bool {
-	return func(m member) bool { return m.Score > score || orEqual && m.Score == score }
+	return func(m member) bool { return m.Score > score || (orEqual && m.Score == score) }
 }
 
 func namesWithin(low, high string) (func(*sortedSet) span, error) {

@@ -58,7 +58,7 @@ func (a axis) neighbor(degrees float64, step int) uint64 {
 // skips reports whether Redis leaves out the neighbor in the direction of `step`, because the range
 // [center-reach, center+reach] ends within the cell of `center`.
 func (a axis) skips(center, reach float64, step int) bool {
-	return step < 0 && a.edge(a.cell(center)) < center-reach || step > 0 && a.edge(a.cell(center)+1) > center+reach
+	return (step < 0 && a.edge(a.cell(center)) < center-reach) || (step > 0 && a.edge(a.cell(center)+1) > center+reach)
 }
 
 // covers reports whether three adjacent grid cells on this axis contain the whole range [center-reach, center+reach].

@@ -47,7 +47,7 @@ func Valid(s []byte) bool {
 	if len(s) < headerSize || !bytes.HasPrefix(s, []byte(magic)) {
 		return false
 	}
-	return s[encodingAt] == sparseEncoding || s[encodingAt] == denseEncoding && len(s) == denseSize
+	return s[encodingAt] == sparseEncoding || (s[encodingAt] == denseEncoding && len(s) == denseSize)
 }
 
 // New returns an empty HyperLogLog in sparse encoding without a cached cardinality.

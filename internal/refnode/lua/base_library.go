@@ -111,7 +111,7 @@ func getMetatable(c Call) []Value {
 func setMetatable(c Call) []Value {
 	t := c.table(1)
 	meta, ok := c.Arg(2).(*Table)
-	c.Require(ok || len(c.Args) > 1 && c.Arg(2) == nil, 2, "nil or table expected")
+	c.Require(ok || (len(c.Args) > 1 && c.Arg(2) == nil), 2, "nil or table expected")
 	if c.metamethod(t, "__metatable") != nil {
 		c.Fail("cannot change a protected metatable")
 	}

@@ -70,7 +70,7 @@ func (c *compiler) numericFor(s *ast.NumberForStmt) statement {
 		a, b, c := from(f), to(f), by(f)
 		i, limit, step := f.loopNumber(a, "initial value"), f.loopNumber(b, "limit"), f.loopNumber(c, "step")
 		i -= step // as in Lua, subtract the step now and add it again below; rounding may change the start value
-		for i += step; next == goOn && (step > 0 && i <= limit || step <= 0 && i >= limit); i += step {
+		for i += step; next == goOn && ((step > 0 && i <= limit) || (step <= 0 && i >= limit)); i += step {
 			f.declare(counter, i)
 			next = body(f)
 		}

@@ -149,12 +149,12 @@ func (s *State) less(a, b Value, orEqual bool) bool {
 	switch x := a.(type) {
 	case float64:
 		if y, ok := b.(float64); ok {
-			return x < y || orEqual && x == y
+			return x < y || (orEqual && x == y)
 		}
 	case string:
 		if y, ok := b.(string); ok {
 			s.Step(min(len(x), len(y)) / bytesPerStep)
-			return x < y || orEqual && x == y
+			return x < y || (orEqual && x == y)
 		}
 	}
 	if TypeName(a) != TypeName(b) {

@@ -84,7 +84,7 @@ func (m *matcher) match(i int, p string, depth int) bool {
 func (m *matcher) repetition(i int, item string, kind byte, rest string, depth int) bool {
 	switch kind {
 	case '?':
-		return m.itemAt(i, item) && m.match(i+1, rest, depth) || m.match(i, rest, depth)
+		return (m.itemAt(i, item) && m.match(i+1, rest, depth)) || m.match(i, rest, depth)
 	case '-':
 		for ; !m.match(i, rest, depth); i++ {
 			if !m.itemAt(i, item) {

@@ -145,7 +145,7 @@ func (t *Table) scan(from int) (key, value Value, next int) {
 
 // positionAfter returns the position that follows the given key. Pass it to the method `scan` to get the next key.
 func (t *Table) positionAfter(key Value) int {
-	if i := listIndex(key); key == nil || i > 0 && i <= len(t.array) {
+	if i := listIndex(key); key == nil || (i > 0 && i <= len(t.array)) {
 		return i
 	}
 	i := t.findEntry(key)

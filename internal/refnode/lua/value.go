@@ -52,7 +52,7 @@ func at(values []Value, i int) Value {
 // IsTrue reports whether v is neither nil nor false.
 func IsTrue(v Value) bool {
 	b, isBool := v.(bool)
-	return b || !isBool && v != nil
+	return b || (!isBool && v != nil)
 }
 
 // TypeName returns the result of the Lua function `type`.

@@ -119,7 +119,7 @@ func (d *jsonDecoder) number(at int) token {
 	}
 	text := cNumber.FindString(head)
 	f, ok := d.ToNumber(text)
-	if !ok || extended && !allowed {
+	if !ok || (extended && !allowed) {
 		return token{"invalid number", nil, at}
 	}
 	d.skip(text)

@@ -47,7 +47,7 @@ func (h *History) Branch(id string) {
 // Since returns the part of the replication stream that a replica at position p has not received yet. If ok is false,
 // the replica needs a full resynchronization.
 func (h *History) Since(p Position) (missing []byte, ok bool) {
-	related := p.ID == h.ID || p.ID != "" && p.ID == h.Previous.ID && p.Offset <= h.Previous.Offset
+	related := p.ID == h.ID || (p.ID != "" && p.ID == h.Previous.ID && p.Offset <= h.Previous.Offset)
 	first := h.Offset - h.Len()
 	if !h.Active || !related || p.Offset < first || p.Offset > h.Offset {
 		return nil, false

@@ -48,7 +48,7 @@ func (d *deadline) passed() bool { return !d.at.IsZero() && time.Until(d.at) <= 
 
 // arm sets a timer if necessary, so that the waiting goroutines wake up no later than the deadline.
 func (d *deadline) arm(m *monitor) {
-	if d.at.IsZero() || !d.firesBy.IsZero() && !d.at.Before(d.firesBy) {
+	if d.at.IsZero() || (!d.firesBy.IsZero() && !d.at.Before(d.firesBy)) {
 		return
 	}
 	d.firesBy = d.at

@@ -134,7 +134,7 @@ func (c *gatedConn) Close() error {
 	c.readBy.drop()
 	c.writeBy.drop()
 	c.changed.Broadcast()
-	if c.abort || !c.holding.Load() && !c.link.Out.IsShut() {
+	if c.abort || (!c.holding.Load() && !c.link.Out.IsShut()) {
 		return c.closeConn()
 	}
 	past := time.Unix(1, 0)

@@ -16,7 +16,7 @@ func socketClosed(conn *net.TCPConn) (closed bool) {
 	// block, because package net uses non-blocking sockets.
 	err = raw.Control(func(fd uintptr) {
 		n, _, err := syscall.Recvfrom(int(fd), make([]byte, 1), syscall.MSG_PEEK)
-		closed = n == 0 && err == nil || err == syscall.ECONNRESET
+		closed = (n == 0 && err == nil) || err == syscall.ECONNRESET
 	})
 	return closed || err != nil
 }

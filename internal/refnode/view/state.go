@@ -50,7 +50,7 @@ func (v *View) updateState() {
 	}
 	size, reachable := v.majority()
 	v.state, v.minority, v.stateKnown = OK, reachable < size/2+1, true
-	if v.minority || v.settings.RequireFullCoverage && !v.covered() {
+	if v.minority || (v.settings.RequireFullCoverage && !v.covered()) {
 		v.state = Fail
 	}
 }

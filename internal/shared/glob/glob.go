@@ -81,7 +81,7 @@ func matchClass(class []byte, c byte, fold func(byte) byte) (rest []byte, ok boo
 			class = class[2:]
 		case len(class) > 2 && class[1] == '-':
 			from, to := min(class[0], class[2]), max(class[0], class[2])
-			ok = ok || fold(from) <= c && c <= fold(to)
+			ok = ok || (fold(from) <= c && c <= fold(to))
 			class = class[3:]
 		default:
 			ok = ok || fold(class[0]) == c

@@ -66,7 +66,7 @@ func NewFileReader(src *bufio.Reader) *FileReader {
 		digits, f.in.valkey = strings.CutPrefix(header, "VALKEY")
 	}
 	f.Version, _ = strconv.Atoi(digits)
-	if f.Version < 1 || !known && !f.in.valkey {
+	if f.Version < 1 || (!known && !f.in.valkey) {
 		f.in.fail(fmt.Errorf("%w: not an RDB file, it begins with %q", ErrFormat, header))
 	}
 	return f

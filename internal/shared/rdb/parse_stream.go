@@ -17,7 +17,7 @@ func (r *reader) stream(typ byte) *stream.Stream {
 		r.block(s)
 	}
 	length, lastID := r.length(), r.id()
-	if length != uint64(s.Length) || lastID != stream.MaxID && s.Range(lastID.Next(), stream.MaxID, 1) != nil {
+	if length != uint64(s.Length) || (lastID != stream.MaxID && s.Range(lastID.Next(), stream.MaxID, 1) != nil) {
 		r.fail("the length or the last ID of a stream does not match its entries")
 	}
 	s.SetLastID(lastID)

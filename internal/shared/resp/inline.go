@@ -103,4 +103,4 @@ func hexDigit(c byte) (value byte, ok bool) {
 	}
 }
 
-func isSpace(c byte) bool { return c == ' ' || c >= '\t' && c <= '\r' }
+func isSpace(c byte) bool { return c == ' ' || (c >= '\t' && c <= '\r') }

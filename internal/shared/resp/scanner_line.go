@@ -40,7 +40,7 @@ func (s *Scanner) readLine(p []byte) int {
 	s.line += n
 	switch {
 	case !s.checkLine():
-	case n > 0 && p[n-1] == '\r' || n == 0 && s.cr:
+	case (n > 0 && p[n-1] == '\r') || (n == 0 && s.cr):
 		s.endElement()
 	default:
 		s.fail("line end without a carriage return")
@@ -56,8 +56,8 @@ func (s *Scanner) isInt(p []byte, end int) bool {
 	}
 	for i, c := range p[:end] {
 		first := s.line+i == 1
-		ended := i == 0 && !first && s.cr || i > 0 && p[i-1] == '\r'
-		if ended || (c < '0' || c > '9') && c != '\r' && !(first && (c == '-' || c == '+')) {
+		ended := (i == 0 && !first && s.cr) || (i > 0 && p[i-1] == '\r')
+		if ended || ((c < '0' || c > '9') && c != '\r' && !(first && (c == '-' || c == '+'))) {
 			s.fail("unexpected %q in an integer", c)
 			return false
 		}

@@ -114,7 +114,7 @@ func ReadCollection(raw []byte) (kind Kind, n, size int) {
 		return 0, 0, 0
 	}
 	kind = Kind(raw[0])
-	if n, ok = parseLength(raw[1:end]); !ok || kind != Array && kind != Set && kind != Map {
+	if n, ok = parseLength(raw[1:end]); !ok || (kind != Array && kind != Set && kind != Map) {
 		return 0, 0, 0
 	}
 	return kind, n, end + 2
