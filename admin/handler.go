@@ -130,7 +130,8 @@ func viewOf(client *slotmesh.Client, c *survey.Cluster) *clientView {
 	// views, map each address of the client to the announced address.
 	announced := map[string]string{}
 	for _, n := range slots.Nodes() {
-		if announced[n.Addr] = n.Addr; c.ByID[n.ID] != nil {
+		announced[n.Addr] = n.Addr
+		if c.ByID[n.ID] != nil {
 			announced[n.Addr] = c.ByID[n.ID].Addr
 		}
 	}

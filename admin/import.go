@@ -155,7 +155,8 @@ func (job *importer) describe(ctx context.Context, p *Plan, c *survey.Cluster, i
 		p.warn("the source is a replica whose link is %s, so it may be behind its master", replica["master_link_status"])
 	}
 	libraries, refused, err := im.Source.Libraries(ctx)
-	if job.skipFunctions = refused; refused && !job.servers.LackFunctions() {
+	job.skipFunctions = refused
+	if refused && !job.servers.LackFunctions() {
 		p.warn("the source refuses FUNCTION LIST, so this plan neither copies nor compares its functions")
 	} else if err != nil && !refused {
 		return fmt.Errorf("source: %w", err)

@@ -203,7 +203,8 @@ func (r *reporter) note(text string) { r.report(Progress{Note: text}) }
 func (r *reporter) report(event Progress) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.state.Done += event.Done; r.state.Total > 0 {
+	r.state.Done += event.Done
+	if r.state.Total > 0 {
 		r.state.Total = max(r.state.Total, r.state.Done)
 	}
 	event.Phase, event.Unit, event.Done, event.Total = r.state.Phase, r.state.Unit, r.state.Done, r.state.Total

@@ -76,7 +76,8 @@ func (p *Plan) prune(ctx context.Context, backups []archive.Stored, keep Retenti
 				p.warn("left alone: %v", err)
 				continue
 			}
-			if kept = append(kept, b); slices.ContainsFunc(files, func(s archive.Shard) bool { return s.Unread != "" }) {
+			kept = append(kept, b)
+			if slices.ContainsFunc(files, func(s archive.Shard) bool { return s.Unread != "" }) {
 				p.warn("%s counts as intact by its checksums, but Restore of it needs a newer release of slotmesh", b.Dir)
 			}
 		} else if time.Since(b.Started) >= keep.Within {

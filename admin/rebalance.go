@@ -44,7 +44,8 @@ type RebalanceOptions struct {
 // Rebalance returns a plan that moves slots until each master has its share of the load. Empty masters get a share
 // too.
 func (a *Admin) Rebalance(ctx context.Context, opts RebalanceOptions) (*Plan, error) {
-	if opts.By = cmp.Or(opts.By, BySlots); opts.By != BySlots {
+	opts.By = cmp.Or(opts.By, BySlots)
+	if opts.By != BySlots {
 		opts.Tolerance = cmp.Or(opts.Tolerance, 0.02)
 	}
 	return a.plan(ctx, "rebalance", func(p *Plan, c *survey.Cluster) error {
@@ -110,7 +111,8 @@ func (p *Plan) slotCosts(ctx context.Context, c *survey.Cluster, by Measure) (co
 	case ByMemory:
 		cost, err = load.Bytes, load.MeasureMemory(ctx, defaultSamples, defaultSampleRate)
 	case ByTraffic:
-		if cost, err = load.Traffic, load.MeasureTraffic(ctx); !load.SlotStats {
+		cost, err = load.Traffic, load.MeasureTraffic(ctx)
+		if !load.SlotStats {
 			p.warn("the servers do not count traffic by slot (cluster-slot-stats-enabled), so the plan assumes that all keys of a master are equally busy")
 		}
 	default:

@@ -141,7 +141,8 @@ func (p *Plan) warnOfLibraryConflicts(sources []string) {
 	versions := map[string]int{}
 	for _, source := range sources {
 		if match := libraryName.FindStringSubmatch(source); match != nil {
-			if versions[match[1]]++; versions[match[1]] == 2 {
+			versions[match[1]]++
+			if versions[match[1]] == 2 {
 				p.warn("the files have different code for the library %q, and all masters get only one version: load the right one afterwards", match[1])
 			}
 		}

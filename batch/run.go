@@ -41,7 +41,8 @@ func (o *Outcomes) send(ctx context.Context, x Executor, positions []int) {
 		// the same error for each key.
 		if during, release, err := h.Hold(ctx); err == nil {
 			defer release()
-			if ctx = during; source == nil {
+			ctx = during
+			if source == nil {
 				source = plan.MapSourceOf(during)
 			}
 		}

@@ -23,7 +23,8 @@ type Values struct {
 
 func newValues(op string, keys []string) *Values {
 	v := &Values{keys: keys, vals: make([]string, len(keys))}
-	if v.present = v.presentBuf[:]; len(keys) > len(v.presentBuf) {
+	v.present = v.presentBuf[:]
+	if len(keys) > len(v.presentBuf) {
 		v.present = make([]bool, len(keys))
 	}
 	v.Outcomes = Outcomes{op: op, n: len(keys), key: v.at}

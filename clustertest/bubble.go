@@ -80,7 +80,8 @@ func (c *Cluster) noteDial(conn net.Conn) {
 func (c *Cluster) warnOfOpenClient(tb testing.TB) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.goRedisConns = slices.DeleteFunc(c.goRedisConns, transport.Closed); len(c.goRedisConns) > 0 && !c.cfg.Standalone {
+	c.goRedisConns = slices.DeleteFunc(c.goRedisConns, transport.Closed)
+	if len(c.goRedisConns) > 0 && !c.cfg.Standalone {
 		fmt.Fprintf(os.Stderr, "clustertest: %s has not closed a client of go-redis. Close it with t.Cleanup: an open ClusterClient "+
 			"ends the process with \"close of synctest channel from outside bubble\"\n", tb.Name())
 	}

@@ -13,7 +13,8 @@ func (c *Cluster) readableEvents() string {
 	n := newNarrator(c)
 	n.introduced = map[*member]bool{}
 	for _, e := range c.Events() {
-		if e.Text = n.tell(e.Text); e.Text != "" {
+		e.Text = n.tell(e.Text)
+		if e.Text != "" {
 			fmt.Fprintln(&text, e)
 		}
 	}

@@ -108,7 +108,8 @@ func (r *simRun) countRoundTrip(p *process) {
 	if !r.isFirst || !r.faultsOn || p.isDead() {
 		return
 	}
-	if p.roundTrips++; p.roundTrips == mostRoundTrips {
+	p.roundTrips++
+	if p.roundTrips == mostRoundTrips {
 		r.setFailure(fmt.Sprintf(busyProcess, p.name, mostRoundTrips))
 		p.die() // its loop may ignore the context
 		r.cancel()

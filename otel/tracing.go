@@ -211,7 +211,8 @@ func recordError(span trace.Span, err error) {
 func countFailed(cmds []redis.Cmder, err error) (n int, first error) {
 	for _, cmd := range cmds {
 		if e := cmd.Err(); failed(e) {
-			if n++; first == nil {
+			n++
+			if first == nil {
 				first = e
 			}
 		}

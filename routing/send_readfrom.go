@@ -202,7 +202,8 @@ func (r *Router) hedged(ctx context.Context, c *call, e *exchange) *exchange {
 	other := r.newExchange(e.round, c, second, nil)
 	other.add(0, &to)
 	other.requestBatch.AnyNode = true
-	if r.start(ctx, other); !other.submitted {
+	r.start(ctx, other)
+	if !other.submitted {
 		other.Release() // there is no open connection to the second node; later reads can use the new one
 		r.drop(other)
 		r.hedge.GiveBack()

@@ -274,8 +274,11 @@ func (r *repeats) warn(w warning, took time.Duration, attrs ...slog.Attr) {
 	seen, isRepeat := r.recent[w]
 	if !isRepeat {
 		r.recent[w] = &repeated{timer: time.AfterFunc(repeatPeriod, func() { r.endPeriod(w) })}
-	} else if seen.count++; took >= seen.longest {
-		seen.longest, seen.attrs = took, attrs
+	} else {
+		seen.count++
+		if took >= seen.longest {
+			seen.longest, seen.attrs = took, attrs
+		}
 	}
 	r.mu.Unlock()
 	if !isRepeat {

@@ -47,7 +47,8 @@ func newConnection(flags *flag.FlagSet) *connection {
 	flags.StringVar(&c.addrs, "addrs", "", "nodes of the cluster, as `host:port,...` or URLs (default $OPS_ADDRS)")
 	flags.StringVar(&c.url, "u", "", "`URL` of a node, such as rediss://user:password@host:port")
 	flags.Func("h", "`host` of a node; alone, -h shows this help", func(text string) error {
-		if c.host = text; text == "" || text[0] == '-' {
+		c.host = text
+		if text == "" || text[0] == '-' {
 			return errors.New("the host is missing")
 		}
 		return nil
@@ -108,7 +109,8 @@ func (c *connection) add(list string) error {
 	for _, word := range strings.Fields(nextURL.ReplaceAllString(list, " $1")) {
 		if strings.Contains(word, "://") {
 			addrs, err := c.parseURL(word)
-			if c.Addrs = append(c.Addrs, addrs...); err != nil {
+			c.Addrs = append(c.Addrs, addrs...)
+			if err != nil {
 				return err
 			}
 			continue

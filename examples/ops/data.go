@@ -25,7 +25,8 @@ func verify(s *session) work {
 		}
 		verdict, code := "intact", error(nil)
 		if len(info.EmptySlots) > 0 {
-			if verdict = "readable, but probably only a part of a cluster"; len(info.Files) > 1 { // one file is checked for its own sake
+			verdict = "readable, but probably only a part of a cluster"
+			if len(info.Files) > 1 { // one file is checked for its own sake
 				code = exitCode(exitWarning)
 			}
 		}
@@ -76,7 +77,8 @@ func importKeys(s *session) work {
 	s.flags.BoolVar(&o.CompareOnly, "compare-only", false, "write nothing")
 	sourceOptions := s.sourceFlags()
 	return s.planned(func(ctx context.Context, args []string) (*admin.Plan, error) {
-		if o.DB = s.connection.database(); o.Match == "" && s.given["match"] != nil && (o.DeleteExtra || o.Replace) {
+		o.DB = s.connection.database()
+		if o.Match == "" && s.given["match"] != nil && (o.DeleteExtra || o.Replace) {
 			return nil, s.usage(`-match is empty, so -replace or -delete-extra would apply to all keys: write -match "*" if you mean that`)
 		}
 		if o.CompareOnly {

@@ -176,7 +176,8 @@ func (s *session) dispatch(ctx context.Context, words []string) error {
 		name, words = words[1], []string{words[1], "-help"}
 	}
 	for _, c := range slices.Concat(commands, synonyms) {
-		if names = append(names, c.name); c.name == name {
+		names = append(names, c.name)
+		if c.name == name {
 			return s.run(ctx, c, words[1:])
 		}
 	}
@@ -209,7 +210,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if ctx.Err() != nil && !strings.Contains(text, "interrupted") {
 		text += " (interrupted)"
 	}
-	if fmt.Fprintln(stderr, "ops:", strings.TrimPrefix(text, "admin: ")); s.json {
+	fmt.Fprintln(stderr, "ops:", strings.TrimPrefix(text, "admin: "))
+	if s.json {
 		_ = s.print(map[string]string{"error": text})
 	}
 	if _, differs := errors.AsType[*admin.DifferenceError](err); differs {

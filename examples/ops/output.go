@@ -58,7 +58,8 @@ func (s *session) planned(makePlan func(ctx context.Context, args []string) (*ad
 		}
 		bar := progressBar{session: s, terminal: isTerminal(s.stderr) && !s.json, verbose: *verbose}
 		err = plan.Run(ctx, bar.show)
-		if bar.endList(); err != nil && ctx.Err() != nil {
+		bar.endList()
+		if err != nil && ctx.Err() != nil {
 			return fmt.Errorf("%w (interrupted: the same command continues, unless the plan names another)", err)
 		} else if err != nil {
 			return err
@@ -137,7 +138,8 @@ func (b *progressBar) skips(p admin.Progress) bool {
 }
 
 func (b *progressBar) endList() {
-	if b.erase(); b.listed > listLength {
+	b.erase()
+	if b.listed > listLength {
 		fmt.Fprintf(b.stderr, "and %d more keys, %d in all; -verbose lists them\n", b.listed-listLength, b.listed)
 	}
 	b.listed = 0
@@ -155,14 +157,16 @@ func (b *progressBar) show(p admin.Progress) {
 		}
 		return
 	}
-	if p.Note = admin.ForOperators(p.Note); b.skips(p) {
+	p.Note = admin.ForOperators(p.Note)
+	if b.skips(p) {
 		return
 	}
 	if p.Note == "" && p.Phase == b.phase && p.Done != p.Total && time.Now().Before(b.next) {
 		return
 	}
 	b.phase, b.next = p.Phase, time.Now().Add(time.Second)
-	switch b.erase(); {
+	b.erase()
+	switch {
 	case b.json:
 		_ = b.print(p)
 	case p.Note != "":
@@ -178,7 +182,8 @@ func (b *progressBar) show(p admin.Progress) {
 // showWait prints what a plan is waiting for. It does not repeat a reason.
 func (b *progressBar) showWait(p admin.Progress) {
 	p.Waiting = admin.ForOperators(p.Waiting)
-	switch b.erase(); {
+	b.erase()
+	switch {
 	case b.json:
 		_ = b.print(p)
 	case p.Waiting != b.waiting:

@@ -43,7 +43,8 @@ func (s *session) sourceFlags() func(url string) (slotmesh.Options, error) {
 		if len(translations) > 0 {
 			o.Translate = s.translator("-source-translate", translations)
 		}
-		if secure.adopt(o.TLSConfig); !secure.wanted() {
+		secure.adopt(o.TLSConfig)
+		if !secure.wanted() {
 			return o, nil
 		}
 		s.warnOfUnusedTLS(&secure)

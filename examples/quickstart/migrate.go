@@ -149,7 +149,8 @@ func (w *observer) read(ctx context.Context, direction, step string) error {
 		if r.Ask {
 			h.kind = "ASK"
 		}
-		if times[h]++; times[h] == 1 {
+		times[h]++
+		if times[h] == 1 {
 			hops = append(hops, h)
 		}
 	}

@@ -98,7 +98,8 @@ func (n *Node) pauseClients(kind pauseKind, d time.Duration) {
 	if !p.until.After(now) {
 		*p = pause{}
 	}
-	if p.kind = max(p.kind, kind); now.Add(d).After(p.until) {
+	p.kind = max(p.kind, kind)
+	if now.Add(d).After(p.until) {
 		p.until = now.Add(d)
 	}
 	n.renewPause()

@@ -81,7 +81,8 @@ func (r *request) getKeysInSlot() {
 	n := min(most, int64(len(keys)))
 	r.array(int(n))
 	for key := range keys {
-		if n--; n < 0 {
+		n--
+		if n < 0 {
 			return
 		}
 		r.bulk(key)

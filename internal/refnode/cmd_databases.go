@@ -111,7 +111,8 @@ func (r *request) swapDatabases() {
 	var ids [2]int
 	for i, which := range []string{"first", "second"} {
 		id, ok := decimal.Parse(r.args[1+i])
-		if ids[i] = int(id); !ok || id != int64(int32(id)) {
+		ids[i] = int(id)
+		if !ok || id != int64(int32(id)) {
 			r.fail("ERR invalid " + which + " DB index")
 			return
 		}

@@ -79,7 +79,8 @@ func (r *request) latencyHistogram() {
 		var buckets []int64
 		sum := int64(0)
 		for i, count := range st.calls[spec].histogram {
-			if sum += count; count > 0 {
+			sum += count
+			if count > 0 {
 				buckets = append(buckets, 1<<i, sum)
 			}
 		}

@@ -164,7 +164,8 @@ func (k *keyspace) watch(s *session, key string) {
 func (n *Node) unwatch(s *session) {
 	for key := range s.watch.keys {
 		for _, k := range n.databases {
-			if delete(k.watchers[key], s); len(k.watchers[key]) == 0 {
+			delete(k.watchers[key], s)
+			if len(k.watchers[key]) == 0 {
 				delete(k.watchers, key)
 			}
 		}

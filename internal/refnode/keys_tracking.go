@@ -127,7 +127,8 @@ func (n *Node) sendInvalidation(i invalidation) {
 	}
 	switch {
 	case receiver == nil:
-		if i.to.tracker.brokenRedirect = true; i.to.proto == resp.RESP3 {
+		i.to.tracker.brokenRedirect = true
+		if i.to.proto == resp.RESP3 {
 			n.push(i.to, func(dst []byte) []byte {
 				return resp.AppendInt(resp.AppendBulk(resp.RESP3.AppendPush(dst, 2), "tracking-redir-broken"), redirect)
 			})
@@ -193,7 +194,8 @@ func (n *Node) Expire() {
 }
 
 func (n *Node) expireNow() {
-	if n.tracking.stopTimer(); !n.isBusy() {
+	n.tracking.stopTimer()
+	if !n.isBusy() {
 		n.expire(n.dataNow())
 		n.serveBlocked(n.dataNow())
 		n.updateReplicas()

@@ -138,7 +138,8 @@ func (r *request) sendAllData(firstLine string) {
 	}
 	r.node.stats.syncs.full++
 	r.out = append(resp.AppendBulkHeader(append(r.out, firstLine...), len(file)), file...)
-	if r.session.quit = r.session.replica.fileOnly; !r.session.quit {
+	r.session.quit = r.session.replica.fileOnly
+	if !r.session.quit {
 		r.addReplica()
 	}
 }

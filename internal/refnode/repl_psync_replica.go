@@ -68,7 +68,8 @@ func (l *masterLink) run(ctx context.Context) {
 			if l.up {
 				pause, reported, l.downAt = minRedial, "", l.node.now()
 			}
-			if l.conn, l.up = nil, false; err.Error() != reported {
+			l.conn, l.up = nil, false
+			if err.Error() != reported {
 				reported = err.Error()
 				l.node.logEvent("has no link to its master: " + reported)
 			}
@@ -178,7 +179,8 @@ func (l *masterLink) apply(commands []replication.Command, encoded []byte) error
 		}
 	}
 	n.feed(encoded)
-	if l.contactAt = n.now(); wasEmpty {
+	l.contactAt = n.now()
+	if wasEmpty {
 		l.announceOffset()
 	} else if wantsAck {
 		l.ack()

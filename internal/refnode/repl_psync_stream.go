@@ -120,7 +120,8 @@ func (n *Node) updateRole(changes view.Changes) {
 		// so the two nodes will have different data. Force a full resynchronization.
 		n.discardHistory()
 	}
-	switch s.master = nil; {
+	s.master = nil
+	switch {
 	case id != "":
 		s.master = n.startMasterLink(id)
 	case changes.Flush:

@@ -84,7 +84,8 @@ func (r *request) checkAndRun() outcome {
 		r.node.stats.countRejected(r.spec, r.out[start:])
 		return replied
 	}
-	if r.session.postponed = r.node.pause.holds(r); r.session.postponed {
+	r.session.postponed = r.node.pause.holds(r)
+	if r.session.postponed {
 		return clientPaused
 	}
 	if r.session.tx != nil && !isNeverQueued(r.spec.Name) {

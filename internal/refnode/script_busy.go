@@ -27,7 +27,8 @@ const (
 // afterSteps is called each time that the script has run another lua.StepsPerCheck steps.
 func (s *scriptRun) afterSteps() error {
 	now := time.Now()
-	if s.clockRuns = s.clockRuns || !now.Equal(s.resumedAt); s.clockRuns {
+	s.clockRuns = s.clockRuns || !now.Equal(s.resumedAt)
+	if s.clockRuns {
 		return s.poll(0)
 	}
 	age := now.Sub(s.started)

@@ -122,7 +122,8 @@ func (s *scriptRun) Permits(args [][]byte) (allowed, known bool) {
 	if spec == nil {
 		return false, false
 	}
-	if inner.spec = spec; err == nil {
+	inner.spec = spec
+	if err == nil {
 		inner.keys = spec.Keys(args, nil)
 	}
 	return inner.checkPermissions().Reason == acl.Allowed, true

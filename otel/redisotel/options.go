@@ -82,7 +82,8 @@ func WithTracerProvider(provider trace.TracerProvider) TracingOption {
 // true.
 func WithDBStatement(on bool) TracingOption {
 	return tracingOption(func(o *slotmeshotel.TracingOptions) {
-		if o.QueryText = nil; on {
+		o.QueryText = nil
+		if on {
 			o.QueryText = slotmeshotel.FullText
 		}
 	})

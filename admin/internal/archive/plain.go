@@ -122,7 +122,8 @@ func describeFiles(ctx context.Context, m *Manifest) (Stored, error) {
 		if err := cmp.Or(s.checkNewest(), m.checkListed(*s)); err != nil {
 			return Stored{}, err
 		}
-		if s.Server = writer(s.Aux); s.Slots != "" {
+		s.Server = writer(s.Aux)
+		if s.Slots != "" {
 			sums = append(sums, s.SHA256)
 		}
 		if at := s.Written(); !at.IsZero() {

@@ -138,7 +138,8 @@ func (b *batch) readHashes(keys []string) {
 	names := map[string][]string{}
 	for key, reply := range b.each(keys, "HGETALL") {
 		fields := pairs(reply)
-		if b.add(key, fields); len(fields) > 0 {
+		b.add(key, fields)
+		if len(fields) > 0 {
 			names[key] = slices.Sorted(maps.Keys(fields))
 		}
 	}

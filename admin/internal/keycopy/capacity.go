@@ -69,7 +69,8 @@ func (c *Capacity) fit(ctx context.Context, db int, payload []byte) (f fitting, 
 		return fitting{obstacle: obstacle}, err
 	}
 	kind, opaque := rdb.Opaque(payload)
-	if f.payload = payload; !opaque {
+	f.payload = payload
+	if !opaque {
 		if f.payload, f.converted, err = rdb.Convert(payload, c.format); err != nil {
 			return fitting{obstacle: err.Error()}, nil
 		}
@@ -173,7 +174,8 @@ func (p *Preview) add(name string, f fitting) {
 		p.obstacles[f.obstacle] = &misfits{}
 	}
 	m := p.obstacles[f.obstacle]
-	if p.Misfits, m.count = p.Misfits+1, m.count+1; m.count <= namedMisfits {
+	p.Misfits, m.count = p.Misfits+1, m.count+1
+	if m.count <= namedMisfits {
 		m.names = append(m.names, fmt.Sprintf("%.100q", name))
 	}
 }

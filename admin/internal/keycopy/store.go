@@ -221,13 +221,15 @@ func (t *Target) admit(ctx context.Context, keys, size int) error {
 // evict keys or reject client writes.
 func (t *Target) reserve(ctx context.Context, size int64) error {
 	const expansion = 100 // safety factor: a value can take much more memory than its DUMP payload, which is compressed
-	if t.room -= size * expansion; size == 0 || t.AllowEviction || (t.room > 0 && time.Since(t.checked) < 10*time.Second) {
+	t.room -= size * expansion
+	if size == 0 || t.AllowEviction || (t.room > 0 && time.Since(t.checked) < 10*time.Second) {
 		return nil
 	}
 	return t.Surveyor.Until(ctx, func(c *survey.Cluster) error {
 		t.room, t.checked = math.MaxInt64, time.Now()
 		for _, n := range c.Serving() {
-			if t.room = min(t.room, n.Info.FreeMemory()); t.room < size {
+			t.room = min(t.room, n.Info.FreeMemory())
+			if t.room < size {
 				return retry.Finalf("%w: %v is near 90 %% of its maxmemory: %s", move.ErrNoMemory, n, advice.MoreMemory)
 			}
 		}

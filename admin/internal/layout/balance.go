@@ -96,7 +96,8 @@ func (b *balance) offer(from, to int) {
 		b.excess[from], b.excess[to] = surplus-cost, cost-lack
 		b.kept[from]--
 	}
-	if b.offers[from] = b.offers[from][1:]; len(b.offers[from]) == 0 {
+	b.offers[from] = b.offers[from][1:]
+	if len(b.offers[from]) == 0 {
 		b.donors = slices.DeleteFunc(b.donors, func(i int) bool { return i == from })
 	}
 }

@@ -65,7 +65,8 @@ func swapReplicas(places []Place, a, b []int) (improved bool) {
 	for i := 1; i < len(a); i++ {
 		for j := 1; j < len(b); j++ {
 			before := risk(places, a) + risk(places, b)
-			if a[i], b[j] = b[j], a[i]; risk(places, a)+risk(places, b) < before {
+			a[i], b[j] = b[j], a[i]
+			if risk(places, a)+risk(places, b) < before {
 				improved = true
 			} else {
 				a[i], b[j] = b[j], a[i]

@@ -34,7 +34,8 @@ func findGaps(ctx context.Context, c *survey.Cluster, replicas []*survey.Node, p
 		if !n.Up() || master == nil {
 			return nil
 		}
-		if gaps[i], _ = n.FindDrops(ctx, master); gaps[i] == nil && master.Up() && n.Info.Synced() {
+		gaps[i], _ = n.FindDrops(ctx, master)
+		if gaps[i] == nil && master.Up() && n.Info.Synced() {
 			gaps[i], _ = compare(n, ctx, master, patience)
 		}
 		return nil

@@ -190,7 +190,8 @@ func adopt(ctx context.Context, c *survey.Cluster, adoptions []Transfer, planned
 func convince(ctx context.Context, c *survey.Cluster) (acted bool, err error) {
 	for _, n := range c.Masters() {
 		told, err := inform(ctx, c, n, c.Disputed(n))
-		if acted = acted || told; err != nil {
+		acted = acted || told
+		if err != nil {
 			return acted, err
 		}
 	}

@@ -138,7 +138,8 @@ func (l *Load) MeasureTraffic(ctx context.Context) error {
 	for i, master := range masters {
 		perKey := float64(max(0, after[i].commands-before[i].commands)) / float64(max(1, master.Info.Keys()))
 		for _, slot := range l.cluster.SlotsOf(master) {
-			if l.Traffic[slot] = perKey * l.Keys[slot]; l.SlotStats {
+			l.Traffic[slot] = perKey * l.Keys[slot]
+			if l.SlotStats {
 				l.Traffic[slot] = float64(max(0, after[i].cpu[slot]-before[i].cpu[slot]))
 			}
 			total += l.Traffic[slot]

@@ -72,7 +72,8 @@ func (c *Call) AddEncoded(request []byte) {
 	c.keys, _ = appendArgs(c.keys, request)
 	var q Read
 	if args := c.keys[first:]; len(args) >= 2 {
-		if q.isList = strings.EqualFold(args[0], "mget"); q.isList || (len(args) == 2 && strings.EqualFold(args[0], "get")) {
+		q.isList = strings.EqualFold(args[0], "mget")
+		if q.isList || (len(args) == 2 && strings.EqualFold(args[0], "get")) {
 			q.keys = args[1:]
 		}
 	}
@@ -176,7 +177,8 @@ func (c *Call) replyTo(q *Read) []byte {
 // reserve returns false if it has reserved no entry. This can happen when other callers reserve the same keys first.
 func (c *Call) reserve(q *Read, all bool) bool {
 	for i, old := range q.entries {
-		if q.entries[i] = nil; all || !c.keeps(old) {
+		q.entries[i] = nil
+		if all || !c.keeps(old) {
 			n := c.store.nameOf(q.keys[i], q.variant)
 			q.entries[i] = c.store.reserve(&n, old, c.now, len(c.Reads) > 1)
 		}
@@ -198,7 +200,8 @@ func (c *Call) keeps(e *entry) bool {
 
 // NewTicket returns an empty Ticket. The Ticket is valid until c.Close is called.
 func (c *Call) NewTicket() *Ticket {
-	if c.issued++; c.issued > len(c.tickets) {
+	c.issued++
+	if c.issued > len(c.tickets) {
 		c.tickets = append(c.tickets, new(Ticket))
 	}
 	return c.tickets[c.issued-1]

@@ -145,7 +145,8 @@ func (s *Store) fill(e *entry, reply []byte, expires time.Duration) {
 	if int64(len(reply)) <= s.bytes.limit.Load()/largestShare {
 		state, e.reply = ready, append([]byte(nil), reply...)
 	}
-	if e.expires = expires; e.state.Load() != reserved || !s.charge(e.size()) {
+	e.expires = expires
+	if e.state.Load() != reserved || !s.charge(e.size()) {
 		return
 	}
 	sh := s.shardOf(e.keyHash)
@@ -168,7 +169,8 @@ func (s *Store) release(e *entry) {
 	sh := s.shardOf(e.keyHash)
 	sh.mu.Lock()
 	defer sh.unlock()
-	if e.settle(); e.state.Load() == reserved {
+	e.settle()
+	if e.state.Load() == reserved {
 		s.remove(sh, e)
 	}
 }

@@ -81,7 +81,8 @@ func (l *Link) invalidate(raw []byte) bool {
 		if key.Kind != resp.Bulk {
 			return false
 		}
-		if at += key.Size; l.store.invalidate(key.Text(true), l.source.Load()) {
+		at += key.Size
+		if l.store.invalidate(key.Text(true), l.source.Load()) {
 			l.store.report(Invalidated, l.addr, nil)
 		}
 	}
@@ -92,7 +93,8 @@ func (l *Link) invalidate(raw []byte) bool {
 func (l *Link) Closed(cause error) { l.end(l.source.Load(), Disconnected, cause) }
 
 func (l *Link) end(old *source, cause string, err error) {
-	if old.ended.Store(true); old.entries.Load() > 0 {
+	old.ended.Store(true)
+	if old.entries.Load() > 0 {
 		l.store.hasGarbage.Store(true)
 		l.store.report(cause, l.addr, err)
 	}

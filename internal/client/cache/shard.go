@@ -48,7 +48,8 @@ func (sh *shard) listOf(key string, keyHash uint32) *entry {
 // must call sh.unlock before it adds another entry.
 func (sh *shard) add(e *entry) {
 	sh.byRead.Load().add(e.hash, e)
-	if sh.linked++; e.isGet() {
+	sh.linked++
+	if e.isGet() {
 		return
 	}
 	first := sh.listOf(e.key(), e.keyHash)
@@ -57,7 +58,8 @@ func (sh *shard) add(e *entry) {
 		sh.lists++
 		return
 	}
-	if e.keyPrev, e.keyNext, first.keyNext = first, first.keyNext, e; e.keyNext != nil {
+	e.keyPrev, e.keyNext, first.keyNext = first, first.keyNext, e
+	if e.keyNext != nil {
 		e.keyNext.keyPrev = e
 	}
 }
@@ -65,7 +67,8 @@ func (sh *shard) add(e *entry) {
 // unlink removes e from the hash tables sh.byRead and sh.byKey.
 func (sh *shard) unlink(e *entry) {
 	sh.byRead.Load().remove(e.hash, e)
-	if sh.linked--; e.isGet() {
+	sh.linked--
+	if e.isGet() {
 		return
 	}
 	if e.keyNext != nil {
@@ -73,10 +76,13 @@ func (sh *shard) unlink(e *entry) {
 	}
 	if e.keyPrev != nil {
 		e.keyPrev.keyNext = e.keyNext
-	} else if sh.byKey.remove(e.keyHash, e); e.keyNext != nil {
-		sh.byKey.add(e.keyHash, e.keyNext)
 	} else {
-		sh.lists--
+		sh.byKey.remove(e.keyHash, e)
+		if e.keyNext != nil {
+			sh.byKey.add(e.keyHash, e.keyNext)
+		} else {
+			sh.lists--
+		}
 	}
 	e.keyPrev, e.keyNext = nil, nil
 }

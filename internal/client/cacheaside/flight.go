@@ -140,7 +140,8 @@ func (c *call) next() (l *load, p poll, done bool) {
 	defer c.unlock()
 	c.waits = slices.DeleteFunc(c.waits, func(w *wait) bool { return w.flight == nil })
 	again := c.addSpares()
-	if c.askForPermit(); c.load != nil {
+	c.askForPermit()
+	if c.load != nil {
 		c.load.started = true
 		return c.load, poll{}, false
 	}
@@ -168,7 +169,8 @@ func (c *call) leave(ctx context.Context) {
 		if errs[f.state] == nil {
 			errs[f.state] = c.waitError(f, cause)
 		}
-		if c.detach(w); !w.answered && (w.twin == nil || !w.twin.answered) {
+		c.detach(w)
+		if !w.answered && (w.twin == nil || !w.twin.answered) {
 			*w.result() = Result{Err: errs[f.state], CacheErr: w.result().CacheErr}
 		}
 	}
@@ -245,12 +247,17 @@ func (c *Cache) end(f *flight, settle func(*wait) bool) {
 	c.remove(f)
 	for len(f.waits) > 0 {
 		w := f.waits[len(f.waits)-1]
-		if c.detach(w); settle(w) {
-			if c.touch(w.call); w.twin != nil && w.twin.flight != nil {
+		c.detach(w)
+		if settle(w) {
+			c.touch(w.call)
+			if w.twin != nil && w.twin.flight != nil {
 				c.detach(w.twin)
 			}
-		} else if c.join(w); f.state == locked && w.flight.lockedSince.IsZero() {
-			w.flight.lockedSince = f.lockedSince // a poll of a call without time does not restart the wait of the others
+		} else {
+			c.join(w)
+			if f.state == locked && w.flight.lockedSince.IsZero() {
+				w.flight.lockedSince = f.lockedSince // a poll of a call without time does not restart the wait of the others
+			}
 		}
 	}
 }
@@ -290,7 +297,8 @@ func (c *call) fail(flights []*flight, err error, private bool) (told bool) {
 	asked := make(map[*call]int)
 	for _, f := range flights {
 		for _, w := range f.waits {
-			if asked[w.call]++; asked[w.call] == 1 && !private {
+			asked[w.call]++
+			if asked[w.call] == 1 && !private {
 				w.call.setbacks++
 			}
 		}

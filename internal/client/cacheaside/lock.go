@@ -160,7 +160,8 @@ func (c *call) acquire(ctx context.Context, client Client, flights []*flight, to
 		answers[n] = answer{failure: c.bypass(ctx, err), private: private}
 		bypassed = bypassed || answers[n].failure.Err == nil
 		if life > 0 && sent.Outcome(n) != routing.NotExecuted {
-			if doubtful = append(doubtful, f); replyText(err) == "" {
+			doubtful = append(doubtful, f)
+			if replyText(err) == "" {
 				unanswered = append(unanswered, f)
 			}
 		}
@@ -192,7 +193,8 @@ func (c *call) apply(f *flight, a answer) {
 		})
 	case held:
 		c.setOwner(f, token)
-		if f.missed = true; f.lockedSince.IsZero() {
+		f.missed = true
+		if f.lockedSince.IsZero() {
 			f.lockedSince = now
 		}
 		waited := now.Sub(f.lockedSince)
@@ -304,7 +306,8 @@ func (l *load) store(ctx context.Context, rows []Row) []storeOutcome {
 	tried := make(chan []int, 1)
 	done := c.inBackground(ctx, l.locks.life, func(ctx context.Context) {
 		failed := send(attempt, at, outcomes)
-		if tried <- failed; len(failed) > 0 {
+		tried <- failed
+		if len(failed) > 0 {
 			var left []*flight
 			for _, n := range send(ctx, failed, make([]storeOutcome, len(rows))) {
 				left = append(left, l.flights[n])
@@ -313,7 +316,8 @@ func (l *load) store(ctx context.Context, rows []Row) []storeOutcome {
 		}
 	})
 	for _, n := range <-tried {
-		if c.noteMistake(outcomes[n].err); replyText(outcomes[n].err) == "" {
+		c.noteMistake(outcomes[n].err)
+		if replyText(outcomes[n].err) == "" {
 			done = nil // do not wait again for a shard that has failed
 		}
 	}

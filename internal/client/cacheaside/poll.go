@@ -35,7 +35,8 @@ func (c *call) planPoll() (p poll) {
 		case f.state == unclaimed && !f.uncached && f.nextPoll.IsZero():
 			p.sample = append(p.sample, f)
 		case f.state == locked && f.nextPoll.After(now):
-			if recent = append(recent, f); p.next.IsZero() || f.nextPoll.Before(p.next) {
+			recent = append(recent, f)
+			if p.next.IsZero() || f.nextPoll.Before(p.next) {
 				p.next = f.nextPoll
 			}
 		case f.state == locked:

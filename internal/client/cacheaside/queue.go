@@ -103,7 +103,8 @@ func (c *call) askForPermit() {
 			needs, onlyUncached = true, onlyUncached && w.flight.uncached
 		}
 	}
-	switch c.onlyUncached = onlyUncached; {
+	c.onlyUncached = onlyUncached
+	switch {
 	case !needs || c.load != nil:
 		c.dequeue()
 	case c.hasPermit(onlyUncached):
@@ -155,7 +156,8 @@ func (l *load) releasePermit() {
 				c.touch(w.call)
 			}
 		}
-		if q.running[f.row()] = slices.DeleteFunc(q.running[f.row()], func(g *flight) bool { return g == f }); len(q.running[f.row()]) == 0 {
+		q.running[f.row()] = slices.DeleteFunc(q.running[f.row()], func(g *flight) bool { return g == f })
+		if len(q.running[f.row()]) == 0 {
 			delete(q.running, f.row())
 		}
 	}

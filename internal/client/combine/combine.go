@@ -117,7 +117,8 @@ func addUntyped(cmd *redis.Cmd, parts []redis.Cmder) error {
 			}
 		}
 	})
-	if cmd.SetVal(sum); sums != nil {
+	cmd.SetVal(sum)
+	if sums != nil {
 		cmd.SetVal(sums)
 	}
 	return nil
@@ -256,7 +257,8 @@ func joinUntyped(cmd *redis.Cmd, parts []redis.Cmder) error {
 			}
 		}
 	})
-	if cmd.SetVal(all); isText {
+	cmd.SetVal(all)
+	if isText {
 		cmd.SetVal(text)
 	}
 	return nil

@@ -16,7 +16,8 @@ type queue struct {
 // noteWithdrawn counts a batch that was withdrawn before it was sent. It removes all withdrawn batches from the
 // queue when there are at least 1024 of them and they make up at least half of the queue.
 func (q *queue) noteWithdrawn() {
-	if q.withdrawn++; q.withdrawn < 1024 || q.withdrawn < (len(q.all)-q.head)/2 {
+	q.withdrawn++
+	if q.withdrawn < 1024 || q.withdrawn < (len(q.all)-q.head)/2 {
 		return
 	}
 	q.all = slices.DeleteFunc(q.all[q.head:], func(x *RequestBatch) bool { return x.unsent })

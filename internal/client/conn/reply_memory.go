@@ -173,7 +173,8 @@ func (r *replies) dropPartial() {
 
 // reset drops all replies, and keeps the memory that can be reused.
 func (r *replies) reset() {
-	if clear(r.complete); cap(r.complete) > maxKeptReplies {
+	clear(r.complete)
+	if cap(r.complete) > maxKeptReplies {
 		r.complete = nil
 	}
 	r.complete, r.chunk, r.largest, r.announced = r.complete[:0], nil, 0, 0

@@ -56,7 +56,8 @@ func (s *segment) recycle() {
 
 // remove withdraws the request of n bytes at the given offset.
 func (s *segment) remove(at, n int) {
-	if s.removedBytes += n; s.removedBytes == s.size {
+	s.removedBytes += n
+	if s.removedBytes == s.size {
 		s.bytes, s.zeroCopy, s.removed, s.appendable = nil, nil, nil, false // nothing is left to write
 	} else {
 		s.removed = append(s.removed, span{at, at + n})

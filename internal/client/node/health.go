@@ -102,7 +102,8 @@ func (p *Pool) Unavailable() error {
 	if err == nil {
 		return nil
 	}
-	if p.monitor.noteDemand(); !p.monitor.watching.Load() {
+	p.monitor.noteDemand()
+	if !p.monitor.watching.Load() {
 		p.failureMode.kind.Store(noFailure) // nobody has looked for a while
 		p.monitor.startWatching()
 	}

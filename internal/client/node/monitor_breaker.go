@@ -17,7 +17,8 @@ func (m *monitor) allowDial() (report func(error), err error) {
 		return nil, err
 	}
 	return func(err error) {
-		switch tellBreaker(err); {
+		tellBreaker(err)
+		switch {
 		case err == nil && m.health() != Up:
 			m.noteSignOfLife()
 		case err != nil && m.breakerIsOpen():

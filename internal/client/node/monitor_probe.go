@@ -77,7 +77,8 @@ func (m *monitor) probe(n int) error {
 		case <-m.signsOfLife:
 			return nil
 		case <-suspect:
-			switch suspect = nil; {
+			suspect = nil
+			switch {
 			case m.heardSince(m.silence.since):
 				return nil
 			case m.somethingIsLate():
@@ -96,7 +97,8 @@ func (m *monitor) sendProbe(n int) (err error) {
 		return err
 	}
 	defer func() {
-		if report(err); errors.Is(err, context.DeadlineExceeded) && (n >= longProbeEvery-1 || m.pool.Patience() > 0) {
+		report(err)
+		if errors.Is(err, context.DeadlineExceeded) && (n >= longProbeEvery-1 || m.pool.Patience() > 0) {
 			m.openSlowly()
 		}
 	}()

@@ -55,7 +55,8 @@ func (r *RoundRobin) Of(s *Snapshot, shard int) uint {
 		}
 		r.earlier[r.shard], r.last = r.last, r.earlier[shard]
 	}
-	if r.shard = shard; !r.last.taken {
+	r.shard = shard
+	if !r.last.taken {
 		r.last = rotation{s.rotations[shard].Add(1), true}
 	}
 	return uint(r.last.n)

@@ -178,7 +178,8 @@ func (q *queue) take(p []byte) (n int) {
 		f := q.frames[q.head]
 		k := copy(p[n:], f[q.offset:])
 		n += k
-		if q.offset += k; q.offset < len(f) {
+		q.offset += k
+		if q.offset < len(f) {
 			break
 		}
 		q.size -= len(f)

@@ -27,7 +27,8 @@ func (l *Loaded) Libraries(ctx context.Context, function string, masters []strin
 			continue
 		}
 		for _, library := range list.Val() {
-			if inCluster[library.Name] = true; !defines(library, function) {
+			inCluster[library.Name] = true
+			if !defines(library, function) {
 				continue
 			}
 			if request := copyLibrary(ctx, addr, library.Name, query); request != nil {

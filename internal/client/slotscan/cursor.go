@@ -173,7 +173,8 @@ func (s *Scanner) decode(ctx context.Context, cursor uint64, filter Filter) (p p
 	}
 	for _, todo := range guesses {
 		for _, n := range nodes {
-			if p = (progress{todo: todo}); value != 0 {
+			p = (progress{todo: todo})
+			if value != 0 {
 				p, err = s.inPass(ctx, todo, value, n.Addr)
 			}
 			if err != nil || p.fingerprint() == cursor>>fingerprintShift {

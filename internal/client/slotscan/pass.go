@@ -58,14 +58,16 @@ func (c *call) continuePass(ctx context.Context, n int) error {
 		return nil
 	}
 	keys, next := cmd.Val()
-	if c.page.Read += len(keys); next != 0 {
+	c.page.Read += len(keys)
+	if next != 0 {
 		c.page.Read += max(0, n-len(keys)) // the node does not say how many keys did not match
 	}
 	if !p.assumed { // other slots are read at another time, so their keys would come twice
 		keys = slices.DeleteFunc(keys, func(key string) bool { return !p.slots.has(hashtag.Slot(key)) })
 	}
 	c.add(keys)
-	if c.cursor = next; next != 0 {
+	c.cursor = next
+	if next != 0 {
 		return nil
 	}
 	return c.endPass(ctx)

@@ -148,7 +148,8 @@ func (c *call) step(ctx context.Context, n int) error {
 		if !isRefusal(err) {
 			return err
 		}
-		if c.bySlot = false; c.restarts >= maxRestarts {
+		c.bySlot = false
+		if c.restarts >= maxRestarts {
 			return fmt.Errorf("the scan cannot continue, because the masters keep changing, or because this server's cursors "+
 				"work only once and only in the client that has returned them: start it again. Reading slot by slot failed: %w", err)
 		}

@@ -122,7 +122,8 @@ func (s *Scanner) list(ctx context.Context, counts []slotCount) (keys []string, 
 	}
 	for i, c := range listed {
 		found := cmds[i].(*redis.StringSliceCmd).Val()
-		if c.whole = whole[i] && len(found) < limit(c.keys); c.whole {
+		c.whole = whole[i] && len(found) < limit(c.keys)
+		if c.whole {
 			keys = append(keys, found...)
 		}
 	}

@@ -88,7 +88,8 @@ func (v *vote) run() (*slotmap.Map, error) {
 	for v.pending > 0 || v.allowed != nil {
 		select {
 		case a := <-v.answers:
-			if v.count(a); v.settled() {
+			v.count(a)
+			if v.settled() {
 				return v.result()
 			}
 			if ends := time.Now().Add(v.duration()); v.poll.Len() > 0 && (closing == nil || ends.Before(v.ends)) {

@@ -174,7 +174,8 @@ func (p *plainSource) endpointRole(ctx context.Context, addr string) (role strin
 		}
 	}
 	cmd := redis.NewSliceCmd(ctx, "role")
-	if err = p.opts.Endpoint.Query(ctx, addr, cmd); len(cmd.Val()) > 0 {
+	err = p.opts.Endpoint.Query(ctx, addr, cmd)
+	if len(cmd.Val()) > 0 {
 		role, _ = cmd.Val()[0].(string)
 	}
 	return role, err

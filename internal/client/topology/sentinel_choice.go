@@ -122,7 +122,8 @@ func (c *chooser) overruled(o opinion, old string) bool {
 		if !v.seed {
 			continue
 		}
-		if seeds++; v.master == old && (o.settled || slices.Contains(v.down, o.master)) {
+		seeds++
+		if v.master == old && (o.settled || slices.Contains(v.down, o.master)) {
 			against++
 		}
 	}
@@ -156,7 +157,8 @@ func (c *chooser) vote() (winner tally, votes int) {
 		if i < 0 {
 			i, tallies = len(tallies), append(tallies, tally{master: master})
 		}
-		if tallies[i].all++; v.seed {
+		tallies[i].all++
+		if v.seed {
 			tallies[i].seeds++
 		}
 		if v.seed || 2*c.answering <= c.seeds {

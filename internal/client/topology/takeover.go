@@ -45,7 +45,8 @@ func (t *Tracker) WatchTakeover(master string) {
 	t.opts.Go(func(ctx context.Context) {
 		w := takeoverWatch{t: t, master: master, begun: time.Now()}
 		defer func() {
-			if t.endWatch(master); t.opts.NeedsTakeover(master) {
+			t.endWatch(master)
+			if t.opts.NeedsTakeover(master) {
 				t.WatchTakeover(master) // the master failed again just as this watch was ending, so start a new watch
 			}
 		}()

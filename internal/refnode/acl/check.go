@@ -109,7 +109,8 @@ func (l *Log) Add(e LogEntry, maxLength int) {
 	i := slices.IndexFunc((*l)[:min(len(*l), recent)], func(old LogEntry) bool {
 		return old.Denial == e.Denial && old.User == e.User && old.Context == e.Context && e.At.Sub(old.At) <= time.Minute
 	})
-	if e.Count = 1; i >= 0 {
+	e.Count = 1
+	if i >= 0 {
 		e.Count += (*l)[i].Count
 		*l = slices.Delete(*l, i, i+1)
 	}

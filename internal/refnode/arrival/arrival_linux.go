@@ -92,7 +92,8 @@ func (l *listener) remove(c *conn) {
 	if l.conns[c.fd] != c {
 		return
 	}
-	if delete(l.conns, c.fd); len(l.conns) == 0 {
+	delete(l.conns, c.fd)
+	if len(l.conns) == 0 {
 		_ = syscall.Close(l.epoll)
 	}
 }

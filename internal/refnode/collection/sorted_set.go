@@ -71,7 +71,8 @@ func (z *SortedSet) unlink(name string) {
 		return
 	}
 	c, i := z.locate(atLeast(Member{name, score}))
-	if z.chunks[c] = slices.Delete(z.chunks[c], i, i+1); len(z.chunks[c]) == 0 {
+	z.chunks[c] = slices.Delete(z.chunks[c], i, i+1)
+	if len(z.chunks[c]) == 0 {
 		z.chunks = slices.Delete(z.chunks, c, c+1)
 	}
 }

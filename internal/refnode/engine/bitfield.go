@@ -76,7 +76,8 @@ func (c *cmd) bitOperations() (all []bitOperation, err error) {
 		case n == 0 || c.argsAfter(i) < n:
 			return nil, errSyntax
 		case o.verb == "overflow":
-			if o.overflow = lower(c.args[i+1]); o.overflow != "wrap" && o.overflow != "sat" && o.overflow != "fail" {
+			o.overflow = lower(c.args[i+1])
+			if o.overflow != "wrap" && o.overflow != "sat" && o.overflow != "fail" {
 				return nil, replyError("ERR Invalid OVERFLOW type specified")
 			}
 		default:
@@ -99,7 +100,8 @@ func (o *bitOperation) parse(c *cmd, i int) (err error) {
 		return replyError("ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.")
 	}
 	digits, scaled := strings.CutPrefix(c.args[i+1], "#")
-	if o.offset, ok = decimal.Parse(digits); scaled {
+	o.offset, ok = decimal.Parse(digits)
+	if scaled {
 		o.offset *= o.width
 	}
 	if !ok || o.offset < 0 || o.offset>>3 >= int64(c.Limits.StringBytes) {

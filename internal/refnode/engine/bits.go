@@ -62,7 +62,8 @@ func (c *cmd) setbit() error {
 		return err
 	}
 	old := bit(text, offset)
-	if setBit(text, offset, int(on)); grown || old != int(on) {
+	setBit(text, offset, int(on))
+	if grown || old != int(on) {
 		c.changed(StringEvent, "setbit", c.args[1])
 	}
 	return c.count(old)

@@ -37,7 +37,8 @@ func (c *cmd) hgetex(h *hash) (err error) {
 	}
 	defer c.announceDeadline(at)
 	return replyEach(c, names, func(name string) {
-		if _ = c.replyField(h, name); next > 2 {
+		_ = c.replyField(h, name)
+		if next > 2 {
 			c.setFieldDeadline(h, name, at)
 		}
 	})
@@ -96,7 +97,8 @@ func (c *cmd) hsetex(h *hash) error {
 			c.setFieldDeadline(h, pair[0], o.deadline)
 		}
 	}
-	if c.changed(hashEvent, "hset", c.args[1]); o.deadline != 0 {
+	c.changed(hashEvent, "hset", c.args[1])
+	if o.deadline != 0 {
 		c.announceDeadline(o.deadline)
 	}
 	return c.count(1)

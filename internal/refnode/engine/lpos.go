@@ -44,7 +44,8 @@ func (s search) find(elements []string, element string) (found []int) {
 		if elements[at] != element {
 			continue
 		}
-		if skip--; skip >= 0 {
+		skip--
+		if skip >= 0 {
 			continue
 		}
 		found = append(found, at)

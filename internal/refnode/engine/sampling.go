@@ -87,7 +87,8 @@ func (c *cmd) replySample(d sampling, elements []string, appendValue func(elemen
 		if d.withValues {
 			c.beginPair()
 		}
-		if _ = c.bulk(element); d.withValues {
+		_ = c.bulk(element)
+		if d.withValues {
 			appendValue(element)
 		}
 	}

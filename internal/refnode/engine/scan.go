@@ -87,7 +87,8 @@ func (p *page) advance(names []string, next uint64) []string {
 }
 
 func (p *page) add(name, value string) {
-	if p.items = append(p.items, name); !p.onlyNames {
+	p.items = append(p.items, name)
+	if !p.onlyNames {
 		p.items = append(p.items, value)
 	}
 }

@@ -62,7 +62,8 @@ func (k *claim) parseOptions(c *cmd, i int) (err error) {
 			k.onlyIDs = true
 		case (word == "IDLE" || word == "TIME") && more:
 			i++
-			if k.deliveredAt, err = c.claimNumber(i, word+" option"); word == "IDLE" {
+			k.deliveredAt, err = c.claimNumber(i, word+" option")
+			if word == "IDLE" {
 				k.deliveredAt = c.now - k.deliveredAt
 			}
 		case word == "RETRYCOUNT" && more:

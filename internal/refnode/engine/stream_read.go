@@ -86,7 +86,8 @@ func (c *cmd) newReading(o readOptions, key, id string) (r reading, err error) {
 	if r.stream, err = lookup[stream.Stream](c, key); err != nil {
 		return r, err
 	}
-	switch r.group = r.stream.Group(o.group); {
+	r.group = r.stream.Group(o.group)
+	switch {
 	case o.inGroup && r.group == nil:
 		err = errNoKeyOrGroup(key, o.group) + " in XREADGROUP with GROUP option"
 	case id == "$" && o.inGroup:
@@ -133,7 +134,8 @@ func (c *cmd) xread() error {
 	}
 	var served []reading
 	for _, r := range readings {
-		if r.found = c.read(o, r); r.found != nil || r.history {
+		r.found = c.read(o, r)
+		if r.found != nil || r.history {
 			served = append(served, r)
 		}
 	}

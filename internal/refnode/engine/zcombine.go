@@ -134,7 +134,8 @@ func (z *setCombination) options(c *cmd, i int) (err error) {
 			i += len(z.sources)
 		case !z.counts && z.operation != zdiff && c.argIs(i, "aggregate") && c.argsAfter(i) > 0:
 			i++
-			if z.aggregate = aggregates[lower(c.args[i])]; z.aggregate == nil {
+			z.aggregate = aggregates[lower(c.args[i])]
+			if z.aggregate == nil {
 				return errSyntax
 			}
 		case !z.counts && !z.store && c.argIs(i, "withscores"):
@@ -172,10 +173,12 @@ func (z *setCombination) result(c *cmd) []member {
 	for _, s := range z.sources {
 		for name, score := range s.scores {
 			c.checkClosed()
-			if score *= s.weight; z.operation == zunion || in[name] == 0 {
+			score *= s.weight
+			if z.operation == zunion || in[name] == 0 {
 				score = orZero(score)
 			}
-			if in[name]++; in[name] > 1 {
+			in[name]++
+			if in[name] > 1 {
 				score = z.aggregate(result[name], score)
 			}
 			result[name] = score

@@ -205,7 +205,8 @@ func (c *cmd) zrank() error {
 		return choose(withScore, c.nullArray, c.null)()
 	}
 	rank := z.Rank(member{Name: c.args[2], Score: score})
-	if rank = choose(c.name == "zrank", rank, z.Len()-1-rank); !withScore {
+	rank = choose(c.name == "zrank", rank, z.Len()-1-rank)
+	if !withScore {
 		return c.count(rank)
 	}
 	c.array(2)

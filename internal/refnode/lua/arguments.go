@@ -24,7 +24,8 @@ func (c Call) Require(ok bool, i int, problem string) {
 	}
 	called := c.frameAt(0).name
 	if called.kind == "method" {
-		if i--; i == 0 {
+		i--
+		if i == 0 {
 			c.Fail("calling '%s' on bad self (%s)", called.name, problem)
 		}
 	}

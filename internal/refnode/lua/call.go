@@ -26,7 +26,8 @@ func (s *State) Call(callee Value, args ...Value) []Value {
 }
 
 func (s *State) enterNative() {
-	if s.nativeCalls++; s.nativeCalls >= maxNativeCalls {
+	s.nativeCalls++
+	if s.nativeCalls >= maxNativeCalls {
 		s.fail("C stack overflow")
 	}
 }
@@ -63,7 +64,8 @@ func (s *State) call(callee Value, args []Value, name origin) []Value {
 func (f *frame) run(args []Value) {
 	code, st := f.function.code, f.stack
 	f.line = code.line
-	if st.nesting += code.depth; st.nesting > st.deepest {
+	st.nesting += code.depth
+	if st.nesting > st.deepest {
 		f.Allocate((st.nesting - st.deepest) * stackPerLevel)
 		st.deepest = st.nesting
 	}

@@ -104,7 +104,8 @@ func (c *compiler) fail(line int, format string, args ...any) {
 // enter increases the nesting depth of the syntax by one. Call c.leave to undo this.
 func (c *compiler) enter(line int) {
 	c.nodes++
-	if c.depth++; c.depth > maxSyntaxDepth {
+	c.depth++
+	if c.depth > maxSyntaxDepth {
 		c.fail(line, "chunk has too many syntax levels")
 	}
 	c.code.depth = max(c.code.depth, c.depth-c.outerDepth)

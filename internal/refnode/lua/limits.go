@@ -51,7 +51,8 @@ type budget struct {
 // Step records n steps of work. Any Go loop whose length depends on the script must call Step or Allocate.
 // Otherwise the limits could not stop the loop.
 func (s *State) Step(n int) {
-	if s.budget.steps += n; s.budget.steps >= StepsPerCheck {
+	s.budget.steps += n
+	if s.budget.steps >= StepsPerCheck {
 		s.check()
 	}
 }

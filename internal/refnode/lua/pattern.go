@@ -50,7 +50,8 @@ func (m *matcher) search(from int) bool {
 
 // match reports whether the pattern p matches at index i. If so, it sets m.end.
 func (m *matcher) match(i int, p string, depth int) bool {
-	if depth++; depth > maxPatternDepth {
+	depth++
+	if depth > maxPatternDepth {
 		m.call.Fail("pattern too complex")
 	}
 	for ok := true; ok; {
@@ -113,7 +114,8 @@ func (m *matcher) openCapture(i int, p string, depth int) bool {
 	if strings.HasPrefix(p, ")") {
 		p, opened.end = p[1:], positionOnly
 	}
-	if m.captures = append(m.captures, opened); m.match(i, p, depth) {
+	m.captures = append(m.captures, opened)
+	if m.match(i, p, depth) {
 		return true
 	}
 	m.captures = m.captures[:n]
@@ -128,7 +130,8 @@ func (m *matcher) closeCapture(i int, p string, depth int) bool {
 	if n < 0 {
 		m.call.Fail("invalid pattern capture")
 	}
-	if m.captures[n].end = i; m.match(i, p, depth) {
+	m.captures[n].end = i
+	if m.match(i, p, depth) {
 		return true
 	}
 	m.captures[n].end = unfinished
@@ -144,7 +147,8 @@ func (m *matcher) balanced(i int, p string) (end int, rest string, ok bool) {
 	}
 	open := 1
 	for i++; i < len(m.text) && open > 0; i++ {
-		switch m.call.Step(1); m.text[i] {
+		m.call.Step(1)
+		switch m.text[i] {
 		case p[1]:
 			open--
 		case p[0]:
@@ -176,7 +180,8 @@ func (m *matcher) cutItem(p string) (item, rest string) {
 	end := 1
 	switch p[0] {
 	case '%':
-		if end++; len(p) < end {
+		end++
+		if len(p) < end {
 			m.call.Fail("malformed pattern (ends with '%%')")
 		}
 	case '[':

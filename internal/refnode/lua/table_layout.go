@@ -161,7 +161,8 @@ func (t *Table) resize(elements, keys int) {
 		}
 	}
 	for _, e := range slices.Backward(t.entries) {
-		if t.state.Step(1); e.value != nil {
+		t.state.Step(1)
+		if e.value != nil {
 			next.put(e.key, e.value)
 		}
 	}

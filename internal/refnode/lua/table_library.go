@@ -22,7 +22,8 @@ func tableConcat(c Call) []Value {
 		if !ok {
 			c.Fail("invalid value (%s) at index %d in table for 'concat'", TypeName(t.At(i)), i)
 		}
-		if out = c.Append(out, text); i < last {
+		out = c.Append(out, text)
+		if i < last {
 			out = c.Append(out, separator)
 		}
 	}

@@ -38,7 +38,8 @@ func fields(c lua.Call) iter.Seq[field] {
 			case f.kind == '<' || f.kind == '>':
 				f.bigEndian = f.kind == '>'
 			case f.kind == '!':
-				if f.alignment = f.size; f.size == 0 || f.size&(f.size-1) != 0 {
+				f.alignment = f.size
+				if f.size == 0 || f.size&(f.size-1) != 0 {
 					c.Fail("alignment %d is not a power of 2", f.size)
 				}
 			case !known:
@@ -135,11 +136,13 @@ func unpackStruct(c lua.Call) (values []lua.Value) {
 			c.Fail("stack overflow (too many results)")
 		}
 		if f.kind == 's' {
-			if f.size = 1 + strings.IndexByte(data[at:], 0); f.size == 0 {
+			f.size = 1 + strings.IndexByte(data[at:], 0)
+			if f.size == 0 {
 				c.Fail("unfinished string in data")
 			}
 		}
-		if c.Allocate(f.size); f.kind != 'x' {
+		c.Allocate(f.size)
+		if f.kind != 'x' {
 			values = append(values, f.unpack(data[at:at+f.size]))
 		}
 		at += f.size

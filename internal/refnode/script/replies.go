@@ -51,7 +51,8 @@ func (r *replyReader) value() lua.Value {
 
 func (r *replyReader) text(kind resp.Kind, size int) lua.Value {
 	text := string(r.rest[:size])
-	if r.rest = r.rest[size+2:]; kind == resp.Bulk {
+	r.rest = r.rest[size+2:]
+	if kind == resp.Bulk {
 		return text
 	}
 	t := tagged(r.State, "string", text[4:])

@@ -77,7 +77,8 @@ func (m *Memory) remove(at netip.AddrPort) {
 func (m *Memory) free(ip netip.Addr) netip.AddrPort {
 	for range lastPort - firstListenPort + 1 {
 		at := netip.AddrPortFrom(ip, uint16(m.nextPort))
-		if m.nextPort++; m.nextPort > lastPort {
+		m.nextPort++
+		if m.nextPort > lastPort {
 			m.nextPort = firstListenPort
 		}
 		if m.listeners[at] == nil {
@@ -124,7 +125,8 @@ func (m *Memory) lookup(at netip.AddrPort) (*listener, uint16) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	l, port := m.listeners[at], m.dialPort
-	if m.dialPort++; m.dialPort > lastPort {
+	m.dialPort++
+	if m.dialPort > lastPort {
 		m.dialPort = firstDialPort
 	}
 	return l, uint16(port)

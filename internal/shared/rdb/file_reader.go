@@ -90,7 +90,8 @@ func (f *FileReader) Next() (FileKey, error) {
 		}
 		key.DB, key.Name = f.db, in.text()
 		start := len(in.record)
-		if in.skipValue(code); in.err == nil {
+		in.skipValue(code)
+		if in.err == nil {
 			key.Payload = f.payload(code, in.record[start:])
 			return key, nil
 		}
@@ -110,7 +111,8 @@ func (f *FileReader) SkipRest() error {
 			return err
 		}
 		in.take(uint64(max(0, len(data)-trailer)))
-		if in.discard(); err == io.EOF {
+		in.discard()
+		if err == io.EOF {
 			break
 		}
 	}

@@ -100,7 +100,8 @@ func (in *fileInput) skipString() {
 // text reads a string and decodes it.
 func (in *fileInput) text() string {
 	start := len(in.record)
-	if in.skipString(); in.err != nil {
+	in.skipString()
+	if in.err != nil {
 		return ""
 	}
 	r := reader{rest: in.record[start:]}

@@ -125,7 +125,8 @@ func (b *blockReader) entry(base stream.ID, fields []string) (e stream.Entry) {
 
 func (r *reader) group(s *stream.Stream, typ byte) *stream.Group {
 	g := &stream.Group{Name: r.str(), LastID: r.id()}
-	if g.EntriesRead = s.CountUpTo(g.LastID); typ >= typeStream2 {
+	g.EntriesRead = s.CountUpTo(g.LastID)
+	if typ >= typeStream2 {
 		g.EntriesRead = int64(r.length())
 	}
 	unowned := map[stream.ID]bool{}
@@ -151,7 +152,8 @@ func (r *reader) consumer(g *stream.Group, typ byte, unowned map[stream.ID]bool)
 	if !created {
 		r.fail("duplicate consumer")
 	}
-	if c.ActiveAt = c.SeenAt; typ >= typeStream3 {
+	c.ActiveAt = c.SeenAt
+	if typ >= typeStream3 {
 		c.ActiveAt = r.int(8)
 	}
 	for range r.count(rawIDSize) {

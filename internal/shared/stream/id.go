@@ -53,7 +53,8 @@ func (id ID) Before(other ID) bool { return id.Compare(other) < 0 }
 
 // Next returns the smallest ID that is greater than id. For MaxID, it wraps around to the zero ID.
 func (id ID) Next() ID {
-	if id.Seq++; id.Seq == 0 {
+	id.Seq++
+	if id.Seq == 0 {
 		id.Millis++
 	}
 	return id
@@ -61,7 +62,8 @@ func (id ID) Next() ID {
 
 // Previous is the inverse of Next.
 func (id ID) Previous() ID {
-	if id.Seq--; id.Seq == math.MaxUint64 {
+	id.Seq--
+	if id.Seq == math.MaxUint64 {
 		id.Millis--
 	}
 	return id
