@@ -38,11 +38,12 @@ func (s *loaderSource[ID, V]) Keep(positions []int) {
 		}
 		s.isCopied[i] = true
 		s.hasPointer = cacheaside.CloneStrings(&s.ids[i]) || s.hasPointer
-		key := strings.Clone(s.keys[i])
-		if s.names[i] == key {
-			s.names[i] = key
+		// A name with the text of its key also shares its memory. Any other name was made by separate, and is ours.
+		nameIsKey := s.names[i] == s.keys[i]
+		s.keys[i] = strings.Clone(s.keys[i])
+		if nameIsKey {
+			s.names[i] = s.keys[i]
 		}
-		s.keys[i] = key
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/client/errtext"
+	"github.com/slotmesh/slotmesh/internal/client/lifetime"
 	"github.com/slotmesh/slotmesh/internal/client/node"
 	"github.com/slotmesh/slotmesh/routing"
 )
@@ -32,7 +33,7 @@ func (c *Cache) bypass(ctx context.Context, err error) Result {
 	switch {
 	case c.opts.Wait == 0 && errtext.OutOfMemory(replyText(err)): // the shard is there, but has no room for a lock
 		return Result{CacheErr: err}
-	case isFatal(err) || ended(ctx) != nil || c.opts.Wait == 0:
+	case isFatal(err) || lifetime.ContextEnded(ctx) != nil || c.opts.Wait == 0:
 		return Result{Err: err}
 	case c.opts.MaxUncached == 0:
 		return Result{Err: fmt.Errorf("the cache has failed (see LoaderOptions.RequireCache and CacheWait): %w", err)}

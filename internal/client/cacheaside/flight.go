@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/slotmesh/slotmesh/internal/client/lifetime"
 	"github.com/slotmesh/slotmesh/routing"
 )
 
@@ -97,7 +98,7 @@ func (c *call) await(ctx context.Context, at []int) {
 	c.enter(ctx, at)
 	defer c.leave(ctx)
 	closed := c.group.context()
-	for ended(ctx) == nil && closed.Err() == nil {
+	for lifetime.ContextEnded(ctx) == nil && closed.Err() == nil {
 		load, poll, done := c.next()
 		switch {
 		case done:
@@ -153,7 +154,7 @@ func (c *call) next() (l *load, p poll, done bool) {
 
 // leave fails the keys that still have no result.
 func (c *call) leave(ctx context.Context) {
-	cause := cmp.Or(ended(ctx), routing.ErrClosed)
+	cause := cmp.Or(lifetime.ContextEnded(ctx), routing.ErrClosed)
 	c.mu.Lock()
 	defer c.unlock()
 	c.dequeue()
@@ -251,13 +252,13 @@ func (c *Cache) end(f *flight, settle func(*wait) bool) {
 		if settle(w) {
 			c.touch(w.call)
 			if w.twin != nil && w.twin.flight != nil {
-				c.detach(w.twin)
+				c.detach(w.twin) // the call has its result, and needs no second one
 			}
-		} else {
-			c.join(w)
-			if f.state == locked && w.flight.lockedSince.IsZero() {
-				w.flight.lockedSince = f.lockedSince // a poll of a call without time does not restart the wait of the others
-			}
+			continue
+		}
+		c.join(w)
+		if next := w.flight; f.state == locked && next.lockedSince.IsZero() {
+			next.lockedSince = f.lockedSince // a poll of a call without time does not restart the wait of the others
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/slotmesh/slotmesh/batch"
 	"github.com/slotmesh/slotmesh/internal/client/expendable"
 	"github.com/slotmesh/slotmesh/internal/client/idempotent"
+	"github.com/slotmesh/slotmesh/internal/client/lifetime"
 	"github.com/slotmesh/slotmesh/internal/shared/sleep"
 	"github.com/slotmesh/slotmesh/routing"
 )
@@ -153,7 +154,7 @@ func (c *call) acquire(ctx context.Context, client Client, flights []*flight, to
 		}
 		c.noteMistake(err)
 		// If too little time is left for a retry, the client returns DeadlineExceeded before ctx ends.
-		private := ended(ctx) != nil || (c.opts.Wait == 0 && errors.Is(err, context.DeadlineExceeded))
+		private := lifetime.ContextEnded(ctx) != nil || (c.opts.Wait == 0 && errors.Is(err, context.DeadlineExceeded))
 		if c.group.context().Err() != nil {
 			err = routing.ErrClosed
 		}

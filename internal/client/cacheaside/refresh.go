@@ -9,6 +9,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/internal/client/await"
 	"github.com/slotmesh/slotmesh/internal/client/errtext"
+	"github.com/slotmesh/slotmesh/internal/client/lifetime"
 	"github.com/slotmesh/slotmesh/internal/shared/random"
 	"github.com/slotmesh/slotmesh/routing"
 )
@@ -172,7 +173,7 @@ func (f *refresh) load(ctx context.Context, at []int) ([]Row, error) {
 		return rows, nil
 	case closed || context.Cause(queryCtx) == errYielded:
 		return nil, errYielded
-	case ended(limited) != nil:
+	case lifetime.ContextEnded(limited) != nil:
 		return nil, f.timeoutError(limited)
 	default:
 		return nil, err
