@@ -22,9 +22,6 @@ const quietTime = time.Second
 // keys of these slots. It reports whether the move was still running when the patience ended. `note` receives the reason of a wait.
 //
 // It leaves half of the time of ctx for the failover. Errors are left to the failover too, which asks the master again.
-//
-// On Redis 8.8, a failover during any move can, rarely, make the old source hang with a busy CPU. The cause is a late message of
-// the cluster bus, which confuses the source about its new master. The operator must kill that process, and start it again.
 func AwaitMove(ctx context.Context, master *survey.Node, patience time.Duration, note func(string)) (running bool) {
 	if deadline, ok := ctx.Deadline(); ok {
 		patience = min(patience, time.Until(deadline)/2)
