@@ -17,7 +17,7 @@ var blocksThatRun = map[string][]string{
 	"docs/guide/failures-and-deadlines.md":     {"250*time.Millisecond", "SafeToRetry", "creditOnce", "WithMaxWait"},
 	"docs/guide/getting-started.md":            {"func shutDown"},
 	"docs/guide/loader.md":                     {"products.Get(", "Invalidate"},
-	"docs/guide/moving-from-go-redis.md":       {"func newClient", "func connect", "client.ForEachShard("},
+	"docs/guide/moving-from-go-redis.md":       {"func chooseClient", "func connect", "client.ForEachShard("},
 	"docs/guide/observability.md":              {"func serveMetrics"},
 	"docs/guide/testing.md":                    {"t.Process("},
 	"docs/guide/transactions-and-streams.md":   {"slotmesh.Update(", "client.Watch(", `"wait"`, "BLPop"},
