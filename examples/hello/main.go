@@ -22,7 +22,7 @@ func main() {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 
-	// Each key is on another shard, so Redis alone would refuse both commands.
+	// The keys are in different slots, so Redis itself would refuse both commands.
 	err := client.MSet(ctx, "hello:tea", 3, "hello:juice", 4, "hello:water", 1).Err()
 	if err != nil {
 		log.Fatal(err) // says how many keys have failed, and whether they may have been set
