@@ -9,12 +9,19 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/internal/client/conn/conntest"
+	"github.com/slotmesh/slotmesh/internal/client/window"
 )
 
 func readBatch(text string) *RequestBatch {
 	x := batch(text)
 	x.OnlyReads = true
 	return x
+}
+
+func isCutOff(c *Conn) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.isCutOff()
 }
 
 // awaitLocked waits until a condition holds that needs c.mu.
@@ -45,7 +52,7 @@ func stallAtLateReply(c *Conn) func() {
 func TestOnlyReadsLeaveAConnectionThatIsCutOff(t *testing.T) {
 	onTCPAndTLS(t, func(t *testing.T, s *socketPair) {
 		s.requireBatchWorks(t)
-		require.False(t, s.c.IsCutOff(), "nothing is pending")
+		require.False(t, isCutOff(s.c), "nothing is pending")
 		stall := stallAtLateReply(s.c)
 		require.NoError(t, conntest.DropPackets(s.peerSocket))
 		first, write, last := writeAlone(t, s.c, readBatch("a")), writeAlone(t, s.c, batch("b")), writeAlone(t, s.c, readBatch("c"))
@@ -78,7 +85,7 @@ func TestConnectionIsNotCutOffBeforeItHasWritten(t *testing.T) {
 	s.c.writing = true
 	s.c.mu.Unlock()
 	require.NoError(t, s.c.Submit(readBatch("a")))
-	require.False(t, s.c.IsCutOff())
+	require.False(t, isCutOff(s.c))
 }
 
 func TestUnixSocketIsNotCutOffWhileItsServerDoesNotRead(t *testing.T) {
@@ -90,7 +97,7 @@ func TestUnixSocketIsNotCutOffWhileItsServerDoesNotRead(t *testing.T) {
 	c := New(nc, Options{})
 	defer c.Close()
 	writeAlone(t, c, readBatch("a"))
-	require.False(t, c.IsCutOff())
+	require.False(t, isCutOff(c))
 }
 
 func TestWrappedSocketIsNotKnownToBeCutOff(t *testing.T) {
@@ -99,5 +106,19 @@ func TestWrappedSocketIsNotKnownToBeCutOff(t *testing.T) {
 	defer c.Close()
 	require.NoError(t, conntest.DropPackets(peer))
 	writeAlone(t, c, readBatch("a"))
-	require.False(t, c.IsCutOff())
+	require.False(t, isCutOff(c))
+}
+
+// An acknowledgement takes a round trip, so its absence proves nothing sooner.
+func TestReadThatIsNotYetLateStaysAlthoughItIsUnacknowledged(t *testing.T) {
+	own, peer := loopback(t)
+	distance := new(window.MinDelay)
+	distance.Note(time.Hour)
+	c := New(own, Options{Distance: distance})
+	defer c.Close()
+	require.NoError(t, conntest.DropPackets(peer))
+	read := writeAlone(t, c, readBatch("a"))
+	require.True(t, isCutOff(c))
+	c.SendAwayReadsIfCutOff()
+	require.Empty(t, read.result)
 }

@@ -92,36 +92,28 @@ func (p *Pool) Retire() {
 		p.monitor.probeConn.Abort(conn.ErrClosed)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	p.stopLastProbe = cancel
-	p.goroutines.Go(func() { p.probeRetired(ctx) })
+	p.stopLastCheck = cancel
+	p.goroutines.Go(func() { p.checkRetired(ctx) })
 }
 
-// probeRetired sends away the reads that wait in vain after Retire. The monitor has stopped, so they would wait for their read
-// timeout. A node that still answers keeps the reads that have reached it, because they may just be slow.
-func (p *Pool) probeRetired(ctx context.Context) {
-	if sleep.For(ctx, conn.LateAfter+p.distance.Or(0)) != nil {
+// checkRetired sends away the reads that have not reached the node after Retire. The monitor has stopped, so they would wait for
+// their read timeout. A probe would be no proof: a node that is busy with a slow read answers none, but still answers that read.
+func (p *Pool) checkRetired(ctx context.Context) {
+	if sleep.For(ctx, 2*conn.LateAfter+p.distance.Or(0)) != nil { // until even a request that is written just now is late
 		return
 	}
-	for _, c := range p.awaitedConns() {
-		if c.IsCutOff() {
-			c.SendAwayReads()
-		}
-	}
-	if len(p.awaitedConns()) == 0 || p.monitor.ping(ctx, probeTimeout) == nil {
-		return
-	}
-	for _, c := range p.awaitedConns() {
-		c.SendAwayReads()
+	for _, c := range p.ordinaryConns() {
+		c.SendAwayReadsIfCutOff()
 	}
 }
 
-// awaitedConns returns the connections on which ordinary calls wait. It leaves out other borrowers, which may be slow by nature.
-func (p *Pool) awaitedConns() []*Conn {
+// ordinaryConns returns the connections for ordinary calls. It leaves out other borrowers, whose state belongs to their connection.
+func (p *Pool) ordinaryConns() []*Conn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.DeleteFunc(p.allConns(), func(c *Conn) bool {
 		to, isBorrowed := p.borrowed[c]
-		return (isBorrowed && to.queue.use != Unshared) || !c.HasWaitingCallers()
+		return isBorrowed && to.queue.use != Unshared
 	})
 }
 
@@ -130,8 +122,8 @@ func (p *Pool) closeForNew() []*Conn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.closeLocked()
-	if p.stopLastProbe != nil {
-		p.stopLastProbe()
+	if p.stopLastCheck != nil {
+		p.stopLastCheck()
 	}
 	return p.allConns()
 }

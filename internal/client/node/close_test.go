@@ -94,60 +94,26 @@ func onlyReads(texts ...string) *conn.RequestBatch {
 
 func neverAnswer(c *conntest.Peer) { _, _ = io.Copy(io.Discard, c) }
 
-func TestReadsLeaveARetiredPoolWhoseNodeIsSilent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n, p := newFakeNode(t, PoolOptions{})
-		n.setServe(neverAnswer)
-		_, opening := p.Borrow(Unshared, Demand{})
-		unshared, err := opening.Wait(t.Context())
-		require.NoError(t, err)
-		c := mustShare(t, p)
-		read, write := submitAndWait(t, c, onlyReads("a")), submitAndWait(t, c, exchange("b"))
-		unsharedRead, ownRead := submitAndWait(t, unshared, onlyReads("c")), submitAndWait(t, mustBorrow(t, p), onlyReads("d"))
-		p.Retire()
-		time.Sleep(conn.LateAfter + probeTimeout + time.Millisecond)
-		read.requireSentAway(t)
-		unsharedRead.requireSentAway(t)
-		write.requireStillWaits(t)
-		ownRead.requireStillWaits(t)
-	})
-}
-
-func TestSlowReadStaysInARetiredPoolWhoseNodeAnswers(t *testing.T) {
+// The node may be busy with that very read.
+func TestSlowReadStaysInARetiredPoolWhoseNodeIsSilent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, p := newFakeNode(t, PoolOptions{})
 		n.setServe(neverAnswer)
 		read := submitAndWait(t, mustShare(t, p), onlyReads("a"))
-		n.setServe(func(c *conntest.Peer) { c.ReadRequest(); c.Reply("+PONG\r\n"); neverAnswer(c) })
 		p.Retire()
 		time.Sleep(time.Minute)
 		read.requireStillWaits(t)
-		require.EqualValues(t, 2, n.dials.Load(), "one probe")
-		require.Equal(t, 1, p.Counts().Open)
-	})
-}
-
-func TestRetiredPoolSendsNoProbeIfItsRepliesArriveInTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n, p := newFakeNode(t, PoolOptions{})
-		const distance = 3 * conn.LateAfter
-		p.distance.Note(distance)
-		n.setServe(func(c *conntest.Peer) { c.ReadRequest(); time.Sleep(distance + conn.LateAfter/2); c.Reply(bulk("a")) })
-		read := submitAndWait(t, mustShare(t, p), onlyReads("a"))
-		p.Retire()
-		require.NoError(t, <-read.err)
-		time.Sleep(time.Minute)
 		require.EqualValues(t, 1, n.dials.Load())
 	})
 }
 
-func TestCloseDoesNotWaitForTheProbeOfARetiredPool(t *testing.T) {
+func TestCloseDoesNotWaitForTheCheckOfARetiredPool(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, p := newFakeNode(t, PoolOptions{})
 		n.setServe(neverAnswer)
 		submitAndWait(t, mustShare(t, p), onlyReads("a"))
 		p.Retire()
-		time.Sleep(conn.LateAfter + probeTimeout/2)
+		time.Sleep(conn.LateAfter / 2)
 		begun := time.Now()
 		p.Close()
 		require.Zero(t, time.Since(begun))

@@ -102,12 +102,7 @@ func (m *monitor) sendProbe(n int) (err error) {
 			m.openSlowly()
 		}
 	}()
-	return m.ping(m.pool.ctx, m.probeTimeout(n))
-}
-
-// ping returns nil if the node answers on a separate connection. The limit comes on top of the time to connect.
-func (m *monitor) ping(ctx context.Context, limit time.Duration) error {
-	ctx, cancel := fairtime.WithTimeout(background(ctx), limit+m.pool.timeToConnect())
+	ctx, cancel := fairtime.WithTimeout(background(m.pool.ctx), m.probeTimeout(n)+m.pool.timeToConnect())
 	defer cancel()
 	c, err := m.takeProbeConn(ctx)
 	if isCheckRefused(err) {

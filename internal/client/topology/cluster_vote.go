@@ -36,7 +36,6 @@ const (
 //   - A change is accepted if more than half of the answers contain it.
 //   - If there is no majority, or the majority contradicts a recent MOVED reply, the config epochs decide.
 //     The vote asks the affected masters for these epochs (see queryClaims).
-//   - One answer is enough to add a replica, but not to remove one (see mayHideReplicas).
 //
 // Epochs alone would be simpler. But CLUSTER SLOTS does not contain them, and users' ACLs need not allow CLUSTER NODES.
 //
@@ -202,7 +201,7 @@ func (v *vote) count(a answer) {
 // settled reports whether the answers so far are enough to decide on a slot map.
 func (v *vote) settled() bool {
 	switch n := v.poll.Len(); {
-	case n == 0, v.clusterIsUndecided(), v.mayHideReplicas():
+	case n == 0, v.clusterIsUndecided():
 		return false
 	case v.newMaster && v.queried <= v.atOnce():
 		return v.firstAnswered && (v.pending == 0 || (n == 1 && v.nothingNew()))
@@ -259,7 +258,7 @@ func (v *vote) result() (*slotmap.Map, error) {
 	slots := v.poll.Result(func(slot uint16, masters []string) string {
 		return strongest(claims, slot, masters, v.known.Master(slot))
 	})
-	return v.withMostReplicas(slots), nil
+	return v.withReplicas(slots), nil
 }
 
 // interrupted returns the error of a vote whose context ended before any node sent a map.

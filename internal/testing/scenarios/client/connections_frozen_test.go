@@ -8,7 +8,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -121,23 +120,4 @@ func TestDelayStillDelaysTheFirstCallAfterALongIdleTime(t *testing.T) {
 			require.GreaterOrEqual(c.T, time.Since(begun), time.Second, command)
 		}
 	})
-}
-
-// After a thaw, the first call and the overdue load of the slot map begin together.
-func TestFirstCallLeavesASilentMasterThatLeavesTheMap(t *testing.T) {
-	for _, command := range []string{"get", "incr"} {
-		harness.Config{Replicas: 1, Client: harness.NoReadTimeout}.Embedded(t, func(c *harness.Cluster) {
-			key, old := harness.KeyOn(0, "n"), c.Masters()[0]
-			require.NoError(c.T, c.Client.Incr(c.Context(), key).Err())
-			require.NoError(c.T, c.Client.Get(c.Context(), key).Err())
-			time.Sleep(10 * time.Second)
-			require.NoError(c.T, c.Faults.Pause(old))
-			require.NoError(c.T, c.Faults.Promote(c.Context(), c.Faults.Replicas(old)[0]))
-			done := make(chan error, 1)
-			go func() { done <- c.Client.Do(c.Within(3*time.Second), command, key).Err() }()
-			synctest.Wait()
-			require.NoError(c.T, c.Client.Refresh(c.Context()))
-			require.NoError(c.T, <-done, command)
-		})
-	}
 }

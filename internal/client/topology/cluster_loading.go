@@ -1,0 +1,66 @@
+package topology
+
+import (
+	"context"
+	"slices"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/slotmesh/slotmesh/slotmap"
+)
+
+// From Redis 7.0 on, a node lists a replica only after it has heard from that replica. A node that has restarted hears from no peer
+// while it loads its data, but from Redis 7.2 on it answers CLUSTER SLOTS meanwhile (redis/redis#12269). Its map then lists no
+// replica of any shard.
+
+// checkLoading returns an error if the node at addr has left all known replicas out of `slots` because it is loading its data.
+//
+// A second answer would prove less than this PING, because several masters can restart together. It would also count
+// against the rate limit of the queries.
+func (c *clusterSource) checkLoading(ctx context.Context, addr string, slots *slotmap.Map) error {
+	if listsReplicas(slots, addr) || !lacksReplicaOf(slots, c.known.Load()) {
+		return nil
+	}
+	if err := c.opts.Query(ctx, addr, redis.NewStatusCmd(ctx, "ping")); redis.IsLoadingError(err) {
+		return err
+	}
+	return nil
+}
+
+// withReplicas replaces a first map without replicas by the answer of another seed that has them. No known map can raise
+// the suspicion then that a seed is loading.
+func (v *vote) withReplicas(slots *slotmap.Map) *slotmap.Map {
+	if v.known != nil || listsReplicas(slots, "") {
+		return slots
+	}
+	for _, a := range v.views {
+		if listsReplicas(a.slots, v.addrs[a.from]) && sameMasters(a.slots, slots) {
+			return a.slots
+		}
+	}
+	return slots
+}
+
+// listsReplicas reports whether a map has a replica other than its sender. A replica always lists itself, even while it loads,
+// or after the cluster has forgotten it.
+func listsReplicas(slots *slotmap.Map, sender string) bool {
+	return slices.ContainsFunc(replicaAddrs(slots), func(addr string) bool { return addr != sender })
+}
+
+// lacksReplicaOf reports whether `known` has a replica that `slots` does not list in any role.
+func lacksReplicaOf(slots, known *slotmap.Map) bool {
+	listed := make(map[string]bool)
+	for _, n := range slots.Nodes() {
+		listed[n.Addr] = true
+	}
+	return slices.ContainsFunc(replicaAddrs(known), func(addr string) bool { return !listed[addr] })
+}
+
+func replicaAddrs(slots *slotmap.Map) (addrs []string) {
+	for _, shard := range slots.Shards() {
+		for _, replica := range shard.Replicas {
+			addrs = append(addrs, replica.Addr)
+		}
+	}
+	return addrs
+}

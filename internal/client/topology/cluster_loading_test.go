@@ -1,0 +1,142 @@
+package topology
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/slotmap"
+)
+
+const replicaA, replicaB = "10.0.1.1:7000", "10.0.1.2:7000"
+
+// withReplicas runs a test on a cluster whose first master has two replicas.
+func withReplicas(t *testing.T, masters int, test func(t *testing.T, c *cluster, tracker *Tracker)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(masters)
+		c.replicas[0] = []string{replicaA, replicaB}
+		c.run(t, c.options(), test)
+	})
+}
+
+// listing returns the answer of a node that names the given masters, as in cluster.reports, and only these replicas of master 0.
+func (c *cluster) listing(masters []int, replicas ...string) func(redis.Cmder) error {
+	view := &cluster{addrs: c.addrs, replicas: map[int][]string{0: replicas}}
+	return func(cmd redis.Cmder) error {
+		if slots, ok := cmd.(*redis.SliceCmd); ok {
+			slots.SetVal(view.slots(masters))
+			return nil
+		}
+		return errReply("NOPERM this user has no permissions to run the command")
+	}
+}
+
+// late delays an answer, so that others arrive before it.
+func late(d time.Duration, answer func(redis.Cmder) error) func(redis.Cmder) error {
+	return func(cmd redis.Cmder) error {
+		time.Sleep(d)
+		return answer(cmd)
+	}
+}
+
+func replicasIn(slots *slotmap.Map) []string {
+	return slices.Sorted(slices.Values(replicaAddrs(slots)))
+}
+
+// loading returns the answers of a node that loads its data, and lists only the given replicas.
+func (c *cluster) loading(replicas ...string) func(redis.Cmder) error {
+	return func(cmd redis.Cmder) error {
+		if cmd.Name() == "ping" {
+			return errReply("LOADING Valkey is loading the dataset in memory")
+		}
+		return c.listing(c.all(), replicas...)(cmd)
+	}
+}
+
+func TestMasterThatLoadsHidesNoReplica(t *testing.T) {
+	for _, tc := range []struct{ masters, loading int }{{1, 1}, {3, 1}, {3, 3}, {6, 4}} {
+		withReplicas(t, tc.masters, func(t *testing.T, c *cluster, tracker *Tracker) {
+			for _, addr := range c.addrs[:tc.loading] {
+				c.answers[addr] = c.loading()
+			}
+			for range 20 {
+				_ = tracker.Refresh(t.Context()) // it can fail if all masters load
+				require.Equal(t, []string{replicaA, replicaB}, replicasIn(tracker.Load()), tc)
+			}
+		})
+	}
+}
+
+func TestSeedThatHasJustStartedHidesNoReplicaFromTheFirstMap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(3)
+		c.answers[c.addrs[0]] = c.listing(c.all())
+		for _, addr := range c.addrs[1:] {
+			c.answers[addr] = late(time.Millisecond, c.listing(c.all(), replicaA))
+		}
+		opts := c.options()
+		opts.Seeds = c.addrs
+		c.run(t, opts, func(t *testing.T, c *cluster, tracker *Tracker) {
+			require.Equal(t, []string{replicaA}, replicasIn(tracker.Load()))
+		})
+	})
+}
+
+// While a replica loads its data after a restart, it answers ROLE as a master, and lists only itself.
+func TestReplicaThatLoadsHidesNoReplica(t *testing.T) {
+	withReplicas(t, 3, func(t *testing.T, c *cluster, tracker *Tracker) {
+		c.answers[replicaA] = c.loading(replicaA)
+		for _, addr := range c.addrs {
+			c.answers[addr] = late(time.Millisecond, c.listing(c.all(), replicaA, replicaB))
+		}
+		tracker.newMaster.Store(new(replicaA))
+		require.NoError(t, tracker.Refresh(t.Context()))
+		require.Equal(t, []string{replicaA, replicaB}, replicasIn(tracker.Load()))
+	})
+}
+
+// The nodes refuse the PING, as they do for a user without that permission.
+func TestOnlyTheLastReplicasThatLeaveCostAPing(t *testing.T) {
+	withReplicas(t, 6, func(t *testing.T, c *cluster, tracker *Tracker) {
+		for _, step := range []struct {
+			remaining []string
+			pings     int
+		}{{[]string{replicaB}, 0}, {nil, 1}, {nil, 1}} {
+			for _, addr := range c.addrs {
+				c.answers[addr] = c.listing(c.all(), step.remaining...)
+			}
+			before := c.count("slots")
+			require.NoError(t, tracker.Refresh(t.Context()))
+			require.Equal(t, step.remaining, replicasIn(tracker.Load()))
+			require.Equal(t, 1, c.count("slots")-before)
+			require.Equal(t, step.pings, c.count("ping"))
+		}
+	})
+}
+
+func TestFirstMapTakesNoReplicaFromASeedThatIsOutvotedOrForgotten(t *testing.T) {
+	for _, masters := range [][]int{{0, 1, 2}, {0, 0, 2}} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(3)
+			listed := []string{replicaA}
+			if masters[1] == 0 {
+				listed = append(listed, replicaB)
+			}
+			c.answers[c.addrs[0]], c.answers[replicaA] = c.listing(c.all()), late(time.Millisecond, c.listing(masters, listed...))
+			for _, addr := range c.addrs[1:] {
+				c.answers[addr] = late(2*time.Millisecond, c.listing(c.all()))
+			}
+			opts := c.options()
+			opts.Seeds = []string{c.addrs[0], replicaA, c.addrs[1]}
+			c.run(t, opts, func(t *testing.T, c *cluster, tracker *Tracker) {
+				require.Equal(t, c.all(), c.masters(tracker.Load()))
+				require.Empty(t, replicasIn(tracker.Load()))
+			})
+		})
+	}
+}
