@@ -27,14 +27,15 @@ func (c *clusterSource) checkLoading(ctx context.Context, addr string, slots *sl
 	return nil
 }
 
-// withReplicas replaces a first map without replicas by the answer of another seed that has them. No known map can raise
+// withReplicas replaces a first map without replicas by the answer of another master that has them. No known map can raise
 // the suspicion then that a seed is loading.
 func (v *vote) withReplicas(slots *slotmap.Map) *slotmap.Map {
 	if v.known != nil || listsReplicas(slots, "") {
 		return slots
 	}
 	for _, a := range v.views {
-		if listsReplicas(a.slots, v.addrs[a.from]) && sameMasters(a.slots, slots) {
+		isReplica := slices.Contains(replicaAddrs(a.slots), v.addrs[a.from]) // the cluster may have forgotten it, and those that it lists
+		if !isReplica && listsReplicas(a.slots, "") && sameMasters(a.slots, slots) {
 			return a.slots
 		}
 	}

@@ -120,22 +120,21 @@ func TestOnlyTheLastReplicasThatLeaveCostAPing(t *testing.T) {
 }
 
 func TestFirstMapTakesNoReplicaFromASeedThatIsOutvotedOrForgotten(t *testing.T) {
-	for _, masters := range [][]int{{0, 1, 2}, {0, 0, 2}} {
+	for name, tc := range map[string]struct {
+		seed    string
+		masters []int
+	}{"forgotten": {replicaA, []int{0, 1, 2}}, "outvoted": {"10.0.2.1:7000", []int{0, 0, 2}}} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(3)
-			listed := []string{replicaA}
-			if masters[1] == 0 {
-				listed = append(listed, replicaB)
-			}
-			c.answers[c.addrs[0]], c.answers[replicaA] = c.listing(c.all()), late(time.Millisecond, c.listing(masters, listed...))
+			c.answers[c.addrs[0]], c.answers[tc.seed] = c.listing(c.all()), late(time.Millisecond, c.listing(tc.masters, replicaA, replicaB))
 			for _, addr := range c.addrs[1:] {
 				c.answers[addr] = late(2*time.Millisecond, c.listing(c.all()))
 			}
 			opts := c.options()
-			opts.Seeds = []string{c.addrs[0], replicaA, c.addrs[1]}
+			opts.Seeds = []string{c.addrs[0], tc.seed, c.addrs[1]}
 			c.run(t, opts, func(t *testing.T, c *cluster, tracker *Tracker) {
-				require.Equal(t, c.all(), c.masters(tracker.Load()))
-				require.Empty(t, replicasIn(tracker.Load()))
+				require.Equal(t, c.all(), c.masters(tracker.Load()), name)
+				require.Empty(t, replicasIn(tracker.Load()), name)
 			})
 		})
 	}
