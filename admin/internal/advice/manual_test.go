@@ -178,6 +178,7 @@ func masterLosesItsVolume(early bool) func(*operator) {
 		id := o.ID(master)
 		o.AwaitVoters()
 		o.takeStock()
+		o.Do(replica, "CONFIG", "SET", "cluster-replica-no-failover", "yes") // Valkey can elect it before it syncs
 		o.Kill(master)
 		o.wipe(master)
 		require.NoError(o, os.Remove(o.Path(master, "nodes.conf")))

@@ -139,3 +139,21 @@ func TestFirstMapTakesNoReplicaFromASeedThatIsOutvotedOrForgotten(t *testing.T) 
 		})
 	}
 }
+
+// Only a first map without any replica is suspicious. Otherwise a node that lists more may just be late.
+func TestVoteKeepsItsReplicasUnlessItsFirstMapHasNone(t *testing.T) {
+	c := newCluster(3)
+	mapOf := func(replicas ...string) *slotmap.Map {
+		cmd := redis.NewSliceCmd(t.Context())
+		require.NoError(t, c.listing(c.all(), replicas...)(cmd))
+		slots, err := slotmap.Parse(cmd.Val(), c.addrs[0])
+		require.NoError(t, err)
+		return slots
+	}
+	none, one, both := mapOf(), mapOf(replicaA), mapOf(replicaA, replicaB)
+	v := &vote{addrs: c.addrs, views: []answer{{slots: both}}}
+	require.Same(t, both, v.withReplicas(none))
+	require.Same(t, one, v.withReplicas(one))
+	v.known = both
+	require.Same(t, none, v.withReplicas(none))
+}
