@@ -50,10 +50,17 @@ const StartOrGiveUp = "if their addresses have changed, add the new ones to Opti
 	"or name the slots in GiveUp"
 
 // Replace is for a master whose successor seems to have all its writes. `holders` are the replicas that have keys.
-func Replace[N Node](holders []N, successor N, takeover bool) string {
-	return numbered(keep(holders), "make sure that the master has stopped (if it still answers, copy its files, and send it SHUTDOWN SAVE)", "run "+force(successor, takeover),
-		"copy the master's data files, and only then start the master, "+oneSide)
+// `start` is StartReplaced or StartReplacedTarget.
+func Replace[N Node](holders []N, successor N, takeover bool, start string) string {
+	return numbered(keep(holders), "make sure that the master has stopped (if it still answers, copy its files, and send it SHUTDOWN SAVE)",
+		"run "+force(successor, takeover), start)
 }
+
+// These are the last steps of Replace.
+const (
+	StartReplaced       = "copy the master's data files, and only then start the master, " + oneSide
+	StartReplacedTarget = "the old master was receiving slots, so " + StartTarget
+)
 
 // StartOrReplace is for a master whose files may be a better copy than its replicas.
 func StartOrReplace[N Node](holders []N, successor N, takeover bool) string {

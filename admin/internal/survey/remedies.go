@@ -3,6 +3,7 @@ package survey
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"net"
 	"slices"
 	"syscall"
@@ -37,13 +38,23 @@ func (c *Cluster) AdviseSilent(n *Node) string {
 	foreign := func(r *Node) bool { return addressTaken && r.Info.Synced() }
 	if current := slices.DeleteFunc(slices.Clone(holders), func(r *Node) bool { return foreign(r) || !r.seemsCurrent() }); len(current) > 0 {
 		successor := furthest(current)
-		return advice.Replace(holders, successor, !c.CanElect(successor))
+		return c.AdviseReplace(successor, !c.CanElect(successor))
 	}
 	successor := furthest(replicas)
 	if slices.ContainsFunc(replicas, foreign) {
 		return advice.StartElsewhere(holders, successor, !c.CanElect(successor))
 	}
 	return advice.StartOrReplace(holders, successor, !c.CanElect(successor))
+}
+
+// AdviseReplace says how the replica takes over from its master, which need not be known.
+func (c *Cluster) AdviseReplace(replica *Node, takeover bool) string {
+	start := advice.StartReplaced
+	if slices.ContainsFunc(c.Nodes, func(n *Node) bool { return slices.Contains(slices.Collect(maps.Values(n.Migrating)), replica.MasterID) }) {
+		start = advice.StartReplacedTarget // with its open slots, it could take its former slots back
+	}
+	holders := Holders(c.Where(func(n *Node) bool { return n.Up() && n.MasterID == replica.MasterID })...)
+	return advice.Replace(holders, replica, takeover, start)
 }
 
 // AdviseStart says how a node that does not answer, and serves no slots, can return.

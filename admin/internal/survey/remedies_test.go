@@ -64,6 +64,15 @@ func TestAdviceAboutADeadMasterBeginsWithTheBetterCopy(t *testing.T) {
 	}
 }
 
+func TestDeadTargetOfAMoveDoesNotStartWithItsOpenSlots(t *testing.T) {
+	c, master := shardWith(t, "master,fail", Info{linkDown: "100"})
+	master.Err = errors.New("no answer")
+	require.NotContains(t, c.AdviseSilent(master), "square brackets")
+
+	source := &Node{Entry: &Entry{ID: "s", Flags: []string{"master"}, Migrating: map[uint16]string{0: master.ID}}}
+	require.Regexp(t, "ForceFailover.* copy its data files.* square brackets.* start the node", NewCluster(append(c.Nodes, source)).AdviseSilent(master))
+}
+
 func TestOnlyAReplicaThatCannotConnectIsToldToKeepItsKeys(t *testing.T) {
 	advise := func(ofReplica, ofMaster Info) string {
 		c, master := shardWith(t, "master", ofReplica)
