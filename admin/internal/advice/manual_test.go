@@ -22,7 +22,7 @@ func TestHeavy_RecipesOfTheManualKeepTheKeys(t *testing.T) {
 		"full masters":              {shape: testbed.Shape{Masters: 2, Spares: 1}, run: relieveFullMasters},
 		"stray keys":                {shape: single, run: formerMasterWithStrayKeys},
 		"disk without room":         {shape: oneShard, run: masterThatCannotSave},
-		"appendonly no and yes":     {shape: oneShard, run: switchAppendOnlyOffAndOn},
+		"appendonly no and yes":     {shape: testbed.Shape{Masters: 1, Replicas: 1, Config: []string{"appendonly yes"}}, run: switchAppendOnlyOffAndOn},
 		"append-only files":         {shape: testbed.Shape{Masters: 2, Config: []string{"appendonly yes"}}, run: restoreAppendOnlyFiles},
 		"lost keys from a backup":   {shape: single, run: lostKeysFromABackup},
 		"import in three steps":     {shape: single, run: moveAnApplication},
@@ -100,9 +100,6 @@ func masterThatCannotSave(o *operator) {
 
 func switchAppendOnlyOffAndOn(o *operator) {
 	master := o.Masters[0]
-	if o.Info(master)["aof_enabled"] == "0" {
-		o.Skip("the recipe is for a node with an append-only file")
-	}
 	o.Fill(saved)
 	o.Do(master, "CONFIG", "SET", "appendonly", "no")
 	o.Fill(late)

@@ -15,7 +15,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -162,7 +161,6 @@ func (o *operator) heal(steps ...step) {
 			}
 		}
 		if len(h.Findings) > 0 {
-			time.Sleep(100 * time.Millisecond)
 			return errors.New(h.String())
 		}
 		return nil
