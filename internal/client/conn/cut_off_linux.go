@@ -1,15 +1,12 @@
 package conn
 
-import (
-	"syscall"
-	"unsafe"
-)
+import "golang.org/x/sys/unix"
 
-// unacknowledged returns the number of written bytes that the peer has not acknowledged, or 0 if the kernel does not tell.
-func (p *peeker) unacknowledged() int {
-	var bytes int32
+func (p *peeker) packets() (counts packetCounts) {
 	_ = p.raw.Control(func(fd uintptr) {
-		_, _, _ = syscall.Syscall(syscall.SYS_IOCTL, fd, syscall.TIOCOUTQ, uintptr(unsafe.Pointer(&bytes)))
+		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+			counts = packetCounts{unacknowledged: info.Unacked, received: info.Segs_in}
+		}
 	})
-	return int(bytes)
+	return counts
 }

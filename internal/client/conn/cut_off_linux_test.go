@@ -1,8 +1,10 @@
 package conn
 
 import (
+	"context"
 	"net"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -16,12 +18,6 @@ func readBatch(text string) *RequestBatch {
 	x := batch(text)
 	x.OnlyReads = true
 	return x
-}
-
-func isCutOff(c *Conn) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.isCutOff()
 }
 
 // awaitLocked waits until a condition holds that needs c.mu.
@@ -49,46 +45,101 @@ func stallAtLateReply(c *Conn) func() {
 	return func() { c.MarkStalled(<-late) }
 }
 
+func requireLeaves(t *testing.T, c *Conn, x *RequestBatch) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	require.ErrorIs(t, c.Wait(ctx, x), ErrStalled)
+}
+
+// requireStays watches x for longer than a check of c takes.
+func requireStays(t *testing.T, c *Conn, x *RequestBatch) {
+	t.Helper()
+	require.Never(t, func() bool { return len(x.result) > 0 }, c.opts.Distance.Or(0)+3*LateAfter, LateAfter/10)
+}
+
 func TestOnlyReadsLeaveAConnectionThatIsCutOff(t *testing.T) {
 	onTCPAndTLS(t, func(t *testing.T, s *socketPair) {
 		s.requireBatchWorks(t)
-		require.False(t, isCutOff(s.c), "nothing is pending")
 		stall := stallAtLateReply(s.c)
 		require.NoError(t, conntest.DropPackets(s.peerSocket))
 		first, write, last := writeAlone(t, s.c, readBatch("a")), writeAlone(t, s.c, batch("b")), writeAlone(t, s.c, readBatch("c"))
 		stall()
-		require.Len(t, first.result, 1)
-		require.ErrorIs(t, s.c.Wait(t.Context(), first), ErrStalled)
-		require.ErrorIs(t, s.c.Wait(t.Context(), last), ErrStalled)
+		requireLeaves(t, s.c, first)
+		requireLeaves(t, s.c, last)
 		require.Empty(t, write.result)
 	})
 }
 
-// The later requests stand for those whose acknowledgement is still on its way.
-func TestSlowReadStaysAlthoughLaterRequestsAreUnacknowledged(t *testing.T) {
+// submitTooLarge submits a read that does not fit into the buffers of the sockets.
+func (s *socketPair) submitTooLarge(t *testing.T) *RequestBatch {
+	t.Helper()
+	x := readBatch(strings.Repeat("x", 16<<20))
+	require.NoError(t, s.c.Submit(x))
+	return x
+}
+
+func TestReadLeavesAConnectionThatIsCutOffWhileItIsWritten(t *testing.T) {
 	onTCPAndTLS(t, func(t *testing.T, s *socketPair) {
 		stall := stallAtLateReply(s.c)
-		slow := writeAlone(t, s.c, readBatch("a"))
-		awaitLocked(t, s.c, func() bool { return s.c.peeker.unacknowledged() == 0 })
 		require.NoError(t, conntest.DropPackets(s.peerSocket))
-		for range 4 {
-			writeAlone(t, s.c, batch("b"))
-		}
+		read := s.submitTooLarge(t)
 		stall()
-		require.Empty(t, slow.result)
+		requireLeaves(t, s.c, read)
 	})
 }
 
-func TestConnectionIsNotCutOffBeforeItHasWritten(t *testing.T) {
-	s := connectTCP(t, false)
-	s.c.mu.Lock()
-	s.c.writing = true
-	s.c.mu.Unlock()
-	require.NoError(t, s.c.Submit(readBatch("a")))
-	require.False(t, isCutOff(s.c))
+func TestSlowReadStays(t *testing.T) {
+	onTCPAndTLS(t, func(t *testing.T, s *socketPair) {
+		stall := stallAtLateReply(s.c)
+		read := writeAlone(t, s.c, readBatch("a"))
+		stall()
+		requireStays(t, s.c, read)
+	})
 }
 
-func TestUnixSocketIsNotCutOffWhileItsServerDoesNotRead(t *testing.T) {
+func TestReadStaysWhileTheBufferOfItsServerIsFull(t *testing.T) {
+	onTCPAndTLS(t, func(t *testing.T, s *socketPair) {
+		stall := stallAtLateReply(s.c)
+		read := s.submitTooLarge(t)
+		stall()
+		requireStays(t, s.c, read)
+	})
+}
+
+// checkDistantPeer starts a check while a read has not reached the peer. The check lasts long enough for the kernel to send it again.
+func checkDistantPeer(t *testing.T) (c *Conn, read *RequestBatch, peer *net.TCPConn) {
+	t.Parallel()
+	own, peer := loopback(t)
+	distance := new(window.MinDelay)
+	distance.Note(2 * time.Second)
+	c = New(own, Options{Distance: distance})
+	t.Cleanup(c.Close)
+	require.NoError(t, conntest.DropPackets(peer))
+	read = writeAlone(t, c, readBatch("a"))
+	c.SendAwayReadsIfCutOff()
+	return c, read, peer
+}
+
+func TestReadStaysIfItsAcknowledgementTakesARoundTrip(t *testing.T) {
+	c, read, peer := checkDistantPeer(t)
+	require.NoError(t, conntest.AcceptPackets(peer))
+	requireStays(t, c, read)
+}
+
+// On a slow link, an acknowledgement can wait behind a large reply.
+func TestReadStaysWhileItsReplyArrives(t *testing.T) {
+	c, read, peer := checkDistantPeer(t)
+	_, err := peer.Write([]byte("$"))
+	require.NoError(t, err)
+	requireStays(t, c, read)
+}
+
+func TestKernelThatCountsNoPacketsProvesNothing(t *testing.T) {
+	require.False(t, packetCounts{unacknowledged: 1}.mustChange())
+}
+
+func TestReadStaysOnAUnixSocket(t *testing.T) {
 	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
 	require.NoError(t, err)
 	defer l.Close()
@@ -96,29 +147,17 @@ func TestUnixSocketIsNotCutOffWhileItsServerDoesNotRead(t *testing.T) {
 	require.NoError(t, err)
 	c := New(nc, Options{})
 	defer c.Close()
-	writeAlone(t, c, readBatch("a"))
-	require.False(t, isCutOff(c))
+	read := writeAlone(t, c, readBatch("a"))
+	c.SendAwayReadsIfCutOff()
+	requireStays(t, c, read)
 }
 
-func TestWrappedSocketIsNotKnownToBeCutOff(t *testing.T) {
+func TestReadStaysOnAWrappedSocket(t *testing.T) {
 	own, peer := loopback(t)
 	c := New(struct{ net.Conn }{own}, Options{})
 	defer c.Close()
 	require.NoError(t, conntest.DropPackets(peer))
-	writeAlone(t, c, readBatch("a"))
-	require.False(t, isCutOff(c))
-}
-
-// An acknowledgement takes a round trip, so its absence proves nothing sooner.
-func TestReadThatIsNotYetLateStaysAlthoughItIsUnacknowledged(t *testing.T) {
-	own, peer := loopback(t)
-	distance := new(window.MinDelay)
-	distance.Note(time.Hour)
-	c := New(own, Options{Distance: distance})
-	defer c.Close()
-	require.NoError(t, conntest.DropPackets(peer))
 	read := writeAlone(t, c, readBatch("a"))
-	require.True(t, isCutOff(c))
 	c.SendAwayReadsIfCutOff()
-	require.Empty(t, read.result)
+	requireStays(t, c, read)
 }

@@ -2,5 +2,5 @@
 
 package conn
 
-// unacknowledged returns 0, because the client does not know how to ask this system.
-func (*peeker) unacknowledged() int { return 0 }
+// packets returns zero, because the client does not know how to ask this system.
+func (*peeker) packets() packetCounts { return packetCounts{} }

@@ -1,13 +1,11 @@
 package node
 
 import (
-	"context"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/slotmesh/slotmesh/internal/client/conn"
-	"github.com/slotmesh/slotmesh/internal/shared/sleep"
 )
 
 // reconnectEvery is the minimum time between two effective calls of Reconnect. An earlier call does nothing.
@@ -75,7 +73,7 @@ func (p *Pool) Close() {
 }
 
 // Retire stops the pool from providing connections. Shared connections close when no caller is waiting for a
-// reply, and borrowed connections close when they are given back. Call it at most once, and not after Close.
+// reply, and borrowed connections close when they are given back.
 func (p *Pool) Retire() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -91,26 +89,16 @@ func (p *Pool) Retire() {
 	if p.monitor.probeConn != nil {
 		p.monitor.probeConn.Abort(conn.ErrClosed)
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	p.stopLastCheck = cancel
-	p.goroutines.Go(func() { p.checkRetired(ctx) })
-}
-
-// checkRetired sends away the reads that have not reached the node after Retire. The monitor has stopped, so they would wait for
-// their read timeout. A probe would be no proof: a node that is busy with a slow read answers none, but still answers that read.
-func (p *Pool) checkRetired(ctx context.Context) {
-	if sleep.For(ctx, 2*conn.LateAfter+p.distance.Or(0)) != nil { // until even a request that is written just now is late
-		return
-	}
+	// The monitor has stopped, so reads that cannot reach the node would wait for their read timeout. A last probe would be no proof:
+	// a node that is busy with a slow read answers none, but still answers that read.
 	for _, c := range p.ordinaryConns() {
 		c.SendAwayReadsIfCutOff()
 	}
 }
 
 // ordinaryConns returns the connections for ordinary calls. It leaves out other borrowers, whose state belongs to their connection.
+// p.mu must be locked.
 func (p *Pool) ordinaryConns() []*Conn {
-	p.mu.Lock()
-	defer p.mu.Unlock()
 	return slices.DeleteFunc(p.allConns(), func(c *Conn) bool {
 		to, isBorrowed := p.borrowed[c]
 		return isBorrowed && to.queue.use != Unshared
@@ -122,9 +110,6 @@ func (p *Pool) closeForNew() []*Conn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.closeLocked()
-	if p.stopLastCheck != nil {
-		p.stopLastCheck()
-	}
 	return p.allConns()
 }
 

@@ -19,7 +19,10 @@ func TestReadLeavesARetiredPoolIfItIsCutOff(t *testing.T) {
 	n, p := newFakeNode(t, PoolOptions{})
 	n.setDial(func(context.Context) (net.Conn, error) { return net.Dial("tcp", l.Addr().String()) })
 	own, c := mustBorrow(t, p), mustShare(t, p)
-	for range 2 {
+	_, opening := p.Borrow(Unshared, Demand{})
+	unshared, err := opening.Wait(t.Context())
+	require.NoError(t, err)
+	for range 3 {
 		peer, err := l.Accept()
 		require.NoError(t, err)
 		defer peer.Close()
@@ -28,12 +31,15 @@ func TestReadLeavesARetiredPoolIfItIsCutOff(t *testing.T) {
 	n.setDial(nil)
 	n.setServe(neverAnswer) // so the monitor does not take the connection for stalled
 
-	read := onlyReads("a")
-	require.NoError(t, own.Submit(onlyReads("b")))
-	require.NoError(t, c.Submit(read))
+	reads := map[*Conn]*conn.RequestBatch{own: onlyReads("a"), c: onlyReads("b"), unshared: onlyReads("c")}
+	for c, read := range reads {
+		require.NoError(t, c.Submit(read))
+		require.Eventually(t, c.MayAnswerSoon, 10*time.Second, time.Millisecond, "the read is written")
+	}
 	p.Retire()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	require.ErrorIs(t, c.Wait(ctx, read), conn.ErrStalled)
-	require.True(t, own.HasWaitingCallers(), "a call with a connection of its own stays")
+	require.ErrorIs(t, c.Wait(ctx, reads[c]), conn.ErrStalled)
+	require.ErrorIs(t, unshared.Wait(ctx, reads[unshared]), conn.ErrStalled)
+	require.Never(t, func() bool { return !own.HasWaitingCallers() }, conn.LateAfter, time.Millisecond, "a call with a connection of its own stays")
 }

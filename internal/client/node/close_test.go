@@ -107,19 +107,6 @@ func TestSlowReadStaysInARetiredPoolWhoseNodeIsSilent(t *testing.T) {
 	})
 }
 
-func TestCloseDoesNotWaitForTheCheckOfARetiredPool(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n, p := newFakeNode(t, PoolOptions{})
-		n.setServe(neverAnswer)
-		submitAndWait(t, mustShare(t, p), onlyReads("a"))
-		p.Retire()
-		time.Sleep(conn.LateAfter / 2)
-		begun := time.Now()
-		p.Close()
-		require.Zero(t, time.Since(begun))
-	})
-}
-
 func TestCloseWhilePoolIsBusy(t *testing.T) {
 	for range 50 {
 		synctest.Test(t, func(t *testing.T) {
