@@ -15,19 +15,23 @@ import (
 
 // This file has the released names that no application should call. They keep working.
 
-// New returns a connected client that, unlike one from [NewClusterClient] or [NewWith], does not wait and fail as go-redis
-// does. Wherever its options come from, it differs as follows, and so do clustertest's Cluster.Client and Sim.Client:
+// New returns a connected client. A client from [NewClusterClient] or [NewWith] follows go-redis in how long a call waits, and in when
+// it fails. One from New has the other rules below, even if its options were converted from those of go-redis.
+// They also apply to clustertest's Cluster.Client and Sim.Client.
 //
 //   - A write that is cancelled after it was sent fails at once, without a WriteGrace. A SetNX may still have taken its lock.
 //   - At a busy node, a call without a deadline waits without a limit.
-//   - A pause of a node counts as an outage, and callers count as stuck after 5 s at most.
-//   - In a long outage, each call waits for its whole time.
-//   - A blocking command above the limit fails at once. PoolSize and MaxActiveConns limit only Watch.
+//   - A node that stops answering for a moment counts as down, so an unsent call can fail after Retry.MaxWait. When it has been
+//     silent for 5 s, the client can fail calls to free their goroutines (see Limits.Waiting), even with a longer ReadTimeout.
+//   - Retry.OutageWait is off by default, so calls wait as long in a long outage as in a short one.
+//   - A blocking command that would exceed Limits.Blocked fails at once. PoolSize and MaxActiveConns limit only Watch.
 //   - Large MaxRetries or DialerRetries of go-redis do not raise Retry.MaxWait.
 //   - While a shared connection is slow, reads and writes each borrow up to 20 connections, whatever PoolSize is.
 //   - Calls that avoid a bug of their server, such as LPOP over TLS, borrow up to 1,000 connections, of which 16 stay open.
-//   - The dial and the handshake both have DialTimeout, by default 2 s. Only a larger value lets a call wait beyond MaxWait for them.
-//   - New fails if the seeds tie between two clusters, or if Standalone alone leads to a Sentinel or a cluster of several shards.
+//   - The dial and the handshake can each take DialTimeout, by default 2 s. A call waits for them beyond Retry.MaxWait only if
+//     you set more than 2 s.
+//   - New fails if the seeds belong to two clusters, with equally many in each.
+//   - With Standalone, but without AllowStandalone, New fails at a Sentinel, and at a node of a cluster with several shards.
 //
 // New fails if an option is invalid, or if no seed returns a slot map. The error then says why each seed failed. A cluster that
 // serves only some of its slots is not an error. The context applies only to New itself.

@@ -45,7 +45,8 @@ type Pair struct{ Key, Value string }
 // If some keys could not be read, the error is a *PartialError, and the result still has the other values. Bad
 // arguments give a nil result.
 //
-// The result refers to the slice `keys`: do not change that slice while you use the result. Its [Values] share memory.
+// The result refers to the slice `keys`: do not change that slice while you use the result.
+// Keeping one value can keep others in memory: see [Values].
 func MGet(ctx context.Context, x Executor, keys []string, opts ...Option) (*Values, error) {
 	v := newValues("mget", keys)
 	v.sharesMemory = true
