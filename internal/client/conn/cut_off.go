@@ -2,12 +2,16 @@ package conn
 
 import "time"
 
+// retransmitAfter is how much longer than a round trip Linux waits before it sends a lost packet again (TCP_RTO_MIN).
+const retransmitAfter = 200 * time.Millisecond
+
 // SendAwayReadsIfCutOff starts a check whether the requests still reach the peer. If they do not, Wait returns ErrStalled for the
 // pending batches that have OnlyReads.
 //
-// The proof is that packets await their acknowledgement now, and that the peer's kernel has sent nothing when that is overdue. A kernel
-// acknowledges packets even while its server is busy, and gets none while its buffer is full. So a gateway has then forgotten the
-// connection, the host has gone, or a packet was lost.
+// The proof is that packets await their acknowledgement now, and that the peer's kernel has sent nothing when even a retransmission
+// should have been acknowledged. A kernel acknowledges packets while its server is busy, and gets none while its buffer is full. So a
+// gateway has then forgotten the connection, the host has gone, or the network has failed. One lost packet must not be enough, because
+// the client may be unable to open another connection.
 //
 // One look would prove nothing, because a request may have left just now. Nor would an idle time: the first request after it may
 // just be slow, and must not run twice.
@@ -21,7 +25,7 @@ func (c *Conn) SendAwayReadsIfCutOff() {
 	if !before.mustChange() {
 		return
 	}
-	time.AfterFunc(c.opts.Distance.Or(0)+LateAfter, func() {
+	time.AfterFunc(retransmitAfter+2*c.opts.Distance.Or(0)+LateAfter, func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if c.peeker.packets().received == before.received {

@@ -2,6 +2,7 @@ package conn
 
 import (
 	"context"
+	"errors"
 	"net"
 	"path/filepath"
 	"strings"
@@ -55,17 +56,25 @@ func requireLeaves(t *testing.T, c *Conn, x *RequestBatch) {
 // requireStays watches x for longer than a check of c takes.
 func requireStays(t *testing.T, c *Conn, x *RequestBatch) {
 	t.Helper()
-	require.Never(t, func() bool { return len(x.result) > 0 }, c.opts.Distance.Or(0)+3*LateAfter, LateAfter/10)
+	require.Never(t, func() bool { return len(x.result) > 0 }, retransmitAfter+2*c.opts.Distance.Or(0)+3*LateAfter, LateAfter/10)
+}
+
+// cutOff drops the packets in both directions, as a gateway does that has forgotten the connection.
+func (s *socketPair) cutOff(t *testing.T) {
+	t.Helper()
+	require.NoError(t, errors.Join(conntest.DropPackets(s.ownSocket), conntest.DropPackets(s.peerSocket)))
 }
 
 func TestOnlyReadsLeaveAConnectionThatIsCutOff(t *testing.T) {
 	onTCPAndTLS(t, func(t *testing.T, s *socketPair) {
 		s.requireBatchWorks(t)
 		stall := stallAtLateReply(s.c)
-		require.NoError(t, conntest.DropPackets(s.peerSocket))
+		s.cutOff(t)
+		begun := time.Now()
 		first, write, last := writeAlone(t, s.c, readBatch("a")), writeAlone(t, s.c, batch("b")), writeAlone(t, s.c, readBatch("c"))
 		stall()
 		requireLeaves(t, s.c, first)
+		require.GreaterOrEqual(t, time.Since(begun), LateAfter+retransmitAfter+LateAfter, "the reply is late, and then the answer to a retransmission")
 		requireLeaves(t, s.c, last)
 		require.Empty(t, write.result)
 	})
@@ -82,7 +91,7 @@ func (s *socketPair) submitTooLarge(t *testing.T) *RequestBatch {
 func TestReadLeavesAConnectionThatIsCutOffWhileItIsWritten(t *testing.T) {
 	onTCPAndTLS(t, func(t *testing.T, s *socketPair) {
 		stall := stallAtLateReply(s.c)
-		require.NoError(t, conntest.DropPackets(s.peerSocket))
+		s.cutOff(t)
 		read := s.submitTooLarge(t)
 		stall()
 		requireLeaves(t, s.c, read)
@@ -112,7 +121,7 @@ func checkDistantPeer(t *testing.T) (c *Conn, read *RequestBatch, peer *net.TCPC
 	t.Parallel()
 	own, peer := loopback(t)
 	distance := new(window.MinDelay)
-	distance.Note(2 * time.Second)
+	distance.Note(time.Second)
 	c = New(own, Options{Distance: distance})
 	t.Cleanup(c.Close)
 	require.NoError(t, conntest.DropPackets(peer))
