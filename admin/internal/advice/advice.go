@@ -31,7 +31,7 @@ func Keep[N Node](nodes []N, step string) string {
 // which can have keys that the replica has lost since. Hence the two copies.
 func keep[N Node](nodes []N) string {
 	const (
-		steps = "send it SAVE, and copy them again to a second place"
+		steps = "send it SAVE, and copy them again to a second place (go on only if SAVE has succeeded)"
 		named = 5 // after a restart of a whole cluster, there can be hundreds
 	)
 	var names []string

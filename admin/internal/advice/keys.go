@@ -12,7 +12,8 @@ const ReplaceDifferences = "if clients write only to the source, stop them, run 
 const BackUpFirst = "to keep them, run Backup first"
 
 // EmptyCluster is for the target of a restore that has keys.
-const EmptyCluster = "if all are from a restore that has failed, run Backup, and then delete them with FLUSHALL"
+const EmptyCluster = "to add lost keys, restore into another cluster, and run Import from it; " +
+	"if all keys are from a restore that has failed, run Backup, and then delete them with FLUSHALL"
 
 // TakenBack is for keys that the target of a move has deleted. `holders` are its replicas that have keys.
 func TakenBack[N Node](holders []N) string {

@@ -35,19 +35,25 @@ func Loading[N Node](holders []N) string {
 const StartTarget = "copy its data files and its cluster-config-file (nodes.conf); then delete any entries in square brackets from that file, and start the node, " +
 	"or remove it with RemoveNode"
 
+// unlessRunning precedes the start of a master. Not even a refused connection proves that it has stopped: a firewall can refuse too.
+const unlessRunning = "if the master hangs, is cut off, or has a new address that Options.Addrs lacks, repair that, " +
+	"because ending it loses what it has not saved; otherwise "
+
 // StartAlone is for a master of which no replica answers.
 func StartAlone(hasReplica bool) string {
 	const giveUp = "run Fix with GiveUp for its slots, which loses their keys"
 	if !hasReplica {
-		return "copy the master's data files, and start the master; if they are lost or it cannot start, " + giveUp
+		return unlessRunning + "copy the master's data files, and start the master; if they are lost or it cannot start, " + giveUp
 	}
 	return numbered("at each of its replicas, copy the data files; "+ifRunning,
-		"copy the master's data files, and start the master; if they are lost or it cannot start, start a replica instead, or as a last resort "+giveUp, Recover)
+		unlessRunning+"copy the master's data files, and start the master; if they are lost or it cannot start, start a replica instead, or as a last resort "+giveUp,
+		Recover)
 }
 
 // StartOrGiveUp is for several nodes that may have the keys of slots without an owner.
-const StartOrGiveUp = "if their addresses have changed, add the new ones to Options.Addrs; otherwise copy their data files, and start these nodes, " +
-	"or name the slots in GiveUp"
+const StartOrGiveUp = "if their addresses have changed, add the new ones to Options.Addrs; " +
+	"if they hang or are cut off, repair that, because ending them loses what they have not saved; " +
+	"otherwise copy their data files, and start these nodes, or name the slots in GiveUp"
 
 // Replace is for a master whose successor seems to have all its writes. `holders` are the replicas that have keys.
 // `start` is StartReplaced or StartReplacedTarget.
@@ -64,7 +70,8 @@ const (
 
 // StartOrReplace is for a master whose files may be a better copy than its replicas.
 func StartOrReplace[N Node](holders []N, successor N, takeover bool) string {
-	return numbered(keep(holders), "copy the master's data files, and start the master, because its replicas may be outdated"+orForce(successor, takeover), Recover)
+	return numbered(keep(holders),
+		unlessRunning+"copy the master's data files, and start the master, because its replicas may be outdated"+orForce(successor, takeover), Recover)
 }
 
 // StartElsewhere is for a master whose address belongs to another server, with which a replica has synced.
@@ -90,7 +97,7 @@ const Busy = "send SCRIPT KILL or FUNCTION KILL to the node; if the script has w
 
 // These texts end the warnings of plans that leave a node behind.
 const (
-	BeforeReturn = "copy the master's data files before it starts again, " + oneSide
-	BeforeGiveUp = "copy the data files of these nodes before they start again"
+	BeforeReturn = "copy the master's data files before it starts again, " + oneSide + "; " + ifRunning
+	BeforeGiveUp = "copy the data files of each of these nodes before it starts again; " + ifRunning
 	Disown       = "copy its data files, and delete its cluster-config-file before it starts again"
 )

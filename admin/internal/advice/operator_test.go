@@ -93,7 +93,7 @@ func (o *operator) keepingSteps(subject string) []step {
 		}),
 		on(`send it SAVE,`, func() error { return each(o.save) }),
 		on(`copy them again`, func() error { return each(o.copyFiles) }),
-		on(`copy ((its|their|the master's|the node's) (data|append-only) files|the data files of (the one|these nodes))`,
+		on(`copy ((its|their|the master's|the node's) (data|append-only) files|the data files of (the one|each of these nodes))`,
 			func() error { return o.copyFiles(subject) }),
 		on(`run Backup`, o.backUp),
 	}

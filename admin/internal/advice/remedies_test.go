@@ -80,6 +80,10 @@ func TestHeavy_AdviceKeepsTheCopyThatItDestroys(t *testing.T) {
 		"forced failover":          {shape: testbed.Shape{Masters: 1, Replicas: 2}, run: promotionOfTheWorseReplica},
 		"endless script":           {shape: testbed.Shape{Masters: 3, Spares: 1, Config: []string{"lua-time-limit 10"}}, run: endlessScript},
 		"given-up slots":           {shape: testbed.Shape{Masters: 3}, run: slotsThatAreGivenUp},
+		"hung master":              {shape: testbed.Shape{Masters: 3}, run: masterThatHangs},
+		"hung master, new replica": {shape: testbed.Shape{Masters: 3, Spares: 1}, run: masterThatHangs},
+		"give-up of a hung master": {shape: testbed.Shape{Masters: 3}, run: planThatLeavesAHungMaster(giveUpFirstShard)},
+		"replacing a hung master":  {shape: testbed.Shape{Masters: 3, Spares: 1}, run: planThatLeavesAHungMaster(promoteSpare)},
 		"dead target":              {shape: testbed.Shape{Masters: 3, Spares: 1}, run: deadTarget},
 		"no-slots":                 {shape: single, run: resetOfAFormerMaster(func(o *operator) string { return o.remedy("no-slots") })},
 		"same-shard":               {shape: single, run: resetOfAFormerMaster(func(*operator) string { return advice.SameShard })},
@@ -419,13 +423,69 @@ func slotsThatAreGivenUp(o *operator) {
 	o.Kill(master)
 	o.awaitFailure()
 	require.Contains(o, o.refusal(o.Admin.Fix(o.Context(), admin.FixOptions{})), "GiveUp")
-	plan, err := o.Admin.Fix(o.Context(), admin.FixOptions{GiveUp: []slotmap.Range{{First: 0, Last: 5461}}})
+	plan, err := giveUpFirstShard(o)
 	text, _ := o.warnings(plan, err)
 	o.Apply(plan, err)
 	o.follow(text, master, on(`remove it with RemoveNode`, func() error { return o.remove(master) }),
 		on(`delete its cluster-config-file`, func() error { return os.Remove(o.Path(master, "nodes.conf")) }))
 	o.wipe(master) // as for its next use
 	o.requireRescued()
+}
+
+func giveUpFirstShard(o *operator) (*admin.Plan, error) {
+	return o.Admin.Fix(o.Context(), admin.FixOptions{GiveUp: []slotmap.Range{{First: 0, Last: 5461}}})
+}
+
+func promoteSpare(o *operator) (*admin.Plan, error) {
+	return o.Admin.ForceFailover(o.Context(), o.Spares[0], admin.ForceOptions{})
+}
+
+// hang pauses the first master while its memory has the only copy of its keys. A spare node becomes its replica, and gets none of them.
+func (o *operator) hang() (master string, resume func() error) {
+	master = o.Masters[0]
+	for _, replica := range o.Spares {
+		require.NoError(o, o.add(replica, master))
+		o.Do(replica, "CONFIG", "SET", "cluster-replica-no-failover", "yes")
+		o.cutOff(replica)
+	}
+	o.Fill(unsaved)
+	o.takeStock()
+	o.noticeFailuresSoon()
+	hasty := o.Options
+	hasty.Timeout = 2 * time.Second // each look at the cluster waits that long for the master
+	usual := o.Admin
+	o.Admin = o.NewAdmin(hasty)
+	require.NoError(o, o.Server(master).Pause(master))
+	o.AwaitHealth(func(h *admin.Health) bool { return testbed.Finds(h, "master-down") })
+	return master, func() error {
+		o.Admin = usual
+		err := o.Server(master).Resume(master)
+		for _, replica := range o.Spares {
+			err = errors.Join(err, o.setLogin(replica, testbed.Password))
+		}
+		return err
+	}
+}
+
+func masterThatHangs(o *operator) {
+	master, resume := o.hang()
+	ifItHangs, _, _ := strings.Cut(o.remedy("master-down"), "; otherwise")
+	o.follow(ifItHangs, master, on(`if the master hangs`, resume))
+	require.Empty(o, o.requireRecoverable())
+}
+
+// The operator reads the warnings of a plan, and gets an answer from the master on its own host. The master later loses its keys.
+func planThatLeavesAHungMaster(plan func(*operator) (*admin.Plan, error)) func(*operator) {
+	return func(o *operator) {
+		master, resume := o.hang()
+		text, _ := o.warnings(plan(o))
+		require.NoError(o, resume())
+		o.follow(text, master)
+		o.Kill(master)
+		o.wipe(master)
+		require.NoError(o, o.start(master))
+		o.requireRescued()
+	}
 }
 
 // The target of a move dies while a slot is open, with keys that its replica has not received.
