@@ -51,7 +51,7 @@ func TestAdviceAboutADeadMasterBeginsWithTheBetterCopy(t *testing.T) {
 		"drops, and append-only files":    {"master,fail", []Info{{linkDown: "100", errorsField: "1", "aof_enabled": "1"}}, start},
 		"drops, and only snapshots":       {"master,fail", []Info{{linkDown: "100", errorsField: "1"}}, promote},
 		"no drops, and append-only files": {"master,fail", []Info{{linkDown: "100", "aof_enabled": "1"}}, promote},
-		"the replica is empty":            {"master,fail", []Info{{linkDown: "100", "db0": "keys=0"}}, `^\(1\) copy the master's data files, and start`},
+		"the replica is empty":            {"master,fail", []Info{{linkDown: "100", "db0": "keys=0"}}, `^\(1\) if the master hangs.* copy the master's data files, and start`},
 		"the replica follows a stranger":  {"master,noaddr", []Info{{"master_link_status": "up"}}, elsewhere},
 		"the stranger has refused it":     {"master,noaddr", []Info{{linkDown: "100"}}, promote},
 		"the cluster has not noticed":     {"master", []Info{{linkDown: "100"}}, "do not start it"},
