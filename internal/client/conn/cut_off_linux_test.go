@@ -132,6 +132,7 @@ func checkDistantPeer(t *testing.T) (c *Conn, read *RequestBatch, peer *net.TCPC
 
 func TestReadStaysIfItsAcknowledgementTakesARoundTrip(t *testing.T) {
 	c, read, peer := checkDistantPeer(t)
+	require.Never(t, func() bool { return len(read.result) > 0 }, retransmitAfter+2*LateAfter, LateAfter/10, "only the check of a nearby peer may have ended")
 	require.NoError(t, conntest.AcceptPackets(peer))
 	requireStays(t, c, read)
 }
