@@ -25,12 +25,17 @@ func (c *Conn) SendAwayReadsIfCutOff() {
 	if !before.mustChange() {
 		return
 	}
-	time.AfterFunc(retransmitAfter+2*c.opts.Distance.Or(0)+LateAfter, func() {
+	silence := retransmitAfter + 2*c.opts.Distance.Or(0) + LateAfter
+	time.AfterFunc(silence, func() {
+		if c.peeker.packets().received != before.received {
+			return
+		}
+		if c.opts.OnCutOff != nil {
+			c.opts.OnCutOff(silence)
+		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if c.peeker.packets().received == before.received {
-			c.sendAway(func(x *RequestBatch) bool { return x.OnlyReads })
-		}
+		c.sendAway(func(x *RequestBatch) bool { return x.OnlyReads })
 	})
 }
 

@@ -80,6 +80,21 @@ func TestOnlyReadsLeaveAConnectionThatIsCutOff(t *testing.T) {
 	})
 }
 
+// The caller's next request must not find the connections that the pool is about to close.
+func TestCutOffIsReportedBeforeTheReadLeaves(t *testing.T) {
+	own, peer := loopback(t)
+	var c *Conn
+	wasWaiting := make(chan bool, 1)
+	c = New(own, Options{OnCutOff: func(time.Duration) { wasWaiting <- c.HasWaitingCallers() }})
+	t.Cleanup(c.Close)
+	require.NoError(t, conntest.DropPackets(peer))
+	read := writeAlone(t, c, readBatch("a"))
+	c.SendAwayReadsIfCutOff()
+	requireLeaves(t, c, read)
+	require.Len(t, wasWaiting, 1)
+	require.True(t, <-wasWaiting)
+}
+
 // submitTooLarge submits a read that does not fit into the buffers of the sockets.
 func (s *socketPair) submitTooLarge(t *testing.T) *RequestBatch {
 	t.Helper()

@@ -25,6 +25,25 @@ func TestWriteDoesNotTakeOverAConnectionThatServesOnlyReads(t *testing.T) {
 	}
 }
 
+func TestExpireIdleSparesWhatIsInUseOrHoldsCachedValues(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, p := newFakeNode(t, PoolOptions{})
+		shared, givenBack, borrowed, tracked, recent := mustShare(t, p), mustBorrow(t, p), mustBorrow(t, p), mustBorrow(t, p), mustBorrow(t, p)
+		p.shared[TrackedLane*maxShared].conn.Store(tracked)
+		time.Sleep(time.Second)
+		require.NoError(t, do(t.Context(), recent, exchange("a")))
+		p.GiveBack(givenBack)
+		p.GiveBack(recent)
+
+		p.expireIdle(time.Second)
+		require.True(t, shared.Closing())
+		require.True(t, givenBack.Closing())
+		require.False(t, borrowed.Closing())
+		require.False(t, tracked.Closing())
+		require.False(t, recent.Closing())
+	})
+}
+
 func TestManyCallersShareOneDial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, p := newFakeNode(t, PoolOptions{})

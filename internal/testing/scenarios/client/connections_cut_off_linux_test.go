@@ -4,11 +4,13 @@ package client_test
 
 import (
 	"context"
+	"errors"
 	"net"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh"
@@ -66,6 +68,24 @@ func TestReadLeavesAConnectionThatIsCutOff(t *testing.T) {
 	withAndWithoutSharing(t, func(c *harness.Cluster, sockets *plainSockets) {
 		sockets.cutOff()
 		require.NoError(c.T, c.Client.Get(c.Context(), "runs").Err())
+	})
+}
+
+func TestWriteAfterThatReadAvoidsTheOtherOldConnections(t *testing.T) {
+	withAndWithoutSharing(t, func(c *harness.Cluster, sockets *plainSockets) {
+		var overlapping sync.WaitGroup // so reads and writes get connections of their own
+		for range 8 {
+			overlapping.Go(func() {
+				for range 20 {
+					assert.NoError(c.T, errors.Join(c.Client.Get(c.Context(), "runs").Err(), c.Client.Incr(c.Context(), "other").Err()))
+				}
+			})
+		}
+		overlapping.Wait()
+		sockets.cutOff()
+		require.NoError(c.T, c.Client.Get(c.Context(), "runs").Err())
+		require.NoError(c.T, c.Client.Incr(c.Within(10*time.Second), "runs").Err())
+		require.Equal(c.T, "2", c.MustDo(c.Masters()[0], "get", "runs"))
 	})
 }
 
