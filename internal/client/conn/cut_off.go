@@ -1,6 +1,9 @@
 package conn
 
-import "time"
+import (
+	"sync/atomic"
+	"time"
+)
 
 // retransmitAfter is how much longer than a round trip Linux waits before it sends a lost packet again (TCP_RTO_MIN).
 const retransmitAfter = 200 * time.Millisecond
@@ -25,11 +28,12 @@ func (c *Conn) SendAwayReadsIfCutOff() {
 	if !before.mustChange() {
 		return
 	}
-	silence := retransmitAfter + 2*c.opts.Distance.Or(0) + LateAfter
+	begun, silence := time.Now(), retransmitAfter+2*c.opts.Distance.Or(0)+LateAfter
 	time.AfterFunc(silence, func() {
 		if c.peeker.packets().received != before.received {
 			return
 		}
+		c.opts.LastCutOff.at.Store(&begun)
 		if c.opts.OnCutOff != nil {
 			c.opts.OnCutOff(silence)
 		}
@@ -37,6 +41,15 @@ func (c *Conn) SendAwayReadsIfCutOff() {
 		defer c.mu.Unlock()
 		c.sendAway(func(x *RequestBatch) bool { return x.OnlyReads })
 	})
+}
+
+// A LastCutOff is the time at which some connection of a client was last cut off. One gateway usually serves all nodes, so the
+// connections that have been silent since may be lost too. But only one host may have gone, so they are tested, not closed: see ErrIdle.
+type LastCutOff struct{ at atomic.Pointer[time.Time] }
+
+func (l *LastCutOff) isAfter(t time.Time) bool {
+	at := l.at.Load()
+	return at != nil && at.After(t)
 }
 
 // packetCounts are the kernel's counts for a TCP socket. They are zero if it does not tell, or if the socket is closed.

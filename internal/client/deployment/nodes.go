@@ -49,6 +49,7 @@ func (s *Servers) newNode(at node.Endpoint) *node.Node {
 	n.Dial = dial
 	n.Pool.ShareConnectTime(&s.Nodes.ConnectTime)
 	n.Pool.ShareYieldCredit(&s.Nodes.YieldCredit)
+	n.Pool.ShareLastCutOff(&s.Nodes.LastCutOff)
 	n.Pool.ShareWaits(&s.Nodes.Waits)
 	return n
 }

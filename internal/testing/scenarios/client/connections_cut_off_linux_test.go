@@ -89,6 +89,21 @@ func TestWriteAfterThatReadAvoidsTheOtherOldConnections(t *testing.T) {
 	})
 }
 
+func TestWriteToAnotherNodeAfterThatReadTestsItsConnection(t *testing.T) {
+	t.Parallel()
+	harness.Config{Masters: 2}.Sockets(t, func(c *harness.Cluster) {
+		sockets := new(plainSockets)
+		c.Client = c.Connect(sockets.use)
+		const read, written = "a", "b" // in the upper and the lower half of the slots
+		require.NoError(c.T, errors.Join(c.Client.Incr(c.Context(), read).Err(), c.Client.Incr(c.Context(), written).Err()))
+		sockets.cutOff()
+		require.NoError(c.T, c.Client.Get(c.Context(), read).Err())
+		runs, err := c.Client.Incr(c.Within(10*time.Second), written).Result()
+		require.NoError(c.T, err)
+		require.EqualValues(c.T, 2, runs)
+	})
+}
+
 func TestWriteStaysOnAConnectionThatIsCutOff(t *testing.T) {
 	withAndWithoutSharing(t, func(c *harness.Cluster, sockets *plainSockets) {
 		sockets.cutOff()
