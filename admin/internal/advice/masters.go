@@ -35,19 +35,18 @@ func Loading[N Node](holders []N) string {
 const StartTarget = "copy its data files and its cluster-config-file (nodes.conf); then delete any entries in square brackets from that file, and start the node, " +
 	"or remove it with RemoveNode"
 
-// unlessRunning precedes the start of a master. Not even a refused connection proves that it has stopped: a firewall can refuse too.
-const unlessRunning = "if the master hangs, is cut off, or has a new address that Options.Addrs lacks, repair that, " +
-	"because ending it loses what it has not saved; otherwise "
+// startUnlessRunning is the start of a master. Not even a refused connection proves that it has stopped: a firewall can refuse too.
+const startUnlessRunning = "if the master hangs, is cut off, or has a new address that Options.Addrs lacks, repair that, " +
+	"because ending it loses what it has not saved; otherwise copy the master's data files, and start the master"
 
 // StartAlone is for a master of which no replica answers.
 func StartAlone(hasReplica bool) string {
 	const giveUp = "run Fix with GiveUp for its slots, which loses their keys"
 	if !hasReplica {
-		return unlessRunning + "copy the master's data files, and start the master; if they are lost or it cannot start, " + giveUp
+		return startUnlessRunning + "; if they are lost or it cannot start, " + giveUp
 	}
 	return numbered("at each of its replicas, copy the data files; "+ifRunning,
-		unlessRunning+"copy the master's data files, and start the master; if they are lost or it cannot start, start a replica instead, or as a last resort "+giveUp,
-		Recover)
+		startUnlessRunning+"; if they are lost or it cannot start, start a replica instead, or as a last resort "+giveUp, Recover)
 }
 
 // StartOrGiveUp is for several nodes that may have the keys of slots without an owner.
@@ -70,8 +69,7 @@ const (
 
 // StartOrReplace is for a master whose files may be a better copy than its replicas.
 func StartOrReplace[N Node](holders []N, successor N, takeover bool) string {
-	return numbered(keep(holders),
-		unlessRunning+"copy the master's data files, and start the master, because its replicas may be outdated"+orForce(successor, takeover), Recover)
+	return numbered(keep(holders), startUnlessRunning+", because its replicas may be outdated"+orForce(successor, takeover), Recover)
 }
 
 // StartElsewhere is for a master whose address belongs to another server, with which a replica has synced.
