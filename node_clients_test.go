@@ -1,7 +1,10 @@
 package slotmesh
 
 import (
+	"context"
+	"crypto/tls"
 	"io"
+	"net"
 	"runtime"
 	"testing"
 	"time"
@@ -17,4 +20,10 @@ func TestContextDoesNotKeepClosedNodeClients(t *testing.T) {
 	s.close()
 	closed := weak.Make(s)
 	require.Eventually(t, func() bool { runtime.GC(); return closed.Value() == nil }, 30*time.Second, 10*time.Millisecond)
+}
+
+func TestFailedTLSDialOfANodeClientKeepsItsError(t *testing.T) {
+	dial := func(context.Context, string, string) (net.Conn, error) { return (*tls.Conn)(nil), io.EOF } // as with `return tls.Dial(...)`
+	_, err := dialCheckable(dial)(t.Context(), "tcp", "")
+	require.Equal(t, io.EOF, err)
 }
