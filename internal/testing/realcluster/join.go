@@ -10,7 +10,7 @@ const slots = 16384
 
 // join creates a cluster from running nodes that do not know each other yet.
 func (c *Cluster) join(ctx context.Context) (err error) {
-	masters, replicas := c.nodes[:c.cfg.Masters], c.nodes[c.cfg.Masters:]
+	masters, replicas := c.nodes[:c.cfg.Masters], c.nodes[c.cfg.Masters:len(c.nodes)-c.cfg.EmptyMasters]
 	// Each node gets a different config epoch. Otherwise the nodes would first have to resolve
 	// the conflict between equal epochs.
 	setEpoch := func(i int) []any { return []any{"CLUSTER", "SET-CONFIG-EPOCH", i + 1} }
@@ -173,4 +173,18 @@ func (c *Cluster) id(ctx context.Context, n *node) (string, error) {
 		return "", fmt.Errorf("CLUSTER MYID to %s: unexpected reply %T", n.addr, reply)
 	}
 	return id, nil
+}
+
+// attachStandaloneReplicas makes all other nodes replicas of the first, without cluster mode.
+func (c *Cluster) attachStandaloneReplicas(ctx context.Context) error {
+	if len(c.nodes) == 1 {
+		return nil
+	}
+	master := c.nodes[0]
+	for _, n := range c.nodes[1:] {
+		if _, err := c.call(ctx, n, "REPLICAOF", master.host, master.port); err != nil {
+			return err
+		}
+	}
+	return c.awaitReplicas(ctx, master)
 }

@@ -47,7 +47,10 @@ type Config struct {
 	// takes at least two seconds.
 	MayGoDown bool
 
-	// Standalone starts a single server without cluster mode. Masters and Replicas are ignored.
+	// EmptyMasters is the number of further members, which have neither slots nor replicas. They come last in Addrs. Defaults to 0.
+	EmptyMasters int
+
+	// Standalone starts one master without cluster mode, and its replicas. Masters is ignored.
 	Standalone bool
 
 	// Sentinels is the number of Sentinels. If it is set, there is one master without cluster mode, with Replicas replicas.
@@ -77,10 +80,7 @@ func (cfg Config) withDefaults() (Config, error) {
 	if cfg.Masters == 0 {
 		cfg.Masters = 3
 	}
-	if cfg.Standalone {
-		cfg.Masters, cfg.Replicas = 1, 0
-	}
-	if cfg.Sentinels > 0 {
+	if cfg.Standalone || cfg.Sentinels > 0 {
 		cfg.Masters, cfg.Standalone = 1, true
 	}
 	if cfg.NodeTimeout == 0 {
@@ -160,7 +160,7 @@ func newCluster(cfg Config, binary string, version Version) (*Cluster, error) {
 	c := &Cluster{
 		cfg: cfg, binary: binary, version: version, dir: dir,
 		spawn:      newSpawner(),
-		nodes:      make([]*node, cfg.Masters*(1+cfg.Replicas)),
+		nodes:      make([]*node, cfg.Masters*(1+cfg.Replicas)+cfg.EmptyMasters),
 		migrations: map[uint16]migration{},
 	}
 	for i := range c.nodes {
@@ -185,7 +185,7 @@ func (c *Cluster) bringUp(ctx context.Context) error {
 		return c.startSentinels(ctx)
 	}
 	if c.cfg.Standalone {
-		return nil
+		return c.attachStandaloneReplicas(ctx)
 	}
 	if c.version.Kind == kindKvrocks {
 		return c.joinKvrocks(ctx)

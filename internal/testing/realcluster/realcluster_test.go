@@ -110,7 +110,7 @@ func TestPassword(t *testing.T) {
 func TestStandalone(t *testing.T) {
 	t.Parallel()
 	ctx := testContext(t)
-	c := Start(t, Config{Standalone: true, Masters: 5, Replicas: 5})
+	c := Start(t, Config{Standalone: true, Masters: 5})
 	require.Len(t, c.Addrs(), 1)
 	require.Equal(t, c.Addrs(), c.Masters())
 	require.NoError(t, c.WaitReady(ctx))
@@ -120,6 +120,23 @@ func TestStandalone(t *testing.T) {
 	require.ErrorContains(t, c.Migrate(ctx, 0, c.Addrs()[0]), "cluster support disabled")
 	_, err = c.Do(ctx, c.Addrs()[0], "DEBUG", "SLEEP", "0")
 	require.NoError(t, err)
+}
+
+func TestStandaloneWithAReplica(t *testing.T) {
+	t.Parallel()
+	c := Start(t, Config{Standalone: true, Replicas: 1})
+	_, err := c.Do(testContext(t), c.Addrs()[1], "SET", "k", "v")
+	require.ErrorContains(t, err, "READONLY")
+}
+
+func TestEmptyMasterTakesASlot(t *testing.T) {
+	t.Parallel()
+	ctx := testContext(t)
+	c := Start(t, Config{Masters: 1, Replicas: 1, EmptyMasters: 1})
+	require.NoError(t, c.Migrate(ctx, 0, c.Addrs()[2]))
+	owner, err := c.Owner(ctx, 0)
+	require.NoError(t, err)
+	require.Equal(t, c.Addrs()[2], owner)
 }
 
 func TestKillAndRestart(t *testing.T) {

@@ -23,13 +23,7 @@ func (c *Cluster) Sentinels() (addrs []string) {
 // startSentinels makes the other servers replicas of the first, starts the Sentinels, and waits until they could fail
 // over.
 func (c *Cluster) startSentinels(ctx context.Context) error {
-	master := c.nodes[0]
-	for _, n := range c.nodes[1:] {
-		if _, err := c.call(ctx, n, "REPLICAOF", master.host, master.port); err != nil {
-			return err
-		}
-	}
-	if err := c.awaitReplicas(ctx, master); err != nil {
+	if err := c.attachStandaloneReplicas(ctx); err != nil {
 		return err
 	}
 	for range c.cfg.Sentinels {

@@ -1,9 +1,21 @@
 package realcluster
 
 import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
 	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
 	"net"
+	"os"
+	"path/filepath"
+	"slices"
 	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 // TLS describes how the nodes use TLS.
@@ -41,4 +53,24 @@ func (t *TLS) secure(conn net.Conn) net.Conn {
 		return conn
 	}
 	return tls.Client(conn, t.Client)
+}
+
+// NewTLS makes a self-signed certificate that nodes and clients share. It is valid for the given name, but for no IP address.
+func NewTLS(tb testing.TB, name string) *TLS {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	require.NoError(tb, err)
+	template := &x509.Certificate{DNSNames: []string{name}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour)}
+	template.Subject.CommonName = "test"
+	cert, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	require.NoError(tb, err)
+	private, err := x509.MarshalPKCS8PrivateKey(key)
+	require.NoError(tb, err)
+	both := slices.Concat(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}))
+	file := filepath.Join(tb.TempDir(), "tls.pem")
+	require.NoError(tb, os.WriteFile(file, both, 0o600))
+	pair, err := tls.X509KeyPair(both, both)
+	require.NoError(tb, err)
+	config := &tls.Config{ServerName: name, RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair}}
+	config.RootCAs.AddCert(pair.Leaf)
+	return &TLS{Cert: file, Key: file, CA: file, Client: config}
 }
