@@ -3,7 +3,6 @@ package optionwalk
 import (
 	"context"
 	"fmt"
-	"reflect"
 	"runtime"
 	"slices"
 	"strings"
@@ -15,7 +14,6 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
-	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/hashtag"
 	"github.com/slotmesh/slotmesh/internal/testing/testseed"
@@ -23,7 +21,7 @@ import (
 )
 
 const (
-	masterName   = "mymaster"
+	masterName   = "mymaster" // of the embedded Sentinels
 	password     = "secret"
 	slotsOfShard = 8192
 	roundTrip    = ms
@@ -43,17 +41,12 @@ type result struct {
 
 // A rig runs the program with one client, on servers of its own.
 type rig struct {
-	setup
+	builder
 	t       *testing.T
 	ctx     context.Context
-	control bool // the client is go-redis
 	servers *clustertest.Cluster
-	first   string // address of the first master
 	client  redis.UniversalClient
 	ledger  workload.Ledger
-
-	autoOptions *redis.AutoPipelineOptions                               // wherever the program passes them
-	methods     struct{ AutoPipelineOptions *redis.AutoPipelineOptions } // the argument for inMethod and inPipeliner
 
 	mu sync.Mutex // guards result
 	result
@@ -63,7 +56,8 @@ func run(t *testing.T, s setup, control bool) *result {
 	// go-redis keeps timers and channels in a sync.Pool, and they must not pass from one bubble to the next. Two collections empty it.
 	runtime.GC()
 	runtime.GC()
-	r := &rig{setup: s, ctx: context.Background(), control: control, result: result{bytesOfGet: make(map[string]int)}}
+	r := &rig{ctx: context.Background(), result: result{bytesOfGet: make(map[string]int)}}
+	r.builder = builder{setup: s, control: control, onCall: r.noteCall}
 	testseed.Jitter(t, 1)
 	test := func(t *testing.T) {
 		r.t = t
@@ -115,7 +109,10 @@ func (r *rig) startServers() {
 	var err error
 	r.servers, err = clustertest.New(cfg)
 	require.NoError(r.t, err)
-	r.first = r.servers.Masters()[0]
+	r.endpoints = endpointsOf(r.servers)
+	if r.onSockets() {
+		r.dialer = nil
+	}
 	r.t.Cleanup(func() {
 		_ = r.servers.Close()
 		if cfg.InMemory {
@@ -133,118 +130,8 @@ func (r *rig) startServers() {
 // waits for some replies with a mutex locked, which would stop virtual time.
 func (r *rig) meetsFaults() bool { return !r.control && !r.onSockets() }
 
-func (r *rig) seeds() []string {
-	if r.deployment == sentinel {
-		return r.servers.Sentinels()
-	}
-	return r.servers.Masters()
-}
-
 // connect creates the client.
-func (r *rig) connect() {
-	options := reflect.New(r.options).Interface()
-	base := []assignment{{"Addr", r.first}, {"Addrs", r.seeds()}, {"SentinelAddrs", r.seeds()}}
-	if r.deployment == sentinel {
-		base = append(base, assignment{"MasterName", masterName})
-	}
-	if !r.onSockets() {
-		base = append(base, assignment{"Dialer", r.servers.Dialer})
-	}
-	for _, a := range base {
-		if hasField(r.options, a.field) {
-			r.assign(options, a)
-		}
-	}
-
-	var own []assignment
-	for _, s := range r.settings {
-		for _, a := range s.assignments() {
-			switch {
-			case strings.HasPrefix(a.field, "Sentinel") && r.deployment != sentinel:
-			case s.place == inMethod, s.place == inPipeliner:
-				r.assign(&r.methods, a)
-			case s.place == inNewWith && hasField(ourOptions, a.field):
-				own = append(own, a)
-			default:
-				r.assign(options, a)
-			}
-		}
-	}
-	var adjust func(*slotmesh.Options)
-	if len(own) > 0 {
-		adjust = func(o *slotmesh.Options) {
-			for _, a := range own {
-				r.assign(o, a)
-			}
-		}
-	}
-
-	switch o := options.(type) {
-	case *redis.ClusterOptions:
-		r.client = newClient(r, o, adjust, slotmesh.NewClusterClient, redis.NewClusterClient)
-	case *redis.Options:
-		r.client = newClient(r, o, adjust, slotmesh.NewClient, redis.NewClient)
-	case *redis.UniversalOptions:
-		r.client = newClient(r, o, adjust, slotmesh.NewUniversalClient, redis.NewUniversalClient)
-	case *redis.FailoverOptions:
-		if o.RouteByLatency || o.RouteRandomly {
-			r.client = newClient(r, o, adjust, slotmesh.NewFailoverClient, redis.NewFailoverClusterClient)
-		} else {
-			r.client = newClient(r, o, adjust, slotmesh.NewFailoverClient, redis.NewFailoverClient)
-		}
-	}
-}
-
-func newClient[O redis.Options | redis.ClusterOptions | redis.FailoverOptions | redis.UniversalOptions, C redis.UniversalClient](
-	r *rig, options *O, adjust func(*slotmesh.Options), ours func(*O) *slotmesh.Client, theirs func(*O) C,
-) redis.UniversalClient {
-	switch {
-	case r.control:
-		return theirs(options)
-	case adjust != nil:
-		return slotmesh.NewWith(options, adjust)
-	default:
-		return ours(options)
-	}
-}
-
-// The calls of these functions are not recorded. Every run needs the Dialer, and the manual says that Sizer has no effect.
-var uncounted = []string{"Dialer", "ClientSideCacheConfig.Sizer"}
-
-// assign sets a field of the struct to which options points. A function is wrapped, so that the result shows its calls.
-func (r *rig) assign(options any, a assignment) {
-	field, to := fieldAt(options, a.field), reflect.ValueOf(a.to)
-	if m, ok := a.to.(made); ok {
-		to = r.make(m, field)
-	}
-	if to.Kind() == reflect.Func && !to.IsNil() && !slices.Contains(uncounted, a.field) {
-		inner := to
-		to = reflect.MakeFunc(field.Type(), func(args []reflect.Value) []reflect.Value {
-			r.noteCall(a.field)
-			return inner.Call(args)
-		})
-	}
-	field.Set(to.Convert(field.Type()))
-	if strings.HasPrefix(a.field, auto) {
-		r.autoOptions = fieldAt(options, "AutoPipelineOptions").Interface().(*redis.AutoPipelineOptions)
-	}
-}
-
-func (r *rig) make(m made, field reflect.Value) reflect.Value {
-	switch t := field.Type(); {
-	case m.make != nil:
-		if to := m.make(r); to != nil {
-			return reflect.ValueOf(to)
-		}
-		return reflect.Zero(t)
-	case t.Kind() == reflect.Func:
-		return reflect.MakeFunc(t, func([]reflect.Value) []reflect.Value { return nil })
-	case field.IsNil():
-		return reflect.New(t.Elem())
-	default:
-		return field // the other value of a pair has set one of its fields
-	}
-}
+func (r *rig) connect() { r.client = r.build() }
 
 func (r *rig) noteCall(field string) {
 	r.mu.Lock()
