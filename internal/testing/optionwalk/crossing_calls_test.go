@@ -223,6 +223,7 @@ var wholeCluster = []*call{
 		return expectAllFixed(found, nil)
 	}},
 	{name: "ForEachMaster", covers: "Client.ForEachMaster", costly: true, notBridge: true, do: func(ctx context.Context, w *worker) error {
+		resumeTraffic(ctx, w)
 		ping := func(ctx context.Context, node *redis.Client) error { return node.Ping(ctx).Err() }
 		if client, ok := w.client().(nodeClients); ok {
 			return client.ForEachMaster(ctx, ping)
@@ -230,6 +231,7 @@ var wholeCluster = []*call{
 		return ping(ctx, w.client().(*redis.Client))
 	}},
 	{name: "MasterForKey", covers: "Client.MasterForKey", notBridge: true, do: func(ctx context.Context, w *worker) (err error) {
+		resumeTraffic(ctx, w)
 		node, _ := w.client().(*redis.Client)
 		if client, ok := w.client().(nodeClients); ok {
 			if node, err = client.MasterForKey(ctx, beside); err != nil {
@@ -238,6 +240,16 @@ var wholeCluster = []*call{
 		}
 		return expectFixed(nil, node.Get(ctx, beside+"fixed"))
 	}},
+}
+
+// resumeTraffic makes an idle client write to each master. A service uses its node clients seldom, but has other traffic, by which
+// go-redis gets rid of their dead connections.
+func resumeTraffic(ctx context.Context, w *worker) {
+	if w.pace == idle {
+		for _, tag := range []string{beside, middle, far} {
+			w.client().Del(ctx, tag+"missing")
+		}
+	}
 }
 
 // nodeClients is what a cluster client of go-redis has too.
@@ -249,8 +261,8 @@ type nodeClients interface {
 func scanWithCursor(ctx context.Context, w *worker) error {
 	var found []string
 	keys := w.client().Scan(ctx, 0, "*fixed*", 1000).Iterator()
-	for keys.Next(ctx) {
-		found = append(found, keys.Val())
+	for key := range keys.Vals(ctx) {
+		found = append(found, key)
 	}
 	return expectAllFixed(found, keys.Err())
 }
