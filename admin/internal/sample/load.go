@@ -11,6 +11,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/admin/internal/link"
 	"github.com/slotmesh/slotmesh/admin/internal/retry"
+	"github.com/slotmesh/slotmesh/admin/internal/slotset"
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
 	"github.com/slotmesh/slotmesh/hashtag"
 	"github.com/slotmesh/slotmesh/internal/shared/sleep"
@@ -159,16 +160,32 @@ type counters struct {
 func readCounters(ctx context.Context, masters []*survey.Node) ([]counters, error) {
 	all := make([]counters, len(masters))
 	return all, retry.Each(masters, func(i int, n *survey.Node) error {
-		replies, err := n.Try(ctx, link.Cmd{"INFO", "stats"}, BusiestSlots(hashtag.Slots))
+		replies, err := n.Try(ctx, link.Cmd{"INFO", "stats"}, BusiestSlots(1))
 		if err != nil {
 			return err
 		}
-		all[i] = counters{survey.ParseInfo(replies[0].Text).Int("total_commands_processed"), map[uint16]int64{}}
-		for slot, stats := range SlotStats(replies[1]) {
-			all[i].cpu[slot] = stats.Field("cpu-usec").Int
+		all[i].commands = survey.ParseInfo(replies[0].Text).Int("total_commands_processed")
+		if replies[1].Err == nil {
+			all[i].cpu, err = cpuOfSlots(ctx, n)
 		}
-		return replies[0].Err
+		return cmp.Or(replies[0].Err, err)
 	})
+}
+
+// cpuOfSlots asks for a few slots at a time. The reply for all slots has up to 2 MB, and makes a full node evict keys until
+// it is sent.
+func cpuOfSlots(ctx context.Context, n *survey.Node) (map[uint16]int64, error) {
+	cpu := map[uint16]int64{}
+	for part := range slices.Chunk(slotset.Expand(n.Slots), 256) {
+		reply, err := n.Do(ctx, "CLUSTER", "SLOT-STATS", "SLOTSRANGE", part[0], part[len(part)-1])
+		if err != nil {
+			return nil, err
+		}
+		for slot, stats := range SlotStats(reply) {
+			cpu[slot] = stats.Field("cpu-usec").Int
+		}
+	}
+	return cpu, nil
 }
 
 // BusiestSlots returns the command that lists slots by CPU time. The command fails on servers that do not track
