@@ -143,7 +143,7 @@ type Admin struct {
 	surveyor *survey.Surveyor
 
 	lastReading atomic.Pointer[reading] // counters from the previous Metrics call, used to compute rates
-	strayless   *sync.Map               // for the ID of a master, the time when Health last found no stray keys there
+	strayless   *sync.Map               // for the ID of a master, the last straySearch of Health there
 }
 
 // New returns an Admin. It does not connect yet.

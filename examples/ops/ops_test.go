@@ -10,12 +10,14 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/hashtag"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 )
 
@@ -63,7 +65,32 @@ func TestCommandsAndExitCodes(t *testing.T) {
 	require.Contains(t, ops(exitOK, "scale", t.TempDir(), "-watch", "0", "-ops", "0:0.001"), "add 1 shards")
 	require.Contains(t, ops(exitWarning, "health"), "has no replica")
 	require.NoError(t, c.Kill(to))
-	ops(exitCritical, "health", "-json")
+	require.Regexp(t, `"copies":"first keep .*run ops import`, ops(exitCritical, "health", "-json"))
+}
+
+func TestHealthSaysWhatItCouldNotCheckInBothFormats(t *testing.T) {
+	realcluster.RequireAtLeast(t, realcluster.Redis(8, 4))
+	t.Parallel()
+	c := realcluster.Start(t, realcluster.Config{NodeTimeout: time.Minute, ConfigLines: []string{"maxmemory-policy allkeys-lru"}})
+	addr, key := c.Addrs()[0], "{"+hashtag.ForSlot(0)+"}"
+	_, err := c.Do(t.Context(), addr, "CONFIG", "SET", "maxmemory", "5mb")
+	require.NoError(t, err)
+	ctx, stop := context.WithCancel(t.Context())
+	var writer sync.WaitGroup
+	defer writer.Wait()
+	defer stop()
+	writer.Go(func() {
+		for ctx.Err() == nil {
+			_, _ = c.Do(ctx, addr, "INCR", key)
+		}
+	})
+	for _, format := range []string{"-json=false", "-json"} {
+		require.Eventually(t, func() bool { // a search succeeds if no write falls into it
+			var output strings.Builder
+			run(ctx, []string{"health", format, "-addrs", addr}, &output, &output)
+			return strings.Count(output.String(), "not checked: stray keys") == 1
+		}, time.Minute, 10*time.Millisecond, format)
+	}
 }
 
 func TestServeOutlivesItsSeedAndAnswersOnlyForItsOwnHost(t *testing.T) {

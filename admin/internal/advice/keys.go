@@ -30,10 +30,16 @@ func FindCopies(sources []string) string {
 		"or on a node of either shard that is down: copy these files before they are rewritten", sources)
 }
 
-// A change in the configuration file would need a restart, so these texts name CONFIG SET.
+// These texts are about a master that is full.
 const (
-	RaiseMemory = "raise maxmemory with CONFIG SET if the machine has the RAM, or run AddNode and Rebalance"
-	MoreMemory  = "raise maxmemory with CONFIG SET, or add shards; for a cache, you can run Backup and then set AllowEviction, which lets the node delete keys"
+	RaiseMemory = raiseMemory + ", or run AddNode and Rebalance"
+	MoreMemory  = raiseMemory + ", or add shards; for a cache, you can run Backup and then set AllowEviction, which lets the node delete keys"
+
+	// A restore has its backup, and Backup would refuse the cluster until the restore has finished.
+	MoreMemoryToRestore = raiseMemory + ", or add shards; for a cache, you can set AllowEviction, which lets the node delete keys"
+
+	// A replica ignores its maxmemory only until it is promoted.
+	raiseMemory = "if the machines have the RAM, raise maxmemory at the master and its replicas, " + Lasting
 )
 
 // These texts say how a node that cannot write its RDB file or its append-only file accepts writes again.

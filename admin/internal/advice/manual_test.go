@@ -3,10 +3,13 @@
 package advice_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
+	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -30,7 +33,85 @@ func TestHeavy_RecipesOfTheManualKeepTheKeys(t *testing.T) {
 		"lost volume":               {shape: testbed.Shape{Masters: 3, Spares: 1}, run: masterLosesItsVolume(false)},
 		"lost volume, early start":  {shape: testbed.Shape{Masters: 3, Spares: 1}, run: masterLosesItsVolume(true)},
 		"restart of a lone master":  {shape: single, run: restartWithShutdownSave},
+		"appendonly yes":            {shape: testbed.Shape{Masters: 1, Replicas: 1, Config: []string{"appendonly no"}}, run: switchAppendOnlyOn},
+		"higher maxmemory":          {shape: testbed.Shape{Masters: 1, Config: []string{"maxmemory 8mb", "maxmemory-policy volatile-lru"}}, run: raiseMaxMemory},
+		"order of the copies":       {shape: oneShard, run: newestCopyFirst(func(o *operator) string { return o.section("admin.md#get-lost-keys-back") })},
+		"order in the list":         {shape: oneShard, run: newestCopyFirst(func(o *operator) string { return o.Health().Copies })},
 	})
+}
+
+// section returns the text to which a link in docs/operating/admin.md leads.
+func (o *operator) section(link string) string {
+	name, anchor, _ := strings.Cut(link, "#")
+	page, err := os.ReadFile("../../../docs/operating/" + cmp.Or(name, "admin.md"))
+	require.NoError(o, err)
+	match := regexp.MustCompile(`(?si)\n#+ ` + strings.ReplaceAll(anchor, "-", " ") + `\n(.*?)\n#`).FindSubmatch(page)
+	require.NotNil(o, match, link)
+	return string(match[1])
+}
+
+// The cluster has run with snapshots only. Its operator follows the link in the advice about a master that returns too early.
+func switchAppendOnlyOn(o *operator) {
+	check := o.Fill(saved)
+	o.AwaitReplicas()
+	require.NoError(o, errors.Join(o.save(o.Masters[0]), o.save(o.Replicas[0])))
+	link := regexp.MustCompile("`appendonly yes`]\\((.*?)\\)").FindStringSubmatch(o.section("#a-master-is-dead"))
+	atAll := func(do func(addr string) error) func() error {
+		return func() error { return errors.Join(do(o.Masters[0]), do(o.Replicas[0])) }
+	}
+	_, err := o.take(o.section(link[1]),
+		on(`ops call -yes config set appendonly yes`, atAll(func(addr string) error { return o.send(addr, "CONFIG", "SET", "appendonly", "yes") })),
+		on(`aof_rewrite_in_progress:0`, atAll(func(addr string) error { o.awaitFiles(addr); return nil })),
+		on(`configuration`, atAll(func(addr string) error { return o.edit(addr, "redis.conf", `\z`, "appendonly yes\n") })))
+	require.NoError(o, errors.Join(err, o.start(o.Masters[0])))
+	o.AwaitHealth(func(h *admin.Health) bool { return h.Status == admin.OK })
+	require.Equal(o, "1", o.Info(o.Masters[0])["aof_enabled"])
+	check()
+}
+
+// The master is full, and has no key that it may evict. After the remedy, it gets such keys, and restarts.
+func raiseMaxMemory(o *operator) {
+	master, keys := o.Masters[0], testbed.KeysIn(1, 100)
+	o.Do(master, "SETRANGE", late[0], 1<<20, 1)
+	o.Do(master, "CONFIG", "SET", "maxmemory", 1)
+	_, err := o.take(o.remedy("memory"),
+		on(`CONFIG SET`, func() error { return o.send(master, "CONFIG", "SET", "maxmemory", "1gb") }),
+		on(`in the configuration`, func() error { return o.edit(master, "redis.conf", `\z`, "maxmemory 1gb\n") }))
+	require.NoError(o, err)
+	for _, key := range keys {
+		o.Do(master, "SET", key, strings.Repeat("x", 100_000), "EX", 86400)
+	}
+	o.shutDown(master)
+	require.NoError(o, o.start(master))
+	o.AwaitHealth(func(h *admin.Health) bool { return h.Status != admin.Critical })
+	require.EqualValues(o, len(keys), o.Client().Exists(o.Context(), keys...).Val())
+}
+
+// The snapshot of a replica has older values than its memory. Without other advice, the operator begins with the first copy.
+func newestCopyFirst(text func(*operator) string) func(*operator) {
+	return func(o *operator) {
+		replica := o.Replicas[0]
+		for _, key := range saved {
+			o.Do(o.Masters[0], "SET", key, "older")
+		}
+		o.AwaitReplicas()
+		require.NoError(o, o.save(replica))
+		o.strandReplica()
+		o.remedy("replica-link")
+		steps := text(o)
+		require.NoError(o, errors.Join(o.keepListed(), o.setLogin(replica, testbed.Password)))
+		o.AwaitReplicas()
+		o.AwaitHealth(func(h *admin.Health) bool { return h.Status == admin.OK })
+		if regexp.MustCompile("newest data.{0,60} after `?SAVE").MatchString(steps) {
+			slices.Reverse(o.copies)
+		}
+		for _, dir := range o.copies {
+			server, addr := o.serve(dir)
+			o.importFrom(addr)
+			require.NoError(o, server.Close())
+		}
+		o.RequireKeys(saved)
+	}
 }
 
 // An ordinary change must also get no advice to keep a copy.
@@ -39,7 +120,7 @@ func ordinaryChanges(o *operator) {
 	calmly := func(plan *admin.Plan, err error) {
 		o.Helper()
 		o.Apply(plan, err)
-		require.NotRegexp(o, "copy the data|SAVE|Backup", plan.String())
+		require.NotRegexp(o, "copy the data|the copies|SAVE|Backup", plan.String())
 	}
 	calmly(o.Admin.AddNode(o.Context(), master, ""))
 	calmly(o.Admin.AddNode(o.Context(), replica, master))

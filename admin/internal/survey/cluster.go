@@ -88,9 +88,11 @@ func (c *Cluster) Replicas(master *Node) []*Node {
 
 // SyncedReplicas returns the replicas that have the data of master.
 func (c *Cluster) SyncedReplicas(master *Node) []*Node {
-	return slices.DeleteFunc(c.Replicas(master), func(n *Node) bool {
-		return !n.Info.Synced() || n.Info["master_replid"] != master.Info["master_replid"]
-	})
+	return slices.DeleteFunc(c.Replicas(master), func(n *Node) bool { return !n.follows(master) })
+}
+
+func (n *Node) follows(master *Node) bool {
+	return n.Info.Synced() && n.Info["master_replid"] == master.Info["master_replid"]
 }
 
 // SlotsOf returns the slots that n owns. If n is nil, it returns the slots that have no owner.

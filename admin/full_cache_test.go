@@ -1,0 +1,93 @@
+package admin_test
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/admin"
+	"github.com/slotmesh/slotmesh/admin/internal/testbed"
+	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
+)
+
+// fullCache returns two masters that evict keys if anything takes more memory than a few connections do. The second has
+// one stray key.
+func fullCache(t *testing.T, config ...string) *bed {
+	b := shape{Masters: 2, Config: config}.Real(t)
+	b.Fill(append(testbed.Keys(2000), testbed.Key(0, 0)))
+	b.Open(0, b.Masters[0], b.Masters[1], testbed.Key(0, 0))
+	for _, addr := range b.Masters {
+		b.Do(addr, "CLUSTER", "SETSLOT", 0, "STABLE")
+		b.Do(addr, "CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
+		b.Do(addr, "CONFIG", "SET", "maxmemory", b.Info(addr).Int("used_memory")+400<<10)
+	}
+	return b
+}
+
+func requireNoEviction(b *bed) {
+	b.Helper()
+	for _, addr := range b.Masters {
+		require.Zero(b, b.Info(addr).Int("evicted_keys"), addr)
+	}
+}
+
+func TestLookAtAFullCacheFindsStrayKeysAndEvictsNone(t *testing.T) {
+	t.Parallel()
+	b := fullCache(t)
+	h := b.Health()
+	requireNoEviction(b)
+	require.Regexp(t, b.Masters[1]+` \S+ has 1 keys in slots that it does not own`, h.String())
+	require.NotContains(t, h.String(), "not checked")
+
+	plan, err := b.Admin.Fix(t.Context(), admin.FixOptions{})
+	require.NoError(t, err)
+	require.Contains(t, plan.String(), "stray keys")
+	_, err = b.Admin.Metrics(t.Context())
+	require.NoError(t, err)
+	_, err = b.Admin.Skew(t.Context(), admin.SkewOptions{})
+	require.NoError(t, err)
+	requireNoEviction(b)
+}
+
+func TestHealthSaysThatItCannotSearchAFullCacheWhoseKeysChange(t *testing.T) {
+	realcluster.RequireAtLeast(t, realcluster.Redis(8, 4))
+	t.Parallel()
+	b := fullCache(t)
+	holder := b.Masters[1]
+	a := b.Watched(func(request []byte) {
+		if bytes.Contains(request, []byte("COUNTKEYSINSLOT")) {
+			_, err := b.Server(holder).Do(t.Context(), holder, "INCR", testbed.Key(16000, 0))
+			assert.NoError(t, err)
+		}
+	})
+	for range 2 { // the second check relies on the search of the first
+		h := mustHealth(b, a)
+		require.False(t, testbed.Finds(h, "stray-keys"))
+		require.Contains(t, h.String(), "\nnot checked: stray keys at "+holder)
+	}
+	require.Contains(t, request(admin.Handler(a, admin.HandlerOptions{}), "GET", "state").Body.String(), `"note":"not checked`)
+	plan, err := a.Fix(t.Context(), admin.FixOptions{})
+	requireNoEviction(b)
+
+	b.Do(holder, "CONFIG", "SET", "maxmemory", 0) // the run may evict keys, and must not take the stray one
+	b.Apply(plan, err)
+	b.RequireKeys([]string{testbed.Key(0, 0)})
+}
+
+// A reply counts toward maxmemory until it is sent. The limit makes a large one fail, however fast the network is.
+func TestTrafficOfSlotsComesInSmallReplies(t *testing.T) {
+	realcluster.RequireAtLeast(t, realcluster.Redis(8, 2), realcluster.Valkey(8, 1))
+	t.Parallel()
+	b := shape{Masters: 1, Config: []string{"cluster-slot-stats-enabled yes", "client-output-buffer-limit normal 100kb 0 0"}}.Real(t)
+	b.Fill(testbed.Keys(10))
+	key := testbed.Key(16000, 0)
+	a := b.Watched(func([]byte) {
+		_, _ = b.Server(b.Masters[0]).Do(t.Context(), b.Masters[0], "SET", key, strings.Repeat("x", 1<<16))
+	})
+	skew, err := a.Skew(t.Context(), admin.SkewOptions{})
+	require.NoError(t, err)
+	require.EqualValues(t, 16000, skew.HotSlots[0].Slot)
+}
