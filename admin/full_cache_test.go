@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -56,10 +57,11 @@ func TestHealthSaysThatItCannotSearchAFullCacheWhoseKeysChange(t *testing.T) {
 	realcluster.RequireAtLeast(t, realcluster.Redis(8, 4))
 	t.Parallel()
 	b := fullCache(t)
-	holder := b.Masters[1]
+	holder, key := b.Masters[1], testbed.Key(16000, 0)
+	b.Do(holder, "SET", key, 0)
 	a := b.Watched(func(request []byte) {
 		if bytes.Contains(request, []byte("COUNTKEYSINSLOT")) {
-			_, err := b.Server(holder).Do(t.Context(), holder, "INCR", testbed.Key(16000, 0))
+			_, err := b.Server(holder).Do(t.Context(), holder, "INCR", key)
 			assert.NoError(t, err)
 		}
 	})
@@ -69,12 +71,28 @@ func TestHealthSaysThatItCannotSearchAFullCacheWhoseKeysChange(t *testing.T) {
 		require.Contains(t, h.String(), "\nnot checked: stray keys at "+holder)
 	}
 	require.Contains(t, request(admin.Handler(a, admin.HandlerOptions{}), "GET", "state").Body.String(), `"note":"not checked`)
-	plan, err := a.Fix(t.Context(), admin.FixOptions{})
-	requireNoEviction(b)
 
-	b.Do(holder, "CONFIG", "SET", "maxmemory", 0) // the run may evict keys, and must not take the stray one
-	b.Apply(plan, err)
+	b.Do(b.Masters[0], "CONFIG", "SET", "maxmemory", 0) // a move needs room at its target
+	b.Apply(a.Fix(t.Context(), admin.FixOptions{}))
 	b.RequireKeys([]string{testbed.Key(0, 0)})
+	requireNoEviction(b)
+}
+
+// The key expires after its slot was counted, and before the total is read. That is no write.
+func TestKeyThatExpiresDuringTheSearchHidesNoStrayKey(t *testing.T) {
+	realcluster.RequireAtLeast(t, realcluster.Redis(8, 4))
+	t.Parallel()
+	b := fullCache(t)
+	holder, key := b.Masters[1], testbed.Key(8192, 0)
+	b.Do(holder, "DEBUG", "SET-ACTIVE-EXPIRE", 0)
+	b.Do(holder, "SET", key, 1, "PX", 1)
+	a := b.Before(1, "12000", func() {
+		assert.Eventually(t, func() bool {
+			found, _ := b.Server(holder).Do(t.Context(), holder, "EXISTS", key)
+			return found == int64(0)
+		}, time.Minute, time.Millisecond)
+	})
+	require.Contains(t, mustHealth(b, a).String(), "not checked")
 }
 
 // A reply counts toward maxmemory until it is sent. The limit makes a large one fail, however fast the network is.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/admin"
 	"github.com/slotmesh/slotmesh/admin/internal/testbed"
+	"github.com/slotmesh/slotmesh/clustertest"
 )
 
 const pointer = "(1) keep the copies that Health lists; (2) "
@@ -65,6 +66,17 @@ func TestMasterThatOnlyHealthCannotReachGetsBackgroundSave(t *testing.T) {
 		require.Contains(b, rowOf(h, b.Masters[0]), "BGSAVE instead")
 		require.Contains(b, rowOf(h, b.Replicas[0]), "is running: ")
 		require.NotContains(b, h.String(), "keep the copies", "no remedy destroys anything yet")
+	})
+}
+
+func TestFailedMasterThatStillHasItsSlotsGetsBackgroundSave(t *testing.T) {
+	shape{Masters: 3}.Embedded(t, func(b *bed) {
+		master := b.Masters[0]
+		for _, other := range b.Masters[1:] {
+			require.NoError(b, b.Server(master).(*clustertest.Cluster).Cut(master, other))
+		}
+		h := b.AwaitHealth(func(h *admin.Health) bool { return strings.Contains(h.String(), "marked as FAIL") })
+		require.Regexp(b, "is running, .*BGSAVE instead", rowOf(h, master))
 	})
 }
 

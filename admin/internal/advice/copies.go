@@ -58,7 +58,7 @@ const listSteps = `at each of them, before any remedy:
   (1) copy its files to a new directory
   (2) if it is running, send it SAVE on its own host
   (3) after SAVE, copy its files again, to another new directory
-  if SAVE fails, remove the cause, and repeat it: make room on the disk, wait for a running save, or log in as an administrator
+  if SAVE fails, remove the cause, and repeat it: make room on the disk, wait for a running save, or log in as an administrator; for a master, you can use redis-cli --rdb FILE instead
   if SAVE gets MASTERDOWN, send CONFIG SET replica-serve-stale-data yes, repeat SAVE, and set that back to no
   if a step stays impossible, as for a node that hangs, go on: the remedies can then lose the keys that only this node has
 if data is missing after the remedies, take the copies with the newest data first (those after SAVE), until none is missing:

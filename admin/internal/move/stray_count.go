@@ -20,18 +20,18 @@ var ErrTooFull = errors.New("the node is too full for a count of its stray keys"
 const queuedBytes = 512
 
 // CountStrays returns the number of keys that the master n has in slots that it neither owns nor imports. It changes
-// nothing, and outside a running plan it does not push n over its maxmemory.
+// nothing, and does not push n over its maxmemory.
 func CountStrays(ctx context.Context, n *survey.Node) (count int64, err error) {
 	if n.Busy() {
 		return 0, nil
 	}
 	own := union(slotset.Expand(n.Slots), slices.Collect(maps.Keys(n.Importing)))
 	countIn := countAtOnce
-	switch full := n.Info.FreeMemory() < queuedBytes*int64(len(own)); {
-	case full && !canHide(n):
+	if n.Info.FreeMemory() < queuedBytes*int64(len(own)) {
 		countIn = countOtherSlots
-	case full && !survey.Locked(ctx): // a running plan needs the number to decide whether keys may move
-		countIn = countIfUnchanged
+		if canHide(n) {
+			countIn = countIfUnchanged
+		}
 	}
 	for _, db := range n.Info.DatabasesToSearch() {
 		more, err := countIn(ctx, n, db, own)
@@ -76,11 +76,9 @@ func countIfUnchanged(ctx context.Context, n *survey.Node, db int, own []uint16)
 	}
 	last := len(replies) - 1
 	before, after := survey.ParseInfo(replies[0].Text), survey.ParseInfo(replies[last].Text)
-	// A save resets the first counter, and a key that expires or is evicted does not raise it.
-	for _, counter := range []string{"rdb_changes_since_last_save", "rdb_last_save_time", "expired_keys", "evicted_keys"} {
-		if before[counter] != after[counter] {
-			return 0, ErrTooFull
-		}
+	const writes = "rdb_changes_since_last_save" // a key that expires or is evicted does not count as one
+	if before[writes] != after[writes] || keysIn(before, db) != keysIn(after, db) {
+		return 0, ErrTooFull
 	}
 	return keysIn(after, db) - sumOf(replies[1:last]), nil
 }
