@@ -37,6 +37,7 @@ func TestOperatorsSeeNoGoIdentifiers(t *testing.T) {
 				text = admin.ForOperators(strings.TrimPrefix(text, "admin.Options{"))
 				assert.Subset(t, allowed, capitalized.FindAllString(text, -1), "%s: %s", name, text)
 				assert.NotContains(t, text, "Options.", name)
+				assert.NotContains(t, text, " docs/", "%s: a user of go install has no docs, so give a URL", name)
 			}
 			return true
 		})

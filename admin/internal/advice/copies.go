@@ -8,8 +8,7 @@ import (
 
 // This file is about keeping copies, and about getting keys back from them.
 
-// manual is a URL, because a program from "go install" comes without the docs.
-const manual = "https://github.com/slotmesh/slotmesh/blob/main/docs/operating/admin.md"
+const manual = Docs + "operating/admin.md"
 
 // A Copy is a node in the list of a health check.
 type Copy struct {
