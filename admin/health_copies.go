@@ -35,7 +35,7 @@ func (e *examination) listCopies(ctx context.Context) string {
 
 func (e *examination) describeCopy(ctx context.Context, n *survey.Node) advice.Copy {
 	c := e.cluster
-	listed := advice.Copy{Node: n, Answers: n.Err == nil}
+	listed := advice.Copy{Node: n, Answers: n.Err == nil, Loading: n.Loading()}
 	if slices.Contains(c.Owner[:], n) {
 		listed.Serves = listed.Answers || !c.Failed(n)
 	}

@@ -14,6 +14,7 @@ const manual = Docs + "operating/admin.md"
 type Copy struct {
 	Node         Node
 	Answers      bool          // otherwise it may still be running: even a refused connection can come from a firewall
+	Loading      bool          // it refuses SAVE, and has nothing but its files
 	Serves       bool          // it may be serving clients as a master
 	MasterUptime time.Duration // 0 unless it is a replica whose master answers
 	Files        string        // "" if the node does not tell their paths
@@ -21,15 +22,18 @@ type Copy struct {
 
 func (c Copy) String() string {
 	state, files := "may be running", "its RDB and append-only files, by default dump.rdb and appendonlydir"
-	if c.Answers {
+	if c.Answers || c.Loading {
 		state = "is running"
 	}
 	if c.MasterUptime > 0 {
 		state += fmt.Sprintf(", and its master started %v ago", c.MasterUptime)
 	}
-	// SAVE can block a master until the cluster replaces it. The other nodes need SAVE: a full sync ends a BGSAVE, and
-	// after a BGSAVE that has failed, a replica exits at its next write.
-	if c.Serves {
+	switch {
+	case c.Loading:
+		state += ", but is loading its files, so it needs no SAVE"
+	case c.Serves:
+		// SAVE can block a master until the cluster replaces it. The other nodes need SAVE: a full sync ends a BGSAVE, and
+		// after a BGSAVE that has failed, a replica exits at its next write.
 		state += ", and may be serving clients, so send it BGSAVE instead of SAVE, and wait for its end"
 	}
 	if c.Files != "" {
