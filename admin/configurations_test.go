@@ -1,16 +1,9 @@
 package admin_test
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
-	"encoding/pem"
 	"net"
 	"os"
-	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -22,31 +15,11 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 )
 
-// certifyLocalhost makes a certificate for the name localhost, which is not valid for its IP address.
-func certifyLocalhost(t *testing.T) *realcluster.TLS {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	require.NoError(t, err)
-	template := &x509.Certificate{DNSNames: []string{"localhost"}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour)}
-	template.Subject.CommonName = "test"
-	cert, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	require.NoError(t, err)
-	private, err := x509.MarshalPKCS8PrivateKey(key)
-	require.NoError(t, err)
-	both := slices.Concat(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}))
-	file := filepath.Join(t.TempDir(), "tls.pem")
-	require.NoError(t, os.WriteFile(file, both, 0o600))
-	pair, err := tls.X509KeyPair(both, both)
-	require.NoError(t, err)
-	config := &tls.Config{ServerName: "localhost", RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair}}
-	config.RootCAs.AddCert(pair.Leaf)
-	return &realcluster.TLS{Cert: file, Key: file, CA: file, Client: config}
-}
-
 func byName(addr string) string { return strings.Replace(addr, "127.0.0.1", "localhost", 1) }
 
 func TestNodesWithNamesCertificatesAndTwoPorts(t *testing.T) {
 	t.Parallel()
-	ctx, secure := t.Context(), certifyLocalhost(t)
+	ctx, secure := t.Context(), realcluster.NewTLS(t, "localhost")
 	c := realcluster.Start(t, realcluster.Config{Masters: 2, TLS: secure, NodeTimeout: time.Minute})
 	b, nodes := &bed{T: t}, c.Addrs()
 	do := func(addr string, args ...any) any {
