@@ -49,8 +49,9 @@ const (
 		"at the risk that it loses the writes that it has not saved when it restarts"
 	CannotAppend = makeRoom + "; if you cannot, send it CONFIG SET appendonly no, at the risk that a restart loses all later writes, even saved ones, " +
 		"until CONFIG SET appendonly yes has rewritten the file"
-	CheckDisk = "check the disk and the log of the node, but do not restart it, because its files lack its last writes"
-	makeRoom  = "make room on its disk (keep its data files)"
+	CheckDisk = "check the disk and the log of the node, but do not restart it, because its files lack its last writes; " +
+		"once the disk works, send it BGSAVE, because it can refuse writes until a save succeeds"
+	makeRoom = "make room on its disk (keep its data files)"
 )
 
 // ConvertAppendOnly makes a file that Restore reads. Without cluster mode, Redis would keep the old keys of slots that an
