@@ -45,6 +45,10 @@ var acceptedLosses = []*acceptedLoss{
 		"reference/pubsub.md", "The client subscribes at the new master",
 		func(f flaw) bool { return f.fails("SSubscribe") && f.meetsDeadMaster() },
 	},
+	{
+		"reference/pubsub.md", "`Receive` returns the node's error. The client keeps trying", // a full Redis 8.8 refuses new subscriptions
+		func(f flaw) bool { return f.fails("Subscribe", "SSubscribe") && f.pace == starting && f.says("OOM ") },
+	},
 
 	{
 		"reference/pubsub.md", "Whenever a subscription was interrupted or has dropped messages, the client delivers another `*redis.Subscription`",

@@ -64,7 +64,7 @@ type site struct {
 	real       *realcluster.Cluster // one of these two is nil
 	embedded   *clustertest.Cluster
 	replica    string                   // of the first master
-	helpers    map[any]*slotmesh.Client // by database; they prepare, feed and audit, with default options otherwise
+	helpers    map[any]*slotmesh.Client // by database; they prepare, feed and audit
 
 	mu  sync.Mutex
 	err error // the first failure of the staging itself
@@ -112,9 +112,9 @@ func embeddedServers(s *site, c cell) (err error) {
 // fill stores the keys that calls only read.
 func (s *site) fill() {
 	s.replica, s.helpers = s.replicas[0], make(map[any]*slotmesh.Client)
-	var base values
+	base := pick("Limits.Waiting=-1") // after a failover, all audits wait for the new master at once
 	if s.tlsConfig != nil {
-		base = pick("TLSConfig=trusted")
+		base = append(base, pick("TLSConfig=trusted")...)
 	}
 	for _, vs := range []values{base, slices.Concat(base, pick("DB=3"))} {
 		setup, ok := (&option{values: vs}).setupOn(s.deployment, false)
