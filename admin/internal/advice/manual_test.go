@@ -265,7 +265,8 @@ func masterLosesItsVolume(early bool) func(*operator) {
 			o.AwaitHealth(func(*admin.Health) bool { return o.Info(replica).Keys() == 0 && o.Info(replica).Synced() })
 		}
 		o.Apply(o.Admin.ForceFailover(o.Context(), replica, admin.ForceOptions{}))
-		require.NoError(o, errors.Join(o.start(master), o.add(master, replica), o.remove(id)))
+		require.NoError(o, errors.Join(o.start(master), o.add(master, replica)))
+		o.Await(func() error { return o.remove(id) }) // it is refused until the cluster has noticed that the ID is gone
 		o.heal()
 		require.Equal(o, early, len(o.requireRecoverable()) > 0)
 		check()
