@@ -4,11 +4,8 @@ package main
 
 import (
 	"context"
-	"crypto/ed25519"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"fmt"
 	"io"
 	"log"
@@ -46,7 +43,7 @@ func TestProgramStandsInForRedisServer(t *testing.T) {
 	t.Setenv(beProgram, "1")
 	t.Setenv("SLOTMESH_SERVER", program)
 	c := realcluster.Start(t, realcluster.Config{
-		Masters: 1, Replicas: 1, Password: `a "secret"`, TLS: newTLS(t), ConfigLines: []string{"logfile own.log"},
+		Masters: 1, Replicas: 1, Password: `a "secret"`, TLS: realcluster.NewTLS(t, "node"), ConfigLines: []string{"logfile own.log"},
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
@@ -74,26 +71,8 @@ func TestProgramStandsInForRedisServer(t *testing.T) {
 	}, time.Minute, 10*time.Millisecond)
 }
 
-func newTLS(t *testing.T) *realcluster.TLS {
-	public, private, err := ed25519.GenerateKey(nil)
-	require.NoError(t, err)
-	template := &x509.Certificate{DNSNames: []string{"node"}, NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
-	require.NoError(t, err)
-	key, err := x509.MarshalPKCS8PrivateKey(private)
-	require.NoError(t, err)
-	text := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})...)
-	path := filepath.Join(t.TempDir(), "node.pem")
-	require.NoError(t, os.WriteFile(path, text, 0o600))
-	client := &tls.Config{
-		ServerName: "node", RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}},
-	}
-	client.RootCAs.AppendCertsFromPEM(text)
-	return &realcluster.TLS{Cert: path, Key: path, CA: path, Client: client}
-}
-
 func TestNodeOfAnotherAuthorityIsRefused(t *testing.T) {
-	ours, theirs := newTLS(t).Client, newTLS(t).Client
+	ours, theirs := realcluster.NewTLS(t, "node").Client, realcluster.NewTLS(t, "node").Client
 	leaf, err := x509.ParseCertificate(theirs.Certificates[0].Certificate[0])
 	require.NoError(t, err)
 	state := tls.ConnectionState{PeerCertificates: []*x509.Certificate{leaf}}
