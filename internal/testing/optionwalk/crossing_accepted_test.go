@@ -65,14 +65,14 @@ var acceptedLosses = []*acceptedLoss{
 	{
 		"reference/replica-reads.md", "If they are down, the read waits for them. If the shard has no replica, the read fails with `ErrNoReplica`",
 		func(f flaw) bool {
-			lacksReplica := f.event.promotes || f.event.name == "replica-restarts-empty"
+			lacksReplica := f.event.promotes || f.event.emptiesReplica
 			return f.kind == failedCall && f.option.readFrom() == slotmesh.ReadReplica && lacksReplica &&
 				(f.says(slotmesh.ErrNoReplica.Error()) || f.says("not a replica yet"))
 		},
 	},
 	{
 		"reference/replica-reads.md", "A read that is slow by nature then keeps both nodes busy",
-		func(f flaw) bool { return f.kind == repeatedRead && f.option.name == "Hedge" },
+		func(f flaw) bool { return f.kind == repeatedRead && f.option == withHedge },
 	},
 	{
 		"guide/failures-and-deadlines.md", "To free them, it fails most calls for the dead master at once",
@@ -83,7 +83,7 @@ var acceptedLosses = []*acceptedLoss{
 	{
 		"reference/options.md", "A call does not wait for a server that is down",
 		func(f flaw) bool {
-			return f.kind == failedCall && f.option.name == "MaxRetries=-1" && f.deployment == plain && f.event.cuts && f.says("gave up waiting")
+			return f.kind == failedCall && f.option == withoutRetries && f.deployment == plain && f.event.cuts && f.says("gave up waiting")
 		},
 	},
 	{
@@ -93,7 +93,7 @@ var acceptedLosses = []*acceptedLoss{
 	{
 		"reference/limits.md", "Your `Dialer` or a hook wraps connections in a type of its own",
 		func(f flaw) bool {
-			return f.fails("ForEachMaster", "MasterForKey") && f.event.cuts && f.option.name == "wrapping-Dialer"
+			return f.fails("ForEachMaster", "MasterForKey") && f.event.cuts && f.option == withWrappingDialer
 		},
 	},
 }
@@ -115,9 +115,9 @@ func (f flaw) fails(calls ...string) bool {
 func (f flaw) isInterrupted() bool { return f.event.cuts && f.pace != idle }
 
 func (f flaw) hasTimedOut() bool {
-	return f.option.name == "ReadTimeout=200ms" && f.says("read timeout")
+	return f.option == withShortReadTimeout && f.says("read timeout")
 }
 
 func (f flaw) meetsDeadMaster() bool {
-	return f.event.name == "master-dies" && f.pace != idle && f.mayBeStale()
+	return f.event.killsMaster && f.pace != idle && f.mayBeStale()
 }

@@ -54,7 +54,7 @@ func allCells() (cells []cell) {
 
 func (c cell) exists() bool {
 	from := c.option.readFrom()
-	lacksReplica := c.event.hasNodeWithoutReplica || c.event.name == "master-dies" || c.event.name == "replica-dies"
+	lacksReplica := c.event.hasNodeWithoutReplica || c.event.killsMaster || c.event.killsReplica
 	switch {
 	case c.call.not&c.deployment != 0, c.call.notBridge && c.option.bridge != nil:
 		return false
@@ -68,7 +68,7 @@ func (c cell) exists() bool {
 	return true
 }
 
-func (c cell) overTLS() bool { return c.option.name == "TLS" }
+func (c cell) overTLS() bool { return c.option == withTLS }
 
 func (c cell) losesWrites() bool { return c.event.losesWrites&c.deployment != 0 }
 

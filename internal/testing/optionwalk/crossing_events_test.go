@@ -20,7 +20,10 @@ type event struct {
 	cuts                  bool       // it closes connections on which calls can be waiting
 	losesWrites           deployment // where the servers can lose writes that they have acknowledged
 	stopsMaster           bool       // the master is unavailable for a while
+	killsMaster           bool
+	killsReplica          bool
 	promotes              bool
+	emptiesReplica        bool
 	movesSlot             bool
 	hasNodeWithoutReplica bool
 }
@@ -33,10 +36,19 @@ const (
 	outage = 1200 * ms
 )
 
-var noEvent = &event{name: "no-event", on: everywhere, happen: func(*site) { time.Sleep(outage) }}
+// The slice has these events.
+var (
+	noEvent        = &event{name: "no-event", on: everywhere, happen: func(*site) { time.Sleep(outage) }}
+	slotMoves      = &event{name: "slot-moves", on: cluster, movesSlot: true, happen: func(s *site) { moveSlot(s, s.first, s.masters[1]) }}
+	replicaHangs   = &event{name: "replica-hangs", on: everywhere, happen: func(s *site) { s.stop(s.replica, outage) }}
+	scriptsFlushed = &event{name: "scripts-flushed", on: everywhere, happen: func(s *site) {
+		s.doOnAll("script", "flush")
+		time.Sleep(outage / 2)
+	}}
+)
 
 var crossedEvents = []*event{
-	noEvent,
+	noEvent, slotMoves, replicaHangs, scriptsFlushed,
 	{name: "connections-closed", on: everywhere, cuts: true, happen: func(s *site) {
 		s.doOnAll("client", "kill", "type", "normal")
 		s.doOnAll("client", "kill", "type", "pubsub")
@@ -47,35 +59,26 @@ var crossedEvents = []*event{
 		time.Sleep(3 * second) // the servers count whole seconds
 		s.doOnAll("config", "set", "timeout", 0)
 	}},
-	{name: "scripts-flushed", on: everywhere, happen: func(s *site) {
-		s.doOnAll("script", "flush")
-		time.Sleep(outage / 2)
-	}},
 	{name: "memory-full", on: everywhere, happen: func(s *site) {
 		s.do(s.first, "config", "set", "maxmemory", 1)
-		time.Sleep(outage)
+		s.awaitCalls() // otherwise a client that connects slowly would miss the refusals, and look flawless
 		s.do(s.first, "config", "set", "maxmemory", 0)
 	}},
 	{name: "writes-paused", on: everywhere, happen: pauseClients("write")},
 	{name: "clients-paused", on: everywhere, stopsMaster: true, happen: pauseClients("all")},
 	{name: "master-hangs", on: everywhere, stopsMaster: true, happen: func(s *site) { s.stop(s.first, outage) }},
 	{name: "master-restarts", on: everywhere, cuts: true, stopsMaster: true, happen: restartMaster},
-	{name: "master-dies", on: withFailover, cuts: true, stopsMaster: true, promotes: true, losesWrites: withFailover, happen: func(s *site) {
-		s.must(s.nodes.Kill(s.first))
-		awaitPromotion(s)
-	}},
+	{name: "master-dies", on: withFailover, cuts: true, stopsMaster: true, killsMaster: true, promotes: true, losesWrites: withFailover, happen: killMaster},
 	{name: "failover", on: withFailover, cuts: true, stopsMaster: true, promotes: true, losesWrites: sentinel, happen: failOver},
-	{name: "replica-hangs", on: everywhere, happen: func(s *site) { s.stop(s.replica, outage) }},
-	{name: "replica-dies", on: everywhere, happen: func(s *site) {
+	{name: "replica-dies", on: everywhere, killsReplica: true, happen: func(s *site) {
 		s.must(s.nodes.Kill(s.replica))
 		time.Sleep(outage)
 	}},
-	{name: "replica-restarts-empty", on: everywhere, happen: restartReplicaEmpty},
+	{name: "replica-restarts-empty", on: everywhere, emptiesReplica: true, happen: restartReplicaEmpty},
 	{name: "Sentinel-dies", on: sentinel, happen: func(s *site) {
 		s.must(s.nodes.Kill(s.sentinels[0]))
 		time.Sleep(outage)
 	}},
-	{name: "slot-moves", on: cluster, movesSlot: true, happen: func(s *site) { moveSlot(s, s.first, s.masters[1]) }},
 	{
 		name: "slot-moves-atomically", on: cluster, movesSlot: true, since: []realcluster.Version{realcluster.Redis(8, 4), realcluster.Valkey(9, 0)},
 		happen: func(s *site) {
@@ -115,6 +118,11 @@ func restartReplicaEmpty(s *site) {
 	s.must(os.RemoveAll(filepath.Join(s.dir(s.replica), "dump.rdb")))
 	s.must(s.real.Restart(s.ctx, s.replica))
 	s.awaitReply(s.replica, "master_link_status:up", "info", "replication")
+}
+
+func killMaster(s *site) {
+	s.must(s.nodes.Kill(s.first))
+	awaitPromotion(s)
 }
 
 func failOver(s *site) {

@@ -65,6 +65,7 @@ type site struct {
 	embedded   *clustertest.Cluster
 	replica    string                   // of the first master
 	helpers    map[any]*slotmesh.Client // by database; they prepare, feed and audit
+	workers    []*worker
 
 	mu  sync.Mutex
 	err error // the first failure of the staging itself
@@ -187,6 +188,17 @@ func (s *site) awaitReplicas() {
 	for i, tag := range []string{beside, middle, far}[:len(s.masters)] {
 		s.must(s.helpers[nil].Set(s.ctx, tag+"marker", 1, 0).Err())
 		s.awaitReply(s.replicas[i], "marker", "keys", "*marker")
+	}
+}
+
+// awaitCalls lets an outage last until each worker that is not idle has begun and ended a call in it. A call that hangs shows later.
+func (s *site) awaitCalls() {
+	begun := time.Now()
+	time.Sleep(outage)
+	for _, w := range s.workers {
+		for w.pace != idle && !w.hasCalledSince(begun) && time.Since(begun) < recoveryLimit {
+			time.Sleep(50 * ms)
+		}
 	}
 }
 

@@ -17,20 +17,20 @@ import (
 // The slice has events that embedded nodes can stage, and in which only accepted losses may occur. So it needs no control, and runs
 // in virtual time.
 func isInSlice(c cell) bool {
-	pauses := c.call.slowness == silenced || c.event.name == "replica-hangs"
+	pauses := c.call.slowness == silenced || c.event == replicaHangs
 	switch {
 	case c.overTLS(), c.call.costly, c.call.slowness == spins, c.pace == idle: // these need sockets, or take long
 		return false
 	case pauses && c.deployment == sentinel: // an embedded Sentinel drops a paused server at once
 		return false
-	case pauses && c.option.name == "ReadTimeout=200ms":
+	case pauses && c.option == withShortReadTimeout:
 		return false
 	case !integration.Enabled() && (c.deployment != cluster || c.pace != busy || c.option.readFrom() == slotmesh.ReadMaster):
 		return false
 	case c.call.slowness == silenced:
 		return c.event == noEvent
 	}
-	return slices.Contains(integration.Size([]string{"slot-moves"}, []string{"slot-moves", "scripts-flushed", "replica-hangs"}), c.event.name)
+	return slices.Contains(integration.Size([]*event{slotMoves}, []*event{slotMoves, scriptsFlushed, replicaHangs}), c.event)
 }
 
 func TestSliceOfTheCrossing(t *testing.T) {

@@ -14,8 +14,7 @@ import (
 // A staging lets one event happen to the workers of many cells.
 type staging struct {
 	*site
-	event   *event
-	workers []*worker
+	event *event
 
 	mu      sync.Mutex
 	closers []func()

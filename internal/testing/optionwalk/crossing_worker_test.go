@@ -31,6 +31,7 @@ type worker struct {
 	hasSucceeded bool // the last call has
 	inDoubt      bool // a write has failed, and may still run
 	score        score
+	lastCall     atomic.Pointer[time.Time] // beginning of the last call that has ended
 
 	// Only some calls use these.
 	ledger       workload.Ledger
@@ -54,13 +55,20 @@ func (w *worker) attempt() bool {
 	}
 	defer cancel()
 	w.turn++
+	begun := time.Now()
 	err := w.call.do(ctx, w)
+	w.lastCall.Store(&begun)
 	w.hasSucceeded = err == nil
 	if w.counts && err != errNotFed {
 		w.score.calls++
 		w.note(kindOf(err), err)
 	}
 	return err == nil
+}
+
+func (w *worker) hasCalledSince(t time.Time) bool {
+	last := w.lastCall.Load()
+	return last != nil && last.After(t)
 }
 
 // note records a flaw, unless err is nil.
