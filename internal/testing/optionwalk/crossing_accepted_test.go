@@ -38,7 +38,7 @@ var acceptedLosses = []*acceptedLoss{
 	{
 		"reference/sentinel.md", "`Watch`, subscriptions,",
 		func(f flaw) bool {
-			return f.fails("PUBLISH", "Subscribe") && f.deployment == sentinel && f.meetsDeadMaster()
+			return f.fails("PUBLISH", "Subscribe", "PSubscribe") && f.deployment == sentinel && f.meetsDeadMaster()
 		},
 	},
 	{
@@ -47,7 +47,9 @@ var acceptedLosses = []*acceptedLoss{
 	},
 	{
 		"reference/pubsub.md", "`Receive` returns the node's error. The client keeps trying", // a full Redis 8.8 refuses new subscriptions
-		func(f flaw) bool { return f.fails("Subscribe", "SSubscribe") && f.pace == starting && f.says("OOM ") },
+		func(f flaw) bool {
+			return f.fails("Subscribe", "PSubscribe", "SSubscribe") && f.pace == starting && f.says("OOM ")
+		},
 	},
 
 	{
@@ -60,6 +62,12 @@ var acceptedLosses = []*acceptedLoss{
 		"reference/replica-reads.md", "On Redis, a replica also reports keys as missing",
 		func(f flaw) bool {
 			return f.kind == wrongValue && f.event.movesSlot && f.mayBeStale() && f.pace != idle
+		},
+	},
+	{
+		"reference/client-side-caching.md", "The key can appear to be missing for 5 s", // also if the cache has the reply of such a replica
+		func(f flaw) bool {
+			return f.text == errStillMissing.Error() && f.event.movesSlot && f.option.caches() && (f.mayBeStale() || f.pace == starting)
 		},
 	},
 	{

@@ -55,7 +55,7 @@ var notCrossedCalls = map[string]string{
 	"it only derives a context, or looks at one": `Fresh Idempotent WithMaxAge WithMaxWait WithReadFrom Client.IsBackgroundDial`,
 	"it sends no command of the caller":          `New Client.Drain Client.Shutdown Client.Hold Client.Refresh Client.ReloadState Client.Op Client.FTExplainCli Client.Sync`,
 	"every other command takes the same way":     `Client.Process Client.Do Client.DoRaw Client.DoRawWriteTo Client.Run Client.RunMany`,
-	"it runs as a crossed call does, with other commands, types or nodes": `Client.PSubscribe Client.ForEachShard Client.ForEachSlave Client.SlaveForKey Client.Ready
+	"it runs as a crossed call does, with other commands, types or nodes": `Client.ForEachShard Client.ForEachSlave Client.SlaveForKey Client.Ready
 		Client.AsyncAutoPipeline Client.AsyncAutoPipelineWithOptions Client.AutoPipelineWithOptions Loader.GetOne Loader.GetMap
 		batch.Unlink batch.Touch batch.MSetEx batch.MGetAs batch.MSetAs batch.HMGetAs batch.JSONMGet batch.JSONMSet
 		batch.MGetSeq batch.MSetSeq batch.UnlinkSeq batch.Outcomes.Retry batch.Results.Retry batch.Values.Retry`,

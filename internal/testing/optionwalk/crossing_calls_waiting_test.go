@@ -17,9 +17,10 @@ import (
 const patience = 2 * second
 
 var (
-	errNotFed = errors.New("the helper has sent nothing in time") // says nothing about the client under test
-	errMissed = errors.New("the client has not seen what the helper has sent")
-	errGap    = errors.New("a message is missing, and the client has reported that it has subscribed again")
+	errNotFed       = errors.New("the helper has sent nothing in time") // says nothing about the client under test
+	errMissed       = errors.New("the client has not seen what the helper has sent")
+	errStillMissing = errors.New("the client still reports the key that the helper has set as missing")
+	errGap          = errors.New("a message is missing, and the client has reported that it has subscribed again")
 )
 
 var waitingCalls = []*call{
@@ -54,6 +55,7 @@ var waitingCalls = []*call{
 		},
 	},
 	{name: "Subscribe", covers: "Client.Subscribe", waits: true, do: listening(redis.UniversalClient.Subscribe, redis.Cmdable.Publish)},
+	{name: "PSubscribe", covers: "Client.PSubscribe", waits: true, do: listening(redis.UniversalClient.PSubscribe, redis.Cmdable.Publish)},
 	{name: "SSubscribe", covers: "Client.SSubscribe", waits: true, not: sentinel | plain, do: listening(redis.UniversalClient.SSubscribe, redis.Cmdable.SPublish)},
 	{name: "GET-changed", do: seeChange},
 }
@@ -131,14 +133,22 @@ func seeChange(ctx context.Context, w *worker) error {
 	if w.helper.Set(w.site.ctx, w.key, want, 0).Err() != nil {
 		return errNotFed
 	}
-	for begun := time.Now(); time.Since(begun) < patience; time.Sleep(patience / 20) {
-		got, err := w.client().Get(ctx, w.key).Result()
-		if got == want || unlessNil(err) != nil {
+	limit := patience
+	if !w.mayBeStale() && !w.event.stopsMaster {
+		limit /= 4 // a cache that misses a change must show before its lease ends
+	}
+	var got string
+	var err error
+	for begun := time.Now(); time.Since(begun) < limit; time.Sleep(patience / 20) {
+		if got, err = w.client().Get(ctx, w.key).Result(); got == want || unlessNil(err) != nil {
 			return err
 		}
 	}
-	if w.losesWrites() {
+	switch {
+	case w.losesWrites():
 		return errNotFed
+	case err == redis.Nil:
+		return errStillMissing
 	}
 	return errMissed
 }

@@ -80,6 +80,14 @@ func (c cell) mayBeStale() bool {
 	return c.event.stopsMaster || c.call.slowness != quick
 }
 
+// serverPassword returns the password that the servers demand, if any.
+func (c cell) serverPassword() string {
+	if c.option.logsIn {
+		return password
+	}
+	return ""
+}
+
 // siteKey is equal for the cells that can share their servers.
 func (c cell) siteKey() string {
 	key := fmt.Sprint(c.deployment, "/", c.event.name)
@@ -91,6 +99,9 @@ func (c cell) siteKey() string {
 	}
 	if c.overTLS() {
 		key += "/TLS"
+	}
+	if c.option.logsIn {
+		key += "/password"
 	}
 	return key
 }

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
@@ -54,6 +55,7 @@ var crossedEvents = []*event{
 		s.doOnAll("client", "kill", "type", "pubsub")
 		time.Sleep(outage / 2)
 	}},
+	{name: "replies-lost", on: everywhere, cuts: true, stopsMaster: true, happen: loseReplies},
 	{name: "idle-timeout", on: everywhere, cuts: true, happen: func(s *site) {
 		s.doOnAll("config", "set", "timeout", 1)
 		time.Sleep(3 * second) // the servers count whole seconds
@@ -94,6 +96,23 @@ var crossedEvents = []*event{
 			s.must(s.real.WaitReady(s.ctx))
 		},
 	},
+}
+
+// loseReplies closes the master's connections after it has run their commands, and before it has replied. A server that wakes reads
+// its connections in the order in which they have got data, and writes only after the last. A new connection would miss that round.
+func loseReplies(s *site) {
+	master, err := s.helpers[nil].MasterForKey(s.ctx, near)
+	if err == nil {
+		err = master.Ping(s.ctx).Err()
+	}
+	if s.must(err); err != nil {
+		return
+	}
+	var stopped sync.WaitGroup
+	stopped.Go(func() { s.stop(s.first, outage) })
+	time.Sleep(outage * 3 / 4)
+	s.must(master.ClientKillByFilter(s.ctx, "type", "normal").Err())
+	stopped.Wait()
 }
 
 func pauseClients(mode string) func(*site) {

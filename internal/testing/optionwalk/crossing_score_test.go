@@ -13,7 +13,8 @@ type kind string
 const (
 	// These are losses whatever go-redis does.
 	wrongValue kind = "wrong value"
-	wrongWrite kind = "wrong write" // it has run twice, is lost, or has run although the error denies that
+	lostWrite  kind = "lost write"
+	wrongWrite kind = "wrong write" // it has run twice, or although the error denies that
 
 	// These are losses only if go-redis does better.
 	failedCall   kind = "failed call"
@@ -58,7 +59,7 @@ func (s *score) add(f flaw, control bool) {
 	}
 }
 
-func (s score) isUntrue() bool { return s.flaws[wrongValue]+s.flaws[wrongWrite] > 0 }
+func (s score) isUntrue() bool { return s.flaws[wrongValue]+s.flaws[lostWrite]+s.flaws[wrongWrite] > 0 }
 
 func (s score) failures() int {
 	return s.flaws[failedCall] + s.flaws[unknownWrite] + s.flaws[wrongValue]

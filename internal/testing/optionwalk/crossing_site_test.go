@@ -77,7 +77,7 @@ type siteStarter func(s *site, c cell) error
 func realServers(certificate *realcluster.TLS) siteStarter {
 	return func(s *site, c cell) (err error) {
 		cfg := realcluster.Config{
-			Replicas: 1, NodeTimeout: 3 * second, Standalone: c.deployment == plain,
+			Replicas: 1, NodeTimeout: 3 * second, Standalone: c.deployment == plain, Password: c.serverPassword(),
 			ConfigLines: []string{"user app " + modestUser, "tcp-backlog 4096"},
 		}
 		if c.deployment == sentinel {
@@ -100,7 +100,10 @@ func realServers(certificate *realcluster.TLS) siteStarter {
 }
 
 func embeddedServers(s *site, c cell) (err error) {
-	cfg := clustertest.Config{InMemory: true, Seed: 1, Replicas: 1, Standalone: c.deployment == plain, Users: map[string]string{"app": modestUser}}
+	cfg := clustertest.Config{
+		InMemory: true, Seed: 1, Replicas: 1, Standalone: c.deployment == plain,
+		Password: c.serverPassword(), Users: map[string]string{"app": modestUser},
+	}
 	if c.deployment == sentinel {
 		cfg.Sentinels = 1
 	}
@@ -111,11 +114,14 @@ func embeddedServers(s *site, c cell) (err error) {
 }
 
 // fill stores the keys that calls only read.
-func (s *site) fill() {
+func (s *site) fill(c cell) {
 	s.replica, s.helpers = s.replicas[0], make(map[any]*slotmesh.Client)
 	base := pick("Limits.Waiting=-1") // after a failover, all audits wait for the new master at once
-	if s.tlsConfig != nil {
-		base = append(base, pick("TLSConfig=trusted")...)
+	if c.overTLS() {
+		base = append(base, withTLS.values...)
+	}
+	if c.option.logsIn {
+		base = append(base, pick("Password="+password)...)
 	}
 	for _, vs := range []values{base, slices.Concat(base, pick("DB=3"))} {
 		setup, ok := (&option{values: vs}).setupOn(s.deployment, false)

@@ -38,7 +38,7 @@ func stage(ctx context.Context, start siteStarter, cells []cell, withControl boo
 		return nil, nil, err
 	}
 	defer s.close()
-	s.fill()
+	s.fill(cells[0])
 	if s.event.prepare != nil {
 		s.event.prepare(s.site)
 	}

@@ -28,8 +28,10 @@ func TestEachFieldIsCrossedOrHasAReason(t *testing.T) {
 	}
 	for _, paths := range fields {
 		for _, path := range paths {
-			outermost, _, _ := strings.Cut(path, ".")
-			known = append(known, outermost)
+			if outermost, _, _ := strings.Cut(path, "."); slices.Contains(namesIn(notCrossed), outermost) {
+				path = outermost
+			}
+			known = append(known, path)
 		}
 	}
 	requireRowOrReason(t, known, crossed, notCrossed, "crossing_options_test.go")
@@ -37,7 +39,7 @@ func TestEachFieldIsCrossedOrHasAReason(t *testing.T) {
 
 func TestEachWayOfReadingIsCrossed(t *testing.T) {
 	for from := crossedOptions[0].readFrom(); from.Valid(); from++ {
-		assert.True(t, slices.ContainsFunc(crossedOptions, func(o *option) bool { return o.readFrom() == from }), "%v needs a row in crossedOptions", from)
+		assert.True(t, slices.ContainsFunc(crossedOptions, func(o *option) bool { return o.readFrom() == from }), "ReadFrom %d needs a row in crossedOptions", from)
 	}
 }
 
@@ -49,8 +51,12 @@ func TestEachKindOfCallIsCrossedOrHasAReason(t *testing.T) {
 	requireRowOrReason(t, slices.Concat(callsIn(t, ".", ""), callsIn(t, "batch", "batch.")), crossed, notCrossedCalls, "crossing_calls_test.go")
 }
 
+func namesIn(reasons map[string]string) []string {
+	return strings.Fields(strings.Join(slices.Collect(maps.Values(reasons)), " "))
+}
+
 func requireRowOrReason(t *testing.T, known, crossed []string, reasons map[string]string, file string) {
-	excused := strings.Fields(strings.Join(slices.Collect(maps.Values(reasons)), " "))
+	excused := namesIn(reasons)
 	slices.Sort(known)
 	for _, name := range slices.Compact(known) {
 		assert.True(t, slices.Contains(crossed, name) != slices.Contains(excused, name), "%s needs either a row or a reason in %s", name, file)

@@ -60,15 +60,17 @@ type crossing struct {
 // A record sums up the stagings of a cell.
 type record struct {
 	stagings, losses, untrue int
+	hasWrongWrite            bool
 	accepted                 []*acceptedLoss
 	lastLoss                 string
 }
 
 // isSuspect reports whether the cell needs another staging. An untrue result is never forgiven because the next one is true.
-func (r *record) isSuspect() bool { return r.untrue == 1 || (r.untrue == 0 && r.losses == r.stagings) }
+func (r *record) isSuspect() bool { return !r.fails() && (r.untrue > 0 || r.losses == r.stagings) }
 
-// fails allows for one untrue result, because a starved server can look dead to its peers or to PreferMaster.
-func (r *record) fails() bool { return r.untrue > 1 || r.losses == stagings }
+// fails allows for one untrue result, because a starved server can look dead to its peers or to PreferMaster. Nothing
+// excuses a wrong write, and its race seldom comes twice.
+func (r *record) fails() bool { return r.hasWrongWrite || r.untrue > 1 || r.losses == stagings }
 
 // The stagings that run together share the cores. A staging weighs as much as its workers, and its servers as much as 150 more.
 const weightOfCore, weightOfServers = 2000, 150
@@ -118,6 +120,7 @@ func (x *crossing) stageGroup(cells []cell, withControl bool) {
 func (r *record) add(ours, theirs score) {
 	r.stagings++
 	r.accepted = append(r.accepted, ours.accepted...)
+	r.hasWrongWrite = r.hasWrongWrite || ours.flaws[wrongWrite] > 0
 	if ours.isUntrue() {
 		r.untrue++
 	}

@@ -165,8 +165,12 @@ func (w *worker) audit() {
 		stored = slices.Compact(stored)
 	}
 	err := w.ledger.Check(stored)
-	mayLose := w.losesWrites() || (w.call.waits && w.inDoubt) // a pop whose reply is lost has taken its element
-	if err != nil && !(mayLose && strings.HasSuffix(err.Error(), "is lost")) {
+	isLost := err != nil && strings.HasSuffix(err.Error(), "is lost")
+	switch {
+	case isLost && (w.losesWrites() || (w.call.waits && w.inDoubt)): // a pop whose reply is lost has taken its element
+	case isLost, w.call.waits: // an element that comes twice shows a lost pop
+		w.note(lostWrite, err)
+	default:
 		w.note(wrongWrite, err)
 	}
 }

@@ -17,11 +17,12 @@
 // and a client that is busy, idle or starting. Each combination is a cell, and one event on real servers serves up to 1,600 cells.
 //
 // A cell is suspect if a value is wrong or staler than its way of reading allows, a write has not run as its caller was told, a slow
-// read has run twice or at the master, or a call has failed. It is then staged again, beside go-redis. It fails the test if a result is
-// untrue in two stagings, or if go-redis does better in each. crossing_accepted_test.go lists the losses that the manual describes.
+// read has run twice or at the master, or a call has failed. It is then staged again, beside go-redis. It fails the test if a write has
+// ever run twice or against its error, if another result is untrue in two stagings, or if go-redis does better in each.
+// crossing_accepted_test.go lists the losses that the manual describes. The name of a cell is deployment/event/option/call/pace.
 //
-//	make soak PARTS=crossing                                                                  all cells, on three servers
-//	go test -tags integration,soak ./internal/testing/optionwalk -run TestCrossing -cells /TLS/    some cells
+//	make soak PARTS=crossing                                                                          all cells, on three servers
+//	go test -tags integration,soak ./internal/testing/optionwalk -v -run TestCrossing -cells /TLS/    some cells
 //
 // TestSliceOfTheCrossing runs some cells in virtual time. A new field, way of reading, strategy or function with a context needs a row
 // in crossing_options_test.go or crossing_calls_test.go, or a reason there.
