@@ -266,7 +266,11 @@ func masterLosesItsVolume(early bool) func(*operator) {
 		}
 		o.Apply(o.Admin.ForceFailover(o.Context(), replica, admin.ForceOptions{}))
 		require.NoError(o, errors.Join(o.start(master), o.add(master, replica)))
-		o.Await(func() error { return o.remove(id) }) // it is refused until the cluster has noticed that the ID is gone
+		o.Await(func() error { // there is no plan until the cluster has noticed that the ID is gone
+			_, err := o.Admin.RemoveNode(o.Context(), []string{id}, admin.MoveOptions{})
+			return err
+		})
+		require.NoError(o, o.remove(id))
 		o.heal()
 		require.Equal(o, early, len(o.requireRecoverable()) > 0)
 		check()
