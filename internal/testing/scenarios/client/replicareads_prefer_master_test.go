@@ -92,3 +92,27 @@ func TestPreferMasterMovesAReadWhoseMasterDies(t *testing.T) {
 		require.NoError(c.T, (<-read).Err())
 	}, readingFrom(routing.PreferMaster))
 }
+
+// A proxy accepts connections for a dead master, and then closes them. Without a handshake, no dial ever fails.
+func TestPreferMasterLeavesAMasterThatClosesEveryConnection(t *testing.T) {
+	closing := clustertest.Fault{Kind: clustertest.Reset, Count: 2}
+	for name, tc := range map[string]struct {
+		faults    []clustertest.Fault
+		atReplica int
+	}{
+		"twice":        {faults: []clustertest.Fault{closing}},
+		"not in a row": {faults: []clustertest.Fault{closing, {Kind: clustertest.Answer, Reply: "-TRYAGAIN Multiple keys request during rehashing of slot\r\n"}, {Kind: clustertest.Reset}}},
+		"always":       {faults: []clustertest.Fault{{Kind: clustertest.Reset, Count: -1}}, atReplica: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			embedded(t, oneReplica, func(c *cluster) {
+				for _, fault := range tc.faults {
+					fault.Match = clustertest.Selector{Addr: c.Masters()[0], Command: "get"}
+					c.Faults.Fault(fault)
+				}
+				c.reads(c.Context(), 0, 1)
+				require.Equal(c.T, tc.atReplica, c.requestsTo(c.replicas(0)[0], "get"))
+			}, readingFrom(routing.PreferMaster))
+		})
+	}
+}
