@@ -123,7 +123,7 @@ func TestFixSeeksTheSuccessorOfADeadTargetAmongFullCaches(t *testing.T) {
 				target, masters = b.Spares[0], b.Masters
 				b.Apply(b.Admin.AddNode(t.Context(), target, ""))
 				b.Options.Patience = 10 * time.Second // the run waits that long for a successor
-				for _, addr := range masters { // a successor has a higher epoch than the target
+				for _, addr := range masters {        // a successor has a higher epoch than the target
 					b.Do(addr, "CLUSTER", "BUMPEPOCH")
 				}
 			}
