@@ -12,6 +12,7 @@ import (
 	"github.com/slotmesh/slotmesh/admin"
 	"github.com/slotmesh/slotmesh/admin/internal/testbed"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
+	"github.com/slotmesh/slotmesh/slotmap"
 )
 
 // fullCache returns two masters that evict keys if anything takes more memory than a few connections do. The second has
@@ -110,53 +111,47 @@ func TestTrafficOfSlotsComesInSmallReplies(t *testing.T) {
 	require.EqualValues(t, 16000, skew.HotSlots[0].Slot)
 }
 
-// While it plans, Fix cannot tell which of the full masters hides the key that the dead target has received.
-func TestFixSeeksTheSuccessorOfADeadTargetAmongFullCaches(t *testing.T) {
+// While a plan is made, each of the full masters seems to hide the key that the dead target has received.
+func TestPlanFindsTheSuccessorOfADeadTargetAmongFullCaches(t *testing.T) {
 	realcluster.RequireAtLeast(t, realcluster.Redis(8, 4))
-	for name, isReplaced := range map[string]bool{"replaced": true, "without a successor": false} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			b := shape{Masters: 3, Replicas: 1, Spares: 1, NodeTimeout: 3 * time.Second}.Real(t)
-			check := b.Fill(testbed.KeysIn(2, 5))
-			source, target, masters := b.Masters[1], b.Masters[0], []string{b.Replicas[0], b.Masters[1], b.Masters[2]}
-			if !isReplaced {
-				target, masters = b.Spares[0], b.Masters
-				b.Apply(b.Admin.AddNode(t.Context(), target, ""))
-				b.Options.Patience = 10 * time.Second // the run waits that long for a successor
-				for _, addr := range masters {        // a successor has a higher epoch than the target
-					b.Do(addr, "CLUSTER", "BUMPEPOCH")
-				}
-			}
-			keys := []string{testbed.Key(8192, 0), testbed.Key(8192, 1)}
-			b.Fill(keys)
-			b.Open(8192, source, target, keys[0])
-			b.AwaitReplicas()
-			b.Kill(target)
-			b.AwaitHealth(func(h *admin.Health) bool {
-				return strings.Contains(h.String(), "(FAIL at ") && !testbed.Finds(h, "master-down", "cluster-down", "disagreement")
-			})
-			for _, addr := range masters {
-				b.Do(addr, "CONFIG", "SET", "maxmemory", b.Info(addr).Int("used_memory")+2<<20)
-			}
-			a := b.Watched(func(request []byte) {
-				if bytes.Contains(request, []byte("COUNTKEYSINSLOT")) {
-					for i, addr := range masters {
-						_, _ = b.Server(addr).Do(t.Context(), addr, "INCR", testbed.Key(100+6000*i, 0))
-					}
-				}
-			})
-
-			plan, err := a.Fix(t.Context(), admin.FixOptions{MoveOptions: admin.MoveOptions{AllowEviction: true}})
-			require.NoError(t, err)
-			require.Contains(t, plan.String(), "finish the move of slot 8192")
-			if err := plan.Run(t.Context(), nil); !isReplaced {
-				require.ErrorIs(t, err, admin.ErrDataAtRisk)
-				require.Equal(t, []string{"8192"}, openAt(b, source))
-			} else {
-				require.NoError(t, err)
-				b.RequireKeys(keys)
-				check()
-			}
-		})
+	t.Parallel()
+	b := shape{Masters: 3, Replicas: 1, NodeTimeout: 3 * time.Second}.Real(t)
+	source, target, successor := b.Masters[1], b.Masters[0], b.Replicas[0]
+	masters, keys := []string{successor, source, b.Masters[2]}, []string{testbed.Key(8192, 0), testbed.Key(8192, 1)}
+	check := b.Fill(keys)
+	b.Open(8192, source, target, keys[0])
+	b.AwaitReplicas()
+	b.Kill(target)
+	b.AwaitHealth(func(h *admin.Health) bool {
+		return strings.Contains(h.String(), "(FAIL at ") && !testbed.Finds(h, "master-down", "cluster-down", "disagreement")
+	})
+	onMasters := func(args ...any) {
+		for _, addr := range masters {
+			b.Do(addr, args...)
+		}
 	}
+	for _, addr := range masters {
+		b.Do(addr, "CONFIG", "SET", "maxmemory", b.Info(addr).Int("used_memory")+2<<20)
+	}
+	a := b.Watched(func(request []byte) {
+		if bytes.Contains(request, []byte("COUNTKEYSINSLOT")) {
+			for i, addr := range masters {
+				_, _ = b.Server(addr).Do(t.Context(), addr, "INCR", testbed.Key(100+6000*i, 0))
+			}
+		}
+	})
+	opts := admin.FixOptions{MoveOptions: admin.MoveOptions{AllowEviction: true}}
+
+	onMasters("ACL", "SETUSER", "default", "-cluster|shards")
+	_, err := a.Fix(t.Context(), opts)
+	require.ErrorContains(t, err, "allow +cluster|shards")
+	_, err = a.Fix(t.Context(), admin.FixOptions{MoveOptions: opts.MoveOptions, GiveUp: []slotmap.Range{{First: 8192, Last: 8192}}})
+	require.NoError(t, err)
+
+	onMasters("ACL", "SETUSER", "default", "+cluster|shards")
+	plan, err := a.Fix(t.Context(), opts)
+	require.NoError(t, err)
+	require.Regexp(t, `finish the move of slot 8192 from \S+ \S+ to `+successor, plan.String())
+	b.Apply(plan, nil)
+	check()
 }

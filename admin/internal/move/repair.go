@@ -24,7 +24,6 @@ const (
 	markStrays repairKind = iota // set IMPORTING on the node From, which has stray keys, so that a later run can find and repair the slot
 	closeSlots                   // clear a leftover MIGRATING or IMPORTING state on the node Repair.From
 	returnKeys                   // move stray keys back to the slot's owner, Repair.To
-	seekTarget                   // only in the description of a plan: the run finishes the move if it finds a successor of the dead target, Repair.To
 	finishMove                   // complete the migration; the field From is the current owner
 )
 
@@ -40,8 +39,6 @@ func (r Repair) String() string {
 	switch slots := slotset.Describe(r.Slots); r.kind {
 	case finishMove:
 		return fmt.Sprintf("finish the move of %s from %v to %v", slots, r.From, r.To)
-	case seekTarget:
-		return fmt.Sprintf("finish the move of %s from %v, if another master has the keys that %v has received", slots, r.From, r.To)
 	case closeSlots:
 		return fmt.Sprintf("close %s at %v", slots, r.From)
 	default:
