@@ -63,7 +63,7 @@ const listSteps = `at each of them, before any remedy:
   (3) after SAVE, copy its files again, to another new directory
   if SAVE fails, remove the cause, and repeat it: make room on the disk, wait for a running save, or log in as an administrator; for a master, you can use redis-cli --rdb FILE instead
   if SAVE gets MASTERDOWN, send CONFIG SET replica-serve-stale-data yes, repeat SAVE, and set that back to no
-  if a replaced master hangs or is cut off, first take these steps at its successor too, with BGSAVE, and wait for its end: the old master can take its slots back when it returns
+  if it is a master that was replaced, first take these steps at its successor too, with BGSAVE, and wait for its end: the old master can take its slots back when it returns
   if a node hangs, first block its traffic to the other nodes, so that it begins no full sync when it wakes (one that has begun can still replace its keys: if its master has restarted, send it SHUTDOWN SAVE while it still hangs); then try to wake it, and lift the block after step (3)
   if a step stays impossible, as for a node that never wakes, go on: the remedies can then lose the keys that only this node has
 if data is missing after the remedies, take the copies with the newest data first (those after SAVE), until none is missing:
