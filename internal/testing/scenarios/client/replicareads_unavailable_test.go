@@ -239,6 +239,7 @@ func killMaster(c *cluster) {
 	c.Client = client
 	c.reads(c.T.Context(), 0, 10)
 	require.NoError(c.T, c.Kill(c.Masters()[0]))
+	synctest.Wait() // until the client has seen the connection close; a read that still takes it costs one more retry
 	begun := time.Now()
 	c.reads(c.T.Context(), 0, 1)
 	first := time.Since(begun)
