@@ -10,13 +10,17 @@ type queue struct {
 	all       []*RequestBatch
 	head      int
 	withdrawn int   // number of withdrawn batches in all[head:]
+	ranges    int   // number of the other batches that have Ranges
 	meter     meter // measures what the batches wait for
 }
 
 // noteWithdrawn counts a batch that was withdrawn before it was sent. It removes all withdrawn batches from the
 // queue when there are at least 1024 of them and they make up at least half of the queue.
-func (q *queue) noteWithdrawn() {
+func (q *queue) noteWithdrawn(x *RequestBatch) {
 	q.withdrawn++
+	if x.Ranges {
+		q.ranges--
+	}
 	if q.withdrawn < 1024 || q.withdrawn < (len(q.all)-q.head)/2 {
 		return
 	}
@@ -47,6 +51,9 @@ func (q *queue) push(x *RequestBatch) {
 		q.all, q.head = q.all[:n], 0
 	}
 	q.all = append(q.all, x)
+	if x.Ranges {
+		q.ranges++
+	}
 }
 
 func (q *queue) pop() *RequestBatch {
@@ -59,8 +66,10 @@ func (q *queue) pop() *RequestBatch {
 
 // drop removes the first batch. If the queue becomes empty and its memory is large, drop frees this memory.
 func (q *queue) drop() {
-	if q.all[q.head].unsent {
+	if x := q.all[q.head]; x.unsent {
 		q.withdrawn--
+	} else if x.Ranges {
+		q.ranges--
 	}
 	q.all[q.head] = nil
 	q.head++

@@ -10,6 +10,7 @@ func (x *RequestBatch) NextPart(to int) *RequestBatch {
 		start = x.Ends[from-1]
 	}
 	part := &RequestBatch{Block: x.Block, EndsSoon: x.EndsSoon, Deadline: x.Deadline, NeedsIdleCheck: x.NeedsIdleCheck}
+	part.PopsEnd = min(max(0, x.PopsEnd-from), to-from)
 	part.appendBytes(x, span{start, x.Ends[to-1]})
 	for _, end := range x.Ends[from:to] {
 		part.Ends = append(part.Ends, end-start)

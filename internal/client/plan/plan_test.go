@@ -52,7 +52,7 @@ func TestStagesOfEachKindOfPipeline(t *testing.T) {
 		{cluster, "set:a exec", "round(set:a exec)"},
 		{cluster, "set:a publish wait set:b wait", "implicit(set:a publish wait) implicit(set:b wait)"},
 		{cluster, "blpop:a wait", "conn(blpop:a wait)"},
-		{cluster, "blpop:a set:a wait", "implicit(blpop:a set:a wait)"},
+		{cluster, "blpop:a set:a wait", "conn(blpop:a set:a wait)"},
 		{plain, "blpop:a set:a wait", "conn(blpop:a set:a wait)"},
 		{cluster, "eval:a set:a wait", "rounds(eval:a set:a wait)"},
 		{cluster, "eval:a blpop:a wait", "conn(eval:a blpop:a wait)"},

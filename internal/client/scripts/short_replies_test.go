@@ -18,6 +18,8 @@ func TestOnlyNumbersAndStatusesMakeAScriptShort(t *testing.T) {
 		"*3 $-1 :1 $1 2":                  nothing,
 		"*2 :1 -ERR":                      nothing,
 		"-" + strings.Repeat("E", 200):    nothing,
+		"$2 17":                           data,
+		"*2 $2 17 $2 18":                  data,
 		"$2 []":                           data,
 		"*2 _ $4 +job":                    data,
 		"*99" + strings.Repeat(" :1", 99): data,

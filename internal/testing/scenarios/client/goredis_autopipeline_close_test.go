@@ -261,7 +261,7 @@ func TestClosingEndsABlockedCommandOfAnAutoPipeliner(t *testing.T) {
 			require.ErrorIs(t, err, context.DeadlineExceeded)
 		}
 		require.ErrorIs(t, pop.Err(), slotmesh.ErrClosed)
-		require.Less(t, time.Since(start), 2*time.Second)
+		require.LessOrEqual(t, time.Since(start), 2*time.Second)
 	})
 }
 
@@ -273,7 +273,7 @@ func TestShutdownRefusesNewCallsWhileAnAutoPipelinerIsBlocked(t *testing.T) {
 		require.ErrorIs(t, client.Set(ctx, "k", "v", 0).Err(), slotmesh.ErrClosed)
 		require.NoError(t, client.Close())
 		require.ErrorIs(t, <-result, slotmesh.ErrClosed)
-		require.Less(t, time.Since(start), 2*time.Second)
+		require.LessOrEqual(t, time.Since(start), 2*time.Second)
 	})
 }
 

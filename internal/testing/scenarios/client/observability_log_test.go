@@ -330,6 +330,7 @@ func TestOwnErrorOfAScriptIsNoFailureOfItsNode(t *testing.T) {
 func TestCancelledWatchIsNoFailure(t *testing.T) {
 	onStage(t, func(s *stage) {
 		s.AnswerAll(clustertest.Selector{Addr: s.node, Command: "get"}, harness.Loading)
+		s.AnswerAll(clustertest.Selector{Addr: s.node, Command: "exists"}, harness.Loading)
 		ctx, cancel := context.WithCancel(s.Context())
 		time.AfterFunc(50*time.Millisecond, cancel)
 		require.ErrorIs(s.T, s.client.Watch(ctx, func(tx *redis.Tx) error { return tx.Get(ctx, s.key).Err() }, s.key), context.Canceled)

@@ -102,7 +102,10 @@ func writeDuringPlannedFailover(t *testing.T, p plannedFailover) {
 	}
 	announced := make(chan struct{})
 	var writers sync.WaitGroup
-	writers.Go(func() { assert.NoError(t, watch("open watch", func() { <-announced })) })
+	writers.Go(func() {
+		assert.Equal(t, redis.TxFailedErr, watch("open watch", func() { <-announced }))
+		assert.NoError(t, watch("open watch", func() {}))
+	})
 	p.begin()
 	begun := time.Now()
 	close(announced)

@@ -183,7 +183,7 @@ func TestCancelledPopAtASilentNodeEndsWithUnknownOutcome(t *testing.T) {
 		time.AfterFunc(100*time.Millisecond, func() { pauseFirst(c) })
 		late, err := cancelAfter(c, 200*time.Millisecond, popFirst(c))
 		harness.RequireOutcome(c.T, err, context.Canceled, routing.Unknown)
-		require.Equal(c.T, longPollTimeout+longPollGrace-200*time.Millisecond, late)
+		require.Equal(c.T, longPollTimeout+longPollGrace+readTimeout-200*time.Millisecond, late)
 		resumeAll(c)
 		synctest.Wait()
 		require.False(c.T, c.HasBlockedClient(c.Masters()[0]))

@@ -17,7 +17,8 @@ import (
 const (
 	writeGrace      = 100 * time.Millisecond
 	longPollTimeout = time.Second
-	longPollGrace   = time.Second // how long a step that is overdue still waits
+	longPollGrace   = 750 * time.Millisecond // how long a step that is overdue still waits
+	readTimeout     = 5 * time.Second
 )
 
 // cancelAfter cancels a call after d. It returns how much longer the call took, and its error.

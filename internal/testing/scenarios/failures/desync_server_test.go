@@ -22,7 +22,7 @@ import (
 type buggyServer struct {
 	latency  time.Duration
 	seed     uint64                     // if not 0, replies arrive in packets of random sizes, with pauses between them
-	hello    string                     // the reply to HELLO 3. Default: one that does not say what the server is
+	hello    string                     // the reply to HELLO 3. Default: that of Redis 8.8
 	unshared bool                       // its clients have DisableConnSharing
 	marker   func(args []string) string // answers a marker; "" closes the connection. Default: as Redis does
 
@@ -94,7 +94,7 @@ func (s *buggyServer) answer(args []string) (text string, closes bool) {
 	}
 	switch {
 	case name == "hello" && len(args) == 2:
-		return cmp.Or(s.hello, "%1\r\n+proto\r\n:3\r\n"), false
+		return cmp.Or(s.hello, helloOf("redis", "8.8.0", "id", "1")), false
 	case name == "client", name == "watch", name == "unwatch":
 		return "+OK\r\n", false
 	case !strings.HasPrefix(last, "slotmesh-"):

@@ -227,9 +227,9 @@ func TestPeerThatQuotesNoTokenLosesNoCall(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				server := &buggyServer{latency: 20 * time.Millisecond, marker: peer.marker}
 				client := server.connect(t, peer.options)
-				require.NoError(t, sendNaming(t.Context(), client, "eval", "first").Err())
+				require.NoError(t, sendNaming(t.Context(), client, "getdel", "first").Err())
 				before := server.dials.Load() - 1
-				callFor(3*time.Second, 8, 1, scriptsThatFail(t, client, 10))
+				callFor(3*time.Second, 8, 1, callsThatFail(t, client, "getdel", 10))
 				require.Equal(t, peer.pings, server.pings.Load())
 				require.Equal(t, peer.dials, server.dials.Load()-before)
 			})
@@ -260,12 +260,12 @@ func TestForgedRefusalOfAScriptIsNotBelieved(t *testing.T) {
 	}
 }
 
-func scriptsThatFail(t *testing.T, client *slotmesh.Client, percent int) func(*rand.Rand, string) {
+func callsThatFail(t *testing.T, client *slotmesh.Client, command string, percent int) func(*rand.Rand, string) {
 	return func(random *rand.Rand, name string) {
 		if random.IntN(100) < percent {
-			assert.EqualError(t, sendNaming(t.Context(), client, "eval", rawReply+"-"+name+"\r\n").Err(), name)
+			assert.EqualError(t, sendNaming(t.Context(), client, command, rawReply+"-"+name+"\r\n").Err(), name)
 		} else {
-			assert.Equal(t, name, sendNaming(t.Context(), client, "eval", name).Val())
+			assert.Equal(t, name, sendNaming(t.Context(), client, command, name).Val())
 		}
 	}
 }
@@ -276,7 +276,7 @@ func TestHeavy_FrequentErrorsCostLittleThroughput(t *testing.T) {
 		for _, callers := range []int{1, 4, 16, 64} {
 			synctest.Test(t, func(t *testing.T) {
 				server := &buggyServer{latency: latency}
-				call := scriptsThatFail(t, server.connect(t, redis.Options{}), percent)
+				call := callsThatFail(t, server.connect(t, redis.Options{}), "eval", percent)
 				calls := callFor(rounds*latency, callers, 1, func(random *rand.Rand, name string) {
 					time.Sleep(time.Duration(random.IntN(100)) * time.Microsecond) // so that each call is a write of its own
 					call(random, name)
@@ -307,30 +307,49 @@ func (s *buggyServer) together(calls ...func()) (dials int64) {
 	return s.dials.Load() - before
 }
 
-func TestStoredErrorOfAFailingScriptClosesOneConnectionInTenMinutes(t *testing.T) {
+// storedError is a reply with two jobs, one of which has the text of an earlier error of the script "return 1".
+const storedError = rawReply + "*2\r\n+ERR failed" + scriptErrorEnd + "+job\r\n"
+
+func TestPopBehindAFailingScriptKeepsItsStoredError(t *testing.T) {
+	const fails = rawReply + "-ERR failed" + scriptErrorEnd
+	for _, pop := range []string{"getdel", "eval"} {
+		synctest.Test(t, func(t *testing.T) {
+			server := &buggyServer{latency: time.Millisecond}
+			ctx, client := t.Context(), server.connect(t, redis.Options{})
+			require.NoError(t, sendNaming(ctx, client, "getdel", "opens the connection").Err())
+			dials := server.together(
+				func() { assert.ErrorContains(t, sendNaming(ctx, client, "eval", fails).Err(), "ERR failed") },
+				func() { assert.Len(t, sendNaming(ctx, client, pop, storedError).Val(), 2, "another caller's %s", pop) },
+			)
+			require.Zero(t, dials)
+
+			p, jobs := client.Pipeline(), naming(ctx, pop, storedError)
+			require.NoError(t, p.BatchProcess(ctx, naming(ctx, "eval", fails), jobs))
+			_, _ = p.Exec(ctx)
+			require.Len(t, jobs.Val(), 2, "%s in the script's pipeline: %v", pop, jobs.Err())
+		})
+	}
+}
+
+func TestStoredErrorInAReadClosesOneConnectionInTenMinutes(t *testing.T) {
 	for hello, closes := range map[string]bool{helloOf("redis", "8.8.0", "id", "1"): true, helloOf("valkey", "9.1.0"): false} {
 		synctest.Test(t, func(t *testing.T) {
 			server := &buggyServer{latency: time.Millisecond, hello: hello}
 			ctx, client := t.Context(), server.connect(t, redis.Options{})
-			takeJob := func() (err error) {
-				require.NoError(t, sendNaming(ctx, client, "getdel", "opens the connection").Err())
+			isRetried := func() bool {
+				require.NoError(t, sendNaming(ctx, client, "get", "opens the connection").Err())
+				before := client.Stats().Retries
 				server.together(
-					func() { sendNaming(ctx, client, "eval", rawReply+"-ERR failed"+scriptErrorEnd) },
-					func() {
-						err = sendNaming(ctx, client, "getdel", rawReply+"*2\r\n+ERR failed"+scriptErrorEnd+"+job\r\n").Err()
-					},
+					func() { client.Do(ctx, "eval_ro", "return 1", 1, "k", rawReply+"-ERR failed"+scriptErrorEnd) },
+					func() { assert.Len(t, sendNaming(ctx, client, "get", storedError).Val(), 2) },
 				)
-				return err
+				return client.Stats().Retries > before
 			}
 			for range 2 {
-				if err := takeJob(); closes {
-					require.ErrorContains(t, err, "if you store such text, set DisableConnSharing")
-				} else {
-					require.NoError(t, err)
-				}
+				require.Equal(t, closes, isRetried())
 				for range 9 {
 					time.Sleep(61 * time.Second)
-					require.NoError(t, takeJob())
+					require.False(t, isRetried())
 				}
 				time.Sleep(time.Minute)
 			}
@@ -338,31 +357,23 @@ func TestStoredErrorOfAFailingScriptClosesOneConnectionInTenMinutes(t *testing.T
 	}
 }
 
-type note string
-
-func (n note) MarshalBinary() ([]byte, error) { return []byte(n), nil }
-
-func TestScriptWithALineBreakBorrowsAConnectionOnlyAtKvrocks(t *testing.T) {
-	const lines = "a\r\nb"
-	for hello, borrows := range map[string]bool{helloOf("redis", "4.0.0"): true, helloOf("redis", "8.8.0", "id", "1"): false} {
-		for _, arg := range []any{lines, []byte(lines), new(lines), note(lines), "a\nb", 1} {
-			for _, inTransaction := range []bool{false, true} {
-				synctest.Test(t, func(t *testing.T) {
-					server := &buggyServer{latency: time.Millisecond, hello: hello}
-					ctx, client := t.Context(), server.connect(t, redis.Options{})
-					require.NoError(t, sendNaming(ctx, client, "getdel", lines).Err())
-					dials := server.together(func() {
-						p := client.Pipeline()
-						if inTransaction {
-							p = client.TxPipeline()
-						}
-						p.Eval(ctx, "return\r\n1", []string{"k"}, arg)
-						_, _ = p.Exec(ctx)
-					})
-					_, isNumber := arg.(int)
-					require.Equal(t, borrows && !isNumber && fmt.Sprint(arg) != "a\nb", dials == 1, "%q", arg)
+func TestScriptBorrowsAConnectionOnlyWhereAForgeryIsHidden(t *testing.T) {
+	for hello, borrows := range map[string]bool{helloOf("redis", "4.0.0"): true, helloOf("other", "1.0.0"): true, helloOf("redis", "8.8.0", "id", "1"): false} {
+		for _, inTransaction := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				server := &buggyServer{latency: time.Millisecond, hello: hello}
+				ctx, client := t.Context(), server.connect(t, redis.Options{})
+				require.NoError(t, sendNaming(ctx, client, "getdel", "opens the connection").Err())
+				dials := server.together(func() {
+					p := client.Pipeline()
+					if inTransaction {
+						p = client.TxPipeline()
+					}
+					p.Eval(ctx, "return 1", []string{"k"})
+					_, _ = p.Exec(ctx)
 				})
-			}
+				require.Equal(t, borrows, dials == 1)
+			})
 		}
 	}
 }

@@ -204,13 +204,13 @@ func TestCancelledReadOfStreams(t *testing.T) {
 			})
 		})
 	}
-	slowly("returns the entries that it has taken", true, 50*time.Millisecond, func(ctx context.Context, s streamSet) {
+	slowly("returns the entries that it has taken", true, 3*time.Second, func(ctx context.Context, s streamSet) {
 		s.requireReply("0:1-1 2:3-1", s.readGroup(ctx, ">", 0))
 	})
 	slowly("is not executed if it has taken none", false, 50*time.Millisecond, func(ctx context.Context, s streamSet) {
 		harness.RequireOutcome(s.c.T, s.readGroup(ctx, ">", 0).Err(), context.DeadlineExceeded, routing.NotExecuted)
 	})
-	slowly("is unknown if a reply stays away", false, 2*time.Second, func(ctx context.Context, s streamSet) {
+	slowly("is unknown if a reply stays away", false, 10*time.Second, func(ctx context.Context, s streamSet) {
 		harness.RequireOutcome(s.c.T, s.readGroup(ctx, ">", 0).Err(), context.DeadlineExceeded, routing.Unknown)
 	})
 	slowly("does not wait without a group", false, 50*time.Millisecond, func(ctx context.Context, s streamSet) {
@@ -260,6 +260,9 @@ func TestHeavy_UnavailableShardStopsNoOtherStreamAndIsNotEmpty(t *testing.T) {
 				began := time.Now()
 				s.requireReply("1:1-1", s.readGroup(ctx, ">", 0))
 				require.LessOrEqual(c.T, time.Since(began), 5*time.Second, "a silent master delays one poll by the read timeout")
+				if time.Since(began) == 5*time.Second {
+					require.ErrorContains(c.T, s.readGroup(ctx, ">", 0).Err(), "lost the reply")
+				}
 
 				began = time.Now()
 				s.addAfter(time.Second, 2, "2-1")

@@ -9,28 +9,90 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
-// If the slot moves between WATCH and EXEC, Watch runs the callback again on the new master.
 func TestSlotMovesInsideFunction(t *testing.T) {
+	for _, isIdempotent := range []bool{false, true} {
+		harness.Run(t, func(c *harness.Cluster) {
+			t, ctx, slot := c.T, c.Context(), c.NewSlot()
+			key := harness.KeyIn(slot, "n")
+			_, to, _ := c.OwnerAndOthers(slot)
+			runs := 0
+			move := func() {
+				if runs++; runs == 1 {
+					c.MoveSlot(slot, to)
+					c.MustDo(to, "set", key, 10)
+				}
+			}
+			if isIdempotent {
+				ctx = slotmesh.Idempotent(ctx)
+			} else {
+				require.Equal(t, redis.TxFailedErr, add(ctx, c.Client, key, move))
+				require.Equal(t, 1, runs, "the function may have effects of its own")
+			}
+			require.NoError(t, add(ctx, c.Client, key, move))
+			require.Equal(t, 2, runs)
+			require.Equal(t, "11", c.Value(key))
+		})
+	}
+}
+
+// A payment goes through unless the account is frozen. Another client freezes it at the slot's next master.
+func TestWatchNoticesTheCreationOfAKeyInAMovingSlot(t *testing.T) {
 	harness.Run(t, func(c *harness.Cluster) {
 		t, ctx, slot := c.T, c.Context(), c.NewSlot()
-		key := harness.KeyIn(slot, "n")
-		_, to, _ := c.OwnerAndOthers(slot)
-		runs := 0
-		require.NoError(t, add(ctx, c.Client, key, func() {
-			if runs++; runs == 1 {
-				c.MoveSlot(slot, to)
-				c.MustDo(to, "set", key, 10)
-			}
-		}))
-		require.Equal(t, 2, runs)
-		require.Equal(t, "11", c.Value(key))
+		frozen, balance := harness.KeyIn(slot, "frozen"), harness.KeyIn(slot, "balance")
+		require.NoError(t, c.Client.Set(ctx, balance, 100, 0).Err())
+		err := c.Client.Watch(ctx, func(tx *redis.Tx) error {
+			c.OpenSlot(slot, 0)
+			require.NoError(t, c.Client.Set(ctx, frozen, 1, 0).Err())
+			_, err := tx.TxPipelined(ctx, func(p redis.Pipeliner) error { return p.DecrBy(ctx, balance, 10).Err() })
+			require.NoError(t, c.FinishMigration(ctx, slot))
+			return err
+		}, frozen)
+		require.Equal(t, redis.TxFailedErr, err)
+		require.Equal(t, "100", c.Value(balance))
 	})
+}
+
+// A caller's loop has few attempts, and must not use them up while nothing can succeed.
+func TestWatchReportsAFailedTransactionOnlyOnceItsKeysAreServed(t *testing.T) {
+	const outage = 2 * time.Second
+	for name, begin := range map[string]func(c *harness.Cluster, slot uint16) (end func()){
+		"moving slot": func(c *harness.Cluster, slot uint16) func() {
+			c.OpenSlot(slot, 0)
+			return func() { assert.NoError(c.T, c.FinishMigration(c.Context(), slot)) }
+		},
+		"loading node": func(c *harness.Cluster, _ uint16) func() {
+			reads, writes := c.AnswerAll(clustertest.Selector{Command: "exists"}, harness.Loading), c.AnswerAll(clustertest.Selector{Command: "copy"}, harness.Loading)
+			return func() { reads.Remove(); writes.Remove() }
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			harness.Embedded(t, func(c *harness.Cluster) {
+				t, ctx, slot := c.T, c.Context(), c.NewSlot()
+				from, to := harness.KeyIn(slot, "from"), harness.KeyIn(slot, "to")
+				require.NoError(t, c.Client.Set(ctx, from, "v", 0).Err())
+				runs, began := 0, time.Now()
+				copyKey := func(tx *redis.Tx) error {
+					runs++
+					_, err := tx.TxPipelined(ctx, func(p redis.Pipeliner) error { return p.Do(ctx, "copy", from, to).Err() })
+					return err
+				}
+				time.AfterFunc(outage, begin(c, slot))
+				require.Equal(t, redis.TxFailedErr, c.Client.Watch(ctx, copyKey, from))
+				require.GreaterOrEqual(t, time.Since(began), outage)
+				require.NoError(t, c.Client.Watch(ctx, copyKey, from))
+				require.Equal(t, 2, runs)
+			})
+		})
+	}
 }
 
 // While a slot migrates, transactions work with the keys that have already
@@ -64,7 +126,7 @@ func TestKeysOfTransactionAreOnTwoNodes(t *testing.T) {
 		c.OpenSlot(slot, 0)
 		missing := harness.KeyIn(slot, "missing") // the old node does not have this key, so the new node serves it
 		runs := 0
-		require.NoError(t, c.Client.Watch(ctx, func(tx *redis.Tx) error {
+		require.NoError(t, c.Client.Watch(slotmesh.Idempotent(ctx), func(tx *redis.Tx) error {
 			if runs++; runs == 3 {
 				require.NoError(t, c.FinishMigration(ctx, slot))
 			}

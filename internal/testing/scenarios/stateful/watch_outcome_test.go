@@ -38,13 +38,16 @@ func TestLostReplyToExecIsNeverRepeated(t *testing.T) {
 }
 
 // If the connection breaks before the client sends EXEC, the node has not changed any data.
-// Watch can therefore safely run the callback again.
+// Watch therefore reports a failed transaction, unless it has not called the function yet.
 func TestConnectionBreaksBeforeExec(t *testing.T) {
 	for _, command := range []string{"watch", "get"} {
 		t.Run(command, func(t *testing.T) {
 			harness.Embedded(t, func(c *harness.Cluster) {
 				key := harness.KeyIn(c.NewSlot(), "n")
 				c.Faults.Fault(clustertest.Fault{Match: clustertest.Selector{Command: command}, Kind: clustertest.Reset, Count: 2})
+				for i := 0; i < 2 && command == "get"; i++ {
+					require.Equal(c.T, redis.TxFailedErr, add(c.Context(), c.Client, key, nil))
+				}
 				require.NoError(c.T, add(c.Context(), c.Client, key, nil))
 				require.Equal(c.T, "1", c.Value(key))
 			})
@@ -54,7 +57,7 @@ func TestConnectionBreaksBeforeExec(t *testing.T) {
 		harness.Real(t, func(c *harness.Cluster) {
 			key, runs := harness.KeyIn(c.NewSlot(), "n"), 0
 			client := c.Connect(c.Direct) // no wrapper: the client needs the raw socket to notice at once that the node has closed it
-			require.NoError(c.T, add(c.Context(), client, key, func() {
+			require.NoError(c.T, add(slotmesh.Idempotent(c.Context()), client, key, func() {
 				if runs++; runs == 1 {
 					for _, addr := range c.Masters() {
 						c.MustDo(addr, "client", "kill", "type", "normal", "skipme", "yes")
@@ -67,13 +70,13 @@ func TestConnectionBreaksBeforeExec(t *testing.T) {
 	})
 }
 
-// If the node temporarily rejects a command, Watch reruns its callback after a pause.
+// If the node temporarily rejects a command, Watch with Idempotent reruns its callback after a pause.
 func TestNodeRefusesCommands(t *testing.T) {
 	for _, text := range []string{harness.TryAgain, harness.Loading, harness.ClusterDown} {
 		harness.Embedded(t, func(c *harness.Cluster) {
 			key, runs := harness.KeyIn(c.NewSlot(), "n"), 0
 			c.AnswerErrors(clustertest.Selector{Command: "get"}, text, text)
-			require.NoError(c.T, add(c.Context(), c.Client, key, func() { runs++ }), text)
+			require.NoError(c.T, add(slotmesh.Idempotent(c.Context()), c.Client, key, func() { runs++ }), text)
 			require.Equal(c.T, 1, runs, "the first two runs end at the read")
 			require.Len(c.T, c.Requests("get "), 3)
 			require.Equal(c.T, "1", c.Value(key))
@@ -109,7 +112,7 @@ func TestAttemptsAreLimited(t *testing.T) {
 		runs := 0
 		client := c.Connect(func(o *slotmesh.Options) { o.Retry.MaxRetries = 3 })
 		read := func(ctx context.Context) error {
-			return client.Watch(ctx, func(tx *redis.Tx) error {
+			return client.Watch(slotmesh.Idempotent(ctx), func(tx *redis.Tx) error {
 				runs++
 				if err := tx.Get(ctx, key).Err(); err != nil {
 					return fmt.Errorf("my balance: %w", err)

@@ -1,0 +1,215 @@
+package failures_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
+)
+
+var jobsKey = harness.KeyOn(0, "jobs")
+
+// A taking is a way to remove the first job of jobsKey.
+type taking func(ctx context.Context, c redis.Cmdable) (job any, err error)
+
+func rangeAndTrim(ctx context.Context, p redis.Pipeliner) (any, error) {
+	first := p.LIndex(ctx, jobsKey, 0)
+	p.LTrim(ctx, jobsKey, 1, -1)
+	_, err := p.Exec(ctx)
+	return first.Val(), err
+}
+
+var takings = map[string]taking{
+	"LPOP": func(ctx context.Context, c redis.Cmdable) (any, error) { return c.LPop(ctx, jobsKey).Result() },
+	"BLMOVE": func(ctx context.Context, c redis.Cmdable) (any, error) {
+		return c.BLMove(ctx, jobsKey, harness.KeyOn(0, "taken"), "left", "left", 0).Result()
+	},
+	"pop in a transaction": func(ctx context.Context, c redis.Cmdable) (any, error) {
+		p := c.TxPipeline()
+		job := p.LPop(ctx, jobsKey)
+		p.Incr(ctx, harness.KeyOn(0, "count"))
+		_, err := p.Exec(ctx)
+		return job.Val(), err
+	},
+	"read and trim in a transaction": func(ctx context.Context, c redis.Cmdable) (any, error) { return rangeAndTrim(ctx, c.TxPipeline()) },
+	"read and trim in a pipeline":    func(ctx context.Context, c redis.Cmdable) (any, error) { return rangeAndTrim(ctx, c.Pipeline()) },
+	"script": func(ctx context.Context, c redis.Cmdable) (any, error) {
+		return c.Eval(ctx, "return redis.call('lpop', KEYS[1])", []string{jobsKey}).Result()
+	},
+}
+
+// withJobs runs a test for each taking. That has taken the job "1", and the next one is "2".
+func withJobs(t *testing.T, test func(c *harness.Cluster, take taking)) {
+	for name, take := range takings {
+		t.Run(name, func(t *testing.T) {
+			harness.Embedded(t, func(c *harness.Cluster) {
+				require.NoError(c.T, c.Client.RPush(c.Context(), jobsKey, 1, 2, 3).Err())
+				requireJob(c, "1")(take(c.Context(), c.Client))
+				test(c, take)
+			})
+		})
+	}
+}
+
+func requireJob(c *harness.Cluster, want string) func(any, error) {
+	return func(job any, err error) {
+		assert.NoError(c.T, err)
+		assert.Equal(c.T, want, job)
+	}
+}
+
+// stallFirst lets the first master stand still for d.
+func stallFirst(c *harness.Cluster, d time.Duration) {
+	time.AfterFunc(d, c.PauseNodes(c.Masters()[0]))
+}
+
+func TestPopOutlastsItsDeadlineWhileItsNodeStalls(t *testing.T) {
+	withJobs(t, func(c *harness.Cluster, take taking) {
+		stallFirst(c, 3*time.Second)
+		requireJob(c, "2")(take(c.Within(250*time.Millisecond), c.Client))
+	})
+}
+
+func TestPopThroughABridgeOutlastsItsDeadline(t *testing.T) {
+	withJobs(t, func(c *harness.Cluster, take taking) {
+		bridge := redis.NewClient(c.Client.RedisOptions())
+		defer bridge.Close()
+		stallFirst(c, 3*time.Second)
+		requireJob(c, "2")(take(c.Within(250*time.Millisecond), bridge))
+	})
+}
+
+func TestCloseWaitsForTheReplyToAPop(t *testing.T) {
+	withJobs(t, func(c *harness.Cluster, take taking) {
+		stallFirst(c, time.Second)
+		c.Callers.Go(func() { requireJob(c, "2")(take(c.Context(), c.Client)) })
+		synctest.Wait()
+		c.Callers.Go(func() {
+			began := time.Now()
+			assert.ErrorIs(c.T, c.Client.GetEx(c.Context(), harness.KeyOn(0, "k"), time.Hour).Err(), slotmesh.ErrClosed)
+			assert.Zero(c.T, time.Since(began), "another call does not wait")
+		})
+		synctest.Wait()
+		require.NoError(c.T, c.Client.Close())
+	})
+}
+
+func TestCloseEndsPopsWithinItsLimits(t *testing.T) {
+	for name, test := range map[string]struct {
+		cancellable, silent bool
+		takes               time.Duration
+		want                slotmesh.Outcome
+	}{
+		"long poll":               {cancellable: true, takes: longPollTimeout, want: slotmesh.NotExecuted},
+		"one request":             {want: slotmesh.Unknown},
+		"long poll, silent nodes": {cancellable: true, silent: true, takes: longPollTimeout + longPollGrace + readTimeout, want: slotmesh.Unknown},
+	} {
+		t.Run(name, func(t *testing.T) {
+			harness.Embedded(t, func(c *harness.Cluster) {
+				ctx, client := context.Background(), c.Connect(c.Direct)
+				if test.cancellable {
+					ctx = c.Context()
+				}
+				for i := range 3 {
+					c.Callers.Go(func() {
+						harness.RequireOutcome(c.T, client.BLPop(ctx, 0, harness.KeyOn(i, "empty")).Err(), slotmesh.ErrClosed, test.want)
+					})
+				}
+				synctest.Wait()
+				if test.silent {
+					c.PauseNodes(c.Masters()...)
+				}
+				began := time.Now()
+				require.NoError(c.T, client.Close())
+				require.InDelta(c.T, test.takes, time.Since(began), float64(100*time.Millisecond))
+			})
+		})
+	}
+}
+
+func TestIdempotentHidesNoLostPop(t *testing.T) {
+	withJobs(t, func(c *harness.Cluster, take taking) {
+		c.Faults.Fault(clustertest.Fault{Match: clustertest.Selector{Key: jobsKey}, Kind: clustertest.ResetReply})
+		job, err := take(slotmesh.Idempotent(c.Context()), c.Client)
+		if strings.Contains(c.T.Name(), "script") {
+			requireJob(c, "3")(job, err) // only the caller can know whether a script may run twice
+		} else {
+			require.Equal(c.T, slotmesh.Unknown, slotmesh.OutcomeOf(err), "%v", err)
+		}
+	})
+}
+
+func TestOnlyPopsOutlastTheirDeadlines(t *testing.T) {
+	const deadline = 250 * time.Millisecond
+	key, other := harness.KeyOn(0, "n"), harness.KeyOn(0, "other")
+	script := func(source string) func(context.Context, *slotmesh.Client) error {
+		return func(ctx context.Context, c *slotmesh.Client) error { return c.Eval(ctx, source, []string{key}).Err() }
+	}
+	lpop := func(ctx context.Context, c *slotmesh.Client) error { return c.LPop(ctx, jobsKey).Err() }
+	for name, test := range map[string]struct {
+		call    func(context.Context, *slotmesh.Client) error
+		connect func(c *harness.Cluster) *slotmesh.Client
+		takes   time.Duration
+	}{
+		"counter":      {call: script(harness.IncrementScript), takes: deadline + writeGrace},
+		"rate limiter": {call: script("return {1, 9, '0.5'}"), takes: deadline + writeGrace},
+		"read and delete of another key": {takes: deadline + writeGrace, call: func(ctx context.Context, c *slotmesh.Client) error {
+			_, err := c.Pipelined(ctx, func(p redis.Pipeliner) error { p.HGetAll(ctx, key); return p.Del(ctx, other).Err() })
+			return err
+		}},
+		"pop":                        {call: lpop, takes: readTimeout},
+		"pop without a read timeout": {lpop, func(c *harness.Cluster) *slotmesh.Client { return c.Connect(harness.NoReadTimeout) }, deadline + readTimeout},
+		"ContextTimeoutEnabled":      {lpop, func(c *harness.Cluster) *slotmesh.Client { return clusterClient(c, true) }, deadline},
+	} {
+		t.Run(name, func(t *testing.T) {
+			harness.Embedded(t, func(c *harness.Cluster) {
+				client := c.Client
+				if test.connect != nil {
+					client = test.connect(c)
+				}
+				require.NoError(c.T, client.RPush(c.Context(), jobsKey, "job").Err())
+				require.NoError(c.T, test.call(c.Context(), client))
+				c.PauseNodes(c.Masters()[0])
+				began := time.Now()
+				require.Equal(c.T, slotmesh.Unknown, slotmesh.OutcomeOf(test.call(c.Within(deadline), client)))
+				require.InDelta(c.T, test.takes, time.Since(began), float64(10*time.Millisecond))
+			})
+		})
+	}
+}
+
+func TestCancelledPipelineWaitsOnlyUntilItsPopHasItsReply(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		require.NoError(c.T, c.Client.RPush(c.Context(), jobsKey, "job").Err())
+		c.Faults.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "lpop"}, Delay: time.Second})
+		c.Faults.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "incr"}, Delay: 3 * time.Second})
+		ctx, p, began := c.Within(time.Millisecond), c.Client.Pipeline(), time.Now()
+		job, count := p.LPop(ctx, jobsKey), p.Incr(ctx, harness.KeyOn(0, "n"))
+		_, _ = p.Exec(ctx)
+		require.Less(c.T, time.Since(began), 1200*time.Millisecond)
+		require.Equal(c.T, "job", job.Val())
+		harness.RequireOutcome(c.T, count.Err(), context.DeadlineExceeded, slotmesh.Unknown)
+	})
+}
+
+func TestBlockingPopBeforeWaitBlocks(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		ctx, p := c.Context(), c.Client.Pipeline()
+		time.AfterFunc(2*time.Second, func() { assert.NoError(c.T, c.Client.RPush(ctx, jobsKey, "job").Err()) })
+		p.Set(ctx, harness.KeyOn(0, "state"), "idle", 0)
+		job := p.BLPop(ctx, 5*time.Second, jobsKey)
+		p.Do(ctx, "wait", 0, 10)
+		_, err := p.Exec(ctx)
+		require.NoError(c.T, err)
+		require.Equal(c.T, []string{jobsKey, "job"}, job.Val())
+	})
+}

@@ -1,0 +1,110 @@
+package routing
+
+import (
+	"context"
+	"iter"
+	"slices"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/slotmesh/slotmesh/internal/client/command"
+	"github.com/slotmesh/slotmesh/internal/client/idempotent"
+	"github.com/slotmesh/slotmesh/internal/client/marshaled"
+	"github.com/slotmesh/slotmesh/internal/client/node"
+)
+
+// The reply to a pop can hold the only copy of some data. So neither the end of a context nor Close abandons that reply, and its loss
+// is never hidden by a retry. These requests count as pops:
+//   - A command that removes or claims the data that it returns, such as LPOP.
+//   - A read, and a later command that removes data from its key, as in LRANGE and LTRIM.
+//   - A script that writes, unless it has so far returned only numbers and statuses.
+
+// describeReplies tells the connection what the replies to the encoded requests may hold.
+func (e *exchange) describeReplies() {
+	x := e.requestBatch
+	x.HasScripts, x.ReturnsData, x.PopsEnd = e.scripts, false, 0
+	if _, isBatch := e.round.(*batchRound); isBatch || !e.Writes || e.Lane == node.ShortWriteLane {
+		return
+	}
+	removesAfterRead := false
+	for n, i := range e.items {
+		to := e.round.route(i)
+		pops := to.op != nil && to.op.isPop()
+		for cmd := range sentCommands(e.round, i) {
+			info, known := command.LookupArgs(cmd.Args())
+			switch {
+			case !known:
+				x.ReturnsData = true
+			case info.TakesData(cmd.Args()):
+				x.ReturnsData, pops = true, true
+			case info.Removes:
+				removesAfterRead = removesAfterRead || x.ReturnsData
+			case info.IsScript && e.returnsData(cmd):
+				x.ReturnsData, pops = true, pops || (info.Flags&command.ReadOnly == 0 && !e.expendable)
+			case !x.ReturnsData:
+				x.ReturnsData = e.returnsData(cmd)
+			}
+		}
+		if pops {
+			x.PopsEnd = e.lastReply(n) + 1
+			if to.op != nil {
+				x.PopsEnd -= len(to.op.waits())
+			}
+		}
+	}
+	if removesAfterRead && removesWhatItReads(e.commands) {
+		x.PopsEnd = e.lastReply(len(e.items)-1) + 1
+	}
+}
+
+// commands yields the commands of all requests, in order.
+func (e *exchange) commands(yield func(redis.Cmder) bool) {
+	for _, i := range e.items {
+		for cmd := range sentCommands(e.round, i) {
+			if !yield(cmd) {
+				return
+			}
+		}
+	}
+}
+
+// removesWhatItReads reports whether a command removes data from a key whose data an earlier command returns.
+func removesWhatItReads(cmds iter.Seq[redis.Cmder]) bool {
+	read := make(map[string]bool)
+	for cmd := range cmds {
+		args := cmd.Args()
+		info, known := command.LookupArgs(args)
+		if !known {
+			continue
+		}
+		reads := info.Flags&command.ReadOnly != 0 && writeLaneOf(marshaled.Original(cmd)) != node.ShortWriteLane
+		keys, _ := info.AppendKeys(nil, args) // the arguments were checked before the first attempt
+		for _, at := range keys {
+			key := command.Text(args[at])
+			if info.Removes && read[key] {
+				return true
+			}
+			if reads {
+				read[key] = true
+			}
+		}
+	}
+	return false
+}
+
+// isIdempotent reports whether the caller lets op run twice. That excludes a pop, whose second reply would hide that the data of
+// the first is lost. A script is taken at the caller's word, because most scripts that return data remove none.
+func (op *Op) isIdempotent(ctx context.Context) bool {
+	if !idempotent.Is(ctx) || op.isPop() {
+		return false
+	}
+	if len(op.Tx) == 0 {
+		return !takesData(op.sentCmd())
+	}
+	return !slices.ContainsFunc(op.sentTx(), takesData) && !removesWhatItReads(slices.Values(op.sentTx()))
+}
+
+func takesData(cmd redis.Cmder) bool {
+	info, known := command.LookupArgs(cmd.Args())
+	return known && info.TakesData(cmd.Args())
+}
