@@ -5,24 +5,25 @@ import (
 	"errors"
 	"iter"
 	"strings"
+	"sync/atomic"
 	"time"
 
+	"github.com/slotmesh/slotmesh/internal/client/slotscan"
 	"github.com/slotmesh/slotmesh/internal/shared/sleep"
-	"github.com/slotmesh/slotmesh/routing"
 )
 
 // ScanOption changes how ScanAll works.
 type ScanOption func(*scanOptions)
 
 type scanOptions struct {
-	filter routing.KeyFilter
-	count  int
-	rate   int
+	keyType string
+	count   int
+	rate    int
 }
 
 // WithKeyType makes ScanAll return only keys of one type. Use a name that TYPE returns, such as "hash" or "string".
 func WithKeyType(name string) ScanOption {
-	return func(o *scanOptions) { o.filter.Type = strings.Clone(name) }
+	return func(o *scanOptions) { o.keyType = strings.Clone(name) }
 }
 
 // WithScanCount sets roughly how many keys ScanAll reads at once and holds in memory. The default is 10,000.
@@ -42,7 +43,7 @@ const defaultScanCount = 10_000
 //
 // A key that exists during the whole scan is returned at least once, even if slots move or masters fail meanwhile.
 // Keys can repeat. Those that are created, deleted or renamed meanwhile can be missing, and expired ones are left out.
-// Hooks do not see a scan. [WithScanCount] limits its memory, and [WithScanRate] its load.
+// Hooks see each page as a SCAN command. [WithScanCount] limits its memory, and [WithScanRate] its load.
 //
 // If the scan fails, the iterator returns an empty key with the error, and ends:
 //
@@ -53,7 +54,8 @@ const defaultScanCount = 10_000
 //		fmt.Println(key)
 //	}
 func (c *Client) ScanAll(ctx context.Context, match string, opts ...ScanOption) iter.Seq2[string, error] {
-	o := scanOptions{filter: routing.KeyFilter{Match: strings.Clone(match)}, count: defaultScanCount}
+	match = strings.Clone(match)
+	o := scanOptions{count: defaultScanCount}
 	for _, opt := range opts {
 		if opt == nil {
 			return func(yield func(string, error) bool) { yield("", errors.New("slotmesh: ScanAll: nil option")) }
@@ -65,21 +67,24 @@ func (c *Client) ScanAll(ctx context.Context, match string, opts ...ScanOption) 
 			yield("", err)
 			return
 		}
+		var read atomic.Int64
+		metered := slotscan.WithMeter(ctx, &read)
 		for position, more := uint64(0), true; more; more = position != 0 {
 			begun := time.Now()
-			page, err := c.router.ScanKeys(ctx, position, o.pageSize(), o.filter)
+			read.Store(int64(o.pageSize())) // in case a hook replaces the context
+			keys, next, err := c.ScanType(metered, position, match, int64(o.pageSize()), o.keyType).Result()
 			if err != nil {
 				yield("", err)
 				return
 			}
-			for _, key := range page.Keys {
+			for _, key := range keys {
 				if !yield(key, nil) {
 					return
 				}
 			}
-			position = page.Next
+			position = next
 			if position != 0 && o.rate > 0 {
-				pause := time.Duration(page.Read)*time.Second/time.Duration(o.rate) - time.Since(begun)
+				pause := time.Duration(read.Load())*time.Second/time.Duration(o.rate) - time.Since(begun)
 				if err := sleep.For(ctx, pause); err != nil {
 					yield("", err)
 					return

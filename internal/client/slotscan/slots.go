@@ -3,6 +3,7 @@ package slotscan
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 
@@ -218,7 +219,7 @@ func (c *call) readSlot(ctx context.Context, slot uint16) error {
 //   - It reads the old master again, in case keys have moved back.
 //
 // trySlot returns errMoved if the new master is not IMPORTING the slot. The exception is if `stuck` is true: then
-// trySlot also accepts a new master that neither imports nor serves the slot.
+// trySlot also accepts a new master that neither imports nor serves the slot, provided that it shows keys of the slot.
 func (s *Scanner) trySlot(ctx context.Context, slot uint16, stuck bool) ([]string, error) {
 	first, err := s.snapshot(ctx, slot, "")
 	switch {
@@ -239,6 +240,10 @@ func (s *Scanner) trySlot(ctx context.Context, slot uint16, stuck bool) ([]strin
 	}
 	if !second.importing.has(slot) && (!stuck || second.owned.has(slot)) {
 		return nil, errMoved // the migration has finished or was cancelled
+	}
+	if !second.importing.has(slot) && len(second.keys) == 0 { // newer servers hide the keys of a slot that is not theirs
+		return nil, fmt.Errorf("its migration to %s was aborted there, so keys can be out of reach: "+
+			"finish or undo the migration, for example with redis-cli --cluster fix", receiver)
 	}
 	third, err := s.snapshot(ctx, slot, "")
 	switch {

@@ -1,7 +1,6 @@
 package client_test
 
 import (
-	"context"
 	"testing"
 	"time"
 
@@ -11,9 +10,10 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
-func TestQueryForAllNodesGoesOnWithoutAFailedReplica(t *testing.T) {
+// A replica that accepts connections might have clients and subscribers, so their lists are incomplete without it.
+func TestQueryForAllNodesGoesOnWithoutAFailedReplicaIfItsResultIsComplete(t *testing.T) {
 	for name, fail := range map[string]func(c *harness.Cluster, addr string){
-		"refuses connections": func(c *harness.Cluster, addr string) { c.Network.Refuse(addr, 1<<30) },
+		"refuses connections": func(c *harness.Cluster, addr string) { require.NoError(c.T, c.Kill(addr)) },
 		"hangs":               func(c *harness.Cluster, addr string) { require.NoError(c.T, c.Faults.Pause(addr)) },
 		"loads its data": func(c *harness.Cluster, addr string) {
 			c.AnswerAll(clustertest.Selector{Addr: addr}, "LOADING Redis is loading the dataset in memory")
@@ -30,19 +30,17 @@ func TestQueryForAllNodesGoesOnWithoutAFailedReplica(t *testing.T) {
 				_, err = subscriber.Read(make([]byte, 1)) // the confirmation
 				require.NoError(c.T, err)
 				fail(c, failed)
+				isDown := name == "refuses connections"
 				for range 3 { // before and after the client has noticed the failure
-					for _, query := range []func(context.Context){
-						func(ctx context.Context) {
-							counts, err := client.PubSubNumSub(ctx, "news").Result()
-							require.NoError(c.T, err)
-							require.Equal(c.T, map[string]int64{"news": 1}, counts, "the other replicas count")
-						},
-						func(ctx context.Context) { require.NoError(c.T, client.ConfigGet(ctx, "timeout").Err()) },
-						func(ctx context.Context) { require.NoError(c.T, client.ClientList(ctx).Err()) },
-					} {
-						ctx := c.Within(3 * time.Second)
-						query(ctx)
-						require.NoError(c.T, ctx.Err())
+					ctx := c.Within(3 * time.Second)
+					require.NoError(c.T, client.ConfigGet(ctx, "timeout").Err())
+					counts, list := client.PubSubNumSub(ctx, "news"), client.ClientList(c.Within(3*time.Second))
+					if isDown {
+						require.Equal(c.T, map[string]int64{"news": 1}, counts.Val(), "the other replicas count")
+						require.NoError(c.T, list.Err())
+					} else {
+						require.ErrorContains(c.T, counts.Err(), failed)
+						require.ErrorContains(c.T, list.Err(), failed)
 					}
 				}
 				require.ErrorContains(c.T, client.ConfigSet(c.Within(time.Second), "timeout", "0").Err(), failed, "a change needs all nodes")

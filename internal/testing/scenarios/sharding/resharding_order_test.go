@@ -146,7 +146,7 @@ func TestRoundTripsOfDependentCommands(t *testing.T) {
 		"one slot by chance":            {nil, []string{"mset @a 1 " + otherTagOf(0) + " 2 x 3", "expire @a 60"}, 1, 0},
 		"common tag":                    {nil, []string{"mset @a 1 @b 2 x 3", "expire x 60", "expire @c 60"}, 1, 1},
 		"a long chain":                  {nil, slices.Repeat([]string{"mset @a 1 @b 2 x 3", "expire @a 60"}, 50), 1, 50},
-		"reads of all keys":             {nil, []string{"keys *", "get @a", "dbsize"}, 1, 0},
+		"reads of all keys":             {nil, []string{"keys *", "get @a", "dbsize"}, 4, 0}, // both ask for further masters, and KEYS for moving slots
 		"common tags and conflicts":     {nil, []string{"mset @a 1 @b 2 x 3", "del @a", "mset {y}a 1 {y}b 2 x 3", "del {y}a"}, 1, 2},
 	} {
 		t.Run(name, func(t *testing.T) {

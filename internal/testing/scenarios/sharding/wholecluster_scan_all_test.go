@@ -287,15 +287,12 @@ func TestScanOfAStuckSlot(t *testing.T) {
 		from, to := c.OpenSlot(slot, 2)
 		c.MustDo(to, "cluster", "setslot", slot, "stable")
 		// The new master now has keys of a slot that it neither serves nor imports. Some server versions hide such
-		// keys from all clients, so the scan cannot find them. Therefore ask both nodes which keys they show, and
-		// expect only those keys.
-		listed := map[string]int{}
-		for _, addr := range []string{from, to} {
-			for _, key := range c.MustDo(addr, "cluster", "getkeysinslot", slot, len(want)).([]any) {
-				listed[key.(string)] = 1
-			}
+		// keys from all clients, so the scan must fail.
+		if len(c.MustDo(to, "cluster", "getkeysinslot", slot, len(want)).([]any)) > 0 {
+			require.Equal(c.T, want, scanAll(c, ctx, ""))
+		} else {
+			require.ErrorContains(c.T, c.Client.Scan(ctx, 0, "", 0).Err(), "was aborted")
 		}
-		require.Equal(c.T, listed, scanAll(c, ctx, ""))
 		c.MustDo(to, "cluster", "setslot", slot, "importing", c.MustDo(from, "cluster", "myid"))
 		require.Equal(c.T, want, scanAll(c, ctx, ""))
 	})

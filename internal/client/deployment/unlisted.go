@@ -1,0 +1,173 @@
+package deployment
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/slotmesh/slotmesh/internal/client/node"
+	"github.com/slotmesh/slotmesh/internal/shared/random"
+	"github.com/slotmesh/slotmesh/slotmap"
+)
+
+// An Unlisted is a node of the cluster that a slot map lacks. CLUSTER SLOTS leaves out masters without slots, although they can have
+// the keys of a moving slot. It also leaves out their replicas, and replicas that have failed or have no data yet.
+type Unlisted struct {
+	Addr    string // the node's ID if the cluster has lost its address
+	Replica bool
+	Failed  bool // the cluster or the client has found that the node is down
+	HasKeys bool // it is the master of a slot that has no master in the slot map
+}
+
+// Unlisted asks a master which nodes `slots` lacks. It begins with the master at `first`, unless that is "".
+//
+// It returns no node and no error if the masters do not know or permit CLUSTER NODES, or if the user supplies the slot map.
+func (s *Servers) Unlisted(ctx context.Context, slots *slotmap.Map, first string) ([]Unlisted, error) {
+	if !s.Rules().Slots || s.config.Deployment.Load != nil || (len(slots.Shards()) > 0 && slots.Shards()[0].Master.ID == "") {
+		return nil, nil
+	}
+	reply, err := s.clusterNodes(ctx, slots, first)
+	if err != nil {
+		return nil, fmt.Errorf("asking for the nodes that the slot map lacks: %w", err)
+	}
+	unlisted := parseUnlisted(reply, slots)
+	for i, u := range unlisted {
+		if !u.Failed {
+			unlisted[i].Failed = IsDown(ctx, s.Nodes.Follow(u.Addr)) // the cluster takes its node timeout to notice
+		}
+	}
+	return unlisted, nil
+}
+
+// clusterNodes returns the reply of any master to CLUSTER NODES, or "" after a permanent refusal.
+func (s *Servers) clusterNodes(ctx context.Context, slots *slotmap.Map, first string) (string, error) {
+	var masters []string
+	for _, shard := range slots.Shards() {
+		if addr := shard.Master.Addr; addr != first && s.Nodes.IsUp(addr) {
+			masters = append(masters, addr)
+		}
+	}
+	random.Rand.Shuffle(len(masters), func(i, j int) { masters[i], masters[j] = masters[j], masters[i] })
+	if first != "" {
+		masters = slices.Insert(masters, 0, first)
+	}
+	err := errors.New("no master is available")
+	masters = masters[:min(len(masters), askedMasters)]
+	for i, addr := range masters {
+		try, cancel := ctx, func() {}
+		if i < len(masters)-1 {
+			try, cancel = context.WithTimeout(ctx, nodePatience)
+		}
+		cmd := redis.NewStringCmd(ctx, "cluster", "nodes")
+		err = s.Query(try, addr, cmd)
+		cancel()
+		if _, isReply := err.(redis.Error); err == nil || (isReply && !s.opts.Retries(err.Error())) {
+			return cmd.Val(), nil
+		}
+	}
+	return "", err
+}
+
+// A master that hangs must not keep a command from the others. So clusterNodes asks up to askedMasters, and waits for
+// each but the last for nodePatience.
+const (
+	askedMasters = 3
+	nodePatience = time.Second
+)
+
+// IsDown reports whether a new connection to n fails at once, as when its process has ended. A node that is merely silent might
+// still have keys and clients. n may be nil.
+func IsDown(ctx context.Context, n *node.Node) bool {
+	if n == nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, nodePatience)
+	defer cancel()
+	conn, err := n.Dial(ctx)
+	if err == nil {
+		_ = conn.Close()
+	}
+	failure, ok := errors.AsType[*net.OpError](err)
+	return ok && failure.Op == "dial" && !failure.Timeout() && ctx.Err() == nil
+}
+
+// A nodeLine is a line of the reply to CLUSTER NODES.
+type nodeLine struct {
+	id, ip, port, hostname string
+	flags, slots           []string
+}
+
+func parseNodeLines(reply string) (lines []nodeLine) {
+	for line := range strings.Lines(reply) {
+		// The fields are: ID, ip:port@bus-port[,hostname[,more]], flags, master, ping, pong, config epoch, link, slots ...
+		fields := strings.Fields(line)
+		if len(fields) < 8 {
+			continue
+		}
+		l, names := nodeLine{id: fields[0], flags: strings.Split(fields[2], ","), slots: fields[8:]}, strings.Split(fields[1], ",")
+		addr, _, _ := strings.Cut(names[0], "@")
+		if colon := strings.LastIndexByte(addr, ':'); colon >= 0 { // an IPv6 address has no brackets here
+			l.ip, l.port = strings.Trim(addr[:colon], "[]"), addr[colon+1:]
+		}
+		if len(names) > 1 {
+			l.hostname = names[1]
+		}
+		lines = append(lines, l)
+	}
+	return lines
+}
+
+func (l nodeLine) has(flag string) bool { return slices.Contains(l.flags, flag) }
+
+// addr returns the address of the node, in the form that the slot map has for another node: `like` has the address `its` there.
+// The result is "" if the address is unknown.
+func (l nodeLine) addr(like nodeLine, its string) string {
+	host, port, _ := net.SplitHostPort(its)
+	switch host {
+	case like.ip:
+		host = l.ip
+	case like.hostname:
+		host = cmp.Or(l.hostname, l.ip)
+	} // otherwise the cluster names no hosts, and all nodes are at the host that has answered
+	if like.port != "0" { // some servers report port 0 for every node
+		port = l.port
+	}
+	if l.has("noaddr") || host == "" || port == "0" {
+		return ""
+	}
+	return net.JoinHostPort(host, port)
+}
+
+// parseUnlisted returns the nodes in a reply to CLUSTER NODES that `slots` lacks.
+func parseUnlisted(reply string, slots *slotmap.Map) (unlisted []Unlisted) {
+	lines, addrs, listed := parseNodeLines(reply), make(map[string]string), make(map[string]bool)
+	for _, n := range slots.Nodes() {
+		addrs[n.ID], listed[n.Addr] = n.Addr, true
+	}
+	i := slices.IndexFunc(lines, func(l nodeLine) bool { return addrs[l.id] != "" })
+	if i < 0 {
+		return nil // a proxy that makes up its nodes
+	}
+	for _, l := range lines {
+		addr := l.addr(lines[i], addrs[lines[i].id])
+		if addrs[l.id] != "" || listed[addr] || l.has("handshake") {
+			continue
+		}
+		u := Unlisted{Addr: cmp.Or(addr, l.id), Replica: !l.has("master"), Failed: addr == "" || l.has("fail")}
+		if len(l.slots) > 0 {
+			first, _, _ := strings.Cut(l.slots[0], "-")
+			slot, err := strconv.ParseUint(first, 10, 14)
+			u.HasKeys = err == nil && slots.Shard(uint16(slot)) == nil
+		}
+		unlisted = append(unlisted, u)
+	}
+	return unlisted
+}
