@@ -18,23 +18,34 @@ type Query func(ctx context.Context, addr string, cmd redis.Cmder) error
 // The code comes from the first master that has the function, because another client may have replaced the version
 // that l remembers. If no master has the function, the result has the remembered libraries that no master has: l does
 // not know which of them contains it. A master that does not reply might have a newer version, so then there are none.
+//
+// A master can lack the function because it is new or has restarted, or because somebody has deleted the library, maybe on some
+// masters only so far. So the result is nil if a master that lacks the function may have deleted it.
 func (l *Loaded) Libraries(ctx context.Context, function string, masters []string, query Query) (requests [][]byte) {
-	inCluster, allReplied := make(map[string]bool), true
+	inCluster, allReplied, deleted := make(map[string]bool), true, false
+	var copied []byte
 	for _, addr := range masters {
 		list := redis.NewFunctionListCmd(ctx, "function", "list")
 		if query(ctx, addr, list) != nil {
 			allReplied = false
 			continue
 		}
-		for _, library := range list.Val() {
+		libraries := list.Val()
+		for _, library := range libraries {
 			inCluster[library.Name] = true
-			if !defines(library, function) {
-				continue
-			}
-			if request := copyLibrary(ctx, addr, library.Name, query); request != nil {
-				return [][]byte{request}
-			}
 		}
+		switch i := slices.IndexFunc(libraries, func(library redis.Library) bool { return defines(library, function) }); {
+		case i < 0:
+			deleted = deleted || mayHaveDeleted(ctx, addr, query)
+		case copied == nil:
+			copied = copyLibrary(ctx, addr, libraries[i].Name, query)
+		}
+	}
+	switch {
+	case deleted:
+		return nil
+	case copied != nil:
+		return [][]byte{copied}
 	}
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -44,6 +55,26 @@ func (l *Loaded) Libraries(ctx context.Context, function string, masters []strin
 		}
 	}
 	return requests
+}
+
+// mayHaveDeleted is false if the statistics of the node at addr show that it has deleted no library since its start. A replica counts
+// the commands of its master too, so they outlast a failover.
+func mayHaveDeleted(ctx context.Context, addr string, query Query) bool {
+	info := redis.NewStringCmd(ctx, "info", "commandstats")
+	if query(ctx, addr, info) != nil {
+		return true
+	}
+	for line := range strings.Lines(info.Val()) {
+		name, counts, _ := strings.Cut(strings.TrimSpace(line), ":")
+		if name != "cmdstat_function|delete" && name != "cmdstat_function|flush" && name != "cmdstat_function|restore" {
+			continue
+		}
+		calls, _, _ := strings.Cut(counts, ",")
+		if !slices.Contains(strings.Split(counts, ","), "failed_"+calls) {
+			return true
+		}
+	}
+	return false
 }
 
 func defines(library redis.Library, function string) bool {

@@ -40,6 +40,53 @@ func TestScriptThatOneMasterMissesIsLoadedThere(t *testing.T) {
 	})
 }
 
+// loseCode leaves nodes as a restart does: without their scripts or functions, and without statistics of that loss.
+func loseCode(c *harness.Cluster, kind string, addrs ...string) {
+	for _, addr := range addrs {
+		c.MustDo(addr, kind, "flush")
+		c.MustDo(addr, "config", "resetstat")
+	}
+}
+
+func TestDeletedLibraryStaysDeleted(t *testing.T) {
+	for name, send := range callFaces {
+		for _, deleted := range []int{1, 3} {
+			t.Run(fmt.Sprint(name, " on ", deleted), func(t *testing.T) {
+				harness.Embedded(t, func(c *harness.Cluster) {
+					require.NoError(c.T, c.Client.FunctionLoad(c.Context(), library("harmful", 1)).Err())
+					for _, addr := range c.Masters()[:deleted] {
+						c.MustDo(addr, "function", "delete", "harmful")
+					}
+					require.NoError(c.T, c.Restart(c.Context(), c.Masters()[2]))
+					for _, i := range []int{0, 2} {
+						key := harness.KeyOn(i, "k")
+						if err := send(c, key, []any{"fcall", "harmful", 1, key}); name != "raw" { // a raw reply has the error in its bytes
+							require.ErrorContains(c.T, err, "Function not found")
+						}
+						require.Empty(c.T, c.MustDo(c.Masters()[i], "function", "list"))
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestRestartedMastersGetTheirLibrary(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		ctx, key := c.Context(), []string{harness.KeyOn(0, "k")}
+		require.NoError(c.T, c.Client.FunctionFlush(ctx).Err())
+		require.NoError(c.T, c.Client.FunctionLoad(ctx, library("lib", 1)).Err())
+		for _, restarted := range []int{1, 3} {
+			for _, addr := range c.Masters()[:restarted] {
+				require.NoError(c.T, c.Restart(ctx, addr))
+			}
+			require.Error(c.T, c.Connect().FunctionDelete(ctx, "other").Err()) // it deletes nothing
+			require.NoError(c.T, c.Client.Ready(ctx))
+			require.EqualValues(c.T, 1, c.Client.FCall(ctx, "lib", key).Val())
+		}
+	})
+}
+
 func TestFunctionThatOneMasterMissesIsLoadedThere(t *testing.T) {
 	realcluster.RequireAtLeast(t, realcluster.Redis(7, 0), realcluster.Valkey(7, 2)) // for FUNCTION
 	harness.Real(t, func(c *harness.Cluster) {
@@ -50,7 +97,7 @@ func TestFunctionThatOneMasterMissesIsLoadedThere(t *testing.T) {
 		libraries, err := c.Client.FunctionList(ctx, redis.FunctionListQuery{}).Result()
 		require.NoError(c.T, err)
 		require.Len(c.T, libraries, 1)
-		c.MustDo(c.Masters()[1], "function", "flush")
+		loseCode(c, "function", c.Masters()[1])
 		sum, err := c.Client.FCall(ctx, "add", []string{harness.KeyOn(1, "f")}, 5).Int64()
 		require.NoError(c.T, err)
 		require.EqualValues(c.T, 5, sum)
@@ -80,7 +127,10 @@ func TestClientForgetsExactlyTheLibraryThatItDeletes(t *testing.T) {
 					c.MustDo(c.Masters()[1], "function", "flush")
 				}
 				require.Equal(c.T, lacking, c.Client.FunctionDelete(ctx, "deleted").Err() != nil)
-				c.MustDo(c.Masters()[1], "function", "flush")
+				loseCode(c, "function", c.Masters()[1])
+				for _, addr := range c.Masters() {
+					c.MustDo(addr, "config", "resetstat")
+				}
 				require.ErrorContains(c.T, c.Client.FCall(ctx, "deleted", []string{harness.KeyOn(0, "f")}).Err(), "Function not found")
 				require.NoError(c.T, c.Client.FCall(ctx, "kept", []string{harness.KeyOn(1, "f")}).Err())
 				require.NoError(c.T, c.Client.FunctionFlush(ctx).Err())
@@ -103,9 +153,7 @@ func TestReplacedVersionOfALibraryIsNeverLoadedAgain(t *testing.T) {
 				ctx := c.Context()
 				require.NoError(c.T, c.Client.FunctionLoadReplace(ctx, library("lib", 1)).Err())
 				require.NoError(c.T, c.Client.FunctionLoadReplace(ctx, tc.code).Err())
-				for _, addr := range c.Masters() {
-					c.MustDo(addr, "function", "flush")
-				}
+				loseCode(c, "function", c.Masters()...)
 				require.Equal(c.T, tc.want, c.Client.FCall(ctx, "lib", []string{harness.KeyOn(1, "f")}).Val())
 				require.NoError(c.T, c.Client.FunctionFlush(ctx).Err())
 			})
@@ -181,7 +229,7 @@ func TestCodeThatANewMasterLacksWorksThroughEveryFace(t *testing.T) {
 						call = []any{"fcall", "count", 1, key}
 					}
 					_, to, _ := c.OwnerAndOthers(slot)
-					c.MustDo(to, kind, "flush")
+					loseCode(c, kind, to)
 					c.MoveSlot(slot, to)
 					require.NoError(c.T, send(c, key, call))
 					require.Equal(c.T, "1", c.Value(key))
@@ -236,11 +284,10 @@ func TestMissingLibraryComesFromMemoryOnlyIfNoMasterHasIt(t *testing.T) {
 		old := c.Client
 		require.NoError(c.T, old.FunctionLoad(ctx, library("lib", 1)).Err())
 		require.NoError(c.T, c.Connect().FunctionLoadReplace(ctx, library("lib", 2)).Err())
-		c.MustDo(masters[1], "function", "flush")
+		loseCode(c, "function", masters[1])
 		require.EqualValues(c.T, 2, old.FCall(ctx, "lib", key).Val())
 
-		c.MustDo(masters[0], "function", "flush")
-		c.MustDo(masters[1], "function", "flush")
+		loseCode(c, "function", masters[:2]...)
 		silent := c.AnswerAll(clustertest.Selector{Addr: masters[2], Command: "function list"}, harness.Loading)
 		require.ErrorContains(c.T, old.FCall(ctx, "lib", key).Err(), "Function not found", "the third master may have a newer version")
 		silent.Remove()
@@ -248,7 +295,7 @@ func TestMissingLibraryComesFromMemoryOnlyIfNoMasterHasIt(t *testing.T) {
 		c.MustDo(masters[2], "function", "load", "replace", strings.Replace(library("lib", 3), "('lib'", "('renamed'", 1))
 		require.ErrorContains(c.T, old.FCall(ctx, "lib", key).Err(), "Function not found", "the new version has dropped the function")
 
-		c.MustDo(masters[2], "function", "flush")
+		loseCode(c, "function", masters[2])
 		require.EqualValues(c.T, 1, old.FCall(ctx, "lib", key).Val())
 	})
 }
