@@ -34,7 +34,7 @@ func TestOnlyCallsThatMayUseAReplicaCheckTheirCaller(t *testing.T) {
 		var b contextBackend
 		c := NewConn(&b, resp.RESP2, 0)
 		defer c.Close()
-		c.KeepNodeClientsAtMasters()
+		c.ServeClusterClient(true)
 		_, _ = c.Write(inline(commands))
 		_, err := c.Read(make([]byte, 100))
 		require.NoError(t, err)

@@ -44,6 +44,9 @@ type fakeBackend struct {
 	calls []string // the names of the commands of each call
 }
 
+func (*fakeBackend) HasSeveralMasters(context.Context) bool { return true }
+func (*fakeBackend) PingNodes(context.Context, bool) error  { return nil }
+
 func (b *fakeBackend) Process(ctx context.Context, cmd redis.Cmder) error {
 	return b.ProcessPipeline(ctx, []redis.Cmder{cmd})
 }

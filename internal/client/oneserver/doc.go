@@ -29,6 +29,12 @@ type Backend interface {
 	// Watch lends fn a connection to the master of the keys. If fn fails, Watch may call it again with another connection.
 	Watch(ctx context.Context, keys []string, fn func(send redis.ProcessPipelineHook) error) error
 
+	// HasSeveralMasters waits for the first slot map. It is true if there is none.
+	HasSeveralMasters(ctx context.Context) bool
+
+	// PingNodes fails unless each master answers, and with `replicas` each replica too.
+	PingNodes(ctx context.Context, replicas bool) error
+
 	// DialPubSub returns a connection that accepts the commands of pub/sub.
 	DialPubSub() (net.Conn, error)
 }

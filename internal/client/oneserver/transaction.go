@@ -35,9 +35,14 @@ func (s *session) handleInTransaction(ctx context.Context, cmd redis.Cmder) {
 func (s *session) exec(ctx context.Context) {
 	queued, whole := s.queue[1:], append(s.queue, redis.NewSliceCmd(ctx, "exec"))
 	var err error
+	hasKeys := func(cmd redis.Cmder) bool { return len(keysOf(cmd)) > 0 }
+	if s.hasNodeClients && s.watch == nil && !slices.ContainsFunc(queued, hasKeys) {
+		err = s.checkNodeClient(ctx, queued) // keys would name the node
+	}
 	switch {
 	case s.stopped != nil, s.unguarded:
 		err = errStopped
+	case err != nil:
 	case s.watch != nil:
 		err = s.watch.exec(ctx, whole)
 	default:

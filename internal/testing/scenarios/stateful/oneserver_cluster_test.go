@@ -183,7 +183,7 @@ func TestClusterBridgeHasOneMasterWithAllKeys(t *testing.T) {
 			require.NoError(t, scan.Err())
 		}
 		hash := master.ScriptLoad(ctx, "return 'bridged'").Val()
-		require.NoError(t, master.FlushDB(ctx).Err())
+		require.NoError(t, rdb.FlushDB(ctx).Err())
 		for _, addr := range c.Masters() {
 			require.Equal(t, []any{int64(1)}, c.MustDo(addr, "script", "exists", hash))
 			require.EqualValues(t, 0, c.MustDo(addr, "dbsize"))
