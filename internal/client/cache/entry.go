@@ -29,7 +29,7 @@ type entry struct {
 	slot    uint16
 	inBatch bool // a batch has reserved the entry; it may be filled late, because the batch also waits for other nodes
 
-	// The fields below are set before the field `state` changes from `reserved` to `ready` or `tooLarge`.
+	// The fields below are set before the field `state` changes from `reserved` to `ready` or `bypassed`.
 	reply   []byte
 	expires time.Duration
 }
@@ -59,7 +59,7 @@ func newEntry(n *name) (e *entry) {
 const (
 	reserved uint32 = iota
 	ready
-	tooLarge // the reply was too large to cache; later identical reads bypass the cache and are not tracked (CLIENT TRACKING)
+	bypassed // the reply was too large to cache, or must not be served; later identical reads bypass the cache and are not tracked (CLIENT TRACKING)
 	removed
 )
 
@@ -71,7 +71,7 @@ func (e *entry) isGet() bool { return len(e.id) == int(e.keyLen) }
 // isStored reports whether e has been filled and not removed. Only such entries count towards the size limits.
 func (e *entry) isStored() bool {
 	state := e.state.Load()
-	return state == ready || state == tooLarge
+	return state == ready || state == bypassed
 }
 
 // size estimates the memory used by e, including the padding that the allocator adds to e and e.id.
@@ -139,10 +139,10 @@ func (s *Store) reserve(n *name, old *entry, now time.Duration, inBatch bool) *e
 // fill stores a copy of reply in the reserved entry e. The caller must call Store.release afterwards.
 //
 // If e was invalidated after it was reserved, the reply is not cached. But callers that are already waiting for e
-// still receive the reply.
+// still receive the reply. If reply is nil, e only sends later reads past the cache.
 func (s *Store) fill(e *entry, reply []byte, expires time.Duration) {
-	state := tooLarge
-	if int64(len(reply)) <= s.bytes.limit.Load()/largestShare {
+	state := bypassed
+	if reply != nil && int64(len(reply)) <= s.bytes.limit.Load()/largestShare {
 		state, e.reply = ready, append([]byte(nil), reply...)
 	}
 	e.expires = expires

@@ -38,7 +38,9 @@ func raise(v *atomic.Uint64, n uint64) {
 // MapChanged drops the entries of the slots that have a new master. It must be called only after the router has
 // switched to the new slot map.
 func (s *Store) MapChanged(d slotmap.Delta) {
-	s.setLimits(len(d.To.Shards()))
+	shards := d.To.Shards()
+	s.setLimits(len(shards))
+	s.noCluster.Store(len(shards) == 1 && shards[0].Master.ID == "")
 	if d.From == nil || len(d.Moves) == 0 {
 		return
 	}

@@ -40,8 +40,8 @@ const (
 	// or a PING: see Link.KeepConfirmed.
 	Lease = 2 * time.Second
 
-	// MaxMissingAge limits how long the cache remembers that a key does not exist. The limit is needed for slot
-	// migrations. If the key is created on the slot's new node, no node sends an invalidation to this client.
+	// MaxMissingAge limits how long the cache remembers that a key does not exist. If the key is created on the new node
+	// of a moving slot, no node sends an invalidation to this client. So in a cluster, only Options.Missing serves such a reply.
 	MaxMissingAge = 5 * time.Second
 
 	// RefreshEvery is how often the slot map is reloaded while the cache has entries. Cache hits never reach a node,
@@ -61,6 +61,7 @@ type Options struct {
 	MaxAge     time.Duration
 	Prefixes   []string
 	Cacheable  func(command, key string) bool
+	Missing    bool
 }
 
 // unlimited is the value of a limit that is switched off. It is well below MaxInt64, so that adding a few limits
@@ -88,6 +89,8 @@ type Store struct {
 	tables   [1 << shardBits]atomic.Pointer[table] // not stored in the shards, so that locking a shard does not slow down cache hits on other CPUs
 	shards   [1 << shardBits]shard
 	marks    marks
+
+	noCluster atomic.Bool // the slot map is that of a server without cluster mode, so no slot moves
 
 	bytes, entries budget
 	recent         recentMisses

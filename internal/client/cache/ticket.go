@@ -122,6 +122,9 @@ func (s *Store) fillUntilExpiry(e *entry, value []byte, ttl resp.Value) {
 	switch {
 	case ttl.Int == noSuchKey:
 		life = min(life, MaxMissingAge)
+		if !s.opts.Missing && !s.noCluster.Load() {
+			value = nil
+		}
 	case e.isGet() && resp.Kind(value[0]) == resp.Null:
 		// The key exists but the value is null. This happens if MGET reads a key that is not a string. GET and MGET
 		// share their cache entries, so a cached null would be returned to GET too. But GET must fail with WRONGTYPE

@@ -94,7 +94,7 @@ func (v *View) verdictOn(e *entry, hash uint32) Verdict {
 			e.noteUse()
 			return Hit
 		}
-	case tooLarge:
+	case bypassed:
 		if v.accepts(e) {
 			return Pass
 		}

@@ -36,7 +36,7 @@ type fixture struct {
 func newFixture(c *harness.Cluster, change ...func(*slotmesh.Options)) *fixture {
 	f := &fixture{Cluster: c, ctx: c.T.Context(), wire: newWire(c)}
 	f.cached = c.Connect(func(o *slotmesh.Options) {
-		o.Cache, o.Dialer, o.ClientName = &slotmesh.CacheOptions{MaxAge: time.Hour}, f.wire.dial, "cached"
+		o.Cache, o.Dialer, o.ClientName = &slotmesh.CacheOptions{MaxAge: time.Hour, Missing: true}, f.wire.dial, "cached"
 		for _, apply := range change {
 			apply(o)
 		}
