@@ -37,7 +37,7 @@ type Options struct {
 	// for the host name that the node announces, or for a host name in Addrs.
 	TLSConfig *tls.Config
 
-	// Dialer opens the connections. If it is set, it is also responsible for TLS.
+	// Dialer opens the connections. If it is set, it is also responsible for TLS. With TLSConfig, a *net.TCPConn is refused.
 	Dialer func(ctx context.Context, network, addr string) (net.Conn, error)
 
 	// Translate returns the address to dial for an address that the cluster announces, for example behind NAT.
@@ -83,10 +83,13 @@ func (o *Options) fill() error {
 	if o.CredentialsProviderContext == nil {
 		o.CredentialsProviderContext = func(context.Context) (string, string, error) { return o.Username, o.Password, nil }
 	}
-	if o.Dialer == nil && o.TLSConfig != nil {
+	switch {
+	case o.Dialer == nil && o.TLSConfig != nil:
 		o.Dialer = o.dialTLS
-	} else if o.Dialer == nil {
+	case o.Dialer == nil:
 		o.Dialer = new(net.Dialer).DialContext
+	case o.TLSConfig != nil:
+		o.Dialer = refusingPlainTCP(o.Dialer)
 	}
 	if o.Translate == nil {
 		o.Translate = func(addr string) string { return addr }
@@ -113,6 +116,20 @@ func (o *Options) dialTLS(ctx context.Context, network, addr string) (net.Conn, 
 		}
 	}
 	return nil, err
+}
+
+type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
+
+// refusingPlainTCP keeps the password from a connection that is certainly not encrypted.
+func refusingPlainTCP(dial dialFunc) dialFunc {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := dial(ctx, network, addr)
+		if _, plain := conn.(*net.TCPConn); plain && err == nil {
+			_ = conn.Close()
+			return nil, errors.New("Options.TLSConfig is set, but Options.Dialer has connected without TLS: let it use tls.Dialer, or remove it")
+		}
+		return conn, err
+	}
 }
 
 // dialWithConfig is like tls.Dialer, but tells a silent handshake from a silent host. Most servers do not answer a
