@@ -11,8 +11,7 @@ import (
 
 // Values holds the results of [MGet] or [JSONMGet], in the order of its keys. It is safe for concurrent use.
 //
-// Values below 64 KiB can share memory: keeping one of them can keep up to 64 KiB allocated. Use [strings.Clone] for values
-// that you keep for a long time. The values of [MGetAs] and [MGetSeq] share nothing.
+// Small values can share memory, so one that you keep can hold up to 4 KiB. The values of [MGetAs] and [MGetSeq] share nothing.
 type Values struct {
 	Outcomes
 	keys       []string

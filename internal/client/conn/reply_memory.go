@@ -33,7 +33,7 @@ type replies struct {
 const (
 	// maxChunk is the maximum size of a chunk, a buffer that several small replies share. If a caller keeps one of
 	// these replies, the whole chunk stays in memory.
-	maxChunk = 64 << 10
+	maxChunk = 4 << 10
 
 	// maxTiny is the size of tinyBuf. If a batch has only one request, a reply up to this size is stored there.
 	maxTiny = 128
