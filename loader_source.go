@@ -55,7 +55,7 @@ func (s *loaderSource[ID, V]) Query(ctx context.Context, positions []int) ([]cac
 	if !s.areUnchanged(positions) {
 		return nil, cacheaside.ErrChangedID
 	}
-	rows, err := s.loader.load(ctx, s.ids, s.keys, positions)
+	rows, err := s.loader.load(ctx, s.ids, positions)
 	if err == nil && !s.areUnchanged(positions) {
 		return nil, cacheaside.ErrChangedID
 	}

@@ -1,6 +1,7 @@
 package slotmesh
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/batch"
+	"github.com/slotmesh/slotmesh/internal/client/hooked"
 	"github.com/slotmesh/slotmesh/internal/client/idempotent"
 	"github.com/slotmesh/slotmesh/internal/client/keylimit"
 	"github.com/slotmesh/slotmesh/internal/client/swap"
@@ -128,7 +130,7 @@ func (u *updateCall[V]) attempt(ctx context.Context) (V, updateResult, error) {
 		ctx = idempotent.With(ctx, false)
 	}
 	if deletes {
-		value, err = none, u.client.updates.swapper.Run(ctx, u.client, swap.Swap{Key: u.key, Old: stored, Deletes: true})
+		value, err = none, u.client.updates.swapper.Run(ctx, swapClient{u.client}, swap.Swap{Key: u.key, Old: stored, Deletes: true})
 	} else {
 		err = u.write(ctx, stored, found, value)
 	}
@@ -161,7 +163,7 @@ func (u *updateCall[V]) read(ctx context.Context) (stored string, found bool, er
 func (u *updateCall[V]) decode(stored string, found bool) (value V, err error) {
 	if found {
 		if err := u.codec.Decode(stored, &value); err != nil {
-			return value, notUpdated(fmt.Errorf("decode key %.100q: %w", u.key, err))
+			return value, notUpdated(fmt.Errorf("decode value: %w", err))
 		}
 	}
 	return value, nil
@@ -171,12 +173,27 @@ func (u *updateCall[V]) write(ctx context.Context, stored string, found bool, va
 	data, err := u.codec.Encode(value)
 	switch {
 	case err != nil:
-		return notUpdated(fmt.Errorf("encode key %.100q: %w", u.key, err))
+		return notUpdated(fmt.Errorf("encode value: %w", err))
 	case found:
-		return u.client.updates.swapper.Run(ctx, u.client, swap.Swap{Key: u.key, Old: stored, New: data})
+		return u.client.updates.swapper.Run(ctx, swapClient{u.client}, swap.Swap{Key: u.key, Old: stored, New: data})
 	default:
-		return swap.Create(ctx, u.client, u.key, data, u.newKeyTTL)
+		return swap.Create(ctx, swapClient{u.client}, u.key, data, u.newKeyTTL)
 	}
+}
+
+// A swapClient is a swap.Client.
+type swapClient struct{ *Client }
+
+func (c swapClient) Pin(ctx context.Context, key string, fn func(redis.ProcessHook, redis.ProcessPipelineHook) error) error {
+	if c.hooks.chain.Load() != &c.hooks.base { // the router chooses the node before the hooks can change the key
+		followed, keys := hooked.FollowKeys(ctx)
+		_ = c.Get(followed, key) // fn reads the key too, and reports a failure
+		key = cmp.Or(keys.Sent()[key], key)
+	}
+	return c.router.Watch(ctx, []string{key}, func(s *routing.Session) error {
+		chain := c.hooks.around(s.Process, s.ProcessPipeline)
+		return fn(chain.process, chain.pipeline)
+	})
 }
 
 // notUpdated returns the error of an Update that has certainly written nothing.

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+
+	"github.com/slotmesh/slotmesh/internal/client/jsonloss"
 )
 
 // A Codec converts between values of type V and the strings that Redis stores. A string may hold any bytes. Both
@@ -16,13 +18,25 @@ type Codec[V any] interface {
 
 // JSONCodec stores values as JSON text, with package encoding/json. The servers need no JSON module.
 //
-// In a string that is not valid UTF-8, each invalid byte becomes U+FFFD, without an error. Keep binary data in a []byte.
+// Encode refuses a value that JSON would change without an error. That is a value with one of these:
+//
+//   - data in a field that JSON drops, such as an unexported field, unless the field has the tag `json:"-"`
+//   - a string that is not valid UTF-8
+//   - an integer beyond 2^53 inside an interface such as `any`, which would come back as a rounded float64
+//
+// Locks and the internal fields of protobuf messages are no data. A type with its own MarshalJSON decides for itself what to keep.
 type JSONCodec[V any] struct{}
 
-// Encode calls json.Marshal.
+// Encode calls json.Marshal, and checks that nothing is lost.
 func (JSONCodec[V]) Encode(value V) (string, error) {
 	data, err := json.Marshal(&value) // the pointer lets json find a MarshalJSON with a pointer receiver
-	return string(data), err
+	if err == nil {
+		err = jsonloss.Find(&value, data)
+	}
+	if err != nil {
+		return "", err
+	}
+	return string(data), nil
 }
 
 // Decode calls json.Unmarshal.
@@ -55,10 +69,7 @@ func (BytesCodec) Decode(data string, value *[]byte) error {
 var errNilCodec = errors.New("nil codec: want one such as batch.JSONCodec")
 
 // A decodeError is the error of a key whose value was read, but does not fit the caller's type.
-type decodeError struct {
-	key string
-	err error
-}
+type decodeError struct{ err error }
 
-func (e *decodeError) Error() string { return fmt.Sprintf("decode key %s: %v", quote(e.key), e.err) }
+func (e *decodeError) Error() string { return fmt.Sprintf("decode value: %v", e.err) }
 func (e *decodeError) Unwrap() error { return e.err }

@@ -86,7 +86,7 @@ func TestDoRunsAnyCommands(t *testing.T) {
 		get, incr, bad := redis.NewStringCmd(bg, "get", "none"), redis.NewIntCmd(bg, "incr", "a"), redis.NewIntCmd(bg, "incr", "b")
 		cmds := []redis.Cmder{get, incr, bad, redis.NewIntCmd(bg, "incr", "a"), redis.NewStringCmd(bg, "get", "a")}
 		r, err := batch.Do(t.Context(), x, cmds, batch.WithStrategy(s))
-		require.EqualError(t, err, `do: 1 of 5 commands failed; key "b": ERR value is not an integer or out of range`)
+		require.EqualError(t, err, `do: 1 of 5 commands failed; position 2: ERR value is not an integer or out of range`)
 		require.EqualValues(t, 4, r.Count())
 		require.Equal(t, redis.Nil, get.Err())
 		require.NoError(t, r.Err(0), "a missing key is not a failure")
@@ -136,7 +136,7 @@ func TestNativeRequiresOneSlot(t *testing.T) {
 	x.runs = nil
 	values, err = batch.MGet(t.Context(), x, []string{"{a}1", "{a}2", "{b}3"}, batch.WithStrategy(batch.Native))
 	require.ErrorIs(t, err, routing.ErrCrossSlot)
-	require.ErrorContains(t, err, `key "{a}1" is in slot 15495, key "{b}3" in slot 3300`)
+	require.ErrorContains(t, err, `position 0 is in slot 15495, the one at position 2 in slot 3300`)
 	require.Nil(t, values)
 	require.Empty(t, x.runs)
 }

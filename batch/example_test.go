@@ -124,7 +124,7 @@ func ExampleOutcomes_Retry() {
 	}
 	fmt.Println(done.Count(), "were set, error", err)
 	// Output:
-	// mset: 1 of 2 keys failed; key "user:2": OOM command not allowed when used memory > 'maxmemory'.
+	// mset: 1 of 2 keys failed; position 1: OOM command not allowed when used memory > 'maxmemory'.
 	// 2 were set, error <nil>
 }
 

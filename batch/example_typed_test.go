@@ -34,7 +34,7 @@ func ExampleMGetAs() {
 	fmt.Println(users.Map())
 	// Output:
 	// {Ada 1815} true <nil>
-	// { 0} false decode key "user:2": unexpected end of JSON input
+	// { 0} false decode value: unexpected end of JSON input
 	// { 0} false <nil>
 	// map[user:1:{Ada 1815}]
 }

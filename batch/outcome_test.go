@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strings"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
@@ -19,8 +18,7 @@ func routingError(addr string, o routing.Outcome, cause error) error {
 	return &routing.Error{Op: "mget", Addr: addr, Slot: routing.AnySlot, Attempts: 1, Outcome: o, Err: cause}
 }
 
-// The error text shows the number of keys and up to three causes, each with one example key. The text stays short
-// even if a key is long.
+// The error text shows the number of keys and up to three causes, each with the position of one key.
 func TestPartialErrorText(t *testing.T) {
 	key := func(i int, name string, err error) batch.KeyError {
 		return batch.KeyError{Index: i, Key: name, Err: err}
@@ -31,26 +29,25 @@ func TestPartialErrorText(t *testing.T) {
 		want string
 	}{
 		"one key": {batch.PartialError{Op: "del", Total: 1, Failed: []batch.KeyError{key(0, "a", errOOM)}},
-			`del: 1 of 1 key failed; key "a": OOM command not allowed when used memory > 'maxmemory'.`},
+			`del: 1 of 1 key failed; position 0: OOM command not allowed when used memory > 'maxmemory'.`},
 		"one cause": {batch.PartialError{Op: "mget", Total: 9, Failed: []batch.KeyError{key(2, "a", one), key(3, "b", one)}},
-			`mget: 2 of 9 keys failed; key "a": mget at 10.0.0.1:7000, unknown: connection reset by peer`},
+			`mget: 2 of 9 keys failed; position 2: mget at 10.0.0.1:7000, unknown: connection reset by peer`},
 		"the same cause for another slot": {batch.PartialError{Op: "mget", Total: 9, Failed: []batch.KeyError{
 			key(2, "a", &routing.Error{Op: "mget", Addr: "n:1", Slot: 3, Attempts: 1, Err: errBroke}),
 			key(3, "b", &routing.Error{Op: "get", Addr: "n:1", Slot: 4, Attempts: 2, Err: errBroke}),
-		}}, `mget: 2 of 9 keys failed; key "a": mget (slot 3) at n:1, unknown: connection reset by peer`},
+		}}, `mget: 2 of 9 keys failed; position 2: mget (slot 3) at n:1, unknown: connection reset by peer`},
 		"three causes": {batch.PartialError{Op: "mset", Total: 9, Failed: []batch.KeyError{
 			key(1, "a", errOOM), key(2, "b", errOdd), key(3, "c", errOOM), key(4, "d", errWrongType),
-		}}, `mset: 4 of 9 keys failed; key "a": ` + string(errOOM) + `; key "b": ` + string(errOdd) + `; key "d": ` + string(errWrongType)},
+		}}, `mset: 4 of 9 keys failed; position 1: ` + string(errOOM) + `; position 2: ` + string(errOdd) + `; position 4: ` + string(errWrongType)},
 		"one more": {batch.PartialError{Op: "mset", Total: 9, Failed: []batch.KeyError{
 			key(1, "a", reply("A")), key(2, "b", reply("B")), key(3, "c", reply("C")), key(4, "d", reply("D")),
-		}}, `mset: 4 of 9 keys failed; key "a": A; key "b": B; key "c": C; and 1 other cause`},
+		}}, `mset: 4 of 9 keys failed; position 1: A; position 2: B; position 3: C; and 1 other cause`},
 		"five causes": {batch.PartialError{Op: "mset", Total: 9, Failed: []batch.KeyError{
 			key(1, "a", reply("A")), key(2, "b", reply("B")), key(3, "c", reply("C")), key(4, "d", reply("D")), key(5, "e", reply("E")),
-		}}, `mset: 5 of 9 keys failed; key "a": A; key "b": B; key "c": C; and 2 other causes`},
-		"odd keys": {batch.PartialError{Op: "del", Total: 2, Failed: []batch.KeyError{key(0, "\r\n\xff", errOdd)}},
-			`del: 1 of 2 keys failed; key "\r\n\xff": ERR something odd`},
-		"a long key": {batch.PartialError{Op: "del", Total: 2, Failed: []batch.KeyError{key(0, strings.Repeat("x", 1000), errOdd)}},
-			`del: 1 of 2 keys failed; key "` + strings.Repeat("x", 64) + `"... (1000 bytes): ERR something odd`},
+		}}, `mset: 5 of 9 keys failed; position 1: A; position 2: B; position 3: C; and 2 other causes`},
+		"a reply that quotes the key": {batch.PartialError{Op: "del", Total: 2, Failed: []batch.KeyError{
+			key(0, "a", reply("ERR unknown command 'del', with args beginning with: 'a'")),
+		}}, `del: 1 of 2 keys failed; position 0: ERR unknown command 'del'`},
 	} {
 		t.Run(name, func(t *testing.T) { require.EqualError(t, &tc.err, tc.want) })
 	}

@@ -15,6 +15,7 @@ import (
 // Calls that must not use the cache for a key have their own flight, so that they never get a result from the cache.
 type flightKey struct {
 	key      string
+	alias    alias
 	uncached bool
 	spare    bool   // see spare.go
 	set      uint64 // for a spare, a hash of the keys that its calls are waiting for
@@ -22,7 +23,7 @@ type flightKey struct {
 
 // row returns the key under which the queries of a flight are counted.
 func (k flightKey) row() flightKey {
-	return flightKey{key: k.key, uncached: k.uncached, spare: k.spare}
+	return flightKey{key: k.key, alias: k.alias, uncached: k.uncached, spare: k.spare}
 }
 
 // A flight is one attempt to get the result for a missing key. It belongs to no call: any call that waits in it may
@@ -53,6 +54,7 @@ const (
 type wait struct {
 	call     *call
 	position int
+	alias    alias
 	flight   *flight // nil when the wait is over
 	index    int     // in flight.waits
 	retried  bool    // an attempt of another call has failed
@@ -125,12 +127,15 @@ func (c *call) await(ctx context.Context, at []int) {
 // enter joins all flights in one step, so that calls with the same keys do not divide them into many small loads.
 func (c *call) enter(ctx context.Context, at []int) {
 	deadline, _ := ctx.Deadline()
+	waits := make([]*wait, len(at))
+	for n, i := range at {
+		waits[n] = &wait{call: c, position: i, alias: c.aliases.of(c.keys[i])}
+	}
 	c.mu.Lock()
 	defer c.unlock()
 	c.wake, c.since, c.deadline = make(chan struct{}, 1), time.Now(), deadline
-	for _, i := range at {
-		w := &wait{call: c, position: i}
-		c.waits = append(c.waits, w)
+	c.waits = waits
+	for _, w := range waits {
 		c.join(w)
 	}
 }
@@ -198,7 +203,12 @@ func (c *call) waitError(f *flight, cause error) error {
 
 // join adds a wait to the flight of its key. It starts a flight if there is none that the call can use.
 func (c *Cache) join(w *wait) {
-	key := flightKey{w.call.keys[w.position], w.spare || w.result().CacheErr != nil, w.spare, w.set}
+	name := w.call.keys[w.position]
+	if refusal := c.unencodable[name]; refusal != nil && w.alias.private == nil {
+		w.alias.private = new(origin)
+		w.result().CacheErr = cmp.Or(w.result().CacheErr, refusal)
+	}
+	key := flightKey{name, w.alias, w.spare || w.result().CacheErr != nil, w.spare, w.set}
 	f := c.flights[key]
 	if f == nil || (f.unstored && f.queried <= w.call.began) {
 		f = &flight{flightKey: key, queried: math.MaxUint64, unstored: key.uncached}
@@ -265,15 +275,20 @@ func (c *Cache) end(f *flight, settle func(*wait) bool) {
 
 // land ends a flight with a result that was current when the clock showed `asOf`. A call that began later could miss
 // a change that its caller has made just before, so it tries again.
-func (c *Cache) land(f *flight, result Result, asOf uint64) {
+func (c *call) land(f *flight, result Result, asOf uint64) {
 	f.lockedSince = time.Time{}
 	c.end(f, func(w *wait) bool {
-		if w.call.began >= asOf {
+		if !c.mayGive(w, result, asOf) {
 			return false
 		}
 		w.take(result)
 		return true
 	})
+}
+
+// mayGive reports whether a result that this call has found is valid for a wait. See land, and Row.Unencoded.
+func (c *call) mayGive(w *wait, result Result, asOf uint64) bool {
+	return w.call.began < asOf && (result.Unencoded == nil || w.call == c)
 }
 
 // take gives the call its result. It keeps what the call itself has seen of the cache.

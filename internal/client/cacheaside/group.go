@@ -14,6 +14,8 @@ type Group struct {
 	counters  sync.Map // from Options.Name to *counters
 	deletions deletions
 
+	hooksChangeKeys atomic.Bool // a call has seen a changed key
+
 	init          sync.Once
 	ctx, serving  context.Context
 	cancel        context.CancelFunc

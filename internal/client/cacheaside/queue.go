@@ -72,23 +72,23 @@ func (c *Cache) crowded(f *flight) bool {
 	case f.set != maphash.String(seed, f.key) && len(running) >= max(1, permits/4):
 		return true
 	}
-	return len(running) > 0 && c.permitsOf(f.key) >= permits-1
+	return len(running) > 0 && c.permitsOf(f) >= permits-1
 }
 
 // mayRideAlong reports whether a crowded key may be part of a query that runs anyway. That leaves permits for its spares,
 // and one for other keys. Two permits are too few for that.
 func (c *Cache) mayRideAlong(f *flight) bool {
 	permits := c.uncachedPermits()
-	return !f.spare && (permits <= 2 || c.permitsOf(f.key) < permits-max(1, permits/4)-1)
+	return !f.spare && (permits <= 2 || c.permitsOf(f) < permits-max(1, permits/4)-1)
 }
 
-// permitsOf returns how many permits a key has, or may still take besides its spares.
-func (c *Cache) permitsOf(key string) int {
+// permitsOf returns how many permits the key of a flight has, or may still take besides its spares.
+func (c *Cache) permitsOf(f *flight) int {
 	permits := 1 // for the load that has its lock
-	if n := len(c.queue.running[flightKey{key: key, uncached: true}]); n > 0 {
+	if n := len(c.queue.running[flightKey{key: f.key, alias: f.alias, uncached: true}]); n > 0 {
 		permits = max(n, c.uncachedPermits()/2)
 	}
-	return permits + len(c.queue.running[flightKey{key: key, uncached: true, spare: true}])
+	return permits + len(c.queue.running[flightKey{key: f.key, alias: f.alias, uncached: true, spare: true}])
 }
 
 func (w *wait) needsQuery() bool {

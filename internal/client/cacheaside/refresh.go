@@ -65,6 +65,7 @@ var errYielded = errors.New("the refresh has given way")
 type refresh struct {
 	*Cache
 	refreshTimes
+	origin   *origin // see noted.origin
 	keys     []string
 	overlong []bool // see noted.overlong
 	query    Query
@@ -81,7 +82,7 @@ func (f *refresh) run(ctx context.Context) error {
 	if ctx.Err() != nil || !f.hasSparePermit() {
 		return errYielded
 	}
-	held, release, err := f.client.Hold(f.group.context())
+	held, release, err := f.client.Hold(withValuesOf(f.group.context(), f.origin))
 	if err != nil {
 		return errYielded
 	}
@@ -95,6 +96,7 @@ func (f *refresh) run(ctx context.Context) error {
 	rows, err := f.load(ctx, at)
 	switch {
 	case err == nil:
+		f.reportRefusals(rows)
 		f.store(held, at, rows)
 	case err == errYielded:
 		for _, i := range at {
@@ -147,7 +149,7 @@ func (f *refresh) readVersions(ctx context.Context, at []int) (stale []int) {
 // load runs the query with a permit that no call needs. If the query ignores its context, load does not wait for it,
 // and the permit is free after twice Options.LoadTimeout.
 func (f *refresh) load(ctx context.Context, at []int) ([]Row, error) {
-	limited, cancel := context.WithTimeout(f.group.context(), f.opts.LoadTimeout)
+	limited, cancel := context.WithTimeout(withValuesOf(f.group.context(), f.origin), f.opts.LoadTimeout)
 	defer cancel()
 	queryCtx, yield := context.WithCancelCause(limited)
 	defer yield(nil)

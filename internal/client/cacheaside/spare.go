@@ -55,7 +55,7 @@ func (c *call) addSpares() (again time.Time) {
 		}
 		for _, w := range c.waits {
 			if o := c.blocker(w.flight); w.twin == nil && !w.answered && o.token != "" && (needed[o] < o.keys || w.owners > 2) {
-				w.twin = &wait{call: c, position: w.position, spare: true, set: set, twin: w}
+				w.twin = &wait{call: c, position: w.position, alias: w.alias, spare: true, set: set, twin: w}
 				c.waits = append(c.waits, w.twin)
 				c.join(w.twin)
 			}

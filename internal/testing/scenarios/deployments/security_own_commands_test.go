@@ -158,8 +158,7 @@ func TestClientSendsOnlyListedCommands(t *testing.T) {
 	// This keeps the table free of outdated rows, and this test complete.
 	sent := tap.sent()
 	for name := range readTable(t) {
-		needsNewServer := name == "delex" || name == "delifeq"                            // see TestUpdateWithoutScripts
-		if name != "select" && !needsNewServer && !strings.HasPrefix(name, "sentinel|") { // see the test with Sentinels
+		if name != "select" && !strings.HasPrefix(name, "sentinel|") { // see the test with Sentinels
 			assert.True(t, sent[name], "%s lists %s, but no feature in this test has sent it", ownCommands, name)
 		}
 	}

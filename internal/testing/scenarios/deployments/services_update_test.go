@@ -40,21 +40,21 @@ func endUpdateWith(ctx context.Context, client *slotmesh.Client, key string, res
 }
 
 func TestUpdateWorksOnEveryServer(t *testing.T) {
-	harness.Run(t, func(c *harness.Cluster) { requireUpdates(c.Context(), c.T, c.Client, true) })
+	harness.Run(t, func(c *harness.Cluster) { requireUpdates(c.Context(), c.T, c.Client) })
 	t.Run("RESP2", func(t *testing.T) {
 		harness.Run(t, func(c *harness.Cluster) {
-			requireUpdates(c.Context(), c.T, c.Connect(func(o *slotmesh.Options) { o.Protocol = 2 }), true)
+			requireUpdates(c.Context(), c.T, c.Connect(func(o *slotmesh.Options) { o.Protocol = 2 }))
 		})
 	})
 	for name, cfg := range map[string]realcluster.Config{"Kvrocks cluster": {}, "one Kvrocks": {Standalone: true}} {
 		t.Run(name, func(t *testing.T) {
 			ctx, _, client := onKvrocks(t, cfg)
-			requireUpdates(ctx, t, client, true)
+			requireUpdates(ctx, t, client)
 		})
 	}
 }
 
-func requireUpdates(ctx context.Context, t *testing.T, client *slotmesh.Client, deletes bool) {
+func requireUpdates(ctx context.Context, t *testing.T, client *slotmesh.Client) {
 	const key = "updated"
 	set := func(value string) func() {
 		return func() { require.NoError(t, client.Set(ctx, key, value, 0).Err()) }
@@ -107,9 +107,6 @@ func requireUpdates(ctx context.Context, t *testing.T, client *slotmesh.Client, 
 		require.Equal(t, "list", client.Type(ctx, key).Val())
 	}
 	remove()
-	if !deletes {
-		return
-	}
 
 	set("a")()
 	var seen []string
@@ -144,7 +141,7 @@ func TestUpdateWithFewPermissions(t *testing.T) {
 			ctx, _, client := onPlainServer(t, test.lines...)
 			var refusals refusalCounter
 			client.AddHook(&refusals)
-			requireUpdates(ctx, t, client, true)
+			requireUpdates(ctx, t, client)
 			require.EqualValues(t, test.refusals, refusals.Load())
 		})
 	}
@@ -176,23 +173,44 @@ func TestUpdateWithoutScripts(t *testing.T) {
 		"renamed": {`rename-command eval ""`, `rename-command evalsha ""`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			ctx, server, client := onPlainServer(t, lines...)
-			if server.Version().AtLeast(realcluster.Valkey(8, 1), realcluster.Redis(8, 4)) {
-				require.NoError(t, client.ConfigResetStat(ctx).Err())
-				requireUpdates(ctx, t, client, false)
-				require.Regexp(t, `errorstat_(NOPERM|ERR):count=2\r`, client.Info(ctx, "errorstats").Val(), "EVALSHA and EVAL are tried once each")
-				requireUpdates(ctx, t, client, server.Version().AtLeast(realcluster.Valkey(9, 0), realcluster.Redis(8, 4)))
-				return
-			}
-			require.NoError(t, client.Set(ctx, "k", "secret", 0).Err())
-			for _, result := range []error{nil, slotmesh.DeleteKey} {
-				_, err := endUpdateWith(ctx, client, "k", result)
-				harness.RequireOutcome(t, err, slotmesh.ErrUnsupported, slotmesh.NotExecuted)
-				require.ErrorContains(t, err, "use Watch")
-				require.NotContains(t, err.Error(), "secret")
-				require.Equal(t, "secret", client.Get(ctx, "k").Val())
-			}
+			ctx, _, client := onPlainServer(t, lines...)
+			var refusals refusalCounter
+			client.AddHook(&refusals)
+			requireUpdates(ctx, t, client)
+			require.EqualValues(t, 2, refusals.Load(), "EVALSHA and EVAL are tried once each")
 		})
+	}
+}
+
+// Newer servers have SET with IFEQ, but an older replica would drop that write.
+func TestUpdateWithoutScriptsAndWatchWritesNothing(t *testing.T) {
+	ctx, _, client := onPlainServer(t, "user default on nopass ~* &* +@all -@scripting -watch")
+	require.NoError(t, client.Set(ctx, "k", "secret", 0).Err())
+	for _, result := range []error{nil, slotmesh.DeleteKey} {
+		_, err := endUpdateWith(ctx, client, "k", result)
+		harness.RequireOutcome(t, err, slotmesh.ErrUnsupported, slotmesh.NotExecuted)
+		require.ErrorContains(t, err, "+watch")
+		require.NotContains(t, err.Error(), "secret")
+		require.Equal(t, "secret", client.Get(ctx, "k").Val())
+	}
+}
+
+// Kvrocks lets a key expire while a script runs. The test cannot choose that moment, so it tries many.
+func TestUpdateLeavesNoKeyWithoutItsTimeToLive(t *testing.T) {
+	ctx, _, client := onKvrocks(t, realcluster.Config{Standalone: true})
+	for i := range 200 {
+		require.NoError(t, client.Set(ctx, "k", largeValue, time.Duration(2+i%8)*time.Millisecond).Err())
+		for exists := true; exists; {
+			_, err := slotmesh.Update(ctx, client, batch.StringCodec{}, "k", time.Hour, func(old string, found bool) (string, error) {
+				exists = found
+				if !found {
+					return "", slotmesh.SkipWrite
+				}
+				return old, nil
+			})
+			require.NoError(t, err)
+			require.NotEqualValues(t, -1, client.PTTL(ctx, "k").Val())
+		}
 	}
 }
 

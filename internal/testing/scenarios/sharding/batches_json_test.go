@@ -70,7 +70,7 @@ func TestJSONAcrossSlots(t *testing.T) {
 		require.Equal(t, 3, d.requests["json.mget"])
 
 		done, err = batch.JSONMSet(ctx, client, []batch.Document{{Key: a, Path: "$", JSON: "5"}, {Key: b, Path: "$.n", JSON: "6"}})
-		require.EqualError(t, err, fmt.Sprintf("json.mset: 1 of 2 keys failed; key %q: ERR wrong static path", b))
+		require.EqualError(t, err, "json.mset: 1 of 2 keys failed; position 1: ERR wrong static path")
 		require.EqualValues(t, 1, done.Count())
 
 		require.Equal(t, "OK", client.JSONMSet(ctx, a, "$", "7", c, "$", `"eight"`).Val())
@@ -85,7 +85,7 @@ func TestJSONAcrossSlots(t *testing.T) {
 
 		for text, call := range map[string]func() error{
 			"json.mget: no path": func() error { _, err := batch.JSONMGet(ctx, client, []string{a}, ""); return err },
-			"json.mset: document 1, of key \"b\", has no path": func() error {
+			"json.mset: document 1 has no path": func() error {
 				_, err := batch.JSONMSet(ctx, client, []batch.Document{{Key: "a", Path: "$", JSON: "1"}, {Key: "b", Path: "", JSON: "1"}})
 				return err
 			},

@@ -35,7 +35,7 @@ func TestTypedValuesKeepTheirOrderAndFailOneByOne(t *testing.T) {
 			var last batch.Progress
 			values, err := batch.MGetAs(ctx, c.Client, articles, []string{"b", "bad", "none", "a", "b", "worse"},
 				batch.WithStrategy(strategy), batch.WithLimits(batch.Limits{Keys: 1}), batch.WithProgress(func(p batch.Progress) { last = p }))
-			require.ErrorContains(c.T, err, `mget: 2 of 6 keys failed; decode key "bad": json: `)
+			require.ErrorContains(c.T, err, `mget: 2 of 6 keys failed; position 1: decode value: json: `)
 			require.Len(c.T, err.(*batch.PartialError).Causes(), 1)
 			require.Equal(c.T, batch.Progress{Done: 6, Failed: 2, Total: 6}, last)
 			require.Equal(c.T, strategy, values.Strategy())
@@ -44,7 +44,7 @@ func TestTypedValuesKeepTheirOrderAndFailOneByOne(t *testing.T) {
 				value, ok := values.At(i)
 				require.Equal(c.T, []any{want, want != ""}, []any{value.Name, ok})
 			}
-			require.ErrorContains(c.T, values.Err(5), `decode key "worse"`)
+			require.ErrorContains(c.T, values.Err(5), "decode value")
 			require.Equal(c.T, slotmesh.Done, values.Outcome(5))
 			require.NoError(c.T, values.Err(2))
 		}
@@ -59,7 +59,7 @@ func TestRetryDecodesWhatItReads(t *testing.T) {
 		values, err := batch.MGetAs(ctx, c.Client, batch.JSONCodec[int]{}, keys)
 		require.ErrorContains(c.T, err, "2 of 3 keys failed")
 		for range 2 {
-			require.ErrorContains(c.T, values.Retry(ctx, c.Client), "1 of 3 keys failed; decode key")
+			require.ErrorContains(c.T, values.Retry(ctx, c.Client), "1 of 3 keys failed; position 2: decode value")
 			require.Equal(c.T, map[string]int{keys[0]: 1, keys[1]: 2}, values.Map())
 		}
 	})
@@ -124,7 +124,7 @@ func TestHashesAreReadIntoStructs(t *testing.T) {
 		values, err := batch.HMGetAs[article](ctx, c.Client, []string{"a", "{a}b", "none", "bad", "string"})
 		require.ErrorContains(c.T, err, "hmget: 2 of 5 keys failed")
 		require.Equal(c.T, map[string]article{"a": {Name: "a", Price: 1}, "{a}b": {Name: "b"}}, values.Map())
-		require.ErrorContains(c.T, values.Err(3), `decode key "bad"`)
+		require.ErrorContains(c.T, values.Err(3), "decode value")
 		require.ErrorContains(c.T, values.Err(4), "WRONGTYPE")
 		values, err = batch.HMGetAs[article](ctx, c.Client, []string{"a", "{a}b"})
 		require.NoError(c.T, err)
@@ -141,15 +141,15 @@ func TestTypedCallsRejectBadArgumentsBeforeSending(t *testing.T) {
 			return err
 		}
 		for want, err := range map[string]error{
-			"mget: nil codec":                  errOf(batch.MGetAs[int](ctx, x, nil, keys)),
-			"mset: nil codec":                  errOf(batch.MSetAs(ctx, x, nil, []batch.Item[int]{{}})),
-			"mget: no keys":                    errOf(batch.MGetAs(ctx, x, numbers, nil)),
-			`encode key "b"`:                   errOf(batch.MSetAs(ctx, x, numbers, []batch.Item[float64]{{Key: "a"}, {Key: "b", Value: math.NaN()}})),
-			`bad time to live 60ns of key "a"`: errOf(batch.MSetAs(ctx, x, numbers, []batch.Item[float64]{{Key: "a", TTL: 60}})),
-			"bad jitter 10":                    errOf(batch.MSetEx(ctx, x, []batch.Pair{{}}, time.Hour, batch.WithJitter(10))),
-			"want a struct":                    errOf(batch.HMGetAs[*article](ctx, x, keys)),
-			"one field with a tag":             errOf(batch.HMGetAs[struct{ Name string }](ctx, x, keys)),
-			"native strategy":                  errOf(batch.HMGetAs[article](ctx, x, keys, batch.WithStrategy(batch.Native))),
+			"mget: nil codec":                 errOf(batch.MGetAs[int](ctx, x, nil, keys)),
+			"mset: nil codec":                 errOf(batch.MSetAs(ctx, x, nil, []batch.Item[int]{{}})),
+			"mget: no keys":                   errOf(batch.MGetAs(ctx, x, numbers, nil)),
+			"encode item 1":                   errOf(batch.MSetAs(ctx, x, numbers, []batch.Item[float64]{{Key: "a"}, {Key: "b", Value: math.NaN()}})),
+			"bad time to live 60ns of item 0": errOf(batch.MSetAs(ctx, x, numbers, []batch.Item[float64]{{Key: "a", TTL: 60}})),
+			"bad jitter 10":                   errOf(batch.MSetEx(ctx, x, []batch.Pair{{}}, time.Hour, batch.WithJitter(10))),
+			"want a struct":                   errOf(batch.HMGetAs[*article](ctx, x, keys)),
+			"one field with a tag":            errOf(batch.HMGetAs[struct{ Name string }](ctx, x, keys)),
+			"native strategy":                 errOf(batch.HMGetAs[article](ctx, x, keys, batch.WithStrategy(batch.Native))),
 		} {
 			require.ErrorContains(c.T, err, want)
 		}

@@ -3,7 +3,6 @@ package stateful_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"math"
 	"slices"
@@ -294,7 +293,7 @@ func TestFailedLoadReleasesItsKeysAndKeepsTheHits(t *testing.T) {
 				o.Load = func(context.Context, []int) (map[int]int, error) { return map[int]int{2: 5}, load() }
 			})
 			results, err := bad.Get(c.Context(), []int{1, 2, 3})
-			require.ErrorContains(c.T, err, fmt.Sprintf("load: 2 of 3 keys failed; key %q: %s", rowKey(2), want))
+			require.ErrorContains(c.T, err, "load: 2 of 3 keys failed; position 1: "+want)
 			require.Equal(c.T, want == "down", errors.Is(err, down))
 			require.Equal(c.T, loaded{Value: 10, OK: true, Hit: true}, results[0])
 			require.ErrorContains(c.T, results[2].Err, want)
@@ -328,7 +327,7 @@ func TestBadValueOrKeyFailsOnlyItsID(t *testing.T) {
 		require.NoError(c.T, err)
 		results, err := l.Get(ctx, upTo(5))
 		require.ErrorContains(c.T, err, "4 of 5 keys failed")
-		for id, want := range []string{fmt.Sprintf("decode key %q", rowKey(0)), "WRONGTYPE", "WRONGTYPE", fmt.Sprintf("encode key %q", rowKey(3))} {
+		for id, want := range []string{"decode value", "WRONGTYPE", "WRONGTYPE", "encode value"} {
 			require.ErrorContains(c.T, results[id].Err, want)
 		}
 		require.Equal(c.T, slotmesh.Loaded[float64]{Value: 4, OK: true}, results[4])

@@ -74,15 +74,15 @@ func TestUpdateExplainsBadInput(t *testing.T) {
 		errOf := func(_ float64, err error) error { return err }
 		var noContext context.Context
 		for text, err := range map[string]error{
-			"nil context":        errOf(slotmesh.Update(noContext, c.Client, codec, "k", 0, nan)),
-			"nil client":         errOf(slotmesh.Update(ctx, nil, codec, "k", 0, nan)),
-			"nil codec":          errOf(slotmesh.Update(ctx, c.Client, nil, "k", 0, nan)),
-			"nil codec: want":    errOf(slotmesh.Update(ctx, c.Client, (*batch.JSONCodec[float64])(nil), "k", 0, nan)),
-			"nil function":       errOf(slotmesh.Update(ctx, c.Client, codec, "k", 0, nil)),
-			"time to live 60ns":  errOf(slotmesh.Update(ctx, c.Client, codec, "k", 60, nan)),
-			"time to live -1ns":  errOf(slotmesh.Update(ctx, c.Client, codec, "k", redis.KeepTTL, nan)),
-			`decode key "text":`: errOf(slotmesh.Update(ctx, c.Client, codec, "text", 0, nan)),
-			`encode key "k":`:    errOf(slotmesh.Update(ctx, c.Client, codec, "k", 0, nan)),
+			"nil context":       errOf(slotmesh.Update(noContext, c.Client, codec, "k", 0, nan)),
+			"nil client":        errOf(slotmesh.Update(ctx, nil, codec, "k", 0, nan)),
+			"nil codec":         errOf(slotmesh.Update(ctx, c.Client, nil, "k", 0, nan)),
+			"nil codec: want":   errOf(slotmesh.Update(ctx, c.Client, (*batch.JSONCodec[float64])(nil), "k", 0, nan)),
+			"nil function":      errOf(slotmesh.Update(ctx, c.Client, codec, "k", 0, nil)),
+			"time to live 60ns": errOf(slotmesh.Update(ctx, c.Client, codec, "k", 60, nan)),
+			"time to live -1ns": errOf(slotmesh.Update(ctx, c.Client, codec, "k", redis.KeepTTL, nan)),
+			"decode value:":     errOf(slotmesh.Update(ctx, c.Client, codec, "text", 0, nan)),
+			"encode value:":     errOf(slotmesh.Update(ctx, c.Client, codec, "k", 0, nan)),
 		} {
 			require.ErrorContains(c.T, err, text)
 			require.Equal(c.T, slotmesh.NotExecuted, slotmesh.OutcomeOf(err), text)

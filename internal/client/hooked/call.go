@@ -1,0 +1,140 @@
+// Package hooked follows a call of batch or of a Loader through the user's hooks.
+//
+// A hook can replace the context, the commands and their keys, and it can return while another goroutine still sends them.
+// So a caller cannot tell from its own commands what was sent. The client calls [Enter] before the first hook and
+// [Call.Admit] after the last one, and the caller learns the facts from there.
+package hooked
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/slotmesh/slotmesh/internal/client/command"
+)
+
+var (
+	// ErrNotSent is the error of a command until it has passed the last hook. The caller sets it.
+	ErrNotSent = errors.New("not sent")
+	// ErrSending replaces it until the command has its result.
+	ErrSending = errors.New("a hook has returned before the reply arrived")
+
+	errTooLate = errors.New("not sent, because a hook has already returned an error to the caller")
+)
+
+// contextKey holds a *Keys until its call begins, and then the *Call.
+type contextKey struct{}
+
+// A Call is one pipeline or command on its way through the hooks.
+type Call struct {
+	redis.Cmder // nil; see Begin
+
+	entered atomic.Bool
+	own     []command.Identity  // the commands of the caller
+	single  [1]command.Identity // the memory of `own`, in the usual case
+	given   []string            // the keys before the hooks; nil unless Keys wants to know
+
+	mu     sync.Mutex
+	copied bool     // Admit got a command that is not the caller's
+	failed bool     // the hooks have returned an error
+	sent   []string // the keys after the hooks; nil if they are unknown
+	sends  int      // successful calls of Admit
+}
+
+// Begin returns a Call, and the context and the commands to pass to the hooks.
+//
+// Both carry the Call, because a hook can replace either. The slice has it behind its end, where no hook sees it.
+func Begin(ctx context.Context, cmds []redis.Cmder) (*Call, context.Context, []redis.Cmder) {
+	c := new(Call)
+	c.own = slices.Grow(c.single[:0], len(cmds))
+	for _, cmd := range cmds {
+		c.own = append(c.own, command.IdentityOf(cmd))
+	}
+	if keys, ok := ctx.Value(contextKey{}).(*Keys); ok {
+		c.given = keysOf(cmds)
+		keys.add(c)
+	}
+	n := len(cmds)
+	return c, context.WithValue(ctx, contextKey{}, c), append(cmds, c)[: n : n+1]
+}
+
+// Enter returns the context for the first hook. `cmd` is nil for a pipeline.
+//
+// A hook may use its context for calls of its own, with this client or another. Enter hides the Call from these.
+func Enter(ctx context.Context, cmd redis.Cmder) context.Context {
+	if ctx == nil {
+		return nil
+	}
+	switch found := ctx.Value(contextKey{}).(type) {
+	case *Call:
+		if found.entered.Swap(true) {
+			return context.WithValue(ctx, contextKey{}, nil)
+		}
+	case *Keys:
+		if cmd != nil {
+			c, ctx, _ := Begin(ctx, []redis.Cmder{cmd})
+			c.entered.Store(true)
+			return ctx
+		}
+	}
+	return ctx
+}
+
+// Of returns the Call of the commands that have passed the last hook, or nil. `cmds` is nil for a single command.
+func Of(ctx context.Context, cmds []redis.Cmder) *Call {
+	var c *Call
+	if ctx != nil {
+		c, _ = ctx.Value(contextKey{}).(*Call)
+	}
+	if end := cap(cmds); c == nil && end > len(cmds) {
+		c, _ = cmds[:end][end-1].(*Call)
+	}
+	return c
+}
+
+// Admit returns an error if the commands must not be sent, because the caller may have been told that they did not run.
+func (c *Call) Admit(cmds ...redis.Cmder) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.failed {
+		return errTooLate
+	}
+	c.sends++
+	if c.given != nil {
+		c.noteKeys(keysOf(cmds))
+	}
+	rest := c.own // a hook that leaves out commands keeps the order of the others
+	for _, cmd := range cmds {
+		at := slices.Index(rest, command.IdentityOf(cmd))
+		if at < 0 {
+			c.copied, rest = true, nil
+		}
+		rest = rest[at+1:]
+		if cmd.Err() == ErrNotSent {
+			cmd.SetErr(ErrSending)
+		}
+	}
+	return nil
+}
+
+// noteKeys needs c.mu. If a hook sends other numbers of keys, or sends twice with different keys, no key has one name.
+func (c *Call) noteKeys(sent []string) {
+	if len(sent) != len(c.given) || (c.sends > 1 && !slices.Equal(sent, c.sent)) {
+		sent = nil
+	}
+	c.sent = sent
+}
+
+// End takes the error that the hooks have returned. After an error, the Call sends nothing more.
+//
+// It reports whether a hook has sent other commands than the caller's, which may be copies.
+func (c *Call) End(err error) (sentCopies bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.failed = err != nil && err != redis.Nil
+	return c.copied
+}

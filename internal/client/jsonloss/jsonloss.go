@@ -1,0 +1,262 @@
+// Package jsonloss finds the data that package encoding/json would drop or change without an error.
+//
+// It compiles one check for each type. A check visits only the parts of a value that can lose something, so most types
+// cost a map lookup and two searches in the encoded text.
+package jsonloss
+
+import (
+	"bytes"
+	"encoding"
+	"encoding/json"
+	"errors"
+	"reflect"
+	"strconv"
+	"sync"
+	"unicode/utf8"
+)
+
+// An Error says what JSON would change. It names types and fields, but quotes no data.
+type Error struct{ what string }
+
+func (e *Error) Error() string { return "JSON would change the value: " + e.what }
+
+var (
+	errBinaryString = &Error{"a string is not valid UTF-8: keep binary data in a []byte"}
+	errLargeInteger = &Error{"an integer beyond 2^53 in an interface comes back as a rounded float64: give it an integer type"}
+)
+
+// Find returns an [*Error] if the value behind the pointer would not come back from `encoded`, which json.Marshal has made of
+// that pointer. The success of json.Marshal proves that the value has no cycle.
+func Find(pointer any, encoded []byte) error {
+	var m mode
+	// JSON has U+FFFD in place of each invalid byte, so the strings need a look only if that character appears.
+	if bytes.Contains(encoded, []byte(`\ufffd`)) || bytes.Contains(encoded, []byte("\ufffd")) {
+		m = withStrings
+	}
+	return m.find(reflect.ValueOf(pointer).Elem())
+}
+
+// A mode says what a check looks for, besides dropped fields.
+type mode uint8
+
+const (
+	withStrings mode = 1 << iota
+	untyped          // the value is inside an empty interface, so its numbers are decoded as float64
+	modes
+)
+
+// A check looks at the values of one type. It is nil if they cannot lose anything.
+type check func(reflect.Value) error
+
+func (c check) run(v reflect.Value) error {
+	if c == nil {
+		return nil
+	}
+	return c(v)
+}
+
+var checks [modes]sync.Map // from reflect.Type to check
+
+func (m mode) find(v reflect.Value) error {
+	c, ok := checks[m].Load(v.Type())
+	if !ok {
+		c = compiler{}.check(v.Type(), m)
+		checks[m].Store(v.Type(), c)
+	}
+	return c.(check).run(v)
+}
+
+// findInAny is a short way for the usual contents of an empty interface. Reflection would allocate for each entry of a map.
+func (m mode) findInAny(value any) error {
+	switch value := value.(type) {
+	case nil, bool, float64:
+	case string:
+		return m.findInString(value)
+	case []any:
+		for _, element := range value {
+			if err := m.findInAny(element); err != nil {
+				return err
+			}
+		}
+	case map[string]any:
+		for key, element := range value {
+			if err := m.findInString(key); err != nil {
+				return err
+			}
+			if err := m.findInAny(element); err != nil {
+				return err
+			}
+		}
+	default:
+		return (m | untyped).find(reflect.ValueOf(value))
+	}
+	return nil
+}
+
+func (m mode) findInString(s string) error {
+	return errorIf(m&withStrings != 0 && !utf8.ValidString(s), errBinaryString)
+}
+
+func errorIf(condition bool, err error) error {
+	if condition {
+		return err
+	}
+	return nil
+}
+
+// A compiler has the checks that are finished or under way, because a type can contain itself.
+type compiler map[typeInMode]*check
+
+type typeInMode struct {
+	reflect.Type
+	mode
+}
+
+func (c compiler) check(t reflect.Type, m mode) check {
+	if known := c[typeInMode{t, m}]; known != nil {
+		return *known
+	}
+	result := new(check)
+	*result = func(v reflect.Value) error { return result.run(v) } // for the uses of t within t; they run after the next assignment
+	c[typeInMode{t, m}] = result
+	*result = c.compile(t, m)
+	return *result
+}
+
+func (c compiler) compile(t reflect.Type, m mode) check {
+	switch kind := t.Kind(); {
+	case kind == reflect.Pointer, kind == reflect.Interface:
+		return c.byKind(t, m)
+	case marshalsItself(t), t == reflect.TypeFor[json.Number]():
+		return checkMarshaler(t, m)
+	case marshalsItself(reflect.PointerTo(t)): // package json cannot call that method for the element of a map, for example
+		own, plain := checkMarshaler(t, m), c.byKind(t, m)
+		if own == nil && plain == nil {
+			return nil
+		}
+		return func(v reflect.Value) error {
+			if v.CanAddr() {
+				return own.run(v)
+			}
+			return plain.run(v)
+		}
+	default:
+		return c.byKind(t, m)
+	}
+}
+
+// maxExact is the end of the range in which a float64 has every integer.
+const maxExact = 1 << 53
+
+func (c compiler) byKind(t reflect.Type, m mode) check {
+	switch t.Kind() {
+	case reflect.String:
+		if m&withStrings != 0 {
+			return func(v reflect.Value) error { return m.findInString(v.String()) }
+		}
+	case reflect.Int, reflect.Int64:
+		if m&untyped != 0 {
+			return func(v reflect.Value) error {
+				return errorIf(v.Int() > maxExact || v.Int() < -maxExact, errLargeInteger)
+			}
+		}
+	case reflect.Uint, reflect.Uint64, reflect.Uintptr:
+		if m&untyped != 0 {
+			return func(v reflect.Value) error { return errorIf(v.Uint() > maxExact, errLargeInteger) }
+		}
+	case reflect.Interface:
+		if t.NumMethod() == 0 {
+			return func(v reflect.Value) error { return m.findInAny(v.Interface()) }
+		}
+		return checkTarget(m.find) // only an UnmarshalJSON can decode it, which knows the types
+	case reflect.Pointer:
+		return checkTarget(c.check(t.Elem(), m))
+	case reflect.Slice, reflect.Array:
+		return checkElements(c.check(t.Elem(), m))
+	case reflect.Map:
+		return c.checkMap(t, m)
+	case reflect.Struct:
+		return c.checkStruct(t, m)
+	}
+	return nil
+}
+
+func checkTarget(target check) check {
+	if target == nil {
+		return nil
+	}
+	return func(v reflect.Value) error {
+		if v.IsNil() {
+			return nil
+		}
+		return target(v.Elem())
+	}
+}
+
+func checkElements(element check) check {
+	if element == nil {
+		return nil
+	}
+	return func(v reflect.Value) error {
+		for i := range v.Len() {
+			if err := element(v.Index(i)); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+func (c compiler) checkMap(t reflect.Type, m mode) check {
+	if t == reflect.TypeFor[map[string]any]() {
+		return func(v reflect.Value) error { return m.findInAny(v.Interface()) }
+	}
+	element, withKeys := c.check(t.Elem(), m), m&withStrings != 0 && t.Key().Kind() == reflect.String
+	if element == nil && !withKeys {
+		return nil
+	}
+	return func(v reflect.Value) error {
+		for entry := v.MapRange(); entry.Next(); {
+			if withKeys && !utf8.ValidString(entry.Key().String()) {
+				return errBinaryString
+			}
+			if err := element.run(entry.Value()); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+func marshalsItself(t reflect.Type) bool {
+	return t.Implements(reflect.TypeFor[json.Marshaler]()) || t.Implements(reflect.TypeFor[encoding.TextMarshaler]())
+}
+
+// checkMarshaler returns the check for a type that chooses its own encoding. It trusts that choice, with two exceptions: the
+// method may belong to an embedded field, and no method decodes a number inside an empty interface.
+func checkMarshaler(t reflect.Type, m mode) check {
+	siblings := checkSiblingsOfMarshaler(t)
+	if m&untyped == 0 {
+		return siblings
+	}
+	return func(v reflect.Value) error {
+		text := string(marshal(v))
+		n, err := strconv.ParseInt(text, 10, 64)
+		if n > maxExact || n < -maxExact || errors.Is(err, strconv.ErrRange) {
+			return errLargeInteger
+		}
+		return siblings.run(v)
+	}
+}
+
+// marshal encodes a part of a value once more. It returns nil if that fails.
+func marshal(v reflect.Value) []byte {
+	if v.CanAddr() {
+		v = v.Addr()
+	}
+	if !v.CanInterface() {
+		return nil
+	}
+	encoded, _ := json.Marshal(v.Interface())
+	return encoded
+}
