@@ -39,8 +39,13 @@ func (JSONCodec[V]) Encode(value V) (string, error) {
 	return string(data), nil
 }
 
-// Decode calls json.Unmarshal.
-func (JSONCodec[V]) Decode(data string, value *V) error { return json.Unmarshal([]byte(data), value) }
+// Decode calls json.Unmarshal. It fails if that has rounded an integer inside an interface.
+func (JSONCodec[V]) Decode(data string, value *V) error {
+	if err := json.Unmarshal([]byte(data), value); err != nil {
+		return err
+	}
+	return jsonloss.FindRounded(value, data)
+}
 
 // StringCodec stores strings unchanged.
 type StringCodec struct{}

@@ -134,6 +134,25 @@ func TestJSONCodecAcceptsWhatJSONKeeps(t *testing.T) {
 	}
 }
 
+func TestJSONCodecRefusesToRoundAStoredInteger(t *testing.T) {
+	type row struct {
+		ID    int64
+		Extra map[string]any
+	}
+	for stored, isRounded := range map[string]bool{
+		`{"Extra":{"id":9007199254740993}}`:                        true,
+		`{"Extra":{"ids":[1,-1152921504606846977]}}`:               true,
+		`{"ID":9007199254740993,"Extra":{"id":9007199254740993}}`:  true,
+		`{"ID":9007199254740993,"Extra":{"n":9007199254740992}}`:   false,
+		`{"Extra":{"f":1e300,"g":1152921504606847000}}`:            false,
+		`{"Unknown":1152921504606846977,"Extra":{"f":1e18}}`:       false,
+		`{"Extra":{"text":"9007199254740993","n":-9007199254740}}`: false,
+	} {
+		err := batch.JSONCodec[row]{}.Decode(stored, new(row))
+		require.Equal(t, isRounded, err != nil, "%s: %v", stored, err)
+	}
+}
+
 func TestValueThatJSONWouldChangeIsNotWritten(t *testing.T) {
 	runLargeCall(t, "MSetAs", func(c *largeCall) {
 		items := []batch.Item[money]{{Key: "a"}, {Key: "s3cr3t", Value: money{350}}}

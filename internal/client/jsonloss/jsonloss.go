@@ -9,6 +9,7 @@ import (
 	"encoding"
 	"encoding/json"
 	"errors"
+	"math"
 	"reflect"
 	"strconv"
 	"sync"
@@ -42,6 +43,7 @@ type mode uint8
 const (
 	withStrings mode = 1 << iota
 	untyped          // the value is inside an empty interface, so its numbers are decoded as float64
+	decoded          // look only for numbers that decoding may have rounded
 	modes
 )
 
@@ -69,7 +71,9 @@ func (m mode) find(v reflect.Value) error {
 // findInAny is a short way for the usual contents of an empty interface. Reflection would allocate for each entry of a map.
 func (m mode) findInAny(value any) error {
 	switch value := value.(type) {
-	case nil, bool, float64:
+	case nil, bool:
+	case float64:
+		return errorIf(m == decoded && math.Abs(value) >= maxExact, errLargeInteger)
 	case string:
 		return m.findInString(value)
 	case []any:
@@ -126,6 +130,10 @@ func (c compiler) check(t reflect.Type, m mode) check {
 func (c compiler) compile(t reflect.Type, m mode) check {
 	switch kind := t.Kind(); {
 	case kind == reflect.Pointer, kind == reflect.Interface:
+		return c.byKind(t, m)
+	case m == decoded && unmarshalsItself(reflect.PointerTo(t)):
+		return nil
+	case m == decoded:
 		return c.byKind(t, m)
 	case marshalsItself(t), t == reflect.TypeFor[json.Number]():
 		return checkMarshaler(t, m)

@@ -30,6 +30,9 @@ func (c compiler) checkStruct(t reflect.Type, m mode) check {
 	for i, f := range fields {
 		var ofField check
 		switch {
+		case m == decoded && f.jsonName == "":
+		case m == decoded:
+			ofField = c.check(f.Type, m)
 		case f.jsonName == "":
 			ofField = f.refuseData("is not exported: export it")
 		case isHidden(fields, i):
