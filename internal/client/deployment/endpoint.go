@@ -22,6 +22,24 @@ func (s *Servers) breakerTolerates(failures int) bool {
 	return s.Rules().NeverWaits && failures < 10*runtime.GOMAXPROCS(0)
 }
 
+// recheckEndpoint notices a failover of a plain server even if the client only reads.
+func (s *Servers) recheckEndpoint(n *node.Node) {
+	if !s.Rules().MovingAddress || !s.metMaster.Load() {
+		return
+	}
+	s.life.Spawn(func(ctx context.Context) {
+		if n.Pool.ReachesReplica(ctx) {
+			s.Topology.FoundReplica()
+		}
+	})
+}
+
+// hasMissedMaster reports whether a connection has reached a replica, although its address is meant to lead to the master that
+// has the given run ID. That happens if the name moves later than the roles change.
+func (s *Servers) hasMissedMaster(at *node.Identity, runID string) bool {
+	return at.IsReplica() && at.RunID != runID && s.metMaster.Load()
+}
+
 // endpointOptions let the Tracker follow the address of a plain server.
 func (s *Servers) endpointOptions() topology.EndpointOptions {
 	var checked atomic.Value // the run ID of the server in the last check
@@ -33,7 +51,7 @@ func (s *Servers) endpointOptions() topology.EndpointOptions {
 			return 0
 		},
 		Query: func(ctx context.Context, addr string, cmd redis.Cmder) error {
-			via := Via{Oldest: true, Identifies: s.subscribedAt.Load() != nil} // for OnMaster
+			via := Via{Oldest: true, Identifies: s.subscribed.Load()} // for OnMaster
 			if err := s.queryNode(ctx, s.Nodes.Master(addr), via, cmd); err != nil {
 				return err
 			}
@@ -43,24 +61,32 @@ func (s *Servers) endpointOptions() topology.EndpointOptions {
 			return node.ReachesMaster(ctx, s.config.Pool(addr))
 		},
 		OnMaster: func(ctx context.Context, addr string) {
-			n, at := s.Nodes.Master(addr), s.subscribedAt.Load()
-			if n == nil || at == nil {
+			n := s.Nodes.Master(addr)
+			if n != nil && s.config.Pool(addr).DisableSharing && n.Pool.ReachesReplica(ctx) { // no command uses the connection of the check
+				s.reconnect(addr)
+			}
+			if n == nil || !s.subscribed.Load() {
 				return
 			}
 			via, _ := n.Pool.Shared(n.Pool.OldestLane()) // it has just carried the check
 			if via == nil || via.Server.RunID.Load() == nil {
 				return
 			}
-			// A mere difference is no move: the address may be balanced over several masters.
-			if runID := cmp.Or(*via.Server.RunID.Load(), addr); checked.Swap(runID) == at.RunID && at.ReplacedBy(runID) {
-				s.PubSub.Reconnect(errMoved)
-			}
+			runID := cmp.Or(*via.Server.RunID.Load(), addr)
+			previous := checked.Swap(runID)
+			s.PubSub.Reconnect(errMoved, func(server any) bool {
+				at, _ := server.(*node.Identity)
+				// A mere difference is no move: the address may be balanced over several masters.
+				return (at.ReplacedBy(runID) && at.RunID == previous) || s.hasMissedMaster(at, runID)
+			})
 		},
 		OnMove: func(addr, runID string) {
 			s.reconnect(addr)
-			if s.subscribedAt.Load().ReplacedBy(runID) { // the address may be meant to lead to replicas too
-				s.PubSub.Reconnect(errMoved)
-			}
+			s.PubSub.Reconnect(errMoved, func(server any) bool {
+				at, _ := server.(*node.Identity)
+				isOpening := at == nil && s.metMaster.Load()
+				return isOpening || at.ReplacedBy(runID) || s.hasMissedMaster(at, runID)
+			})
 			if n := s.Nodes.Master(addr); n != nil {
 				s.Recovered(n)
 			}

@@ -69,13 +69,17 @@ func (s *Servers) currentMaster(addr string) *node.Node {
 
 // confirming returns a dialer for the master that asks the Sentinels before a connection gets commands. If they name
 // another master, leaveDemoted keeps the commands from it.
-func confirming(dial func(context.Context) (net.Conn, error), confirm func(context.Context)) func(context.Context) (net.Conn, error) {
+func confirming(dial func(context.Context) (net.Conn, error), confirm func(context.Context) error) func(context.Context) (net.Conn, error) {
 	return func(ctx context.Context) (net.Conn, error) {
 		nc, err := dial(ctx)
-		if err == nil && !node.IsBackground(ctx) {
-			confirm(ctx)
+		if err != nil || node.IsBackground(ctx) {
+			return nc, err
 		}
-		return nc, err
+		if err := confirm(ctx); err != nil {
+			_ = nc.Close()
+			return nil, err
+		}
+		return nc, nil
 	}
 }
 

@@ -65,7 +65,7 @@ type Events struct {
 type Servers struct {
 	Topology *topology.Tracker
 	Nodes    *node.Set
-	PubSub   *pubsub.Hub
+	PubSub   *pubsub.Hubs
 
 	opts   Options
 	config *config.Config
@@ -77,10 +77,11 @@ type Servers struct {
 	lost       lostNodes
 
 	sentinels    *node.Set
-	subscribedAt atomic.Pointer[node.Identity] // the plain server that has the subscriptions
-	renewedAt    atomic.Pointer[time.Time]     // last renewal of the credentials, or the start of the client; zero if one is due
-	zoning       atomic.Bool                   // a goroutine is querying availability zones
-	warnedOfZone atomic.Bool                   // see warnOfZone
+	subscribed   atomic.Bool               // there has been a connection for subscriptions
+	metMaster    atomic.Bool               // a seed has led to a master, so the address of a plain server is not meant to lead to a replica
+	renewedAt    atomic.Pointer[time.Time] // last renewal of the credentials, or the start of the client; zero if one is due
+	zoning       atomic.Bool               // a goroutine is querying availability zones
+	warnedOfZone atomic.Bool               // see warnOfZone
 
 	loads       notifier                    // wakes the callers that wait for the first slot map, after each attempt to load it
 	requested   atomic.Value                // the channel of loads for which an attempt was last requested

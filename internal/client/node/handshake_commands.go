@@ -24,6 +24,8 @@ type handshakeCmd struct {
 
 func always(string) bool { return true }
 
+func staysOpen(answer string) bool { return !errtext.ClosesConnection(answer) }
+
 // authenticates reports whether the connection must authenticate with the given login.
 func (h *Handshake) authenticates(as conn.Login) bool {
 	return as.Password != "" || (h.AuthEmptyPassword && as.User != "")
@@ -85,9 +87,6 @@ func (h *Handshake) settings() (cmds []handshakeCmd) {
 	if h.ReadOnly && !h.CheckRole && !h.NoCluster {
 		cmds = append(cmds, h.readOnly())
 	}
-	if h.ReadOnly {
-		cmds = append(cmds, h.hasData())
-	}
 	if h.Library.Name != "" {
 		cmds = append(cmds, handshakeCmd{name: "CLIENT SETINFO", args: []any{"CLIENT", "SETINFO", "LIB-NAME", h.Library.Name}, tolerates: always})
 	}
@@ -108,33 +107,6 @@ func (h *Handshake) readOnly() handshakeCmd {
 			if answer, refused := refusal(reply); h.OnReadOnly != nil {
 				h.OnReadOnly(!refused || errtext.NoClusterMode(answer)) // a plain replica serves reads without READONLY
 			}
-		},
-	}
-}
-
-// hasData is the command that rejects a replica which has restarted without its data. Until its first synchronization, such
-// a replica says that no key exists. A replica that has only lost its master, or has loaded its files, serves reads,
-// except with Handshake.NeedsLink.
-//
-// The replication offset does not tell: an append-only file restores the data without it, and from Redis 7.2 it also
-// rises on an empty server that has such a file.
-func (h *Handshake) hasData() handshakeCmd {
-	return handshakeCmd{
-		name:      "INFO",
-		args:      []any{"INFO"},
-		tolerates: func(answer string) bool { return !errtext.ClosesConnection(answer) },
-		rejects: func(reply []byte) string {
-			neverLinked, hasKeys := false, false
-			for line := range strings.Lines(string(reply)) {
-				name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
-				neverLinked = neverLinked || (name == "master_link_down_since_seconds" && value == "-1")
-				hasKeys = hasKeys || (strings.HasPrefix(name, "db") && strings.HasPrefix(value, "keys=")) // only databases with keys are listed
-			}
-			needsLink := !hasKeys || (h.NeedsLink != nil && h.NeedsLink())
-			if neverLinked && needsLink {
-				return "LOADING the replica has not received the data of its master yet"
-			}
-			return ""
 		},
 	}
 }

@@ -45,7 +45,7 @@ func TestReplicaIsEmptyWhateverItsOffset(t *testing.T) {
 		"master_link_down_since_seconds:3\r\nmaster_repl_offset:0\r\n# Keyspace\r\n":                          false,
 		"master_link_status:up\r\nmaster_repl_offset:0\r\n# Keyspace\r\n":                                     false,
 	} {
-		require.Equal(t, empty, new(Handshake).hasData().rejects([]byte(bulk("# Replication\r\n"+info))) != "", info)
+		require.Equal(t, empty, new(Handshake).lacksData(bulk("# Replication\r\n"+info)), info)
 	}
 }
 
@@ -53,7 +53,7 @@ func TestKeysDoNotReplaceALinkThatIsNeeded(t *testing.T) {
 	h := Handshake{NeedsLink: func() bool { return true }}
 	for downSince, rejected := range map[string]bool{"-1": true, "3": false} {
 		info := "master_link_down_since_seconds:" + downSince + "\r\ndb0:keys=1,expires=0\r\n"
-		require.Equal(t, rejected, h.hasData().rejects([]byte(bulk(info))) != "", info)
+		require.Equal(t, rejected, h.lacksData(bulk(info)), info)
 	}
 }
 

@@ -20,9 +20,13 @@ func (id *Identity) cmds(protocol resp.Protocol) []handshakeCmd {
 		return nil
 	}
 	return []handshakeCmd{
-		{name: "HELLO", args: []any{"HELLO", int(protocol)}, tolerates: always, onReply: func(reply []byte) { id.Role = roleIn(reply) }},
+		id.hello(protocol),
 		{name: "INFO", args: []any{"INFO"}, tolerates: always, onReply: func(reply []byte) { id.ReadInfo(string(reply)) }},
 	}
+}
+
+func (id *Identity) hello(protocol resp.Protocol) handshakeCmd {
+	return handshakeCmd{name: "HELLO", args: []any{"HELLO", int(protocol)}, tolerates: always, onReply: func(reply []byte) { id.Role = roleIn(reply) }}
 }
 
 // ReadInfo takes the fields that a reply to INFO has.
@@ -43,6 +47,11 @@ func (id *Identity) ReadInfo(info string) {
 func majorOf(version string) (major int32) {
 	_, _ = fmt.Sscanf(version, "%d", &major)
 	return major
+}
+
+// IsReplica reports whether the server has said that it is a replica. id may be nil.
+func (id *Identity) IsReplica() bool {
+	return id != nil && (id.Role == "slave" || id.Role == "replica")
 }
 
 // ReplacedBy reports whether the server was a master, and is not known to be the master that has the given run ID.

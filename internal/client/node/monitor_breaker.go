@@ -51,10 +51,10 @@ func (m *monitor) askBreaker() (report func(error), err error) {
 var ErrInconclusive = errors.New("no verdict")
 
 // outcome converts the error of an attempt into the result for the breaker. The result is nil
-// if the node has answered, even with an error, unless it is a listed replica.
+// if the node has answered, even with an error, except as Pool.takesOut says.
 func (m *monitor) outcome(err error) error {
 	switch {
-	case err == nil, isRefusal(err) && !m.pool.IsListedReplica():
+	case err == nil, isRefusal(err) && !m.pool.takesOut(err):
 		return nil
 	case m.pool.ctx.Err() != nil, errors.Is(err, context.Canceled), errors.Is(err, ErrInconclusive), errors.As(err, new(*callbackError)):
 		return ErrInconclusive

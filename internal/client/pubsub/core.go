@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/slotmesh/slotmesh/hashtag"
-	"github.com/slotmesh/slotmesh/internal/shared/random"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
@@ -15,8 +14,9 @@ import (
 //
 // A subscription on one particular node is called a placement. core.placeTopics moves each placement to the right node.
 type core struct {
-	net  network
-	opts Options
+	net    network
+	opts   Options
+	common *common
 
 	slots       *slotmap.Map    // nil until the first slot map is loaded
 	members     map[string]bool // addresses in the slot map that can have subscriptions; the value is true for masters
@@ -33,8 +33,6 @@ type core struct {
 	unused      map[*subscription]struct{}  // subscriptions without Subscribers; see core.leave
 	shared      [3]map[string]*subscription // subscriptions with several Subscribers, by Kind and name
 	due         time.Time                   // when c.tick must run next; zero if nothing is scheduled
-	refreshed   time.Time                   // when watchSubscriptions last requested or checked the slot map
-	variation   float64                     // random factor for retry delays, between 0.75 and 1.25: see core.vary
 
 	resubscribed int64 // how often an interrupted subscription was restored
 }
@@ -100,12 +98,12 @@ type placement struct {
 	dropped   bool // the placement is not needed any more
 }
 
-func newCore(net network, opts Options) *core {
+func newCore(net network, opts Options, common *common) *core {
 	return &core{
-		net: net, opts: opts,
+		net: net, opts: opts, common: common,
 		topics: make(map[Topic]*subscription), nodes: make(map[string]*node), paused: make(map[*placement]struct{}),
 		interrupted: make(map[*subscription]struct{}), unused: make(map[*subscription]struct{}),
-		shared: [3]map[string]*subscription{{}, {}, {}}, variation: 0.75 + random.Rand.Float64()/2,
+		shared: [3]map[string]*subscription{{}, {}, {}},
 	}
 }
 
@@ -324,4 +322,6 @@ func (c *core) callAt(t time.Time) {
 //
 // The random factor is chosen once per client. So different clients retry at different times, but the subscriptions of
 // one client retry together and can share a command.
-func (c *core) vary(d time.Duration) time.Duration { return time.Duration(c.variation * float64(d)) }
+func (c *core) vary(d time.Duration) time.Duration {
+	return time.Duration(c.common.variation * float64(d))
+}

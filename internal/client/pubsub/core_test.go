@@ -44,7 +44,7 @@ func newScript(t *testing.T, slots *slotmap.Map) *script {
 			require.NoError(t, err)
 			return Reply{Moved: true, Slot: uint16(slot), Addr: fields[2]}
 		},
-	}.withDefaults())
+	}.withDefaults(), newCommon())
 	s.core.setSlots(slots, s.now)
 	return s
 }
@@ -132,8 +132,11 @@ func received(s *Subscriber) string {
 	_ = s.SetReadDeadline(time.Now().Add(-time.Second))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	buf := make([]byte, 1<<16)
-	return strings.ReplaceAll(string(buf[:s.take(buf)]), "\r\n", " ")
+	buf, n := make([]byte, 1<<16), 0
+	for s.size > 0 {
+		n += s.take(buf[n:])
+	}
+	return strings.ReplaceAll(string(buf[:n]), "\r\n", " ")
 }
 
 // twoNodes returns a slot map with two masters. In these tests, the shard channels "b" and "{b}2" are in slot 3300,

@@ -1,24 +1,25 @@
 // Package pubsub subscribes to channels of a whole cluster.
 //
 // The application uses an ordinary redis.PubSub. It is connected to a [Subscriber], which imitates a RESP2 server in
-// memory. A [Hub] collects the subscriptions of all Subscribers and subscribes on the right nodes, with one connection
-// per node.
+// memory. A hub subscribes on the right nodes for its Subscribers, with one connection per node. [Hubs] give each of the
+// first Subscribers a hub of its own, and all further ones share a hub.
 //
+//	redis.PubSub -- Subscriber ----- hub --+-- link -- node
+//	                                       +-- link -- node
 //	redis.PubSub -- Subscriber --+
-//	redis.PubSub -- Subscriber --+-- Hub --+-- link -- node
-//	redis.PubSub -- Subscriber --+         +-- link -- node
+//	redis.PubSub -- Subscriber --+-- hub ----- link -- node
 //
-// When a connection breaks, a slot moves or a master fails over, the Hub subscribes again. Messages may be lost during
+// When a connection breaks, a slot moves or a master fails over, the hub subscribes again. Messages may be lost during
 // such an interruption, or when the application reads too slowly. The application can detect a possible loss: it
 // receives the confirmation of its subscription a second time. The same signal precedes messages that may come twice.
 //
-// Inside the Hub, the type `core` makes all decisions. It does no I/O and reads no clock. Its central method is
+// Inside the hub, the type `core` makes all decisions. It does no I/O and reads no clock. Its central method is
 // core.placeTopics, which sends the commands that move each subscription to the right node.
 //
 // # Confirmations and errors
 //
 // While a call waits for its subscription, go-redis delivers no messages of this PubSub. Unsubscribe and its kin return at
-// once. If no other PubSub has the channel, their confirmation comes when the node has ended the subscription, and so no
+// once. If no other PubSub shares the subscription, their confirmation comes when the node has ended the subscription, and so no
 // longer counts the client as a subscriber.
 //
 // An error names one of its channels, and each channel gets its *redis.Subscription when it works. A later call that is
@@ -32,7 +33,7 @@
 // # A node that stalls
 //
 // A node that is only slow still has the messages of that time, so the client keeps its connection. It sends PING after a
-// second without data.
+// second without data, on one of its connections to that node.
 //
 //   - After 1 s without a reply, it subscribes to classic channels and patterns at another node too, and delivers the
 //     messages of that node.

@@ -64,7 +64,7 @@ func (sub *subscription) fail(f failure) {
 }
 
 // report sends the failure of sub to s as an error. It sends nothing while the subscription that an earlier error has
-// named still fails for the same cause. Hub.mu must be locked.
+// named still fails for the same cause. hub.mu must be locked.
 func (s *Subscriber) report(sub *subscription) {
 	f := sub.failure
 	if named := s.reported[f.cause]; named != nil && named != sub && named.failure.cause == f.cause {
@@ -77,7 +77,7 @@ func (s *Subscriber) report(sub *subscription) {
 }
 
 // forgetRefusals lets a new subscribe command have its own error if a node refuses it, because its caller may wait for
-// the result. An error that is still unread serves that command too. Hub.mu must be locked.
+// the result. An error that is still unread serves that command too. hub.mu must be locked.
 func (s *Subscriber) forgetRefusals() {
 	if len(s.reported) > 0 && !s.hasUnreadError() {
 		maps.DeleteFunc(s.reported, func(cause string, _ *subscription) bool { return cause != unavailable })

@@ -18,19 +18,20 @@ const connectTimeout = 10 * time.Second
 
 // A link is the connection to one node.
 type link struct {
-	hub     *Hub
+	hub     *hub
 	node    *node
 	session uint64 // value of node.session for this link
 
 	ctx    context.Context
 	cancel context.CancelFunc // closes the connection
 
-	requests []byte        // requests that were not written yet; guarded by Hub.mu
+	server   any           // Stream.Server, or nil until the connection is open; guarded by hub.mu
+	requests []byte        // requests that were not written yet; guarded by hub.mu
 	wake     chan struct{} // signals that there are requests; capacity 1
 	renew    chan struct{} // signals that the credentials may have changed, also during the handshake; capacity 1
 }
 
-func newLink(h *Hub, n *node) *link {
+func newLink(h *hub, n *node) *link {
 	l := &link{hub: h, node: n, session: n.session, wake: make(chan struct{}, 1), renew: make(chan struct{}, 1)}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	return l
@@ -51,7 +52,7 @@ func (l *link) run(client context.Context) {
 	l.hub.signal()
 }
 
-func (l *link) dial() (net.Conn, Login, error) {
+func (l *link) dial() (Stream, error) {
 	ctx, cancel := fairtime.WithTimeout(l.ctx, max(connectTimeout, 2*l.hub.opts.DialTimeout)) // needed because users can switch off the dial timeout
 	defer cancel()
 	return l.hub.opts.Connect(ctx, l.node.addr)
@@ -59,9 +60,9 @@ func (l *link) dial() (net.Conn, Login, error) {
 
 // probe tells the core whether a second connection to the node can be opened. It ends with the link.
 func (l *link) probe(context.Context) {
-	nc, _, err := l.dial()
+	stream, err := l.dial()
 	if err == nil {
-		closeNow(nc)
+		closeNow(stream.Conn)
 	}
 	now := l.hub.enter()
 	defer l.hub.leave()
@@ -69,10 +70,11 @@ func (l *link) probe(context.Context) {
 }
 
 func (l *link) connect() error {
-	nc, login, err := l.dial()
+	stream, err := l.dial()
 	if err != nil {
 		return err
 	}
+	nc, login := stream.Conn, stream.Login
 	defer context.AfterFunc(l.ctx, func() { closeNow(nc) })()
 	defer closeNow(nc)
 	var helpers sync.WaitGroup
@@ -81,6 +83,7 @@ func (l *link) connect() error {
 	helpers.Go(func() { l.write(nc) })
 
 	now := l.hub.enter()
+	l.server = stream.Server
 	if l.node.session == l.session {
 		l.node.user, l.node.auth = login.User, login.Auth
 	}
@@ -147,7 +150,7 @@ func (l *link) receive(frames *splitter, p []byte) error {
 	return frames.add(p, func(f frame) { l.hub.core.received(l.node, l.session, f, now) })
 }
 
-// send queues a request for writing. Hub.mu must be locked.
+// send queues a request for writing. hub.mu must be locked.
 func (l *link) send(request []byte) {
 	l.requests = append(l.requests, request...)
 	select {

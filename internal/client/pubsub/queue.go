@@ -4,6 +4,7 @@ import (
 	"math"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -38,6 +39,12 @@ type queue struct {
 	// owed holds the topics whose confirmation is postponed until the queue has space. Each value is the subscription
 	// count that the confirmation will contain.
 	owed map[Topic]int
+
+	// See go_channel.go for these fields.
+	last        frame                        // the frame that the previous Read has completed, or nil
+	lastAt      time.Time                    // when it did that
+	counts      [len(kinds)]int              // the subscription count at the last message of each Kind
+	sendTimeout func() (time.Duration, bool) // may be nil
 
 	deadline time.Time   // deadline of Read; zero means no deadline
 	timer    *time.Timer // wakes Read at the deadline
@@ -78,6 +85,7 @@ func (q *queue) hasTimedOut() bool {
 func (q *queue) message(t Topic, count int, f frame) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	q.counts[t.Kind] = count
 	if !q.fits(f, q.limit) {
 		q.owed[t] = count
 		q.dropped.Add(1)
@@ -145,7 +153,13 @@ func (q *queue) append(f frame) {
 	q.changed.Signal()
 }
 
-// Read reads the next frames. It waits until a frame is available, the deadline has passed, or the queue is closed.
+// prepend makes f the next frame. No frame may be partly read. The caller must hold q.mu.
+func (q *queue) prepend(f frame) {
+	q.frames = slices.Insert(q.frames, q.head, f)
+	q.size += len(f)
+}
+
+// Read reads the next frame, or a part of it. It waits until a frame is available, the deadline has passed, or the queue is closed.
 //
 // If Read has returned a part of a frame, it returns the rest even after the deadline. A timeout in the middle of a
 // frame would confuse go-redis: it keeps the connection but forgets what it has parsed, so it would treat the rest of
@@ -154,6 +168,7 @@ func (q *queue) Read(p []byte) (n int, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.timedOut = false
+	q.noticeDrop()
 	for {
 		switch {
 		case q.closed:
@@ -163,33 +178,32 @@ func (q *queue) Read(p []byte) (n int, err error) {
 				q.timedOut = true
 				return 0, os.ErrDeadlineExceeded
 			}
-			rest := len(q.frames[q.head]) - q.offset
-			return q.take(p[:min(len(p), rest)]), nil
-		case q.size > 0 || len(p) == 0:
+			return q.take(p), nil
+		case len(p) == 0:
+			return 0, nil
+		case q.size > 0:
 			return q.take(p), nil
 		}
 		q.changed.Wait()
 	}
 }
 
-// take copies unread bytes to p and removes them from the queue. The caller must hold q.mu.
+// take copies unread bytes of the next frame to p, and removes them from the queue. The caller must hold q.mu.
 func (q *queue) take(p []byte) (n int) {
-	for q.head < len(q.frames) && n < len(p) {
-		f := q.frames[q.head]
-		k := copy(p[n:], f[q.offset:])
-		n += k
-		q.offset += k
-		if q.offset < len(f) {
-			break
-		}
-		q.size -= len(f)
-		if resp.Kind(f[0]) == resp.Error {
-			q.errors--
-		}
-		q.frames[q.head] = nil
-		q.head++
-		q.offset = 0
+	f := q.frames[q.head]
+	n = copy(p, f[q.offset:])
+	q.offset += n
+	if q.offset < len(f) {
+		return n
 	}
+	q.handOut(f)
+	q.size -= len(f)
+	if resp.Kind(f[0]) == resp.Error {
+		q.errors--
+	}
+	q.frames[q.head] = nil
+	q.head++
+	q.offset = 0
 	if q.head > len(q.frames)/2 {
 		rest := copy(q.frames, q.frames[q.head:])
 		clear(q.frames[rest:])
@@ -240,7 +254,7 @@ func (q *queue) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.closed = true
-	q.frames, q.head, q.size = nil, 0, 0
+	q.frames, q.head, q.size, q.last = nil, 0, 0, nil
 	clear(q.owed)
 	if q.timer != nil {
 		q.timer.Stop()

@@ -30,10 +30,11 @@ func TestFullQueueDropsMessagesAndTellsIt(t *testing.T) {
 	}
 	q.message(news, 1, frame("later"))
 	rest := make([]byte, 1000)
-	n, err := q.Read(rest)
-	require.NoError(t, err)
-	confirm := string(confirmation("subscribe", &news.Name, 1))
-	require.Equal(t, confirm+"later", string(rest[:n]))
+	for _, want := range []frame{confirmation("subscribe", &news.Name, 1), frame("later")} {
+		n, err := q.Read(rest)
+		require.NoError(t, err)
+		require.Equal(t, string(want), string(rest[:n]))
+	}
 }
 
 func TestQueueIsBoundedForAReaderThatOnlySendsCommands(t *testing.T) {

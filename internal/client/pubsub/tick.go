@@ -80,15 +80,14 @@ func (c *core) watchSubscriptions(now time.Time) {
 	if refused == len(c.topics) {
 		return // a new slot map mends no refusal, and a wrong password would fail once more for each map
 	}
-	if now.Sub(c.refreshed) >= every {
-		c.refreshed = now
-		if stuck {
-			c.net.refresh()
-		} else {
-			c.net.checkSlots(c.usedReplicas())
-		}
+	if stuck && c.common.takeRefresh(now, every) {
+		c.net.refresh()
 	}
-	c.callAt(c.refreshed.Add(refreshEvery))
+	replicas, next, due := c.common.takeCheck(now, c.usedReplicas())
+	if due {
+		c.net.checkSlots(replicas)
+	}
+	c.callAt(next)
 	if refused < len(c.interrupted) {
 		c.callAt(now.Add(minRefreshEvery))
 	}
@@ -117,13 +116,22 @@ func (c *core) watch(n *node, now time.Time) {
 		}
 	case n.state != connected:
 	case len(n.requests) == 0:
-		if next := n.heard.Add(pingAfter); now.Before(next) {
-			c.callAt(next)
-		} else {
-			c.request(n, request{sent: now}, ping)
-		}
+		c.pingIfQuiet(n, now)
 	default:
 		c.watchStall(n, min(now.Sub(n.requests[0].sent), now.Sub(n.heard)), now)
+	}
+}
+
+// pingIfQuiet sends a PING to n if it has been quiet for a while, unless another hub tests that node.
+func (c *core) pingIfQuiet(n *node, now time.Time) {
+	next, due := n.heard.Add(pingAfter), false
+	if !now.Before(next) {
+		next, due = c.common.takePing(n.addr, now)
+	}
+	if due || now.Sub(n.heard) >= maxQuiet {
+		c.request(n, request{sent: now}, ping)
+	} else {
+		c.callAt(next)
 	}
 }
 

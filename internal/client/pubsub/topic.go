@@ -11,11 +11,11 @@ const (
 	Shard               // SSUBSCRIBE
 )
 
-// kinds holds the names of the subscribe and unsubscribe commands for each Kind.
-var kinds = [...]struct{ subscribe, unsubscribe string }{
-	Channel: {"subscribe", "unsubscribe"},
-	Pattern: {"psubscribe", "punsubscribe"},
-	Shard:   {"ssubscribe", "sunsubscribe"},
+// kinds holds the names of the commands and of the messages for each Kind.
+var kinds = [...]struct{ subscribe, unsubscribe, message string }{
+	Channel: {"subscribe", "unsubscribe", "message"},
+	Pattern: {"psubscribe", "punsubscribe", "pmessage"},
+	Shard:   {"ssubscribe", "sunsubscribe", "smessage"},
 }
 
 // A Topic is a channel, a pattern or a shard channel to which a client can subscribe.

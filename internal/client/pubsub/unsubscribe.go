@@ -102,7 +102,7 @@ func (r *request) releaseDepartures() {
 }
 
 // confirmDepartures confirms the unsubscribe commands of s in their order. Unless `all` is set, it stops at the first
-// one that still waits for a node. Hub.mu must be locked.
+// one that still waits for a node. hub.mu must be locked.
 func (s *Subscriber) confirmDepartures(all bool) {
 	for len(s.departures) > 0 && (all || s.departures[0].awaited == 0) {
 		d := s.departures[0]

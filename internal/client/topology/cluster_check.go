@@ -37,21 +37,22 @@ type checks struct {
 // check compares CLUSTER INFO of a master and of the given replicas with the last reply, and loads the slot map only
 // if they differ. The size of that reply does not depend on the cluster. A master speaks for all masters, because it
 // must lose its slots before it can leave. A replica can leave at any time.
-func (c *clusterSource) check(known *slotmap.Map, replicas []string) {
+func (c *clusterSource) check(ctx context.Context, known *slotmap.Map, master string, replicas []string) {
 	if !slices.ContainsFunc(known.Nodes(), func(n slotmap.Node) bool { return n.ID != "" }) {
 		return // the servers have no cluster mode
 	}
-	c.opts.Go(func(ctx context.Context) {
-		if !c.checks.takeLoad() {
-			for _, addr := range append([]string{c.checkedMaster(known)}, replicas...) {
-				c.compare(ctx, addr)
-			}
-			if !c.checks.takeLoad() {
-				return
-			}
+	if master == "" || !c.opts.Available(master) {
+		master = c.checkedMaster(known)
+	}
+	if !c.checks.takeLoad() {
+		for _, addr := range append([]string{master}, replicas...) {
+			c.compare(ctx, addr)
 		}
-		c.RefreshSoon()
-	})
+		if !c.checks.takeLoad() {
+			return
+		}
+	}
+	_ = c.Refresh(ctx) // Options.Refresh.OnRefresh reports the error
 }
 
 // checkedMaster returns the same master each time while it is available, so that checks need only one connection.

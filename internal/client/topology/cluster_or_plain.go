@@ -39,8 +39,8 @@ func (e eitherSource) rules(slots *slotmap.Map) Rules {
 	return rules
 }
 
-func (e eitherSource) check(known *slotmap.Map, replicas []string) {
-	e.behind(known).check(known, replicas)
+func (e eitherSource) check(ctx context.Context, known *slotmap.Map, master string, replicas []string) {
+	e.behind(known).check(ctx, known, master, replicas)
 }
 func (e eitherSource) foundReplica() { e.behind(e.known.Load()).foundReplica() }
 

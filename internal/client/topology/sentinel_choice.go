@@ -14,6 +14,7 @@ const (
 	unreachable
 	isMaster
 	isReplica
+	untold // the server answers, but does not tell
 )
 
 // An opinion is the last answer of one address of a Sentinel.
@@ -249,13 +250,13 @@ func (c *chooser) mayLeave(winner tally, votes int) bool {
 	}
 }
 
-// onlyStrangersName reports whether nothing links a master to our deployment but the address of a learnt Sentinel. That
+// onlyStrangersName reports whether nothing links a master to our deployment but the address of a Sentinel. That
 // address may have gone to another deployment.
 func (c *chooser) onlyStrangersName(master string) bool {
 	knownIDs := append(slices.Collect(maps.Values(c.ours.others)), c.ours.id)
 	isOurs := func(server string) bool { return slices.Contains(c.ours.servers, server) }
 	return !slices.ContainsFunc(c.voters, func(v opinion) bool {
-		mayBeKnown := v.seed || v.id == "" || slices.Contains(knownIDs, v.id)
+		mayBeKnown := v.id == "" || slices.Contains(knownIDs, v.id)
 		return v.master == master && (mayBeKnown || slices.ContainsFunc(v.servers, isOurs))
 	})
 }
@@ -264,6 +265,9 @@ func (c *chooser) onlyStrangersName(master string) bool {
 func (c *chooser) role(addr string) role {
 	if c.roles[addr] == unasked && !slices.Contains(c.needs, addr) {
 		c.needs = append(c.needs, addr)
+	}
+	if c.roles[addr] == untold {
+		return isMaster // it is what the Sentinels say
 	}
 	return c.roles[addr]
 }

@@ -18,19 +18,20 @@ import (
 
 // A report is what one Sentinel says about the master. If the query has failed, only `from` and `err` are set.
 type report struct {
-	from     string
-	id       string // the Sentinel's run ID; "" if it does not tell
-	master   string
-	epoch    int64             // the config epoch, which each failover increases; or noEpoch
-	servers  []string          // all servers that the Sentinel knows, dead ones too
-	down     []string          // those of them that it takes for down
-	runIDs   map[string]string // their run IDs, by address
-	replicas []string          // the replicas that are current enough for reads
-	doubted  []string          // the replicas that may belong to another deployment: see mayFollowOthers
-	masterUp bool              // the master answers the Sentinel
-	unlinked bool              // a replica has no link to its master
-	others   map[string]string // run IDs of the other Sentinels, by address
-	err      error
+	from      string
+	id        string // the Sentinel's run ID; "" if it does not tell
+	master    string
+	epoch     int64             // the config epoch, which each failover increases; or noEpoch
+	servers   []string          // all servers that the Sentinel knows, dead ones too
+	down      []string          // those of them that it takes for down
+	runIDs    map[string]string // their run IDs, by address
+	replicas  []string          // the replicas that are current enough for reads
+	followers []string          // the running servers that were replicas when the Sentinel last asked them
+	doubted   []string          // the replicas that may belong to another deployment: see mayFollowOthers
+	masterUp  bool              // the master answers the Sentinel
+	unlinked  bool              // a replica has no link to its master
+	others    map[string]string // run IDs of the other Sentinels, by address
+	err       error
 }
 
 const noEpoch = -1
@@ -114,6 +115,9 @@ func (r *report) addServers(master any, replicas []any) {
 		} else if age != 0 || textOf(replica, "master-link-status") == "ok" { // otherwise the Sentinel has not seen it as a replica yet
 			least = min(least, age)
 		}
+		if textOf(replica, "role-reported") == "slave" && !r.mayFollowOthers(replica) {
+			r.followers = append(r.followers, addr)
+		}
 		ages[addr], r.unlinked = age, r.unlinked || age != 0
 	}
 	for addr, age := range ages {
@@ -188,8 +192,12 @@ func (s *sentinelSource) askRole(ctx context.Context, addr string) role {
 	if name == "" {
 		name, _ = s.queryRole(ctx, addr)
 	}
-	if name == "replica" || name == "slave" {
+	switch name {
+	case "replica", "slave":
 		return isReplica
+	case "master":
+		return isMaster
+	default:
+		return untold
 	}
-	return isMaster // a server that does not tell is what the Sentinels say
 }

@@ -90,6 +90,8 @@ func TestChoiceOfTheMaster(t *testing.T) {
 		{"a foreign master has the address of our replica", "A 0 B", "seed A 0 B, seed A 0 B, seed B 9 X", "B", "", "A"},
 		{"a foreign Sentinel while our master is dead", "A 0 B", "seed A 0 B, seed, seed F 9 -", "F", "B", "A"},
 		{"a foreign Sentinel alone", "A 0 B", "seed, seed, seed F 9 -", "AF", "B", "A"},
+		{"a foreign Sentinel alone while our master is dead", "A 0 B 1", "seed, seed, seed F 9 - 2", "F", "B", "A"},
+		{"a new seed alone names a replica of ours", "A -1 B 1", "seed, seed, seed B -1 - 2", "B", "", "B"},
 		{"a foreign Sentinel answers first", "A 0 B", "seed? A 0 B, seed? A 0 B, seed F 9 -", "F", "", "F?"},
 		{"a foreign Sentinel with two addresses", "A 0 B", "seed A 0 B 1, seed F 9 - 2, seed F 9 - 2", "AF", "", "A"},
 		{"a foreign seed against learnt Sentinels", "A 0 B", "seed, seed, seed F 9 -, learnt A 0 B, learnt A 0 B", "F", "", "A"},
@@ -353,7 +355,7 @@ func TestNewConnectionWaitsForSentinelsOnlyWhileSomeAnswer(t *testing.T) {
 				s.master = "new:1" // without an event
 			}
 		})
-		tracker.Admission().ConfirmMaster(context.Background())
+		require.NoError(t, tracker.Admission().ConfirmMaster(context.Background()))
 		require.Equal(t, "new:1", tracker.Load().Master(0))
 
 		time.Sleep(time.Minute)
@@ -365,7 +367,7 @@ func TestNewConnectionWaitsForSentinelsOnlyWhileSomeAnswer(t *testing.T) {
 		for _, want := range []time.Duration{maxTimeForSeeds, 0} {
 			time.Sleep(time.Minute)
 			begun := time.Now()
-			tracker.Admission().ConfirmMaster(context.Background())
+			require.NoError(t, tracker.Admission().ConfirmMaster(context.Background()))
 			require.Equal(t, want, time.Since(begun))
 		}
 		require.Equal(t, "new:1", tracker.Load().Master(0))

@@ -82,16 +82,18 @@ func TestPublisherLeavesARemovedNode(t *testing.T) {
 	}
 }
 
-func TestPublishNeverWaitsForTheSlotMap(t *testing.T) {
+func TestSteadyPublisherNeverWaitsForACheck(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
-		c.Faults.Fault(clustertest.Fault{
-			Match: clustertest.Selector{Command: "cluster slots"}, Count: -1, Kind: clustertest.Pass, Delay: 100 * time.Millisecond,
-		})
-		for range 3 {
-			time.Sleep(5 * time.Second)
+		for _, command := range []string{"cluster slots", "cluster info"} {
+			c.Faults.Fault(clustertest.Fault{
+				Match: clustertest.Selector{Command: command}, Count: -1, Kind: clustertest.Pass, Delay: 100 * time.Millisecond,
+			})
+		}
+		for range 50 {
 			start := time.Now()
 			require.NoError(t, c.Client.Publish(c.Context(), "a", "x").Err())
 			require.Zero(t, time.Since(start))
+			time.Sleep(200 * time.Millisecond)
 		}
 	})
 }

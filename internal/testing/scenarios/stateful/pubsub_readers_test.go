@@ -20,14 +20,14 @@ func TestEachSubscriberReceivesEachMessageOnce(t *testing.T) {
 	harness.Run(t, func(c *harness.Cluster) {
 		ctx := c.Context()
 		var all []*redis.PubSub
-		for range 5 {
+		for range ownConnections + 5 {
 			ps := c.Client.Subscribe(ctx, "classic")
 			require.NoError(t, ps.SSubscribe(ctx, "shard"))
 			awaitSubscriptions(c, ps, 2)
 			all = append(all, ps)
 		}
-		require.EqualValues(t, 1, c.Client.PubSubShardNumSub(ctx, "shard").Val()["shard"], "the node has one subscriber: the client")
-		require.EqualValues(t, 5, c.Client.SPublish(ctx, "shard", 1).Val())
+		require.EqualValues(t, ownConnections+1, c.Client.PubSubShardNumSub(ctx, "shard").Val()["shard"], "the last five share a subscription")
+		require.EqualValues(t, len(all), c.Client.SPublish(ctx, "shard", 1).Val())
 		require.NoError(t, c.Client.SPublish(ctx, "shard", 2).Err())
 		for _, ps := range all {
 			require.Equal(t, "1", receive(c, ps).Payload)

@@ -41,7 +41,7 @@ func TestStalledNodeLosesNoMessages(t *testing.T) {
 				defer j.mu.Unlock()
 				require.Empty(t, j.errors, "a confirmation precedes the messages that come again")
 				require.Empty(t, j.late, "and those that come late")
-				require.Equal(t, 1, c.Client.Stats().PubSub.Conns)
+				require.Equal(t, 2, c.Client.Stats().PubSub.Conns, "one for each PubSub")
 			})
 		})
 	}
