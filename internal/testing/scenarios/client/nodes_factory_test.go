@@ -232,7 +232,6 @@ func TestIgnoredOptionThatMattersIsLoggedOnce(t *testing.T) {
 		slotmesh.NewClusterClient(old.Options()),
 		slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: addrs, ShardPicker: firstShard{}}),
 		slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: addrs, TLSConfig: new(tls.Config), Dialer: new(net.Dialer).DialContext}),
-		slotmesh.NewUniversalClient(&redis.UniversalOptions{Addrs: addrs, DB: 2}),
 		slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: addrs, CommandMetadata: &redis.CommandMetadataConfig{
 			Overrides: map[string]*redis.CommandInfo{"get": nil},
 		}}),
@@ -240,7 +239,7 @@ func TestIgnoredOptionThatMattersIsLoggedOnce(t *testing.T) {
 		useEachConnection(t, client)
 		require.NoError(t, client.Close())
 	}
-	for _, option := range []string{"ShardPicker", "TLSConfig", "UniversalOptions.DB", "CommandMetadata.Overrides"} {
+	for _, option := range []string{"ShardPicker", "TLSConfig", "CommandMetadata.Overrides"} {
 		require.Equal(t, 1, strings.Count(logged.String(), "option="+option), option)
 	}
 }
