@@ -97,6 +97,3 @@ func (t *Tracker) checkIfDue(slot uint16) (awaited <-chan struct{}, since time.T
 	}
 	return c.awaited, c.awaitedSince
 }
-
-// CheckSoon starts a check if one is due.
-func (t *Tracker) CheckSoon() { t.checkIfDue(0) }

@@ -125,9 +125,11 @@ func TestReaderOfAFullGoChannelLearnsOfEachDrop(t *testing.T) {
 		stall   time.Duration
 		dropped int
 	}{
-		"short stall": {direct, nil, 59 * time.Second, 0},
-		"long stall":  {direct, nil, 5 * time.Minute, 1},
-		"bridge":      {bridged, []redis.ChannelOption{small}, 61 * time.Second, 1},
+		"short stall":   {direct, nil, 59 * time.Second, 0},
+		"long stall":    {direct, nil, 5 * time.Minute, 1},
+		"bridge":        {bridged, []redis.ChannelOption{small}, 61 * time.Second, 1},
+		"short timeout": {direct, []redis.ChannelOption{small, redis.WithChannelSendTimeout(time.Second)}, 2500 * time.Millisecond, 1},
+		"long timeout":  {direct, []redis.ChannelOption{redis.WithChannelSendTimeout(time.Hour)}, 5 * time.Minute, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			harness.Embedded(t, func(c *harness.Cluster) {
