@@ -16,7 +16,7 @@ const AnySlot = -1
 // SlotOf returns the slot of a command's keys. If the command takes a slot number instead, SlotOf returns that number.
 // With no keys and no slot number, it returns AnySlot.
 //
-// If the keys are in different slots, the error is ErrCrossSlot and names two of the keys.
+// If the keys are in different slots, the error is ErrCrossSlot and names the positions of two of them.
 func SlotOf(info *Info, args []any, keys []int) (int, error) {
 	if info.SlotArg > 0 {
 		return slotArg(info, args)
@@ -34,7 +34,7 @@ func SlotOf(info *Info, args []any, keys []int) (int, error) {
 			return 0, err
 		}
 		if other != slot {
-			return 0, &crossSlotError{quote(args[keys[0]]), quote(args[k]), slot, other}
+			return 0, &crossSlotError{keys[0], k, slot, other}
 		}
 	}
 	return int(slot), nil
@@ -60,15 +60,16 @@ func cursorSlot(info *Info, args []any) (int, error) {
 	return int(slot), err
 }
 
-// A crossSlotError names two keys in different slots. Its text is built only on demand, because most such commands are
+// A crossSlotError names two arguments in different slots. It shows no key, because a key can be a secret.
+// Its text is built only on demand, because most such commands are
 // split by slot, and nobody sees the error.
 type crossSlotError struct {
-	key, other      quotedKey
+	key, other      int // positions among the arguments
 	slot, otherSlot uint16
 }
 
 func (e *crossSlotError) Error() string {
-	return fmt.Sprintf("%v: key %s is in slot %d, key %s in slot %d: %s",
+	return fmt.Sprintf("%v: argument %d is in slot %d, argument %d in slot %d: %s",
 		redis.ErrCrossSlot, e.key, e.slot, e.other, e.otherSlot, CrossSlotRemedy)
 }
 
@@ -102,32 +103,4 @@ func slotArg(info *Info, args []any) (int, error) {
 		return 0, fmt.Errorf("%s: %.20q is no slot: want 0 to %d", info.Name, Text(args[info.SlotArg]), hashtag.Slots-1)
 	}
 	return slot, nil
-}
-
-// KeyName returns the first key in quotes for an error message. It shortens a long key.
-func KeyName(args []any, keys []int) string {
-	if len(keys) == 0 {
-		return "(none)"
-	}
-	return quote(args[keys[0]]).String()
-}
-
-// A quotedKey is a key for the text of an error. It holds a copy of its first bytes, because an error outlives its call.
-type quotedKey struct {
-	start [64]byte
-	size  int
-}
-
-func quote(arg any) (q quotedKey) {
-	key := Text(arg)
-	copy(q.start[:], key)
-	q.size = len(key)
-	return q
-}
-
-func (q quotedKey) String() string {
-	if q.size > len(q.start) {
-		return fmt.Sprintf("%q... (%d bytes)", q.start[:], q.size)
-	}
-	return fmt.Sprintf("%q", q.start[:q.size])
 }

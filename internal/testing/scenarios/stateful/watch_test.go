@@ -58,7 +58,7 @@ func TestKeysOfSeveralSlots(t *testing.T) {
 
 		err := client.Watch(ctx, never, "a", "b")
 		harness.RequireOutcome(t, err, slotmesh.ErrCrossSlot, slotmesh.NotExecuted)
-		require.ErrorContains(t, err, `key "a" is in slot 15495, key "b" in slot 3300`)
+		require.ErrorContains(t, err, "argument 1 is in slot 15495, argument 2 in slot 3300")
 		require.ErrorContains(t, client.Watch(ctx, never), "at least one key")
 		require.ErrorContains(t, client.Watch(ctx, nil, "a"), "needs a function")
 		require.Equal(t, before, client.Stats().Commands)
