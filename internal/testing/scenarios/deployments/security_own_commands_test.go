@@ -244,6 +244,7 @@ func useCode(c *harness.Cluster, client *slotmesh.Client) {
 	forget := func() {
 		c.MustDo(c.Masters()[0], "script", "flush")
 		c.MustDo(c.Masters()[0], "function", "flush")
+		c.MustDo(c.Masters()[0], "config", "resetstat") // as after a restart
 	}
 	forget()
 	require.NoError(c.T, client.EvalSha(ctx, sha, keys).Err())
