@@ -38,9 +38,10 @@ func TestCommandsThatNeedOneSlotAreNotSent(t *testing.T) {
 		before := c.Client.Stats()
 		check := func(what string, err error) {
 			require.ErrorIs(c.T, err, slotmesh.ErrCrossSlot, what)
-			for _, part := range []string{a, b, fmt.Sprint(near), fmt.Sprint(far)} {
+			for _, part := range []string{fmt.Sprint(near), fmt.Sprint(far)} {
 				require.ErrorContains(c.T, err, part, what)
 			}
+			require.NotContains(c.T, err.Error(), a, "a key can be a secret")
 			require.False(c.T, slotmesh.SafeToRetry(err))
 			var failed *slotmesh.Error
 			require.ErrorAs(c.T, err, &failed)
