@@ -8,13 +8,12 @@ package hooked
 import (
 	"context"
 	"errors"
+	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/redis/go-redis/v9"
-
-	"github.com/slotmesh/slotmesh/internal/client/command"
 )
 
 var (
@@ -34,9 +33,9 @@ type Call struct {
 	redis.Cmder // nil; see Begin
 
 	entered atomic.Bool
-	own     []command.Identity  // the commands of the caller
-	single  [1]command.Identity // the memory of `own`, in the usual case
-	given   []string            // the keys before the hooks; nil unless Keys wants to know
+	own     []redis.Cmder  // the commands of the caller
+	single  [1]redis.Cmder // the memory of `own`, in the usual case
+	given   []string       // the keys before the hooks; nil unless Keys wants to know
 
 	mu     sync.Mutex
 	copied bool     // Admit got a command that is not the caller's
@@ -49,17 +48,18 @@ type Call struct {
 //
 // Both carry the Call, because a hook can replace either. The slice has it behind its end, where no hook sees it.
 func Begin(ctx context.Context, cmds []redis.Cmder) (*Call, context.Context, []redis.Cmder) {
+	c, n := newCall(ctx, cmds...), len(cmds)
+	return c, context.WithValue(ctx, contextKey{}, c), append(cmds, c)[: n : n+1]
+}
+
+func newCall(ctx context.Context, cmds ...redis.Cmder) *Call {
 	c := new(Call)
-	c.own = slices.Grow(c.single[:0], len(cmds))
-	for _, cmd := range cmds {
-		c.own = append(c.own, command.IdentityOf(cmd))
-	}
+	c.own = append(c.single[:0], cmds...)
 	if keys, ok := ctx.Value(contextKey{}).(*Keys); ok {
 		c.given = keysOf(cmds)
 		keys.add(c)
 	}
-	n := len(cmds)
-	return c, context.WithValue(ctx, contextKey{}, c), append(cmds, c)[: n : n+1]
+	return c
 }
 
 // Enter returns the context for the first hook. `cmd` is nil for a pipeline.
@@ -76,9 +76,9 @@ func Enter(ctx context.Context, cmd redis.Cmder) context.Context {
 		}
 	case *Keys:
 		if cmd != nil {
-			c, ctx, _ := Begin(ctx, []redis.Cmder{cmd})
+			c := newCall(ctx, cmd)
 			c.entered.Store(true)
-			return ctx
+			return context.WithValue(ctx, contextKey{}, c)
 		}
 	}
 	return ctx
@@ -109,7 +109,8 @@ func (c *Call) Admit(cmds ...redis.Cmder) error {
 	}
 	rest := c.own // a hook that leaves out commands keeps the order of the others
 	for _, cmd := range cmds {
-		at := slices.Index(rest, command.IdentityOf(cmd))
+		// Values of package reflect compare by address. The type of a command need not be comparable.
+		at := slices.IndexFunc(rest, func(own redis.Cmder) bool { return reflect.ValueOf(own) == reflect.ValueOf(cmd) })
 		if at < 0 {
 			c.copied, rest = true, nil
 		}
