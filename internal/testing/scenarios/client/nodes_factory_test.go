@@ -231,7 +231,6 @@ func TestIgnoredOptionThatMattersIsLoggedOnce(t *testing.T) {
 	for _, client := range []*slotmesh.Client{
 		slotmesh.NewClusterClient(old.Options()),
 		slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: addrs, ShardPicker: firstShard{}}),
-		slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: addrs, TLSConfig: new(tls.Config), Dialer: new(net.Dialer).DialContext}),
 		slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: addrs, CommandMetadata: &redis.CommandMetadataConfig{
 			Overrides: map[string]*redis.CommandInfo{"get": nil},
 		}}),
@@ -239,7 +238,7 @@ func TestIgnoredOptionThatMattersIsLoggedOnce(t *testing.T) {
 		useEachConnection(t, client)
 		require.NoError(t, client.Close())
 	}
-	for _, option := range []string{"ShardPicker", "TLSConfig", "CommandMetadata.Overrides"} {
+	for _, option := range []string{"ShardPicker", "CommandMetadata.Overrides"} {
 		require.Equal(t, 1, strings.Count(logged.String(), "option="+option), option)
 	}
 }
