@@ -14,7 +14,6 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/client/node"
-	"github.com/slotmesh/slotmesh/internal/shared/random"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
@@ -55,7 +54,6 @@ func (s *Servers) clusterNodes(ctx context.Context, slots *slotmap.Map, first st
 			masters = append(masters, addr)
 		}
 	}
-	random.Rand.Shuffle(len(masters), func(i, j int) { masters[i], masters[j] = masters[j], masters[i] })
 	if first != "" {
 		masters = slices.Insert(masters, 0, first)
 	}

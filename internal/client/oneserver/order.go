@@ -7,7 +7,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/slotmesh/slotmesh/hashtag"
 	"github.com/slotmesh/slotmesh/internal/client/command"
 	"github.com/slotmesh/slotmesh/routing"
 )
@@ -109,7 +108,7 @@ func (p *schedule) add(cmd redis.Cmder) (round int) {
 		round, p.first = p.last, p.last
 	}
 	for i, key := range keys {
-		at := hashtag.Slot(key)
+		at := slotOf(key)
 		round = max(round, p.slots[at].round)
 		if i == 0 {
 			slot = int(at)
@@ -125,12 +124,12 @@ func (p *schedule) add(cmd redis.Cmder) (round int) {
 		}
 	}
 	if len(keys) == 1 {
-		if before := p.slots[hashtag.Slot(keys[0])]; before.key == keys[0] {
+		if before := p.slots[slotOf(keys[0])]; before.key == keys[0] {
 			own = max(own, before.rank) // the EXPIRE of a set is no reason for the next set to wait
 		}
 	}
 	for _, key := range keys {
-		p.slots[hashtag.Slot(key)] = lastInSlot{round, key, own}
+		p.slots[slotOf(key)] = lastInSlot{round, key, own}
 	}
 	if mayWrite(cmd) {
 		p.writes[own].add(round, slot)
@@ -162,4 +161,9 @@ func keysOf(cmd redis.Cmder) (keys []string) {
 		keys = append(keys, args[i].(string))
 	}
 	return keys
+}
+
+func slotOf(key string) uint16 {
+	slot, _ := command.KeySlot(key) // a string can always be encoded
+	return slot
 }
