@@ -14,8 +14,8 @@ func TestCommandThatCannotBeRoutedIsNotSent(t *testing.T) {
 		want error
 		text []string
 	}{
-		"two slots":       {newCmd("rename", "{a}x", "{b}y"), ErrCrossSlot, []string{`"{a}x"`, `"{b}y"`}},
-		"two slots, mget": {newCmd("mget", "{a}x", "{b}y"), ErrCrossSlot, []string{`"{a}x"`, `"{b}y"`}},
+		"two slots":       {newCmd("rename", "{a}x", "{b}y"), ErrCrossSlot, []string{"argument 1", "argument 2"}},
+		"two slots, mget": {newCmd("mget", "{a}x", "{b}y"), ErrCrossSlot, []string{"argument 1", "argument 2"}},
 		"eval":            {newCmd("eval", "return 1", 2, "{a}x", "{b}y"), ErrCrossSlot, nil},
 		"one node only":   {newCmd("client", "id"), ErrUnsupported, []string{"client id", "ForEachMaster", "MasterForKey"}},
 		"reset":           {newCmd("reset"), ErrUnsupported, nil},

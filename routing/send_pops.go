@@ -39,10 +39,10 @@ func (e *exchange) describeReplies() {
 				x.ReturnsData, pops = true, true
 			case info.Removes:
 				removesAfterRead = removesAfterRead || x.ReturnsData
-			case info.IsScript && e.returnsData(cmd):
+			case !info.IsScript:
+				x.ReturnsData = x.ReturnsData || returnsData(cmd)
+			case returnsData(cmd) && !e.isShortScript(cmd):
 				x.ReturnsData, pops = true, pops || (info.Flags&command.ReadOnly == 0 && !e.expendable)
-			case !x.ReturnsData:
-				x.ReturnsData = e.returnsData(cmd)
 			}
 		}
 		if pops {

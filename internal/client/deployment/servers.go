@@ -66,6 +66,7 @@ type Servers struct {
 	Topology *topology.Tracker
 	Nodes    *node.Set
 	PubSub   *pubsub.Hubs
+	Notices  node.BugNotices
 
 	opts   Options
 	config *config.Config

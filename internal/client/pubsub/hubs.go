@@ -3,6 +3,7 @@ package pubsub
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -38,12 +39,18 @@ func New(opts Options) *Hubs {
 	return hs
 }
 
-// Dial returns the in-memory connection for a new redis.PubSub. It never waits. After Close it returns ErrClosed.
-func (hs *Hubs) Dial() (*Subscriber, error) { return hs.take().dial() }
+// Dial returns the in-memory connection for a new redis.PubSub. It waits only for Options.KeepsApart. After Close it returns ErrClosed.
+func (hs *Hubs) Dial() (*Subscriber, error) {
+	h := hs.take(maxOwnHubs)
+	if h == hs.shared && hs.opts.KeepsApart != nil && hs.opts.KeepsApart() {
+		h = hs.take(math.MaxInt)
+	}
+	return h.dial()
+}
 
 // take returns the hub for a new Subscriber. It prefers the one that was released last, whose connections may still be open.
 // A redis.PubSub that reconnects also finds its subscriptions there.
-func (hs *Hubs) take() *hub {
+func (hs *Hubs) take(maxOwn int) *hub {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
 	if last := len(hs.idle) - 1; last >= 0 {
@@ -51,7 +58,7 @@ func (hs *Hubs) take() *hub {
 		hs.idle = hs.idle[:last]
 		return h
 	}
-	if own := len(hs.all) - 1; own >= maxOwnHubs || hs.closed {
+	if own := len(hs.all) - 1; own >= maxOwn || hs.closed {
 		return hs.shared
 	}
 	h := newHub(hs)

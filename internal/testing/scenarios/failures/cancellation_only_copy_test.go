@@ -88,6 +88,16 @@ func TestPopThroughABridgeOutlastsItsDeadline(t *testing.T) {
 	})
 }
 
+func TestPopOfANodeClientOutlastsItsDeadline(t *testing.T) {
+	withJobs(t, func(c *harness.Cluster, take taking) {
+		node, err := c.Client.MasterForKey(c.Context(), jobsKey)
+		require.NoError(c.T, err)
+		require.NoError(c.T, node.Ping(c.Context()).Err())
+		stallFirst(c, 2*time.Second)
+		requireJob(c, "2")(take(c.Within(250*time.Millisecond), node))
+	})
+}
+
 func TestCloseWaitsForTheReplyToAPop(t *testing.T) {
 	withJobs(t, func(c *harness.Cluster, take taking) {
 		stallFirst(c, time.Second)

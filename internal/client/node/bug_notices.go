@@ -1,0 +1,25 @@
+package node
+
+import (
+	"log/slog"
+	"sync"
+)
+
+// BugNotices tells a client's user once why calls do not share connections. The zero value is ready.
+type BugNotices struct{ crash, cutScripts sync.Once }
+
+// NoteCrash is called when a call or a subscriber avoids Bugs.CrashesAtPiledReplies.
+func (n *BugNotices) NoteCrash() {
+	n.crash.Do(func() {
+		slog.Warn("slotmesh: reads do not share connections, because over TLS a large value could crash this server if it is Valkey",
+			"remedy", "upgrade to Valkey "+mendedValkeys+", or set slotmesh.Options.SmallValues if no value exceeds 1 MiB")
+	})
+}
+
+// NoteCutScripts is called when a script avoids Bugs.CutsPiledReplies.
+func (n *BugNotices) NoteCutScripts() {
+	n.cutScripts.Do(func() {
+		slog.Info("slotmesh: scripts do not share connections, because over TLS this server could lose their replies",
+			"remedy", "use Valkey "+mendedValkeys+", or set slotmesh.Options.SmallValues for scripts that return only numbers")
+	})
+}
