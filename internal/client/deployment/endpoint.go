@@ -27,8 +27,9 @@ func (s *Servers) recheckEndpoint(n *node.Node) {
 	if !s.Rules().MovingAddress || !s.metMaster.Load() {
 		return
 	}
+	isReplica := n.Pool.AskRole()
 	s.life.Spawn(func(ctx context.Context) {
-		if n.Pool.ReachesReplica(ctx) {
+		if isReplica(ctx) {
 			s.Topology.FoundReplica()
 		}
 	})
@@ -62,7 +63,7 @@ func (s *Servers) endpointOptions() topology.EndpointOptions {
 		},
 		OnMaster: func(ctx context.Context, addr string) {
 			n := s.Nodes.Master(addr)
-			if n != nil && s.config.Pool(addr).DisableSharing && n.Pool.ReachesReplica(ctx) { // no command uses the connection of the check
+			if n != nil && s.config.Pool(addr).DisableSharing && n.Pool.AskRole()(ctx) { // no command uses the connection of the check
 				s.reconnect(addr)
 			}
 			if n == nil || !s.subscribed.Load() {

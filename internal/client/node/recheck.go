@@ -37,31 +37,39 @@ func (r *recheck) stop() {
 	}
 }
 
-// ReachesReplica reports whether a connection that calls use leads to a replica. It asks with HELLO, which no ACL can refuse.
-func (p *Pool) ReachesReplica(ctx context.Context) bool {
-	return p.someConn(func(c *Conn) bool {
-		var id Identity
-		_ = runCmds(ctx, c, []handshakeCmd{id.hello(c.Protocol)}) // without a reply, there is no role
-		return id.IsReplica()
-	})
-}
-
-// someConn reports whether isBad is true for a connection that the next call may use. It tries each shared connection, because
-// the address may lead to several servers.
-func (p *Pool) someConn(isBad func(*Conn) bool) bool {
-	check := func(c *Conn) bool { return c.Usable() && isBad(c) }
-	return p.shared.some(check) || (p.opts.DisableSharing && p.withNextBorrowed(check))
-}
-
-// withNextBorrowed calls isBad for the connection that the next call would borrow. A new one is also bad if its handshake is refused.
-func (p *Pool) withNextBorrowed(isBad func(*Conn) bool) bool {
-	c, opening := p.Borrow(Querying, Demand{})
-	if c == nil {
-		var err error
-		if c, err = opening.Wait(p.ctx); err != nil {
-			return isRefusal(err)
-		}
+// AskRole chooses the connections that the next call may use. The caller must then call the result, which reports whether one of
+// them leads to a replica. It asks with HELLO, which no ACL can refuse.
+func (p *Pool) AskRole() (isReplica func(context.Context) bool) {
+	some := p.nextConns()
+	return func(ctx context.Context) bool {
+		return some(func(c *Conn) bool {
+			var id Identity
+			_ = runCmds(ctx, c, []handshakeCmd{id.hello(c.Protocol)}) // without a reply, there is no role
+			return id.IsReplica()
+		})
 	}
-	defer p.GiveBack(c)
-	return isBad(c)
+}
+
+// nextConns returns a function that reports whether isBad is true for a connection that the next call may use. It tries each shared
+// connection, because the address may lead to several servers. The caller must call it once.
+//
+// Without sharing, nextConns borrows at once. A moment later, a busy caller would have its usual connection, and the check another one.
+func (p *Pool) nextConns() (some func(isBad func(*Conn) bool) bool) {
+	someShared := func(isBad func(*Conn) bool) bool {
+		return p.shared.some(func(c *Conn) bool { return c.Usable() && isBad(c) })
+	}
+	if !p.opts.DisableSharing {
+		return someShared
+	}
+	c, opening := p.Borrow(Querying, Demand{})
+	return func(isBad func(*Conn) bool) bool {
+		if c == nil {
+			var err error
+			if c, err = opening.Wait(p.ctx); err != nil {
+				return isRefusal(err) // the handshake has found the fault
+			}
+		}
+		defer p.GiveBack(c)
+		return isBad(c) || someShared(isBad)
+	}
 }

@@ -142,7 +142,8 @@ func (p *Pool) CheckLink() {
 	}
 	p.goroutines.Go(func() {
 		defer p.checkingLink.Store(false)
-		if p.someConn(func(c *Conn) bool { return isRefusal(p.opts.Handshake.checkLink(p.ctx, c)) }) {
+		some := p.nextConns()
+		if some(func(c *Conn) bool { return isRefusal(p.opts.Handshake.checkLink(p.ctx, c)) }) {
 			p.ReconnectNow()
 		}
 	})
