@@ -36,7 +36,8 @@ type serverCommand struct {
 	name              string
 	arity             int
 	flags             []string
-	first, last, step int // positions of the keys; 0 if there are no keys or their positions vary
+	isSlow            bool // it is in the ACL category @slow
+	first, last, step int  // positions of the keys; 0 if there are no keys or their positions vary
 }
 
 func (s *serverCommand) has(flag string) bool { return slices.Contains(s.flags, flag) }
@@ -51,11 +52,12 @@ func serverCommands(t *testing.T, client *redis.Client) []serverCommand {
 		for _, e := range entries {
 			e := e.([]any)
 			c := serverCommand{
-				name:  strings.ToLower(e[0].(string)),
-				arity: int(e[1].(int64)),
-				first: int(e[3].(int64)),
-				last:  int(e[4].(int64)),
-				step:  int(e[5].(int64)),
+				name:   strings.ToLower(e[0].(string)),
+				arity:  int(e[1].(int64)),
+				first:  int(e[3].(int64)),
+				last:   int(e[4].(int64)),
+				step:   int(e[5].(int64)),
+				isSlow: slices.Contains(e[6].([]any), any("@slow")),
 			}
 			for _, f := range e[2].([]any) {
 				c.flags = append(c.flags, f.(string))
@@ -97,6 +99,17 @@ func TestTableMatchesServer(t *testing.T) {
 		}
 	}
 	require.Greater(t, known, 300)
+}
+
+func TestEachSlowReadOfTheServerIsClassified(t *testing.T) {
+	slow := 0
+	for _, s := range serverCommands(t, realServer(t)) {
+		if c, ok := Lookup(s.name); ok && s.isSlow && s.has("readonly") && c.Flags&Keyless == 0 {
+			slow++
+			require.True(t, c.Ranges || listed(boundedReads, c.Name), "add %s to otherRangeReads or boundedReads", c.Name)
+		}
+	}
+	require.Greater(t, slow, 40)
 }
 
 // comparePositions compares c's key positions with those that the server reports, for several argument counts.

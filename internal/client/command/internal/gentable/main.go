@@ -76,12 +76,13 @@ func source(version string, cmds []command) []byte {
 
 // command is an entry of the COMMAND reply.
 type command struct {
-	name  string
-	arity int64
-	flags []string
-	tips  []string
-	specs []spec
-	subs  []command
+	name       string
+	arity      int64
+	flags      []string
+	tips       []string
+	categories []string // of the ACL
+	specs      []spec
+	subs       []command
 }
 
 // spec is a key specification of the server.
@@ -104,10 +105,11 @@ func parseAll(reply []any) []command {
 
 func parse(entry []any) command {
 	c := command{
-		name:  strings.ToLower(entry[0].(string)),
-		arity: entry[1].(int64),
-		flags: texts(entry[2]),
-		tips:  texts(entry[7]),
+		name:       strings.ToLower(entry[0].(string)),
+		arity:      entry[1].(int64),
+		flags:      texts(entry[2]),
+		tips:       texts(entry[7]),
+		categories: texts(entry[6]),
 	}
 	for _, s := range entry[8].([]any) {
 		c.specs = append(c.specs, parseSpec(fields(s)))
@@ -158,6 +160,9 @@ func (c *command) literal() string {
 		if policy := c.policy(p.field, p.tip); policy != "" {
 			parts = append(parts, p.field+": "+policy)
 		}
+	}
+	if len(c.specs) > 0 && slices.Contains(c.flags, "readonly") && slices.Contains(c.categories, "@slow") {
+		parts = append(parts, "Ranges: true")
 	}
 	var specs []string
 	for i := range c.specs {
