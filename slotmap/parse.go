@@ -18,6 +18,10 @@ const maxNodes = hashtag.Slots
 
 var errTooManyNodes = fmt.Errorf("more than %d nodes", maxNodes)
 
+// maxListings limits how often one reply lists nodes, and with that the memory for their defects. A reply lists a shard again
+// for each of its ranges, so the limit admits 64 nodes in each shard even if each slot is a range.
+const maxListings = 64 * hashtag.Slots
+
 // Parse converts a reply to CLUSTER SLOTS into a Map, and does not keep the reply. `origin` is the host:port of the
 // node that answered. It supplies the host of nodes that are listed without one.
 //
@@ -69,14 +73,15 @@ func (e *badReplicas) WithoutReplicas() (rest *Map, defects []error) { return e.
 //   - A replica may be listed twice.
 //   - A node may be listed both as a replica and as a master. It counts as a master.
 type parser struct {
-	origin  string
-	draft   *draft
-	claims  [hashtag.Slots]uint16 // for each slot, 1 + the index of the entry that lists the slot; 0 if no entry does
-	masters map[string]int        // maps the address of a master to its position in draft.shards
-	nodes   map[string]Node       // maps an address to the first node that is listed with it
-	addrs   map[string]string     // maps a node ID to an address
-	listed  map[replicaOf]bool    // the replicas that draft.shards already contains
-	bad     badReplicas
+	origin   string
+	draft    *draft
+	claims   [hashtag.Slots]uint16 // for each slot, 1 + the index of the entry that lists the slot; 0 if no entry does
+	masters  map[string]int        // maps the address of a master to its position in draft.shards
+	nodes    map[string]Node       // maps an address to the first node that is listed with it
+	addrs    map[string]string     // maps a node ID to an address
+	listed   map[replicaOf]bool    // the replicas that draft.shards already contains
+	listings int                   // number of nodes in the entries so far, with repetitions
+	bad      badReplicas
 }
 
 // A replicaOf identifies a replica of one shard.
@@ -134,6 +139,10 @@ func (p *parser) claim(entry int, slots Range) error {
 
 // shard parses the nodes of an entry and assigns the slots to them. The first node is the master.
 func (p *parser) shard(entry int, slots Range, list []any) error {
+	p.listings += len(list)
+	if p.listings > maxListings {
+		return fmt.Errorf("nodes are listed more than %d times", maxListings)
+	}
 	nodes := make([]Node, len(list))
 	for i, v := range list {
 		n, err := p.node(v)

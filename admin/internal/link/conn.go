@@ -91,7 +91,7 @@ func (c *Conn) exchange(cmds []Cmd) ([]Reply, error) {
 			return nil, err
 		}
 		for range part {
-			reply, err := readReply(c.In, 0)
+			reply, err := (&replyReader{in: c.In}).read(0)
 			if err != nil {
 				return nil, err
 			}

@@ -6,7 +6,9 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"math"
 	"net"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -104,55 +106,85 @@ func errorReply(text string) error {
 	return err
 }
 
-func readReply(in *bufio.Reader, depth int) (Reply, error) {
-	line, err := in.ReadSlice('\n')
+// A replyReader reads one reply, and refuses it as soon as a header shows that it needs too much memory.
+type replyReader struct {
+	in    *bufio.Reader
+	spent int64 // estimated memory of the reply so far, with what it has announced
+}
+
+// While a slice or a strings.Builder grows, its old and its new memory exist together. A Reply has 72 bytes.
+const elementCost, byteCost = 160, 2
+
+// spend counts n things with the given cost.
+func (r *replyReader) spend(n, each int64) error {
+	limit := int64(resp.DefaultReplyMemory)
+	if n > (limit-r.spent)/each {
+		if given := debug.SetMemoryLimit(-1); given != math.MaxInt64 { // a negative argument only reads the limit
+			limit = max(limit, given)
+		}
+	}
+	if n > (limit-r.spent)/each {
+		return retry.Finalf("%w: it needs more than %d MiB of memory: set GOMEMLIMIT to allow more", resp.ErrReplyTooLarge, limit>>20)
+	}
+	r.spent += n * each
+	return nil
+}
+
+func (r *replyReader) read(depth int) (Reply, error) {
+	line, err := r.in.ReadSlice('\n')
 	if err != nil {
 		return Reply{}, err
 	}
 	kind, text := resp.Kind(line[0]), bytes.TrimRight(line[1:], "\r\n")
 	switch kind {
 	case resp.Simple:
-		return Reply{Kind: kind, Text: string(text)}, nil
+		return Reply{Kind: kind, Text: string(text)}, r.spend(int64(len(text)), 1)
 	case resp.Error:
-		return Reply{Err: errorReply(string(text))}, nil
+		return Reply{Err: errorReply(string(text))}, r.spend(int64(len(text)), 1)
 	}
 	switch n, err := strconv.ParseInt(string(text), 10, 64); {
 	case err != nil || depth > resp.MaxDepth:
 	case kind == resp.Int:
 		return Reply{Kind: kind, Int: n}, nil
 	case kind == resp.Bulk:
-		return readBulk(in, n)
+		return r.readBulk(n)
 	case kind == resp.Array:
-		return readArray(in, n, depth)
+		return r.readArray(n, depth)
 	}
 	return Reply{}, fmt.Errorf("%w: %.40q", resp.ErrMalformed, line)
 }
 
-func readBulk(in *bufio.Reader, n int64) (Reply, error) {
+func (r *replyReader) readBulk(n int64) (Reply, error) {
 	if n < 0 {
 		return Reply{}, nil
 	}
+	if err := r.spend(n, byteCost); err != nil {
+		return Reply{}, err
+	}
 	var text strings.Builder
 	for n > 0 {
-		piece, err := in.Peek(int(min(n, int64(in.Size()))))
+		piece, err := r.in.Peek(int(min(n, int64(r.in.Size()))))
 		if err != nil {
 			return Reply{}, err
 		}
 		text.Write(piece)
-		_, _ = in.Discard(len(piece))
+		_, _ = r.in.Discard(len(piece))
 		n -= int64(len(piece))
 	}
-	_, err := in.Discard(len("\r\n"))
+	_, err := r.in.Discard(len("\r\n"))
 	return Reply{Kind: resp.Bulk, Text: text.String()}, err
 }
 
-func readArray(in *bufio.Reader, n int64, depth int) (Reply, error) {
+func (r *replyReader) readArray(n int64, depth int) (Reply, error) {
 	if n < 0 {
 		return Reply{}, nil
 	}
+	if err := r.spend(n, elementCost); err != nil {
+		return Reply{}, err
+	}
 	list := make([]Reply, 0, min(n, 1024))
 	for range n {
-		element, err := readReply(in, depth+1)
+		element, err := r.read(depth + 1)
 		if err != nil {
 			return Reply{}, err
 		}

@@ -11,6 +11,10 @@ func (x *RequestBatch) NextPart(to int) *RequestBatch {
 	}
 	part := &RequestBatch{Block: x.Block, EndsSoon: x.EndsSoon, Deadline: x.Deadline, NeedsIdleCheck: x.NeedsIdleCheck}
 	part.PopsEnd = min(max(0, x.PopsEnd-from), to-from)
+	part.Budget = x.Budget
+	if x.Budgets != nil {
+		part.Budgets = x.Budgets[from:to]
+	}
 	part.appendBytes(x, span{start, x.Ends[to-1]})
 	for _, end := range x.Ends[from:to] {
 		part.Ends = append(part.Ends, end-start)

@@ -44,3 +44,32 @@ func TestLimitsAreExactHoweverAReplyIsCut(t *testing.T) {
 		}
 	}
 }
+
+func TestCostOfMemoryCountsElementsAndCopies(t *testing.T) {
+	for reply, want := range map[string]int{
+		"$3\r\nabc\r\n":           9,
+		"*0\r\n":                  4,
+		"*2\r\n:1\r\n:2\r\n":      3*12 + 2*elementCost,
+		"*1\r\n$3\r\nabc\r\n":     3*13 + elementCost,
+		"%1\r\n:1\r\n:2\r\n":      3*12 + 2*elementCost + mapCost,
+		"*1\r\n*1\r\n*1\r\n_\r\n": 3*15 + 3*elementCost + mapCost,
+	} {
+		for size := 1; size <= len(reply); size++ {
+			for _, limit := range []int{want - 1, want} {
+				s := Scanner{Limits: ReplyLimits{Reply: limit, CountsMemory: true}}
+				var err error
+				for range 2 { // the second reply starts at a cost of 0
+					for piece := range slices.Chunk([]byte(reply), size) {
+						_, _, err = s.Scan(piece)
+					}
+				}
+				if limit < want {
+					require.ErrorIs(t, err, ErrReplyTooLarge, "%q", reply)
+				} else {
+					require.NoError(t, err, "%q", reply)
+					require.EqualValues(t, want, s.Cost(), "%q", reply)
+				}
+			}
+		}
+	}
+}
