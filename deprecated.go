@@ -141,12 +141,9 @@ func (c *Client) Op(ctx context.Context, cmd redis.Cmder) (routing.Op, error) {
 //
 // Deprecated: meant for this module only. Use Client.Pipelined, which also calls the hooks.
 func (c *Client) PipelineHooks() redis.ProcessPipelineHook {
-	switch chain := c.hooks.chain.Load(); {
-	case chain == &c.hooks.base:
+	chain := c.hooks.chain.Load()
+	if chain == &c.hooks.base {
 		return nil
-	case c.opts.Cache == nil:
-		return chain.pipeline
-	default:
-		return func(ctx context.Context, cmds []redis.Cmder) error { return chain.pipeline(cache.AsBatch(ctx), cmds) }
 	}
+	return func(ctx context.Context, cmds []redis.Cmder) error { return chain.pipeline(cache.AsBatch(ctx), cmds) }
 }

@@ -3,6 +3,7 @@ package routing
 import (
 	"context"
 
+	"github.com/slotmesh/slotmesh/internal/client/cache"
 	"github.com/slotmesh/slotmesh/internal/client/conn"
 )
 
@@ -11,12 +12,15 @@ import (
 //   - In a pipeline, each part has it in its Op.
 
 // needsBudget reports whether s has several parts that only read. The reply to a write may hold the only copy of some data.
-func (s split) needsBudget() bool { return s.requests.Len() > 1 && s.requests.Flags()&Repeatable != 0 }
+// An MGET that only carries a batch through the hooks has no budget, like that batch without hooks.
+func (s split) needsBudget(ctx context.Context) bool {
+	return s.requests.Len() > 1 && s.requests.Flags()&Repeatable != 0 && !cache.IsBatch(ctx)
+}
 
 // runParts runs the parts of the only command of a call.
 func (r *Router) runParts(ctx context.Context, s split) {
 	c := r.calls.get()
-	if s.needsBudget() {
+	if s.needsBudget(ctx) {
 		c.ownBudget = conn.ReplyBudget{}
 		c.budget = &c.ownBudget
 	}
@@ -25,9 +29,9 @@ func (r *Router) runParts(ctx context.Context, s split) {
 }
 
 // ops returns the parts of s as ops, for a round that also has other commands.
-func (s split) ops() []*Op {
+func (s split) ops(ctx context.Context) []*Op {
 	ops := Ops(s.requests)
-	if s.needsBudget() {
+	if s.needsBudget(ctx) {
 		budget := new(conn.ReplyBudget)
 		for _, op := range ops {
 			op.budget = budget

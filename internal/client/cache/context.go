@@ -29,7 +29,7 @@ type batchKey struct{}
 // commands may have different contexts.
 //
 // AsBatch exists for package batch. That package sends its commands as a pipeline when the user's hooks must see them,
-// and these commands should still use the cache.
+// and these commands should still use the cache. Nor should the replies to their parts add up, as those of one command do.
 func AsBatch(ctx context.Context) context.Context { return context.WithValue(ctx, batchKey{}, true) }
 
 // IsBatch reports whether ctx comes from AsBatch.

@@ -40,9 +40,26 @@ func TestPartsOfAnMGetAddUp(t *testing.T) {
 			requireTooLarge(c.T, client.MGet(ctx, keys...).Err())
 			require.NoError(c.T, client.MGet(ctx, keys[:4]...).Err())
 		}
-		values, err := batch.MGet(ctx, client, keys)
-		require.NoError(c.T, err, "a batch is not one command")
-		require.Equal(c.T, len(keys), values.Len())
+	})
+}
+
+// An idleHook passes everything on.
+type idleHook struct{}
+
+func (idleHook) DialHook(next redis.DialHook) redis.DialHook          { return next }
+func (idleHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
+func (idleHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return next
+}
+
+func TestPartsOfABatchDoNotAddUp(t *testing.T) {
+	harness.Run(t, func(c *harness.Cluster) {
+		client, keys := connectWithLimit(c)
+		_, err := batch.MGet(c.Context(), client, keys)
+		require.NoError(c.T, err)
+		client.AddHook(idleHook{})
+		_, err = batch.MGet(c.Context(), client, keys)
+		require.NoError(c.T, err)
 	})
 }
 
