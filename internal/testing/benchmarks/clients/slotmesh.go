@@ -19,7 +19,11 @@ type slotmeshClient struct {
 
 // Slotmesh connects slotmesh with the defaults of NewClusterClient.
 func Slotmesh(ctx context.Context, config Config) (Client, error) {
-	client, err := config.newSlotmesh(ctx, func(*slotmesh.Options) {})
+	return config.slotmeshWith(ctx, func(*slotmesh.Options) {})
+}
+
+func (config Config) slotmeshWith(ctx context.Context, change func(*slotmesh.Options)) (Client, error) {
+	client, err := config.newSlotmesh(ctx, change)
 	if err != nil {
 		return nil, err
 	}

@@ -53,14 +53,14 @@ func (c Cell) Name() string {
 	if c.Shards != 0 {
 		name += fmt.Sprintf("/%dshards", c.Shards)
 	}
-	if !c.IsService() {
-		return name
-	}
 	if c.LocalCache {
 		name += "/local"
 	}
 	if c.TLS {
 		name += "/tls"
+	}
+	if !c.IsService() {
+		return name
 	}
 	return fmt.Sprintf("%s/%gms", name, float64(c.RoundTrip)/float64(time.Millisecond))
 }
