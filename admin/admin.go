@@ -126,7 +126,7 @@ func refusingPlainTCP(dial dialFunc) dialFunc {
 		conn, err := dial(ctx, network, addr)
 		if _, plain := conn.(*net.TCPConn); plain && err == nil {
 			_ = conn.Close()
-			return nil, errors.New("Options.TLSConfig is set, but Options.Dialer has connected without TLS: let it use tls.Dialer, or remove it")
+			return nil, errors.New("Options.TLSConfig is set, but the dialer has connected without TLS: let it set up TLS, or remove it")
 		}
 		return conn, err
 	}
