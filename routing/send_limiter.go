@@ -5,9 +5,6 @@ import "github.com/slotmesh/slotmesh/internal/client/node"
 // ClusterOptions.NewClient can give each node a redis.Limiter. As in go-redis, it is asked before each attempt, and is told the
 // result of each that it has allowed. The client's own queries do not ask it.
 
-// A limiterRefusal is the error with which the Limiter of a node has refused an exchange.
-type limiterRefusal struct{ error }
-
 // askLimiter reports whether the exchange may go on. Only the first dial to a node reveals its Limiter, so askLimiter is called
 // before and after the wait for a connection.
 func (e *exchange) askLimiter() bool {
@@ -17,7 +14,7 @@ func (e *exchange) askLimiter() bool {
 	}
 	if err := limiter.Allow(); err != nil {
 		e.Release()
-		e.err = limiterRefusal{err}
+		e.err = refusalToSend{err}
 		return false
 	}
 	e.limiter = limiter

@@ -39,6 +39,24 @@ func TestAutoPipelinedGetLeavesAHungReplicaBesideACostlyRead(t *testing.T) {
 	}
 }
 
+func TestAutoPipelinedGetLeavesAHungReplicaBehindAHugeRange(t *testing.T) {
+	embedded(t, harness.Config{Masters: 1, Replicas: 1}, func(c *cluster) {
+		ctx, auto := c.T.Context(), c.gathering()
+		require.NoError(c.T, c.Client.RPush(ctx, "list", strings.Repeat("x", 1<<20)).Err())
+		time.Sleep(time.Second)
+		for range 2 { // the second read opens the connection for huge replies
+			require.Len(c.T, c.Client.LRange(ctx, "list", 0, -1).Val(), 1)
+		}
+		c.PauseNodes(c.replicas(0)...)
+		c.Callers.Go(func() { auto.LRange(ctx, "list", 0, -1) })
+		time.Sleep(time.Millisecond)
+		begun := time.Now()
+		require.NoError(c.T, auto.Get(ctx, harness.KeyOn(0, "0")).Err())
+		require.Less(c.T, time.Since(begun), time.Second)
+		c.Callers.Wait()
+	}, readingFrom(routing.PreferReplica))
+}
+
 func TestAutoPipelinedBatchOfCostlyReadsRunsOnce(t *testing.T) {
 	embedded(t, harness.Config{Masters: 1, Replicas: 1}, func(c *cluster) {
 		ctx, auto, key := c.T.Context(), c.gathering(), harness.KeyOn(0, "set")

@@ -2,6 +2,7 @@ package failures_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -112,7 +113,7 @@ func TestPartThatIsRetriedCountsOnce(t *testing.T) {
 	})
 }
 
-func TestEntriesThatAGroupTakesDoNotAddUp(t *testing.T) {
+func TestStreamsAddUpUnlessAGroupTakesTheirEntries(t *testing.T) {
 	harness.Run(t, func(c *harness.Cluster) {
 		ctx := c.Context()
 		client, streams := connectWithLimit(c)
@@ -122,6 +123,8 @@ func TestEntriesThatAGroupTakesDoNotAddUp(t *testing.T) {
 			require.NoError(c.T, client.XGroupCreateMkStream(ctx, streams[i], "g", "0").Err())
 			require.NoError(c.T, client.XAdd(ctx, &redis.XAddArgs{Stream: streams[i], Values: []string{"f", strings.Repeat("x", partBytes)}}).Err())
 		}
+		requireTooLarge(c.T, client.XRead(ctx, &redis.XReadArgs{Streams: slices.Clone(streams), ID: "0", Block: -1}).Err())
+
 		taken, err := client.XReadGroup(ctx, &redis.XReadGroupArgs{Group: "g", Consumer: "c", Streams: append(streams, ids...), Block: -1, NoAck: true}).Result()
 		require.NoError(c.T, err)
 		require.Len(c.T, taken, len(streams))
