@@ -124,7 +124,7 @@ func (r *replyReader) spend(n, each int64) error {
 		}
 	}
 	if n > (limit-r.spent)/each {
-		return retry.Finalf("%w: it needs more than %d MiB of memory: set GOMEMLIMIT to allow more", resp.ErrReplyTooLarge, limit>>20)
+		return retry.Finalf("%w: it needs more than %d bytes of memory: set GOMEMLIMIT to allow more", resp.ErrReplyTooLarge, limit)
 	}
 	r.spent += n * each
 	return nil
