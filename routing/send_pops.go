@@ -26,6 +26,10 @@ func (e *exchange) describeReplies() {
 	if _, isBatch := e.round.(*batchRound); isBatch || !e.Writes || e.Lane == node.ShortWriteLane {
 		return
 	}
+	if cs, ok := e.round.(*commandRound); ok && !cs.removes {
+		x.ReturnsData = slices.ContainsFunc(e.items, func(i int) bool { return returnsData(cs.all[i].sent) })
+		return
+	}
 	removesAfterRead := false
 	for n, i := range e.items {
 		to := e.round.route(i)
