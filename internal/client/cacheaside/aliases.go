@@ -24,7 +24,7 @@ type origin struct{ ctx context.Context }
 // goroutine of the caller uses it.
 type aliases struct {
 	origin *origin
-	group  *Group
+	cache  *Cache
 	keys   *hooked.Keys
 	sent   map[string]string // from keys, after the first call of the method `of`
 }
@@ -35,7 +35,7 @@ func (c *Cache) followKeys(ctx context.Context) (context.Context, *aliases) {
 		return ctx, nil
 	}
 	followed, keys := hooked.FollowKeys(ctx)
-	return followed, &aliases{origin: &origin{ctx}, group: c.group, keys: keys}
+	return followed, &aliases{origin: &origin{ctx}, cache: c, keys: keys}
 }
 
 // of returns the alias of a key, whose command must have ended.
@@ -47,13 +47,21 @@ func (a *aliases) of(key string) alias {
 		a.sent = a.keys.Sent()
 	}
 	switch sent, known := a.sent[key]; {
-	case !known:
-		return alias{private: a.origin}
-	case sent == key:
+	case known && sent != key:
+		a.cache.group.hooksChangeKeys.Store(true)
+		return alias{changed: true, sent: sent}
+	case known, a.cache.hooksKeepKeys.Load() && !a.cache.group.hooksChangeKeys.Load():
 		return alias{}
 	default:
-		a.group.hooksChangeKeys.Store(true)
-		return alias{changed: true, sent: sent}
+		return alias{private: a.origin}
+	}
+}
+
+// learnFrom notes that the hooks leave a Loader's keys unchanged, if they do so with this one. Its calls can then share loads while
+// a hook refuses their reads, as an open circuit breaker does. GetOrLoad learns nothing, because it serves keys of any kind.
+func (a *aliases) learnFrom(key string) {
+	if a != nil && !a.cache.hooksKeepKeys.Load() && !a.cache.group.hooksChangeKeys.Load() && a.of(key) == (alias{}) {
+		a.cache.hooksKeepKeys.Store(true)
 	}
 }
 

@@ -66,7 +66,7 @@ func (s *session) checkNodeClient(ctx context.Context, cmds []redis.Cmder) error
 	for _, cmd := range cmds {
 		reach := reachOf(cmd)
 		pings = pings || reach == checksHealth
-		misses := reach == describesOne || (reach == changesAll && from == oneNode)
+		misses := (reach == describesOne && s.watch == nil) || (reach == changesAll && from == oneNode) // watched keys name the node
 		if misses && s.backend.HasSeveralMasters(ctx) {
 			return fmt.Errorf("%w: %s on a node client is meant for one node: use ForEachMaster", routing.ErrUnsupported, strings.ToUpper(cmd.Name()))
 		}

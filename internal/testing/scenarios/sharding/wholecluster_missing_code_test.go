@@ -32,6 +32,7 @@ func TestTransactionDoesNotRunWithoutItsCode(t *testing.T) {
 			require.Equal(t, slotmesh.NotExecuted, slotmesh.OutcomeOf(err))
 		}
 		requireRefusal(incrAndCall(c, key, "evalsha", sha), "NOSCRIPT")
+		require.ErrorIs(t, incrAndCall(c, key, "evalsha", sha), redis.ErrNoScript)
 		requireRefusal(incrAndCall(c, key, "fcall", "missing"), "Function not found")
 
 		c.MustDo(master, "script", "load", source)

@@ -69,6 +69,17 @@ func TestMasterWithoutSlotsIsReached(t *testing.T) {
 	})
 }
 
+func TestLibraryCanBeDeletedAlthoughANewMasterLacksIt(t *testing.T) {
+	withNewMaster(t, func(t *testing.T, c *clustertest.Cluster, client *slotmesh.Client, _ string) {
+		for _, addr := range c.Masters() {
+			_, err := c.Do(t.Context(), addr, "function", "load", library("lib", 1))
+			require.NoError(t, err)
+		}
+		require.NoError(t, client.FunctionDelete(t.Context(), "lib").Err())
+		require.EqualError(t, client.FunctionDelete(t.Context(), "lib").Err(), "ERR Library not found")
+	})
+}
+
 func TestFailedMasterWithoutSlotsIsSkippedExceptByAChangeOfSettings(t *testing.T) {
 	withNewMaster(t, func(t *testing.T, c *clustertest.Cluster, client *slotmesh.Client, added string) {
 		ctx := t.Context()

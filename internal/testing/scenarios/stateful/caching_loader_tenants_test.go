@@ -146,6 +146,8 @@ func TestNoTenantGetsTheValueOfAnotherWithoutTheCache(t *testing.T) {
 			require.NoError(c.T, c.Faults.Kill(addr))
 		}
 		requireProfiles(c, 0, get)
+		breaker.isOpen.Store(true)
+		requireProfiles(c, 0, get)
 	})
 }
 
@@ -175,6 +177,28 @@ func TestHookThatOnlyTracesKeepsTheLoadsShared(t *testing.T) {
 		})
 	}
 	require.Equal(t, costs[0], costs[1], "queries and scripts")
+}
+
+func TestOpenBreakerKeepsTheLoadsAndDeletionsOfALoaderShared(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		var breaker breakerHook
+		tb := table{takes: time.Second}
+		getRows(c.Context(), c.T, tb.loader(c.T, c.Client), 0)
+		c.Client.AddHook(aroundHook(breaker.around))
+		l := tb.loader(c.T, c.Client)
+		getRows(c.Context(), c.T, l, 0) // a hit
+
+		breaker.isOpen.Store(true)
+		for range 100 {
+			c.Callers.Go(func() { getRows(c.Context(), c.T, l, 1) })
+		}
+		c.Callers.Wait()
+		require.LessOrEqual(c.T, len(tb.queries), 6)
+		for range 100 {
+			require.Error(c.T, l.Invalidate(c.Context(), 0))
+		}
+		require.EqualValues(c.T, 1, c.Client.Stats().Loader.PendingDeletes)
+	})
 }
 
 func TestFailedInvalidateIsRepeatedForItsTenant(t *testing.T) {

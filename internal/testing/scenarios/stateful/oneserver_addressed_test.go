@@ -65,6 +65,7 @@ func TestPingOfEachNodeOfABridgeNoticesADeadOne(t *testing.T) {
 			return deep(ctx, node, frames-1)
 		}
 		ping := func(ctx context.Context, node *redis.Client) error { return deep(ctx, node, 200) }
+		c.AnswerAll(clustertest.Selector{Command: "readonly"}, "NOPERM User app has no permissions to run the 'readonly' command")
 		require.NoError(t, rdb.ForEachShard(ctx, ping))
 		replica := c.Faults.Replicas(c.Masters()[0])[0]
 		require.NoError(t, c.Kill(replica))
@@ -73,6 +74,13 @@ func TestPingOfEachNodeOfABridgeNoticesADeadOne(t *testing.T) {
 		require.NoError(t, c.Kill(c.Masters()[2]))
 		require.ErrorContains(t, rdb.ForEachMaster(ctx, ping), c.Masters()[2])
 		require.NoError(t, rdb.Ping(ctx).Err())
+	})
+}
+
+func TestWatchOfABridgeRunsAScriptWithoutKeys(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		ctx := c.Context()
+		require.NoError(c.T, clusterBridge(c.T, c.Client).Watch(ctx, func(tx *redis.Tx) error { return tx.Eval(ctx, "return 1", nil).Err() }, "key"))
 	})
 }
 

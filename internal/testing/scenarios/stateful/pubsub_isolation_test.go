@@ -90,7 +90,8 @@ func TestManyPubSubsAskHardlyMoreThanOne(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		t.Log(pings.Hits(), "pings and", checks.Hits(), "checks in 30 s")
 		require.InDelta(t, 30, checks.Hits(), 1)
-		require.LessOrEqual(t, pings.Hits(), 30+2*ownConnections, "one each second, and two on each other connection")
+		require.GreaterOrEqual(t, pings.Hits(), 9*ownConnections, "each connection can be dead on its own")
+		require.LessOrEqual(t, pings.Hits(), 30+10*ownConnections, "one each second, and one in 3 s on each other connection")
 		require.Zero(t, loads.Hits())
 	})
 }
