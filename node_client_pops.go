@@ -2,7 +2,7 @@ package slotmesh
 
 import (
 	"context"
-	"slices"
+	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -10,36 +10,82 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/command"
 )
 
-// popKeeper is the hook that lets the pops of a node client wait for their replies beyond their deadlines, as those of the Client do.
-type popKeeper struct{}
-
-func (popKeeper) DialHook(next redis.DialHook) redis.DialHook { return next }
-
-func (popKeeper) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
-	return func(ctx context.Context, cmd redis.Cmder) error { return next(keepingPops(ctx, cmd), cmd) }
+// popKeeper is the hook that lets the pops of node clients wait for their replies beyond their deadlines and beyond Close, as those of
+// the Client do. The zero value is ready.
+type popKeeper struct {
+	mu      sync.Mutex
+	closed  bool
+	running sync.WaitGroup // the pops that do not block; grows only under mu
 }
 
-func (popKeeper) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
-	return func(ctx context.Context, cmds []redis.Cmder) error { return next(keepingPops(ctx, cmds...), cmds) }
+func (*popKeeper) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+func (k *popKeeper) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		return k.run(ctx, func(ctx context.Context) error { return next(ctx, cmd) }, cmd)
+	}
 }
 
-// keepingPops hides the deadline of ctx if the reply to a command may hold removed data. A node client keeps no record of its
+func (k *popKeeper) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		return k.run(ctx, func(ctx context.Context) error { return next(ctx, cmds) }, cmds...)
+	}
+}
+
+func (k *popKeeper) run(ctx context.Context, send func(context.Context) error, cmds ...redis.Cmder) error {
+	pops, blocks := mayPop(cmds)
+	if !pops {
+		return send(ctx)
+	}
+	if !blocks {
+		if !k.enter() {
+			for _, cmd := range cmds {
+				cmd.SetErr(redis.ErrClosed)
+			}
+			return redis.ErrClosed
+		}
+		defer k.running.Done()
+	}
+	return send(hiddenDeadline{ctx})
+}
+
+func (k *popKeeper) enter() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if !k.closed {
+		k.running.Add(1)
+	}
+	return !k.closed
+}
+
+// close refuses further pops, and waits up to `patience` for those that run.
+func (k *popKeeper) close(patience time.Duration) {
+	k.mu.Lock()
+	k.closed = true
+	k.mu.Unlock()
+	ctx, done := context.WithTimeout(context.Background(), patience)
+	go func() {
+		k.running.Wait()
+		done()
+	}()
+	<-ctx.Done()
+}
+
+// mayPop reports whether the reply to a command may hold removed data. A node client keeps no record of its
 // scripts, so each one that may write counts. So does each pipeline that reads, and also removes data.
-func keepingPops(ctx context.Context, cmds ...redis.Cmder) context.Context {
+func mayPop(cmds []redis.Cmder) (pops, blocks bool) {
 	hasRead := false
-	mayPop := func(cmd redis.Cmder) bool {
+	for _, cmd := range cmds {
 		info, known := command.LookupArgs(cmd.Args())
 		if !known {
-			return false
+			continue
 		}
 		reads := info.Flags&command.ReadOnly != 0
-		hasRead = hasRead || reads
-		return info.TakesData(cmd.Args()) || (info.IsScript && !reads) || (info.Removes && hasRead)
+		_, waits := info.BlockTimeout(cmd.Args())
+		hasRead, blocks = hasRead || reads, blocks || waits
+		pops = pops || info.TakesData(cmd.Args()) || (info.IsScript && !reads) || (info.Removes && hasRead)
 	}
-	if slices.ContainsFunc(cmds, mayPop) {
-		return hiddenDeadline{ctx}
-	}
-	return ctx
+	return pops, blocks
 }
 
 // A hiddenDeadline still ends the wait for a connection, but go-redis sets no deadline on the socket for it.

@@ -23,6 +23,7 @@ type Codec[V any] interface {
 //   - data in a field that JSON drops, such as an unexported field, unless the field has the tag `json:"-"`
 //   - a string that is not valid UTF-8
 //   - an integer beyond 2^53 inside an interface such as `any`, which would come back as a rounded float64
+//   - a []byte inside an interface, which would come back as a string in base64
 //
 // Locks and the internal fields of protobuf messages are no data. A type with its own MarshalJSON decides for itself what to keep.
 type JSONCodec[V any] struct{}

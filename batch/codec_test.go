@@ -85,6 +85,7 @@ func TestJSONCodecRefusesWhatJSONWouldChange(t *testing.T) {
 			encodeErr(binary), encodeErr([]named{{binary}}), encodeErr(map[string]int{binary: 1}), encodeErr[any](binary),
 			encodeErr(map[string]any{binary: 1}), encodeErr(map[string]any{"a": &named{binary}}),
 		},
+		"base64": {encodeErr(map[string]any{"name": []byte("s3cr3t")}), encodeErr[any](struct{ Name []byte }{[]byte("a")})},
 		"beyond 2^53": {
 			encodeErr[any](int64(large)), encodeErr([]any{int64(-large)}), encodeErr(map[string]any{"a": []uint64{large}}),
 			encodeErr[any](struct{ ID int64 }{large}), encodeErr[any](json.Number("9007199254740993")),

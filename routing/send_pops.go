@@ -16,13 +16,14 @@ import (
 // The reply to a pop can hold the only copy of some data. So neither the end of a context nor Close abandons that reply, and its loss
 // is never hidden by a retry. These requests count as pops:
 //   - A command that removes or claims the data that it returns, such as LPOP.
-//   - A read, and a later command that removes data from its key, as in LRANGE and LTRIM.
-//   - A script that writes, unless it has so far returned only numbers and statuses.
+//   - A read, and a later command that removes data from its key, as in LRANGE and LTRIM. In a transaction, SET counts as removing.
+//   - A transaction of Watch that removes data, because its reply says whether the caller owns what it has read.
+//   - A script that writes, unless it has so far returned only numbers and statuses. Close waits even for that one.
 
 // describeReplies tells the connection what the replies to the encoded requests may hold.
 func (e *exchange) describeReplies() {
 	x := e.requestBatch
-	x.HasScripts, x.ReturnsData, x.PopsEnd = e.scripts, false, 0
+	x.HasScripts, x.ReturnsData, x.PopsEnd, x.MayPop = e.scripts, false, 0, false
 	if _, isBatch := e.round.(*batchRound); isBatch || !e.Writes || e.Lane == node.ShortWriteLane {
 		return
 	}
@@ -33,7 +34,7 @@ func (e *exchange) describeReplies() {
 	removesAfterRead := false
 	for n, i := range e.items {
 		to := e.round.route(i)
-		pops := to.op != nil && to.op.isPop()
+		pops, isTx := to.op != nil && to.op.isPop(), to.op != nil && len(to.op.Tx) > 0
 		for cmd := range sentCommands(e.round, i) {
 			info, known := command.LookupArgs(cmd.Args())
 			switch {
@@ -41,12 +42,18 @@ func (e *exchange) describeReplies() {
 				x.ReturnsData = true
 			case info.TakesData(cmd.Args()):
 				x.ReturnsData, pops = true, true
-			case info.Removes:
+			case info.Removes, isTx && info.Name == "set":
 				removesAfterRead = removesAfterRead || x.ReturnsData
+				pops = pops || (info.Removes && isTx && e.Use == node.Pinned)
 			case !info.IsScript:
 				x.ReturnsData = x.ReturnsData || returnsData(cmd)
-			case returnsData(cmd) && !e.isShortScript(cmd):
-				x.ReturnsData, pops = true, pops || (info.Flags&command.ReadOnly == 0 && !e.expendable)
+			case returnsData(cmd):
+				mayPop := info.Flags&command.ReadOnly == 0 && !e.expendable
+				if e.isShortScript(cmd) {
+					x.MayPop = x.MayPop || mayPop
+				} else {
+					x.ReturnsData, pops = true, pops || mayPop
+				}
 			}
 		}
 		if pops {
@@ -72,7 +79,7 @@ func (e *exchange) commands(yield func(redis.Cmder) bool) {
 	}
 }
 
-// removesWhatItReads reports whether a command removes data from a key whose data an earlier command returns.
+// removesWhatItReads reports whether a command removes or overwrites data of a key whose data an earlier command returns.
 func removesWhatItReads(cmds iter.Seq[redis.Cmder]) bool {
 	read := make(map[string]bool)
 	for cmd := range cmds {
@@ -85,7 +92,7 @@ func removesWhatItReads(cmds iter.Seq[redis.Cmder]) bool {
 		keys, _ := info.AppendKeys(nil, args) // the arguments were checked before the first attempt
 		for _, at := range keys {
 			key := command.Text(args[at])
-			if info.Removes && read[key] {
+			if (info.Removes || info.Name == "set") && read[key] {
 				return true
 			}
 			if reads {

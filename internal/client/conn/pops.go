@@ -15,9 +15,12 @@ const popPatience = 5 * time.Second
 const endsSoonWithin = 1750 * time.Millisecond
 
 // PopPatience returns how long the reply to a pop is awaited after its caller would have left.
-func (c *Conn) PopPatience() time.Duration {
-	return cmp.Or(max(0, c.opts.ReadTimeout), popPatience)
+func PopPatience(readTimeout time.Duration) time.Duration {
+	return cmp.Or(max(0, readTimeout), popPatience)
 }
+
+// PopPatience is that function for the ReadTimeout of c.
+func (c *Conn) PopPatience() time.Duration { return PopPatience(c.opts.ReadTimeout) }
 
 // AwaitsPop reports whether x lacks the reply to a pop.
 func (c *Conn) AwaitsPop(x *RequestBatch) bool {
@@ -63,12 +66,13 @@ func (c *Conn) leaveOnlyPops() (blocks, endsSoon, hasPops bool) {
 		batches = append(batches, x)
 		return true
 	})
-	if !slices.ContainsFunc(batches, c.awaitsPop) {
+	mayAwaitPop := func(x *RequestBatch) bool { return c.awaitsPop(x) || (x.MayPop && !x.ended && !c.unwritten(x)) }
+	if !slices.ContainsFunc(batches, mayAwaitPop) {
 		return false, false, false
 	}
 	c.retireLocked()
 	for _, x := range batches {
-		if c.awaitsPop(x) {
+		if mayAwaitPop(x) {
 			blocks, endsSoon = blocks || x.Block != 0, endsSoon || x.EndsSoon
 		} else {
 			c.abandon(x, ErrClosed)

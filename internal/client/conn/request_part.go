@@ -10,7 +10,7 @@ func (x *RequestBatch) NextPart(to int) *RequestBatch {
 		start = x.Ends[from-1]
 	}
 	part := &RequestBatch{Block: x.Block, EndsSoon: x.EndsSoon, Deadline: x.Deadline, NeedsIdleCheck: x.NeedsIdleCheck}
-	part.PopsEnd = min(max(0, x.PopsEnd-from), to-from)
+	part.PopsEnd, part.MayPop = min(max(0, x.PopsEnd-from), to-from), x.MayPop
 	part.Budget = x.Budget
 	if x.Budgets != nil {
 		part.Budgets = x.Budgets[from:to]

@@ -23,6 +23,7 @@ func (e *Error) Error() string { return "JSON would change the value: " + e.what
 
 var (
 	errBinaryString = &Error{"a string is not valid UTF-8: keep binary data in a []byte"}
+	errUntypedBytes = &Error{"a []byte in an interface comes back as a string in base64: use a string, or a field of the type []byte"}
 	errLargeInteger = &Error{"an integer beyond 2^53 in an interface comes back as a rounded float64: give it an integer type"}
 )
 
@@ -180,6 +181,9 @@ func (c compiler) byKind(t reflect.Type, m mode) check {
 	case reflect.Pointer:
 		return checkTarget(c.check(t.Elem(), m))
 	case reflect.Slice, reflect.Array:
+		if m&untyped != 0 && t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Uint8 {
+			return func(v reflect.Value) error { return errorIf(v.Len() > 0, errUntypedBytes) }
+		}
 		return checkElements(c.check(t.Elem(), m))
 	case reflect.Map:
 		return c.checkMap(t, m)

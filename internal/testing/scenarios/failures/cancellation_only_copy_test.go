@@ -113,6 +113,64 @@ func TestCloseWaitsForTheReplyToAPop(t *testing.T) {
 	})
 }
 
+func TestCloseWaitsForThePopOfANodeClient(t *testing.T) {
+	withJobs(t, func(c *harness.Cluster, take taking) {
+		if strings.Contains(c.T.Name(), "BLMOVE") {
+			return // only go-redis could end its wait
+		}
+		node, err := c.Client.MasterForKey(c.Context(), jobsKey)
+		require.NoError(c.T, err)
+		require.NoError(c.T, node.Ping(c.Context()).Err())
+		stallFirst(c, time.Second)
+		c.Callers.Go(func() {
+			requireJob(c, "2")(take(c.Context(), node))
+			_, err := take(c.Context(), node)
+			assert.ErrorIs(c.T, err, redis.ErrClosed)
+		})
+		synctest.Wait()
+		require.NoError(c.T, c.Client.Close())
+		c.Callers.Wait()
+	})
+}
+
+func TestCloseWaitsForAScriptThatHasReturnedOnlyNumbers(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		take := func() (any, error) {
+			return c.Client.Eval(c.Context(), "return redis.call('lpop', KEYS[1]) or 0", []string{jobsKey}).Result()
+		}
+		empty, err := take()
+		require.NoError(c.T, err)
+		require.EqualValues(c.T, 0, empty)
+		require.NoError(c.T, c.Client.RPush(c.Context(), jobsKey, "job").Err())
+		stallFirst(c, time.Second)
+		c.Callers.Go(func() { requireJob(c, "job")(take()) })
+		synctest.Wait()
+		require.NoError(c.T, c.Client.Close())
+	})
+}
+
+func TestTransactionThatClaimsDataOutlastsItsDeadline(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		require.NoError(c.T, c.Client.ZAdd(c.Context(), jobsKey, redis.Z{Member: "job"}).Err())
+		ctx := c.Within(250 * time.Millisecond)
+		require.NoError(c.T, c.Client.Watch(ctx, func(tx *redis.Tx) error {
+			due := tx.ZRange(ctx, jobsKey, 0, 0).Val()
+			stallFirst(c, time.Second)
+			_, err := tx.TxPipelined(ctx, func(p redis.Pipeliner) error { return p.ZRem(ctx, jobsKey, due[0]).Err() })
+			return err
+		}, jobsKey))
+
+		counter := harness.KeyOn(0, "counter")
+		require.NoError(c.T, c.Client.Set(c.Context(), counter, 7, 0).Err())
+		stallFirst(c, time.Second)
+		ctx, p := c.Within(250*time.Millisecond), c.Client.TxPipeline()
+		count := p.Get(ctx, counter)
+		p.Set(ctx, counter, 0, 0)
+		_, err := p.Exec(ctx)
+		requireJob(c, "7")(count.Val(), err)
+	})
+}
+
 func TestCloseEndsPopsWithinItsLimits(t *testing.T) {
 	for name, test := range map[string]struct {
 		cancellable, silent bool
