@@ -4,7 +4,6 @@ package conformance
 
 import (
 	"context"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -28,7 +27,7 @@ func testInvalidInput(t *testing.T, c Cluster) {
 		text []string // substrings that the error message must contain
 	}{
 		{"keys in two slots", func() error { return client.Rename(ctx, a, b).Err() }, slotmesh.ErrCrossSlot,
-			[]string{"rename", strconv.Quote(a), "5001", strconv.Quote(b), "5002"}},
+			[]string{"rename", "argument 1", "5001", "argument 2", "5002"}},
 		{"MSETNX over two slots", func() error { return client.MSetNX(ctx, a, 1, b, 2).Err() }, slotmesh.ErrCrossSlot, []string{"msetnx"}},
 		{"EVAL over two slots", func() error { return client.Eval(ctx, "return 1", []string{a, b}).Err() }, slotmesh.ErrCrossSlot, nil},
 		{"a transaction over two slots", func() error {

@@ -50,7 +50,7 @@ func TestOversizedReadFailsOnlyItsCaller(t *testing.T) {
 			require.Contains(c.T, c.MustDo(master, "info", "commandstats"), "cmdstat_lrange:calls=4,", "as often as go-redis sends it")
 			runs := 0
 			require.Error(c.T, c.Client.Watch(ctx, func(tx *redis.Tx) error { runs++; return tx.LRange(ctx, "list", 0, -1).Err() }, "list"))
-			require.Equal(c.T, 4, runs)
+			require.Equal(c.T, 1, runs)
 			c.Client.Sort(ctx, "list", &redis.Sort{Alpha: true}) // fails too, except on Valkey 9
 			_, err := c.Client.TxPipelined(ctx, func(p redis.Pipeliner) error {
 				p.LRange(ctx, "list", 0, -1)

@@ -163,7 +163,7 @@ func TestPlannedSentinelFailover(t *testing.T) {
 
 	var old, master string
 	attempts := 0
-	require.NoError(t, client.Watch(ctx, func(tx *redis.Tx) (err error) {
+	set := func(tx *redis.Tx) (err error) {
 		if attempts++; attempts == 1 {
 			old, master, err = m.SentinelFailover(ctx)
 			require.NoError(t, err)
@@ -172,8 +172,10 @@ func TestPlannedSentinelFailover(t *testing.T) {
 		}
 		_, err = tx.TxPipelined(ctx, func(p redis.Pipeliner) error { return p.Set(ctx, "k", "after", 0).Err() })
 		return err
-	}, "k"))
+	}
+	require.Equal(t, redis.TxFailedErr, client.Watch(ctx, set, "k"))
 	require.Equal(t, master, client.SlotMap().Master(0))
+	require.NoError(t, client.Watch(ctx, set, "k"))
 	require.Equal(t, "after", m.do(master, "get", "k"))
 	require.NotContains(t, m.do(old, "info", "commandstats"), "cmdstat_set:calls=2", "the old master has got the transaction")
 	for range 10 {

@@ -160,7 +160,7 @@ func TestMSetEXWithAConditionFollowsItsKey(t *testing.T) {
 				return cmds[1].(*redis.Cmd).Val()
 			},
 			"in Watch": func(key string, move func()) (n any) {
-				require.NoError(c.T, c.Client.Watch(ctx, func(tx *redis.Tx) (err error) {
+				require.NoError(c.T, c.Client.Watch(slotmesh.Idempotent(ctx), func(tx *redis.Tx) (err error) {
 					move()
 					n, err = tx.MSetEX(ctx, onlyOld, key, "new").Result()
 					return err
