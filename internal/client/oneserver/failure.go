@@ -23,7 +23,7 @@ var errStopped = errors.New("not executed: an earlier command of the pipeline ha
 // if that is harmless.
 func (s *session) fail(err error) {
 	harmless := s.alone && routing.SafeToRetry(err)
-	_, wrapsReply := errors.AsType[redis.Error](err)
+	reply, wrapsReply := errors.AsType[redis.Error](err)
 	late := errors.Is(err, context.DeadlineExceeded)
 	switch {
 	case isReply(err) && harmless && s.watch == nil: // a repeated transaction would have lost its WATCH
@@ -34,6 +34,8 @@ func (s *session) fail(err error) {
 		}
 		s.partial = s.partial || routing.OutcomeOf(err) != routing.NotExecuted
 		s.replyError(err.Error())
+	case routing.SafeToRetry(err) && (errors.Is(err, redis.ErrNoScript) || redis.HasErrorPrefix(err, "Function not found")): // a transaction that was not sent
+		s.replyError(reply.Error())
 	case errors.Is(err, routing.ErrCrossSlot):
 		s.replyError("CROSSSLOT the keys need a common hash tag: " + err.Error())
 	case errors.Is(err, routing.ErrUnsupported), errors.Is(err, routing.ErrArguments):

@@ -88,7 +88,7 @@ const handshakeCost = 3 * ms
 
 // avoidsABug reports whether the calls borrow by default. In a cluster, the read and the write of the pipeline go to different nodes.
 func (c cell) avoidsABug() bool {
-	return c.call == pipeline && c.transport == tls && c.deployment == plain
+	return c.transport == tls && (c.call == script || (c.call == pipeline && c.deployment == plain))
 }
 
 func (c cell) name() string {

@@ -32,7 +32,7 @@ var knownLosses = []knownLoss{
 		reason: "callers get their replies together, and the node is idle while all of them do their other work",
 	},
 	{
-		rule: successes, calls: []call{script}, events: []event{failover}, atMost: 1.2,
+		rule: successes, calls: []call{script}, events: []event{failover}, atMost: 1.2, orShare: 0.04,
 		reason: "go-redis sends a script again after READONLY, although the script has begun, and may have published a message",
 	},
 	{

@@ -44,6 +44,16 @@ var acceptedDifferences = []acceptedDifference{
 		reason: "slotmesh rejects invalid arguments before it sends anything, including the whole transaction",
 	},
 	{
+		name: "a transaction whose code is missing",
+		match: func(i int, want, got []outcome) bool {
+			missing := want[ofCommand].err
+			err, ok := errors.AsType[*slotmesh.Error](got[i].err)
+			return (redis.HasErrorPrefix(missing, "NOSCRIPT") || redis.HasErrorPrefix(missing, "Function not found")) &&
+				ok && err.Outcome == routing.NotExecuted && err.Err.Error() == missing.Error()
+		},
+		reason: "slotmesh does not send it, so that its other commands do not run without the script",
+	},
+	{
 		name: "missing arguments", onlyInCluster: true,
 		match: func(i int, want, got []outcome) bool {
 			return want[i].err != nil && !isReply(want[i].err) && isReply(got[i].err) && strings.HasPrefix(want[i].err.Error(), "redis: ")

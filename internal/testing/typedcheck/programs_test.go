@@ -370,7 +370,12 @@ func (c *caller) command(ctx context.Context, on typedFace) redis.Cmder {
 		func() redis.Cmder { return appendScript.Eval(ctx, on, []string{key("text"), key("number")}, value) },
 		func() redis.Cmder { return nilScript.Eval(ctx, on, []string{key("missing")}) },
 		func() redis.Cmder { return failingScript.Eval(ctx, on, []string{key("text")}, value) },
-		func() redis.Cmder { return on.EvalSha(ctx, strings.Repeat("0", 40), []string{key("text")}) },
+		func() redis.Cmder {
+			if inTransaction := c.tag != ""; inTransaction { // see "a transaction whose code is missing" in acceptedDifferences
+				return failingScript.Eval(ctx, on, []string{key("text")}, value)
+			}
+			return on.EvalSha(ctx, strings.Repeat("0", 40), []string{key("text")})
+		},
 		func() redis.Cmder { return do("hgetall", key("hash")) },
 		func() redis.Cmder { return do("set", key("text"), value, "no such option") },
 	}

@@ -33,6 +33,10 @@ func TestTransactionDoesNotRunWithoutItsCode(t *testing.T) {
 		}
 		requireRefusal(incrAndCall(c, key, "evalsha", sha), "NOSCRIPT")
 		require.ErrorIs(t, incrAndCall(c, key, "evalsha", sha), redis.ErrNoScript)
+		bridge := redis.NewClient(c.Client.RedisOptions())
+		defer bridge.Close()
+		_, err := bridge.TxPipelined(c.Context(), func(p redis.Pipeliner) error { return p.EvalSha(c.Context(), sha, []string{key}).Err() })
+		require.ErrorIs(t, err, redis.ErrNoScript)
 		requireRefusal(incrAndCall(c, key, "fcall", "missing"), "Function not found")
 
 		c.MustDo(master, "script", "load", source)
