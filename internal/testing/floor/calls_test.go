@@ -85,13 +85,17 @@ func (c call) run(ctx context.Context, client redis.UniversalClient, id int) err
 		// Run would send the costly byte twice after NOSCRIPT, and make the load depend on the client.
 		return storeScript.Eval(ctx, client, []string{key}, value).Err()
 	case watch:
-		return client.Watch(ctx, func(tx *redis.Tx) error {
+		update := func(tx *redis.Tx) error {
 			if err := tx.Exists(ctx, key).Err(); err != nil {
 				return err
 			}
 			_, err := tx.TxPipelined(ctx, store)
 			return err
-		}, key)
+		}
+		if err := client.Watch(ctx, update, key); err != redis.TxFailedErr {
+			return err
+		}
+		return client.Watch(ctx, update, key) // as each program must, whatever its client
 	case xread:
 		return client.XRead(ctx, &redis.XReadArgs{Streams: []string{tag + source, "0"}, Count: 1, Block: -1}).Err()
 	case pop:

@@ -36,6 +36,10 @@ var knownLosses = []knownLoss{
 		reason: "go-redis sends a script again after READONLY, although the script has begun, and may have published a message",
 	},
 	{
+		rule: successes, calls: []call{script}, transports: []transport{tls}, events: []event{jitter}, deadlines: []deadlines{tight}, atMost: 1.3,
+		reason: "these scripts borrow connections, and the client opens fewer of a large pool while calls miss their deadlines",
+	},
+	{
 		rule: connections, calls: []call{pop}, events: []event{burst, overload, shortPause, longPause}, atMost: 20,
 		reason: "a pop that waits for a busy node looks like one that waits for a job, and each of those needs a connection",
 	},
