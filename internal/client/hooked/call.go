@@ -2,7 +2,7 @@
 //
 // A hook can replace the context, the commands and their keys, and it can return while another goroutine still sends them.
 // So a caller cannot tell from its own commands what was sent. The client calls [Enter] before the first hook and
-// [Call.Admit] after the last one, and the caller learns the facts from there.
+// [Call.Send] after the last one, and the caller learns the facts from there.
 package hooked
 
 import (
@@ -37,11 +37,15 @@ type Call struct {
 	single  [1]redis.Cmder // the memory of `own`, in the usual case
 	given   []string       // the keys before the hooks; nil unless Keys wants to know
 
+	hasEnd  bool           // its caller will call End
+	running sync.WaitGroup // calls of Send; grows only under mu
+
 	mu     sync.Mutex
-	copied bool     // Admit got a command that is not the caller's
-	failed bool     // the hooks have returned an error
-	sent   []string // the keys after the hooks; nil if they are unknown
-	sends  int      // successful calls of Admit
+	cancel context.CancelFunc // ends all calls of Send; nil before the first
+	copied bool               // Send got a command that is not the caller's
+	failed bool               // the hooks have returned an error
+	sent   []string           // the keys after the hooks; nil if they are unknown
+	sends  int                // calls of Send that were admitted
 }
 
 // Begin returns a Call, and the context and the commands to pass to the hooks.
@@ -49,6 +53,7 @@ type Call struct {
 // Both carry the Call, because a hook can replace either. The slice has it behind its end, where no hook sees it.
 func Begin(ctx context.Context, cmds []redis.Cmder) (*Call, context.Context, []redis.Cmder) {
 	c, n := newCall(ctx, cmds...), len(cmds)
+	c.hasEnd = true
 	return c, context.WithValue(ctx, contextKey{}, c), append(cmds, c)[: n : n+1]
 }
 
@@ -96,12 +101,31 @@ func Of(ctx context.Context, cmds []redis.Cmder) *Call {
 	return c
 }
 
-// Admit returns an error if the commands must not be sent, because the caller may have been told that they did not run.
-func (c *Call) Admit(cmds ...redis.Cmder) error {
+// Send runs send(), unless the caller may have been told that the commands did not run.
+func (c *Call) Send(ctx context.Context, send func(context.Context) error, cmds ...redis.Cmder) error {
+	var cancel context.CancelFunc
+	if c.hasEnd && ctx != nil {
+		ctx, cancel = context.WithCancel(ctx)
+		defer cancel()
+	}
+	if !c.admit(cmds, cancel) {
+		return errTooLate
+	}
+	defer c.running.Done()
+	return send(ctx)
+}
+
+func (c *Call) admit(cmds []redis.Cmder, cancel context.CancelFunc) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.failed {
-		return errTooLate
+		return false
+	}
+	c.running.Add(1)
+	if earlier := c.cancel; earlier == nil {
+		c.cancel = cancel
+	} else if cancel != nil {
+		c.cancel = func() { earlier(); cancel() }
 	}
 	c.sends++
 	if c.given != nil {
@@ -119,7 +143,7 @@ func (c *Call) Admit(cmds ...redis.Cmder) error {
 			cmd.SetErr(ErrSending)
 		}
 	}
-	return nil
+	return true
 }
 
 // noteKeys needs c.mu. If a hook sends other numbers of keys, or sends twice with different keys, no key has one name.
@@ -130,12 +154,19 @@ func (c *Call) noteKeys(sent []string) {
 	c.sent = sent
 }
 
-// End takes the error that the hooks have returned. After an error, the Call sends nothing more.
+// End takes the error that the hooks have returned. After an error, the Call sends nothing more. End then cancels a Send that is still
+// running, and waits for it, because it writes to the caller's commands.
 //
 // It reports whether a hook has sent other commands than the caller's, which may be copies.
 func (c *Call) End(err error) (sentCopies bool) {
+	failed := err != nil && err != redis.Nil
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.failed = err != nil && err != redis.Nil
-	return c.copied
+	cancel, sentCopies := c.cancel, c.copied
+	c.failed = failed
+	c.mu.Unlock()
+	if failed && cancel != nil {
+		cancel()
+		c.running.Wait()
+	}
+	return sentCopies
 }
