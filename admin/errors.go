@@ -31,8 +31,8 @@ var (
 	// ErrConflict means that two masters have different values for one key. See MoveOptions.SetAsideConflicts.
 	ErrConflict = move.ErrConflict
 
-	// ErrDataAtRisk means that an operation was refused because it could lose keys or leave some behind, or that it has
-	// stopped because keys are missing, as after the restart of a node.
+	// ErrDataAtRisk means that an operation was refused because it could lose keys, leave some behind or expose them, or
+	// that it has stopped because keys are missing, as after the restart of a node.
 	ErrDataAtRisk = move.ErrDataAtRisk
 )
 

@@ -20,6 +20,10 @@ type Plan struct {
 	Operation string   `json:"operation"`
 	Steps     []Step   `json:"steps"` // empty if there is nothing to do
 	Warnings  []string `json:"warnings,omitempty"`
+	Dangers   []Danger `json:"dangers,omitempty"` // Run refuses to start until each of them is accepted
+
+	dangers  []Danger
+	accepted []string // the names of dangers
 
 	admin   *Admin
 	actions []action
@@ -69,7 +73,7 @@ type action struct {
 	run         func(context.Context, *reporter) error
 }
 
-// String lists the steps and the warnings, one on each line.
+// String lists the steps, the warnings and the dangers, one on each line.
 func (p *Plan) String() string {
 	var text strings.Builder
 	fmt.Fprintf(&text, "%s:\n", p.Operation)
@@ -82,11 +86,15 @@ func (p *Plan) String() string {
 	for _, warning := range p.Warnings {
 		fmt.Fprintf(&text, "  warning: %s\n", warning)
 	}
+	for _, danger := range p.Dangers {
+		fmt.Fprintf(&text, "  danger %s: %s\n", danger.Name, danger.Text)
+	}
 	return text.String()
 }
 
 // Run carries out the plan. It checks the state of the nodes again before each step, and continues with the new master
-// after a failover. If another plan is running on the cluster, Run returns [ErrBusy].
+// after a failover. If another plan is running on the cluster, Run returns [ErrBusy]. If the plan has a [Danger] that is
+// not accepted, Run changes nothing, and returns [ErrDataAtRisk].
 //
 // Run calls the function `progress` for each event, one at a time, and waits for it to return. The function may be
 // nil.
@@ -97,6 +105,9 @@ func (p *Plan) String() string {
 func (p *Plan) Run(ctx context.Context, progress func(Progress)) error {
 	if len(p.actions) == 0 && len(p.Steps) > 0 {
 		return failed("run", errors.New("a plan that was decoded or built by hand cannot run: make it again"))
+	}
+	if err := p.Refusal(); err != nil {
+		return err
 	}
 	if progress == nil {
 		progress = func(Progress) {}

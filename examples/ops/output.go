@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -38,6 +39,11 @@ func (s *session) table(value any, rows func(io.Writer)) error {
 func (s *session) planned(makePlan func(ctx context.Context, args []string) (*admin.Plan, error)) work {
 	yes := s.yesFlag("run the plan")
 	verbose := s.flags.Bool("verbose", false, "do not shorten lists of keys")
+	var accepted []string
+	s.flags.Func("accept", "run the plan despite the `danger` with this name"+repeatable, func(names string) error {
+		accepted = append(accepted, strings.Fields(strings.ReplaceAll(names, ",", " "))...)
+		return nil
+	})
 	return func(ctx context.Context, args []string) error {
 		stop := reportPlanning(s.stderr)
 		plan, err := makePlan(ctx, args)
@@ -49,7 +55,11 @@ func (s *session) planned(makePlan func(ctx context.Context, args []string) (*ad
 			plan.Steps[i].Text = admin.ForOperators(step.Text)
 		}
 		reword(plan.Warnings)
-		if err := s.print(plan); err != nil || len(plan.Steps) == 0 {
+		for i, danger := range plan.Dangers {
+			plan.Dangers[i].Text = admin.ForOperators(danger.Text)
+		}
+		plan.Accept(accepted...)
+		if err := cmp.Or(s.print(plan), plan.Refusal()); err != nil || len(plan.Steps) == 0 {
 			return err
 		}
 		if !*yes {
