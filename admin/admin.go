@@ -17,7 +17,7 @@ import (
 	"github.com/slotmesh/slotmesh/admin/internal/layout"
 	"github.com/slotmesh/slotmesh/admin/internal/link"
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
-	"github.com/slotmesh/slotmesh/internal/shared/secrets"
+	"github.com/slotmesh/slotmesh/internal/shared/address"
 )
 
 // Options says how to reach the nodes of a cluster.
@@ -72,8 +72,8 @@ func (o Options) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, o.String
 
 func (o *Options) fill() error {
 	for i, addr := range o.Addrs {
-		if _, _, err := net.SplitHostPort(addr); err != nil || secrets.MayBeIn(addr) {
-			return fmt.Errorf("address %d of Options.Addrs does not have the form host:port", i+1)
+		if err := address.CheckTCP(addr); err != nil {
+			return fmt.Errorf("address %d of Options.Addrs: %w", i+1, err)
 		}
 	}
 	if o.Timeout < 0 || o.Patience < 0 {

@@ -81,7 +81,7 @@ func TestConnectionStringAsAnAddressShowsNoPassword(t *testing.T) {
 		_, asSeed := admin.New(admin.Options{Addrs: []string{addr}})
 		_, asNode := b.Admin.AddNode(b.Context(), addr, "")
 		for _, err := range []error{asSeed, asNode} {
-			require.ErrorContains(b, err, "the form host:port")
+			require.ErrorContains(b, err, "host:port")
 			require.NotContains(b, err.Error(), "secret")
 		}
 	})

@@ -34,7 +34,7 @@ func call(s *session) work {
 		if !*yes && !slices.Contains(questions, name) && !slices.Contains(questions, withSubcommand) {
 			return s.usage("nothing was sent, because the command may change every node: add -yes")
 		}
-		o.DB = s.connection.database()
+		o.DB = s.connection.Database()
 		results, err := s.admin.Call(ctx, args, o)
 		if err != nil {
 			return err

@@ -31,7 +31,7 @@ func create(s *session) work {
 func add(s *session) work {
 	master := s.flags.String("replica-of", "", "add the node as a replica of this `master`")
 	s.connection.finishers = append(s.connection.finishers, func() (err error) {
-		*master, err = s.connection.node(*master)
+		*master, err = s.connection.Node(*master)
 		return err
 	})
 	return s.planned(func(ctx context.Context, args []string) (*admin.Plan, error) {
@@ -65,7 +65,7 @@ func reshard(s *session) work {
 	var sources []string
 	s.connection.finishers = append(s.connection.finishers, func() (err error) {
 		for _, name := range strings.Fields(strings.ReplaceAll(*from, ",", " ")) {
-			if name, err = s.connection.node(name); err != nil {
+			if name, err = s.connection.Node(name); err != nil {
 				return err
 			}
 			if name != "all" { // as in redis-cli
@@ -118,7 +118,7 @@ func rebalance(s *session) work {
 	weights := pairs(s.flags, "weight", "the share of a master: `node=number`")
 	s.connection.finishers = append(s.connection.finishers, func() (err error) {
 		for node, text := range weights {
-			if node, err = s.connection.node(node); err != nil {
+			if node, err = s.connection.Node(node); err != nil {
 				return err
 			}
 			if o.Weights[node], err = strconv.ParseFloat(text, 64); err != nil {

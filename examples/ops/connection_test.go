@@ -19,7 +19,7 @@ func TestAllProgramsTakeTheSameAddresses(t *testing.T) {
 		"a:1,b", "a:1, b:6379,", "a:1 b", "redis://a:1,b", "a:1,valkey://b", "valkeys://u:p,q@a:1", "rediss://:p@a:1, rediss://:p@b", "[::1]:1,10.0.0.1",
 	} {
 		c := newConnection(flag.NewFlagSet("ops", flag.ContinueOnError))
-		require.NoError(t, c.add(list), list)
+		require.NoError(t, c.Add(list), list)
 		want, err := c.options(t.Context())
 		require.NoError(t, err, list)
 		got, err := addrflag.Parse(list)

@@ -77,7 +77,7 @@ func importKeys(s *session) work {
 	s.flags.BoolVar(&o.CompareOnly, "compare-only", false, "write nothing")
 	sourceOptions := s.sourceFlags()
 	return s.planned(func(ctx context.Context, args []string) (*admin.Plan, error) {
-		o.DB = s.connection.database()
+		o.DB = s.connection.Database()
 		if o.Match == "" && s.given["match"] != nil && (o.DeleteExtra || o.Replace) {
 			return nil, s.usage(`-match is empty, so -replace or -delete-extra would apply to all keys: write -match "*" if you mean that`)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
 )
 
@@ -53,6 +54,9 @@ func TestWhatOperatorsType(t *testing.T) {
 		{"rebalance FIRST -weight redis://ada:SECRET@FIRST", exitUsage, "the = is missing"},
 		{"health -u redis://:SECRET@FIRST/x", exitUsage, "database"},
 		{"health -addrs :SECRET@FIRST", exitFailed, "host:port"},
+		{"health ::1:7000", exitFailed, "want brackets"},
+		{"create ::1:7000 ::1:7001", exitFailed, "want brackets"},
+		{"remove -addrs FIRST ::1:7000", exitFailed, "want brackets"},
 		{"redis://:SECRET@FIRST", exitUsage, "usage: ops COMMAND"},
 		{"health FIRST -zone 127.0.0.1:1=a", exitWarning, "-zone 127.0.0.1:1 has no effect"},
 		{"add SPARE FIRST -replica-of localhost:PORT -host localhost:PORT=a -host SPARE=a", exitOK, "share the host a"},
@@ -82,6 +86,20 @@ func TestWhatOperatorsType(t *testing.T) {
 		assert.Equal(t, want.code, code, "%s\n%s", want.line, out)
 		assert.Contains(t, out, words.Replace(want.text), want.line)
 		assert.NotContains(t, out, password, want.line)
+	}
+}
+
+func TestRefusedLoginNamesAnInvisibleCharacter(t *testing.T) {
+	addrs := clustertest.Start(t, clustertest.Config{Masters: 1, Password: "s3cret"}).Addrs()
+	for password, cause := range map[string]string{"s3cret\n": "line break", "s3cret\r": "line break", " s3cret": "white space", "\ufeffs3cret": "byte order mark"} {
+		t.Setenv("OPS_PASSWORD", password)
+		_, out := typed(t, "health "+addrs[0])
+		client := slotmesh.NewWith(&slotmesh.Options{Addrs: addrs, Password: password}, nil)
+		for _, text := range []string{out, fmt.Sprint(client.Ping(t.Context()).Err())} {
+			assert.Contains(t, text, cause)
+			assert.NotContains(t, text, "s3cret")
+		}
+		require.NoError(t, client.Close())
 	}
 }
 

@@ -25,6 +25,7 @@ import (
 	"syscall"
 
 	"github.com/slotmesh/slotmesh/admin"
+	"github.com/slotmesh/slotmesh/internal/opsconn"
 )
 
 // The exit codes.
@@ -118,10 +119,10 @@ func (c command) addressIndex(args []string) int {
 	switch {
 	case c.standsAlone() || c.name == "remove" || c.name == "import" || len(args) <= c.fewestArgs():
 		return -1
-	case c.args == "ADDR" && isAddress(args[1]):
+	case c.args == "ADDR" && opsconn.IsAddress(args[1]):
 		return 1
 	}
-	if _, err := os.Stat(args[0]); err == nil || !isAddress(args[0]) { // the name of a backup may end in a time, such as 03:00
+	if _, err := os.Stat(args[0]); err == nil || !opsconn.IsAddress(args[0]) { // the name of a backup may end in a time, such as 03:00
 		return -1
 	}
 	return 0

@@ -7,6 +7,7 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -93,7 +94,7 @@ func TestHealthSaysWhatItCouldNotCheckInBothFormats(t *testing.T) {
 	}
 }
 
-func TestServeOutlivesItsSeedAndAnswersOnlyForItsOwnHost(t *testing.T) {
+func TestServeOutlivesItsSeedAndAnswersOnlyWithItsToken(t *testing.T) {
 	c := clustertest.Start(t, clustertest.Config{})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -103,11 +104,10 @@ func TestServeOutlivesItsSeedAndAnswersOnlyForItsOwnHost(t *testing.T) {
 	address, err := bufio.NewReader(out).ReadString('\n')
 	require.NoError(t, err)
 	require.NoError(t, c.Kill(c.Addrs()[0]))
-	for host, status := range map[string]int{"localhost": http.StatusOK, "other.invalid": http.StatusForbidden} {
-		request, err := http.NewRequest("GET", strings.TrimSpace(address)+"state", nil)
-		require.NoError(t, err)
-		request.Host = host
-		response, err := http.DefaultClient.Do(request)
+	page, err := url.Parse(strings.TrimSpace(address))
+	require.NoError(t, err)
+	for path, status := range map[string]int{page.Path + "state": http.StatusOK, "/state": http.StatusForbidden, "/other/state": http.StatusForbidden, "/": http.StatusForbidden} {
+		response, err := http.Get("http://" + page.Host + path)
 		require.NoError(t, err)
 		response.Body.Close()
 		require.Equal(t, status, response.StatusCode)

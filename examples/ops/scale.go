@@ -25,7 +25,7 @@ func scale(s *session) work {
 	s.flags.Var((*duration)(&watch), "watch", "`duration` for which the load must be outside a band")
 	policy := s.policyFlags()
 	return s.planned(func(ctx context.Context, args []string) (*admin.Plan, error) {
-		nodes.dir, nodes.tls = args[0], s.connection.tls.wanted()
+		nodes.dir, nodes.tls = args[0], s.connection.TLS.Wanted()
 		if *shards != 0 {
 			s.unused("beside -shards", "min", "max", "memory", "ops", "connections", "watch")
 			return s.admin.Scale(ctx, *shards, o)

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/slotmesh/slotmesh/admin"
+	"github.com/slotmesh/slotmesh/internal/opsconn"
 )
 
 // A session is one run of a command.
@@ -183,14 +184,14 @@ func (s *session) takeAddresses(c command, args []string) (_ []string, err error
 		return nil, err
 	}
 	if i := c.addressIndex(args); i >= 0 && len(conn.Addrs) == 0 {
-		if err := conn.add(args[i]); err != nil {
+		if err := conn.Add(args[i]); err != nil {
 			return nil, err
 		}
 		args = slices.Delete(args, i, i+1)
 	}
 	// An empty flag must not lead to another cluster.
 	if len(conn.Addrs) == 0 && !conn.given("addrs") && !conn.given("u") && c.connects() {
-		if err := conn.add(os.Getenv("OPS_ADDRS")); err != nil {
+		if err := conn.Add(os.Getenv("OPS_ADDRS")); err != nil {
 			return nil, fmt.Errorf("OPS_ADDRS: %w", err)
 		}
 	}
@@ -203,14 +204,14 @@ func (s *session) takeAddresses(c command, args []string) (_ []string, err error
 		return args, nil
 	}
 	for i := range args {
-		if args[i], err = conn.node(args[i]); err != nil {
+		if args[i], err = conn.Node(args[i]); err != nil {
 			return nil, err
 		}
 	}
 	// A member of the cluster is as good a start as any. But "remove A B" might mean to remove only B, as in redis-cli.
-	if last := len(args) - 1; len(conn.Addrs) == 0 && last >= 0 && !strings.Contains(c.args, "ADDR") && isAddress(args[last]) && (c.name != "remove" || last == 0) {
+	if last := len(args) - 1; len(conn.Addrs) == 0 && last >= 0 && !strings.Contains(c.args, "ADDR") && opsconn.IsAddress(args[last]) && (c.name != "remove" || last == 0) {
 		conn.Addrs = []string{args[last]}
-	} else if c.name == "failover" && last == 0 && isAddress(args[0]) && len(conn.translations) == 0 && (conn.given("force") || conn.given("takeover")) {
+	} else if c.name == "failover" && last == 0 && opsconn.IsAddress(args[0]) && len(conn.translations) == 0 && (conn.given("force") || conn.given("takeover")) {
 		conn.Addrs = append(conn.Addrs, args[0]) // the only other seed may be the master that is gone
 	}
 	return args, nil

@@ -8,26 +8,27 @@ import (
 	"strings"
 
 	"github.com/slotmesh/slotmesh"
+	"github.com/slotmesh/slotmesh/internal/opsconn"
 )
 
 // sourceFlags declares the flags for the source of an import. It returns a function that builds the options for the
 // source's URL or address.
 func (s *session) sourceFlags() func(url string) (slotmesh.Options, error) {
 	c, flags := s.connection, s.flags
-	var secure tlsFlags
-	secure.declare(flags, "source-", "OPS_SOURCE_")
+	var secure opsconn.TLS
+	declareTLS(flags, &secure, "source-", "OPS_SOURCE_")
 	user := flags.String("source-user", "", "ACL user of the source (default $OPS_SOURCE_USER); its password is in $OPS_SOURCE_PASSWORD")
 	translations := pairs(flags, "source-translate", "dial another address of the source: `announced=dialled`")
 	return func(url string) (slotmesh.Options, error) {
-		if !strings.Contains(url, "://") && isAddress(url) {
-			addr, _ := c.node(url)
+		if !strings.Contains(url, "://") && opsconn.IsAddress(url) {
+			addr, _ := c.Node(url)
 			url = "redis://" + cmp.Or(addr, url)
 		}
-		o, err := parseURL(url)
+		o, err := opsconn.ParseURL(url)
 		if err != nil {
 			return o, usageError{err}
 		}
-		_, parameters := urlParts(url)
+		_, parameters := opsconn.URLParts(url)
 		for _, name := range parameters {
 			if unusedAtSource.MatchString(name) {
 				s.warn("the parameter %s of the source's URL has no effect", name)
@@ -43,17 +44,17 @@ func (s *session) sourceFlags() func(url string) (slotmesh.Options, error) {
 		if len(translations) > 0 {
 			o.Translate = s.translator("-source-translate", translations)
 		}
-		secure.adopt(o.TLSConfig)
-		if !secure.wanted() {
+		secure.Adopt(o.TLSConfig)
+		if !secure.Wanted() {
 			return o, nil
 		}
 		s.warnOfUnusedTLS(&secure)
 		// Source and target often have the same authority, so the files of the target are the defaults.
-		if secure.cert == "" && secure.key == "" {
-			secure.cert, secure.key = c.tls.cert, c.tls.key
+		if secure.Cert == "" && secure.Key == "" {
+			secure.Cert, secure.Key = c.TLS.Cert, c.TLS.Key
 		}
-		secure.extraCA = c.tls.ca
-		if o.TLSConfig, err = secure.load(); err != nil {
+		secure.ExtraCA = c.TLS.CA
+		if o.TLSConfig, err = secure.Load(); err != nil {
 			return o, fmt.Errorf("source: %w", err)
 		}
 		return o, nil

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+
+	"github.com/slotmesh/slotmesh/internal/opsconn"
 )
 
 // No part of a command line is dropped in silence. A part that a command cannot use is refused if it says which data or
@@ -62,20 +64,20 @@ func (s *session) checkInputs(c command, args []string) error {
 	if err := s.checkDatabase(c); err != nil {
 		return err
 	}
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(conn.parameters))) {
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(conn.Parameters))) {
 		if strings.HasSuffix(name, "_timeout") {
 			s.warn("the parameter %s of the URL has no effect: use -timeout", name)
 		} else if !slices.Contains([]string{"addr", "db", "skip_verify", "tls_verify_node_host"}, name) {
 			s.warn("the parameter %s of the URL has no effect", name)
 		}
 	}
-	if conn.given("user") && conn.urlUser != "" && conn.urlUser != conn.Username {
+	if conn.given("user") && conn.URLUser != "" && conn.URLUser != conn.Username {
 		s.warn("the user in the URL has no effect beside -user")
 	}
-	if conn.Password != "" && conn.urlPassword != "" && conn.urlPassword != conn.Password {
+	if conn.Password != "" && conn.URLPassword != "" && conn.URLPassword != conn.Password {
 		s.warn("the password in the URL has no effect beside -a")
 	}
-	s.warnOfUnusedTLS(&conn.tls)
+	s.warnOfUnusedTLS(&conn.TLS)
 	if !c.locates() {
 		s.unused(here, "host", "zone")
 	}
@@ -90,7 +92,7 @@ func (s *session) checkInputs(c command, args []string) error {
 
 // checkDatabase refuses a database in the URL if the command would work on another one instead.
 func (s *session) checkDatabase(c command) error {
-	switch db := s.connection.database(); {
+	switch db := s.connection.Database(); {
 	case db == 0 || c.name == "call" || c.name == "import":
 	case c.name == "restore":
 		return fmt.Errorf("the URL names database %d, but ops restore writes each key to the database that it comes from: leave out /%[1]d", db)
@@ -100,13 +102,13 @@ func (s *session) checkDatabase(c command) error {
 	return nil
 }
 
-func (s *session) warnOfUnusedTLS(f *tlsFlags) {
-	if f.insecure {
-		s.unused("while any certificate is accepted", f.prefix+"ca")
+func (s *session) warnOfUnusedTLS(f *opsconn.TLS) {
+	if f.Insecure {
+		s.unused("while any certificate is accepted", f.FlagPrefix+"ca")
 	}
-	if values := s.given[f.prefix+"tls"]; values != nil && f.wanted() {
+	if values := s.given[f.FlagPrefix+"tls"]; values != nil && f.Wanted() {
 		if on, _ := strconv.ParseBool(values[len(values)-1]); !on {
-			s.warn("-%stls=false has no effect beside rediss or the settings for certificates", f.prefix)
+			s.warn("-%stls=false has no effect beside rediss or the settings for certificates", f.FlagPrefix)
 		}
 	}
 }
@@ -135,7 +137,7 @@ func (s *session) warnOfUnusedPlaces(ctx context.Context, c command, args []stri
 	if len(s.connection.hosts)+len(s.connection.zones) == 0 || !c.locates() {
 		return
 	}
-	addrs := slices.DeleteFunc(slices.Clone(args), func(arg string) bool { return !isAddress(arg) })
+	addrs := slices.DeleteFunc(slices.Clone(args), func(arg string) bool { return !opsconn.IsAddress(arg) })
 	if !c.standsAlone() {
 		h, err := s.admin.Health(ctx)
 		if err != nil {

@@ -182,7 +182,7 @@ func TestInputsThatAnotherOverridesAreReported(t *testing.T) {
 func TestURLSetsTheNameInTheCertificates(t *testing.T) {
 	var s session
 	s.declare("")
-	require.NoError(t, s.connection.add("rediss://localhost:1?tls_verify_node_host=false&skip_verify=true&addr=localhost:2"))
+	require.NoError(t, s.connection.Add("rediss://localhost:1?tls_verify_node_host=false&skip_verify=true&addr=localhost:2"))
 	o, err := s.connection.options(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, []string{"localhost:1", "localhost:2"}, o.Addrs)

@@ -3,6 +3,7 @@ package link
 import (
 	"context"
 	"fmt"
+	"github.com/slotmesh/slotmesh/internal/shared/secrets"
 	"regexp"
 	"slices"
 	"time"
@@ -159,6 +160,9 @@ func (p Peer) handshake(ctx context.Context, c *Conn) error {
 		} else {
 			p.pool.passwordless.Delete(p.addr)
 		}
+		if Refused(err, "WRONGPASS") {
+			err = p.explainLogin(ctx, err)
+		}
 	}
 	if err == nil && p.db != 0 {
 		_, err = c.Do(ctx, "SELECT", p.db)
@@ -171,6 +175,15 @@ func (p Peer) handshake(ctx context.Context, c *Conn) error {
 		return fmt.Errorf("the address belongs to node %.8s now, not to %.8s", id, p.id)
 	}
 	return err
+}
+
+// explainLogin adds the likely cause to the refusal of a login.
+func (p Peer) explainLogin(ctx context.Context, refusal error) error {
+	username, password, _ := p.pool.Credentials(ctx) // without them, the refusal stays as it is
+	if cause := secrets.Mistyped(username, password); cause != "" {
+		return fmt.Errorf("%w: %s", refusal, cause)
+	}
+	return refusal
 }
 
 var ownLine = regexp.MustCompile(`(?m)^(\w+) \S+ myself`)

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/slotmesh/slotmesh/admin/internal/retry"
+	"github.com/slotmesh/slotmesh/internal/shared/address"
 )
 
 // ErrUnknownNode means that no node of the cluster has the given ID or address.
@@ -35,6 +36,9 @@ func (c *Cluster) Find(ctx context.Context, name string) (*Node, error) {
 	case 0:
 		if err := ctx.Err(); err != nil {
 			return nil, err
+		}
+		if err := address.CheckTCP(name); err != nil && strings.Contains(name, ":") {
+			return nil, retry.Finalf("the address of a node: %w", err)
 		}
 		return nil, retry.Finalf("%q: %w", name, ErrUnknownNode)
 	case 1:

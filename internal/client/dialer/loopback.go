@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/slotmesh/slotmesh/internal/client/address"
 	"github.com/slotmesh/slotmesh/internal/client/await"
+	"github.com/slotmesh/slotmesh/internal/shared/address"
 )
 
 // A loopbackDialer handles remote nodes that announce a loopback address. Nodes that share one container often do

@@ -1,4 +1,5 @@
-// Package secrets decides which addresses and parts of URLs may be quoted in an error or a printed value.
+// Package secrets decides which addresses and parts of URLs may be quoted in an error or a printed value,
+// and what an error may say about a login.
 package secrets
 
 import "regexp"

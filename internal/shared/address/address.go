@@ -33,11 +33,8 @@ func Seeds(addrs []string, optional bool) ([]string, error) {
 // service with a single node may also have as its reader endpoint.
 func Replicas(given, master []string) (addrs []string, err error) {
 	for i, text := range given {
-		addr, err := Dialable(text)
-		if IsSocket(addr) {
-			err = errors.New("a Unix socket: want host:port")
-		}
-		if err != nil {
+		addr, _ := Dialable(text)
+		if err := CheckTCP(addr); err != nil {
 			return nil, fmt.Errorf("Options.ReplicaAddrs: address %d, %s: %w", i+1, Shown(text), err)
 		}
 		if !slices.Contains(master, addr) && !slices.Contains(addrs, addr) {
@@ -133,6 +130,14 @@ func Check(addr string) error {
 		return fmt.Errorf("port %q: want 1 to 65535", port)
 	}
 	return nil
+}
+
+// CheckTCP is like Check, but refuses a Unix socket.
+func CheckTCP(addr string) error {
+	if IsSocket(addr) {
+		return errors.New("a Unix socket: want host:port")
+	}
+	return Check(addr)
 }
 
 // rightForm returns a hint for the error about an invalid address: the expected form and an example.

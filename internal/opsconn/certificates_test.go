@@ -1,4 +1,4 @@
-package main
+package opsconn
 
 import (
 	"crypto/ed25519"
@@ -29,7 +29,7 @@ func TestRenewedCertificateNeedsNoRestart(t *testing.T) {
 	first, key := issue()
 	write(certFile, "CERTIFICATE", first)
 	write(keyFile, "PRIVATE KEY", key)
-	config, err := loadTLS(true, "", certFile, keyFile)
+	config, err := (&TLS{Cert: certFile, Key: keyFile}).Load()
 	require.NoError(t, err)
 	offered := func() []byte {
 		pair, err := config.GetClientCertificate(nil)
@@ -42,4 +42,16 @@ func TestRenewedCertificateNeedsNoRestart(t *testing.T) {
 	require.Equal(t, first, offered(), "while the key is still the old one")
 	write(keyFile, "PRIVATE KEY", key)
 	require.Equal(t, second, offered())
+}
+
+func TestKeyWithAPassphraseIsNamed(t *testing.T) {
+	for _, key := range []*pem.Block{
+		{Type: "ENCRYPTED PRIVATE KEY", Bytes: []byte("key")},
+		{Type: "EC PRIVATE KEY", Headers: map[string]string{"Proc-Type": "4,ENCRYPTED"}, Bytes: []byte("key")},
+	} {
+		file := filepath.Join(t.TempDir(), "key")
+		require.NoError(t, os.WriteFile(file, pem.EncodeToMemory(key), 0o600))
+		_, err := (&TLS{Cert: file, Key: file}).Load()
+		require.ErrorContains(t, err, "has a passphrase")
+	}
 }
