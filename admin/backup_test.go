@@ -3,9 +3,11 @@ package admin_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -102,7 +104,14 @@ func TestKilledBackupUnderLoadRestoresToAnotherSize(t *testing.T) {
 			require.NoError(b, client.FlushAll(b.Context()).Err())
 			edits := other.Edit(keys[:100])
 			other.Interrupt(4, func(ctx context.Context, a *admin.Admin) (*admin.Plan, error) {
-				return a.Restore(ctx, dir, admin.CopyOptions{})
+				plan, err := a.Restore(ctx, dir, admin.CopyOptions{})
+				if err == nil {
+					err = plan.Run(ctx, func(p admin.Progress) { assert.True(b, p.Key == "" || slices.Contains(keys[:100], p.Key), p.Note) })
+				}
+				if _, edited := errors.AsType[*admin.DifferenceError](err); edited {
+					err = nil
+				}
+				return new(admin.Plan), err
 			}, edits.Step)
 			edits.Stop()
 			other.RequireKeys(keys[100:])
@@ -258,9 +267,7 @@ func TestRestoreNoticesAKeyThatWasLost(t *testing.T) {
 		require.ErrorContains(b, b.Try(a.Restore(b.Context(), golden, admin.CopyOptions{})), `"list" is missing`)
 		require.ErrorContains(b, early.Run(b.Context(), nil), "unfinished restore")
 		require.ErrorContains(b, b.Try(a.Backup(b.Context(), b.TempDir(), admin.BackupOptions{})), "unfinished restore")
-		plan, err := a.Restore(b.Context(), golden, admin.CopyOptions{})
-		b.Apply(plan, err)
-		require.Contains(b, plan.String(), `library "lib" will be replaced`)
+		require.Empty(b, b.Apply(a.Restore(b.Context(), golden, admin.CopyOptions{})), "no existing key differs")
 		requireTypes(b)
 	})
 }

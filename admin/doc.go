@@ -50,12 +50,13 @@
 //
 // # The format of a backup
 //
-// Later releases will read both formats. The directory of a backup has these files:
+// Later releases will read all formats. The directory of a backup has these files:
 //
 //   - In format 1, shard-000.rdb and so on: the RDB file of each shard, as the node sent it. A server can start from it.
 //   - In format 2, which [BackupOptions.Compress] selects, shard-000.rdb.gz and so on: the same with gzip.
+//   - Format 3 is an incomplete backup, with either kind of file. Its field "lacks" has the slots whose keys are missing.
 //   - manifest.json has the fields "format", "backup" and "sha256", which is the checksum of "backup" without white space.
 //     The field "backup" has the IDs of all nodes, and for each file the slots, size, SHA-256, number of keys, node IDs,
 //     epoch and replication offset.
-//   - manifest.json.part exists instead of the manifest until the backup is complete.
+//   - manifest.json.part exists instead of the manifest until the backup has ended.
 package admin

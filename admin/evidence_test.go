@@ -51,8 +51,9 @@ func TestImportNeverDestroysByTheWordOfAReplica(t *testing.T) {
 		require.ErrorIs(t, early[i].Run(t.Context(), nil), admin.ErrDataAtRisk)
 	}
 	rescue, err := plan(admin.ImportOptions{Match: "rescued"})
+	require.ErrorContains(t, b.Try(rescue, err), "a replica whose link is down")
+	rescue.Accept("stale-source")
 	b.Apply(rescue, err)
-	require.Contains(t, rescue.String(), "a replica whose link is down")
 	check()
 }
 

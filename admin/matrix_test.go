@@ -166,6 +166,9 @@ func requireRecordedFilesRestore(b *bed, holdsExpiringFields bool) {
 			plan, err = b.Admin.Restore(ctx, file, admin.CopyOptions{SkipUnsupported: true})
 			keys -= 2
 		}
+		require.NoError(b, err)
+		require.Equal(b, name == "redis-8.8" && !b.Info(b.Masters[0]).Format().Reads(13), strings.Contains(plan.String(), "danger idmp"))
+		plan.Accept("idmp", "libraries")
 		b.Apply(plan, err)
 		require.Equal(b, keys, client.DBSize(ctx).Val())
 		require.Equal(b, []string{"a"}, client.SMembers(ctx, "set").Val())
@@ -191,6 +194,8 @@ func requireEqualOrRefused(b *bed, name string, want map[string][]any, holds []s
 		require.NotContains(b, fmt.Sprint(b.Do(b.Masters[0], "FUNCTION", "LIST")), "answer", name)
 		plan, err = copyAll(admin.CopyOptions{SkipUnsupported: true})
 	}
+	require.NoError(b, err, name)
+	plan.Accept("idmp")
 	var skipped []string
 	for _, note := range b.Apply(plan, err) {
 		skipped = append(skipped, note.Key)

@@ -25,7 +25,10 @@ type Retention struct {
 // the last backups of a cluster that no longer exists stay until you delete them.
 //
 // Prune first verifies the newest backups. A damaged backup does not count towards Retention.Last, so it cannot take
-// the place of an intact one.
+// the place of an intact one. Nor can an incomplete backup take the place of one that has the shards which it lacks.
+//
+// A master that has lost its data without a trace looks healthy to Backup. So Prune also keeps the newest backup in which
+// a shard has more than twice as many keys as in any later backup that stays.
 func Prune(ctx context.Context, parent string, keep Retention) (*Plan, error) {
 	if keep.Last < 1 || keep.Within < 0 {
 		return nil, failed("prune", errors.New("Retention.Last must be at least 1, and Retention.Within must not be negative"))
@@ -70,21 +73,42 @@ func Prune(ctx context.Context, parent string, keep Retention) (*Plan, error) {
 func (p *Plan) prune(ctx context.Context, backups []archive.Stored, keep Retention) {
 	var kept []archive.Stored
 	for _, b := range backups {
-		if len(kept) < keep.Last {
+		successors := slices.DeleteFunc(slices.Clone(kept), func(newer archive.Stored) bool { return !newer.Replaces(b.Manifest) })
+		surplus := len(successors) >= keep.Last
+		if surplus && time.Since(b.Started) < keep.Within {
+			continue
+		}
+		if s, found := shrunkShard(b, kept); !surplus || found {
 			files, err := b.Verify(ctx)
 			if err != nil {
 				p.warn("left alone: %v", err)
 				continue
 			}
 			kept = append(kept, b)
+			if surplus {
+				p.warn("%s stays, because the later backups have less than half of its %d keys of the slots %.100s: delete this directory if that is no loss", b.Dir, s.Keys+s.OtherDBKeys, s.Slots)
+			}
+			if len(b.Lacks) > 0 {
+				p.warn("%s is incomplete, and replaces no complete backup", b.Dir)
+			}
 			if slices.ContainsFunc(files, func(s archive.Shard) bool { return s.Unread != "" }) {
 				p.warn("%s counts as intact by its checksums, but Restore of it needs a newer release of slotmesh", b.Dir)
 			}
-		} else if time.Since(b.Started) >= keep.Within {
+		} else {
 			p.step("delete %s of %s", b.Dir, b.Started.Format(time.RFC3339))
-			p.do("delete "+b.Dir, func(ctx context.Context) error { return removeBackup(ctx, b, kept) })
+			p.do("delete "+b.Dir, func(ctx context.Context) error { return removeBackup(ctx, b, successors) })
 		}
 	}
+}
+
+// shrunkShard returns a shard of which each of the later backups has less than half as many keys.
+func shrunkShard(b archive.Stored, later []archive.Stored) (_ archive.Shard, found bool) {
+	for _, s := range b.Shards {
+		if !slices.ContainsFunc(later, func(newer archive.Stored) bool { return 2*newer.KeysAround(s.Slots) >= s.Keys+s.OtherDBKeys }) {
+			return s, true
+		}
+	}
+	return archive.Shard{}, false
 }
 
 // removeBackup deletes the backup `old`. As a precaution, it first checks that `old` and the backups in `kept` have

@@ -147,6 +147,15 @@ func importReadsAPlainServer(b *bed) {
 	require.NoError(b, run())
 	b.RequireKeys(testbed.Keys(2))
 	require.EqualValues(b, 2, b.Client().DBSize(b.Context()).Val())
+
+	var found *admin.DifferenceError
+	require.ErrorAs(b, plan.Run(b.Context(), nil), &found)
+	require.EqualValues(b, 1, found.Missing, "the key of database 3")
+	require.EqualValues(b, 3, b.Client().DBSize(b.Context()).Val())
+	b.Apply(b.Admin.Import(b.Context(), slotmesh.Options{Addrs: s.Addrs()}, admin.ImportOptions{SkipOtherDBs: true}))
+	third := slotmesh.Options{Addrs: s.Addrs(), DB: 3}
+	require.ErrorContains(b, b.Try(b.Admin.Import(b.Context(), third, admin.ImportOptions{})), "has no database 3")
+	b.Apply(b.Admin.Import(b.Context(), third, admin.ImportOptions{ToDB0: true}))
 }
 
 func failedAtomicMigrationGivesItsReason(b *bed) {

@@ -3,11 +3,13 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"time"
 
 	"github.com/slotmesh/slotmesh/admin"
+	"github.com/slotmesh/slotmesh/internal/opsconn"
 )
 
 func backup(s *session) work {
@@ -29,6 +31,9 @@ func verify(s *session) work {
 			if len(info.Files) > 1 { // one file is checked for its own sake
 				code = exitCode(exitWarning)
 			}
+		}
+		if info.Doubtful && len(info.EmptySlots) == 0 {
+			verdict, code = "readable, but perhaps incomplete", exitCode(exitWarning)
 		}
 		if len(info.Unchecked) > 0 {
 			verdict, code = "checked only in part", exitCode(exitWarning)
@@ -56,15 +61,21 @@ func prune(s *session) work {
 
 func (s *session) copyFlags(o *admin.CopyOptions) {
 	s.flags.Var((*byteCount)(&o.BytesPerSecond), "rate", "limit in `bytes` per second, such as 10mb")
-	s.flags.BoolVar(&o.AllowEviction, "allow-eviction", false, "fill masters beyond 90 % of their maxmemory")
+	s.flags.BoolVar(&o.AllowEviction, "allow-eviction", false, "fill masters beyond 90 % of their maxmemory, and go on if either side evicts keys")
 	s.flags.BoolVar(&o.SkipUnsupported, "skip-unsupported", false, "leave out the keys that the cluster cannot hold")
 }
 
 func restore(s *session) work {
-	var o admin.CopyOptions
-	s.copyFlags(&o)
+	var o admin.RestoreOptions
+	s.copyFlags(&o.CopyOptions)
+	s.flags.Func("slots", "restore only the keys of these `slots`, into a cluster that may be in use", func(text string) (err error) {
+		if o.Slots, err = admin.ParseSlots(text); err == nil && len(o.Slots) == 0 {
+			return errors.New("want slots, such as 0-5460")
+		}
+		return err
+	})
 	return s.planned(func(ctx context.Context, args []string) (*admin.Plan, error) {
-		return s.admin.RestoreFiles(ctx, args, o)
+		return s.admin.RestoreWith(ctx, args, o)
 	})
 }
 
@@ -78,6 +89,8 @@ func importKeys(s *session) work {
 	sourceOptions := s.sourceFlags()
 	return s.planned(func(ctx context.Context, args []string) (*admin.Plan, error) {
 		o.DB = s.connection.Database()
+		o.ToDB0 = s.connection.DB != nil && o.DB == 0
+		o.SkipOtherDBs, _ = opsconn.URLParts(args[0])
 		if o.Match == "" && s.given["match"] != nil && (o.DeleteExtra || o.Replace) {
 			return nil, s.usage(`-match is empty, so -replace or -delete-extra would apply to all keys: write -match "*" if you mean that`)
 		}

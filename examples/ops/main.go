@@ -80,7 +80,7 @@ var commands = []command{
 	{"backup", "DIR", "save all shards", backup},
 	{"verify", "PATH...", "check a backup, or RDB files", verify},
 	{"prune", "PARENT", "delete old backups", prune},
-	{"restore", "PATH...", "load a backup, or RDB files, into an empty cluster", restore},
+	{"restore", "PATH...", "load a backup or RDB files into an empty cluster, or some -slots into a live one", restore},
 	{"import", "URL", "copy the keys of redis://host:port; password in OPS_SOURCE_PASSWORD", importKeys},
 }
 

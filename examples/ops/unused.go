@@ -32,7 +32,7 @@ func (s *session) unused(why string, names ...string) {
 }
 
 // selectors are the flags that say which data or nodes are meant.
-var selectors = []string{"addrs", "u", "h", "p", "match", "from", "give-up", "replica-of"}
+var selectors = []string{"addrs", "u", "h", "p", "match", "from", "give-up", "slots", "replica-of"}
 
 // checkInputs refuses or reports the flags and the parts of URLs that the command will not use.
 func (s *session) checkInputs(c command, args []string) error {

@@ -110,7 +110,7 @@ func TestNoFlagIsDroppedInSilence(t *testing.T) {
 		"timeout": "-1s", "patience": "-1s", "translate": "FIRST0=FIRST", "host": "127.0.0.1:1=a", "zone": "127.0.0.1:1=a", "json": "true",
 		"samples": "-1", "rate": "-1", "top": "-1", "listen": "127.0.0.1", "replicas": "-1", "replica-of": "nobody",
 		"max-stall": "-1s", "parallel": "-1", "max-key-bytes": "-1", "force": "true", "takeover": "true", "count": "2", "from": "nobody",
-		"by": "color", "tolerance": "2", "weight": "FIRST=2", "give-up": "5", "shards": "4", "watch": "1s", "min": "1", "max": "9",
+		"by": "color", "tolerance": "2", "weight": "FIRST=2", "give-up": "5", "slots": "5", "shards": "4", "watch": "1s", "min": "1", "max": "9",
 		"memory": "1:2", "ops": "1:2", "connections": "1:2", "last": "0", "within": "-1s", "match": "other", "replace": "true",
 		"delete-extra": "true", "compare-only": "true", "source-tls": "true", "source-insecure": "true", "source-server-name": "a",
 		"source-ca": "DIR", "source-cert": "DIR", "source-key": "DIR", "source-user": "nobody", "source-translate": "FIRST0=FIRST",
@@ -118,7 +118,7 @@ func TestNoFlagIsDroppedInSilence(t *testing.T) {
 	// These flags show only while a plan runs, or in a state that this cluster does not have. The help of -c and
 	// -no-auth-warning says that they do nothing.
 	unseen := []string{
-		"yes", "verbose", "compress", "key-by-key", "atomic", "allow-eviction", "set-aside-conflicts", "set-aside-strays", "skip-unsupported",
+		"yes", "accept", "verbose", "compress", "key-by-key", "atomic", "allow-eviction", "set-aside-conflicts", "set-aside-strays", "skip-unsupported",
 		"server", "config", "allow-changes", "masters", "c", "no-auth-warning", "serve json", "create translate",
 	}
 	// Figures and times differ between any two runs.
@@ -167,7 +167,8 @@ func TestInputsThatAnotherOverridesAreReported(t *testing.T) {
 		"reshard -count 1 -from=, SECOND":                             "usage: -from is empty",
 		imports + " -compare-only -delete-extra":                      "-delete-extra has no effect",
 		imports + "?read_only=true":                                   "read_only of the source's URL has no effect",
-		imports + "/3":                                                "source: .*the database in the source's URL",
+		imports + "/3":                                                "has no database 3 .* use /0 at the end of the cluster's URL",
+		"import -u redis://:s3cret@FIRST/0 redis://:s3cret@FIRST/3":   "source: .*the database in the source's URL",
 		"reshard FIRST --cluster-slots 10":                            "ops reshard -count",
 		"add-node SPARE FIRST --cluster-slave":                        "-replica-of",
 		"rebalance FIRST --cluster-weight a=2":                        "-weight NODE=NUMBER",

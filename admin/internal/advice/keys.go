@@ -1,6 +1,9 @@
 package advice
 
-import "fmt"
+import (
+	"fmt"
+	"strings"
+)
 
 // This file is about steps that overwrite or delete keys, and about the files of a node.
 
@@ -11,9 +14,20 @@ const ReplaceDifferences = "if clients write only to the source, stop them, run 
 // BackUpFirst ends the warning of a plan that overwrites or deletes keys.
 const BackUpFirst = "to keep them, run Backup first"
 
-// EmptyCluster is for the target of a restore that has keys.
-const EmptyCluster = "to add lost keys, restore into another cluster, and run Import from it; " +
-	"if all keys are from a restore that has failed, run Backup, and then delete them with FLUSHALL"
+// EmptyCluster is for the target of a restore that has keys. `shards` has the slots of each file, if they are known.
+func EmptyCluster(shards []string) string {
+	var known string
+	if list := strings.Join(shards, " | "); list != "" && len(list) <= 200 {
+		known = " (the shards of the backup had " + list + ")"
+	}
+	return "to get the keys of a lost shard back, run Restore with Slots for its slots only" + known + "; " +
+		"if all keys are from a restore that has failed, run Backup, and then delete them with FLUSHALL"
+}
+
+// RestoreSlots is for slots that have lost their keys.
+func RestoreSlots(slots string) string {
+	return "to get the keys of these slots back from a backup, run Restore with Slots " + slots
+}
 
 // TakenBack is for keys that the target of a move has deleted. `holders` are its replicas that have keys.
 func TakenBack[N Node](holders []N) string {
@@ -37,6 +51,9 @@ const (
 
 	// A restore has its backup, and Backup would refuse the cluster until the restore has finished.
 	MoreMemoryToRestore = raiseMemory + ", or add shards; for a cache, you can set AllowEviction, which lets the node delete keys"
+
+	// Either side of a copy can evict keys.
+	StopEvictions = "if the machine has the RAM, raise its maxmemory, " + Lasting + "; for a cache, you can set AllowEviction, which lets it delete keys"
 
 	// A replica ignores its maxmemory only until it is promoted.
 	raiseMemory = "if the machines have the RAM, raise maxmemory at the master and its replicas, " + Lasting

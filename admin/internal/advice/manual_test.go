@@ -220,9 +220,11 @@ func restoreAppendOnlyFiles(o *operator) {
 func lostKeysFromABackup(o *operator) {
 	backup, master := o.backupOfSaved(), o.Masters[0]
 	o.Do(master, "SET", saved[0], "newer")
-	other := newOperator(o.T, testbed.Shape{Masters: 1, Config: o.Shape.Config})
-	other.Apply(other.Admin.Restore(o.Context(), backup, admin.CopyOptions{}))
-	o.importFrom(other.Masters[0])
+	require.Contains(o, o.refusal(o.Admin.Restore(o.Context(), backup, admin.CopyOptions{})), "run Restore with Slots")
+	plan, err := o.Admin.RestoreWith(o.Context(), []string{backup}, admin.RestoreOptions{Slots: slot(0)})
+	require.NoError(o, err)
+	plan.Accept("deleted-keys") // FLUSHALL has deleted them
+	require.ErrorAs(o, plan.Run(o.Context(), nil), new(*admin.DifferenceError))
 	o.RequireKeys(saved[1:])
 	require.Equal(o, "newer", o.Do(master, "GET", saved[0]))
 }
@@ -233,12 +235,10 @@ func moveAnApplication(o *operator) {
 		_, err := server.Do(o.Context(), addr, args...)
 		require.NoError(o, err)
 	}
-	plan, err := o.Admin.Import(o.Context(), source(addr), admin.ImportOptions{})
-	text, _ := o.warnings(plan, err)
-	require.Contains(o, text, "no key to copy")
+	require.Contains(o, o.refusal(o.Admin.Import(o.Context(), source(addr), admin.ImportOptions{})), "no key to copy")
 
 	send("MSET", "kept", 1, "changed", 1, "deleted", 1)
-	plan, err = o.Admin.Import(o.Context(), source(addr), admin.ImportOptions{})
+	plan, err := o.Admin.Import(o.Context(), source(addr), admin.ImportOptions{})
 	o.Apply(plan, err)
 	require.Empty(o, plan.Warnings)
 	send("SET", "changed", 2)
@@ -299,7 +299,11 @@ func unfinishedRestore(o *operator) {
 	}))
 	o.Do(o.Masters[0], "SET", saved[0], "a client's value")
 	o.follow(o.remedy("unfinished-restore"), "",
-		on(`run Restore again`, func() error { return o.Try(o.Admin.Restore(o.Context(), backup, admin.CopyOptions{})) }))
+		on(`run Restore again`, func() error {
+			require.ErrorAs(o, o.Try(o.Admin.Restore(o.Context(), backup, admin.CopyOptions{})), new(*admin.DifferenceError))
+			return nil
+		}))
+	require.False(o, testbed.Finds(o.Health(), "unfinished-restore"))
 	o.RequireKeys(saved[1:])
 	require.Equal(o, "a client's value", o.Do(o.Masters[0], "GET", saved[0]))
 }

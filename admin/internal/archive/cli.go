@@ -37,16 +37,19 @@ type cliNode struct {
 func filesOfMasters(dir string, files []Shard) (masters []Shard, doubts []string, err error) {
 	var nodes []cliNode
 	list := filepath.Join(dir, cliNodesName)
-	text, err := readText(list)
+	text, err := readJSON(list)
 	if err = cmp.Or(err, json.Unmarshal(text, &nodes)); err != nil {
 		return nil, nil, fmt.Errorf("read %s: %w", cliNodesName, err)
 	}
-	for i, n := range nodes {
+	listed := map[string]bool{}
+	for _, n := range nodes {
 		if len(n.Migrating)+len(n.Importing) > 0 { // keys may have moved to a master that was already saved
 			return nil, nil, fmt.Errorf("slots were moving at node %.8s", n.Name)
 		}
 		// A node is listed again if a handshake with it was open.
-		if n.Replicate != "" || slices.ContainsFunc(nodes[:i], func(other cliNode) bool { return other.Name == n.Name }) {
+		again := listed[n.Name]
+		listed[n.Name] = true
+		if n.Replicate != "" || again {
 			continue
 		}
 		var ranges []slotmap.Range
@@ -72,7 +75,7 @@ func filesOfMasters(dir string, files []Shard) (masters []Shard, doubts []string
 			doubts = append(doubts, fmt.Sprintf("Restore skips the extra file %s: if it is from a later backup that failed, keys may be missing", f.File))
 		}
 	}
-	return masters, doubts, checkSlots(masters)
+	return masters, doubts, checkSlots(masters, nil)
 }
 
 // files returns those of all files that can be the node's. Their names have its address too, so a later backup does
@@ -115,9 +118,9 @@ func (b Stored) adoptStrays(ctx context.Context) error {
 		if s.StrayKeys == 0 {
 			continue
 		}
-		served := s.served()
+		served := slotTable(s.Slots)
 		s.Slots = allSlots
-		if err := s.scan(ctx, b.Dir, func(key rdb.FileKey) error {
+		if err := s.scan(ctx, b.Dir, rdb.NoValues, func(key rdb.FileKey) error {
 			if !served[hashtag.Slot(key.Name)] {
 				holders[digest(key)] = i
 			}
@@ -129,7 +132,7 @@ func (b Stored) adoptStrays(ctx context.Context) error {
 	if len(holders) == 0 {
 		return nil
 	}
-	_, err := b.Each(ctx, func(key rdb.FileKey) error { delete(holders, digest(key)); return nil })
+	_, err := b.read(ctx, rdb.NoValues, func(key rdb.FileKey) error { delete(holders, digest(key)); return nil })
 	for key, i := range holders {
 		if b.Shards[i].Adopted == nil {
 			b.Shards[i].Adopted = map[keyDigest]bool{}

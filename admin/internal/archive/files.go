@@ -18,6 +18,7 @@ import (
 	"github.com/slotmesh/slotmesh/admin/internal/slotset"
 	"github.com/slotmesh/slotmesh/hashtag"
 	"github.com/slotmesh/slotmesh/internal/shared/rdb"
+	"github.com/slotmesh/slotmesh/slotmap"
 )
 
 // A meter counts the bytes that pass through it, and calls a function for each chunk.
@@ -39,7 +40,9 @@ func (m *meter) Read(p []byte) (int, error) {
 func ignoreKey(rdb.FileKey) error { return nil }
 
 // Verify checks all files of the backup. It returns what it has found in each of them.
-func (b Stored) Verify(ctx context.Context) (found []Shard, err error) { return b.Each(ctx, ignoreKey) }
+func (b Stored) Verify(ctx context.Context) (found []Shard, err error) {
+	return b.read(ctx, rdb.NoValues, ignoreKey)
+}
 
 // Each reads the files, checks them against the manifest, and calls `visit` for every key that is in the slots of its
 // file, or adopted. It returns what it has found in each file.
@@ -47,14 +50,43 @@ func (b Stored) Verify(ctx context.Context) (found []Shard, err error) { return 
 // A checksum can be verified only at the end of its file. So `visit` may receive keys from a damaged file before the
 // error is returned.
 func (b Stored) Each(ctx context.Context, visit func(rdb.FileKey) error) (found []Shard, err error) {
-	for _, s := range b.Shards {
+	return b.read(ctx, rdb.Everything, visit)
+}
+
+// Only returns the part of the backup that is for the given slots.
+func (b Stored) Only(slots []slotmap.Range) Stored {
+	m := *b.Manifest
+	m.only = slotset.Ranges(slotset.Expand(slots))
+	wanted := slotTable(slotset.Format(m.only))
+	unwanted := func(slot uint16) bool { return !wanted[slot] }
+	foreign := func(slots string) bool { return len(slices.DeleteFunc(expand(slots), unwanted)) == 0 }
+	m.Shards = slices.DeleteFunc(slices.Clone(m.Shards), func(s Shard) bool { return s.Adopted == nil && foreign(s.Slots) })
+	m.Lacks = slices.DeleteFunc(slices.Clone(m.Lacks), func(l Lack) bool { return foreign(l.Slots) })
+	m.EmptySlots = unlikelyGaps(slices.DeleteFunc(slices.Clone(m.EmptySlots), unwanted), m.occupied)
+	return Stored{b.Dir, &m}
+}
+
+// Slots returns the slots to which Only has limited the backup, or nil.
+func (m *Manifest) Slots() []slotmap.Range { return m.only }
+
+func (b Stored) read(ctx context.Context, parts rdb.Parts, visit func(rdb.FileKey) error) (found []Shard, err error) {
+	if b.only != nil {
+		wanted, visitAny := slotTable(slotset.Format(b.only)), visit
+		visit = func(key rdb.FileKey) error {
+			if !wanted[hashtag.Slot(key.Name)] {
+				return nil
+			}
+			return visitAny(key)
+		}
+	}
+	for i, s := range b.Shards {
 		if stat, err := os.Stat(filepath.Join(b.Dir, s.File)); err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 		} else if stat.Size() != s.Bytes {
 			return nil, s.invalid(b.Dir, fmt.Errorf("it has %d bytes instead of %d", stat.Size(), s.Bytes))
 		}
 		now := s
-		switch err := now.scan(ctx, b.Dir, visit); {
+		switch err := now.scan(ctx, b.Dir, parts, visit); {
 		case err != nil:
 			return nil, err
 		case now.SHA256 != s.SHA256:
@@ -62,6 +94,7 @@ func (b Stored) Each(ctx context.Context, visit func(rdb.FileKey) error) (found 
 		case now.Keys != s.Keys && now.Unread == "" && s.Unread == "": // another release may know more types, or fewer
 			return nil, s.invalid(b.Dir, fmt.Errorf("it has %d keys instead of %d", now.Keys, s.Keys))
 		}
+		b.Shards[i].sound = true
 		found = append(found, now)
 	}
 	return found, nil
@@ -72,7 +105,7 @@ func (s Shard) invalid(dir string, reason error) error {
 }
 
 // scan reads the shard's file, and sets s.Contents.
-func (s *Shard) scan(ctx context.Context, dir string, visit func(rdb.FileKey) error) error {
+func (s *Shard) scan(ctx context.Context, dir string, parts rdb.Parts, visit func(rdb.FileKey) error) error {
 	file, err := os.Open(filepath.Join(dir, s.File))
 	if err != nil {
 		return err
@@ -86,7 +119,16 @@ func (s *Shard) scan(ctx context.Context, dir string, visit func(rdb.FileKey) er
 		return damaged(err)
 	}
 	s.Contents = Contents{}
-	reader, served := rdb.NewFileReader(src), s.served()
+	reader, served := rdb.NewFileReader(src), slotTable(s.Slots)
+	reader.Keep(parts)
+	var damage error
+	if !s.sound {
+		reader.BeforeLarge(func() error {
+			probe := *s
+			damage = probe.scan(ctx, dir, rdb.Nothing, ignoreKey)
+			return damage
+		})
+	}
 	key, err := reader.Next()
 	for ; err == nil; key, err = reader.Next() {
 		if s.count(key, served) {
@@ -99,7 +141,7 @@ func (s *Shard) scan(ctx context.Context, dir string, visit func(rdb.FileKey) er
 		s.Unread, err = err.Error(), reader.SkipRest()
 	}
 	if err != io.EOF {
-		return damaged(err)
+		return cmp.Or(damage, damaged(err))
 	}
 	if cliFile.MatchString(filepath.Base(s.File)) {
 		// redis-cli does not shorten a file that it overwrites, so the end of an older snapshot can follow.
@@ -113,6 +155,7 @@ func (s *Shard) scan(ctx context.Context, dir string, visit func(rdb.FileKey) er
 	}
 	s.Bytes, s.SHA256 = in.total, hex.EncodeToString(hash.Sum(nil))
 	s.ModuleData, s.Libraries, s.Aux = reader.ModuleData, reader.Libraries, reader.Aux
+	s.sound = true
 	return nil
 }
 
@@ -144,11 +187,17 @@ func decompressed(file io.Reader) (*bufio.Reader, error) {
 	return bufio.NewReaderSize(unzipped, bufferSize), err
 }
 
-func (s *Shard) served() []bool {
-	served := make([]bool, hashtag.Slots)
-	ranges, _ := slotset.Parse(s.Slots) // cannot fail: s.Slots was validated when s was made
-	for _, slot := range slotset.Expand(ranges) {
-		served[slot] = true
+// expand returns the slots of a text that has been validated.
+func expand(slots string) []uint16 {
+	ranges, _ := slotset.Parse(slots)
+	return slotset.Expand(ranges)
+}
+
+// slotTable is like expand, but tells for each slot whether the text has it.
+func slotTable(slots string) []bool {
+	table := make([]bool, hashtag.Slots)
+	for _, slot := range expand(slots) {
+		table[slot] = true
 	}
-	return served
+	return table
 }

@@ -12,6 +12,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -23,6 +24,7 @@ import (
 	"unicode/utf16"
 
 	"github.com/slotmesh/slotmesh/admin/internal/slotset"
+	"github.com/slotmesh/slotmesh/admin/internal/survey"
 	"github.com/slotmesh/slotmesh/hashtag"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
@@ -31,6 +33,7 @@ import (
 const (
 	plainFormat      = 1
 	compressedFormat = 2 // the files are compressed with gzip
+	incompleteFormat = 3 // the manifest has Lacks, which an earlier release would overlook
 )
 
 const (
@@ -49,9 +52,71 @@ type Manifest struct {
 	Finished time.Time `json:"finished"`
 	Shards   []Shard   `json:"shards"`
 	Nodes    []string  `json:"nodes,omitempty"` // the IDs of all nodes of the cluster
+	Lacks    []Lack    `json:"lacks,omitempty"`
 
 	EmptySlots []uint16 `json:"-"` // for plain files: see unlikelyGaps
-	Doubts     []string `json:"-"` // for a backup of redis-cli: signs that it lacks keys
+	Doubts     []string `json:"-"` // for plain files: other signs that they lack keys
+	occupied   int      // for plain files: the number of slots that have keys
+
+	only []slotmap.Range // see Stored.Only
+}
+
+// A Lack is a shard whose keys a backup could not save. If its master has lost keys, the backup has a file with the
+// remaining ones.
+type Lack struct {
+	Slots  string `json:"slots"`
+	Reason string `json:"reason"`
+}
+
+// Incomplete describes what the backup lacks. It returns "" for a complete backup.
+func (m *Manifest) Incomplete() string {
+	var texts []string
+	for _, l := range m.Lacks {
+		texts = append(texts, fmt.Sprintf("it lacks keys of %s, because %s", slotset.Describe(expand(l.Slots)), l.Reason))
+	}
+	return strings.Join(texts, "; ")
+}
+
+// Replaces reports whether m can take the place of an older backup: for each slot, it has a file if the older one has,
+// and it lacks keys only where the older one does.
+func (m *Manifest) Replaces(older *Manifest) bool {
+	if len(m.Lacks) == 0 {
+		return true
+	}
+	lacking, saved, lackingThen, savedThen := m.lacking(), m.saved(), older.lacking(), older.saved()
+	for slot := range hashtag.Slots {
+		if (lacking[slot] && !lackingThen[slot]) || (savedThen[slot] && !saved[slot]) {
+			return false
+		}
+	}
+	return true
+}
+
+// KeysAround returns the keys of the files that have any of the slots.
+func (m *Manifest) KeysAround(slots string) (keys int64) {
+	wanted := slotTable(slots)
+	for _, s := range m.Shards {
+		if slices.ContainsFunc(expand(s.Slots), func(slot uint16) bool { return wanted[slot] }) {
+			keys += s.Keys + s.OtherDBKeys
+		}
+	}
+	return keys
+}
+
+func (m *Manifest) saved() []bool {
+	var slots []string
+	for _, s := range m.Shards {
+		slots = append(slots, s.Slots)
+	}
+	return slotTable(strings.Join(slots, ","))
+}
+
+func (m *Manifest) lacking() []bool {
+	var slots []string
+	for _, l := range m.Lacks {
+		slots = append(slots, l.Slots)
+	}
+	return slotTable(strings.Join(slots, ","))
 }
 
 // A Shard describes the backup file of one shard.
@@ -68,7 +133,9 @@ type Shard struct {
 	Offset        int64  `json:"offset"`
 
 	AppendOnly string    `json:"-"` // for a plain file: an append-only file beside it
-	appended   time.Time // when that was last written; zero if the caller has named the RDB file itself
+	appended   time.Time // when that was last written
+	named      bool      // the caller has named the file itself, and not its directory
+	sound      bool      // a scan has read the whole file, so its lengths can be trusted
 	list       string    // in a backup of redis-cli: the path of its list of nodes
 
 	// Adopted has the keys outside Slots that count as the file's own, because their owner's file lacks them. It is set
@@ -125,7 +192,7 @@ func FileName(i int) string { return fmt.Sprintf("shard-%03d.rdb", i) }
 
 var shardFile = regexp.MustCompile(`^shard-\d+\.rdb(\.gz)?$`)
 
-// Write stores the manifest in dir. This marks the backup as complete.
+// Write stores the manifest in dir. This marks the backup as finished.
 func (m *Manifest) Write(dir string) (err error) {
 	if err := m.check(); err != nil {
 		return err
@@ -145,7 +212,7 @@ func (m *Manifest) Write(dir string) (err error) {
 // Read returns the manifest of the backup in dir. It does not look at the other files.
 func Read(dir string) (*Manifest, error) {
 	name := filepath.Join(dir, manifestName)
-	text, err := readText(name)
+	text, err := readJSON(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%w: it is missing or unfinished: %w", ErrInvalid, err)
 	} else if err != nil {
@@ -158,9 +225,25 @@ func Read(dir string) (*Manifest, error) {
 	return m, nil
 }
 
-// readText returns a text file as UTF-8 without a byte order mark. Editors add one, and some save files as UTF-16.
-func readText(name string) ([]byte, error) {
-	text, err := os.ReadFile(name)
+// These limits bound the memory that decoding takes. A shard needs less than 1 KiB, and each slot can be a range of its
+// own, in brackets.
+const (
+	maxJSONBytes    = 4 << 20
+	maxJSONBrackets = 4 * hashtag.Slots
+)
+
+// readJSON returns a manifest or a list of nodes as UTF-8 without a byte order mark. Editors add one, and some save
+// files as UTF-16.
+func readJSON(name string) ([]byte, error) {
+	file, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	text, err := io.ReadAll(io.LimitReader(file, maxJSONBytes+1))
+	if len(text) > maxJSONBytes || bytes.Count(text, []byte("{"))+bytes.Count(text, []byte("[")) > maxJSONBrackets {
+		return nil, fmt.Errorf("%w: %s is too large to describe a cluster", ErrInvalid, name)
+	}
 	for mark, order := range map[string]binary.ByteOrder{"\xff\xfe": binary.LittleEndian, "\xfe\xff": binary.BigEndian} {
 		if bytes.HasPrefix(text, []byte(mark)) {
 			units := make([]uint16, len(text)/2)
@@ -174,7 +257,7 @@ func readText(name string) ([]byte, error) {
 func parse(text []byte) (*Manifest, error) {
 	var e envelope
 	switch err := json.Unmarshal(text, &e); {
-	case e.Format > compressedFormat:
+	case e.Format > incompleteFormat:
 		return nil, fmt.Errorf("format version %d needs a newer release of slotmesh", e.Format)
 	case err != nil:
 		return nil, err
@@ -194,6 +277,9 @@ func parse(text []byte) (*Manifest, error) {
 }
 
 func (m *Manifest) format() int {
+	if len(m.Lacks) > 0 {
+		return incompleteFormat
+	}
 	if slices.ContainsFunc(m.Shards, func(s Shard) bool { return strings.HasSuffix(s.File, gzipSuffix) }) {
 		return compressedFormat
 	}
@@ -206,24 +292,58 @@ func (m *Manifest) check() error {
 			return fmt.Errorf("%q is not the name of a shard's file", s.File)
 		}
 	}
-	return checkSlots(m.Shards)
+	return checkSlots(m.Shards, m.Lacks)
 }
 
-func checkSlots(shards []Shard) error {
-	var all []slotmap.Range
+// checkSlots checks that each slot is in one file, in one of the lacks, or in both.
+func checkSlots(shards []Shard, lacks []Lack) error {
+	var saved, lacking []slotmap.Range
 	for _, s := range shards {
 		ranges, err := slotset.Parse(s.Slots)
 		if err != nil {
 			return err
 		}
-		all = append(all, ranges...)
+		saved = append(saved, ranges...)
 	}
-	if len(slotset.Expand(all)) != hashtag.Slots {
-		missing := slotset.Where(func(slot uint16) bool { return !slotset.Contains(all, slot) })
-		return fmt.Errorf("no file is for %s", slotset.Describe(missing))
+	for _, l := range lacks {
+		ranges, err := slotset.Parse(l.Slots)
+		if err != nil {
+			return err
+		}
+		lacking = append(lacking, ranges...)
 	}
-	if slotset.Count(all) != hashtag.Slots {
+	// Count first, because repeated ranges can expand to any size.
+	if max(slotset.Count(saved), slotset.Count(lacking)) > hashtag.Slots || len(slotset.Expand(saved)) != slotset.Count(saved) {
 		return errors.New("the files do not have each slot exactly once")
 	}
+	listed := slotTable(slotset.Format(append(saved, lacking...)))
+	if missing := slotset.Where(func(slot uint16) bool { return !listed[slot] }); len(missing) > 0 {
+		return fmt.Errorf("no file is for %s", slotset.Describe(missing))
+	}
 	return nil
+}
+
+// ShardSlots returns the slots of each shard. Plain RDB files do not tell them.
+func (m *Manifest) ShardSlots() (slots []string) {
+	for _, s := range m.Shards {
+		if s.Slots != allSlots && s.Slots != "" {
+			slots = append(slots, s.Slots)
+		}
+	}
+	return slots
+}
+
+// Unharmed returns the masters that serve some of the given slots, and still have keys and the replication stream from
+// which the backup has saved these slots. They have neither restarted nor been replaced since.
+func (m *Manifest) Unharmed(c *survey.Cluster, slots []slotmap.Range) (masters []*survey.Node) {
+	for _, s := range m.Shards {
+		for _, slot := range expand(s.Slots) {
+			n := c.Owner[slot]
+			unharmed := n.Up() && n.Info["master_replid"] == s.ReplicationID && n.Info.Keys() > 0
+			if unharmed && !slices.Contains(masters, n) && slotset.Contains(slots, slot) {
+				masters = append(masters, n)
+			}
+		}
+	}
+	return masters
 }

@@ -30,17 +30,24 @@ func checkDataDirectory(dir string, files []Shard) error {
 	return nil
 }
 
-// checkNewest returns an error if a file that was found in a directory is older than the append-only file beside it.
-// The file's own time is that of the end of the save, or of a copy, so the time of the snapshot counts too.
-func (s Shard) checkNewest() error {
+// checkNewest returns an error if a file is older than the append-only file beside it. If the caller has named the file
+// itself, that is only a doubt. The file's own time is that of the end of the save, or of a copy, so the time of the
+// snapshot counts too.
+func (m *Manifest) checkNewest(s Shard) error {
 	stat, err := os.Stat(s.File)
 	if err != nil {
 		return err
 	}
-	if at := s.Written(); s.appended.After(stat.ModTime()) || (!at.IsZero() && s.appended.After(at.Add(time.Second))) {
-		return fmt.Errorf("%w: the append-only file %s is newer than %s, and Restore does not read it: %s; or name the RDB file to accept its older data",
-			ErrInvalid, s.AppendOnly, s.File, advice.ConvertAppendOnly)
+	at := s.Written()
+	outdated := s.appended.After(stat.ModTime()) || (!at.IsZero() && s.appended.After(at.Add(time.Second)))
+	if !outdated {
+		return nil
 	}
+	doubt := fmt.Sprintf("the append-only file %s is newer than %s, and Restore does not read it: %s", s.AppendOnly, s.File, advice.ConvertAppendOnly)
+	if !s.named {
+		return fmt.Errorf("%w: %s; or name the RDB file, and accept its older data", ErrInvalid, doubt)
+	}
+	m.Doubts = append(m.Doubts, doubt)
 	return nil
 }
 
@@ -63,13 +70,12 @@ func appendOnlyBeside(file string) (newest string, written time.Time) {
 // unlikelyGaps returns the runs of empty slots that are too long to be chance. The hash spreads keys and hash tags
 // evenly, so such a run most likely belongs to a shard whose file is missing. With fewer than about 50 occupied slots,
 // even a third of all slots can be empty by chance.
-func unlikelyGaps(empty func(slot uint16) bool) []uint16 {
+func unlikelyGaps(empty []uint16, occupiedSlots int) []uint16 {
 	// The hashes of similar names are less even than random numbers, so the limit is far below what statistics needs.
 	const limit = 1e-9
-	slots := slotset.Where(empty)
-	occupied := float64(hashtag.Slots - len(slots))
+	occupied := float64(occupiedSlots)
 	var gaps []slotmap.Range
-	for _, r := range slotset.Ranges(slots) {
+	for _, r := range slotset.Ranges(empty) {
 		// A run can begin after each occupied slot, and all the others must miss it.
 		if occupied > 0 && occupied*math.Pow(1-float64(r.Len())/hashtag.Slots, occupied-1) < limit {
 			gaps = append(gaps, r)

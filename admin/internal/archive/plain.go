@@ -60,8 +60,8 @@ func plainFiles(path string) (files []Shard, doubts []string, err error) {
 	case err != nil:
 		return nil, nil, err
 	case stat.Mode().IsRegular():
-		appendOnly, _ := appendOnlyBeside(path)
-		return []Shard{{File: path, Slots: allSlots, AppendOnly: appendOnly}}, nil, nil
+		appendOnly, appended := appendOnlyBeside(path)
+		return []Shard{{File: path, Slots: allSlots, AppendOnly: appendOnly, appended: appended, named: true}}, nil, nil
 	case !stat.IsDir():
 		return nil, nil, fmt.Errorf("%s is a pipe or a device, but a backup is read more than once: save it to a file, which may have gzip", path)
 	}
@@ -92,7 +92,7 @@ func describeFiles(ctx context.Context, m *Manifest) (Stored, error) {
 	b, files := Stored{Manifest: m}, m.Shards
 	lastFile, shared := make([]int, hashtag.Slots), map[uint16]bool{}
 	scan := func(i int) error {
-		return files[i].scan(ctx, "", func(key rdb.FileKey) error {
+		return files[i].scan(ctx, "", rdb.NoValues, func(key rdb.FileKey) error {
 			slot := hashtag.Slot(key.Name)
 			if lastFile[slot] != 0 && lastFile[slot] != i+1 {
 				shared[slot] = true
@@ -119,7 +119,7 @@ func describeFiles(ctx context.Context, m *Manifest) (Stored, error) {
 				return Stored{}, err
 			}
 		}
-		if err := cmp.Or(s.checkNewest(), m.checkListed(*s)); err != nil {
+		if err := cmp.Or(m.checkNewest(*s), m.checkListed(*s)); err != nil {
 			return Stored{}, err
 		}
 		s.Server = writer(s.Aux)
@@ -135,7 +135,9 @@ func describeFiles(ctx context.Context, m *Manifest) (Stored, error) {
 			}
 		}
 	}
-	if gaps := unlikelyGaps(func(slot uint16) bool { return lastFile[slot] == 0 }); files[0].Slots == allSlots {
+	empty := slotset.Where(func(slot uint16) bool { return lastFile[slot] == 0 })
+	m.occupied = hashtag.Slots - len(empty)
+	if gaps := unlikelyGaps(empty, m.occupied); files[0].Slots == allSlots {
 		m.EmptySlots = gaps
 	} else if len(gaps) > 0 { // the list of nodes has shown that no file is missing
 		m.Doubts = append(m.Doubts, fmt.Sprintf("no file has a key in %s: if they moved during the backup, their keys are missing", slotset.Describe(gaps)))
@@ -172,7 +174,7 @@ func (b Stored) checkUnique(ctx context.Context, slots map[uint16]bool) error {
 	seen := map[keyDigest]struct{}{}
 	var twice int
 	var example string
-	_, err := b.Each(ctx, func(key rdb.FileKey) error {
+	_, err := b.read(ctx, rdb.NoValues, func(key rdb.FileKey) error {
 		if slots[hashtag.Slot(key.Name)] {
 			sum := digest(key)
 			if _, ok := seen[sum]; ok {

@@ -57,6 +57,7 @@ func NewCapacity(ctx context.Context, s *survey.Surveyor, c *survey.Cluster) (*C
 type fitting struct {
 	payload   []byte
 	converted bool
+	forgets   bool   // the conversion has dropped IDs that XADD IDMP remembers
 	obstacle  string // why the target cannot hold the value; it completes the sentence "The key has ..."
 }
 
@@ -74,6 +75,7 @@ func (c *Capacity) fit(ctx context.Context, db int, payload []byte) (f fitting, 
 		if f.payload, f.converted, err = rdb.Convert(payload, c.format); err != nil {
 			return fitting{obstacle: err.Error()}, nil
 		}
+		f.forgets = f.converted && rdb.HasProducers(payload)
 	}
 	if int64(len(f.payload)) > c.maxPayload {
 		return fitting{obstacle: fmt.Sprintf("more than %d bytes (raise %s)", c.maxPayload, c.payloadSetting)}, nil
@@ -145,6 +147,7 @@ func (c *Capacity) readsAll(source survey.Info) bool {
 type Preview struct {
 	Keys      int64 // keys that the target can hold
 	Converted int64 // those of them that get another encoding
+	Forgetful int64 // the converted streams that lose IDs of XADD IDMP
 	Misfits   int64 // keys that the target cannot hold
 
 	obstacles map[string]*misfits
@@ -162,6 +165,9 @@ const namedMisfits = 20
 func (p *Preview) add(name string, f fitting) {
 	if f.converted {
 		p.Converted++
+	}
+	if f.forgets {
+		p.Forgetful++
 	}
 	if f.obstacle == "" {
 		p.Keys++

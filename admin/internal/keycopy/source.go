@@ -62,9 +62,30 @@ func (s Servers) restartsSince(earlier Servers) (ended, started Servers) {
 	return ended, started
 }
 
+// same returns the state in s of the same process as the server, or nil.
+func (s Servers) same(server survey.Info) survey.Info {
+	if i := slices.IndexFunc(s, func(old survey.Info) bool { return old["run_id"] == server["run_id"] }); i >= 0 {
+		return s[i]
+	}
+	return nil
+}
+
 // lacks reports whether the server is another process than all of s.
-func (s Servers) lacks(server survey.Info) bool {
-	return !slices.ContainsFunc(s, func(old survey.Info) bool { return old["run_id"] == server["run_id"] })
+func (s Servers) lacks(server survey.Info) bool { return s.same(server) == nil }
+
+// Databases returns the databases that have keys, in ascending order.
+func (s Servers) Databases() (numbers []int) {
+	for _, info := range s {
+		numbers = append(numbers, info.Databases()...)
+	}
+	slices.Sort(numbers)
+	return slices.Compact(numbers)
+}
+
+// CountMatching returns the number of keys that match a pattern.
+func (s Store) CountMatching(ctx context.Context, match string) (n int64, err error) {
+	err = s.scan(ctx, match, func(keys []string) error { n += int64(len(keys)); return nil })
+	return n, err
 }
 
 // Count returns two numbers: the keys in database db, and the keys in all other databases.
@@ -88,6 +109,11 @@ func (s Servers) Replica() survey.Info {
 // LackFunctions reports whether all servers say that they have no functions.
 func (s Servers) LackFunctions() bool {
 	return !slices.ContainsFunc(s, func(info survey.Info) bool { return !info.LacksFunctions() })
+}
+
+// HaveFunctions reports whether a server says that it has a library of functions.
+func (s Servers) HaveFunctions() bool {
+	return slices.ContainsFunc(s, func(info survey.Info) bool { return info.Int("number_of_libraries") > 0 })
 }
 
 // CheckCurrent returns an error if the values of the source may be too old to replace others.
@@ -135,48 +161,36 @@ func (im *Import) Preview(ctx context.Context) (*Preview, error) {
 		safe = append(safe, "list", "set", "zset", "hash", "stream")
 	}
 	p := &Preview{}
-	return p, im.Source.scan(ctx, im.Match, func(keys []string) error {
-		doubtful, err := im.doubtful(ctx, keys, safe)
+	return p, im.Source.scan(ctx, im.Match, func(names []string) error {
+		keys, err := im.Source.measure(ctx, names, true)
 		if err != nil {
 			return err
 		}
-		p.Keys += int64(len(keys) - len(doubtful))
-		states, size, err := im.Source.read(ctx, doubtful)
-		if err != nil {
-			return err
-		}
-		for i, key := range doubtful {
-			if len(states[i].payload) > 0 {
-				f, err := im.Capacity.fit(ctx, 0, states[i].payload)
-				if err != nil {
-					return err
-				}
-				p.add(key, f)
+		var doubtful []sizedKey
+		for _, key := range keys {
+			if err := im.SourceGauge.checkReadable(key.name, key.size); err != nil {
+				return err
+			}
+			if !slices.Contains(safe, key.kind) || key.size > im.Capacity.maxPayload/2 { // the size is an estimate
+				doubtful = append(doubtful, key)
 			}
 		}
-		return im.Pace.Wait(ctx, size)
+		p.Keys += int64(len(keys) - len(doubtful))
+		return im.inSizedBatches(ctx, doubtful, func(keys []string) error {
+			states, size, err := im.readSource(ctx, keys)
+			if err != nil {
+				return err
+			}
+			for i, key := range keys {
+				if len(states[i].payload) > 0 {
+					f, err := im.Capacity.fit(ctx, 0, states[i].payload)
+					if err != nil {
+						return err
+					}
+					p.add(key, f)
+				}
+			}
+			return im.Pace.Wait(ctx, size)
+		})
 	})
-}
-
-// doubtful returns the keys that are large, or whose type is not in `safe`. If the source does not tell types or sizes,
-// it returns all keys.
-func (im *Import) doubtful(ctx context.Context, keys, safe []string) (found []string, err error) {
-	var cmds []link.Cmd
-	for _, key := range keys {
-		cmds = append(cmds, link.Cmd{"TYPE", key}, link.Cmd{"MEMORY", "USAGE", key, "SAMPLES", 200})
-	}
-	results, err := im.Source.run(ctx, cmds)
-	if unavailable(err) {
-		return keys, nil
-	} else if err != nil {
-		return nil, err
-	}
-	for i, key := range keys {
-		kind, _ := results[2*i].Text()
-		size, _ := results[2*i+1].Int64()
-		if !slices.Contains(safe, kind) || size > im.Capacity.maxPayload/2 { // the size is an estimate
-			found = append(found, key)
-		}
-	}
-	return found, nil
 }

@@ -52,9 +52,26 @@ type FileReader struct {
 	Libraries  []string          // source code of the libraries of functions
 	ModuleData bool              // modules have stored data that belongs to no key; the reader skips it
 
-	in fileInput
-	db int
+	in   fileInput
+	db   int
+	keep Parts
 }
+
+// Parts says which parts of a file a FileReader returns. It needs no memory for the others.
+type Parts int
+
+const (
+	Everything Parts = iota
+	NoValues         // FileKey.Payload is nil
+	Nothing          // the reader only checks the file: all names and texts are empty too
+)
+
+// Keep selects the parts that the reader returns. The default is Everything.
+func (f *FileReader) Keep(parts Parts) { f.keep = parts }
+
+// BeforeLarge makes the reader call `check` once, before it holds more than 16 MiB of a record. A damaged length can
+// make the rest of a file look like one value, so `check` should read the file with [Nothing]. Next returns its error.
+func (f *FileReader) BeforeLarge(check func() error) { f.in.large = check }
 
 // NewFileReader returns a reader for the file in src. The reader stops exactly at the end of the RDB file. So if a
 // replication stream follows the file, the caller can read that stream from src.
@@ -81,6 +98,7 @@ func (f *FileReader) Next() (FileKey, error) {
 	var key FileKey
 	for in := &f.in; in.err == nil; {
 		in.discard()
+		in.begin, in.skipping = in.offset, f.keep == Nothing
 		code := byte(in.uint(1))
 		if f.metadata(code, &key) {
 			continue
@@ -90,11 +108,15 @@ func (f *FileReader) Next() (FileKey, error) {
 		}
 		key.DB, key.Name = f.db, in.text()
 		start := len(in.record)
+		in.skipping = f.keep != Everything
 		in.skipValue(code)
-		if in.err == nil {
-			key.Payload = f.payload(code, in.record[start:])
-			return key, nil
+		if in.err != nil {
+			break
 		}
+		if f.keep == Everything {
+			key.Payload = f.payload(code, in.record[start:])
+		}
+		return key, nil
 	}
 	return FileKey{}, f.in.err
 }
@@ -136,7 +158,9 @@ func (f *FileReader) metadata(code byte, next *FileKey) bool {
 		name := in.text()
 		f.Aux[name] = in.text()
 	case typeLibrary:
-		f.Libraries = append(f.Libraries, in.text())
+		if source := in.text(); source != "" {
+			f.Libraries = append(f.Libraries, source)
+		}
 	case recordFrequency:
 		in.take(1)
 	case recordIdle:
@@ -146,7 +170,7 @@ func (f *FileReader) metadata(code byte, next *FileKey) bool {
 	case recordSlotInfo:
 		in.skipLengths(3)
 	case recordModuleData:
-		f.ModuleData = true
+		f.ModuleData, in.skipping = true, true
 		in.skipModule()
 	case recordSlotImport:
 		if !in.valkey {
@@ -166,6 +190,7 @@ func (f *FileReader) metadata(code byte, next *FileKey) bool {
 // with "rdbchecksum no" writes 0 in its place.
 func (f *FileReader) end() {
 	f.in.discard()
+	f.in.begin = f.in.offset
 	if f.Version >= 5 {
 		if sum := f.in.uint(8); sum != 0 && sum != f.in.sum {
 			f.in.fail(ErrFileChecksum)

@@ -14,30 +14,54 @@ type fileInput struct {
 	src    *bufio.Reader
 	valkey bool   // the file uses the type numbers of Valkey 9
 	record []byte // the bytes since the last call of discard
+	begin  int64  // the position of the current record in the file
 	offset int64  // number of discarded bytes
 	sum    uint64 // checksum of the discarded bytes
 	err    error
+
+	skipping bool         // nobody needs the bytes that are being read, so take may discard them
+	large    func() error // see FileReader.BeforeLarge; nil after its call
+	seen     contents
+}
+
+// contents counts what a fileInput has passed.
+type contents struct {
+	strings, bytes uint64 // the bytes are those after decompression
+	producers      int    // of XADD IDMP
 }
 
 func (in *fileInput) fail(err error) {
 	if in.err == nil {
-		in.err = fmt.Errorf("RDB record at byte %d: %w", in.offset, err)
+		in.err = fmt.Errorf("RDB record at byte %d: %w", in.begin, err)
 	}
 }
 
-// discard ends the current record: it adds the record's bytes to the checksum and then drops them.
+// discard adds the bytes that were read to the checksum, and then drops them.
 func (in *fileInput) discard() {
 	in.sum = ^crc64.Update(^in.sum, jones, in.record)
 	in.offset += int64(len(in.record))
 	in.record = in.record[:0]
 }
 
+const (
+	pieceSize   = 1 << 20
+	largeRecord = 16 << 20
+)
+
 // take reads n bytes. A damaged file may contain a huge n, so take does not allocate n bytes in advance. It grows its
-// buffer piece by piece, and stops at the end of the file.
+// buffer piece by piece, and stops at the end of the file. If in.skipping is set, it returns only the last piece.
 func (in *fileInput) take(n uint64) []byte {
 	start := len(in.record)
 	for n > 0 && in.err == nil {
-		have, piece := len(in.record), int(min(n, 1<<20))
+		if in.skipping && len(in.record) >= pieceSize {
+			in.discard()
+			start = 0
+		}
+		if in.large != nil && len(in.record) >= largeRecord {
+			in.err, in.large = in.large(), nil
+			continue
+		}
+		have, piece := len(in.record), int(min(n, pieceSize))
 		in.record = slices.Grow(in.record, piece)[:have+piece]
 		if _, err := io.ReadFull(in.src, in.record[have:]); err == io.EOF {
 			in.fail(io.ErrUnexpectedEOF)
@@ -85,23 +109,26 @@ func (in *fileInput) skipLengths(n int) {
 }
 
 func (in *fileInput) skipString() {
+	in.seen.strings++
 	switch first := in.uint(1); first {
 	case formInt8, formInt16, formInt32:
 		in.take(1 << (first - formInt8))
 	case formLZF:
 		compressed := in.length()
-		in.length()
+		in.seen.bytes += in.length()
 		in.take(compressed)
 	default:
-		in.take(in.lengthFrom(first))
+		size := in.lengthFrom(first)
+		in.seen.bytes += size
+		in.take(size)
 	}
 }
 
-// text reads a string and decodes it.
+// text reads a string and decodes it. It returns "" if in.skipping is set.
 func (in *fileInput) text() string {
 	start := len(in.record)
 	in.skipString()
-	if in.err != nil {
+	if in.err != nil || in.skipping {
 		return ""
 	}
 	r := reader{rest: in.record[start:]}

@@ -130,6 +130,7 @@ func (in *fileInput) skipGroup(typ byte) {
 func (in *fileInput) skipProducers() {
 	in.skipLengths(2) // two settings: how long idempotency IDs are kept, and how many
 	in.repeat(func() {
+		in.seen.producers++
 		in.skipString()
 		in.repeat(func() { in.skipString(); in.skipLengths(2) })
 	})

@@ -1,0 +1,176 @@
+package keycopy
+
+import (
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/slotmesh/slotmesh/admin/internal/advice"
+	"github.com/slotmesh/slotmesh/admin/internal/member"
+	"github.com/slotmesh/slotmesh/admin/internal/move"
+	"github.com/slotmesh/slotmesh/admin/internal/retry"
+	"github.com/slotmesh/slotmesh/admin/internal/survey"
+	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/internal/shared/rdb"
+)
+
+// This file keeps a copy from evicting keys. Both the values that a server receives and its replies to DUMP count towards
+// its maxmemory.
+
+// A room has the bytes that each master can still take.
+type room struct {
+	cluster *survey.Cluster
+	free    map[*survey.Node]int64
+	taken   time.Time
+}
+
+// take subtracts the worst case of a key from the room of its master, and reports whether it fits. If `alone` is set, it
+// is enough that the estimate fits, and the last 10 % of maxmemory must cover its error.
+func (r *room) take(key string, payload []byte, alone bool) bool {
+	const (
+		keyOverhead = 100
+		unpacking   = 32 // a member of an intset has 2 bytes, and about 64 in a hash table
+	)
+	master := r.cluster.Owner[hashtag.Slot(key)]
+	free := r.free[master]
+	if free == math.MaxInt64 {
+		return true
+	}
+	need := rdb.Footprint(payload)
+	name := int64(len(key) + keyOverhead)
+	worst := name + need*unpacking
+	if worst > free && (!alone || name+need > free) {
+		return false
+	}
+	r.free[master] = free - worst
+	return true
+}
+
+// admit returns how many of n keys can be written now, beginning with the first. `item` returns a key and its payload.
+// If the first key does not fit into its master, the error wraps move.ErrNoMemory, and ends with `remedy`.
+func (t *Target) admit(ctx context.Context, n int, item func(i int) (string, []byte), remedy string) (fitting int, err error) {
+	fill := func(fresh bool) {
+		for ; fitting < n; fitting++ {
+			if key, payload := item(fitting); !t.room.take(key, payload, fresh && fitting == 0) {
+				return
+			}
+		}
+	}
+	if t.AllowEviction {
+		return n, nil
+	}
+	if time.Since(t.room.taken) < 10*time.Second {
+		fill(false)
+	}
+	if fitting == n {
+		return n, nil
+	}
+	// The keys so far were counted with their worst case, so the masters probably have more room.
+	err = t.Surveyor.Until(ctx, func(c *survey.Cluster) error {
+		t.room = room{cluster: c, free: map[*survey.Node]int64{}, taken: time.Now()}
+		for _, master := range c.Serving() {
+			t.room.free[master] = master.Info.FreeMemory()
+		}
+		fitting = 0
+		if fill(true); fitting > 0 {
+			return nil
+		}
+		key, _ := item(0)
+		if master := c.Owner[hashtag.Slot(key)]; master.Up() {
+			return retry.Finalf("%w: %v would exceed 90 %% of its maxmemory: %s", move.ErrNoMemory, master, remedy)
+		}
+		return c.Covered()
+	})
+	return fitting, err
+}
+
+// A Gauge follows the memory of one side of a copy.
+type Gauge struct {
+	store   Store
+	side    string
+	allowed bool // the caller accepts evictions
+
+	began, now Servers
+	asked      time.Time
+}
+
+// NewGauge returns a Gauge that counts the evictions since the state `began`. `side` names the Store in errors.
+func (t *Target) NewGauge(store Store, side string, began Servers) *Gauge {
+	return &Gauge{store: store, side: side, allowed: t.AllowEviction, began: began, now: began}
+}
+
+// poll is like Check, but asks only servers that have a maxmemory, and at most once a second.
+func (g *Gauge) poll(ctx context.Context) error {
+	limited := slices.ContainsFunc(g.now, func(info survey.Info) bool { return info.Int("maxmemory") > 0 })
+	if !limited || time.Since(g.asked) < time.Second {
+		return nil
+	}
+	return g.Check(ctx)
+}
+
+// Check returns an error if a server has evicted keys, unless that is allowed or it was already evicting.
+func (g *Gauge) Check(ctx context.Context) error {
+	now, err := g.store.Servers(ctx)
+	if err != nil {
+		return err
+	}
+	g.now, g.asked = now, time.Now()
+	var evicted int64
+	for _, info := range now {
+		if before := g.began.same(info); before != nil && g.protects(info) {
+			evicted += max(0, info.Int("evicted_keys")-before.Int("evicted_keys"))
+		}
+	}
+	if evicted > 0 {
+		return retry.Finalf("%w: %s has evicted %d keys during the copy: %s", member.ErrDataAtRisk, g.side, evicted, advice.StopEvictions)
+	}
+	return nil
+}
+
+// protects reports whether the server must not evict keys. A cache that was full and had evicted keys before the copy
+// began goes on evicting, whatever the copy does.
+func (g *Gauge) protects(server survey.Info) bool {
+	before := g.began.same(server)
+	return !g.allowed && (before.Int("evicted_keys") == 0 || before.FreeMemory() > 0)
+}
+
+// readLimits returns two sizes of values: how much one pipeline should read, and the largest value that can be read
+// without an eviction.
+func (g *Gauge) readLimits() (batch, single int64) {
+	batch, single = batchBytes, math.MaxInt64
+	for _, info := range g.now {
+		limit := info.Int("maxmemory")
+		if limit == 0 {
+			continue
+		}
+		headroom := max(0, limit-info.Int("used_memory")+info.Int("mem_not_counted_for_evict"))
+		share := headroom / 4 // the sizes are estimates, and clients need memory too
+		if info.CanEvict() && g.protects(info) {
+			single = min(single, headroom)
+		} else {
+			share = max(share, limit/256) // a full server would otherwise be read key by key
+		}
+		batch = min(batch, share)
+	}
+	return batch, single
+}
+
+// checkReadable returns an error if reading a value of this size would evict keys.
+func (g *Gauge) checkReadable(key string, size int64) error {
+	if _, single := g.readLimits(); size > single {
+		return retry.Finalf("%w: %s would evict keys to send %.200q, which has %d bytes, with %d left below maxmemory: %s",
+			move.ErrNoMemory, g.side, key, size, single, advice.StopEvictions)
+	}
+	return nil
+}
+
+// leading returns how many of n items make a batch of at most `limit` bytes. A larger item is a batch of its own.
+func leading(n int, limit int64, size func(i int) int64) int {
+	for i := range n {
+		if limit -= size(i); limit < 0 {
+			return max(i, 1)
+		}
+	}
+	return n
+}

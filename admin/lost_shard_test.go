@@ -1,0 +1,120 @@
+package admin_test
+
+import (
+	"context"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/admin"
+	"github.com/slotmesh/slotmesh/admin/internal/testbed"
+	"github.com/slotmesh/slotmesh/slotmap"
+)
+
+func TestLostShardIsRestoredAloneIntoALiveCluster(t *testing.T) {
+	t.Parallel()
+	shape{Masters: 3, NodeTimeout: time.Second}.Embedded(t, func(b *bed) {
+		ctx, client, lost := b.Context(), b.Client(), testbed.KeysIn(4, 100)
+		deleted, rewritten, consumed, added := testbed.Key(16000, 0), lost[0], lost[1], testbed.Key(0, 100)
+		b.Fill(append([]string{deleted, testbed.Key(16000, 1)}, lost...))
+		require.NoError(b, client.FunctionLoad(ctx, library).Err())
+		backup := []string{backupOf(b, func() { b.Do(b.Masters[2], "DEL", deleted) })}
+		require.NoError(b, client.FunctionLoadReplace(ctx, library+"\n-- newer").Err())
+		require.ErrorContains(b, b.Try(b.Admin.RestoreWith(ctx, backup, admin.RestoreOptions{Slots: []slotmap.Range{{First: 16000, Last: 16000}}})),
+			`Accept "deleted-keys"`)
+
+		b.Apply(b.Admin.Reshard(ctx, b.Masters[1], firstSlots(2), keyByKey))
+		require.NoError(b, client.Del(ctx, lost[:200]...).Err())
+		restarter(b, b.Masters[0])()
+		b.AwaitHealth(func(h *admin.Health) bool { return !testbed.Finds(h, "cluster-down") })
+		require.NoError(b, client.MSet(ctx, rewritten, "newer", added, added).Err())
+
+		opts := admin.RestoreOptions{Slots: firstSlots(5461)}
+		interrupted, cancel := context.WithCancel(ctx)
+		defer cancel()
+		plan, err := b.Before(1, "RESTORE", cancel).RestoreWith(ctx, backup, opts)
+		require.NoError(b, err)
+		require.ErrorIs(b, plan.Run(interrupted, nil), context.Canceled)
+		require.ErrorContains(b, b.Try(b.Admin.RestoreFiles(ctx, backup, admin.CopyOptions{})), "with Slots 0-5460", "it would revive the deleted key")
+
+		var found *admin.DifferenceError
+		a := b.Before(1, "EXISTS", func() { b.Do(b.Masters[1], "DEL", consumed) })
+		require.ErrorAs(b, b.Try(a.RestoreWith(ctx, backup, opts)), &found)
+		require.Equal(b, admin.DifferenceError{Different: 1, Example: rewritten}, *found)
+		b.RequireKeys(append(lost[2:], added))
+		require.Equal(b, []any{"newer", nil, nil, nil}, client.MGet(ctx, rewritten, consumed, deleted, "slotmesh:restore").Val())
+		for _, master := range b.Masters {
+			require.Regexp(b, "-- newer", b.Do(master, "FUNCTION", "LIST", "WITHCODE"))
+		}
+	})
+}
+
+func pruneToOne(b *bed, parent string) (left []string) {
+	b.Apply(admin.Prune(b.Context(), parent, admin.Retention{Last: 1}))
+	left, _ = fs.Glob(os.DirFS(parent), "*")
+	return left
+}
+
+func TestBackupSavesTheOtherShardsIfOneIsDown(t *testing.T) {
+	t.Parallel()
+	shape{Masters: 3}.Embedded(t, func(b *bed) {
+		ctx, parent, healthy := b.Context(), b.TempDir(), []string{testbed.Key(8000, 0), testbed.Key(16000, 0)}
+		b.Fill(append(testbed.KeysIn(1, 1), healthy...))
+		save := func(name string) error {
+			time.Sleep(time.Second)
+			return b.Try(b.Admin.Backup(ctx, filepath.Join(parent, name), admin.BackupOptions{}))
+		}
+		require.NoError(b, save("1"))
+		b.Kill(b.Masters[0])
+		for _, name := range []string{"2", "3"} { // before and after the cluster has noticed
+			err := save(name)
+			require.ErrorIs(b, err, admin.ErrDataAtRisk)
+			require.ErrorContains(b, err, "lacks keys of 5461 slots (0-5460)")
+		}
+		require.Equal(b, []string{"1", "3"}, pruneToOne(b, parent))
+
+		last, other := filepath.Join(parent, "3"), b.Another(shape{Masters: 1})
+		require.Contains(b, string(readFile(b, last, "manifest.json")), `"format": 3`, "earlier releases must not read it")
+		_, err := admin.Verify(ctx, last)
+		require.ErrorIs(b, err, admin.ErrInvalidBackup)
+		require.ErrorContains(b, other.Try(other.Admin.Restore(ctx, last, admin.CopyOptions{})), `Accept "incomplete"`)
+		other.Apply(other.Admin.RestoreWith(ctx, []string{last}, admin.RestoreOptions{Slots: []slotmap.Range{{First: 5461, Last: 16383}}}))
+		other.Apply(other.Admin.RestoreWith(ctx, []string{filepath.Join(parent, "1")}, admin.RestoreOptions{Slots: firstSlots(5461)}))
+		other.RequireKeys(append(testbed.KeysIn(1, 1), healthy...))
+	})
+}
+
+func TestBackupOfAnEmptiedMasterIsIncomplete(t *testing.T) {
+	t.Parallel()
+	b := shape{Masters: 1, Replicas: 1}.Real(t)
+	b.Fill(testbed.Keys(10))
+	b.AwaitReplicas()
+	b.Do(b.Replicas[0], "CONFIG", "SET", "masterauth", "wrong")
+	require.NoError(t, b.RestartEmpty(b.Masters[0]))
+	b.AwaitHealth(func(h *admin.Health) bool { return !testbed.Finds(h, "cluster-down", "master-unreachable") })
+	dir := t.TempDir()
+	require.ErrorContains(t, b.Try(b.Admin.Backup(t.Context(), dir, admin.BackupOptions{})), "it has 0 of the 10 keys of its replica")
+	_, err := admin.Verify(t.Context(), dir)
+	require.ErrorIs(t, err, admin.ErrInvalidBackup)
+}
+
+func TestPruneKeepsTheLastBackupBeforeAnUnnoticedLoss(t *testing.T) {
+	t.Parallel()
+	shape{Masters: 2}.Embedded(t, func(b *bed) {
+		parent := b.TempDir()
+		b.Fill(testbed.Keys(100))
+		for _, name := range []string{"1", "2", "3", "4"} {
+			if name == "3" {
+				restarter(b, b.Masters[1])()
+				b.Fill([]string{testbed.Key(16000, 0)})
+			}
+			time.Sleep(time.Second)
+			b.Apply(b.Admin.Backup(b.Context(), filepath.Join(parent, name), admin.BackupOptions{}))
+		}
+		require.Equal(b, []string{"2", "4"}, pruneToOne(b, parent))
+	})
+}
