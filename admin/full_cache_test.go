@@ -54,6 +54,19 @@ func TestLookAtAFullCacheFindsStrayKeysAndEvictsNone(t *testing.T) {
 	requireNoEviction(b)
 }
 
+// The transaction of the search needs more memory than the node allows its clients.
+func TestHealthFindsStrayKeysDespiteALimitForClients(t *testing.T) {
+	realcluster.RequireAtLeast(t, realcluster.Redis(7, 0), realcluster.Valkey(7, 2))
+	t.Parallel()
+	b := fullCache(t)
+	holder := b.Masters[1]
+	b.Do(holder, "CONFIG", "SET", "maxmemory", 0, "maxmemory-clients", "500kb")
+	for range 2 {
+		require.True(t, testbed.Finds(b.Health(), "stray-keys"))
+	}
+	require.LessOrEqual(t, b.Info(holder).Int("evicted_clients"), int64(1))
+}
+
 func TestHealthSaysThatItCannotSearchAFullCacheWhoseKeysChange(t *testing.T) {
 	realcluster.RequireAtLeast(t, realcluster.Redis(8, 4))
 	t.Parallel()

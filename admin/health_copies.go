@@ -14,7 +14,8 @@ import (
 // remedies that need the list are about a listed node, so they always point to it.
 var reconnecting = []string{"users", "new-address", "mixed-versions", "link", "suspected", "disagreement", "chained-replica"}
 
-// listCopies returns Health.Copies, and lets the remedies point to it. It must follow all checks.
+// listCopies returns Health.Copies, and lets the remedies point to it. Without a remedy that can destroy a copy, it returns "".
+// It must follow all checks.
 func (e *examination) listCopies(ctx context.Context) string {
 	nodes := e.cluster.Copies(e.differing...)
 	if len(nodes) == 0 {
@@ -24,6 +25,9 @@ func (e *examination) listCopies(ctx context.Context) string {
 		if slices.Contains(reconnecting, f.Code) {
 			e.findings[i].Remedy = advice.AfterCopies(f.Remedy)
 		}
+	}
+	if !slices.ContainsFunc(e.findings, func(f Finding) bool { return advice.NeedsList(f.Remedy) }) {
+		return ""
 	}
 	copies := make([]advice.Copy, len(nodes))
 	_ = retry.Each(nodes, func(i int, n *survey.Node) error {
@@ -35,15 +39,19 @@ func (e *examination) listCopies(ctx context.Context) string {
 
 func (e *examination) describeCopy(ctx context.Context, n *survey.Node) advice.Copy {
 	c := e.cluster
-	listed := advice.Copy{Node: n, Answers: n.Err == nil, Loading: n.Loading()}
+	listed := advice.Copy{Node: n, Running: n.Running(), MayHang: c.MayHang(n), Loading: n.Loading()}
 	if slices.Contains(c.Owner[:], n) {
-		listed.Serves = listed.Answers || !c.Failed(n)
+		listed.Serves = n.Err == nil || !c.Failed(n)
+	} else {
+		listed.Replaced = n.IsMaster()
+	}
+	if c.MayBeCutOff() && listed.MayHang { // even a replica may have become a master
+		listed.Serves = true
 	}
 	if master := c.ByID[n.MasterID]; master.Up() {
 		listed.MasterUptime = time.Duration(max(1, master.Info.Int("uptime_in_seconds"))) * time.Second
 	}
-	// A user for monitoring may run neither ACL LIST nor CONFIG GET, and would only get one more entry in ACL LOG.
-	if e.users[n]["default"] != "" {
+	if e.isAdministrator(n) {
 		listed.Files = n.DataFiles(ctx)
 	}
 	return listed

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -27,7 +28,7 @@ func rowOf(h *admin.Health, addr string) string {
 	return ""
 }
 
-func TestHealthListsTheCopiesOfAllShardsOnceBeforeItsFindings(t *testing.T) {
+func TestHealthListsTheCopiesOfAllShardsOnceBetweenFindingsAndRemedies(t *testing.T) {
 	shape{Masters: 6, Replicas: 1}.Embedded(t, func(b *bed) {
 		b.Fill(testbed.Keys(200))
 		require.Empty(b, b.AwaitHealth(func(h *admin.Health) bool { return h.Status == admin.OK }).Copies)
@@ -40,7 +41,10 @@ func TestHealthListsTheCopiesOfAllShardsOnceBeforeItsFindings(t *testing.T) {
 			require.Contains(b, rowOf(h, b.Replicas[i]), "is running: ")
 			require.Regexp(b, "may be running: .*dump.rdb", rowOf(h, b.Masters[i]))
 		}
-		require.True(b, strings.HasPrefix(h.String(), "status: critical\n"+h.Copies+"\ncritical: "), h.String())
+		diagnosis, remedies, _ := strings.Cut(h.String(), h.Copies)
+		require.Regexp(b, `^status: critical\ncritical: master `, diagnosis)
+		require.NotContains(b, diagnosis, "remedy")
+		require.NotRegexp(b, "critical|warning", remedies)
 		require.Regexp(b, `\n  remedy: \(1\) keep the copies that Health lists\n +\(2\) .*\n +\(3\) `, h.String())
 		for _, f := range h.Findings {
 			require.Equal(b, f.Code == "master-down", strings.HasPrefix(f.Remedy, pointer), "%s: %s", f.Code, f.Remedy)
@@ -51,21 +55,58 @@ func TestHealthListsTheCopiesOfAllShardsOnceBeforeItsFindings(t *testing.T) {
 	})
 }
 
-// SAVE would block the master until the cluster replaces it.
-func TestMasterThatOnlyHealthCannotReachGetsBackgroundSave(t *testing.T) {
+// without returns an Admin whose connections to some nodes time out.
+func without(b *bed, addrs ...string) *admin.Admin {
+	o := b.Options
+	o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if slices.Contains(addrs, addr) {
+			return nil, os.ErrDeadlineExceeded
+		}
+		return b.Options.Dialer(ctx, network, addr)
+	}
+	return b.NewAdmin(o)
+}
+
+func TestMasterThatOnlyHealthCannotReachIsListedOnlyBeforeAStepThatDestroysACopy(t *testing.T) {
 	shape{Masters: 2, Replicas: 1}.Embedded(t, func(b *bed) {
 		b.Fill(testbed.Keys(20))
-		o := b.Options
-		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			if addr == b.Masters[0] {
-				return nil, os.ErrDeadlineExceeded
-			}
-			return b.Options.Dialer(ctx, network, addr)
-		}
-		h := mustHealth(b, b.NewAdmin(o))
-		require.Contains(b, rowOf(h, b.Masters[0]), "BGSAVE instead")
+		a := without(b, b.Masters[0])
+		h := mustHealth(b, a)
+		require.True(b, testbed.Finds(h, "master-unreachable"))
+		require.NotContains(b, h.String(), "keep")
+
+		b.Kill(b.Replicas[1])
+		h = mustHealth(b, a)
+		require.Contains(b, rowOf(h, b.Masters[0]), "BGSAVE instead", "SAVE would block it until the cluster replaces it")
 		require.Contains(b, rowOf(h, b.Replicas[0]), "is running: ")
-		require.NotContains(b, h.String(), "keep the copies", "no remedy destroys anything yet")
+	})
+}
+
+func TestHealthInTheMinorityAdvisesNoTakeover(t *testing.T) {
+	shape{Masters: 3, Replicas: 1}.Embedded(t, func(b *bed) {
+		b.Fill(testbed.Keys(20))
+		b.AwaitReplicas()
+		here, there := []string{b.Masters[0], b.Replicas[1]}, []string{b.Masters[1], b.Masters[2], b.Replicas[0], b.Replicas[2]}
+		for _, from := range here {
+			for _, to := range there {
+				require.NoError(b, b.Server(from).(*clustertest.Cluster).Cut(from, to))
+			}
+		}
+		b.Admin = without(b, there...)
+		h := b.AwaitHealth(func(h *admin.Health) bool {
+			return testbed.Finds(h, "master-down") && !testbed.Finds(h, "master-unreachable")
+		})
+		require.Regexp(b, "^status: critical\ncritical: .*run Health on another machine", h.String())
+		require.Equal(b, 1, strings.Count(h.String(), "remedy:"), h.String())
+		require.NotEmpty(b, rowOf(h, b.Masters[0]), "it drops its last writes when the network works again")
+		_, err := b.Admin.Fix(b.Context(), admin.FixOptions{})
+		require.NotRegexp(b, "Takeover|SHUTDOWN SAVE,", fmt.Sprint(h, err))
+
+		// If the hosts are down after all, the advice goes on.
+		require.Contains(b, h.String(), "run ForceFailover for "+b.Replicas[1])
+		_, err = b.Admin.ForceFailover(b.Context(), b.Replicas[1], admin.ForceOptions{})
+		require.ErrorContains(b, err, "make sure on its host that the master has stopped")
+		require.ErrorContains(b, err, "Takeover")
 	})
 }
 

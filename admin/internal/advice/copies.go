@@ -1,7 +1,9 @@
 package advice
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -13,16 +15,18 @@ const manual = Docs + "operating/admin.md"
 // A Copy is a node in the list of a health check.
 type Copy struct {
 	Node         Node
-	Answers      bool          // otherwise it may still be running: even a refused connection can come from a firewall
+	Running      bool          // otherwise it may still be running: even a refused connection can come from a firewall
+	MayHang      bool          // it has neither replied nor refused the connection
 	Loading      bool          // it refuses SAVE, and has nothing but its files
 	Serves       bool          // it may be serving clients as a master
+	Replaced     bool          // it is a master whose slots may have gone to its replica
 	MasterUptime time.Duration // 0 unless it is a replica whose master answers
 	Files        string        // "" if the node does not tell their paths
 }
 
 func (c Copy) String() string {
-	state, files := "may be running", "its RDB and append-only files, by default dump.rdb and appendonlydir"
-	if c.Answers || c.Loading {
+	state := "may be running"
+	if c.Running {
 		state = "is running"
 	}
 	if c.MasterUptime > 0 {
@@ -34,15 +38,13 @@ func (c Copy) String() string {
 	case c.Serves:
 		// SAVE can block a master until the cluster replaces it. The other nodes need SAVE: a full sync ends a BGSAVE, and
 		// after a BGSAVE that has failed, a replica exits at its next write.
-		state += ", and may be serving clients, so send it BGSAVE instead of SAVE, and wait for its end"
+		state += ", and may serve clients, so use BGSAVE instead"
 	}
-	if c.Files != "" {
-		files = c.Files
-	}
-	return fmt.Sprintf("%v %s: %s", c.Node, state, files)
+	return fmt.Sprintf("%v %s: %s", c.Node, state, cmp.Or(c.Files, "by default dump.rdb and appendonlydir"))
 }
 
-// List is the beginning of a health check, in several lines. Without copies, it returns "".
+// List says how to keep the copies, in several lines. It leaves out the precautions that none of these nodes needs.
+// Without copies, it returns "".
 //
 // A replica without a link to its master refuses "redis-cli --rdb", so it needs SAVE. That overwrites its RDB file,
 // which can have keys that the replica has lost since. Hence the two copies.
@@ -50,32 +52,42 @@ func List(copies []Copy) string {
 	if len(copies) == 0 {
 		return ""
 	}
-	var nodes strings.Builder
+	lines := []string{"first keep a copy of these nodes, before a full sync replaces their data:"}
 	for _, c := range copies {
-		fmt.Fprintf(&nodes, "  %v\n", c)
+		lines = append(lines, c.String())
 	}
-	return "first keep a copy of these nodes, because a full sync can replace their keys and files at any moment:\n" + nodes.String() + listSteps
+	if slices.ContainsFunc(copies, func(c Copy) bool { return c.Replaced }) {
+		lines = append(lines, "a replaced master can take its slots back, so first take these steps at its successor too, with BGSAVE")
+	}
+	if slices.ContainsFunc(copies, func(c Copy) bool { return c.Replaced || c.Serves }) {
+		lines = append(lines, "wait for the end of each BGSAVE")
+	}
+	if slices.ContainsFunc(copies, func(c Copy) bool { return c.MayHang }) {
+		lines = append(lines, "if a node hangs even on its own host, block its traffic to the other nodes until after step (3), and try to wake it")
+	}
+	// With a login or TLS, redis-cli sends the command only after the node has woken, and by then the sync is ahead.
+	if slices.ContainsFunc(copies, func(c Copy) bool { return c.MayHang && !c.Serves && c.MasterUptime > 0 }) {
+		lines = append(lines, "if it needs no password or TLS, and its master has restarted, send it SHUTDOWN SAVE while it still hangs, to forestall a sync that has begun")
+	}
+	return strings.Join(append(lines, listSteps), "\n  ")
 }
 
-const listSteps = `at each of them, before any remedy:
-  (1) copy its files to a new directory
+const listSteps = `(1) copy its files to a new directory
   (2) if it is running, send it SAVE on its own host
-  (3) after SAVE, copy its files again, to another new directory
-  if SAVE fails, remove the cause, and repeat it: make room on the disk, wait for a running save, or log in as an administrator; for a master, you can use redis-cli --rdb FILE instead
-  if SAVE gets MASTERDOWN, send CONFIG SET replica-serve-stale-data yes, repeat SAVE, and set that back to no
-  if it is a master that was replaced, first take these steps at its successor too, with BGSAVE, and wait for its end: the old master can take its slots back when it returns
-  if a node hangs, first block its traffic to the other nodes, so that it begins no full sync when it wakes (one that has begun can still replace its keys: if its master has restarted, send it SHUTDOWN SAVE while it still hangs); then try to wake it, and lift the block after step (3)
-  if a step stays impossible, as for a node that never wakes, go on: the remedies can then lose the keys that only this node has
-if data is missing after the remedies, take the copies with the newest data first (those after SAVE), until none is missing:
-  (1) ` + serveCopy + `
-  (2) run Import from that server; it overwrites no key, so for outdated values see ` + manual + "#get-lost-keys-back"
+  (3) after SAVE, copy its files again, to another directory
+  if SAVE fails, remove the cause (` + manual + `#keep-a-copy-first); if that stays impossible, go on, at the risk of that node's keys
+  if data is missing in the end, take the copies with the newest data first (those after SAVE), until none is missing: ` +
+	serveCopy + `, and run Import from it (` + manual + "#get-lost-keys-back)"
 
 // The server needs a duplicate, because it overwrites its files. Import from the replica itself would read its master.
-const serveCopy = "start a server without cluster mode on a duplicate of the copy (with --appendonly yes only for append-only files)"
+const serveCopy = "start a server without cluster mode on a duplicate (--appendonly yes for append-only files)"
 
 // keepListed points to List. An error uses it too: the list also has the nodes of other shards, which the start of one
 // host can empty as well.
 const keepListed = "keep the copies that Health lists"
+
+// NeedsList reports whether a text has a step that can destroy the copy of a node on the List.
+func NeedsList(text string) bool { return strings.Contains(text, keepListed) }
 
 // AfterCopies numbers steps that can destroy the copy of a node on the List, and puts the copies first.
 func AfterCopies(steps ...string) string { return numbered(append([]string{keepListed}, steps...)...) }

@@ -92,6 +92,9 @@ func (c *Conn) exchange(cmds []Cmd) ([]Reply, error) {
 		}
 		for range part {
 			reply, err := (&replyReader{in: c.In}).read(0)
+			if err != nil && len(replies) == 1 && Refused(replies[0].Err, maxClients, protectedMode) {
+				return nil, replies[0].Err // it says why the connection has ended
+			}
 			if err != nil {
 				return nil, err
 			}

@@ -4,16 +4,20 @@ import (
 	"bufio"
 	"bytes"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"net"
 	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/slotmesh/slotmesh/admin/internal/retry"
+	"github.com/slotmesh/slotmesh/internal/shared/errno"
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
 
@@ -88,8 +92,31 @@ func Unavailable(err error) bool { return Unknown(err) || Refused(err, "NOPERM")
 func Rejected(err error) bool {
 	_, certificate := errors.AsType[*tls.CertificateVerificationError](err)
 	alert, ok := errors.AsType[*net.OpError](err)
-	return certificate || (ok && alert.Op == "remote error") || Unavailable(err) || Refused(err, "NOAUTH", "WRONGPASS")
+	return certificate || (ok && alert.Op == "remote error") || Unavailable(err) || Refused(err, "NOAUTH", "WRONGPASS", protectedMode)
 }
+
+// A server sends these errors to a new connection without being asked, and closes it.
+const (
+	maxClients    = "max number of clients"
+	protectedMode = "running in protected mode"
+)
+
+// AtMaxClients reports whether err says that the server accepts no further connection.
+func AtMaxClients(err error) bool { return Refused(err, maxClients) }
+
+// Expired reports whether err says that the certificate of the server has expired, or is not yet valid.
+func Expired(err error) bool {
+	invalid, ok := errors.AsType[x509.CertificateInvalidError](err)
+	return ok && invalid.Reason == x509.Expired
+}
+
+// Closed reports whether err says that the server has closed the connection.
+func Closed(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errno.Is(err, syscall.ECONNRESET) || errno.Is(err, syscall.EPIPE)
+}
+
+// Replied reports whether err shows that the server is running.
+func Replied(err error) bool { return Refused(err, "") || Rejected(err) }
 
 // errorReply converts an error reply to an error. If retrying cannot help, the error is marked as final (see
 // retry.Finalf).

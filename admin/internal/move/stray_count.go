@@ -12,11 +12,11 @@ import (
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
 )
 
-// ErrTooFull means that CountStrays could get an exact number only by making the node evict keys or refuse writes.
+// ErrTooFull means that CountStrays could get an exact number only by making the node evict keys, evict clients or refuse writes.
 var ErrTooFull = errors.New("the node is too full for a count of its stray keys")
 
 // queuedBytes is more than a node needs for a command that waits in a transaction: Redis 8.8 takes about 300 bytes. That
-// memory counts toward maxmemory.
+// memory counts toward maxmemory and maxmemory-clients.
 const queuedBytes = 512
 
 // CountStrays returns the number of keys that the master n has in slots that it neither owns nor imports. It changes
@@ -26,15 +26,21 @@ func CountStrays(ctx context.Context, n *survey.Node) (count int64, err error) {
 		return 0, nil
 	}
 	own := union(slotset.Expand(n.Slots), slices.Collect(maps.Keys(n.Importing)))
+	countGently := countOtherSlots
+	if canHide(n) {
+		countGently = countIfUnchanged
+	}
+	// INFO does not show maxmemory-clients, but only that the node has enforced it.
 	countIn := countAtOnce
-	if n.Info.FreeMemory() < queuedBytes*int64(len(own)) {
-		countIn = countOtherSlots
-		if canHide(n) {
-			countIn = countIfUnchanged
-		}
+	if n.Info.FreeMemory() < queuedBytes*int64(len(own)) || n.Info.Int("evicted_clients") > 0 {
+		countIn = countGently
 	}
 	for _, db := range n.Info.DatabasesToSearch() {
 		more, err := countIn(ctx, n, db, own)
+		if link.Closed(err) { // the transaction may have exceeded that limit
+			countIn = countGently
+			more, err = countIn(ctx, n, db, own)
+		}
 		if db != 0 && link.Unavailable(err) { // a user for monitoring may lack SELECT
 			continue
 		}

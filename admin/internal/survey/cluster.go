@@ -26,13 +26,14 @@ type Cluster struct {
 	Unidentified error
 
 	voters func() (all int, alive []*Node) // findVoters, once: it compares each master with each node
+	quorum func() quorum                   // findQuorum, once
 }
 
 // NewCluster builds a Cluster from the information that the given nodes have reported.
 func NewCluster(nodes []*Node) *Cluster {
 	slices.SortFunc(nodes, func(a, b *Node) int { return cmp.Or(cmp.Compare(a.Addr, b.Addr), cmp.Compare(a.ID, b.ID)) })
 	c := &Cluster{Nodes: nodes, ByID: map[string]*Node{}}
-	c.voters = sync.OnceValues(c.findVoters)
+	c.voters, c.quorum = sync.OnceValues(c.findVoters), sync.OnceValue(c.findQuorum)
 	for _, n := range nodes {
 		c.ByID[n.ID] = n
 		if n.Err != nil {
