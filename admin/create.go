@@ -17,7 +17,8 @@ import (
 // Create plans to join empty nodes into a cluster. Each master gets the given number of replicas, and any remaining
 // nodes become extra replicas. Where possible, each shard is spread over different hosts and zones: see Options.Locate.
 //
-// Create returns [ErrNotEmpty] if a node has keys or belongs to another cluster.
+// Create returns [ErrNotEmpty] if a node has keys or belongs to another cluster. If only some of the nodes ask for a login,
+// that is the [Danger] "no-password".
 //
 // To resume after an interruption, call Create again with the same addresses in the same order.
 //
@@ -34,6 +35,7 @@ func (a *Admin) Create(ctx context.Context, addrs []string, replicas int) (*Plan
 	}
 	p := &Plan{Operation: "create", admin: a, locked: func(context.Context) ([]*survey.Node, error) { return d.nodes, nil }}
 	d.describe(p)
+	p.foreseeOpenNodes(ctx, d.nodes, d.nodes)
 	p.do("assign slots", func(ctx context.Context) error {
 		return retry.Do(ctx, a.opts.Patience, func() error { return d.assign(ctx) })
 	})

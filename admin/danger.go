@@ -23,9 +23,15 @@ func (p *Plan) Refusal() error { return failed(p.Operation, p.refuse(p.dangers..
 // foresee adds a danger. If an option of the operation already says that the caller accepts this loss, as AllowEviction
 // does, return an error that names the option instead.
 func (p *Plan) foresee(name, format string, args ...any) {
-	if danger := (Danger{Name: name, Text: fmt.Sprintf(format, args...)}); !slices.Contains(p.dangers, danger) {
-		p.dangers = append(p.dangers, danger)
-		p.Dangers = append(p.Dangers, danger)
+	p.foreseeAll([]Danger{{Name: name, Text: fmt.Sprintf(format, args...)}})
+}
+
+func (p *Plan) foreseeAll(dangers []Danger) {
+	for _, danger := range dangers {
+		if !slices.Contains(p.dangers, danger) {
+			p.dangers = append(p.dangers, danger)
+			p.Dangers = append(p.Dangers, danger)
+		}
 	}
 }
 

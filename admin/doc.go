@@ -31,9 +31,9 @@
 //
 // # How slots move
 //
-// Function libraries that the target lacks are copied first. Keys move with MIGRATE, unless [MoveOptions.Atomic] is set or
-// the plan names slots that MIGRATE cannot move. Masters with several databases always use MIGRATE, because an atomic
-// migration of Valkey can put writes into the wrong database.
+// Function libraries that the target lacks are copied first. Keys move with MIGRATE, unless [MoveOptions.Atomic] is set.
+// Masters with several databases always use MIGRATE, because an atomic migration of Valkey can put writes into
+// the wrong database.
 //
 // At most four slots with keys are open at once between two masters, and a slot with more than 128 keys opens alone.
 // Empty slots open in groups of up to 128.

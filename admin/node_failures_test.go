@@ -68,8 +68,6 @@ func TestNoSlotMovesWhileTheReplicaOfTheTargetLacksItsData(t *testing.T) {
 	})
 }
 
-// The test imitates a node that has restarted from an old data file. Such a node has stale keys in its former slots,
-// and marks those slots as importing.
 func TestDeletedKeysReturnOnlyWithConsent(t *testing.T) {
 	shape{Masters: 2}.Run(t, func(b *bed) {
 		key := testbed.Key(0, 0)
@@ -77,8 +75,8 @@ func TestDeletedKeysReturnOnlyWithConsent(t *testing.T) {
 		b.Open(0, b.Masters[0], b.Masters[1], key)
 		stable(b, 0, b.Masters[0])
 		require.ErrorIs(b, b.Try(b.Admin.Reshard(b.Context(), b.Masters[1], firstSlots(1), keyByKey)), admin.ErrDataAtRisk)
-		plan, err := b.Admin.Fix(b.Context(), admin.FixOptions{})
-		require.NoError(b, err)
+		b.Do(b.Masters[0], "DEL", key)
+		plan := requireDanger(b, "stale-keys")(b.Admin.Fix(b.Context(), admin.FixOptions{}))
 		require.Contains(b, plan.String(), "SetAsideStrays")
 		notes := b.Apply(b.Admin.Fix(b.Context(), admin.FixOptions{SetAsideStrays: true}))
 		require.Equal(b, []any{nil, key}, b.Do(b.Masters[0], "MGET", key, notes[0].Key))

@@ -160,12 +160,6 @@ func TestLastLineWarnsIfDeletedKeysMayBeBack(t *testing.T) {
 	for name, prepare := range map[string]func(*bed) *admin.Admin{
 		"failover between batches": func(b *bed) *admin.Admin { return b.Before(3, "MIGRATE", promote(b)) },
 		"failover at the handover": func(b *bed) *admin.Admin { return b.Before(1, "NODE", promote(b)) },
-		"copies of an earlier run": func(b *bed) *admin.Admin {
-			b.Open(0, b.Masters[0], b.Masters[1])
-			b.Migrate(b.Masters[0], b.Masters[1], testbed.Key(0, 0), "COPY")
-			b.Do(b.Masters[0], "DEL", testbed.Key(0, 0))
-			return b.Admin
-		},
 		"timeout of MIGRATE": func(b *bed) *admin.Admin {
 			return b.Before(2, "MIGRATE", func() {
 				assert.NoError(b, embeddedNodes(b).Pause(b.Masters[1]))
@@ -185,6 +179,15 @@ func TestLastLineWarnsIfDeletedKeysMayBeBack(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestResumedMoveSaysWhatItCannotKnow(t *testing.T) {
+	shape{Masters: 2}.Embedded(t, func(b *bed) {
+		b.Fill(testbed.KeysIn(1, 2))
+		b.Open(0, b.Masters[0], b.Masters[1], testbed.Key(0, 0))
+		last := checkedBy(b)(b.Admin.Reshard(b.Context(), b.Masters[1], firstSlots(1), keyByKey))
+		require.Regexp(b, "^checked .*not checked: .*the last MIGRATE", last)
+	})
 }
 
 func TestPlanWarnsOfASlotThatWillBeOpenForSeconds(t *testing.T) {

@@ -59,7 +59,8 @@ type Progress struct {
 	Stall time.Duration `json:"stall_ns,omitempty"` // how long the master was blocked while it moved Key, if that key is large
 
 	// Checked is set in the last event of a move. It says what the plan has checked, and how many keys the slots have.
-	// It begins with "warning:" if deleted keys may be back, for example after a failover of a source.
+	// It begins with "warning:" if deleted keys may be back, for example after a failover of a source. Run still
+	// returns nil then, because no work is left.
 	Checked string `json:"checked,omitempty"`
 
 	// Waiting is set in an event that only says what the plan is waiting for. It comes after 5 s without another event.

@@ -112,7 +112,8 @@ func TestFixJoinsNodesThatAllHaveNewAddresses(t *testing.T) {
 	b := shape{Masters: 2, Replicas: 1, Spares: 4}.Real(t)
 	ctx, keys, old := t.Context(), testbed.Keys(50), slices.Concat(b.Masters, b.Replicas)
 	b.Fill(keys)
-	for _, addr := range old {
+	b.AwaitReplicas()
+	for _, addr := range slices.Concat(b.Replicas, b.Masters) { // no replica gets ahead of the file of its master
 		b.Await(func() error { _, err := b.Server(addr).Do(ctx, addr, "SAVE"); return err })
 	}
 	relocate(b, old)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/slotmesh/slotmesh/admin/internal/member"
 	"github.com/slotmesh/slotmesh/admin/internal/move"
@@ -41,6 +40,8 @@ type ScaleOptions struct {
 // [Policy.Decide] can recommend a number. No node is supplied or released until the plan runs.
 //
 // Scale removes the smallest shards first. It removes a shard only if all its nodes come from the Provisioner.
+//
+// Run returns [ErrDataAtRisk] for a [Danger] that shows only when the new nodes exist, such as "no-password".
 func (a *Admin) Scale(ctx context.Context, shards int, opts ScaleOptions) (*Plan, error) {
 	return a.plan(ctx, "scale", func(p *Plan, c *survey.Cluster) error {
 		if shards < 1 || shards > hashtag.Slots || opts.Replicas < 0 || opts.Provisioner == nil {
@@ -106,10 +107,22 @@ func (s scaler) grow(ctx context.Context, r *reporter) error {
 		if plan == nil {
 			return s.spread(ctx, r)
 		}
-		if err := plan.runActions(ctx, r.send); err != nil {
+		if err := s.plan.refuse(plan.dangers...); err != nil {
+			return errors.Join(fmt.Errorf("a new node has its configuration from ScaleOptions.Provisioner: %w", err), s.release(ctx))
+		}
+		if err := s.run(ctx, plan, r); err != nil {
 			return err
 		}
 	}
+}
+
+// run carries out a plan that could be made only while Scale runs, unless it has a danger that is not accepted.
+func (s scaler) run(ctx context.Context, part *Plan, r *reporter) error {
+	part.Accept(s.plan.accepted...)
+	if err := part.refuse(part.dangers...); err != nil {
+		return err
+	}
+	return part.runActions(ctx, r.send)
 }
 
 // nextNode returns the plan that adds one more node, or nil if the new shards are complete.
@@ -169,15 +182,11 @@ func hasNode(nodes []*survey.Node, id string) bool {
 // describeSpread adds the step for spread, whose slots are chosen only when it runs.
 func (s scaler) describeSpread(p *Plan, c *survey.Cluster) {
 	server := c.Serving()[0].Info
-	switch {
-	case s.KeyByKey || !server.MovesAtomically():
+	if !s.Atomic || !server.MovesAtomically() {
 		p.step("spread the slots evenly")
 		return
-	case s.Atomic:
-		p.step("spread the slots evenly, atomically where the nodes allow it")
-	default:
-		p.step("spread the slots evenly, key by key; a slot that MIGRATE cannot move takes the atomic way, which KeyByKey forbids")
 	}
+	p.step("spread the slots evenly, atomically where the nodes allow it")
 	p.warnOfAtomicFaults(server)
 }
 
@@ -189,12 +198,7 @@ func (s scaler) spread(ctx context.Context, r *reporter) error {
 	if err != nil {
 		return err
 	}
-	for _, step := range plan.Steps {
-		if strings.Contains(step.Text, atomicWay) {
-			r.note(step.Text)
-		}
-	}
-	return plan.runActions(ctx, r.send)
+	return s.run(ctx, plan, r)
 }
 
 func (s scaler) even(ctx context.Context, p *Plan, c *survey.Cluster) error {

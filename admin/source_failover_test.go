@@ -190,7 +190,7 @@ func failoverNotes(ctx context.Context, b *bed) (notes string, err error) {
 	return notes, err
 }
 
-func TestFailoverGoesOnWithAWarningIfAMoveHasNoSlotOpen(t *testing.T) {
+func TestFailoverRefusesAMoveThatHasNoSlotOpen(t *testing.T) {
 	t.Parallel()
 	shape{Masters: 3, Replicas: 1}.Embedded(t, func(b *bed) {
 		start := time.Now() // in virtual time
@@ -202,8 +202,9 @@ func TestFailoverGoesOnWithAWarningIfAMoveHasNoSlotOpen(t *testing.T) {
 			}
 		})
 		notes, err := failoverNotes(b.Context(), b)
-		require.NoError(b, err)
-		require.Regexp(b, "waiting up to .*warning: slots are still moving", notes)
+		require.Contains(b, notes, "waiting up to")
+		require.ErrorContains(b, err, `Accept "moving-slots"`)
+		require.Equal(b, "slave", b.Info(b.Replicas[0])["role"])
 	})
 }
 
@@ -240,7 +241,7 @@ func TestFailoverRefusesAnOpenSlotIfAnotherToolKeepsMoving(t *testing.T) {
 					}
 				})
 				notes, err := failoverNotes(ctx, b)
-				require.ErrorContains(b, err, "are moving")
+				require.ErrorContains(b, err, "are still moving")
 				require.Contains(b, notes, "waiting up to")
 				require.WithinDuration(b, start.Add(c.wait), time.Now(), 2*time.Second)
 			})

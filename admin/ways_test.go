@@ -24,7 +24,7 @@ func TestDefaultMoveKeepsTheWritesThatAtomicMigrationsLose(t *testing.T) {
 	ledger.Still(func() { ledger.RequireAt(b) })
 }
 
-func TestOnlySlotsThatMigrateCannotMoveGoAtomically(t *testing.T) {
+func TestNoSlotMovesAtomicallyWithoutTheOption(t *testing.T) {
 	realcluster.RequireAtomicMigration(t)
 	t.Parallel()
 	b := shape{Masters: 2}.Real(t)
@@ -33,22 +33,18 @@ func TestOnlySlotsThatMigrateCannotMoveGoAtomically(t *testing.T) {
 	early, err := b.Admin.Reshard(ctx, second, firstSlots(3), opts)
 	require.NoError(t, err)
 	b.Do(first, "SET", testbed.Key(1, -1), noise(20_000))
-	require.ErrorContains(t, early.Run(ctx, nil), "Atomic may work", "the plan has announced no atomic move")
+	require.ErrorContains(t, early.Run(ctx, nil), "Atomic may work")
 
-	plan, err := b.Admin.Reshard(ctx, second, firstSlots(3), opts)
-	b.Apply(plan, err)
-	require.Regexp(t, "slot 1 with 3 keys .* atomically, because a key is too large", plan.Steps[0].Text)
-	require.Regexp(t, "2 slots .* key by key$", plan.Steps[1].Text)
-	require.Contains(t, plan.String(), "can lose acknowledged writes")
-	require.Contains(t, b.Do(second, "INFO", "commandstats"), "restore-asking:calls=4,")
+	_, err = b.Admin.Reshard(ctx, second, firstSlots(3), opts)
+	require.ErrorIs(t, err, admin.ErrKeyTooLarge)
+	require.Regexp(t, "in slot 1 .* Atomic, which can lose", err.Error())
+	b.Apply(b.Admin.Reshard(ctx, second, firstSlots(3), atomically))
 
-	b.Do(first, "ACL", "SETUSER", "default", "-migrate")
 	b.FailSaves(second)
-	plan, err = b.Admin.Reshard(ctx, first, firstSlots(3), admin.MoveOptions{})
-	b.Apply(plan, err)
-	require.Contains(t, plan.Steps[0].Text, "atomically, because the source refuses MIGRATE (MISCONF")
+	_, err = b.Admin.Reshard(ctx, first, firstSlots(3), admin.MoveOptions{})
+	require.Regexp(t, "refuses MIGRATE.*BGSAVE.* Atomic, which can lose", err)
+	b.Apply(b.Admin.Reshard(ctx, first, firstSlots(3), atomically))
 	b.Do(second, "CONFIG", "SET", "save", "")
-	b.Apply(b.Admin.Reshard(ctx, second, firstSlots(3), admin.MoveOptions{}))
 	check()
 }
 
@@ -59,20 +55,6 @@ func TestPlanFindsALargeKeyInASlotThatIsTooFullToList(t *testing.T) {
 	b.Fill(keys)
 	last := b.Do(b.Masters[0], "CLUSTER", "GETKEYSINSLOT", 0, len(keys)).([]any)[len(keys)-1]
 	b.Do(b.Masters[0], "SET", last, noise(20_000))
-	plan, err := b.Admin.Reshard(t.Context(), b.Masters[1], firstSlots(1), admin.MoveOptions{MaxKeyBytes: 10_000})
-	require.NoError(t, err)
-	require.Contains(t, plan.Steps[0].Text, last)
-}
-
-func TestMoveGoesKeyByKeyOnceTheSourceAcceptsMigrateAgain(t *testing.T) {
-	realcluster.RequireAtomicMigration(t)
-	t.Parallel()
-	b := shape{Masters: 2}.Real(t)
-	check := b.Fill(testbed.KeysIn(3, 2))
-	b.FailSaves(b.Masters[0])
-	plan, err := b.Admin.Reshard(t.Context(), b.Masters[1], firstSlots(3), admin.MoveOptions{})
-	require.NoError(t, err)
-	require.NoError(t, afterFirstGroup(b, plan, func() { b.Do(b.Masters[0], "CONFIG", "SET", "save", "") }))
-	require.Contains(t, b.Do(b.Masters[1], "INFO", "commandstats"), "restore-asking:calls=4,")
-	check()
+	_, err := b.Admin.Reshard(t.Context(), b.Masters[1], firstSlots(1), admin.MoveOptions{MaxKeyBytes: 10_000})
+	require.ErrorContains(t, err, last.(string))
 }

@@ -264,7 +264,11 @@ func masterLosesItsVolume(early bool) func(*operator) {
 			require.NoError(o, o.start(master))
 			o.AwaitHealth(func(*admin.Health) bool { return o.Info(replica).Keys() == 0 && o.Info(replica).Synced() })
 		}
-		o.Apply(o.Admin.ForceFailover(o.Context(), replica, admin.ForceOptions{}))
+		run := o.Try
+		if early {
+			run = o.despite("foreign-keys")
+		}
+		require.NoError(o, run(o.Admin.ForceFailover(o.Context(), replica, admin.ForceOptions{})))
 		require.NoError(o, errors.Join(o.start(master), o.add(master, replica)))
 		o.Await(func() error { // there is no plan until the cluster has noticed that the ID is gone
 			_, err := o.Admin.RemoveNode(o.Context(), []string{id}, admin.MoveOptions{})

@@ -95,3 +95,17 @@ func forgetDrops(ctx context.Context, n, master *survey.Node) error {
 	}
 	return nil
 }
+
+// MayHaveMore reports whether the replica n, which does not follow the node `other`, may have data that this node lacks.
+func MayHaveMore(n, other *survey.Node) bool {
+	switch stream := n.Info["master_replid"]; {
+	case n.Info.Keys() > other.Info.Keys():
+		return true
+	case stream == other.Info["master_replid"]:
+		return n.Info.Offset() > other.Info.Offset()
+	case stream == other.Info["master_replid2"]:
+		return n.Info.Offset() >= other.Info.Int("second_repl_offset")
+	}
+	// A node that starts from its append-only file has its keys, but a new replication stream.
+	return other.Info["aof_enabled"] != "1" || n.Info.Keys() != other.Info.Keys()
+}

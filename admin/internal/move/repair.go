@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/slotmesh/slotmesh/admin/internal/member"
+	"github.com/slotmesh/slotmesh/admin/internal/retry"
 	"github.com/slotmesh/slotmesh/admin/internal/slotset"
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
 )
@@ -67,7 +68,10 @@ func (m *Mover) repair(ctx context.Context, c *survey.Cluster, r Repair) error {
 		return err
 	}
 	if slices.ContainsFunc(r.Slots, func(slot uint16) bool { return !m.history.hasOpened(slot) }) {
-		m.audit.suspectDeleted("an earlier move was interrupted, and this run cannot tell whether its last MIGRATE failed")
+		m.audit.leaveUnchecked("whether the last MIGRATE of the interrupted move failed, and has left a copy of a key that a client then deleted")
+		if r.From.Info["errorstat_IOERR"] != "" {
+			m.audit.suspectDeleted("an earlier move was interrupted, and a MIGRATE of its source has lost its reply")
+		}
 	}
 	// The next round checks the arrival. To stop between two groups would leave slots open.
 	if err := m.audit.expectRest(ctx, c, r.Transfer); err != nil {
@@ -89,7 +93,13 @@ func (m *Mover) repair(ctx context.Context, c *survey.Cluster, r Repair) error {
 func (p *pair) returnKeys(ctx context.Context, slots []uint16) error {
 	p.returning = true
 	if !p.SetAsideStrays {
-		p.audit.suspectDeleted("stray keys were returned to their owner")
+		accepted, err := p.CheckStrays(ctx, Transfer{p.from, p.to, slots})
+		if err != nil {
+			return retry.Finalf("%w", err)
+		}
+		if !accepted {
+			p.audit.suspectDeleted("stray keys were returned to their owner, and a DEL had no effect while they were hidden")
+		}
 	}
 	return p.inGroups(ctx, slots, groupSlots, groupKeys, func(ctx context.Context, g group) error {
 		if err := setSlots(ctx, p.from, g.slots, "IMPORTING", p.to.ID); err != nil {
