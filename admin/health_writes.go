@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strconv"
 	"time"
 
 	"github.com/slotmesh/slotmesh/admin/internal/advice"
@@ -47,15 +46,10 @@ func (e *examination) refusesWrites(code string, n *survey.Node, reason string) 
 
 // checkMinReplicas returns false if it cannot tell whether the master n has enough replicas.
 func (e *examination) checkMinReplicas(ctx context.Context, n *survey.Node) (known bool) {
-	const field = "min_slaves_good_slaves" // INFO has it only if min-replicas-to-write is in effect
-	if n.Info[field] == "" {
-		return true
-	}
-	setting, _ := n.Setting(ctx, "min-replicas-to-write")
-	need, _ := strconv.ParseInt(setting, 10, 64)
-	good := n.Info.Int(field)
-	if good >= max(1, need) {
-		return setting != ""
+	need, known := n.ReplicasToWrite(ctx)
+	good := n.Info.GoodReplicas()
+	if good >= need {
+		return known
 	}
 	e.refusesWrites("min-replicas", n, fmt.Sprintf("%d replicas in sync are too few for min-replicas-to-write", good))
 	e.setRemedy("repair its replicas, or " + addReplica + ", or lower min-replicas-to-write " + advice.Lasting)

@@ -40,7 +40,7 @@ func (c Copy) String() string {
 		// after a BGSAVE that has failed, a replica exits at its next write.
 		state += ", and may serve clients, so use BGSAVE instead"
 	}
-	return fmt.Sprintf("%v %s: %s", c.Node, state, cmp.Or(c.Files, "by default dump.rdb and appendonlydir"))
+	return fmt.Sprintf("%v %s: %s", c.Node, state, cmp.Or(c.Files, "by default dump.rdb, appendonlydir"))
 }
 
 // List says how to keep the copies, in several lines. It leaves out the precautions that none of these nodes needs.
@@ -74,8 +74,8 @@ func List(copies []Copy) string {
 
 const listSteps = `(1) copy its files to a new directory
   (2) if it is running, send it SAVE on its own host
-  (3) after SAVE, copy its files again, to another directory
-  if SAVE fails, remove the cause (` + manual + `#keep-a-copy-first); if that stays impossible, go on, at the risk of that node's keys
+  (3) after SAVE, copy its files again, elsewhere
+  if SAVE fails, remove the cause (` + manual + `#keep-a-copy-first); if that stays impossible, go on, risking its keys
   if data is missing in the end, take the copies with the newest data first (those after SAVE), until none is missing: ` +
 	serveCopy + `, and run Import from it (` + manual + "#get-lost-keys-back)"
 
