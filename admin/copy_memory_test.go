@@ -53,6 +53,9 @@ func TestNoCopyEvictsKeys(t *testing.T) {
 	require.ErrorIs(t, importAll(), admin.ErrNoMemory)
 	require.Zero(t, evicted(source))
 	source.Do(from, "DEL", "large")
+	leaveRoom(source, 300<<10)
+	require.ErrorContains(t, importAll(), "bytes left below maxmemory")
+	leaveRoom(source, 2<<20)
 
 	// A source that begins to evict fails the import. A cache that was evicting before does not.
 	plan, err := b.Admin.Import(t.Context(), source.ClientOptions(), admin.ImportOptions{})

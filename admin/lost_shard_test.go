@@ -97,9 +97,12 @@ func TestBackupOfAnEmptiedMasterIsIncomplete(t *testing.T) {
 	require.NoError(t, b.RestartEmpty(b.Masters[0]))
 	b.AwaitHealth(func(h *admin.Health) bool { return !testbed.Finds(h, "cluster-down", "master-unreachable") })
 	dir := t.TempDir()
-	require.ErrorContains(t, b.Try(b.Admin.Backup(t.Context(), dir, admin.BackupOptions{})), "it has 0 of the 10 keys of its replica")
+	require.ErrorContains(t, b.Try(b.Admin.Backup(t.Context(), dir, admin.BackupOptions{})), "seems to have lost data: it has 0 keys")
 	_, err := admin.Verify(t.Context(), dir)
 	require.ErrorIs(t, err, admin.ErrInvalidBackup)
+
+	b.Fill(testbed.KeysIn(1, 20))
+	require.ErrorContains(t, b.Try(b.Admin.Backup(t.Context(), t.TempDir(), admin.BackupOptions{})), "seems to have lost data: it has 20 keys")
 }
 
 func TestPruneKeepsTheLastBackupBeforeAnUnnoticedLoss(t *testing.T) {

@@ -45,7 +45,7 @@ func (s Store) measure(ctx context.Context, names []string, withTypes bool) ([]s
 
 // scanSized passes the matching keys of the source to f, in batches.
 func (im *Import) scanSized(ctx context.Context, f func(keys []string) error) error {
-	return im.Source.scan(ctx, im.Match, func(names []string) error {
+	return im.Source.scan(ctx, im.Match, im.SourceGauge.scanCount(), func(names []string) error {
 		keys, err := im.Source.measure(ctx, names, false)
 		if err != nil {
 			return err

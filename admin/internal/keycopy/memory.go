@@ -28,22 +28,18 @@ type room struct {
 // take subtracts the worst case of a key from the room of its master, and reports whether it fits. If `alone` is set, it
 // is enough that the estimate fits, and the last 10 % of maxmemory must cover its error.
 func (r *room) take(key string, payload []byte, alone bool) bool {
-	const (
-		keyOverhead = 100
-		unpacking   = 32 // a member of an intset has 2 bytes, and about 64 in a hash table
-	)
+	const keyOverhead = 100
 	master := r.cluster.Owner[hashtag.Slot(key)]
 	free := r.free[master]
 	if free == math.MaxInt64 {
 		return true
 	}
-	need := rdb.Footprint(payload)
+	likely, worst := rdb.Footprint(payload)
 	name := int64(len(key) + keyOverhead)
-	worst := name + need*unpacking
-	if worst > free && (!alone || name+need > free) {
+	if name+worst > free && (!alone || name+likely > free) {
 		return false
 	}
-	r.free[master] = free - worst
+	r.free[master] = free - name - worst
 	return true
 }
 
@@ -128,11 +124,17 @@ func (g *Gauge) Check(ctx context.Context) error {
 	return nil
 }
 
-// protects reports whether the server must not evict keys. A cache that was full and had evicted keys before the copy
-// began goes on evicting, whatever the copy does.
+// sessionBytes covers what a server allocates for an import that reads no value: three connections, and a histogram of
+// latencies for each command that it had not run before. Redis 7.0 needs 350 KB.
+const sessionBytes = 512 << 10
+
+// protects reports whether the server must not evict keys. A cache that was full and evicting before the copy began
+// goes on evicting, whatever the copy does. The few keys that the login of the copy can have evicted do not show that.
 func (g *Gauge) protects(server survey.Info) bool {
 	before := g.began.same(server)
-	return !g.allowed && (before.Int("evicted_keys") == 0 || before.FreeMemory() > 0)
+	perKey := (before.Int("used_memory") - before.Int("used_memory_startup")) / max(1, before.Keys())
+	evicting := before.FreeMemory() == 0 && before.Int("evicted_keys")-1 > sessionBytes/max(1, perKey)
+	return !g.allowed && !evicting
 }
 
 // readLimits returns two sizes of values: how much one pipeline should read, and the largest value that can be read
@@ -144,16 +146,34 @@ func (g *Gauge) readLimits() (batch, single int64) {
 		if limit == 0 {
 			continue
 		}
-		headroom := max(0, limit-info.Int("used_memory")+info.Int("mem_not_counted_for_evict"))
-		share := headroom / 4 // the sizes are estimates, and clients need memory too
+		share := headroom(info) / 4 // the sizes are estimates, and clients need memory too
 		if info.CanEvict() && g.protects(info) {
-			single = min(single, headroom)
+			single = min(single, headroom(info))
 		} else {
 			share = max(share, limit/256) // a full server would otherwise be read key by key
 		}
 		batch = min(batch, share)
 	}
 	return batch, single
+}
+
+// headroom returns the bytes that a server with a maxmemory can allocate without an eviction.
+func headroom(server survey.Info) int64 {
+	return max(0, server.Int("maxmemory")-server.Int("used_memory")+server.Int("mem_not_counted_for_evict"))
+}
+
+// scanCount returns how many names one SCAN should return: the default of ScanAll, or fewer near maxmemory.
+func (g *Gauge) scanCount() int {
+	batch, _ := g.readLimits()
+	return max(batchKeys, int(batch*10_000/batchBytes))
+}
+
+// CheckHeadroom returns an error if a server is so full that even the smallest commands would evict keys.
+func (g *Gauge) CheckHeadroom() error {
+	if _, single := g.readLimits(); single < sessionBytes {
+		return retry.Finalf("%w: %s has only %d bytes left below maxmemory, and would evict keys: %s", move.ErrNoMemory, g.side, single, advice.StopEvictions)
+	}
+	return nil
 }
 
 // checkReadable returns an error if reading a value of this size would evict keys.

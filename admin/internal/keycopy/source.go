@@ -82,9 +82,9 @@ func (s Servers) Databases() (numbers []int) {
 	return slices.Compact(numbers)
 }
 
-// CountMatching returns the number of keys that match a pattern.
-func (s Store) CountMatching(ctx context.Context, match string) (n int64, err error) {
-	err = s.scan(ctx, match, func(keys []string) error { n += int64(len(keys)); return nil })
+// CountMatching returns the number of matching keys in another database of the source.
+func (im *Import) CountMatching(ctx context.Context, db Store) (n int64, err error) {
+	err = db.scan(ctx, im.Match, im.SourceGauge.scanCount(), func(keys []string) error { n += int64(len(keys)); return nil })
 	return n, err
 }
 
@@ -161,7 +161,7 @@ func (im *Import) Preview(ctx context.Context) (*Preview, error) {
 		safe = append(safe, "list", "set", "zset", "hash", "stream")
 	}
 	p := &Preview{}
-	return p, im.Source.scan(ctx, im.Match, func(names []string) error {
+	return p, im.Source.scan(ctx, im.Match, im.SourceGauge.scanCount(), func(names []string) error {
 		keys, err := im.Source.measure(ctx, names, true)
 		if err != nil {
 			return err

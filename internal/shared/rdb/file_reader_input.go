@@ -46,11 +46,15 @@ func (in *fileInput) discard() {
 const (
 	pieceSize   = 1 << 20
 	largeRecord = 16 << 20
+	maxLength   = 1 << 40 // no server holds such a string, so the rest of the file need not be read
 )
 
 // take reads n bytes. A damaged file may contain a huge n, so take does not allocate n bytes in advance. It grows its
 // buffer piece by piece, and stops at the end of the file. If in.skipping is set, it returns only the last piece.
 func (in *fileInput) take(n uint64) []byte {
+	if n > maxLength {
+		in.fail(fmt.Errorf("%w: a length of %d bytes", ErrFormat, n))
+	}
 	start := len(in.record)
 	for n > 0 && in.err == nil {
 		if in.skipping && len(in.record) >= pieceSize {

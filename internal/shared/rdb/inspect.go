@@ -21,15 +21,26 @@ func walk(p []byte) contents {
 }
 
 // Footprint estimates the bytes that a server needs to receive a payload and to hold its value. The length of a payload
-// does not show that: its strings are compressed, and each element needs pointers. The estimate is too low if the
-// server unpacks a listpack or an intset, because its limits for these encodings are lower than those of the writer.
-func Footprint(p []byte) int64 {
+// does not show that: its strings are compressed, and each element needs pointers. For large values of each type, Redis 7.0
+// and 8.8 and Valkey 9.1 were measured to need between a third and nine tenths of `likely`.
+//
+// The result `worst` is for a server that unpacks listpacks and intsets, because its limits for these encodings are
+// lower than those of the writer.
+func Footprint(p []byte) (likely, worst int64) {
 	perString := uint64(64) // an entry of a hash table
-	if len(p) > 0 && (p[0] == typeZSet || p[0] == typeZSetText) {
+	unpacking := int64(32)  // a member of an intset has 2 bytes
+	switch {
+	case len(p) == 0:
+	case p[0] == typeString:
+		unpacking = 2 // only for the buffers of replication
+	case p[0] == typeHash:
+		perString = 32 // a field and its value share an entry
+	case p[0] == typeZSet || p[0] == typeZSetText:
 		perString = 128 // and a node of a skip list
 	}
 	seen := walk(p)
-	return int64(len(p)) + int64(seen.bytes+seen.bytes/4+seen.strings*perString) // the allocator rounds up by at most a quarter
+	likely = int64(len(p)) + int64(seen.bytes+seen.bytes/4+seen.strings*perString) // the allocator rounds up by at most a quarter
+	return likely, likely * unpacking
 }
 
 // HasProducers reports whether the payload is a stream that remembers IDs for XADD IDMP.
