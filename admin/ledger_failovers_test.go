@@ -119,7 +119,7 @@ func (s *story) moveBesideFailover(slots slotmap.Range, target, replica string) 
 	failover.Wait()
 	if err != nil {
 		s.Logf("atomic %t: %v", opts.Atomic, err)
-		s.Apply(s.Admin.Fix(s.Context(), admin.FixOptions{}))
+		s.Apply(s.fixBrokenMove(admin.MoveOptions{}))
 	}
 	s.AwaitHealth(func(h *admin.Health) bool { return !testbed.Finds(h, "disagreement", "uncovered", "replica-link") })
 

@@ -229,10 +229,19 @@ func (s *story) runWithCrash(operation testbed.Operation, victim, source string)
 		require.NotRegexp(s, alarm, err.Error())
 		s.awaitCalm("open-slot", "stray-keys", "uncovered", "disagreement", "cluster-down", "not-joined")
 		if strings.Contains(err.Error(), "run Fix") {
-			s.Log("fix: ", s.Try(s.Admin.Fix(s.Context(), admin.FixOptions{MoveOptions: admin.MoveOptions{SetAsideConflicts: true}})))
+			s.Log("fix: ", s.Try(s.fixBrokenMove(admin.MoveOptions{SetAsideConflicts: true})))
 		}
 		err = s.Try(operation(s.Context(), s.Admin))
 	}
+}
+
+// fixBrokenMove plans the repair of an operator who knows that the stray keys are from a broken move.
+func (s *story) fixBrokenMove(opts admin.MoveOptions) (*admin.Plan, error) {
+	plan, err := s.Admin.Fix(s.Context(), admin.FixOptions{MoveOptions: opts})
+	if err == nil {
+		plan.Accept("stale-keys")
+	}
+	return plan, err
 }
 
 // restart starts a node with its files. What it then claims depends on the node that it hears first, so the source of

@@ -169,7 +169,7 @@ func failedAtomicMigrationGivesItsReason(b *bed) {
 		defer b.Do(b.Masters[1], "DEBUG", "ASM-FAILPOINT", "", "")
 	}
 	err := b.Try(b.Admin.Reshard(b.Context(), b.Masters[1], firstSlots(1), atomically))
-	require.ErrorContains(b, err, "KeyByKey")
+	require.ErrorContains(b, err, "without Atomic")
 	require.Regexp(b, "AUTH|channel", err.Error())
 	b.Apply(b.Admin.Reshard(b.Context(), b.Masters[1], firstSlots(1), keyByKey))
 	check()

@@ -241,7 +241,7 @@ func TestFailoverRefusesAnOpenSlotIfAnotherToolKeepsMoving(t *testing.T) {
 					}
 				})
 				notes, err := failoverNotes(ctx, b)
-				require.ErrorContains(b, err, "are still moving")
+				require.ErrorContains(b, err, "are moving")
 				require.Contains(b, notes, "waiting up to")
 				require.WithinDuration(b, start.Add(c.wait), time.Now(), 2*time.Second)
 			})

@@ -69,6 +69,24 @@ func TestCommandsAndExitCodes(t *testing.T) {
 	require.Regexp(t, `"copies":"first keep .*run ops import`, ops(exitCritical, "health", "-json"))
 }
 
+func TestFixDoesNotSayFinishedIfDeletedKeysMayBeBack(t *testing.T) {
+	t.Parallel()
+	c := clustertest.Start(t, clustertest.Config{Masters: 2})
+	owner, holder, key := c.Addrs()[0], c.Addrs()[1], "{"+hashtag.ForSlot(0)+"}"
+	do := func(addr string, args ...any) any {
+		reply, err := c.Do(t.Context(), addr, args...)
+		require.NoError(t, err)
+		return reply
+	}
+	host, port, _ := strings.Cut(holder, ":")
+	do(owner, "SET", key, "value")
+	do(holder, "CLUSTER", "SETSLOT", 0, "IMPORTING", do(owner, "CLUSTER", "MYID"))
+	do(owner, "MIGRATE", host, port, key, 0, 60000)
+	out := opsAt(t, owner)(exitWarning, "fix", "-yes")
+	require.Contains(t, out, "deleted keys may be back")
+	require.NotContains(t, out, "finished")
+}
+
 func TestHealthSaysWhatItCouldNotCheckInBothFormats(t *testing.T) {
 	realcluster.RequireAtLeast(t, realcluster.Redis(8, 4))
 	t.Parallel()
