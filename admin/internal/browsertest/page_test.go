@@ -100,6 +100,8 @@ func TestPageShowsAFailoverAndAReshard(t *testing.T) {
 	b.Kill(b.Masters[2])
 	require.NoError(t, client.MGet(t.Context(), testbed.Keys(1000)...).Err()) // an idle client would not notice the failover
 	tab.await("findings", "does not answer")
+	tab.await("copies", b.Masters[2])
+	tab.await("remedies", "start the node")
 	stopLoad := b.Load(hashtag.Slots)
 
 	watched := b.Before(1, "NODE", func() { tab.await("moves", from+" → "+to); tab.screenshot() })

@@ -2,12 +2,16 @@ package link
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"github.com/slotmesh/slotmesh/internal/shared/secrets"
 	"regexp"
 	"slices"
 	"time"
 )
+
+// ErrOtherNode means that a node with another ID answers at the address.
+var ErrOtherNode = errors.New("the address belongs to node")
 
 // A Peer sends commands to one node. Its errors name the node and the command.
 type Peer struct {
@@ -172,7 +176,7 @@ func (p Peer) handshake(ctx context.Context, c *Conn) error {
 	}
 	id, err := nodeID(ctx, c)
 	if err == nil && id != p.id {
-		return fmt.Errorf("the address belongs to node %.8s now, not to %.8s", id, p.id)
+		return fmt.Errorf("%w %.8s now, not to %.8s", ErrOtherNode, id, p.id)
 	}
 	return err
 }

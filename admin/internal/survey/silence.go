@@ -1,6 +1,7 @@
 package survey
 
 import (
+	"errors"
 	"slices"
 	"syscall"
 
@@ -15,7 +16,13 @@ func (n *Node) Running() bool { return n.Err == nil || link.Replied(n.Err) }
 
 // MayHang reports whether n has given no sign of life or death. It may hang, be cut off, or have lost its host.
 func (c *Cluster) MayHang(n *Node) bool {
-	return !n.Running() && !errno.Is(n.Err, syscall.ECONNREFUSED) && c.Flagged(n, "noaddr") == 0
+	return !n.Running() && !errno.Is(n.Err, syscall.ECONNREFUSED) && !c.AddressTaken(n)
+}
+
+// AddressTaken reports whether another server has the address of n. A replica can sync with that server before the cluster
+// bus has noticed it.
+func (c *Cluster) AddressTaken(n *Node) bool {
+	return c.Flagged(n, "noaddr") > 0 || errors.Is(n.Err, link.ErrOtherNode)
 }
 
 // A quorum says what this process sees of the masters with slots.
