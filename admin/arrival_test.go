@@ -25,7 +25,7 @@ func checkedBy(b *bed) func(*admin.Plan, error) string {
 	return func(plan *admin.Plan, err error) (checked string) {
 		b.Helper()
 		require.NoError(b, err)
-		require.NoError(b, plan.Run(b.Context(), func(p admin.Progress) { checked += p.Checked }))
+		require.NoError(b, testbed.Finish(b.Context(), plan, func(p admin.Progress) { checked += p.Checked }))
 		return checked
 	}
 }
@@ -46,7 +46,7 @@ func TestMoveSaysWhatItHasChecked(t *testing.T) {
 // afterFirstGroup runs a plan, and calls f when its first slots have moved.
 func afterFirstGroup(b *bed, plan *admin.Plan, f func()) error {
 	once := sync.OnceFunc(f)
-	return plan.Run(b.Context(), func(p admin.Progress) {
+	return testbed.Finish(b.Context(), plan, func(p admin.Progress) {
 		if p.Done > 0 {
 			once()
 		}
@@ -120,7 +120,7 @@ func TestLastLineCountsTheKeysThatAreThereAtTheEnd(t *testing.T) {
 		plan, err := b.Admin.Reshard(b.Context(), b.Masters[1], firstSlots(200), keyByKey)
 		require.NoError(b, err)
 		var checked string
-		require.NoError(b, plan.Run(b.Context(), func(p admin.Progress) {
+		require.NoError(b, testbed.Finish(b.Context(), plan, func(p admin.Progress) {
 			checked = p.Checked
 			if p.Done == 128 && p.Waiting == "" {
 				b.Do(b.Masters[1], "FLUSHALL")
@@ -163,7 +163,7 @@ func TestSlowSecondReplicaDelaysNoGroup(t *testing.T) {
 		require.NoError(b, err)
 		var checked string
 		reached := map[int64]time.Time{} // in virtual time
-		require.NoError(b, plan.Run(b.Context(), func(p admin.Progress) { reached[p.Done], checked = time.Now(), p.Checked }))
+		require.NoError(b, testbed.Finish(b.Context(), plan, func(p admin.Progress) { reached[p.Done], checked = time.Now(), p.Checked }))
 		require.WithinDuration(b, reached[128], reached[256], 299*time.Millisecond)
 		require.Contains(b, checked, "replicas compared: 2")
 	})

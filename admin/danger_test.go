@@ -15,7 +15,7 @@ func requireDanger(b *bed, name string) func(*admin.Plan, error) *admin.Plan {
 	return func(plan *admin.Plan, err error) *admin.Plan {
 		b.Helper()
 		require.NoError(b, err)
-		err = plan.Run(b.Context(), nil)
+		err = testbed.Finish(b.Context(), plan, nil)
 		require.ErrorIs(b, err, admin.ErrDataAtRisk)
 		require.ErrorContains(b, err, `use Accept "`+name+`"`)
 		return plan

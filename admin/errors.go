@@ -31,6 +31,10 @@ var (
 	// ErrConflict means that two masters have different values for one key. See MoveOptions.SetAsideConflicts.
 	ErrConflict = move.ErrConflict
 
+	// ErrMayBeBack means that a plan has done all its work, but that a failure during a move may have brought back keys that
+	// clients had deleted.
+	ErrMayBeBack = move.ErrMayBeBack
+
 	// ErrDataAtRisk means that an operation was refused because it could lose keys, leave some behind or expose them, or
 	// that it has stopped because keys are missing, as after the restart of a node.
 	ErrDataAtRisk = move.ErrDataAtRisk

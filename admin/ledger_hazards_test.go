@@ -113,7 +113,7 @@ func (s *story) loseTarget() {
 	plan, err := a.Reshard(s.Context(), to, slots, opts)
 	require.NoError(s, err)
 	// A restart after the last look at the target is no part of the move. So none comes after the last slot is done.
-	err = plan.Run(s.Context(), func(p admin.Progress) {
+	err = testbed.Finish(s.Context(), plan, func(p admin.Progress) {
 		mu.Lock()
 		defer mu.Unlock()
 		checked = checked || p.Done == p.Total

@@ -173,7 +173,10 @@ func TestLastLineWarnsIfDeletedKeysMayBeBack(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			shape{Masters: 3, Replicas: 1, NodeTimeout: time.Minute}.Embedded(t, func(b *bed) {
 				b.Fill(testbed.KeysIn(1, 30))
-				last := checkedBy(b)(prepare(b).Reshard(b.Context(), b.Masters[1], firstSlots(1), keyByKey))
+				plan, err := prepare(b).Reshard(b.Context(), b.Masters[1], firstSlots(1), keyByKey)
+				require.NoError(b, err)
+				var last string
+				require.ErrorIs(b, plan.Run(b.Context(), func(p admin.Progress) { last += p.Checked }), admin.ErrMayBeBack)
 				require.Regexp(b, "^warning: deleted keys may be back", last)
 				require.NotContains(b, last, "checked")
 			})

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -59,8 +60,7 @@ type Progress struct {
 	Stall time.Duration `json:"stall_ns,omitempty"` // how long the master was blocked while it moved Key, if that key is large
 
 	// Checked is set in the last event of a move. It says what the plan has checked, and how many keys the slots have.
-	// It begins with "warning:" if deleted keys may be back, for example after a failover of a source. Run still
-	// returns nil then, because no work is left.
+	// It begins with "warning:" if the run ends with [ErrMayBeBack].
 	Checked string `json:"checked,omitempty"`
 
 	// Waiting is set in an event that only says what the plan is waiting for. It comes after 5 s without another event.
@@ -113,21 +113,31 @@ func (p *Plan) Run(ctx context.Context, progress func(Progress)) error {
 	if progress == nil {
 		progress = func(Progress) {}
 	}
-	ctx = survey.WithSilent(ctx, p.silent)
+	var doubt error
+	err := p.run(survey.WithSilent(ctx, p.silent), func(event Progress) {
+		if reason, ok := strings.CutPrefix(event.Checked, "warning: "+ErrMayBeBack.Error()); ok {
+			doubt = fmt.Errorf("%w%s", ErrMayBeBack, reason)
+		}
+		progress(event)
+	})
+	return failed(p.Operation, cmp.Or(err, doubt))
+}
+
+func (p *Plan) run(ctx context.Context, progress func(Progress)) error {
 	if p.beforeLock != nil {
 		if err := withHeartbeat(ctx, progress, p.beforeLock.runActions); err != nil {
-			return failed(p.Operation, err)
+			return err
 		}
 	}
 	if p.locked == nil || len(p.actions) == 0 {
-		return failed(p.Operation, withHeartbeat(ctx, progress, p.runActions))
+		return withHeartbeat(ctx, progress, p.runActions)
 	}
-	return failed(p.Operation, survey.WithLock(ctx, p.admin.opts.Timeout, p.locked, func(ctx context.Context, held bool) error {
+	return survey.WithLock(ctx, p.admin.opts.Timeout, p.locked, func(ctx context.Context, held bool) error {
 		if !held {
 			progress(Progress{Phase: p.actions[0].phase, Note: "warning: all nodes are out of memory and refuse the lock, so start no other operation until this one has ended"})
 		}
 		return withHeartbeat(ctx, progress, p.runActions)
-	}))
+	})
 }
 
 func (p *Plan) runActions(ctx context.Context, progress func(Progress)) error {

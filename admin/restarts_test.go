@@ -52,7 +52,7 @@ func TestBackupFailsOnlyIfARestartTakesKeysThatItHasNotSaved(t *testing.T) {
 
 // runUntilDone runs a plan, and calls f when a phase has handled its last key.
 func runUntilDone(b *bed, plan *admin.Plan, phase string, f func()) error {
-	return plan.Run(b.Context(), func(p admin.Progress) {
+	return testbed.Finish(b.Context(), plan, func(p admin.Progress) {
 		if p.Phase == phase && p.Done == p.Total {
 			f()
 		}
@@ -114,7 +114,7 @@ func TestBackupKeepsASnapshotFromBeforeARestart(t *testing.T) {
 		require.NoError(b, err)
 		b.Do(b.Masters[0], "DEL", testbed.Key(0, 0))
 		restart, notes := restarter(b, b.Masters[0]), ""
-		require.NoError(b, plan.Run(b.Context(), func(p admin.Progress) {
+		require.NoError(b, testbed.Finish(b.Context(), plan, func(p admin.Progress) {
 			if notes += p.Note; p.Done > 0 {
 				restart()
 			}

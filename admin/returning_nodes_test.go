@@ -203,7 +203,7 @@ func TestHeavy_SettingOfALeavingMasterDoesNotStopItsRemoval(t *testing.T) {
 
 	running, stop := context.WithCancel(ctx)
 	defer stop()
-	err = plan.Run(running, func(p admin.Progress) {
+	err = testbed.Finish(running, plan, func(p admin.Progress) {
 		if p.Phase == "forget the nodes" || strings.Contains(p.Waiting, "nodes.conf") {
 			stop()
 		}

@@ -22,7 +22,7 @@ func TestImportFollowsSlotsThatMoveOnBothSides(t *testing.T) {
 		plan, err := b.Admin.Import(b.Context(), source.ClientOptions(), admin.ImportOptions{})
 		require.NoError(b, err)
 		turn := 0
-		require.NoError(b, plan.Run(b.Context(), func(admin.Progress) {
+		require.NoError(b, testbed.Finish(b.Context(), plan, func(admin.Progress) {
 			turn++
 			for _, side := range []*bed{source, b} {
 				side.Apply(side.Admin.Reshard(b.Context(), side.Masters[turn%2], firstSlots(10), atomically))

@@ -70,7 +70,7 @@ func TestFailoverOfTheSourceExcusesMissingKeysOnlyIfItLostNoWrite(t *testing.T) 
 			b.Do(replica, "CLIENT", "KILL", "TYPE", "master")
 		}
 		b.Do(from, "SET", keys[0], "the last write")
-		if err := plan.Run(t.Context(), nil); planned {
+		if err := testbed.Finish(t.Context(), plan, nil); planned {
 			require.NoError(t, err)
 		} else {
 			require.ErrorIs(t, err, admin.ErrDataAtRisk)
@@ -109,7 +109,7 @@ func TestDrainHidesNoFailoverOfTheSource(t *testing.T) {
 			b.Do(replica, "CLIENT", "KILL", "TYPE", "master")
 		}
 		b.Do(from, "SET", keys[0], "the last write")
-		if err := plan.Run(ctx, nil); planned {
+		if err := testbed.Finish(ctx, plan, nil); planned {
 			require.NoError(t, err)
 		} else {
 			require.ErrorIs(t, err, admin.ErrDataAtRisk)
@@ -186,7 +186,7 @@ func TestFailoverWaitsForAnotherPlanThatMovesSlotsOfItsMaster(t *testing.T) {
 func failoverNotes(ctx context.Context, b *bed) (notes string, err error) {
 	plan, err := b.NewAdmin(b.Options).Failover(ctx, b.Replicas[0])
 	require.NoError(b, err)
-	err = plan.Run(ctx, func(p admin.Progress) { notes += p.Note })
+	err = testbed.Finish(ctx, plan, func(p admin.Progress) { notes += p.Note })
 	return notes, err
 }
 

@@ -25,7 +25,7 @@ func TestPlanSaysWhatItIsWaitingFor(t *testing.T) {
 		require.NoError(b, err)
 		var reasons string
 		last := time.Now()
-		err = plan.Run(b.Context(), func(p admin.Progress) {
+		err = testbed.Finish(b.Context(), plan, func(p admin.Progress) {
 			assert.LessOrEqual(b, time.Since(last), 5*time.Second)
 			assert.Equal(b, "move slots", p.Phase)
 			last, reasons = time.Now(), reasons+p.Waiting
@@ -50,7 +50,7 @@ func TestHeavy_ReplicaThatKeepsStartingOverIsNoProgress(t *testing.T) {
 	ctx, cancel := context.WithTimeout(b.Context(), 2*time.Minute)
 	defer cancel()
 	ended := make(chan error, 1)
-	go func() { ended <- plan.Run(ctx, nil) }()
+	go func() { ended <- testbed.Finish(ctx, plan, nil) }()
 	for err == nil {
 		select {
 		case err = <-ended:

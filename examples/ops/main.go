@@ -215,7 +215,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if s.json {
 		_ = s.print(map[string]string{"error": text})
 	}
-	if _, differs := errors.AsType[*admin.DifferenceError](err); differs {
+	if _, differs := errors.AsType[*admin.DifferenceError](err); differs || errors.Is(err, admin.ErrMayBeBack) {
 		return exitWarning
 	}
 	if errors.Is(err, admin.ErrBusy) {

@@ -82,7 +82,8 @@ func TestFixDoesNotSayFinishedIfDeletedKeysMayBeBack(t *testing.T) {
 	do(owner, "SET", key, "value")
 	do(holder, "CLUSTER", "SETSLOT", 0, "IMPORTING", do(owner, "CLUSTER", "MYID"))
 	do(owner, "MIGRATE", host, port, key, 0, 60000)
-	out := opsAt(t, owner)(exitWarning, "fix", "-yes")
+	code, out := typed(t, "fix -yes "+owner)
+	require.Equal(t, exitWarning, code, out)
 	require.Contains(t, out, "deleted keys may be back")
 	require.NotContains(t, out, "finished")
 }

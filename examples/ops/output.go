@@ -74,9 +74,6 @@ func (s *session) planned(makePlan func(ctx context.Context, args []string) (*ad
 		} else if err != nil {
 			return err
 		}
-		if strings.HasPrefix(bar.checked, "warning:") {
-			return cmp.Or[error](s.table(map[string]bool{"finished": false}, func(w io.Writer) { fmt.Fprintln(w, bar.checked) }), exitCode(exitWarning))
-		}
 		last := "finished"
 		if bar.checked != "" {
 			last += ": " + bar.checked

@@ -146,7 +146,7 @@ func (b *Bed) runUntil(last int64, fraction float64, operation Operation) (kille
 	defer a.Close()
 	plan, err := operation(ctx, a)
 	if err == nil {
-		err = plan.Run(ctx, nil)
+		err = Finish(ctx, plan, nil)
 	}
 	return err != nil && sent.Load() >= last, err
 }

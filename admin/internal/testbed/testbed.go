@@ -193,14 +193,22 @@ func (b *Bed) Try(plan *admin.Plan, err error) error {
 	if err != nil {
 		return err
 	}
-	return plan.Run(b.Context(), nil)
+	return Finish(b.Context(), plan, nil)
+}
+
+// Finish runs a plan. Unlike Plan.Run, it succeeds if deleted keys may be back: a test that causes failures checks the keys itself.
+func Finish(ctx context.Context, plan *admin.Plan, progress func(admin.Progress)) error {
+	if err := plan.Run(ctx, progress); !errors.Is(err, admin.ErrMayBeBack) {
+		return err
+	}
+	return nil
 }
 
 // Apply runs a plan that must succeed, and returns the events that have a note.
 func (b *Bed) Apply(plan *admin.Plan, err error) (notes []admin.Progress) {
 	b.Helper()
 	require.NoError(b, err)
-	err = plan.Run(b.Context(), func(p admin.Progress) {
+	err = Finish(b.Context(), plan, func(p admin.Progress) {
 		if p.Note != "" {
 			notes = append(notes, p)
 		}
