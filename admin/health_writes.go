@@ -36,7 +36,7 @@ func (e *examination) checkWrites(ctx context.Context) {
 		}
 	}
 	if len(unknown) > 0 {
-		e.unchecked = append(e.unchecked, fmt.Sprintf("whether the replicas of %s are enough for min-replicas-to-write, because that needs +config|get", some(unknown)))
+		e.unchecked = append(e.unchecked, fmt.Sprintf("whether the replicas of %s are enough for min-replicas-to-write, because that needs +acl|list +config|get", some(unknown)))
 	}
 }
 
@@ -46,7 +46,10 @@ func (e *examination) refusesWrites(code string, n *survey.Node, reason string) 
 
 // checkMinReplicas returns false if it cannot tell whether the master n has enough replicas.
 func (e *examination) checkMinReplicas(ctx context.Context, n *survey.Node) (known bool) {
-	need, known := n.ReplicasToWrite(ctx)
+	need, known := n.Info.LeastReplicasToWrite()
+	if !known && e.isAdministrator(n) { // for a monitor's user, each refusal would appear in ACL LOG
+		need, known = n.ReplicasToWrite(ctx)
+	}
 	good := n.Info.GoodReplicas()
 	if good >= need {
 		return known
@@ -59,9 +62,10 @@ func (e *examination) checkMinReplicas(ctx context.Context, n *survey.Node) (kno
 func (e *examination) checkPauses(ctx context.Context) {
 	masters := e.cluster.Serving()
 	paused := make([]bool, len(masters))
+	user, _, _ := e.admin.opts.CredentialsProviderContext(ctx) // after an error, the probe fails too
 	_ = retry.Each(masters, func(i int, n *survey.Node) error {
 		// Only Valkey 8.1 and later show a pause in INFO.
-		paused[i] = n.Info["paused_reason"] == "client_pause" || (e.isAdministrator(n) && holdsWrites(ctx, n, min(e.admin.opts.Timeout, compareTime/2)))
+		paused[i] = n.Info["paused_reason"] == "client_pause" || (e.users[n].MayPublish(user, probeChannel) && holdsWrites(ctx, n, min(e.admin.opts.Timeout, compareTime/2)))
 		return nil
 	})
 	for i, n := range masters {
@@ -72,11 +76,18 @@ func (e *examination) checkPauses(ctx context.Context) {
 	}
 }
 
+const probeChannel = "slotmesh:admin:probe"
+
 // holdsWrites reports whether n lets a command wait that a pause of writes affects, while it answers others. The command is
 // harmless, and is only queued. A node that stalls once does not pass for paused, because the command must wait twice.
 func holdsWrites(ctx context.Context, n *survey.Node, wait time.Duration) bool {
 	for range 2 {
-		_, err := n.Within(wait).Try(ctx, link.Cmd{"MULTI"}, link.Cmd{"PUBLISH", "slotmesh:admin:probe", ""}, link.Cmd{"DISCARD"})
+		c, err := n.Within(wait).Connect(ctx)
+		if err != nil {
+			return false
+		}
+		_, err = c.Exchange(ctx, link.Cmd{"MULTI"}, link.Cmd{"PUBLISH", probeChannel, ""})
+		c.Close()
 		if !errors.Is(err, os.ErrDeadlineExceeded) || n.Within(wait).Run(ctx, "INFO", "clients") != nil {
 			return false
 		}

@@ -81,18 +81,27 @@ func (t *Target) admit(ctx context.Context, n int, item func(i int) (string, []b
 	return fitting, err
 }
 
+// A Side names one end of a copy in errors.
+type Side string
+
+// The ends of a copy.
+const (
+	AtSource Side = "the source"
+	AtTarget Side = "this cluster"
+)
+
 // A Gauge follows the memory of one side of a copy.
 type Gauge struct {
 	store   Store
-	side    string
+	side    Side
 	allowed bool // the caller accepts evictions
 
 	began, now Servers
 	asked      time.Time
 }
 
-// NewGauge returns a Gauge that counts the evictions since the state `began`. `side` names the Store in errors.
-func (t *Target) NewGauge(store Store, side string, began Servers) *Gauge {
+// NewGauge returns a Gauge that counts the evictions since the state `began`.
+func (t *Target) NewGauge(store Store, side Side, began Servers) *Gauge {
 	return &Gauge{store: store, side: side, allowed: t.AllowEviction, began: began, now: began}
 }
 
@@ -130,10 +139,11 @@ const sessionBytes = 512 << 10
 
 // protects reports whether the server must not evict keys. A cache that was full and evicting before the copy began
 // goes on evicting, whatever the copy does. The few keys that the login of the copy can have evicted do not show that.
+// A source need not be full at that moment: the copy adds nothing to it, so its clients have filled it again.
 func (g *Gauge) protects(server survey.Info) bool {
 	before := g.began.same(server)
 	perKey := (before.Int("used_memory") - before.Int("used_memory_startup")) / max(1, before.Keys())
-	evicting := before.FreeMemory() == 0 && before.Int("evicted_keys")-1 > sessionBytes/max(1, perKey)
+	evicting := (before.FreeMemory() == 0 || g.side == AtSource) && before.Int("evicted_keys")-1 > sessionBytes/max(1, perKey)
 	return !g.allowed && !evicting
 }
 

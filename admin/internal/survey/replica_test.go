@@ -2,6 +2,7 @@ package survey
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"testing"
 
@@ -83,4 +84,24 @@ func TestDroppedByMasterTellsRefusedTransactionsFromOpenSlots(t *testing.T) {
 	assert.EqualValues(t, 2, ParseInfo(monitored+"errorstat_NOPERM:count=7").DroppedByMaster())
 	assert.Zero(t, ParseInfo(loaded+"errorstat_ERR:count=3\ncmdstat_lset:calls=1,failed_calls=1").DroppedByMaster())
 	assert.EqualValues(t, 3, ParseInfo("unexpected_error_replies:3").DroppedByMaster())
+}
+
+func TestRestartOfAReplicaIsNoSignThatItsMasterLostKeys(t *testing.T) {
+	for name, c := range map[string]struct {
+		replica, master Info
+		want            bool
+	}{
+		"master with an append-only file": {want: true},
+		"the same replication stream":     {master: Info{"aof_enabled": "0", "master_replid": "old"}, want: true},
+		"master without its file":         {master: Info{"aof_enabled": "0"}},
+		"empty master":                    {master: Info{"db0": "keys=0"}},
+		"master has started later":        {master: Info{"uptime_in_seconds": "1"}},
+		"replica has lost its link":       {replica: Info{"master_link_down_since_seconds": "2"}},
+	} {
+		replica := Info{"master_link_down_since_seconds": "-1", "uptime_in_seconds": "5", "master_replid": "old", "db0": "keys=20"}
+		master := Info{"aof_enabled": "1", "uptime_in_seconds": "500", "master_replid": "new", "db0": "keys=10"}
+		maps.Copy(replica, c.replica)
+		maps.Copy(master, c.master)
+		require.Equal(t, c.want, MerelyRestarted(replica, master), name)
+	}
 }
