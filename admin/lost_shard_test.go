@@ -53,6 +53,26 @@ func TestLostShardIsRestoredAloneIntoALiveCluster(t *testing.T) {
 	})
 }
 
+func TestRestoreOfSlotsTellsALostShardFromAnIntactOne(t *testing.T) {
+	t.Parallel()
+	shape{Masters: 2, Replicas: 1}.Embedded(t, func(b *bed) {
+		ctx, keys := b.Context(), testbed.KeysIn(20, 1)
+		b.Fill(append(keys, testbed.Key(100, 0)))
+		backup, opts := []string{backupOf(b, func() {})}, admin.RestoreOptions{Slots: firstSlots(20)}
+
+		b.Apply(b.Admin.Reshard(ctx, b.Masters[1], opts.Slots, keyByKey))
+		require.ErrorContains(b, b.Try(b.Admin.RestoreWith(ctx, backup, opts)), "still have most of these keys")
+
+		b.Do(b.Masters[1], "FLUSHALL")
+		b.Apply(b.Admin.Reshard(ctx, b.Masters[0], opts.Slots, keyByKey))
+		b.Apply(b.Admin.RestoreWith(ctx, backup, opts))
+		b.RequireKeys(keys)
+
+		opts.Slots = []slotmap.Range{{First: 16000, Last: 16000}}
+		require.ErrorContains(b, b.Try(b.Admin.RestoreWith(ctx, backup, opts)), "the backup has no key in these slots")
+	})
+}
+
 func pruneToOne(b *bed, parent string) (left []string) {
 	b.Apply(admin.Prune(b.Context(), parent, admin.Retention{Last: 1}))
 	left, _ = fs.Glob(os.DirFS(parent), "*")

@@ -1,9 +1,6 @@
 package advice
 
-import (
-	"fmt"
-	"strings"
-)
+import "fmt"
 
 // This file is about steps that overwrite or delete keys, and about the files of a node.
 
@@ -14,15 +11,10 @@ const ReplaceDifferences = "if clients write only to the source, stop them, run 
 // BackUpFirst ends the warning of a plan that overwrites or deletes keys.
 const BackUpFirst = "to keep them, run Backup first"
 
-// EmptyCluster is for the target of a restore that has keys. `shards` has the slots of each file, if they are known.
-func EmptyCluster(shards []string) string {
-	var known string
-	if list := strings.Join(shards, " | "); list != "" && len(list) <= 200 {
-		known = " (the shards of the backup had " + list + ")"
-	}
-	return "to get the keys of a lost shard back, run Restore with Slots for its slots only" + known + "; " +
-		"if all keys are from a restore that has failed, run Backup, and then delete them with FLUSHALL"
-}
+// EmptyCluster is for the target of a restore that has keys. It does not name the slots of the backup's shards: some may have moved
+// to a healthy shard since.
+const EmptyCluster = "to get the keys of a lost shard back, run Restore with Slots for only the slots that it had when it was lost; " +
+	"if all keys are from a restore that has failed, run Backup, and then delete them with FLUSHALL"
 
 // RestoreSlots is for slots that have lost their keys.
 func RestoreSlots(slots string) string {

@@ -323,24 +323,16 @@ func checkSlots(shards []Shard, lacks []Lack) error {
 	return nil
 }
 
-// ShardSlots returns the slots of each shard. Plain RDB files do not tell them.
-func (m *Manifest) ShardSlots() (slots []string) {
-	for _, s := range m.Shards {
-		if s.Slots != allSlots && s.Slots != "" {
-			slots = append(slots, s.Slots)
-		}
-	}
-	return slots
-}
-
 // Unharmed returns the masters that serve some of the given slots, and still have keys and the replication stream from
-// which the backup has saved these slots. They have neither restarted nor been replaced since.
+// which the backup has saved these slots. They have neither restarted nor been replaced since, and have claimed no slots: a slot
+// can have left, lost its keys, and come back.
 func (m *Manifest) Unharmed(c *survey.Cluster, slots []slotmap.Range) (masters []*survey.Node) {
 	for _, s := range m.Shards {
-		for _, slot := range expand(s.Slots) {
+		had := expand(s.Slots)
+		for _, slot := range had {
 			n := c.Owner[slot]
-			unharmed := n.Up() && n.Info["master_replid"] == s.ReplicationID && n.Info.Keys() > 0
-			if unharmed && !slices.Contains(masters, n) && slotset.Contains(slots, slot) {
+			unharmed := n.Up() && n.Info["master_replid"] == s.ReplicationID && n.Info.Keys() > 0 && n.Epoch == s.Epoch
+			if unharmed && !slices.Contains(masters, n) && slotset.Contains(slots, slot) && slotset.Count(n.Slots) <= len(had) {
 				masters = append(masters, n)
 			}
 		}
