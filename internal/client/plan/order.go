@@ -43,22 +43,49 @@ type Attempted struct {
 	Use
 	Ran  bool
 	Lost bool // it has no reply, so it may have run, or may still run
+
+	Repeats bool // it is a lost write that the caller lets run twice, and that is about to be sent again
 }
 
+// maxPasses limits the passes of OutOfOrder. A chain of writes that each share one key with the next would need one for each link.
+const maxPasses = 4
+
 // OutOfOrder reports for each command whether it must fail instead of being sent again. That is the case if it conflicts with a
-// later command that has run, or with any other write that is lost. A lost read has no effect that anybody sees.
+// later command that has run, or with any other write that is lost and not repeated. A lost read has no effect that anybody sees.
+//
+// Lost writes that are all repeated run in their order once more. A read before them fails, because it could see their first attempt.
+//
+// OutOfOrder clears the field Repeats of the commands that fail.
 func OutOfOrder(cmds []Attempted) []bool {
+	for pass := 1; ; pass++ {
+		fails, changed := outOfOrder(cmds), false
+		for i := range cmds {
+			changed = changed || (cmds[i].Repeats && fails[i])
+		}
+		if !changed {
+			return fails
+		}
+		for i := range cmds {
+			cmds[i].Repeats = cmds[i].Repeats && !fails[i] && pass < maxPasses
+		}
+	}
+}
+
+// outOfOrder is OutOfOrder, if all commands with the field Repeats are really repeated.
+func outOfOrder(cmds []Attempted) []bool {
 	fails := make([]bool, len(cmds))
-	var later, earlier Uses
+	var later, repeated, earlier Uses
 	for i, c := range slices.Backward(cmds) {
-		fails[i] = later.Conflict(c.Use)
-		if c.Ran || (c.Lost && c.Writes) {
+		fails[i] = later.Conflict(c.Use) || (!c.Writes && repeated.Conflict(c.Use))
+		if c.Repeats {
+			repeated.Add(c.Use)
+		} else if c.Ran || (c.Lost && c.Writes) {
 			later.Add(c.Use)
 		}
 	}
 	for i, c := range cmds {
 		fails[i] = fails[i] || earlier.Conflict(c.Use)
-		if c.Lost && c.Writes {
+		if c.Lost && c.Writes && !c.Repeats {
 			earlier.Add(c.Use)
 		}
 	}

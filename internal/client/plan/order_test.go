@@ -35,10 +35,22 @@ func TestOutOfOrder(t *testing.T) {
 		"set a ?; get * ran":     true,
 		"get * ?; get a ran":     false,
 		"set * lost; set a ?":    true,
+
+		"set a lost repeats ?; set a lost repeats":              false,
+		"set a lost repeats; set a lost repeats ?":              false,
+		"set a lost repeats; get a lost ?":                      false,
+		"get a lost ?; set a lost repeats":                      true,
+		"set a lost repeats ?; set a lost":                      true,
+		"set a lost; set a lost repeats ?":                      true,
+		"set a lost repeats; set a lost repeats ?; get a ran":   true,
+		"set a lost; set b lost repeats ?; set ab lost repeats": true,
+		"set a lost; set z lost repeats ?; set ab lost repeats": false,
+		"set f lost repeats ?; set ef lost repeats; set de lost repeats; set cd lost repeats; set bc lost repeats; set ab lost repeats; set a lost": true,
 	} {
 		var cmds []Attempted
 		for line := range strings.SplitSeq(pipeline, ";") {
-			cmds = append(cmds, Attempted{Use: parseUse(line), Ran: strings.Contains(line, "ran"), Lost: strings.Contains(line, "lost")})
+			cmds = append(cmds, Attempted{Use: parseUse(line), Ran: strings.Contains(line, "ran"), Lost: strings.Contains(line, "lost"),
+				Repeats: strings.Contains(line, "repeats")})
 		}
 		before, _, _ := strings.Cut(pipeline, "?")
 		require.Equal(t, fails, OutOfOrder(cmds)[strings.Count(before, ";")], pipeline)
