@@ -16,10 +16,10 @@
 //
 //   - Read: [MGet], or [MGetAs] and [HMGetAs] for your own types. To load missing keys from a database, use
 //     slotmesh.Loader.
-//   - Write or delete: [MSet], [MSetEx], [MSetAs] and [Del].
-//   - Run a list of any commands: [Do].
+//   - Write or delete: [MSet], [MSetEx], [MSetAs], [HSetAs] and [Del].
+//   - Run a list of any commands: [Do]. Run several commands for each key, atomically: [Transactions].
 //   - See which keys have failed, and repeat them: [PartialError], [Outcomes] and [Outcomes.Retry].
-//   - Handle more keys than fit into memory: [MGetSeq], [MSetSeq] and [UnlinkSeq].
+//   - Handle more keys than fit into memory: [MGetSeq], [MSetSeq], [MSetAsSeq] and [UnlinkSeq].
 //   - Control what is sent: [Strategy], [Limits] and [NewPlan].
 //
 // A call is divided by slot, so it is atomic only if its keys share one: see [Native].

@@ -8,8 +8,11 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/batch"
 )
@@ -125,4 +128,51 @@ func ExampleCodec() {
 	fmt.Println(len(pages.Map()["page"]), len(stored.Map()["page"]) < 100)
 	// Output:
 	// 10000 true
+}
+
+func ExampleHSetAs() {
+	ctx := context.Background()
+	client, _, end := newCluster()
+	defer end()
+
+	_, err := batch.HSetAs(ctx, client, []batch.Item[User]{{Key: "user:1", Value: User{"Ada", 1815}, TTL: time.Hour}})
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(client.HGetAll(ctx, "user:1").Val(), client.TTL(ctx, "user:1").Val() > 0)
+	// Output: map[born:1815 name:Ada] true
+}
+
+// An item that cannot be written is the error of its key alone.
+func ExampleMSetAsSeq() {
+	ctx := context.Background()
+	client, _, end := newCluster()
+	defer end()
+
+	users := slices.Values([]batch.Item[User]{{Key: "user:1", TTL: time.Hour}, {Key: "user:2", TTL: -time.Hour}})
+	for key, err := range batch.MSetAsSeq(ctx, client, batch.JSONCodec[User]{}, users) {
+		fmt.Println(key, err)
+	}
+	// Output:
+	// user:1 <nil>
+	// user:2 mset: bad time to live -1h0m0s of item 1: want at least 1ms, or 0 for no expiry
+}
+
+// Each counter gets its time to live in the same transaction.
+func ExampleTransactions() {
+	ctx := context.Background()
+	client, _, end := newCluster()
+	defer end()
+
+	keys := []string{"views:1", "views:2", "views:1"}
+	views := make([]*redis.IntCmd, len(keys))
+	_, err := batch.Transactions(ctx, client, keys, func(i int, tx redis.Pipeliner) {
+		views[i] = tx.Incr(ctx, keys[i])
+		tx.Expire(ctx, keys[i], time.Hour)
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(views[0].Val(), views[1].Val(), views[2].Val())
+	// Output: 1 1 2
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // A call with bad arguments has a nil result. Go panics before it calls a promoted method through a nil pointer, so
-// Values and Results declare the methods of Outcomes again.
+// Values, TypedValues and Results declare the methods of Outcomes again.
 
 // errNilResult is the error of each position in a nil result. With nil, a caller would take the key for a success.
 var errNilResult = badArguments("batch", errors.New("the call had bad arguments, such as no keys, so it has no result"))
@@ -18,6 +18,13 @@ func (v *Values) outcomes() *Outcomes {
 		return nil
 	}
 	return &v.Outcomes
+}
+
+func (v *TypedValues[V]) outcomes() *Outcomes {
+	if v == nil {
+		return nil
+	}
+	return v.Outcomes
 }
 
 func (r *Results) outcomes() *Outcomes {
@@ -62,3 +69,23 @@ func (r *Results) Strategy() Strategy { return r.outcomes().Strategy() }
 
 // Retry is [Outcomes.Retry].
 func (r *Results) Retry(ctx context.Context, x Executor) error { return r.outcomes().Retry(ctx, x) }
+
+// Len is [Outcomes.Len].
+func (v *TypedValues[V]) Len() int { return v.outcomes().Len() }
+
+// Key is [Outcomes.Key].
+func (v *TypedValues[V]) Key(i int) string { return v.outcomes().Key(i) }
+
+// Err is [Outcomes.Err].
+func (v *TypedValues[V]) Err(i int) error { return v.outcomes().Err(i) }
+
+// Outcome is [Outcomes.Outcome].
+func (v *TypedValues[V]) Outcome(i int) routing.Outcome { return v.outcomes().Outcome(i) }
+
+// Strategy is [Outcomes.Strategy].
+func (v *TypedValues[V]) Strategy() Strategy { return v.outcomes().Strategy() }
+
+// Retry is [Outcomes.Retry].
+func (v *TypedValues[V]) Retry(ctx context.Context, x Executor) error {
+	return v.outcomes().Retry(ctx, x)
+}

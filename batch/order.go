@@ -58,16 +58,20 @@ func (w writeSet) avoid(o *Outcomes, parts []Part) (rest []Part) {
 
 // useOf returns the keys of entry i. A command whose keys are unknown may use any key of its slot.
 func (o *Outcomes) useOf(i int) plan.Use {
-	given, ok := o.cmd.(*commands)
-	if !ok {
-		return plan.Use{Keys: []string{o.Key(i)}, Writes: !o.cmd.repeatable(i)}
+	given := callersCommands(o.cmd)
+	use := plan.Use{Writes: !o.cmd.repeatable(i)}
+	if given == nil {
+		use.Keys = []string{o.Key(i)}
+		return use
 	}
-	args := given.args(i)
-	positions, err := routing.Keys(args)
-	use := plan.Use{AllKeys: err != nil || len(positions) == 0, Writes: !o.cmd.repeatable(i)}
-	for _, at := range positions {
-		key, err := routing.ArgText(args[at])
-		use.Keys, use.AllKeys = append(use.Keys, key), use.AllKeys || err != nil
+	for args := range given.args(i) {
+		positions, err := routing.Keys(args)
+		use.AllKeys = use.AllKeys || err != nil
+		for _, at := range positions {
+			key, err := routing.ArgText(args[at])
+			use.Keys, use.AllKeys = append(use.Keys, key), use.AllKeys || err != nil
+		}
 	}
+	use.AllKeys = use.AllKeys || len(use.Keys) == 0
 	return use
 }

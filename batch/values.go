@@ -117,9 +117,9 @@ func (r *Results) call(ctx context.Context, x Executor, opts []Option, cmd comma
 //
 //   - Del, Unlink: keys that existed, each once
 //   - Exists, Touch: keys that exist, each as often as it was given
-//   - MSet, MSetEx: keys that were set, each once
+//   - MSet, MSetEx, MSetAs, HSetAs: keys that were set, each once
 //   - JSONMSet: documents that were set
-//   - Do: commands that were answered without an error
+//   - Do, Transactions: commands or transactions that were answered without an error
 func (r *Results) Count() int64 {
 	if r == nil {
 		return 0

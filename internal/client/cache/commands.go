@@ -87,7 +87,7 @@ func (s *Store) Wrote(args []any, slot int) {
 			s.wroteUnknownKeys(-1)
 		}
 	}
-	if info.Flags&command.Opaque != 0 && !scripts.IsConditionalWrite(args) { // another script may write keys that it has not declared
+	if info.Flags&command.Opaque != 0 && !scripts.IsOwnWrite(args) { // another script may write keys that it has not declared
 		s.wroteUnknownKeys(slot)
 	}
 }

@@ -13,7 +13,7 @@ import (
 // each under that failure.
 var blocksThatRun = map[string][]string{
 	"README.md":                                {"OutcomeOf"},
-	"docs/guide/batches.md":                    {"client.MGet(", "batch.MGet(", ".Retry(", "MSetAs", "batch.MGetAs", "users.At(", "HMGetAs"},
+	"docs/guide/batches.md":                    {"client.MGet(", "batch.MGet(", ".Retry(", "MSetAs", "batch.MGetAs", "users.At(", "HMGetAs", "batch.Transactions("},
 	"docs/guide/failures-and-deadlines.md":     {"250*time.Millisecond", "SafeToRetry", "creditOnce", "WithMaxWait"},
 	"docs/guide/getting-started.md":            {"func shutDown"},
 	"docs/guide/loader.md":                     {"products.Get(", "Invalidate"},

@@ -58,7 +58,7 @@ var notCrossedCalls = map[string]string{
 	"it runs as a crossed call does, with other commands, types or nodes": `Client.ForEachShard Client.ForEachSlave Client.SlaveForKey Client.Ready
 		Client.AsyncAutoPipeline Client.AsyncAutoPipelineWithOptions Client.AutoPipelineWithOptions Loader.GetOne Loader.GetMap
 		batch.Unlink batch.Touch batch.MSetEx batch.MGetAs batch.MSetAs batch.HMGetAs batch.JSONMGet batch.JSONMSet
-		batch.MGetSeq batch.MSetSeq batch.UnlinkSeq batch.Outcomes.Retry batch.Results.Retry batch.Values.Retry`,
+		batch.MGetSeq batch.MSetSeq batch.UnlinkSeq batch.Outcomes.Retry batch.Results.Retry batch.Values.Retry batch.TypedValues.Retry`,
 	"it selects a crossed strategy, or sends a plain command": `batch.Auto batch.Native`,
 	"it stays with one connection, and ends with it":          `Client.Monitor Client.Wait Client.WaitAOF`,
 }
@@ -99,14 +99,18 @@ var (
 )
 
 var writes = []*call{
-	{name: "SET", do: func(ctx context.Context, w *worker) error {
-		value := fmt.Sprint(w.turn)
-		if err := w.wrote(w.client().Set(ctx, w.key, value, time.Hour).Err()); err != nil || !w.knowsState() {
-			return err
+	setting("SET", "", func(ctx context.Context, w *worker, value string) error {
+		return w.client().Set(ctx, w.key, value, time.Hour).Err()
+	}),
+	setting("MSetAsSeq", "batch.MSetAsSeq", func(ctx context.Context, w *worker, value string) (err error) {
+		if w.control {
+			return w.client().Set(ctx, w.key, value, time.Hour).Err()
 		}
-		got, err := w.client().Get(w.fresh(ctx), w.key).Result()
-		return expect(got, value, err)
-	}},
+		for _, err = range batch.MSetAsSeq(ctx, w.own(), batch.StringCodec{}, slices.Values([]batch.Item[string]{{Key: w.key, Value: value, TTL: time.Hour}})) {
+		}
+		return err
+	}).withoutBridge(),
+	{name: "HSetAs", covers: "batch.HSetAs", notBridge: true, do: setHash},
 	{name: "SET-large", costly: true, do: func(ctx context.Context, w *worker) error {
 		return w.wrote(w.client().Set(ctx, near+"sink", largeValue, 0).Err())
 	}},
@@ -119,13 +123,17 @@ var writes = []*call{
 		return appendScript.Run(ctx, w.client(), []string{w.key}, id).Err()
 	}),
 	appending("pipeline", "", appendInPipeline),
-	appending("transaction", "", func(ctx context.Context, w *worker, id string) error {
-		_, err := w.client().TxPipelined(ctx, func(p redis.Pipeliner) error {
-			p.Append(ctx, w.key, id)
-			return p.Expire(ctx, w.key, time.Hour).Err()
+	appending("transaction", "", appendInTransaction),
+	appending("Transactions", "batch.Transactions", func(ctx context.Context, w *worker, id string) error {
+		if w.control {
+			return appendInTransaction(ctx, w, id)
+		}
+		_, err := batch.Transactions(ctx, w.own(), []string{w.key}, func(_ int, tx redis.Pipeliner) {
+			tx.Append(ctx, w.key, id)
+			tx.Expire(ctx, w.key, time.Hour)
 		})
 		return err
-	}),
+	}).withoutBridge(),
 	appending("Watch", "Client.Watch", appendWithWatch),
 	appending("auto-pipeliner", "Client.AutoPipeline", func(ctx context.Context, w *worker, id string) error {
 		pipeliner, err := w.client().AutoPipeline()
@@ -149,6 +157,37 @@ var writes = []*call{
 		_, err := slotmesh.Update(ctx, w.own(), batch.StringCodec{}, w.key, 0, func(old string, _ bool) (string, error) { return old + id, nil })
 		return err
 	}).withoutBridge(),
+}
+
+// setting returns a call that sets the worker's key, and reads it.
+func setting(name, covers string, write func(ctx context.Context, w *worker, value string) error) *call {
+	return &call{name: name, covers: covers, do: func(ctx context.Context, w *worker) error {
+		value := fmt.Sprint(w.turn)
+		if err := w.wrote(write(ctx, w, value)); err != nil || !w.knowsState() {
+			return err
+		}
+		got, err := w.client().Get(w.fresh(ctx), w.key).Result()
+		return expect(got, value, err)
+	}}
+}
+
+var hashScript = redis.NewScript(`redis.call('hset', KEYS[1], 'turn', ARGV[1]) return redis.call('expire', KEYS[1], 3600)`)
+
+func setHash(ctx context.Context, w *worker) (err error) {
+	type hash struct {
+		Turn string `redis:"turn"`
+	}
+	value := fmt.Sprint(w.turn)
+	if w.control {
+		err = hashScript.Run(ctx, w.client(), []string{w.key}, value).Err()
+	} else {
+		_, err = batch.HSetAs(ctx, w.own(), []batch.Item[hash]{{Key: w.key, Value: hash{value}, TTL: time.Hour}})
+	}
+	if err := w.wrote(err); err != nil || !w.knowsState() {
+		return err
+	}
+	got, err := w.client().HGet(w.fresh(ctx), w.key, "turn").Result()
+	return expect(got, value, err)
 }
 
 // appending returns a call that appends an ID to the worker's key. The key then shows how often each call has run.
@@ -176,6 +215,14 @@ func (c *call) withoutBridge() *call {
 
 func appendCommand(ctx context.Context, w *worker, id string) error {
 	return w.client().Append(ctx, w.key, id).Err()
+}
+
+func appendInTransaction(ctx context.Context, w *worker, id string) error {
+	_, err := w.client().TxPipelined(ctx, func(p redis.Pipeliner) error {
+		p.Append(ctx, w.key, id)
+		return p.Expire(ctx, w.key, time.Hour).Err()
+	})
+	return err
 }
 
 func appendInPipeline(ctx context.Context, w *worker, id string) error {

@@ -133,13 +133,17 @@ func (r *rueidisClient) writeWithDoMulti(keys, values []string, ttl time.Duratio
 				commands[i] = set.Build()
 			}
 		}
-		for _, result := range r.client.DoMulti(ctx, commands...) {
-			if err := result.Error(); err != nil {
-				return err
-			}
-		}
-		return nil
+		return firstError(r.client.DoMulti(ctx, commands...))
 	}
+}
+
+func firstError(results []rueidis.RedisResult) error {
+	for _, result := range results {
+		if err := result.Error(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (r *rueidisClient) PreparePipeline(commands []PipelineCommand, value string) WriteCall {

@@ -7,7 +7,7 @@ import (
 
 // Cell is one workload: what the callers do, with how much data, and how far away the servers are.
 type Cell struct {
-	// Command is get, set, mget, mset, msetex, lrange, pipeline, setpipeline, tx, watch or update. A service may also have
+	// Command is get, set, mget, mset, msetex, lrange, pipeline, setpipeline, tx, hsetas, transactions, watch or update. A service may also have
 	// handlers, job, light, hmget, xread, twitter, typed or load.
 	Command string
 	Keys    int // number of keys, commands or list elements in each call
@@ -42,7 +42,7 @@ func (c Cell) Name() string {
 	switch {
 	case c.Command == "load":
 		name += fmt.Sprintf("%d/%d%%", c.Keys, c.HitPercent)
-	case c.isBatch() || c.isPipeline() || c.isTyped() || c.readsList():
+	case c.isBatch() || c.isPipeline() || c.isTyped() || c.readsList() || c.writesRecords():
 		name += fmt.Sprint(c.Keys)
 	case c.Command == "twitter":
 		name += fmt.Sprint(c.Mix.Cluster)
@@ -78,6 +78,8 @@ func (c Cell) readsPages() bool { return c.isTyped() || c.Command == "load" }
 func (c Cell) readsList() bool { return c.Command == "lrange" }
 
 func (c Cell) updatesKeys() bool { return c.Command == "watch" || c.Command == "update" }
+
+func (c Cell) writesRecords() bool { return c.Command == "hsetas" || c.Command == "transactions" }
 
 func (c Cell) hasJob() bool { return c.Command == "job" }
 

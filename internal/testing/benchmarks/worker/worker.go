@@ -102,6 +102,8 @@ func (w *worker) measure(r *MeasureRequest) (_ Response, err error) {
 		switch {
 		case r.Cell.readsPages():
 			w.pages, w.callers, err = preparePages(w.opened, r.Cell)
+		case r.Cell.writesRecords():
+			w.callers, err = prepareRecords(w.opened, r.Cell)
 		case w.opened.Client == Raw:
 			w.callers, err = prepareRaw(w.opened.Config, r.Cell)
 		default:

@@ -224,9 +224,11 @@ func useBatches(c *harness.Cluster, client *slotmesh.Client) {
 	works(batch.Touch(ctx, client, keys))
 	works(batch.Del(ctx, client, keys))
 	works(batch.Unlink(ctx, client, keys))
-	works(batch.HMGetAs[struct {
-		Name string `redis:"name"`
-	}](ctx, client, keys))
+	type named struct {
+		Name string `redis:"name,omitempty"`
+	}
+	works(batch.HSetAs(ctx, client, []batch.Item[named]{{Key: keys[0], Value: named{"n"}, TTL: time.Hour}, {Key: keys[1], TTL: time.Hour}}))
+	works(batch.HMGetAs[named](ctx, client, keys))
 	works(client.GetOrLoad(ctx, "loaded", time.Hour, func(context.Context) (string, error) {
 		time.Sleep(2 * time.Second) // the lock is renewed meanwhile
 		return "v", nil

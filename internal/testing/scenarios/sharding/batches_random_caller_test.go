@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"slices"
@@ -28,9 +29,10 @@ type caller struct {
 	// groups holds the caller's keys. The keys in groups[0] can be in any slots. Each of the remaining groups has keys
 	// of a single slot.
 	groups  [][]*trackedKey
-	old     []*trackedKey // keys that are no longer used
-	texts   int           // number of values that c.text has generated
-	hasTime bool          // true if the current call has a long deadline, so it should not time out
+	hashes  map[*trackedKey]*trackedKey // for a key of a group, a hash with the same hash tag
+	old     []*trackedKey               // keys that are no longer used
+	texts   int                         // number of values that c.text has generated
+	hasTime bool                        // true if the current call has a long deadline, so it should not time out
 }
 
 const (
@@ -42,7 +44,7 @@ const (
 )
 
 func newCaller(ctx context.Context, m *round, number uint64) *caller {
-	c := &caller{round: m, going: ctx, random: m.random(number)}
+	c := &caller{round: m, going: ctx, random: m.random(number), hashes: map[*trackedKey]*trackedKey{}}
 	for i := range len(m.slots) + 1 {
 		var group []*trackedKey
 		for n := range keysPerGroup {
@@ -58,7 +60,21 @@ func newCaller(ctx context.Context, m *round, number uint64) *caller {
 }
 
 // all returns all keys, including those that are no longer used.
-func (c *caller) all() []*trackedKey { return slices.Concat(slices.Concat(c.groups...), c.old) }
+func (c *caller) all() []*trackedKey {
+	return slices.Concat(slices.Concat(c.groups...), c.old, slices.Collect(maps.Values(c.hashes)))
+}
+
+const hashSuffix = ":hash"
+
+func (c *caller) hashesBeside(keys []*trackedKey) (hashes []*trackedKey) {
+	for _, k := range keys {
+		if c.hashes[k] == nil {
+			c.hashes[k] = newTrackedKey(k.name + hashSuffix)
+		}
+		hashes = append(hashes, c.hashes[k])
+	}
+	return hashes
+}
 
 // work makes calls until the round is over.
 func (c *caller) work() {
@@ -113,7 +129,7 @@ func (c *caller) pick(native bool) (keys []*trackedKey, opts []batch.Option) {
 func (c *caller) renew() {
 	for _, group := range c.groups {
 		for i, k := range group {
-			if len(k.open) > mostOpenWrites {
+			if hash := c.hashes[k]; len(k.open) > mostOpenWrites || (hash != nil && len(hash.open) > mostOpenWrites) {
 				c.old = append(c.old, k)
 				group[i] = newTrackedKey(k.name + "'")
 			}

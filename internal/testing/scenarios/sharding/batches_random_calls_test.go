@@ -26,6 +26,10 @@ var callKinds = []struct {
 	{"Exists", true, countingCall(batch.Exists, existsRequest)},
 	{"Touch", true, countingCall(batch.Touch, existsRequest)},
 	{"Do", false, (*caller).do},
+	{"Transactions", false, (*caller).transactions},
+	{"HSetAs", false, (*caller).hsetAs},
+	{"HMGetAs", false, (*caller).hmgetAs},
+	{"MSetAsSeq", false, (*caller).msetAsSeq},
 	{"MGetSeq", false, (*caller).mgetSeq},
 	{"MSetSeq", false, (*caller).msetSeq},
 	{"UnlinkSeq", false, (*caller).unlinkSeq},
@@ -178,6 +182,55 @@ func (c *caller) do(ctx context.Context, keys []*trackedKey, opts []batch.Option
 		keys: keys, requests: requests, outcomes: &results.Outcomes, once: true,
 		reply:   func(i int) string { return replyTo(cmds[i].(*redis.Cmd)) },
 		inOrder: c.refusals() == before, // order is guaranteed only if no command was redirected or retried
+	}, err)
+}
+
+// transactions runs two commands for each key. The model takes them for one request, so it notices if only one has run.
+func (c *caller) transactions(ctx context.Context, keys []*trackedKey, opts []batch.Option) {
+	requests, cmds := make([]request, len(keys)), make([][2]*redis.Cmd, len(keys))
+	before := c.refusals()
+	results, err := batch.Transactions(ctx, c.client, names(keys), func(i int, tx redis.Pipeliner) {
+		first, second := doCommands[c.random.IntN(len(doCommands))], doCommands[c.random.IntN(len(doCommands))]
+		cmds[i][0] = tx.Do(ctx, append([]any{first.name, keys[i].name}, first.args...)...)
+		cmds[i][1] = tx.Do(ctx, append([]any{second.name, keys[i].name}, second.args...)...)
+		requests[i] = request{first.name + "+" + second.name, first.reads && second.reads, func(c contents) (contents, string) {
+			c, one := first.does(c)
+			c, two := second.does(c)
+			return c, one + "+" + two
+		}}
+	}, opts...)
+	c.check(&madeCall{
+		keys: keys, requests: requests, outcomes: &results.Outcomes, once: true,
+		reply:   func(i int) string { return replyTo(cmds[i][0]) + "+" + replyTo(cmds[i][1]) },
+		inOrder: c.refusals() == before,
+	}, err)
+}
+
+// oneField is a hash whose field counts as the value of its key.
+type oneField struct {
+	Value string `redis:"value"`
+}
+
+func (c *caller) hsetAs(ctx context.Context, keys []*trackedKey, opts []batch.Option) {
+	keys = c.hashesBeside(keys)
+	pairs, requests := c.pairs(keys, true)
+	var items []batch.Item[oneField]
+	for _, pair := range pairs {
+		items = append(items, batch.Item[oneField]{Key: pair.Key, Value: oneField{pair.Value}, TTL: time.Hour})
+	}
+	results, err := batch.HSetAs(ctx, c.client, items, opts...)
+	c.checkPairs(keys, requests, results, err)
+}
+
+func (c *caller) hmgetAs(ctx context.Context, keys []*trackedKey, opts []batch.Option) {
+	keys = c.hashesBeside(keys)
+	values, err := batch.HMGetAs[oneField](ctx, c.client, names(keys), opts...)
+	c.check(&madeCall{
+		keys: keys, requests: slices.Repeat([]request{getRequest}, len(keys)), outcomes: values.Outcomes,
+		reply: func(i int) string {
+			hash, there := values.At(i)
+			return valueOrNil(hash.Value, there)
+		},
 	}, err)
 }
 

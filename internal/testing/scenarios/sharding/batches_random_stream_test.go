@@ -42,6 +42,16 @@ func (c *caller) msetSeq(ctx context.Context, keys []*trackedKey, opts []batch.O
 	s.write(batch.MSetSeq(ctx, c.client, taken(s, pairs), opts...))
 }
 
+func (c *caller) msetAsSeq(ctx context.Context, keys []*trackedKey, opts []batch.Option) {
+	pairs, requests := c.pairs(keys, true)
+	var items []batch.Item[string]
+	for _, pair := range pairs {
+		items = append(items, batch.Item[string]{Key: pair.Key, Value: pair.Value, TTL: time.Hour})
+	}
+	s := c.newStream(keys, requests)
+	s.write(batch.MSetAsSeq(ctx, c.client, batch.StringCodec{}, taken(s, items), opts...))
+}
+
 func (c *caller) unlinkSeq(ctx context.Context, keys []*trackedKey, opts []batch.Option) {
 	s := c.newStream(keys, slices.Repeat([]request{delRequest}, len(keys)))
 	s.write(batch.UnlinkSeq(ctx, c.client, taken(s, names(keys)), opts...))

@@ -196,7 +196,11 @@ func (m *round) settle(callers []*caller) {
 
 // contents returns the contents of a key on the node at addr.
 func (m *round) contents(addr, key string) contents {
-	value, err := m.Do(m.T.Context(), addr, "get", key)
+	read := []any{"get", key}
+	if strings.HasSuffix(key, hashSuffix) {
+		read = []any{"hget", key, "value"}
+	}
+	value, err := m.Do(m.T.Context(), addr, read...)
 	if err == redis.Nil {
 		return contents{}
 	}

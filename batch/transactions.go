@@ -1,0 +1,137 @@
+package batch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/internal/client/marshaled"
+	"github.com/slotmesh/slotmesh/routing"
+)
+
+// Transactions runs one transaction (MULTI and EXEC) for each key, pipelined by node. An empty list gives [ErrNoKeys] and a
+// nil result. Before anything is sent, it calls `queue` once for each position, in order. The commands that `queue` adds to tx
+// hold their replies afterwards. [Results.Count] counts the transactions without an error; [redis.Nil] is none.
+//
+// The commands may use other keys in the slot of keys[i]. If one uses another slot, the call fails with
+// [routing.ErrCrossSlot] and sends nothing. It also sends nothing if `queue` calls tx.Exec.
+//
+// A transaction runs whole or not at all, and twice only with slotmesh.Idempotent. Redis has no rollback: an error such as
+// WRONGTYPE fails the key with the outcome [routing.Done], and the other commands of its transaction have run. Transactions
+// with a common key run in order, as the commands of [Do] do.
+//
+// Script.Run and Eval need no loading. If neither the client nor the node knows the script of an EvalSha, nothing of
+// that transaction runs.
+//
+// The result refers to the slice `keys`: do not change that slice while you use the result.
+func Transactions(ctx context.Context, x Executor, keys []string, queue func(i int, tx redis.Pipeliner), opts ...Option) (*Results, error) {
+	r := resultsOf(opTransactions, keys)
+	set, err := r.checkSeveral(ctx, x, opts)
+	if err != nil {
+		return nil, err
+	}
+	if queue == nil {
+		return nil, badArguments(opTransactions, errors.New("nil function"))
+	}
+	t := &transactions{commands{results: r, ops: make([]routing.Op, len(keys)), ends: make([]int, len(keys))}}
+	if err = t.collect(queue); err == nil {
+		err = t.prepare(ctx, x)
+	}
+	if err != nil {
+		for _, cmd := range t.cmds {
+			cmd.SetErr(err)
+		}
+		return nil, err
+	}
+	return r, r.run(ctx, x, set, t)
+}
+
+const opTransactions = "transactions"
+
+// transactions implements Transactions. Each entry has the commands between MULTI and EXEC.
+type transactions struct{ commands }
+
+// collect fills t.cmds and t.ends.
+func (t *transactions) collect(queue func(int, redis.Pipeliner)) error {
+	tx := newTxQueue()
+	for i := range t.ends {
+		queue(i, tx)
+		if i == 0 {
+			t.cmds = make([]redis.Cmder, 0, len(t.ends)*min(tx.Len(), 4))
+		}
+		t.cmds = append(t.cmds, tx.Cmds()...)
+		t.ends[i] = len(t.cmds)
+		if tx.hasExec {
+			return badArguments(opTransactions, fmt.Errorf("transaction %d: %w", i, errExec))
+		}
+		tx.Discard()
+	}
+	return nil
+}
+
+// prepare checks all transactions, and fills t.ops.
+func (t *transactions) prepare(ctx context.Context, x Executor) (err error) {
+	whole := &marshaled.Transaction{Cmder: newExec()}
+	hasSlots := true
+	for i := range t.ops {
+		op, key := &t.ops[i], t.results.Key(i)
+		if whole.Queued = t.of(i); len(whole.Queued) == 0 {
+			t.results.count.Add(1)
+			continue
+		}
+		if *op, err = x.Op(ctx, whole); err != nil {
+			return fmt.Errorf("%s: transaction %d: %w", opTransactions, i, err)
+		}
+		slot := int(hashtag.Slot(key))
+		if hasSlots && op.Slot != slot {
+			probe, err := x.Op(ctx, redis.NewIntCmd(ctx, "exists", key)) // without slots, all keys count as slot 0
+			if err != nil {
+				return err
+			}
+			hasSlots = probe.Slot == slot
+		}
+		switch {
+		case !hasSlots:
+			op.Slot = 0
+		case op.Slot == routing.AnySlot:
+			op.Slot = slot
+		case op.Slot != slot:
+			return badArguments(opTransactions, fmt.Errorf("transaction %d: %w: its key is in slot %d, and its commands are for slot %d: give the keys a common hash tag",
+				i, routing.ErrCrossSlot, slot, op.Slot))
+		}
+		op.Flags &^= routing.FromReplica
+	}
+	return nil
+}
+
+func newExec() redis.Cmder { return redis.NewSliceCmd(context.Background(), "exec") }
+
+// prune removes the empty transactions.
+func (t *transactions) prune(parts []Part) {
+	remove(parts, func(i int) bool { return len(t.of(i)) == 0 })
+}
+
+func (t *transactions) fillOp(op *routing.Op, keys []int) {
+	*op = t.ops[keys[0]]
+	op.Cmd = newExec()
+}
+
+func (t *transactions) store(op *routing.Op, keys []int) {
+	// EXEC has an error only if the transaction as a whole has failed.
+	if err := op.Cmd.Err(); err != nil {
+		if op.Err = err; !errors.As(err, new(*routing.Error)) {
+			op.Outcome = routing.NotExecuted // the node has refused a command
+		}
+	} else {
+		op.Err, op.Outcome = nil, routing.Done
+		for _, cmd := range t.of(keys[0]) {
+			if err := cmd.Err(); err != nil && err != redis.Nil && op.Err == nil {
+				op.Err = err
+			}
+		}
+	}
+	t.commands.store(op, keys)
+}

@@ -1,0 +1,25 @@
+package marshaled
+
+import (
+	"slices"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// A Transaction stands for MULTI, some commands and EXEC. Package batch passes it to Router.Op.
+type Transaction struct {
+	redis.Cmder // EXEC
+	Queued      []redis.Cmder
+}
+
+// Cmds returns the queued commands, with the function Cmd applied to each. It does not change t.Queued.
+func (t *Transaction) Cmds() []redis.Cmder {
+	if !slices.ContainsFunc(t.Queued, needsMarshaling) {
+		return t.Queued
+	}
+	cmds := make([]redis.Cmder, len(t.Queued))
+	for i, cmd := range t.Queued {
+		cmds[i] = Cmd(cmd)
+	}
+	return cmds
+}
