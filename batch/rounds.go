@@ -29,7 +29,7 @@ func (o *Outcomes) rounds(p *Plan, atOnce int) rounds {
 	c := cutter{cmd: o.cmd, limits: o.opts.limits}
 	switch {
 	case o.used == Serial:
-		slices.SortFunc(parts, func(a, b Part) int { return a.Keys[0] - b.Keys[0] })
+		sortByPosition(parts)
 		return rounds{senders: 1, parts: parts, size: 1}
 	case atOnce >= len(groups) && c.fit(groups):
 		return rounds{senders: 1, parts: parts, size: len(parts)}
@@ -57,7 +57,8 @@ func (r *rounds) next(taken *Group) (round []Part) {
 	return r.cutter.pipeline(taken)
 }
 
-// onePartPerKey returns the parts and groups of p, but with a part for each key.
+// onePartPerKey returns the parts and groups of p, but with a part for each key. Each node gets its keys in the caller's order:
+// in the order of their slots, each step of a large call would miss the processor's cache.
 func onePartPerKey(p *Plan) ([]Part, []Group) {
 	parts := make([]Part, 0, p.keys)
 	groups := make([]Group, len(p.groups))
@@ -69,8 +70,13 @@ func onePartPerKey(p *Plan) ([]Part, []Group) {
 			}
 		}
 		groups[i] = Group{Addr: g.Addr, Parts: parts[first:]}
+		sortByPosition(groups[i].Parts)
 	}
 	return parts, groups
+}
+
+func sortByPosition(parts []Part) {
+	slices.SortFunc(parts, func(a, b Part) int { return a.Keys[0] - b.Keys[0] })
 }
 
 // cut returns a Part that has only p.Keys[from:to].

@@ -36,11 +36,8 @@ func Transactions(ctx context.Context, x Executor, keys []string, queue func(i i
 	if queue == nil {
 		return nil, badArguments(opTransactions, errors.New("nil function"))
 	}
-	t := &transactions{commands{results: r, ops: make([]routing.Op, len(keys)), ends: make([]int, len(keys))}}
-	if err = t.collect(queue); err == nil {
-		err = t.prepare(ctx, x)
-	}
-	if err != nil {
+	t := &transactions{commands: commands{results: r, ops: make([]routing.Op, len(keys)), ends: make([]int, len(keys))}, sizes: make([]int, len(keys))}
+	if err := t.collect(ctx, x, queue); err != nil {
 		for _, cmd := range t.cmds {
 			cmd.SetErr(err)
 		}
@@ -52,11 +49,16 @@ func Transactions(ctx context.Context, x Executor, keys []string, queue func(i i
 const opTransactions = "transactions"
 
 // transactions implements Transactions. Each entry has the commands between MULTI and EXEC.
-type transactions struct{ commands }
+type transactions struct {
+	commands
+	sizes []int // measured while the commands are in the processor's cache
 
-// collect fills t.cmds and t.ends.
-func (t *transactions) collect(queue func(int, redis.Pipeliner)) error {
-	tx := newTxQueue()
+	lacksSlots bool // the servers are no cluster
+}
+
+// collect calls `queue` for each key, and returns the error of the first transaction that cannot be sent.
+func (t *transactions) collect(ctx context.Context, x Executor, queue func(int, redis.Pipeliner)) (err error) {
+	tx, whole := newTxQueue(), &marshaled.Transaction{Cmder: newExec()}
 	for i := range t.ends {
 		queue(i, tx)
 		if i == 0 {
@@ -64,48 +66,49 @@ func (t *transactions) collect(queue func(int, redis.Pipeliner)) error {
 		}
 		t.cmds = append(t.cmds, tx.Cmds()...)
 		t.ends[i] = len(t.cmds)
-		if tx.hasExec {
-			return badArguments(opTransactions, fmt.Errorf("transaction %d: %w", i, errExec))
-		}
+		t.sizes[i], whole.Queued = t.commands.size(i), t.of(i)
 		tx.Discard()
+		switch {
+		case err != nil:
+		case tx.hasExec:
+			err = badArguments(opTransactions, fmt.Errorf("transaction %d: %w", i, errExec))
+		case len(whole.Queued) == 0:
+			t.results.count.Add(1)
+		default:
+			err = t.prepare(ctx, x, i, whole)
+		}
 	}
+	return err
+}
+
+// prepare checks transaction i, and fills its op.
+func (t *transactions) prepare(ctx context.Context, x Executor, i int, whole *marshaled.Transaction) (err error) {
+	op, key := &t.ops[i], t.results.Key(i)
+	if *op, err = x.Op(ctx, whole); err != nil {
+		return fmt.Errorf("%s: transaction %d: %w", opTransactions, i, err)
+	}
+	slot := int(hashtag.Slot(key))
+	if !t.lacksSlots && op.Slot != slot {
+		probe, err := x.Op(ctx, redis.NewIntCmd(ctx, "exists", key)) // without slots, all keys count as slot 0
+		if err != nil {
+			return err
+		}
+		t.lacksSlots = probe.Slot != slot
+	}
+	switch {
+	case t.lacksSlots:
+		op.Slot = 0
+	case op.Slot == routing.AnySlot:
+		op.Slot = slot
+	case op.Slot != slot:
+		return badArguments(opTransactions, fmt.Errorf("transaction %d: %w: its key is in slot %d, and its commands are for slot %d: give the keys a common hash tag",
+			i, routing.ErrCrossSlot, slot, op.Slot))
+	}
+	op.Flags &^= routing.FromReplica
 	return nil
 }
 
-// prepare checks all transactions, and fills t.ops.
-func (t *transactions) prepare(ctx context.Context, x Executor) (err error) {
-	whole := &marshaled.Transaction{Cmder: newExec()}
-	hasSlots := true
-	for i := range t.ops {
-		op, key := &t.ops[i], t.results.Key(i)
-		if whole.Queued = t.of(i); len(whole.Queued) == 0 {
-			t.results.count.Add(1)
-			continue
-		}
-		if *op, err = x.Op(ctx, whole); err != nil {
-			return fmt.Errorf("%s: transaction %d: %w", opTransactions, i, err)
-		}
-		slot := int(hashtag.Slot(key))
-		if hasSlots && op.Slot != slot {
-			probe, err := x.Op(ctx, redis.NewIntCmd(ctx, "exists", key)) // without slots, all keys count as slot 0
-			if err != nil {
-				return err
-			}
-			hasSlots = probe.Slot == slot
-		}
-		switch {
-		case !hasSlots:
-			op.Slot = 0
-		case op.Slot == routing.AnySlot:
-			op.Slot = slot
-		case op.Slot != slot:
-			return badArguments(opTransactions, fmt.Errorf("transaction %d: %w: its key is in slot %d, and its commands are for slot %d: give the keys a common hash tag",
-				i, routing.ErrCrossSlot, slot, op.Slot))
-		}
-		op.Flags &^= routing.FromReplica
-	}
-	return nil
-}
+func (t *transactions) size(i int) int { return t.sizes[i] }
 
 func newExec() redis.Cmder { return redis.NewSliceCmd(context.Background(), "exec") }
 
@@ -125,7 +128,7 @@ func (t *transactions) store(op *routing.Op, keys []int) {
 		if op.Err = err; !errors.As(err, new(*routing.Error)) {
 			op.Outcome = routing.NotExecuted // the node has refused a command
 		}
-	} else {
+	} else if t.given != nil { // hooks have left the errors only in the commands
 		op.Err, op.Outcome = nil, routing.Done
 		for _, cmd := range t.of(keys[0]) {
 			if err := cmd.Err(); err != nil && err != redis.Nil && op.Err == nil {
