@@ -164,6 +164,29 @@ func ExampleClient_ScanAll() {
 	// Output: [session:1 session:2]
 }
 
+// UnlinkAll deletes the matching keys of all masters, one page of the scan at a time.
+func ExampleClient_UnlinkAll() {
+	cluster, err := clustertest.New(clustertest.Config{})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer cluster.Close()
+	ctx := context.Background()
+
+	client := slotmesh.NewClusterClient(&redis.ClusterOptions{Addrs: cluster.Addrs()})
+	defer client.Close()
+
+	if err := client.MSet(ctx, "session:1", "Ada", "session:2", "Grace", "page:home", "Welcome").Err(); err != nil {
+		log.Fatal(err)
+	}
+	deleted, err := client.UnlinkAll(ctx, "session:*")
+	if err != nil {
+		log.Fatalf("after %d keys: %v", deleted, err)
+	}
+	fmt.Println(deleted, "deleted,", client.DBSize(ctx).Val(), "left")
+	// Output: 2 deleted, 1 left
+}
+
 // Each addr parameter adds a seed. Printed Options do not contain the password.
 func ExampleParseURL() {
 	opts, err := slotmesh.ParseURL("redis://ada:pa55@10.0.0.1:7000?addr=10.0.0.2:7000&read_timeout=2s")

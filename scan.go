@@ -3,16 +3,19 @@ package slotmesh
 import (
 	"context"
 	"errors"
+	"fmt"
 	"iter"
 	"strings"
 	"sync/atomic"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/slotmesh/slotmesh/internal/client/slotscan"
 	"github.com/slotmesh/slotmesh/internal/shared/sleep"
 )
 
-// ScanOption changes how ScanAll works.
+// ScanOption changes how ScanAll and UnlinkAll work.
 type ScanOption func(*scanOptions)
 
 type scanOptions struct {
@@ -55,24 +58,13 @@ const defaultScanCount = 10_000
 //	}
 func (c *Client) ScanAll(ctx context.Context, match string, opts ...ScanOption) iter.Seq2[string, error] {
 	match = strings.Clone(match)
-	o := scanOptions{count: defaultScanCount}
-	for _, opt := range opts {
-		if opt == nil {
-			return func(yield func(string, error) bool) { yield("", errors.New("slotmesh: ScanAll: nil option")) }
-		}
-		opt(&o)
-	}
+	o, invalid := scanOptionsOf(ctx, opts)
 	return func(yield func(string, error) bool) {
-		if err := o.check(ctx); err != nil {
-			yield("", err)
+		if invalid != nil {
+			yield("", fmt.Errorf("slotmesh: ScanAll: %w", invalid))
 			return
 		}
-		var read atomic.Int64
-		metered := slotscan.WithMeter(ctx, &read)
-		for position, more := uint64(0), true; more; more = position != 0 {
-			begun := time.Now()
-			read.Store(int64(o.pageSize())) // in case a hook replaces the context
-			keys, next, err := c.ScanType(metered, position, match, int64(o.pageSize()), o.keyType).Result()
+		for keys, err := range o.pages(ctx, match, c.Process) {
 			if err != nil {
 				yield("", err)
 				return
@@ -82,16 +74,50 @@ func (c *Client) ScanAll(ctx context.Context, match string, opts ...ScanOption) 
 					return
 				}
 			}
+		}
+	}
+}
+
+// pages runs a scan with the function `process`, and returns the keys of each page. It ends after an error.
+func (o *scanOptions) pages(ctx context.Context, match string, process redis.ProcessHook) iter.Seq2[[]string, error] {
+	return func(yield func([]string, error) bool) {
+		var read atomic.Int64
+		metered := slotscan.WithMeter(ctx, &read)
+		for position := uint64(0); ; {
+			begun := time.Now()
+			read.Store(int64(o.pageSize())) // in case a hook replaces the context
+			cmd := redis.NewScanCmd(metered, nil, o.args(position, match)...)
+			if err := process(metered, cmd); err != nil {
+				yield(nil, err)
+				return
+			}
+			keys, next := cmd.Val()
+			if !yield(keys, nil) || next == 0 {
+				return
+			}
 			position = next
-			if position != 0 && o.rate > 0 {
+			if o.rate > 0 {
 				pause := time.Duration(read.Load())*time.Second/time.Duration(o.rate) - time.Since(begun)
 				if err := sleep.For(ctx, pause); err != nil {
-					yield("", err)
+					yield(nil, err)
 					return
 				}
 			}
 		}
 	}
+}
+
+// args returns the arguments of SCAN for one page, in the form that hooks know from the method ScanType.
+func (o *scanOptions) args(position uint64, match string) []any {
+	args := []any{"scan", position}
+	if match != "" {
+		args = append(args, "match", match)
+	}
+	args = append(args, "count", int64(o.pageSize()))
+	if o.keyType != "" {
+		args = append(args, "type", o.keyType)
+	}
+	return args
 }
 
 // pageSize returns the number of keys to read at once. With WithScanRate, a page is limited to a tenth of the keys of
@@ -103,14 +129,21 @@ func (o *scanOptions) pageSize() int {
 	return min(o.count, 1+o.rate/10)
 }
 
-func (o *scanOptions) check(ctx context.Context) error {
+func scanOptionsOf(ctx context.Context, opts []ScanOption) (*scanOptions, error) {
+	o := &scanOptions{count: defaultScanCount}
+	for _, opt := range opts {
+		if opt == nil {
+			return nil, errors.New("nil option")
+		}
+		opt(o)
+	}
 	switch {
 	case ctx == nil:
-		return errors.New("slotmesh: ScanAll: nil context")
+		return nil, errors.New("nil context")
 	case o.count < 1:
-		return errors.New("slotmesh: ScanAll: WithScanCount needs a positive number")
+		return nil, errors.New("WithScanCount needs a positive number")
 	case o.rate < 0:
-		return errors.New("slotmesh: ScanAll: WithScanRate needs a positive number, or 0 for no limit")
+		return nil, errors.New("WithScanRate needs a positive number, or 0 for no limit")
 	}
-	return nil
+	return o, nil
 }

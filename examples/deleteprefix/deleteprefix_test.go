@@ -27,9 +27,9 @@ func TestOnlyKeysWithThePrefixAreDeleted(t *testing.T) {
 
 	deleted, err := deletePrefix(t.Context(), client, "s*:", 0)
 	require.NoError(t, err)
-	require.Equal(t, 1, deleted, "the star is a part of the prefix")
+	require.EqualValues(t, 1, deleted, "the star is a part of the prefix")
 	deleted, err = deletePrefix(t.Context(), client, "session:", 0)
 	require.NoError(t, err)
-	require.Equal(t, 5000, deleted)
+	require.EqualValues(t, 5000, deleted)
 	require.EqualValues(t, 3, client.DBSize(t.Context()).Val())
 }

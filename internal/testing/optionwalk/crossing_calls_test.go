@@ -269,6 +269,7 @@ var wholeCluster = []*call{
 		}
 		return expectAllFixed(found, nil)
 	}},
+	{name: "UnlinkAll", covers: "Client.UnlinkAll", costly: true, notBridge: true, do: unlinkAllAndSet},
 	{name: "ForEachMaster", covers: "Client.ForEachMaster", costly: true, notBridge: true, do: func(ctx context.Context, w *worker) error {
 		resumeTraffic(ctx, w)
 		ping := func(ctx context.Context, node *redis.Client) error { return node.Ping(ctx).Err() }
@@ -312,6 +313,41 @@ func scanWithCursor(ctx context.Context, w *worker) error {
 		found = append(found, key)
 	}
 	return expectAllFixed(found, keys.Err())
+}
+
+// unlinkAllAndSet deletes what its last call has set. The count can be too low after a lost reply, so it looks for the keys instead.
+func unlinkAllAndSet(ctx context.Context, w *worker) error {
+	m, suffix := multiKey{worker: w}, ":"+w.key+":unlinked"
+	keys := []string{w.key + suffix, far + suffix}
+	if err := unlinkAll(ctx, w, "*"+suffix); err != nil {
+		return w.wrote(err)
+	}
+	if w.knowsState() {
+		if err := m.expectValues(w.fresh(ctx), keys, make([]string, len(keys))); err != nil {
+			return err
+		}
+	}
+	return w.wrote(m.set(ctx, keys, "v"))
+}
+
+func unlinkAll(ctx context.Context, w *worker, match string) error {
+	if !w.control {
+		_, err := w.own().UnlinkAll(ctx, match)
+		return err
+	}
+	unlink := func(ctx context.Context, node *redis.Client) error {
+		keys := node.Scan(ctx, 0, match, 1000).Iterator()
+		for key := range keys.Vals(ctx) {
+			if err := w.client().Unlink(ctx, key).Err(); err != nil {
+				return err
+			}
+		}
+		return keys.Err()
+	}
+	if client, ok := w.client().(nodeClients); ok {
+		return client.ForEachMaster(ctx, unlink)
+	}
+	return unlink(ctx, w.client().(*redis.Client))
 }
 
 var slowCalls = []*call{

@@ -12,12 +12,13 @@ import (
 	"github.com/slotmesh/slotmesh/batch"
 )
 
-// callKinds lists the functions of package batch that callers use.
+// callKinds lists the calls with many keys that callers use.
 var callKinds = []struct {
 	name   string
 	native bool // the function accepts the strategy Native
 	make   makeCall
 }{
+	{"UnlinkAll", false, (*caller).unlinkAll},
 	{"MGet", true, (*caller).mget},
 	{"MSet", true, (*caller).mset},
 	{"MSetEx", true, (*caller).msetex},

@@ -1,0 +1,149 @@
+package slotmesh
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/slotmesh/slotmesh/batch"
+	"github.com/slotmesh/slotmesh/internal/client/command"
+)
+
+// UnlinkAll deletes the keys that [Client.ScanAll] returns for the same pattern and options, and returns their number. It
+// refuses an empty pattern: pass "*" to delete all keys. It holds one page of the scan in memory, and scans the masters,
+// whatever ReadFrom is.
+//
+// It is not atomic. A key that exists during the whole call is deleted, even if slots move or masters fail meanwhile. A key that is
+// written meanwhile can remain. After an error, some keys can remain too, and it is safe to call UnlinkAll again.
+//
+// The number counts the deletions that a server has confirmed, also with an error. If a reply is lost, UnlinkAll deletes these keys again,
+// so the number can be too low.
+//
+// Hooks see each page as a SCAN command and an UNLINK command. If a hook adds a prefix to keys and patterns, UnlinkAll deletes the
+// keys that the scan has found, whether or not that hook removes the prefix from the result of SCAN.
+func (c *Client) UnlinkAll(ctx context.Context, match string, opts ...ScanOption) (int64, error) {
+	o, err := scanOptionsOf(ctx, opts)
+	if err != nil {
+		return 0, fmt.Errorf("slotmesh: UnlinkAll: %w", err)
+	}
+	if match == "" {
+		return 0, errors.New(`slotmesh: UnlinkAll: empty pattern: pass "*" to delete all keys`)
+	}
+	u := &unlinker{client: c, found: make(map[string]bool)}
+	process := c.hooks.around(u.process, c.routePipeline).process
+	ctx = WithReadFrom(ctx, ReadMaster) // a replica may lack the latest keys
+	for keys, err := range o.pages(ctx, match, process) {
+		if err == nil {
+			err = u.unlinkPage(ctx, keys, process)
+		}
+		if err != nil {
+			return u.deleted.Load(), err
+		}
+	}
+	return u.deleted.Load(), nil
+}
+
+// An unlinker comes after the hooks in one call of UnlinkAll. There it sees the names that the servers have for the keys, and it lets
+// no other name be deleted.
+type unlinker struct {
+	client  *Client
+	deleted atomic.Int64
+
+	mu       sync.Mutex      // a hook may call `next` on another goroutine
+	found    map[string]bool // the keys of the current page, as the servers have returned them
+	returned []string        // its keys as the hooks have returned them
+}
+
+var errNotScanned = errors.New("slotmesh: UnlinkAll: a key of UNLINK is none that SCAN has found: a hook must give both commands the same prefix")
+
+// unlinkPage passes the deletion of the keys through the hooks.
+func (u *unlinker) unlinkPage(ctx context.Context, keys []string, process redis.ProcessHook) error {
+	u.beginPage(keys)
+	defer u.endPage()
+	if len(keys) == 0 {
+		return nil
+	}
+	args := append(make([]any, 0, 1+len(keys)), "unlink")
+	for _, key := range keys {
+		args = append(args, key)
+	}
+	return process(ctx, redis.NewIntCmd(ctx, args...))
+}
+
+func (u *unlinker) beginPage(keys []string) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.returned = keys
+}
+
+func (u *unlinker) endPage() {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	clear(u.found)
+	u.returned = nil
+}
+
+// process sends a command that has passed the hooks.
+func (u *unlinker) process(ctx context.Context, cmd redis.Cmder) error {
+	if cmd.Name() == "unlink" {
+		err := u.unlink(ctx, cmd)
+		cmd.SetErr(err)
+		return err
+	}
+	err := u.client.route(ctx, cmd)
+	if scan, ok := cmd.(*redis.ScanCmd); ok && err == nil && cmd.Name() == "scan" {
+		keys, _ := scan.Val()
+		u.mu.Lock()
+		defer u.mu.Unlock()
+		for _, key := range keys {
+			u.found[key] = true
+		}
+	}
+	return err
+}
+
+func (u *unlinker) unlink(ctx context.Context, cmd redis.Cmder) error {
+	keys, err := u.keysOf(cmd.Args()[1:])
+	if err != nil || len(keys) == 0 {
+		return err
+	}
+	results, err := batch.Unlink(Idempotent(ctx), u.client.router, keys)
+	if results == nil {
+		return err
+	}
+	u.deleted.Add(results.Count())
+	if count, ok := cmd.(*redis.IntCmd); ok {
+		count.SetVal(results.Count())
+	}
+	return err
+}
+
+// keysOf returns the keys to delete for the arguments of UNLINK.
+func (u *unlinker) keysOf(args []any) (keys []string, err error) {
+	keys = make([]string, len(args))
+	for i, arg := range args {
+		if keys[i], err = command.ArgText(arg); err != nil {
+			return nil, err
+		}
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	switch {
+	case u.hasFound(keys):
+		return keys, nil
+	case len(keys) == len(u.returned) && u.hasFound(u.returned):
+		return u.returned, nil // a hook has left its prefix in the result of SCAN, and has now added it a second time
+	default:
+		return nil, errNotScanned
+	}
+}
+
+// hasFound reports whether the servers have returned all the keys for the current page. u.mu must be locked.
+func (u *unlinker) hasFound(keys []string) bool {
+	return !slices.ContainsFunc(keys, func(key string) bool { return !u.found[key] })
+}
