@@ -1,6 +1,7 @@
 package conn
 
 import (
+	"math"
 	"sync/atomic"
 
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
@@ -47,24 +48,83 @@ func (c *charge) refund() {
 
 // charge counts a piece of the next reply of x towards its budget. c.mu and c.storing must be locked.
 func (c *Conn) charge(x *RequestBatch, p *piece) {
-	budget := x.Budget
-	if budget == nil {
-		budget = x.Budgets[x.received]
-	}
+	budget := x.budgetOf(x.received)
 	if budget == nil || p.kind == resp.Error { // a redirection is no part of the result
 		return
 	}
-	exceeded := budget.spend(p.cost-x.charged.cost, &c.opts.ReplyLimits)
+	due := p.cost - x.charged.cost
 	x.charged = charge{}
-	if !p.isLast() {
+	if x.paid != nil {
+		due = x.paid.raise(x.received, p.cost)
+	} else if !p.isLast() {
 		x.charged = charge{budget, p.cost}
 	}
+	exceeded := budget.spend(due, &c.opts.ReplyLimits)
 	switch {
 	case exceeded == nil:
 	case x.Budget != nil:
 		c.abandon(x, exceeded)
 	default:
 		p.dropped = true // the batch also has the requests of other commands
+	}
+}
+
+// budgetOf returns the budget of reply i, or nil.
+func (x *RequestBatch) budgetOf(i int) *ReplyBudget {
+	if x.Budgets == nil {
+		return x.Budget
+	}
+	return x.Budgets[i]
+}
+
+// sharedCharges has what each reply has spent, for two batches with the same requests. The caller keeps the replies of only one
+// batch, so the larger reply of each pair counts.
+type sharedCharges []atomic.Int64
+
+// paidBefore marks a reply that was complete before there was a second batch.
+const paidBefore = math.MaxInt64
+
+// raise notes that a copy of reply i has reached the given cost, and returns the part that is not yet spent.
+func (s sharedCharges) raise(i int, cost int64) (due int64) {
+	for {
+		paid := s[i].Load()
+		if cost <= paid {
+			return 0
+		}
+		if s[i].CompareAndSwap(paid, cost) {
+			return cost - paid
+		}
+	}
+}
+
+// ShareCharges makes a reply count only once towards its budget, although both x and `twin` get it. x must have been submitted to c.
+// `twin` will have the same requests and budgets, and is not yet submitted. Call KeepCharges when both have ended.
+func (c *Conn) ShareCharges(x, twin *RequestBatch) {
+	if x.Budget == nil && x.Budgets == nil {
+		return
+	}
+	paid := make(sharedCharges, max(len(x.Ends), 1))
+	c.storing.Lock()
+	defer c.storing.Unlock()
+	for i, reply := range x.replies.complete {
+		if resp.Kind(reply[0]) != resp.Error {
+			paid[i].Store(paidBefore)
+		}
+	}
+	if x.charged.budget != nil {
+		paid[x.Answered()].Store(x.charged.cost)
+	}
+	x.paid, twin.paid, x.charged = paid, paid, charge{}
+}
+
+// KeepCharges refunds the replies that x lacks, because a retry brings them again. Call it for the one of two batches of ShareCharges
+// whose replies are used.
+func (x *RequestBatch) KeepCharges() {
+	for i := range x.paid {
+		isKept := i < x.Answered() && resp.Kind(x.Reply(i)[0]) != resp.Error
+		if cost := x.paid[i].Load(); !isKept && cost > 0 && cost != paidBefore {
+			x.budgetOf(i).spent.Add(-cost)
+		}
 	}
 }
 

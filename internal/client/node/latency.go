@@ -9,26 +9,19 @@ import (
 // A Latency holds the measured latencies of the requests to one node. The zero value contains no
 // measurements. A Latency is safe for concurrent use.
 type Latency struct {
-	counts   [LatencyClasses]atomic.Int64 // number of requests in each latency class (histogram bucket)
-	single   atomic.Int64                 // average time of one command in nanoseconds; 0: not measured
-	batch    atomic.Int64                 // average time of several commands that were sent together, in nanoseconds; 0: not measured
-	usual    atomic.Int64                 // 95th percentile of the command latency, in nanoseconds
-	measured atomic.Int64                 // number of single commands that were measured
+	counts      [LatencyClasses]atomic.Int64 // number of requests in each latency class (histogram bucket)
+	single      atomic.Int64                 // average time of one command in nanoseconds; 0: not measured
+	batch       atomic.Int64                 // average time of several commands that were sent together, in nanoseconds; 0: not measured
+	readBatches atomic.Int64                 // number of batches of reads since the last single command
 }
 
-const (
-	// usualShare is the quantile of the latency that the method Usual estimates: the 95th percentile.
-	usualShare = 0.95
-
-	// minMeasured is the number of commands that must be measured before Usual returns a
-	// result.
-	minMeasured = 20
-)
+// averaged is about the number of measurements that make up a moving average.
+const averaged = 8
 
 // AddSingle records the latency of a command that was sent alone.
 func (l *Latency) AddSingle(took time.Duration) {
 	l.counts[latencyClass(took)].Add(1)
-	l.add(took)
+	l.addSingle(took)
 }
 
 // AddGivenUp records how long a caller waited before it gave up on a command.
@@ -37,7 +30,7 @@ func (l *Latency) AddSingle(took time.Duration) {
 // AddGivenUp ignores times that do not exceed the average latency.
 func (l *Latency) AddGivenUp(after time.Duration) {
 	if int64(after) > l.single.Load() {
-		l.add(after)
+		l.addSingle(after)
 	}
 }
 
@@ -47,20 +40,34 @@ func (l *Latency) AddBatch(took time.Duration) {
 	addToAverage(&l.batch, took)
 }
 
-func (l *Latency) add(took time.Duration) {
+// AddBatchGivenUp is like AddGivenUp, for a batch.
+func (l *Latency) AddBatchGivenUp(after time.Duration) {
+	if int64(after) > l.batch.Load() {
+		addToAverage(&l.batch, after)
+	}
+}
+
+// NoteReadBatch is called for each measured batch that only reads. If all recent reads were batches, the average of single
+// commands is forgotten: nothing would correct it when the node becomes slow.
+func (l *Latency) NoteReadBatch() {
+	if l.readBatches.Add(1) == averaged {
+		l.single.Store(0)
+	}
+}
+
+func (l *Latency) addSingle(took time.Duration) {
 	addToAverage(&l.single, took)
-	l.adjustUsual(int64(took))
-	l.measured.Add(1)
+	l.readBatches.Store(0)
 }
 
 // addToAverage updates a moving average, in which the latest measurements have the most
 // weight.
-func addToAverage(average *atomic.Int64, took time.Duration) {
+func addToAverage[T ~int64](average *atomic.Int64, latest T) {
 	was := average.Load()
 	if was == 0 {
-		was = int64(took)
+		was = int64(latest)
 	}
-	average.Store(max(1, was+(int64(took)-was)/8))
+	average.Store(max(1, was+(int64(latest)-was)/averaged))
 }
 
 // Single returns the recent average time of one command in nanoseconds, or 0 if it is unknown.
@@ -68,34 +75,6 @@ func (l *Latency) Single() float64 { return float64(l.single.Load()) }
 
 // Batch returns the recent average latency of a whole batch in nanoseconds, or 0 if it is unknown.
 func (l *Latency) Batch() float64 { return float64(l.batch.Load()) }
-
-// adjustUsual updates the estimate of the 95th percentile (see usualShare) without storing any measurements.
-//
-// A command that is slower than the estimate raises the estimate by 95% of a step. Any other command lowers it by 5%
-// of a step. These changes cancel out when 5% of the commands are slower than the estimate, so the estimate settles at
-// the 95th percentile.
-func (l *Latency) adjustUsual(took int64) {
-	usual := l.usual.Load()
-	switch step := usual / 16; {
-	case usual == 0:
-		usual = 2 * took
-	case took > usual:
-		usual += int64(float64(step) * usualShare)
-	default:
-		usual -= int64(float64(step) * (1 - usualShare))
-	}
-	// Each step is a small fraction of the estimate. Below a microsecond the steps would be rounded to 0, and the
-	// estimate could never change again.
-	l.usual.Store(max(usual, int64(time.Microsecond)))
-}
-
-// Usual returns the 95th percentile of recent command latencies, or 0 if too few commands were measured.
-func (l *Latency) Usual() time.Duration {
-	if l.measured.Load() < minMeasured {
-		return 0
-	}
-	return time.Duration(l.usual.Load())
-}
 
 // Counts returns the number of requests in each latency class. LatencyBound returns the bounds
 // of the classes.

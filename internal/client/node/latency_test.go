@@ -34,37 +34,3 @@ func FuzzLatencyClass(f *testing.F) {
 		}
 	})
 }
-
-// Latency.Usual adapts to the current latencies, no matter how high or low the earlier latencies
-// were.
-func TestUsualLatency(t *testing.T) {
-	var l Latency
-	require.Zero(t, l.Usual(), "nothing is measured")
-	take := func(n int, slow, usual, often time.Duration) {
-		for i := range n {
-			took := usual
-			if time.Duration(i)%often == 0 {
-				took = slow
-			}
-			l.AddSingle(took)
-		}
-	}
-	take(minMeasured-1, time.Millisecond, time.Millisecond, 1)
-	require.Zero(t, l.Usual(), "too few commands are measured")
-	take(2000, 100*time.Millisecond, time.Millisecond, 50)
-	require.InDelta(t, time.Millisecond, l.Usual(), float64(time.Millisecond)/2, "2 % are slow")
-	take(2000, 100*time.Millisecond, time.Millisecond, 8)
-	require.InDelta(t, 100*time.Millisecond, l.Usual(), float64(20*time.Millisecond), "12 % are slow")
-	take(3000, 100*time.Millisecond, time.Millisecond, 50)
-	require.InDelta(t, time.Millisecond, l.Usual(), float64(time.Millisecond)/2, "2 % again")
-}
-
-// A coarse clock, or virtual time, can measure a latency of 0.
-func TestUsualLatencyGrowsFromZero(t *testing.T) {
-	var l Latency
-	l.AddSingle(0)
-	for range 1000 {
-		l.AddSingle(time.Millisecond)
-	}
-	require.InDelta(t, time.Millisecond, l.Usual(), float64(time.Millisecond)/2)
-}

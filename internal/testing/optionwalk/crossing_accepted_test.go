@@ -79,10 +79,6 @@ var acceptedLosses = []*acceptedLoss{
 		},
 	},
 	{
-		"reference/replica-reads.md", "A read that is slow by nature then keeps both nodes busy",
-		func(f flaw) bool { return f.kind == repeatedRead && f.option == withHedge },
-	},
-	{
 		"guide/failures-and-deadlines.md", "To free them, it fails most calls for the dead master at once",
 		func(f flaw) bool {
 			return f.kind == failedCall && (f.event.stopsMaster || f.call.slowness != quick) && f.says("to keep its caller free")

@@ -2,9 +2,11 @@ package client_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/slotmesh/slotmesh/hashtag"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
@@ -26,5 +28,29 @@ func TestOneCommandInSixteenIsMeasured(t *testing.T) {
 		}
 		require.InDelta(c.T, n/16, measured, n/32)
 		require.Len(c.T, after.HotSlots, 1)
+	})
+}
+
+// Each call reaches the same two nodes in the same order, and waits longest for the first.
+func TestAllNodesAndSlotsOfACallAreMeasured(t *testing.T) {
+	const masters, calls = 2, 800
+	harness.Config{Masters: masters}.Embedded(t, func(c *harness.Cluster) {
+		c.OpenConnections(c.Client)
+		latency := func(i int) time.Duration { return 16 * time.Millisecond >> i }
+		var keys []string
+		for i, addr := range c.Masters() {
+			require.NoError(c.T, c.Faults.Latency(addr, latency(i)))
+			keys = append(keys, harness.KeyIn(uint16(i*hashtag.Slots/masters+1), "k"))
+		}
+		for range calls {
+			require.NoError(c.T, c.Client.MGet(c.T.Context(), keys...).Err())
+		}
+		hot := c.Client.Stats().HotSlots
+		for i := range masters {
+			measured := statsOf(c, i).Latency
+			require.InDelta(c.T, calls/16, measured.Count(), calls/32)
+			require.InEpsilon(c.T, latency(i), measured.Quantile(0.5), 0.25)
+			require.InDelta(c.T, 1.0/masters, hot[i].Share, 0.1)
+		}
 	})
 }
