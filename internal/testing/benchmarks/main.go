@@ -43,6 +43,9 @@ func (s *settings) run(ctx context.Context, stdout, stderr io.Writer) error {
 	if s.large {
 		return measureHugeGet(ctx, s.rounds, stdout)
 	}
+	if s.stalls {
+		return measureStalls(ctx, s, stdout)
+	}
 	removePrograms, err := s.buildCommits(ctx, stderr)
 	if err != nil {
 		return err

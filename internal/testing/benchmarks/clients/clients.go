@@ -23,6 +23,12 @@ type Client interface {
 	Close()
 }
 
+// A Hedger is a Client that sends slow reads to a second node.
+type Hedger interface {
+	// Requests returns how many requests the client has sent, and how many of them were such copies.
+	Requests() (all, hedged int64)
+}
+
 // ReadCall reads keys, and calls the function `visit` once for each key with its value, in any order.
 // It is safe for concurrent use.
 type ReadCall func(ctx context.Context, visit func(key, value string)) error

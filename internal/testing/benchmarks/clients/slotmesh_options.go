@@ -20,3 +20,19 @@ func SlotmeshUnshared(ctx context.Context, config Config) (Client, error) {
 func SlotmeshSmallValues(ctx context.Context, config Config) (Client, error) {
 	return config.slotmeshWith(ctx, func(o *slotmesh.Options) { o.SmallValues = true })
 }
+
+// SlotmeshHedged is like SlotmeshMethods, but hedges up to 5 % of its reads at the replicas. The result is a Hedger.
+func SlotmeshHedged(ctx context.Context, config Config) (Client, error) {
+	client, err := config.slotmeshWith(ctx, func(o *slotmesh.Options) { o.ReadFrom, o.Hedge = slotmesh.PreferMaster, 0.05 })
+	if err != nil {
+		return nil, err
+	}
+	return hedgedClient{methodsClient{client.(slotmeshClient)}}, nil
+}
+
+type hedgedClient struct{ methodsClient }
+
+func (h hedgedClient) Requests() (all, hedged int64) {
+	stats := h.client.Stats()
+	return stats.Commands, stats.Hedged
+}

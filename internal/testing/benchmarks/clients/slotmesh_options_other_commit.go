@@ -15,3 +15,6 @@ func SlotmeshUnshared(context.Context, Config) (Client, error) { return nil, err
 
 // SlotmeshSmallValues returns an error.
 func SlotmeshSmallValues(context.Context, Config) (Client, error) { return nil, errOtherCommit }
+
+// SlotmeshHedged returns an error.
+func SlotmeshHedged(context.Context, Config) (Client, error) { return nil, errOtherCommit }
