@@ -99,10 +99,10 @@ var (
 )
 
 var writes = []*call{
-	setting("SET", "", func(ctx context.Context, w *worker, value string) error {
+	overwriting("SET", "", func(ctx context.Context, w *worker, value string) error {
 		return w.client().Set(ctx, w.key, value, time.Hour).Err()
 	}),
-	setting("MSetAsSeq", "batch.MSetAsSeq", func(ctx context.Context, w *worker, value string) (err error) {
+	overwriting("MSetAsSeq", "batch.MSetAsSeq", func(ctx context.Context, w *worker, value string) (err error) {
 		if w.control {
 			return w.client().Set(ctx, w.key, value, time.Hour).Err()
 		}
@@ -159,8 +159,8 @@ var writes = []*call{
 	}).withoutBridge(),
 }
 
-// setting returns a call that sets the worker's key, and reads it.
-func setting(name, covers string, write func(ctx context.Context, w *worker, value string) error) *call {
+// overwriting returns a call that sets the worker's key, and reads it.
+func overwriting(name, covers string, write func(ctx context.Context, w *worker, value string) error) *call {
 	return &call{name: name, covers: covers, do: func(ctx context.Context, w *worker) error {
 		value := fmt.Sprint(w.turn)
 		if err := w.wrote(write(ctx, w, value)); err != nil || !w.knowsState() {
