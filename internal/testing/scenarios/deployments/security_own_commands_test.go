@@ -227,7 +227,7 @@ func useBatches(c *harness.Cluster, client *slotmesh.Client) {
 	type named struct {
 		Name string `redis:"name,omitempty"`
 	}
-	works(batch.HSetAs(ctx, client, []batch.Item[named]{{Key: keys[0], Value: named{"n"}, TTL: time.Hour}, {Key: keys[1], TTL: time.Hour}}))
+	works(batch.HSetAs(ctx, client, []batch.Item[named]{{Key: keys[0], Value: named{"n"}, TTL: time.Hour}, {Key: keys[1]}, {Key: keys[2], Value: named{"n"}}}))
 	works(batch.HMGetAs[named](ctx, client, keys))
 	works(client.GetOrLoad(ctx, "loaded", time.Hour, func(context.Context) (string, error) {
 		time.Sleep(2 * time.Second) // the lock is renewed meanwhile
