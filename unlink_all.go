@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -12,6 +13,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/batch"
 	"github.com/slotmesh/slotmesh/internal/client/command"
+	"github.com/slotmesh/slotmesh/routing"
 )
 
 // UnlinkAll deletes the keys that [Client.ScanAll] returns for the same pattern and options, and returns their number. It
@@ -25,7 +27,8 @@ import (
 // so the number can be too low.
 //
 // Hooks see each page as a SCAN command and an UNLINK command. If a hook adds a prefix to keys and patterns, UnlinkAll deletes the
-// keys that the scan has found, whether or not that hook removes the prefix from the result of SCAN.
+// keys that the scan has found, whether or not that hook removes the prefix from the result of SCAN. It fails at a key outside
+// of that prefix.
 func (c *Client) UnlinkAll(ctx context.Context, match string, opts ...ScanOption) (int64, error) {
 	o, err := scanOptionsOf(ctx, opts)
 	if err != nil {
@@ -40,6 +43,9 @@ func (c *Client) UnlinkAll(ctx context.Context, match string, opts ...ScanOption
 	for keys, err := range o.pages(ctx, match, process) {
 		if err == nil {
 			err = u.unlinkPage(ctx, keys, process)
+		}
+		if err != nil && u.deleted.Load() > 0 && OutcomeOf(err) != Unknown {
+			err = &Error{Op: "unlink", Slot: routing.AnySlot, Outcome: Unknown, Err: err} // as for any call that has run in part
 		}
 		if err != nil {
 			return u.deleted.Load(), err
@@ -136,11 +142,17 @@ func (u *unlinker) keysOf(args []any) (keys []string, err error) {
 	switch {
 	case u.hasFound(keys):
 		return keys, nil
-	case len(keys) == len(u.returned) && u.hasFound(u.returned):
+	case u.hasFound(u.returned) && slices.EqualFunc(keys, u.returned, hasPrefixTwice):
 		return u.returned, nil // a hook has left its prefix in the result of SCAN, and has now added it a second time
 	default:
 		return nil, errNotScanned
 	}
+}
+
+// hasPrefixTwice reports whether `sent` is `key` with a prefix that `key` has already. If it lacks that prefix, it is not the hook's key.
+func hasPrefixTwice(sent, key string) bool {
+	prefix, ok := strings.CutSuffix(sent, key)
+	return ok && strings.HasPrefix(key, prefix)
 }
 
 // hasFound reports whether the servers have returned all the keys for the current page. u.mu must be locked.

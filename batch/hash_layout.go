@@ -2,6 +2,7 @@ package batch
 
 import (
 	"encoding"
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -37,6 +38,9 @@ type fieldRange struct {
 
 // A formatter returns the text of an addressable value.
 type formatter func(reflect.Value) (string, error)
+
+// errNull is the error of a formatter for a zero value whose text its own type does not read, such as "null" for a nullable UUID.
+var errNull = errors.New("null")
 
 // maxHashFields keeps the arguments of HSET below the 8,000 that a script can pass to a command.
 const maxHashFields = 3000
@@ -132,6 +136,9 @@ func formatterOf(t reflect.Type) formatter {
 	case writesText && (scans || readsText):
 		return func(v reflect.Value) (string, error) {
 			data, err := v.Addr().Interface().(encoding.TextMarshaler).MarshalText()
+			if err == nil && readsText && v.IsZero() && reflect.New(t).Interface().(encoding.TextUnmarshaler).UnmarshalText(data) != nil {
+				return "", errNull
+			}
 			return string(data), err
 		}
 	case !scans && (readsText || readsBinary):
@@ -168,6 +175,9 @@ func (f *hashField) text(record reflect.Value) (text string, ok bool, err error)
 		return "", false, nil
 	}
 	text, err = f.format(reflect.Indirect(v))
+	if err == errNull {
+		return "", false, nil
+	}
 	return text, true, err
 }
 
@@ -176,15 +186,11 @@ func isNilField(v reflect.Value) bool {
 	return (kind == reflect.Pointer || kind == reflect.Slice || kind == reflect.Map) && v.IsNil()
 }
 
-// isEmpty has the rules of go-redis for omitempty.
+// isEmpty decides for omitempty. Unlike go-redis, it counts every zero struct or array, which a missing field gives again.
 func isEmpty(v reflect.Value) bool {
-	switch v.Kind() {
-	case reflect.Array, reflect.Map, reflect.Slice:
-		return v.Len() == 0
-	case reflect.Struct:
-		return v.Type() == reflect.TypeFor[time.Time]() && v.IsZero()
-	}
-	return v.IsZero()
+	kind := v.Kind()
+	return v.IsZero() || ((kind == reflect.Map || kind == reflect.Slice) && v.Len() == 0) ||
+		(v.Type() == reflect.TypeFor[time.Time]() && v.Addr().Interface().(*time.Time).IsZero())
 }
 
 // pointerTo returns a pointer to the embedded struct, and creates the structs on the way to it. Their types need not be exported.

@@ -17,7 +17,7 @@ import (
 )
 
 // HSetAs writes each item as a hash that [HMGetAs] reads, atomically with its time to live. An empty list gives [ErrNoKeys] and a
-// nil result. As with HSET, fields that V does not name stay. A field is deleted if it is nil, or if it is empty and has the option
+// nil result. As with HSET, fields that V does not name stay. A field is deleted if it is nil, or if it is zero or empty and has the option
 // omitempty. A key of another type fails, and is left unchanged. If a key is given several times, its last value wins, with its
 // last time to live that is not 0.
 //

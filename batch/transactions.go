@@ -123,18 +123,15 @@ func (t *transactions) fillOp(op *routing.Op, keys []int) {
 }
 
 func (t *transactions) store(op *routing.Op, keys []int) {
-	// EXEC has an error only if the transaction as a whole has failed.
-	if err := op.Cmd.Err(); err != nil {
-		if op.Err = err; !errors.As(err, new(*routing.Error)) {
-			op.Outcome = routing.NotExecuted // the node has refused a command
-		}
-	} else if t.given != nil { // hooks have left the errors only in the commands
-		op.Err, op.Outcome = nil, routing.Done
+	if t.given != nil && op.Err == nil { // behind hooks, EXEC has an error only if the transaction as a whole has failed
 		for _, cmd := range t.of(keys[0]) {
 			if err := cmd.Err(); err != nil && err != redis.Nil && op.Err == nil {
-				op.Err = err
+				op.Err, op.Outcome = err, routing.OutcomeOf(err)
 			}
 		}
+	}
+	if routing.OutcomeOf(op.Err) != op.Outcome { // the node has refused to queue a command
+		op.Err = &routing.Error{Op: "exec", Slot: op.Slot, Outcome: op.Outcome, Err: op.Err}
 	}
 	t.commands.store(op, keys)
 }

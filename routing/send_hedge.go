@@ -38,9 +38,6 @@ type hedgePlan struct {
 	due      time.Time
 }
 
-// hedges reports whether the reads of a call may be hedged.
-func (r *Router) hedges(c *call) bool { return r.hedge.Share > 0 && c.reads != ReadMaster }
-
 // planHedge sets e.hedge after e has started.
 func (r *Router) planHedge(snap *placement.Snapshot, c *call, e *exchange) {
 	if !e.mayBeHedged(c.reads) {

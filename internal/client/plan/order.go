@@ -53,7 +53,7 @@ const maxPasses = 4
 // OutOfOrder reports for each command whether it must fail instead of being sent again. That is the case if it conflicts with a
 // later command that has run, or with any other write that is lost and not repeated. A lost read has no effect that anybody sees.
 //
-// Lost writes that are all repeated run in their order once more. A read before them fails, because it could see their first attempt.
+// Lost writes that are all repeated run in their order once more. Any other command before them fails, because it could follow their first attempt.
 //
 // OutOfOrder clears the field Repeats of the commands that fail.
 func OutOfOrder(cmds []Attempted) []bool {
@@ -76,7 +76,7 @@ func outOfOrder(cmds []Attempted) []bool {
 	fails := make([]bool, len(cmds))
 	var later, repeated, earlier Uses
 	for i, c := range slices.Backward(cmds) {
-		fails[i] = later.Conflict(c.Use) || (!c.Writes && repeated.Conflict(c.Use))
+		fails[i] = later.Conflict(c.Use) || (!c.Repeats && repeated.Conflict(c.Use))
 		if c.Repeats {
 			repeated.Add(c.Use)
 		} else if c.Ran || (c.Lost && c.Writes) {

@@ -39,6 +39,7 @@ func TestOutOfOrder(t *testing.T) {
 		"set a lost repeats ?; set a lost repeats":              false,
 		"set a lost repeats; set a lost repeats ?":              false,
 		"set a lost repeats; get a lost ?":                      false,
+		"set a refused ?; set a lost repeats":                   true,
 		"get a lost ?; set a lost repeats":                      true,
 		"set a lost repeats ?; set a lost":                      true,
 		"set a lost; set a lost repeats ?":                      true,

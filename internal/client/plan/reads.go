@@ -94,3 +94,13 @@ func WithManyCallers(ctx context.Context) context.Context {
 
 // HasManyCallers reports whether ctx comes from WithManyCallers.
 func HasManyCallers(ctx context.Context) bool { return ctx.Value(manyCallersKey{}) != nil }
+
+type unhedgedKey struct{}
+
+// WithoutHedge marks the context of a pipeline whose reads must come from the masters while these are available.
+func WithoutHedge(ctx context.Context) context.Context {
+	return context.WithValue(ctx, unhedgedKey{}, true)
+}
+
+// MayHedge reports whether ctx lacks the mark of WithoutHedge.
+func MayHedge(ctx context.Context) bool { return ctx.Value(unhedgedKey{}) == nil }

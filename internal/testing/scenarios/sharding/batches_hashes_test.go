@@ -1,6 +1,7 @@
 package sharding_test
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"net"
@@ -45,6 +46,7 @@ type record struct {
 	Wait  time.Duration `redis:"wait"`
 	IP    net.IP        `redis:"ip"`
 	Link  *url.URL      `redis:"link"`
+	Null  nullable      `redis:"null"`
 }
 
 func TestHashesAreReadAsTheyWereWritten(t *testing.T) {
@@ -53,7 +55,7 @@ func TestHashesAreReadAsTheyWereWritten(t *testing.T) {
 			ctx, keys := c.Context(), numberedKeys(fmt.Sprint(n, ":"), 3)
 			full := record{
 				article: article{Name: "\xff\r\n", Price: -1}, origin: &origin{Addr: netip.MustParseAddr("10.0.0.1")}, Color: "red", Stock: new(0),
-				Data: []byte{}, Share: 0.1, Sold: true, Wait: time.Second, IP: net.IPv6loopback, Link: &url.URL{Scheme: "s", Host: "h"},
+				Data: []byte{}, Share: 0.1, Sold: true, Wait: time.Second, IP: net.IPv6loopback, Link: &url.URL{Scheme: "s", Host: "h"}, Null: nullable{true},
 			}
 			done, err := batch.HSetAs(ctx, client, []batch.Item[record]{{Key: keys[0], Value: full}, {Key: keys[1], Value: full, TTL: time.Hour}, {Key: keys[2]}})
 			require.NoError(c.T, err)
@@ -85,6 +87,18 @@ func TestOuterFieldHidesThatOfAnEmbeddedStruct(t *testing.T) {
 		require.NoError(c.T, err)
 		require.Equal(c.T, named{stamps{At: at}, "outer"}, values.Map()["k"])
 	})
+}
+
+// nullable cannot read the text of its zero value.
+type nullable struct{ isSet bool }
+
+func (n nullable) MarshalText() ([]byte, error) { return fmt.Append(nil, n.isSet), nil }
+
+func (n *nullable) UnmarshalText(text []byte) error {
+	if n.isSet = string(text) == "true"; !n.isSet {
+		return errors.New("not set")
+	}
+	return nil
 }
 
 type optional struct {

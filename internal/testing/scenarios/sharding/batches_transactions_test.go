@@ -114,7 +114,7 @@ func TestEachTransactionHasItsOwnOutcome(t *testing.T) {
 			require.ErrorContains(c.T, done.Err(2), "wrong number of arguments")
 			require.ErrorIs(c.T, done.Err(3), redis.ErrNoScript)
 			for i, want := range []slotmesh.Outcome{slotmesh.Done, slotmesh.Done, slotmesh.NotExecuted, slotmesh.NotExecuted, slotmesh.Done, slotmesh.Done} {
-				require.Equal(c.T, want, done.Outcome(i), i)
+				require.Equal(c.T, []any{want, want}, []any{done.Outcome(i), slotmesh.OutcomeOf(done.Err(i))}, i)
 			}
 			require.EqualValues(c.T, 11, run.Val())
 			require.Error(c.T, done.Retry(ctx, client))
@@ -230,5 +230,27 @@ func TestRetryOfATransactionAppliesAHookOnce(t *testing.T) {
 		refuses = false
 		require.NoError(c.T, done.Retry(ctx, client))
 		require.Equal(c.T, []any{"2", "2"}, c.Client.MGet(ctx, "tenant:a", "tenant:b").Val())
+	})
+}
+
+func TestErrorOfAHookDoesNotMakeALostTransactionRunTwice(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		ctx, client := c.Context(), c.Connect()
+		client.AddHook(pipelineHook(func(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+			return func(ctx context.Context, cmds []redis.Cmder) error {
+				err := next(ctx, cmds)
+				for _, cmd := range cmds {
+					if cmd.Err() != nil {
+						cmd.SetErr(errors.New("the store has failed"))
+					}
+				}
+				return err
+			}
+		}))
+		c.Faults.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "exec"}, Kind: clustertest.ResetReply})
+		done, _ := batch.Transactions(ctx, client, []string{"k"}, func(_ int, tx redis.Pipeliner) { tx.Incr(ctx, "k") })
+		require.Equal(c.T, slotmesh.Unknown, done.Outcome(0))
+		require.Error(c.T, done.Retry(ctx, client))
+		require.Equal(c.T, "1", c.Value("k"))
 	})
 }
