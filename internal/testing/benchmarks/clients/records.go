@@ -138,6 +138,7 @@ func rueidisTransactions(ctx context.Context, c Config, client rueidis.Client, t
 func byMaster(ctx context.Context, c Config, write func(ctx context.Context, addr string, keys []string, positions []int) error) (RecordWriter, error) {
 	client := c.NewGoRedis()
 	defer client.Close()
+	//lint:ignore SA1019 Redis 6.2 has no CLUSTER SHARDS
 	ranges, err := client.ClusterSlots(ctx).Result()
 	var owners [hashtag.Slots]int
 	for n, r := range ranges {
