@@ -81,7 +81,7 @@ func TestFixKeepsBothValuesOfAConflict(t *testing.T) {
 			require.ErrorIs(b, err, admin.ErrConflict)
 			require.ErrorContains(b, err, key)
 
-			notes := b.Apply(b.Admin.Fix(b.Context(), admin.FixOptions{MoveOptions: admin.MoveOptions{SetAsideConflicts: true}}))
+			notes := b.Apply(b.Admin.Fix(b.Context(), admin.FixOptions{SetAsideConflicts: true}))
 			b.RequireSettled()
 			require.Equal(b, []any{"visible", "hidden"}, client.MGet(b.Context(), key, notes[0].Key).Val())
 		}

@@ -153,7 +153,7 @@ func TestPlanFindsTheSuccessorOfADeadTargetAmongFullCaches(t *testing.T) {
 			}
 		}
 	})
-	opts := admin.FixOptions{MoveOptions: admin.MoveOptions{AllowEviction: true}}
+	opts := admin.FixOptions{AllowEviction: true}
 
 	onMasters("ACL", "SETUSER", "default", "-cluster|shards")
 	_, err := a.Fix(t.Context(), opts)

@@ -104,7 +104,7 @@ func TestRateLimitOfImportDoesNotExtendTimesToLive(t *testing.T) {
 	shape{Masters: 1}.Embedded(t, func(b *bed) {
 		source := b.Another(shape{Masters: 1})
 		source.Do(source.Masters[0], "SET", "session", noise(30_000), "EX", 3600)
-		opts := admin.ImportOptions{CopyOptions: admin.CopyOptions{BytesPerSecond: 1000}}
+		opts := admin.ImportOptions{BytesPerSecond: 1000}
 		b.Apply(b.Admin.Import(b.Context(), source.ClientOptions(), opts))
 		require.InDelta(b, source.Do(source.Masters[0], "TTL", "session"), b.Do(b.Masters[0], "TTL", "session"), 1)
 	})

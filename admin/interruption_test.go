@@ -73,7 +73,7 @@ func TestKilledRebalanceOfSeveralPairsLosesNothing(t *testing.T) {
 				weights[addr] = float64(want[addr])
 			}
 			b.Interrupt(8, func(ctx context.Context, a *admin.Admin) (*admin.Plan, error) {
-				return a.Rebalance(ctx, admin.RebalanceOptions{Weights: weights, MoveOptions: admin.MoveOptions{Atomic: round%2 == 0}})
+				return a.Rebalance(ctx, admin.RebalanceOptions{Weights: weights, Atomic: round%2 == 0})
 			}, requireCovered(b))
 			b.RequireSettled()
 			require.Equal(b, want, b.SlotCounts())

@@ -53,7 +53,7 @@ func fillSpecimens(b *bed, client *slotmesh.Client) (names []string) {
 		for line := range strings.SplitSeq(script, ";") {
 			line, optional := strings.CutPrefix(strings.TrimSpace(line), "?")
 			var cmd []any
-			for _, word := range strings.Fields(line) {
+			for word := range strings.FieldsSeq(line) {
 				if cmd = append(cmd, word); words[word] != nil {
 					cmd[len(cmd)-1] = words[word]
 				}

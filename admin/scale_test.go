@@ -12,7 +12,7 @@ import (
 )
 
 func sampleOf(shards int, memory int64) *admin.Metrics {
-	node := admin.NodeMetrics{Node: admin.Node{Slots: firstSlots(1)}}
+	node := admin.NodeMetrics{Slots: firstSlots(1)}
 	return &admin.Metrics{Nodes: slices.Repeat([]admin.NodeMetrics{node}, shards), Total: admin.Usage{MemoryBytes: memory}}
 }
 

@@ -92,8 +92,7 @@ func ExamplePartialError() {
 		{Key: "user:2", Value: "Alan"},
 		{Key: "user:3", Value: "Grace"},
 	})
-	var partial *batch.PartialError
-	if errors.As(err, &partial) {
+	if partial, ok := errors.AsType[*batch.PartialError](err); ok {
 		for _, cause := range partial.Causes() {
 			fmt.Println(len(cause.Keys), "of", partial.Total, "keys failed, outcome", cause.Outcome)
 		}

@@ -36,7 +36,7 @@ func Transactions(ctx context.Context, x Executor, keys []string, queue func(i i
 	if queue == nil {
 		return nil, badArguments(opTransactions, errors.New("nil function"))
 	}
-	t := &transactions{commands: commands{results: r, ops: make([]routing.Op, len(keys)), ends: make([]int, len(keys))}, sizes: make([]int, len(keys))}
+	t := &transactions{results: r, ops: make([]routing.Op, len(keys)), ends: make([]int, len(keys)), sizes: make([]int, len(keys))}
 	if err := t.collect(ctx, x, queue); err != nil {
 		for _, cmd := range t.cmds {
 			cmd.SetErr(err)

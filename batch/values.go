@@ -97,7 +97,7 @@ type Results struct {
 }
 
 func newResults(op string, n int, key func(i int) *string) *Results {
-	return &Results{Outcomes: Outcomes{op: op, n: n, key: key}}
+	return &Results{op: op, n: n, key: key}
 }
 
 func resultsOf(op string, keys []string) *Results {

@@ -3,6 +3,7 @@ package slotmeshotel
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net"
 	"strconv"
 	"sync"
@@ -40,9 +41,7 @@ func (s *harness) node(i int) attrs {
 // with returns a copy of these attributes with one more attribute.
 func (a attrsOf) with(k string, v any) attrs {
 	more := attrs{k: v}
-	for k, v := range a {
-		more[k] = v
-	}
+	maps.Copy(more, a)
 	return more
 }
 

@@ -274,7 +274,7 @@ func unsampled(t *testing.T) context.Context {
 }
 
 func TestNotRecordedAllocatesNothing(t *testing.T) {
-	hook := &tracing{TracingOptions: TracingOptions{QueryText: FullText}, tracer: noop.NewTracerProvider().Tracer("")}
+	hook := &tracing{QueryText: FullText, tracer: noop.NewTracerProvider().Tracer("")}
 	process := hook.ProcessHook(func(context.Context, redis.Cmder) error { return nil })
 	pipeline := hook.ProcessPipelineHook(func(context.Context, []redis.Cmder) error { return nil })
 	cmd := redis.NewStringCmd(t.Context(), "get", "k")

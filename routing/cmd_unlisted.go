@@ -27,7 +27,7 @@ type nodeOps struct {
 // add adds an op that sends a copy of cmd to n.
 func (all *nodeOps) add(n *node.Node, cmd redis.Cmder, flags OpFlags) {
 	all.addrs = append(all.addrs, n.Addr)
-	all.ops = append(all.ops, &Op{Cmd: cmd.Clone(), Slot: AnySlot, Flags: flags, progress: progress{rare: &rareState{only: n}}})
+	all.ops = append(all.ops, &Op{Cmd: cmd.Clone(), Slot: AnySlot, Flags: flags, rare: &rareState{only: n}})
 }
 
 func (all *nodeOps) addMissed(addr string, why error) {

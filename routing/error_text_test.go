@@ -12,8 +12,8 @@ import (
 
 func TestErrorDoesNotRepeatItsNode(t *testing.T) {
 	waits := account{
-		{cause: cause{what: forDownNode, addr: "a:1"}, took: 2 * time.Second},
-		{cause: cause{what: forConnection, addr: "a:1"}, took: time.Second},
+		{what: forDownNode, addr: "a:1", took: 2 * time.Second},
+		{what: forConnection, addr: "a:1", took: time.Second},
 	}
 	const rest = " (waited 2s for a:1, which was down; 1s for a connection to the same node), not executed: circuit open"
 	err := &Error{Op: "get", Slot: AnySlot, Addr: "a:1", Outcome: NotExecuted, Err: ErrCircuitOpen, waited: &waits}

@@ -29,8 +29,7 @@ func recordingTrace(name string, calls *[]string) *Trace {
 // callAll calls all hooks of tr that are set, in the order of the fields.
 func callAll(tr *Trace) {
 	v := reflect.ValueOf(tr).Elem()
-	for i := range v.NumField() {
-		f := v.Field(i)
+	for _, f := range v.Fields() {
 		if f.Kind() != reflect.Func || f.IsNil() {
 			continue
 		}
@@ -48,8 +47,8 @@ func TestWithCallsTheHooksOfBoth(t *testing.T) {
 	joined := recordingTrace("a", &calls).With(recordingTrace("b", &calls))
 	callAll(joined)
 	var want []string
-	for i := range reflect.TypeFor[Trace]().NumField() {
-		if f := reflect.TypeFor[Trace]().Field(i); f.Type.Kind() == reflect.Func {
+	for f := range reflect.TypeFor[Trace]().Fields() {
+		if f.Type.Kind() == reflect.Func {
 			want = append(want, "a "+f.Name, "b "+f.Name)
 		}
 	}

@@ -144,7 +144,7 @@ func TestString(t *testing.T) {
 	require.Equal(t, "3 shards, 6 nodes, 1 slot not served: 100", three(t).String())
 	require.Equal(t, "1 shard, 1 node, all slots served", mustParse(t, entry(0, 16383, node("a", 1, ""))).String())
 	var reply []any
-	for slot := int64(0); slot < 10; slot++ {
+	for slot := range int64(10) {
 		reply = append(reply, entry(2*slot, 2*slot, node("a", 1, "")))
 	}
 	require.Equal(t, "1 shard, 1 node, 16374 slots not served: 1, 3, 5, 7 and 6 more", mustParse(t, reply...).String())

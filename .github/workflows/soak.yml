@@ -30,7 +30,7 @@ jobs:
       matrix:
         part: ${{ fromJSON(needs.parts.outputs.names) }}
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       # --init reaps the servers that tests kill. The rest lets .ci/deploy and some tests create namespaces, and mount files there.
       options: --init --cap-add SYS_ADMIN --cap-add NET_ADMIN --security-opt apparmor=unconfined
     steps:

@@ -26,7 +26,7 @@ func TestSlowDatabaseServesAsManyPagesAsItCan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
 		cluster := clustertest.Start(t, clustertest.Config{Replicas: 1, InMemory: true})
-		d := &demo{settings: settings{requests: 170, second: time.Second}, out: &out, cluster: cluster, client: cluster.ClientLikeGoRedis(t)}
+		d := &demo{requests: 170, second: time.Second, out: &out, cluster: cluster, client: cluster.ClientLikeGoRedis(t)}
 		require.NoError(t, d.runOnNewDatabase(t.Context()))
 		lines := regexp.MustCompile(`(?m)^ *\d+ +170 +(\d+) .*take 50 ms`).FindAllStringSubmatch(out.String(), -1)
 		require.Len(t, lines, 2, "with a cold cache and with a dead master")

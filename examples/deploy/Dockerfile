@@ -1,7 +1,7 @@
 # The image with ops and slotmesh-exporter. Build it in the root of the repository:
 #
 #   docker build -f examples/deploy/Dockerfile -t slotmesh .
-FROM golang:1.26.7 AS build
+FROM golang:1.27.5 AS build
 WORKDIR /src
 COPY . .
 ENV CGO_ENABLED=0 GOFLAGS=-buildvcs=false

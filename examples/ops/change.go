@@ -64,7 +64,7 @@ func reshard(s *session) work {
 	from := s.flags.String("from", "", "with -count, take the slots only from these `masters`, with commas between them")
 	var sources []string
 	s.connection.finishers = append(s.connection.finishers, func() (err error) {
-		for _, name := range strings.Fields(strings.ReplaceAll(*from, ",", " ")) {
+		for name := range strings.FieldsSeq(strings.ReplaceAll(*from, ",", " ")) {
 			if name, err = s.connection.Node(name); err != nil {
 				return err
 			}

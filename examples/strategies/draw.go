@@ -86,8 +86,8 @@ func panel(p *plot.Plot, t times, left float64, last bool) error {
 	p.Add(label((left+right)/2, p.Y.Max, fmt.Sprintf("%d masters", t.masters), style(14, textColor, text.XCenter)))
 	for _, level := range gridLines {
 		p.Add(&plotter.Line{
-			XYs:       plotter.XYs{{X: left, Y: level.Value}, {X: right, Y: level.Value}},
-			LineStyle: draw.LineStyle{Color: gridColor, Width: pixel},
+			XYs:   plotter.XYs{{X: left, Y: level.Value}, {X: right, Y: level.Value}},
+			Color: gridColor, Width: pixel,
 		})
 	}
 	at := 0.0 // vertical position of the label

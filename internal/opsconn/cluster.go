@@ -53,7 +53,7 @@ var (
 
 // Add adds the nodes in a list of addresses and URLs.
 func (c *Cluster) Add(list string) error {
-	for _, word := range strings.Fields(nextURL.ReplaceAllString(list, " $1")) {
+	for word := range strings.FieldsSeq(nextURL.ReplaceAllString(list, " $1")) {
 		if strings.Contains(word, "://") {
 			addrs, err := c.adoptURL(word)
 			c.Addrs = append(c.Addrs, addrs...)

@@ -44,7 +44,7 @@ func (n *Node) history() *replication.History {
 	if master := n.master(); master != nil && n.isReplica() {
 		id = master.runID
 	}
-	return &replication.History{Position: replication.Position{ID: id, Offset: n.offset}}
+	return &replication.History{ID: id, Offset: n.offset}
 }
 
 func (n *Node) infoReplication(i *info) {

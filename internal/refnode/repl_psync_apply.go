@@ -80,7 +80,7 @@ func (n *Node) applyFromStream(c replication.Command) error {
 // discardHistory drops the replication backlog, so that the next PSYNC needs a full resynchronization. It is called
 // when the node's data no longer matches the replication stream.
 func (n *Node) discardHistory() {
-	n.stream.history = replication.History{Position: replication.Position{ID: randomID(), Offset: n.offset}}
+	n.stream.history = replication.History{ID: randomID(), Offset: n.offset}
 	n.stream.batch = replication.Batch{}
 	n.resyncReplicas()
 }

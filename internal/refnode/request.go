@@ -2,6 +2,7 @@ package refnode
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -294,8 +295,6 @@ func init() {
 		clusterHandlers, busHandlers, transferHandlers, serverHandlers, clientHandlers, commandHandlers,
 		diagnosticHandlers, libraryHandlers, pubsubHandlers, aclHandlers, functionHandlers, trackingHandlers,
 	} {
-		for name, run := range set {
-			handlers[name] = run
-		}
+		maps.Copy(handlers, set)
 	}
 }

@@ -38,7 +38,7 @@ type endpoint struct {
 
 // Peer returns a Peer for the node at addr. The node must have the given ID. If id is empty, the ID is not checked.
 func (p *Pool) Peer(addr, id string) Peer {
-	return Peer{pool: p, endpoint: endpoint{addr: addr, id: id}, Timeout: p.Timeout}
+	return Peer{pool: p, addr: addr, id: id, Timeout: p.Timeout}
 }
 
 // Close closes the idle connections. Connections that are in use close when their commands end.

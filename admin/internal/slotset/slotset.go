@@ -70,7 +70,7 @@ func Check(ranges []slotmap.Range) error {
 // Parse reads ranges such as "0-99,200". Commas or spaces separate them. Brackets may surround a range, as in the
 // output of redis-cli.
 func Parse(text string) (ranges []slotmap.Range, err error) {
-	for _, word := range strings.Fields(strings.ReplaceAll(text, ",", " ")) {
+	for word := range strings.FieldsSeq(strings.ReplaceAll(text, ",", " ")) {
 		from, to, isRange := strings.Cut(strings.TrimSuffix(strings.TrimPrefix(word, "["), "]"), "-")
 		if !isRange {
 			to = from

@@ -67,7 +67,7 @@ func (s *Store) Wrote(args []any, slot int) {
 		s.wroteUnknownKeys(slot)
 		return
 	case info.Name == "swapdb": // Redis sends no invalidations for SWAPDB, so drop all entries
-		s.dropSlots([]slotmap.Move{{Range: slotmap.Range{Last: hashtag.Slots - 1}}})
+		s.dropSlots([]slotmap.Move{{Last: hashtag.Slots - 1}})
 	case info.Name == "watch": // drop the watched keys: a cached value may be outdated, and EXEC would not detect that
 		for _, key := range args[1:] {
 			s.invalidate(command.Text(key), nil)

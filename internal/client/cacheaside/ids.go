@@ -17,8 +17,8 @@ func IsPlain(t reflect.Type) bool {
 	case reflect.Array:
 		return IsPlain(t.Elem())
 	case reflect.Struct:
-		for i := range t.NumField() {
-			if !IsPlain(t.Field(i).Type) {
+		for field := range t.Fields() {
+			if !IsPlain(field.Type) {
 				return false
 			}
 		}

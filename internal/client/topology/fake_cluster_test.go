@@ -66,7 +66,7 @@ func newCluster(masters int) *cluster {
 // options returns Options without a rate limit for queries. The first node is the only seed.
 func (c *cluster) options() Options {
 	return Options{
-		Deployment:    Deployment{Seeds: c.addrs[:1]},
+		Seeds:         c.addrs[:1],
 		TryConnect:    func(context.Context, string) error { return nil },
 		Reconnect:     func(string) {},
 		OnForeignNode: func(string, string) {},

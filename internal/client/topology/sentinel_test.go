@@ -56,8 +56,8 @@ func TestChoiceWithTimeAndDetails(t *testing.T) {
 }
 
 func TestReportOfCutOffSentinelComesLast(t *testing.T) {
-	cutOff := opinion{report: report{from: "cut off", master: "A", replicas: []string{"B"}, down: []string{"A"}}}
-	require.Equal(t, "near", bestReport([]opinion{cutOff, {report: report{from: "near", master: "A"}}}, "A").from)
+	cutOff := opinion{from: "cut off", master: "A", replicas: []string{"B"}, down: []string{"A"}}
+	require.Equal(t, "near", bestReport([]opinion{cutOff, {from: "near", master: "A"}}, "A").from)
 }
 
 func TestShortDeadlineDoesNotElectAMinority(t *testing.T) {

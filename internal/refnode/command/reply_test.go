@@ -57,7 +57,7 @@ func TestRepliesMatchServer(t *testing.T) {
 func TestListMatchesServer(t *testing.T) {
 	s := startServer(t)
 	requests := [][][]byte{line("COMMAND LIST")}
-	for _, category := range strings.Fields("keyspace read write set sortedset list hash string bitmap hyperloglog geo " +
+	for category := range strings.FieldsSeq("keyspace read write set sortedset list hash string bitmap hyperloglog geo " +
 		"stream pubsub admin fast slow blocking dangerous connection transaction scripting SLOW") {
 		requests = append(requests, request("COMMAND", "LIST", "FILTERBY", "ACLCAT", category))
 	}

@@ -107,7 +107,7 @@ func (e *Engine) Exec(dst []byte, call Call) ([]byte, Result) {
 	*c = cmd{
 		Engine: e, name: call.Name, args: appendStrings(reuse(c.args), call.Args), proto: call.Proto, now: call.Now.UnixMilli(), out: dst,
 		noTouch: call.NoTouch,
-		Result:  Result{Changed: reuse(c.Changed), Events: reuse(c.Events), Effects: reuse(c.Effects)},
+		Changed: reuse(c.Changed), Events: reuse(c.Events), Effects: reuse(c.Effects),
 	}
 	if err := c.run(); err != nil {
 		c.out = resp.AppendError(dst, err.Error())

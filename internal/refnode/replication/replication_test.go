@@ -15,7 +15,7 @@ import (
 )
 
 func TestReplicaContinuesOnlyWithinTheSharedHistory(t *testing.T) {
-	h := History{Position: Position{ID: "old"}, Active: true}
+	h := History{ID: "old", Active: true}
 	h.Append([]byte("abcd"), 5)
 	h.Branch("new")
 	h.Append([]byte("efg"), 5)

@@ -1,6 +1,7 @@
 package view_test
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -47,12 +48,7 @@ func byteSlices(names ...string) [][]byte {
 // existing builds a Query.Exists function for a node that has only the given keys.
 func existing(names ...string) func([]byte) bool {
 	return func(key []byte) bool {
-		for _, name := range names {
-			if name == string(key) {
-				return true
-			}
-		}
-		return false
+		return slices.Contains(names, string(key))
 	}
 }
 

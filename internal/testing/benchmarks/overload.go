@@ -74,7 +74,7 @@ func (s *settings) runOverloadCell(ctx context.Context, config clients.Config, c
 		return r, fmt.Errorf("preload: %w", err)
 	}
 	window := cmp.Or(s.slice, overloadWindow)
-	request := worker.OverloadRequest{MeasureRequest: worker.MeasureRequest{Cell: c, Ramp: window / 10, Window: window / 2}}
+	request := worker.OverloadRequest{Cell: c, Ramp: window / 10, Window: window / 2}
 	if request.Keys, err = c.SpreadKeys(ctx, config); err != nil {
 		return r, err
 	}

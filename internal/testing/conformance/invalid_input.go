@@ -56,7 +56,7 @@ func testInvalidInput(t *testing.T, c Cluster) {
 		"multi", "exec", "discard", "watch x", "unwatch", "monitor",
 	} {
 		args := make([]any, 0, 4)
-		for _, word := range strings.Fields(name) {
+		for word := range strings.FieldsSeq(name) {
 			args = append(args, word)
 		}
 		say := strings.Fields(name)[0]

@@ -56,7 +56,7 @@ func run(t *testing.T, s setup, control bool) *result {
 	// go-redis keeps timers and channels in a sync.Pool, and they must not pass from one bubble to the next. Two collections empty it.
 	runtime.GC()
 	runtime.GC()
-	r := &rig{ctx: context.Background(), result: result{bytesOfGet: make(map[string]int)}}
+	r := &rig{ctx: context.Background(), bytesOfGet: make(map[string]int)}
 	r.builder = builder{setup: s, control: control, onCall: r.noteCall}
 	testseed.Jitter(t, 1)
 	test := func(t *testing.T) {

@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -17,8 +18,8 @@ func TestClientWorksWithoutFullCoverage(t *testing.T) {
 		const slot = 16000
 		ctx, old := c.Context(), c.Connect(c.Direct, harness.NoRetries)
 		for range 3 { // delete the slot several times, because a late cluster bus message may restore its owner
-			for i := len(c.Addrs()) - 1; i >= 0; i-- {
-				_, _ = c.Do(ctx, c.Addrs()[i], "cluster", "delslots", slot)
+			for _, addr := range slices.Backward(c.Addrs()) {
+				_, _ = c.Do(ctx, addr, "cluster", "delslots", slot)
 			}
 		}
 		c.Eventually("the map lacks the slot", func() bool {

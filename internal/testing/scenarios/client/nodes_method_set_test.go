@@ -56,8 +56,7 @@ func TestMethodsOfClusterClient(t *testing.T) {
 	for _, row := range methods {
 		inTable[row.name] = true
 	}
-	for i := range theirs.NumMethod() {
-		want := theirs.Method(i)
+	for want := range theirs.Methods() {
 		got, ok := ours.MethodByName(want.Name)
 		if missingMethods[want.Name] != "" {
 			require.False(t, ok, "%s exists: remove it from missingMethods", want.Name)
@@ -77,8 +76,8 @@ func signature(m reflect.Method) string {
 	for i := 1; i < m.Type.NumIn(); i++ {
 		types = append(types, m.Type.In(i))
 	}
-	for i := range m.Type.NumOut() {
-		types = append(types, m.Type.Out(i))
+	for out := range m.Type.Outs() {
+		types = append(types, out)
 	}
 	return fmt.Sprint(types, m.Type.IsVariadic())
 }

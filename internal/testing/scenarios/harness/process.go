@@ -83,7 +83,7 @@ func (l lazy) String() string { return l() }
 func Goroutines() map[string]string {
 	buf := make([]byte, 1<<22)
 	stacks := make(map[string]string)
-	for _, stack := range strings.Split(string(buf[:runtime.Stack(buf, true)]), "\n\n") {
+	for stack := range strings.SplitSeq(string(buf[:runtime.Stack(buf, true)]), "\n\n") {
 		id, _, _ := strings.Cut(strings.TrimPrefix(stack, "goroutine "), " ")
 		stacks[id] = stack
 	}

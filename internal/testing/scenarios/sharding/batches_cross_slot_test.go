@@ -30,7 +30,7 @@ func TestCommandsThatNeedOneSlotAreNotSent(t *testing.T) {
 			"fcall f 2 A B", "msetex 2 A 1 B 2 nx", "msetex 2 A 1 B 2 ex 9 xx",
 		} {
 			var args []any
-			for _, word := range strings.Fields(words) {
+			for word := range strings.FieldsSeq(words) {
 				args = append(args, strings.NewReplacer("A", a, "B", b).Replace(word))
 			}
 			commands[words] = args

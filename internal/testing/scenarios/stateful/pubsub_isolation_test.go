@@ -145,7 +145,7 @@ func TestReaderOfAFullGoChannelLearnsOfEachDrop(t *testing.T) {
 				time.Sleep(test.stall)
 
 				notices := 0
-				for next := 0; next < sent; next++ {
+				for next := range sent {
 					switch event := (<-events).(type) {
 					case *redis.Subscription: // it stands in the place of the message
 						require.Equal(t, redis.Subscription{Kind: "psubscribe", Channel: "orders:*", Count: 1}, *event)

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"go/format"
 	"log"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -128,9 +129,7 @@ func parseSpec(m map[string]any) spec {
 		find:   find["type"].(string),
 		bounds: fields(begin["spec"]),
 	}
-	for name, bound := range fields(find["spec"]) {
-		s.bounds[name] = bound
-	}
+	maps.Copy(s.bounds, fields(find["spec"]))
 	return s
 }
 
