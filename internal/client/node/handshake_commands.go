@@ -10,6 +10,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/conn"
 	"github.com/slotmesh/slotmesh/internal/client/errtext"
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
+	"github.com/slotmesh/slotmesh/internal/shared/serverinfo"
 )
 
 // A handshakeCmd is one command of the handshake.
@@ -133,7 +134,7 @@ var isLinked = handshakeCmd{
 	args:      []any{"INFO", "replication"},
 	tolerates: always,
 	rejects: func(reply []byte) string {
-		if strings.Contains(string(reply), "\nmaster_link_status:up\r") {
+		if serverinfo.Field(string(reply), "master_link_status") == "up" {
 			return ""
 		}
 		return notMaster

@@ -1,10 +1,11 @@
 package node
 
 import (
+	"cmp"
 	"fmt"
-	"strings"
 
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
+	"github.com/slotmesh/slotmesh/internal/shared/serverinfo"
 )
 
 // An Identity is what a plain server says about itself. A field is empty if the server does not tell.
@@ -31,15 +32,10 @@ func (id *Identity) hello(protocol resp.Protocol) handshakeCmd {
 
 // ReadInfo takes the fields that a reply to INFO has.
 func (id *Identity) ReadInfo(info string) {
-	for line := range strings.Lines(info) {
-		switch name, value, _ := strings.Cut(strings.TrimSpace(line), ":"); name {
-		case "role":
-			id.Role = value
-		case "run_id":
-			id.RunID = value
-		case "redis_version":
-			id.MajorVersion = majorOf(value)
-		}
+	id.Role = cmp.Or(serverinfo.Field(info, "role"), id.Role)
+	id.RunID = cmp.Or(serverinfo.Field(info, "run_id"), id.RunID)
+	if version := serverinfo.Field(info, "redis_version"); version != "" {
+		id.MajorVersion = majorOf(version)
 	}
 }
 

@@ -3,9 +3,10 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"time"
+
+	"github.com/slotmesh/slotmesh/internal/shared/serverinfo"
 )
 
 // A replica serves reads without complaint even if it has no data, or old data. So its handshake finds out about that, and
@@ -71,11 +72,10 @@ func (h *Handshake) replicaInfo(ctx context.Context, refused *bool) handshakeCmd
 // rises on an empty server that has such a file.
 func (h *Handshake) lacksData(info string) bool {
 	hasKeys := false
-	for line := range strings.Lines(info) {
-		name, value, _ := strings.Cut(line, ":")
+	for name, value := range serverinfo.All(info) {
 		hasKeys = hasKeys || (strings.HasPrefix(name, "db") && strings.HasPrefix(value, "keys=")) // only databases with keys are listed
 	}
-	neverLinked := infoNumber(info, "master_link_down_since_seconds") < 0
+	neverLinked := serverinfo.Int(info, "master_link_down_since_seconds") < 0
 	return neverLinked && (!hasKeys || (h.NeedsLink != nil && h.NeedsLink()))
 }
 
@@ -84,23 +84,16 @@ func (h *Handshake) judgeLink(ctx context.Context, info string) string {
 	if h.Master == nil {
 		return ""
 	}
-	down := time.Duration(infoNumber(info, "master_link_down_since_seconds")) * time.Second // negative without a link since its start
-	silence := time.Duration(infoNumber(info, "master_last_io_seconds_ago")) * time.Second
+	down := time.Duration(serverinfo.Int(info, "master_link_down_since_seconds")) * time.Second // negative without a link since its start
+	silence := time.Duration(serverinfo.Int(info, "master_last_io_seconds_ago")) * time.Second
 	switch {
 	case (down < 0 || down > maxLinkDown) && h.Master.Serves(ctx):
 		return noLink
-	case silence > maxLinkSilence && h.Master.Serves(ctx) && h.Master.IsAhead(ctx, infoNumber(info, "slave_repl_offset")):
+	case silence > maxLinkSilence && h.Master.Serves(ctx) && h.Master.IsAhead(ctx, serverinfo.Int(info, "slave_repl_offset")):
 		return noLink
 	default:
 		return ""
 	}
-}
-
-// infoNumber returns a field of a reply to INFO, or 0.
-func infoNumber(info, name string) (n int64) {
-	_, value, _ := strings.Cut(info, "\n"+name+":")
-	_, _ = fmt.Sscan(value, &n)
-	return n
 }
 
 // checkWithoutInfo rejects a replica that seems to have restarted without its data. id is the

@@ -8,6 +8,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
+	"github.com/slotmesh/slotmesh/internal/shared/serverinfo"
 )
 
 // Query sends cmd to the node at addr, and returns its error.
@@ -64,13 +65,11 @@ func mayHaveDeleted(ctx context.Context, addr string, query Query) bool {
 	if query(ctx, addr, info) != nil {
 		return true
 	}
-	for line := range strings.Lines(info.Val()) {
-		name, counts, _ := strings.Cut(strings.TrimSpace(line), ":")
+	for name, value := range serverinfo.All(info.Val()) {
 		if name != "cmdstat_function|delete" && name != "cmdstat_function|flush" && name != "cmdstat_function|restore" {
 			continue
 		}
-		calls, _, _ := strings.Cut(counts, ",")
-		if !slices.Contains(strings.Split(counts, ","), "failed_"+calls) {
+		if counts := serverinfo.Parts(value); counts["calls"] == "" || counts["calls"] != counts["failed_calls"] {
 			return true
 		}
 	}

@@ -3,11 +3,11 @@ package topology
 import (
 	"context"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/slotmesh/slotmesh/internal/shared/serverinfo"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
@@ -73,10 +73,10 @@ func (c *clusterSource) compare(ctx context.Context, addr string) {
 	cmd := redis.NewStringCmd(ctx, "cluster", "info")
 	err := c.opts.Query(ctx, addr, cmd)
 	_, replied := err.(redis.Error)
-	summary := slices.DeleteFunc(strings.Split(cmd.Val(), "\r\n"), func(line string) bool {
-		name, _, _ := strings.Cut(line, ":")
-		return !slices.Contains(summaryFields, name)
-	})
+	summary := make([]string, len(summaryFields))
+	for i, name := range summaryFields {
+		summary[i] = serverinfo.Field(cmd.Val(), name)
+	}
 
 	state := &c.checks
 	state.mu.Lock()
@@ -85,7 +85,7 @@ func (c *clusterSource) compare(ctx context.Context, addr string) {
 	switch {
 	case replied && !c.opts.Temporary(err):
 		loads = loadsAfterRefusal
-	case err != nil, slices.Contains(summary, "cluster_state:fail"): // such a node may be cut off from the others
+	case err != nil, serverinfo.Field(cmd.Val(), "cluster_state") == "fail": // such a node may be cut off from the others
 		loads = loadsAfterChange
 	case state.summary == nil:
 		state.summary, loads = summary, 1 // the slot map may be older than this first reply

@@ -3,13 +3,13 @@ package topology
 import (
 	"context"
 	"slices"
-	"strconv"
 	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/client/fairtime"
+	"github.com/slotmesh/slotmesh/internal/shared/serverinfo"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
@@ -72,8 +72,7 @@ func (m *MasterOf) MayHaveKeys(ctx context.Context) bool {
 
 // IsAhead reports whether the master is known to have passed the given replication offset.
 func (m *MasterOf) IsAhead(ctx context.Context, offset int64) bool {
-	info := redis.NewInfoCmd(ctx, "info", "replication")
+	info := redis.NewStringCmd(ctx, "info", "replication")
 	m.ask(ctx, info)
-	reached, _ := strconv.ParseInt(info.Item("Replication", "master_repl_offset"), 10, 64)
-	return reached > offset
+	return serverinfo.Int(info.Val(), "master_repl_offset") > offset
 }

@@ -2,13 +2,13 @@ package topology
 
 import (
 	"context"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
+	"github.com/slotmesh/slotmesh/internal/shared/serverinfo"
 )
 
 // zoneTimeout is how long one node may take to answer a zone query.
@@ -49,12 +49,7 @@ func (t *Tracker) queryZone(ctx context.Context, addr string) (zone string, ok b
 	}
 	info, err := t.queryAny(ctx, addr, "info", "server")
 	text, _ := info.(string)
-	for line := range strings.Lines(text) {
-		if zone, ok := strings.CutPrefix(line, "availability_zone:"); ok {
-			return strings.TrimSpace(zone), true
-		}
-	}
-	return "", !t.mayAnswerLater(err)
+	return serverinfo.Field(text, "availability_zone"), !t.mayAnswerLater(err)
 }
 
 func (t *Tracker) queryAny(ctx context.Context, addr string, args ...any) (any, error) {

@@ -17,6 +17,8 @@ import (
 	"strings"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/slotmesh/slotmesh/internal/shared/serverinfo"
 )
 
 func main() {
@@ -53,8 +55,7 @@ func serverVersion(ctx context.Context, client *redis.Client) (string, error) {
 		return "", err
 	}
 	for _, product := range []string{"valkey", "redis"} {
-		if _, rest, ok := strings.Cut(info, product+"_version:"); ok {
-			version, _, _ := strings.Cut(rest, "\r\n")
+		if version := serverinfo.Field(info, product+"_version"); version != "" {
 			return product + " " + version, nil
 		}
 	}

@@ -17,6 +17,8 @@ import (
 	"strings"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/slotmesh/slotmesh/internal/shared/serverinfo"
 )
 
 func main() {
@@ -39,18 +41,11 @@ func run(ctx context.Context, addr, out string) error {
 	if err != nil {
 		return fmt.Errorf("asking %s for its commands: %w", addr, err)
 	}
-	src, err := format.Source(source(version(info), reply))
+	src, err := format.Source(source(serverinfo.Field(info, "redis_version"), reply))
 	if err != nil {
 		return err
 	}
 	return os.WriteFile(out, src, 0o644)
-}
-
-// version returns the version of the server, for example "7.0.15".
-func version(info string) string {
-	_, rest, _ := strings.Cut(info, "redis_version:")
-	version, _, _ := strings.Cut(rest, "\r\n")
-	return version
 }
 
 func source(version string, reply []any) []byte {
