@@ -4,10 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"github.com/slotmesh/slotmesh/internal/shared/secrets"
-	"regexp"
 	"slices"
 	"time"
+
+	"github.com/slotmesh/slotmesh/internal/shared/clusternodes"
+	"github.com/slotmesh/slotmesh/internal/shared/secrets"
 )
 
 // ErrOtherNode means that a node with another ID answers at the address.
@@ -190,14 +191,12 @@ func (p Peer) explainLogin(ctx context.Context, refusal error) error {
 	return refusal
 }
 
-var ownLine = regexp.MustCompile(`(?m)^(\w+) \S+ myself`)
-
 func nodeID(ctx context.Context, c *Conn) (string, error) {
 	reply, err := c.Do(ctx, "CLUSTER", "MYID")
 	if Unavailable(err) {
 		reply, err = c.Do(ctx, "CLUSTER", "NODES")
-		if match := ownLine.FindStringSubmatch(reply.Text); match != nil {
-			return match[1], nil
+		if own, err := clusternodes.Own(reply.Text); err == nil {
+			return own.ID, nil
 		}
 	}
 	return reply.Text, err

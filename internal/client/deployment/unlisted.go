@@ -8,12 +8,12 @@ import (
 	"net"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/client/node"
+	"github.com/slotmesh/slotmesh/internal/shared/clusternodes"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
@@ -97,48 +97,22 @@ func IsDown(ctx context.Context, n *node.Node) bool {
 	return ok && failure.Op == "dial" && !failure.Timeout() && ctx.Err() == nil
 }
 
-// A nodeLine is a line of the reply to CLUSTER NODES.
-type nodeLine struct {
-	id, ip, port, hostname string
-	flags, slots           []string
-}
-
-func parseNodeLines(reply string) (lines []nodeLine) {
-	for line := range strings.Lines(reply) {
-		// The fields are: ID, ip:port@bus-port[,hostname[,more]], flags, master, ping, pong, config epoch, link, slots ...
-		fields := strings.Fields(line)
-		if len(fields) < 8 {
-			continue
-		}
-		l, names := nodeLine{id: fields[0], flags: strings.Split(fields[2], ","), slots: fields[8:]}, strings.Split(fields[1], ",")
-		addr, _, _ := strings.Cut(names[0], "@")
-		if colon := strings.LastIndexByte(addr, ':'); colon >= 0 { // an IPv6 address has no brackets here
-			l.ip, l.port = strings.Trim(addr[:colon], "[]"), addr[colon+1:]
-		}
-		if len(names) > 1 {
-			l.hostname = names[1]
-		}
-		lines = append(lines, l)
-	}
-	return lines
-}
-
-func (l nodeLine) has(flag string) bool { return slices.Contains(l.flags, flag) }
-
-// addr returns the address of the node, in the form that the slot map has for another node: `like` has the address `its` there.
-// The result is "" if the address is unknown.
-func (l nodeLine) addr(like nodeLine, its string) string {
+// addrLike returns the address of the node on line l, in the form that the slot map has for another node: the node on the line
+// `like` has the address `its` there. The result is "" if the address is unknown.
+func addrLike(l, like clusternodes.Line, its string) string {
+	addr, _ := l.Address() // the bus port is not needed
+	model, _ := like.Address()
 	host, port, _ := net.SplitHostPort(its)
 	switch host {
-	case like.ip:
-		host = l.ip
-	case like.hostname:
-		host = cmp.Or(l.hostname, l.ip)
+	case model.IP:
+		host = addr.IP
+	case model.Hostname:
+		host = cmp.Or(addr.Hostname, addr.IP)
 	} // otherwise the cluster names no hosts, and all nodes are at the host that has answered
-	if like.port != "0" { // some servers report port 0 for every node
-		port = l.port
+	if model.Port != 0 { // some servers report port 0 for every node
+		port = strconv.Itoa(addr.Port)
 	}
-	if l.has("noaddr") || host == "" || port == "0" {
+	if l.Has("noaddr") || host == "" || port == "0" {
 		return ""
 	}
 	return net.JoinHostPort(host, port)
@@ -146,26 +120,27 @@ func (l nodeLine) addr(like nodeLine, its string) string {
 
 // parseUnlisted returns the nodes in a reply to CLUSTER NODES that `slots` lacks.
 func parseUnlisted(reply string, slots *slotmap.Map) (unlisted []Unlisted) {
-	lines, addrs, listed := parseNodeLines(reply), make(map[string]string), make(map[string]bool)
+	lines, addrs, listed := slices.Collect(clusternodes.Lines(reply)), make(map[string]string), make(map[string]bool)
 	for _, n := range slots.Nodes() {
 		addrs[n.ID], listed[n.Addr] = n.Addr, true
 	}
-	i := slices.IndexFunc(lines, func(l nodeLine) bool { return addrs[l.id] != "" })
+	i := slices.IndexFunc(lines, func(l clusternodes.Line) bool { return addrs[l.ID] != "" })
 	if i < 0 {
 		return nil // a proxy that makes up its nodes
 	}
 	for _, l := range lines {
-		addr := l.addr(lines[i], addrs[lines[i].id])
-		if addrs[l.id] != "" || listed[addr] || l.has("handshake") {
+		if addrs[l.ID] != "" || l.Has("handshake") {
 			continue
 		}
-		u := Unlisted{Addr: cmp.Or(addr, l.id), Replica: !l.has("master"), Failed: addr == "" || l.has("fail")}
-		if len(l.slots) > 0 {
-			first, _, _ := strings.Cut(l.slots[0], "-")
-			slot, err := strconv.ParseUint(first, 10, 14)
-			u.HasKeys = err == nil && slots.Shard(uint16(slot)) == nil
+		addr := addrLike(l, lines[i], addrs[lines[i].ID])
+		if listed[addr] {
+			continue
 		}
-		unlisted = append(unlisted, u)
+		ranges, _ := l.Slots() // only the first slot is needed
+		unlisted = append(unlisted, Unlisted{
+			Addr: cmp.Or(addr, l.ID), Replica: !l.Has("master"), Failed: addr == "" || l.Has("fail"),
+			HasKeys: len(ranges) > 0 && slots.Shard(ranges[0].First) == nil,
+		})
 	}
 	return unlisted
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/slotmesh/slotmesh/internal/shared/clusternodes"
 	"github.com/slotmesh/slotmesh/internal/shared/sleep"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
@@ -298,9 +299,8 @@ func idsInMap(slots *slotmap.Map) nodeIDs {
 func idsInList(nodes string) nodeIDs {
 	ids := make(nodeIDs)
 	for line := range strings.Lines(nodes) {
-		if id, _, ok := strings.Cut(line, " "); ok {
-			ids[id] = true
-		}
+		l, _ := clusternodes.ParseLine(line) // an incomplete line has an ID too
+		ids[l.ID] = true
 	}
 	return ids
 }
