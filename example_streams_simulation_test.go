@@ -71,7 +71,7 @@ func TestConsumerOfTheGuideGoesOnAfterAnEmptyRestart(t *testing.T) {
 	for _, streams := range [][]string{{"orders"}, {"orders", "payments"}} {
 		synctest.Test(t, func(t *testing.T) {
 			cluster := clustertest.Start(t, clustertest.Config{InMemory: true})
-			ctx, client := t.Context(), cluster.ClientLikeGoRedis(t)
+			ctx, client := t.Context(), cluster.Client(t)
 			var handled atomic.Int64
 			go consume(ctx, client, "worker-1", streams, time.Minute, func(redis.XMessage) error {
 				handled.Add(1)

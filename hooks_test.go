@@ -262,7 +262,7 @@ var hookedPrograms = map[string]hookedProgram{
 func runBesideAnotherTenant(t *testing.T, program hookedProgram, names []string, rename func(any) any) (results any, stored map[string]string) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cluster := t.Context(), clustertest.Start(t, clustertest.Config{InMemory: true, Commands: jsonAsStrings})
-		plain, client := cluster.ClientLikeGoRedis(t), cluster.ClientLikeGoRedis(t)
+		plain, client := cluster.Client(t), cluster.Client(t)
 		require.NoError(t, client.Ready(ctx))
 		require.NoError(t, plain.MSet(ctx, names[0], "other", names[2], "other", "app:"+names[0], "own0", "app:"+names[1], "own1").Err())
 		keys := slices.Clone(names)
@@ -319,7 +319,7 @@ func TestPanicOfAHookInTheBackgroundOfALoaderIsLogged(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				client := clustertest.Start(t, clustertest.Config{InMemory: true}).ClientLikeGoRedis(t)
+				client := clustertest.Start(t, clustertest.Config{InMemory: true}).Client(t)
 				client.AddHook(eachCommand(func(cmd redis.Cmder) {
 					if panics(cmd) {
 						panic("a bug")

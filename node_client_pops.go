@@ -94,4 +94,4 @@ type hiddenDeadline struct{ context.Context }
 func (hiddenDeadline) Deadline() (time.Time, bool) { return time.Time{}, false }
 
 // endsAtDeadlines reports whether the options amount to go-redis's ContextTimeoutEnabled.
-func (o *Options) endsAtDeadlines() bool { return o.WriteGrace <= 0 || o.profile.strictDeadlines }
+func (o *Options) endsAtDeadlines() bool { return o.WriteGrace <= 0 || o.extra.strictDeadlines }

@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/internal/client/dispatch"
 	"github.com/slotmesh/slotmesh/internal/client/jitter"
 	"github.com/slotmesh/slotmesh/internal/client/scripts"
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
@@ -151,7 +152,7 @@ func (w *hashWrites) decode(_ []int, raw []byte, _ bool) bool {
 	return true
 }
 
-func (w *hashWrites) fillOp(op *routing.Op, keys []int) {
+func (w *hashWrites) fillOp(op *dispatch.Op, keys []int) {
 	var args []any
 	w.request(keys[0], [2]string{"eval", scripts.WriteHash.Source.(string)},
 		func(n int) { args = make([]any, 0, n) }, func(arg string) { args = append(args, arg) })
@@ -163,4 +164,6 @@ func (w *hashWrites) fillOp(op *routing.Op, keys []int) {
 	op.Cmd = redis.NewCmd(context.Background(), args...)
 }
 
-func (w *hashWrites) store(op *routing.Op, keys []int) { w.results.store(keys, op.Err, op.Outcome) }
+func (w *hashWrites) store(op *dispatch.Op, keys []int) {
+	w.results.store(keys, op.Err, routing.OutcomeOf(op.Err))
+}

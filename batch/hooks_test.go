@@ -44,7 +44,7 @@ func (c *largeCall) refuse(command string) *clustertest.ActiveFault {
 
 // requireIncremented checks that the servers have each key once, with one prefix and the value 1.
 func (c *largeCall) requireIncremented(done *batch.Results) {
-	plain := c.ClientLikeGoRedis(c.T)
+	plain := c.Client(c.T)
 	require.EqualValues(c, len(c.keys), plain.DBSize(c.Context()).Val())
 	for i, key := range c.keys {
 		require.Equal(c, "1", plain.Get(c.Context(), "app:"+key).Val(), key)
@@ -255,7 +255,7 @@ func (v lazyValue) MarshalBinary() ([]byte, error) { return []byte(v()), nil }
 
 func TestRetryRestoresAnArgumentThatCannotBeCompared(t *testing.T) {
 	runLargeCall(t, "set", func(c *largeCall) {
-		plain := c.ClientLikeGoRedis(c.T)
+		plain := c.Client(c.T)
 		c.client.AddHook(pipelineHook(func(cmds []redis.Cmder, send func() error) error {
 			args := cmds[0].Args()
 			inner := args[2].(lazyValue)
@@ -347,7 +347,7 @@ func TestAtomicCallIsNotDividedAfterAHookHasSpreadItsKeys(t *testing.T) {
 
 func TestHookCanPassTheCommandsOfAnAutoPipelinerToAClientWithHooks(t *testing.T) {
 	runLargeCall(t, "mirror", func(c *largeCall) {
-		mirror := c.ClientLikeGoRedis(c.T)
+		mirror := c.Client(c.T)
 		mirror.AddHook(new(contextHook))
 		c.client.AddHook(pipelineHook(func(cmds []redis.Cmder, send func() error) error {
 			copied := make(chan error, 1)
@@ -395,7 +395,7 @@ func TestLeavingAStreamDoesNotWaitForTheSlotMap(t *testing.T) {
 			require.NoError(c, c.Kill(addr))
 		}
 		var left time.Time
-		for range batch.MGetSeq(c.Context(), c.ClientLikeGoRedis(c.T), slices.Values(c.keys), batch.WithWindow(50), small) {
+		for range batch.MGetSeq(c.Context(), c.Client(c.T), slices.Values(c.keys), batch.WithWindow(50), small) {
 			left = time.Now()
 			break
 		}

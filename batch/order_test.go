@@ -16,7 +16,7 @@ import (
 func TestReadSeesTheWriteOfAnEarlierRoundAlthoughReplicasLag(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := clustertest.Start(t, clustertest.Config{InMemory: true, Masters: 1, Replicas: 1})
-		client := cluster.ClientLikeGoRedis(t)
+		client := cluster.Client(t)
 		ctx := routing.WithReadFrom(t.Context(), routing.ReadReplica)
 		cluster.Fault(clustertest.Fault{ // the replica still has an old value for each key
 			Match: clustertest.Selector{Addr: cluster.Replicas(cluster.Masters()[0])[0], Command: "get"}, Count: -1,

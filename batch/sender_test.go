@@ -37,7 +37,7 @@ func runLargeCall(t *testing.T, name string, test func(c *largeCall)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			cluster := clustertest.Start(t, clustertest.Config{InMemory: true})
-			c := &largeCall{T: t, Cluster: cluster, client: cluster.ClientLikeGoRedis(t), master: make(map[string]string)}
+			c := &largeCall{T: t, Cluster: cluster, client: cluster.Client(t), master: make(map[string]string)}
 			require.NoError(t, c.client.Ready(t.Context()))
 			for i := range 200 {
 				key := fmt.Sprint("key", i)
@@ -91,7 +91,7 @@ func TestHungMasterHoldsUpNoOtherNode(t *testing.T) {
 			return small
 		},
 		"client without a slot map": func(c *largeCall) batch.Option {
-			c.client = c.ClientLikeGoRedis(c.T)
+			c.client = c.Client(c.T)
 			return small
 		},
 	} {
@@ -139,7 +139,7 @@ func TestLargeCallOfANewClientWaitsOnceForTheSlotMap(t *testing.T) {
 			require.NoError(c, c.Kill(addr))
 		}
 		begun := time.Now()
-		values, err := batch.MGet(c.Context(), c.ClientLikeGoRedis(c.T), c.keys, small)
+		values, err := batch.MGet(c.Context(), c.Client(c.T), c.keys, small)
 		require.ErrorContains(c, err, "connection refused")
 		require.Equal(c, routing.NotExecuted, routing.OutcomeOf(err))
 		require.Error(c, values.Err(len(c.keys)-1))
@@ -268,7 +268,7 @@ func TestPanicReachesTheCallerAfterAllRoundsHaveEnded(t *testing.T) {
 func TestRoundWithinOneSlotIsOneCommandBehindAHook(t *testing.T) {
 	for name, cache := range map[string]*slotmesh.CacheOptions{"no cache": nil, "cache": {}} {
 		runLargeCall(t, name, func(c *largeCall) {
-			client := c.ClientLikeGoRedis(c.T, func(o *slotmesh.Options) { o.Cache = cache })
+			client := c.Client(c.T, func(o *slotmesh.Options) { o.Cache = cache })
 			client.AddHook(pipelineHook(func(_ []redis.Cmder, send func() error) error { return send() }))
 			var keys []string
 			for i := range 20 {
@@ -297,7 +297,7 @@ func TestRoundWithinOneSlotIsOneCommandBehindAHook(t *testing.T) {
 
 func TestLargeCallTakesOnePlaceAmongTheWaitingCalls(t *testing.T) {
 	runLargeCall(t, "two masters are down", func(c *largeCall) {
-		client := c.ClientLikeGoRedis(c.T, func(o *slotmesh.Options) { o.Limits.Waiting = 1 })
+		client := c.Client(c.T, func(o *slotmesh.Options) { o.Limits.Waiting = 1 })
 		require.NoError(c, client.Ready(c.within(time.Second)))
 		for _, addr := range c.Masters()[:2] {
 			require.NoError(c, c.Kill(addr))

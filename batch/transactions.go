@@ -8,6 +8,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/internal/client/dispatch"
 	"github.com/slotmesh/slotmesh/internal/client/marshaled"
 	"github.com/slotmesh/slotmesh/routing"
 )
@@ -36,7 +37,7 @@ func Transactions(ctx context.Context, x Executor, keys []string, queue func(i i
 	if queue == nil {
 		return nil, badArguments(opTransactions, errors.New("nil function"))
 	}
-	t := &transactions{results: r, ops: make([]routing.Op, len(keys)), ends: make([]int, len(keys)), sizes: make([]int, len(keys))}
+	t := &transactions{results: r, ops: make([]dispatch.Op, len(keys)), ends: make([]int, len(keys)), sizes: make([]int, len(keys))}
 	if err := t.collect(ctx, x, queue); err != nil {
 		for _, cmd := range t.cmds {
 			cmd.SetErr(err)
@@ -84,12 +85,12 @@ func (t *transactions) collect(ctx context.Context, x Executor, queue func(int, 
 // prepare checks transaction i, and fills its op.
 func (t *transactions) prepare(ctx context.Context, x Executor, i int, whole *marshaled.Transaction) (err error) {
 	op, key := &t.ops[i], t.results.Key(i)
-	if *op, err = x.Op(ctx, whole); err != nil {
+	if *op, err = dispatch.SenderOf(x).Prepare(ctx, whole); err != nil {
 		return fmt.Errorf("%s: transaction %d: %w", opTransactions, i, err)
 	}
 	slot := int(hashtag.Slot(key))
 	if !t.lacksSlots && op.Slot != slot {
-		probe, err := x.Op(ctx, redis.NewIntCmd(ctx, "exists", key)) // without slots, all keys count as slot 0
+		probe, err := dispatch.SenderOf(x).Prepare(ctx, redis.NewIntCmd(ctx, "exists", key)) // without slots, all keys count as slot 0
 		if err != nil {
 			return err
 		}
@@ -104,7 +105,7 @@ func (t *transactions) prepare(ctx context.Context, x Executor, i int, whole *ma
 		return badArguments(opTransactions, fmt.Errorf("transaction %d: %w: its key is in slot %d, and its commands are for slot %d: give the keys a common hash tag",
 			i, routing.ErrCrossSlot, slot, op.Slot))
 	}
-	op.Flags &^= routing.FromReplica
+	op.Flags &^= dispatch.FromReplica
 	return nil
 }
 
@@ -117,21 +118,18 @@ func (t *transactions) prune(parts []Part) {
 	remove(parts, func(i int) bool { return len(t.of(i)) == 0 })
 }
 
-func (t *transactions) fillOp(op *routing.Op, keys []int) {
+func (t *transactions) fillOp(op *dispatch.Op, keys []int) {
 	*op = t.ops[keys[0]]
 	op.Cmd = newExec()
 }
 
-func (t *transactions) store(op *routing.Op, keys []int) {
+func (t *transactions) store(op *dispatch.Op, keys []int) {
 	if t.given != nil && op.Err == nil { // behind hooks, EXEC has an error only if the transaction as a whole has failed
 		for _, cmd := range t.of(keys[0]) {
 			if err := cmd.Err(); err != nil && err != redis.Nil && op.Err == nil {
-				op.Err, op.Outcome = err, routing.OutcomeOf(err)
+				op.Err = err
 			}
 		}
-	}
-	if routing.OutcomeOf(op.Err) != op.Outcome { // the node has refused to queue a command
-		op.Err = &routing.Error{Op: "exec", Slot: op.Slot, Outcome: op.Outcome, Err: op.Err}
 	}
 	t.commands.store(op, keys)
 }

@@ -8,7 +8,7 @@
 //	err := c.Migrate(ctx, 42, c.Masters()[1])     // move slot 42 to the second master
 //	_, err = c.ReplaceMaster(ctx, c.Masters()[0]) // crash the first master and promote its replica
 //
-// [Cluster.ClientLikeGoRedis] creates such a client in one call. Any other client works too, including redis-cli.
+// [Cluster.Client] creates such a client in one call. Any other client works too, including redis-cli.
 //
 //   - Let many schedules of faults find the bugs of a service: [Simulate]. With [Sim.Process], the service dies and pauses too.
 //   - Make a request fail or wait: [Cluster.Fault] and [Cluster.Hold]. [Cluster] lists the other failures.

@@ -79,7 +79,7 @@ func TestFaultThatMissesACrossSlotCallSaysWhy(t *testing.T) {
 	tb := &recordingTB{TB: t}
 	c := clustertest.Start(tb, clustertest.Config{InMemory: true, Masters: 1})
 	c.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "MSET"}, Kind: clustertest.Reset})
-	require.NoError(t, c.ClientLikeGoRedis(t).MSet(t.Context(), "a", 1, "b", 2).Err())
+	require.NoError(t, c.Client(t).MSet(t.Context(), "a", 1, "b", 2).Err())
 	tb.cleanup()
 	require.Len(t, tb.lines, 1)
 	require.Contains(t, tb.lines[0], "was never applied: slotmesh sends keys in different slots as one SET each")

@@ -20,7 +20,7 @@ import (
 func TestMetricsOfLoaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cluster := t.Context(), clustertest.Start(t, clustertest.Config{Masters: 1, InMemory: true})
-		client, reader := cluster.ClientLikeGoRedis(t), sdkmetric.NewManualReader()
+		client, reader := cluster.Client(t), sdkmetric.NewManualReader()
 		_, err := slotmeshotel.InstrumentMetrics(client, slotmeshotel.MetricsOptions{Provider: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader))})
 		require.NoError(t, err)
 		require.Empty(t, metricsBelow(t, reader, "slotmesh.loader."))
@@ -50,7 +50,7 @@ func TestMetricsOfLoaders(t *testing.T) {
 
 func TestMetricsOfStaleValues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client, reader := clustertest.Start(t, clustertest.Config{Masters: 1, InMemory: true}).ClientLikeGoRedis(t), sdkmetric.NewManualReader()
+		client, reader := clustertest.Start(t, clustertest.Config{Masters: 1, InMemory: true}).Client(t), sdkmetric.NewManualReader()
 		_, err := slotmeshotel.InstrumentMetrics(client, slotmeshotel.MetricsOptions{Provider: sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader))})
 		require.NoError(t, err)
 		loader, err := slotmesh.NewLoader(client, slotmesh.LoaderOptions[int, int]{

@@ -5,33 +5,37 @@ import (
 
 	"github.com/slotmesh/slotmesh/internal/client/cache"
 	"github.com/slotmesh/slotmesh/internal/client/conn"
+	"github.com/slotmesh/slotmesh/internal/client/dispatch"
 )
 
 // The limit on replies applies to a command, so the parts of a read share a conn.ReplyBudget. It reaches the connections in one of two ways:
-//   - If all requests of a call are parts of one command, the call has the budget.
-//   - In a pipeline, each part has it in its Op.
+//   - If a call has only the encoded parts of one command, the call has the budget.
+//   - Otherwise each part has it in its op.
 
-// needsBudget reports whether s has several parts that only read. The reply to a write may hold the only copy of some data.
+// needsBudget reports whether a command has several parts that only read. The reply to a write may hold the only copy of some data.
 // An MGET that only carries a batch through the hooks has no budget, like that batch without hooks.
-func (s split) needsBudget(ctx context.Context) bool {
-	return s.requests.Len() > 1 && s.requests.Flags()&Repeatable != 0 && !cache.IsBatch(ctx)
+func needsBudget(ctx context.Context, parts int, flags dispatch.Flags) bool {
+	return parts > 1 && flags&dispatch.Repeatable != 0 && !cache.IsBatch(ctx)
 }
 
 // runParts runs the parts of the only command of a call.
-func (r *Router) runParts(ctx context.Context, s split) {
+func (r *Router) runParts(ctx context.Context, parts dispatch.Requests) {
 	c := r.calls.get()
-	if s.needsBudget(ctx) {
+	if needsBudget(ctx, parts.Len(), parts.Flags()) {
 		c.ownBudget = conn.ReplyBudget{}
 		c.budget = &c.ownBudget
 	}
-	r.runMany(ctx, c, s.requests)
+	r.runMany(ctx, c, parts)
 	r.calls.put(c)
 }
 
-// ops returns the parts of s as ops, for a round that also has other commands.
-func (s split) ops(ctx context.Context) []*Op {
-	ops := Ops(s.requests)
-	if s.needsBudget(ctx) {
+// operations returns the parts of s as ops. Call it only once.
+func (s split) operations(ctx context.Context) []*operation {
+	ops := s.ops
+	if ops == nil {
+		ops = requestOps(s.requests)
+	}
+	if needsBudget(ctx, len(ops), ops[0].Flags) {
 		budget := new(conn.ReplyBudget)
 		for _, op := range ops {
 			op.budget = budget

@@ -60,7 +60,7 @@ func newStreamEnds(cmd redis.Cmder, info *command.Info) *streamEnds {
 }
 
 // endLookups returns the lookups that go ahead of op.
-func (op *Op) endLookups() []endLookup {
+func (op *operation) endLookups() []endLookup {
 	if op.retry == nil || op.retry.block.ends == nil {
 		return nil
 	}
@@ -69,7 +69,7 @@ func (op *Op) endLookups() []endLookup {
 
 // noteStreamEnds stores the results of the lookups after a failed attempt of op, whose own reply has the index `last`. If the server
 // forbids them, op must not be sent again once it has waited.
-func (e *exchange) noteStreamEnds(op *Op, last, answered int, decoder *decode.Decoder) {
+func (e *exchange) noteStreamEnds(op *operation, last, answered int, decoder *decode.Decoder) {
 	lookups, ends := op.endLookups(), op.retry.block.ends
 	step := 1
 	if _, asking := op.target(); asking {

@@ -9,7 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/client/command"
-	"github.com/slotmesh/slotmesh/internal/client/deployment"
+	"github.com/slotmesh/slotmesh/internal/client/dispatch"
 	"github.com/slotmesh/slotmesh/internal/client/node"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
@@ -21,17 +21,17 @@ var errNodeFailed = errors.New("the node is down: repeat the command when it is 
 // nodeOps has an op for each node that a command concerns. If a node cannot get the command, its op has an error from the start.
 type nodeOps struct {
 	addrs []string
-	ops   []*Op
+	ops   []*operation
 }
 
 // add adds an op that sends a copy of cmd to n.
-func (all *nodeOps) add(n *node.Node, cmd redis.Cmder, flags OpFlags) {
+func (all *nodeOps) add(n *node.Node, cmd redis.Cmder, flags dispatch.Flags) {
 	all.addrs = append(all.addrs, n.Addr)
-	all.ops = append(all.ops, &Op{Cmd: cmd.Clone(), Slot: AnySlot, Flags: flags, rare: &rareState{only: n}})
+	all.ops = append(all.ops, &operation{Cmd: cmd.Clone(), Slot: AnySlot, Flags: flags, rare: &rareState{only: n}})
 }
 
 func (all *nodeOps) addMissed(addr string, why error) {
-	all.addrs, all.ops = append(all.addrs, addr), append(all.ops, &Op{Err: why, Outcome: NotExecuted})
+	all.addrs, all.ops = append(all.addrs, addr), append(all.ops, &operation{Err: why, Outcome: NotExecuted})
 }
 
 func (all *nodeOps) addAll(more nodeOps) {
@@ -39,12 +39,12 @@ func (all *nodeOps) addAll(more nodeOps) {
 }
 
 // sendable returns the ops that have no error.
-func (all *nodeOps) sendable() []*Op {
-	return slices.DeleteFunc(slices.Clone(all.ops), func(op *Op) bool { return op.Err != nil })
+func (all *nodeOps) sendable() []*operation {
+	return slices.DeleteFunc(slices.Clone(all.ops), func(op *operation) bool { return op.Err != nil })
 }
 
 // unlistedOps returns the ops for the nodes that `slots` lacks, except for those in `done`, which have run the command.
-func (r *Router) unlistedOps(ctx context.Context, cmd redis.Cmder, info *command.Info, flags OpFlags, slots *slotmap.Map, done []string) (all nodeOps) {
+func (r *Router) unlistedOps(ctx context.Context, cmd redis.Cmder, info *command.Info, flags dispatch.Flags, slots *slotmap.Map, done []string) (all nodeOps) {
 	first := ""
 	if len(done) > 0 {
 		first = done[0]
@@ -84,18 +84,4 @@ func concernsUnlistedMasters(info *command.Info) bool {
 		return false
 	}
 	return true
-}
-
-// UnlistedMasters returns the addresses of the masters that `slots` lacks, as far as a master tells them within a short time. It leaves
-// out those that are down, unless they serve slots.
-//
-// Deprecated: meant for this module only. Use slotmesh.Client.ForEachMaster.
-func (r *Router) UnlistedMasters(ctx context.Context, slots *slotmap.Map) (addrs []string) {
-	ctx, cancel := context.WithTimeout(ctx, 2*replicaReplyPatience)
-	defer cancel()
-	unlisted, _ := r.servers.Unlisted(ctx, slots, "") // if no master answers, the caller's own commands fail too
-	for _, u := range slices.DeleteFunc(unlisted, func(u deployment.Unlisted) bool { return u.Replica || (u.Failed && !u.HasKeys) }) {
-		addrs = append(addrs, u.Addr)
-	}
-	return addrs
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/slotmesh/slotmesh/internal/client/command"
+	"github.com/slotmesh/slotmesh/internal/client/dispatch"
 	"github.com/slotmesh/slotmesh/internal/client/node"
 	"github.com/slotmesh/slotmesh/internal/client/placement"
 )
@@ -66,7 +67,7 @@ func (e *exchange) mayBeHedged(from ReadFrom) bool {
 	}
 	return !slices.ContainsFunc(e.items, func(i int) bool {
 		to := e.round.route(i)
-		isCheapRead := to.flags&(FromReplica|Exclusive|stays) == FromReplica
+		isCheapRead := to.flags&(dispatch.FromReplica|dispatch.Exclusive|stays) == dispatch.FromReplica
 		hasItsNode := to.slot == AnySlot || from.wantsMaster(to.flags) || to.op.only() != nil
 		return !isCheapRead || hasItsNode || (to.op != nil && to.op.retry != nil)
 	})

@@ -105,7 +105,7 @@ func removesWhatItReads(cmds iter.Seq[redis.Cmder]) bool {
 
 // isIdempotent reports whether the caller lets op run twice. That excludes a pop, whose second reply would hide that the data of
 // the first is lost. A script is taken at the caller's word, because most scripts that return data remove none.
-func (op *Op) isIdempotent(ctx context.Context) bool {
+func (op *operation) isIdempotent(ctx context.Context) bool {
 	if !idempotent.Is(ctx) || op.isPop() {
 		return false
 	}

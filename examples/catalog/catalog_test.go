@@ -26,7 +26,7 @@ func TestSlowDatabaseServesAsManyPagesAsItCan(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
 		cluster := clustertest.Start(t, clustertest.Config{Replicas: 1, InMemory: true})
-		d := &demo{requests: 170, second: time.Second, out: &out, cluster: cluster, client: cluster.ClientLikeGoRedis(t)}
+		d := &demo{requests: 170, second: time.Second, out: &out, cluster: cluster, client: cluster.Client(t)}
 		require.NoError(t, d.runOnNewDatabase(t.Context()))
 		lines := regexp.MustCompile(`(?m)^ *\d+ +170 +(\d+) .*take 50 ms`).FindAllStringSubmatch(out.String(), -1)
 		require.Len(t, lines, 2, "with a cold cache and with a dead master")
@@ -43,7 +43,7 @@ func TestGivenClusterKeepsItsNodesAndGetsNoKeys(t *testing.T) {
 	require.NoError(t, run(t.Context(), settings{addrs: cluster.Addrs()[0], requests: 5, second: time.Millisecond}, &out))
 	require.Contains(t, out.String(), allCorrect)
 	require.NotContains(t, out.String(), "dies")
-	client := cluster.ClientLikeGoRedis(t)
+	client := cluster.Client(t)
 	clustertest.WaitFor(t, "no key is left", func() bool { // after a stall of the machine, a late lock must expire first
 		keys, err := client.DBSize(t.Context()).Result()
 		return err == nil && keys == 0

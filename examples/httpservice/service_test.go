@@ -16,7 +16,7 @@ import (
 
 func TestOnlyMarkedWritesAreRepeatedAfterALostReply(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, cluster *clustertest.Cluster) {
-		client := cluster.ClientLikeGoRedis(t)
+		client := cluster.Client(t)
 		s := newService(client, settings{deadline: time.Second, limit: 100}, slog.New(slog.DiscardHandler))
 		loseReply := func(command string, handle handlerFunc) (status int) {
 			cluster.Fault(clustertest.Fault{Match: clustertest.Selector{Command: command}, Kind: clustertest.ResetReply})

@@ -14,7 +14,7 @@ func TestOrderIsNotPaidTwiceAfterFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // time is virtual, so the 15 s wait for the election takes no real time
 		ctx := t.Context()
 		cluster := clustertest.Start(t, clustertest.Config{Replicas: 1, Elect: true, InMemory: true})
-		service := Service{Redis: cluster.ClientLikeGoRedis(t)}
+		service := Service{Redis: cluster.Client(t)}
 
 		first, err := service.Pay(ctx, "42")
 		require.NoError(t, err)

@@ -5,6 +5,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/slotmesh/slotmesh/batch"
+	"github.com/slotmesh/slotmesh/internal/client/dispatch"
 	"github.com/slotmesh/slotmesh/internal/client/hooked"
 )
 
@@ -31,7 +33,7 @@ type aliases struct {
 
 // followKeys returns the context for the GET, MGET or DEL from which a call learns its aliases.
 func (c *Cache) followKeys(ctx context.Context) (context.Context, *aliases) {
-	if c.client.PipelineHooks() == nil {
+	if dispatch.SenderOf(c.client).Hooks() == nil {
 		return ctx, nil
 	}
 	followed, keys := hooked.FollowKeys(ctx)
@@ -88,6 +90,15 @@ func (j joinedContext) Value(key any) any {
 }
 
 // An unhookedClient sends keys that the hooks have already changed.
-type unhookedClient struct{ Client }
+type unhookedClient struct {
+	dispatch.Port
+	dispatch.Sender
+}
 
-func (unhookedClient) PipelineHooks() redis.ProcessPipelineHook { return nil }
+func newUnhookedClient(client Client) batch.Executor {
+	u := &unhookedClient{Sender: dispatch.SenderOf(client)}
+	u.Port = dispatch.NewPort(u)
+	return u
+}
+
+func (*unhookedClient) Hooks() redis.ProcessPipelineHook { return nil }

@@ -2,6 +2,7 @@ package topology
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/slotmesh/slotmesh/internal/client/errtext"
@@ -84,3 +85,5 @@ func (c *clusterSource) withoutSlots(ctx context.Context, addr string, refusal e
 		return nil, fmt.Errorf("%s: %w", addr, refusal)
 	}
 }
+
+var errSentinel = errors.New("this is a Sentinel: use NewFailoverClient, or set MasterName in the options of NewUniversalClient")

@@ -23,7 +23,7 @@ var metricsMux = sync.OnceValues(func() (*http.ServeMux, error) {
 func TestQueriesForPrometheusUseNamesThatAreServed(t *testing.T) {
 	mux, err := metricsMux()
 	require.NoError(t, err)
-	ctx, client := t.Context(), clustertest.Start(t, clustertest.Config{}).ClientLikeGoRedis(t)
+	ctx, client := t.Context(), clustertest.Start(t, clustertest.Config{}).Client(t)
 	metrics, err := slotmeshotel.InstrumentMetrics(client, slotmeshotel.MetricsOptions{})
 	require.NoError(t, err)
 	defer metrics.Unregister()

@@ -58,7 +58,7 @@ func TestLibrariesForOneServerOutlastFailovers(t *testing.T) {
 // go-redis v8 repeats a command after most timeouts.
 func TestGoRedisV8RepeatsNoWrite(t *testing.T) {
 	c := clustertest.Start(t, clustertest.Config{})
-	client := c.ClientLikeGoRedis(t, func(o *slotmesh.Options) { o.Protocol = 2 })
+	client := c.Client(t, func(o *slotmesh.Options) { o.Protocol = 2 })
 	o := client.RedisOptions()
 	rdb := redisv8.NewClient(&redisv8.Options{Addr: o.Addr, Dialer: o.Dialer, ReadTimeout: time.Second, MaxRetries: 20})
 	defer rdb.Close()

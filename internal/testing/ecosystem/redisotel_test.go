@@ -26,7 +26,7 @@ func TestRedisotelOfGoRedisWorksThroughTheClusterBridgeWithoutANetwork(t *testin
 		lookups.Add(1)
 		return nil, errors.New("this test has no name server")
 	}}
-	client := clustertest.Start(t, clustertest.Config{InMemory: true}).ClientLikeGoRedis(t)
+	client := clustertest.Start(t, clustertest.Config{InMemory: true}).Client(t)
 	rdb := redis.NewClusterClient(client.RedisClusterOptions())
 	defer rdb.Close()
 

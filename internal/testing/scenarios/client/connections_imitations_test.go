@@ -74,7 +74,7 @@ func TestSentinelThatRefusesSubscriptionsIsNotAskedAgainAtOnce(t *testing.T) {
 			Match: clustertest.Selector{Addr: sentinel, Command: "subscribe"}, Count: -1, Kind: clustertest.Answer, Reply: "-ERR unknown command\r\n",
 		})
 		queries := servers.Fault(clustertest.Fault{Match: clustertest.Selector{Addr: sentinel, Command: "sentinel get-master-addr-by-name"}, Count: -1})
-		require.NoError(t, servers.ClientLikeGoRedis(t).Ping(t.Context()).Err())
+		require.NoError(t, servers.Client(t).Ping(t.Context()).Err())
 		time.Sleep(500 * time.Millisecond)
 		require.Equal(t, 1, queries.Hits())
 		time.Sleep(600 * time.Millisecond)
@@ -90,7 +90,7 @@ func TestCloseSendsNoQueryToSentinels(t *testing.T) {
 	queries := servers.Fault(clustertest.Fault{Match: clustertest.Selector{Addr: sentinel, Command: "sentinel master"}, Count: -1})
 	for range clients {
 		before := queries.Hits()
-		client := servers.ClientLikeGoRedis(t)
+		client := servers.Client(t)
 		require.NoError(t, client.Refresh(t.Context()))
 		require.NoError(t, queries.Wait(t.Context(), before+queriesOfEach))
 		require.NoError(t, client.Ping(t.Context()).Err())

@@ -252,7 +252,7 @@ func TestMasterIsNotBlamedForSilentSentinels(t *testing.T) {
 	integration.RequireEmbedded(t)
 	synctest.Test(t, func(t *testing.T) {
 		servers, log := clustertest.Start(t, clustertest.Config{Sentinels: 1, Replicas: 1, InMemory: true}), new(logBook)
-		client := servers.ClientLikeGoRedis(t, log.Use)
+		client := servers.Client(t, log.Use)
 		require.NoError(t, client.Ping(t.Context()).Err())
 		time.Sleep(time.Second) // the last load confirms the master no more
 		require.NoError(t, servers.Pause(servers.Sentinels()[0]))

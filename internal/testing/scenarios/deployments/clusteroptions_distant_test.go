@@ -87,7 +87,7 @@ func TestSlowDialsMakeNoNodeSuspect(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				cfg.InMemory = true
 				servers := clustertest.Start(t, cfg)
-				client := servers.ClientLikeGoRedis(t, func(o *slotmesh.Options) {
+				client := servers.Client(t, func(o *slotmesh.Options) {
 					o.Retry.MaxRetries = -1
 					o.AllowStandalone = cfg.Standalone // as in NewUniversalClient, the first load then measures the time to connect
 					o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {

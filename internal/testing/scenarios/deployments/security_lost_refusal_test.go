@@ -15,7 +15,7 @@ func TestScanWithoutInfoSurvivesALostRefusal(t *testing.T) {
 		server := clustertest.Start(t, clustertest.Config{
 			InMemory: true, Standalone: true, Users: map[string]string{"app": "on >secret ~* +@all -info"},
 		})
-		client := server.ClientLikeGoRedis(t, func(o *slotmesh.Options) { o.Username, o.Password = "app", "secret" })
+		client := server.Client(t, func(o *slotmesh.Options) { o.Username, o.Password = "app", "secret" })
 		require.NoError(t, client.Set(t.Context(), "k", "v", 0).Err())
 		lost := server.Fault(clustertest.Fault{Match: clustertest.Selector{Command: "info"}, Kind: clustertest.ResetReply})
 		keys, _, err := client.Scan(t.Context(), 0, "", 0).Result()

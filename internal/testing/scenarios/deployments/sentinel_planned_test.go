@@ -32,7 +32,7 @@ func withPlannedFailover(t *testing.T, change func(*slotmesh.Options), test func
 	integration.RequireEmbedded(t)
 	synctest.Test(t, func(t *testing.T) {
 		servers := clustertest.Start(t, clustertest.Config{Sentinels: 2, Replicas: 1, InMemory: true})
-		p := plannedFailover{servers, t, servers.Addrs()[0], servers.Addrs()[1], servers.ClientLikeGoRedis(t, change)}
+		p := plannedFailover{servers, t, servers.Addrs()[0], servers.Addrs()[1], servers.Client(t, change)}
 		require.NoError(t, p.client.Set(t.Context(), "k", "before", 0).Err())
 		synctest.Wait()
 		test(t, p)
@@ -173,7 +173,7 @@ func TestHeldWritesReachTheNewMasterAfterTheSubscribers(t *testing.T) {
 				ctx, subscriber := t.Context(), p.client
 				p.begin()
 				if !c.own {
-					subscriber = p.ClientLikeGoRedis(t, defaults)
+					subscriber = p.Client(t, defaults)
 				}
 				defer subscriber.Subscribe(ctx, "changes").Close()
 				slow := p.Hold(clustertest.Selector{Addr: p.next, Command: "subscribe"})

@@ -216,7 +216,7 @@ func TestScriptLoadAsksNoSentinel(t *testing.T) {
 	integration.RequireEmbedded(t)
 	synctest.Test(t, func(t *testing.T) {
 		servers := clustertest.Start(t, clustertest.Config{Sentinels: 1, Replicas: 1, InMemory: true})
-		client := servers.ClientLikeGoRedis(t, func(o *slotmesh.Options) { o.RefreshInterval = -1 })
+		client := servers.Client(t, func(o *slotmesh.Options) { o.RefreshInterval = -1 })
 		require.NoError(t, client.Set(t.Context(), "k", 1, 0).Err())
 		time.Sleep(time.Minute) // a client of a cluster would load so old a slot map before the command
 		loads := client.Stats().Refreshes

@@ -22,7 +22,7 @@ func withSpreadReads(t *testing.T, test func(t *testing.T, servers *clustertest.
 			synctest.Test(t, func(t *testing.T) {
 				servers := clustertest.Start(t, clustertest.Config{Sentinels: 1, Replicas: 1, InMemory: true})
 				require.NoError(t, servers.Latency(servers.Masters()[0], 10*time.Millisecond))
-				client := servers.ClientLikeGoRedis(t, func(o *slotmesh.Options) {
+				client := servers.Client(t, func(o *slotmesh.Options) {
 					o.ReadFrom, o.Hedge = from, 1
 					o.Zone, o.ZoneOf = servers.Addrs()[1], func(addr string) string { return addr }
 				})

@@ -131,7 +131,7 @@ func TestReplicaWhoseLinkIsSilentLosesItsReadsSoon(t *testing.T) {
 	t.Run("cluster", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			servers := clustertest.Start(t, clustertest.Config{Masters: 1, Replicas: 1, InMemory: true})
-			check(t, servers, servers.ClientLikeGoRedis(t, preferReplica))
+			check(t, servers, servers.Client(t, preferReplica))
 		})
 	})
 }

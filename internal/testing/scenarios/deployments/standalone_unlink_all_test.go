@@ -21,7 +21,7 @@ func TestUnlinkAllWithoutSlotsDeletesTheKeysOfTheMaster(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				cfg.Replicas, cfg.InMemory = 1, true
 				ctx, servers := t.Context(), clustertest.Start(t, cfg)
-				client := servers.ClientLikeGoRedis(t, func(o *slotmesh.Options) { o.ReadFrom = slotmesh.PreferReplica })
+				client := servers.Client(t, func(o *slotmesh.Options) { o.ReadFrom = slotmesh.PreferReplica })
 				require.NoError(t, client.Set(ctx, "new", "v", 0).Err())
 				time.Sleep(time.Second)
 				require.NoError(t, servers.Cut(servers.Addrs()[0], servers.Addrs()[1]))

@@ -27,7 +27,7 @@ func withNewMaster(t *testing.T, test func(t *testing.T, c *clustertest.Cluster,
 		_, err := c.Do(t.Context(), c.Masters()[0], "cluster", "meet", host, port)
 		require.NoError(t, err)
 		time.Sleep(10 * time.Second)
-		test(t, c, c.ClientLikeGoRedis(t), added)
+		test(t, c, c.Client(t), added)
 	})
 }
 
