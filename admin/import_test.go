@@ -121,6 +121,21 @@ func TestImportAcceptsTheOptionsOfAClientWithACache(t *testing.T) {
 	})
 }
 
+// If Import saw only the shard of that node, DeleteExtra would delete the keys of the other shards.
+func TestImportNeverTakesANodeOfAClusterForAStandaloneServer(t *testing.T) {
+	shape{Masters: 1}.Embedded(t, func(b *bed) {
+		source, keys := b.Another(shape{Masters: 2}), testbed.Keys(40)
+		source.Fill(keys)
+		b.Fill(keys)
+		for _, replicas := range [][]string{nil, {source.Masters[1]}} {
+			opts := source.ClientOptions()
+			opts.Addrs, opts.Standalone, opts.ReplicaAddrs = source.Masters[:1], true, replicas
+			b.Apply(b.Admin.Import(b.Context(), opts, admin.ImportOptions{Replace: true, DeleteExtra: true}))
+			b.RequireKeys(keys)
+		}
+	})
+}
+
 // One master refuses commands for 30 s, so Import must send a pipeline again. The other master answers at once. The
 // delay must not make the imported keys expire later.
 func TestRetriesOfImportDoNotExtendTimesToLive(t *testing.T) {

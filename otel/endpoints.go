@@ -78,12 +78,9 @@ func masterOf(slots *slotmap.Map, cmds []redis.Cmder) (addr string) {
 	return addr
 }
 
-// databaseAttrs returns the attribute db.namespace. The oldest client that go.mod allows does not tell its database.
+// databaseAttrs returns the attribute db.namespace.
 func databaseAttrs(client *slotmesh.Client) []attribute.KeyValue {
-	if c, ok := any(client).(interface{ DB() int }); ok {
-		return []attribute.KeyValue{semconv.DBNamespace(strconv.Itoa(c.DB()))}
-	}
-	return nil
+	return []attribute.KeyValue{semconv.DBNamespace(strconv.Itoa(client.DB()))}
 }
 
 // callerAttrs describes the innermost function on the stack that belongs to neither this project nor go-redis.

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/hashtag"
 	"github.com/slotmesh/slotmesh/routing"
 )
 
@@ -33,7 +34,7 @@ func TestDefaultPolicyOutlastsAFailoverAndThenGivesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cluster := t.Context(), clustertest.Start(t, clustertest.Config{InMemory: true, Replicas: 1})
 		router, err := routing.New(ctx, routing.Options{
-			Seeds: cluster.Addrs(), Policy: routing.DefaultPolicy(),
+			Seeds:   cluster.Addrs(),
 			Connect: func(string) *redis.Options { return &redis.Options{Dialer: cluster.Dialer} },
 		})
 		require.NoError(t, err)
@@ -51,4 +52,39 @@ func TestDefaultPolicyOutlastsAFailoverAndThenGivesUp(t *testing.T) {
 		require.ErrorContains(t, get(), "gave up waiting")
 		require.Equal(t, routing.DefaultPolicy().MaxWait, time.Since(begun))
 	})
+}
+
+func TestRouterWithOnlySeedsPassesAReshardAndAFailover(t *testing.T) {
+	ctx, cluster := t.Context(), clustertest.Start(t, clustertest.Config{Replicas: 1})
+	router, err := routing.New(ctx, routing.Options{Seeds: cluster.Addrs()})
+	require.NoError(t, err)
+	defer router.Close()
+	var count int64
+	incr := func(when string) {
+		t.Helper()
+		cmd := redis.NewIntCmd(ctx, "incr", "b") // at the first master
+		require.NoError(t, router.Process(ctx, cmd), when)
+		count++
+		require.Equal(t, count, cmd.Val(), when)
+	}
+	slot, target := hashtag.Slot("b"), cluster.Masters()[1]
+	incr("at first")
+
+	require.NoError(t, cluster.BeginMigration(ctx, slot, target))
+	_, err = cluster.MoveKeys(ctx, slot, 1)
+	require.NoError(t, err)
+	incr("after ASK")
+	require.NotEqual(t, target, router.SlotMap().Master(slot))
+
+	require.NoError(t, cluster.FinishMigration(ctx, slot))
+	incr("after MOVED")
+	require.Equal(t, target, router.SlotMap().Master(slot))
+
+	replica := cluster.Replicas(target)[0]
+	require.NoError(t, cluster.Kill(target))
+	require.NoError(t, cluster.Promote(ctx, replica))
+	// A read comes first, because a write on the connection that has just broken could have an unknown outcome.
+	require.NoError(t, router.Process(ctx, redis.NewStringCmd(ctx, "get", "b")))
+	incr("after the failover")
+	require.Equal(t, replica, router.SlotMap().Master(slot))
 }

@@ -23,8 +23,7 @@ func Example() {
 	defer cluster.Close()
 
 	router, err := routing.New(ctx, routing.Options{
-		Seeds:  cluster.Addrs(),
-		Policy: routing.DefaultPolicy(),
+		Seeds: cluster.Addrs(),
 		Trace: &routing.Trace{Redirect: func(r routing.Redirect) {
 			if r.Ask {
 				fmt.Println("ASK", r.Slot)
@@ -89,8 +88,7 @@ func ExampleNew_tlsAndPassword() {
 	tlsConfig := cluster.TLSConfig() // trusts the certificate of the nodes
 
 	router, err := routing.New(ctx, routing.Options{
-		Seeds:  cluster.Addrs(),
-		Policy: routing.DefaultPolicy(),
+		Seeds: cluster.Addrs(),
 		Connect: func(addr string) *redis.Options {
 			return &redis.Options{Addr: addr, TLSConfig: tlsConfig, Password: "secret"}
 		},
