@@ -11,6 +11,8 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"golang.org/x/term"
+
 	"github.com/slotmesh/slotmesh/admin"
 )
 
@@ -115,9 +117,8 @@ func reword(texts []string) {
 }
 
 func isTerminal(w io.Writer) bool {
-	file, _ := w.(*os.File)
-	stat, err := file.Stat()
-	return err == nil && stat.Mode()&os.ModeCharDevice != 0
+	file, ok := w.(*os.File)
+	return ok && term.IsTerminal(int(file.Fd()))
 }
 
 // A progressBar redraws one line on a terminal. If the output is not a terminal, it writes a line each second.
