@@ -101,15 +101,20 @@ func (p *process) isDead() bool {
 	}
 }
 
-// await calls f in a new goroutine, and waits until f has ended or p is dead.
-func (p *process) await(f func()) {
+// spawn calls f in a new goroutine of p. The channel is closed when f has ended.
+func (p *process) spawn(f func()) <-chan struct{} {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		p.run.guard(p, f)
 	}()
+	return done
+}
+
+// await calls f in a new goroutine, and waits until f has ended or p is dead.
+func (p *process) await(f func()) {
 	select {
-	case <-done:
+	case <-p.spawn(f):
 	case <-p.killed:
 	}
 }
@@ -122,13 +127,8 @@ func (p *process) cleanUp(f func()) {
 		f()
 		return
 	}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		p.run.guard(p, f)
-	}()
 	select {
-	case <-done:
+	case <-p.spawn(f):
 	case <-time.After(patience):
 	}
 }
