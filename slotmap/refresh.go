@@ -215,5 +215,5 @@ func jittered(now time.Time, d time.Duration, part int64) time.Time {
 	if d <= 0 {
 		return now
 	}
-	return now.Add(d).Add(random.N(d/time.Duration(part) + 1)) // two calls to Add, because the sum of the durations could overflow
+	return now.Add(d).Add(random.Rand.N(d/time.Duration(part) + 1)) // two calls to Add, because the sum of the durations could overflow
 }

@@ -155,8 +155,8 @@ func (c *Cluster) Node(name string) (string, error) {
 // IsAddress reports whether an argument is a URL or has the form host:port, perhaps with an IPv6 address that lacks its brackets.
 func IsAddress(arg string) bool {
 	host, port, _ := net.SplitHostPort(arg)
-	if colon := strings.LastIndexByte(arg, ':'); host == "" && colon > 0 && net.ParseIP(arg[:colon]) != nil {
-		port = arg[colon+1:]
+	if ip, last, ok := strings.CutLast(arg, ":"); ok && host == "" && net.ParseIP(ip) != nil {
+		port = last
 	}
 	_, err := strconv.ParseUint(port, 10, 16)
 	return err == nil || strings.Contains(arg, "://") || listedAddress.MatchString(arg)

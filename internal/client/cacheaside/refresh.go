@@ -115,7 +115,7 @@ func (f *refresh) run(ctx context.Context) error {
 func (f *refresh) claim(ctx context.Context) (claimed []int) {
 	cmds := make([]redis.Cmder, len(f.keys))
 	for i, key := range f.keys {
-		life := f.opts.LoadTimeout.Milliseconds() + (lockLife + random.N(10*f.pause)).Milliseconds()
+		life := f.opts.LoadTimeout.Milliseconds() + (lockLife + random.Rand.N(10*f.pause)).Milliseconds()
 		cmds[i] = redis.NewStatusCmd(ctx, "set", claimKey(key), "", "px", life, "nx")
 	}
 	f.send(ctx, cmds)

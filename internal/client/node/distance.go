@@ -76,7 +76,7 @@ func (p *Pool) isOverloaded() bool {
 	const samples, maxPause = 20, 100 * time.Millisecond
 	busy := 0
 	for range samples {
-		if sleep.For(p.ctx, random.N(maxPause)) != nil {
+		if sleep.For(p.ctx, random.Rand.N(maxPause)) != nil {
 			return true
 		}
 		p.mu.Lock()

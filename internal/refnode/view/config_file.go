@@ -107,11 +107,11 @@ func (l *configLine) parse(fields []string) (err error) {
 func (l *configLine) parseAddress(field string) error {
 	addr, names, _ := strings.Cut(field, ",")
 	l.Hostname, _, _ = strings.Cut(names, ",")
-	colon := max(strings.LastIndexByte(addr, ':'), 0)
-	if _, err := fmt.Sscanf(addr[colon:], ":%d@%d", &l.Port, &l.BusPort); err != nil {
+	ip, ports, _ := strings.CutLast(addr, ":")
+	if _, err := fmt.Sscanf(ports, "%d@%d", &l.Port, &l.BusPort); err != nil {
 		return fmt.Errorf("address %q is not ip:port@busport", addr)
 	}
-	l.IP = addr[:colon]
+	l.IP = ip
 	return nil
 }
 

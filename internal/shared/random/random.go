@@ -11,9 +11,6 @@ import (
 // Rand is safe for concurrent use.
 var Rand = rand.New(source{})
 
-// N returns a number from 0 to below n, which must be positive.
-func N[Int ~int | ~int64](n Int) Int { return Int(Rand.Int64N(int64(n))) }
-
 // Seed makes Rand repeatable in the whole process, until restore is called. Only tests call it.
 func Seed(seed uint64) (restore func()) {
 	before := seeded.Swap(&lockedSource{pcg: rand.NewPCG(seed, 0)})
