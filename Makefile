@@ -24,7 +24,7 @@ vet: ## go vet, every module
 	@.ci/check vet
 
 .PHONY: api
-api: ## programs written for the released API still compile
+api: ## CHANGELOG.md lists each incompatible change of the API
 	@.ci/check api
 
 .PHONY: docs

@@ -6,7 +6,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// A Transaction stands for MULTI, some commands and EXEC. Package batch passes it to Router.Op.
+// A Transaction stands for MULTI, some commands and EXEC. Package batch passes it to Sender.Prepare.
 type Transaction struct {
 	redis.Cmder // EXEC
 	Queued      []redis.Cmder

@@ -53,8 +53,8 @@ var crossedCalls = slices.Concat(reads, writes, wholeCluster, waitingCalls, slow
 // notCrossedCalls gives the reason for each other function and method that takes a context, or returns something to call.
 var notCrossedCalls = map[string]string{
 	"it only derives a context, or looks at one": `Fresh Idempotent WithMaxAge WithMaxWait WithReadFrom Client.IsBackgroundDial`,
-	"it sends no command of the caller":          `New Client.Drain Client.Shutdown Client.Hold Client.Refresh Client.ReloadState Client.Op Client.FTExplainCli Client.Sync`,
-	"every other command takes the same way":     `Client.Process Client.Do Client.DoRaw Client.DoRawWriteTo Client.Run Client.RunMany`,
+	"it sends no command of the caller":          `Client.Drain Client.Shutdown Client.Hold Client.Refresh Client.ReloadState Client.FTExplainCli Client.Sync`,
+	"every other command takes the same way":     `Client.Process Client.Do Client.DoRaw Client.DoRawWriteTo`,
 	"it runs as a crossed call does, with other commands, types or nodes": `Client.ForEachShard Client.ForEachSlave Client.SlaveForKey Client.Ready
 		Client.AsyncAutoPipeline Client.AsyncAutoPipelineWithOptions Client.AutoPipelineWithOptions Loader.GetOne Loader.GetMap
 		batch.Unlink batch.Touch batch.MSetEx batch.MGetAs batch.MSetAs batch.HMGetAs batch.JSONMGet batch.JSONMSet

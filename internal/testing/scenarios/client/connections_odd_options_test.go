@@ -18,12 +18,11 @@ import (
 
 func TestNilPointerFromADialerIsAnError(t *testing.T) {
 	for _, nc := range []net.Conn{nil, (*net.TCPConn)(nil), (*tls.Conn)(nil)} {
-		for _, err := range harness.ConnectErrors(t, slotmesh.Options{
+		err := harness.ConnectError(t, slotmesh.Options{
 			Addrs:  []string{"127.0.0.1:1"},
 			Dialer: func(context.Context, string, string) (net.Conn, error) { return nc, nil },
-		}) {
-			require.ErrorContains(t, err, "the dialer returned no connection")
-		}
+		})
+		require.ErrorContains(t, err, "the dialer returned no connection")
 	}
 }
 
@@ -55,9 +54,8 @@ func TestTimeoutWithoutUnitIsAnError(t *testing.T) {
 		"Options.NewClusterAfter 30ns": {NewClusterAfter: 30},
 	} {
 		o.Addrs = []string{harness.ClosedPort(t)}
-		for _, err := range harness.ConnectErrors(t, o) {
-			require.ErrorContains(t, err, want)
-		}
+		err := harness.ConnectError(t, o)
+		require.ErrorContains(t, err, want)
 	}
 }
 

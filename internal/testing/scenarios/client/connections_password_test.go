@@ -51,12 +51,11 @@ func TestWrongPasswordIsAnErrorWithoutSecrets(t *testing.T) {
 		} {
 			c.T.Run(name, func(t *testing.T) {
 				tc.o.Addrs = c.Addrs()
-				for _, err := range connectErrors(t, tc.o) {
-					require.ErrorContains(t, err, tc.want)
-					require.NotContains(t, err.Error(), "s3cr3t")
-					for _, addr := range c.Addrs() {
-						require.ErrorContains(t, err, addr)
-					}
+				err := connectError(t, tc.o)
+				require.ErrorContains(t, err, tc.want)
+				require.NotContains(t, err.Error(), "s3cr3t")
+				for _, addr := range c.Addrs() {
+					require.ErrorContains(t, err, addr)
 				}
 			})
 		}

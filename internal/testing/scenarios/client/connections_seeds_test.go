@@ -29,8 +29,7 @@ func TestServerWithoutSlotsIsNoSeed(t *testing.T) {
 	} {
 		server := realcluster.Start(t, realcluster.Config{Standalone: true, ConfigLines: lines})
 		addr := server.Addrs()[0]
-		for _, err := range connectErrors(t, slotmesh.Options{Addrs: []string{addr}}) {
-			require.ErrorContains(t, err, addr+want)
-		}
+		err := connectError(t, slotmesh.Options{Addrs: []string{addr}})
+		require.ErrorContains(t, err, addr+want)
 	}
 }

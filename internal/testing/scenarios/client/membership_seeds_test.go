@@ -33,10 +33,9 @@ func TestSeedsOfTwoClustersWithoutMajorityAreAnError(t *testing.T) {
 		n := newNetwork(t)
 		n.start(clustertest.Config{Port: 7000})
 		n.start(clustertest.Config{Port: 8000})
-		errs := harness.ConnectErrors(t, slotmesh.Options{Addrs: []string{"127.0.0.1:7000", "127.0.0.1:8000"}, Dialer: n.dial})
+		err := harness.ConnectError(t, slotmesh.Options{Addrs: []string{"127.0.0.1:7000", "127.0.0.1:8000"}, Dialer: n.dial})
 		const want = "the seeds belong to 2 different clusters, [127.0.0.1:7000] and [127.0.0.1:8000]: remove the wrong ones from Options.Addrs"
-		require.EqualError(t, errs[0], "refresh slot map: "+want)
-		require.EqualError(t, errs[1], "slotmesh: "+want)
+		require.EqualError(t, err, "refresh slot map: "+want)
 	})
 }
 

@@ -67,16 +67,14 @@ func TestTLS(t *testing.T) {
 		"certificate of another CA": {&tls.Config{RootCAs: ca.pool, Certificates: []tls.Certificate{newAuthority(t).issue("other", "localhost")}}, "TLSConfig.Certificates"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for _, err := range harness.ConnectErrors(t, slotmesh.Options{Addrs: c.Addrs()[:1], TLSConfig: tc.config}) {
-				require.ErrorContains(t, err, tc.says)
-			}
+			err := harness.ConnectError(t, slotmesh.Options{Addrs: c.Addrs()[:1], TLSConfig: tc.config})
+			require.ErrorContains(t, err, tc.says)
 		})
 	}
 	plain := realcluster.Start(t, realcluster.Config{Standalone: true})
 	t.Run("plain port", func(t *testing.T) {
-		for _, err := range harness.ConnectErrors(t, slotmesh.Options{Addrs: plain.Addrs(), TLSConfig: mutual, DialTimeout: time.Second}) {
-			require.ErrorContains(t, err, "set no TLSConfig")
-		}
+		err := harness.ConnectError(t, slotmesh.Options{Addrs: plain.Addrs(), TLSConfig: mutual, DialTimeout: time.Second})
+		require.ErrorContains(t, err, "set no TLSConfig")
 	})
 
 	client := connect(t, first, mutual)

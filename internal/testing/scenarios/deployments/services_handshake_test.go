@@ -51,9 +51,8 @@ func TestMissingOrWrongPasswordNamesTheOption(t *testing.T) {
 	harness.Config{Masters: 1, Password: servicePassword}.Run(t, func(c *harness.Cluster) {
 		for _, o := range []slotmesh.Options{{Protocol: 2}, {Protocol: 3}, {Protocol: 2, Password: "other"}, {Protocol: 3, Password: "other"}} {
 			o.Addrs, o.Dialer = c.Addrs(), c.Dialer
-			for _, err := range harness.ConnectErrors(c.T, o) {
-				require.ErrorContains(c.T, err, "Options.Password")
-			}
+			err := harness.ConnectError(c.T, o)
+			require.ErrorContains(c.T, err, "Options.Password")
 		}
 	})
 }
@@ -75,10 +74,9 @@ func TestProxyThatQuotesTheCommandRevealsNoPassword(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		c.AnswerAll(clustertest.Selector{Command: "hello"}, "ERR cannot run: HELLO 3 AUTH default "+servicePassword)
 		c.AnswerAll(clustertest.Selector{Command: "auth"}, "ERR cannot run: AUTH "+servicePassword)
-		for _, err := range harness.ConnectErrors(c.T, slotmesh.Options{Addrs: c.Addrs(), Dialer: c.Dialer, Password: servicePassword}) {
-			require.ErrorContains(c.T, err, "cannot run: AUTH")
-			require.NotContains(c.T, err.Error(), servicePassword)
-		}
+		err := harness.ConnectError(c.T, slotmesh.Options{Addrs: c.Addrs(), Dialer: c.Dialer, Password: servicePassword})
+		require.ErrorContains(c.T, err, "cannot run: AUTH")
+		require.NotContains(c.T, err.Error(), servicePassword)
 	})
 }
 
@@ -132,10 +130,9 @@ func TestReplicaWithoutReadOnlyLeavesReadsToTheMaster(t *testing.T) {
 
 func TestDatabaseThatTheClusterLacksNamesTheOption(t *testing.T) {
 	harness.Run(t, func(c *harness.Cluster) {
-		for _, err := range harness.ConnectErrors(c.T, slotmesh.Options{Addrs: c.Addrs(), Dialer: c.Dialer, DB: 1}) {
-			require.ErrorContains(c.T, err, "Options.DB")
-			require.ErrorContains(c.T, err, "cluster-databases")
-		}
+		err := harness.ConnectError(c.T, slotmesh.Options{Addrs: c.Addrs(), Dialer: c.Dialer, DB: 1})
+		require.ErrorContains(c.T, err, "Options.DB")
+		require.ErrorContains(c.T, err, "cluster-databases")
 	})
 }
 

@@ -31,9 +31,8 @@ func TestPlainServerIsRecognizedWhateverItSaysToCluster(t *testing.T) {
 		client := slotmesh.NewUniversalClient(&redis.UniversalOptions{Addrs: []string{addr}})
 		require.NoError(t, client.Set(within(t), "k", 1, 0).Err(), line)
 		require.NoError(t, client.Close())
-		for _, err := range harness.ConnectErrors(t, slotmesh.Options{Addrs: []string{addr}}) {
-			require.ErrorContains(t, err, "not a cluster node", line)
-		}
+		err := harness.ConnectError(t, slotmesh.Options{Addrs: []string{addr}})
+		require.ErrorContains(t, err, "not a cluster node", line)
 	}
 }
 
@@ -41,8 +40,7 @@ func TestNodeOfAClusterIsNeverTakenForAPlainServer(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		c.MustDo(c.Addrs()[0], "acl", "setuser", "default", "-cluster")
 		o := slotmesh.Options{Addrs: c.Addrs()[:1], Dialer: c.Dialer, AllowStandalone: true}
-		for _, err := range harness.ConnectErrors(c.T, o) {
-			require.ErrorContains(c.T, err, "NOPERM")
-		}
+		err := harness.ConnectError(c.T, o)
+		require.ErrorContains(c.T, err, "NOPERM")
 	})
 }

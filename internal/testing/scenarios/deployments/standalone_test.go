@@ -116,9 +116,8 @@ func TestErrorForTheURLOfAStandaloneServerNamesItsParameter(t *testing.T) {
 	_, addr := startStandalone(t)
 	opts, err := slotmesh.ParseURL("redis://" + addr)
 	require.NoError(t, err)
-	for _, err := range harness.ConnectErrors(t, opts) {
-		require.ErrorContains(t, err, "standalone=true")
-	}
+	err = harness.ConnectError(t, opts)
+	require.ErrorContains(t, err, "standalone=true")
 	opts, err = slotmesh.ParseURL("redis://" + addr + "?standalone=true")
 	require.NoError(t, err)
 	require.NoError(t, harness.Connect(t, opts).Ping(within(t)).Err())
