@@ -11,7 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/slotmesh/slotmesh/internal/client/slotscan"
+	"github.com/slotmesh/slotmesh/internal/client/marks"
 	"github.com/slotmesh/slotmesh/internal/shared/sleep"
 )
 
@@ -82,7 +82,7 @@ func (c *Client) ScanAll(ctx context.Context, match string, opts ...ScanOption) 
 func (o *scanOptions) pages(ctx context.Context, match string, process redis.ProcessHook) iter.Seq2[[]string, error] {
 	return func(yield func([]string, error) bool) {
 		var read atomic.Int64
-		metered := slotscan.WithMeter(ctx, &read)
+		metered := marks.With(ctx, func(m *marks.Marks) { m.ScanMeter = &read })
 		for position := uint64(0); ; {
 			begun := time.Now()
 			read.Store(int64(o.pageSize())) // in case a hook replaces the context

@@ -12,8 +12,8 @@ import (
 
 	"github.com/slotmesh/slotmesh/batch"
 	"github.com/slotmesh/slotmesh/internal/client/hooked"
-	"github.com/slotmesh/slotmesh/internal/client/idempotent"
 	"github.com/slotmesh/slotmesh/internal/client/keylimit"
+	"github.com/slotmesh/slotmesh/internal/client/marks"
 	"github.com/slotmesh/slotmesh/internal/client/swap"
 	"github.com/slotmesh/slotmesh/routing"
 )
@@ -126,8 +126,8 @@ func (u *updateCall[V]) attempt(ctx context.Context) (V, updateResult, error) {
 	}
 
 	// A write that is sent again would meet its own result. That would look like a conflict, and `change` would apply twice.
-	if idempotent.Is(ctx) {
-		ctx = idempotent.With(ctx, false)
+	if marks.Of(ctx).Idempotent {
+		ctx = marks.With(ctx, func(m *marks.Marks) { m.Idempotent = false })
 	}
 	if deletes {
 		value, err = none, u.client.updates.swapper.Run(ctx, swapClient{u.client}, swap.Swap{Key: u.key, Old: stored, Deletes: true})

@@ -3,9 +3,9 @@ package routing
 import (
 	"context"
 
-	"github.com/slotmesh/slotmesh/internal/client/cache"
 	"github.com/slotmesh/slotmesh/internal/client/conn"
 	"github.com/slotmesh/slotmesh/internal/client/dispatch"
+	"github.com/slotmesh/slotmesh/internal/client/marks"
 )
 
 // The limit on replies applies to a command, so the parts of a read share a conn.ReplyBudget. It reaches the connections in one of two ways:
@@ -15,7 +15,7 @@ import (
 // needsBudget reports whether a command has several parts that only read. The reply to a write may hold the only copy of some data.
 // An MGET that only carries a batch through the hooks has no budget, like that batch without hooks.
 func needsBudget(ctx context.Context, parts int, flags dispatch.Flags) bool {
-	return parts > 1 && flags&dispatch.Repeatable != 0 && !cache.IsBatch(ctx)
+	return parts > 1 && flags&dispatch.Repeatable != 0 && !marks.Of(ctx).Batch
 }
 
 // runParts runs the parts of the only command of a call.
@@ -58,15 +58,7 @@ func (e *exchange) assignBudgets(ops opRound) {
 	}
 }
 
-type budgetKey struct{}
-
 // withBudget returns a context for the calls of a procedure that only reads. Their replies share one budget.
 func withBudget(ctx context.Context) context.Context {
-	return context.WithValue(ctx, budgetKey{}, new(conn.ReplyBudget))
-}
-
-// budgetOf returns the budget of withBudget, or nil.
-func budgetOf(ctx context.Context) *conn.ReplyBudget {
-	budget, _ := ctx.Value(budgetKey{}).(*conn.ReplyBudget)
-	return budget
+	return marks.With(ctx, func(m *marks.Marks) { m.Budget = new(conn.ReplyBudget) })
 }

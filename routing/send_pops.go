@@ -8,7 +8,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/client/command"
-	"github.com/slotmesh/slotmesh/internal/client/idempotent"
+	"github.com/slotmesh/slotmesh/internal/client/marks"
 	"github.com/slotmesh/slotmesh/internal/client/marshaled"
 	"github.com/slotmesh/slotmesh/internal/client/node"
 )
@@ -106,7 +106,7 @@ func removesWhatItReads(cmds iter.Seq[redis.Cmder]) bool {
 // isIdempotent reports whether the caller lets op run twice. That excludes a pop, whose second reply would hide that the data of
 // the first is lost. A script is taken at the caller's word, because most scripts that return data remove none.
 func (op *operation) isIdempotent(ctx context.Context) bool {
-	if !idempotent.Is(ctx) || op.isPop() {
+	if !marks.Of(ctx).Idempotent || op.isPop() {
 		return false
 	}
 	if len(op.Tx) == 0 {

@@ -1,15 +1,16 @@
 package cache
 
 import (
+	"cmp"
 	"context"
 	"reflect"
 	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
-)
 
-type maxAgeKey struct{}
+	"github.com/slotmesh/slotmesh/internal/client/marks"
+)
 
 // maxAgeUsed becomes true when the process first calls WithMaxAge. While it is false, no context can contain a maximum
 // age, so reads save the cost of calling ctx.Value.
@@ -20,20 +21,8 @@ func WithMaxAge(ctx context.Context, d time.Duration) context.Context {
 	if !maxAgeUsed.Load() {
 		maxAgeUsed.Store(true)
 	}
-	return context.WithValue(ctx, maxAgeKey{}, d)
+	return marks.With(ctx, func(m *marks.Marks) { m.MaxAge = cmp.Or(d, -1) })
 }
-
-type batchKey struct{}
-
-// AsBatch returns a context that lets a pipeline use the cache. Normally a pipeline bypasses the cache, because its
-// commands may have different contexts.
-//
-// AsBatch exists for package batch. That package sends its commands as a pipeline when the user's hooks must see them,
-// and these commands should still use the cache. Nor should the replies to their parts add up, as those of one command do.
-func AsBatch(ctx context.Context) context.Context { return context.WithValue(ctx, batchKey{}, true) }
-
-// IsBatch reports whether ctx comes from AsBatch.
-func IsBatch(ctx context.Context) bool { return ctx.Value(batchKey{}) != nil }
 
 // markKey is the context key that redis.WithCache and redis.WithoutCache use. The other two variables are the values
 // that these functions store under that key. go-redis exports neither the key nor the values.

@@ -24,7 +24,7 @@ type entry struct {
 	uses    atomic.Uint32 // recent hits, up to maxUses
 	source  atomic.Pointer[source]
 	readAt  time.Duration // when the entry was reserved, just before the read was sent; the age of the value is counted from here
-	epoch   uint64        // value of the counter marks.epoch just before the read was sent
+	epoch   uint64        // value of the counter events.epoch just before the read was sent
 	keyLen  uint16
 	slot    uint16
 	inBatch bool // a batch has reserved the entry; it may be filled late, because the batch also waits for other nodes
@@ -121,7 +121,7 @@ func (n *name) matches(e *entry) bool {
 // inserted a different entry in the meantime, reserve changes nothing and returns nil.
 func (s *Store) reserve(n *name, old *entry, now time.Duration, inBatch bool) *entry {
 	e := newEntry(n)
-	e.readAt, e.epoch, e.inBatch = now, s.marks.epoch.Load(), inBatch
+	e.readAt, e.epoch, e.inBatch = now, s.events.epoch.Load(), inBatch
 	sh := s.shardOf(n.keyHash)
 	sh.mu.Lock()
 	defer sh.unlock()

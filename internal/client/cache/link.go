@@ -19,7 +19,7 @@ type source struct {
 	// confirmedAt is the send time of the latest request that has got its reply. The client has received the
 	// invalidations for all writes before that time, because a node sends replies and invalidations in order.
 	//
-	// confirmedEpoch is the value that marks.epoch had at the time confirmedAt.
+	// confirmedEpoch is the value that events.epoch had at the time confirmedAt.
 	confirmedAt, confirmedEpoch atomic.Uint64
 
 	entries atomic.Int64 // number of stored entries

@@ -88,7 +88,7 @@ type Store struct {
 	start    time.Time                             // all timestamps in this package are durations since start
 	tables   [1 << shardBits]atomic.Pointer[table] // not stored in the shards, so that locking a shard does not slow down cache hits on other CPUs
 	shards   [1 << shardBits]shard
-	marks    marks
+	events   slotEvents
 
 	noCluster atomic.Bool // the slot map is that of a server without cluster mode, so no slot moves
 

@@ -55,7 +55,7 @@ func askExpiry(x *conn.RequestBatch, e *entry) {
 }
 
 func (t *Ticket) attach(s *Store, x *conn.RequestBatch) {
-	t.sentAt, t.epoch, x.Tag = s.now(), s.marks.epoch.Load(), t
+	t.sentAt, t.epoch, x.Tag = s.now(), s.events.epoch.Load(), t
 }
 
 // Finish stores the replies of x in the cache. Entries without a usable reply are released. Call Finish only when the

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/slotmesh/slotmesh/internal/client/command"
+	"github.com/slotmesh/slotmesh/internal/client/marks"
 )
 
 // A Verdict is the result of a cache lookup. It tells the caller how to get the reply.
@@ -42,7 +43,7 @@ func (v *View) Open(ctx context.Context, s *Store, replicas bool) bool {
 	if !maxAgeUsed.Load() {
 		return true
 	}
-	if d, ok := ctx.Value(maxAgeKey{}).(time.Duration); ok {
+	if d := marks.Of(ctx).MaxAge; d != 0 {
 		v.maxAge = d
 	}
 	return v.maxAge > 0

@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/slotmesh/slotmesh/internal/client/marks"
 )
 
 var (
@@ -25,8 +27,10 @@ var (
 	errTooLate = errors.New("not sent, because a hook has already returned an error to the caller")
 )
 
-// contextKey holds a *Keys until its call begins, and then the *Call.
-type contextKey struct{}
+// with returns a context that carries a *Keys, a *Call or nil.
+func with(ctx context.Context, carried any) context.Context {
+	return marks.With(ctx, func(m *marks.Marks) { m.Hooked = carried })
+}
 
 // A Call is one pipeline or command on its way through the hooks.
 type Call struct {
@@ -54,13 +58,13 @@ type Call struct {
 func Begin(ctx context.Context, cmds []redis.Cmder) (*Call, context.Context, []redis.Cmder) {
 	c, n := newCall(ctx, cmds...), len(cmds)
 	c.hasEnd = true
-	return c, context.WithValue(ctx, contextKey{}, c), append(cmds, c)[: n : n+1]
+	return c, with(ctx, c), append(cmds, c)[: n : n+1]
 }
 
 func newCall(ctx context.Context, cmds ...redis.Cmder) *Call {
 	c := new(Call)
 	c.own = append(c.single[:0], cmds...)
-	if keys, ok := ctx.Value(contextKey{}).(*Keys); ok {
+	if keys, ok := marks.Of(ctx).Hooked.(*Keys); ok {
 		c.given = keysOf(cmds)
 		keys.add(c)
 	}
@@ -74,16 +78,16 @@ func Enter(ctx context.Context, cmd redis.Cmder) context.Context {
 	if ctx == nil {
 		return nil
 	}
-	switch found := ctx.Value(contextKey{}).(type) {
+	switch found := marks.Of(ctx).Hooked.(type) {
 	case *Call:
 		if found.entered.Swap(true) {
-			return context.WithValue(ctx, contextKey{}, nil)
+			return with(ctx, nil)
 		}
 	case *Keys:
 		if cmd != nil {
 			c := newCall(ctx, cmd)
 			c.entered.Store(true)
-			return context.WithValue(ctx, contextKey{}, c)
+			return with(ctx, c)
 		}
 	}
 	return ctx
@@ -93,7 +97,7 @@ func Enter(ctx context.Context, cmd redis.Cmder) context.Context {
 func Of(ctx context.Context, cmds []redis.Cmder) *Call {
 	var c *Call
 	if ctx != nil {
-		c, _ = ctx.Value(contextKey{}).(*Call)
+		c, _ = marks.Of(ctx).Hooked.(*Call)
 	}
 	if end := cap(cmds); c == nil && end > len(cmds) {
 		c, _ = cmds[:end][end-1].(*Call)

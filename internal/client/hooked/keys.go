@@ -20,7 +20,7 @@ type Keys struct {
 // FollowKeys returns a context whose commands are reported to the Keys.
 func FollowKeys(ctx context.Context) (context.Context, *Keys) {
 	k := new(Keys)
-	return context.WithValue(ctx, contextKey{}, k), k
+	return with(ctx, k), k
 }
 
 func (k *Keys) add(c *Call) {

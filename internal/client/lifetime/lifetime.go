@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/client/counters"
+	"github.com/slotmesh/slotmesh/internal/client/marks"
 )
 
 // ErrNilContext is the error of a call without a context.
@@ -44,7 +45,7 @@ func (l *Lifetime) Enter(ctx context.Context) error {
 		return ErrNilContext
 	}
 	l.calls.Current().Calls.Add(1)
-	if l.closing.Load() && ctx.Value(heldKey{}) != l {
+	if l.closing.Load() && marks.Of(ctx).HeldBy != l {
 		l.Leave()
 		return redis.ErrClosed
 	}
@@ -62,11 +63,9 @@ func (l *Lifetime) Leave() {
 	}
 }
 
-type heldKey struct{}
-
 // Held returns a context for the calls that are part of a running one.
 func (l *Lifetime) Held(ctx context.Context) context.Context {
-	return context.WithValue(ctx, heldKey{}, l)
+	return marks.With(ctx, func(m *marks.Marks) { m.HeldBy = l })
 }
 
 // Drain refuses new calls, and waits for the running ones.

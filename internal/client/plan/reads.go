@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"context"
 	"slices"
 )
 
@@ -68,39 +67,3 @@ func MarkConflicts(cmds []Command, keys func(i int) []string) {
 func has(cmds []Command, access Access) bool {
 	return slices.ContainsFunc(cmds, func(c Command) bool { return c.Access == access })
 }
-
-type placedKey struct{}
-
-// WithPlaced marks the context of a pipeline that is one part of a larger call, whose reads were placed as a whole. The map
-// has the command.Identity of each command of the pipeline, and says whether it must run at the master. Hooks may send others
-// with this context.
-func WithPlaced(ctx context.Context, atMaster map[any]bool) context.Context {
-	return context.WithValue(ctx, placedKey{}, atMaster)
-}
-
-// Placed returns the map of WithPlaced, or nil.
-func Placed(ctx context.Context) map[any]bool {
-	atMaster, _ := ctx.Value(placedKey{}).(map[any]bool)
-	return atMaster
-}
-
-type manyCallersKey struct{}
-
-// WithManyCallers marks the context of a pipeline that an auto-pipeliner has collected. One caller's write must not take
-// the reads of all others from the replicas.
-func WithManyCallers(ctx context.Context) context.Context {
-	return context.WithValue(ctx, manyCallersKey{}, true)
-}
-
-// HasManyCallers reports whether ctx comes from WithManyCallers.
-func HasManyCallers(ctx context.Context) bool { return ctx.Value(manyCallersKey{}) != nil }
-
-type unhedgedKey struct{}
-
-// WithoutHedge marks the context of a pipeline whose reads must come from the masters while these are available.
-func WithoutHedge(ctx context.Context) context.Context {
-	return context.WithValue(ctx, unhedgedKey{}, true)
-}
-
-// MayHedge reports whether ctx lacks the mark of WithoutHedge.
-func MayHedge(ctx context.Context) bool { return ctx.Value(unhedgedKey{}) == nil }

@@ -1,8 +1,7 @@
-package dispatch
+package marks
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"sync/atomic"
 )
@@ -19,7 +18,7 @@ import (
 // gives up early and marks its failed requests as postponed. The caller should resend them at the end of the batch:
 // see Postponed.
 type SharedWait struct {
-	context.Context
+	marked
 	gaveUp    sync.Map // set of nodeFault values on which a call has given up
 	postponed atomic.Bool
 }
@@ -30,23 +29,11 @@ type nodeFault struct {
 	any   bool  // the entry stands for all nodes
 }
 
-// ShareWait returns a SharedWait whose parent is ctx.
-func ShareWait(ctx context.Context) *SharedWait { return &SharedWait{Context: ctx} }
-
-// SharedWaitOf returns the SharedWait among ctx and its parents, or nil.
-func SharedWaitOf(ctx context.Context) *SharedWait {
-	w, _ := ctx.Value(sharedWaitKey{}).(*SharedWait)
+// ShareWait returns a SharedWait whose parent is ctx. It is its own Marks.SharedWait.
+func ShareWait(ctx context.Context) *SharedWait {
+	w := &SharedWait{marked: marked{ctx, *Of(ctx)}}
+	w.marks.SharedWait = w
 	return w
-}
-
-type sharedWaitKey struct{}
-
-// Value implements context.Context.
-func (w *SharedWait) Value(key any) any {
-	if key == (sharedWaitKey{}) {
-		return w
-	}
-	return w.Context.Value(key)
 }
 
 // NoteGivingUp records that a call of the batch has run into its limit.
@@ -66,18 +53,5 @@ func (w *SharedWait) GaveUp(addr string, fault uint8) (anywhere, here bool) {
 }
 
 // Postponed reports whether any request stopped retrying early in order to leave time for the rest of the batch. The
-// caller should resend such requests. Use IsPostponed to recognize their errors.
+// caller should resend such requests. Use dispatch.IsPostponed to recognize their errors.
 func (w *SharedWait) Postponed() bool { return w.postponed.Load() }
-
-// Postpone marks the cause of a request whose retries a SharedWait has stopped early.
-func Postpone(cause error) error { return postponedError{cause} }
-
-// IsPostponed reports whether err comes from Postpone. The request can be resent at the end of the batch.
-func IsPostponed(err error) bool {
-	_, ok := errors.AsType[postponedError](err)
-	return ok
-}
-
-type postponedError struct{ error }
-
-func (e postponedError) Unwrap() error { return e.error }

@@ -8,10 +8,10 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// marks records events that affect all entries of a slot, such as a slot migration. Each event gets a
+// slotEvents records events that affect all entries of a slot, such as a slot migration. Each event gets a
 // sequence number, called its epoch. Timestamps could not order the events reliably, because two events may have the
 // same timestamp.
-type marks struct {
+type slotEvents struct {
 	epoch atomic.Uint64 // number of the last event
 
 	// moved holds, for each slot, the epoch of the slot's last move. Cache entries of that slot are
@@ -51,11 +51,11 @@ func (s *Store) MapChanged(d slotmap.Delta) {
 }
 
 func (s *Store) dropSlots(moves []slotmap.Move) {
-	epoch := s.marks.epoch.Add(1)
-	raise(&s.marks.anyMoved, epoch)
+	epoch := s.events.epoch.Add(1)
+	raise(&s.events.anyMoved, epoch)
 	for _, move := range moves {
 		for slot := move.First; slot <= move.Last; slot++ {
-			raise(&s.marks.moved[slot], epoch)
+			raise(&s.events.moved[slot], epoch)
 		}
 	}
 	s.hasGarbage.Store(true)
@@ -63,15 +63,15 @@ func (s *Store) dropSlots(moves []slotmap.Move) {
 
 // wroteUnknownKeys records that this client may have changed any key of a slot. A negative slot means all slots.
 func (s *Store) wroteUnknownKeys(slot int) {
-	mark := &s.marks.allWritten
+	mark := &s.events.allWritten
 	if slot >= 0 && slot < hashtag.Slots {
-		mark = &s.marks.written[slot]
+		mark = &s.events.written[slot]
 	}
-	raise(mark, s.marks.epoch.Add(1))
+	raise(mark, s.events.epoch.Add(1))
 }
 
 func (s *Store) hasMoved(e *entry) bool {
-	return e.epoch < s.marks.anyMoved.Load() && e.epoch < s.marks.moved[e.slot].Load()
+	return e.epoch < s.events.anyMoved.Load() && e.epoch < s.events.moved[e.slot].Load()
 }
 
 // isOrphan reports whether the stored entry e can no longer receive invalidations. This happens when the connection
@@ -96,5 +96,5 @@ func (s *Store) isConfirmed(e *entry, now time.Duration) bool {
 // epoch, this client has sent a command that may have changed any key of the slot, such as a script. See
 // wroteUnknownKeys.
 func (s *Store) followsOwnWrites(epoch uint64, slot uint16) bool {
-	return epoch == s.marks.epoch.Load() || epoch >= max(s.marks.allWritten.Load(), s.marks.written[slot].Load())
+	return epoch == s.events.epoch.Load() || epoch >= max(s.events.allWritten.Load(), s.events.written[slot].Load())
 }
