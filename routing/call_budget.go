@@ -57,8 +57,3 @@ func (e *exchange) assignBudgets(ops opRound) {
 		}
 	}
 }
-
-// withBudget returns a context for the calls of a procedure that only reads. Their replies share one budget.
-func withBudget(ctx context.Context) context.Context {
-	return marks.With(ctx, func(m *marks.Marks) { m.Budget = new(conn.ReplyBudget) })
-}

@@ -10,6 +10,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/dispatch"
 	"github.com/slotmesh/slotmesh/internal/client/node"
 	"github.com/slotmesh/slotmesh/internal/client/placement"
+	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
 
 // With Options.Hedge, an exchange whose replies are late is also sent to a second node of its shard. The exchange that is complete
@@ -205,7 +206,7 @@ func race(ctx context.Context, a, b *exchange) {
 // refused reports whether some reply is an error.
 func (e *exchange) refused() bool {
 	for n := range e.items {
-		if isErrorReply(e.requestBatch.Reply(e.lastReply(n))) {
+		if resp.IsError(e.requestBatch.Reply(e.lastReply(n))) {
 			return true
 		}
 	}

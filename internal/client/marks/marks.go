@@ -64,6 +64,9 @@ type Marks struct {
 	ScanMeter *atomic.Int64
 }
 
+// ReadMaster is the value of Marks.ReadFrom for routing.ReadMaster.
+const ReadMaster = 0
+
 type key struct{}
 
 var none Marks

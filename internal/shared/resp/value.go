@@ -161,3 +161,12 @@ func parseLength(line []byte) (n int, ok bool) {
 	}
 	return n, true
 }
+
+// IsError reports whether a reply in the wire format is an error.
+func IsError(reply []byte) bool { return reply[0] == '-' || reply[0] == '!' }
+
+// IsNull reports whether a reply in the wire format is null. With RESP2, Kvrocks sends a null string where Redis sends a null array.
+func IsNull(reply []byte) bool {
+	kind := string(reply[:3])
+	return kind == "_\r\n" || kind == "*-1" || kind == "$-1"
+}

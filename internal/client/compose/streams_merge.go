@@ -1,4 +1,4 @@
-package routing
+package compose
 
 import (
 	"fmt"
@@ -17,18 +17,19 @@ type streamsPoll struct {
 	null       []byte
 	errorReply []byte // the first error reply, such as NOGROUP
 	failure    error  // the most serious error among the streams that have no reply
+	severity   int    // of failure, or 0
 }
 
 // add takes the reply for the next stream.
 func (p *streamsPoll) add(reply []byte) error {
 	kind, n, size := resp.ReadCollection(reply)
 	switch {
-	case isErrorReply(reply):
+	case resp.IsError(reply):
 		if p.errorReply == nil {
 			p.errorReply = reply
 		}
 		return nil
-	case isNull(reply):
+	case resp.IsNull(reply):
 		p.null = reply
 		return nil
 	case kind != 0 && n == 0:
@@ -47,24 +48,23 @@ func (p *streamsPoll) add(reply []byte) error {
 	return nil
 }
 
-// fail notes a stream that has no reply.
-func (p *streamsPoll) fail(err error) {
-	if severity(err) > severity(p.failure) {
-		p.failure = err
-	}
-}
+// The severities of the failures of a poll. A lost reply is the worst, because the caller must not believe that nothing was taken.
+const (
+	transient = iota + 1
+	permanent
+	lostReply
+)
 
-// severity orders the failures of a poll. A lost reply comes first, because the caller must not believe that nothing was taken.
-func severity(err error) int {
-	switch {
-	case err == nil:
-		return 0
-	case isTransient(err):
-		return 1
-	case OutcomeOf(err) != Unknown:
-		return 2
-	default:
-		return 3
+// fail notes a stream that has no reply.
+func (p *streamsPoll) fail(err error, f Failure) {
+	severity := permanent
+	if f.Transient {
+		severity = transient
+	} else if f.Outcome == Unknown {
+		severity = lostReply
+	}
+	if severity > p.severity {
+		p.failure, p.severity = err, severity
 	}
 }
 
@@ -74,7 +74,7 @@ func (p *streamsPoll) result() (reply []byte, err error) {
 	switch {
 	case p.hasEntries:
 		return p.list(), nil
-	case p.errorReply != nil && (p.failure == nil || isTransient(p.failure)):
+	case p.errorReply != nil && p.severity <= transient:
 		return p.errorReply, nil
 	case p.failure != nil:
 		return nil, p.failure
