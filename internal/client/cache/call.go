@@ -28,10 +28,15 @@ type Read struct {
 func (q *Read) Keys() int { return len(q.keys) }
 
 // A Call holds the cache state of one client call, such as a GET or a batch. To use it, set View, add all reads, call
-// Lookup for each of them, and finally call Close.
+// Answer, and finally call Close.
 type Call struct {
 	View
 	Reads []Read
+
+	// These are the indexes of the reads that the cache has not answered.
+	Tracked []int // their replies will be cached
+	Plain   []int // their replies will not
+	Waiting []int // another caller is already fetching their replies
 
 	fetchBytes  int           // size of the requests that this call sends to fill the cache; at most maxFetchBytes
 	patienceEnd time.Duration // when to stop waiting for entries that another caller's batch is fetching (see batchPatience); 0 if not set yet
@@ -221,6 +226,7 @@ func (c *Call) Close() (small bool) {
 		t.reset()
 	}
 	c.fetchBytes, c.patienceEnd, c.peeked = 0, 0, nil
+	c.Tracked, c.Plain, c.Waiting = c.Tracked[:0], c.Plain[:0], c.Waiting[:0]
 	clear(c.Reads)
 	clear(c.keys)
 	clear(c.entries)
