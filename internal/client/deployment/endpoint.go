@@ -46,7 +46,7 @@ func (s *Servers) endpointOptions() topology.EndpointOptions {
 	var checked atomic.Value // the run ID of the server in the last check
 	return topology.EndpointOptions{
 		Protocol: func(addr string) int {
-			if h := s.config.Pool(addr).Handshake; h.OnConnect == nil { // which may have logged in after a refused HELLO
+			if h := s.opts.Pools.Node(addr).Handshake; h.OnConnect == nil { // which may have logged in after a refused HELLO
 				return int(h.Protocol)
 			}
 			return 0
@@ -59,11 +59,11 @@ func (s *Servers) endpointOptions() topology.EndpointOptions {
 			return cmd.Err()
 		},
 		ReachesMaster: func(ctx context.Context, addr string) (string, bool) {
-			return node.ReachesMaster(ctx, s.config.Pool(addr))
+			return node.ReachesMaster(ctx, s.opts.Pools.Node(addr))
 		},
 		OnMaster: func(ctx context.Context, addr string) {
 			n := s.Nodes.Master(addr)
-			if n != nil && s.config.Pool(addr).DisableSharing && n.Pool.AskRole()(ctx) { // no command uses the connection of the check
+			if n != nil && s.opts.Pools.Node(addr).DisableSharing && n.Pool.AskRole()(ctx) { // no command uses the connection of the check
 				s.reconnect(addr)
 			}
 			if n == nil || !s.subscribed.Load() {

@@ -15,7 +15,7 @@ import (
 // newSentinel returns a node that is a Sentinel. It has no circuit breaker and no probes: each load of the slot map asks
 // all Sentinels anyway.
 func (s *Servers) newSentinel(at node.Endpoint) *node.Node {
-	n := node.New(at, node.Options{Pool: s.config.SentinelPool(at.Addr)})
+	n := node.New(at, node.Options{Pool: s.opts.Pools.Sentinel(at.Addr)})
 	n.Pool.ShareConnectTime(&s.Nodes.ConnectTime) // the first connection to the master goes by that of the Sentinels
 	return n
 }
@@ -28,7 +28,7 @@ func (s *Servers) sentinelOptions(built <-chan struct{}) topology.SentinelOption
 			return s.queryNode(ctx, s.sentinels.Master(addr), Via{}, cmds...)
 		},
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
-			nc, _, err := node.OpenStream(ctx, s.config.SentinelPool(addr))
+			nc, _, err := node.OpenStream(ctx, s.opts.Pools.Sentinel(addr))
 			return nc, err
 		},
 		OnRefusal: s.opts.Events.SentinelRefused,

@@ -22,9 +22,15 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
+// Pools return the options for the connections to an address. They must not block.
+type Pools struct {
+	Node, Sentinel func(addr string) node.PoolOptions
+}
+
 // Options are what Servers need from their router.
 type Options struct {
 	Config *config.Config
+	Pools  Pools
 	Life   *lifetime.Lifetime
 	Cache  *cache.Store // nil without a client-side cache
 	Events Events

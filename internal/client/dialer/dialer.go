@@ -3,10 +3,11 @@ package dialer
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/netip"
+	"reflect"
 
-	"github.com/slotmesh/slotmesh/internal/client/config"
 	"github.com/slotmesh/slotmesh/internal/client/node"
 )
 
@@ -19,7 +20,7 @@ type Func = func(ctx context.Context, network, addr string) (net.Conn, error)
 // not encrypted, before the password is sent on it.
 func Checked(dial Func, wantsTLS bool) Func {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		nc, err := config.Dialed(dial(ctx, network, addr))
+		nc, err := Dialed(dial(ctx, network, addr))
 		if _, plain := nc.(*net.TCPConn); plain && wantsTLS {
 			closeConn(nc)
 			return nil, node.ErrNoTLS
@@ -33,4 +34,16 @@ func closeConn(nc net.Conn) { _ = nc.Close() }
 func isIP(host string) bool {
 	_, err := netip.ParseAddr(host)
 	return err == nil
+}
+
+// Dialed checks the results of a user's dialer. Its connection may be an interface that holds a nil pointer, which the pool
+// would try to close.
+func Dialed(nc net.Conn, err error) (net.Conn, error) {
+	if err != nil {
+		return nil, err
+	}
+	if v := reflect.ValueOf(nc); !v.IsValid() || (v.Kind() == reflect.Pointer && v.IsNil()) {
+		return nil, errors.New("the dialer returned no connection")
+	}
+	return nc, nil
 }

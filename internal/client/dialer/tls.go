@@ -10,8 +10,6 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
-
-	"github.com/slotmesh/slotmesh/internal/client/config"
 )
 
 // A tlsDialer opens TLS connections. If ServerName is not set, it accepts a certificate for the node's host or for the
@@ -83,7 +81,7 @@ func (d *tlsDialer) dialAs(ctx context.Context, network, addr, name string) (net
 	if err != nil {
 		return nil, err
 	}
-	secure := config.WithFullRecords(d.config)
+	secure := WithFullRecords(d.config)
 	secure.ServerName = name
 	ctx, cancel := d.beforeEnd(ctx, begun)
 	defer cancel()
@@ -110,4 +108,17 @@ func (d *tlsDialer) beforeEnd(ctx context.Context, begun time.Time) (context.Con
 		return context.WithCancel(ctx)
 	}
 	return context.WithDeadline(ctx, end.Add(-time.Until(end)/20))
+}
+
+// WithFullRecords returns a copy of c whose connections write up to 16 KiB in one TLS record, or nil if c is nil.
+//
+// By default, Go's first records have only a few KB, and Redis replies after each. The replies to one pipeline would pile up
+// step by step, which can lose them: see node.Bugs.CutsPiledReplies.
+func WithFullRecords(c *tls.Config) *tls.Config {
+	if c == nil {
+		return nil
+	}
+	c = c.Clone()
+	c.DynamicRecordSizingDisabled = true
+	return c
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/slotmesh/slotmesh/internal/client/config"
 	"github.com/slotmesh/slotmesh/internal/client/conn/conntest"
 )
 
@@ -25,7 +26,7 @@ type distantNode struct {
 func newDistantNode(t *testing.T, delay time.Duration) *distantNode {
 	n, cpu := new(distantNode), make(chan struct{}, 1)
 	t.Cleanup(func() { time.Sleep(time.Minute) }) // for the last request
-	n.fakeNode, n.pool = newFakeNode(t, PoolOptions{MaxInFlight: 1000, MaxBorrowed: 2, Handshake: Handshake{ClientName: "test"}})
+	n.fakeNode, n.pool = newFakeNode(t, PoolOptions{Limits: config.Limits{InFlight: 1000}, MaxBorrowed: 2, Handshake: Handshake{ClientName: "test"}})
 	n.delay.Store(int64(delay))
 	n.setServe(func(p *conntest.Peer) {
 		for request := p.ReadRequest(); request != nil; request = p.ReadRequest() {

@@ -9,6 +9,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/internal/client/config"
 )
 
 // A fakeServer has fixed replies to CLUSTER SLOTS and CLUSTER NODES.
@@ -92,14 +94,14 @@ func TestPortZeroOfSomeNodesMeansNoAddress(t *testing.T) {
 func TestOnlyNodeOfTheOnlySeedMayComeBackWithANewID(t *testing.T) {
 	for name, tc := range map[string]struct {
 		nodes      int
-		deployment Deployment
+		deployment config.Deployment
 		accepted   bool
 	}{
 		"one node":        {nodes: 1, accepted: true},
 		"two nodes":       {nodes: 2},
-		"two seeds":       {nodes: 1, deployment: Deployment{Seeds: []string{"10.0.0.8:7000"}}},
-		"NewClusterAfter": {nodes: 1, deployment: Deployment{NewClusterAfter: time.Minute}},
-		"AllowStandalone": {nodes: 1, deployment: Deployment{NewClusterAfter: -1, AllowStandalone: true}, accepted: true},
+		"two seeds":       {nodes: 1, deployment: config.Deployment{Seeds: []string{"10.0.0.8:7000"}}},
+		"NewClusterAfter": {nodes: 1, deployment: config.Deployment{NewClusterAfter: time.Minute}},
+		"AllowStandalone": {nodes: 1, deployment: config.Deployment{NewClusterAfter: -1, AllowStandalone: true}, accepted: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(tc.nodes)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/slotmesh/slotmesh/internal/client/config"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
@@ -50,7 +51,7 @@ func TestOnlyNodeWithoutHostAndPortIsTheOneThatWasDialled(t *testing.T) {
 		"another seed":            {[2]string{"a", "a"}, other, dialled, ""},
 		"another node in the map": {[2]string{"a", "a"}, dialled, other, ""},
 	} {
-		tracker := &Tracker{opts: Options{Deployment: Deployment{Seeds: []string{dialled, tc.seed}}}}
+		tracker := &Tracker{opts: Options{Deployment: config.Deployment{Seeds: []string{dialled, tc.seed}}}}
 		known, err := oneShard(tc.known)
 		require.NoError(t, err)
 		tracker.known.Store(known)

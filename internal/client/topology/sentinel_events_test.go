@@ -8,13 +8,15 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/slotmesh/slotmesh/internal/client/config"
 )
 
 func TestEventsApplyToOurMasterUnderAnotherName(t *testing.T) {
 	for runID, want := range map[string]string{"ours": "10.0.0.1:1", "other": "redis-0:1", "": "redis-0:1"} {
 		var got []string
 		s := &sentinelSource{
-			Tracker: &Tracker{opts: Options{Deployment: Deployment{MasterName: "main"}, Sentinel: SentinelOptions{
+			Tracker: &Tracker{opts: Options{Deployment: config.Deployment{MasterName: "main"}, Sentinel: SentinelOptions{
 				OnFailover: func(master string) { got = append(got, "hold "+master) },
 				OnAbort:    func(master string) { got = append(got, "release "+master) },
 			}}},

@@ -13,17 +13,13 @@ import (
 	"github.com/slotmesh/slotmesh/internal/shared/secrets"
 )
 
-// Seeds validates Options.Addrs and returns the addresses to dial. The list may be empty only if `optional` is
-// true.
-func Seeds(addrs []string, optional bool) ([]string, error) {
-	if len(addrs) == 0 && !optional {
-		return addrs, errors.New("no seed addresses: Options.Addrs is empty")
-	}
+// Seeds validates Options.Addrs and returns the addresses to dial. For a URL, the error advises the given parser.
+func Seeds(addrs []string, parser string) ([]string, error) {
 	addrs = slices.Clone(addrs)
 	for i, addr := range addrs {
 		var err error
 		if addrs[i], err = Dialable(addr); err != nil {
-			return addrs, fmt.Errorf("Options.Addrs: seed address %d, %s: %w", i+1, Shown(addr), err)
+			return addrs, fmt.Errorf("seed address %d, %s: %w", i+1, shown(addr, parser), err)
 		}
 	}
 	return addrs, nil
@@ -31,11 +27,11 @@ func Seeds(addrs []string, optional bool) ([]string, error) {
 
 // Replicas validates Options.ReplicaAddrs and returns the addresses to dial. It leaves out that of the master, which a
 // service with a single node may also have as its reader endpoint.
-func Replicas(given, master []string) (addrs []string, err error) {
+func Replicas(given, master []string, parser string) (addrs []string, err error) {
 	for i, text := range given {
 		addr, _ := Dialable(text)
 		if err := CheckTCP(addr); err != nil {
-			return nil, fmt.Errorf("Options.ReplicaAddrs: address %d, %s: %w", i+1, Shown(text), err)
+			return nil, fmt.Errorf("Options.ReplicaAddrs: address %d, %s: %w", i+1, shown(text, parser), err)
 		}
 		if !slices.Contains(master, addr) && !slices.Contains(addrs, addr) {
 			addrs = append(addrs, addr)
@@ -154,12 +150,14 @@ func rightForm(addr string) string {
 
 // Shown quotes addr for use in a message. If addr may contain credentials, Shown returns a placeholder
 // instead.
-func Shown(addr string) string {
+func Shown(addr string) string { return shown(addr, "ParseURL") }
+
+func shown(addr, parser string) string {
 	if secrets.NamedIn(addr) || (!IsSocket(addr) && slices.ContainsFunc(strings.Split(addr, ","), secrets.MayBeIn)) {
 		if host, _, found := strings.Cut(addr, ":"); found && !strings.ContainsAny(addr, "@/=%, \t") { // or the user of user:password
 			return strconv.Quote(host) + " with a hidden port"
 		}
-		return "hidden (for a URL, use ParseURL)"
+		return "hidden (for a URL, use " + parser + ")"
 	}
 	return strconv.Quote(addr)
 }

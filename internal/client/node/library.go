@@ -1,4 +1,4 @@
-package config
+package node
 
 import (
 	"fmt"
@@ -6,20 +6,18 @@ import (
 	"runtime/debug"
 	"strings"
 	"sync"
-
-	"github.com/slotmesh/slotmesh/internal/client/node"
 )
 
 const module = "github.com/slotmesh/slotmesh"
 
-// Library returns the library name and version that each connection reports to its node. The name has the same
+// newLibrary returns the library name and version that each connection reports to its node. The name has the same
 // format as in go-redis: "slotmesh(<IdentitySuffix>,<Go version>)".
-func Library(suffix string, disabled bool) node.Library {
+func newLibrary(suffix string, disabled bool) Library {
 	if disabled {
-		return node.Library{}
+		return Library{}
 	}
 	goVersion := strings.ReplaceAll(runtime.Version(), " ", "-") // CLIENT SETINFO accepts no spaces
-	return node.Library{Name: fmt.Sprintf("slotmesh(%s,%s)", suffix, goVersion), Version: moduleVersion()}
+	return Library{Name: fmt.Sprintf("slotmesh(%s,%s)", suffix, goVersion), Version: moduleVersion()}
 }
 
 // moduleVersion returns the version of this module in the running program, such as "v1.2.3" or "(devel)".

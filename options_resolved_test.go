@@ -29,20 +29,20 @@ func TestResolvedOptionsStayTheSame(t *testing.T) {
 
 	seed := []string{"127.0.0.1:1"} // never dialled
 	onConnect := func(context.Context, *redis.Conn) error { return nil }
-	own := func(o Options) *config.Config {
+	own := func(o Options) *resolvedOptions {
 		o.Addrs = seed
 		c := NewWith(&o, nil)
 		defer c.Close()
-		return c.opts.resolve(nil, nil)
+		return c.opts
 	}
-	goRedis := func(c *Client) *config.Config {
+	goRedis := func(c *Client) *resolvedOptions {
 		defer c.Close()
-		return c.opts.resolve(nil, nil)
+		return c.opts
 	}
 	var got strings.Builder
 	for _, c := range []struct {
 		name string
-		*config.Config
+		*resolvedOptions
 	}{
 		{"NewWith", own(Options{})},
 		{"NewWith, all off", own(Options{
@@ -70,10 +70,12 @@ func TestResolvedOptionsStayTheSame(t *testing.T) {
 		}))},
 	} {
 		fmt.Fprintf(&got, "# %s\n", c.name)
-		listFields(&got, "Config", reflect.ValueOf(*c.Config))
-		listFields(&got, "Pool", reflect.ValueOf(c.Pool(seed[0])))
-		if c.Deployment.MasterName != "" {
-			listFields(&got, "SentinelPool", reflect.ValueOf(c.SentinelPool(seed[0])))
+		cfg, pools := *c.config, c.pools(nil, nil, nil)
+		cfg.Connections = config.Connections{} // the pool has them
+		listFields(&got, "Config", reflect.ValueOf(cfg))
+		listFields(&got, "Pool", reflect.ValueOf(pools.Node(seed[0])))
+		if c.MasterName != "" {
+			listFields(&got, "SentinelPool", reflect.ValueOf(pools.Sentinel(seed[0])))
 		}
 	}
 	const file = "testdata/resolved_options.txt"
@@ -103,7 +105,11 @@ func listFields(w io.Writer, name string, v reflect.Value) {
 	switch reflect.TypeOf(shown).Kind() {
 	case reflect.Struct:
 		for field, value := range v.Fields() {
-			listFields(w, name+"."+field.Name, value)
+			if field.Anonymous {
+				listFields(w, name, value)
+			} else {
+				listFields(w, name+"."+field.Name, value)
+			}
 		}
 	case reflect.Func:
 		fmt.Fprintln(w, name, "is set")
