@@ -20,7 +20,7 @@ import (
 // notSent has the strings that spell a command, although the client does not send it on its own. The keys are files.
 var notSent = map[string][]string{
 	"goredis_methods.go": {"shutdown"}, // the result of Client.Shutdown
-	"node_clients.go":    {"monitor"},  // recognizes the caller's MONITOR
+	"goredis_monitor.go": {"monitor"},  // recognizes the caller's MONITOR
 	"batch/batch.go":     {"msetex"},   // the name of a function in errors
 	"batch/msetex.go":    {"msetex"},   // the name of the caller's command in errors
 	"batch/options.go":   {"keys"},     // the name of a limit

@@ -8,6 +8,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/client/command"
+	"github.com/slotmesh/slotmesh/routing"
 )
 
 // popKeeper is the hook that lets the pops of node clients wait for their replies beyond their deadlines and beyond Close, as those of
@@ -93,5 +94,22 @@ type hiddenDeadline struct{ context.Context }
 
 func (hiddenDeadline) Deadline() (time.Time, bool) { return time.Time{}, false }
 
-// endsAtDeadlines reports whether the options amount to go-redis's ContextTimeoutEnabled.
-func (o *Options) endsAtDeadlines() bool { return o.WriteGrace <= 0 || o.extra.strictDeadlines }
+// An invalidator is a hook for single-node clients, such as the result of MasterForKey. When such a client writes a
+// key, the hook removes the key from the cache.
+type invalidator struct{ router *routing.Router }
+
+func (i invalidator) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		defer i.router.Invalidate(cmd)
+		return next(ctx, cmd)
+	}
+}
+
+func (i invalidator) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		defer i.router.Invalidate(cmds...)
+		return next(ctx, cmds)
+	}
+}
+
+func (invalidator) DialHook(next redis.DialHook) redis.DialHook { return next }
