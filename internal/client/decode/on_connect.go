@@ -8,7 +8,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/slotmesh/slotmesh/internal/client/config"
 	"github.com/slotmesh/slotmesh/internal/client/conn"
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
@@ -118,11 +117,3 @@ func (c *clientConn) Close() error { return nil }
 
 func (c *clientConn) LocalAddr() net.Addr  { return new(net.TCPAddr) }
 func (c *clientConn) RemoteAddr() net.Addr { return new(net.TCPAddr) }
-
-// Login returns the credentials in the options of go-redis.
-func Login(o *redis.Options) config.Login {
-	return config.Login{
-		ProviderContext: o.CredentialsProviderContext, Provider: o.CredentialsProvider,
-		Username: o.Username, Password: o.Password, AuthEmptyPassword: o.AuthEmptyPassword,
-	}
-}
