@@ -10,7 +10,6 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/client/config"
-	"github.com/slotmesh/slotmesh/internal/client/credentials"
 	"github.com/slotmesh/slotmesh/internal/client/decode"
 	"github.com/slotmesh/slotmesh/internal/client/deployment"
 	"github.com/slotmesh/slotmesh/internal/client/dialer"
@@ -19,7 +18,7 @@ import (
 )
 
 // pools returns the options of the router's connections. The stream and the factory may be nil.
-func (o *resolvedOptions) pools(dial redis.DialHook, stream *credentials.Stream, factory *nodeFactory) deployment.Pools {
+func (o *resolvedOptions) pools(dial redis.DialHook, stream *dialer.CredentialStream, factory *nodeFactory) deployment.Pools {
 	login := config.Login{
 		ProviderContext: o.CredentialsProviderContext, Provider: o.CredentialsProvider,
 		Username: o.Username, Password: o.Password, AuthEmptyPassword: o.AuthEmptyPassword,

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/slotmesh/slotmesh/internal/client/cacheaside"
+	"github.com/slotmesh/slotmesh/internal/loader"
 )
 
 // A loaderSource loads the IDs of one call of Get, or of one refresh. It can outlive the call, whose caller then reuses its memory.
@@ -37,7 +37,7 @@ func (s *loaderSource[ID, V]) Keep(positions []int) {
 			continue
 		}
 		s.isCopied[i] = true
-		s.hasPointer = cacheaside.CloneStrings(&s.ids[i]) || s.hasPointer
+		s.hasPointer = loader.CloneStrings(&s.ids[i]) || s.hasPointer
 		// A name with the text of its key also shares its memory. Any other name was made by separate, and is ours.
 		nameIsKey := s.names[i] == s.keys[i]
 		s.keys[i] = strings.Clone(s.keys[i])
@@ -51,13 +51,13 @@ func (s *loaderSource[ID, V]) Keep(positions []int) {
 func (s *loaderSource[ID, V]) noteReturn() { s.mayChange.Store(s.hasPointer) }
 
 // Query fails if an ID has another key by now, because its row would be stored under the key of another ID.
-func (s *loaderSource[ID, V]) Query(ctx context.Context, positions []int) ([]cacheaside.Row, error) {
+func (s *loaderSource[ID, V]) Query(ctx context.Context, positions []int) ([]loader.Row, error) {
 	if !s.areUnchanged(positions) {
-		return nil, cacheaside.ErrChangedID
+		return nil, loader.ErrChangedID
 	}
 	rows, err := s.loader.load(ctx, s.ids, positions)
 	if err == nil && !s.areUnchanged(positions) {
-		return nil, cacheaside.ErrChangedID
+		return nil, loader.ErrChangedID
 	}
 	return rows, err
 }
@@ -68,7 +68,7 @@ func (s *loaderSource[ID, V]) areUnchanged(positions []int) bool {
 }
 
 // refreshQuery returns the query of a refresh, which runs after the call that gave the IDs has returned.
-func (l *Loader[ID, V]) refreshQuery(ids []ID, keys []string) cacheaside.Query {
+func (l *Loader[ID, V]) refreshQuery(ids []ID, keys []string) loader.Query {
 	s := &loaderSource[ID, V]{loader: l, ids: ids, keys: keys}
 	s.mayChange.Store(true)
 	return s.Query

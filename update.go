@@ -11,10 +11,9 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/batch"
-	"github.com/slotmesh/slotmesh/internal/client/hooked"
-	"github.com/slotmesh/slotmesh/internal/client/keylimit"
+	"github.com/slotmesh/slotmesh/internal/client/dispatch"
 	"github.com/slotmesh/slotmesh/internal/client/marks"
-	"github.com/slotmesh/slotmesh/internal/client/swap"
+	"github.com/slotmesh/slotmesh/internal/client/optimistic"
 	"github.com/slotmesh/slotmesh/routing"
 )
 
@@ -75,8 +74,8 @@ func Update[V any](ctx context.Context, client *Client, codec batch.Codec[V], ke
 
 // updates is what the calls of Update on one client share.
 type updates struct {
-	queues  keylimit.Queues
-	swapper swap.Swapper
+	queues  optimistic.Queues
+	swapper optimistic.Swapper
 }
 
 // An updateCall holds the arguments of one call of Update.
@@ -130,16 +129,16 @@ func (u *updateCall[V]) attempt(ctx context.Context) (V, updateResult, error) {
 		ctx = marks.With(ctx, func(m *marks.Marks) { m.Idempotent = false })
 	}
 	if deletes {
-		value, err = none, u.client.updates.swapper.Run(ctx, swapClient{u.client}, swap.Swap{Key: u.key, Old: stored, Deletes: true})
+		value, err = none, u.client.updates.swapper.Run(ctx, swapClient{u.client}, optimistic.Swap{Key: u.key, Old: stored, Deletes: true})
 	} else {
 		err = u.write(ctx, stored, found, value)
 	}
 	switch {
 	case err == nil:
 		return value, updateWritten, nil
-	case err == swap.ErrConflict:
+	case err == optimistic.ErrConflict:
 		return none, updateConflict, nil
-	case err == swap.ErrNoMethod:
+	case err == optimistic.ErrNoMethod:
 		return none, updateFailed, notUpdated(err)
 	default:
 		return none, updateFailed, err
@@ -175,18 +174,18 @@ func (u *updateCall[V]) write(ctx context.Context, stored string, found bool, va
 	case err != nil:
 		return notUpdated(fmt.Errorf("encode value: %w", err))
 	case found:
-		return u.client.updates.swapper.Run(ctx, swapClient{u.client}, swap.Swap{Key: u.key, Old: stored, New: data})
+		return u.client.updates.swapper.Run(ctx, swapClient{u.client}, optimistic.Swap{Key: u.key, Old: stored, New: data})
 	default:
-		return swap.Create(ctx, swapClient{u.client}, u.key, data, u.newKeyTTL)
+		return optimistic.Create(ctx, swapClient{u.client}, u.key, data, u.newKeyTTL)
 	}
 }
 
-// A swapClient is a swap.Client.
+// A swapClient is a optimistic.Client.
 type swapClient struct{ *Client }
 
 func (c swapClient) Pin(ctx context.Context, key string, fn func(redis.ProcessHook, redis.ProcessPipelineHook) error) error {
 	if c.hooks.chain.Load() != &c.hooks.base { // the router chooses the node before the hooks can change the key
-		followed, keys := hooked.FollowKeys(ctx)
+		followed, keys := dispatch.FollowKeys(ctx)
 		_ = c.Get(followed, key) // fn reads the key too, and reports a failure
 		key = cmp.Or(keys.Sent()[key], key)
 	}

@@ -11,8 +11,8 @@ import (
 
 	"github.com/slotmesh/slotmesh/hashtag"
 	"github.com/slotmesh/slotmesh/internal/client/dispatch"
-	"github.com/slotmesh/slotmesh/internal/client/jitter"
 	"github.com/slotmesh/slotmesh/internal/client/scripts"
+	"github.com/slotmesh/slotmesh/internal/shared/random"
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 	"github.com/slotmesh/slotmesh/routing"
 )
@@ -111,7 +111,7 @@ func (w *hashWrites) request(i int, script [2]string, begin func(args int), add 
 		}
 	}
 	fieldArgs, key := 2*len(w.fields)-deleted, w.results.Key(i)
-	ms := jitter.Shorten(w.ttls[i], w.results.opts.jitter).Milliseconds()
+	ms := random.ShortenTTL(w.ttls[i], w.results.opts.jitter).Milliseconds()
 	head := []string{"hset", key}
 	switch {
 	case ms == 0 && deleted == 0:

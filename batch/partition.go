@@ -17,7 +17,7 @@ func (t keyStrings) slot(i int) uint16 { return hashtag.Slot(t[i]) }
 
 // A subset is a slotSource that covers only some of the keys of cmd. The field `at` lists the positions of these keys.
 type subset struct {
-	cmd command
+	cmd operation
 	at  []int
 }
 

@@ -84,7 +84,7 @@ func (p Part) cut(from, to int) Part { return Part{Slot: p.Slot, Keys: p.Keys[fr
 
 // A cutter divides the keys of one node into pipelines, so that no pipeline exceeds the Limits.
 type cutter struct {
-	cmd    command
+	cmd    operation
 	limits Limits
 }
 

@@ -8,8 +8,8 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/internal/client/command"
 	"github.com/slotmesh/slotmesh/internal/client/dispatch"
-	"github.com/slotmesh/slotmesh/internal/client/marshaled"
 	"github.com/slotmesh/slotmesh/routing"
 )
 
@@ -59,7 +59,7 @@ type transactions struct {
 
 // collect calls `queue` for each key, and returns the error of the first transaction that cannot be sent.
 func (t *transactions) collect(ctx context.Context, x Executor, queue func(int, redis.Pipeliner)) (err error) {
-	tx, whole := newTxQueue(), &marshaled.Transaction{Cmder: newExec()}
+	tx, whole := newTxQueue(), &command.MarshaledTransaction{Cmder: newExec()}
 	for i := range t.ends {
 		queue(i, tx)
 		if i == 0 {
@@ -83,7 +83,7 @@ func (t *transactions) collect(ctx context.Context, x Executor, queue func(int, 
 }
 
 // prepare checks transaction i, and fills its op.
-func (t *transactions) prepare(ctx context.Context, x Executor, i int, whole *marshaled.Transaction) (err error) {
+func (t *transactions) prepare(ctx context.Context, x Executor, i int, whole *command.MarshaledTransaction) (err error) {
 	op, key := &t.ops[i], t.results.Key(i)
 	if *op, err = dispatch.SenderOf(x).Prepare(ctx, whole); err != nil {
 		return fmt.Errorf("%s: transaction %d: %w", opTransactions, i, err)

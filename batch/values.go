@@ -105,7 +105,7 @@ func resultsOf(op string, keys []string) *Results {
 }
 
 // call checks the arguments and runs cmd for all keys.
-func (r *Results) call(ctx context.Context, x Executor, opts []Option, cmd command) (*Results, error) {
+func (r *Results) call(ctx context.Context, x Executor, opts []Option, cmd operation) (*Results, error) {
 	o, err := r.checkCall(ctx, x, opts)
 	if err != nil {
 		return nil, err

@@ -7,7 +7,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/slotmesh/slotmesh/internal/client/combine"
 	"github.com/slotmesh/slotmesh/internal/client/command"
 	"github.com/slotmesh/slotmesh/internal/client/compose"
 	"github.com/slotmesh/slotmesh/internal/client/dispatch"
@@ -39,7 +38,7 @@ func (o obstacle) procedure(cmd redis.Cmder) procedure {
 		return (*Router).scan
 	case info.Name == "randomkey":
 		return func(r *Router, ctx context.Context, cmd redis.Cmder) error { return r.composed.RandomKey(ctx, cmd) }
-	case info.Request == command.AllNodes && !compose.RunsOnMasters(info) && combine.Possible(cmd, info.Response):
+	case info.Request == command.AllNodes && !compose.RunsOnMasters(info) && compose.CanCombine(cmd, info.Response):
 		return func(r *Router, ctx context.Context, cmd redis.Cmder) error {
 			return r.composed.OnAllNodes(ctx, cmd, info)
 		}

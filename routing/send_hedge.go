@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/slotmesh/slotmesh/internal/client/command"
+	"github.com/slotmesh/slotmesh/internal/client/deployment"
 	"github.com/slotmesh/slotmesh/internal/client/dispatch"
 	"github.com/slotmesh/slotmesh/internal/client/node"
-	"github.com/slotmesh/slotmesh/internal/client/placement"
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
 
@@ -41,7 +41,7 @@ type hedgePlan struct {
 }
 
 // planHedge sets e.hedge after e has started.
-func (r *Router) planHedge(snap *placement.Snapshot, c *call, e *exchange) {
+func (r *Router) planHedge(snap *deployment.Snapshot, c *call, e *exchange) {
 	if !e.mayBeHedged(c.reads) {
 		return
 	}
@@ -55,7 +55,7 @@ func (r *Router) planHedge(snap *placement.Snapshot, c *call, e *exchange) {
 	h.patience = max(time.Duration(hedgeFactor*float64(usual)), minHedge)
 	if r.hedge.Allows(n) {
 		shard := snap.Slots.Index(uint16(e.round.route(e.items[0]).slot))
-		h.second = snap.Second(shard, placement.ReadFrom(c.reads), e.Node, c.roundRobin.Of(snap, shard))
+		h.second = snap.Second(shard, deployment.ReadFrom(c.reads), e.Node, c.roundRobin.Of(snap, shard))
 		h.due = e.requestBatch.Began().Add(h.patience)
 	}
 }

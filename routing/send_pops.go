@@ -9,7 +9,6 @@ import (
 
 	"github.com/slotmesh/slotmesh/internal/client/command"
 	"github.com/slotmesh/slotmesh/internal/client/marks"
-	"github.com/slotmesh/slotmesh/internal/client/marshaled"
 	"github.com/slotmesh/slotmesh/internal/client/node"
 )
 
@@ -88,7 +87,7 @@ func removesWhatItReads(cmds iter.Seq[redis.Cmder]) bool {
 		if !known {
 			continue
 		}
-		reads := info.Flags&command.ReadOnly != 0 && writeLaneOf(marshaled.Original(cmd)) != node.ShortWriteLane
+		reads := info.Flags&command.ReadOnly != 0 && writeLaneOf(command.Original(cmd)) != node.ShortWriteLane
 		keys, _ := info.AppendKeys(nil, args) // the arguments were checked before the first attempt
 		for _, at := range keys {
 			key := command.Text(args[at])

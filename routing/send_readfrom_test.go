@@ -5,18 +5,18 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/slotmesh/slotmesh/internal/client/placement"
+	"github.com/slotmesh/slotmesh/internal/client/deployment"
 )
 
 func TestReadFromHasTheValuesOfPackagePlacement(t *testing.T) {
-	same := [readModes]placement.ReadFrom{
-		ReadMaster:    placement.ReadMaster,
-		ReadReplica:   placement.ReadReplica,
-		PreferReplica: placement.PreferReplica,
-		PreferMaster:  placement.PreferMaster,
-		ReadNearest:   placement.ReadNearest,
-		ReadRandom:    placement.ReadRandom,
-		PreferZone:    placement.PreferZone,
+	same := [readModes]deployment.ReadFrom{
+		ReadMaster:    deployment.ReadMaster,
+		ReadReplica:   deployment.ReadReplica,
+		PreferReplica: deployment.PreferReplica,
+		PreferMaster:  deployment.PreferMaster,
+		ReadNearest:   deployment.ReadNearest,
+		ReadRandom:    deployment.ReadRandom,
+		PreferZone:    deployment.PreferZone,
 	}
 	for from := range readModes {
 		require.EqualValues(t, from, same[from], from)

@@ -1,4 +1,5 @@
-// Package await calls the functions of users, such as dialers, without relying on them to heed their context.
+// Package await bounds the waits of the client. It calls the functions of users, such as dialers, without relying on them to heed
+// their context, and it has timeouts that leave out the stalls of this process.
 package await
 
 import "context"

@@ -11,7 +11,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/slotmesh/slotmesh/internal/client/combine"
 	"github.com/slotmesh/slotmesh/internal/client/command"
 	"github.com/slotmesh/slotmesh/internal/client/deployment"
 	"github.com/slotmesh/slotmesh/internal/client/dispatch"
@@ -46,7 +45,7 @@ func (c *Commands) OnMasters(ctx context.Context, cmd redis.Cmder, info *command
 		return Plan{}, errNotCombined(info)
 	}
 	c.servers.RefreshOldMap(ctx)
-	if !combine.Possible(cmd, info.Response) {
+	if !CanCombine(cmd, info.Response) {
 		return Plan{}, errNotCombined(info)
 	}
 	if info.Name == "script|kill" || info.Name == "function|kill" {
@@ -291,7 +290,7 @@ func (c *Commands) combineReplies(cmd redis.Cmder, info *command.Info, requests 
 			parts = append(parts, q.Cmd)
 		}
 	}
-	if err := combine.Replies(cmd, parts, info.Response); err != nil {
+	if err := combineReplies(cmd, parts, info.Response); err != nil {
 		return c.router.Fail(command.Spaced(info.Name), Done, err)
 	}
 	return nil

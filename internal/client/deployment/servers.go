@@ -1,5 +1,8 @@
 // Package deployment has what a client knows of its servers: the slot map, the nodes and the subscriptions. It connects
-// the packages topology, node and pubsub, and publishes each change as a [placement.Snapshot].
+// the packages topology, node and pubsub, and publishes each change as a [Snapshot].
+//
+// A Snapshot chooses the node that gets a request. A write goes to the master of its shard. For a read, [Snapshot.Reader]
+// chooses among the nodes of the shard, by their role, health, zone and latency.
 //
 // The package knows nothing of calls and their retries.
 package deployment
@@ -16,7 +19,6 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/config"
 	"github.com/slotmesh/slotmesh/internal/client/lifetime"
 	"github.com/slotmesh/slotmesh/internal/client/node"
-	"github.com/slotmesh/slotmesh/internal/client/placement"
 	"github.com/slotmesh/slotmesh/internal/client/pubsub"
 	"github.com/slotmesh/slotmesh/internal/client/topology"
 	"github.com/slotmesh/slotmesh/slotmap"
@@ -78,9 +80,9 @@ type Servers struct {
 	config *config.Config
 	life   *lifetime.Lifetime
 
-	snapshot   atomic.Pointer[placement.Snapshot] // nil before the first slot map
-	firstRules topology.Rules                     // the rules until then
-	changes    notifier                           // see NextChange
+	snapshot   atomic.Pointer[Snapshot] // nil before the first slot map
+	firstRules topology.Rules           // the rules until then
+	changes    notifier                 // see NextChange
 	lost       lostNodes
 
 	sentinels    *node.Set
@@ -137,7 +139,7 @@ func (s *Servers) mapChanged(d slotmap.Delta) {
 }
 
 // Snapshot returns the current slot map with its nodes and rules, or nil before the first one.
-func (s *Servers) Snapshot() *placement.Snapshot { return s.snapshot.Load() }
+func (s *Servers) Snapshot() *Snapshot { return s.snapshot.Load() }
 
 // Rules returns the current rules, also before the first slot map. The caller must not change them.
 func (s *Servers) Rules() *topology.Rules {

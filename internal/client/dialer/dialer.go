@@ -1,4 +1,4 @@
-// Package dialer opens the network connections of a client.
+// Package dialer opens the network connections of a client, and follows the credentials with which they log in.
 package dialer
 
 import (

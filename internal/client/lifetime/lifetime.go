@@ -10,7 +10,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/slotmesh/slotmesh/internal/client/counters"
 	"github.com/slotmesh/slotmesh/internal/client/marks"
 )
 
@@ -21,7 +20,7 @@ var ErrNilContext = errors.New("nil context")
 type Lifetime struct {
 	ctx     context.Context // canceled by End
 	cancel  context.CancelFunc
-	calls   *counters.PerCPU
+	calls   *Counters
 	closing atomic.Bool   // no new call may start, unless it is held
 	drained chan struct{} // receives a value when the last call ends during drain
 	idle    atomic.Bool   // a drain has seen all calls end
@@ -32,7 +31,7 @@ type Lifetime struct {
 }
 
 // New returns a Lifetime that counts its calls in the given counters.
-func New(calls *counters.PerCPU) *Lifetime {
+func New(calls *Counters) *Lifetime {
 	l := &Lifetime{calls: calls, drained: make(chan struct{}, 1)}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	return l

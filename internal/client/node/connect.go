@@ -10,7 +10,6 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/await"
 	"github.com/slotmesh/slotmesh/internal/client/conn"
 	"github.com/slotmesh/slotmesh/internal/client/errtext"
-	"github.com/slotmesh/slotmesh/internal/client/fairtime"
 )
 
 // A ConnectError means that no connection could be opened. So the node has not received the
@@ -102,10 +101,10 @@ func withLimit(ctx context.Context, limit time.Duration) (context.Context, conte
 	if limit <= 0 {
 		return ctx, func() {}
 	}
-	return fairtime.WithTimeout(ctx, limit)
+	return await.FairTimeout(ctx, limit)
 }
 
-// dial calls PoolOptions.Dial. A dialer keeps the first deadline that it sees, although that of package fairtime moves.
+// dial calls PoolOptions.Dial. A dialer keeps the first deadline that it sees, although that of await.FairTimeout moves.
 // So its timeout says nothing about the node if this process has lost more than a quarter of the time.
 func dial(ctx context.Context, open func(context.Context) (net.Conn, error)) (net.Conn, error) {
 	closeLate := func(nc net.Conn) { _ = nc.Close() }

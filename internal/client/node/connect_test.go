@@ -138,7 +138,7 @@ func TestDialerThatIgnoresContextDelaysNobody(t *testing.T) {
 	})
 }
 
-// A laggingContext is a context of package fairtime in a process that loses time.
+// A laggingContext is a context of await.FairTimeout in a process that loses time.
 type laggingContext struct {
 	context.Context
 	deadline atomic.Pointer[time.Time]

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/slotmesh/slotmesh/internal/client/await"
 	"github.com/slotmesh/slotmesh/internal/client/conn"
-	"github.com/slotmesh/slotmesh/internal/client/fairtime"
 )
 
 const (
@@ -66,7 +66,7 @@ func (m *monitor) probe(n int) error {
 	}
 	if m.silence == nil {
 		m.silence = &unanswered{since: time.Now()}
-		m.silence.tooLong, m.silence.stop = fairtime.WithTimeout(m.pool.ctx, m.pool.opts.SuspectAfter+m.pool.timeToConnect())
+		m.silence.tooLong, m.silence.stop = await.FairTimeout(m.pool.ctx, m.pool.opts.SuspectAfter+m.pool.timeToConnect())
 	}
 	suspect := m.dueForSuspicion()
 	for {
@@ -102,7 +102,7 @@ func (m *monitor) sendProbe(n int) (err error) {
 			m.openSlowly()
 		}
 	}()
-	ctx, cancel := fairtime.WithTimeout(background(m.pool.ctx), m.probeTimeout(n)+m.pool.timeToConnect())
+	ctx, cancel := await.FairTimeout(background(m.pool.ctx), m.probeTimeout(n)+m.pool.timeToConnect())
 	defer cancel()
 	c, err := m.takeProbeConn(ctx)
 	if isCheckRefused(err) {

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slotmesh/slotmesh/internal/client/fairtime"
+	"github.com/slotmesh/slotmesh/internal/client/await"
 )
 
 // readBuffer is the size of the buffer for the messages of a node, in bytes.
@@ -53,7 +53,7 @@ func (l *link) run(client context.Context) {
 }
 
 func (l *link) dial() (Stream, error) {
-	ctx, cancel := fairtime.WithTimeout(l.ctx, max(connectTimeout, 2*l.hub.opts.DialTimeout)) // needed because users can switch off the dial timeout
+	ctx, cancel := await.FairTimeout(l.ctx, max(connectTimeout, 2*l.hub.opts.DialTimeout)) // needed because users can switch off the dial timeout
 	defer cancel()
 	return l.hub.opts.Connect(ctx, l.node.addr)
 }

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slotmesh/slotmesh/internal/client/fairtime"
+	"github.com/slotmesh/slotmesh/internal/client/await"
 )
 
 // A check looks for changes that no error reply would show. A node that has left the cluster accepts PUBLISH and SUBSCRIBE,
@@ -52,7 +52,7 @@ func (t *Tracker) startCheck(master string, replicas []string) {
 	done := func() {}
 	if expired {
 		var patience context.Context
-		patience, done = fairtime.WithTimeout(context.Background(), checkPatience+2*t.opts.TimeToConnect())
+		patience, done = await.FairTimeout(context.Background(), checkPatience+2*t.opts.TimeToConnect())
 		c.awaited, c.awaitedSince = patience.Done(), now
 	}
 	t.opts.Go(func(ctx context.Context) {

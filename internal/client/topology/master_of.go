@@ -8,7 +8,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/slotmesh/slotmesh/internal/client/fairtime"
+	"github.com/slotmesh/slotmesh/internal/client/await"
 	"github.com/slotmesh/slotmesh/internal/shared/serverinfo"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
@@ -28,7 +28,7 @@ func (t *Tracker) MasterOf(addr string, onLate func()) *MasterOf {
 
 // ask sends cmd to the master. It returns false if there is none, or if its answer is missing or temporary.
 func (m *MasterOf) ask(ctx context.Context, cmd redis.Cmder) (answered bool) {
-	ctx, cancel := fairtime.WithTimeout(ctx, maxTimeForSeeds)
+	ctx, cancel := await.FairTimeout(ctx, maxTimeForSeeds)
 	defer cancel()
 	for _, shard := range m.tracker.known.Load().Shards() {
 		if slices.ContainsFunc(shard.Replicas, func(n slotmap.Node) bool { return n.Addr == m.replica }) {
@@ -45,7 +45,7 @@ func (m *MasterOf) ask(ctx context.Context, cmd redis.Cmder) (answered bool) {
 func (m *MasterOf) Serves(ctx context.Context) bool {
 	const patience, answerLasts = 300 * time.Millisecond, 10 * time.Second
 	serves := func() bool { at := m.servedAt.Load(); return at != nil && time.Since(*at) < answerLasts }
-	waiting, stopWaiting := fairtime.WithTimeout(ctx, patience)
+	waiting, stopWaiting := await.FairTimeout(ctx, patience)
 	if last := m.servedAt.Load(); last != nil && last.IsZero() {
 		stopWaiting()
 	}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/slotmesh/slotmesh/internal/client/fairtime"
+	"github.com/slotmesh/slotmesh/internal/client/await"
 )
 
 // confirmedFor is how long an answer confirms the master for new connections. Many of them often open together.
@@ -29,7 +29,7 @@ func (s *sentinelSource) confirmMaster(ctx context.Context) error {
 	case recent:
 		return nil
 	default:
-		ctx, cancel := fairtime.WithTimeout(ctx, timeForSeeds(ctx))
+		ctx, cancel := await.FairTimeout(ctx, timeForSeeds(ctx))
 		defer cancel()
 		if s.Refresh(ctx) == nil { // Options.Refresh.OnRefresh reports the error
 			return nil
@@ -47,7 +47,7 @@ const rivalPatience = 250 * time.Millisecond
 // findRival returns a former replica of our master that says that it is a master, or "". Only the Sentinels can tell which of the
 // two will lose its writes.
 func (s *sentinelSource) findRival(ctx context.Context) string {
-	ctx, cancel := fairtime.WithTimeout(ctx, rivalPatience+s.opts.TimeToConnect())
+	ctx, cancel := await.FairTimeout(ctx, rivalPatience+s.opts.TimeToConnect())
 	defer cancel()
 	s.mu.Lock()
 	defer s.mu.Unlock()
