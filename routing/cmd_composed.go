@@ -28,10 +28,10 @@ func (e *wholeClusterError) Unwrap() error { return ErrUnsupported }
 type procedure func(*Router, context.Context, redis.Cmder) error
 
 // procedure returns the procedure that runs cmd, or nil.
-func (o obstacle) procedure(cmd redis.Cmder) procedure {
-	switch info := o.wholeCluster(); {
-	case errors.Is(o.err, ErrCrossSlot) && (cmd.Name() == "xread" || cmd.Name() == "xreadgroup"):
-		return func(r *Router, ctx context.Context, cmd redis.Cmder) error { return r.readStreams(ctx, cmd, o.keys) }
+func (u unroutable) procedure(cmd redis.Cmder) procedure {
+	switch info := u.wholeCluster(); {
+	case errors.Is(u.err, ErrCrossSlot) && (cmd.Name() == "xread" || cmd.Name() == "xreadgroup"):
+		return func(r *Router, ctx context.Context, cmd redis.Cmder) error { return r.readStreams(ctx, cmd, u.keys) }
 	case info == nil:
 		return nil
 	case info.Name == "scan":
@@ -48,14 +48,14 @@ func (o obstacle) procedure(cmd redis.Cmder) procedure {
 }
 
 // runProcedure runs a command for which o.procedure is not nil. Shutdown waits until the whole command has ended.
-func (r *Router) runProcedure(ctx context.Context, cmd redis.Cmder, o obstacle) error {
+func (r *Router) runProcedure(ctx context.Context, cmd redis.Cmder, u unroutable) error {
 	held, release, err := r.Hold(ctx)
 	if err == nil {
 		defer release()
 		if noMap := r.awaitSlotMap(held); noMap != nil {
 			err = refuse(cmd, noMap)
 		} else {
-			err = o.procedure(cmd)(r, held, cmd)
+			err = u.procedure(cmd)(r, held, cmd)
 		}
 	}
 	if err != nil && !isReply(err) && !errors.As(err, new(*Error)) {

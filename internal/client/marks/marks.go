@@ -51,7 +51,7 @@ type Marks struct {
 	// Divisible is the command.Identity of a multi-key command within one slot that need not be atomic. The router treats it like
 	// a cross-slot command: while the slot moves, it sends the keys one by one, and does not wait until they are on one node.
 	Divisible  any
-	Party      *Party
+	CallGroup  *CallGroup
 	SharedWait *SharedWait
 
 	// Hooked is a *hooked.Keys until its call begins, and then the *hooked.Call. hooked.Enter hides it from the calls of a hook.

@@ -16,7 +16,7 @@ func (c *fakeCalls) Begun() int64   { return c.begun }
 func (c *fakeCalls) Running() int64 { return c.running }
 
 // repeat calls f n times, and returns how often it has allowed a wait.
-func repeat(n int, f func(*marks.Party, bool) error, worthFreeing bool) (waiting int) {
+func repeat(n int, f func(*marks.CallGroup, bool) error, worthFreeing bool) (waiting int) {
 	for range n {
 		if f(nil, worthFreeing) == nil {
 			waiting++
