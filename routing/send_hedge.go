@@ -16,6 +16,9 @@ import (
 // With Options.Hedge, an exchange whose replies are late is also sent to a second node of its shard. The exchange that is complete
 // first supplies all replies, so the reads of one key come from one node, in their order.
 //
+// The budget limits the second requests. If a stall holds up more reads than it allows, the others wait for their node. A read
+// that is slow by nature, such as LRANGE of a long list, can keep both nodes busy, and the second one can be the master.
+//
 // Until an exchange is late, its call only waits with a timer. Only then does it need goroutines.
 
 const (

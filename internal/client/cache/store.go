@@ -33,7 +33,7 @@ import (
 	"time"
 )
 
-// These durations are promises to users: see docs/reference/client-side-caching.md.
+// These durations are promises to users: see docs/reference/reads.md.
 const (
 	// Lease protects against a connection that has silently stopped delivering invalidations. Entries may be used only
 	// if their connection has answered a request that was sent less than Lease ago. The request may be a cached read

@@ -18,6 +18,8 @@ type ReplyLimits struct {
 
 // DefaultReplyMemory is the memory that the reply to one command may need, unless the user has set a limit. It admits a list
 // of nearly 1 GiB, or of 30 million short strings.
+//
+// Decoding needs three to five times the bytes on the wire for a list, and about ten times for a hash or stream with short fields.
 const DefaultReplyMemory = min(3<<30, math.MaxInt)
 
 // ErrReplyTooLarge means that a reply exceeds its [ReplyLimits].

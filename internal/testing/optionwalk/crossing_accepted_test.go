@@ -24,7 +24,7 @@ var acceptedLosses = []*acceptedLoss{
 		func(f flaw) bool { return f.kind == unknownWrite && f.hasTimedOut() },
 	},
 	{
-		"reference/loader.md", "It also fails if its connection breaks while it takes the lock",
+		"guide/loader.md", "It also fails if its connection breaks while it takes the lock",
 		func(f flaw) bool {
 			return f.fails("GetOrLoad") && f.says("eval (") && f.says("unknown: ") && (f.isInterrupted() || f.hasTimedOut())
 		},
@@ -32,7 +32,7 @@ var acceptedLosses = []*acceptedLoss{
 
 	// With a replica to read from, go-redis serves these calls without the master.
 	{
-		"reference/loader.md", "If the key's shard is unavailable, `GetOrLoad` fails",
+		"guide/loader.md", "If the key's shard is unavailable, `GetOrLoad` fails",
 		func(f flaw) bool { return f.fails("GetOrLoad") && f.meetsDeadMaster() },
 	},
 	{
@@ -42,36 +42,36 @@ var acceptedLosses = []*acceptedLoss{
 		},
 	},
 	{
-		"reference/pubsub.md", "The client subscribes at the new master",
+		"reference/commands.md", "The client subscribes at the new master",
 		func(f flaw) bool { return f.fails("SSubscribe") && f.meetsDeadMaster() },
 	},
 	{
-		"reference/pubsub.md", "`Receive` returns the node's error. The client keeps trying", // a full Redis 8.8 refuses new subscriptions
+		"reference/commands.md", "`Receive` returns the node's error. The client keeps trying", // a full Redis 8.8 refuses new subscriptions
 		func(f flaw) bool {
 			return f.fails("Subscribe", "PSubscribe", "SSubscribe") && f.pace == starting && f.says("OOM ")
 		},
 	},
 
 	{
-		"reference/pubsub.md", "Whenever a subscription was interrupted or has dropped messages, the client delivers another `*redis.Subscription`",
+		"reference/commands.md", "Whenever a subscription was interrupted or has dropped messages, the client delivers another `*redis.Subscription`",
 		func(f flaw) bool {
 			return f.text == errGap.Error() && (f.event.cuts || f.event.movesSlot) && f.pace != idle
 		},
 	},
 	{
-		"reference/replica-reads.md", "On Redis, a replica also reports keys as missing",
+		"reference/reads.md", "On Redis, a replica also reports keys as missing",
 		func(f flaw) bool {
 			return f.kind == wrongValue && f.event.movesSlot && f.mayBeStale() && f.pace != idle
 		},
 	},
 	{
-		"reference/client-side-caching.md", "The key can appear to be missing for 5 s", // also if the cache has the reply of such a replica
+		"reference/reads.md", "The key can appear to be missing for 5 s", // also if the cache has the reply of such a replica
 		func(f flaw) bool {
 			return f.text == errStillMissing.Error() && f.event.movesSlot && f.option.caches() && (f.mayBeStale() || f.pace == starting)
 		},
 	},
 	{
-		"reference/replica-reads.md", "If they are down, the read waits for them. If the shard has no replica, the read fails with `ErrNoReplica`",
+		"reference/reads.md", "If they are down, the read waits for them. If the shard has no replica, the read fails with `ErrNoReplica`",
 		func(f flaw) bool {
 			lacksReplica := f.event.promotes || f.event.emptiesReplica
 			return f.kind == failedCall && f.option.readFrom() == slotmesh.ReadReplica && lacksReplica &&
@@ -91,11 +91,11 @@ var acceptedLosses = []*acceptedLoss{
 		},
 	},
 	{
-		"reference/cluster-wide-commands.md", "A node client follows no redirects and retries no command",
+		"reference/commands.md", "A node client follows no redirects and retries no command",
 		func(f flaw) bool { return f.fails("ForEachMaster", "MasterForKey") && f.isInterrupted() },
 	},
 	{
-		"reference/limits.md", "Your `Dialer` or a hook wraps connections in a type of its own",
+		"reference/connections.md", "Your `Dialer` or a hook wraps connections in a type of its own",
 		func(f flaw) bool {
 			return f.fails("ForEachMaster", "MasterForKey") && f.event.cuts && f.option == withWrappingDialer
 		},

@@ -22,7 +22,7 @@ const callers = 3
 
 // The bounds on the connections to one master.
 const (
-	// From docs/reference/limits.md: five for ordinary commands, and one each for pub/sub, the cache, BLPOP and each call of Watch.
+	// From docs/reference/connections.md: five for ordinary commands, and one each for pub/sub, the cache, BLPOP and each call of Watch.
 	usualConnections = 5 + 3 + callers
 	// While the master hangs. With default options, the client dials about ten times.
 	dialsInOutage = 30

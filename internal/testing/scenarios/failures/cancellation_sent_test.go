@@ -13,7 +13,7 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// These are the limits that docs/reference/cancellation.md states.
+// These are the limits that docs/reference/retries.md states.
 const (
 	writeGrace      = 100 * time.Millisecond
 	longPollTimeout = time.Second

@@ -13,7 +13,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
 )
 
-// These limits are the guarantees given in docs/reference/client-side-caching.md.
+// These limits are the guarantees given in docs/reference/reads.md.
 const (
 	usualDelay   = 4 * time.Millisecond
 	lease        = 2 * time.Second
