@@ -19,6 +19,9 @@ import (
 // The budget limits the second requests. If a stall holds up more reads than it allows, the others wait for their node. A read
 // that is slow by nature, such as LRANGE of a long list, can keep both nodes busy, and the second one can be the master.
 //
+// The size of an exchange chooses the latency with which it is compared. Each of its requests counts towards Options.Hedge, and the
+// two copies of a reply count once towards the limit on replies.
+//
 // Until an exchange is late, its call only waits with a timer. Only then does it need goroutines.
 
 const (

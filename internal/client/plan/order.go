@@ -55,6 +55,9 @@ const maxPasses = 4
 //
 // Lost writes that are all repeated run in their order once more. Any other command before them fails, because it could follow their first attempt.
 //
+// Nothing is held back before a refusal. An implicit MULTI would avoid these failures, but would cost every quiet pipeline round trips
+// and CPU time.
+//
 // OutOfOrder clears the field Repeats of the commands that fail.
 func OutOfOrder(cmds []Attempted) []bool {
 	for pass := 1; ; pass++ {

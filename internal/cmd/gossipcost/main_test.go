@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const page = "../../../docs/operating/gossip-cost.md"
+const page = "README.md"
 
 func TestDocsShowWhatTheSimulationMeasures(t *testing.T) {
 	var table strings.Builder
