@@ -48,14 +48,9 @@ const defaultScanCount = 10_000
 // Keys can repeat. Those that are created, deleted or renamed meanwhile can be missing, and expired ones are left out.
 // Hooks see each page as a SCAN command. [WithScanCount] limits its memory, and [WithScanRate] its load.
 //
-// If the scan fails, the iterator returns an empty key with the error, and ends:
+// If the scan fails, the iterator returns an empty key with the error, and ends.
 //
-//	for key, err := range client.ScanAll(ctx, "session:*") {
-//		if err != nil {
-//			return err
-//		}
-//		fmt.Println(key)
-//	}
+// See https://github.com/slotmesh/slotmesh/blob/main/docs/reference/commands.md#read-all-keys.
 func (c *Client) ScanAll(ctx context.Context, match string, opts ...ScanOption) iter.Seq2[string, error] {
 	match = strings.Clone(match)
 	o, invalid := scanOptionsOf(ctx, opts)

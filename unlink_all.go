@@ -26,9 +26,8 @@ import (
 // The number counts the deletions that a server has confirmed, also with an error. If a reply is lost, UnlinkAll deletes these keys again,
 // so the number can be too low.
 //
-// Hooks see each page as a SCAN command and an UNLINK command. If a hook adds a prefix to keys and patterns, UnlinkAll deletes the
-// keys that the scan has found, whether or not that hook removes the prefix from the result of SCAN. It fails at a key outside
-// of that prefix.
+// Hooks see each page as a SCAN command and an UNLINK command. A hook that adds a prefix must add it to both, because UnlinkAll
+// fails at a key that the scan has not found. The hook need not remove the prefix from the result of SCAN.
 func (c *Client) UnlinkAll(ctx context.Context, match string, opts ...ScanOption) (int64, error) {
 	o, err := scanOptionsOf(ctx, opts)
 	if err != nil {

@@ -27,19 +27,24 @@ var (
 	SkipWrite = errors.New("leave the key as it is")
 )
 
-// Update is an atomic read-modify-write of a string key, and returns the resulting value.
-// It passes the value to `change`, and writes the result only if the key still has the old value. Otherwise it retries
-// until ctx ends. So `change` must have no side effects. It can return [DeleteKey] or [SkipWrite].
-// After a conflict, the calls of one client for that key take turns, but none waits more than 1 s for its turn. There is no backoff.
-//
-// After any other error of `change`, nothing is written. Update returns that error itself, so == works for it. Test for your
-// own errors before you call [OutcomeOf], which says [Unknown] for every error that is not from the client or a server.
+// Update is an atomic read-modify-write of a string key, and returns the resulting value. It reads the value from the master,
+// passes it to `change`, and writes the result only if the key still has the old value. Otherwise it retries until ctx ends,
+// so `change` must have no side effects. The codec is usually a [batch.StringCodec] or [batch.JSONCodec].
 //
 // For a missing key, `change` gets the zero value and false. A new key expires after newKeyTTL, or never if that is 0. An
-// existing key keeps its time to live: an update does not extend it. A lost reply to the write gives the outcome [Unknown],
-// also with [Idempotent].
+// existing key keeps its time to live.
 //
-// The codec is usually a [batch.StringCodec] or [batch.JSONCodec]. See also https://github.com/slotmesh/slotmesh/blob/main/docs/reference/transactions.md.
+// After [DeleteKey], Update returns the zero value, and after [SkipWrite] the old value. After any other error of `change`,
+// it writes nothing and returns that error unchanged. Test for your own errors before you call [OutcomeOf], which says
+// [Unknown] for them.
+//
+// A lost reply to the write gives the outcome [Unknown], also with [Idempotent]. If the server allows neither EVAL nor WATCH,
+// the error is [ErrUnsupported].
+//
+// After a conflict, the calls of one client for that key take turns, but none waits more than 1 s for its turn. A slow caller
+// can keep losing to other clients. Hooks see the read and the write, and must not change the value in them, as by compressing it.
+//
+// See https://github.com/slotmesh/slotmesh/blob/main/docs/guide/transactions-and-streams.md#update-one-value.
 func Update[V any](ctx context.Context, client *Client, codec batch.Codec[V], key string, newKeyTTL time.Duration,
 	change func(old V, found bool) (V, error),
 ) (V, error) {
@@ -180,7 +185,7 @@ func (u *updateCall[V]) write(ctx context.Context, stored string, found bool, va
 	}
 }
 
-// A swapClient is a optimistic.Client.
+// A swapClient is an optimistic.Client.
 type swapClient struct{ *Client }
 
 func (c swapClient) Pin(ctx context.Context, key string, fn func(redis.ProcessHook, redis.ProcessPipelineHook) error) error {

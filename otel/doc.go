@@ -9,12 +9,13 @@
 //	...
 //	defer metrics.Unregister()
 //
-// Each of the three functions can be used without the others.
+// Each of the three functions can be used without the others. Without a provider in its options, it uses the global one.
 //
 // # Spans
 //
-// Each command, pipeline and dial has one client span, which includes all redirects and retries. The spans follow
-// version 1.43.0 of OpenTelemetry's semantic conventions for Redis. These conventions are still in development.
+// Each command, pipeline and dial has one client span, which includes all redirects and retries. A call gets its span
+// only if its context has a parent span, unless you set [TracingOptions.Roots]. The spans follow version 1.43.0 of
+// OpenTelemetry's semantic conventions for Redis. These conventions are still in development.
 //
 //   - The span name equals db.operation.name. For a command, it is the command name, such as "get".
 //     A pipeline of only GETs is named "PIPELINE get", and a mixed one "PIPELINE". Likewise, a
@@ -26,7 +27,6 @@
 //     they name the master that serves all keys, if there is one.
 //   - A dial has the address of the node in server.address and server.port.
 //   - Background dials, which probe an unavailable node or load the slot map, have no span.
-//     Otherwise an unreachable node would cause up to two failed spans per second.
 //   - A failed call has an error.type. If the server answered with an error, this is its code, such as
 //     WRONGTYPE, and db.response.status_code is the same. Otherwise it is one of canceled, timeout,
 //     closed, circuit_open, too_many_redirects, uncovered, no_replica, unsupported,
@@ -114,16 +114,12 @@
 // with the role "none". That ends after 10 minutes, or when the node is back.
 //
 // For slotmesh.node.latency, the client measures one in 16 round trips. The quantiles cover only the time since the
-// last collection by any metric reader, because quantiles over the client's whole lifetime would hardly change. If a
-// node has no measurement in that time, its latency is not reported.
-//
-// The latency is reported as quantiles instead of a histogram, because OpenTelemetry cannot read a histogram from a
-// callback.
+// last collection by any metric reader. If a node has no measurement in that time, its latency is not reported.
 //
 // # Events
 //
-// A short event, such as a brief outage, can begin and end between two metric collections. The hooks returned by
-// Events therefore count events as they happen:
+// A short event, such as a brief outage, can begin and end between two metric collections. The callbacks of
+// [Events] therefore count events as they happen:
 //
 //	slotmesh.node.changes         changes of a node's health, by the new slotmesh.health
 //	slotmesh.node.unavailable     seconds that a node was unavailable, recorded once: when it is up again or replaced

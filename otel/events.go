@@ -12,7 +12,7 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// Events returns hooks that count events. Assign the result to slotmesh.Options.Trace, or combine it with other hooks
+// Events returns callbacks that count events. Assign the result to slotmesh.Options.Trace, or combine it with another Trace
 // by calling Trace.With. Events uses only o.Provider and o.Attributes.
 //
 // A call counts as slow after 100 ms. To change this threshold, set SlowAfter on the result.

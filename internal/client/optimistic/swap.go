@@ -48,6 +48,9 @@ type Swap struct {
 }
 
 // largeSwap is the size of both values together from which the script gets only a hash of the old one.
+//
+// The script still blocks the server while it handles the value. With 32 KiB, Update was measured to cost the server about as
+// much as Watch, with 256 KiB 2.5 to 5 times as much, and with 1 MiB five to eight times as much.
 const largeSwap = 128 << 10
 
 func (s Swap) isLarge() bool { return len(s.Old)+len(s.New) >= largeSwap }

@@ -28,6 +28,8 @@ func (q *queue) SetSendTimeout(get func() (time.Duration, bool)) {
 }
 
 // meansDrop reports whether the reader has dropped a frame if it has paused that long. The caller must hold q.mu.
+//
+// The send timeout is unknown for the PubSub of a bridge or an auto-pipeliner. There only a pause of the default timeout counts.
 func (q *queue) meansDrop(pause time.Duration) bool {
 	if pause < minSendTimeout || !feedsGoChannel() {
 		return false

@@ -29,11 +29,16 @@
 //
 // # Limits
 //
+// GETKEYSINSLOT blocks its server: on Redis 7.0, it took 120 ms for a slot with a million keys.
+//
+// A scan fails at a slot whose migration was aborted on the target with CLUSTER SETSLOT STABLE, unless the target still shows
+// the keys that it has received.
+//
 // A server's cursor does not fit into ours on Kvrocks, if a master has more than about 268 million keys, or if a slot of Valkey
 // or of Redis from 7.4 has more than about 2 million. In a cluster, another client can continue such a scan only slot by slot, and
 // fails if GETKEYSINSLOT is refused.
 //
-// Besides the cases in docs/reference/cluster-wide-commands.md, a scan can miss keys or elements without an error in these:
+// Besides the cases in docs/reference/commands.md, a scan can miss keys or elements without an error in these:
 //   - A slot migration begins and is undone, with its keys moved back, while the old master is being scanned.
 //   - Another client continues the scan after the cluster has changed, and the fingerprint in the cursor matches by chance. That
 //     happens in 1 of 65,535 cases.
