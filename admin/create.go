@@ -14,15 +14,12 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// Create plans to join empty nodes into a cluster. Each master gets the given number of replicas, and any remaining
-// nodes become extra replicas. Where possible, each shard is spread over different hosts and zones: see Options.Locate.
+// Create plans to join empty nodes into a cluster. Each master gets the given number of replicas, and any remaining nodes
+// become extra replicas. Where possible, each shard is spread over hosts and zones: see [Options.Locate]. Create returns
+// [ErrNotEmpty] if a node has keys or belongs to another cluster.
 //
-// Create returns [ErrNotEmpty] if a node has keys or belongs to another cluster. If only some of the nodes ask for a login,
-// that is the [Danger] "no-password".
-//
-// To resume after an interruption, call Create again with the same addresses in the same order.
-//
-// If Options.Addrs was empty, later calls on this Admin operate on the new cluster.
+// To resume, pass the same addresses in the same order. If Options.Addrs was empty, the Admin then operates the new
+// cluster.
 func (a *Admin) Create(ctx context.Context, addrs []string, replicas int) (*Plan, error) {
 	d, err := a.design(ctx, addrs, replicas)
 	if err != nil {

@@ -29,24 +29,27 @@
 // The manual describes the operations and their limits, in the words of the program ops:
 // https://github.com/slotmesh/slotmesh/blob/main/docs/operating/admin.md.
 //
+// # Dangers
+//
+// A plan that foresees a loss or a leak has a [Danger], and does not run until you name it in [Plan.Accept]:
+//
+//   - "only-copy": a replica may have data that the node which stays or takes over lacks.
+//   - "foreign-keys": the replica to promote has copied another server at its master's address.
+//   - "stale-keys": clients would see keys that may be outdated.
+//   - "deleted-keys": a restore would bring back keys that clients have deleted.
+//   - "maxmemory": the replica to promote exceeds its maxmemory.
+//   - "min-replicas": a master would have too few replicas to accept writes.
+//   - "no-password": a node needs no login, while others do.
+//   - "incomplete": a backup lacks keys, or seems to.
+//
 // # How slots move
 //
-// Function libraries that the target lacks are copied first. Keys move with MIGRATE, unless [MoveOptions.Atomic] is set.
-// Masters with several databases always use MIGRATE, because an atomic migration of Valkey can put writes into
-// the wrong database.
+// A plan that moves slots first finishes or undoes the moves that an earlier run or another tool has left, and copies the
+// function libraries that the target lacks. Keys move with MIGRATE, unless [MoveOptions.Atomic] is set. The sizes of keys
+// are estimated before their slot opens, so a large key can still stop a move halfway, and a key that grows moves unchecked.
 //
-// At most four slots with keys are open at once between two masters, and a slot with more than 128 keys opens alone.
-// Empty slots open in groups of up to 128.
-//
-// A move counts the keys of each group of slots at the source and then at the target, and compares the target's replicas
-// with it. [Progress.Checked] reports the result.
-//
-// Sizes and memory are checked before a slot opens, for up to 20,000 of its keys. Further keys and new keys can stop the
-// plan while the slot is open. The size of a key is an estimate from 200 elements, and a key that grows after its
-// measurement moves unchecked.
-//
-// During an atomic migration, Valkey blocks its clients for longer if the migration has more keys. So each migration
-// there takes a fortieth of the source's keys, between 25,000 and 1,000,000. The source forks for each migration.
+// The plan counts the keys at the source, the target and its replicas, and reports the result in [Progress.Checked]. It
+// stops with [ErrDataAtRisk] if keys are missing, or if the target or its replica has dropped commands.
 //
 // # The format of a backup
 //

@@ -99,11 +99,8 @@ const (
 	maxRateInterval = 5 * time.Minute
 )
 
-// Metrics collects the metrics of all nodes.
-//
-// Rates are computed over the time since the previous call. If that call was less than half a second ago, Metrics
-// first waits until half a second has passed. If there was no call in the last five minutes, Metrics queries the nodes
-// twice, half a second apart.
+// Metrics collects the metrics of all nodes. Rates cover the time since the previous call, if that was in the last five
+// minutes. They cover at least half a second, for which Metrics waits if necessary.
 func (a *Admin) Metrics(ctx context.Context) (*Metrics, error) {
 	before := a.lastReading.Load()
 	if before == nil || time.Since(before.at) > maxRateInterval {

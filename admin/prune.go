@@ -18,17 +18,15 @@ type Retention struct {
 	Within time.Duration // keep the backups that are younger than this
 }
 
-// Prune plans to delete old backups. Each backup is a subdirectory of `parent`. Files that are not part of a backup
-// are left alone. An unfinished backup is deleted a day after its last write.
+// Prune plans to delete old backups, which are the subdirectories of `parent`. It leaves other files alone, and deletes an
+// unfinished backup a day after its last write.
 //
-// The rules apply to each cluster by itself. Backups come from the same cluster if they have most nodes in common, so
-// the last backups of a cluster that no longer exists stay until you delete them.
+// The rules apply to each cluster by itself, so the last backups of a cluster that no longer exists stay. Backups come
+// from the same cluster if they have most nodes in common. A damaged or incomplete backup does not take the place of a
+// better one.
 //
-// Prune first verifies the newest backups. A damaged backup does not count towards Retention.Last, so it cannot take
-// the place of an intact one. Nor can an incomplete backup take the place of one that has the shards which it lacks.
-//
-// A master that has lost its data without a trace looks healthy to Backup. So Prune also keeps the newest backup in which
-// a shard has more than twice as many keys as in any later backup that stays.
+// A master can lose its data without a trace. So Prune also keeps the newest backup in which a shard has more than twice
+// as many keys as in any later backup that stays.
 func Prune(ctx context.Context, parent string, keep Retention) (*Plan, error) {
 	if keep.Last < 1 || keep.Within < 0 {
 		return nil, failed("prune", errors.New("Retention.Last must be at least 1, and Retention.Within must not be negative"))

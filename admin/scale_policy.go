@@ -50,15 +50,12 @@ func (p Policy) criteria(u Usage) []criterion {
 	}, func(c criterion) bool { return c.Band == Band{} })
 }
 
-// Decide recommends a number of shards. The samples come from Metrics, oldest first. Each sample casts a vote:
+// Decide recommends a number of shards from samples of [Admin.Metrics], oldest first. A sample votes to add a shard if
+// memory or operations are above High. It votes to remove one if all loads are below Low, and would stay below High. If a
+// node did not answer, it votes for no change.
 //
-//   - Add a shard, if memory or operations are above High.
-//   - Remove a shard, if all loads are below Low and would stay below High after the removal.
-//   - Change nothing, if a node did not answer.
-//
-// Decide recommends a change only if all samples vote for it. For example, suppose you always pass the samples of the
-// last ten minutes. A peak that is shorter than ten minutes then causes no change, and two changes are at least ten
-// minutes apart.
+// Decide recommends a change only if all samples vote for it. So with the samples of the last ten minutes, a shorter peak
+// causes no change, and two changes are at least ten minutes apart.
 func (p Policy) Decide(samples ...*Metrics) (Decision, error) {
 	p.MinShards = cmp.Or(p.MinShards, 3)
 	if err := p.check(samples); err != nil {

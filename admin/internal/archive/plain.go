@@ -25,6 +25,9 @@ const allSlots = "0-16383"
 
 // Open returns the backup that the paths name: the directory of one backup of this package, or any number of RDB files
 // and directories of such files. For RDB files it makes up a manifest, and has to read them for this.
+//
+// Plain files cannot prove that they are complete. With only a few dozen keys or hash tags, a missing file leaves no sign. Nor does
+// redis-cli always leave one if its directory is reused, or if slots move while it runs.
 func Open(ctx context.Context, paths []string) (Stored, error) {
 	if len(paths) == 0 || slices.Contains(paths, "") {
 		return Stored{}, errors.New("the name of the backup is empty")

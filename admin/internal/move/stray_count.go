@@ -20,7 +20,8 @@ var ErrTooFull = errors.New("the node is too full for a count of its stray keys"
 const queuedBytes = 512
 
 // CountStrays returns the number of keys that the master n has in slots that it neither owns nor imports. It changes
-// nothing, and does not push n over its maxmemory.
+// nothing, and does not push n over its maxmemory. But with latency-tracking, the first check after a start can evict
+// about 200 KB, which the node allocates for the statistics of these commands.
 func CountStrays(ctx context.Context, n *survey.Node) (count int64, err error) {
 	if n.Busy() {
 		return 0, nil
