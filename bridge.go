@@ -29,7 +29,7 @@ import (
 //
 // Each call returns new options, without credentials. For the settings of c itself, see [Client.Options].
 // For all differences from one server, see
-// https://github.com/slotmesh/slotmesh/blob/main/docs/reference/one-server.md.
+// https://github.com/slotmesh/slotmesh/blob/main/docs/reference/bridges.md.
 func (c *Client) RedisOptions() *redis.Options {
 	return &redis.Options{
 		Addr: "slotmesh", // has no port, so code that ignores the Dialer fails before it looks up a name
@@ -66,8 +66,11 @@ func (c *Client) RedisOptions() *redis.Options {
 // client, SCAN, FLUSHDB and PING cover all shards. A node client refuses what it cannot do as addressed: INFO, a script without keys,
 // and outside of these functions a command such as FLUSHDB. Send those with [Client.ForEachMaster] or [Client.MasterForKey].
 //
+// Some libraries use the Dialer of these options to reach one node. For the address of a node or seed, it returns a real connection
+// that has logged in, and whose commands bypass c. It refuses other addresses. Dial with a deadline: ReadTimeout does not limit the login.
+//
 // If c reads from replicas, so does rdb. Close rdb before c.
-// See https://github.com/slotmesh/slotmesh/blob/main/docs/reference/one-server.md#a-cluster-client.
+// See https://github.com/slotmesh/slotmesh/blob/main/docs/reference/bridges.md#a-cluster-client.
 func (c *Client) RedisClusterOptions() *redis.ClusterOptions {
 	one := c.RedisOptions()
 	// go-redis would choose one of several queues by the first key, so a command could overtake an MSET of its key.

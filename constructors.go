@@ -12,15 +12,10 @@ import (
 	"github.com/slotmesh/slotmesh/internal/client/config"
 )
 
-// NewClusterClient returns a client for a cluster, from the options of go-redis. To set slotmesh's own options too, such as a
-// [Trace] or [Limits], use [NewWith]. It panics if opts is nil.
+// NewClusterClient returns a client for a cluster, from the options of go-redis. To set slotmesh's own options too, use [NewWith].
 //
-// The client does not connect before the first command, so a service can start before its cluster. If an option is invalid,
-// every command returns an error that names it. To check the options and the connections at the start, call [Client.Ready].
-//
-// Most options mean the same as in go-redis. But callers share a few connections to each node, and PoolSize does not limit these
-// connections. Also, a small MaxRetries does not shorten the wait for a failover: see [Retry].
-// For each field, see https://github.com/slotmesh/slotmesh/blob/main/docs/reference/options.md#options-of-go-redis.
+// Most options mean the same as in go-redis. But PoolSize does not limit the connections that callers share, and a small MaxRetries
+// does not shorten the wait for a failover. See https://github.com/slotmesh/slotmesh/blob/main/docs/reference/options.md#options-of-go-redis.
 func NewClusterClient(opts *redis.ClusterOptions) *Client {
 	if opts == nil {
 		panic("slotmesh: NewClusterClient: nil options")
@@ -28,12 +23,11 @@ func NewClusterClient(opts *redis.ClusterOptions) *Client {
 	return NewWith(opts, nil)
 }
 
-// NewClient is like [NewClusterClient], but for a standalone server: see [Options.Standalone]. The server can also
-// be a node of a cluster: each command then goes to that node first, and follows MOVED and ASK unless it is a script. If the server is a
-// Sentinel, it gets the commands itself. To reach its master, use [NewFailoverClient].
+// NewClient is like [NewClusterClient], but for a standalone server: see [Options.Standalone]. With a MaxRetries of -1, a call does
+// not wait for a server that is down.
 //
-// With a MaxRetries of -1, a call does not wait for a server that is down.
-// For each field, see https://github.com/slotmesh/slotmesh/blob/main/docs/reference/options.md#options-of-go-redis.
+// If the server is a node of a cluster, each command goes there first, and follows MOVED and ASK. A script for the keys of another
+// node fails with MOVED. If the server is a Sentinel, it gets the commands itself: to reach its master, use [NewFailoverClient].
 func NewClient(opts *redis.Options) *Client {
 	if opts == nil {
 		panic("slotmesh: NewClient: nil options")
@@ -59,8 +53,7 @@ func NewUniversalClient(opts *redis.UniversalOptions) *Client {
 // NewFailoverClient is like [NewClusterClient], but for a master that Sentinels monitor. It replaces both NewFailoverClient and
 // NewFailoverClusterClient of go-redis. With ReplicaOnly, writes still go to the master.
 //
-// For each field, see https://github.com/slotmesh/slotmesh/blob/main/docs/reference/options.md#options-of-go-redis.
-// For failovers, see https://github.com/slotmesh/slotmesh/blob/main/docs/reference/sentinel.md#sentinels.
+// See https://github.com/slotmesh/slotmesh/blob/main/docs/reference/sentinel.md.
 func NewFailoverClient(opts *redis.FailoverOptions) *Client {
 	if opts == nil {
 		panic("slotmesh: NewFailoverClient: nil options")

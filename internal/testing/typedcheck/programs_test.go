@@ -51,7 +51,7 @@ func TestRandomProgramsBehaveAsWithGoRedis(t *testing.T) {
 	})
 }
 
-// The random programs avoid these cases. Each is a line in docs/reference/go-redis-differences.md.
+// The random programs avoid these cases. Each is a line in docs/guide/moving-from-go-redis.md.
 func TestKnownDifferencesOfPrograms(t *testing.T) {
 	t.Parallel()
 	cluster := realcluster.Start(t, realcluster.Config{})
@@ -241,7 +241,7 @@ func (c *caller) logResults(cmds ...redis.Cmder) {
 			values = nil // it depends on the other callers
 		}
 		if cmd.Name() == "mget" && err != nil && c.cancelled {
-			values = nil // slotmesh returns a nil for each key: see docs/reference/go-redis-differences.md
+			values = nil // slotmesh returns a nil for each key: see docs/guide/moving-from-go-redis.md
 		}
 		c.logf("%s: %s, %s", short(cmd.Args()), short(values), describeError(err))
 	}
