@@ -1,7 +1,14 @@
 package clustertest
 
 // A CustomCommand adds a command to the nodes, or replaces one of theirs: see [Config.Commands]. It can stand in for
-// the command of a module. It also works in transactions and scripts, and COMMAND lists it.
+// the command of a module. It also works in transactions and scripts, and COMMAND lists it. This one imitates BF.ADD:
+//
+//	clustertest.CustomCommand{Keys: 1, Run: func(args []string, call func(...any) (any, error)) (any, error) {
+//		if len(args) != 2 {
+//			return nil, errors.New("want a key and an item")
+//		}
+//		return call("sadd", args[0], args[1])
+//	}}
 type CustomCommand struct {
 	// Keys is the number of arguments, from the first one on, that are keys. In a cluster, they decide which node runs
 	// the command. A replaced command ignores Keys and ReadOnly, and keeps its own.

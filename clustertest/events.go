@@ -18,7 +18,7 @@ func (e Event) String() string { return e.At.Format("15:04:05.000") + " " + e.Te
 // clusterIsUp begins the first event after the start.
 const clusterIsUp = "the cluster is up"
 
-// Events returns all events so far, in order.
+// Events returns all events so far, in order. That includes the failure reports and votes that the log of a failed test omits.
 func (c *Cluster) Events() []Event { return c.events.all() }
 
 type eventLog struct {

@@ -18,7 +18,8 @@ import (
 // swap roles.
 //
 // If the old master is unreachable, the replica takes over with the data that it has. Writes that it has not
-// received are lost. The old master becomes a replica when it is reachable again.
+// received are lost. The old master becomes a replica when it is reachable again. With [Config.Elect], this
+// works even if too few masters are running for an election.
 //
 // With [Config.Sentinels], the Sentinels announce the new master, and the servers close the connections of their clients.
 func (c *Cluster) Promote(ctx context.Context, addr string) error {

@@ -23,18 +23,23 @@ import (
 //		shipOrders(t.Context(), client)
 //	})
 //
-// [Sim.Settle] waits until main has returned, so start an endless worker with a go statement inside main. Faults go on
-// for five seconds after the last function of Process or Go has returned. If the worker needs longer, wait for its work
-// in a function of [Sim.Go].
+// [Sim.Settle] waits until main has returned, so start an endless worker with a go statement inside main. If the worker
+// needs more than five seconds, wait for its results in a function of [Sim.Go].
 //
 // A kill breaks the connections of the process and cancels its context. A request in transit still arrives, but nothing
 // that the process sends afterwards does. So goroutines that wait for the context wake up and run their shutdown code,
 // without reaching Redis. To keep that code from a fake database too, let the fake refuse all calls once the [Sim.Context]
-// of the process has ended. The logs and failures of a dead process are ignored.
+// of the process has ended. The logs and failures of a dead process are ignored, also those of its cleanups.
 //
 // A goroutine of a dead or paused process stops only when it uses a client: Go cannot stop it anywhere else. A pause lasts
 // up to a few minutes. The calls of a dead process wait until the test function has returned, and then fail with an error
 // that wraps [context.Canceled]. Return on that error: log.Fatal, or a panic outside the goroutine of main, ends the test binary.
+//
+// A goroutine that waits in such a call does not run its deferred functions. So if a fake has a lock, release it at the kill too:
+//
+//	unlock := sync.OnceFunc(row.Unlock)
+//	defer unlock()
+//	context.AfterFunc(t.Context(), unlock)
 func (t *Sim) Process(name string, main func(t *Sim)) {
 	t.Helper()
 	switch {

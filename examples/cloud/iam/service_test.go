@@ -49,7 +49,7 @@ func startService(t *testing.T, check func(user, token string) error) *service {
 	return s
 }
 
-// connect makes the client of docs/operating/cloud.md.
+// connect makes the client of examples/cloud/README.md.
 func (s *service) connect(t *testing.T, config *tls.Config, login func(context.Context) (string, string, error)) *slotmesh.Client {
 	client := slotmesh.NewWith(&redis.ClusterOptions{
 		Addrs: s.Addrs()[1:2], TLSConfig: config, CredentialsProviderContext: login,

@@ -13,7 +13,7 @@ import (
 // parseSlots may modify the reply.
 //
 // A replica whose entry has a defect is left out, and reported once. Many servers accept any text as cluster-announce-ip, and
-// pass it on to all nodes (valkey-io/valkey#3199).
+// pass it on to all nodes (valkey-io/valkey#3199). A defect in the entry of a master makes the whole reply invalid.
 func (t *Tracker) parseSlots(reply []any, origin string) (*slotmap.Map, error) {
 	t.fillInPorts(reply, origin)
 	slots, err := slotmap.Parse(reply, origin)

@@ -14,7 +14,27 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/clustertest"
+	"github.com/slotmesh/slotmesh/hashtag"
 )
+
+func TestShardIsLostAndReturns(t *testing.T) {
+	ctx := t.Context()
+	cluster := clustertest.Start(t, clustertest.Config{Replicas: 1})
+	client := cluster.Client(t)
+	require.NoError(t, client.MSet(ctx, "a", "1", "b", "2").Err()) // these keys are on different masters
+
+	master, err := cluster.Owner(ctx, hashtag.Slot("a"))
+	require.NoError(t, err)
+	require.NoError(t, cluster.Kill(master))
+
+	short, cancel := context.WithTimeout(ctx, 200*time.Millisecond) // a call waits for a new master until its deadline
+	defer cancel()
+	require.Error(t, client.MGet(short, "a", "b").Err())
+	require.Equal(t, "2", client.Get(ctx, "b").Val())
+
+	require.NoError(t, cluster.Promote(ctx, cluster.Replicas(master)[0]))
+	require.Equal(t, []any{"1", "2"}, client.MGet(ctx, "a", "b").Val())
+}
 
 // requireFailure runs a test in a process of its own. It must fail, with a story that matches the pattern.
 func requireFailure(t *testing.T, pattern string, test func()) {

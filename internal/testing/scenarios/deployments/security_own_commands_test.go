@@ -29,7 +29,7 @@ import (
 
 const (
 	root        = "../../../../"
-	ownCommands = "docs/reference/tls-and-acl.md"
+	ownCommands = "docs/reference/security.md"
 	notListed   = "the table in " + ownCommands + " lacks it. Before you add a row, read what the servers do with the command, in old versions too"
 )
 
