@@ -17,15 +17,17 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// HSetAs writes each item as a hash that [HMGetAs] reads, atomically with its time to live. An empty list gives [ErrNoKeys] and a
-// nil result. As with HSET, fields that V does not name stay. A field is deleted if it is nil, or if it is zero or empty and has the option
-// omitempty. A key of another type fails, and is left unchanged. If a key is given several times, its last value wins, with its
-// last time to live that is not 0.
+// HSetAs writes each item as a hash that [HMGetAs] reads, atomically with its time to live. As with HSET, fields that V
+// does not name stay. A field is deleted if it is nil, or if it is zero or empty and has the option omitempty. A key of
+// another type fails, and is left unchanged. If a key is given several times, its last value wins, with its last time
+// to live that is not 0.
 //
-// V may have up to 3,000 fields. A field is a string, a []byte, a number or a bool, or it has MarshalText or MarshalBinary with its
-// inverse, or it points to one of these. Any other type is a bad argument, and so is a value that cannot be encoded: nothing is sent.
+// V may have up to 3,000 fields. A field is a string, a []byte, a number or a bool, or it has MarshalText or
+// MarshalBinary with its inverse, or it points to one of these. Any other type is a bad argument, and so is a value
+// that cannot be encoded.
 //
-// A hash that needs more than HSET is written by a script, so the ACL user needs +evalsha +eval +hset +hdel +hlen +pexpire.
+// A hash that needs more than HSET is written by a script, so the ACL user needs +evalsha +eval +hset +hdel +hlen
+// +pexpire.
 func HSetAs[V any](ctx context.Context, x Executor, items []Item[V], opts ...Option) (*Results, error) {
 	keys := make([]string, len(items))
 	r := resultsOf("hset", keys)

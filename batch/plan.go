@@ -8,8 +8,7 @@ import (
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
-// Plan describes how a call divides its keys among the nodes, and among the slots of each node. A Plan is computed
-// from a slot map and the keys, without sending anything. It does not change and is safe for concurrent use.
+// Plan describes how a call divides its keys among the nodes, and among the slots of each node. It is immutable.
 type Plan struct {
 	keys    int
 	masters int // number of masters in the cluster
@@ -38,12 +37,8 @@ type Part struct {
 	Keys []int // positions of the keys in the call, ascending
 }
 
-// NewPlan returns the plan for sending the keys to the nodes of the given slot map. If your batch uses WithLimits,
-// pass the same option here. Other options do not change the plan.
-//
-// NewPlan takes time proportional to the number of keys.
-//
-// To see what a call will send, print its plan:
+// NewPlan returns the plan for sending the keys to the nodes of a slot map. Of the options, only [WithLimits] changes
+// the plan.
 //
 //	fmt.Print(batch.NewPlan(client.SlotMap(), keys))
 //

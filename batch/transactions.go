@@ -13,21 +13,18 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// Transactions runs one transaction (MULTI and EXEC) for each key, pipelined by node. An empty list gives [ErrNoKeys] and a
-// nil result. Before anything is sent, it calls `queue` once for each position, in order. The commands that `queue` adds to tx
-// hold their replies afterwards. [Results.Count] counts the transactions without an error; [redis.Nil] is none.
+// Transactions runs one transaction (MULTI and EXEC) for each key, pipelined by node. Before anything is sent, it calls
+// `queue` once for each position, in order. The commands that `queue` adds to tx hold their replies afterwards.
 //
 // The commands may use other keys in the slot of keys[i]. If one uses another slot, the call fails with
 // [routing.ErrCrossSlot] and sends nothing. It also sends nothing if `queue` calls tx.Exec.
 //
-// A transaction runs whole or not at all, and twice only with slotmesh.Idempotent. Redis has no rollback: an error such as
-// WRONGTYPE fails the key with the outcome [routing.Done], and the other commands of its transaction have run. Transactions
-// with a common key run in order, as the commands of [Do] do.
+// A transaction runs whole or not at all, and twice only with slotmesh.Idempotent. Redis has no rollback: an error such
+// as WRONGTYPE fails the key with the outcome [routing.Done], and the other commands of its transaction have run.
+// Transactions with a common key run in order, as in [Do].
 //
 // Script.Run and Eval need no loading. If neither the client nor the node knows the script of an EvalSha, nothing of
 // that transaction runs.
-//
-// The result refers to the slice `keys`: do not change that slice while you use the result.
 func Transactions(ctx context.Context, x Executor, keys []string, queue func(i int, tx redis.Pipeliner), opts ...Option) (*Results, error) {
 	r := resultsOf(opTransactions, keys)
 	set, err := r.checkSeveral(ctx, x, opts)

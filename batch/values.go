@@ -9,9 +9,10 @@ import (
 	"github.com/slotmesh/slotmesh/routing"
 )
 
-// Values holds the results of [MGet] or [JSONMGet], in the order of its keys. It is safe for concurrent use.
+// Values holds the results of [MGet] or [JSONMGet].
 //
-// Small values can share memory, so one that you keep can hold up to 4 KiB. The values of [MGetAs] and [MGetSeq] share nothing.
+// Small values can share memory, so one that you keep can hold up to 4 KiB. The values of all other reads share
+// nothing.
 type Values struct {
 	Outcomes
 	keys       []string
@@ -66,8 +67,7 @@ func (v *Values) At(i int) (string, bool) {
 	return v.vals[i], v.has(i)
 }
 
-// All returns an iterator over the keys of the call and their results, in order, duplicates
-// included.
+// All returns an iterator over the keys of the call and their results.
 func (v *Values) All() iter.Seq2[string, Value] {
 	return func(yield func(string, Value) bool) {
 		for i := range v.Len() {
@@ -89,8 +89,7 @@ func (v *Values) Map() map[string]string {
 	return m
 }
 
-// Results holds the results of a call that reads no values, in the order of its keys. It is safe
-// for concurrent use.
+// Results holds the results of a call that reads no values.
 type Results struct {
 	Outcomes
 	count atomic.Int64 // the rounds for several nodes add to it at once
@@ -113,13 +112,13 @@ func (r *Results) call(ctx context.Context, x Executor, opts []Option, cmd opera
 	return r, r.run(ctx, x, o, cmd)
 }
 
-// Count returns the number of keys or commands that succeeded. What is counted depends on the call:
+// Count returns a number that depends on the call:
 //
 //   - Del, Unlink: keys that existed, each once
 //   - Exists, Touch: keys that exist, each as often as it was given
 //   - MSet, MSetEx, MSetAs, HSetAs: keys that were set, each once
 //   - JSONMSet: documents that were set
-//   - Do, Transactions: commands or transactions that were answered without an error
+//   - Do, Transactions: commands or transactions without an error, where redis.Nil is no error
 func (r *Results) Count() int64 {
 	if r == nil {
 		return 0

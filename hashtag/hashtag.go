@@ -1,13 +1,7 @@
-// Package hashtag computes the hash slot of a key in a Redis Cluster, and returns short hash tags for a given slot.
-//
-//   - The slot of a key: [Slot].
-//   - The same for a []byte: [SlotBytes].
-//   - Whether one command may use several keys: [Same].
-//   - The part of a key that is hashed: [Extract].
-//   - A hash tag for a slot of your choice: [ForSlot].
+// Package hashtag computes the hash slot of a key in a Redis Cluster, and finds a short hash tag for a slot.
 //
 // Keys with the same hash tag, such as user:{42}:name and user:{42}:mail, are in the same slot, so one command can use
-// all of them.
+// all of them. They also stay on one node, so use a tag for one user or order, never for a whole table.
 //
 // Keys are bytes in any encoding. Every function is safe for concurrent use. No function allocates memory, except the
 // first call of [ForSlot].

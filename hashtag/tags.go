@@ -6,14 +6,13 @@ import (
 	"sync"
 )
 
-// ForSlot returns a hash tag for the given slot, without braces. For any name, the key "{" + ForSlot(s) + "}" + name
-// is in slot s.
+// ForSlot returns a hash tag for the given slot, without braces. For any name, the key "{" + ForSlot(s) + "}" + name is
+// in slot s. It panics if slot >= [Slots].
 //
-// The tag consists of one to four digits or lower-case letters. It is the shortest such tag; ties are decided by ASCII
-// order. The result will never change, so it is safe to use in stored keys.
+// The tag is the shortest one of digits and lower-case letters, and of these the first in ASCII order. It has at most
+// four characters. It will never change, so it is safe to use in stored keys.
 //
-// ForSlot panics if slot >= [Slots]. The first call computes the tags of all slots. This takes less than a millisecond
-// and uses 64 KiB of memory permanently.
+// The first call builds a table of 64 KiB.
 func ForSlot(slot uint16) string {
 	if slot >= Slots {
 		panic(fmt.Sprintf("hashtag: slot %d is not below %d", slot, Slots))

@@ -76,8 +76,8 @@ type subscriber struct {
 	fn func(Delta)
 }
 
-// NewCache returns a Cache that loads its Maps from source. The Cache has no Map until the first refresh: call
-// [Cache.Refresh]. NewCache starts a goroutine, which runs until [Cache.Close].
+// NewCache returns a Cache that loads its Maps from source. It has no Map until the first [Cache.Refresh]. Its
+// goroutine runs until [Cache.Close].
 func NewCache(source Source, opts CacheOptions) *Cache {
 	if source == nil {
 		panic("slotmap: NewCache needs a Source")
@@ -87,8 +87,8 @@ func NewCache(source Source, opts CacheOptions) *Cache {
 	return c
 }
 
-// Load returns the current Map, or nil before the first successful refresh. It is fast, because it only reads a
-// pointer. After Close it returns the last Map.
+// Load returns the current Map, or nil before the first successful refresh. It only reads a pointer, and also works
+// after Close.
 func (c *Cache) Load() *Map { return c.current.Load() }
 
 // Subscribe calls fn for every change of the Map, in order and never concurrently. The first [Delta] has a nil From. It

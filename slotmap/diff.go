@@ -18,16 +18,14 @@ type Delta struct {
 	Joined, Left []Node
 }
 
-// Move is a range of slots whose master differs between two Maps, unlike [Moved], which is the reply of a node. A
-// [Delta] lists the Moves.
+// Move is a range of slots whose master differs between two Maps.
 type Move struct {
 	Range
 	// From and To are the addresses of the old and the new master. "" means that the slots are not served.
 	From, To string
 }
 
-// Diff returns the difference between two Maps. It identifies nodes by their address. A nil Map is treated as
-// empty.
+// Diff returns the difference between two Maps. A nil Map is treated as empty.
 func Diff(old, new *Map) Delta {
 	return Delta{
 		From:   old,

@@ -44,13 +44,11 @@ type flight struct {
 
 func newFlight() *flight { return &flight{done: make(chan struct{})} }
 
-// Refresh loads the Map again and returns when the new Map is current.
+// Refresh loads the Map again and returns when the new Map is current. A refresh that is already running may miss the
+// latest change, so Refresh waits for the next one, which all waiting callers share. If ctx ends, the call returns, but
+// the refresh continues.
 //
-// If a refresh is already in progress, its result may miss the latest change in the cluster. So Refresh waits for the
-// next refresh instead. All waiting callers share that refresh. If ctx ends, the call returns, but the refresh
-// continues.
-//
-// The error is the error of the Source, the error of ctx, or [ErrClosed]. After an error, the Map has not changed.
+// The error is that of the [Source], that of ctx, or [ErrClosed]. A refresh that fails leaves the Map unchanged.
 func (c *Cache) Refresh(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("refresh slot map: %w", err)
@@ -76,9 +74,8 @@ func (c *Cache) RefreshSoon() {
 	}
 }
 
-// Close cancels the running refresh. Callers that are waiting in Refresh get ErrClosed. Close waits until the
-// goroutine of the Cache has ended and no subscriber is running. After Close, the Map no longer changes. Close may
-// be called more than once.
+// Close cancels the running refresh, whose callers get [ErrClosed]. It waits until the goroutine of the Cache has ended
+// and no subscriber is running. Afterwards the Map does not change. Close may be called more than once.
 func (c *Cache) Close() {
 	c.cancel()
 	<-c.done

@@ -1,16 +1,13 @@
 // Package slotmap contains the slot map of a Redis Cluster, which says which shard serves which slot.
 //
-//   - Find the master or the shard of a slot: [Map.Master] and [Map.Shard].
-//   - List the cluster: [Map.Shards], [Map.Nodes], and [Map.Uncovered] for the slots without a master.
-//   - See what has changed between two maps: [Diff].
-//   - Read a reply to CLUSTER SLOTS: [Parse].
-//   - Keep a map up to date: [Cache].
+//	master := client.SlotMap().Master(hashtag.Slot("user:1"))
 //
-// A [Map] is an immutable snapshot of the cluster. The method SlotMap of a slotmesh.Client returns the current one.
+// A [Map] is an immutable snapshot of the cluster, and [Diff] compares two of them. Nodes are identified by their
+// address.
 //
-// A [Cache] stores the current Map and replaces it when the cluster changes. [Cache.Moved] corrects one slot after a
-// MOVED reply. [Cache.Refresh] loads the whole Map again. This is a low-level API for programs that route commands
-// themselves: a slotmesh.Client has its own Cache.
+// The rest is for programs that route commands themselves, because a slotmesh.Client keeps its own map up to date.
+// [Parse] reads a reply to CLUSTER SLOTS, a [Poll] combines the maps of several nodes, and a [Cache] holds the current
+// map.
 package slotmap
 
 import (

@@ -12,17 +12,15 @@ import (
 // blocksThatRun has a word of each block that handles a failure, by page. People copy these blocks, so a test runs a copy of
 // each under that failure.
 var blocksThatRun = map[string][]string{
-	"README.md":                                {"OutcomeOf"},
-	"docs/guide/batches.md":                    {"client.MGet(", "batch.MGet(", ".Retry(", "MSetAs", "batch.MGetAs", "users.At(", "HMGetAs", "batch.Transactions("},
-	"docs/guide/failures-and-deadlines.md":     {"250*time.Millisecond", "SafeToRetry", "creditOnce", "WithMaxWait"},
-	"docs/guide/getting-started.md":            {"func shutDown"},
-	"docs/guide/loader.md":                     {"products.Get(", "Invalidate"},
-	"docs/guide/moving-from-go-redis.md":       {"func chooseClient", "func connect", "client.ForEachShard("},
-	"docs/guide/observability.md":              {"func serveMetrics"},
-	"docs/guide/testing.md":                    {"t.Process("},
-	"docs/guide/transactions-and-streams.md":   {"slotmesh.Update(", "client.Watch(", `"wait"`, "BLPop"},
-	"docs/reference/clustertest-simulation.md": {"t.Process("},
-	"docs/reference/streams.md":                {"func consume"},
+	"README.md":                              {"OutcomeOf"},
+	"docs/guide/batches.md":                  {"client.MGet(", ".Retry(", "MSetAs", "batch.MGetAs", "users.At(", "HMGetAs", "batch.Transactions(", "Promote", "ResetReply"},
+	"docs/guide/failures-and-deadlines.md":   {"250*time.Millisecond", "SafeToRetry", "creditOnce", "WithMaxWait"},
+	"docs/guide/getting-started.md":          {"func shutDown"},
+	"docs/guide/loader.md":                   {"products.Get(", "Invalidate"},
+	"docs/guide/moving-from-go-redis.md":     {"func chooseClient", "func connect", "client.ForEachShard("},
+	"docs/guide/observability.md":            {"func serveMetrics"},
+	"docs/guide/testing.md":                  {"cluster.Kill(master)", "t.Process(name", "func storeOrder"},
+	"docs/guide/transactions-and-streams.md": {"slotmesh.Update(", "client.Watch(", `"wait"`, "BLPop", "func consume"},
 }
 
 // A copy of a test that must fail cannot keep its head.
