@@ -92,7 +92,12 @@ func TestHeavy_DocumentedPermissionsAreEnough(t *testing.T) {
 	h, err := limitedTo(b, "health", first).Health(ctx)
 	require.NoError(t, err)
 	require.True(t, testbed.Finds(h, "stray-keys") && !testbed.Finds(h, "unreachable"), h.String())
-	b.Apply(limitedTo(b, "fix", first).Fix(ctx, admin.FixOptions{}))
+	fix, err := limitedTo(b, "fix", first).Fix(ctx, admin.FixOptions{})
+	require.NoError(t, err)
+	if isRedis62(b) {
+		fix.Accept("stale-keys") // its INFO does not show whether the node has loaded keys from a file
+	}
+	b.Apply(fix, nil)
 	servePage(b, first, second)
 	caller := limitedTo(b, "call", first)
 	b.Do(first, "ACL", "SETUSER", "limited", "+echo")

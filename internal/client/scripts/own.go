@@ -25,9 +25,9 @@ const ifUnchanged = `local v=redis.call('get',KEYS[1]) if v and ARGV[3] then v=r
 // WriteHash sets and deletes fields of a hash, and sets its time to live. ARGV has the milliseconds or 0, the number of fields to
 // delete, their names, and then the names and values to set. A transaction would set the time to live even on a key of another type.
 //
-// HDEL comes last: if it empties the hash while the slot moves, the node refuses further commands for the key.
-var WriteHash = newOwn(`local k,n=KEYS[1],ARGV[2]+2 if n==#ARGV then redis.call('hlen',k) end`,
-	`n<#ARGV and redis.pcall('hset',k,unpack(ARGV,n+1)) or redis.pcall('pexpire',k,ARGV[1])`,
+// Without fields to set, HLEN checks the type. HDEL comes last: if it empties the hash while the slot moves, the node refuses further commands for the key.
+var WriteHash = newOwn(`local k,n=KEYS[1],ARGV[2]+2 local len=n==#ARGV and redis.pcall('hlen',k)`,
+	`type(len)=='table' and len or n<#ARGV and redis.pcall('hset',k,unpack(ARGV,n+1)) or redis.pcall('pexpire',k,ARGV[1])`,
 	` if n<#ARGV and ARGV[1]~='0' then redis.call('pexpire',k,ARGV[1]) end if n>2 then redis.call('hdel',k,unpack(ARGV,3,n)) end`)
 
 func newOwn(before, firstWrite, after string) Own {
