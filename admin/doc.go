@@ -41,6 +41,10 @@
 //   - "min-replicas": a master would have too few replicas to accept writes.
 //   - "no-password": a node needs no login, while others do.
 //   - "incomplete": a backup lacks keys, or seems to.
+//   - "moving-slots": a failover could delete the keys of slots that are moving.
+//   - "libraries": a function library would be replaced with other code, or not be copied.
+//   - "idmp": restored streams would forget the IDs of XADD IDMP.
+//   - "empty-source", "stale-source": the source of an import has no keys, or is a replica whose link is down.
 //
 // # How slots move
 //

@@ -29,9 +29,9 @@ func (r *Router) redirect(ctx context.Context, v *verdict, op *operation, a fail
 		s.node.Pool.Reconnect() // the node may have been removed, and its host name may now point to another server
 	}
 
-	decision, goesOn := r.judge(ctx, v, op, a) // Policy.follow has the limits and the pauses
-	if decision.Learn {
-		v.moved = append(v.moved, slotmap.Moved{Slot: s.reply.slot, Addr: to}) // even if this op ends here
+	decision, goesOn := r.judge(ctx, v, op, a) // reaches Policy.follow, which has the limits and the pauses
+	if decision.UpdatesMap {
+		v.moved = append(v.moved, slotmap.Moved{Slot: s.reply.slot, Addr: to}) // handleResults stores it in the slot map, even if this op ends here
 	}
 	switch {
 	case !goesOn:
@@ -57,7 +57,7 @@ func (r *Router) redirect(ctx context.Context, v *verdict, op *operation, a fail
 // A loop such as A -> B -> A usually ends once the nodes agree. So an op in such a loop does not fail at MaxRedirects.
 // Instead, each further redirection in the loop counts as a retry. The op gives up when it reaches a retry limit.
 func (p Policy) follow(decision nextStep, a failedAttempt) nextStep {
-	decision.Learn = a.Fault == FaultMoved && a.Exact
+	decision.UpdatesMap = a.Fault == FaultMoved && a.Exact
 	if p.MaxRedirects <= 0 || (!a.Back && a.Redirects-a.Returns >= p.MaxRedirects) {
 		decision.TooMany = true
 		return decision

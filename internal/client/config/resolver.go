@@ -55,14 +55,14 @@ func (r *resolver) limit(field string, n *int, byDefault int) {
 	r.number("Limits."+field, n, byDefault, "a count", "no limit")
 }
 
-// duration checks d and limits it to Longest, but leaves 0 and -1 as they are.
-func (r *resolver) duration(field string, d *time.Duration) {
+// checkDuration checks d and limits it to Longest, but leaves 0 and -1 as they are.
+func (r *resolver) checkDuration(field string, d *time.Duration) {
 	r.require(*d >= -1, field, *d, aDuration+", 0 for the default or -1 for none")
 	*d = min(*d, Longest)
 }
 
 func (r *resolver) timeout(field string, d *time.Duration, byDefault time.Duration) {
-	r.duration(field, d)
+	r.checkDuration(field, d)
 	r.report(CheckUnit(field, *d))
 	*d = max(0, cmp.Or(*d, byDefault))
 }
@@ -70,7 +70,7 @@ func (r *resolver) timeout(field string, d *time.Duration, byDefault time.Durati
 // age resolves the age at which a connection expires. That is at least a second, or else a shared connection could expire
 // before the callers that have waited for it can use it.
 func (r *resolver) age(field string, d *time.Duration, byDefault time.Duration) {
-	r.duration(field, d)
+	r.checkDuration(field, d)
 	*d = max(0, cmp.Or(*d, byDefault))
 	if *d > 0 {
 		*d = max(*d, time.Second)

@@ -13,8 +13,6 @@ import (
 	_ "github.com/prometheus/client_golang/prometheus"
 	"github.com/redis/go-redis/v9"
 	_ "github.com/stretchr/testify/require"
-	_ "google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/admin"
@@ -49,9 +47,8 @@ var (
 )
 
 type (
-	Product     struct{ Name string }
-	User        struct{ Name string }
-	UserMessage = timestamppb.Timestamp // any message will do
+	Product struct{ Name string }
+	User    struct{ Name string }
 )
 
 // returned takes the place of "return" in a block of statements, whose result types are unknown.
