@@ -67,7 +67,7 @@ func (a *aliases) learnFrom(key string) {
 }
 
 // withValuesOf returns a context that ends with ctx, for work in the background. If there is an origin, the context also has the values
-// of that call, so that the hooks change its keys in the same way. ctx must have no marks, because they would hide all those of the origin.
+// of that call, so that the hooks change its keys in the same way. If ctx has marks, they hide all those of the origin.
 func withValuesOf(ctx context.Context, o *origin) context.Context {
 	if o == nil {
 		return ctx

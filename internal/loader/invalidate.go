@@ -102,10 +102,14 @@ func outlast(ctx context.Context, d time.Duration) (context.Context, context.Can
 
 // delete sends DEL.
 func (c *Cache) delete(ctx context.Context, client batch.Executor, keys []string) (*batch.Results, error) {
-	if held := c.group.deletions.held.Load(); held != nil {
-		ctx = joinedContext{ctx, *held}
-	}
-	return batch.Del(marks.With(ctx, func(m *marks.Marks) { m.Idempotent = true }), client, keys)
+	held := c.group.deletions.held.Load()
+	ctx = marks.With(ctx, func(m *marks.Marks) {
+		m.Idempotent = true
+		if held != nil {
+			m.HeldBy = marks.Of(*held).HeldBy
+		}
+	})
+	return batch.Del(ctx, client, keys)
 }
 
 // settle forgets the deletions that have succeeded, and returns the others. `before` is the number of the latest failure before

@@ -7,6 +7,7 @@ package marks
 
 import (
 	"context"
+	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -54,7 +55,8 @@ type Marks struct {
 	CallGroup  *CallGroup
 	SharedWait *SharedWait
 
-	// Hooked is a *hooked.Keys until its call begins, and then the *hooked.Call. hooked.Enter hides it from the calls of a hook.
+	// Hooked is a *dispatch.HookedKeys until its call begins, and then the *dispatch.HookedCall. dispatch.EnterHooks hides it
+	// from the calls of a hook.
 	Hooked any
 	// HeldBy is the *lifetime.Lifetime whose shutdown lets the call run, because it is a part of a running one.
 	HeldBy any
@@ -99,3 +101,6 @@ func (c *marked) Value(k any) any {
 	}
 	return c.Context.Value(k)
 }
+
+// String keeps the marks out of the text of a context, because they refer to commands with their arguments.
+func (c *marked) String() string { return fmt.Sprintf("%v.WithValue(slotmesh)", c.Context) }

@@ -13,7 +13,7 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testing/integration"
 )
 
-// These tests cover keylimit.AIMD, which limits the calls of Watch for one key.
+// These tests cover optimistic.AIMD, which limits the calls of Watch for one key.
 
 func TestSized_ContendedWatchNeedsFewAttempts(t *testing.T) {
 	withBusyRig(t, "one key", aPlainServer, func(t *testing.T, r *busyRig) {
