@@ -107,7 +107,7 @@ func (l *hashLayout) noteUnwritable(field reflect.StructField, f hashField, isTa
 	case !field.IsExported():
 		l.unwritable = fmt.Errorf("the field %s is not exported", field.Name)
 	case f.format == nil:
-		l.unwritable = fmt.Errorf("the field %s could not be read back: give its type %v both MarshalText and UnmarshalText", field.Name, field.Type)
+		l.unwritable = fmt.Errorf("the field %s could not be read back: instead of %v, use a named type with both MarshalText and UnmarshalText", field.Name, field.Type)
 	}
 }
 
