@@ -61,5 +61,5 @@ func TestFixFindsTheNewAddressesOfNodesWithNames(t *testing.T) {
 	})
 
 	b.Apply(b.Admin.Fix(t.Context(), admin.FixOptions{}))
-	b.AwaitHealth(func(h *admin.Health) bool { return h.Status == admin.OK })
+	b.AwaitHealth(testbed.IsSound)
 }

@@ -116,7 +116,7 @@ func TestFixGivesOwnersToSlots(t *testing.T) {
 		require.True(b, testbed.Finds(b.Health(), "uncovered"))
 		b.Interrupt(2, fix(admin.FixOptions{}), nil)
 		b.RequireSettled()
-		b.AwaitHealth(func(h *admin.Health) bool { return h.Status == admin.OK })
+		b.AwaitHealth(testbed.IsSound)
 		check()
 	})
 }
@@ -164,7 +164,7 @@ func TestFixGivesUpOnlyTheSlotsThatItIsTold(t *testing.T) {
 
 		b.Apply(b.Admin.Fix(b.Context(), admin.FixOptions{GiveUp: lost}))
 		b.Apply(b.Admin.RemoveNode(b.Context(), dead, keyByKey))
-		b.AwaitHealth(func(h *admin.Health) bool { return h.Status == admin.OK })
+		b.AwaitHealth(testbed.IsSound)
 		check()
 	})
 }

@@ -31,7 +31,7 @@ func rowOf(h *admin.Health, addr string) string {
 func TestHealthListsTheCopiesOfAllShardsOnceBetweenFindingsAndRemedies(t *testing.T) {
 	shape{Masters: 6, Replicas: 1}.Embedded(t, func(b *bed) {
 		b.Fill(testbed.Keys(200))
-		require.Empty(b, b.AwaitHealth(func(h *admin.Health) bool { return h.Status == admin.OK }).Copies)
+		require.Empty(b, b.AwaitHealth(testbed.IsSound).Copies)
 		b.Kill(b.Masters[1:]...)
 		h := b.AwaitHealth(func(h *admin.Health) bool {
 			return testbed.Finds(h, "master-down") && !testbed.Finds(h, "master-unreachable")

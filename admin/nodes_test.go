@@ -137,7 +137,7 @@ func TestHealthNamesProblemsAndRemedies(t *testing.T) {
 			}
 			return h
 		}
-		b.AwaitHealth(func(h *admin.Health) bool { return h.Status == admin.OK })
+		b.AwaitHealth(testbed.IsSound)
 		b.Options.Locate = func(addr string) (host, zone string) { return addr, "west" }
 		b.Admin = b.NewAdmin(b.Options)
 		require.Contains(b, await("same-place").String(), "zone west")

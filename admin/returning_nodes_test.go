@@ -142,7 +142,7 @@ func TestFixJoinsNodesThatAllHaveNewAddresses(t *testing.T) {
 	require.True(t, testbed.Finds(mustHealth(b, b.NewAdmin(b.Options)), "new-address"))
 
 	b.Apply(b.Admin.Fix(ctx, admin.FixOptions{}))
-	b.AwaitHealth(func(h *admin.Health) bool { return h.Status == admin.OK })
+	b.AwaitHealth(testbed.IsSound)
 	b.RequireKeys(keys)
 }
 

@@ -64,7 +64,7 @@ func switchAppendOnlyOn(o *operator) {
 		on(`aof_rewrite_in_progress:0`, atAll(func(addr string) error { o.awaitFiles(addr); return nil })),
 		on(`configuration`, atAll(func(addr string) error { return o.edit(addr, "redis.conf", `\z`, "appendonly yes\n") })))
 	require.NoError(o, errors.Join(err, o.start(o.Masters[0])))
-	o.AwaitHealth(func(h *admin.Health) bool { return h.Status == admin.OK })
+	o.AwaitHealth(testbed.IsSound)
 	require.Equal(o, "1", o.Info(o.Masters[0])["aof_enabled"])
 	check()
 }
@@ -101,7 +101,7 @@ func newestCopyFirst(text func(*operator) string) func(*operator) {
 		steps := text(o)
 		require.NoError(o, errors.Join(o.keepListed(), o.setLogin(replica, testbed.Password)))
 		o.AwaitReplicas()
-		o.AwaitHealth(func(h *admin.Health) bool { return h.Status == admin.OK })
+		o.AwaitHealth(testbed.IsSound)
 		if regexp.MustCompile("newest data.{0,60} after `?SAVE").MatchString(steps) {
 			slices.Reverse(o.copies)
 		}
@@ -188,7 +188,7 @@ func switchAppendOnlyOffAndOn(o *operator) {
 	o.awaitFiles(master)
 	require.Equal(o, "ok", o.Info(master)["aof_last_bgrewrite_status"])
 	require.NoError(o, o.start(master))
-	o.AwaitHealth(func(h *admin.Health) bool { return h.Status == admin.OK })
+	o.AwaitHealth(testbed.IsSound)
 	o.RequireKeys(slices.Concat(saved, late))
 }
 

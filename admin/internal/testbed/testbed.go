@@ -248,6 +248,11 @@ func Finds(h *admin.Health, codes ...string) bool {
 	return slices.ContainsFunc(h.Findings, func(f admin.Finding) bool { return slices.Contains(codes, f.Code) })
 }
 
+// IsSound reports whether h has no finding, except that the cluster is small: some tests save time with two masters.
+func IsSound(h *admin.Health) bool {
+	return !slices.ContainsFunc(h.Findings, func(f admin.Finding) bool { return f.Code != "two-masters" })
+}
+
 // RequireSettled checks that no slot is migrating or importing, and that each slot has exactly one owner.
 func (b *Bed) RequireSettled() {
 	b.Helper()

@@ -24,8 +24,8 @@ type ending func(context.Context, *slotmesh.Client) error
 // forEachEnding runs a test with Close and with Shutdown.
 func forEachEnding(t *testing.T, test func(c *harness.Cluster, client *slotmesh.Client, end ending)) {
 	for name, end := range map[string]ending{
-		"Close":    func(_ context.Context, client *slotmesh.Client) error { return client.Close() },
-		"Shutdown": func(ctx context.Context, client *slotmesh.Client) error { return client.Shutdown(ctx).Err() },
+		"Close": func(_ context.Context, client *slotmesh.Client) error { return client.Close() },
+		"Drain": func(ctx context.Context, client *slotmesh.Client) error { return client.Drain(ctx) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			withOwnTimers(t, harness.Config{}, func(c *harness.Cluster) { test(c, c.Connect(), end) })
@@ -131,7 +131,7 @@ func TestHeldCallUsesTheAutoPipelinersDuringShutdown(t *testing.T) {
 		client := c.Connect()
 		held, release, err := client.Hold(c.Context())
 		require.NoError(c.T, err)
-		result := beginEnding(c.Context(), client, func(ctx context.Context, client *slotmesh.Client) error { return client.Shutdown(ctx).Err() })
+		result := beginEnding(c.Context(), client, func(ctx context.Context, client *slotmesh.Client) error { return client.Drain(ctx) })
 		for _, get := range []func() (*redis.AutoPipeliner, error){client.AutoPipeline, client.AsyncAutoPipeline} {
 			auto, err := get()
 			require.NoError(c.T, err)
@@ -177,7 +177,7 @@ func TestShortShutdownFlushesWhileCloseWaitsForABlockedCommand(t *testing.T) {
 		incr := oneBatch(c.T, client).Incr(c.Context(), "n")
 		closed := beginEnding(c.Context(), client, func(_ context.Context, client *slotmesh.Client) error { return client.Close() })
 		defer func() { <-closed }()
-		require.ErrorIs(c.T, client.Shutdown(c.Within(time.Millisecond)).Err(), context.DeadlineExceeded)
+		require.ErrorIs(c.T, client.Drain(c.Within(time.Millisecond)), context.DeadlineExceeded)
 		require.NoError(c.T, incr.Err())
 	})
 }
@@ -195,7 +195,7 @@ func TestShutdownLetsAHookOfTheAsynchronousAutoPipelinerUseTheOther(t *testing.T
 			}
 		}))
 		oneBatch(c.T, client).BLPop(c.Context(), time.Second, "empty")
-		require.NoError(c.T, client.Shutdown(c.Context()).Err())
+		require.NoError(c.T, client.Drain(c.Context()))
 		require.Equal(c.T, "1", c.Client.Get(c.Context(), "n").Val())
 	})
 }
@@ -269,7 +269,7 @@ func TestShutdownRefusesNewCallsWhileAnAutoPipelinerIsBlocked(t *testing.T) {
 	withOwnTimers(t, harness.Config{}, func(c *harness.Cluster) {
 		t, ctx, client, start := c.T, c.Context(), c.Connect(), time.Now()
 		blockSynchronous(c, client)
-		result := beginEnding(ctx, client, func(ctx context.Context, client *slotmesh.Client) error { return client.Shutdown(ctx).Err() })
+		result := beginEnding(ctx, client, func(ctx context.Context, client *slotmesh.Client) error { return client.Drain(ctx) })
 		require.ErrorIs(t, client.Set(ctx, "k", "v", 0).Err(), slotmesh.ErrClosed)
 		require.NoError(t, client.Close())
 		require.ErrorIs(t, <-result, slotmesh.ErrClosed)
@@ -278,7 +278,7 @@ func TestShutdownRefusesNewCallsWhileAnAutoPipelinerIsBlocked(t *testing.T) {
 }
 
 func TestShutdownReportsAnUnfinishedFlush(t *testing.T) {
-	shutdown := func(ctx context.Context, client *slotmesh.Client) error { return client.Shutdown(ctx).Err() }
+	shutdown := func(ctx context.Context, client *slotmesh.Client) error { return client.Drain(ctx) }
 	for name, cut := range map[string]func(c *harness.Cluster, client *slotmesh.Client){
 		"by another Shutdown": func(c *harness.Cluster, client *slotmesh.Client) {
 			require.ErrorIs(c.T, shutdown(c.Within(time.Second), client), context.DeadlineExceeded)
@@ -309,7 +309,7 @@ func TestSubscriptionsOutlastTheFlushOfShutdown(t *testing.T) {
 		oneBatch(t, client).SPublish(ctx, "news", "last")
 		_, release, err := client.Hold(ctx)
 		require.NoError(t, err)
-		result := beginEnding(ctx, client, func(ctx context.Context, client *slotmesh.Client) error { return client.Shutdown(ctx).Err() })
+		result := beginEnding(ctx, client, func(ctx context.Context, client *slotmesh.Client) error { return client.Drain(ctx) })
 		message, err := sub.ReceiveMessage(ctx)
 		require.NoError(t, err)
 		require.Equal(t, "last", message.Payload)

@@ -147,7 +147,7 @@ func TestClientSendsOnlyListedCommands(t *testing.T) {
 			for _, use := range []func(*harness.Cluster, *slotmesh.Client){useCommands, useBatches, useCode, usePubSub, useMovingSlot, useFailover} {
 				use(c, client)
 			}
-			require.NoError(c.T, client.Shutdown(c.Context()).Err())
+			require.NoError(c.T, client.Drain(c.Context()))
 		})
 	}
 	if t.Failed() || len(tap.streams) == 0 { // the tests on embedded nodes may be switched off

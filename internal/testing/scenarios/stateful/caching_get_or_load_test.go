@@ -180,7 +180,7 @@ func TestShutdownLetsALoadFinish(t *testing.T) {
 			f.Callers.Go(func() { assert.Equal(f.T, "v", load(f.ctx, f.cached, db.query(2*time.Second, "v", nil))) })
 		}
 		pass(time.Second)
-		require.NoError(f.T, f.cached.Shutdown(f.ctx).Err())
+		require.NoError(f.T, f.cached.Drain(f.ctx))
 		f.Callers.Wait()
 		require.Equal(f.T, "v", text(f.Client.Get(f.ctx, "k")))
 		require.EqualValues(f.T, 1, db.queries.Load())

@@ -127,7 +127,7 @@ func TestLoadOfTheLoaderHasTheValuesButNotTheEndOfItsCaller(t *testing.T) {
 		_, err := l.Get(context.WithValue(c.Within(time.Millisecond), trace{}, "id"), ids)
 		require.ErrorIs(c.T, err, context.DeadlineExceeded)
 		ids[0] = 2
-		require.NoError(c.T, client.Shutdown(c.Context()).Err())
+		require.NoError(c.T, client.Drain(c.Context()))
 		require.Equal(c.T, "10", c.Value(rowKey(1)))
 	})
 }
@@ -394,7 +394,7 @@ func TestLoadThatOutlastsAShutdownStoresNoInvalidatedRow(t *testing.T) {
 		l := tb.loader(c.T, client, loadTimeout(20*time.Second))
 		c.Callers.Go(func() { getRows(c.Context(), c.T, l, 1, 2) })
 		pass(time.Millisecond)
-		c.Callers.Go(func() { assert.NoError(c.T, client.Shutdown(c.Context()).Err()) })
+		c.Callers.Go(func() { assert.NoError(c.T, client.Drain(c.Context())) })
 		pass(4 * time.Second)
 		require.ErrorIs(c.T, l.Invalidate(c.Context(), 1), slotmesh.ErrClosed)
 		c.Callers.Wait()

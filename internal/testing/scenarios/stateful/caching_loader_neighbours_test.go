@@ -138,14 +138,14 @@ func TestPendingDeletionHidesTheRowFromGetOrLoadAndOutlastsShutdown(t *testing.T
 		require.Equal(c.T, "new", value)
 		pass(600 * time.Millisecond)
 		refusal.Remove()
-		require.NoError(c.T, client.Shutdown(c.Context()).Err())
+		require.NoError(c.T, client.Drain(c.Context()))
 		require.Empty(c.T, c.Value(rowKey(1)))
 
 		client = c.Connect()
 		l = new(table).loader(c.T, client, slowRow)
 		c.Callers.Go(func() { getRows(c.Context(), c.T, l, slowID) })
 		pass(time.Millisecond)
-		c.Callers.Go(func() { assert.NoError(c.T, client.Shutdown(c.Context()).Err()) })
+		c.Callers.Go(func() { assert.NoError(c.T, client.Drain(c.Context())) })
 		pass(time.Millisecond)
 		require.NoError(c.T, l.Invalidate(c.Context(), 2))
 		require.Empty(c.T, c.Value(rowKey(2)))
@@ -224,7 +224,7 @@ func TestInvalidationsDoNotKeepShutdownWaiting(t *testing.T) {
 			})
 			time.Sleep(7 * time.Millisecond)
 		}
-		require.NoError(c.T, c.Client.Shutdown(c.Within(5*time.Second)).Err())
+		require.NoError(c.T, c.Client.Drain(c.Within(5*time.Second)))
 	})
 }
 

@@ -533,7 +533,7 @@ func TestShutdownLetsALoaderStore(t *testing.T) {
 		tb, client := table{takes: time.Second}, c.Connect()
 		c.Callers.Go(func() { getRows(c.Context(), c.T, tb.loader(c.T, client, mode), 1, 2) })
 		pass(time.Millisecond)
-		require.NoError(c.T, client.Shutdown(c.Context()).Err())
+		require.NoError(c.T, client.Drain(c.Context()))
 		require.Equal(c.T, "20", c.Value(rowKey(2)))
 	})
 }

@@ -43,7 +43,7 @@ func TestCancelledMissLeavesNoReservation(t *testing.T) {
 		pass(time.Second)
 		require.False(f.T, f.hits("k"))
 		require.True(f.T, f.hits("k"))
-		require.NoError(f.T, f.cached.Shutdown(f.Within(time.Second)).Err(), "no call counts as running")
+		require.NoError(f.T, f.cached.Drain(f.Within(time.Second)), "no call counts as running")
 	})
 }
 
