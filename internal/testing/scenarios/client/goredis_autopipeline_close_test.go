@@ -21,11 +21,13 @@ import (
 
 type ending func(context.Context, *slotmesh.Client) error
 
-// forEachEnding runs a test with Close and with Shutdown.
+func drain(ctx context.Context, client *slotmesh.Client) error { return client.Drain(ctx) }
+
+// forEachEnding runs a test with Close and with Drain.
 func forEachEnding(t *testing.T, test func(c *harness.Cluster, client *slotmesh.Client, end ending)) {
 	for name, end := range map[string]ending{
 		"Close": func(_ context.Context, client *slotmesh.Client) error { return client.Close() },
-		"Drain": func(ctx context.Context, client *slotmesh.Client) error { return client.Drain(ctx) },
+		"Drain": drain,
 	} {
 		t.Run(name, func(t *testing.T) {
 			withOwnTimers(t, harness.Config{}, func(c *harness.Cluster) { test(c, c.Connect(), end) })
@@ -131,7 +133,7 @@ func TestHeldCallUsesTheAutoPipelinersDuringShutdown(t *testing.T) {
 		client := c.Connect()
 		held, release, err := client.Hold(c.Context())
 		require.NoError(c.T, err)
-		result := beginEnding(c.Context(), client, func(ctx context.Context, client *slotmesh.Client) error { return client.Drain(ctx) })
+		result := beginEnding(c.Context(), client, drain)
 		for _, get := range []func() (*redis.AutoPipeliner, error){client.AutoPipeline, client.AsyncAutoPipeline} {
 			auto, err := get()
 			require.NoError(c.T, err)
@@ -257,7 +259,7 @@ func TestClosingEndsABlockedCommandOfAnAutoPipeliner(t *testing.T) {
 		}()
 		synctest.Wait()
 		defer time.Sleep(time.Second) // until that loop has ended
-		if err := end(c.Within(time.Second), client); path.Base(t.Name()) == "Shutdown" {
+		if err := end(c.Within(time.Second), client); path.Base(t.Name()) == "Drain" {
 			require.ErrorIs(t, err, context.DeadlineExceeded)
 		}
 		require.ErrorIs(t, pop.Err(), slotmesh.ErrClosed)
@@ -269,7 +271,7 @@ func TestShutdownRefusesNewCallsWhileAnAutoPipelinerIsBlocked(t *testing.T) {
 	withOwnTimers(t, harness.Config{}, func(c *harness.Cluster) {
 		t, ctx, client, start := c.T, c.Context(), c.Connect(), time.Now()
 		blockSynchronous(c, client)
-		result := beginEnding(ctx, client, func(ctx context.Context, client *slotmesh.Client) error { return client.Drain(ctx) })
+		result := beginEnding(ctx, client, drain)
 		require.ErrorIs(t, client.Set(ctx, "k", "v", 0).Err(), slotmesh.ErrClosed)
 		require.NoError(t, client.Close())
 		require.ErrorIs(t, <-result, slotmesh.ErrClosed)
@@ -278,10 +280,9 @@ func TestShutdownRefusesNewCallsWhileAnAutoPipelinerIsBlocked(t *testing.T) {
 }
 
 func TestShutdownReportsAnUnfinishedFlush(t *testing.T) {
-	shutdown := func(ctx context.Context, client *slotmesh.Client) error { return client.Drain(ctx) }
 	for name, cut := range map[string]func(c *harness.Cluster, client *slotmesh.Client){
-		"by another Shutdown": func(c *harness.Cluster, client *slotmesh.Client) {
-			require.ErrorIs(c.T, shutdown(c.Within(time.Second), client), context.DeadlineExceeded)
+		"by another Drain": func(c *harness.Cluster, client *slotmesh.Client) {
+			require.ErrorIs(c.T, drain(c.Within(time.Second), client), context.DeadlineExceeded)
 		},
 		"by the limit of go-redis": func(*harness.Cluster, *slotmesh.Client) {},
 	} {
@@ -290,7 +291,7 @@ func TestShutdownReportsAnUnfinishedFlush(t *testing.T) {
 				client := c.Connect()
 				delayCommands(client, 40*time.Second)
 				incr := oneBatch(c.T, client).Incr(c.Context(), "n")
-				result := beginEnding(c.Within(time.Minute), client, shutdown)
+				result := beginEnding(c.Within(time.Minute), client, drain)
 				cut(c, client)
 				require.ErrorIs(c.T, <-result, slotmesh.ErrClosed)
 				require.ErrorIs(c.T, incr.Err(), slotmesh.ErrClosed)
@@ -309,7 +310,7 @@ func TestSubscriptionsOutlastTheFlushOfShutdown(t *testing.T) {
 		oneBatch(t, client).SPublish(ctx, "news", "last")
 		_, release, err := client.Hold(ctx)
 		require.NoError(t, err)
-		result := beginEnding(ctx, client, func(ctx context.Context, client *slotmesh.Client) error { return client.Drain(ctx) })
+		result := beginEnding(ctx, client, drain)
 		message, err := sub.ReceiveMessage(ctx)
 		require.NoError(t, err)
 		require.Equal(t, "last", message.Payload)
