@@ -51,18 +51,10 @@ func (a *aliases) of(key string) alias {
 	case known && sent != key:
 		a.cache.group.hooksChangeKeys.Store(true)
 		return alias{changed: true, sent: sent}
-	case known, a.cache.hooksKeepKeys.Load() && !a.cache.group.hooksChangeKeys.Load():
+	case known:
 		return alias{}
-	default:
+	default: // earlier calls prove nothing: this one may be the first with a tenant
 		return alias{private: a.origin}
-	}
-}
-
-// learnFrom notes that the hooks leave a Loader's keys unchanged, if they do so with this one. Its calls can then share loads while
-// a hook refuses their reads, as an open circuit breaker does. GetOrLoad learns nothing, because it serves keys of any kind.
-func (a *aliases) learnFrom(key string) {
-	if a != nil && !a.cache.hooksKeepKeys.Load() && !a.cache.group.hooksChangeKeys.Load() && a.of(key) == (alias{}) {
-		a.cache.hooksKeepKeys.Store(true)
 	}
 }
 

@@ -177,8 +177,6 @@ type Cache struct {
 	logged   sync.Map // for each message, when it was last logged
 	refusals sync.Map // the texts of Row.Refusal that were logged
 
-	hooksKeepKeys atomic.Bool // see aliases.learnFrom
-
 	// mu guards the fields below, all flights, and the calls that wait in them. No I/O and no code of the user runs
 	// under it. Release it with the method unlock.
 	mu      sync.Mutex
@@ -221,9 +219,6 @@ func (c *Cache) Get(ctx context.Context, keys []string, shared []bool, source So
 		}
 	}
 	missing := call.read(followed, cached)
-	if len(cached) > 0 {
-		aliases.learnFrom(keys[cached[0]])
-	}
 	call.fill(ctx, append(missing, uncached...))
 	if bad := call.decode(all, decode); len(bad) > 0 {
 		c.counters.undecodable.Add(int64(len(bad)))

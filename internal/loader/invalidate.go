@@ -52,7 +52,6 @@ func (c *Cache) Invalidate(ctx context.Context, keys []string) error {
 	defer cancel()
 	before := c.group.deletions.failures.Load()
 	results, err := c.delete(attempt, c.client, keys)
-	aliases.learnFrom(keys[0])
 	all := make([]deletion, len(keys))
 	for i, key := range keys {
 		all[i] = deletion{key, aliases.of(key)}

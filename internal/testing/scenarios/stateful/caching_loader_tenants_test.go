@@ -179,25 +179,57 @@ func TestHookThatOnlyTracesKeepsTheLoadsShared(t *testing.T) {
 	require.Equal(t, costs[0], costs[1], "queries and scripts")
 }
 
-func TestOpenBreakerKeepsTheLoadsAndDeletionsOfALoaderShared(t *testing.T) {
+// The Loader has seen only keys without a prefix when the first tenants call it.
+func TestLoaderThatAlsoServesCallsWithoutATenantSharesNoRefusedRead(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
+		var p profiles
 		var breaker breakerHook
-		tb := table{takes: time.Second}
-		getRows(c.Context(), c.T, tb.loader(c.T, c.Client), 0)
 		c.Client.AddHook(aroundHook(breaker.around))
-		l := tb.loader(c.T, c.Client)
-		getRows(c.Context(), c.T, l, 0) // a hit
+		c.Client.AddHook(aroundHook(func(ctx context.Context, cmds []redis.Cmder, next func(context.Context) error) error {
+			if ctx.Value(tenantKey{}) == nil {
+				return next(ctx)
+			}
+			return tenantHook(ctx, cmds, next)
+		}))
+		get := profileOf(p.loader(c.T, c.Client, 0))
+		_, err := get(c.Context())
+		require.NoError(c.T, err)
+
+		breaker.isOpen.Store(true)
+		requireProfiles(c, 0, get)
+	})
+}
+
+func TestOpenBreakerLimitsTheLoadsAndLosesNoDeletion(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		var p profiles
+		var breaker breakerHook
+		c.Client.AddHook(aroundHook(breaker.around))
+		l := p.loader(c.T, c.Client, 0)
+		requireVersion := func(want string) {
+			row, err := profileOf(l)(asTenant(c.Context(), "acme"))
+			assert.NoError(c.T, err)
+			assert.Equal(c.T, "acme "+want, row)
+		}
+		requireVersion("0")
+		p.version.Store(1)
+		p.queries.Store(0)
 
 		breaker.isOpen.Store(true)
 		for range 100 {
-			c.Callers.Go(func() { getRows(c.Context(), c.T, l, 1) })
+			c.Callers.Go(func() { requireVersion("1") })
 		}
+		pass(time.Second / 2)
+		require.EqualValues(c.T, 8, p.queries.Load(), "MaxUncachedLoads")
 		c.Callers.Wait()
-		require.LessOrEqual(c.T, len(tb.queries), 6)
-		for range 100 {
-			require.Error(c.T, l.Invalidate(c.Context(), 0))
+		for range 1000 {
+			require.Error(c.T, l.Invalidate(c.Context(), "profile"))
 		}
-		require.EqualValues(c.T, 1, c.Client.Stats().Loader.PendingDeletes)
+
+		breaker.isOpen.Store(false)
+		pass(time.Second)
+		require.Zero(c.T, c.Client.Stats().Loader.PendingDeletes)
+		requireVersion("1")
 	})
 }
 
