@@ -3,6 +3,7 @@ package admin_test
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"net"
 	"strings"
 	"testing"
@@ -49,6 +50,25 @@ func TestRemovedNodeDoesNotReturn(t *testing.T) {
 		time.Sleep(90 * time.Second)
 		require.Len(b, b.Health().Nodes, 3)
 		require.ErrorIs(b, b.Try(b.Admin.RemoveNode(b.Context(), leaving, keyByKey)), admin.ErrUnknownNode)
+	})
+}
+
+func TestCancelledRemovalRestoresReplicaMigration(t *testing.T) {
+	const setting = "cluster-allow-replica-migration"
+	shape{Masters: 2}.Embedded(t, func(b *bed) {
+		leaving := b.Masters[1]
+		value := func() string { return fmt.Sprint(b.Do(leaving, "CONFIG", "GET", setting)) }
+		b.Do(leaving, "CONFIG", "SET", setting, "yes")
+		ctx, cancel := context.WithCancel(b.Context())
+		defer cancel()
+		a := b.Before(1, "MIGRATING", func() {
+			assert.Contains(b, value(), "no")
+			cancel()
+		})
+		plan, err := a.RemoveNode(ctx, []string{leaving}, keyByKey)
+		require.NoError(b, err)
+		require.ErrorIs(b, plan.Run(ctx, nil), context.Canceled)
+		require.Contains(b, value(), "yes")
 	})
 }
 
