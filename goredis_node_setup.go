@@ -25,8 +25,8 @@ func (c *Client) newNodeClient(addr string) *redis.Client {
 		client = redis.NewClient(c.optionsFor(addr))
 		client.AddHook(dialHook(dialCheckable)) // first, so that the user's hooks get the *tls.Conn itself
 	}
-	if client != nil && !c.opts.endsAtDeadlines() {
-		client.AddHook(&c.nodes.pops)
+	if client != nil {
+		client.AddHook(popHook{&c.nodes.pops, c.opts.endsAtDeadlines()})
 	}
 	if c.opts.Cache != nil && client != nil {
 		client.AddHook(invalidator{c.router})

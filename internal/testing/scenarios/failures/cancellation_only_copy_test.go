@@ -2,6 +2,8 @@ package failures_test
 
 import (
 	"context"
+	"fmt"
+	"net"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -115,9 +117,6 @@ func TestCloseWaitsForTheReplyToAPop(t *testing.T) {
 
 func TestCloseWaitsForThePopOfANodeClient(t *testing.T) {
 	withJobs(t, func(c *harness.Cluster, take taking) {
-		if strings.Contains(c.T.Name(), "BLMOVE") {
-			return // only go-redis could end its wait
-		}
 		node, err := c.Client.MasterForKey(c.Context(), jobsKey)
 		require.NoError(c.T, err)
 		require.NoError(c.T, node.Ping(c.Context()).Err())
@@ -131,6 +130,101 @@ func TestCloseWaitsForThePopOfANodeClient(t *testing.T) {
 		require.NoError(c.T, c.Client.Close())
 		c.Callers.Wait()
 	})
+}
+
+func TestCloseLosesNoElementOfAWaitingPopOfANodeClient(t *testing.T) {
+	for name, writeGrace := range map[string]time.Duration{"default": 0, "no WriteGrace": -1} {
+		t.Run(name, func(t *testing.T) {
+			harness.Embedded(t, func(c *harness.Cluster) {
+				client := c.Connect(c.Direct, func(o *slotmesh.Options) { o.WriteGrace = writeGrace })
+				node := masterOfJobs(c, client)
+				c.Callers.Go(func() {
+					assert.Equal(c.T, []string{jobsKey, "job"}, node.BLPop(context.Background(), 0, jobsKey).Val())
+				})
+				time.Sleep(time.Minute + longPollTimeout/4)
+				c.Callers.Go(func() {
+					time.Sleep(longPollTimeout / 4)
+					assert.NoError(c.T, c.Client.RPush(c.Context(), jobsKey, "job").Err())
+				})
+				require.NoError(c.T, client.Close())
+				c.Callers.Wait()
+			})
+		})
+	}
+}
+
+func masterOfJobs(c *harness.Cluster, client *slotmesh.Client) *redis.Client {
+	node, err := client.MasterForKey(c.Context(), jobsKey)
+	require.NoError(c.T, err)
+	require.NoError(c.T, node.Ping(c.Context()).Err())
+	return node
+}
+
+func TestBlockingPopOfANodeClientEnds(t *testing.T) {
+	const after = 2500 * time.Millisecond
+	for name, test := range map[string]struct {
+		timeout time.Duration
+		end     func(c *harness.Cluster, cancel func())
+		takes   time.Duration
+		want    error
+	}{
+		"timeout": {timeout: 20 * time.Second, end: func(*harness.Cluster, func()) {}, takes: 20 * time.Second, want: redis.Nil},
+		"cancel":  {end: func(_ *harness.Cluster, cancel func()) { cancel() }, takes: 3 * time.Second, want: context.Canceled},
+		"Close":   {end: func(c *harness.Cluster, _ func()) { _ = c.Client.Close() }, takes: 3 * time.Second, want: redis.ErrClosed},
+		"Close at a silent node": {takes: after + longPollTimeout + readTimeout, end: func(c *harness.Cluster, _ func()) {
+			c.PauseNodes(c.Masters()[0])
+			_ = c.Client.Close()
+		}, want: net.ErrClosed},
+	} {
+		t.Run(name, func(t *testing.T) {
+			harness.Embedded(t, func(c *harness.Cluster) {
+				node := masterOfJobs(c, c.Client)
+				ctx, cancel := context.WithCancel(c.Context())
+				defer cancel()
+				c.Callers.Go(func() {
+					time.Sleep(after)
+					test.end(c, cancel)
+				})
+				began := time.Now()
+				pop := node.BLPop(ctx, test.timeout, jobsKey)
+				require.ErrorIs(c.T, pop.Err(), test.want)
+				require.InDelta(c.T, test.takes, time.Since(began), float64(300*time.Millisecond))
+				require.EqualValues(c.T, test.timeout/time.Second, pop.Args()[2], "the command keeps its arguments")
+				c.Callers.Wait()
+			})
+		})
+	}
+}
+
+func TestLongPollsOfANodeClientPassAHookThatChangesKeys(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		node := masterOfJobs(c, c.Client)
+		node.AddHook(suffixHook{})
+		c.Callers.Go(func() {
+			time.Sleep(5500 * time.Millisecond)
+			assert.NoError(c.T, c.Client.RPush(c.Context(), jobsKey+":app", "job").Err())
+		})
+		require.Equal(c.T, []string{jobsKey + ":app", "job"}, node.BLPop(c.Context(), time.Minute, jobsKey).Val())
+		c.Callers.Wait()
+	})
+}
+
+// A suffixHook changes the key of BLPOP in place.
+type suffixHook struct{}
+
+func (suffixHook) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+func (suffixHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		if cmd.Name() == "blpop" {
+			cmd.Args()[1] = fmt.Sprint(cmd.Args()[1], ":app")
+		}
+		return next(ctx, cmd)
+	}
+}
+
+func (suffixHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return next
 }
 
 func TestCloseWaitsForAScriptThatHasReturnedOnlyNumbers(t *testing.T) {
