@@ -156,7 +156,7 @@ func TestHedgedReadHasOneResult(t *testing.T) {
 		"the first breaks":                 {first: clustertest.Reset, firstAfter: 10 * time.Millisecond, secondAfter: 20 * time.Millisecond, within: 30 * time.Millisecond, won: 1, breaks: true},
 		"the second breaks":                {firstAfter: 20 * time.Millisecond, second: clustertest.Reset, within: 30 * time.Millisecond, breaks: true},
 		"both break":                       {first: clustertest.Reset, firstAfter: 10 * time.Millisecond, second: clustertest.ResetReply, within: 50 * time.Millisecond, breaks: true},
-		"the first answers garbage":        {first: clustertest.Garbage, firstAfter: 10 * time.Millisecond, secondAfter: 20 * time.Millisecond, within: 26 * time.Millisecond, won: 1, breaks: true},
+		"the first answers garbage":        {first: clustertest.Garbage, firstAfter: 10 * time.Millisecond, secondAfter: 20 * time.Millisecond, within: 20*time.Millisecond + 4*usual, won: 1, breaks: true},
 		"the second refuses":               {firstAfter: 20 * time.Millisecond, second: clustertest.Answer, refuse: "-LOADING Redis is loading the dataset in memory\r\n", within: 24 * time.Millisecond},
 		"the second redirects":             {firstAfter: 20 * time.Millisecond, second: clustertest.Answer, refuse: "-MOVED 0 127.0.0.1:1\r\n", within: 24 * time.Millisecond},
 		"the second refuses, one breaks":   {first: clustertest.Reset, firstAfter: 20 * time.Millisecond, second: clustertest.Answer, refuse: "-LOADING x\r\n", within: 100 * time.Millisecond, won: -1, breaks: true},
