@@ -55,7 +55,7 @@ func TestHeavy_OperationsAgreeWithTheLedger(t *testing.T) {
 			cluster.NodeTimeout = 3 * time.Second
 		}
 		b := cluster.Real(t)
-		b.AwaitHealth(testbed.IsSound) // the nodes of a new cluster still open their links
+		b.AwaitHealth(testbed.IsSound)       // the nodes of a new cluster still open their links
 		b.Options.Patience = 8 * time.Second // more than an election takes
 		s := story{bed: b, random: rand.New(rand.NewPCG(seed, 0)), ledger: b.StartLedger(testbed.KeysIn(ledgerSlots, 60), databases, seed)}
 		s.storeWitnesses()
