@@ -14,8 +14,11 @@ import (
 )
 
 // checkWrites reports the masters that refuse writes, and the nodes that will do so for lack of memory or disk. It writes nothing.
-func (e *examination) checkWrites(ctx context.Context) {
-	e.checkPauses(ctx)
+func (e *examination) checkWrites(ctx context.Context, paused []*survey.Node) {
+	for _, n := range paused {
+		e.add(Critical, "paused", fmt.Sprintf("master %v has paused all writes", n), nil, n)
+		e.setRemedy("if a failover, a shutdown or a maintenance is running, wait for its end; otherwise send it CLIENT UNPAUSE")
+	}
 	var unknown []*survey.Node
 	for _, n := range e.cluster.Up() {
 		serves := n.IsMaster() && len(n.Slots) > 0
@@ -59,7 +62,8 @@ func (e *examination) checkMinReplicas(ctx context.Context, n *survey.Node) (kno
 	return true
 }
 
-func (e *examination) checkPauses(ctx context.Context) {
+// findPauses returns the masters that have paused all writes.
+func (e *examination) findPauses(ctx context.Context) (found []*survey.Node) {
 	masters := e.cluster.Serving()
 	paused := make([]bool, len(masters))
 	user, _, _ := e.admin.opts.CredentialsProviderContext(ctx) // after an error, the probe fails too
@@ -70,10 +74,10 @@ func (e *examination) checkPauses(ctx context.Context) {
 	})
 	for i, n := range masters {
 		if paused[i] {
-			e.add(Critical, "paused", fmt.Sprintf("master %v has paused all writes", n), nil, n)
-			e.setRemedy("if a failover, a shutdown or a maintenance is running, wait for its end; otherwise send it CLIENT UNPAUSE")
+			found = append(found, n)
 		}
 	}
+	return found
 }
 
 const probeChannel = "slotmesh:admin:probe"

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
@@ -44,7 +45,7 @@ func newConn(socket net.Conn, timeout time.Duration) *Conn {
 type timedReader struct{ *Conn }
 
 func (r timedReader) Read(p []byte) (int, error) {
-	_ = r.socket.SetReadDeadline(time.Now().Add(r.Timeout))
+	_ = r.socket.SetDeadline(time.Now().Add(r.Timeout)) // a write may wait for as long as replies arrive
 	return r.socket.Read(p)
 }
 
@@ -80,26 +81,52 @@ func (c *Conn) Exchange(ctx context.Context, cmds ...Cmd) ([]Reply, error) {
 	return replies, err
 }
 
-// pipelineSize is the number of commands in one write. A longer pipeline is sent in several writes, so that the node
-// can serve other clients in between.
+// pipelineSize is the number of commands in one write, so that a node begins with a long pipeline while the rest is being
+// encoded. The node serves other clients after each read of a few dozen KiB, however long the pipeline is.
 const pipelineSize = 256
 
 func (c *Conn) exchange(cmds []Cmd) ([]Reply, error) {
-	replies := make([]Reply, 0, len(cmds))
-	for part := range slices.Chunk(cmds, pipelineSize) {
-		if err := c.Send(part...); err != nil {
+	if len(cmds) <= pipelineSize {
+		if err := c.Send(cmds...); err != nil {
 			return nil, err
 		}
-		for range part {
-			reply, err := (&replyReader{in: c.In}).read(0)
-			if err != nil && len(replies) == 1 && Refused(replies[0].Err, maxClients, protectedMode) {
-				return nil, replies[0].Err // it says why the connection has ended
+		return c.receive(len(cmds))
+	}
+	// Read while writing. Otherwise the replies would pile up in the node, where they count toward maxmemory.
+	var first sync.Once
+	var failure error
+	fail := func(err error) { first.Do(func() { failure = err; c.Close() }) } // Close ends the other direction
+	var sending sync.WaitGroup
+	sending.Go(func() {
+		for part := range slices.Chunk(cmds, pipelineSize) {
+			if err := c.Send(part...); err != nil {
+				fail(err)
+				return
 			}
-			if err != nil {
-				return nil, err
-			}
-			replies = append(replies, reply)
 		}
+	})
+	replies, err := c.receive(len(cmds))
+	if err != nil {
+		fail(err)
+	}
+	sending.Wait()
+	if failure != nil {
+		return nil, failure
+	}
+	return replies, nil
+}
+
+func (c *Conn) receive(n int) ([]Reply, error) {
+	replies := make([]Reply, 0, n)
+	for range n {
+		reply, err := (&replyReader{in: c.In}).read(0)
+		if err != nil && len(replies) == 1 && Refused(replies[0].Err, maxClients, protectedMode) {
+			return nil, replies[0].Err // it says why the connection has ended
+		}
+		if err != nil {
+			return nil, err
+		}
+		replies = append(replies, reply)
 	}
 	return replies, nil
 }

@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -64,29 +65,39 @@ func (p Peer) Run(ctx context.Context, args ...any) error {
 // All sends commands in a pipeline. It returns the first error reply as an error.
 func (p Peer) All(ctx context.Context, cmds ...Cmd) ([]Reply, error) {
 	replies, err := p.Try(ctx, cmds...)
-	for _, reply := range replies {
-		if reply.Err != nil {
-			return nil, reply.Err
-		}
+	if err = cmp.Or(err, FirstError(replies)); err != nil {
+		return nil, err
 	}
-	return replies, err
+	return replies, nil
 }
 
 // Try sends commands in a pipeline. Unlike All, it does not turn an error reply into an error: check Reply.Err of each
 // reply.
-func (p Peer) Try(ctx context.Context, cmds ...Cmd) ([]Reply, error) {
+func (p Peer) Try(ctx context.Context, cmds ...Cmd) ([]Reply, error) { return p.try(ctx, cmds, false) }
+
+// Ask is like Try, for commands that change nothing. On a new connection they do not wait for the check of the node's ID,
+// which saves a round trip. So another node can get them, but its replies are never returned.
+func (p Peer) Ask(ctx context.Context, cmds ...Cmd) ([]Reply, error) { return p.try(ctx, cmds, true) }
+
+func (p Peer) try(ctx context.Context, cmds []Cmd, harmless bool) (replies []Reply, err error) {
 	if len(cmds) == 0 {
 		return nil, nil
 	}
 	c, err := p.pool.take(p.endpoint)
 	if c == nil && err == nil {
-		c, err = p.Connect(ctx)
+		var early []Cmd
+		if harmless && p.id != "" {
+			early = cmds
+		}
+		c, replies, err = p.connect(ctx, early)
 	}
 	if err != nil {
 		return nil, err
 	}
-	c.Timeout = p.Timeout
-	replies, err := c.Exchange(ctx, cmds...)
+	if len(replies) == 0 {
+		c.Timeout = p.Timeout
+		replies, err = c.Exchange(ctx, cmds...)
+	}
 	if err != nil || !p.pool.keep(p.endpoint, c) {
 		c.Close()
 	}
@@ -142,17 +153,26 @@ func (p Peer) describe(cmd Cmd, err error) error {
 
 // Connect opens a new connection that only the caller uses. The caller must close it.
 func (p Peer) Connect(ctx context.Context) (*Conn, error) {
+	c, _, err := p.connect(ctx, nil)
+	return c, err
+}
+
+// connect also returns the replies to the commands `early`, which it sends with the check of the ID.
+func (p Peer) connect(ctx context.Context, early []Cmd) (c *Conn, replies []Reply, err error) {
 	dialing, cancel := context.WithTimeout(ctx, p.Timeout)
 	defer cancel()
 	socket, err := p.pool.Dial(dialing, p.addr)
 	if err == nil {
-		c := newConn(socket, p.Timeout)
-		if err = p.handshake(ctx, c); err == nil {
-			return c, nil
+		c = newConn(socket, p.Timeout)
+		if err = p.handshake(ctx, c); err == nil && p.id != "" {
+			replies, err = p.checkID(ctx, c, early)
+		}
+		if err == nil {
+			return c, replies, nil
 		}
 		c.Close()
 	}
-	return nil, fmt.Errorf("connect to %s: %w", p.addr, err)
+	return nil, nil, fmt.Errorf("connect to %s: %w", p.addr, err)
 }
 
 func (p Peer) handshake(ctx context.Context, c *Conn) error {
@@ -172,13 +192,6 @@ func (p Peer) handshake(ctx context.Context, c *Conn) error {
 	if err == nil && p.db != 0 {
 		_, err = c.Do(ctx, "SELECT", p.db)
 	}
-	if err != nil || p.id == "" {
-		return err
-	}
-	id, err := nodeID(ctx, c)
-	if err == nil && id != p.id {
-		return fmt.Errorf("%w %.8s now, not to %.8s", ErrOtherNode, id, p.id)
-	}
 	return err
 }
 
@@ -191,15 +204,24 @@ func (p Peer) explainLogin(ctx context.Context, refusal error) error {
 	return refusal
 }
 
-func nodeID(ctx context.Context, c *Conn) (string, error) {
-	reply, err := c.Do(ctx, "CLUSTER", "MYID")
+// checkID returns an error unless c leads to the node of p. It returns the replies to the commands that follow the check.
+func (p Peer) checkID(ctx context.Context, c *Conn, following []Cmd) ([]Reply, error) {
+	replies, err := c.Exchange(ctx, slices.Concat([]Cmd{{"CLUSTER", "MYID"}}, following)...)
+	if err != nil {
+		return nil, err
+	}
+	id, err := replies[0].Text, replies[0].Err
 	if Unavailable(err) {
-		reply, err = c.Do(ctx, "CLUSTER", "NODES")
-		if own, err := clusternodes.Own(reply.Text); err == nil {
-			return own.ID, nil
+		var nodes Reply
+		nodes, err = c.Do(ctx, "CLUSTER", "NODES")
+		if own, err := clusternodes.Own(nodes.Text); err == nil {
+			id = own.ID
 		}
 	}
-	return reply.Text, err
+	if err == nil && id != p.id {
+		err = fmt.Errorf("%w %.8s now, not to %.8s", ErrOtherNode, id, p.id)
+	}
+	return replies[1:], err
 }
 
 // Setting returns the value of a parameter of the server, or "" if the server does not tell it. Many operators do not

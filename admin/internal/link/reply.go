@@ -69,6 +69,16 @@ func (r Reply) Field(name string) Reply {
 	return Reply{}
 }
 
+// FirstError returns the first error reply, or nil.
+func FirstError(replies []Reply) error {
+	for _, reply := range replies {
+		if reply.Err != nil {
+			return reply.Err
+		}
+	}
+	return nil
+}
+
 type serverError string
 
 func (e serverError) Error() string { return string(e) }
