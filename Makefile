@@ -82,7 +82,11 @@ soak: ## the tests at full length and size; takes hours; PARTS='floor race' sele
 	@.ci/soak $(PARTS)
 
 .PHONY: bench
-bench: ## compare with other clients in services, then run the microbenchmarks; the services alone take an hour; ARGS='-only ^handlers' selects, see go doc ./internal/testing/benchmarks
+bench: ## the survey: every feature beside the best other client or tool, in one table; about 10 minutes; ARGS='-only ^batch.MGet -v' selects, see go doc -C internal/testing/benchmarks ./survey
+	@go run -C internal/testing/benchmarks ./survey $(ARGS)
+
+.PHONY: bench-compare
+bench-compare: ## judge a change: services and microbenchmarks beside other commits and clients; the services alone take an hour; ARGS='-only ^handlers -against HEAD' selects, see go doc -C internal/testing/benchmarks
 	go run -C internal/testing/benchmarks . $(ARGS)
 
 .PHONY: sweep
@@ -104,10 +108,6 @@ faults: ## compare with other clients what callers notice of killed, hung and un
 .PHONY: gossip
 gossip: ## simulate what the cluster bus costs with 10 to 2,000 nodes; 2,000 nodes need about 15 GB of memory; ARGS='-nodes 10,100 -svg gossip.svg' selects
 	GOGC=25 go run ./internal/cmd/gossipcost $(ARGS)
-
-.PHONY: cachebench
-cachebench: ## compare the client-side cache with those of rueidis and go-redis; ARGS='-only ^hit' selects, see go doc ./internal/testing/benchmarks/cache
-	go run -C internal/testing/benchmarks ./cache $(ARGS)
 
 .PHONY: microbench
 microbench: ## go test -bench; BENCH='Get' selects benchmarks, PACKAGES=./slotmap packages

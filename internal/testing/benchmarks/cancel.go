@@ -10,6 +10,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/hashtag"
 	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/clients"
+	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/servers"
 	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/worker"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 )
@@ -30,12 +31,12 @@ var situations = []situation{
 
 // measureCancel prints how long a cancelled call takes to return, for each client and situation.
 func measureCancel(ctx context.Context, s *settings, w io.Writer) (err error) {
-	cluster, err := startCluster(ctx, defaultShards, nil)
+	cluster, err := servers.Start(ctx, realcluster.Config{Masters: defaultShards}, false)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, cluster.Close()) }()
-	key, err := keyOn(ctx, cluster, cluster.Masters()[0])
+	key, err := keyOn(ctx, cluster.Cluster, cluster.Masters()[0])
 	if err != nil {
 		return err
 	}
@@ -47,7 +48,7 @@ func measureCancel(ctx context.Context, s *settings, w io.Writer) (err error) {
 			if !client.Runs(worker.Cell{Command: "get", Callers: 2}) {
 				continue
 			}
-			report, err := s.cancelCalls(ctx, cluster, client, situation, key)
+			report, err := s.cancelCalls(ctx, cluster.Cluster, client, situation, key)
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 
+	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/figures"
 	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/worker"
 )
 
@@ -21,7 +22,7 @@ func compare(ctx context.Context, s *settings, stdout, stderr io.Writer) error {
 		if last == nil || r.Cell.IsService() != last.Cell.IsService() {
 			printHead(stdout, r.Cell)
 		}
-		printRow(stdout, r.columns())
+		figures.PrintRow(stdout, r.columns())
 		last = r
 	})
 	fmt.Fprintln(stdout, "\n"+summarize(results, worker.Slotmesh))

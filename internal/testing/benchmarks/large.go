@@ -14,6 +14,9 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/clients"
+	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/figures"
+	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/servers"
+	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 )
 
 const (
@@ -34,7 +37,7 @@ type hugeReport struct {
 
 // measureHugeGet prints how one huge GET affects the INCR calls of other callers.
 func measureHugeGet(ctx context.Context, rounds int, w io.Writer) (err error) {
-	cluster, err := startCluster(ctx, defaultShards, nil)
+	cluster, err := servers.Start(ctx, realcluster.Config{Masters: defaultShards}, false)
 	if err != nil {
 		return err
 	}
@@ -123,5 +126,5 @@ func formatQuantile(times []time.Duration, q float64) string {
 		return ""
 	}
 	slices.Sort(times)
-	return formatDuration(times[min(int(q*float64(len(times))), len(times)-1)])
+	return figures.Duration(times[min(int(q*float64(len(times))), len(times)-1)])
 }

@@ -60,8 +60,6 @@ func (s *settings) run(ctx context.Context, stdout, stderr io.Writer) error {
 		return measureOverload(ctx, s, stdout, stderr)
 	case s.sweep:
 		return sweep(ctx, s, stdout, stderr)
-	case s.pages:
-		return comparePages(ctx, s, stdout, stderr)
 	case s.reshard:
 		return measureReshard(ctx, s, stdout, stderr)
 	default:

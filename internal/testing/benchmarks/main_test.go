@@ -211,17 +211,6 @@ func TestMediansAndSpread(t *testing.T) {
 	require.Zero(t, spread(nil))
 }
 
-func TestNumbersHaveThreeDigits(t *testing.T) {
-	require.Equal(t, "950", formatCount(950))
-	require.Equal(t, "12.3k", formatCount(12_345))
-	require.Equal(t, "123k", formatCount(123_456))
-	require.Equal(t, "1.62M", formatCount(1_620_000))
-	require.Equal(t, "0.146 us", formatDuration(146*time.Nanosecond))
-	require.Equal(t, "1000 us", formatDuration(999_999*time.Nanosecond))
-	require.Equal(t, "1.5 ms", formatDuration(1500*time.Microsecond))
-	require.Equal(t, "2 s", formatDuration(2*time.Second))
-}
-
 func TestManyNodesHaveTheirConnectionsCounted(t *testing.T) {
 	t.Parallel()
 	var stdout, stderr strings.Builder

@@ -5,6 +5,7 @@ import (
 	"io"
 	"strings"
 
+	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/figures"
 	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/worker"
 )
 
@@ -39,7 +40,7 @@ func (r *result) columns() []string {
 		return r.ratioColumn(r.bestPeer(field, more), field)
 	}
 	return []string{
-		r.title(), formatRate(ours.PerSec), formatTime(ours.CPU),
+		r.title(), figures.Rate(ours.PerSec), figures.Time(ours.CPU),
 		r.ratioColumn(released, perSec), r.ratioColumn(released, cpuTime),
 		toBest(perSec, true), toBest(cpuTime, false), toBest(p99, false), toBest(peakMemory, false),
 	}
@@ -55,16 +56,16 @@ func (r *result) serviceColumns() []string {
 		cpu += ", " + cheapest.Client
 	}
 	return []string{
-		r.title(), formatTime(r.Ping), formatRate(ours.PerSec), formatRate(worstRound(slotmesh.Rounds)), formatTime(ours.P99),
-		formatTime(ours.CPU) + choose(ours.Pacing > 0, " (+ "+formatTime(ours.Pacing)+" pacing)", ""),
+		r.title(), figures.Time(r.Ping), figures.Rate(ours.PerSec), figures.Rate(worstRound(slotmesh.Rounds)), figures.Time(ours.P99),
+		figures.Time(ours.CPU) + choose(ours.Pacing > 0, " (+ "+figures.Time(ours.Pacing)+" pacing)", ""),
 		choose(best.Client == "", "-", best.Client), r.ratioColumn(best, perSec), r.ratioColumn(best, p99), cpu,
-		formatShare(ours.Busy), formatShare(ours.ServersBusy),
+		figures.Share(ours.Busy), figures.Share(ours.ServersBusy),
 	}
 }
 
 // ratioColumn divides a figure of slotmesh by that of another client.
 func (r *result) ratioColumn(other clientResult, field func(worker.Sample) float64) string {
-	return ratioByRound(r.client(worker.Slotmesh).Rounds, other.Rounds, field).markdown()
+	return figures.RatioByRound(r.client(worker.Slotmesh).Rounds, other.Rounds, field).Markdown()
 }
 
 func (r *result) title() string {
@@ -73,8 +74,4 @@ func (r *result) title() string {
 		title += " (failed: " + strings.Join(failed, ", ") + ")"
 	}
 	return title
-}
-
-func printRow(w io.Writer, columns []string) {
-	fmt.Fprintln(w, "| "+strings.Join(columns, " | ")+" |")
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/clients"
+	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/figures"
 	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/worker"
 )
 
@@ -83,7 +84,7 @@ func (s *settings) runOverloadCell(ctx context.Context, config clients.Config, c
 		if err != nil {
 			return r, err
 		}
-		fmt.Fprintf(progress, "%s, in a loop, %s: %s calls/s\n", c.Command, client.Name, formatCount(sample.PerSec))
+		fmt.Fprintf(progress, "%s, in a loop, %s: %s calls/s\n", c.Command, client.Name, figures.Count(sample.PerSec))
 		r.capacity = max(r.capacity, sample.PerSec)
 		r.curves = append(r.curves, curve{client: client.Name})
 	}
@@ -97,8 +98,8 @@ func (s *settings) runOverloadCell(ctx context.Context, config clients.Config, c
 				return r, err
 			}
 			fmt.Fprintf(progress, "%s, %g×, %s: %s calls/s in time, p50 %s, lag %s, client's core %s, servers' cores %s, %.0f MB\n",
-				c.Command, load, client.Name, formatCount(sample.PerSec), formatTime(sample.P50), formatTime(sample.Lag),
-				formatShare(sample.Busy), formatShare(sample.ServersBusy), sample.Memory/megabyte)
+				c.Command, load, client.Name, figures.Count(sample.PerSec), figures.Time(sample.P50), figures.Time(sample.Lag),
+				figures.Share(sample.Busy), figures.Share(sample.ServersBusy), sample.Memory/megabyte)
 			r.curves[i].samples = append(r.curves[i].samples, sample)
 		}
 	}
@@ -124,19 +125,19 @@ func (s *settings) offer(ctx context.Context, client worker.Client, config clien
 
 func (r overloadResult) print(w io.Writer) {
 	fmt.Fprintf(w, "\n%s: calls that succeed within %s, divided by the capacity of %s calls/s. In brackets: those that succeed later.\n\n",
-		r.title, formatDuration(worker.OverloadDeadline), formatCount(r.capacity))
+		r.title, figures.Duration(worker.OverloadDeadline), figures.Count(r.capacity))
 	head := []string{"offered load"}
 	for _, load := range r.loads {
 		head = append(head, fmt.Sprintf("%g×", load))
 	}
-	printRow(w, append(head, "client's core, at most"))
+	figures.PrintRow(w, append(head, "client's core, at most"))
 	fmt.Fprintln(w, "|---|"+strings.Repeat("--:|", len(head)))
 	for _, c := range r.curves {
 		row, busy := []string{c.label()}, 0.0
 		for _, sample := range c.samples {
 			row, busy = append(row, r.formatShares(sample)), max(busy, sample.Busy)
 		}
-		printRow(w, append(row, formatShare(busy)))
+		figures.PrintRow(w, append(row, figures.Share(busy)))
 	}
 }
 

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 
+	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/figures"
 	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/worker"
 )
 
@@ -21,7 +22,7 @@ const pale = 0.25
 // lines would hide each other.
 func drawOverload(results []overloadResult, megabits int) []byte {
 	var c chart
-	c.begin(chartHeight, "Calls that succeed within "+formatDuration(worker.OverloadDeadline)+", as a share of one node's capacity")
+	c.begin(chartHeight, "Calls that succeed within "+figures.Duration(worker.OverloadDeadline)+", as a share of one node's capacity")
 	width := chartWidth / float64(len(results))
 	for i, r := range results {
 		c.panel(r, float64(i)*width+marginLeft, float64(i+1)*width-marginRight)
@@ -41,7 +42,7 @@ func (c *chart) panel(r overloadResult, left, right float64) {
 	y := func(share float64) float64 { return plotBottom - share*(plotBottom-plotTop) }
 	middle := (left + right) / 2
 	c.text(point{middle, plotTop - 22}, "middle", 15, r.title)
-	c.text(point{middle, plotBottom + 46}, "middle", 14, "offered load (1× is "+formatCount(r.capacity)+" calls/s)")
+	c.text(point{middle, plotBottom + 46}, "middle", 14, "offered load (1× is "+figures.Count(r.capacity)+" calls/s)")
 	for share := 0.0; share <= 1; share += 0.25 {
 		fmt.Fprintf(c, `<path d="M%.1f %.1fH%.1f" stroke="#d0d7de"/>`+"\n", left, y(share), right)
 		c.text(point{left - 8, y(share) + 4}, "end", 13, fmt.Sprintf("%g %%", 100*share))

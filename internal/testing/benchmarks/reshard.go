@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/clients"
+	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/figures"
+	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/servers"
 	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/worker"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 )
@@ -37,7 +39,7 @@ func (s *settings) runReshards(ctx context.Context, results []*reshardResult, pr
 			}
 			r.rounds = append(r.rounds, one)
 			fmt.Fprintf(progress, "%d/%d %s: %s, %d calls, errors: %s\n", round+1, s.rounds, r.client.Name,
-				formatDuration(one.took), one.Calls, formatErrors(one.Errors))
+				figures.Duration(one.took), one.Calls, formatErrors(one.Errors))
 		}
 	}
 	return nil
@@ -45,7 +47,7 @@ func (s *settings) runReshards(ctx context.Context, results []*reshardResult, pr
 
 // reshardOnce starts a new cluster and a new worker. It then moves slots while the worker's callers use the cluster.
 func (s *settings) reshardOnce(ctx context.Context, client worker.Client) (r reshardRound, err error) {
-	cluster, err := startCluster(ctx, defaultShards, nil)
+	cluster, err := servers.Start(ctx, realcluster.Config{Masters: defaultShards}, false)
 	if err != nil {
 		return r, err
 	}
@@ -59,7 +61,7 @@ func (s *settings) reshardOnce(ctx context.Context, client worker.Client) (r res
 		return r, err
 	}
 	start := time.Now()
-	if err := moveSlots(ctx, cluster, s.slots); err != nil {
+	if err := moveSlots(ctx, cluster.Cluster, s.slots); err != nil {
 		return r, err
 	}
 	r.took = time.Since(start)

@@ -10,6 +10,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/figures"
 	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/worker"
 )
 
@@ -26,10 +27,10 @@ type reshardRound struct {
 
 // summary combines all rounds into one. Errors and wrong values are added up. All other figures are medians.
 func (r *reshardResult) summary() reshardRound {
-	s := reshardRound{took: median(r.rounds, func(r reshardRound) time.Duration { return r.took })}
-	s.Calls = median(r.rounds, func(r reshardRound) int64 { return r.Calls })
-	s.P50 = median(r.rounds, func(r reshardRound) time.Duration { return r.P50 })
-	s.Slowest = median(r.rounds, func(r reshardRound) time.Duration { return r.Slowest })
+	s := reshardRound{took: figures.Median(r.rounds, func(r reshardRound) time.Duration { return r.took })}
+	s.Calls = figures.Median(r.rounds, func(r reshardRound) int64 { return r.Calls })
+	s.P50 = figures.Median(r.rounds, func(r reshardRound) time.Duration { return r.P50 })
+	s.Slowest = figures.Median(r.rounds, func(r reshardRound) time.Duration { return r.Slowest })
 	s.Errors = make(map[string]int64)
 	for _, round := range r.rounds {
 		s.Wrong += round.Wrong
@@ -55,18 +56,18 @@ var reshardColumns = []string{"client", "reshard", "calls", "calls/s", "p50", "s
 
 func (r *reshardResult) columns() []string {
 	s := r.summary()
-	return []string{r.client.Name, formatDuration(s.took), fmt.Sprint(s.Calls), formatCount(float64(s.Calls) / s.took.Seconds()),
-		formatDuration(s.P50), formatDuration(s.Slowest), fmt.Sprint(s.Wrong), formatErrors(s.Errors)}
+	return []string{r.client.Name, figures.Duration(s.took), fmt.Sprint(s.Calls), figures.Count(float64(s.Calls) / s.took.Seconds()),
+		figures.Duration(s.P50), figures.Duration(s.Slowest), fmt.Sprint(s.Wrong), formatErrors(s.Errors)}
 }
 
 // printReshards prints the results. It leaves out clients without a complete round.
 func printReshards(w io.Writer, results []*reshardResult, markdown bool) {
 	results = slices.DeleteFunc(slices.Clone(results), func(r *reshardResult) bool { return len(r.rounds) == 0 })
 	if markdown {
-		printRow(w, reshardColumns)
-		printRow(w, append([]string{"---"}, slices.Repeat([]string{"--:"}, len(reshardColumns)-1)...))
+		figures.PrintRow(w, reshardColumns)
+		figures.PrintRow(w, append([]string{"---"}, slices.Repeat([]string{"--:"}, len(reshardColumns)-1)...))
 		for _, r := range results {
-			printRow(w, r.columns())
+			figures.PrintRow(w, r.columns())
 		}
 		return
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"time"
 
+	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/figures"
 	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/worker"
 )
 
@@ -77,6 +78,6 @@ func (r *result) rival() clientResult {
 }
 
 // toRival divides the throughput of a client by that of the rival.
-func (r *result) toRival(client string) ratio {
-	return ratioByRound(r.client(client).Rounds, r.rival().Rounds, perSec)
+func (r *result) toRival(client string) figures.Ratio {
+	return figures.RatioByRound(r.client(client).Rounds, r.rival().Rounds, perSec)
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/slotmesh/slotmesh/internal/shared/sleep"
 	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/clients"
+	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/figures"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 )
 
@@ -58,7 +59,7 @@ func measureStalls(ctx context.Context, s *settings, w io.Writer) (err error) {
 		if err != nil {
 			return fmt.Errorf("%s: %w", c.name, err)
 		}
-		printRow(w, append([]string{c.name}, columns...))
+		figures.PrintRow(w, append([]string{c.name}, columns...))
 	}
 	return nil
 }

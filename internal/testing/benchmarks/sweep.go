@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 
+	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/figures"
 	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/worker"
 )
 
@@ -44,14 +45,14 @@ func sweep(ctx context.Context, s *settings, stdout, stderr io.Writer) error {
 	fmt.Fprintln(stdout, sweepHead)
 	results, err := s.runCells(ctx, stderr, func(r *result) {
 		best := r.rival()
-		row := []string{r.title(), best.Client, formatRate(best.Median.PerSec)}
+		row := []string{r.title(), best.Client, figures.Rate(best.Median.PerSec)}
 		for _, client := range sweepColumns {
-			row = append(row, r.toRival(client).markdown())
+			row = append(row, r.toRival(client).Markdown())
 		}
 		for _, way := range sweepWays {
-			row = append(row, formatRatio(r.client(way).Median.Bytes, float64(r.Cell.Keys*r.Cell.Size)))
+			row = append(row, figures.Quotient(r.client(way).Median.Bytes, float64(r.Cell.Keys*r.Cell.Size)))
 		}
-		printRow(stdout, row)
+		figures.PrintRow(stdout, row)
 	})
 	fmt.Fprintln(stdout, "\n"+summarize(results, sweepWays...))
 	if s.svg != "" {

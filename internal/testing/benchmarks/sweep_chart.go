@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/figures"
 	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/worker"
 )
 
@@ -94,14 +95,14 @@ func (c *chart) sweepLabels(g grid, corner point, title string) {
 
 // tile shows a ratio with its interval: blue above 1, orange below, and stronger up to a factor of two. It has no colour if
 // the interval includes 1, or if it is a limit, which is not a result of slotmesh.
-func (c *chart) tile(topLeft point, tileWidth float64, r ratio, isLimit bool) {
-	if r.isSignificant() && !isLimit {
-		opacity := math.Round(15+45*min(1, math.Abs(math.Log2(r.median)))) / 100
-		c.bar(topLeft, point{topLeft.x + tileWidth - 2, topLeft.y + tileHeight - 2}, choose(r.isAbove(), colours[0], colours[2]), opacity)
+func (c *chart) tile(topLeft point, tileWidth float64, r figures.Ratio, isLimit bool) {
+	if r.IsSignificant() && !isLimit {
+		opacity := math.Round(15+45*min(1, math.Abs(math.Log2(r.Median)))) / 100
+		c.bar(topLeft, point{topLeft.x + tileWidth - 2, topLeft.y + tileHeight - 2}, choose(r.IsAbove(), colours[0], colours[2]), opacity)
 	}
 	middle := topLeft.x + tileWidth/2 - 1
-	c.text(point{middle, topLeft.y + 15}, "middle", 13, formatRatio(r.median, 1))
-	if r.isKnown() {
-		c.text(point{middle, topLeft.y + 29}, "middle", min(10, int(tileWidth/5)), r.interval())
+	c.text(point{middle, topLeft.y + 15}, "middle", 13, figures.Quotient(r.Median, 1))
+	if r.IsKnown() {
+		c.text(point{middle, topLeft.y + 29}, "middle", min(10, int(tileWidth/5)), r.Interval())
 	}
 }

@@ -10,27 +10,17 @@ import (
 	"time"
 
 	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/clients"
+	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/proxy"
+	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/servers"
 	"github.com/slotmesh/slotmesh/internal/testing/benchmarks/worker"
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 )
 
 const defaultShards = 3
 
-// startCluster starts masters without replicas. They use TLS if `secure` is not nil. The node timeout is long, so that
-// the cluster does not mark a busy or stopped node as failed.
-func startCluster(ctx context.Context, shards int, secure *realcluster.TLS) (*realcluster.Cluster, error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
-	defer cancel()
-	config := realcluster.Config{Masters: shards, NodeTimeout: 2 * time.Minute, TLS: secure}
-	if secure != nil {
-		config.ConfigLines = []string{"tls-auth-clients no"}
-	}
-	return realcluster.New(ctx, config)
-}
-
 // serviceCores divides the cores between the client of a service and everything else. Both results are nil if that is
 // not possible.
-func serviceCores() (client, servers []int) {
+func serviceCores() (client, others []int) {
 	last := len(allCores) - 1
 	if last < 1 {
 		return nil, nil
@@ -46,7 +36,7 @@ type testbed struct {
 	kind     clusterKind // zero while there is no cluster
 	config   clients.Config
 	datasets []worker.Dataset // the keys that the cluster holds
-	proxy    *proxy           // nil for the microbenchmarks
+	proxy    *proxy.Proxy     // nil for the microbenchmarks
 	cleanups []func() error
 }
 
@@ -74,7 +64,7 @@ func (t *testbed) prepare(ctx context.Context, c worker.Cell) (clients.Config, e
 		t.datasets = append(t.datasets, d)
 	}
 	if c.IsService() {
-		config.Proxies, config.Instrumented = t.proxy.addrs, true
+		config.Proxies, config.Instrumented = t.proxy.Addrs, true
 		config.PoolSize = c.Callers * defaultShards / t.kind.shards
 	}
 	return config, nil
@@ -91,36 +81,19 @@ func (t *testbed) start(ctx context.Context, kind clusterKind) (err error) {
 			return err
 		}
 	}
-	var secure *realcluster.TLS
-	if kind.tls {
-		if secure, err = t.createCertificate(); err != nil {
-			return err
-		}
-	}
-	cluster, err := startCluster(ctx, kind.shards, secure)
+	cluster, err := servers.Start(ctx, realcluster.Config{Masters: kind.shards}, kind.tls)
 	if err != nil {
 		return err
 	}
 	t.cleanups = append(t.cleanups, cluster.Close)
-	t.config.Addrs = cluster.Addrs()
+	t.config = cluster.Config
 	if kind.service {
-		if t.proxy, err = startProxy(cluster.Addrs()); err != nil {
+		if t.proxy, err = proxy.Start(cluster.Addrs()); err != nil {
 			return err
 		}
-		t.cleanups = append(t.cleanups, t.proxy.close)
+		t.cleanups = append(t.cleanups, t.proxy.Close)
 	}
 	return nil
-}
-
-func (t *testbed) createCertificate() (*realcluster.TLS, error) {
-	dir, err := os.MkdirTemp("", "slotmesh-certificate-")
-	if err != nil {
-		return nil, err
-	}
-	t.cleanups = append(t.cleanups, func() error { return os.RemoveAll(dir) })
-	path, certificate, err := writeCertificate(dir)
-	t.config.CA = certificate
-	return &realcluster.TLS{Cert: path, Key: path, CA: path, Client: t.config.TLS()}, err
 }
 
 // setRoundTrip sets the delay of the proxy so that a PING from the client's core takes the time `want`. It returns the
@@ -132,7 +105,7 @@ func (t *testbed) setRoundTrip(ctx context.Context, config clients.Config, want 
 	}
 	defer p.close()
 	for delay, attempt := want, 1; ; attempt++ {
-		t.proxy.delay.Store(int64(delay))
+		t.proxy.SetDelay(delay, 0)
 		response, err := p.request(worker.Request{Ping: &config}, 0)
 		excess := response.Ping - want
 		if err != nil || excess.Abs() < want/30 || attempt == 5 {

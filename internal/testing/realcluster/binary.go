@@ -32,9 +32,9 @@ func Find() (path string, err error) {
 	return path, nil
 }
 
-// findTool returns the path of a program such as redis-cli. If SLOTMESH_SERVER is set, it looks only in that server's
+// FindTool returns the path of a program such as redis-cli. If SLOTMESH_SERVER is set, it looks only in that server's
 // directory, and also accepts the Valkey equivalent, such as valkey-cli.
-func findTool(name string) (path string, err error) {
+func FindTool(name string) (path string, err error) {
 	if os.Getenv(serverVariable) == "" {
 		if path, err = exec.LookPath(name); err != nil {
 			return "", fmt.Errorf("no %s: apt-get install redis-tools, or brew install redis: %w", name, err)

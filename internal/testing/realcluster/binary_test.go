@@ -21,7 +21,7 @@ func TestServerAndToolsComeFromEnvironment(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, filepath.Join(dir, "valkey-server"), path)
 	require.Equal(t, filepath.Join(dir, "valkey-cli"), Tool(t, "redis-cli"))
-	_, err = findTool("redis-benchmark")
+	_, err = FindTool("redis-benchmark")
 	require.ErrorContains(t, err, "no valkey-benchmark beside")
 }
 

@@ -89,7 +89,7 @@ func RequireAtLeast(tb testing.TB, oldest ...Version) {
 // equivalent, such as valkey-cli.
 func Tool(tb testing.TB, name string) (path string) {
 	tb.Helper()
-	path, err := findTool(name)
+	path, err := FindTool(name)
 	skipOrFail(tb, err)
 	return path
 }

@@ -35,6 +35,3 @@ type ReadCall func(ctx context.Context, visit func(key, value string)) error
 
 // WriteCall sends commands and waits for the replies. It is safe for concurrent use.
 type WriteCall func(ctx context.Context) error
-
-// RecordWriter writes a hash for each key, atomically with its time to live. It is safe for concurrent use.
-type RecordWriter func(ctx context.Context, keys []string) error

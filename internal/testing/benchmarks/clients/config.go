@@ -46,8 +46,8 @@ func (c Config) TLS() *tls.Config {
 // ProxyOf returns the address of a node's proxy, or the node's own address if it has none.
 func (c Config) ProxyOf(addr string) string { return cmp.Or(c.Proxies[addr], addr) }
 
-// dialer returns a function that connects to the proxy of a node, or nil if there are no proxies.
-func (c Config) dialer() func(ctx context.Context, network, addr string) (net.Conn, error) {
+// Dialer returns a function that connects to the proxy of a node, or nil if there are no proxies.
+func (c Config) Dialer() func(ctx context.Context, network, addr string) (net.Conn, error) {
 	if c.Proxies == nil {
 		return nil
 	}
@@ -63,7 +63,7 @@ func (c Config) dialer() func(ctx context.Context, network, addr string) (net.Co
 // NewGoRedis returns a ClusterClient of go-redis with this configuration.
 func (c Config) NewGoRedis() *redis.ClusterClient {
 	client := redis.NewClusterClient(&redis.ClusterOptions{
-		Addrs: c.Addrs, TLSConfig: c.TLS(), Dialer: c.dialer(), ReadTimeout: c.Timeout, WriteTimeout: c.Timeout,
+		Addrs: c.Addrs, TLSConfig: c.TLS(), Dialer: c.Dialer(), ReadTimeout: c.Timeout, WriteTimeout: c.Timeout,
 		PoolSize: c.PoolSize, PipelinePoolSize: c.PoolSize, ContextTimeoutEnabled: c.contextTimeout,
 	})
 	if c.Instrumented {

@@ -32,14 +32,15 @@ func RueidisDelayed(_ context.Context, config Config) (Client, error) {
 	return newRueidis(config, 20*time.Microsecond, true)
 }
 
-func (config Config) rueidisOptions() rueidis.ClientOption {
+// RueidisOptions returns the options of rueidis, without its client-side cache.
+func (config Config) RueidisOptions() rueidis.ClientOption {
 	options := rueidis.ClientOption{
 		InitAddress:      config.Addrs,
 		TLSConfig:        config.TLS(),
 		ConnWriteTimeout: config.Timeout,
 		DisableCache:     true,
 	}
-	if dial := config.dialer(); dial != nil {
+	if dial := config.Dialer(); dial != nil {
 		options.DialCtxFn = func(ctx context.Context, addr string, _ *net.Dialer, _ *tls.Config) (net.Conn, error) {
 			return dial(ctx, "tcp", addr)
 		}
@@ -48,7 +49,7 @@ func (config Config) rueidisOptions() rueidis.ClientOption {
 }
 
 func newRueidis(config Config, delay time.Duration, multi bool) (Client, error) {
-	options := config.rueidisOptions()
+	options := config.RueidisOptions()
 	options.MaxFlushDelay = delay
 	client, err := rueidis.NewClient(options)
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 
 // Cell is one workload: what the callers do, with how much data, and how far away the servers are.
 type Cell struct {
-	// Command is get, set, mget, mset, msetex, lrange, pipeline, setpipeline, tx, hsetas, transactions, watch or update. A service may also have
-	// handlers, job, light, hmget, xread, twitter, typed or load.
+	// Command is get, set, mget, mset, msetex, lrange, pipeline, setpipeline, tx, watch or update. A service may also have
+	// handlers, job, light, hmget, xread or twitter.
 	Command string
 	Keys    int // number of keys, commands or list elements in each call
 	Size    int // size of a value in bytes
@@ -19,10 +19,6 @@ type Cell struct {
 	Shards    int           // 0 means 3
 	TLS       bool
 	Mix       Mix `json:",omitzero"` // only for the command twitter
-
-	// These fields are only for the commands typed and load.
-	HitPercent int  `json:",omitzero"`
-	LocalCache bool `json:",omitzero"`
 }
 
 // Mix describes the GET and SET calls of one cache cluster in Twitter's published statistics (twitter/cache-trace).
@@ -40,9 +36,7 @@ const megabyte = 1 << 20
 func (c Cell) Name() string {
 	name := c.Command
 	switch {
-	case c.Command == "load":
-		name += fmt.Sprintf("%d/%d%%", c.Keys, c.HitPercent)
-	case c.isBatch() || c.isPipeline() || c.isTyped() || c.readsList() || c.writesRecords():
+	case c.isBatch() || c.isPipeline() || c.readsList():
 		name += fmt.Sprint(c.Keys)
 	case c.Command == "twitter":
 		name += fmt.Sprint(c.Mix.Cluster)
@@ -52,9 +46,6 @@ func (c Cell) Name() string {
 	}
 	if c.Shards != 0 {
 		name += fmt.Sprintf("/%dshards", c.Shards)
-	}
-	if c.LocalCache {
-		name += "/local"
 	}
 	if c.TLS {
 		name += "/tls"
@@ -71,15 +62,9 @@ func (c Cell) IsService() bool { return c.RoundTrip > 0 }
 // IsPaced reports whether the calls start at a fixed rate, so that all clients make the same number of calls.
 func (c Cell) IsPaced() bool { return c.Command == "light" }
 
-func (c Cell) isTyped() bool { return c.Command == "typed" }
-
-func (c Cell) readsPages() bool { return c.isTyped() || c.Command == "load" }
-
 func (c Cell) readsList() bool { return c.Command == "lrange" }
 
 func (c Cell) updatesKeys() bool { return c.Command == "watch" || c.Command == "update" }
-
-func (c Cell) writesRecords() bool { return c.Command == "hsetas" || c.Command == "transactions" }
 
 func (c Cell) hasJob() bool { return c.Command == "job" }
 

@@ -11,9 +11,9 @@ const (
 	recordSize    = 1 << 10
 )
 
-// newOtherData returns the data that a service keeps beside its client. Without it the heap is so small that the
+// NewOtherData returns the data that a service keeps beside its client. Without it the heap is so small that the
 // garbage collector runs all the time.
-func newOtherData() [][]byte {
+func NewOtherData() [][]byte {
 	records := make([][]byte, otherDataSize/recordSize)
 	for i := range records {
 		records[i] = make([]byte, recordSize)

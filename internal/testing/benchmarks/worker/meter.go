@@ -19,9 +19,6 @@ type Sample struct {
 	Bytes    float64       // allocated bytes for each call
 	JobWork  float64       // units of work that the background job does per second
 	Busy     float64       // CPU time of the process, divided by Elapsed
-	// Queries and RoundTrips are the queries at the database and the round trips to single nodes, for each call. They
-	// are counted only for pages.
-	Queries, RoundTrips float64 `json:",omitzero"`
 	// Lag is the longest time by which an arrival was started too late. It is measured only for an OverloadRequest.
 	Lag time.Duration `json:",omitzero"`
 	// LatePerSec is the rate of the arrivals that succeeded after their deadline. PerSec does not include them.

@@ -33,7 +33,7 @@ func (w *worker) overload(r *OverloadRequest) (Response, error) {
 		s, err := measure(slices.Repeat([]caller{reads.closedLoop(r.Cell)}, r.Cell.Callers), r.MeasureRequest)
 		return Response{Sample: &s}, err
 	}
-	w.otherData = newOtherData()
+	w.otherData = NewOtherData()
 	s := reads.measureArrivals(r.PerSec, r.MeasureRequest)
 	return Response{Sample: &s}, nil
 }

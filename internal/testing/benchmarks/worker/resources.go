@@ -18,8 +18,8 @@ func peakMemory() float64 {
 	return kilobytes * 1024
 }
 
-// withProfile records a CPU profile while f runs, and writes it to path. If path is empty, it only calls f.
-func withProfile(path string, f func() error) (err error) {
+// WithProfile records a CPU profile while f runs, and writes it to path. If path is empty, it only calls f.
+func WithProfile(path string, f func() error) (err error) {
 	if path == "" {
 		return f()
 	}

@@ -54,11 +54,10 @@ func Main() {
 type worker struct {
 	opened  *OpenRequest
 	client  clients.Client
-	pages   *pages   // nil unless the cell reads pages
 	callers []caller // nil until the first MeasureRequest
 	traffic *traffic
 
-	otherData [][]byte // see newOtherData
+	otherData [][]byte // see NewOtherData
 }
 
 var errNotOpen = errors.New("the first request must open a client")
@@ -99,26 +98,18 @@ func (w *worker) open(r *OpenRequest) error {
 
 func (w *worker) measure(r *MeasureRequest) (_ Response, err error) {
 	if w.callers == nil {
-		switch {
-		case r.Cell.readsPages():
-			w.pages, w.callers, err = preparePages(w.opened, r.Cell)
-		case r.Cell.writesRecords():
-			w.callers, err = prepareRecords(w.opened, r.Cell)
-		case w.opened.Client == Raw:
+		if w.opened.Client == Raw {
 			w.callers, err = prepareRaw(w.opened.Config, r.Cell)
-		default:
+		} else {
 			w.callers, err = prepare(w.client, *r)
 		}
 		if err != nil {
 			return Response{}, err
 		}
-		w.otherData = newOtherData()
+		w.otherData = NewOtherData()
 	}
 	var s Sample
-	if w.pages != nil {
-		defer w.pages.count()(&s)
-	}
-	err = withProfile(r.Profile, func() (err error) {
+	err = WithProfile(r.Profile, func() (err error) {
 		s, err = measure(w.callers, *r)
 		return err
 	})

@@ -1,4 +1,4 @@
-package main
+package proxy
 
 import (
 	"errors"
@@ -10,13 +10,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A proxy delays the requests to all nodes of a cluster, and passes the replies on at once.
+// A Proxy delays the requests to all nodes of a cluster, and passes the replies on at once.
 //
 // It is one goroutine with epoll and a timerfd. Go's timers are too coarse, because an idle program sleeps for at least
 // a millisecond. And a goroutine for each connection would take more CPU time away from the servers.
-type proxy struct {
-	addrs   map[string]string // node address -> proxy address
-	delay   atomic.Int64      // a time.Duration
+type Proxy struct {
+	Addrs   map[string]string // node address -> proxy address
+	delay   delay
 	closing atomic.Bool
 	ended   chan error
 
@@ -24,7 +24,7 @@ type proxy struct {
 	epoll, timer int
 	listeners    map[int]unix.Sockaddr // file descriptor -> address of the node
 	sockets      map[int]*socket
-	delayed      []packet // in the order of their due times
+	delayed      []packet // in the order of their arrival; a packet that is due waits for those before it
 	spare        [][]byte // buffers of packets that were sent
 }
 
@@ -42,10 +42,10 @@ type packet struct {
 	due  time.Time
 }
 
-// startProxy starts a proxy for nodes with IPv4 addresses.
-func startProxy(nodes []string) (_ *proxy, err error) {
-	p := &proxy{
-		addrs: map[string]string{}, ended: make(chan error, 1), epoll: -1, timer: -1,
+// Start starts a proxy for nodes with IPv4 addresses.
+func Start(nodes []string) (_ *Proxy, err error) {
+	p := &Proxy{
+		Addrs: map[string]string{}, ended: make(chan error, 1), epoll: -1, timer: -1,
 		listeners: map[int]unix.Sockaddr{}, sockets: map[int]*socket{},
 	}
 	defer func() {
@@ -76,13 +76,13 @@ func startProxy(nodes []string) (_ *proxy, err error) {
 	return p, nil
 }
 
-// close closes all connections. It returns the error that has ended the proxy early, if any.
-func (p *proxy) close() error {
+// Close closes all connections. It returns the error that has ended the proxy early, if any.
+func (p *Proxy) Close() error {
 	p.closing.Store(true)
 	return <-p.ended
 }
 
-func (p *proxy) closeFiles() {
+func (p *Proxy) closeFiles() {
 	for fd := range p.listeners {
 		_ = unix.Close(fd)
 	}
@@ -92,11 +92,11 @@ func (p *proxy) closeFiles() {
 	_, _ = unix.Close(p.timer), unix.Close(p.epoll)
 }
 
-func (p *proxy) watch(operation, fd int, events uint32) error {
+func (p *Proxy) watch(operation, fd int, events uint32) error {
 	return unix.EpollCtl(p.epoll, operation, fd, &unix.EpollEvent{Events: events, Fd: int32(fd)})
 }
 
-func (p *proxy) listen(node string) error {
+func (p *Proxy) listen(node string) error {
 	addr, err := netip.ParseAddrPort(node)
 	if err != nil {
 		return err
@@ -113,11 +113,11 @@ func (p *proxy) listen(node string) error {
 	if err != nil {
 		return err
 	}
-	p.addrs[node] = fmt.Sprint("127.0.0.1:", own.(*unix.SockaddrInet4).Port)
+	p.Addrs[node] = fmt.Sprint("127.0.0.1:", own.(*unix.SockaddrInet4).Port)
 	return p.watch(unix.EPOLL_CTL_ADD, fd, unix.EPOLLIN)
 }
 
-func (p *proxy) run() error {
+func (p *Proxy) run() error {
 	events, buf := make([]unix.EpollEvent, 256), make([]byte, 256<<10)
 	var timerDue time.Time
 	for !p.closing.Load() {
@@ -145,7 +145,7 @@ func (p *proxy) run() error {
 }
 
 // accept connects a new client to its node. If that fails, the client sees a closed connection and reports the error.
-func (p *proxy) accept(listener int, node unix.Sockaddr) {
+func (p *Proxy) accept(listener int, node unix.Sockaddr) {
 	clientFD, _, err := unix.Accept4(listener, unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC)
 	if err != nil {
 		return
@@ -169,7 +169,7 @@ func (p *proxy) accept(listener int, node unix.Sockaddr) {
 	}
 }
 
-func (p *proxy) disconnect(s *socket) {
+func (p *Proxy) disconnect(s *socket) {
 	for _, s := range []*socket{s, s.other} {
 		delete(p.sockets, s.fd)
 		_ = unix.Close(s.fd)
@@ -177,7 +177,7 @@ func (p *proxy) disconnect(s *socket) {
 	}
 }
 
-func (p *proxy) serve(s *socket, events uint32, buf []byte) {
+func (p *Proxy) serve(s *socket, events uint32, buf []byte) {
 	if events&unix.EPOLLOUT != 0 && len(s.unsent) > 0 {
 		if s.unsent = p.write(s, s.unsent); len(s.unsent) == 0 {
 			_ = p.watch(unix.EPOLL_CTL_MOD, s.fd, unix.EPOLLIN) // fails only if the connection is closed
@@ -196,14 +196,14 @@ func (p *proxy) serve(s *socket, events uint32, buf []byte) {
 		if last := len(p.spare) - 1; last >= 0 {
 			data, p.spare = p.spare[last], p.spare[:last]
 		}
-		p.delayed = append(p.delayed, packet{s.other, append(data, buf[:n]...), time.Now().Add(time.Duration(p.delay.Load()))})
+		p.delayed = append(p.delayed, packet{s.other, append(data, buf[:n]...), p.delay.due(time.Now())})
 	default:
 		p.send(s.other, buf[:n])
 	}
 }
 
 // sendDue sends the packets whose delay has passed.
-func (p *proxy) sendDue() {
+func (p *Proxy) sendDue() {
 	for now := time.Now(); len(p.delayed) > 0 && !p.delayed[0].due.After(now); p.delayed = p.delayed[1:] {
 		p.send(p.delayed[0].to, p.delayed[0].data)
 		p.spare = append(p.spare, p.delayed[0].data[:0])
@@ -212,7 +212,7 @@ func (p *proxy) sendDue() {
 
 // send writes data, or keeps a copy until the socket can take it. The copy has no limit: each caller of a benchmark
 // waits for its reply, so the data in flight is limited anyway.
-func (p *proxy) send(s *socket, data []byte) {
+func (p *Proxy) send(s *socket, data []byte) {
 	if s.fd < 0 {
 		return
 	}
@@ -225,7 +225,7 @@ func (p *proxy) send(s *socket, data []byte) {
 }
 
 // write returns the part of data that the socket has not taken.
-func (p *proxy) write(s *socket, data []byte) []byte {
+func (p *Proxy) write(s *socket, data []byte) []byte {
 	n, err := unix.Write(s.fd, data)
 	if err != nil && err != unix.EAGAIN {
 		p.disconnect(s)

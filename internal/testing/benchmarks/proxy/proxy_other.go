@@ -1,32 +1,32 @@
 //go:build !linux
 
-package main
+package proxy
 
 import (
 	"bytes"
 	"errors"
 	"io"
 	"net"
-	"sync/atomic"
 	"time"
 )
 
-// A proxy delays the requests to all nodes of a cluster, and passes the replies on at once. It is only as accurate as
+// A Proxy delays the requests to all nodes of a cluster, and passes the replies on at once. It is only as accurate as
 // Go's timers are on this system.
-type proxy struct {
-	addrs     map[string]string // node address -> proxy address
-	delay     atomic.Int64      // a time.Duration
+type Proxy struct {
+	Addrs     map[string]string // node address -> proxy address
+	delay     delay
 	listeners []net.Listener
 }
 
-func startProxy(nodes []string) (*proxy, error) {
-	p := &proxy{addrs: map[string]string{}}
+// Start starts a proxy for the nodes.
+func Start(nodes []string) (*Proxy, error) {
+	p := &Proxy{Addrs: map[string]string{}}
 	for _, node := range nodes {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
-			return nil, errors.Join(err, p.close())
+			return nil, errors.Join(err, p.Close())
 		}
-		p.addrs[node], p.listeners = listener.Addr().String(), append(p.listeners, listener)
+		p.Addrs[node], p.listeners = listener.Addr().String(), append(p.listeners, listener)
 		go func() {
 			for {
 				client, err := listener.Accept()
@@ -40,14 +40,15 @@ func startProxy(nodes []string) (*proxy, error) {
 	return p, nil
 }
 
-func (p *proxy) close() (err error) {
+// Close stops accepting connections.
+func (p *Proxy) Close() (err error) {
 	for _, listener := range p.listeners {
 		err = errors.Join(err, listener.Close())
 	}
 	return err
 }
 
-func (p *proxy) serve(client net.Conn, addr string) {
+func (p *Proxy) serve(client net.Conn, addr string) {
 	defer client.Close()
 	node, err := net.DialTimeout("tcp", addr, time.Minute)
 	if err != nil {
@@ -62,7 +63,7 @@ func (p *proxy) serve(client net.Conn, addr string) {
 
 // copyDelayed copies data until a read fails, and delays each byte by p.delay. It continues to read while
 // earlier bytes wait to be written, so the delays do not add up.
-func (p *proxy) copyDelayed(to io.Writer, from io.Reader) {
+func (p *Proxy) copyDelayed(to io.Writer, from io.Reader) {
 	type packet struct {
 		data []byte
 		due  time.Time
@@ -75,7 +76,7 @@ func (p *proxy) copyDelayed(to io.Writer, from io.Reader) {
 			if err != nil {
 				return
 			}
-			packets <- packet{bytes.Clone(buf[:n]), time.Now().Add(time.Duration(p.delay.Load()))}
+			packets <- packet{bytes.Clone(buf[:n]), p.delay.due(time.Now())}
 		}
 	}()
 	for next := range packets {

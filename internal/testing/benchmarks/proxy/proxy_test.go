@@ -1,4 +1,4 @@
-package main
+package proxy
 
 import (
 	"bytes"
@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -23,17 +22,17 @@ func TestProxyDelaysDataAndKeepsItsOrder(t *testing.T) {
 			_, _ = io.Copy(conn, conn)
 		}
 	}()
-	p, err := startProxy([]string{echo.Addr().String()})
+	p, err := Start([]string{echo.Addr().String()})
 	require.NoError(t, err)
-	defer func() { require.NoError(t, p.close()) }()
+	defer func() { require.NoError(t, p.Close()) }()
 	const delay = 20 * time.Millisecond
-	p.delay.Store(int64(delay))
-	conn, err := net.Dial("tcp", p.addrs[echo.Addr().String()])
+	p.SetDelay(delay, delay/4)
+	conn, err := net.Dial("tcp", p.Addrs[echo.Addr().String()])
 	require.NoError(t, err)
 	defer conn.Close()
 	require.NoError(t, conn.SetDeadline(time.Now().Add(time.Minute)))
 
-	for _, size := range []int{1, 16 * megabyte, 1} {
+	for _, size := range []int{1, 16 << 20, 1} {
 		sent, received := make([]byte, size), make([]byte, size)
 		_, _ = rand.Read(sent)
 		start := time.Now()
@@ -45,10 +44,18 @@ func TestProxyDelaysDataAndKeepsItsOrder(t *testing.T) {
 	}
 }
 
-func TestSlowLinkCarriesHundredMegabitsPerSecond(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d := &newSlowLink(100).in
-		d.reserve(50e6 / 8)
-		require.Equal(t, time.Second-linkBurst, d.reserve(50e6/8))
-	})
+func TestJitterFollowsTheTimeAndNotThePackets(t *testing.T) {
+	const least, jitter = time.Millisecond, 2 * time.Millisecond
+	var p Proxy
+	p.SetDelay(least, jitter)
+	seen := map[time.Duration]bool{}
+	for now := time.Unix(1, 0); now.Before(time.Unix(2, 0)); now = now.Add(jitter) {
+		d := p.delay.due(now).Sub(now)
+		require.GreaterOrEqual(t, d, least)
+		require.LessOrEqual(t, d, least+jitter)
+		soon := now.Add(jitter / 2)
+		require.Equal(t, d, p.delay.due(soon).Sub(soon))
+		seen[d] = true
+	}
+	require.Greater(t, len(seen), 400)
 }
