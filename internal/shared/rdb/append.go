@@ -3,7 +3,6 @@ package rdb
 import (
 	"encoding/binary"
 	"fmt"
-	"hash/crc64"
 	"math"
 
 	"github.com/slotmesh/slotmesh/internal/shared/decimal"
@@ -24,12 +23,6 @@ const (
 
 // footerSize is the size of the version and the checksum at the end of a payload, in bytes.
 const footerSize = 2 + 8
-
-// jones is the table for the CRC64 variant "Jones", which Redis uses. Go's hash/crc64 inverts all bits before and
-// after the calculation, but Redis does not. So the function `checksum` undoes both inversions.
-var jones = crc64.MakeTable(0x95ac9329ac4bc9b5)
-
-func checksum(p []byte) uint64 { return ^crc64.Update(^uint64(0), jones, p) }
 
 // AppendPayload appends the DUMP payload for v to dst. It panics if v.Kind is invalid, or if the last field of a
 // hash has no value.

@@ -33,13 +33,14 @@ type FileKey struct {
 	DB        int
 	Name      string
 	ExpiresAt int64  // Unix time in milliseconds; 0 if the key does not expire
+	Type      byte   // the first byte of Payload; a FileReader sets it even with NoValues
 	Payload   []byte // the value in the format of RESTORE; the caller owns these bytes
 }
 
 // HasExpiringFields reports whether the key is a hash whose fields can expire. Such a key disappears when its last
 // field expires.
 func (k FileKey) HasExpiringFields() bool {
-	return k.Payload[0] >= fileValkeyHashTTL && k.Payload[0] <= fileHashListpackTTL
+	return k.Type >= fileValkeyHashTTL && k.Type <= fileHashListpackTTL
 }
 
 // A FileReader splits an RDB file into keys. It holds one key in memory at a time, and does not decode the values.
@@ -69,9 +70,12 @@ const (
 // Keep selects the parts that the reader returns. The default is Everything.
 func (f *FileReader) Keep(parts Parts) { f.keep = parts }
 
-// BeforeLarge makes the reader call `check` once, before it holds more than 16 MiB of a record. A damaged length can
-// make the rest of a file look like one value, so `check` should read the file with [Nothing]. Next returns its error.
+// BeforeLarge makes the reader call `check` for each record of which it is about to hold more than 16 MiB. A damaged length
+// can make the rest of a file look like one value, so `check` should read the file with [Nothing]. Next returns its error.
 func (f *FileReader) BeforeLarge(check func() error) { f.in.large = check }
+
+// SkipChecksum is for a caller that proves in another way that the file is intact.
+func (f *FileReader) SkipChecksum() { f.in.unchecked = true }
 
 // NewFileReader returns a reader for the file in src. The reader stops exactly at the end of the RDB file. So if a
 // replication stream follows the file, the caller can read that stream from src.
@@ -97,24 +101,24 @@ func NewFileReader(src *bufio.Reader) *FileReader {
 func (f *FileReader) Next() (FileKey, error) {
 	var key FileKey
 	for in := &f.in; in.err == nil; {
-		in.discard()
-		in.begin, in.skipping = in.offset, f.keep == Nothing
-		code := byte(in.uint(1))
+		in.beginRecord()
+		in.skipping = f.keep == Nothing
+		code := byte(in.byte())
 		if f.metadata(code, &key) {
 			continue
 		}
 		if !knownType(code, in.valkey) {
 			in.fail(fmt.Errorf("value of type %d: %w", code, errors.ErrUnsupported))
 		}
-		key.DB, key.Name = f.db, in.text()
-		start := len(in.record)
+		key.DB, key.Type, key.Name = f.db, code, in.text()
+		start := len(in.record())
 		in.skipping = f.keep != Everything
 		in.skipValue(code)
 		if in.err != nil {
 			break
 		}
 		if f.keep == Everything {
-			key.Payload = f.payload(code, in.record[start:])
+			key.Payload = f.payload(code, in.record()[start:])
 		}
 		return key, nil
 	}
@@ -126,17 +130,9 @@ func (f *FileReader) Next() (FileKey, error) {
 func (f *FileReader) SkipRest() error {
 	const trailer = 1 + 8 // recordEnd and the checksum
 	in := &f.in
-	in.err = nil
-	for {
-		data, err := in.src.Peek(in.src.Size())
-		if err != nil && err != io.EOF {
-			return err
-		}
-		in.take(uint64(max(0, len(data)-trailer)))
-		in.discard()
-		if err == io.EOF {
-			break
-		}
+	in.err, in.skipping = nil, true
+	for in.fill() {
+		in.pos = max(in.pos, len(in.buf)-trailer)
 	}
 	if in.uint(1) != recordEnd {
 		in.fail(io.ErrUnexpectedEOF)
@@ -189,15 +185,15 @@ func (f *FileReader) metadata(code byte, next *FileKey) bool {
 // end verifies the checksum at the end of the file. Files before version 5 have no checksum, and a server
 // with "rdbchecksum no" writes 0 in its place.
 func (f *FileReader) end() {
-	f.in.discard()
-	f.in.begin = f.in.offset
+	f.in.beginRecord()
+	f.in.compact()
 	if f.Version >= 5 {
-		if sum := f.in.uint(8); sum != 0 && sum != f.in.sum {
+		if sum := f.in.uint(8); sum != 0 && sum != f.in.sum && !f.in.unchecked {
 			f.in.fail(ErrFileChecksum)
 		}
 	}
 	if f.in.err == nil {
-		f.in.err = io.EOF
+		f.in.stop(io.EOF)
 	}
 }
 

@@ -3,12 +3,14 @@ package rdb_test
 import (
 	"bufio"
 	"bytes"
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"testing/iotest"
 
 	"github.com/stretchr/testify/require"
 
@@ -96,5 +98,54 @@ func TestFileReaderReadsRecordedFilesAndNoticesAllDamage(t *testing.T) {
 			require.NotEqual(t, io.EOF, err, "%s, byte %d", path, i)
 			file[i] ^= 0x10
 		}
+	}
+}
+
+func TestFileReaderDoesNotDependOnHowItsInputArrives(t *testing.T) {
+	paths, _ := filepath.Glob("testdata/files/*.rdb")
+	for _, path := range paths {
+		file, err := os.ReadFile(path)
+		require.NoError(t, err)
+		_, want, _, _ := splitFile(file)
+		for size := 16; size < 48; size++ {
+			for _, parts := range []rdb.Parts{rdb.Everything, rdb.NoValues, rdb.Nothing} {
+				src := bufio.NewReaderSize(iotest.HalfReader(bytes.NewReader(slices.Concat(file, []byte("stream")))), size)
+				f := rdb.NewFileReader(src)
+				f.Keep(parts)
+				for _, key := range want {
+					if parts != rdb.Everything {
+						key.Payload = nil
+					}
+					if parts == rdb.Nothing {
+						key.Name = ""
+					}
+					got, err := f.Next()
+					require.NoError(t, err, path)
+					require.Equal(t, key, got, path)
+				}
+				_, err = f.Next()
+				require.Equal(t, io.EOF, err, path)
+				rest, _ := io.ReadAll(src)
+				require.Equal(t, "stream", string(rest))
+			}
+		}
+	}
+}
+
+func TestChecksumCoversWhatFollowsAnUnknownType(t *testing.T) {
+	payload := rdb.AppendPayload(nil, rdb.Value{Kind: rdb.String, Str: "a value that needs several reads to pass"})
+	payload[0] = 99
+	file := rdb.AppendFile(nil, nil, slices.Values([]rdb.FileKey{{Name: "k", Payload: payload}}))
+	skip := func(size int) error {
+		f := rdb.NewFileReader(bufio.NewReaderSize(bytes.NewReader(file), size))
+		_, err := f.Next()
+		require.ErrorIs(t, err, errors.ErrUnsupported)
+		return f.SkipRest()
+	}
+	for size := 16; size < 2*len(file); size++ {
+		require.Equal(t, io.EOF, skip(size), size)
+		file[len(file)-10] ^= 1
+		require.ErrorIs(t, skip(size), rdb.ErrFileChecksum, size)
+		file[len(file)-10] ^= 1
 	}
 }

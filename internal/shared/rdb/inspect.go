@@ -1,7 +1,6 @@
 package rdb
 
 import (
-	"bufio"
 	"bytes"
 	"math"
 	"reflect"
@@ -15,7 +14,7 @@ func walk(p []byte) contents {
 	if len(p) <= footerSize || !knownType(p[0], PayloadFormat(p) >= firstValkey) {
 		return contents{}
 	}
-	in := fileInput{src: bufio.NewReaderSize(bytes.NewReader(p[1:]), 0), skipping: true}
+	in := fileInput{buf: p[1:], skipping: true}
 	in.skipValue(p[0])
 	return in.seen
 }
