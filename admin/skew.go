@@ -21,6 +21,9 @@ type SkewOptions struct {
 	Samples       int64 // number of keys to measure in each shard; defaults to 20,000. At least one key of each slot is measured
 	KeysPerSecond int64 // maximum number of keys to measure per second in each shard; defaults to 10,000
 	Top           int   // length of the lists of slots, keys and tags; defaults to 10
+
+	// SkipTraffic saves the second for which Skew watches the traffic. All figures of traffic are then 0.
+	SkipTraffic bool
 }
 
 // Skew shows how evenly the load is spread. The lists of slots, keys and tags are in descending order.
@@ -74,8 +77,8 @@ type KeyLoad struct {
 // The key counts of shards and slots are exact. Sizes are estimated from a sample of keys, so Skew can miss a big
 // key. The sample is read from replicas where possible.
 //
-// Traffic is measured for one second. Skew uses the CPU time of each slot if the servers track it. Otherwise it
-// counts the commands of each master.
+// Unless SkipTraffic is set, traffic is measured for one second. Skew uses the CPU time of each slot if the
+// servers track it. Otherwise it counts the commands of each master.
 func (a *Admin) Skew(ctx context.Context, opts SkewOptions) (_ *Skew, err error) {
 	defer func() { err = failed("skew", err) }()
 	if opts.Samples < 0 || opts.KeysPerSecond < 0 || opts.Top < 0 {
@@ -90,8 +93,10 @@ func (a *Admin) Skew(ctx context.Context, opts SkewOptions) (_ *Skew, err error)
 	if err = cmp.Or(c.Covered(), err); err != nil {
 		return nil, err
 	}
-	if err := load.MeasureTraffic(ctx); err != nil {
-		return nil, err
+	if !opts.SkipTraffic {
+		if err := load.MeasureTraffic(ctx); err != nil {
+			return nil, err
+		}
 	}
 	if err := load.MeasureMemory(ctx, cmp.Or(opts.Samples, defaultSamples), cmp.Or(opts.KeysPerSecond, defaultSampleRate)); err != nil {
 		return nil, err
@@ -100,6 +105,7 @@ func (a *Admin) Skew(ctx context.Context, opts SkewOptions) (_ *Skew, err error)
 		s.addShard(master, c.SlotsOf(master), load)
 		s.keepTop(cmp.Or(opts.Top, 10))
 	}
+	s.BigKeys = bigKeys(load, cmp.Or(opts.Top, 10))
 	s.Imbalance = map[Measure]float64{
 		BySlots:   s.imbalance(func(l ShardLoad) float64 { return float64(l.Slots) }),
 		ByKeys:    s.imbalance(func(l ShardLoad) float64 { return float64(l.Keys) }),
@@ -129,7 +135,6 @@ func (s *Skew) addKeys(slot SlotLoad, keys []sample.Key) {
 	s.Sampled += int64(len(keys))
 	tagged := map[string][]sample.Key{}
 	for _, key := range keys {
-		s.BigKeys = append(s.BigKeys, KeyLoad{key.Name, key.Slot, 1, key.Bytes, key.DB})
 		if tag := hashtag.Extract(key.Name); tag != key.Name && tag != "" {
 			tagged[tag] = append(tagged[tag], key)
 		}
@@ -143,8 +148,25 @@ func (s *Skew) addKeys(slot SlotLoad, keys []sample.Key) {
 func (s *Skew) keepTop(n int) {
 	s.BigSlots = top(s.BigSlots, n, func(l SlotLoad) int64 { return l.Bytes })
 	s.HotSlots = top(s.HotSlots, n, func(l SlotLoad) float64 { return l.Traffic })
-	s.BigKeys = top(s.BigKeys, n, func(l KeyLoad) int64 { return l.Bytes })
 	s.Tags = top(s.Tags, n, func(l KeyLoad) int64 { return l.Bytes })
+}
+
+// bigKeys returns the n largest keys of the sample. It keeps at most 2n candidates, because the sample can be large.
+func bigKeys(load *sample.Load, n int) (keys []KeyLoad) {
+	size := func(l KeyLoad) int64 { return l.Bytes }
+	toBeat := int64(-1)
+	for _, sampled := range load.Sampled {
+		for _, key := range sampled {
+			if key.Bytes > toBeat {
+				keys = append(keys, KeyLoad{key.Name, key.Slot, 1, key.Bytes, key.DB})
+			}
+			if len(keys)/2 >= n {
+				keys = top(keys, n, size)
+				toBeat = keys[n-1].Bytes
+			}
+		}
+	}
+	return top(keys, n, size)
 }
 
 func top[T any, V cmp.Ordered](items []T, n int, value func(T) V) []T {

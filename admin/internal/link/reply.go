@@ -17,6 +17,7 @@ import (
 	"syscall"
 
 	"github.com/slotmesh/slotmesh/admin/internal/retry"
+	"github.com/slotmesh/slotmesh/hashtag"
 	"github.com/slotmesh/slotmesh/internal/shared/errno"
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
 )
@@ -152,6 +153,9 @@ type replyReader struct {
 // While a slice or a strings.Builder grows, its old and its new memory exist together. A Reply has 72 bytes.
 const elementCost, byteCost = 160, 2
 
+// maxPresized limits the elements for which a header alone gets memory. It covers a transaction with a command for each slot.
+const maxPresized = 2 * hashtag.Slots
+
 // spend counts n things with the given cost.
 func (r *replyReader) spend(n, each int64) error {
 	limit := int64(resp.DefaultReplyMemory)
@@ -219,7 +223,7 @@ func (r *replyReader) readArray(n int64, depth int) (Reply, error) {
 	if err := r.spend(n, elementCost); err != nil {
 		return Reply{}, err
 	}
-	list := make([]Reply, 0, min(n, 1024))
+	list := make([]Reply, 0, min(n, maxPresized))
 	for range n {
 		element, err := r.read(depth + 1)
 		if err != nil {

@@ -17,7 +17,7 @@ const LargeKey = 1 << 20
 
 // elements is the SAMPLES argument of MEMORY USAGE. It is a compromise: with the default of 5, the
 // estimate can be wrong by a factor of 100, but sampling all elements would block the server.
-const elements = 200
+const elements = "200"
 
 // A Key is a key with its size in memory.
 type Key struct {
@@ -63,15 +63,19 @@ func countIn(ctx context.Context, n link.Peer, slots []uint16) ([]int64, error) 
 	return counts, err
 }
 
-// list returns up to `limit` keys that each slot has in one database, slot after slot, without their sizes.
-func list(ctx context.Context, n *survey.Node, db int, slots []uint16, limit int64) (keys []Key, err error) {
+// list returns up to limit(i) keys that each slots[i] has in one database, slot after slot, without their sizes.
+func list(ctx context.Context, n *survey.Node, db int, slots []uint16, limit func(i int) int64) (keys []Key, err error) {
 	cmds := make([]link.Cmd, len(slots))
 	for i, slot := range slots {
-		cmds[i] = link.Cmd{"CLUSTER", "GETKEYSINSLOT", slot, limit}
+		cmds[i] = link.Cmd{"CLUSTER", "GETKEYSINSLOT", slot, limit(i)}
 	}
 	replies, err := n.In(db).All(ctx, cmds...)
+	var total int
+	for _, reply := range replies {
+		total += len(reply.List)
+	}
+	keys = slices.Grow(keys, total)
 	for i, reply := range replies {
-		keys = slices.Grow(keys, len(reply.List))
 		for _, name := range reply.List {
 			keys = append(keys, Key{Name: name.Text, DB: db, Slot: slots[i]})
 		}
@@ -90,7 +94,7 @@ func ListInParts(ctx context.Context, n *survey.Node, slots []uint16, counts []i
 	for len(slots) > 0 {
 		length, _ := Fit(counts, listedAtOnce)
 		for _, db := range n.Info.DatabasesToSearch() {
-			part, err := list(ctx, n, db, slots[:length], limit)
+			part, err := list(ctx, n, db, slots[:length], func(int) int64 { return limit })
 			if err != nil {
 				return nil, err
 			}
@@ -121,7 +125,7 @@ func Each(ctx context.Context, n *survey.Node, slots []uint16, limit int64, f fu
 		if count > limit {
 			large[slots[0]] = true
 		}
-		keys, err := list(ctx, n, 0, slots[:length], limit)
+		keys, err := list(ctx, n, 0, slots[:length], func(int) int64 { return limit })
 		if err = cmp.Or(err, measure(keys)); err != nil {
 			return err
 		}

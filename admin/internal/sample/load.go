@@ -20,6 +20,10 @@ import (
 // maxListing limits how many keys of one slot are listed for the sample, because a long reply blocks the node.
 const maxListing = 20000
 
+// sampledAtOnce limits the keys that one pipeline lists or measures for the sample. A node lists them without serving
+// another client in between, and a larger number saves little time.
+const sampledAtOnce = 4096
+
 // trafficInterval is how long MeasureTraffic watches the counters.
 const trafficInterval = time.Second
 
@@ -31,6 +35,7 @@ type Load struct {
 	SlotStats   bool // true if the field Traffic comes from CLUSTER SLOT-STATS; false if it is an estimate
 
 	cluster *survey.Cluster
+	counts  map[*survey.Node]map[int][]int64 // for each master and database, the keys in each of the master's slots
 }
 
 // SkipForbidden makes the measurements of c leave out the databases that the user may not select, and returns them.
@@ -51,13 +56,23 @@ func SkipForbidden(ctx context.Context, c *survey.Cluster) (skipped []int) {
 func CountAll(ctx context.Context, c *survey.Cluster) (*Load, error) {
 	column := func() []float64 { return make([]float64, hashtag.Slots) }
 	l := &Load{cluster: c, Keys: column(), Bytes: column(), Traffic: column(), Sampled: make([][]Key, hashtag.Slots)}
+	l.counts = map[*survey.Node]map[int][]int64{}
+	for _, master := range c.Serving() {
+		l.counts[master] = map[int][]int64{}
+	}
 	return l, retry.Each(c.Serving(), func(_ int, master *survey.Node) error {
 		slots := c.SlotsOf(master)
-		counts, err := Count(ctx, master, slots)
-		for i, n := range counts {
-			l.Keys[slots[i]] = float64(n)
+		for _, db := range master.Info.DatabasesToSearch() {
+			counts, err := countIn(ctx, master.In(db), slots)
+			if err != nil {
+				return err
+			}
+			l.counts[master][db] = counts
+			for i, n := range counts {
+				l.Keys[slots[i]] += float64(n)
+			}
 		}
-		return err
+		return nil
 	})
 }
 
@@ -82,44 +97,39 @@ func (l *Load) MeasureMemory(ctx context.Context, samples, perSecond int64) erro
 // measureDatabase adds the memory that the slots of a master have in one database.
 func (l *Load) measureDatabase(ctx context.Context, master *survey.Node, db int, fraction float64, pace *retry.Pace) error {
 	n, owned := append(l.cluster.SyncedReplicas(master), master)[0], l.cluster.SlotsOf(master)
-	counts, err := countIn(ctx, master.In(db), owned)
-	if err != nil {
-		return err
-	}
-	bySize, countOf := map[int64][]uint16{}, map[uint16]int64{}
+	counts := l.counts[master][db]
+	var slots []uint16
+	var sizes []int64
+	countOf := make([]int64, hashtag.Slots)
 	for i, slot := range owned {
 		if size := min(maxListing, int64(math.Ceil(float64(counts[i])*fraction))); size > 0 {
-			bySize[size], countOf[slot] = append(bySize[size], slot), counts[i]
+			slots, sizes, countOf[slot] = append(slots, slot), append(sizes, size), counts[i]
 		}
 	}
-	for size, slots := range bySize {
-		for part := range slices.Chunk(slots, int(max(1, 256/size))) {
-			sampled, err := sampleSlots(ctx, n, db, part, size, pace)
-			if err != nil {
-				return err
-			}
-			for slot, keys := range sampled {
-				l.Sampled[slot] = append(l.Sampled[slot], keys...)
-				l.Bytes[slot] += float64(Estimate(keys, countOf[slot]))
+	atOnce := min(max(pace.PerSecond/40, 256), sampledAtOnce) // at a low rate, a larger part would be a burst
+	for len(slots) > 0 {
+		length, _ := Fit(sizes, atOnce)
+		keys, err := list(ctx, n, db, slots[:length], func(i int) int64 { return sizes[i] })
+		for part := range slices.Chunk(keys, int(atOnce)) {
+			if err == nil {
+				err = cmp.Or(pace.Wait(ctx, len(part)), MeasureInParts(ctx, n, part, false, len(part)))
 			}
 		}
+		if err != nil {
+			return err
+		}
+		for len(keys) > 0 {
+			slot, end := keys[0].Slot, 1
+			for end < len(keys) && keys[end].Slot == slot {
+				end++
+			}
+			l.Sampled[slot] = append(keys[:end:end], l.Sampled[slot]...) // copies only if another database has keys too
+			l.Bytes[slot] += float64(Estimate(keys[:end], countOf[slot]))
+			keys = keys[end:]
+		}
+		slots, sizes = slots[length:], sizes[length:]
 	}
 	return nil
-}
-
-// sampleSlots returns up to `size` keys of each slot, with their sizes.
-func sampleSlots(ctx context.Context, n *survey.Node, db int, slots []uint16, size int64, pace *retry.Pace) (map[uint16][]Key, error) {
-	keys, err := list(ctx, n, db, slots, size)
-	for part := range slices.Chunk(keys, 256) {
-		if err == nil {
-			err = cmp.Or(pace.Wait(ctx, len(part)), Measure(ctx, n, part, false))
-		}
-	}
-	sampled := map[uint16][]Key{}
-	for _, key := range keys {
-		sampled[key.Slot] = append(sampled[key.Slot], key)
-	}
-	return sampled, err
 }
 
 // MeasureTraffic measures the traffic of each slot for one second. It uses per-slot CPU time if all masters track
