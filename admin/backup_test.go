@@ -250,7 +250,7 @@ func TestBackupAsksAgainWhetherARestoreIsUnfinished(t *testing.T) {
 	shape{Masters: 1}.Embedded(t, func(b *bed) {
 		plan, err := b.Admin.Backup(b.Context(), b.TempDir(), admin.BackupOptions{})
 		require.NoError(b, err)
-		a := b.Before(1, "EXISTS", func() { b.Do(b.Masters[0], "DEL", "list") })
+		a := b.Before(1, "exists", func() { b.Do(b.Masters[0], "DEL", "list") })
 		require.Error(b, b.Try(a.Restore(b.Context(), golden, admin.CopyOptions{})))
 
 		nodes := b.Server(b.Masters[0]).(*clustertest.Cluster)
@@ -261,7 +261,7 @@ func TestBackupAsksAgainWhetherARestoreIsUnfinished(t *testing.T) {
 
 func TestRestoreNoticesAKeyThatWasLost(t *testing.T) {
 	shape{Masters: 1}.Run(t, func(b *bed) {
-		a := b.Before(1, "EXISTS", func() { b.Do(b.Masters[0], "DEL", "list") })
+		a := b.Before(1, "exists", func() { b.Do(b.Masters[0], "DEL", "list") })
 		early, err := b.Admin.Backup(b.Context(), b.TempDir(), admin.BackupOptions{})
 		require.NoError(b, err)
 		require.ErrorContains(b, b.Try(a.Restore(b.Context(), golden, admin.CopyOptions{})), `"list" is missing`)
@@ -269,6 +269,40 @@ func TestRestoreNoticesAKeyThatWasLost(t *testing.T) {
 		require.ErrorContains(b, b.Try(a.Backup(b.Context(), b.TempDir(), admin.BackupOptions{})), "unfinished restore")
 		require.Empty(b, b.Apply(a.Restore(b.Context(), golden, admin.CopyOptions{})), "no existing key differs")
 		requireTypes(b)
+	})
+}
+
+func TestRestoreWithManyBatchesInFlightEndsTruthfully(t *testing.T) {
+	shape{Masters: 3}.Embedded(t, func(source *bed) {
+		keys := slices.Concat(testbed.Keys(8000), testbed.KeysIn(1, 100))
+		source.Fill(keys)
+		dir, b := backupOf(source, func() {}), source.Another(shape{Masters: 2, NodeTimeout: time.Hour})
+		restore := func(ctx context.Context, a *admin.Admin) error {
+			plan, err := a.Restore(ctx, dir, admin.CopyOptions{})
+			require.NoError(b, err)
+			return plan.Run(ctx, nil)
+		}
+		hanging := b.Masters[1]
+		hang := func() { assert.NoError(b, b.Server(hanging).Pause(hanging)) }
+
+		ctx, cancel := context.WithTimeout(b.Context(), 10*time.Second)
+		defer cancel()
+		require.ErrorIs(b, restore(ctx, b.Before(1, "RESTORE", hang)), context.DeadlineExceeded)
+		require.NoError(b, b.Server(hanging).Resume(hanging))
+		require.ErrorContains(b, restore(b.Context(), b.Before(1, "RESTORE", hang)), "no progress")
+		require.NoError(b, b.Server(hanging).Resume(hanging))
+
+		lost := testbed.Key(0, 50)
+		plan, err := b.Admin.Restore(b.Context(), dir, admin.CopyOptions{})
+		require.NoError(b, err)
+		err = plan.Run(b.Context(), func(p admin.Progress) {
+			if p.Phase == "check keys" && p.Done == 0 {
+				b.Do(b.Masters[0], "DEL", lost)
+			}
+		})
+		require.ErrorContains(b, err, "8099 of 8100 keys are there, and key "+strconv.Quote(lost))
+		require.NoError(b, restore(b.Context(), b.Admin))
+		b.RequireKeys(keys)
 	})
 }
 

@@ -66,6 +66,19 @@ func TestNoCopyEvictsKeys(t *testing.T) {
 	require.Greater(t, source.Info(from).Keys(), int64(70))
 }
 
+func TestRestoreCountsTheMemoryOfBatchesInFlight(t *testing.T) {
+	t.Parallel()
+	source, b := shape{Masters: 1}.Real(t), shape{Masters: 1}.Real(t)
+	source.Fill(testbed.Keys(60_000))
+	backup := backupOf(source, func() {})
+	leaveRoom(b, 3<<20) // enough for the names and payloads, so the plan does not refuse
+	plan, err := b.Admin.Restore(t.Context(), backup, admin.CopyOptions{})
+	require.NoError(t, err)
+	require.ErrorIs(t, plan.Run(t.Context(), nil), admin.ErrNoMemory)
+	require.Greater(t, b.Info(b.Masters[0]).Keys(), int64(1000))
+	require.Zero(t, evicted(b))
+}
+
 // The test is not parallel, because it counts the allocations of the process.
 func TestAbsurdFilesAreRefusedInLittleMemory(t *testing.T) {
 	const size = 128 << 20

@@ -42,7 +42,7 @@ func TestLostShardIsRestoredAloneIntoALiveCluster(t *testing.T) {
 		require.ErrorContains(b, b.Try(b.Admin.RestoreFiles(ctx, backup, admin.CopyOptions{})), "with Slots 0-5460", "it would revive the deleted key")
 
 		var found *admin.DifferenceError
-		a := b.Before(1, "EXISTS", func() { b.Do(b.Masters[1], "DEL", consumed) })
+		a := b.Before(1, "exists", func() { b.Do(b.Masters[1], "DEL", consumed) })
 		require.ErrorAs(b, b.Try(a.RestoreWith(ctx, backup, opts)), &found)
 		require.Equal(b, admin.DifferenceError{Different: 1, Example: rewritten}, *found)
 		b.RequireKeys(append(lost[2:], added))

@@ -3,7 +3,9 @@ package admin_test
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"net"
+	"strings"
 	"testing"
 	"time"
 
@@ -68,5 +70,43 @@ func TestRoundTripsOfHealthDoNotDependOnTheNumberOfSlots(t *testing.T) {
 		}
 		// The seed and then all nodes take a login and a survey. Users, links, the marker and stray keys take one each.
 		require.LessOrEqual(b, roundTrips(check), 8)
+	})
+}
+
+func TestRestoreSendsManyBatchesInOneRoundTrip(t *testing.T) {
+	shape{Masters: 3}.Embedded(t, func(source *bed) {
+		var taken []int
+		for _, n := range []int{100, 10_000} {
+			keys, b := testbed.Keys(n), source.Another(shape{Masters: 2})
+			source.Fill(keys)
+			dir := backupOf(source, func() {})
+			taken = append(taken, roundTrips(func() { b.Apply(distantAdmin(b).Restore(b.Context(), dir, admin.CopyOptions{})) }))
+			b.RequireKeys(keys)
+		}
+		require.InDelta(source, taken[0], taken[1], 8)
+	})
+}
+
+func TestSkewMeasuresThousandsOfKeysInARoundTrip(t *testing.T) {
+	shape{Masters: 2}.Embedded(t, func(b *bed) {
+		const keys = 10_000
+		b.Fill(testbed.Keys(keys))
+		var want []string
+		for i := range 5 {
+			want = append(want, fmt.Sprint("big", i))
+			require.NoError(b, b.Client().Set(b.Context(), want[i], strings.Repeat("x", 10_000*(5-i)), 0).Err())
+		}
+		var s *admin.Skew
+		var err error
+		taken := roundTrips(func() {
+			s, err = distantAdmin(b).Skew(b.Context(), admin.SkewOptions{KeysPerSecond: 1e9, Top: 5, SkipTraffic: true})
+		})
+		require.NoError(b, err)
+		require.LessOrEqual(b, taken, 4+1+2*2, "the survey, the count, and two parts that are listed and measured")
+		require.EqualValues(b, keys+len(want), s.Sampled)
+		require.Len(b, s.BigKeys, len(want))
+		for i, key := range s.BigKeys {
+			require.Equal(b, want[i], key.Name)
+		}
 	})
 }

@@ -14,6 +14,8 @@ import (
 	"path/filepath"
 	"slices"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/slotmesh/slotmesh/admin/internal/retry"
 	"github.com/slotmesh/slotmesh/admin/internal/slotset"
 	"github.com/slotmesh/slotmesh/hashtag"
@@ -44,13 +46,46 @@ func (b Stored) Verify(ctx context.Context) (found []Shard, err error) {
 	return b.read(ctx, rdb.NoValues, ignoreKey)
 }
 
+// VerifyAgain is Verify for a backup that Verify or Each has accepted. A file with the same SHA-256 checksum would pass all
+// checks again, so it need not be parsed.
+func (b Stored) VerifyAgain(ctx context.Context) error {
+	files, ctx := errgroup.WithContext(ctx)
+	files.SetLimit(filesAtOnce)
+	for _, s := range b.Shards {
+		files.Go(func() error {
+			file, err := os.Open(filepath.Join(b.Dir, s.File))
+			if err != nil {
+				return fmt.Errorf("%w: %w", ErrInvalid, err)
+			}
+			defer file.Close()
+			hash := sha256.New()
+			_, err = io.Copy(hash, &meter{src: file, each: func([]byte) error { return ctx.Err() }})
+			if err == nil && hex.EncodeToString(hash.Sum(nil)) != s.SHA256 {
+				err = errChanged
+			}
+			if err != nil {
+				return cmp.Or(ctx.Err(), s.invalid(b.Dir, err))
+			}
+			return nil
+		})
+	}
+	return files.Wait()
+}
+
+var errChanged = errors.New("its SHA-256 checksum is wrong")
+
 // Each reads the files, checks them against the manifest, and calls `visit` for every key that is in the slots of its
 // file, or adopted. It returns what it has found in each file.
 //
 // A checksum can be verified only at the end of its file. So `visit` may receive keys from a damaged file before the
-// error is returned.
+// error is returned. It receives the keys of several files in turn, on the caller's goroutine.
 func (b Stored) Each(ctx context.Context, visit func(rdb.FileKey) error) (found []Shard, err error) {
 	return b.read(ctx, rdb.Everything, visit)
+}
+
+// EachName is like Each, but the keys have no payloads.
+func (b Stored) EachName(ctx context.Context, visit func(rdb.FileKey) error) (found []Shard, err error) {
+	return b.read(ctx, rdb.NoValues, visit)
 }
 
 // Only returns the part of the backup that is for the given slots.
@@ -69,33 +104,38 @@ func (b Stored) Only(slots []slotmap.Range) Stored {
 // Slots returns the slots to which Only has limited the backup, or nil.
 func (m *Manifest) Slots() []slotmap.Range { return m.only }
 
-func (b Stored) read(ctx context.Context, parts rdb.Parts, visit func(rdb.FileKey) error) (found []Shard, err error) {
-	if b.only != nil {
-		wanted, visitAny := slotTable(slotset.Format(b.only)), visit
-		visit = func(key rdb.FileKey) error {
-			if !wanted[hashtag.Slot(key.Name)] {
-				return nil
-			}
-			return visitAny(key)
-		}
-	}
-	for i, s := range b.Shards {
+func (b Stored) read(ctx context.Context, parts rdb.Parts, visit func(rdb.FileKey) error) ([]Shard, error) {
+	for _, s := range b.Shards {
 		if stat, err := os.Stat(filepath.Join(b.Dir, s.File)); err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 		} else if stat.Size() != s.Bytes {
 			return nil, s.invalid(b.Dir, fmt.Errorf("it has %d bytes instead of %d", stat.Size(), s.Bytes))
 		}
-		now := s
-		switch err := now.scan(ctx, b.Dir, parts, visit); {
+	}
+	found, wanted := slices.Clone(b.Shards), slotTable(slotset.Format(b.only))
+	err := merge(ctx, len(found), visit, func(ctx context.Context, i int, out *feed) error {
+		s, now := found[i], &found[i]
+		err := now.scanInTurn(ctx, b.Dir, parts, out.awaitTurn, func(key rdb.FileKey) error {
+			if b.only != nil && !wanted[hashtag.Slot(key.Name)] {
+				return nil
+			}
+			return out.add(key)
+		})
+		switch {
 		case err != nil:
-			return nil, err
+			return err
 		case now.SHA256 != s.SHA256:
-			return nil, s.invalid(b.Dir, errors.New("its SHA-256 checksum is wrong"))
+			return s.invalid(b.Dir, errChanged)
 		case now.Keys != s.Keys && now.Unread == "" && s.Unread == "": // another release may know more types, or fewer
-			return nil, s.invalid(b.Dir, fmt.Errorf("it has %d keys instead of %d", now.Keys, s.Keys))
+			return s.invalid(b.Dir, fmt.Errorf("it has %d keys instead of %d", now.Keys, s.Keys))
 		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	for i := range b.Shards {
 		b.Shards[i].sound = true
-		found = append(found, now)
 	}
 	return found, nil
 }
@@ -106,6 +146,11 @@ func (s Shard) invalid(dir string, reason error) error {
 
 // scan reads the shard's file, and sets s.Contents.
 func (s *Shard) scan(ctx context.Context, dir string, parts rdb.Parts, visit func(rdb.FileKey) error) error {
+	return s.scanInTurn(ctx, dir, parts, func() {}, visit)
+}
+
+// scanInTurn is like scan, and calls awaitTurn before it holds a large value.
+func (s *Shard) scanInTurn(ctx context.Context, dir string, parts rdb.Parts, awaitTurn func(), visit func(rdb.FileKey) error) error {
 	file, err := os.Open(filepath.Join(dir, s.File))
 	if err != nil {
 		return err
@@ -118,17 +163,24 @@ func (s *Shard) scan(ctx context.Context, dir string, parts rdb.Parts, visit fun
 	if err != nil {
 		return damaged(err)
 	}
-	s.Contents = Contents{}
+	soundSum := ""
 	reader, served := rdb.NewFileReader(src), slotTable(s.Slots)
+	if s.sound && s.SHA256 != "" { // the same SHA-256 checksum proves that the one of RDB is still right
+		soundSum = s.SHA256
+		reader.SkipChecksum()
+	}
+	s.Contents = Contents{}
 	reader.Keep(parts)
 	var damage error
-	if !s.sound {
-		reader.BeforeLarge(func() error {
+	reader.BeforeLarge(func() error {
+		if !s.sound {
 			probe := *s
 			damage = probe.scan(ctx, dir, rdb.Nothing, ignoreKey)
-			return damage
-		})
-	}
+			s.sound = damage == nil
+		}
+		awaitTurn()
+		return damage
+	})
 	key, err := reader.Next()
 	for ; err == nil; key, err = reader.Next() {
 		if s.count(key, served) {
@@ -154,6 +206,9 @@ func (s *Shard) scan(ctx context.Context, dir string, parts rdb.Parts, visit fun
 		return damaged(cmp.Or(err, errors.New("more data follows the snapshot, as in an append-only file, or after redis-cli --rdb has overwritten a longer file")))
 	}
 	s.Bytes, s.SHA256 = in.total, hex.EncodeToString(hash.Sum(nil))
+	if soundSum != "" && s.SHA256 != soundSum {
+		return damaged(errChanged)
+	}
 	s.ModuleData, s.Libraries, s.Aux = reader.ModuleData, reader.Libraries, reader.Aux
 	s.sound = true
 	return nil

@@ -41,13 +41,17 @@ func NewCapacity(ctx context.Context, s *survey.Surveyor, c *survey.Cluster) (*C
 			target.servers = append(target.servers, n.Info.Server())
 		}
 	}
-	for i, n := range c.Serving() {
-		size, setting, err := n.MaxPayload(ctx)
-		if err != nil {
-			return nil, err
-		}
+	masters := c.Serving()
+	sizes, settings := make([]int64, len(masters)), make([]string, len(masters))
+	if err := retry.Each(masters, func(i int, n *survey.Node) (err error) {
+		sizes[i], settings[i], err = n.MaxPayload(ctx)
+		return err
+	}); err != nil {
+		return nil, err
+	}
+	for i, size := range sizes {
 		if i == 0 || size < target.maxPayload {
-			target.maxPayload, target.payloadSetting = size, setting
+			target.maxPayload, target.payloadSetting = size, settings[i]
 		}
 	}
 	return target, nil

@@ -62,6 +62,9 @@ func (t *Target) admit(ctx context.Context, n int, item func(i int) (string, []b
 	if fitting == n {
 		return n, nil
 	}
+	if err := t.window.drain(); err != nil { // the masters must have all earlier keys before they tell their memory
+		return 0, err
+	}
 	// The keys so far were counted with their worst case, so the masters probably have more room.
 	err = t.Surveyor.Until(ctx, func(c *survey.Cluster) error {
 		t.room = room{cluster: c, free: map[*survey.Node]int64{}, taken: time.Now()}
