@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"iter"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/internal/client/marks"
+	"github.com/slotmesh/slotmesh/internal/client/slotscan"
 	"github.com/slotmesh/slotmesh/internal/shared/sleep"
 )
 
@@ -29,8 +29,10 @@ func WithKeyType(name string) ScanOption {
 	return func(o *scanOptions) { o.keyType = strings.Clone(name) }
 }
 
-// WithScanCount sets roughly how many keys ScanAll reads at once and holds in memory. The default is 10,000.
-// It is the COUNT of each SCAN. ScanAll can exceed this number, especially while slots move.
+// WithScanCount sets the greatest COUNT of a SCAN. The default is 10,000.
+//
+// It also limits memory. ScanAll reads all masters at once, and lowers the COUNT so that together they return roughly this many
+// keys at most, or 10,000 if that is more. ScanAll can exceed this number, especially while slots move.
 func WithScanCount(keys int) ScanOption { return func(o *scanOptions) { o.count = keys } }
 
 // WithScanRate limits how many keys ScanAll reads per second in the whole cluster, including keys that do not
@@ -45,8 +47,11 @@ const defaultScanCount = 10_000
 // and "" matches all keys.
 //
 // A key that exists during the whole scan is returned at least once, even if slots move or masters fail meanwhile.
-// Keys can repeat. Those that are created, deleted or renamed meanwhile can be missing, and expired ones are left out.
-// Hooks see each page as a SCAN command. [WithScanCount] limits its memory, and [WithScanRate] its load.
+// Keys come in no particular order, and can repeat. Those that are created, deleted or renamed meanwhile can be missing, and
+// expired ones are left out.
+//
+// Each page comes from all masters at once, and hooks see it as one SCAN command. Nothing is sent while the body of your loop runs.
+// [WithScanCount] limits the memory of a scan, and [WithScanRate] its load.
 //
 // If the scan fails, the iterator returns an empty key with the error, and ends.
 //
@@ -76,13 +81,13 @@ func (c *Client) ScanAll(ctx context.Context, match string, opts ...ScanOption) 
 // pages runs a scan with the function `process`, and returns the keys of each page. It ends after an error.
 func (o *scanOptions) pages(ctx context.Context, match string, process redis.ProcessHook) iter.Seq2[[]string, error] {
 	return func(yield func([]string, error) bool) {
-		var read atomic.Int64
-		metered := marks.With(ctx, func(m *marks.Marks) { m.ScanMeter = &read })
+		iteration := &slotscan.Iteration{PageKeys: o.paced(defaultScanCount)}
+		marked := marks.With(ctx, func(m *marks.Marks) { m.Iteration = iteration })
 		for position := uint64(0); ; {
 			begun := time.Now()
-			read.Store(int64(o.pageSize())) // in case a hook replaces the context
-			cmd := redis.NewScanCmd(metered, nil, o.args(position, match)...)
-			if err := process(metered, cmd); err != nil {
+			iteration.Turn(position)
+			cmd := redis.NewScanCmd(marked, nil, o.args(position, match)...)
+			if err := process(marked, cmd); err != nil {
 				yield(nil, err)
 				return
 			}
@@ -92,7 +97,11 @@ func (o *scanOptions) pages(ctx context.Context, match string, process redis.Pro
 			}
 			position = next
 			if o.rate > 0 {
-				pause := time.Duration(read.Load())*time.Second/time.Duration(o.rate) - time.Since(begun)
+				read, ok := iteration.Read()
+				if !ok { // a hook has replaced the context
+					read = o.paced(o.count)
+				}
+				pause := time.Duration(read)*time.Second/time.Duration(o.rate) - time.Since(begun)
 				if err := sleep.For(ctx, pause); err != nil {
 					yield(nil, err)
 					return
@@ -108,20 +117,20 @@ func (o *scanOptions) args(position uint64, match string) []any {
 	if match != "" {
 		args = append(args, "match", match)
 	}
-	args = append(args, "count", int64(o.pageSize()))
+	args = append(args, "count", int64(o.paced(o.count)))
 	if o.keyType != "" {
 		args = append(args, "type", o.keyType)
 	}
 	return args
 }
 
-// pageSize returns the number of keys to read at once. With WithScanRate, a page is limited to a tenth of the keys of
+// paced limits a number of keys to read at once. With WithScanRate, a page has at most a tenth of the keys of
 // one second. Small pages spread the load on the nodes evenly over time.
-func (o *scanOptions) pageSize() int {
+func (o *scanOptions) paced(keys int) int {
 	if o.rate == 0 {
-		return o.count
+		return keys
 	}
-	return min(o.count, 1+o.rate/10)
+	return min(keys, 1+o.rate/10)
 }
 
 func scanOptionsOf(ctx context.Context, opts []ScanOption) (*scanOptions, error) {

@@ -57,9 +57,12 @@ func (c *Commands) runScanRequests(ctx context.Context, requests ...*slotscan.Re
 			if err := c.errorOtherThanRefusal(q.Cmds); err != nil {
 				return err
 			}
-			// If only some commands were sent again, they have run out of order, and maybe on another node.
+			// If only some commands were sent again, they have run out of order. And the router chooses a node for each of them.
 			first := sent[0]
-			if slices.ContainsFunc(sent[:len(q.Cmds)], func(one *Request) bool { return one.Attempts != first.Attempts }) {
+			apart := func(one *Request) bool {
+				return one.Attempts != first.Attempts || one.Addr != first.Addr || one.RunID != first.RunID
+			}
+			if slices.ContainsFunc(sent[:len(q.Cmds)], apart) {
 				again = append(again, q)
 			} else {
 				q.Addr, q.RunID = first.Addr, first.RunID
@@ -88,17 +91,19 @@ const minScanCount = 500
 
 // Scan returns one page of a scan over all keys of the cluster. A key that exists during the whole scan is returned at least once, even
 // if slots move or masters fail meanwhile. A cursor never expires, and another client can continue the scan with it.
-func (c *Commands) Scan(ctx context.Context, s slotscan.Args) (slotscan.Page, error) {
-	meter := marks.Of(ctx).ScanMeter
-	if s.Count == 0 || (c.servers.Rules().Slots && meter == nil) {
+func (c *Commands) Scan(ctx context.Context, s slotscan.Args) (page slotscan.Page, err error) {
+	iteration, _ := marks.Of(ctx).Iteration.(*slotscan.Iteration)
+	if s.Count == 0 || (c.servers.Rules().Slots && iteration == nil) {
 		s.Count = max(s.Count, minScanCount)
 	}
-	page, err := c.scanner.Next(ctx, s.Cursor, max(s.Count, 1), slotscan.Filter{Match: s.Match, Type: s.Type})
+	filter := slotscan.Filter{Match: s.Match, Type: s.Type}
+	if iteration != nil {
+		page, err = c.scanner.NextOf(ctx, iteration, s.Cursor, s.Count, filter)
+	} else {
+		page, err = c.scanner.Next(ctx, s.Cursor, s.Count, filter)
+	}
 	if err != nil {
 		return slotscan.Page{}, err
-	}
-	if meter != nil {
-		meter.Store(int64(page.Read))
 	}
 	if s.EmptyMatch {
 		page.Keys = slices.DeleteFunc(page.Keys, func(key string) bool { return key != "" })

@@ -8,7 +8,6 @@ package marks
 import (
 	"context"
 	"fmt"
-	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -62,8 +61,8 @@ type Marks struct {
 	HeldBy any
 	// Budget adds up the replies to all calls that make up one read.
 	Budget *conn.ReplyBudget
-	// ScanMeter marks the SCAN commands of an iterator. Their COUNT applies as it is, and each stores here how many keys it has read.
-	ScanMeter *atomic.Int64
+	// Iteration is the *slotscan.Iteration that the SCAN commands of an iterator continue.
+	Iteration any
 }
 
 // ReadMaster is the value of Marks.ReadFrom for routing.ReadMaster.

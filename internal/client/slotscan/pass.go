@@ -8,6 +8,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/hashtag"
+	"github.com/slotmesh/slotmesh/internal/client/decode"
 	"github.com/slotmesh/slotmesh/slotmap"
 )
 
@@ -45,6 +46,68 @@ func (p *pass) route(m *slotmap.Map) uint16 {
 	return p.slots.first()
 }
 
+// worthAPass reports whether SCAN is the best way to read some slots of a master. It is not if it would mostly read other keys.
+func worthAPass(slots, owned *slotSet) bool { return 2*slots.len() > owned.len() }
+
+// An opening is the first SCAN of a pass. It shares a round trip with the views before and after it, so a master with few keys
+// costs only that one.
+type opening struct {
+	scan  decode.ScanCmd
+	nodes *redis.StringCmd // the CLUSTER NODES behind it; nil for a plain server
+}
+
+// newOpening returns nil unless the slot map suggests that the next step is a pass.
+func (c *call) newOpening(ctx context.Context, n int) *opening {
+	m := c.SlotMap()
+	var owned slotSet
+	if shard := m.Shard(c.todo.first()); shard != nil {
+		owned.addRanges(shard.Ranges...)
+	}
+	if left := c.todo.and(&owned); !worthAPass(&left, &owned) {
+		return nil
+	}
+	o := &opening{scan: c.filter.Command(ctx, 0, n)}
+	if !isPlain(m) {
+		o.nodes = newNodesCmd(ctx)
+	}
+	return o
+}
+
+func (o *opening) cmds() []redis.Cmder {
+	switch {
+	case o == nil:
+		return nil
+	case o.nodes == nil:
+		return []redis.Cmder{o.scan}
+	default:
+		return []redis.Cmder{o.scan, o.nodes}
+	}
+}
+
+// beginPass reads the first keys of the pass. `before` is the view in the request that has carried the opening.
+func (c *call) beginPass(ctx context.Context, n int, first *opening, before *view) error {
+	plain := before.plain || before.replica
+	if first == nil || (before.assumed && !plain) { // such a view comes from a slot map that is newer than the opening
+		return c.continuePass(ctx, n)
+	}
+	if err := first.scan.Err(); err != nil {
+		return refusal{err}
+	}
+	if done := c.addScanned(first.scan, n); !done {
+		return nil
+	}
+	if plain {
+		return c.endPassAt(ctx, before) // one SCAN has read all keys, so no restart lies in the pass
+	}
+	if first.nodes != nil {
+		if after, err := parseView(first.nodes.Val()); err == nil {
+			after.addr, after.runID = before.addr, before.runID // a restart would have closed the connection
+			return c.endPassAt(ctx, after)
+		}
+	}
+	return c.endPass(ctx)
+}
+
 // continuePass sends one SCAN, and ends the pass if that was the last one.
 func (c *call) continuePass(ctx context.Context, n int) error {
 	p := c.pass
@@ -57,6 +120,15 @@ func (c *call) continuePass(ctx context.Context, n int) error {
 		c.restart()
 		return nil
 	}
+	if done := c.addScanned(cmd, n); !done {
+		return nil
+	}
+	return c.endPass(ctx)
+}
+
+// addScanned adds the reply to a SCAN with the COUNT n to the page. It reports whether that was the last SCAN of the pass.
+func (c *call) addScanned(cmd decode.ScanCmd, n int) (done bool) {
+	p := c.pass
 	keys, next := cmd.Val()
 	c.page.Read += len(keys)
 	if next != 0 {
@@ -67,19 +139,21 @@ func (c *call) continuePass(ctx context.Context, n int) error {
 	}
 	c.add(keys)
 	c.cursor = next
-	if next != 0 {
-		return nil
-	}
-	return c.endPass(ctx)
+	return next == 0
 }
 
-// endPass notes which slots the pass has read. Then it reads the slots that the master is migrating.
+// endPass asks the master for its view, and ends the pass with that.
 func (c *call) endPass(ctx context.Context) error {
-	p := c.pass
-	master, err := c.look(ctx, p.route(c.SlotMap()), p.addr)
+	master, err := c.look(ctx, c.pass.route(c.SlotMap()), c.pass.addr)
 	if err != nil {
 		return err
 	}
+	return c.endPassAt(ctx, master)
+}
+
+// endPassAt notes which slots the pass has read, given the view after it. Then it reads the slots that the master is migrating.
+func (c *call) endPassAt(ctx context.Context, master *view) error {
+	p := c.pass
 	whole := master.whole()
 	read := p.slots.and(&whole)
 	if master.addr != p.addr || master.identity != p.identity || read.empty() {

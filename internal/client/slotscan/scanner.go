@@ -9,8 +9,9 @@
 //
 // # Costs
 //
-// The client runs SCAN on one master after the other. Before and after that, it asks the master for its slots (CLUSTER
-// NODES) and its run ID (INFO), so a scan of a quiet cluster costs four more commands for each master. It departs from
+// Client.Scan runs SCAN on one master after the other, and Client.ScanAll on all at once: see Iteration. Before and after that,
+// the client asks the master for its slots (CLUSTER NODES) and its run ID (INFO). So a scan of a quiet cluster costs five more commands
+// and one more round trip for each master, or three more commands if one SCAN reads all its keys. It departs from
 // this in these cases:
 //   - A slot is moving, or has moved during the scan. It is read with CLUSTER GETKEYSINSLOT, on both masters if need be.
 //     Each key that matches then costs a TYPE command. If GETKEYSINSLOT is refused, the client uses SCAN instead.
@@ -19,7 +20,7 @@
 //   - The pattern contains a whole hash tag, as in {user:1}:*. Only that slot is read, or its master is scanned if the
 //     slot has more than 10,000 keys.
 //
-// Client.ScanAll and Client.Scan both work in this way. A server without cluster mode gets no CLUSTER commands. There Scan also accepts the
+// A server without cluster mode gets no CLUSTER commands. There Scan also accepts the
 // cursors of the server, and returns most large ones unchanged. A client without slots passes a COUNT below 500 on.
 // If HScan, SScan or ZScan must start again, they return an empty page whose cursor does that.
 //
@@ -108,13 +109,8 @@ func (s *Scanner) Next(ctx context.Context, cursor uint64, n int, filter Filter)
 		return Page{}, err
 	}
 	c := call{Scanner: s, progress: at, filter: filter}
-	for c.page.Read < n && !c.todo.empty() {
-		if err := c.step(ctx, n-c.page.Read); err != nil {
-			if r, ok := err.(refusal); ok {
-				err = r.error // a server's reply comes unchanged
-			}
-			return Page{}, err
-		}
+	if err := c.read(ctx, n); err != nil {
+		return Page{}, err
 	}
 	c.page.Next = s.cursors.replace(cursor, c.progress)
 	return c.page, nil
@@ -135,12 +131,25 @@ const (
 	maxRestarts = 10 // only matters for servers that refuse GETKEYSINSLOT
 )
 
-// A call is one call of Scanner.Next. It works on a copy of the progress, so the caller can repeat a page that fails.
+// A call reads one page, or one part of a page. It works on a copy of the progress, so the caller can repeat a page that fails.
 type call struct {
 	*Scanner
 	progress
 	filter Filter
 	page   Page
+}
+
+// read adds about n keys to the page, or fewer if no slots are left.
+func (c *call) read(ctx context.Context, n int) error {
+	for c.page.Read < n && !c.todo.empty() {
+		if err := c.step(ctx, n-c.page.Read); err != nil {
+			if r, ok := err.(refusal); ok {
+				return r.error // a server's reply comes unchanged
+			}
+			return err
+		}
+	}
+	return nil
 }
 
 // step adds about n keys to the page, or fewer if it reaches the end of a master.
@@ -159,12 +168,13 @@ func (c *call) step(ctx context.Context, n int) error {
 				"work only once and only in the client that has returned them: start it again. Reading slot by slot failed: %w", err)
 		}
 	}
-	master, err := c.masterOf(ctx, c.todo.first(), "")
+	first := c.newOpening(ctx, n)
+	master, err := c.masterOf(ctx, c.todo.first(), "", first.cmds()...)
 	if err != nil {
 		return err
 	}
 	p, left := newPass(master, &c.todo), c.todo.and(&master.owned)
-	if 2*p.slots.len() <= master.owned.len() { // SCAN would mostly read keys that are not needed
+	if !worthAPass(&p.slots, &master.owned) {
 		if p.slots.empty() {
 			return c.readSlots(ctx, &left, n, anySize)
 		}
@@ -173,7 +183,7 @@ func (c *call) step(ctx context.Context, n int) error {
 		}
 	}
 	c.pass, c.cursor = p, 0
-	err = c.continuePass(ctx, n)
+	err = c.beginPass(ctx, n, first, master)
 	if isRefusal(err) && redis.IsPermissionError(err) && c.pass != nil { // an ACL may permit GETKEYSINSLOT but not SCAN
 		c.pass, c.bySlot = nil, true
 		if other := c.readSlots(ctx, &c.todo, n, anySize); !isRefusal(other) {

@@ -2,6 +2,7 @@ package slotscan
 
 import (
 	"iter"
+	"math"
 	"math/bits"
 
 	"github.com/slotmesh/slotmesh/hashtag"
@@ -24,8 +25,10 @@ func (s *slotSet) empty() bool          { return *s == slotSet{} }
 
 func (s *slotSet) addRanges(ranges ...slotmap.Range) {
 	for _, r := range ranges {
-		for slot := r.First; slot <= r.Last; slot++ {
-			s.add(slot)
+		for slot := r.First; slot <= r.Last; {
+			last := min(r.Last, slot|63) // in the same word
+			s[slot/64] |= math.MaxUint64 >> (63 - (last - slot)) << (slot % 64)
+			slot = last + 1
 		}
 	}
 }

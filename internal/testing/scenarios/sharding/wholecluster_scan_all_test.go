@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,9 +18,11 @@ import (
 
 	"github.com/slotmesh/slotmesh"
 	"github.com/slotmesh/slotmesh/batch"
+	"github.com/slotmesh/slotmesh/clustertest"
 	"github.com/slotmesh/slotmesh/hashtag"
 	"github.com/slotmesh/slotmesh/internal/testing/integration"
 	"github.com/slotmesh/slotmesh/internal/testing/scenarios/harness"
+	"github.com/slotmesh/slotmesh/internal/testing/testseed"
 )
 
 // scanAll returns how often ScanAll returned each key.
@@ -65,6 +68,123 @@ func TestScanRateIsLimited(t *testing.T) {
 			last = err
 		}
 		require.ErrorIs(c.T, last, context.DeadlineExceeded)
+	})
+}
+
+func TestScanAllReadsAllMastersAtOnce(t *testing.T) {
+	for keys, roundTrips := range map[int]int{30: 1, 3000: 13} { // 11 pages of the largest master, and the check at its end
+		t.Run(strconv.Itoa(keys), func(t *testing.T) {
+			harness.Embedded(t, func(c *harness.Cluster) {
+				want := spread(c, keys)
+				scanAll(c, c.Context(), "") // opens the connections
+				c.SetLatency(10 * time.Millisecond)
+				began := time.Now()
+				require.NoError(c.T, c.Client.Ping(c.Context()).Err())
+				roundTrip := time.Since(began)
+				began = time.Now()
+				require.Equal(c.T, want, scanAll(c, c.Context(), "", slotmesh.WithScanCount(100)))
+				require.LessOrEqual(c.T, time.Since(began), time.Duration(roundTrips)*roundTrip)
+			})
+		})
+	}
+}
+
+func TestPageOfScanAllDoesNotGrowWithTheMasters(t *testing.T) {
+	harness.Config{Masters: 8}.Embedded(t, func(c *harness.Cluster) {
+		want, largest := spread(c, 30_000), 0
+		c.Client.AddHook(commandHook(func(ctx context.Context, cmd redis.Cmder, next redis.ProcessHook) error {
+			err := next(ctx, cmd)
+			keys, _ := cmd.(*redis.ScanCmd).Val()
+			largest = max(largest, len(keys))
+			return err
+		}))
+		for count, page := range map[int]int{100: 800, 5000: 10_000, 20_000: 20_000} {
+			largest = 0
+			require.Equal(c.T, want, scanAll(c, c.Context(), "", slotmesh.WithScanCount(count)))
+			require.InEpsilon(c.T, page, largest, 0.1, "count %d", count)
+		}
+	})
+}
+
+func TestScanAllMissesNoKeyWhateverAHookDoesWithItsPages(t *testing.T) {
+	pages := 0
+	for name, hook := range map[string]commandHook{
+		"repeats each page": func(ctx context.Context, cmd redis.Cmder, next redis.ProcessHook) error {
+			return cmp.Or(next(ctx, cmd), next(ctx, cmd))
+		},
+		"scans with the same context": func(ctx context.Context, cmd redis.Cmder, next redis.ProcessHook) error {
+			return cmp.Or(next(ctx, redis.NewScanCmd(ctx, nil, "scan", 0, "count", 7)), next(ctx, cmd))
+		},
+		"replaces the context": func(_ context.Context, cmd redis.Cmder, next redis.ProcessHook) error {
+			return next(context.Background(), cmd)
+		},
+		"replaces some contexts": func(ctx context.Context, cmd redis.Cmder, next redis.ProcessHook) error {
+			pages++
+			if pages%3 == 0 {
+				ctx = context.Background()
+			}
+			return next(ctx, cmd)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			harness.Embedded(t, func(c *harness.Cluster) {
+				want := spread(c, 1000)
+				c.Client.AddHook(hook)
+				found := scanAll(c, c.Context(), "", slotmesh.WithScanCount(50))
+				requireAllFound(c, want, found)
+				if name != "replaces some contexts" {
+					require.Equal(c.T, want, found, "no key comes twice")
+				}
+			})
+		})
+	}
+}
+
+func TestScanAllSendsNothingBetweenItsPagesOrAfterABreak(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		spread(c, 1000)
+		scans := c.CountRequests(clustertest.Selector{Command: "scan"})
+		for _, err := range c.Client.ScanAll(c.Context(), "", slotmesh.WithScanCount(10)) {
+			require.NoError(c.T, err)
+			time.Sleep(time.Second)
+			break
+		}
+		time.Sleep(time.Second)
+		require.Equal(c.T, len(c.Masters()), scans.Hits())
+	})
+}
+
+func TestFailureAtOneMasterEndsScanAllAlthoughAnotherHangs(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		spread(c, 100)
+		c.AnswerAll(clustertest.Selector{Addr: c.Masters()[2], Command: "scan"}, "ERR out of order")
+		defer c.PauseNodes(c.Masters()[0])()
+		began, errs := time.Now(), []error(nil)
+		for _, err := range c.Client.ScanAll(c.Context(), "") {
+			errs = append(errs, err)
+		}
+		require.Len(c.T, errs, 1)
+		require.ErrorContains(c.T, errs[0], "out of order")
+		require.Zero(c.T, time.Since(began))
+	})
+}
+
+func TestSized_ScanAllMissesNoKeyIfTheClusterChangesAfterEveryPage(t *testing.T) {
+	harness.Config{Replicas: 1}.Embedded(t, func(c *harness.Cluster) {
+		want, client := spread(c, integration.Size(500, 2000)), c.Connect()
+		random := rand.New(rand.NewPCG(testseed.First(c.T), 0))
+		client.AddHook(commandHook(func(ctx context.Context, cmd redis.Cmder, next redis.ProcessHook) error {
+			defer changeCluster(c, random, len(want))
+			return next(ctx, cmd)
+		}))
+		for range 2 { // the second scan begins with scattered slots
+			found := make(map[string]int)
+			for key, err := range client.ScanAll(c.T.Context(), "", slotmesh.WithScanCount(len(want)/10)) {
+				require.NoError(c.T, err)
+				found[key]++
+			}
+			requireAllFound(c, want, found)
+		}
 	})
 }
 
