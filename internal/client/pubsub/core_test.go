@@ -134,7 +134,7 @@ func received(s *Subscriber) string {
 	defer s.mu.Unlock()
 	buf, n := make([]byte, 1<<16), 0
 	for s.size > 0 {
-		n += s.take(buf[n:])
+		n += s.take(buf[n:], 0)
 	}
 	return strings.ReplaceAll(string(buf[:n]), "\r\n", " ")
 }

@@ -2,7 +2,6 @@ package pubsub
 
 import (
 	"fmt"
-	"slices"
 	"strconv"
 
 	"github.com/slotmesh/slotmesh/internal/shared/resp"
@@ -18,7 +17,7 @@ const maxReserved = 2 << 20
 // A splitter cuts a stream of bytes into frames.
 type splitter struct {
 	scan    resp.Scanner
-	partial []byte // beginning of a frame whose end is still missing
+	partial frame // beginning of a frame whose end is still missing
 }
 
 // add processes p, the next bytes of the stream. It calls f for each frame that is now complete. The caller may
@@ -29,10 +28,7 @@ func (s *splitter) add(p []byte, f func(frame)) error {
 		if err != nil {
 			return err
 		}
-		if !complete {
-			s.partial = slices.Grow(s.partial, n+min(s.scan.Missing(), maxReserved))
-		}
-		s.partial = append(s.partial, p[:n]...)
+		s.partial = append(s.partial.grow(n+min(s.scan.Missing(), maxReserved)), p[:n]...)
 		p = p[n:]
 		if !complete {
 			return nil
@@ -45,6 +41,16 @@ func (s *splitter) add(p []byte, f func(frame)) error {
 		f(whole)
 	}
 	return nil
+}
+
+// buffer returns where to read the next bytes of the stream: into buf, or straight into a large frame that has begun. The latter
+// never takes bytes of the next frame, because a complete frame can be recycled at once.
+func (s *splitter) buffer(buf []byte) []byte {
+	begun := len(s.partial)
+	if rest := min(s.scan.Missing(), cap(s.partial)-begun); rest > len(buf) {
+		return s.partial[begun : begun+rest]
+	}
+	return buf
 }
 
 // A push is a parsed frame that a node sends to a subscriber.
@@ -61,16 +67,22 @@ func parsePush(f frame) (p push, ok bool) {
 	if !ok || n < 2 {
 		return p, false
 	}
-	texts := [...]*string{&p.word, &p.name, &p.channel}
-	for _, text := range texts[:min(n, len(texts))] {
-		v := resp.ReadValue(f[at:])
-		if v.Size == 0 {
-			return p, len(p.word) > 0
-		}
-		*text = v.Text(true)
-		at += v.Size
+	p.word, f = cutText(f[at:])
+	p.name, f = cutText(f)
+	if p.word == kinds[Pattern].message {
+		p.channel, _ = cutText(f)
 	}
-	return p, true
+	return p, p.word != ""
+}
+
+// cutText returns the text of the first element of f without copying it, and the remaining elements.
+func cutText(f frame) (text string, rest frame) {
+	text, size := resp.ReadBulk(f, true)
+	if size == 0 {
+		v := resp.ReadValue(f)
+		text, size = v.Text(true), v.Size
+	}
+	return text, f[size:]
 }
 
 // parseRequest returns the words of a request.

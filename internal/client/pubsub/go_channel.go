@@ -42,14 +42,21 @@ func (q *queue) meansDrop(pause time.Duration) bool {
 	return pause >= defaultSendTimeout
 }
 
-// noticeDrop puts a confirmation ahead of all unread frames if go-redis has dropped the last frame. If it drops that
-// confirmation too, the next call repeats it. The reader's goroutine must call it, with q.mu locked.
-func (q *queue) noticeDrop() {
-	f := q.last
-	q.last = nil
-	if f == nil || !q.meansDrop(time.Since(q.lastAt)) {
-		return
+// finishLast is called when the reader comes back for more. The reader's goroutine must call it, with q.mu locked.
+func (q *queue) finishLast(now time.Duration) {
+	last := q.last
+	q.last = entry{}
+	if last.frame != nil && q.meansDrop(now-q.lastAt) {
+		q.noticeDrop(last.frame)
 	}
+	if last.private {
+		last.recycle()
+	}
+}
+
+// noticeDrop puts a confirmation ahead of all unread frames, because go-redis has dropped f. If it drops that
+// confirmation too, the next call repeats it. The caller must hold q.mu.
+func (q *queue) noticeDrop(f frame) {
 	got, _ := parsePush(f)
 	for kind, k := range kinds {
 		switch got.word {
@@ -62,10 +69,10 @@ func (q *queue) noticeDrop() {
 	}
 }
 
-// handOut is called when the reader has got all of f. The caller must hold q.mu.
-func (q *queue) handOut(f frame) {
-	if resp.Kind(f[0]) != resp.Error {
-		q.last, q.lastAt = f, time.Now()
+// handOut is called when the reader has got all of e. Only a push can go to the Go channel. The caller must hold q.mu.
+func (q *queue) handOut(e entry, now time.Duration) {
+	if resp.Kind(e.frame[0]) == resp.Array {
+		q.last, q.lastAt = e, now
 	}
 }
 

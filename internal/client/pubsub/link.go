@@ -127,9 +127,10 @@ func (l *link) read(nc net.Conn) error {
 	frames.scan.Limits = l.hub.opts.ReplyLimits
 	buf := make([]byte, readBuffer)
 	for {
-		n, err := nc.Read(buf)
+		p := frames.buffer(buf)
+		n, err := nc.Read(p)
 		if n > 0 {
-			if invalid := l.receive(&frames, buf[:n]); invalid != nil {
+			if invalid := l.receive(&frames, p[:n]); invalid != nil {
 				return invalid
 			}
 		}

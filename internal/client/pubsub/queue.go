@@ -27,11 +27,12 @@ const keepFrames = 1 << 10
 // of that subscription.
 type queue struct {
 	dropped *atomic.Int64 // number of messages that all queues have dropped
+	created time.Time     // the origin of queue.clock
 
 	mu      sync.Mutex // guards the fields below
 	changed sync.Cond  // wakes Read
 	limit   int        // maximum size in bytes; messages that do not fit are dropped
-	frames  []frame    // frames[head:] are unread
+	frames  []entry    // frames[head:] are unread
 	head    int
 	offset  int // number of bytes of frames[head] that were read
 	size    int // size of the unread frames in bytes
@@ -41,19 +42,25 @@ type queue struct {
 	owed map[Topic]int
 
 	// See go_channel.go for these fields.
-	last        frame                        // the frame that the previous Read has completed, or nil
-	lastAt      time.Time                    // when it did that
+	last        entry                        // the frame that the previous Read has completed, if any
+	lastAt      time.Duration                // when it did that; see queue.clock
 	counts      [len(kinds)]int              // the subscription count at the last message of each Kind
 	sendTimeout func() (time.Duration, bool) // may be nil
 
 	deadline time.Time   // deadline of Read; zero means no deadline
-	timer    *time.Timer // wakes Read at the deadline
+	timer    *time.Timer // wakes Read at the deadline that it had when it last waited
 	timedOut bool        // the last Read ended at its deadline
 	closed   bool
 }
 
+// An entry is a frame in a queue.
+type entry struct {
+	frame
+	private bool // nobody else has the frame, so it is recycled when it has been read
+}
+
 func newQueue(limit int, dropped *atomic.Int64) *queue {
-	q := &queue{limit: limit, dropped: dropped, owed: make(map[Topic]int)}
+	q := &queue{limit: limit, dropped: dropped, created: time.Now(), owed: make(map[Topic]int)}
 	q.changed.L = &q.mu
 	return q
 }
@@ -78,15 +85,15 @@ func (q *queue) hasTimedOut() bool {
 	return q.timedOut
 }
 
-// message queues the message f for the topic t.
+// message queues the message m for the topic t.
 //
 // If the queue is full, the message is dropped. The subscriber later gets a repeated "subscribe" reply, which tells it
 // that messages are missing. That reply contains the number of subscriptions, so the caller passes it as `count`.
-func (q *queue) message(t Topic, count int, f frame) {
+func (q *queue) message(t Topic, count int, m entry) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.counts[t.Kind] = count
-	if !q.fits(f, q.limit) {
+	if !q.fits(m.frame, q.limit) {
 		q.owed[t] = count
 		q.dropped.Add(1)
 		return
@@ -94,7 +101,7 @@ func (q *queue) message(t Topic, count int, f frame) {
 	if _, ok := q.owed[t]; ok {
 		q.confirm(t, count)
 	}
-	q.append(f)
+	q.append(m)
 }
 
 // subscribed queues a confirmation of the subscription to t. If the queue is full, the confirmation is postponed.
@@ -124,7 +131,7 @@ func (q *queue) reply(f frame) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.fits(f, q.limit+defaultQueueSize) {
-		q.append(f)
+		q.append(entry{frame: f})
 	}
 }
 
@@ -137,17 +144,17 @@ func (q *queue) fits(f frame, limit int) bool {
 // confirm queues a message that confirms the subscription to t. The caller must hold q.mu.
 func (q *queue) confirm(t Topic, count int) {
 	delete(q.owed, t)
-	q.append(confirmation(kinds[t.Kind].subscribe, &t.Name, count))
+	q.append(entry{frame: confirmation(kinds[t.Kind].subscribe, &t.Name, count)})
 }
 
 // append adds a frame to the queue. The caller must hold q.mu.
-func (q *queue) append(f frame) {
+func (q *queue) append(e entry) {
 	if q.closed {
 		return
 	}
-	q.frames = append(q.frames, f)
-	q.size += len(f)
-	if resp.Kind(f[0]) == resp.Error {
+	q.frames = append(q.frames, e)
+	q.size += len(e.frame)
+	if resp.Kind(e.frame[0]) == resp.Error {
 		q.errors++
 	}
 	q.changed.Signal()
@@ -155,7 +162,7 @@ func (q *queue) append(f frame) {
 
 // prepend makes f the next frame. No frame may be partly read. The caller must hold q.mu.
 func (q *queue) prepend(f frame) {
-	q.frames = slices.Insert(q.frames, q.head, f)
+	q.frames = slices.Insert(q.frames, q.head, entry{frame: f})
 	q.size += len(f)
 }
 
@@ -165,10 +172,11 @@ func (q *queue) prepend(f frame) {
 // frame would confuse go-redis: it keeps the connection but forgets what it has parsed, so it would treat the rest of
 // the frame as the next reply.
 func (q *queue) Read(p []byte) (n int, err error) {
+	now := q.clock()
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.timedOut = false
-	q.noticeDrop()
+	q.finishLast(now)
 	for {
 		switch {
 		case q.closed:
@@ -178,30 +186,34 @@ func (q *queue) Read(p []byte) (n int, err error) {
 				q.timedOut = true
 				return 0, os.ErrDeadlineExceeded
 			}
-			return q.take(p), nil
+			return q.take(p, now), nil
 		case len(p) == 0:
 			return 0, nil
 		case q.size > 0:
-			return q.take(p), nil
+			return q.take(p, now), nil
 		}
-		q.changed.Wait()
+		q.wait()
+		now = q.clock()
 	}
 }
 
+// clock returns the age of the queue. That reads one clock, where time.Now reads two, and Read needs the time for each message.
+func (q *queue) clock() time.Duration { return time.Since(q.created) }
+
 // take copies unread bytes of the next frame to p, and removes them from the queue. The caller must hold q.mu.
-func (q *queue) take(p []byte) (n int) {
-	f := q.frames[q.head]
+func (q *queue) take(p []byte, now time.Duration) (n int) {
+	f := q.frames[q.head].frame
 	n = copy(p, f[q.offset:])
 	q.offset += n
 	if q.offset < len(f) {
 		return n
 	}
-	q.handOut(f)
+	q.handOut(q.frames[q.head], now)
 	q.size -= len(f)
 	if resp.Kind(f[0]) == resp.Error {
 		q.errors--
 	}
-	q.frames[q.head] = nil
+	q.frames[q.head] = entry{}
 	q.head++
 	q.offset = 0
 	if q.head > len(q.frames)/2 {
@@ -228,18 +240,21 @@ func (q *queue) SetReadDeadline(t time.Time) error {
 		return net.ErrClosed
 	}
 	q.deadline = t
-	if q.timer != nil {
-		q.timer.Stop()
-	}
-	if !t.IsZero() {
-		if q.timer == nil {
-			q.timer = time.AfterFunc(time.Until(t), q.wake)
-		} else {
-			q.timer.Reset(time.Until(t))
-		}
-	}
 	q.changed.Broadcast()
 	return nil
+}
+
+// wait waits for a change of the queue, or for the deadline. go-redis sets a deadline for each message, so only a Read that must
+// wait pays for a timer. The caller must hold q.mu.
+func (q *queue) wait() {
+	if !q.deadline.IsZero() {
+		if q.timer == nil {
+			q.timer = time.AfterFunc(time.Until(q.deadline), q.wake)
+		} else {
+			q.timer.Reset(time.Until(q.deadline))
+		}
+	}
+	q.changed.Wait()
 }
 
 // wake wakes up a waiting Read, so that Read checks its deadline again.
@@ -254,7 +269,7 @@ func (q *queue) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.closed = true
-	q.frames, q.head, q.size, q.last = nil, 0, 0, nil
+	q.frames, q.head, q.size, q.last = nil, 0, 0, entry{}
 	clear(q.owed)
 	if q.timer != nil {
 		q.timer.Stop()

@@ -19,7 +19,7 @@ func TestFullQueueDropsMessagesAndTellsIt(t *testing.T) {
 	var dropped atomic.Int64
 	q := newQueue(10*10, &dropped)
 	for i := range 15 {
-		q.message(news, 1, fmt.Appendf(nil, "message %02d", i))
+		q.message(news, 1, entry{frame: fmt.Appendf(nil, "message %02d", i)})
 	}
 	require.EqualValues(t, 5, dropped.Load())
 	buf := make([]byte, 10)
@@ -28,7 +28,7 @@ func TestFullQueueDropsMessagesAndTellsIt(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, fmt.Sprintf("message %02d", i), string(buf[:n]))
 	}
-	q.message(news, 1, frame("later"))
+	q.message(news, 1, entry{frame: frame("later")})
 	rest := make([]byte, 1000)
 	for _, want := range []frame{confirmation("subscribe", &news.Name, 1), frame("later")} {
 		n, err := q.Read(rest)
@@ -50,7 +50,7 @@ func TestQueueIsBoundedForAReaderThatOnlySendsCommands(t *testing.T) {
 
 func TestLargeMessageFitsIntoAnEmptyQueue(t *testing.T) {
 	q := newQueue(10, new(atomic.Int64))
-	q.message(news, 1, frame(strings.Repeat("x", 1000)))
+	q.message(news, 1, entry{frame: frame(strings.Repeat("x", 1000))})
 	n, err := q.Read(make([]byte, 2000))
 	require.NoError(t, err)
 	require.Equal(t, 1000, n)
@@ -84,4 +84,17 @@ func TestSmallLimitDropsNoReplies(t *testing.T) {
 		q.unsubscribed(news, confirmation("unsubscribe", &news.Name, 0))
 	}
 	require.Len(t, q.frames, 1000)
+}
+
+func TestWaitingReadFollowsItsLatestDeadline(t *testing.T) {
+	for _, latest := range []time.Duration{2 * time.Second, time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			q, start := newQueue(1000, new(atomic.Int64)), time.Now()
+			require.NoError(t, q.SetReadDeadline(start.Add(time.Minute)))
+			time.AfterFunc(time.Second, func() { _ = q.SetReadDeadline(start.Add(latest)) })
+			_, err := q.Read(make([]byte, 10))
+			require.ErrorIs(t, err, os.ErrDeadlineExceeded)
+			require.Equal(t, latest, time.Since(start))
+		})
+	}
 }
