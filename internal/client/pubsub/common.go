@@ -24,6 +24,7 @@ type common struct {
 	checked     time.Time  // when a hub last did that, or had the slot map checked
 	replicas    []string   // those that the next check must cover
 	pings       map[string]lastPing
+	failed      map[string]time.Time // when a hub has last found that its default node does not work
 }
 
 // A lastPing is the last PING that has tested a node for all hubs.
@@ -33,7 +34,7 @@ type lastPing struct {
 }
 
 func newCommon() *common {
-	return &common{variation: 0.75 + random.Rand.Float64()/2, pings: make(map[string]lastPing)}
+	return &common{variation: 0.75 + random.Rand.Float64()/2, pings: make(map[string]lastPing), failed: make(map[string]time.Time)}
 }
 
 func (c *common) lastDefaultNode() string {
@@ -46,6 +47,19 @@ func (c *common) noteDefaultNode(addr string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.defaultNode = addr
+}
+
+func (c *common) noteFailure(addr string, now time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.failed[addr] = now
+}
+
+// hasFailed reports whether a hub has given up the node at addr so recently that it would still avoid the node itself.
+func (c *common) hasFailed(addr string, now time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return now.Sub(c.failed[addr]) < connectTimeout
 }
 
 // takeRefresh reports whether the caller should request a slot map, because no hub has done so for the time `every`.
@@ -97,9 +111,10 @@ func (c *common) notePong(addr string) {
 	c.pings[addr] = lastPing{sent: c.pings[addr].sent, answered: true}
 }
 
-// forgetPings forgets the nodes that no hub tests any more.
-func (c *common) forgetPings(now time.Time) {
+// forgetNodes forgets the nodes that no hub tests or avoids any more.
+func (c *common) forgetNodes(now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	maps.DeleteFunc(c.pings, func(_ string, last lastPing) bool { return now.Sub(last.sent) > maxQuiet })
+	maps.DeleteFunc(c.failed, func(_ string, at time.Time) bool { return now.Sub(at) >= connectTimeout })
 }

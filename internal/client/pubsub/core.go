@@ -23,6 +23,8 @@ type core struct {
 	topics      map[Topic]*subscription
 	nodes       map[string]*node // keyed by address
 	defaultNode string           // address of the default node, which gets the new subscriptions that any node can serve (SUBSCRIBE and PSUBSCRIBE)
+	classic     int              // number of such subscriptions
+	homeSlot    uint16           // slot of the first of them; see bestDefaultNode
 	seq         uint64           // sequence number of the last request sent to any node
 	placements  int              // counter for placement.number
 
@@ -119,6 +121,7 @@ func (c *core) subscribe(s *Subscriber, topics []Topic, now time.Time) {
 		if sub == nil {
 			sub = &subscription{topic: t}
 			c.topics[t] = sub
+			c.addClassic(t)
 			c.interrupt(sub, now)
 			c.plan(sub)
 		}
@@ -137,6 +140,17 @@ func (c *core) subscribe(s *Subscriber, topics []Topic, now time.Time) {
 		}
 	}
 	c.placeTopics(now)
+}
+
+// addClassic counts a new subscription if any node can serve it.
+func (c *core) addClassic(t Topic) {
+	if !t.anyNode() {
+		return
+	}
+	if c.classic == 0 {
+		c.homeSlot = hashtag.Slot(t.Name)
+	}
+	c.classic++
 }
 
 // drop marks p, a subscription on one node, as no longer needed. It unsubscribes from that node.

@@ -18,8 +18,8 @@ const maxOwnHubs = 16
 // ErrClosed is the error of Hubs.Dial after Close.
 var ErrClosed = errors.New("pub/sub is closed")
 
-// Hubs manage all subscriptions of a client. While there are none, they have no connections and no goroutines. They are
-// safe for concurrent use.
+// Hubs manage all subscriptions of a client. Soon after the last one, they have no connections and no goroutines.
+// They are safe for concurrent use.
 type Hubs struct {
 	opts   Options
 	common *common
@@ -84,7 +84,7 @@ func (hs *Hubs) list() []*hub {
 // SetSlots must be called for each new slot map. It never waits.
 func (hs *Hubs) SetSlots(slots *slotmap.Map) {
 	hs.common.slots.Store(slots)
-	hs.common.forgetPings(time.Now())
+	hs.common.forgetNodes(time.Now())
 	for _, h := range hs.list() {
 		h.signal()
 	}

@@ -163,6 +163,7 @@ func (c *core) send(list *commandList, now time.Time) {
 
 func (c *core) sendCommand(key commandKey, placements []*placement, now time.Time) {
 	n := key.node
+	n.used = now
 	c.seq++
 	r := request{seq: c.seq, word: kinds[key.kind].unsubscribe, sent: now}
 	if key.begin {

@@ -41,7 +41,7 @@ func (c *core) tick(now time.Time) {
 	}
 	c.placeTopics(now)
 	for _, n := range c.nodes {
-		c.tidy(n)
+		c.tidy(n, now)
 	}
 }
 
@@ -135,8 +135,12 @@ func (c *core) pingIfQuiet(n *node, now time.Time) {
 	}
 }
 
+// keepIdle is how long a connection without subscriptions waits for the next one, which then needs no dial. Any longer, and the
+// connection would need a PING.
+const keepIdle = pingAfter
+
 // tidy closes the connection to n if nothing needs it. It forgets n if n has also left the cluster.
-func (c *core) tidy(n *node) {
+func (c *core) tidy(n *node, now time.Time) {
 	if len(n.placements)+len(n.waiting)+len(n.parked) > 0 {
 		return
 	}
@@ -145,6 +149,11 @@ func (c *core) tidy(n *node) {
 	}
 	if n.state == connecting && len(c.topics) > 0 {
 		return // let the dial finish: if this node connects first, it may become the node for SUBSCRIBE and PSUBSCRIBE (c.defaultNode)
+	}
+	usable := n.state == connected && !n.suspect && c.isMember(n.addr)
+	if end := n.used.Add(keepIdle); usable && now.Before(end) {
+		c.callAt(end)
+		return
 	}
 	if n.state != disconnected {
 		c.net.disconnect(n)

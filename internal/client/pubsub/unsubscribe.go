@@ -78,6 +78,9 @@ func (c *core) remove(sub *subscription, s *Subscriber) (last bool) {
 // end ends a subscription that nobody uses. The caller must then call c.placeTopics.
 func (c *core) end(sub *subscription) {
 	delete(c.topics, sub.topic)
+	if sub.topic.anyNode() {
+		c.classic--
+	}
 	delete(c.unused, sub)
 	delete(c.interrupted, sub)
 	sub.failure = failure{}

@@ -20,16 +20,16 @@ const ownConnections = 16
 
 func TestBurstOnOneChannelCostsNoMessageOfAnother(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
-		ctx := c.Context()
-		quiet := listenToAll(c, c.Client.Subscribe(ctx, "orders"))
+		ctx, orders, feed := c.Context(), harness.KeyOn(0, "orders"), harness.KeyOn(0, "feed")
+		quiet := listenToAll(c, c.Client.Subscribe(ctx, orders))
 		for range 2 * ownConnections {
-			listenToAll(c, c.Client.Subscribe(ctx, "feed"))
+			listenToAll(c, c.Client.Subscribe(ctx, feed))
 		}
 		home := subscriberNodes(c)[0]
 		c.MustDo(home, "config", "set", "client-output-buffer-limit", "pubsub 16kb 0 0")
 		for n := range 10 {
-			c.MustDo(home, "publish", "feed", strings.Repeat("x", 64<<10))
-			c.MustDo(home, "publish", "orders", n)
+			c.MustDo(home, "publish", feed, strings.Repeat("x", 64<<10))
+			c.MustDo(home, "publish", orders, n)
 		}
 		time.Sleep(5 * time.Second)
 
@@ -76,11 +76,59 @@ func TestShortLivedPubSubsReuseAConnection(t *testing.T) {
 	})
 }
 
+func TestPubSubsThatTakeTurnsAtTheMastersKeepTheirConnections(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		c.OpenConnections(c.Client)
+		before := c.Network.Dials(c.Masters()[0])
+		for i := range 100 {
+			ps := c.Client.SSubscribe(c.Context(), harness.KeyOn(i%3, "reply"))
+			awaitSubscriptions(c, ps, 1)
+			require.NoError(t, ps.Close())
+			time.Sleep(200 * time.Millisecond)
+		}
+		require.Equal(t, 1, c.Network.Dials(c.Masters()[0])-before)
+		time.Sleep(time.Second)
+		require.Zero(t, c.Client.Stats().PubSub.Conns)
+	})
+}
+
+func TestPubSubSubscribesWhereItsFirstChannelIsPublished(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		ctx := c.Context()
+		for i := range 9 {
+			first, second := harness.KeyOn(i%3, fmt.Sprint("first", i)), harness.KeyOn((i+1)%3, fmt.Sprint("second", i))
+			ps := c.Client.Subscribe(ctx, first, second)
+			require.EqualValues(t, 1, c.Client.Publish(ctx, first, "x").Val(), "PUBLISH counts the subscribers at its own node")
+			require.EqualValues(t, 1, c.MustDo(c.Masters()[i%3], "publish", second, "x"), "one connection has all channels")
+			if i%2 == 0 {
+				require.NoError(t, ps.Close())
+			}
+		}
+	})
+}
+
+func TestOnlyTheFirstPubSubWaitsForTheHungMasterOfItsChannel(t *testing.T) {
+	harness.Embedded(t, func(c *harness.Cluster) {
+		client, channel := c.Connect(), harness.KeyOn(0, "news")
+		require.NoError(t, client.Ready(c.Context()))
+		defer c.PauseNodes(c.Masters()[0])()
+		for i := range 5 {
+			began := time.Now()
+			awaitSubscriptions(c, client.Subscribe(c.Context(), channel), 1)
+			if i == 0 {
+				require.LessOrEqual(t, time.Since(began), 2*time.Second)
+			} else {
+				require.Zero(t, time.Since(began))
+			}
+		}
+	})
+}
+
 func TestManyPubSubsAskHardlyMoreThanOne(t *testing.T) {
 	harness.Embedded(t, func(c *harness.Cluster) {
 		client := c.Connect(func(o *slotmesh.Options) { o.RefreshInterval = -1 })
 		for i := range ownConnections + 1 {
-			listen(c, client.Subscribe(c.Context(), fmt.Sprint("room:", i)))
+			listen(c, client.Subscribe(c.Context(), harness.KeyOn(0, fmt.Sprint("room:", i))))
 			time.Sleep(130 * time.Millisecond)
 		}
 		count := func(command string) *clustertest.ActiveFault {
