@@ -40,6 +40,7 @@ type planMemory struct {
 	partOf        []uint16
 	positions     []int
 	groups        []Group
+	perKey        perKeyMemory
 	rounds        rounds
 	senders       []sender
 }
@@ -52,12 +53,13 @@ const maxKept = 16 << 10
 // recycle makes mem available to other calls. The plans that are stored in mem must not be used
 // afterwards.
 func (mem *planMemory) recycle() {
-	if cap(mem.positions) > maxKept {
+	if max(cap(mem.positions), cap(mem.perKey.places)) > maxKept {
 		return
 	}
 	mem.rounds = rounds{}
 	clear(mem.senders)
 	clear(mem.groups) // let the garbage collector free the address strings in the groups
+	clear(mem.perKey.groups)
 	planMemories.Put(mem)
 }
 
@@ -134,4 +136,46 @@ func (mem *planMemory) groupByNode(m *slotmap.Map, parts []Part) ([]Part, []Grou
 	}
 	mem.sorted, mem.groups = sorted, groups
 	return sorted, groups
+}
+
+// perKeyMemory holds the buffers of onePartPerKey.
+type perKeyMemory struct {
+	places    []place // by the position of the key
+	positions []int
+	parts     []Part
+	groups    []Group
+}
+
+// A place says where a key is in a plan.
+type place struct {
+	slot  uint16
+	group uint16 // its index plus one; 0 if the plan lacks the key
+}
+
+// onePartPerKey returns the parts and groups of p, but with a part for each key. The call has n keys. Each node gets its keys in
+// the caller's order: in the order of their slots, each step of a large call would miss the processor's cache.
+func (mem *planMemory) onePartPerKey(p *Plan, n int) ([]Part, []Group) {
+	m := &mem.perKey
+	m.places, m.groups = resize(m.places, n), resize(m.groups, len(p.groups))
+	m.positions, m.parts = slices.Grow(m.positions[:0], p.keys), resize(m.parts, p.keys)
+	clear(m.places)
+	taken := 0
+	for g, group := range p.groups {
+		first := taken
+		for _, part := range group.Parts {
+			for _, i := range part.Keys {
+				m.places[i] = place{part.Slot, uint16(g + 1)}
+			}
+			taken += len(part.Keys)
+		}
+		m.groups[g] = Group{Addr: group.Addr, Parts: m.parts[first:first:taken]}
+	}
+	for i, at := range m.places {
+		if at.group > 0 {
+			m.positions = append(m.positions, i)
+			g := &m.groups[at.group-1]
+			g.Parts = append(g.Parts, Part{Slot: at.slot, Keys: slices.Clip(m.positions[len(m.positions)-1:])})
+		}
+	}
+	return m.parts[:taken], m.groups
 }

@@ -18,13 +18,13 @@ type rounds struct {
 }
 
 // rounds returns the rounds of p, which go to at most `atOnce` nodes at the same time.
-func (o *Outcomes) rounds(p *Plan, atOnce int) rounds {
+func (o *Outcomes) rounds(p *Plan, atOnce int, mem *planMemory) rounds {
 	if o.oneCommand {
 		return rounds{senders: 1, parts: p.parts, size: 1}
 	}
 	parts, groups := p.parts, p.groups
 	if o.cmd.onePerKey() || o.used == Serial {
-		parts, groups = onePartPerKey(p)
+		parts, groups = mem.onePartPerKey(p, o.n)
 	}
 	c := cutter{cmd: o.cmd, limits: o.opts.limits}
 	switch {
@@ -55,24 +55,6 @@ func (r *rounds) next(taken *Group) (round []Part) {
 		*taken, r.pending = r.pending[0], r.pending[1:]
 	}
 	return r.cutter.pipeline(taken)
-}
-
-// onePartPerKey returns the parts and groups of p, but with a part for each key. Each node gets its keys in the caller's order:
-// in the order of their slots, each step of a large call would miss the processor's cache.
-func onePartPerKey(p *Plan) ([]Part, []Group) {
-	parts := make([]Part, 0, p.keys)
-	groups := make([]Group, len(p.groups))
-	for i, g := range p.groups {
-		first := len(parts)
-		for _, part := range g.Parts {
-			for k := range part.Keys {
-				parts = append(parts, part.cut(k, k+1))
-			}
-		}
-		groups[i] = Group{Addr: g.Addr, Parts: parts[first:]}
-		sortByPosition(groups[i].Parts)
-	}
-	return parts, groups
 }
 
 func sortByPosition(parts []Part) {

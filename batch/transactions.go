@@ -8,7 +8,6 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/slotmesh/slotmesh/hashtag"
-	"github.com/slotmesh/slotmesh/internal/client/command"
 	"github.com/slotmesh/slotmesh/internal/client/dispatch"
 	"github.com/slotmesh/slotmesh/routing"
 )
@@ -34,7 +33,7 @@ func Transactions(ctx context.Context, x Executor, keys []string, queue func(i i
 	if queue == nil {
 		return nil, badArguments(opTransactions, errors.New("nil function"))
 	}
-	t := &transactions{results: r, ops: make([]dispatch.Op, len(keys)), ends: make([]int, len(keys)), sizes: make([]int, len(keys))}
+	t := &transactions{results: r, list: dispatch.SenderOf(x).Transactions(len(keys)), entries: make([]entry, len(keys)), ends: make([]int, len(keys))}
 	if err := t.collect(ctx, x, queue); err != nil {
 		for _, cmd := range t.cmds {
 			cmd.SetErr(err)
@@ -49,14 +48,12 @@ const opTransactions = "transactions"
 // transactions implements Transactions. Each entry has the commands between MULTI and EXEC.
 type transactions struct {
 	commands
-	sizes []int // measured while the commands are in the processor's cache
-
 	lacksSlots bool // the servers are no cluster
 }
 
 // collect calls `queue` for each key, and returns the error of the first transaction that cannot be sent.
 func (t *transactions) collect(ctx context.Context, x Executor, queue func(int, redis.Pipeliner)) (err error) {
-	tx, whole := newTxQueue(), &command.MarshaledTransaction{Cmder: newExec()}
+	tx := newTxQueue()
 	for i := range t.ends {
 		queue(i, tx)
 		if i == 0 {
@@ -64,30 +61,30 @@ func (t *transactions) collect(ctx context.Context, x Executor, queue func(int, 
 		}
 		t.cmds = append(t.cmds, tx.Cmds()...)
 		t.ends[i] = len(t.cmds)
-		t.sizes[i], whole.Queued = t.commands.size(i), t.of(i)
 		tx.Discard()
 		switch {
 		case err != nil:
 		case tx.hasExec:
 			err = badArguments(opTransactions, fmt.Errorf("transaction %d: %w", i, errExec))
-		case len(whole.Queued) == 0:
+		case len(t.of(i)) == 0:
 			t.results.count.Add(1)
 		default:
-			err = t.prepare(ctx, x, i, whole)
+			err = t.prepare(ctx, x, i)
 		}
 	}
 	return err
 }
 
-// prepare checks transaction i, and fills its op.
-func (t *transactions) prepare(ctx context.Context, x Executor, i int, whole *command.MarshaledTransaction) (err error) {
-	op, key := &t.ops[i], t.results.Key(i)
-	if *op, err = dispatch.SenderOf(x).Prepare(ctx, whole); err != nil {
+// prepare checks transaction i, and fills its entry.
+func (t *transactions) prepare(ctx context.Context, x Executor, i int) error {
+	if err := t.check(ctx, i); err != nil {
 		return fmt.Errorf("%s: transaction %d: %w", opTransactions, i, err)
 	}
-	slot := int(hashtag.Slot(key))
-	if !t.lacksSlots && op.Slot != slot {
-		probe, err := dispatch.SenderOf(x).Prepare(ctx, redis.NewIntCmd(ctx, "exists", key)) // without slots, all keys count as slot 0
+	e, key := &t.entries[i], t.results.Key(i)
+	slot := int16(hashtag.Slot(key))
+	if !t.lacksSlots && e.Slot != slot {
+		exists := []redis.Cmder{redis.NewIntCmd(ctx, "exists", key)}
+		probe, err := dispatch.SenderOf(x).Commands(1).Set(ctx, 0, exists) // without slots, all keys count as slot 0
 		if err != nil {
 			return err
 		}
@@ -95,20 +92,16 @@ func (t *transactions) prepare(ctx context.Context, x Executor, i int, whole *co
 	}
 	switch {
 	case t.lacksSlots:
-		op.Slot = 0
-	case op.Slot == routing.AnySlot:
-		op.Slot = slot
-	case op.Slot != slot:
+		e.Slot = 0
+	case e.Slot == routing.AnySlot:
+		e.Slot = slot
+	case e.Slot != slot:
 		return badArguments(opTransactions, fmt.Errorf("transaction %d: %w: its key is in slot %d, and its commands are for slot %d: give the keys a common hash tag",
-			i, routing.ErrCrossSlot, slot, op.Slot))
+			i, routing.ErrCrossSlot, slot, e.Slot))
 	}
-	op.Flags &^= dispatch.FromReplica
+	e.Flags &^= dispatch.FromReplica
 	return nil
 }
-
-func (t *transactions) size(i int) int { return t.sizes[i] }
-
-func newExec() redis.Cmder { return redis.NewSliceCmd(context.Background(), "exec") }
 
 // prune removes the empty transactions.
 func (t *transactions) prune(parts []Part) {
@@ -116,12 +109,11 @@ func (t *transactions) prune(parts []Part) {
 }
 
 func (t *transactions) fillOp(op *dispatch.Op, keys []int) {
-	*op = t.ops[keys[0]]
-	op.Cmd = newExec()
+	op.Cmd, op.Tx = redis.NewSliceCmd(context.Background(), "exec"), t.of(keys[0])
 }
 
 func (t *transactions) store(op *dispatch.Op, keys []int) {
-	if t.given != nil && op.Err == nil { // behind hooks, EXEC has an error only if the transaction as a whole has failed
+	if op.Err == nil { // behind hooks, EXEC has an error only if the transaction as a whole has failed
 		for _, cmd := range t.of(keys[0]) {
 			if err := cmd.Err(); err != nil && err != redis.Nil && op.Err == nil {
 				op.Err = err

@@ -23,7 +23,8 @@ import (
 func (e *exchange) describeReplies() {
 	x := e.requestBatch
 	x.HasScripts, x.ReturnsData, x.PopsEnd, x.MayPop = e.scripts, false, 0, false
-	if _, isBatch := e.round.(*batchRound); isBatch || !e.Writes || e.Lane == node.ShortWriteLane {
+	hasShortReplies := e.writeLane == node.ShortWriteLane && !e.alone && e.Use != node.Pinned
+	if _, isBatch := e.round.(*batchRound); isBatch || !e.Writes || hasShortReplies {
 		return
 	}
 	if cs, ok := e.round.(*commandRound); ok && !cs.removes {
@@ -87,7 +88,7 @@ func removesWhatItReads(cmds iter.Seq[redis.Cmder]) bool {
 		if !known {
 			continue
 		}
-		reads := info.Flags&command.ReadOnly != 0 && writeLaneOf(command.Original(cmd)) != node.ShortWriteLane
+		reads := info.Flags&command.ReadOnly != 0 && writeLaneOf(cmd, info) != node.ShortWriteLane
 		keys, _ := info.AppendKeys(nil, args) // the arguments were checked before the first attempt
 		for _, at := range keys {
 			key := command.Text(args[at])

@@ -51,7 +51,7 @@ func Omit(cmd redis.Cmder) redis.Cmder {
 // marshals reports whether arg is sent as the result of its MarshalBinary.
 func marshals(arg any) bool {
 	switch arg.(type) {
-	case string, *string, []byte, time.Time, *time.Time: // a time has the method, but is sent as text
+	case string, *string, []byte, int, int64, float64, time.Time, *time.Time: // a time has the method, but is sent as text
 		return false
 	}
 	_, ok := arg.(encoding.BinaryMarshaler)
@@ -73,6 +73,23 @@ func Marshal(cmd redis.Cmder) redis.Cmder {
 		return cmd
 	}
 	return &marshaledCmd{cmd, marshal(slices.Clone(cmd.Args()), bytes.Clone)}
+}
+
+// MarshalAll returns the result of Marshal for each command. It does not change cmds.
+func MarshalAll(cmds []redis.Cmder) []redis.Cmder { return replaceMarshaling(cmds, Marshal) }
+
+func replaceMarshaling(cmds []redis.Cmder, marshal func(redis.Cmder) redis.Cmder) []redis.Cmder {
+	cloned := false
+	for i, cmd := range cmds {
+		if !needsMarshaling(cmd) {
+			continue
+		}
+		if !cloned {
+			cmds, cloned = slices.Clone(cmds), true
+		}
+		cmds[i] = marshal(cmd)
+	}
+	return cmds
 }
 
 // A MarshalMemory holds the marshaled commands of one call, until Release. The zero value is ready for use.
@@ -102,19 +119,7 @@ func (m *MarshalMemory) Cmd(cmd redis.Cmder) redis.Cmder {
 }
 
 // Cmds returns the result of Cmd for each command. It does not change cmds.
-func (m *MarshalMemory) Cmds(cmds []redis.Cmder) []redis.Cmder {
-	cloned := false
-	for i, cmd := range cmds {
-		if !needsMarshaling(cmd) {
-			continue
-		}
-		if !cloned {
-			cmds, cloned = slices.Clone(cmds), true
-		}
-		cmds[i] = m.Cmd(cmd)
-	}
-	return cmds
-}
+func (m *MarshalMemory) Cmds(cmds []redis.Cmder) []redis.Cmder { return replaceMarshaling(cmds, m.Cmd) }
 
 // marshal replaces the arguments that marshal themselves. Each result is copied, because go-redis uses it at once: so
 // programs get away with a MarshalBinary that reuses its buffer.

@@ -26,13 +26,13 @@ const (
 )
 
 // Reads decides where the reads of a pipeline run, if the caller allows replicas. A replica may be behind its master, or
-// get a write before it gets an earlier read of the same pipeline. For keys, see MarkConflicts.
+// get a write before it gets an earlier read of the same pipeline. For keys, see markConflicts.
 //
 // go-redis uses replicas only for a pipeline that has nothing but reads, and programs rely on that.
 func Reads(cmds []Command, rules Rules, keys func(i int) []string) Placement {
 	switch {
 	case rules.SparesMasters:
-		MarkConflicts(cmds, keys)
+		markConflicts(cmds, keys)
 		return AsChosen
 	case has(cmds, Write):
 		return AtMasters
@@ -43,9 +43,9 @@ func Reads(cmds []Command, rules Rules, keys func(i int) []string) Placement {
 	}
 }
 
-// MarkConflicts sets Command.Conflicts for each read that has a key in common with a write. keys(i) returns the keys of
+// markConflicts sets Command.Conflicts for each read that has a key in common with a write. keys(i) returns the keys of
 // command i. A read or a write without keys, such as DBSIZE or FLUSHALL, concerns all keys.
-func MarkConflicts(cmds []Command, keys func(i int) []string) {
+func markConflicts(cmds []Command, keys func(i int) []string) {
 	if !has(cmds, Write) || !has(cmds, Read) {
 		return
 	}
