@@ -9,8 +9,9 @@ import (
 type Round interface {
 	// Tracks reports whether the node of request i can report changes, so that its reply may be cached.
 	Tracks(i int) bool
-	// Take answers request i with a cached reply, and reports whether the request is complete. It must copy the bytes that it keeps.
-	Take(i int, reply []byte) bool
+	// Take answers request i with a cached reply, and reports whether the request is complete. It must copy the bytes that it keeps,
+	// unless `share` is set.
+	Take(i int, reply []byte, share bool) bool
 	// Note counts a hit or a miss. Only a hit has an age.
 	Note(keys int, hit bool, age time.Duration)
 }
@@ -42,7 +43,7 @@ func (c *Call) answer(r Round, i int, mayWait bool) {
 	q := &c.Reads[i]
 	reply, verdict := c.Lookup(q, r.Tracks(i))
 	switch {
-	case verdict == Hit && r.Take(i, reply):
+	case verdict == Hit && r.Take(i, reply, c.store.SharesValues() && !q.isList): // the reply to a list is in a buffer of c
 		r.Note(q.Keys(), true, q.Age)
 		return
 	case verdict == Wait && mayWait:

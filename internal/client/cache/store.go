@@ -55,14 +55,18 @@ const (
 
 // Options configure a Store. routing.CacheOptions has the same fields, with documentation for users.
 type Options struct {
-	MaxBytes   int64
-	MaxEntries int
-	PerMaster  bool
-	MaxAge     time.Duration
-	Prefixes   []string
-	Cacheable  func(command, key string) bool
-	Missing    bool
+	MaxBytes    int64
+	MaxEntries  int
+	PerMaster   bool
+	MaxAge      time.Duration
+	Prefixes    []string
+	Cacheable   func(command, key string) bool
+	Missing     bool
+	ShareValues bool
 }
+
+// SharesValues reports whether the result of a hit may point into the stored reply, which never changes.
+func (s *Store) SharesValues() bool { return s.opts.ShareValues }
 
 // unlimited is the value of a limit that is switched off. It is well below MaxInt64, so that adding a few limits
 // cannot overflow.

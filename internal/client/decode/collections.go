@@ -10,14 +10,14 @@ import (
 )
 
 // decodeStrings decodes an array or a set of bulk strings. For all other replies, ok is false.
-func decodeStrings(raw []byte) (texts []string, ok bool) {
+func decodeStrings(raw []byte, share bool) (texts []string, ok bool) {
 	kind, n, header := resp.ReadCollection(raw)
 	if kind != resp.Array && kind != resp.Set {
 		return nil, false
 	}
 	texts, raw = make([]string, n), raw[header:]
 	for i := range texts {
-		if texts[i], raw, ok = cutBulk(raw); !ok {
+		if texts[i], raw, ok = cutBulk(raw, share); !ok {
 			return nil, false
 		}
 	}
@@ -26,23 +26,23 @@ func decodeStrings(raw []byte) (texts []string, ok bool) {
 
 // decodeScanPage decodes the reply to SCAN and its relatives: a cursor and an array of bulk strings. For all other
 // replies, ok is false.
-func decodeScanPage(raw []byte) (page []string, cursor uint64, ok bool) {
+func decodeScanPage(raw []byte, share bool) (page []string, cursor uint64, ok bool) {
 	kind, n, header := resp.ReadCollection(raw)
 	if kind != resp.Array || n != 2 {
 		return nil, 0, false
 	}
-	text, rest, _ := cutBulk(raw[header:])
+	text, rest, _ := cutBulk(raw[header:], true)
 	cursor, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
 		return nil, 0, false
 	}
-	page, ok = decodeStrings(rest)
+	page, ok = decodeStrings(rest, share)
 	return page, cursor, ok
 }
 
 // decodeStringMap decodes a RESP3 map of bulk strings, or the equivalent RESP2 array. For all other replies, ok is
 // false.
-func decodeStringMap(raw []byte) (fields map[string]string, ok bool) {
+func decodeStringMap(raw []byte, share bool) (fields map[string]string, ok bool) {
 	kind, n, header := resp.ReadCollection(raw)
 	if kind == resp.Array && n%2 == 0 {
 		n /= 2
@@ -50,18 +50,18 @@ func decodeStringMap(raw []byte) (fields map[string]string, ok bool) {
 		return nil, false
 	}
 	fields = make(map[string]string, n)
-	if _, ok := cutNamedValues(raw[header:], n, func(name, value string) { fields[name] = value }); !ok {
+	if _, ok := cutNamedValues(raw[header:], n, share, func(name, value string) { fields[name] = value }); !ok {
 		return nil, false
 	}
 	return fields, true
 }
 
 // cutNamedValues passes n pairs of strings to add, and returns the remaining bytes.
-func cutNamedValues(raw []byte, n int, add func(name, value string)) (rest []byte, ok bool) {
+func cutNamedValues(raw []byte, n int, share bool, add func(name, value string)) (rest []byte, ok bool) {
 	for range n {
 		var name, value string
-		if name, raw, ok = cutBulk(raw); ok {
-			value, raw, ok = cutBulk(raw)
+		if name, raw, ok = cutBulk(raw, share); ok {
+			value, raw, ok = cutBulk(raw, share)
 		}
 		if !ok {
 			return nil, false
@@ -73,7 +73,7 @@ func cutNamedValues(raw []byte, n int, add func(name, value string)) (rest []byt
 
 // decodeScored decodes members of a sorted set with their scores. RESP3 sends an array of pairs, and RESP2 sends a
 // flat array. For all other replies, ok is false.
-func decodeScored(raw []byte) (members []redis.Z, ok bool) {
+func decodeScored(raw []byte, share bool) (members []redis.Z, ok bool) {
 	n, header, ok := resp.ReadArray(raw)
 	if !ok {
 		return nil, false
@@ -89,7 +89,7 @@ func decodeScored(raw []byte) (members []redis.Z, ok bool) {
 	members = make([]redis.Z, n)
 	for i := range members {
 		if raw, ok = bytes.CutPrefix(raw, pairHeader); ok {
-			members[i].Member, raw, ok = cutBulk(raw)
+			members[i].Member, raw, ok = cutBulk(raw, share)
 		}
 		score, size := resp.ReadFloat(raw)
 		if !ok || size == 0 {
@@ -100,8 +100,8 @@ func decodeScored(raw []byte) (members []redis.Z, ok bool) {
 	return members, true
 }
 
-// cutBulk returns a copy of the bulk string at the start of raw, and the remaining bytes.
-func cutBulk(raw []byte) (text string, rest []byte, ok bool) {
-	text, size := resp.ReadBulk(raw, false)
+// cutBulk returns the bulk string at the start of raw, and the remaining bytes. The string is a copy, unless `share` is set.
+func cutBulk(raw []byte, share bool) (text string, rest []byte, ok bool) {
+	text, size := resp.ReadBulk(raw, share)
 	return text, raw[size:], size > 0
 }

@@ -10,10 +10,23 @@ import (
 
 // Reply decodes one reply in the wire format, and stores the value and the error in cmd. It also returns the error.
 //
-// By setting `keep`, the caller promises not to reuse the buffer `raw`. The decoded strings may then point into
-// this buffer instead of being copied.
+// By setting `keep`, the caller promises not to reuse the buffer `raw`. A reply that is one string may then point into
+// this buffer instead of being copied. The elements of a collection are still copied, because one of them would keep all in memory.
 func (d *Decoder) Reply(cmd redis.Cmder, raw []byte, keep bool) error {
-	switch cmd := cmd.(type) { // shortcuts for the usual replies to GET and SET, and for raw replies
+	return d.reply(cmd, raw, keep, false)
+}
+
+// Shared is like Reply, for a buffer that other calls decode too, and that never changes. Any string may point into it.
+func (d *Decoder) Shared(cmd redis.Cmder, raw []byte) error { return d.reply(cmd, raw, true, true) }
+
+func (d *Decoder) reply(cmd redis.Cmder, raw []byte, keep, share bool) error {
+	switch cmd := cmd.(type) { // shortcuts for the usual replies to GET, SET and INCR, and for raw replies
+	case *redis.IntCmd:
+		if n, size := resp.ReadInt(raw); size > 0 {
+			cmd.SetVal(n)
+			cmd.SetErr(nil)
+			return nil
+		}
 	case *redis.StringCmd:
 		if text, size := resp.ReadBulk(raw, keep); size > 0 {
 			cmd.SetVal(text)
@@ -32,14 +45,14 @@ func (d *Decoder) Reply(cmd redis.Cmder, raw []byte, keep bool) error {
 			return nil
 		}
 	case *redis.RawCmd:
-		if !keep {
+		if !keep || share {
 			raw = bytes.Clone(raw)
 		}
 		cmd.SetVal(raw[:len(raw):len(raw)])
 		cmd.SetErr(nil)
 		return nil
 	}
-	err, ok := decodeCommon(cmd, raw, keep)
+	err, ok := decodeCommon(cmd, raw, keep, share)
 	if !ok {
 		return d.GoRedis(cmd, raw)
 	}
@@ -48,7 +61,7 @@ func (d *Decoder) Reply(cmd redis.Cmder, raw []byte, keep bool) error {
 }
 
 // decodeCommon decodes the most common types of commands and replies. For all other types, ok is false.
-func decodeCommon(cmd redis.Cmder, raw []byte, keep bool) (err error, ok bool) {
+func decodeCommon(cmd redis.Cmder, raw []byte, keep, share bool) (err error, ok bool) {
 	v := resp.ReadValue(raw)
 	if v.Kind == resp.Null {
 		return decodeNull(cmd)
@@ -65,11 +78,6 @@ func decodeCommon(cmd redis.Cmder, raw []byte, keep bool) (err error, ok bool) {
 		if ok {
 			cmd.SetVal(v.Text(keep))
 		}
-	case *redis.IntCmd:
-		ok = v.Kind == resp.Int
-		if ok {
-			cmd.SetVal(v.Int)
-		}
 	case *redis.BoolCmd:
 		ok = v.Kind == resp.Int
 		if ok {
@@ -77,28 +85,28 @@ func decodeCommon(cmd redis.Cmder, raw []byte, keep bool) (err error, ok bool) {
 		}
 	case *redis.SliceCmd:
 		var vals []any
-		if vals, ok = decodeSlice(raw); ok {
+		if vals, ok = decodeSlice(raw, share); ok {
 			cmd.SetVal(vals)
 		}
 	case *redis.StringSliceCmd:
 		var texts []string
-		if texts, ok = decodeStrings(raw); ok {
+		if texts, ok = decodeStrings(raw, share); ok {
 			cmd.SetVal(texts)
 		}
 	case *redis.ScanCmd:
-		page, cursor, isPage := decodeScanPage(raw)
+		page, cursor, isPage := decodeScanPage(raw, share)
 		ok = isPage
 		if ok {
 			cmd.SetVal(page, cursor)
 		}
 	case *redis.MapStringStringCmd:
 		var fields map[string]string
-		if fields, ok = decodeStringMap(raw); ok {
+		if fields, ok = decodeStringMap(raw, share); ok {
 			cmd.SetVal(fields)
 		}
 	case *redis.ZSliceCmd:
 		var members []redis.Z
-		if members, ok = decodeScored(raw); ok {
+		if members, ok = decodeScored(raw, share); ok {
 			cmd.SetVal(members)
 		}
 	case *redis.XStreamSliceCmd:
@@ -115,7 +123,7 @@ func decodeCommon(cmd redis.Cmder, raw []byte, keep bool) (err error, ok bool) {
 	case *redis.Cmd:
 		var val any
 		if val, ok = valueOf(&v, keep); !ok {
-			val, ok = decodeSlice(raw)
+			val, ok = decodeSlice(raw, share)
 		}
 		if ok {
 			cmd.SetVal(val)
@@ -160,7 +168,7 @@ func valueOf(v *resp.Value, keep bool) (val any, ok bool) {
 }
 
 // decodeSlice decodes an array of strings, integers and nulls. For all other replies, ok is false.
-func decodeSlice(raw []byte) (vals []any, ok bool) {
+func decodeSlice(raw []byte, share bool) (vals []any, ok bool) {
 	n, size, ok := resp.ReadArray(raw)
 	if !ok {
 		return nil, false
@@ -168,13 +176,13 @@ func decodeSlice(raw []byte) (vals []any, ok bool) {
 	vals = make([]any, n)
 	raw = raw[size:]
 	for i := range vals {
-		if text, size := resp.ReadBulk(raw, false); size > 0 {
+		if text, size := resp.ReadBulk(raw, share); size > 0 {
 			vals[i], raw = text, raw[size:]
 			continue
 		}
 		v := resp.ReadValue(raw)
 		if v.Kind != resp.Null {
-			if vals[i], ok = valueOf(&v, false); !ok {
+			if vals[i], ok = valueOf(&v, share); !ok {
 				return nil, false
 			}
 		}

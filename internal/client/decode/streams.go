@@ -22,7 +22,7 @@ func decodeStreams(raw []byte) (streams []redis.XStream, ok bool) {
 				return nil, false
 			}
 		}
-		if streams[i].Stream, raw, ok = cutBulk(raw); ok {
+		if streams[i].Stream, raw, ok = cutBulk(raw, false); ok {
 			streams[i].Messages, raw, ok = cutEntries(raw)
 		}
 		if !ok {
@@ -43,7 +43,7 @@ func cutEntries(raw []byte) (entries []redis.XMessage, rest []byte, ok bool) {
 		if raw, ok = cutPairHeader(raw); !ok {
 			return nil, nil, false
 		}
-		if entries[i].ID, raw, ok = cutBulk(raw); ok {
+		if entries[i].ID, raw, ok = cutBulk(raw, false); ok {
 			entries[i].Values, raw, ok = cutFields(raw)
 		}
 		if !ok {
@@ -60,7 +60,7 @@ func cutFields(raw []byte) (fields map[string]any, rest []byte, ok bool) {
 		return nil, nil, false
 	}
 	fields = make(map[string]any, n/2)
-	rest, ok = cutNamedValues(raw[header:], n/2, func(name, value string) { fields[name] = value })
+	rest, ok = cutNamedValues(raw[header:], n/2, false, func(name, value string) { fields[name] = value })
 	return fields, rest, ok
 }
 

@@ -25,6 +25,22 @@ func wholeBulk(p []byte) (n, size int) {
 	return 0, 0
 }
 
+// wholeInt returns the value and the size of the integer at the beginning of p, if it is complete, has no sign, and has at most
+// 18 digits, which cannot overflow. Otherwise the size is 0.
+func wholeInt(p []byte) (n int64, size int) {
+	for i, c := range p[1:min(len(p), 20)] {
+		if c-'0' <= 9 {
+			n = n*10 + int64(c-'0')
+			continue
+		}
+		if i == 0 || c != '\r' || i+2 >= len(p) || p[i+2] != '\n' {
+			break
+		}
+		return n, i + 3
+	}
+	return 0, 0
+}
+
 // readLine consumes text up to the first '\n'.
 func (s *Scanner) readLine(p []byte) int {
 	n := bytes.IndexByte(p, '\n')

@@ -27,9 +27,8 @@ func ReadValue(raw []byte) (v Value) {
 	case Null:
 		return Value{Kind: kind, Size: next}
 	case Int:
-		n, err := strconv.ParseInt(string(line), 10, 64)
-		if err == nil {
-			return Value{Kind: kind, Int: n, Size: next}
+		if n, size := ReadInt(raw); size > 0 {
+			return Value{Kind: kind, Int: n, Size: size}
 		}
 	case Bulk:
 		if n, ok := parseLength(line); ok {
@@ -71,6 +70,25 @@ func CopyText(b []byte) string {
 	text := make([]byte, len(b))
 	copy(text, b)
 	return unsafe.String(unsafe.SliceData(text), len(text))
+}
+
+// ReadInt reads the integer at the beginning of raw, and returns it with its encoded size. The size is 0 for all other values.
+func ReadInt(raw []byte) (n int64, size int) {
+	if len(raw) == 0 || Kind(raw[0]) != Int {
+		return 0, 0
+	}
+	if n, size = wholeInt(raw); size > 0 {
+		return n, size
+	}
+	end, ok := lineEnd(raw)
+	if !ok {
+		return 0, 0
+	}
+	n, err := strconv.ParseInt(string(raw[1:end]), 10, 64)
+	if err != nil {
+		return 0, 0
+	}
+	return n, end + 2
 }
 
 // ReadFloat reads the number at the beginning of raw, which is a double in RESP3 and a bulk string in RESP2. It
