@@ -142,9 +142,7 @@ func (c *Cache) publish(m *Map) {
 	next.cache, next.version = c, c.version
 	delta := Diff(c.current.Load(), &next)
 	for _, move := range delta.Moves {
-		for slot := int(move.First); slot <= int(move.Last); slot++ {
-			c.changed[slot] = c.version
-		}
+		fill(c.changed[:], move.Range, c.version)
 	}
 	for _, s := range c.subscribers {
 		s.fn(delta)

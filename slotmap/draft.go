@@ -110,8 +110,16 @@ func (d *draft) build() *Map {
 func (m *Map) serve(owner uint16, run Range) {
 	s := &m.shards[owner-1]
 	s.Ranges = append(s.Ranges, run)
-	for slot := int(run.First); slot <= int(run.Last); slot++ {
-		m.index[slot] = owner
+	fill(m.index[:], run, owner)
+}
+
+// fill sets some slots of a table to v. A new client does so about ten times for all slots before it can send its first command,
+// and copies are many times faster than a loop.
+func fill[T any](table []T, slots Range, v T) {
+	part := table[slots.First : int(slots.Last)+1]
+	part[0] = v
+	for n := 1; n < len(part); n *= 2 {
+		copy(part[n:], part[:n])
 	}
 }
 

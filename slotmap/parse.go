@@ -3,6 +3,7 @@ package slotmap
 import (
 	"errors"
 	"fmt"
+	"math/bits"
 	"slices"
 	"strconv"
 
@@ -75,12 +76,13 @@ func (e *badReplicas) WithoutReplicas() (rest *Map, defects []error) { return e.
 type parser struct {
 	origin   string
 	draft    *draft
-	claims   [hashtag.Slots]uint16 // for each slot, 1 + the index of the entry that lists the slot; 0 if no entry does
-	masters  map[string]int        // maps the address of a master to its position in draft.shards
-	nodes    map[string]Node       // maps an address to the first node that is listed with it
-	addrs    map[string]string     // maps a node ID to an address
-	listed   map[replicaOf]bool    // the replicas that draft.shards already contains
-	listings int                   // number of nodes in the entries so far, with repetitions
+	ranges   []Range                    // the slots of each entry so far
+	claimed  [hashtag.Slots / 64]uint64 // one bit for each of these slots
+	masters  map[string]int             // maps the address of a master to its position in draft.shards
+	nodes    map[string]Node            // maps an address to the first node that is listed with it
+	addrs    map[string]string          // maps a node ID to an address
+	listed   map[replicaOf]bool         // the replicas that draft.shards already contains
+	listings int                        // number of nodes in the entries so far, with repetitions
 	bad      badReplicas
 }
 
@@ -102,7 +104,7 @@ func (p *parser) entry(i int, v any) error {
 	if err != nil {
 		return err
 	}
-	if err := p.claim(i, slots); err != nil {
+	if err := p.claim(slots); err != nil {
 		return fmt.Errorf("slots %v: %w", slots, err)
 	}
 	if err := p.shard(i, slots, fields[2:]); err != nil {
@@ -126,14 +128,20 @@ func parseRange(first, last any) (Range, error) {
 	return Range{First: uint16(a), Last: uint16(b)}, nil
 }
 
-// claim assigns the slots to an entry of the reply. It returns an error if a slot already belongs to another entry.
-func (p *parser) claim(entry int, slots Range) error {
-	for slot := int(slots.First); slot <= int(slots.Last); slot++ {
-		if other := p.claims[slot]; other != 0 {
-			return fmt.Errorf("slot %d is in entry %d as well", slot, other-1)
+// claim assigns the slots to the next entry of the reply. It returns an error if a slot already belongs to another entry.
+func (p *parser) claim(slots Range) error {
+	first, last := int(slots.First), int(slots.Last)
+	for word := first / 64; word <= last/64; word++ {
+		from, to := max(0, first-64*word), min(63, last-64*word)
+		mask := ^uint64(0) << from & (^uint64(0) >> (63 - to))
+		if twice := p.claimed[word] & mask; twice != 0 {
+			slot := uint16(64*word + bits.TrailingZeros64(twice))
+			other := slices.IndexFunc(p.ranges, func(r Range) bool { return r.First <= slot && slot <= r.Last })
+			return fmt.Errorf("slot %d is in entry %d as well", slot, other)
 		}
-		p.claims[slot] = uint16(entry + 1) // fits in a uint16: entries cannot share slots, so at most 16384 entries get this far
+		p.claimed[word] |= mask
 	}
+	p.ranges = append(p.ranges, slots)
 	return nil
 }
 
@@ -168,9 +176,7 @@ func (p *parser) shard(entry int, slots Range, list []any) error {
 		p.masters[master.Addr] = at
 		p.draft.shards = append(p.draft.shards, Shard{Master: master})
 	}
-	for slot := int(slots.First); slot <= int(slots.Last); slot++ {
-		p.draft.m.index[slot] = uint16(at + 1)
-	}
+	fill(p.draft.m.index[:], slots, uint16(at+1))
 	s := &p.draft.shards[at]
 	for _, n := range replicas {
 		if key := (replicaOf{at, n.Addr}); n.Addr != "" && !p.listed[key] {

@@ -143,16 +143,21 @@ var isLinked = handshakeCmd{
 
 // roleIn returns the first element of a reply to ROLE, or the field "role" of a reply to HELLO. It returns "" if the
 // reply has no role.
-func roleIn(reply []byte) string {
-	if all := elements(reply); len(all) > 0 && (all[0] == "master" || all[0] == "slave" || all[0] == "replica") {
+func roleIn(reply []byte) string { return elementsOf(reply).role() }
+
+// The elements of a reply are the texts in an array, or the keys and values of a map.
+type elements []string
+
+func (all elements) role() string {
+	if len(all) > 0 && (all[0] == "master" || all[0] == "slave" || all[0] == "replica") {
 		return all[0]
 	}
-	return helloField(reply, "role")
+	return all.field("role")
 }
 
-// helloField returns a field of a reply to HELLO, or "".
-func helloField(reply []byte, name string) string {
-	for pair := range slices.Chunk(elements(reply), 2) {
+// field returns a field of a reply to HELLO, or "".
+func (all elements) field(name string) string {
+	for pair := range slices.Chunk(all, 2) {
 		if pair[0] == name && len(pair) == 2 {
 			return pair[1]
 		}
@@ -160,8 +165,7 @@ func helloField(reply []byte, name string) string {
 	return ""
 }
 
-// elements returns the texts of the elements of an array, or of the keys and values of a map.
-func elements(reply []byte) (texts []string) {
+func elementsOf(reply []byte) (texts elements) {
 	kind, n, size := resp.ReadCollection(reply)
 	if kind == resp.Map {
 		n *= 2

@@ -30,8 +30,8 @@ func TestBugsOfServersWithTLS(t *testing.T) {
 		"Kvrocks":         {[]byte("%2\r\n+server\r\n+redis\r\n+version\r\n+4.0.0\r\n"), Bugs{KeepsLineBreaks: true, HidesForgery: true}},
 		"unknown":         {nil, Bugs{KeepsLineBreaks: true, HidesForgery: true, CutsPiledReplies: true, CrashesAtPiledReplies: true}},
 	} {
-		require.Equal(t, c.want, bugsOf(c.hello, true), name)
+		require.Equal(t, c.want, bugsOf(elementsOf(c.hello), true), name)
 		c.want.CutsPiledReplies, c.want.CrashesAtPiledReplies = false, false
-		require.Equal(t, c.want, bugsOf(c.hello, false), name)
+		require.Equal(t, c.want, bugsOf(elementsOf(c.hello), false), name)
 	}
 }
