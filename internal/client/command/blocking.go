@@ -51,7 +51,7 @@ func (c *Info) BlockTimeout(args []any) (d time.Duration, blocks bool) {
 	if pos == 0 {
 		return 0, false
 	}
-	n, err := strconv.ParseFloat(Text(args[pos]), 64)
+	n, err := number(args[pos])
 	n = math.Ceil(n * float64(rule.unit))
 	switch {
 	case err != nil || math.IsNaN(n) || n < 0:
@@ -62,6 +62,13 @@ func (c *Info) BlockTimeout(args []any) (d time.Duration, blocks bool) {
 		return 0, true
 	}
 	return time.Duration(n), true
+}
+
+func number(arg any) (float64, error) {
+	if n, ok := arg.(int64); ok { // as the methods of go-redis pass most timeouts
+		return float64(n), nil
+	}
+	return strconv.ParseFloat(Text(arg), 64)
 }
 
 // position returns the position of the timeout in args, or 0 if there is none.
