@@ -164,3 +164,22 @@ func TestStreamReturnsBadArgumentAsError(t *testing.T) {
 	require.Zero(t, taken)
 	require.Empty(t, x.runs)
 }
+
+func TestStreamOfSmallValuesNeedsFewRoundTrips(t *testing.T) {
+	keys, pairs := make([]string, 10_000), make([]batch.Pair, 10_000)
+	for i := range keys {
+		keys[i] = "key:" + strconv.Itoa(i)
+		pairs[i] = batch.Pair{Key: keys[i], Value: "value"}
+	}
+	x := newFake(threeMasters(t))
+	for _, err := range batch.MSetSeq(t.Context(), x, slices.Values(pairs)) {
+		require.NoError(t, err)
+	}
+	require.Len(t, x.runs, 1, "a write knows its size")
+
+	x.runs = nil
+	for _, value := range batch.MGetSeq(t.Context(), x, slices.Values(keys)) {
+		require.Equal(t, "value", value.Data)
+	}
+	require.Len(t, x.runs, 2, "a read learns it from a small window")
+}
