@@ -10,14 +10,19 @@ import (
 )
 
 // decodeStrings decodes an array or a set of bulk strings. For all other replies, ok is false.
-func decodeStrings(raw []byte, share bool) (texts []string, ok bool) {
+//
+// With `keep`, the last string is not copied if it is nearly the whole reply, as the element that BLPOP returns can be. It then
+// keeps no more memory than a copy might, because the allocator rounds sizes up by as much as an eighth.
+func decodeStrings(raw []byte, keep, share bool) (texts []string, ok bool) {
+	nearlyAll := len(raw) - len(raw)/8
 	kind, n, header := resp.ReadCollection(raw)
 	if kind != resp.Array && kind != resp.Set {
 		return nil, false
 	}
 	texts, raw = make([]string, n), raw[header:]
 	for i := range texts {
-		if texts[i], raw, ok = cutBulk(raw, share); !ok {
+		isAlone := keep && i == n-1 && len(raw) >= nearlyAll
+		if texts[i], raw, ok = cutBulk(raw, share || isAlone); !ok {
 			return nil, false
 		}
 	}
@@ -36,7 +41,7 @@ func decodeScanPage(raw []byte, share bool) (page []string, cursor uint64, ok bo
 	if err != nil {
 		return nil, 0, false
 	}
-	page, ok = decodeStrings(rest, share)
+	page, ok = decodeStrings(rest, false, share)
 	return page, cursor, ok
 }
 

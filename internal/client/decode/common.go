@@ -11,7 +11,7 @@ import (
 // Reply decodes one reply in the wire format, and stores the value and the error in cmd. It also returns the error.
 //
 // By setting `keep`, the caller promises not to reuse the buffer `raw`. A reply that is one string may then point into
-// this buffer instead of being copied. The elements of a collection are still copied, because one of them would keep all in memory.
+// this buffer instead of being copied. The elements of a collection are usually copied, because one of them would keep all in memory.
 func (d *Decoder) Reply(cmd redis.Cmder, raw []byte, keep bool) error {
 	return d.reply(cmd, raw, keep, false)
 }
@@ -90,7 +90,7 @@ func decodeCommon(cmd redis.Cmder, raw []byte, keep, share bool) (err error, ok 
 		}
 	case *redis.StringSliceCmd:
 		var texts []string
-		if texts, ok = decodeStrings(raw, share); ok {
+		if texts, ok = decodeStrings(raw, keep, share); ok {
 			cmd.SetVal(texts)
 		}
 	case *redis.ScanCmd:
@@ -166,6 +166,9 @@ func valueOf(v *resp.Value, keep bool) (val any, ok bool) {
 		return nil, false
 	}
 }
+
+// Slice returns what a redis.SliceCmd holds after the reply `raw`, if that is an array of strings, integers and nulls.
+func Slice(raw []byte) (vals []any, ok bool) { return decodeSlice(raw, false) }
 
 // decodeSlice decodes an array of strings, integers and nulls. For all other replies, ok is false.
 func decodeSlice(raw []byte, share bool) (vals []any, ok bool) {
