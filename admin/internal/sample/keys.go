@@ -177,11 +177,16 @@ func Measure(ctx context.Context, n *survey.Node, keys []Key, asking bool) error
 
 // MeasureInParts is like Measure, but the caller chooses the number of keys in one pipeline.
 func MeasureInParts(ctx context.Context, n *survey.Node, keys []Key, asking bool, atOnce int) error {
-	// Reuse the same Cmd values for every pipeline, and change only the key. Allocating a Cmd for each key would keep
-	// the garbage collector busy.
-	questions := make([]link.Cmd, min(len(keys), atOnce))
-	for i := range questions {
-		questions[i] = link.Cmd{"MEMORY", "USAGE", nil, "SAMPLES", elements}
+	return new(measurer).measure(ctx, n, keys, asking, atOnce)
+}
+
+// A measurer reuses the same Cmd values for every pipeline, and changes only the key. Allocating a Cmd for each key would
+// keep the garbage collector busy.
+type measurer struct{ questions []link.Cmd }
+
+func (m *measurer) measure(ctx context.Context, n *survey.Node, keys []Key, asking bool, atOnce int) error {
+	for len(m.questions) < min(len(keys), atOnce) {
+		m.questions = append(m.questions, link.Cmd{"MEMORY", "USAGE", nil, "SAMPLES", elements})
 	}
 	for len(keys) > 0 {
 		part := keys[:min(len(keys), atOnce)]
@@ -190,9 +195,9 @@ func MeasureInParts(ctx context.Context, n *survey.Node, keys []Key, asking bool
 		}
 		keys = keys[len(part):]
 		for i := range part {
-			questions[i][2] = &part[i].Name
+			m.questions[i][2] = &part[i].Name
 		}
-		replies, err := read(ctx, n, part[0].DB, questions[:len(part)], asking)
+		replies, err := read(ctx, n, part[0].DB, m.questions[:len(part)], asking)
 		if err != nil {
 			return err
 		}

@@ -107,12 +107,13 @@ func (l *Load) measureDatabase(ctx context.Context, master *survey.Node, db int,
 		}
 	}
 	atOnce := min(max(pace.PerSecond/40, 256), sampledAtOnce) // at a low rate, a larger part would be a burst
+	var m measurer
 	for len(slots) > 0 {
 		length, _ := Fit(sizes, atOnce)
 		keys, err := list(ctx, n, db, slots[:length], func(i int) int64 { return sizes[i] })
 		for part := range slices.Chunk(keys, int(atOnce)) {
 			if err == nil {
-				err = cmp.Or(pace.Wait(ctx, len(part)), MeasureInParts(ctx, n, part, false, len(part)))
+				err = cmp.Or(pace.Wait(ctx, len(part)), m.measure(ctx, n, part, false, len(part)))
 			}
 		}
 		if err != nil {
