@@ -108,7 +108,7 @@ func TestNoFlagIsDroppedInSilence(t *testing.T) {
 		"addrs": "FIRST/", "u": "FIRST", "h": "FIRST/", "p": "0", "user": "nobody", "a": "wrong", "tls": "true -timeout 100ms",
 		"insecure": "true -timeout 100ms", "server-name": "a -timeout 100ms", "ca": "DIR", "cert": "DIR", "key": "DIR",
 		"timeout": "-1s", "patience": "-1s", "translate": "FIRST0=FIRST", "host": "127.0.0.1:1=a", "zone": "127.0.0.1:1=a", "json": "true",
-		"samples": "-1", "rate": "-1", "top": "-1", "listen": "127.0.0.1", "replicas": "-1", "replica-of": "nobody",
+		"samples": "-1", "rate": "-1", "top": "-1", "skip-traffic": "true", "listen": "127.0.0.1", "replicas": "-1", "replica-of": "nobody",
 		"max-stall": "-1s", "parallel": "-1", "max-key-bytes": "-1", "force": "true", "takeover": "true", "count": "2", "from": "nobody",
 		"by": "color", "tolerance": "2", "weight": "FIRST=2", "give-up": "5", "slots": "5", "shards": "4", "watch": "1s", "min": "1", "max": "9",
 		"memory": "1:2", "ops": "1:2", "connections": "1:2", "last": "0", "within": "-1s", "match": "other", "replace": "true",
