@@ -22,14 +22,23 @@ type delay struct {
 	least, jitter time.Duration
 	extra         time.Duration // the current random part
 	drawn         time.Time     // when extra was drawn
+	unused        []int         // the levels that are left of the current shuffle
 }
+
+// levels is the number of values that the random part can have. All of them occur once, in random order, before any occurs
+// again. So even a short measurement meets the mean delay, which it would miss by several percent with independent draws.
+const levels = 5
 
 // due returns when to send a packet that has arrived at `now`.
 func (d *delay) due(now time.Time) time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if now.Sub(d.drawn) >= d.jitter {
-		d.extra, d.drawn = rand.N(d.jitter+1), now
+		if len(d.unused) == 0 {
+			d.unused = rand.Perm(levels)
+		}
+		d.extra = d.jitter * time.Duration(d.unused[0]) / (levels - 1)
+		d.drawn, d.unused = now, d.unused[1:]
 	}
 	return now.Add(d.least + d.extra)
 }

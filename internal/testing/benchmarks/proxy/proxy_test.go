@@ -48,14 +48,17 @@ func TestJitterFollowsTheTimeAndNotThePackets(t *testing.T) {
 	const least, jitter = time.Millisecond, 2 * time.Millisecond
 	var p Proxy
 	p.SetDelay(least, jitter)
-	seen := map[time.Duration]bool{}
-	for now := time.Unix(1, 0); now.Before(time.Unix(2, 0)); now = now.Add(jitter) {
-		d := p.delay.due(now).Sub(now)
-		require.GreaterOrEqual(t, d, least)
-		require.LessOrEqual(t, d, least+jitter)
-		soon := now.Add(jitter / 2)
-		require.Equal(t, d, p.delay.due(soon).Sub(soon))
-		seen[d] = true
+	now, orders := time.Unix(1, 0), map[[levels]time.Duration]bool{}
+	for range 100 {
+		var order [levels]time.Duration
+		for i := range order {
+			order[i] = p.delay.due(now).Sub(now)
+			soon := now.Add(jitter / 2)
+			require.Equal(t, order[i], p.delay.due(soon).Sub(soon))
+			now = now.Add(jitter)
+		}
+		require.ElementsMatch(t, []time.Duration{least, least + jitter/4, least + jitter/2, least + 3*jitter/4, least + jitter}, order)
+		orders[order] = true
 	}
-	require.Greater(t, len(seen), 400)
+	require.Greater(t, len(orders), 10)
 }

@@ -97,7 +97,7 @@ var jobs = []job{
 	{name: "ops backup", run: opsBackup, small: input{count: 1000}, large: input{count: 100_000}, unit: "keys", servers: forOps},
 	{name: "ops restore", run: opsRestore, small: input{count: 1000}, large: input{count: 100_000}, unit: "keys", servers: forOps},
 	{name: "ops import", run: opsImport, small: input{count: 100, bytes: 64}, large: input{count: 1000, bytes: 4 * kilobyte}, unit: "keys", servers: forOps},
-	{name: "ops skew", run: opsSkew, small: input{count: 1000}, large: input{count: 100_000}, unit: "keys", servers: forOps},
+	{name: "ops skew", run: opsSkew, small: input{count: 1000}, large: input{count: 50_000}, unit: "keys", servers: forOps},
 	{name: "ops health", run: opsHealth, small: input{shards: 3}, large: input{shards: 12}, servers: forOps},
 	{name: "ops reshard", run: opsReshard, small: input{count: 10}, large: input{count: 1000}, unit: "keys a slot", servers: forOps},
 	{name: "ops rebalance", run: opsRebalance, small: input{count: 10}, large: input{count: 1000}, unit: "keys a slot", servers: forOps},

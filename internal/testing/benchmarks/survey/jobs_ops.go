@@ -105,7 +105,7 @@ func (c *contest) reports(name, want string, programs ...program) entrant {
 }
 
 // opsSkew lets both tools look at every key, on all masters at once, and find the largest. By default, ops takes a sample
-// and limits its rate.
+// and limits its rate. An older redis-cli has no --count, and needs a round trip for every ten keys.
 func opsSkew(c *contest) {
 	const largest = "the-largest-key"
 	c.makeKeys(c.count)
@@ -135,10 +135,20 @@ const movedSlots = 16
 
 func slotTag(slot int) string { return "{" + hashtag.ForSlot(uint16(slot)) + "}" }
 
-// fillSlots writes c.count keys into each of movedSlots slots, from `first` on.
-func (c *contest) fillSlots(master *redis.Client, first int) {
+// slotsFrom returns movedSlots slots from each of the given ones on.
+func slotsFrom(firsts ...int) (slots []int) {
+	for _, first := range firsts {
+		for i := range movedSlots {
+			slots = append(slots, first+i)
+		}
+	}
+	return slots
+}
+
+// fillSlots writes the keys into each of the slots.
+func (c *contest) fillSlots(master *redis.Client, slots []int) {
 	p := master.Pipeline()
-	for slot := first; slot < first+movedSlots; slot++ {
+	for _, slot := range slots {
 		for k, key := range c.keys {
 			p.Set(c.ctx, slotTag(slot)+key, c.values[k], 0)
 		}
@@ -180,8 +190,8 @@ type bystanding struct {
 }
 
 // executeMove is execute, while a bystander calls the source every millisecond, without delay. It asks for two keys of
-// one of the first movedSlots slots, of which one is missing.
-func (c *contest) executeMove(p program, source *redis.Client) lap {
+// a slot, of which one is missing. It takes the slots in turn.
+func (c *contest) executeMove(p program, source *redis.Client, slots []int) lap {
 	watching, stop := context.WithCancel(c.ctx)
 	defer stop()
 	noticed := make(chan bystanding, 1)
@@ -189,7 +199,7 @@ func (c *contest) executeMove(p program, source *redis.Client) lap {
 		var waits []time.Duration
 		open := 0
 		for more := true; more; more = sleep.For(watching, time.Millisecond) == nil {
-			tag, start := slotTag(len(waits)%movedSlots), time.Now()
+			tag, start := slotTag(slots[len(waits)%len(slots)]), time.Now()
 			err := source.Exists(c.ctx, tag+c.keys[0], tag+"missing").Err() // MOVED is expected too
 			waits = append(waits, time.Since(start))
 			open += tally(redis.HasErrorPrefix(err, "TRYAGAIN") || redis.HasErrorPrefix(err, "ASK"))
@@ -208,9 +218,10 @@ func (c *contest) executeMove(p program, source *redis.Client) lap {
 func opsReshard(c *contest) {
 	from, to := c.site.nodes[0], c.site.nodes[1]
 	c.makeKeys(c.count)
-	c.fillSlots(from, 0)
+	slots := slotsFrom(0)
+	c.fillSlots(from, slots)
 	c.raceMoves(func(tool func() program) lap {
-		l := c.executeMove(tool(), from)
+		l := c.executeMove(tool(), from, slots)
 		l.checked = c.sizeOf(to)
 		expect(l.checked == movedSlots*c.count && c.sizeOf(from) == 0, "the target has %d keys instead of %d", l.checked, movedSlots*c.count)
 		from, to = to, from
@@ -229,6 +240,7 @@ func opsReshard(c *contest) {
 // return, so the slots at all ends of the second master's ranges have keys.
 func opsRebalance(c *contest) {
 	even, donor := c.slotRanges(c.site.nodes[0]), c.site.nodes[1]
+	slots := slotsFrom(0, even[1].Start, even[1].End-movedSlots+1)
 	c.makeKeys(c.count)
 	c.raceMoves(func(tool func() program) lap {
 		must(c.site.flush(c.ctx))
@@ -238,12 +250,10 @@ func opsRebalance(c *contest) {
 			}
 			return slices.IndexFunc(even, func(r redis.ClusterSlot) bool { return slot <= r.End })
 		})
-		for _, first := range []int{0, even[1].Start, even[1].End - movedSlots + 1} {
-			c.fillSlots(donor, first)
-		}
-		l := c.executeMove(tool(), donor)
-		c.expectSize(3 * movedSlots * c.count)
-		l.checked = 3*movedSlots*c.count - c.sizeOf(donor)
+		c.fillSlots(donor, slots)
+		l := c.executeMove(tool(), donor, slots)
+		c.expectSize(len(slots) * c.count)
+		l.checked = len(slots)*c.count - c.sizeOf(donor)
 		expect(l.checked >= (movedSlots-1)*c.count, "only %d keys have moved", l.checked)
 		return l
 	}, func() program {

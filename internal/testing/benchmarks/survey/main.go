@@ -57,6 +57,7 @@ type survey struct {
 	verbose, list bool
 	profile       string
 	ops           string // the path of the program; empty until it is built
+	server        string // the name and version of the servers; empty until a cell has succeeded
 }
 
 func parseFlags(jobs []job, args []string, stderr io.Writer) (*survey, error) {
@@ -134,6 +135,9 @@ func (s *survey) run(ctx context.Context, stdout, stderr io.Writer) (err error) 
 		if ctx.Err() != nil {
 			c.outcome = outcome{}
 			break
+		}
+		if servers.cluster != nil {
+			s.server = servers.cluster.Version().String()
 		}
 		fmt.Fprintf(stderr, "%d/%d %s: %s (%s)\n", i+1, len(cells), c.name, c.summary(), figures.Duration(time.Since(start)))
 		if c.err != nil {

@@ -131,8 +131,11 @@ func (s *survey) printTable(w io.Writer) {
 		figures.PrintRow(w, columns)
 	}
 	fmt.Fprintf(w, "\nA cell has the throughput and then the CPU time, each divided by that of the fastest peer. A bold ratio differs from 1 by more than the noise.\n"+
-		"† marks a cell with too few rounds to judge the noise. \"32 ×\" means 32 callers. A delayed request is %s to %s late.\n",
+		"† marks a cell with too few rounds to judge the noise. \"32 ×\" means 32 callers or subscribers. A delayed request is %s to %s late.\n",
 		figures.Duration(s.delay), figures.Duration(s.delay+s.jitter))
+	if s.server != "" {
+		fmt.Fprintf(w, "The servers are %s.\n", s.server)
+	}
 	if s.seed != 0 {
 		fmt.Fprintf(w, "The sizes were drawn with -seed %d.\n", s.seed)
 	}
