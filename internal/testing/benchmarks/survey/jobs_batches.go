@@ -183,8 +183,8 @@ func scan(c *contest) {
 	client := c.slotmesh()
 	c.raceScan(func(int) (right int, _ error) {
 		keys := client.Scan(c.ctx, 0, "key:*", scanCount).Iterator()
-		for keys.Next(c.ctx) {
-			right += countKeys(keys.Val())
+		for key := range keys.Vals(c.ctx) {
+			right += countKeys(key)
 		}
 		return right, keys.Err()
 	})

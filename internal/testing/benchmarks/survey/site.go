@@ -33,8 +33,6 @@ type siteKind struct {
 	announcesProxy bool // set by the cell
 }
 
-func (k siteKind) isCluster() bool { return !k.standalone && k.sentinels == 0 }
-
 // A site provides the servers and their proxy for one cell after the other. Only one kind of servers runs at a time, because
 // idle servers use CPU time too.
 type site struct {
