@@ -104,9 +104,6 @@ func TestLargeKeyOfALaterGroupIsRefusedBeforeItsSlotOpens(t *testing.T) {
 
 // The keys must be listed in short pipelines, because the source node serves no other client while it answers a
 // pipeline.
-//
-// The test moves two groups of 40 slots, to cover both ways of listing. The keys of the second group are listed in
-// advance, while the first group is still moving. The keys of the first group are listed without such a preview.
 func TestKeysOfAGroupAreListedInSmallParts(t *testing.T) {
 	shape{Masters: 2}.Embedded(t, func(b *bed) {
 		const slots, keysInSlot = 80, 100

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -22,11 +23,13 @@ import (
 	"github.com/slotmesh/slotmesh/internal/testing/realcluster"
 )
 
-var migratingSlot = regexp.MustCompile(`\[(\d+)->-`)
+var migratingSlot, importingSlot = regexp.MustCompile(`\[(\d+)->-`), regexp.MustCompile(`\[(\d+)-<-`)
 
 // openAt returns the slots that a node has marked as migrating.
-func openAt(b *bed, addr string) (slots []string) {
-	for _, match := range migratingSlot.FindAllStringSubmatch(b.Do(addr, "CLUSTER", "NODES").(string), -1) {
+func openAt(b *bed, addr string) []string { return marked(b, addr, migratingSlot) }
+
+func marked(b *bed, addr string, mark *regexp.Regexp) (slots []string) {
+	for _, match := range mark.FindAllStringSubmatch(b.Do(addr, "CLUSTER", "NODES").(string), -1) {
 		slots = append(slots, match[1])
 	}
 	return slots
@@ -41,37 +44,42 @@ func occurrences(request []byte, argument string) int {
 func TestFewSlotsWithKeysAreOpenAtOnce(t *testing.T) {
 	shape{Masters: 2}.Embedded(t, func(b *bed) {
 		var keys []string
-		for slot, count := range []int{1, 0, 1, 1, 0, 1, 1, 150, 50, 50, 50, 0, 0, 0, 0} {
+		for slot, count := range []int{1, 0, 1, 1, 0, 1, 1, 300, 100, 100, 100, 0, 0, 0, 0} {
 			for i := range count {
 				keys = append(keys, testbed.Key(slot, i))
 			}
 		}
 		check := b.Fill(keys)
 		var together [][]string
-		var measured int
+		var measured atomic.Int64
 		a := b.Watched(func(request []byte) {
 			if occurrences(request, "NODE") > 0 {
-				together = append(together, openAt(b, b.Masters[0]))
+				together = append(together, marked(b, b.Masters[1], importingSlot))
 			}
 			if n := occurrences(request, "USAGE"); n > 0 {
-				measured += n
-				assert.Empty(b, openAt(b, b.Masters[0]), "open slots while keys are measured")
+				measured.Add(int64(n))
+				for _, open := range openAt(b, b.Masters[0]) {
+					slot, _ := strconv.Atoi(open)
+					assert.NotContains(b, string(request), "{"+hashtag.ForSlot(uint16(slot))+"}", "keys are measured in an open slot")
+				}
 			}
 		})
 		b.Apply(a.Reshard(b.Context(), b.Masters[1], firstSlots(15), keyByKey))
 		require.Equal(b, "[[0 2 3 5] [6] [7] [8 9] [10] [1 4 11 12 13 14]]", fmt.Sprint(together))
-		require.Len(b, keys, measured)
+		require.Len(b, keys, int(measured.Load()))
 		check()
 	})
 }
 
 func TestRestartOfTheTargetInsideAGroupOpensNoFurtherSlot(t *testing.T) {
-	for _, request := range []string{"USAGE", "MIGRATING", "NODE", "STABLE"} {
+	// The third part is measured while the second moves, and it opens in the request that has the first STABLE.
+	for request, nth := range map[string]int64{"USAGE": 3, "MIGRATING": 2, "NODE": 2, "STABLE": 1} {
 		t.Run(request, func(t *testing.T) {
 			shape{Masters: 2}.Embedded(t, func(b *bed) {
 				b.Fill(testbed.KeysIn(40, 1))
 				to := b.Masters[1]
-				a := b.Before(2, request, func() { assert.NoError(b, b.Server(to).Restart(b.Context(), to)) })
+				require.NoError(b, embeddedNodes(b).Latency(to, time.Millisecond)) // the source hears of each handover in time
+				a := b.Before(nth, request, func() { assert.NoError(b, b.Server(to).Restart(b.Context(), to)) })
 				require.ErrorContains(b, b.Try(a.Reshard(b.Context(), to, firstSlots(40), keyByKey)), "restarted while it received")
 				require.LessOrEqual(b, b.SlotCounts()[to], 8192+12)
 				b.RequireSettled()
@@ -120,7 +128,10 @@ func TestNoSlotOpensAtASourceThatWasReplacedDuringAHandover(t *testing.T) {
 	shape{Masters: 3, Replicas: 1}.Embedded(t, func(b *bed) {
 		check := b.Fill(testbed.KeysIn(8, 1))
 		a := b.Before(1, "NODE", func() { assert.NoError(b, embeddedNodes(b).Promote(b.Context(), b.Replicas[0])) })
-		require.Empty(b, b.Apply(a.Reshard(b.Context(), b.Masters[1], firstSlots(8), keyByKey)), "notes of slots that were open")
+		plan, err := a.Reshard(b.Context(), b.Masters[1], firstSlots(8), keyByKey)
+		require.NoError(b, err)
+		err = plan.Run(b.Context(), func(p admin.Progress) { assert.Empty(b, p.Note, "a note of slots that were open") })
+		require.ErrorIs(b, err, admin.ErrMayBeBack)
 		check()
 	})
 }
@@ -236,6 +247,87 @@ func TestBatchesGrowIfOnlyTheTargetIsDistant(t *testing.T) {
 		})
 		b.Apply(a.Reshard(b.Context(), b.Masters[1], firstSlots(1), keyByKey))
 		require.Less(b, batches, 35)
+	})
+}
+
+func TestJitterBetweenOperatorAndSourceShrinksNoBatch(t *testing.T) {
+	shape{Masters: 2}.Embedded(t, func(b *bed) {
+		b.Fill(testbed.KeysIn(1, 1000))
+		var batches int
+		a := b.Watched(func(request []byte) {
+			if occurrences(request, "MIGRATE") > 0 {
+				batches++
+				time.Sleep(time.Duration(batches) * 2 * time.Millisecond)
+			}
+		})
+		b.Apply(a.Reshard(b.Context(), b.Masters[1], firstSlots(1), keyByKey))
+		require.Less(b, batches, 10)
+	})
+}
+
+func TestHandoverSharesItsRequestsWithTheNextSlots(t *testing.T) {
+	shape{Masters: 2}.Embedded(t, func(b *bed) {
+		const parts = 10
+		check := b.Fill(testbed.KeysIn(4*parts, 1))
+		for _, addr := range b.Masters {
+			require.NoError(b, embeddedNodes(b).Latency(addr, time.Millisecond))
+		}
+		var requests atomic.Int64
+		a := b.Watched(func(request []byte) { requests.Add(int64(min(1, occurrences(request, "SETSLOT")))) })
+		b.Apply(a.Reshard(b.Context(), b.Masters[1], firstSlots(4*parts), keyByKey))
+		require.EqualValues(b, 2*parts+2, requests.Load())
+		b.RequireSettled()
+		check()
+	})
+}
+
+func TestRefusalOfTheNextSlotLeavesNoSlotOpen(t *testing.T) {
+	for _, want := range []error{admin.ErrKeyTooLarge, admin.ErrNoMemory} {
+		shape{Masters: 2}.Embedded(t, func(b *bed) {
+			to, opts := b.Masters[1], keyByKey
+			b.Fill(testbed.KeysIn(12, 1))
+			b.Do(b.Masters[0], "SET", testbed.Key(8, 0), noise(500_000))
+			if want == admin.ErrKeyTooLarge {
+				opts.MaxKeyBytes = 1000
+			} else {
+				b.Do(to, "CONFIG", "SET", "maxmemory", (b.Info(to).Int("used_memory")+200_000)*10/9)
+			}
+			require.ErrorIs(b, b.Try(b.Admin.Reshard(b.Context(), to, firstSlots(12), opts)), want)
+			require.Equal(b, 8192+8, b.SlotCounts()[to])
+			b.RequireSettled()
+		})
+	}
+}
+
+func TestNoFurtherSlotChangesItsOwnerUntilTheSourceHasHeardOfTheLastOnes(t *testing.T) {
+	shape{Masters: 3, Replicas: 1, NodeTimeout: time.Minute}.Embedded(t, func(b *bed) {
+		from, nodes := b.Masters[0], embeddedNodes(b)
+		check := b.Fill(testbed.KeysIn(20, 1))
+		var handovers atomic.Int64
+		a := b.Watched(func(request []byte) {
+			if occurrences(request, "NODE") > 0 && handovers.Add(1) == 1 {
+				assert.NoError(b, nodes.Lag(from))
+				time.AfterFunc(time.Second, func() {
+					assert.EqualValues(b, 1, handovers.Load())
+					assert.NoError(b, nodes.CatchUp(from))
+				})
+			}
+		})
+		b.Apply(a.Reshard(b.Context(), b.Masters[1], firstSlots(20), keyByKey))
+		b.RequireSettled()
+		check()
+	})
+}
+
+func TestPreviewOfAKeyThatGrowsIsNotTrustedForLong(t *testing.T) {
+	shape{Masters: 2}.Embedded(t, func(b *bed) {
+		b.Fill(testbed.KeysIn(5, 1))
+		a := b.Before(1, "MIGRATING", func() {
+			time.Sleep(2 * time.Second)
+			b.Do(b.Masters[0], "SET", testbed.Key(4, 0), noise(2000))
+		})
+		require.ErrorIs(b, b.Try(a.Reshard(b.Context(), b.Masters[1], firstSlots(5), admin.MoveOptions{KeyByKey: true, MaxKeyBytes: 1000})), admin.ErrKeyTooLarge)
+		b.RequireSettled()
 	})
 }
 

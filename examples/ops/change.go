@@ -11,7 +11,7 @@ import (
 )
 
 func (s *session) moveFlags(o *admin.MoveOptions) {
-	s.flags.Var((*duration)(&o.MaxStall), "max-stall", "`duration` for which a batch of keys should block a master (default 1ms)")
+	s.flags.Var((*duration)(&o.MaxStall), "max-stall", "`duration` for which a batch of keys should block a master (default 1ms, or two round trips if longer)")
 	s.flags.IntVar(&o.Parallel, "parallel", 4, "pairs of masters that work at the same time")
 	s.flags.Var((*byteCount)(&o.MaxKeyBytes), "max-key-bytes", "`size` of the largest key that may move (default by cluster-node-timeout)")
 	s.flags.BoolVar(&o.KeyByKey, "key-by-key", false, "move keys with MIGRATE, as by default, but do not look for slots that need -atomic")

@@ -10,25 +10,64 @@ import (
 	"github.com/slotmesh/slotmesh/admin/internal/survey"
 )
 
+// sendBatch lets b adapt to a full batch that blocks the source for the given time, and returns the next size.
+func sendBatch(b *batcher, blocked time.Duration) int {
+	b.adapt(b.size(), blocked)
+	return b.size()
+}
+
 func TestBatchSizeStaysCloseToTheLimit(t *testing.T) {
-	size := batchSize(minBatch)
+	var b batcher
 	for _, c := range []struct {
 		perKey time.Duration
 		want   int
 	}{{10 * time.Microsecond, 100}, {time.Nanosecond, maxBatch}, {20 * time.Microsecond, 50}, {time.Second, minBatch}} {
-		for round := range 100 {
-			size.adapt(int(size), time.Duration(size)*c.perKey, time.Millisecond)
-			if round > 40 {
-				require.InEpsilon(t, c.want, int(size), 0.05)
+		for round := range 20 {
+			before := b.size()
+			require.LessOrEqual(t, sendBatch(&b, time.Duration(before)*c.perKey), 2*before)
+			if round > 5 {
+				require.InEpsilon(t, c.want, b.size(), 0.05)
 			}
 		}
 	}
 }
 
+func TestOnlyLastingDelaysShrinkABatch(t *testing.T) {
+	b := batcher{fits: [3]int{100}}
+	require.Equal(t, 100, sendBatch(&b, 5*time.Millisecond))
+	require.Equal(t, 100, sendBatch(&b, 5*time.Millisecond))
+	require.Equal(t, 20, sendBatch(&b, 5*time.Millisecond))
+}
+
+func TestOnlyTheDefaultLimitGrowsWithTheDistanceBetweenMasters(t *testing.T) {
+	const near, far = 100 * time.Microsecond, 2 * time.Millisecond
+	require.Equal(t, 2*far, (&batcher{toSource: far, toTarget: far}).limit())
+	require.Equal(t, time.Millisecond, (&batcher{toSource: far, toTarget: near}).limit())
+	require.Equal(t, time.Millisecond, (&batcher{toSource: near, toTarget: far}).limit())
+	require.Equal(t, time.Millisecond, (&batcher{toSource: far, toTarget: far, maxStall: time.Millisecond}).limit())
+}
+
+func TestSourceTellsTheTimeOfAMigrateUnlessItHasRunOthers(t *testing.T) {
+	b := batcher{toSource: 2 * time.Millisecond}
+	observe := func(stats string) time.Duration { return b.observe(9*time.Millisecond, survey.ParseInfo(stats)) }
+	require.Equal(t, 7*time.Millisecond, observe("cmdstat_migrate:calls=50,usec=1000"))
+	require.Equal(t, 3*time.Millisecond, observe("cmdstat_migrate:calls=51,usec=4000"))
+	require.Equal(t, 7*time.Millisecond, observe("cmdstat_migrate:calls=53,usec=5000"))
+	require.Equal(t, 7*time.Millisecond, observe(""))
+}
+
+func TestLastTwoBatchesOfASlotAreEqual(t *testing.T) {
+	b, keys := batcher{fits: [3]int{100}}, append(make([]sample.Key, 300), sample.Key{Slot: 1})
+	require.Equal(t, 100, b.cut(keys))
+	require.Equal(t, 55, b.cut(keys[190:]))
+	require.Equal(t, 90, b.cut(keys[210:]))
+}
+
 func TestLargeKeyMovesAloneBesideKeysThatHaveGone(t *testing.T) {
+	var b batcher
 	keys := []sample.Key{{}, {Bytes: sample.LargeKey}, {}}
-	require.Equal(t, 1, batchSize(10).cut(keys))
-	require.Equal(t, 1, batchSize(10).cut(keys[1:]))
+	require.Equal(t, 1, b.cut(keys))
+	require.Equal(t, 1, b.cut(keys[1:]))
 }
 
 func TestValkeyGetsSmallerAtomicMigrations(t *testing.T) {

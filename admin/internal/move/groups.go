@@ -1,13 +1,9 @@
 package move
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 
-	"github.com/slotmesh/slotmesh/admin/internal/retry"
 	"github.com/slotmesh/slotmesh/admin/internal/sample"
-	"github.com/slotmesh/slotmesh/admin/internal/slotset"
 )
 
 const (
@@ -19,7 +15,7 @@ const (
 	// its source hides the keys that have moved. But opening and closing takes longer than moving a few keys, so small
 	// slots share these steps. TestMeasureReshardBesideRedisCLI shows both effects.
 	openSlots = 4
-	openKeys  = 128
+	openKeys  = 256
 )
 
 // A group is a list of slots with the numbers of their keys.
@@ -27,13 +23,14 @@ type group struct {
 	slots  []uint16
 	counts []int64 // for each slot, before it opens
 	keys   int64   // the sum of counts
+	next   *group  // the group that moves after this one, or nil
 }
 
 // split returns groups of at most maxSlots slots and maxKeys keys. A slot with more keys is a group of its own.
 func (g group) split(maxSlots int, maxKeys int64) (groups []group) {
 	for slots, counts := g.slots, g.counts; len(slots) > 0; {
 		n, keys := sample.Fit(counts[:min(len(counts), maxSlots)], maxKeys)
-		groups = append(groups, group{slots[:n], counts[:n], keys})
+		groups = append(groups, group{slots: slots[:n], counts: counts[:n], keys: keys})
 		slots, counts = slots[n:], counts[n:]
 	}
 	return groups
@@ -52,13 +49,26 @@ func (g group) parts() []group {
 	return append(filled.split(openSlots, openKeys), empty.split(groupSlots, 0)...)
 }
 
+// count returns a group of the slots, with the keys that the source has in them.
+func (p *pair) count(ctx context.Context, slots []uint16) (group, error) {
+	counts, err := sample.Count(ctx, p.from, slots)
+	return group{slots: slots, counts: counts, keys: sum(counts)}, err
+}
+
 // inGroups splits slots into groups, and calls f for each group.
 func (p *pair) inGroups(ctx context.Context, slots []uint16, maxSlots int, maxKeys int64, f func(context.Context, group) error) error {
-	counts, err := sample.Count(ctx, p.from, slots)
+	all, err := p.count(ctx, slots)
 	if err != nil {
 		return err
 	}
-	for _, g := range (group{slots: slots, counts: counts}).split(maxSlots, maxKeys) {
+	return p.eachGroup(ctx, all.split(maxSlots, maxKeys), f)
+}
+
+func (p *pair) eachGroup(ctx context.Context, groups []group, f func(context.Context, group) error) error {
+	for i, g := range groups {
+		if i+1 < len(groups) {
+			g.next = &groups[i+1]
+		}
 		if err := f(ctx, g); err != nil {
 			return err
 		}
@@ -75,24 +85,4 @@ func (p *pair) advance(slots int) {
 		p.advanced.Store(true)
 		p.Report(Event{Slots: slots})
 	}
-}
-
-// moveInParts uses MIGRATE to move a group of slots whose migration has not begun.
-func (p *pair) moveInParts(ctx context.Context, g group) error {
-	if err := cmp.Or(p.lookAgain(ctx, g.slots), p.checkClosed(g.slots)); err != nil {
-		return err
-	}
-	moved := 0
-	for _, part := range g.parts() {
-		retry.Waiting(ctx, fmt.Errorf("%d keys of %s are moving", part.keys, slotset.Describe(part.slots)))
-		if err := p.moveKeyByKey(ctx, part); err != nil {
-			p.advance(moved)
-			if p.history.hasOpened(part.slots[0]) {
-				p.leftOpen.Store(true)
-			}
-			return err
-		}
-		moved += len(part.slots)
-	}
-	return nil
 }

@@ -84,7 +84,10 @@ func (m *Mover) repair(ctx context.Context, c *survey.Cluster, r Repair) error {
 		return err
 	}
 	return p.inGroups(ctx, r.Slots, groupSlots, groupKeys, func(ctx context.Context, g group) error {
-		return p.finish(ctx, g, nil)
+		if err := p.empty(ctx, g, nil); err != nil {
+			return err
+		}
+		return p.close(ctx)
 	})
 }
 
@@ -105,7 +108,7 @@ func (p *pair) returnKeys(ctx context.Context, slots []uint16) error {
 		if err := setSlots(ctx, p.from, g.slots, "IMPORTING", p.to.ID); err != nil {
 			return err
 		}
-		if err := cmp.Or(p.drain(ctx, g, nil), p.awaitReplicas(ctx)); err != nil {
+		if err := p.drain(ctx, g, nil); err != nil {
 			return err
 		}
 		return setSlots(ctx, p.from, g.slots, "STABLE")

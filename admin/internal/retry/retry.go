@@ -12,7 +12,8 @@ import (
 	"github.com/slotmesh/slotmesh/internal/shared/sleep"
 )
 
-// ErrProgress tells Do that the work has advanced but is not complete. Do then restarts its time limit.
+// ErrProgress tells Do that the work has advanced but is not complete. Do then restarts its time limit. If the error is
+// not wrapped, there is nothing to wait for, and the next attempt begins at once.
 var ErrProgress = errors.New("the work is not complete")
 
 type finalError struct{ error }
@@ -45,9 +46,14 @@ func Waiting(ctx context.Context, reason error) {
 // Do calls the function `attempt` until it returns nil or a final error (see Finalf). Do gives up when the attempts
 // have been failing for longer than `patience`.
 func Do(ctx context.Context, patience time.Duration, attempt func() error) error {
+	const firstPause = 2 * time.Millisecond
 	var failingSince time.Time
-	for pause := 2 * time.Millisecond; ; pause = min(pause*3/2, 250*time.Millisecond) {
+	for pause := firstPause; ; pause = min(pause*3/2, 250*time.Millisecond) {
 		err := attempt()
+		for err == ErrProgress && ctx.Err() == nil {
+			failingSince, pause = time.Time{}, firstPause
+			err = attempt()
+		}
 		if err != nil && err != ErrProgress {
 			Waiting(ctx, err)
 		}
