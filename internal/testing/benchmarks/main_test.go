@@ -52,7 +52,7 @@ func TestEveryClientRunsEveryKindOfCell(t *testing.T) {
 	require.NoError(t, err)
 	var results []result
 	require.NoError(t, json.Unmarshal(data, &results))
-	require.Len(t, results, 17)
+	require.Len(t, results, 18)
 	clients, err := parseClients(names)
 	require.NoError(t, err)
 	for _, r := range results {
