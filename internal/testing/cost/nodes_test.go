@@ -32,7 +32,7 @@ func startNodes(t *testing.T) (addrs []string) {
 		replies := map[string]string{
 			"get": fmt.Sprintf("$%d\r\n%s\r\n", len(value), value), "set": "+OK\r\n", "pttl": ":-1\r\n", "ping": "+PONG\r\n",
 			"client": "+OK\r\n", "hello": "%2\r\n$5\r\nproto\r\n:3\r\n$4\r\nrole\r\n$6\r\nmaster\r\n",
-			"slots": slots, "myid": fmt.Sprintf("$40\r\n%040d\r\n", i),
+			"blpop": fmt.Sprintf("*2\r\n$1\r\nq\r\n$%d\r\n%s\r\n", len(value), value), "slots": slots, "myid": fmt.Sprintf("$40\r\n%040d\r\n", i),
 		}
 		for name, reply := range maps.Clone(replies) {
 			replies[strings.ToUpper(name)] = reply
