@@ -13,7 +13,7 @@ const (
 
 	// Limits on the slots with keys that are open at once. An open slot refuses multi-key commands, and a failover of
 	// its source hides the keys that have moved. But opening and closing takes longer than moving a few keys, so small
-	// slots share these steps. TestMeasureReshardBesideRedisCLI shows both effects.
+	// slots share these steps. make bench ARGS='-only ^ops.reshard -v' shows both effects.
 	openSlots = 4
 	openKeys  = 256
 )

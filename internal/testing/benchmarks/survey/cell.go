@@ -43,6 +43,8 @@ type contest struct {
 	supply int
 	// warmUpCalls is the least number of calls that each caller makes before the first round.
 	warmUpCalls int
+	// sharesValues sets CacheOptions.ShareValues.
+	sharesValues bool
 }
 
 func (c *cell) siteKind() siteKind {

@@ -64,6 +64,8 @@ var jobs = []job{
 
 	{name: "Cache hit, Get", run: cacheHit, small: input{callers: 8, bytes: 64}, large: input{callers: 8, bytes: 20 * kilobyte}},
 	{name: "Cache hit, HGetAll", run: cacheHitOfHash, small: input{callers: 8, count: 10}, large: input{callers: 8, count: 1000}, unit: "fields"},
+	{name: "Cache hit, Get, ShareValues", run: sharingValues(cacheHit), small: input{callers: 8, bytes: 64}, large: input{callers: 8, bytes: 20 * kilobyte}},
+	{name: "Cache hit, HGetAll, ShareValues", run: sharingValues(cacheHitOfHash), small: input{callers: 8, count: 10}, large: input{callers: 8, count: 1000}, unit: "fields"},
 	{name: "Cache miss, Get", run: cacheMiss, small: smallValues, large: largeValues},
 	{name: "Cache miss, HGetAll", run: cacheMissOfHash, small: input{callers: 32, count: 10}, large: input{callers: 8, count: 1000}, unit: "fields"},
 	{name: "Full cache, Get and Set", run: fullCache, small: smallValues, large: largeValues},

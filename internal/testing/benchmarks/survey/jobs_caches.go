@@ -21,7 +21,7 @@ const roomyCache = 256 * megabyte
 // raceCaches races the three client-side caches, each with the given size in bytes.
 func (c *contest) raceCaches(size int, goRedis func(redis.UniversalClient, int) (int, error), rue func(rueidis.Client, int) (int, error)) {
 	perNode := size / len(c.site.masters())
-	ours := c.slotmesh(func(o *slotmesh.Options) { o.Cache = &slotmesh.CacheOptions{MaxBytes: int64(size)} })
+	ours := c.slotmesh(func(o *slotmesh.Options) { o.Cache = &slotmesh.CacheOptions{MaxBytes: int64(size), ShareValues: c.sharesValues} })
 	c.raceCalls(bind[redis.UniversalClient](ourName, ours, goRedis),
 		bind("go-redis", c.goRedis(func(o *redis.UniversalOptions) {
 			o.ClientSideCacheConfig = &redis.ClientSideCacheConfig{MaxMemoryBytes: int64(perNode)}
@@ -53,6 +53,14 @@ func cacheHit(c *contest) {
 func cacheHitOfHash(c *contest) {
 	c.warmUpCalls = 2 * hotKeysOfCaller
 	c.raceCachedReads(c.hGetAllCommand(c.storeHashes(hotKeysOfCaller * c.callers)))
+}
+
+// sharingValues runs a job with ShareValues, with which slotmesh copies as little as rueidis.
+func sharingValues(run func(*contest)) func(*contest) {
+	return func(c *contest) {
+		c.sharesValues = true
+		run(c)
+	}
 }
 
 // cacheMiss writes all keys before each lap, which removes them from the caches. The lap then reads each key at most once.

@@ -104,8 +104,8 @@ func (c *contest) reports(name, want string, programs ...program) entrant {
 	}}
 }
 
-// opsSkew lets both tools look at every key, on all masters at once, and find the largest. By default, ops takes a sample
-// and limits its rate. An older redis-cli has no --count, and needs a round trip for every ten keys.
+// opsSkew lets both tools look at every key, on all masters at once, and find the largest. By default, ops takes a sample,
+// limits its rate, and watches the traffic for a second. An older redis-cli has no --count, and needs a round trip for every ten keys.
 func opsSkew(c *contest) {
 	const largest = "the-largest-key"
 	c.makeKeys(c.count)
@@ -119,7 +119,7 @@ func opsSkew(c *contest) {
 	for _, master := range c.site.masters() {
 		scans = append(scans, c.redisCLIAt(master, args...))
 	}
-	c.race(c.reports("ops", largest, c.ops("skew", "-samples", strconv.Itoa(c.count+1), "-rate", "100000000")),
+	c.race(c.reports("ops", largest, c.ops("skew", "-samples", strconv.Itoa(c.count+1), "-rate", "100000000", "-skip-traffic")),
 		c.reports("redis-cli --bigkeys", largest, scans...))
 }
 
